@@ -211,7 +211,7 @@ void PendingQueries::FollowAliases(const std::shared_ptr<Waiting>& waiting) {
     const OwnAnswer own =
         AnswerOwnName(waiting->query, *next, question.qtype, context, kMessageOctetsMax,
                       [this](const Query& query, const AnswerContext& from, MutableOctets reply) {
-                        if (!from.config.SignsFor(query)) return Answer(query, from, reply);
+                        if (!from.config.NeedsSigner(query)) return Answer(query, from, reply);
                         Random unused = from.random;
                         return signed_answers_.Answer(query, nullptr, from, reply, unused);
                       });
@@ -343,7 +343,7 @@ void PendingQueries::AnswerResolved(const std::shared_ptr<Waiting>& waiting) {
   context.unavailable = &waiting->unavailable;
   const MutableOctets target = BufferFor(*waiting);
   Handled handled = HandleQuery(waiting->query.message, context, waiting->query, target);
-  if (handled.outcome == Outcome::kReply && context.config.SignsFor(waiting->query)) {
+  if (handled.outcome == Outcome::kReply && context.config.NeedsSigner(waiting->query)) {
     handled.reply_octets =
         signed_answers_.Sign(waiting->query, context, target, handled.reply_octets);
   }

@@ -28,7 +28,9 @@ Handled SignedAnswers::Answer(const Query& query, const ServiceLookup* service,
   const auto answer_unsigned = [&] {
     const size_t bytes =
         service == nullptr ? 0 : ReadyAnswers::Answer(query, *service, context, reply);
-    is_fast = bytes > 0;
+    // Only the general path knows whether there may be names below a tag.
+    is_fast = bytes > 0 && !(static_cast<Rcode>(reply[3] & 0x0f) == Rcode::kNxDomain &&
+                             (!service->tag.empty() || service->name.starts_with('_')));
     return is_fast ? Handled{.outcome = Outcome::kReply, .reply_octets = bytes}
                    : dns::Answer(query, context, reply);
   };

@@ -33,7 +33,7 @@ class SignedAnswers {
 
   void SetConfig(const AnswerConfig& config) { signer_.SetConfig(config); }
 
-  // As Answer, for a query whose EDNS options were accepted and for which `SignsFor` holds.
+  // As Answer, for a query whose EDNS options were accepted and for which `NeedsSigner` holds.
   // `service` is its look-up on the fast path, or null. If the query has to wait, `context.random`
   // is not the generator to continue with: that is stored in `continue_with`.
   Handled Answer(const Query& query, const ServiceLookup* service, const AnswerContext& context,

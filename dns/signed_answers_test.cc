@@ -25,6 +25,7 @@ using ::testing::IsEmpty;
 using ::testing::Not;
 using ::testing::SizeIs;
 using ::testing::StartsWith;
+using ::testing::UnorderedElementsAre;
 
 class SignedAnswersTest : public AnswerTest {
  protected:
@@ -169,6 +170,76 @@ TEST_F(SignedAnswersTest, NoDataListsEveryOtherType) {
               ElementsAre("\\000.web.service.consul. A AAAA SRV RRSIG NSEC"));
   EXPECT_THAT(DataOf(AskSigned("consul.", RrType::kA).authority, "NSEC"),
               ElementsAre("\\000.consul. NS SOA TXT AAAA SRV RRSIG NSEC DNSKEY"));
+}
+
+TEST_F(SignedAnswersTest, TheNsecRecordOfAnAliasListsItsCname) {
+  EXPECT_THAT(DataOf(AskSigned("hostsvc.service.consul.", kTypeNsec).answer, "NSEC"),
+              ElementsAre("\\000.hostsvc.service.consul. A CNAME TXT AAAA SRV RRSIG NSEC"));
+  EXPECT_THAT(DataOf(AskSigned("\\000.hostsvc.service.consul.", RrType::kA).authority, "NSEC"),
+              Contains(HasSubstr(" CNAME ")));
+}
+
+TEST_F(SignedAnswersTest, ANodesCnameAnswersForEveryType) {
+  for (const RrType type : {RrType::kCname, RrType::kMx, RrType::kTxt}) {
+    EXPECT_THAT(DataOf(AskSigned("hosted.node.consul.", type).answer, "CNAME"), SizeIs(1));
+  }
+}
+
+TEST_F(SignedAnswersTest, NeitherRrsigNorAnyIsDeniedAtANameThatExists) {
+  EXPECT_THAT(DataOf(AskSigned("consul.", kTypeRrsig).answer, "RRSIG"),
+              UnorderedElementsAre(StartsWith("SOA "), StartsWith("DNSKEY "), StartsWith("NSEC ")));
+  EXPECT_THAT(DataOf(AskSigned("web.service.consul.", kTypeRrsig).answer, "RRSIG"),
+              ElementsAre(StartsWith("NSEC ")));
+  EXPECT_THAT(DataOf(AskSigned("consul.", RrType::kAny).answer, "NSEC"), SizeIs(1));
+}
+
+TEST_F(SignedAnswersTest, NoAncestorOfANameWithRecordsIsDenied) {
+  config_.zones[1] = *Zone::Make("sd.inner.consul.", "dc1");
+  UseKeys(MakeSigningKeys(config_.zones, clock_.Now()));
+  LoadText(R"(commands { register { node { name: "n" address: "10.0.0.9" }
+      services { id: "down" name: "tagged" tags: "eu" } services { name: "_v1" }
+      services { id: "up" name: "tagged" port: 1 tags: "west.eu" ports { name: "admin" port: 1 is_default: true } }
+      checks { id: "a" service_id: "down" status: HEALTH_STATUS_CRITICAL }
+      checks { id: "b" service_id: "_v1" status: HEALTH_STATUS_CRITICAL } } }
+    commands { set_prepared_query { create: true query { id: "00000000-0000-0000-0000-000000000001"
+      name: "b" service { service: "sick" } } } }
+    commands { set_prepared_query { create: true query { id: "00000000-0000-0000-0000-000000000002"
+      name: "a.b" service { service: "web" } } } })");
+  const auto expect_ancestors = [&](const std::string& labels) {
+    Name name = *Name::FromText(labels + ".consul.");
+    EXPECT_THAT(DataOf(AskSigned(name.ToText(), RrType::kSrv).answer, "SRV"), Not(IsEmpty()))
+        << labels;
+    for (; !name.is_root(); name = name.Parent()) {
+      EXPECT_EQ(AskSigned(name.ToText(), RrType::kA).rcode, 0) << name.ToText();
+    }
+  };
+  for (const char* labels :
+       {"west.eu.tagged.service", "west.eu.tagged.service.admin.port.dc1", "_web._v1.service",
+        "_web._v1", "_web._tcp.dc1", "a.b.query", "_a.b._tcp.query", "web.service.sd.inner"}) {
+    expect_ancestors(labels);
+  }
+  EXPECT_EQ(AskSigned("c.query.consul.", RrType::kA).rcode, 3);
+  LoadText(R"(commands { set_prepared_query { create: true query {
+      id: "00000000-0000-0000-0000-000000000003" name: "geo-"
+      template { type: "name_prefix_match" } service { service: "web" } } } })");
+  expect_ancestors("geo-x.y.c.query");
+}
+
+TEST_F(SignedAnswersTest, WithoutKeysDnskeyIsNotDenied) {
+  UseKeys(std::make_shared<SigningKeys>());
+  EXPECT_EQ(Ask("consul.", kTypeDnskey).rcode, 2);
+}
+
+TEST_F(SignedAnswersTest, TheNameServerIsThisAgent) {
+  config_.node_name = "alpha";
+  config_.node_ttl_s = 30;
+  config_.own_address = *IpAddress::Parse("10.0.0.1");
+  EXPECT_THAT(Ask("consul.", RrType::kNs).answer,
+              ElementsAre("consul. 0 IN NS alpha.node.dc1.consul."));
+  config_.own_address = *IpAddress::Parse("192.0.2.53");
+  EXPECT_THAT(DataOf(AskSigned("sd.example.", RrType::kNs).answer, "NS"),
+              ElementsAre("c0000235.addr.dc1.sd.example."));
+  EXPECT_THAT(Ask("ns.consul.", RrType::kA).answer, ElementsAre("ns.consul. 0 IN A 192.0.2.53"));
 }
 
 TEST_F(SignedAnswersTest, ASetThatFitsIsSignedOnceAndShuffledInEachReply) {
@@ -341,6 +412,14 @@ TEST_F(SignedAliasTest, TheTargetKeepsItsDenial) {
   const Judged denied = AskAlias(upstream_);
   EXPECT_EQ(denied.rcode, 3);
   EXPECT_THAT(denied.authority, SizeIs(2));
+}
+
+TEST_F(SignedAliasTest, AChainThatReturnsToAMissingNameEndsWithItsDenial) {
+  upstream_.rcode = Rcode::kNxDomain;
+  upstream_.answer = {
+      Make("www.example.net", RrType::kCname, Name::FromText("gone.service.consul")->wire())};
+  upstream_.answer.push_back(RrsigOf(upstream_.answer[0]));
+  EXPECT_EQ(AskAlias(upstream_).rcode, 3);
 }
 
 TEST_F(SignedAliasTest, WhatARecursorSaysOfOurNamesIsNeverSigned) {

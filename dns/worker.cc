@@ -107,8 +107,8 @@ std::optional<size_t> Worker::HandleAhead(size_t i, Octets request, const ReplyP
                                                              MutableOctets reply) {
   Query& query = read.query;
   Random random_before = context.random;
-  const bool is_signed = context.config.SignsFor(query) && read.parsed == ParseResult::kQuery &&
-                         AcceptEdns(context, *query.edns);
+  const bool is_signed = context.config.NeedsSigner(query) && read.parsed == ParseResult::kQuery &&
+                         (!query.edns || AcceptEdns(context, *query.edns));
   const Handled handled =
       is_signed ? signed_answers_.Answer(query,
                                          read.kind == ReadQuery::kService ? &read.service : nullptr,

@@ -85,6 +85,7 @@ class Snapshot {
   const PreparedQuery* FindQueryByName(std::string_view lower_name) const;
   // The template whose name is the longest that the given one begins with.
   const PreparedQuery* FindQueryTemplate(std::string_view lower_name) const;
+  bool has_query_templates() const { return !query_templates_.empty(); }
   // The index of the last change of a service; of one that is not there, when any was last removed.
   uint64_t ServiceIndex(std::string_view lower_name) const;
   // The same of what FindConnect finds.

@@ -31,7 +31,7 @@ std::map<std::string, std::string> SigningStatus(const dns::AnswerConfig& answer
 
 std::string DescribeSigning(const dns::SigningKeys& keys, absl::Time now) {
   return keys.zone_key && now < keys.expires
-             ? "only queries with the DO bit (dig +dnssec) get signatures and DNSKEY records"
+             ? "only queries with the DO bit (dig +dnssec) get signatures"
              : "queries with the DO bit, which unbound and BIND always set, get SERVFAIL, because "
                "this agent has no valid key; see `pharos doctor`";
 }

@@ -46,6 +46,18 @@ const std::string& LoopToken() {
   return kToken;
 }
 
+// The node's address, unless DNS listens only on others. Behind a loopback address, a proxy may
+// answer on the node's.
+IpAddress OwnDnsAddress(const Config& config) {
+  const IpAddress& node = config.advertise_addr;
+  const std::vector<IpAddress>& listening = config.addresses.dns;
+  const bool listens_on_node = std::ranges::any_of(
+      listening, [&node](const IpAddress& ip) { return ip == node || ip.IsUnspecified(); });
+  const auto other = std::ranges::find_if(
+      listening, [&node](const IpAddress& ip) { return !ip.IsLoopback() || node.IsLoopback(); });
+  return listens_on_node || other == listening.end() ? node : *other;
+}
+
 void SetRecursion(const DnsConfig& given, dns::AnswerConfig& answers) {
   answers.recursion_available = !given.recursors.empty() || !given.forward_zones.empty();
   answers.only_forward_zones = given.recursors.empty();
@@ -84,6 +96,7 @@ absl::StatusOr<dns::AnswerConfig> MakeAnswerConfig(const Config& config) {
     answers.zones.push_back(alternative);
   }
   answers.node_name = registry::LowerCase(config.node_name);
+  answers.own_address = OwnDnsAddress(config);
   const registry::Locality locality = OwnLocality(config);
   answers.region = locality.region;
   answers.zone_in_region = locality.zone;

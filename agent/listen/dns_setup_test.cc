@@ -38,6 +38,19 @@ TEST(MakeAnswerConfig, ServesTheDomainAndTheAlternative) {
   EXPECT_EQ(answers.datacenter, "dc2");
 }
 
+TEST(MakeAnswerConfig, TheOwnAddressIsTheNodesUnlessDnsListensElsewhere) {
+  const auto own_address = [](const std::vector<std::string>& listening) {
+    Config config;
+    config.advertise_addr = *IpAddress::Parse("10.0.0.1");
+    for (const std::string& ip : listening) config.addresses.dns.push_back(*IpAddress::Parse(ip));
+    return Answers(config).own_address.ToString();
+  };
+  EXPECT_EQ(own_address({"0.0.0.0"}), "10.0.0.1");
+  EXPECT_EQ(own_address({"127.0.0.1"}), "10.0.0.1");
+  EXPECT_EQ(own_address({"192.0.2.53", "10.0.0.1"}), "10.0.0.1");
+  EXPECT_EQ(own_address({"127.0.0.1", "192.0.2.53"}), "192.0.2.53");
+}
+
 TEST(MakeAnswerConfig, RefusesADomainThatCannotBeServed) {
   std::string too_long;
   for (int i = 0; i < 4; ++i) too_long += std::string(60, 'x') + ".";

@@ -7,6 +7,23 @@
 #include "dns/forward/upstream_message.h"
 
 namespace pharos::dns {
+namespace {
+
+// Offsets in the RDATA of an RRSIG record (RFC 4034 section 3.1).
+constexpr size_t kRrsigLabelsAt = 3, kRrsigSignerAt = 18;
+
+// nullopt for another type, and for malformed data.
+std::optional<Name> SignerOfRrsig(const Record& record) {
+  Name signer;
+  if (record.type != kTypeRrsig || record.rdata.size() <= kRrsigSignerAt ||
+      !signer.ReadUncompressed(Octets(record.rdata).subspan(kRrsigSignerAt))) {
+    return std::nullopt;
+  }
+  return signer;
+}
+
+}  // namespace
+
 bool IsInZones(const AnswerConfig& config, const Name& name) {
   return std::ranges::any_of(config.zones,
                              [&name](const Zone& zone) { return name.IsAtOrBelow(zone.name); });
@@ -29,7 +46,26 @@ std::optional<Name> FindOpenAlias(const AnswerConfig& config, const UpstreamQues
   return end->name;
 }
 
+std::vector<Record> WildcardProofs(const UpstreamAnswer& answer) {
+  std::vector<Name> zones;
+  for (const Record& record : answer.answer) {
+    const std::optional<Name> signer = SignerOfRrsig(record);
+    if (signer && record.rdata[kRrsigLabelsAt] < record.owner.CountLabels())
+      zones.push_back(*signer);
+  }
+  std::vector<Record> proofs;
+  for (const Record& record : answer.authority) {
+    const RrType type = RrsetType(record);
+    const auto is_in = [&record](const Name& zone) { return record.owner.IsAtOrBelow(zone); };
+    if ((type == kTypeNsec || type == kTypeNsec3) && std::ranges::any_of(zones, is_in)) {
+      proofs.push_back(record);
+    }
+  }
+  return proofs;
+}
+
 void JoinAnswers(const UpstreamAnswer& rest, UpstreamAnswer& chain) {
+  chain.authority = WildcardProofs(chain);
   chain.rcode = rest.rcode;
   chain.authentic_data = chain.authentic_data && rest.authentic_data;
   chain.authoritative = false;
@@ -40,7 +76,7 @@ void JoinAnswers(const UpstreamAnswer& rest, UpstreamAnswer& chain) {
     chain.error_text = rest.error_text;
   }
   chain.answer.insert(chain.answer.end(), rest.answer.begin(), rest.answer.end());
-  chain.authority = rest.authority;
+  chain.authority.insert(chain.authority.begin(), rest.authority.begin(), rest.authority.end());
   chain.additional = rest.additional;
 }
 

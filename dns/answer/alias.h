@@ -5,6 +5,7 @@
 
 #include <cstddef>
 #include <optional>
+#include <vector>
 
 #include <array>
 #include "absl/functional/function_ref.h"
@@ -28,6 +29,10 @@ bool IsOpenAlias(const AnswerConfig& config, const Name& qname, const AliasEnd& 
 // nobody else to ask.
 std::optional<Name> FindOpenAlias(const AnswerConfig& config, const UpstreamQuestion& question,
                                   const UpstreamAnswer& answer);
+
+// The NSEC and NSEC3 records, with their signatures, of the zones whose wildcards have produced
+// records of the answer. A validator needs them wherever the chain ends (RFC 4035 section 3.1.3.3).
+std::vector<Record> WildcardProofs(const UpstreamAnswer& answer);
 
 // Adds what was answered about the name that `chain` ends at.
 void JoinAnswers(const UpstreamAnswer& rest, UpstreamAnswer& chain);

@@ -21,6 +21,7 @@
 #include "dns/wire/cookie.h"
 #include "dns/wire/name.h"
 #include "dns/wire/query.h"
+#include "dns/wire/rdata.h"
 #include "dns/wire/suffix_map.h"
 #include "registry/types.h"
 
@@ -79,6 +80,7 @@ struct AnswerConfig {
   std::vector<Zone> zones;  // The domain, then the alternative one if there is one.
   std::string datacenter;   // Lower case.
   std::string node_name;    // This agent's node, lower case.
+  IpAddress own_address;    // Where other machines reach this agent's DNS.
   // Where this agent is, and what that means for the order of instances.
   std::string region, zone_in_region;
   LocalityPreference locality = LocalityPreference::kOff;
@@ -130,6 +132,12 @@ struct AnswerConfig {
   bool SignsFor(const Query& query) const {
     return dnssec != nullptr && query.edns && query.edns->dnssec_ok;
   }
+  // Whether the query asks for records that only the signer makes. That needs no DO bit (RFC 3225
+  // section 3).
+  bool AsksForProof(const Query& query) const {
+    return dnssec != nullptr && (query.qtype == kTypeRrsig || query.qtype == kTypeNsec);
+  }
+  bool NeedsSigner(const Query& query) const { return SignsFor(query) || AsksForProof(query); }
   bool IsTransferred(const Name& zone) const {
     return transfer != nullptr && std::ranges::count(transferred_zones, zone) > 0;
   }

@@ -2,6 +2,7 @@
 
 #include <algorithm>
 #include <array>
+#include <iterator>
 
 #include "dns/answer/explain.h"
 #include "dns/answer/soa_record.h"
@@ -49,9 +50,11 @@ void ChainFollower::AddChain(Octets target_wire, uint32_t cname_ttl_s,
     reply_.must_truncate = true;
     return;
   }
-  // Who asks for the CNAME itself is not led on (RFC 1034 section 3.6.2).
-  if (reply_.query.qtype == RrType::kCname) return;
+  // Who asks for the CNAME itself is not led on (RFC 1034 section 3.6.2). NSEC and RRSIG records
+  // stand beside it (RFC 4035 section 2.5).
+  if (reply_.query.qtype == RrType::kCname || reply_.config.AsksForProof(reply_.query)) return;
   Follow(*target, reply_.writer.last_target_offset(), reply_.query.qtype, Section::kAnswer, ttl_s);
+  for (const Record& record : wildcard_proofs_) AddProof(record);
 }
 
 void ChainFollower::Follow(Name target, uint16_t target_offset, RrType type, Section section,
@@ -74,7 +77,10 @@ void ChainFollower::Follow(Name target, uint16_t target_offset, RrType type, Sec
       target_offset = 0;
       continue;
     }
-    if (IsElsewhere(question)) return FollowElsewhere(target, target_offset, type, section, ttl_s);
+    // The steps below add no SRV records.
+    if (type == RrType::kSrv || IsElsewhere(question)) {
+      return FollowElsewhere(target, target_offset, type, section, ttl_s);
+    }
 
     const NameParts owner{{}, target.wire(), 0, target_offset};
     std::optional<Candidates> candidates;
@@ -238,6 +244,8 @@ std::optional<Name> ChainFollower::FollowOutside(const Name& target, uint16_t ta
   if (!AddFollowed(target, target_offset, records, type, section, ttl_s)) return std::nullopt;
   if (section == Section::kAnswer && !back && (answer.rcode == Rcode::kNxDomain || wants_proofs)) {
     EndChainWith(answer);
+  } else if (wants_proofs) {
+    std::ranges::move(WildcardProofs(answer), std::back_inserter(wildcard_proofs_));
   }
   return back;
 }
@@ -356,11 +364,14 @@ void ChainFollower::EndChainWithProofs(const UpstreamAnswer& answer) {
   if (answer.rcode == Rcode::kNxDomain) reply_.chain_end = answer.rcode;
   for (const Record& record : answer.authority) {
     const RrType type = RrsetType(record);
-    if (type != RrType::kSoa && type != kTypeNsec && type != kTypeNsec3) continue;
-    if (!reply_.writer.AddRecord(Section::kAuthority, record.type, {{}, record.owner.wire()},
-                                 record.ttl_s, record.rdata)) {
-      reply_.must_truncate = true;
-    }
+    if (type == RrType::kSoa || type == kTypeNsec || type == kTypeNsec3) AddProof(record);
+  }
+}
+
+void ChainFollower::AddProof(const Record& record) {
+  if (!reply_.writer.AddRecord(Section::kAuthority, record.type, {{}, record.owner.wire()},
+                               record.ttl_s, record.rdata)) {
+    reply_.must_truncate = true;
   }
 }
 

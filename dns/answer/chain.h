@@ -5,6 +5,7 @@
 #include <cstdint>
 #include <optional>
 #include <span>
+#include <vector>
 
 #include "dns/answer/alias.h"
 #include "dns/answer/candidates.h"
@@ -49,6 +50,7 @@ class ChainFollower {
     return reply_.config.SignsFor(reply_.query) && section == Section::kAnswer;
   }
   void EndChainWithProofs(const UpstreamAnswer& answer);
+  void AddProof(const Record& record);
   // SERVFAIL in both profiles: the name at the end may have records, but cannot be looked up.
   void FailChain();
   Rcode RcodeAtEnd(const NameQuestion& name, const std::optional<Candidates>& candidates) const;
@@ -57,6 +59,8 @@ class ChainFollower {
   PendingReply& reply_;
   CandidateFinder finder_;
   size_t followed_ = 0;  // Names that were answered elsewhere.
+  // Of external CNAMEs that lead back to our zones. They are added after the last answer.
+  std::vector<Record> wildcard_proofs_;
 };
 
 }  // namespace pharos::dns

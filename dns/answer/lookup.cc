@@ -11,6 +11,31 @@ namespace {
 
 constexpr uint16_t kFamilyV4 = 1, kFamilyV6 = 2;  // IANA Address Family Numbers.
 
+bool MayHaveTagsBelow(const Lookup& lookup) {
+  const NameQuestion& question = lookup.question;
+  const AnswerContext& context = lookup.context;
+  // `_<tag>` is above `_<service>._<tag>`.
+  if (question.tag.empty() && !question.name.starts_with('_')) return false;
+  // The tags of all datacenters count, and no part says which there are.
+  if (!lookup.KnowsDatacenter()) return lookup.IsOtherDatacenter(question.datacenter);
+  if (question.tag.empty()) {
+    return context.parts != nullptr || lookup.snapshot.HasTag(question.name.substr(1));
+  }
+  const registry::ServiceEntry* const service = lookup.snapshot.FindService(question.name);
+  return service != nullptr && service->HasTagBelow(question.tag) &&
+         (context.viewer == nullptr ||
+          context.viewer->May(acl::Resource::kService, acl::Level::kRead, question.name));
+}
+
+bool MayHaveQueriesBelow(const registry::Snapshot& queries, std::string_view name) {
+  // A template matches the beginning of a name, whatever labels follow.
+  if (queries.has_query_templates() || queries.HasQueryBelow(name)) return true;
+  // The form `_<name>._<anything>`.
+  const size_t dot = name.rfind('.');
+  return dot != std::string_view::npos && name.substr(dot).starts_with("._") &&
+         queries.HasQueryBelow(name.substr(0, dot));
+}
+
 }  // namespace
 
 bool Lookup::KnowsDatacenter() const {
@@ -31,6 +56,15 @@ bool Lookup::IsOtherDatacenter(std::string_view name) const {
   if (context.others == nullptr || name.empty()) return false;
   return context.others->catalogs.Find(name) != nullptr ||
          (config.any_datacenter && name == kAnyDatacenter);
+}
+
+bool Lookup::MayHaveNamesBelow() const {
+  const auto is_below = [this](const Zone& zone) { return zone.name.IsAtOrBelow(query.qname); };
+  if (std::ranges::any_of(config.zones, is_below)) return true;
+  if (question.form == NameForm::kService) return MayHaveTagsBelow(*this);
+  return question.form == NameForm::kPreparedQuery && KnowsDatacenter() &&
+         MayHaveQueriesBelow(context.query_snapshot != nullptr ? *context.query_snapshot : snapshot,
+                             question.name);
 }
 
 IpAddress Lookup::ClientAddress() const {

@@ -24,6 +24,8 @@ struct Lookup {
   // Whether a datacenter that is not in the list certainly does not exist.
   bool KnowsAllDatacenters() const;
   bool IsOtherDatacenter(std::string_view name) const;
+  // For a name that has no records: whether one below it may have some.
+  bool MayHaveNamesBelow() const;
 
   // The data of the EDNS option; empty if the query has none.
   Octets ClientSubnet() const { return query.edns ? query.edns->client_subnet : Octets(); }

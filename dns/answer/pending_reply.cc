@@ -42,6 +42,8 @@ Handled PendingReply::Negative(Rcode rcode) {
   // NXDOMAIN is final: clients try no other server, and resolvers cache it.
   if (rcode == Rcode::kNxDomain) {
     if (const std::optional<ExtendedError> doubt = parts.DoubtAboutDenial()) return Fail(*doubt);
+    // A signed one also denies all names below (RFC 8020, RFC 8198).
+    if (config.SignsFor(query) && MayHaveNamesBelow()) rcode = Rcode::kNoError;
   }
   AddSoa(Section::kAuthority);
   return FinishWith(rcode);

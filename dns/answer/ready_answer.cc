@@ -299,7 +299,10 @@ bool ReadyAnswers::Match(const Name& lower, ServiceLookup& lookup) const {
 [[gnu::flatten]] size_t ReadyAnswers::Answer(const Query& query, const ServiceLookup& lookup,
                                              const AnswerContext& context, MutableOctets reply) {
   const RrType type = query.qtype;
-  if (type >= RrType::kIxfr && type <= RrType::kAny) return 0;
+  if (type > RrType::kSrv &&
+      ((type >= RrType::kIxfr && type <= RrType::kAny) || context.config.AsksForProof(query))) {
+    return 0;
+  }
   const Freshness freshness = FreshnessOf(lookup, context);
   if (freshness != Freshness::kFresh && freshness != Freshness::kStale) return 0;
   const ExtendedError* const why = freshness == Freshness::kStale ? &kStaleCatalog : nullptr;

@@ -5,8 +5,10 @@
 #include <numeric>
 #include <optional>
 #include <span>
+#include <string>
 #include <vector>
 
+#include "absl/strings/escaping.h"
 #include "base/text.h"
 #include "dns/answer/chain.h"
 #include "dns/answer/explain.h"
@@ -15,6 +17,7 @@
 #include "dns/answer/service_answer.h"
 #include "dns/answer/soa_record.h"
 #include "dns/answer/srv_records.h"
+#include "dns/dnssec/signing_keys.h"
 #include "registry/records.h"
 
 namespace pharos::dns {
@@ -45,8 +48,61 @@ size_t ReadHexAddress(std::string_view digits, std::array<uint8_t, 16>& octets) 
   return digits.size() / 2;
 }
 
+// A resolver prefers the zone's NS records to those of the delegation (RFC 2181 section 5.4.1), and
+// the servers may not sign. So a signing agent names only itself, with a TTL that lets the resolver
+// return to the delegation at once.
+constexpr uint32_t kSignerTtlSeconds = 0;
+
+void AddSignerAsNameServer(PendingReply& reply, Section section) {
+  const Zone& zone = *reply.question.zone;
+  const Octets address = reply.config.own_address.octets();
+  const registry::NodeEntry* const entry = reply.snapshot.FindNode(reply.config.node_name);
+  const bool is_node =
+      entry != nullptr && IsHostLabel(reply.config.node_name) &&
+      1 + reply.config.node_name.size() + zone.node_suffix.size() <= kNameOctetsMax &&
+      AsText(AddressFor(entry->node->dns, RrType::kAny)) == AsText(address);
+  const std::string labels = registry::WireLabels(
+      is_node ? reply.config.node_name : absl::BytesToHexString(std::string(AsText(address))));
+  NameParts name{AsOctets(labels), (is_node ? zone.node_suffix : zone.addr_suffix).wire(), 0};
+  if (!reply.writer.AddNameRecord(section, RrType::kNs, reply.ZoneOwner(), kSignerTtlSeconds,
+                                  name)) {
+    reply.must_truncate = true;
+    return;
+  }
+  name.whole_offset = reply.writer.last_target_offset();
+  reply.writer.AddAddress(Section::kAdditional, name, address, reply.config.node_ttl_s);
+}
+
+// `ns.<zone>` may be the name in the delegation, so it is the signing agent too.
+Handled AnswerSignerAddress(PendingReply& reply) {
+  const IpAddress& address = reply.config.own_address;
+  const RrType type = address.is_v4() ? RrType::kA : RrType::kAaaa;
+  if (reply.query.qtype != type && reply.query.qtype != RrType::kAny) {
+    return reply.Negative(Rcode::kNoError);
+  }
+  reply.must_truncate = !reply.writer.AddAddress(Section::kAnswer, reply.writer.QnameOwner(),
+                                                 address.octets(), kSignerTtlSeconds);
+  return reply.Positive();
+}
+
+// With or without the DO bit (RFC 3225 section 3).
+Handled AnswerDnskeys(PendingReply& reply) {
+  const SigningKeys& keys = *reply.config.dnssec;
+  if (keys.dnskeys.empty()) {
+    return reply.Refuse(Rcode::kServFail, {InfoCode::kNotReady, keys.problem});
+  }
+  for (const std::string& dnskey : keys.dnskeys) {
+    if (!reply.writer.AddRecord(Section::kAnswer, kTypeDnskey, reply.writer.QnameOwner(),
+                                kDnskeyTtlSeconds, AsOctets(dnskey))) {
+      reply.must_truncate = true;
+    }
+  }
+  return reply.Positive();
+}
+
 // Up to three servers (or more, see above), at random; their addresses go to additional.
 void AddNameServers(PendingReply& reply, Section section) {
+  if (reply.config.dnssec != nullptr) return AddSignerAsNameServer(reply, section);
   const registry::ServiceEntry* servers = reply.snapshot.FindService(kServerService);
   if (servers == nullptr) return;
   const registry::Selection& everyone = servers->all.everyone;
@@ -132,6 +188,9 @@ void AddReverseSoa(PendingReply& reply, const ReverseName& reverse) {
 }  // namespace
 
 Handled AnswerApex(PendingReply& reply) {
+  if (reply.query.qtype == kTypeDnskey && reply.config.dnssec != nullptr) {
+    return AnswerDnskeys(reply);
+  }
   switch (reply.query.qtype) {
     case RrType::kSoa:
       reply.AddSoa(Section::kAnswer);
@@ -147,6 +206,7 @@ Handled AnswerApex(PendingReply& reply) {
 
 // The SOA's MNAME resolves to the servers, so that tools which ask it find somebody there.
 Handled AnswerNameServer(PendingReply& reply) {
+  if (reply.config.dnssec != nullptr) return AnswerSignerAddress(reply);
   const registry::ServiceEntry* servers = reply.snapshot.FindService(kServerService);
   if (servers == nullptr) return reply.Negative(Rcode::kNoError);
   return AnswerServiceAddresses(reply, {.instances = registry::InstanceList(servers->instances),
@@ -168,17 +228,19 @@ Handled AnswerNode(PendingReply& reply) {
   const uint32_t ttl_s = reply.config.node_ttl_s;
   const bool addresses = reply.query.qtype == RrType::kA || reply.query.qtype == RrType::kAaaa ||
                          reply.query.qtype == RrType::kAny;
-  if (addresses) {
+  const bool has_cname = KindFor(node.dns, reply.query.qtype) == registry::AddressKind::kName;
+  // A signed denial of any type would deny the CNAME too.
+  if (addresses || (has_cname && reply.config.NeedsSigner(reply.query) &&
+                    (reply.query.qtype != RrType::kTxt || node.meta.empty()))) {
     const Octets address = AddressFor(node.dns, reply.query.qtype);
     if (!address.empty()) {
       reply.writer.AddAddress(Section::kAnswer, reply.writer.QnameOwner(), address, ttl_s);
-    } else if (KindFor(node.dns, reply.query.qtype) == registry::AddressKind::kName) {
+    } else if (has_cname) {
       ChainFollower(reply).AddChain(AsOctets(node.dns.name_wire), ttl_s, std::nullopt);
     }
   }
   // ANY may leave records out (RFC 8482), and beside a CNAME there is nothing (RFC 2181
   // section 10.1).
-  const bool has_cname = KindFor(node.dns, reply.query.qtype) == registry::AddressKind::kName;
   if (reply.query.qtype == RrType::kTxt || (reply.query.qtype == RrType::kAny && !has_cname)) {
     AddNodeMeta(reply, Section::kAnswer, node, reply.writer.QnameOwner(), ttl_s);
   }

@@ -17,7 +17,7 @@ std::optional<Rcode> NegativeRcode(const Query& like, const Name& name, RrType t
                                    const AnswerContext& context) {
   DerivedQuery derived(like, name, type);
   // A small reply is enough.
-  derived.query.edns.reset();
+  derived.query.edns.emplace().dnssec_ok = true;
   AnswerContext probe = context;
   probe.transport = Transport::kUdp;
   probe.may_resolve = false;
@@ -29,6 +29,12 @@ std::optional<Rcode> NegativeRcode(const Query& like, const Name& name, RrType t
   if (rcode == Rcode::kNxDomain || (rcode == Rcode::kNoError && (flags & kFlagTc) == 0))
     return rcode;
   return std::nullopt;
+}
+
+// In Consul's profile, `_<service>._<tag>` without `.service` exists only for SRV.
+bool MayExistForSrv(const Query& like, const Name& name, const AnswerContext& context) {
+  return !context.config.standard && like.qtype != RrType::kSrv && name.wire()[1] == '_' &&
+         NegativeRcode(like, name, RrType::kSrv, context) != Rcode::kNxDomain;
 }
 
 Name FirstMissingName(const Query& like, Name missing, const Name& zone,

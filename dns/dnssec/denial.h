@@ -9,9 +9,12 @@
 namespace pharos::dns {
 
 // NXDOMAIN or NOERROR if the client of `like` would get that and no records for this name and
-// type. nullopt if it would get records, or the agent cannot tell at once.
+// type, with the DO bit. nullopt if it would get records, or the agent cannot tell at once.
 std::optional<Rcode> NegativeRcode(const Query& like, const Name& name, RrType type,
                                    const AnswerContext& context);
+
+// For a name that got NXDOMAIN for the type of `like`: whether it may exist for another type.
+bool MayExistForSrv(const Query& like, const Name& name, const AnswerContext& context);
 
 // For a name below `zone` that does not exist: the first missing name on the way down to it from
 // the closest name that exists (the "next closer name" of RFC 5155 section 1.3).

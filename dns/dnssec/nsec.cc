@@ -62,9 +62,15 @@ Name AfterSubtree(Name name, const Name& zone) {
   return zone;
 }
 
+Name JustAfter(const Name& name, const Name& zone) {
+  const bool can_have_child = name.size() + 2 <= kNameOctetsMax;
+  return can_have_child ? Prepend({"\0", 1}, name) : AfterSubtree(name, zone);
+}
+
 }  // namespace
 
-Nsec::Nsec(const Name& owner, const Name& next, RrType absent, const Name& zone) : owner_(owner) {
+Nsec::Nsec(const Name& owner, const Name& next, RrType absent, bool lists_cname, const Name& zone)
+    : owner_(owner) {
   const auto bits = [](auto... types) {
     return ((uint64_t{1} << (63 - static_cast<uint16_t>(types))) | ...);
   };
@@ -72,8 +78,11 @@ Nsec::Nsec(const Name& owner, const Name& next, RrType absent, const Name& zone)
   if (absent <= kTypeDnskey) types &= ~bits(absent);
   types |= bits(kTypeRrsig, kTypeNsec);
   const bool is_apex = owner.size() == zone.size();
-  if (is_apex)
-    types |= bits(RrType::kSoa, kTypeDnskey) | (absent == RrType::kNs ? 0 : bits(RrType::kNs));
+  if (is_apex) {
+    types |= bits(RrType::kNs, RrType::kSoa, kTypeDnskey);
+  } else if (lists_cname) {
+    types |= bits(RrType::kCname);
+  }
   // One window, without trailing zero bytes (RFC 4034 section 4.1.2).
   const size_t bytes = is_apex ? kBitmapBytes : kBitmapBytes - 1;
   uint8_t* at = Put16(PutBytes(rdata_.data(), next.wire()), static_cast<uint16_t>(bytes));
@@ -82,12 +91,17 @@ Nsec::Nsec(const Name& owner, const Name& next, RrType absent, const Name& zone)
 }
 
 Nsec Nsec::WithoutType(const Name& name, RrType type, const Name& zone) {
-  const bool can_have_child = name.size() + 2 <= kNameOctetsMax;
-  return {name, can_have_child ? Prepend({"\0", 1}, name) : AfterSubtree(name, zone), type, zone};
+  return {name, JustAfter(name, zone), type, false, zone};
+}
+
+Nsec Nsec::At(const Name& name, bool is_alias, const Name& zone) {
+  return {name, JustAfter(name, zone), RrType::kAny, is_alias, zone};
 }
 
 Nsec Nsec::Covering(const Name& name, const Name& zone) {
-  return {JustBefore(name), AfterSubtree(name, zone), RrType::kAny, zone};
+  const Name owner = JustBefore(name);
+  // Only the parent is a real name, which may be an alias.
+  return {owner, AfterSubtree(name, zone), RrType::kAny, name.IsAtOrBelow(owner), zone};
 }
 
 Name WildcardBelow(const Name& name) { return Prepend("*", name); }

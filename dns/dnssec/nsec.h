@@ -18,6 +18,8 @@ class Nsec {
   // Proves that `name` has no records of `type`. It lists every other type that a name can have
   // here.
   static Nsec WithoutType(const Name& name, RrType type, const Name& zone);
+  // The record for a query that asks for it. It lists all those types, and CNAME if `is_alias`.
+  static Nsec At(const Name& name, bool is_alias, const Name& zone);
   // Proves that neither `name` nor any name below it exists. `name` is below `zone`.
   static Nsec Covering(const Name& name, const Name& zone);
 
@@ -27,7 +29,7 @@ class Nsec {
  private:
   static constexpr size_t kBitmapBytes = 7;  // Up to DNSKEY.
 
-  Nsec(const Name& owner, const Name& next, RrType absent, const Name& zone);
+  Nsec(const Name& owner, const Name& next, RrType absent, bool lists_cname, const Name& zone);
 
   Name owner_;
   size_t size_ = 0;

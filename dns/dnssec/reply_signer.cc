@@ -66,14 +66,20 @@ class ReplySigner::Rewrite {
     flags_ &= static_cast<uint16_t>(~kFlagTc);
     const bool is_apex = qname_.size() == zone_.name.size();
     std::span<const RecordPlace> answers = InSection(Section::kAnswer);
+    if (answers.empty() && rcode() == Rcode::kNxDomain &&
+        MayExistForSrv(query_, qname_, context_)) {
+      SetRcode(Rcode::kNoError);
+    }
     // Unsigned replies have SOA records below the apex, which validators reject.
     if (!is_apex && !answers.empty() && answers[0].type == RrType::kSoa) answers = {};
 
     if (is_apex && query_.qtype == kTypeDnskey) {
       AddDnskeys(dnskey_signatures);
-    } else if (query_.qtype == kTypeNsec && rcode() == Rcode::kNoError) {
-      AddNsec(Section::kAnswer, Nsec::WithoutType(qname_, RrType::kAny, zone_.name), zone_,
-              SignatureKind::kExistingName);
+    } else if (rcode() == Rcode::kNoError && (context_.config.AsksForProof(query_) ||
+                                              (query_.qtype == RrType::kAny && answers.empty()))) {
+      // A denial of ANY would be cached for every type.
+      if (is_apex && query_.qtype == kTypeRrsig) AddApexSignatures(dnskey_signatures);
+      AnswerWithNsec(!answers.empty() && answers[0].type == RrType::kCname);
     } else if (answers.empty()) {
       AddDenial(qname_, zone_);
     } else {
@@ -86,6 +92,9 @@ class ReplySigner::Rewrite {
 
  private:
   Rcode rcode() const { return static_cast<Rcode>(flags_ & 0x0f); }
+  void SetRcode(Rcode rcode) {
+    flags_ = static_cast<uint16_t>((flags_ & ~0x0f) | static_cast<uint16_t>(rcode));
+  }
   uint16_t& CountOf(Section section) { return counts_[static_cast<size_t>(section)]; }
 
   std::span<const RecordPlace> InSection(Section section) const {
@@ -174,8 +183,11 @@ class ReplySigner::Rewrite {
       AddRrsig(Section::kAnswer, first.owner, first.ttl_s(), signature, *rrset.zone);
       if (lacks_signature_) return;
     }
-    if (!InSection(Section::kAuthority).empty() || answers.back().type == RrType::kCname) {
-      EndChain(answers.back());
+    // An external CNAME is followed by its own signatures.
+    const auto last = std::find_if(answers.rbegin(), answers.rend() - 1,
+                                   [](const RecordPlace& each) { return each.type != kTypeRrsig; });
+    if (!InSection(Section::kAuthority).empty() || last->type == RrType::kCname) {
+      EndChain(*last);
     } else if (!is_cut && out_.ok()) {
       AddAdditional(out_.offset() - answers.back().end(), answers.back().end());
     }
@@ -192,10 +204,10 @@ class ReplySigner::Rewrite {
       const Name target = NameAt(last.rdata_at());
       if (const Zone* const zone = FindZone(target, context_.config)) {
         const std::optional<Rcode> denied = NegativeRcode(query_, target, query_.qtype, context_);
-        flags_ = static_cast<uint16_t>((flags_ & ~0x0f) |
-                                       static_cast<uint16_t>(denied.value_or(Rcode::kNoError)));
+        const bool is_missing =
+            denied == Rcode::kNxDomain && !MayExistForSrv(query_, target, context_);
+        SetRcode(is_missing ? Rcode::kNxDomain : Rcode::kNoError);
         if (denied) AddDenial(target, *zone);
-        return;
       }
     }
     for (const RecordPlace& record : InSection(Section::kAuthority)) {
@@ -299,9 +311,32 @@ class ReplySigner::Rewrite {
     for (const std::string& dnskey : context_.config.dnssec->dnskeys) {
       AddRecord(Section::kAnswer, qname_, kTypeDnskey, kDnskeyTtlSeconds, AsOctets(dnskey));
     }
+    AddDnskeySignatures(signatures);
+  }
+
+  void AddDnskeySignatures(const SigningKeys::ZoneSignatures& signatures) {
     for (const std::string& rrsig : signatures.rrsigs) {
       AddRecord(Section::kAnswer, qname_, kTypeRrsig, kDnskeyTtlSeconds, AsOctets(rrsig));
     }
+  }
+
+  void AddApexSignatures(const SigningKeys::ZoneSignatures& dnskey_signatures) {
+    SoaRdataBuffer soa;
+    AddSignature(Section::kAnswer, qname_, RrType::kSoa, WriteSoaRdata(zone_, context_, soa), zone_,
+                 SignatureKind::kExistingName);
+    AddDnskeySignatures(dnskey_signatures);
+  }
+
+  // Every name has this RRset, so it also answers queries for RRSIG and ANY, which may get a subset
+  // (RFC 8482 sections 4.1 and 7).
+  void AnswerWithNsec(bool is_alias) {
+    const Nsec nsec = Nsec::At(qname_, is_alias, zone_.name);
+    if (query_.qtype != kTypeRrsig) {
+      AddRecord(Section::kAnswer, qname_, kTypeNsec, context_.config.soa.minimum_s, nsec.rdata());
+      if (!context_.config.SignsFor(query_)) return;
+    }
+    AddSignature(Section::kAnswer, qname_, kTypeNsec, nsec.rdata(), zone_,
+                 SignatureKind::kExistingName);
   }
 
   // Proves the reply's NXDOMAIN or NODATA for `name`.
@@ -329,10 +364,15 @@ class ReplySigner::Rewrite {
   // Adds an RRset of one record, which has the negative TTL (RFC 9077), and its signature.
   void AddSigned(Section section, const Name& owner, RrType type, Octets rdata, const Zone& zone,
                  SignatureKind kind) {
-    const uint32_t ttl_s = context_.config.soa.minimum_s;
-    const size_t owner_at = out_.offset();
-    const size_t owner_bytes = AddRecord(section, owner, type, ttl_s, rdata);
+    AddRecord(section, owner, type, context_.config.soa.minimum_s, rdata);
+    AddSignature(section, owner, type, rdata, zone, kind);
+  }
+
+  // Adds only the signature.
+  void AddSignature(Section section, const Name& owner, RrType type, Octets rdata, const Zone& zone,
+                    SignatureKind kind) {
     if (!out_.ok()) return;
+    const uint32_t ttl_s = context_.config.soa.minimum_s;
     RrsetHash hash(owner, type, ttl_s, zone.name);
     hash.Add(rdata);
     const Signature* const signature =
@@ -340,20 +380,17 @@ class ReplySigner::Rewrite {
           if (!may_sign_(kind, false)) return std::nullopt;
           return Rrset{owner, type, ttl_s, {AsText(rdata)}};
         });
-    AddRrsig(section, reply_.subspan(owner_at, owner_bytes), ttl_s, signature, zone);
+    WriteOwner(owner);
+    AddRrsig(section, {}, ttl_s, signature, zone);
   }
 
-  // Returns how many bytes the owner takes.
-  size_t AddRecord(Section section, const Name& owner, RrType type, uint32_t ttl_s, Octets rdata) {
-    const size_t owner_at = out_.offset();
+  void AddRecord(Section section, const Name& owner, RrType type, uint32_t ttl_s, Octets rdata) {
     WriteOwner(owner);
-    const size_t owner_bytes = out_.offset() - owner_at;
     WriteFixed(section, type, ttl_s, rdata.size());
     out_.Append(rdata);
-    return owner_bytes;
   }
 
-  // `owner` is as the signed records have it, possibly compressed.
+  // `owner` is as the signed records have it, possibly compressed; empty if it is written already.
   void AddRrsig(Section section, Octets owner, uint32_t ttl_s, const Signature* signature,
                 const Zone& zone) {
     if (signature == nullptr) {
@@ -400,7 +437,8 @@ class ReplySigner::Rewrite {
   size_t Finish() {
     uint8_t* const header = reply_.data();
     Put16(header + 2, flags_);
-    Put16(Put16(Put16(header + 6, counts_[0]), counts_[1]), static_cast<uint16_t>(counts_[2] + 1));
+    Put16(Put16(Put16(header + 6, counts_[0]), counts_[1]),
+          static_cast<uint16_t>(counts_[2] + (opt_.empty() ? 0 : 1)));
     std::ranges::copy(opt_, header + out_.offset());
     return out_.offset() + opt_.size();
   }
@@ -433,6 +471,7 @@ std::optional<size_t> ReplySigner::Sign(const Query& query, const AnswerContext&
   const auto rcode = static_cast<Rcode>(reply[3] & 0x0f);
   const Zone* const zone = FindZone(query.qname, context.config);
   if (zone == nullptr || (rcode != Rcode::kNoError && rcode != Rcode::kNxDomain)) return bytes;
+  if (rcode == Rcode::kNxDomain && !context.config.SignsFor(query)) return bytes;
 
   const SigningKeys& keys = *context.config.dnssec;
   const auto signatures =

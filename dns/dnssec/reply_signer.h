@@ -30,9 +30,9 @@ class ReplySigner {
   // Call it with every configuration, before a context has it.
   void SetConfig(const AnswerConfig& config);
 
-  // The reply is the first `bytes` of `reply`, and `context.config.SignsFor(query)` holds. Returns
-  // the new length. Without a usable key, the reply becomes SERVFAIL. nullopt if a signature that
-  // it needs was not made; `reply` then holds no message.
+  // The reply is the first `bytes` of `reply`, and `context.config.NeedsSigner(query)` holds.
+  // Returns the new length. Without a usable key, the reply becomes SERVFAIL. nullopt if a
+  // signature that it needs was not made; `reply` then holds no message.
   std::optional<size_t> Sign(const Query& query, const AnswerContext& context, MutableOctets reply,
                              size_t bytes, MaySign may_sign);
 

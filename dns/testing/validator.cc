@@ -96,7 +96,7 @@ std::string CheckDenial(const ldns_pkt* packet, const Name& name, ldns_rr_type t
       const ldns_rdf* const types = ldns_nsec_get_bitmap(nsec);
       if (NameOf(ldns_rr_owner(nsec)) == name &&
           !ldns_nsec_bitmap_covers_type(types, LDNS_RR_TYPE_CNAME) &&
-          (type == LDNS_RR_TYPE_RRSIG || !ldns_nsec_bitmap_covers_type(types, type))) {
+          !ldns_nsec_bitmap_covers_type(types, type)) {
         return {};
       }
     }

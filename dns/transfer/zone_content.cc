@@ -21,6 +21,7 @@ AnswerConfig ForZone(AnswerConfig config, const ZoneOptions& options) {
   config.zones.resize(1);
   if (!options.nodes) config.zones.front().node_suffix = Name();
   config.transfer = nullptr;
+  config.dnssec = nullptr;
   config.locality = LocalityPreference::kOff;
   config.round_trips = nullptr;
   config.standard = true;

@@ -1,5 +1,6 @@
 """Five validators in front of an agent that signs, and what its clients without DO see."""
 import collections
+import json
 import socket
 import unittest
 
@@ -21,7 +22,8 @@ class SignedOutside(behind.Resolver):
     def arguments(self, config_path):
         (self.folder / "zone").write_text(
             "$TTL 60\n@ SOA ns hostmaster 1 60 60 600 60\n@ NS ns\nns A 192.0.2.53\ndb A 192.0.2.1\ndb A 192.0.2.2\n"
-            "www CNAME db\n*.wild A 192.0.2.3\nold DNAME new\ndb.new A 192.0.2.4\nback CNAME web.service.consul.\n")
+            "www CNAME db\n*.wild A 192.0.2.3\nold DNAME new\ndb.new A 192.0.2.4\nback CNAME web.service.consul.\n"
+            "*.in CNAME web.service.consul.\ngone CNAME gone.service.consul.\n")
         return ["-c", config_path]
 
     def config(self):
@@ -54,7 +56,8 @@ def anchors_of(agent):
 class ConsulProfile(unittest.TestCase):
     dns_config = {}
     # A resolver that has cached a service's CNAME applies it to SRV too, so `srv` is asked for nothing else.
-    external = {"db": "db", "srv": "db", "www": "www", "wild": "x.wild", "moved": "db.old", "nowhere": "missing"}
+    external = {"db": "db", "srv": "db", "www": "www", "wild": "x.wild", "moved": "db.old", "nowhere": "missing",
+                "back": "back", "wildback": "x.in", "gone-back": "gone"}
 
     @classmethod
     def setUpClass(cls):
@@ -82,6 +85,11 @@ class ConsulProfile(unittest.TestCase):
     def test_the_alternative_domain(self):
         self.check(validators.forms("dc1", "agent-1", "sd.test-domain")[::4])
 
+    def test_a_nodes_cname_answers_for_every_type(self):
+        self.agent.ask("PUT", "catalog/register", {"Node": "hosted", "Address": "web.service.consul"})
+        until(lambda: self.agent.addresses("hosted.node.consul"), "the node is registered")
+        self.check([("hosted.node.consul", "SRV", DATA), ("hosted.node.consul", "MX", NODATA), ("hosted.node.consul", "CNAME", DATA)])
+
     def test_cnames_within_the_zone(self):
         self.check([("alias.service.consul", "A", DATA), ("alias.service.consul", "AAAA", NODATA),
                     ("alias.service.consul", "CNAME", DATA), ("dangling.service.consul", "A", NXDOMAIN)])
@@ -94,6 +102,38 @@ class ConsulProfile(unittest.TestCase):
                    without=validators.Delv)
         # dnsmasq 2.90 rejects the unsigned CNAME that a DNAME stands for.
         self.check([("moved.service.consul", "A", DATA)], without=(validators.Delv, validators.Dnsmasq))
+
+    def test_cnames_that_leave_the_zone_and_return(self):
+        self.check([*((f"{name}.service.consul", *rest) for name in ("back", "wildback") for rest in (("A", DATA), ("AAAA", NODATA))),
+                    ("gone-back.service.consul", "A", NXDOMAIN)], without=validators.Delv)
+
+    def test_the_types_of_dnssec_can_be_asked_for(self):
+        for name in "consul", "sd.test-domain", "web.service.consul", "service.consul", "dangling.service.consul", "db.service.consul":
+            for options in ("+noedns",), ("+edns",), ("+tcp",), ("+dnssec",):
+                with self.subTest(name=name, options=options):
+                    signature = ["RRSIG"] * ("+dnssec" in options)
+                    self.assertEqual(self.agent.dig(name, "NSEC", *options).types("answer"), ["NSEC", *signature])
+                    self.assertEqual(set(self.agent.dig(name, "RRSIG", *options).types("answer")), {"RRSIG"})
+                    if "service" not in name:
+                        self.assertEqual(self.agent.dig(name, "DNSKEY", *options).types("answer"), ["DNSKEY", "DNSKEY", *signature])
+        self.check([("six.service.consul", "NSEC", DATA), ("consul", "NSEC", DATA), ("none.service.consul", "NSEC", NXDOMAIN)])
+        for validator in self.validators:
+            # BIND resolves no query for RRSIG, in any zone.
+            if not isinstance(validator, (validators.Delv, validators.Bind)):
+                self.assertEqual(support.dig(validator.port, "service.dc1.dc.consul", "RRSIG", "+dnssec").types("answer"), ["RRSIG"])
+
+    def test_a_denial_hides_no_name_below_it(self):
+        self.agent.register("tagged", "10.0.0.8", ID="down", Tags=["eu"], Check={"TTL": "1h"})
+        self.agent.register("tagged", "10.0.0.9", ID="up", Tags=["west.eu"])
+        template = {"Name": "geo-", "Template": {"Type": "name_prefix_match", "Regexp": "^geo-([^.]+)"}, "Service": {"Service": "${match(1)}"}}
+        self.addCleanup(self.agent.ask, "DELETE", "query/" + json.loads(self.agent.ask("POST", "query", template).text)["ID"])
+        until(lambda: self.agent.addresses("west.eu.tagged.service.consul") and self.agent.addresses("geo-web.query.consul"), "both exist")
+        self.check([("eu.tagged.service.consul", "A", NODATA), ("east.eu.tagged.service.consul", "A", NXDOMAIN),
+                    ("west.eu.tagged.service.consul", "A", DATA), ("eu.query.consul", "A", NODATA),
+                    ("geo-none.eu.query.consul", "A", NODATA), ("geo-web.eu.query.consul", "A", DATA),
+                    ("_web._tcp.consul", "AAAA", NODATA), ("_web._tcp.consul", "SRV", DATA), ("_none._tcp.consul", "A", NXDOMAIN)])
+        for name in "eu.tagged.service.consul", "eu.query.consul":
+            self.assertEqual(self.agent.dig(name).status, "NXDOMAIN")
 
     def test_a_denial_hides_neither_a_neighbor_nor_another_type(self):
         self.check([("api1.service.consul", "A", NXDOMAIN), ("six.service.consul", "TXT", NODATA)])
@@ -126,7 +166,7 @@ class OneAgent(unittest.TestCase):
 
     def test_answers_without_do_do_not_change(self):
         questions = [("six.service.consul", "AAAA"), ("six.service.consul", "SRV"), ("missing.service.consul", "A"),
-                     ("dangling.service.consul", "A"), ("consul", "DNSKEY"), ("consul", "NSEC"), ("service.consul", "SOA")]
+                     ("dangling.service.consul", "A"), ("web.service.consul", "DNSKEY"), ("consul", "ANY"), ("service.consul", "SOA")]
 
         def answers():
             return [(reply.status, reply.flags, reply.answer, reply.types("authority"), reply.additional)

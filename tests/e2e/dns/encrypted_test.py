@@ -16,7 +16,7 @@ from tests.support import dnssec, secondaries, until, upstream, wire
 from tests.support.encrypted_dns import SECONDS, WEB, WEB_ADDRESS, EncryptedDnsTest, addresses_in
 
 PADDED = wire.opt(options=wire.option(wire.PADDING, bytes(20)))
-RRSIG = 46
+RRSIG, DNSKEY = 46, 48
 TRANSFERS = {"zone_transfer": {"keys": [secondaries.KEY_TEXT]}}
 
 
@@ -66,6 +66,19 @@ class Answers(EncryptedDnsTest):
             self.assertEqual(wire.rcode(allowed.ask(wire.query("example.com"))), wire.NXDOMAIN)
         self.assertEqual(self.agent.metric('pharos_dns_tcp_closed_total{reason="client cap"}'), 2)
 
+    def test_the_unreported_client_of_a_trusted_proxy_is_a_stranger(self):
+        agent = self.start_with_recursor(dns_config={"trusted_proxies": ["127.0.0.2"], "zone_transfer": {"allow": ["127.0.0.0/8"]}})
+        for _, _, connect in self.both():
+            self.assertEqual(wire.rcode(connect(source="127.0.0.3").ask(wire.query("example.com"))), wire.NXDOMAIN)
+            proxy = connect(source="127.0.0.2")
+            self.assertEqual(wire.rcode(proxy.ask(wire.query("example.com"))), wire.REFUSED)
+            self.assert_resolves(proxy)
+        transfer = wire.header() + wire.name("consul") + struct.pack("!HH", 252, 1)
+        until(lambda: wire.rcode(self.dot(source="127.0.0.3").ask(transfer)) == wire.NOERROR, "another address gets the zone")
+        self.assertEqual(wire.rcode(self.dot(source="127.0.0.2").ask(transfer)), wire.REFUSED)
+        for transport in "+notcp", "+tcp":
+            self.assertEqual(agent.dig("example.com", "A", "-b", "127.0.0.2", transport).status, "NXDOMAIN")
+
     def test_only_a_padded_and_encrypted_query_gets_padding(self):
         agent = self.start_with_recursor()
         for transport, _, connect in self.both():
@@ -91,6 +104,12 @@ class Answers(EncryptedDnsTest):
             leaving.socket.close()
             self.outside.hold.set()
             self.assertEqual(wire.Head(connection.receive()).ident, 1)
+
+    def test_dnskey_needs_no_do_bit(self):
+        dnssec.wait_for_keys(self.start(dns_config=dnssec.SIGNS))
+        query = wire.header() + wire.name("consul") + struct.pack("!HH", DNSKEY, 1)
+        for _, _, connect in self.both():
+            self.assertEqual([rtype for _, rtype, *_ in wire.records(connect().ask(query))], [DNSKEY, DNSKEY])
 
     def test_a_signed_answer_is_padded_too(self):
         dnssec.wait_for_keys(self.start(mode="server", dns_config=dnssec.SIGNS))
