@@ -1,65 +1,42 @@
 #include "agent/local/catalog_sync.h"
 
 #include <algorithm>
-#include <optional>
+#include <set>
 
 #include "absl/strings/str_format.h"
 #include "agent/local/registration.h"
 #include "base/log.h"
-#include "cluster/compat/log_version.h"
 #include "cluster/members/node_claims.h"
-#include "cluster/raft/state_full.h"
-#include "cluster/raft/state_size.h"
 #include "registry/records.h"
-#include "registry/remote_catalogs.h"
+#include "registry/topic.h"
 
 namespace pharos::agent {
 namespace {
 
 // In full, however nothing seems to have changed: what others did to our entries is undone.
 constexpr absl::Duration kSyncInterval = absl::Minutes(1);
-constexpr absl::Duration kRetryMin = absl::Seconds(1);
-constexpr absl::Duration kRetryMax = absl::Minutes(1);
-// Requests wait for the comparison that follows a refusal for lack of room, so it does not back
-// off.
-constexpr absl::Duration kSyncAfterRefusal = absl::Milliseconds(100);
+// Nothing announces that acl.down_policy has ceased to apply. And the snapshot of the last step
+// keeps what the catalog has dropped since.
+constexpr absl::Duration kStepInterval = absl::Seconds(1);
 // Gossip takes a fraction of this. An agent that stays outside of the pool logs why.
 constexpr absl::Duration kResolvableWithin = absl::Seconds(3);
 
-bool Registers(const catalog::v1::Command& command) {
-  return command.has_register_() || std::ranges::any_of(command.batch().commands(), Registers);
-}
-
-// Who removes something puts a registration of its own node beside it, by which the leader knows
-// whether that is for it to remove (cluster/members/node_claims.h).
-void SayWhoAsks(const catalog::v1::Node& self, catalog::v1::Command& command) {
-  if (Registers(command)) return;
-  if (!command.has_batch()) {
-    catalog::v1::Command single;
-    single.Swap(&command);
-    command.mutable_batch()->add_commands()->Swap(&single);
-  }
-  catalog::v1::Register& who = *command.mutable_batch()->add_commands()->mutable_register_();
-  *who.mutable_node() = self;
-  who.set_skip_node_update(true);
-}
-
-// Not the want of a leader, nor a server that went away in the middle.
-bool IsRefusal(const absl::Status& failure) {
-  return !absl::IsUnavailable(failure) && !absl::IsUnknown(failure);
-}
-
-// Lines of the log for a change that a server has acknowledged.
-std::vector<std::string> SyncedLines(const catalog::v1::Command& command) {
+// Lines of the log for a command that a server has acknowledged. Leases log their own changes.
+std::vector<std::string> SyncedLines(const catalog::v1::Command& command, const LocalState& state) {
+  const auto& batch = command.batch().commands();
+  std::set<std::string> removed_checks;
+  for (const auto& single : batch) removed_checks.insert(single.deregister().check_id());
   std::vector<std::string> lines;
-  for (const catalog::v1::Command& single : command.batch().commands()) {
-    for (const catalog::v1::Service& service : single.register_().services()) {
-      lines.push_back(absl::StrFormat("Synced service: service=%s", service.id()));
-    }
-    if (!single.deregister().service_id().empty()) {
-      lines.push_back(
-          absl::StrFormat("Deregistered service: service=%s", single.deregister().service_id()));
-    }
+  for (const auto& single : batch) {
+    const std::string& id = single.deregister().service_id();
+    if (id.empty() || removed_checks.contains(registry::LowerCase(LeaseCheckId(id)))) continue;
+    lines.push_back(absl::StrFormat("Deregistered service: service=%s", id));
+  }
+  const catalog::v1::Command& last = batch.empty() ? command : *batch.rbegin();
+  for (const auto& service : last.register_().services()) {
+    const LocalService* const local = state.FindService(service.id());
+    if (local != nullptr && local->source == Source::kLease) continue;
+    lines.push_back(absl::StrFormat("Synced service: service=%s", service.id()));
   }
   return lines;
 }
@@ -72,84 +49,94 @@ CatalogSync::CatalogSync(const Parts& parts, std::shared_ptr<LoopMailbox> mailbo
     : parts_(parts),
       mailbox_(std::move(mailbox)),
       random_(SecureRandomU64()),
+      planner_(parts.node, parts.state, parts.tokens, parts.adopt, random_.Next()),
       waits_(parts.loop.uv()),
-      backoff_(kRetryMin),
       sync_timer_(parts.loop.uv()),
-      repair_timer_(parts.loop.uv()),
-      look_timer_(parts.loop.uv()),
-      refusal_timer_(parts.loop.uv()) {}
+      step_timer_(parts.loop.uv()) {}
+
+void CatalogSync::Start() {
+  if (!seen_) seen_ = Catalog::Pin(Catalog::ReadGuard(parts_.catalog.published()));
+  Wake();
+}
 
 void CatalogSync::Leave() {
   leaving_ = true;
   sync_timer_.Cancel();
-  repair_timer_.Cancel();
-  look_timer_.Cancel();
+  step_timer_.Cancel();
+  seen_ = {};
+  for (const auto& [change, done] : std::exchange(waiting_for_outcome_, {})) done(Leaving());
 }
 
-void CatalogSync::Propose(catalog::v1::Command command, Done done, std::string synced) {
-  if (!Registers(command)) {
-    // A removal is refused only because the catalog lacks this node, and so has nothing to remove.
-    done = [done = std::move(done)](const absl::Status& status) {
-      done(cluster::IsStateFull(status) ? absl::OkStatus() : status);
-    };
+void CatalogSync::Wake() {
+  if (std::exchange(is_step_due_, true)) return;
+  LoopMailbox::Post(mailbox_, [this] {
+    is_step_due_ = false;
+    Step();
+  });
+}
+
+void CatalogSync::Push(Done done) {
+  // A write would bring back the node that the others are removing.
+  if (leaving_) return done(Leaving());
+  waiting_for_outcome_.emplace(planner_.TrackChange(), std::move(done));
+  Wake();
+}
+
+void CatalogSync::Step() {
+  if (!seen_ || leaving_) return;
+  const MonotonicTime now = MonotonicTime::Now();
+  const Catalog::Pin before =
+      std::exchange(seen_, Catalog::Pin(Catalog::ReadGuard(parts_.catalog.published())));
+  SyncPlanner::Plan plan = planner_.Next(*before, *seen_, now, parts_.clock.Now());
+  const absl::Duration pause = std::min(plan.next, now + kStepInterval) - now;
+  step_timer_.Once(absl::Ceil(pause, absl::Milliseconds(1)), [this] { Step(); });
+  if (plan.repairs > 0) {
+    PHAROS_LOG(kInfo, "agent",
+               "The catalog lacks or has changed services or checks of this agent, registering "
+               "them again: count=%d",
+               plan.repairs);
   }
-  SayWhoAsks(parts_.node.node(), command);
-  const uint64_t number = ++proposed_;
-  parts_.tokens.LeaveOutRefused(node_name(), command);
-  if (parts_.clock.Monotonic() < older_servers_until_) cluster::RewriteForOlder(command);
+  for (SyncPlanner::Request& request : plan.requests) Send(std::move(request));
+  for (const SyncPlanner::Outcome& outcome : plan.outcomes) {
+    waiting_for_outcome_.extract(outcome.change).mapped()(outcome.status);
+  }
+  NoteSynced();
+  AnswerResolvable();
+  if (planner_.is_behind()) return;
+  for (const Indexed& done : std::exchange(waiting_for_step_, {})) done(index());
+}
+
+void CatalogSync::Send(SyncPlanner::Request request) {
+  const auto on_result =
+      [this, id = request.id, is_split = request.is_split,
+       lines = SyncedLines(request.command, parts_.state)](const absl::Status& status) {
+        if (status.ok()) {
+          for (const std::string& line : lines) WriteLog(LogLevel::kInfo, "agent", line);
+        } else if (!is_split) {
+          LogFailure(status);
+        }
+        planner_.OnResult(id, status, MonotonicTime::Now());
+        if (status.ok() && error().empty()) logged_error_.clear();
+        Wake();
+      };
   parts_.catalog.Propose(
-      std::move(command), parts_.tokens.MakeAuthor(),
-      [this, mailbox = mailbox_, dns = dns_mailbox_, number, done = std::move(done),
-       synced = std::move(synced)](const absl::StatusOr<uint64_t>& outcome) {
-        const auto answer = [this, mailbox, number, done, synced, status = outcome.status()] {
-          LoopMailbox::Post(mailbox, [this, number, done, synced, status] {
-            OnProposed(number, status, synced, done);
-          });
+      std::move(request.command), std::move(request.author),
+      [mailbox = mailbox_, dns = dns_mailbox_, on_result](const absl::StatusOr<uint64_t>& result) {
+        const auto answer = [mailbox, on_result, status = result.status()] {
+          LoopMailbox::Post(mailbox, [on_result, status] { on_result(status); });
         };
         if (dns == nullptr || !LoopMailbox::Post(dns, answer)) answer();
       });
 }
 
-void CatalogSync::OnProposed(uint64_t number, const absl::Status& status, const std::string& synced,
-                             const Done& done) {
-  const bool is_full = cluster::IsStateFull(status);
-  if (status.ok()) {
-    if (!synced.empty()) WriteLog(LogLevel::kInfo, "agent", synced);
+void CatalogSync::LogFailure(const absl::Status& status) {
+  const std::string error(status.message());
+  if (std::exchange(logged_error_, error) == error) return;
+  if (absl::IsUnavailable(status) || absl::IsUnknown(status)) {
+    PHAROS_LOG(kWarn, "agent", "No server acknowledged a change, retrying: %s", error);
   } else {
-    if (absl::IsFailedPrecondition(status))
-      older_servers_until_ = parts_.clock.Monotonic() + kSyncInterval;
-    if (IsRefusal(status)) {
-      PHAROS_LOG(kError, "agent", "The catalog rejected a change%s: %s",
-                 is_full ? "" : ", retrying", std::string(status.message()));
-    } else {
-      PHAROS_LOG(kWarn, "agent", "No server acknowledged a change, retrying: %s",
-                 std::string(status.message()));
-    }
-    ++failures_;
-    error_ = std::string(status.message());
-    out_of_step_ = true;
-    SyncIn(backoff_);
+    PHAROS_LOG(kError, "agent", "The catalog rejected a change: %s", error);
   }
-  if (is_full && !std::exchange(is_refusal_due_, true)) {
-    refusal_timer_.Once(kSyncAfterRefusal, [this] {
-      is_refusal_due_ = false;
-      Sync([](const absl::Status&) {});
-    });
-  }
-  answered_ = std::max(answered_, number);
-  // InvalidArgument is the author's to mend; all else is ours to try again.
-  done(absl::IsInvalidArgument(status) || is_full ? status : absl::OkStatus());
-  while (!waiting_for_answer_.empty() && waiting_for_answer_.front().first <= answered_) {
-    const TimedWaits::Id wait = waiting_for_answer_.front().second;
-    waiting_for_answer_.pop_front();
-    waits_.End(wait);
-  }
-  RepairLoss();
-}
-
-void CatalogSync::AfterProposed(absl::Duration limit, std::function<void()> then) {
-  if (proposed_ == answered_) return then();
-  waiting_for_answer_.emplace_back(proposed_, waits_.Add(limit, std::move(then)));
 }
 
 void CatalogSync::WhenResolvable(std::string service_id, std::function<void()> then) {
@@ -165,9 +152,9 @@ void CatalogSync::WhenResolvable(std::string service_id, std::function<void()> t
 
 bool CatalogSync::IsResolvable(const std::string& service_id) {
   // Waiting would not help in these cases.
-  if (out_of_step_ || !parts_.catalog.has_leader()) return true;
+  if (planner_.is_behind() || !parts_.catalog.has_leader()) return true;
   const Published<registry::Snapshot>::ReadGuard snapshot(parts_.catalog.published());
-  const registry::NodeEntry* const entry = snapshot->FindNode(registry::LowerCase(node_name()));
+  const registry::NodeEntry* const entry = FindOwnNode(*snapshot, parts_.node);
   if (entry == nullptr) return false;
   // An on-demand agent receives the change separately from its outcome.
   const bool has_service =
@@ -194,6 +181,8 @@ void CatalogSync::AnswerResolvable() {
 
 void CatalogSync::OnCaughtUp() {
   joining_ = true;
+  planner_.OnCaughtUp();
+  Wake();
   SyncIn(absl::ZeroDuration());
 }
 
@@ -203,177 +192,52 @@ uint64_t CatalogSync::index() const {
 }
 
 void CatalogSync::WhenInStep(Indexed done) {
-  if (out_of_step_) {
+  if (planner_.is_behind()) {
     waiting_for_step_.push_back(std::move(done));
     return;
   }
   done(index());
 }
 
-void CatalogSync::FoundInStep() {
-  out_of_step_ = false;
-  std::vector<Indexed> waiting;
-  waiting.swap(waiting_for_step_);
-  for (Indexed& done : waiting) WhenInStep(std::move(done));
-}
-
-CatalogSync::Loss CatalogSync::FindLoss() const {
-  // Counting is enough to see what others took away, and costs the same however much there is.
-  const Published<registry::Snapshot>::ReadGuard snapshot(parts_.catalog.published());
-  const registry::NodeEntry* entry = snapshot->FindNode(registry::LowerCase(node_name()));
-  if (entry == nullptr) return Loss::kNode;
-  const size_t services =
-      parts_.state.services.size() + static_cast<size_t>(parts_.node.services_size());
-  const size_t checks = parts_.state.checks.size() + static_cast<size_t>(parts_.node.checks_size());
-  const bool all = entry->services.size() >= services && entry->checks.size() >= checks;
-  return all ? Loss::kNone : Loss::kPart;
-}
-
-void CatalogSync::OnEntryChanged() {
-  AnswerResolvable();
-  RepairLoss();
-  if (leaving_ || std::exchange(look_due_, true)) return;
-  look_timer_.Once(kRetryMin, [this] { RepairOverwritten(); });
-}
-
-void CatalogSync::OnCatalogReplaced() {
-  replaced_ = true;
-  OnEntryChanged();
-}
-
-void CatalogSync::RepairOverwritten() {
-  // While a change of ours is under way, the catalog rightly differs.
-  if (!is_quiet()) return look_timer_.Once(kRetryMin, [this] { RepairOverwritten(); });
-  look_due_ = false;
-  if (replaced_) return Sync([](const absl::Status&) {});
-  // A token may have arrived while a change that lacked it was under way.
-  RepairLoss();
-  std::optional<std::string> id;
-  {
-    const Published<registry::Snapshot>::ReadGuard snapshot(parts_.catalog.published());
-    const registry::NodeEntry* entry = snapshot->FindNode(registry::LowerCase(node_name()));
-    if (entry != nullptr) id = FindChangedHeld(*entry, parts_.state, held_seen_index_);
-    held_seen_index_ = snapshot->index();
-  }
-  if (!id) return;
-  PHAROS_LOG(kInfo, "agent",
-             "The catalog differs from a leased instance, registering it again: service=%s", *id);
-  Sync([](const absl::Status&) {});
-}
-
-void CatalogSync::RepairLoss() {
-  // While the state is full, comparisons are repeated anyway.
-  if (!is_quiet() || leaving_ || is_state_full_) return;
-  const Loss loss = FindLoss();
-  if (loss == Loss::kNone) return;
-  // Without the node at once, but ever more slowly where somebody takes it away again and again.
-  absl::Duration delay = loss == Loss::kNode ? absl::ZeroDuration() : kRetryMin;
-  if (parts_.clock.Monotonic() - last_repair_ < kSyncInterval) {
-    delay = std::clamp(repair_delay_ * 2, kRetryMin, kRetryMax);
-  }
-  repairing_ = true;
-  repair_timer_.Once(delay, [this, delay] {
-    repairing_ = false;
-    // What is only late has come meanwhile.
-    if (FindLoss() == Loss::kNone) return;
-    repair_delay_ = delay;
-    last_repair_ = parts_.clock.Monotonic();
-    PHAROS_LOG(kInfo, "agent",
-               "The catalog is missing services or checks from this agent, registering them again");
-    Sync([](const absl::Status&) {});
-  });
-}
-
 void CatalogSync::Sync(Done done) {
   if (leaving_) return done(Leaving());
   ++syncs_;
-  const registry::Topic part = registry::Topic::WholeNode(registry::LowerCase(node_name()));
+  const registry::Topic part =
+      registry::Topic::WholeNode(registry::LowerCase(parts_.node.node().name()));
   parts_.catalog.Fetch(
       {part}, [this, mailbox = mailbox_, done = std::move(done)](const absl::Status& there) {
         LoopMailbox::Post(mailbox, [this, there, done] {
           if (there.ok()) return Compare(done);
           --syncs_;
-          ++failures_;
-          SyncIn(kRetryMin);
+          ++failed_fetches_;
+          SyncIn(SyncPlanner::kRetryMin);
           done(there);
         });
       });
 }
 
-std::optional<catalog::v1::Command> CatalogSync::MakeCorrection(bool may_grow) {
-  std::optional<catalog::v1::Command> command;
-  {
-    const Published<registry::Snapshot>::ReadGuard snapshot(parts_.catalog.published());
-    const registry::NodeEntry* entry = snapshot->FindNode(registry::LowerCase(node_name()));
-    if (entry != nullptr) parts_.adopt(*entry);
-    catalog::v1::Register wanted = MakeRegistration(parts_.node, parts_.state);
-    if (entry != nullptr) KeepWaitingOutputs(*entry, parts_.state, wanted);
-    command = MakeSync(entry, wanted);
-    if (command && !may_grow) {
-      if (entry == nullptr) return std::nullopt;
-      cluster::DropGrowth(*command->mutable_batch(), *entry);
-    }
-  }
-  if (command) parts_.tokens.LeaveOutRefused(node_name(), *command);
-  if (command && parts_.clock.Monotonic() < older_servers_until_)
-    cluster::RewriteForOlder(*command);
-  return command;
-}
-
-void CatalogSync::SyncWithoutGrowth() {
-  std::optional<catalog::v1::Command> command = leaving_ ? std::nullopt : MakeCorrection(false);
-  if (!command) return FoundInStep();
-  parts_.catalog.Propose(*std::move(command), parts_.tokens.MakeAuthor(),
-                         [this, mailbox = mailbox_](const absl::StatusOr<uint64_t>& outcome) {
-                           // Otherwise the next comparison tries again.
-                           if (outcome.ok()) LoopMailbox::Post(mailbox, [this] { FoundInStep(); });
-                         });
-}
-
 void CatalogSync::Compare(Done done) {
-  replaced_ = false;
-  std::optional<catalog::v1::Command> command = MakeCorrection(true);
-  std::vector<std::string> synced = command ? SyncedLines(*command) : std::vector<std::string>();
-  const auto finish = [this, synced = std::move(synced),
-                       done = std::move(done)](const absl::Status& status) {
-    OnCompared(status, synced);
-    AnswerResolvable();
-    done(status);
-  };
-  if (!command) return finish(absl::OkStatus());
-  parts_.catalog.Propose(*std::move(command), parts_.tokens.MakeAuthor(),
-                         [mailbox = mailbox_, finish](const absl::StatusOr<uint64_t>& outcome) {
-                           LoopMailbox::Post(
-                               mailbox, [finish, status = outcome.status()] { finish(status); });
-                         });
+  if (leaving_) return done(Leaving());
+  const Catalog::Pin snapshot{Catalog::ReadGuard(parts_.catalog.published())};
+  // A copy without a server is in step with nobody.
+  const bool is_current = parts_.catalog.has_leader();
+  waiting_for_outcome_.emplace(
+      planner_.CompareAll(*snapshot),
+      [this, is_current, done = std::move(done)](const absl::Status& status) {
+        --syncs_;
+        has_compared_ = is_current;
+        SyncIn(is_current ? kSyncInterval : SyncPlanner::kRetryMin);
+        NoteSynced();
+        done(status);
+      });
+  Wake();
 }
 
-void CatalogSync::OnCompared(const absl::Status& status, const std::vector<std::string>& synced) {
-  --syncs_;
-  is_state_full_ = cluster::IsStateFull(status);
-  if (is_state_full_) SyncWithoutGrowth();
-  if (!status.ok()) {
-    if (absl::IsFailedPrecondition(status))
-      older_servers_until_ = parts_.clock.Monotonic() + kSyncInterval;
-    if (IsRefusal(status)) {
-      PHAROS_LOG(kError, "agent", "The catalog rejected this agent's services and checks: %s",
-                 std::string(status.message()));
-    }
-    ++failures_;
-    error_ = std::string(status.message());
-    backoff_ = std::min(backoff_ * 2, kRetryMax);
-    return SyncIn(backoff_);
-  }
-  FoundInStep();
-  error_.clear();
-  backoff_ = kRetryMin;
-  // A copy without a server is in step with nobody.
-  if (!parts_.catalog.has_leader()) return SyncIn(kRetryMin);
+void CatalogSync::NoteSynced() {
+  if (!error().empty() || !std::exchange(has_compared_, false)) return;
   if (last_ == MonotonicTime::InfinitePast())
     WriteLog(LogLevel::kInfo, "agent", "Synced node info");
   last_ = parts_.clock.Monotonic();
-  for (const std::string& line : synced) WriteLog(LogLevel::kInfo, "agent", line);
-  SyncIn(kSyncInterval);
 }
 
 void CatalogSync::SyncIn(absl::Duration delay) {

@@ -15,18 +15,20 @@ TEST(CatalogSync, ALaterRequestDoesNotPostponeAnEarlierOne) {
   catalog::v1::Register node;
   node.mutable_node()->set_name("alpha");
   node.mutable_node()->set_address("10.0.0.5");
+  node.add_services()->set_id("web");
+  node.mutable_services(0)->set_name("web");
   catalog::v1::Command command;
   *command.mutable_register_() = node;
   ASSERT_TRUE(servers.ProposeAndWait(command).ok());
-  const LocalState state;
-  RegistrationTokens tokens(servers, nullptr, clock, state, true);
+  LocalState state;
+  RegistrationTokens tokens(nullptr, state, true);
   std::promise<void> compared;
   const std::future<void> has_compared = compared.get_future();
   Loop loop("checks");
   const auto mailbox = std::make_shared<LoopMailbox>(loop);
   std::optional<CatalogSync> sync;
   loop.PostAndWait([&] {
-    const auto adopt = [&compared](const registry::NodeEntry&) { compared.set_value(); };
+    const auto adopt = [&compared](const registry::Service&) { compared.set_value(); };
     sync.emplace(CatalogSync::Parts{loop, servers, clock, node, state, tokens, adopt}, mailbox);
     sync->SyncIn(absl::ZeroDuration());
     sync->SyncIn(absl::Hours(1));

@@ -1,10 +1,8 @@
 #include "agent/local/check_reports.h"
 
 #include <algorithm>
-#include <set>
 
 #include "absl/strings/str_format.h"
-#include "agent/local/registration.h"
 #include "base/log.h"
 #include "registry/check_output.h"
 
@@ -12,7 +10,6 @@ namespace pharos::agent {
 namespace {
 
 constexpr absl::Duration kFirstOutputDelay = absl::Seconds(3);
-constexpr size_t kOutputBytesPerChange = size_t{256} << 10;
 
 }  // namespace
 
@@ -39,9 +36,8 @@ void CheckReports::OnReport(CheckReport report) {
   check.output = std::move(report.output);
   if (new_status) {
     state_.changed_outputs.erase(report.id);
-    catalog::v1::Register change;
-    *change.add_checks() = MakeCheckRecord(check);
-    return push_(std::move(change));
+    state_.changed.insert(RecordKey::Check(report.id));
+    return push_();
   }
   if (!new_output) return;
   PushOutputLater(report.id, is_first_output);
@@ -60,14 +56,10 @@ void CheckReports::PushOutputLater(const std::string& id, bool is_first) {
 
 void CheckReports::PushOutputs() {
   outputs_due_ = MonotonicTime::InfiniteFuture();
-  const std::set<std::string> ids = std::exchange(state_.changed_outputs, {});
-  for (auto id = ids.begin(); id != ids.end();) {
-    catalog::v1::Register change;
-    for (size_t bytes = 0; id != ids.end() && bytes < kOutputBytesPerChange; ++id) {
-      bytes += (*change.add_checks() = MakeCheckRecord(state_.checks[*id])).ByteSizeLong();
-    }
-    push_(std::move(change));
+  for (const std::string& id : std::exchange(state_.changed_outputs, {})) {
+    state_.changed.insert(RecordKey::Check(id));
   }
+  push_();
 }
 
 }  // namespace pharos::agent

@@ -11,14 +11,13 @@
 #include "agent/local/state.h"
 #include "base/clock.h"
 #include "base/loop.h"
-#include "proto/catalog.pb.h"
 
 namespace pharos::agent {
 
 class CheckReports {
  public:
-  // Gets a registration that has only checks; the node is to be added.
-  using Push = std::function<void(catalog::v1::Register)>;
+  // Called after checks were added to LocalState::changed.
+  using Push = std::function<void()>;
 
   CheckReports(Loop& loop, const Clock& clock, LocalState& state, Push push)
       : clock_(clock), state_(state), push_(std::move(push)), timer_(loop.uv()) {}

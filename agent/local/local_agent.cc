@@ -19,7 +19,7 @@
 #include "base/utf8.h"
 #include "cluster/raft/state_full.h"
 #include "config/sidecar.h"
-#include "registry/command.h"
+#include "registry/make_records.h"
 #include "registry/records.h"
 #include "rpc/validate.h"
 
@@ -123,7 +123,7 @@ LocalAgent::LocalAgent(const Config& config, const std::string& node_id,
       node_(MakeNodeRegistration(config, node_id)),
       runner_options_(MakeRunnerOptions(config)),
       store_(config.data_dir),
-      tokens_(catalog, access, clock, state_, config.server || config.dev_mode),
+      tokens_(access, state_, config.server || config.dev_mode),
       loop_(std::make_unique<Loop>("checks")),
       mailbox_(std::make_shared<LoopMailbox>(*loop_)) {}
 
@@ -137,10 +137,7 @@ void LocalAgent::Stop() {
 }
 
 void LocalAgent::Open(bool goes_on) {
-  reports_ =
-      std::make_unique<CheckReports>(*loop_, clock_, state_, [this](catalog::v1::Register checks) {
-        PushRegistration(std::move(checks), [](const absl::Status&) {});
-      });
+  reports_ = std::make_unique<CheckReports>(*loop_, clock_, state_, [this] { sync_->Wake(); });
   runner_ = std::make_unique<CheckRunner>(
       *loop_, clock_, runner_options_,
       [this](CheckReport report) { reports_->OnReport(std::move(report)); },
@@ -161,7 +158,7 @@ void LocalAgent::Open(bool goes_on) {
                          .node = node_,
                          .state = state_,
                          .tokens = tokens_,
-                         .adopt = [this](const registry::NodeEntry& entry) { AdoptTags(entry); }},
+                         .adopt = [this](const registry::Service& there) { AdoptTags(there); }},
       mailbox_);
   reap_timer_ = std::make_unique<LoopTimer>(loop_->uv());
   reap_timer_->Every(kReapInterval, [this] {
@@ -170,19 +167,19 @@ void LocalAgent::Open(bool goes_on) {
   });
   leases_ = std::make_unique<Leases>(*this, store_, *loop_, SecureRandomU64());
   maintenance_.Load();
-  // Ahead of any instance that leases restore.
-  if (const LocalCheck* check = maintenance_.Resume(""))
-    PushCheck(*check, [](const absl::Status&) {});
+  maintenance_.Resume("");
   for (ServiceDefinition& service : LoadStoredServices(store_, remote_scripts_)) {
     registry_->AddService(std::move(service), Source::kApi);
   }
+  state_.changed.clear();  // The first comparison finds what the catalog lacks of it.
   leases_->Restore();
   subscription_ = catalog_.Subscribe([this, name = registry::LowerCase(node_name())](
                                          const registry::Changes& changes) {
-    if (changes.replaced) LoopMailbox::Post(mailbox_, [this] { sync_->OnCatalogReplaced(); });
+    if (changes.replaced)
+      LoopMailbox::Post(mailbox_, [this] { sync_->SyncIn(absl::ZeroDuration()); });
     // What access control has kept out, it may let in now.
     if (changes.acl || std::ranges::find(changes.node_names, name) != changes.node_names.end()) {
-      LoopMailbox::Post(mailbox_, [this] { sync_->OnEntryChanged(); });
+      LoopMailbox::Post(mailbox_, [this] { sync_->Wake(); });
     }
     if (!registry_->has_alias_checks() || !(changes.checks || changes.services)) return;
     LoopMailbox::Post(mailbox_, [this] { runner_->AliasesChanged(); });
@@ -223,12 +220,25 @@ Subscription LocalAgent::Every(absl::Duration interval, std::function<void()> ti
 void LocalAgent::Reload(const Config& config) {
   std::latch finished(1);
   loop_->PostAndWait([&] {
+    const catalog::v1::Node before = node_.node();
     node_ = MakeNodeRegistration(config, node_id_);
+    if (!SameContent(*registry::MakeNode(before, ""), *registry::MakeNode(node_.node(), ""))) {
+      state_.changed.insert(RecordKey::Node());
+    }
     reports_->Configure(config.checks_config.update_interval, config.checks_config.discard_output);
     runner_->SetTlsFiles(MakeRunnerOptions(config).tls);
     registry_->TakeDefinitions(config);
+    using Catalog = Published<registry::Snapshot>;
+    const Catalog::Pin snapshot{Catalog::ReadGuard(catalog_.published())};
+    const registry::NodeEntry* const entry = FindOwnNode(*snapshot, node_);
+    // Tags that may be overridden do not return to those of the files.
+    for (const ServiceDefinition& service : config.services) {
+      if (const registry::Service* const there = acl::FindService(entry, service.id))
+        AdoptTags(*there);
+    }
     // Once the services of the files are there, too.
-    if (!std::exchange(has_kept_checks_, true)) RestoreChecks();
+    if (!std::exchange(has_kept_checks_, true)) RestoreChecks(entry);
+    sync_->Start();
     if (!catalog_.has_leader()) {
       sync_->SyncIn(kRetry);
       return finished.count_down();
@@ -238,19 +248,15 @@ void LocalAgent::Reload(const Config& config) {
   finished.wait();
 }
 
-void LocalAgent::RestoreChecks() {
-  using Catalog = Published<registry::Snapshot>;
-  const Catalog::Pin snapshot{Catalog::ReadGuard(catalog_.published())};
-  const registry::NodeEntry* const entry = snapshot->FindNode(registry::LowerCase(node_name()));
+void LocalAgent::RestoreChecks(const registry::NodeEntry* entry) {
   for (const CheckDefinition& check : LoadStoredChecks(store_, state_, entry, remote_scripts_)) {
     registry_->AddCheck(check, Source::kApi);
   }
   maintenance_.ResumeAll();
-  if (catalog_.has_leader() || entry == nullptr) return;
-  // The catalog on disk lacks what changed while no leader was reached. The first sync is a second
-  // away, so maintenance is corrected ahead of it.
-  catalog::v1::Command command = MakeMaintenanceSync(*entry, node_.node(), state_);
-  if (command.has_batch()) Push(std::move(command), [](const absl::Status&) {});
+  state_.changed.clear();
+  // The catalog on disk lacks what changed while no leader was reached. Without a leader the first
+  // comparison is a second away, so maintenance is corrected ahead of it.
+  if (entry != nullptr) state_.changed = FindWrongMaintenance(*entry, state_);
 }
 
 std::optional<registry::HealthCheck> LocalAgent::FindInCatalog(const std::string& check_id) const {
@@ -272,30 +278,17 @@ void LocalAgent::RegisterService(ServiceDefinition definition, std::string_view 
   const std::vector<std::string> replaced = registry_->ReplacedChecks(definition, replace_checks);
   const absl::Status put = StoreService(store_, state_, definition, body, replaced);
   if (!put.ok()) return done(NotKept(ServiceText(id), put));
-  catalog::v1::Command command;
-  catalog::v1::Batch& batch = *command.mutable_batch();
-  for (const std::string& check : replaced) {
-    registry_->RemoveCheck(check);
-    *batch.add_commands() = registry::DeregisterOf(node_name(), "", check);
-  }
-  if (state_.checks.contains(LeaseCheckId(id))) {
-    // What was said of the one before says nothing of this one.
-    *batch.add_commands() = registry::DeregisterOf(node_name(), "", LeaseCheckId(id));
-  }
+  for (const std::string& check : replaced) registry_->RemoveCheck(check);
   const bool is_new = state_.FindService(id) == nullptr;
   registry_->AddService(std::move(definition), Source::kApi);
-
-  catalog::v1::Register& change = *batch.add_commands()->mutable_register_();
-  *change.mutable_node() = node_.node();
-  *change.add_services() = MakeServiceRecord(state_.services[id].definition);
-  for (const LocalCheck* check : state_.ChecksOf(id))
-    *change.add_checks() = MakeCheckRecord(*check);
+  // Also if it is as before: the response says that the catalog has it.
+  state_.changed.insert(RecordKey::Service(id));
   const auto acknowledge = [this, id, is_new, done = std::move(done)](const absl::Status& status) {
     if (is_new && cluster::IsStateFull(status)) DeregisterService(id, [](const absl::Status&) {});
     if (!status.ok()) return done(status);
     sync_->WhenResolvable(id, [done] { done(absl::OkStatus()); });
   };
-  Push(std::move(command), acknowledge, absl::StrFormat("Synced service: service=%s", id));
+  sync_->Push(acknowledge);
 }
 
 void LocalAgent::DeregisterService(const std::string& id, Done done) {
@@ -320,8 +313,7 @@ void LocalAgent::DeregisterService(const std::string& id, Done done) {
   }
   registry_->TakeFromLease(id);
   registry_->RemoveService(id);
-  Push(registry::DeregisterOf(node_name(), id, ""), std::move(done),
-       absl::StrFormat("Deregistered service: service=%s", id));
+  sync_->Push(std::move(done));
 }
 
 bool LocalAgent::IsOfLease(const std::string& check_id) const {
@@ -347,12 +339,11 @@ void LocalAgent::RegisterCheck(const CheckDefinition& definition, std::string_vi
   }
   const bool is_new = state_.FindCheckLike(id) == nullptr;
   registry_->AddCheck(definition, Source::kApi);
-  PushCheck(state_.checks[id],
-            [this, id, is_new, done = std::move(done)](const absl::Status& status) {
-              if (is_new && cluster::IsStateFull(status))
-                DeregisterCheck(id, [](const absl::Status&) {});
-              done(status);
-            });
+  state_.changed.insert(RecordKey::Check(id));
+  sync_->Push([this, id, is_new, done = std::move(done)](const absl::Status& status) {
+    if (is_new && cluster::IsStateFull(status)) DeregisterCheck(id, [](const absl::Status&) {});
+    done(status);
+  });
 }
 
 void LocalAgent::DeregisterCheck(const std::string& id, Done done) {
@@ -367,7 +358,7 @@ void LocalAgent::DeregisterCheck(const std::string& id, Done done) {
   if (removed.ok()) removed = RemoveCheckFile(store_, found->second);
   if (!removed.ok()) return done(NotKept(CheckText(id), removed));
   registry_->RemoveCheck(id);
-  Push(registry::DeregisterOf(node_name(), "", id), std::move(done));
+  sync_->Push(std::move(done));
 }
 
 void LocalAgent::UpdateTtl(const std::string& id, registry::Health status, std::string output,
@@ -385,9 +376,9 @@ void LocalAgent::UpdateTtl(const std::string& id, registry::Health status, std::
                      .deadline = clock_.ToDate(
                          runner_->TtlDeadline(id).value_or(MonotonicTime::InfinitePast()))});
   if (!is_news) return done(absl::OkStatus());
-  // Behind that change, so that who was told knows the catalog has it.
-  sync_->AfterProposed(ReportWait(check.definition.ttl),
-                       [done = std::move(done)] { done(absl::OkStatus()); });
+  const TimedWaits::Id wait = sync_->waits().Add(
+      ReportWait(check.definition.ttl), [done = std::move(done)] { done(absl::OkStatus()); });
+  sync_->Push([this, wait](const absl::Status&) { sync_->waits().End(wait); });
 }
 
 absl::Duration LocalAgent::ReportWait(absl::Duration ttl) const {
@@ -433,7 +424,7 @@ void LocalAgent::SetMaintenance(const std::string& service_id, bool enable,
     }
     registry_->RemoveCheck(id);
     PHAROS_LOG(kInfo, "agent", "Left maintenance mode: %s", id);
-    return Push(registry::DeregisterOf(node_name(), "", id), std::move(done));
+    return sync_->Push(std::move(done));
   }
   const CheckDefinition check = MakeMaintenanceCheck(service_id, reason).definition;
   if (const absl::Status valid = ValidateCheck(node_.node(), check); !valid.ok()) {
@@ -443,47 +434,39 @@ void LocalAgent::SetMaintenance(const std::string& service_id, bool enable,
     return done(NotKept(what, put));
   }
   PHAROS_LOG(kInfo, "agent", "Entered maintenance mode: %s", id);
-  PushCheck(state_.checks[id], std::move(done));
+  sync_->Push(std::move(done));
 }
 
 void LocalAgent::ChangeHeld(std::vector<Held> set, const std::vector<std::string>& removed,
                             Indexed done) {
-  std::vector<catalog::v1::Command> commands;
-  std::vector<std::string> ids;  // Of what is set.
+  if (set.empty() && removed.empty()) return WhenInStep(std::move(done));
   for (const std::string& id : removed) {
     maintenance_.Suspend(id);
     registry_->RemoveService(id);
-    commands.push_back(registry::DeregisterOf(node_name(), id, ""));
   }
-  if (!set.empty()) {
-    catalog::v1::Register& change = *commands.emplace_back().mutable_register_();
-    *change.mutable_node() = node_.node();
-    for (Held& held : set) {
-      const std::string id = held.service.id;
-      registry_->AddService(std::move(held.service), Source::kLease);
-      LocalCheck check;
-      check.definition.id = LeaseCheckId(id);
-      check.definition.name = "Lease";
-      check.definition.service_id = id;
-      check.source = Source::kLease;
-      check.type = "lease";
-      check.status = held.health;
-      check.output = std::move(held.output);
-      if (check.status == registry::Health::kCritical) check.critical_since = clock_.Monotonic();
-      *change.add_services() = MakeServiceRecord(state_.services[id].definition);
-      *change.add_checks() = MakeCheckRecord(state_.SetCheck(std::move(check)));
-      if (const LocalCheck* maintenance = maintenance_.Resume(id)) {
-        PHAROS_LOG(kInfo, "agent", "Still in maintenance mode: %s", maintenance->definition.id);
-        *change.add_checks() = MakeCheckRecord(*maintenance);
-      }
-      ids.push_back(id);
+  std::vector<std::string> ids;  // Of what is set.
+  for (Held& held : set) {
+    const std::string id = held.service.id;
+    registry_->AddService(std::move(held.service), Source::kLease);
+    LocalCheck check;
+    check.definition.id = LeaseCheckId(id);
+    check.definition.name = "Lease";
+    check.definition.service_id = id;
+    check.source = Source::kLease;
+    check.type = "lease";
+    check.status = held.health;
+    check.output = std::move(held.output);
+    if (check.status == registry::Health::kCritical) check.critical_since = clock_.Monotonic();
+    state_.changed.insert(RecordKey::Check(check.definition.id));
+    state_.SetCheck(std::move(check));
+    if (const LocalCheck* maintenance = maintenance_.Resume(id)) {
+      PHAROS_LOG(kInfo, "agent", "Still in maintenance mode: %s", maintenance->definition.id);
     }
+    ids.push_back(id);
   }
-  if (commands.empty()) return WhenInStep(std::move(done));
-  held_changes_.Add(std::move(commands), [this, ids = std::move(ids),
-                                          done = std::move(done)](const absl::Status& status) {
+  sync_->Push([this, ids = std::move(ids), done = std::move(done)](const absl::Status& status) {
     if (status.ok()) return ids.empty() ? WhenInStep(done) : WhenServed(ids.back(), done);
-    if (!cluster::IsStateFull(status)) {
+    if (absl::IsInvalidArgument(status)) {
       for (const std::string& id : ids) registry_->RemoveService(id);
     }
     done(status);
@@ -508,26 +491,6 @@ void LocalAgent::DeregisterLongCritical() {
   }
 }
 
-void LocalAgent::Push(catalog::v1::Command command, Done done, std::string synced) {
-  // What is told to the catalog now would bring back the node that the others are taking away.
-  if (sync_->leaving()) return done(Leaving());
-  held_changes_.Flush();
-  sync_->Propose(std::move(command), std::move(done), std::move(synced));
-}
-
-void LocalAgent::PushRegistration(catalog::v1::Register change, Done done) {
-  *change.mutable_node() = node_.node();
-  catalog::v1::Command command;
-  *command.mutable_register_() = std::move(change);
-  Push(std::move(command), std::move(done));
-}
-
-void LocalAgent::PushCheck(const LocalCheck& check, Done done) {
-  catalog::v1::Register change;
-  *change.add_checks() = MakeCheckRecord(check);
-  PushRegistration(std::move(change), std::move(done));
-}
-
 void LocalAgent::WaitForService(const std::string& id, absl::Duration wait,
                                 std::function<void()> tell) {
   const auto waiter = service_waits_.emplace(id, 0);
@@ -538,22 +501,19 @@ void LocalAgent::WaitForService(const std::string& id, absl::Duration wait,
 }
 
 void LocalAgent::OnServiceChanged(const std::string& id) {
-  if (state_.FindService(id) == nullptr) tokens_.Forget(id);
+  sync_->Wake();
   // The change that is under way is complete by the next turn.
   const auto [first, last] = service_waits_.equal_range(id);
   for (auto waiter = first; waiter != last; ++waiter) sync_->waits().EndInNextTurn(waiter->second);
 }
 
 // What the catalog has of a service whose tags others may change, we take over.
-void LocalAgent::AdoptTags(const registry::NodeEntry& entry) {
-  for (const auto& there : entry.services) {
-    const std::string id = there->id.str();
-    const auto ours = state_.services.find(id);
-    if (ours == state_.services.end() || !ours->second.definition.enable_tag_override) continue;
-    if (ours->second.definition.tags == there->tags) continue;
-    ours->second.definition.tags = there->tags;
-    OnServiceChanged(id);
-  }
+void LocalAgent::AdoptTags(const registry::Service& there) {
+  const auto ours = state_.services.find(there.id.str());
+  if (ours == state_.services.end() || !ours->second.definition.enable_tag_override) return;
+  if (ours->second.definition.tags == there.tags) return;
+  ours->second.definition.tags = there.tags;
+  OnServiceChanged(ours->first);
 }
 
 }  // namespace pharos::agent

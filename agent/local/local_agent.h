@@ -15,7 +15,6 @@
 #include "agent/checks/runner.h"
 #include "agent/local/catalog_sync.h"
 #include "agent/local/check_reports.h"
-#include "agent/local/gathered_changes.h"
 #include "agent/local/local_registry.h"
 #include "agent/local/registration_tokens.h"
 #include "agent/local/state.h"
@@ -125,8 +124,8 @@ class LocalAgent {
     registry::Health health = registry::Health::kPassing;
     std::string output;
   };
-  // Sets and removes such instances, all at once or (InvalidArgument) not at all. If the servers'
-  // state is full, `done` gets that error, but the agent keeps the change and retries it.
+  // Sets and removes such instances. After InvalidArgument, none of `set` is registered. If the
+  // servers' state is full, `done` gets that error, but the agent keeps the change and retries it.
   void ChangeHeld(std::vector<Held> set, const std::vector<std::string>& removed, Indexed done);
   // Sets the health of such an instance. As UpdateTtl, it waits for the catalog only briefly.
   void ReportHeld(Held held, Indexed done);
@@ -143,8 +142,8 @@ class LocalAgent {
   // On the thread.
   void Open(bool goes_on);
   void Close();
-  // Stored checks and maintenance, once all services are known.
-  void RestoreChecks();
+  // Stored checks and maintenance, once all services are known. `entry` may be null.
+  void RestoreChecks(const registry::NodeEntry* entry);
   // How long a report of health may wait for the catalog, if it has to be repeated within `ttl`.
   absl::Duration ReportWait(absl::Duration ttl) const;
   // A check of this node as the catalog has it.
@@ -153,12 +152,7 @@ class LocalAgent {
   AliasResult ReadAlias(const CheckDefinition& definition) const;
   void DeregisterLongCritical();
   void OnServiceChanged(const std::string& id);
-  void AdoptTags(const registry::NodeEntry& entry);
-
-  // Proposes, behind all that was asked for before (CatalogSync::Propose).
-  void Push(catalog::v1::Command command, Done done, std::string synced = "");
-  void PushRegistration(catalog::v1::Register change, Done done);
-  void PushCheck(const LocalCheck& check, Done done);
+  void AdoptTags(const registry::Service& there);
 
   cluster::CatalogAccess& catalog_;
   const Clock& clock_;
@@ -172,9 +166,6 @@ class LocalAgent {
   LocalState state_;
   RegistrationTokens tokens_;
   Maintenance maintenance_{state_, store_, clock_};
-  GatheredChanges held_changes_{[this](catalog::v1::Command command, Done done) {
-    sync_->Propose(std::move(command), std::move(done));
-  }};
   bool has_kept_checks_ = false;  // Those kept on disk have been loaded.
   Subscription subscription_, caught_up_;
   std::unique_ptr<Loop> loop_;

@@ -79,13 +79,12 @@ void LocalRegistry::AddService(ServiceDefinition definition, Source source) {
   if (source != Source::kLease) TakeFromLease(id);
   if (source != Source::kLease && has_definitions_) parts_.maintenance.Forget(id);
   const std::vector<CheckDefinition> checks = definition.checks;
-  state_.service_spellings[registry::LowerCase(id)].insert(id);
-  LocalService& service = state_.services[id];
+  const LocalService* const before = state_.FindService(id);
   // What the files say takes the place of a request, for good.
-  if (source == Source::kConfig && service.source == Source::kApi) {
+  if (source == Source::kConfig && (before == nullptr || before->source == Source::kApi)) {
     LogIfNotRemoved("API registration of service", id, parts_.store.Remove(Kept::kService, id));
   }
-  service = {.definition = std::move(definition), .source = source};
+  state_.SetService({.definition = std::move(definition), .source = source});
   parts_.on_service(id);
   for (const CheckDefinition& check : checks) AddCheck(check, source);
   // Those of the files that have waited for it.
@@ -165,10 +164,7 @@ void LocalRegistry::RemoveService(const std::string& id) {
   std::vector<std::string> checks;
   for (const LocalCheck* check : state_.ChecksOf(id)) checks.push_back(check->definition.id);
   for (const std::string& check : checks) RemoveCheck(check);
-  const auto spellings = state_.service_spellings.find(registry::LowerCase(id));
-  spellings->second.erase(id);
-  if (spellings->second.empty()) state_.service_spellings.erase(spellings);
-  state_.services.erase(found);
+  state_.EraseService(id);
   parts_.on_service(id);
 }
 

@@ -5,8 +5,8 @@
 #include <string_view>
 #include <utility>
 
-#include "absl/container/flat_hash_map.h"
 #include "absl/strings/str_format.h"
+#include "acl/access_control.h"
 #include "base/go_duration.h"
 #include "base/status_macros.h"
 #include "base/utf8.h"
@@ -34,14 +34,6 @@ std::string DurationText(absl::Duration duration) {
   return duration == absl::ZeroDuration() ? "" : FormatGoDuration(duration);
 }
 
-// The records of a list by id in lower case.
-template <typename T>
-absl::flat_hash_map<std::string, const T*> ById(const PersistentList<Ref<const T>>& list) {
-  absl::flat_hash_map<std::string, const T*> by_id;
-  for (const auto& record : list) by_id.emplace(registry::LowerCase(record->id), record.get());
-  return by_id;
-}
-
 bool IsThere(const registry::Service* there, const catalog::v1::Service& wanted) {
   return there != nullptr && SameContent(*there, *registry::MakeService(wanted));
 }
@@ -63,14 +55,25 @@ absl::Status Validate(const catalog::v1::Register& change, std::string_view what
       absl::StrFormat("%s \"%s\": %s", what, ToUtf8(id), std::string(valid.message())));
 }
 
-// Copies to `missing` what of `wanted` is not in `there`, and takes what is wanted out of `there`.
-template <typename Wanted, typename There>
-void TakeWanted(const Wanted& wanted, There& there, Wanted& missing) {
-  for (const auto& record : wanted) {
-    const auto found = there.find(registry::LowerCase(record.id()));
-    if (!IsThere(found == there.end() ? nullptr : found->second, record)) *missing.Add() = record;
-    if (found != there.end()) there.erase(found);
+bool ServiceDiffers(const RecordKey& key, const catalog::v1::Register& node,
+                    const LocalState& state, const registry::Service* there) {
+  const auto spellings = state.service_spellings.find(key.id);
+  if (spellings != state.service_spellings.end()) {
+    return !IsThere(there,
+                    MakeServiceRecord(state.services.at(spellings->second.back()).definition));
   }
+  const catalog::v1::Service* const builtin = FindBuiltin(node.services(), key);
+  return builtin == nullptr ? there != nullptr : !IsThere(there, *builtin);
+}
+
+bool CheckDiffers(const RecordKey& key, const catalog::v1::Register& node, const LocalState& state,
+                  const registry::HealthCheck* there) {
+  if (FindBuiltin(node.checks(), key) != nullptr) return there == nullptr;
+  const LocalCheck* const check = state.FindCheckLike(key.id);
+  if (check == nullptr || there == nullptr) return check != nullptr || there != nullptr;
+  catalog::v1::HealthCheck wanted = MakeCheckRecord(*check);
+  if (state.changed_outputs.contains(wanted.id())) wanted.set_output(there->output.get());
+  return !IsThere(there, wanted);
 }
 
 }  // namespace
@@ -153,105 +156,52 @@ absl::Status ValidateRegistration(const Config& config) {
   return absl::OkStatus();
 }
 
-catalog::v1::Register MakeRegistration(const catalog::v1::Register& node, const LocalState& state) {
-  catalog::v1::Register change = node;
-  for (const auto& [id, service] : state.services) {
-    *change.add_services() = MakeServiceRecord(service.definition);
-  }
-  for (const auto& [id, check] : state.checks) *change.add_checks() = MakeCheckRecord(check);
-  return change;
+const registry::NodeEntry* FindOwnNode(const registry::Snapshot& catalog,
+                                       const catalog::v1::Register& node) {
+  return catalog.FindNode(registry::LowerCase(node.node().name()));
 }
 
-void KeepWaitingOutputs(const registry::NodeEntry& entry, const LocalState& state,
-                        catalog::v1::Register& wanted) {
-  if (state.changed_outputs.empty()) return;
-  for (catalog::v1::HealthCheck& check : *wanted.mutable_checks()) {
-    if (!state.changed_outputs.contains(check.id())) continue;
-    const auto* const there = entry.FindCheck(check.id());
-    if (there != nullptr && (*there)->status == state.checks.at(check.id()).status) {
-      check.set_output((*there)->output.get());
-    }
-  }
+std::set<RecordKey> ListRecords(const catalog::v1::Register& node, const LocalState& state,
+                                const registry::NodeEntry* entry) {
+  std::set<RecordKey> keys = {RecordKey::Node()};
+  for (const auto& service : node.services()) keys.insert(RecordKey::Service(service.id()));
+  for (const auto& check : node.checks()) keys.insert(RecordKey::Check(check.id()));
+  for (const auto& [id, service] : state.services) keys.insert(RecordKey::Service(id));
+  for (const auto& [id, check] : state.checks) keys.insert(RecordKey::Check(id));
+  if (entry == nullptr) return keys;
+  for (const auto& service : entry->services) keys.insert(RecordKey::Service(service->id.str()));
+  for (const auto& check : entry->checks) keys.insert(RecordKey::Check(check->id));
+  return keys;
 }
 
-std::optional<catalog::v1::Command> MakeSync(const registry::NodeEntry* entry,
-                                             const catalog::v1::Register& wanted) {
-  static const registry::NodeEntry kNone{};
-  const registry::NodeEntry& there = entry == nullptr ? kNone : *entry;
-  catalog::v1::Command command;
-  catalog::v1::Batch& batch = *command.mutable_batch();
-  catalog::v1::Register missing;
-  *missing.mutable_node() = wanted.node();
-  auto services = ById(there.services);
-  auto checks = ById(there.checks);
-  // Whether the node is alive is for the leader to say, by what the pool tells it, once it is
-  // there.
-  google::protobuf::RepeatedPtrField<catalog::v1::HealthCheck> own_checks = wanted.checks();
-  if (checks.erase(registry::LowerCase(kSerfHealth)) > 0) {
-    const auto judged = [](const auto& check) { return check.id() == kSerfHealth; };
-    own_checks.erase(std::remove_if(own_checks.begin(), own_checks.end(), judged),
-                     own_checks.end());
-  }
-  TakeWanted(wanted.services(), services, *missing.mutable_services());
-  TakeWanted(own_checks, checks, *missing.mutable_checks());
-
-  for (const auto& [id, service] : services) {
-    *batch.add_commands() = registry::DeregisterOf(wanted.node().name(), service->id.str(), "");
-  }
-  for (const auto& [id, check] : checks) {
-    *batch.add_commands() = registry::DeregisterOf(wanted.node().name(), "", check->id);
-  }
-  const bool same_node =
-      entry != nullptr &&
-      SameContent(*entry->node, *registry::MakeNode(wanted.node(), wanted.node().datacenter()));
-  if (!same_node || missing.services_size() > 0 || missing.checks_size() > 0) {
-    *batch.add_commands()->mutable_register_() = std::move(missing);
-  }
-  if (batch.commands_size() == 0) return std::nullopt;
-  return command;
+bool IsInCatalog(const registry::NodeEntry* entry, const RecordKey& key) {
+  if (key.kind == RecordKey::Kind::kService) return acl::FindService(entry, key.id) != nullptr;
+  if (key.kind == RecordKey::Kind::kCheck) return acl::FindCheck(entry, key.id) != nullptr;
+  return entry != nullptr;
 }
 
-catalog::v1::Command MakeMaintenanceSync(const registry::NodeEntry& entry,
-                                         const catalog::v1::Node& node, const LocalState& state) {
-  catalog::v1::Command command;
-  for (const auto& there : entry.checks) {
-    const bool is_maintenance = there->id == MaintenanceCheckId(there->service_id.get());
-    if (!is_maintenance || state.FindCheckLike(there->id) != nullptr) continue;
-    *command.mutable_batch()->add_commands() = registry::DeregisterOf(node.name(), "", there->id);
+bool Differs(const RecordKey& key, const catalog::v1::Register& node, const LocalState& state,
+             const registry::NodeEntry* entry) {
+  if (key.kind == RecordKey::Kind::kService) {
+    return ServiceDiffers(key, node, state, acl::FindService(entry, key.id));
   }
-  const auto checks = ById(entry.checks);
-  for (const auto& service : entry.services) {
-    const LocalCheck* const check = state.FindCheckLike(MaintenanceCheckId(service->id.str()));
-    if (check == nullptr || checks.contains(registry::LowerCase(check->definition.id))) continue;
-    catalog::v1::Register& begun = *command.mutable_batch()->add_commands()->mutable_register_();
-    *begun.mutable_node() = node;
-    *begun.add_checks() = MakeCheckRecord(*check);
+  if (key.kind == RecordKey::Kind::kCheck) {
+    return CheckDiffers(key, node, state, acl::FindCheck(entry, key.id));
   }
-  return command;
+  return entry == nullptr ||
+         !SameContent(*entry->node, *registry::MakeNode(node.node(), node.node().datacenter()));
 }
 
-std::optional<std::string> FindChangedHeld(const registry::NodeEntry& entry,
-                                           const LocalState& state, uint64_t index) {
-  // By way of the lease's check, which is found in whatever case the id was written.
-  const auto lease_of = [&state](const std::string& check_id) {
-    const LocalCheck* const check = state.FindCheckLike(check_id);
-    return check != nullptr && check->source == Source::kLease ? check : nullptr;
+std::set<RecordKey> FindWrongMaintenance(const registry::NodeEntry& entry,
+                                         const LocalState& state) {
+  std::set<RecordKey> wrong;
+  const auto compare = [&](const std::string& service_id) {
+    const RecordKey key = RecordKey::Check(MaintenanceCheckId(service_id));
+    if (IsInCatalog(&entry, key) != (state.FindCheckLike(key.id) != nullptr)) wrong.insert(key);
   };
-  for (const auto& there : entry.services) {
-    if (there->modify_index <= index) continue;
-    const LocalCheck* const lease = lease_of(LeaseCheckId(there->id.str()));
-    const LocalService* const held =
-        lease == nullptr ? nullptr : state.FindService(lease->definition.service_id);
-    if (held != nullptr && !IsThere(there.get(), MakeServiceRecord(held->definition))) {
-      return held->definition.id;
-    }
-  }
-  for (const auto& there : entry.checks) {
-    if (there->modify_index <= index) continue;
-    const LocalCheck* const lease = lease_of(there->id);
-    if (lease != nullptr && lease->status != there->status) return lease->definition.service_id;
-  }
-  return std::nullopt;
+  compare("");
+  for (const auto& service : entry.services) compare(service->id.str());
+  return wrong;
 }
 
 }  // namespace pharos::agent

@@ -1,11 +1,12 @@
 // What this node puts into the catalog: itself, and what is registered at its agent.
 #pragma once
 
-#include <cstdint>
-#include <optional>
+#include <algorithm>
+#include <set>
 #include <string>
 
 #include "absl/status/status.h"
+#include "absl/strings/match.h"
 #include "agent/local/state.h"
 #include "config/config.h"
 #include "http/json/service_body.h"
@@ -32,28 +33,32 @@ absl::Status ValidateRegistration(const Config& config);
 absl::Status ValidateService(const catalog::v1::Node& node, const ServiceDefinition& service);
 absl::Status ValidateCheck(const catalog::v1::Node& node, const CheckDefinition& check);
 
-// `node`, and everything of the state.
-catalog::v1::Register MakeRegistration(const catalog::v1::Register& node, const LocalState& state);
+// In the following, `node` is what MakeNodeRegistration gives, and `entry` is that node in the
+// catalog, or null.
+const registry::NodeEntry* FindOwnNode(const registry::Snapshot& catalog,
+                                       const catalog::v1::Register& node);
 
-// Gives checks whose new output waits the output that `entry` has, so that a sync leaves them
-// alone.
-void KeepWaitingOutputs(const registry::NodeEntry& entry, const LocalState& state,
-                        catalog::v1::Register& wanted);
+// One of the services, or of the checks, of `node`; null if none has the key's ID.
+template <typename Record>
+const Record* FindBuiltin(const google::protobuf::RepeatedPtrField<Record>& records,
+                          const RecordKey& key) {
+  const auto found = std::ranges::find_if(
+      records, [&key](const Record& each) { return absl::EqualsIgnoreCase(each.id(), key.id); });
+  return found == records.end() ? nullptr : &*found;
+}
 
-// One command that makes the catalog's entry of this node (null: there is none) what is wanted:
-// what differs is registered anew, what is not wanted removed; but its serfHealth is left as it is.
-// nullopt when nothing differs.
-std::optional<catalog::v1::Command> MakeSync(const registry::NodeEntry* entry,
-                                             const catalog::v1::Register& wanted);
+// The records that the agent or the catalog has.
+std::set<RecordKey> ListRecords(const catalog::v1::Register& node, const LocalState& state,
+                                const registry::NodeEntry* entry);
 
-// The id of an instance that a lease holds, and whose record or health in `entry` was written after
-// `index` and is not as in `state`.
-std::optional<std::string> FindChangedHeld(const registry::NodeEntry& entry,
-                                           const LocalState& state, uint64_t index);
+bool IsInCatalog(const registry::NodeEntry* entry, const RecordKey& key);
 
-// A batch that brings the maintenance checks of `entry` in line with `state`, and nothing else. An
-// empty command if they agree.
-catalog::v1::Command MakeMaintenanceSync(const registry::NodeEntry& entry,
-                                         const catalog::v1::Node& node, const LocalState& state);
+// Whether the catalog has the record otherwise than the agent, or only one of them has it. The
+// status of serfHealth does not count, nor does output that waits for check_update_interval.
+bool Differs(const RecordKey& key, const catalog::v1::Register& node, const LocalState& state,
+             const registry::NodeEntry* entry);
+
+// The maintenance checks that the catalog has and should not, or lacks for one of its services.
+std::set<RecordKey> FindWrongMaintenance(const registry::NodeEntry& entry, const LocalState& state);
 
 }  // namespace pharos::agent

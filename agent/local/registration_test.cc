@@ -3,11 +3,8 @@
 #include <gmock/gmock.h>
 #include <gtest/gtest.h>
 
-#include <memory>
 #include <string>
 #include <vector>
-
-#include "registry/catalog.h"
 
 namespace pharos::agent {
 namespace {
@@ -29,24 +26,6 @@ ServiceDefinition Web(const std::string& id) {
   service.id = id;
   service.name = "web";
   return service;
-}
-
-LocalCheck Check(const std::string& id, const std::string& service_id, registry::Health status) {
-  LocalCheck check;
-  check.definition.id = id;
-  check.definition.name = id;
-  check.definition.service_id = service_id;
-  check.status = status;
-  check.type = "ttl";
-  return check;
-}
-
-LocalState StateOf(const std::vector<std::string>& services,
-                   const std::vector<LocalCheck>& checks) {
-  LocalState state;
-  for (const std::string& id : services) state.services[id].definition = Web(id);
-  for (const LocalCheck& check : checks) state.SetCheck(check);
-  return state;
 }
 
 TEST(ValidateRegistration, NamesWhatTheCatalogDoesNotTake) {
@@ -115,94 +94,6 @@ TEST(MakeServiceRecord, HasEverythingOfTheDefinition) {
   EXPECT_EQ(made.weights().passing(), 10U);
   EXPECT_EQ(made.weights().warning(), 2U);
   EXPECT_TRUE(made.enable_tag_override());
-}
-
-// The catalog's entry of a node that is kept in step with a state.
-class MakeSyncTest : public testing::Test {
- protected:
-  const registry::NodeEntry* Entry() const {
-    return snapshots_.empty() ? nullptr : snapshots_.back()->FindNode("alpha");
-  }
-  // Whether anything had to be changed.
-  bool Sync(const LocalState& state) {
-    const auto command =
-        MakeSync(Entry(), MakeRegistration(MakeNodeRegistration(Alpha(), "id-1"), state));
-    if (!command) return false;
-    Apply(*command);
-    return true;
-  }
-  void Apply(const catalog::v1::Command& command) {
-    const absl::Status status = catalog_.Apply(++index_, command);
-    ASSERT_TRUE(status.ok()) << status;
-    snapshots_.push_back(catalog_.MakeSnapshot());
-  }
-  template <typename List>
-  static std::vector<std::string> Ids(const List& list) {
-    std::vector<std::string> ids;
-    ids.reserve(list.size());
-    for (const auto& record : list) ids.emplace_back(record->id);
-    return ids;
-  }
-
-  registry::Catalog catalog_{"dc1"};
-  uint64_t index_ = 0;
-  std::vector<std::unique_ptr<const registry::Snapshot>> snapshots_;
-};
-
-TEST_F(MakeSyncTest, AddsWhatIsNewAndRemovesWhatIsGone) {
-  EXPECT_TRUE(Sync(StateOf({"web-1", "web-2"}, {Check("one", "web-1", registry::Health::kPassing),
-                                                Check("disk", "", registry::Health::kPassing)})));
-  EXPECT_THAT(Ids(Entry()->services), ElementsAre("web-1", "web-2"));
-  EXPECT_THAT(Ids(Entry()->checks), ElementsAre("disk", "one", "serfHealth"));
-
-  EXPECT_TRUE(Sync(StateOf({"web-2", "web-3"}, {Check("memory", "", registry::Health::kPassing)})));
-  EXPECT_THAT(Ids(Entry()->services), ElementsAre("web-2", "web-3"));
-  EXPECT_THAT(Ids(Entry()->checks), ElementsAre("memory", "serfHealth"));
-}
-
-TEST_F(MakeSyncTest, ChangesNothingThatIsInStep) {
-  const LocalState state = StateOf({"web-1"}, {Check("one", "web-1", registry::Health::kWarning)});
-  EXPECT_TRUE(Sync(state));
-  EXPECT_FALSE(Sync(state));
-}
-
-TEST_F(MakeSyncTest, UndoesWhatOthersDidToTheNode) {
-  const LocalState state = StateOf({"web-1"}, {Check("one", "web-1", registry::Health::kPassing)});
-  Sync(state);
-  catalog::v1::Command foreign;
-  catalog::v1::Register& change = *foreign.mutable_register_();
-  change.mutable_node()->set_name("alpha");
-  change.mutable_node()->set_address("10.9.9.9");
-  change.add_services()->set_name("intruder");
-  catalog::v1::HealthCheck& check = *change.add_checks();
-  check.set_id("one");
-  check.set_name("one");
-  check.set_service_id("web-1");
-  check.set_status(catalog::v1::HEALTH_STATUS_CRITICAL);
-  Apply(foreign);
-
-  EXPECT_TRUE(Sync(state));
-  EXPECT_EQ(Entry()->node->address, "10.0.0.5");
-  EXPECT_THAT(Ids(Entry()->services), ElementsAre("web-1"));
-  EXPECT_EQ(Entry()->checks[0]->status, registry::Health::kPassing);
-}
-
-TEST_F(MakeSyncTest, LeavesItToTheLeaderWhetherTheNodeIsAlive) {
-  const LocalState state = StateOf({"web-1"}, {});
-  Sync(state);
-  catalog::v1::Command judged;
-  catalog::v1::Register& change = *judged.mutable_register_();
-  change.mutable_node()->set_name("alpha");
-  change.set_skip_node_update(true);
-  catalog::v1::HealthCheck& check = *change.add_checks();
-  check.set_id("serfHealth");
-  check.set_name("Serf Health Status");
-  check.set_status(catalog::v1::HEALTH_STATUS_CRITICAL);
-  Apply(judged);
-
-  EXPECT_FALSE(Sync(state));
-  EXPECT_TRUE(Sync(StateOf({"web-2"}, {})));
-  EXPECT_EQ(Entry()->checks[0]->status, registry::Health::kCritical);
 }
 
 }  // namespace

@@ -1,17 +1,16 @@
 #include "agent/local/registration_tokens.h"
 
-#include <algorithm>
-#include <functional>
-#include <optional>
+#include <utility>
 
 #include "absl/strings/str_format.h"
+#include "agent/local/registration.h"
 #include "base/log.h"
-#include "base/times.h"
 #include "registry/records.h"
 
 namespace pharos::agent {
 
 void RegistrationTokens::Note(const std::string& service_id, const std::string& token) {
+  has_changed_ |= refusals_.contains(RecordKey::Service(service_id));
   if (token.empty()) {
     noted_.erase(service_id);
   } else {
@@ -28,129 +27,182 @@ std::string RegistrationTokens::TokenOf(const LocalService& service) const {
                                 : acl::OwnToken::kDefault);
 }
 
-std::string RegistrationTokens::TokenOf(const LocalCheck& check) const {
-  if (!check.definition.token.empty()) return check.definition.token;
-  const LocalService* const service = state_.FindService(check.definition.service_id);
-  return service == nullptr ? access_->own_token(acl::OwnToken::kAgent) : TokenOf(*service);
+void RegistrationTokens::Use(const std::string& token) {
+  has_changed_ |= used_.insert(token).second;
 }
 
-cluster::CatalogAccess::Author RegistrationTokens::MakeAuthor() {
-  // What a server does for its own node it has looked at itself (LeaveOutRefused).
-  if (access_ == nullptr || !access_->enabled() || is_server_) return std::nullopt;
-  if (used_.size() > kTokensMax) used_.clear();
-  for (const auto& [id, service] : state_.services) used_.insert(TokenOf(service));
-  for (const auto& [id, check] : state_.checks) used_.insert(TokenOf(check));
+void RegistrationTokens::Remember(const RecordKey& key) {
+  if (!is_enabled() || is_server_) return;
+  std::string service_id = key.id;
+  if (key.kind == RecordKey::Kind::kCheck) {
+    const LocalCheck* const check = state_.FindCheckLike(key.id);
+    if (check == nullptr) return;
+    if (!check->definition.token.empty()) Use(check->definition.token);
+    service_id = registry::LowerCase(check->definition.service_id);
+  }
+  const auto spellings = state_.service_spellings.find(service_id);
+  if (spellings == state_.service_spellings.end()) return;
+  for (const std::string& id : spellings->second) Use(TokenOf(*state_.FindService(id)));
+}
+
+void RegistrationTokens::RememberAll() {
+  if (!is_enabled() || is_server_) return;
+  const bool starts_over = used_.size() > used_max_;
+  if (starts_over) used_.clear();
+  for (const auto& [id, service] : state_.services) Use(TokenOf(service));
+  for (const auto& [id, check] : state_.checks) {
+    if (!check.definition.token.empty()) Use(check.definition.token);
+  }
+  if (starts_over) used_max_ = used_.size() + kSpareTokens;
+}
+
+bool RegistrationTokens::Refresh(const registry::Snapshot& catalog) {
+  if (access_ == nullptr) return false;
+  const uint64_t version = access_->version();
+  const bool has_new_access = std::exchange(access_version_, version) != version;
+  if (has_new_access || used_.size() > used_max_) RememberAll();
+  const bool has_new_acls =
+      std::exchange(acl_index_, catalog.acl().index()) != catalog.acl().index();
+  return std::exchange(has_changed_, false) || has_new_access || has_new_acls;
+}
+
+cluster::CatalogAccess::Author RegistrationTokens::MakeAuthor() const {
+  // What a server does for its own node it has looked at itself (Review).
+  if (!is_enabled() || is_server_) return std::nullopt;
   acl::v1::Author author;
+  const auto add = [&author](const std::string& token) {
+    author.add_secrets(token.empty() ? std::string(acl::kAnonymousSecret) : token);
+  };
   const std::string own = access_->own_token(acl::OwnToken::kAgent);
-  if (!own.empty()) author.add_secrets(own);
+  add(own);
   for (const std::string& token : used_) {
-    if (!token.empty() && token != own) author.add_secrets(token);
+    if (token != own) add(token);
   }
   return author;
 }
 
 std::string RegistrationTokens::WhyRefused(const std::string& service_id) const {
-  const auto found = refusals_.find(service_id);
+  const auto found = refusals_.find(RecordKey::Service(service_id));
   return found == refusals_.end() ? "" : found->second;
 }
 
 std::string RegistrationTokens::DescribeRefusals() const {
-  const auto first = refusals_.upper_bound("");
+  const auto first = refusals_.upper_bound(RecordKey::Node());
   if (first != refusals_.end()) {
     const auto more = std::distance(first, refusals_.end()) - 1;
-    return absl::StrFormat("service \"%s\" is not synced to the catalog: %s%s", first->first,
-                           first->second,
+    const auto& [key, why] = *first;
+    const bool is_check = key.kind == RecordKey::Kind::kCheck;
+    const auto spellings = state_.service_spellings.find(key.id);
+    const bool is_local = !is_check && spellings != state_.service_spellings.end();
+    return absl::StrFormat("%s \"%s\" is not synced to the catalog: %s%s",
+                           is_check ? "check" : "service",
+                           is_local ? spellings->second.back() : key.id, why,
                            more == 0 ? "" : absl::StrFormat("; %d more rejected", more));
   }
   if (refusals_.empty() || state_.ChecksOf("").empty()) return {};
   return "this agent cannot report its node checks: " + refusals_.begin()->second;
 }
 
-void RegistrationTokens::LeaveOutRefused(const std::string& node_name,
-                                         catalog::v1::Command& command) {
-  if (access_ == nullptr || !access_->enabled()) return refusals_.clear();
-  if (command.has_batch()) {
-    for (catalog::v1::Command& single : *command.mutable_batch()->mutable_commands()) {
-      LeaveOutRefused(node_name, single);
-    }
+RegistrationTokens::Review::Review(RegistrationTokens& tokens, const registry::Snapshot& catalog,
+                                   const std::string& node, WallTime now)
+    : tokens_(tokens),
+      catalog_(catalog),
+      node_(node),
+      entry_(catalog.FindNode(registry::LowerCase(node))),
+      now_(now),
+      author_(tokens.MakeAuthor()) {
+  tokens_.Forget(RecordKey::Node());
+  if (!author_) return;
+  for (const std::string& secret : author_->secrets()) {
+    const acl::AccessControl::Result holder = tokens_.access_->Resolve(catalog, secret, now);
+    if (holder.ok()) holders_.push_back(*holder);
+    lacks_token_ |= absl::IsUnavailable(holder.status());
   }
-  if (!command.has_register_()) return;
-  catalog::v1::Register& change = *command.mutable_register_();
-  const Published<registry::Snapshot>::ReadGuard snapshot(catalog_.published());
-  const registry::NodeEntry* const entry = snapshot->FindNode(registry::LowerCase(node_name));
-  const WallTime now = clock_.Now();
-  // Empty if nothing is.
-  const auto what_is_missing = [&](const std::string& token, acl::Resource resource,
-                                   const std::string& name) -> std::string {
-    const acl::AccessControl::Result holder = access_->Resolve(*snapshot, token, now);
-    if (absl::IsUnavailable(holder.status())) return "its token has not reached this agent yet";
-    if (!holder.ok()) return "its token does not exist";
-    if ((*holder)->May(resource, acl::Level::kWrite, name)) return {};
-    return absl::StrFormat(
-        "%s lacks permission '%s:write' on \"%s\"",
-        token.empty() ? "it has no token, and the anonymous token"
-                      : absl::StrFormat("its token (AccessorID %s)", (*holder)->accessor_id()),
-        acl::ResourceWord(resource), name);
-  };
-  const std::string missing_for_node =
-      is_server_ ? ""
-                 : what_is_missing(access_->own_token(acl::OwnToken::kAgent), acl::Resource::kNode,
-                                   node_name);
-  const bool owns_node = missing_for_node.empty();
+  const std::string missing =
+      CheckToken(tokens_.access_->own_token(acl::OwnToken::kAgent), acl::Resource::kNode, node);
+  owns_node_ = missing.empty();
   // Before the tokens have arrived, none seems to exist.
-  const bool knows_tokens = snapshot->acl().index() != 0;
-  if (owns_node || !knows_tokens) {
-    refusals_.erase("");
-  } else {
-    refusals_[""] = missing_for_node;
-  }
-  // Who registers services needs no right to the node; the leader knows that it is there.
-  if (!owns_node && entry != nullptr) change.set_skip_node_update(true);
+  if (catalog.acl().index() != 0) Note(RecordKey::Node(), missing);
+}
 
-  std::set<std::string> refused;
-  const auto refuse = [&](const std::string& id, const std::string& token, const std::string& why) {
-    refused.insert(id);
-    if (!knows_tokens && !token.empty()) return;
-    refusals_[id] = why;
-    const acl::AccessControl::Result holder = access_->Resolve(*snapshot, token, now);
-    PHAROS_LOG(kWarn, "agent", "Service registration blocked by ACLs: service=%s accessorID=%s: %s",
-               id, holder.ok() ? (*holder)->accessor_id() : "", why);
-  };
-  // What the catalog has already goes on with the right to the node: so that a token which is gone
-  // leaves nothing behind.
-  const auto is_there = [&](const std::string& id) {
-    const registry::Service* const there = acl::FindService(entry, id);
-    return there != nullptr && there->id == id;
-  };
-  for (const catalog::v1::Service& service : change.services()) {
-    const LocalService* const local = state_.FindService(service.id());
-    if (local == nullptr) continue;  // Of the node itself.
-    const std::string token = TokenOf(*local);
-    std::string missing;
-    for (const std::string& name :
-         acl::ServicesWrittenBy(*snapshot, service.name(), service.proxy_destination())) {
-      if (missing.empty()) missing = what_is_missing(token, acl::Resource::kService, name);
-    }
-    refusals_.erase(service.id());
-    if (missing.empty() || (is_server_ && is_there(service.id()))) continue;
-    refuse(service.id(), token, missing);
+std::string RegistrationTokens::Review::CheckToken(const std::string& token, acl::Resource resource,
+                                                   const std::string& name) const {
+  const acl::AccessControl::Result holder = tokens_.access_->Resolve(catalog_, token, now_);
+  if (absl::IsUnavailable(holder.status())) return "its token has not reached this agent yet";
+  if (!holder.ok()) return "its token does not exist";
+  if ((*holder)->May(resource, acl::Level::kWrite, name)) return {};
+  return absl::StrFormat(
+      "%s lacks permission '%s:write' on \"%s\"",
+      token.empty() ? "it has no token, and the anonymous token"
+                    : absl::StrFormat("its token (AccessorID %s)", (*holder)->accessor_id()),
+      acl::ResourceWord(resource), name);
+}
+
+std::string RegistrationTokens::Review::CheckAuthor(const catalog::v1::Command& command) const {
+  if (!author_ || lacks_token_) return {};
+  if (holders_.empty()) return "none of this agent's tokens exists";
+  return std::string(acl::CheckRights(catalog_, holders_, command).message());
+}
+
+catalog::v1::Command RegistrationTokens::Review::MakeRegister() const {
+  catalog::v1::Command command;
+  command.mutable_register_()->mutable_node()->set_name(node_);
+  command.mutable_register_()->set_skip_node_update(true);
+  return command;
+}
+
+bool RegistrationTokens::Review::Note(const RecordKey& key, const std::string& missing) {
+  tokens_.Forget(key);
+  if (!missing.empty()) tokens_.refusals_[key] = missing;
+  return missing.empty();
+}
+
+bool RegistrationTokens::Review::MayRegister(const LocalService& service,
+                                             const catalog::v1::Service& record) {
+  const RecordKey key = RecordKey::Service(record.id());
+  const std::string before = tokens_.WhyRefused(record.id());
+  tokens_.Forget(key);
+  if (!tokens_.is_enabled()) return true;
+  // On a server, what the catalog has goes on after its token has ended.
+  const registry::Service* const there = acl::FindService(entry_, record.id());
+  if (tokens_.is_server_ && there != nullptr && there->id == record.id()) return true;
+  const std::string token = tokens_.TokenOf(service);
+  std::string missing;
+  for (const std::string& name :
+       acl::ServicesWrittenBy(catalog_, record.name(), record.proxy_destination())) {
+    if (missing.empty()) missing = CheckToken(token, acl::Resource::kService, name);
   }
-  auto& services = *change.mutable_services();
-  services.erase(std::remove_if(services.begin(), services.end(),
-                                [&](const auto& each) { return refused.contains(each.id()); }),
-                 services.end());
-  const auto may_report = [&](const catalog::v1::HealthCheck& check) {
-    const std::string& id = check.service_id();
-    if (id.empty()) return owns_node;
-    const registry::HealthCheck* const known = acl::FindCheck(entry, check.id());
-    if (owns_node && is_there(id) && known != nullptr && known->id == check.id()) return true;
-    // Of a service that never came in, nothing can be said.
-    return !refused.contains(id) &&
-           (is_there(id) || std::any_of(services.begin(), services.end(),
-                                        [&id](const auto& service) { return service.id() == id; }));
-  };
-  auto& checks = *change.mutable_checks();
-  checks.erase(std::remove_if(checks.begin(), checks.end(), std::not_fn(may_report)), checks.end());
+  if (missing.empty() && author_) {
+    catalog::v1::Command command = MakeRegister();
+    *command.mutable_register_()->add_services() = record;
+    missing = CheckAuthor(command);
+  }
+  if (missing.empty()) return true;
+  const acl::State& acls = catalog_.acl();
+  if (acls.index() == 0 && !tokens_.access_->HasAllTokens(acls)) return false;  // Not known yet.
+  Note(key, missing);
+  if (missing == before) return false;
+  const acl::AccessControl::Result holder = tokens_.access_->Resolve(catalog_, token, now_);
+  PHAROS_LOG(kWarn, "agent", "Service registration blocked by ACLs: service=%s accessorID=%s: %s",
+             record.id(), holder.ok() ? (*holder)->accessor_id() : "", missing);
+  return false;
+}
+
+bool RegistrationTokens::Review::MayRegister(const catalog::v1::HealthCheck& check) {
+  const RecordKey key = RecordKey::Check(check.id());
+  tokens_.Forget(key);
+  if (!author_ || check.service_id().empty()) return owns_node_;
+  catalog::v1::Command command = MakeRegister();
+  *command.mutable_register_()->add_checks() = check;
+  return Note(key, CheckAuthor(command));
+}
+
+bool RegistrationTokens::Review::MayRemove(const RecordKey& key,
+                                           const catalog::v1::Command& removal) {
+  const std::string missing = CheckAuthor(removal);
+  // Without node:write, the servers also refuse to remove what is not there. That is no fault.
+  Note(key, IsInCatalog(entry_, key) ? missing : "");
+  return missing.empty();
 }
 
 }  // namespace pharos::agent

@@ -2,8 +2,10 @@
 
 #include <functional>
 #include "absl/strings/str_format.h"
+#include "agent/local/registration.h"
 #include "base/utf8.h"
 #include "registry/command.h"
+#include "registry/make_records.h"
 #include "registry/records.h"
 
 namespace pharos::agent {
@@ -18,6 +20,35 @@ constexpr const char* kServiceReason =
 
 }  // namespace
 
+RecordKey RecordKey::Service(std::string_view id) {
+  return {Kind::kService, registry::LowerCase(id)};
+}
+
+RecordKey RecordKey::Check(std::string_view id) { return {Kind::kCheck, registry::LowerCase(id)}; }
+
+void LocalState::SetService(LocalService service) {
+  const std::string id = service.definition.id;
+  const RecordKey key = RecordKey::Service(id);
+  const auto record = [](const LocalService& of) {
+    return registry::MakeService(MakeServiceRecord(of.definition));
+  };
+  std::vector<std::string>& spellings = service_spellings[key.id];
+  if (spellings.empty() || !SameContent(*record(services.at(spellings.back())), *record(service))) {
+    changed.insert(key);
+  }
+  std::erase(spellings, id);
+  spellings.push_back(id);
+  services[id] = std::move(service);
+}
+
+void LocalState::EraseService(const std::string& id) {
+  const RecordKey key = RecordKey::Service(id);
+  std::vector<std::string>& spellings = service_spellings[key.id];
+  std::erase(spellings, id);
+  if (spellings.empty()) service_spellings.erase(key.id);
+  if (services.erase(id) > 0) changed.insert(key);
+}
+
 const LocalService* LocalState::FindService(const std::string& id) const {
   const auto found = services.find(id);
   return found == services.end() ? nullptr : &found->second;
@@ -30,7 +61,13 @@ const LocalCheck* LocalState::FindCheckLike(const std::string& id) const {
 
 LocalCheck& LocalState::SetCheck(LocalCheck check) {
   const std::string id = check.definition.id;
+  const auto before = checks.find(id);
+  if (before != checks.end() && MakeCheckRecord(before->second).SerializeAsString() ==
+                                    MakeCheckRecord(check).SerializeAsString()) {
+    return before->second = std::move(check);
+  }
   EraseCheck(id);
+  changed.insert(RecordKey::Check(id));
   check_spellings[registry::LowerCase(id)] = id;
   check_ids[check.definition.service_id].insert(id);
   return checks[id] = std::move(check);
@@ -43,6 +80,7 @@ void LocalState::EraseCheck(const std::string& id) {
   ids->second.erase(id);
   if (ids->second.empty()) check_ids.erase(ids);
   check_spellings.erase(registry::LowerCase(id));
+  changed.insert(RecordKey::Check(id));
   checks.erase(found);
 }
 

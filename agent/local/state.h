@@ -2,9 +2,11 @@
 // checks say. Values of the thread `checks`.
 #pragma once
 
+#include <compare>
 #include <map>
 #include <set>
 #include <string>
+#include <string_view>
 #include <vector>
 
 #include "base/times.h"
@@ -32,16 +34,33 @@ struct LocalCheck {
   MonotonicTime critical_since = MonotonicTime::InfiniteFuture();  // Of a critical one.
 };
 
+// Names one of this node's records in the catalog, which ignores the case of IDs.
+struct RecordKey {
+  enum class Kind : uint8_t { kNode, kService, kCheck };
+  static RecordKey Node() { return {}; }
+  static RecordKey Service(std::string_view id);
+  static RecordKey Check(std::string_view id);
+
+  Kind kind = Kind::kNode;
+  std::string id;  // In lower case.
+  friend std::strong_ordering operator<=>(const RecordKey&, const RecordKey&) = default;
+};
+
 struct LocalState {
-  std::map<std::string, LocalService> services;  // By id.
+  std::map<std::string, LocalService> services;  // By id; changed by SetService and EraseService.
   std::map<std::string, LocalCheck> checks;      // By id; changed by SetCheck and EraseCheck.
   // Ids of checks whose output alone has changed, and waits for check_update_interval.
   std::set<std::string> changed_outputs;
   std::map<std::string, std::set<std::string>> check_ids;  // By the id of their service.
-  // Ids of services by themselves in lower case.
-  std::map<std::string, std::set<std::string>> service_spellings;
+  // Ids of services by themselves in lower case, in the order of registration.
+  std::map<std::string, std::vector<std::string>> service_spellings;
   std::map<std::string, std::string> check_spellings;  // Ids of checks by themselves in lower case.
+  // Records that the catalog must be told of. The next four add to it, and SyncPlanner empties it.
+  std::set<RecordKey> changed;
 
+  void SetService(LocalService service);
+  // Its checks must have been erased.
+  void EraseService(const std::string& id);
   LocalCheck& SetCheck(LocalCheck check);
   void EraseCheck(const std::string& id);
   const LocalService* FindService(const std::string& id) const;
