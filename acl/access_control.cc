@@ -5,6 +5,7 @@
 #include <utility>
 
 #include "absl/strings/str_cat.h"
+#include "acl/sees.h"
 #include "registry/acl_state.h"
 
 namespace pharos::acl {
@@ -154,9 +155,55 @@ AccessControl::Result AccessControl::ResolveHere(const registry::Snapshot& catal
   return Resolve(catalog, secret, now);
 }
 
+bool AccessControl::AwaitsReplication(const State& state) const {
+  if (!options_.is_secondary) return false;
+  const MutexLock lock(mutex_);
+  auto& [index, awaits] = awaits_replication_;
+  if (std::exchange(index, state.replicated_index()) == state.replicated_index()) return awaits;
+  // Policies and roles are copied first, then the anonymous token, then the others. The first token
+  // may be this datacenter's own.
+  awaits = std::ranges::none_of(state.Tokens(), [&state](const TokenRecord* token) {
+    const v1::Token& definition = token->definition;
+    if (definition.accessor_id() == kAnonymousTokenId)
+      return definition.grants().ByteSizeLong() > 0;
+    return !definition.local() && token->create_index != state.bootstrap_index();
+  });
+  return awaits;
+}
+
+AccessControl::Result AccessControl::ResolveForQuestions(const registry::Snapshot& catalog,
+                                                         absl::Time now) const {
+  if (enabled() && down_ && options_.down == AccessOptions::Down::kDeny) {
+    return absl::UnavailableError(
+        "the agent cannot verify its DNS token, and acl.down_policy is \"deny\"");
+  }
+  const std::string secret = own_token(OwnToken::kDns);
+  Result found = Resolve(catalog, secret, now);
+  // The anonymous token resolves without any ACLs, to the default policy.
+  const bool is_anonymous = secret.empty() || secret == kAnonymousSecret;
+  if (found.ok() && (!is_anonymous || SeesAll(**found))) return found;
+  const State& state = catalog.acl();
+  if (AwaitsReplication(state)) {
+    return absl::UnavailableError(
+        "the agent has not received the current ACL tokens: they have not been replicated from the "
+        "primary datacenter");
+  }
+  if (absl::IsUnavailable(found.status()) || (state.index() == 0 && !HasAllTokens(state))) {
+    return absl::UnavailableError("the agent has not received the current ACL tokens");
+  }
+  return found;
+}
+
 std::shared_ptr<const Authorizer> AccessControl::ForQuestions(const registry::Snapshot& catalog,
                                                               absl::Time now) const {
-  return Resolve(catalog, own_token(OwnToken::kDns), now).value_or(Authorizer::Nothing());
+  if (Result found = ResolveForQuestions(catalog, now); found.ok()) return *std::move(found);
+  const MutexLock lock(mutex_);
+  return for_questions_;
+}
+
+void AccessControl::KeepForQuestions(std::shared_ptr<const Authorizer> authorizer) {
+  const MutexLock lock(mutex_);
+  for_questions_ = std::move(authorizer);
 }
 
 absl::Status AccessControl::CheckChange(const registry::Snapshot& catalog, const v1::Author& author,

@@ -36,6 +36,7 @@ struct AccessOptions {
   std::string datacenter;
   std::string node_name;         // This agent's.
   bool follows_servers = false;  // It is a client agent: the servers' policy counts, too.
+  bool is_secondary = false;     // Its datacenter replicates the ACLs of another.
 };
 
 // The tokens that an agent has for what it does itself. Empty: none.
@@ -100,9 +101,14 @@ class AccessControl {
   // The same where this agent itself is asked about, for which its recovery token will do.
   Result ResolveHere(const registry::Snapshot& catalog, std::string_view secret,
                      absl::Time now) const;
-  // The rights of DNS questions; none if the agent's token for them does not exist.
+  // The rights of DNS queries. As Resolve, but also Unavailable where the token only seems to allow
+  // nothing: its policies have not arrived, or `down_policy` denies.
+  Result ResolveForQuestions(const registry::Snapshot& catalog, absl::Time now) const;
+  // The same, or else what KeepForQuestions was last given: DNS goes by that until it has noticed
+  // that the token is unknown, and has stopped answering.
   std::shared_ptr<const Authorizer> ForQuestions(const registry::Snapshot& catalog,
                                                  absl::Time now) const;
+  void KeepForQuestions(std::shared_ptr<const Authorizer> authorizer);
 
   // Whether the author of a change of the catalog may make it: PermissionDenied says what is
   // missing.
@@ -126,6 +132,8 @@ class AccessControl {
 
   Result ResolveDigest(const State& state, const std::string& digest, Policy policy,
                        absl::Time now) const;
+  // Whether this is a secondary datacenter that has no copy of the primary's ACLs yet.
+  bool AwaitsReplication(const State& state) const;
 
   const AccessOptions options_;
   std::atomic<Policy> servers_{Policy::kOff};
@@ -138,6 +146,9 @@ class AccessControl {
   mutable Mutex mutex_;
   CompletenessTest completeness_test_ ABSL_GUARDED_BY(mutex_);
   std::array<std::string, kOwnTokens> own_tokens_ ABSL_GUARDED_BY(mutex_);
+  std::shared_ptr<const Authorizer> for_questions_ ABSL_GUARDED_BY(mutex_) = Authorizer::Nothing();
+  // The last result of AwaitsReplication, by State::replicated_index.
+  mutable std::pair<uint64_t, bool> awaits_replication_ ABSL_GUARDED_BY(mutex_) = {0, true};
   mutable absl::flat_hash_map<std::pair<std::string, Policy>, Known> known_
       ABSL_GUARDED_BY(mutex_);  // By digest.
 };

@@ -3,6 +3,7 @@
 #include <signal.h>
 #include <unistd.h>
 
+#include <latch>
 #include <optional>
 #include <utility>
 
@@ -120,8 +121,9 @@ absl::Status Agent::StartParts(HandedSockets* sockets, const Opened& opened) {
   }));
   metrics_ = std::make_unique<Metrics>(catalog, *local_, clock_, MakeTelemetryOptions(config));
   if (access_->may_be_enabled()) {
-    visible_ = std::make_unique<VisibleCatalog>(catalog, whole_catalog(), *access_, clock_,
-                                                role_->is_on_demand());
+    visible_ = std::make_unique<VisibleCatalog>(
+        catalog, whole_catalog(), *access_, clock_,
+        role_->is_on_demand() ? &role_->remote().published() : nullptr);
     stops_.AddStopOf(*visible_);
     local_->AcknowledgeVia(visible_->mailbox());
   }
@@ -571,7 +573,11 @@ absl::Status Agent::Reload(const LoadedConfig& fresh) {
   // Nothing fails from here on.
   change_tls();
   ReloadOwnTokens(loaded_.config, next, *access_);
-  if (visible_ != nullptr) visible_->LookAgain([] {});
+  if (visible_ != nullptr) {
+    std::latch counts(1);
+    visible_->LookAgain([&counts] { counts.count_down(); });
+    counts.wait();
+  }
   role_->Reload(next);
   local_->Reload(next);
   SetLogLevel(next.log.level);

@@ -29,11 +29,7 @@ std::string WhyDnsIsNotReady(const cluster::CatalogAccess& catalog, const AgentA
   if (freshness == registry::Freshness::kExpired) {
     return "the catalog is older than dns_config.max_stale";
   }
-  const dns::QuestionRights* const rights =
-      agent.visible == nullptr ? nullptr : agent.visible->source().rights;
-  if (rights == nullptr || rights->has_token) return "";
-  return agent.visible->HasAllTokens() ? "the agent's DNS token does not exist"
-                                       : "the agent has not received the current ACL tokens";
+  return agent.visible == nullptr ? "" : agent.visible->WhyNoToken();
 }
 
 http::Response ReadyUnless(const std::string& why) {

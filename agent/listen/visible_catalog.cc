@@ -4,22 +4,26 @@
 
 #include "acl/sees.h"
 #include "base/log.h"
+#include "registry/topic.h"
 
 namespace pharos::agent {
 namespace {
 
 // How soon a token that was changed, or has expired, counts for questions.
 constexpr absl::Duration kLookInterval = absl::Milliseconds(500);
+// Nothing announces that the ACLs of an on-demand agent are confirmed.
+constexpr absl::Duration kLookIntervalWithOlderAcls = absl::Milliseconds(20);
 
 }  // namespace
 
 VisibleCatalog::VisibleCatalog(cluster::CatalogAccess& catalog, Source whole,
-                               const acl::AccessControl& access, const Clock& clock, bool on_demand)
+                               acl::AccessControl& access, const Clock& clock,
+                               const Published<registry::RemoteCatalogs>* parts)
     : catalog_(catalog),
       whole_(whole),
       access_(access),
       clock_(clock),
-      on_demand_(on_demand),
+      parts_(parts),
       rights_(MakeRights(false)),
       rights_to_all_(MakeRights(true)),
       source_(whole),
@@ -34,17 +38,20 @@ VisibleCatalog::VisibleCatalog(cluster::CatalogAccess& catalog, Source whole,
   subscription_ = catalog_.Subscribe([this](const registry::Changes& changes) {
     if (!access_.enabled()) return;
     // It waits, as a part is taken to be complete as soon as it is published.
-    if (on_demand_) return loop_->PostAndWait([&] { OnChanges(changes); });
+    if (parts_ != nullptr) return loop_->PostAndWait([&] { OnChanges(changes); });
     LoopMailbox::Post(mailbox_, [this, changes] { OnChanges(changes); });
   });
+  const auto look_soon = [this] { LoopMailbox::Post(mailbox_, [this] { Look(); }); };
+  whole_freshness_ = whole_.freshness->OnChange(look_soon);
   loop_->PostAndWait([this] { Look(); });
-  caught_up_ = catalog_.OnCaughtUp([this] { LoopMailbox::Post(mailbox_, [this] { Look(); }); });
+  caught_up_ = catalog_.OnCaughtUp(look_soon);
 }
 
 void VisibleCatalog::Stop() {
   if (std::exchange(stopped_, true)) return;
   policy_.End();
   caught_up_.End();
+  whole_freshness_.End();
   subscription_.End();
   mailbox_->Close();
   loop_->Stop([this] {
@@ -67,15 +74,16 @@ std::string VisibleCatalog::WhyNothingIsSeen() const {
     snapshot->ForEachService([&any](const registry::ServiceEntry&) { any = true; });
     return any;
   };
+  // Without a leader, the servers are the cause, not the token.
+  if (!has_token_) return catalog_.has_leader() ? WhyNoToken() : "";
   if (has_services(source()) || !has_services(whole_)) return "";
-  if (!has_token_ && !HasAllTokens()) return "";  // The servers are the cause, not the token.
-  return std::string("the agent's DNS token (acl.tokens.dns, or default) ") +
-         (has_token_ ? "cannot read any service together with its node" : "does not exist");
+  return "the agent's DNS token (acl.tokens.dns, or default) cannot read any service together with "
+         "its node";
 }
 
-bool VisibleCatalog::HasAllTokens() const {
-  return access_.HasAllTokens(
-      Published<registry::Snapshot>::ReadGuard(catalog_.published())->acl());
+std::string VisibleCatalog::WhyNoToken() const {
+  const MutexLock lock(mutex_);
+  return why_no_token_;
 }
 
 void VisibleCatalog::LookAgain(std::function<void()> done) {
@@ -94,61 +102,86 @@ dns::QuestionRights VisibleCatalog::MakeRights(bool sees_all) const {
           .sees_all = sees_all};
 }
 
-acl::AccessControl::Result VisibleCatalog::FindToken(const registry::Snapshot& catalog) const {
-  // An on-demand agent may have services before it knows what the anonymous token may read.
-  if (on_demand_ && catalog.acl().index() == 0 && access_.policy() == acl::Policy::kDeny) {
-    return absl::UnavailableError("ACL tokens have not been received yet");
-  }
-  return access_.Resolve(catalog, access_.own_token(acl::OwnToken::kDns), clock_.Now());
+bool VisibleCatalog::HasOlderAcls() const {
+  if (parts_ == nullptr) return false;
+  const Published<registry::RemoteCatalogs>::ReadGuard catalogs(*parts_);
+  const auto* const own = catalogs->Find(access_.options().datacenter);
+  return own != nullptr && own->freshness == registry::Freshness::kFresh &&
+         own->FreshnessOf(registry::Topic::Acl()) > registry::Freshness::kFresh;
 }
 
 void VisibleCatalog::Look() {
-  if (!access_.enabled()) {
-    has_token_ = true;
-    authorizer_ = acl::Authorizer::Everything();
-    if (shown_from_) Reset();
-    return Choose(whole_);
-  }
-  if (timer_ == nullptr) {
+  if (timer_ == nullptr && access_.enabled()) {
     timer_ = std::make_unique<LoopTimer>(loop_->uv());
-    timer_->Every(kLookInterval, [this] { Look(); });
+    timer_->Once(kLookInterval, [this] { OnTick(); });
   }
-  acl::AccessControl::Result found = absl::InternalError("");
-  bool knows_tokens = false;
-  {
-    const Published<registry::Snapshot>::ReadGuard snapshot(catalog_.published());
-    found = FindToken(*snapshot);
-    knows_tokens = snapshot->acl().index() != 0 && !absl::IsUnavailable(found.status());
+  // Before the snapshot, which is then at least that fresh.
+  registry::Freshness freshness = whole_.freshness->load();
+  const bool has_older_acls = access_.enabled() && HasOlderAcls();
+  if (has_older_acls) {
+    freshness = registry::Freshness::kCatchingUp;
+    timer_->Once(kLookIntervalWithOlderAcls, [this] { OnTick(); });
   }
-  has_token_ = found.ok();
-  const bool was_missing = std::exchange(token_missing_, knows_tokens && !has_token_);
-  std::shared_ptr<const acl::Authorizer> authorizer =
-      found.ok() ? *std::move(found) : acl::Authorizer::Nothing();
+  acl::AccessControl::Result found = access_.ResolveForQuestions(
+      *Published<registry::Snapshot>::ReadGuard(catalog_.published()), clock_.Now());
+  if (!found.ok()) return StopAnswering(found.status());
+  ShowTo(*std::move(found), freshness);
+  const MutexLock lock(mutex_);
+  why_no_token_.clear();
+}
+
+void VisibleCatalog::OnTick() {
+  timer_->Once(kLookInterval, [this] { OnTick(); });
+  // Not at once, or a query that began a moment earlier would find its name missing.
+  if (!has_token_ && authorizer_ != acl::Authorizer::Nothing()) {
+    access_.KeepForQuestions(authorizer_ = acl::Authorizer::Nothing());
+    Reset();
+    published_->Publish(std::make_unique<const registry::Snapshot>());
+  }
+  Look();
+}
+
+void VisibleCatalog::ShowTo(std::shared_ptr<const acl::Authorizer> authorizer,
+                            registry::Freshness freshness) {
   const bool changed = authorizer != authorizer_;
   if (shown_from_ && authorizer->fingerprint() != authorizer_->fingerprint()) Reset();
   authorizer_ = std::move(authorizer);
+  access_.KeepForQuestions(authorizer_);
   if (acl::SeesAll(*authorizer_)) {
-    return Choose(
-        {.catalog = whole_.catalog, .freshness = whole_.freshness, .rights = &rights_to_all_});
+    Choose({.catalog = whole_.catalog,
+            .freshness = whole_.freshness,
+            .rights = access_.enabled() ? &rights_to_all_ : nullptr});
+  } else {
+    // Changes may still be queued for this thread. They are needed before a name is denied.
+    if (changed || freshness != freshness_.load()) Update();
+    freshness_.Set(freshness);
+    Choose({.catalog = published_.get(), .freshness = &freshness_, .rights = &rights_});
   }
-  using registry::Freshness;
-  // Without a token it is as if nothing were known: whoever asks is told to ask another agent.
-  const Freshness freshness = has_token_ ? whole_.freshness->load() : Freshness::kAbsent;
-  // Changes may still be queued for this thread. They are needed before a name is denied.
-  const Freshness before = freshness_.load();
-  const bool begins_to_deny =
-      freshness == Freshness::kFresh && before != Freshness::kFresh && before != Freshness::kStale;
-  if (changed || begins_to_deny) Update();
-  freshness_.Set(freshness);
-  if (changed && !has_token_ && !knows_tokens) {
-    PHAROS_LOG(kInfo, "agent.dns",
-               "DNS is waiting for its token: this agent has not received the current ACL tokens");
-  } else if (token_missing_ && !was_missing) {
+  has_token_ = true;
+}
+
+void VisibleCatalog::StopAnswering(const absl::Status& why) {
+  const bool may_exist = absl::IsUnavailable(why);
+  const std::string text =
+      may_exist ? std::string(why.message())
+                : "the agent's DNS token does not exist (acl.tokens.dns, or default)";
+  bool is_news = false;
+  {
+    const MutexLock lock(mutex_);
+    is_news = std::exchange(why_no_token_, text) != text;
+  }
+  // It is as if nothing were known: whoever asks is told to ask another agent.
+  has_token_ = false;
+  freshness_.Set(registry::Freshness::kAbsent);
+  Choose({.catalog = published_.get(), .freshness = &freshness_, .rights = &rights_});
+  if (!is_news) return;
+  if (may_exist) {
+    PHAROS_LOG(kInfo, "agent.dns", "DNS is waiting for its token: %s", text);
+  } else {
     PHAROS_LOG(
         kError, "agent.dns",
         "DNS cannot resolve catalog names: its token (acl.tokens.dns, or default) does not exist");
   }
-  Choose({.catalog = published_.get(), .freshness = &freshness_, .rights = &rights_});
 }
 
 void VisibleCatalog::Choose(const Source& source) {
@@ -161,8 +194,8 @@ void VisibleCatalog::Choose(const Source& source) {
 }
 
 void VisibleCatalog::OnChanges(const registry::Changes& changes) {
-  if (changes.acl || authorizer_ == nullptr) Look();
-  if (acl::SeesAll(*authorizer_)) return;
+  if (changes.acl || changes.replaced) Look();
+  if (!has_token_ || acl::SeesAll(*authorizer_)) return;
   if (!changes.node_names.empty() || changes.queries || changes.ingress) Update();
 }
 

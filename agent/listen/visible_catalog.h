@@ -1,6 +1,7 @@
 // The catalog as questions may see it. What the token does not let them see is not in it, so that
 // answering costs what it costs without access control, and a name that is hidden is like one that
 // does not exist. Where the token sees everything, questions are answered from the catalog itself.
+// While it is not known what the token may read, no name is denied.
 #pragma once
 
 #include <atomic>
@@ -20,6 +21,7 @@
 #include "dns/answer/question_rights.h"
 #include "registry/filtered_catalog.h"
 #include "registry/freshness.h"
+#include "registry/remote_catalogs.h"
 #include "registry/snapshot.h"
 
 namespace pharos::agent {
@@ -35,9 +37,9 @@ class VisibleCatalog {
     friend bool operator==(const Source&, const Source&) = default;
   };
   // `whole` is the catalog itself. What is borrowed outlives this. When it returns, source() is
-  // what the token sees now. `on_demand`: the catalog consists of parts.
-  VisibleCatalog(cluster::CatalogAccess& catalog, Source whole, const acl::AccessControl& access,
-                 const Clock& clock, bool on_demand);
+  // what the token sees now. `parts` is null unless this is an on-demand agent.
+  VisibleCatalog(cluster::CatalogAccess& catalog, Source whole, acl::AccessControl& access,
+                 const Clock& clock, const Published<registry::RemoteCatalogs>* parts);
   // Ends the thread. Nothing is published afterwards.
   void Stop();
   ~VisibleCatalog() { Stop(); }
@@ -47,8 +49,8 @@ class VisibleCatalog {
   // From any thread: why the token lets questions see no service at all; empty if it does, or there
   // is none.
   std::string WhyNothingIsSeen() const;
-  // False while a token that this agent lacks may still exist.
-  bool HasAllTokens() const;
+  // From any thread: why the token is unknown or does not exist; empty if DNS can answer with it.
+  std::string WhyNoToken() const;
   // From any thread: looks at the token anew, and calls `done` on the thread once it counts.
   void LookAgain(std::function<void()> done);
   // What is posted here runs once DNS sees all changes that were published before.
@@ -61,8 +63,12 @@ class VisibleCatalog {
 
  private:
   dns::QuestionRights MakeRights(bool sees_all) const;
-  acl::AccessControl::Result FindToken(const registry::Snapshot& catalog) const;
   void Look();
+  void OnTick();
+  void ShowTo(std::shared_ptr<const acl::Authorizer> authorizer, registry::Freshness freshness);
+  void StopAnswering(const absl::Status& why);
+  // An on-demand agent receives the ACLs separately, and may have older ones than services.
+  bool HasOlderAcls() const;
   void OnChanges(const registry::Changes& changes);
   // Begins again with an empty catalog.
   void Reset();
@@ -72,15 +78,14 @@ class VisibleCatalog {
 
   cluster::CatalogAccess& catalog_;
   const Source whole_;
-  const acl::AccessControl& access_;
+  acl::AccessControl& access_;
   const Clock& clock_;
   std::atomic<bool> has_token_{false};
-  const bool on_demand_;
+  const Published<registry::RemoteCatalogs>* const parts_;
   const dns::QuestionRights rights_, rights_to_all_;
 
   // Of the thread.
-  std::shared_ptr<const acl::Authorizer> authorizer_;  // Null: nobody has looked yet.
-  bool token_missing_ = false;                         // The catalog has tokens, and not ours.
+  std::shared_ptr<const acl::Authorizer> authorizer_ = acl::Authorizer::Nothing();  // Of shown_.
   std::unique_ptr<registry::FilteredCatalog> shown_;
   // What shown_ was last made from; empty: it is empty.
   Published<registry::Snapshot>::Pin shown_from_;
@@ -88,10 +93,11 @@ class VisibleCatalog {
   registry::SharedFreshness freshness_{registry::Freshness::kAbsent};
   Signal<const Source&> chosen_;
   std::unique_ptr<LoopTimer> timer_;
-  Subscription subscription_, caught_up_, policy_;
+  Subscription subscription_, caught_up_, policy_, whole_freshness_;
 
   mutable Mutex mutex_;
   Source source_ ABSL_GUARDED_BY(mutex_);
+  std::string why_no_token_ ABSL_GUARDED_BY(mutex_);
   std::unique_ptr<Loop> loop_;
   std::shared_ptr<LoopMailbox> mailbox_;
   bool stopped_ = false;

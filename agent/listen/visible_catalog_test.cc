@@ -53,7 +53,7 @@ class VisibleCatalogTest : public ::testing::Test {
     access_.SetOwnToken(acl::OwnToken::kDns, "secret");
   }
   VisibleCatalog Make() {
-    return VisibleCatalog(catalog_, {&catalog_.published(), &fresh_}, access_, clock_, false);
+    return VisibleCatalog(catalog_, {&catalog_.published(), &fresh_}, access_, clock_, nullptr);
   }
   static std::string Seen(const VisibleCatalog& visible) {
     const Published<registry::Snapshot>::ReadGuard snapshot(*visible.source().catalog);
@@ -93,6 +93,14 @@ TEST_F(VisibleCatalogTest, IsTheWholeOneForWhoSeesEverything) {
   Register("n1", "web");
   Allow({{acl::Resource::kService, true, "", kRead}, {acl::Resource::kNode, true, "", kRead}});
   EXPECT_EQ(Make().source().catalog, &catalog_.published());
+}
+
+TEST_F(VisibleCatalogTest, KnowsNothingForTheAnonymousTokenBeforeAnyAclsHaveArrived) {
+  Register("n1", "web");
+  access_.SetCompletenessTest([](const acl::State&) { return false; });
+  const VisibleCatalog visible = Make();
+  EXPECT_EQ(visible.source().freshness->load(), registry::Freshness::kAbsent);
+  EXPECT_EQ(visible.WhyNoToken(), "the agent has not received the current ACL tokens");
 }
 
 TEST_F(VisibleCatalogTest, KnowsNothingForATokenThatDoesNotExist) {

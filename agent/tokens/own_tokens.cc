@@ -4,6 +4,7 @@
 #include <map>
 #include <nlohmann/json.hpp>
 
+#include "absl/strings/match.h"
 #include "base/data_file.h"
 #include "base/log.h"
 #include "base/mutex.h"
@@ -120,6 +121,7 @@ acl::AccessOptions MakeAccessOptions(const Config& config) {
                                                          : Down::kAsKnown;
   options.datacenter = config.datacenter;
   options.node_name = config.node_name;
+  options.is_secondary = !absl::EqualsIgnoreCase(config.primary_datacenter, config.datacenter);
   return options;
 }
 
