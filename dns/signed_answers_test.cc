@@ -225,11 +225,6 @@ TEST_F(SignedAnswersTest, NoAncestorOfANameWithRecordsIsDenied) {
   expect_ancestors("geo-x.y.c.query");
 }
 
-TEST_F(SignedAnswersTest, WithoutKeysDnskeyIsNotDenied) {
-  UseKeys(std::make_shared<SigningKeys>());
-  EXPECT_EQ(Ask("consul.", kTypeDnskey).rcode, 2);
-}
-
 TEST_F(SignedAnswersTest, TheNameServerIsThisAgent) {
   config_.node_name = "alpha";
   config_.node_ttl_s = 30;

@@ -31,7 +31,8 @@ std::map<std::string, std::string> SigningStatus(const dns::AnswerConfig& answer
 
 std::string DescribeSigning(const dns::SigningKeys& keys, absl::Time now) {
   return keys.zone_key && now < keys.expires
-             ? "only queries with the DO bit (dig +dnssec) get signatures"
+             ? "only queries with the DO bit (dig +dnssec) get signatures; these, and DNSKEY and "
+               "NSEC records, are not shown here"
              : "queries with the DO bit, which unbound and BIND always set, get SERVFAIL, because "
                "this agent has no valid key; see `pharos doctor`";
 }

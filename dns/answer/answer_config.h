@@ -132,12 +132,16 @@ struct AnswerConfig {
   bool SignsFor(const Query& query) const {
     return dnssec != nullptr && query.edns && query.edns->dnssec_ok;
   }
-  // Whether the query asks for records that only the signer makes. That needs no DO bit (RFC 3225
-  // section 3).
+  // Whether the query asks for the NSEC or RRSIG records, which every name has.
   bool AsksForProof(const Query& query) const {
     return dnssec != nullptr && (query.qtype == kTypeRrsig || query.qtype == kTypeNsec);
   }
-  bool NeedsSigner(const Query& query) const { return SignsFor(query) || AsksForProof(query); }
+  // The types of DNSSEC need no DO bit if they are asked for (RFC 3225 section 3).
+  bool NeedsSigner(const Query& query) const {
+    return SignsFor(query) || AsksForProof(query) ||
+           (dnssec != nullptr && query.qtype == kTypeDnskey &&
+            std::ranges::count(zones, query.qname, &Zone::name) > 0);
+  }
   bool IsTransferred(const Name& zone) const {
     return transfer != nullptr && std::ranges::count(transferred_zones, zone) > 0;
   }

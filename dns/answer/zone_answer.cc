@@ -17,7 +17,6 @@
 #include "dns/answer/service_answer.h"
 #include "dns/answer/soa_record.h"
 #include "dns/answer/srv_records.h"
-#include "dns/dnssec/signing_keys.h"
 #include "registry/records.h"
 
 namespace pharos::dns {
@@ -82,21 +81,6 @@ Handled AnswerSignerAddress(PendingReply& reply) {
   }
   reply.must_truncate = !reply.writer.AddAddress(Section::kAnswer, reply.writer.QnameOwner(),
                                                  address.octets(), kSignerTtlSeconds);
-  return reply.Positive();
-}
-
-// With or without the DO bit (RFC 3225 section 3).
-Handled AnswerDnskeys(PendingReply& reply) {
-  const SigningKeys& keys = *reply.config.dnssec;
-  if (keys.dnskeys.empty()) {
-    return reply.Refuse(Rcode::kServFail, {InfoCode::kNotReady, keys.problem});
-  }
-  for (const std::string& dnskey : keys.dnskeys) {
-    if (!reply.writer.AddRecord(Section::kAnswer, kTypeDnskey, reply.writer.QnameOwner(),
-                                kDnskeyTtlSeconds, AsOctets(dnskey))) {
-      reply.must_truncate = true;
-    }
-  }
   return reply.Positive();
 }
 
@@ -188,9 +172,6 @@ void AddReverseSoa(PendingReply& reply, const ReverseName& reverse) {
 }  // namespace
 
 Handled AnswerApex(PendingReply& reply) {
-  if (reply.query.qtype == kTypeDnskey && reply.config.dnssec != nullptr) {
-    return AnswerDnskeys(reply);
-  }
   switch (reply.query.qtype) {
     case RrType::kSoa:
       reply.AddSoa(Section::kAnswer);

@@ -11,11 +11,11 @@
 #include "absl/status/statusor.h"
 #include "absl/time/time.h"
 #include "dns/wire/name.h"
+#include "dns/wire/rdata.h"
 #include "dns/wire/types.h"
 
 namespace pharos::dns {
 
-inline constexpr RrType kTypeDnskey = RrType{48};
 inline constexpr uint8_t kDnssecAlgorithm = 13;
 inline constexpr uint32_t kDnskeyTtlSeconds = 300;
 

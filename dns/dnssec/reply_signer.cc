@@ -207,7 +207,9 @@ class ReplySigner::Rewrite {
         const bool is_missing =
             denied == Rcode::kNxDomain && !MayExistForSrv(query_, target, context_);
         SetRcode(is_missing ? Rcode::kNxDomain : Rcode::kNoError);
-        if (denied) AddDenial(target, *zone);
+        // The resolver asks for the keys itself.
+        const bool has_keys = query_.qtype == kTypeDnskey && target == zone->name;
+        if (denied && !has_keys) AddDenial(target, *zone);
       }
     }
     for (const RecordPlace& record : InSection(Section::kAuthority)) {
@@ -311,7 +313,7 @@ class ReplySigner::Rewrite {
     for (const std::string& dnskey : context_.config.dnssec->dnskeys) {
       AddRecord(Section::kAnswer, qname_, kTypeDnskey, kDnskeyTtlSeconds, AsOctets(dnskey));
     }
-    AddDnskeySignatures(signatures);
+    if (context_.config.SignsFor(query_)) AddDnskeySignatures(signatures);
   }
 
   void AddDnskeySignatures(const SigningKeys::ZoneSignatures& signatures) {

@@ -13,6 +13,7 @@ namespace pharos::dns {
 inline constexpr RrType kTypeDname = RrType{39};
 inline constexpr RrType kTypeRrsig = RrType{46};
 inline constexpr RrType kTypeNsec = RrType{47};
+inline constexpr RrType kTypeDnskey = RrType{48};
 inline constexpr RrType kTypeNsec3 = RrType{50};
 
 // Where the names are in RDATA of a type: after some octets that are no name, one name or two, and
