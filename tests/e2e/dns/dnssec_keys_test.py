@@ -110,6 +110,7 @@ class Clients(unittest.TestCase):
         for agent, why in (clear, "private keys only over TLS"), (weak, "keyring:write"):
             until(lambda: why in agent.log(), f"{agent.name} says why it cannot sign", 60)
             self.assertEqual(private_keys(agent), set())
+            self.assertEqual(agent.dig("consul", "DNSKEY").status, "SERVFAIL")
         self.assertRegex(clear.cli("doctor", "-token", MANAGER, one_line=True)[1], "CRITICAL dnssec-keys: This agent cannot sign.*TLS")
         self.assertRegex(clear.cli("status", "-token", MANAGER, one_line=True)[1], "NOT healthy.*cannot sign")
         self.assertIn("get SERVFAIL, because this agent has no valid key",
