@@ -4,6 +4,7 @@
 #include <gtest/gtest.h>
 #include <unistd.h>
 
+#include <algorithm>
 #include <atomic>
 #include <filesystem>
 #include <latch>
@@ -13,6 +14,7 @@
 #include <vector>
 
 #include "agent/local/body.h"
+#include "agent/local/registration.h"
 #include "base/check.h"
 #include "base/clock.h"
 #include "cluster/catalog/server_catalog.h"
@@ -127,7 +129,20 @@ class LeasesTest : public testing::Test {
     Settle();
   }
   // Waits until the catalog has what was changed so far.
-  void Settle() { catalog_.ProposeAndWait(Nothing()).IgnoreError(); }
+  void Settle() {
+    const catalog::v1::Register node = MakeNodeRegistration(config_, "id-1");
+    const absl::Time deadline = absl::Now() + absl::Seconds(20);
+    for (bool differs = true; differs && absl::Now() < deadline;) {
+      catalog_.ProposeAndWait(Nothing()).IgnoreError();
+      agent_->loop().PostAndWait([&] {
+        const Published<registry::Snapshot>::ReadGuard snapshot(catalog_.published());
+        const registry::NodeEntry* const entry = FindOwnNode(*snapshot, node);
+        differs = std::ranges::any_of(
+            ListRecords(node, agent_->state(), entry),
+            [&](const RecordKey& key) { return Differs(key, node, agent_->state(), entry); });
+      });
+    }
+  }
   static catalog::v1::Command Nothing() {
     catalog::v1::Command command;
     command.mutable_deregister()->set_node("nobody");
