@@ -62,7 +62,9 @@ std::optional<Handled> AnswerByRights(PendingReply& reply) {
   }
   if (rights.has_token || reply.context.freshness != registry::Freshness::kAbsent)
     return std::nullopt;
-  if (reply.question.form == NameForm::kApex) return AnswerApex(reply);
+  // The name servers come from the catalog.
+  if (reply.question.form == NameForm::kApex && reply.query.qtype != RrType::kNs)
+    return AnswerApex(reply);
   // The token may be in what has not arrived yet.
   const registry::Freshness known = rights.freshness.load(std::memory_order_relaxed);
   if (known == registry::Freshness::kAbsent || known == registry::Freshness::kCatchingUp) {

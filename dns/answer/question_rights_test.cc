@@ -169,7 +169,8 @@ TEST_F(QuestionRightsTest, WithoutATokenNothingIsToldButThatTheZoneIsThere) {
        {"web.service.consul", "seen.node.consul", "no.service.consul", "open.query.consul"}) {
     EXPECT_EQ(Ask(name), "SERVFAIL") << name;
   }
-  EXPECT_EQ(Ask("consul", RrType::kNs), "NOERROR");
+  EXPECT_EQ(Ask("consul", RrType::kNs), "SERVFAIL");
+  EXPECT_TRUE(Ask("consul", RrType::kSoa).starts_with("NOERROR"));
 }
 
 TEST_F(QuestionRightsTest, ATokenThatHasJustArrivedIsNotBlamed) {

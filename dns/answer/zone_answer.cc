@@ -289,6 +289,16 @@ Handled AnswerReverse(PendingReply& reply) {
   if (believed && reverse.kind == ReverseName::kAddress && reply.query.qclass == RrClass::kIn) {
     holders = reply.snapshot.FindAddress(reverse.address);
   }
+  const QuestionRights* const rights = reply.context.rights;
+  if (!believed && rights != nullptr && !rights->has_token &&
+      reverse.kind == ReverseName::kAddress) {
+    // A recursor would deny an address that the token may turn out to see.
+    const Published<registry::Snapshot>::ReadGuard whole(rights->whole);
+    if (whole->index() == 0 ? reverse.address.IsPrivate()
+                            : !whole->FindAddress(reverse.address).empty()) {
+      return reply.Refuse(Rcode::kServFail, {InfoCode::kNotReady});
+    }
+  }
   if (!holders.empty() && IsStale(reply.context.freshness)) {
     reply.writer.SetError(kStaleCatalog);
   }

@@ -38,7 +38,8 @@ class DnsToken(unittest.TestCase):
 
     def assert_not_ready(self, agent):
         self.wait_for(agent, "SERVFAIL")
-        for name, kind in ("outside.node.consul", "A"), ("db.service.consul", "SRV"), ("5.0.0.10.in-addr.arpa", "PTR"):
+        for name, kind in (("outside.node.consul", "A"), ("db.service.consul", "SRV"), ("5.0.0.10.in-addr.arpa", "PTR"),
+                           ("consul", "NS")):
             self.assertEqual(agent.dig(name, kind).status, "SERVFAIL", f"{name} at {agent.name}")
         self.assertEqual(until(lambda: agent.ask("GET", "dns/ready").status, "HTTP is served"), 503, agent.name)
         status, said = agent.cli("status", "-token", RECOVERY, one_line=True)
@@ -98,6 +99,14 @@ class DnsToken(unittest.TestCase):
         self.assertEqual(client.dig("db.service.consul").status, "SERVFAIL")
         until(lambda: not has_zone(), "the zone is withheld")
         self.assertEqual(incomplete, [])
+
+    def test_a_registered_address_is_not_left_to_the_recursors(self):
+        recursor = self.enterContext(support.Agent())  # It denies every reverse name.
+        self.server.stop()
+        self.server.start(recursors=[f"127.0.0.1:{recursor.dns_port}"], acl=deny(initial_management=MANAGER, dns=RECOVERY))
+        until(self.server.leader, "the server leads")
+        self.assertEqual([self.server.dig(f"{last}.0.0.10.in-addr.arpa", "PTR").status for last in (5, 6)],
+                         ["SERVFAIL", "NXDOMAIN"])
 
     def test_the_down_policy_denies_no_name(self):
         clients = self.start_clients(down_policy="deny")
