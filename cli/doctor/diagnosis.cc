@@ -19,6 +19,7 @@
 #include "cluster/catalog/state_limit_watch.h"
 #include "cluster/raft/troubles.h"
 #include "config/load.h"
+#include "dns/forward/upstream.h"
 #include "dns/transfer/zone_problem.h"
 
 namespace pharos::agent {
@@ -158,6 +159,14 @@ void JudgeMachine(const Evidence& seen, bool down, Findings& findings) {
   }
 }
 
+// Shows why a recursor fails. dig would not verify a certificate as the agent does.
+std::string CommandForRecursor(const std::string& text) {
+  const absl::StatusOr<dns::Upstream> recursor = dns::ParseUpstream(text);
+  if (!recursor.ok() || recursor->tls) return "journalctl -u pharos | grep agent.dns | tail";
+  return absl::StrFormat("dig @%s -p %d debian.org", recursor->address.ip.ToString(),
+                         recursor->address.port);
+}
+
 void JudgeDns(const Evidence& seen, Findings& findings) {
   if (!seen.dns_error.empty()) {
     findings.push_back({true, "dns-silent",
@@ -166,20 +175,23 @@ void JudgeDns(const Evidence& seen, Findings& findings) {
                         "pharos info; journalctl -u pharos -n 20"});
   }
   if (!seen.dns_token_error.empty()) {
-    findings.push_back(
-        {true, "dns-token", absl::StrCat("DNS has no read permission: ", seen.dns_token_error),
-         "Service names do not resolve on this node.", "pharos acl set-agent-token dns SECRET"});
+    // Another token does not help while the agent lacks the ACLs.
+    const bool unverified = absl::StrContains(seen.dns_token_error, "has not received") ||
+                            absl::StrContains(seen.dns_token_error, "cannot verify");
+    findings.push_back({true, "dns-token",
+                        absl::StrCat("DNS has no read permission: ", seen.dns_token_error),
+                        "Service names do not resolve on this node.",
+                        unverified ? "pharos status; journalctl -u pharos -n 20"
+                                   : "pharos acl set-agent-token dns SECRET"});
   }
   if (!seen.recursors_down.empty()) {
     const bool all = seen.recursors_down.size() >= seen.recursors.size();
     findings.push_back(
         {all, "recursors-down",
          absl::StrCat("Recursors not responding: ", absl::StrJoin(seen.recursors_down, ", ")),
-         all ? "External names do not resolve."
+         all ? "External names resolve only if they are cached."
              : "The remaining recursors answer, but queries may take longer.",
-         absl::StrFormat(
-             "dig @%s debian.org",
-             seen.recursors_down[0].substr(0, seen.recursors_down[0].find_first_of(" :")))});
+         CommandForRecursor(seen.recursors_down[0])});
   }
   if (!seen.unresolved_service.empty()) {
     findings.push_back(

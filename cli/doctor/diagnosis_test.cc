@@ -78,6 +78,16 @@ TEST(Diagnose, NamesEachFaultAndWhatMendsIt) {
        "dig @10.0.0.53 "},
       {"recursors-down", true, [](Evidence& seen) { seen.recursors_down = seen.recursors; },
        "dig @10.0.0.53 "},
+      {"recursors-down", false,
+       [](Evidence& seen) { seen.recursors_down = {"[2001:db8::53]:5353"}; },
+       "dig @2001:db8::53 -p 5353 "},
+      {"recursors-down", false,
+       [](Evidence& seen) { seen.recursors_down = {"tls://10.0.0.53:853"}; }, "journalctl"},
+      {"dns-token", true,
+       [](Evidence& seen) {
+         seen.dns_token_error = "the agent has not received the current ACL tokens";
+       },
+       "pharos status"},
       {"resolver", false, [](Evidence& seen) { seen.resolver_asks_us = false; }, "pharos setup"},
       {"server-gone", false,
        [](Evidence& seen) {
