@@ -112,8 +112,8 @@ std::optional<KernelEntry> KernelFiller::MakeEntry(Octets query, uint64_t now_ns
   } else if (EndsWithArpa(read.lower)) {
     entry = {.why_not = "it is a reverse name"};
   } else if (read.kind == ReadQuery::kService) {
-    entry = context.config.SignsFor(read.query) ? KernelEntry{.why_not = "the answer is signed"}
-                                                : MakeForService(read, context);
+    entry = context.config.NeedsSigner(read.query) ? KernelEntry{.why_not = "the answer is signed"}
+                                                   : MakeForService(read, context);
     entry->head.version_index = KernelTable::VersionIndexOfService(read.service.name);
     entry->head.version = context.snapshot.identity();
     entry->head.expires_ns = std::numeric_limits<uint64_t>::max();
