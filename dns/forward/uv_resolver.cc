@@ -55,6 +55,11 @@ void UvResolver::Reconfigure(const ResolverOptions& options) {
 }
 
 void UvResolver::OnMessage(uint64_t exchange, const SocketAddress& source, MutableOctets message) {
+  // A TLS connection is done with the exchange, and may be destroyed while that stays open.
+  if (!connections_.empty()) {
+    const auto at = connections_.find(exchange);
+    if (at != connections_.end() && at->second.dot != nullptr) connections_.erase(at);
+  }
   ForwarderOutput out;
   forwarder_.OnReply(exchange, source, message, MonotonicTime::Now(), out);
   Perform(out);
