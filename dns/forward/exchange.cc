@@ -71,7 +71,10 @@ bool Exchange::NoteReply(MonotonicTime now) const {
     upstream->NoteTcpReply();
     return false;
   }
-  return upstream->NoteReply(sends == 1 ? std::optional(now - sent) : std::nullopt, now);
+  // Karn's rule, except for an upstream that is so slow that it was taken to be down: all of its
+  // queries are retransmitted, so its round trip would never be learned.
+  const bool is_sample = sends == 1 || upstream->down();
+  return upstream->NoteReply(is_sample ? std::optional(now - sent) : std::nullopt, now);
 }
 
 }  // namespace pharos::dns

@@ -429,6 +429,19 @@ TEST(Forwarder, ASlowUpstreamByTlsIsHeardAndKeepsItsConnection) {
   EXPECT_LE(simulation.forwarder().upstreams()[0]->connection(), 1u);
 }
 
+TEST(Forwarder, AnUpstreamThatIsSlowerThanTheTimeoutStopsGoingDown) {
+  Simulation simulation({Simulated{}});
+  simulation.AskAndRun(kWwwHost);
+  simulation.upstream(0).delay = absl::Seconds(3);
+  for (int i = 0; i < 10; ++i) simulation.AskAndRun(LongName(i));
+  Simulation::Result result;
+  simulation.Ask(LongName(10), result);
+  simulation.Wait(absl::Milliseconds(2900));
+  EXPECT_FALSE(simulation.forwarder().upstreams()[0]->down());
+  EXPECT_GT(simulation.forwarder().upstreams()[0]->RoundTrip(), kProbePatience);
+  simulation.Run();
+}
+
 TEST(Forwarder, AStalledTlsConnectionIsReplaced) {
   Simulation simulation({{.tcp = Does::kAnswer, .tls = true}});
   simulation.AskAndRun(kWwwHost);
