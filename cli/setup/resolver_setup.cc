@@ -137,6 +137,10 @@ std::string RecursorsLine(const std::vector<std::string>& recursors) {
 }
 
 // Docker gives containers the machine's name servers, except for those on loopback.
+constexpr char kKeepsEncryption[] =
+    "the agent has a recursor over TLS, so this machine's name servers are not added as plain "
+    "ones. Names that only they know need dns_config.forward_zones.";
+
 bool DockerCopiesServers(const ResolverSituation& situation) {
   return situation.has_docker &&
          !absl::StrContains(TextOf(situation.files, kDockerConfig), "\"dns\"");
@@ -187,6 +191,10 @@ absl::Status ForwardFromResolved(const ResolverSituation& situation, ResolverPla
                    absl::StrJoin(sources, ", "), ")");
   if (DockerCopiesServers(situation) && LinkServers(situation.files).empty()) {
     return absl::FailedPreconditionError(absl::StrCat("if ", replaces, ", ", kDockerAdvice));
+  }
+  if (situation.has_tls_recursor) {
+    plan.warnings.push_back(absl::StrCat(replaces, ", and ", kKeepsEncryption));
+    return absl::OkStatus();
   }
   // The name puts them before any other recursors, which may not know the same names.
   plan.files.push_back(
@@ -389,12 +397,16 @@ ResolverPlan ForPlain(const ResolverSituation& situation) {
   for (const absl::string_view line : absl::StrSplit(before, '\n', absl::SkipEmpty())) {
     if (!absl::StartsWith(line, "nameserver")) absl::StrAppend(&resolv_conf, line, "\n");
   }
-  if (recursors.empty()) {
+  if (situation.has_tls_recursor) {
+    recursors.clear();
+    plan.warnings.emplace_back(kKeepsEncryption);
+  } else if (recursors.empty()) {
     plan.warnings.emplace_back(
         "/etc/resolv.conf lists no name server on another machine, so external names will not "
         "resolve until you add recursors to /etc/pharos.d/resolver.hcl.");
   }
   if (DockerCopiesServers(situation)) plan.warnings.push_back(absl::StrCat(kDockerAdvice, "."));
+  if (situation.has_acls) plan.warnings.push_back(absl::StrCat(kTokensAreLost, "."));
   const std::string earlier_port =
       situation.dns_port == 53 ? "" : absl::StrCat("  dns_alt = ", situation.dns_port);
   plan.files.push_back({kAgentAsResolver, absl::StrFormat("# %sports { dns = 53%s }\n%s", kHead,

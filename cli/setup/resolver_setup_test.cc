@@ -48,6 +48,24 @@ TEST(WithoutAgent, RestoresTheNameServersAndKeepsLaterEdits) {
   EXPECT_EQ(WithoutAgent("nameserver 10.9.9.9\n", written, before), "nameserver 10.9.9.9\n");
 }
 
+TEST(PlanResolver, AddsNoPlainRecursorBesideOneOverTls) {
+  for (ResolverSituation machine :
+       {MachineWith(ResolverKind::kPlain, {{kResolvConf, "nameserver 10.0.0.1\n"}}),
+        MachineWith(ResolverKind::kResolved,
+                    {{"/etc/systemd/resolved.conf", "[Resolve]\nDNS=10.0.0.1\n"}})}) {
+    machine.has_tls_recursor = true;
+    for (const auto& [path, text] : Planned(machine)) EXPECT_THAT(text, Not(HasSubstr("10.0.0.1")));
+    EXPECT_THAT(PlanResolver(machine)->warnings, ElementsAre(HasSubstr("over TLS")));
+  }
+}
+
+TEST(PlanResolver, WarnsThatARestartLosesTokens) {
+  ResolverSituation machine =
+      MachineWith(ResolverKind::kPlain, {{kResolvConf, "nameserver 10.0.0.1\n"}});
+  machine.has_acls = true;
+  EXPECT_THAT(PlanResolver(machine)->warnings, ElementsAre(HasSubstr("enable_token_persistence")));
+}
+
 TEST(DetectResolver, KnowsWhoAnswersTheMachinesPrograms) {
   const struct {
     std::string resolv_conf, holder;

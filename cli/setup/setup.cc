@@ -255,6 +255,10 @@ absl::StatusOr<ResolverSituation> LookAround(const ApiClient& client) {
   found.dns_port = config.value("DNSPort", 0);
   if (found.dns_port <= 0)
     return absl::FailedPreconditionError("DNS is disabled on the agent (ports.dns)");
+  found.has_acls = config.value("ACLsEnabled", false);
+  found.has_tls_recursor = std::ranges::any_of(
+      config.value("DNSRecursors", std::vector<std::string>()),
+      [](const std::string& recursor) { return recursor.starts_with("tls://"); });
   // `udp://127.0.0.1:8600`
   found.dns_address = "127.0.0.1";
   for (const json& text : config.value("DNSAddrs", json::array())) {
@@ -389,8 +393,9 @@ std::string WhyNotResolved(const ResolverPlan& plan, const ResolverSituation& si
   const SocketAddress agent{.ip = IpAddress::Parse(situation.dns_address).value_or(IpAddress()),
                             .port = static_cast<uint16_t>(situation.dns_port)};
   if (const DomainProbe probe = ProbeDomain(agent, situation.domain); !probe.resolves) {
-    return absl::StrFormat("the agent at %s %s; `pharos explain consul.service.%s` says why",
-                           agent.ToString(), probe.what, situation.domain);
+    return absl::StrFormat("the agent at %s %s; `pharos explain consul.service.%s` says why%s",
+                           agent.ToString(), probe.what, situation.domain,
+                           situation.has_acls ? absl::StrCat(". Note that ", kTokensAreLost) : "");
   }
   const ResolverFiles files = ReadResolverFiles();
   std::string conflict = FindResolverConflict(files, situation.domain);
