@@ -121,18 +121,26 @@ void ShowTroubles(const json& self, std::ostream& out, Reasons& reasons) {
 }
 
 void ShowRecursors(const json& cache, std::ostream& out, Reasons& reasons) {
-  Reasons down;
   const json upstreams = cache.value("Upstreams", json::array());
-  for (const json& upstream : upstreams) {
-    const std::string state = upstream.value("State", "");
-    if (state != "up") down.push_back(upstream.value("Address", "") + " is " + state);
-  }
   if (upstreams.empty()) return;
+  Reasons others;
+  size_t down = 0;
+  for (const json& upstream : upstreams) {
+    const std::string state = upstream.value("State", ""), address = upstream.value("Address", "");
+    if (state != "up") {
+      ++down;
+      others.push_back(absl::StrCat(address, " is ", state));
+    } else if (upstream.value("Replies", uint64_t{0}) == 0) {
+      const bool asked = upstream.value("Queries", uint64_t{0}) > 0;
+      others.push_back(
+          absl::StrCat(address, asked ? " has not replied yet" : " has not been asked yet"));
+    }
+  }
   out << FormatProse(
-      {{"Forward:",
-        absl::StrFormat("%d of %d recursors responding%s%s", upstreams.size() - down.size(),
-                        upstreams.size(), down.empty() ? "" : "; ", absl::StrJoin(down, ", "))}});
-  if (down.size() == upstreams.size()) reasons.emplace_back("no recursor is responding");
+      {{"Forward:", absl::StrFormat("%d of %d recursors responding%s%s",
+                                    upstreams.size() - others.size(), upstreams.size(),
+                                    others.empty() ? "" : "; ", absl::StrJoin(others, ", "))}});
+  if (down == upstreams.size()) reasons.emplace_back("no recursor is responding");
 }
 
 absl::StatusOr<int> ShowStatus(const ApiClient& client, const ParsedFlags&, std::ostream& out) {

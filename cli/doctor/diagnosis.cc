@@ -537,6 +537,7 @@ void JudgeKernelCache(const dns::KernelCacheStatus& status, Findings& findings) 
   std::vector<std::string> in_use;
   for (const dns::KernelCacheInterface& interface : status.interfaces) {
     if (interface.problem.reason.empty()) {
+      if (interface.attached == 0) continue;  // A pattern that matches no interface yet.
       in_use.push_back(
           interface.attached == 1
               ? interface.name

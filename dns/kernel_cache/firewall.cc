@@ -84,7 +84,8 @@ class ChainWalk {
   }
 
  private:
-  static constexpr char kUneven[] = " may treat a client's queries differently from each other";
+  static constexpr char kUneven[] =
+      " may accept only some of a client's queries, as a rate limit does";
   static constexpr char kTracking[] = " depends on how connection tracking sees the responses";
   static constexpr char kDropsResponses[] = " may drop the responses";
   static constexpr char kOpaque[] = " may rewrite, copy or divert DNS packets";

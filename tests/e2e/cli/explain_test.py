@@ -138,6 +138,8 @@ class ExplainTest(support.AgentTest):
     def test_recursors_that_are_down(self):
         with Agent({"recursors": ["127.0.0.1:1", "127.0.0.1:2"]}) as agent:
             http = http_client.Client(agent.ports["http"])
+            until(lambda: "0 of 2 recursors responding; 127.0.0.1:1 has not been asked yet" in agent.cli("status", one_line=True)[1],
+                  "status does not vouch for them")
             def says():
                 agent.dig("a.example.com", seconds=6)  # recursor_deadline, and some.
                 return http.get("dns/explain?name=b.example.com").json["Steps"][-1]["Text"]
