@@ -43,6 +43,12 @@ constexpr absl::Duration kAskEvery = absl::Milliseconds(250);
 // What the files were before: root's alone, as it is written back as root.
 constexpr char kJournal[] = "/var/lib/pharos-setup/undo.json";
 
+absl::StatusOr<LoadedConfig> LoadAgentConfig() {
+  ConfigRequest request;
+  request.paths = {"/etc/pharos.d"};
+  return LoadConfig(request, ReadMachine());
+}
+
 std::optional<std::string> ReadText(const std::string& path) {
   absl::StatusOr<std::string> text = ReadFile(path, kResolverFileOctetsMax);
   if (!text.ok()) return std::nullopt;
@@ -199,9 +205,7 @@ absl::StatusOr<int> Undo(std::ostream& out) {
 
 // For a resolv.conf that was pointed at the agent by hand.
 absl::Status RemoveAgentAsOnlyResolver(std::ostream& out) {
-  ConfigRequest request;
-  request.paths = {"/etc/pharos.d"};
-  ASSIGN_OR_RETURN(const LoadedConfig loaded, LoadConfig(request, ReadMachine()));
+  ASSIGN_OR_RETURN(const LoadedConfig loaded, LoadAgentConfig());
   const Config& config = loaded.config;
   if (std::ranges::count(config.ports.AllDns(), kDnsPort) == 0) return absl::OkStatus();
   std::vector<std::string> agent, recursors;
@@ -256,9 +260,10 @@ absl::StatusOr<ResolverSituation> LookAround(const ApiClient& client) {
   if (found.dns_port <= 0)
     return absl::FailedPreconditionError("DNS is disabled on the agent (ports.dns)");
   found.has_acls = config.value("ACLsEnabled", false);
-  found.has_tls_recursor = std::ranges::any_of(
-      config.value("DNSRecursors", std::vector<std::string>()),
-      [](const std::string& recursor) { return recursor.starts_with("tls://"); });
+  // The files, since DebugConfig does not follow reloads.
+  const absl::StatusOr<LoadedConfig> loaded = LoadAgentConfig();
+  found.has_tls_recursor =
+      loaded.ok() && std::ranges::any_of(loaded->config.dns.recursors, &dns::Upstream::tls);
   // `udp://127.0.0.1:8600`
   found.dns_address = "127.0.0.1";
   for (const json& text : config.value("DNSAddrs", json::array())) {
