@@ -187,7 +187,15 @@ void KeyKeeper::Rotate(Rotation rotation, StatusDone done) {
     }
     dnssec::v1::Keys keys = overview.keys;
     status = RotateKeys(rotation, clock_.Now(), keys);
-    status.ok() ? StoreKeys(keys, overview, done) : done(status);
+    if (!status.ok()) return done(status);
+    const uint64_t generation = overview.keys.generation();
+    StoreKeys(keys, overview, [this, rotation, done, generation](const absl::Status& stored) {
+      // The leader notes in the same entry when all signers have the keys. That changes no key.
+      if (absl::IsAborted(stored) && ReadOverview().keys.generation() == generation) {
+        return Rotate(rotation, done);
+      }
+      done(stored);
+    });
   });
 }
 
