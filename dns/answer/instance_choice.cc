@@ -22,6 +22,13 @@ namespace {
   return at.zone == config.zone_in_region ? 1 : 2;
 }
 
+[[gnu::flatten]] void FillRanks(const AnswerConfig& config, const Candidates& candidates,
+                                const Population& all, std::span<uint8_t> ranks) {
+  std::ranges::transform(all.positions, ranks.begin(), [&](uint32_t position) {
+    return RankOf(config, candidates, candidates.instances[position]);
+  });
+}
+
 // In a large service, so many host names are tried before all are.
 constexpr size_t kNamesTriedFirst = 8;
 
@@ -143,9 +150,7 @@ std::span<const uint32_t> PickNearInstances(const AnswerContext& context,
   const AnswerConfig& config = context.config;
   AnswerScratch& scratch = context.scratch;
   scratch.ranks.resize(all.size());
-  std::ranges::transform(all.positions, scratch.ranks.begin(), [&](uint32_t position) {
-    return RankOf(config, candidates, candidates.instances[position]);
-  });
+  FillRanks(config, candidates, all, scratch.ranks);
   if (candidates.nearest == nullptr || config.round_trips == nullptr) {
     return SampleByRank(all, scratch.ranks, count, context.random, scratch);
   }
