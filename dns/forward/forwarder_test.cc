@@ -2,6 +2,7 @@
 
 #include <gtest/gtest.h>
 
+#include "absl/container/flat_hash_set.h"
 #include "dns/testing/forwarder_simulation.h"
 
 namespace pharos::dns {
