@@ -17,6 +17,12 @@ if get_option('b_sanitize').contains('thread')
   # Protobuf's headers change the layout of a map if they see this macro, and Debian's library was built without it.
   add_project_arguments('-U__SANITIZE_THREAD__', '-DPHAROS_TSAN=1', language: 'cpp')
 endif
+if get_option('b_sanitize').contains('undefined') and cpp.get_id() == 'clang'
+  # By this older name of the option, ccache knows that the file is an input. The path is relative so that clones
+  # share the cache.
+  configure_file(input: 'tests/ubsan.ignorelist', output: 'ubsan.ignorelist', copy: true)
+  add_project_arguments('-fsanitize-blacklist=ubsan.ignorelist', language: 'cpp')
+endif
 # The code under a fuzz target reports its coverage to libFuzzer.
 if get_option('fuzz')
   add_project_arguments('-fsanitize=fuzzer-no-link', language: 'cpp')

@@ -35,8 +35,12 @@ generated = ['warning_level=0', 'werror=false']
 # Apart, for clients that link no more than this.
 discovery_proto_lib = static_library('discovery_proto', protos[7], dependencies: [grpc, protobuf],
   include_directories: source_root, override_options: generated)
-proto_lib = static_library('proto', protos[0], protos[1], protos[2], protos[3], protos[4],
-  protos[5], protos[6], protos[8], protos[9], protos[10],
+join_generated = [find_program('../scripts/join-generated'), '@INPUT@']
+joined = custom_target('joined_pb',
+  input: [protos[0], protos[1], protos[2], protos[3], protos[4], protos[5], protos[6], protos[8], protos[9],
+          protos[10]],
+  output: 'joined.pb.cc', command: join_generated, capture: true)
+proto_lib = static_library('proto', joined, proto_headers,
   dependencies: [grpc, protobuf], include_directories: source_root,
   override_options: generated, build_by_default: whole)
 # Order: who includes a generated header is compiled after it was made.

@@ -16,6 +16,8 @@ xds_headers = [xds_ads[1], xds_ads[3]]
 foreach target : xds_protos
   xds_headers += target[1]
 endforeach
-xds_lib = static_library('xds_proto', xds_protos, xds_ads, proto_headers,
+xds_joined = custom_target('xds_joined_pb', input: [xds_protos, xds_ads], output: 'joined.pb.cc',
+  command: join_generated, capture: true)
+xds_lib = static_library('xds_proto', xds_joined, xds_headers, proto_headers,
   dependencies: [grpc, protobuf], include_directories: source_root, override_options: generated)
 xds_proto = declare_dependency(link_with: xds_lib, sources: xds_headers, dependencies: proto)
