@@ -5,24 +5,11 @@ import re
 import sys
 import time
 
-from tests.runner import scheduler, stages
+from tests.runner import arguments, scheduler, stages
 
 LOGS = pathlib.Path("build-logs")
 LOG_LINES = int(os.environ.get("LOG_LINES", "100"))
 FAILURE = re.compile(r"^(FAIL|ERROR)|Error: |  FAILED  |: Failure$|, in test_|error: ")
-
-
-def read_arguments(arguments):
-    """The stages, and the test files or folders to which they are limited."""
-    paths = [pathlib.Path(each).resolve() for each in arguments if each not in stages.STAGES]
-    names = [each for each in arguments if each in stages.STAGES]
-    for path in paths:
-        folders = [name for name in stages.STAGES if path.is_relative_to(stages.ROOT / "tests" / name)]
-        if not folders or not path.exists():
-            print(f"test: {path}: expected a stage, or a test file or folder of one; see -h", file=sys.stderr)
-            sys.exit(2)
-        names += folders
-    return list(dict.fromkeys(names)) or stages.DEFAULT_STAGES, paths
 
 
 def show(outcome, progress):
@@ -52,7 +39,8 @@ def show_times(outcomes, began):
 def main():
     # The shell has counted the time of its own setup.
     began = time.monotonic() - int(os.environ.get("SETUP_SECONDS", "0"))
-    jobs = stages.Plan(*read_arguments(sys.argv[1:])).jobs()
+    plan = arguments.plan_for(sys.argv[1:])
+    jobs = plan.jobs()
     slots = int(os.environ.get("TEST_JOBS", "0")) or 4 * (os.cpu_count() or 1)
     if not stages.own_network():
         print("tests run one after another, as they cannot have networks of their own here")
@@ -69,6 +57,7 @@ def main():
             print(f"FAIL  {outcome.job.name}")
             for line in list(filter(FAILURE.search, outcome.log.read_text(errors="replace").splitlines()))[:12]:
                 print(f"      {line[:400]}")
+            print(f"      repeat with: {arguments.command_that_repeats(outcome.job, plan)}")
     if len(outcomes) < len(jobs):
         print(f"{len(jobs) - len(outcomes)} jobs did not run, because what they need has failed")
     passed = sum(outcome.passed for outcome in outcomes if outcome.job.stage not in ("setup", "build"))

@@ -38,24 +38,28 @@ def own_network():
 class Plan:
     """Each stage is a method that returns its jobs. Each property is a job that stages share."""
 
-    def __init__(self, stages, paths):
-        self.stages, self.paths = stages, paths
+    def __init__(self, stages, paths, names, on_release):
+        """`paths` limits the test files, and `names` the jobs. With `on_release`, tests run the release where they can."""
+        self.stages, self.paths, self.names, self.on_release = stages, paths, names, on_release
 
     def jobs(self):
-        """In the order of their priority, each after those that it needs."""
+        """In the order of their priority, with those that they need."""
         ordered = {}
 
         def add(job):
             for needed in job.needs:
                 add(needed)
             ordered.setdefault(job)
-        # The release takes longest to build, and has the most tests waiting for it.
-        if {"system", "instructions"} & set(self.stages):
-            add(self.release)
         for stage in STAGES:
             for job in getattr(self, stage)() if stage in self.stages else []:
                 add(job)
-        return list(ordered)
+        if self.names:
+            named = [job for job in ordered if job.name in self.names]
+            ordered.clear()
+            for job in named:
+                add(job)
+        # The release takes longest to build, and has the most tests waiting for it.
+        return sorted(ordered, key=lambda job: job is not self.release)
 
     @functools.cached_property
     def tools(self):
@@ -70,7 +74,7 @@ class Plan:
 
     @functools.cached_property
     def libraries(self):
-        return Job("setup", "setup/client-libraries", [*PYTHON, "tests.support.libraries"], [self.tools])
+        return Job("setup", "setup/client-libraries", [*PYTHON, "tests.support.libraries"], [self.tools], slots=1)
 
     def build(self, name, *arguments, needs=()):
         after_programs = set(self.stages) - {"static", "asan", "tsan", "fuzz"}
@@ -83,7 +87,8 @@ class Plan:
 
     @functools.cached_property
     def release(self):
-        return self.build("release", "-r", *RELEASE)
+        # Most tests may wait for it, so it does not wait for them.
+        return Job("build", "build/release", [*([] if self.on_release else IDLE), "scripts/build", "-r", *RELEASE], [self.tools])
 
     @functools.cached_property
     def asan_agent(self):
@@ -93,8 +98,8 @@ class Plan:
     def tsan_agent(self):
         return self.build("tsan", "-s", "thread", "agent/pharos")
 
-    def files(self, stage, needs, folder=None, slots=1, seconds=400, env=None, suffix=""):
-        """A job for each test file. Large files tend to take long, so they come first."""
+    def files(self, stage, needs, folder=None, slots=1, seconds=1200, env=None, suffix=""):
+        """A job for each test file. Large files tend to take long, so they come first. The time limit only ends a hang."""
         jobs = []
         for path in sorted((ROOT / "tests" / (folder or stage)).rglob("*_test.py"), key=lambda path: -path.stat().st_size):
             if not self.paths or any(path.is_relative_to(each) for each in self.paths):
@@ -103,6 +108,12 @@ class Plan:
                 name = "/".join([stage, *module.parts[2:]]) + suffix
                 jobs.append(Job(stage, name, command, list(needs), slots, True, dict(env or {})))
         return jobs
+
+    def agent_files(self, stage, needs, env=None, **options):
+        """For tests that can run either build of the agent. The release starts eight times as fast."""
+        if self.on_release:
+            needs, env = [*needs, self.release], {"PHAROS": str(ROOT / "build-release/agent/pharos"), **(env or {})}
+        return self.files(stage, [self.programs, *needs], env=env, **options)
 
     def static(self):
         scripts = [str(path) for folder in (".ci", "scripts") for path in sorted((ROOT / folder).iterdir())
@@ -142,11 +153,11 @@ class Plan:
 
     def e2e(self):
         # The tests themselves have no network.
-        npm = Job("setup", "setup/npm-clients", [*PYTHON, "tests.support.npm_client"], [self.tools])
-        return self.files("e2e", [self.programs, npm, self.libraries])
+        npm = Job("setup", "setup/npm-clients", [*PYTHON, "tests.support.npm_client"], [self.tools], slots=1)
+        return self.agent_files("e2e", [npm, self.libraries])
 
     def chaos(self):
-        jobs = self.files("chaos", [self.programs], slots=2, seconds=900)
+        jobs = self.agent_files("chaos", [], slots=2)
         for job in jobs:
             # Hundreds of simulated clusters need an optimized build.
             if job.name == "chaos/simulation_test":
@@ -172,11 +183,11 @@ class Plan:
         # Of the release, as users get them.
         packages = Job("system", "system/packages", ["sh", "-c", 'rm -rf "$0" && scripts/package "$0"', str(PACKAGES)],
                        [self.release], slots=1)
-        return self.files("system", [roots, browser, packages], slots=2, seconds=900, env={"PACKAGES": str(PACKAGES)})
+        return self.agent_files("system", [roots, browser, packages], slots=2, env={"PACKAGES": str(PACKAGES)})
 
     def kubernetes(self):
-        control_plane = Job("setup", "setup/kubernetes", ["scripts/setup", "kubernetes"], [self.tools])
-        return self.files("kubernetes", [self.programs, control_plane], slots=2, seconds=900)
+        control_plane = Job("setup", "setup/kubernetes", ["scripts/setup", "kubernetes"], [self.tools], slots=1)
+        return self.agent_files("kubernetes", [control_plane], slots=2)
 
     def sanitized_unit_tests(self, stage, sanitizers, agent):
         built = self.build(f"{stage}-tests", "-s", sanitizers, "meson-test-prereq", needs=[agent])

@@ -9,7 +9,7 @@ import tempfile
 from signal import SIGCONT, SIGKILL, SIGTERM
 
 from tests.support import dns_client, http_client, over_kernel_cache, over_xdp
-from tests.support.paths import PHAROS
+from tests.support.paths import PHAROS, dynamically_linked
 from tests.support.ports import free_ports
 from tests.support.waiting import until
 
@@ -105,6 +105,8 @@ class Agent:
     def start(self, **config):
         assert self.process is None, f"{self.name} is already running"
         self.configure(**config)
+        if "LD_PRELOAD" in (self.env or {}) and self.binary == PHAROS:
+            self.binary = dynamically_linked(PHAROS)
         self._log_offset = self.log_path.stat().st_size if self.log_path.exists() else 0
         with self.log_path.open("ab") as log:
             self.process = subprocess.Popen([str(word) for word in (*self.prefix, *self.command())], cwd=self.folder,
