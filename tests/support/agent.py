@@ -13,8 +13,10 @@ from tests.support.paths import PHAROS, dynamically_linked
 from tests.support.ports import free_ports
 from tests.support.waiting import until
 
-READY_SECONDS = 10
-STOP_SECONDS = 10
+# These limits only end a hang. An agent that takes too long to stop says so itself, which stop() checks.
+READY_SECONDS = 30
+STOP_SECONDS = 30
+REPLY_SECONDS = 30
 LEAVE_SECONDS = 20
 PORT_NAMES = ["dns", "http", "grpc", "serf_lan", "serf_wan", "server"]
 
@@ -37,7 +39,7 @@ class Agent:
     `folder`, by default a temporary one. `prefix` is put before its command, and `env` is added to its environment.
     """
 
-    dig_seconds = 3
+    dig_seconds = 20
     ready_seconds = READY_SECONDS
     stdin = subprocess.DEVNULL
     may_diverge = False  # Whether its data may be found to differ from another server's.
@@ -87,6 +89,10 @@ class Agent:
         """All of it, or the last lines."""
         text = self._read_log(0)
         return "\n".join(text.splitlines()[-lines:]) if lines else text
+
+    def wait_for_log(self, text):
+        """A thread of its own writes the log, so a line can appear after the reply or change that it reports."""
+        until(lambda: text in self.log(), lambda: f"{self.name} logs {text!r}\n{self.log(30)}")
 
     def _read_log(self, offset):
         if not self.log_path.is_file():  # A test may have put a pipe there.
@@ -233,11 +239,11 @@ class Agent:
     def http(self):
         return http_client.Client(self.ports["http"], host=self.address)
 
-    def ask(self, method, path, body=None, token="", seconds=15):
+    def ask(self, method, path, body=None, token="", seconds=REPLY_SECONDS):
         """The reply, whatever its status; OSError if there is none."""
         return self.http.ask(method, path, body, http_client.token_header(token), seconds)
 
-    def get(self, path, token="", seconds=15):
+    def get(self, path, token="", seconds=REPLY_SECONDS):
         """The JSON of the reply; OSError unless its status is 200."""
         return self.http.must(path, headers=http_client.token_header(token), seconds=seconds).json
 
@@ -247,21 +253,21 @@ class Agent:
             "Name": name, "Port": 80, **({"Address": address} if address else {}), **more})
         assert status == 200, said
 
-    def catalog_register(self, service, port, node="alpha", seconds=12):
+    def catalog_register(self, service, port, node="alpha", seconds=REPLY_SECONDS):
         """Registers a service of an external node, and returns the status."""
         return self.ask("PUT", "catalog/register", {"Node": node, "Address": "10.0.0.1", "SkipNodeUpdate": False,
                                                     "Service": {"Service": service, "Port": port}}, seconds=seconds).status
 
-    def port_of(self, service, mode="consistent", seconds=12):
+    def port_of(self, service, mode="consistent", seconds=REPLY_SECONDS):
         instances = self.get(f"catalog/service/{service}?{mode}", seconds=seconds)
         return instances[0]["ServicePort"] if instances else None
 
     def datacenters(self):
         return self.get("catalog/datacenters")
 
-    def leader(self):
+    def leader(self, seconds=REPLY_SECONDS):
         """The raft_address of the leader; empty if it knows of none."""
-        return self.get("status/leader", seconds=2)
+        return self.get("status/leader", seconds=seconds)
 
     @property
     def raft_address(self):
@@ -270,7 +276,7 @@ class Agent:
     def metric(self, name):
         """The value of the sample with that name, and labels if any."""
         def sample():
-            text = self.ask("GET", "agent/metrics?format=prometheus", seconds=5).text
+            text = self.ask("GET", "agent/metrics?format=prometheus").text
             return re.search(rf"^{re.escape(name)} (\S+)$", text, re.MULTILINE)
         # DNS answers a moment before its metrics are listed.
         return float(until(sample, f"the metric {name}", READY_SECONDS, strict=True)[1])

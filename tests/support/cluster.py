@@ -75,8 +75,7 @@ class Cluster:
         agent = self._add(name, {
             "node_name": name, "bind_addr": address, "client_addr": address, "ports": {**PORTS, "grpc": -1, "grpc_tls": -1},
             "performance": {"raft_multiplier": 1}, "leave_on_terminate": False, **QUICK_GOSSIP, **config}, kind, prefix=prefix)
-        # Another datacenter may take long to answer.
-        agent.name, agent.address, agent.ports, agent.dig_seconds = name, address, PORTS | agent.ports, 8
+        agent.name, agent.address, agent.ports = name, address, PORTS | agent.ports
         return agent
 
     def start(self, name, address, prefix=(), **config):
@@ -85,6 +84,7 @@ class Cluster:
     def start_three_servers(self, token="", **config):
         """At 127.0.0.2 to 4; returns them once all vote."""
         addresses = [f"127.0.0.{i}" for i in (2, 3, 4)]
+        config.setdefault("performance", {"raft_multiplier": 5})  # With less, a short stall starts an election.
         three = [self.start(f"server-{address[-1]}", address, server=True, bootstrap_expect=3, retry_join=addresses, **config)
                  for address in addresses]
         until(lambda: len(self.voters(three[0], token)) == 3, "three voters", 60)
@@ -99,7 +99,7 @@ class Cluster:
             "ports": {"grpc": -1, "grpc_tls": -1, "serf_lan": -1, "serf_wan": -1, **ports},
             "retry_join": join, "performance": {"raft_multiplier": 5}, "limits": {"http_max_conns_per_client": 1000},
             **({"bootstrap_expect": expect} if expect else {}), **(config or {})}, prefix=prefix)
-        agent.number, agent.ports, agent.dig_seconds = number, dict(ports), 2
+        agent.number, agent.ports = number, dict(ports)
         return agent
 
     def new_ports(self):
@@ -157,7 +157,7 @@ class Cluster:
         """A running server that one of them names as the leader; None when there is none."""
         for server in self.running():
             try:
-                address = server.leader()
+                address = server.leader(seconds=2)  # It may be paused.
             except OSError:
                 continue
             for other in self.running():

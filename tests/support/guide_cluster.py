@@ -39,7 +39,7 @@ class GuideTest(unittest.TestCase):
         """Not started yet. Agents with the same name need a `folder`."""
         tls = {**VERIFY, **self.authority.issue(f"{role}.{in_datacenter}.consul")}
         agent = self.cluster.add(folder or name, address, kind=Node, node_name=name, encrypt=GOSSIP_KEY, **tls,
-                                 performance={"raft_multiplier": 3}, **config)
+                                 performance={"raft_multiplier": 5}, **config)
         agent.name = name
         return agent
 

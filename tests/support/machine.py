@@ -1,6 +1,7 @@
 """A machine of its own for a test: a whole Debian that systemd has started, with its own files,
 processes and network, in namespaces. Needs root, and the root file system of `scripts/setup system`.
 """
+import functools
 import os
 import pathlib
 import re
@@ -37,10 +38,10 @@ class Machine:
                 ["unshare", "--mount", str(support.ROOT / "tests/support/boot.sh"), str(self.folder),
                  str(ROOT)], stdin=subprocess.DEVNULL, stdout=log, stderr=subprocess.STDOUT)
         try:
-            until(lambda: self._init() is not None, "systemd", START_SECONDS, pause=0.05, strict=True)
+            until(lambda: self._init() is not None, "systemd", START_SECONDS, strict=True)
             self.init = self._init()
             until(lambda: self.run("systemctl is-system-running", check=False).stdout.strip()
-                          in ("running", "degraded"), "the system", START_SECONDS, pause=0.05, strict=True)
+                          in ("running", "degraded"), "the system", START_SECONDS, strict=True)
             self.run(f"hostname {self.name}")
             if self.address:
                 self._connect()
@@ -122,12 +123,25 @@ class Machine:
             raise AssertionError(f"{self.name}: {script}\nended with {done.returncode}:\n{done.stdout}")
         return done
 
+    def install(self):
+        """Installs the package `pharos`, in a quarter of the time that apt takes with the compressed one."""
+        self.path("/root/pharos.deb").write_bytes(_uncompressed_package())
+        self.run("dpkg -i pharos.deb")
+
     def path(self, path):
         """A file of the machine, for reading and writing from here."""
         return pathlib.Path(f"/proc/{self.init}/root") / str(path).lstrip("/")
 
     def copy(self, source, target):
         shutil.copy(source, self.path(target))
+
+
+@functools.cache
+def _uncompressed_package():
+    with tempfile.TemporaryDirectory(dir="/var/tmp") as folder:
+        subprocess.run(["sh", "-ec", 'dpkg-deb -R "$0" content; dpkg-deb -Znone -b content pharos.deb', packages()["pharos"]],
+                       cwd=folder, check=True, stdout=subprocess.DEVNULL)
+        return pathlib.Path(folder, "pharos.deb").read_bytes()
 
 
 def packages():

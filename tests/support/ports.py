@@ -6,7 +6,8 @@ import socket
 
 
 def _shuffled(first, end):
-    return itertools.cycle(random.SystemRandom().sample(range(first, end), end - first))
+    """In another order in each process, whatever the seed, so that tests which share a network rarely collide."""
+    return itertools.cycle(random.Random().sample(range(first, end), end - first))
 
 
 # Both are below the kernel's range for outgoing connections, which would take the port of an agent that has

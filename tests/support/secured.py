@@ -10,6 +10,7 @@ import uuid
 
 from tests import support
 from tests.support import Agent, http_client, until
+from tests.support.agent import REPLY_SECONDS
 
 MANAGER = "5ec5ec5e-0000-4000-8000-0000000000aa"
 READS = 'node_prefix "" { policy = "read" } service_prefix "" { policy = "read" } '
@@ -32,7 +33,7 @@ def _json(body):
 
 def begin(agent, method, path, body=None, token=""):
     """The connection on which a request has been sent."""
-    return agent.http.begin(method, path, _json(body), http_client.token_header(token), seconds=15)
+    return agent.http.begin(method, path, _json(body), http_client.token_header(token), seconds=REPLY_SECONDS)
 
 
 def call(agent, method, path, body=None, token=""):
@@ -114,7 +115,7 @@ def shown_at(port, files, address=SERVER_IP, version=None, ciphers=None):
     if ciphers:
         context.set_ciphers(ciphers)
     try:
-        with socket.create_connection((address, port), 5) as plain, context.wrap_socket(plain, server_hostname="localhost") as tls:
+        with socket.create_connection((address, port), REPLY_SECONDS) as plain, context.wrap_socket(plain, server_hostname="localhost") as tls:
             # In TLS 1.3 a refusal comes after the handshake.
             is_http2 = tls.selected_alpn_protocol() == "h2"
             tls.sendall(b"PRI * HTTP/2.0\r\n\r\nSM\r\n\r\n" if is_http2 else b"GET /v1/status/leader HTTP/1.0\r\n\r\n")

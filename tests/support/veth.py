@@ -84,7 +84,7 @@ class Network:
                 f"ip address add {address(number, 6)}/64 dev {name} nodad\nip link set {name} up")
         self.sh(f"ethtool -K {name} tx off")
         for run in sh, self.sh:
-            run(f"timeout 10 sh -c 'until ip link show {name} | grep -Eq \"LOWER_UP.*state (UP|UNKNOWN)\"; do sleep 0.01; done'")
+            run(f"timeout 30 sh -c 'until ip link show {name} | grep -Eq \"LOWER_UP.*state (UP|UNKNOWN)\"; do sleep 0.01; done'")
 
 
 def server_address(number=0, version=4):

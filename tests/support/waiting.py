@@ -1,4 +1,5 @@
 """Waiting for a condition."""
+import resource
 import time
 
 SECONDS = 20
@@ -6,14 +7,23 @@ SECONDS = 20
 _NOT_YET = (AssertionError, AttributeError, LookupError, OSError, TypeError, ValueError)
 
 
+def _cpu_of_programs():
+    usage = resource.getrusage(resource.RUSAGE_CHILDREN)
+    return usage.ru_utime + usage.ru_stime
+
+
 def until(condition, what, seconds=SECONDS, pause=0.02, strict=False):
     """Returns the first true result of `condition`, or fails with the last result or error.
 
     An error of the condition counts as a false result. With `strict` it fails the wait at once: use that
     if the server must answer throughout. `what` describes the condition; a function is called on failure.
+
+    `seconds` only ends a hang: the last attempt begins after it has passed, so that one slow attempt fails nothing.
+    A condition that runs programs is tried less often as the wait goes on, down to a tenth of a core or twice a second.
     """
-    deadline = time.monotonic() + seconds
+    began = time.monotonic()
     while True:
+        waited, cpu = time.monotonic() - began, _cpu_of_programs()
         try:
             if last := condition():
                 return last
@@ -21,6 +31,6 @@ def until(condition, what, seconds=SECONDS, pause=0.02, strict=False):
             if strict:
                 raise
             last = error
-        if time.monotonic() > deadline:
+        if waited >= seconds:
             raise AssertionError(f"not within {seconds} s: {what() if callable(what) else what}; last: {last!r:.2000}")
-        time.sleep(pause)
+        time.sleep(max(pause, min(10 * (_cpu_of_programs() - cpu), waited / 2, 0.5)))

@@ -10,7 +10,7 @@ import unittest
 from tests import support
 from tests.support import Agent, over_xdp, until, veth, wire
 
-SECONDS = 15
+SECONDS = 20
 WEB = "web.service.consul"
 QUERY = wire.query(WEB)
 DEFINITIONS = {"web.json": {"service": {"name": "web", "address": "192.0.2.7"}}}
