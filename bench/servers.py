@@ -6,6 +6,7 @@ Measures the cluster of servers, on this machine, with data on its disk. Parts:
   writes    registrations a second at the leader of N servers (1, 3 and 5) by 1, 16 and 256 clients (wrk,
             HTTP/1.1), with the times of half and of 99 % of them, and in turns with them puts of
             etcd's (etcd 3.4 by its JSON gateway, 3 members), R rounds of S seconds each; medians
+  start     from the start of a single server until it leads, and from SIGINT until it has ended: medians of 10
   failover  from kill -9 of the leader until another has taken a change: median of 10
   visible   from the acknowledgement of a change until DNS shows it: at the leader, at a follower
   large     N instances: time to fill, RSS an instance, restart of one server, a late server
@@ -16,6 +17,7 @@ import os
 import pathlib
 import re
 import shutil
+import signal
 import socket
 import statistics
 import time
@@ -27,7 +29,7 @@ parser.add_argument("-rounds", type=int, default=3)
 parser.add_argument("-servers", default="1,3,5")
 parser.add_argument("-services", type=int, default=100)
 parser.add_argument("-instances", type=int, default=1_000_000)
-parser.add_argument("-only", default="writes,failover,visible,large")
+parser.add_argument("-only", default="writes,start,failover,visible,large")
 parser.add_argument("-build", default="build-release")
 options = parser.parse_args()
 os.environ["PHAROS_BUILD"] = str(ROOT / options.build)
@@ -83,6 +85,19 @@ def measure_writes() -> None:
                 if theirs:
                     ratio = statistics.median(a[0] / b[0] for a, b in zip(ours, theirs))
                     print(f"  ratio     {clients:4} {ratio:9.2f}")
+
+
+def measure_start() -> None:
+    starts, stops = [], []
+    for _ in range(10):
+        with Cluster.of_servers(1, config=CONFIG, start=False) as cluster:
+            began = time.monotonic()
+            until(cluster[0].start().leader, "it leads", pause=0.002)
+            starts.append(time.monotonic() - began)
+            began = time.monotonic()
+            cluster[0].stop(signal.SIGINT)
+            stops.append(time.monotonic() - began)
+    print(f"start: median {statistics.median(starts) * 1000:.0f} ms; stop: median {statistics.median(stops) * 1000:.0f} ms")
 
 
 def measure_failover() -> None:
@@ -199,7 +214,7 @@ def fill(server: Agent, nodes: int, per_node: int) -> None:
         done = first + int(rate * 5)
 
 
-PARTS = {"writes": measure_writes, "failover": measure_failover, "visible": measure_visible,
-         "large": measure_large}
+PARTS = {"writes": measure_writes, "start": measure_start, "failover": measure_failover,
+         "visible": measure_visible, "large": measure_large}
 for part in options.only.split(","):
     PARTS[part]()

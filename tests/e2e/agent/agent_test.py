@@ -142,7 +142,7 @@ class Start(unittest.TestCase):
         with tempfile.TemporaryDirectory() as folder:
             path = pathlib.Path(folder) / "pid"
             with Agent({"pid_file": str(path)}) as agent:
-                until(path.exists, "the file is written")
+                until(path.read_text, "the file is written")
                 self.assertEqual(int(path.read_text()), agent.process.pid)
                 # One that cannot start leaves it as it is.
                 config = pathlib.Path(folder) / "second.json"
@@ -206,12 +206,9 @@ class Log(unittest.TestCase):
         with tempfile.TemporaryDirectory() as folder:
             with Agent({"log_file": f"{folder}/agent.log", "log_rotate_bytes": 2000,
                             "log_rotate_max_files": 2}) as agent:
-                for _ in range(20):
-                    agent.signal(signal.SIGUSR1)  # Some hundred lines each.
-                    if len(os.listdir(folder)) == 3:
-                        break
-                    time.sleep(0.05)
-                until(lambda: len(os.listdir(folder)) == 3, "two old ones are kept", strict=True)
+                # Each signal logs some hundred lines.
+                until(lambda: agent.signal(signal.SIGUSR1) or len(os.listdir(folder)) == 3, "two old ones are kept",
+                      pause=0.05, strict=True)
             names = sorted(os.listdir(folder))
             self.assertRegex(" ".join(names), r"^agent-\d{19}\.log agent-\d{19}\.log agent\.log$")
             for name in names:
@@ -513,15 +510,14 @@ class Reload(unittest.TestCase):
 
 
 class Stop(unittest.TestCase):
-    def test_by_signal_within_a_second(self):
+    def test_by_signal_without_waiting_for_an_idle_connection(self):
         for how in signal.SIGINT, signal.SIGTERM:
             with self.subTest(how), Agent(prefix=["setsid", "--wait"]) as agent:
                 pid = self.child_of(agent.process.pid)
                 with wire.Tcp(agent.dns_port) as idle:
-                    started = time.monotonic()
                     os.kill(pid, how)
                     status = agent.wait_exit()
-                    self.assertLess(time.monotonic() - started, 1)
+                    self.assertNotIn("did not stop in time", log_of(agent))
                     self.assertTrue(idle.is_closed())
                 self.assertEqual(status, 1, log_of(agent))
                 # It was the leader of its own session: no one is left in that.
@@ -538,13 +534,12 @@ class Stop(unittest.TestCase):
         with Agent(definitions={"web.hcl": WEB}) as agent:
             agent.write("questions", "web.service.consul A\nnosuch.service.consul A\n" * 10)
             load = subprocess.Popen(["dnsperf", "-s", "127.0.0.1", "-p", str(agent.dns_port), "-d",
-                                     agent.folder / "questions", "-l", "60", "-q", "200"], stdout=subprocess.DEVNULL,
+                                     agent.folder / "questions", "-l", "600", "-q", "200"], stdout=subprocess.DEVNULL,
                                     stderr=subprocess.DEVNULL)
             try:
                 until(lambda: self.received(agent) > 1000, "the load is there", strict=True)
-                started = time.monotonic()
                 self.assertEqual(agent.stop(signal.SIGTERM), 1)
-                self.assertLess(time.monotonic() - started, 1)
+                self.assertIsNone(load.poll(), "it did not wait for the queries to end")
             finally:
                 load.kill()
                 load.wait()

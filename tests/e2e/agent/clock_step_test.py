@@ -30,17 +30,23 @@ class ClockSteps(unittest.TestCase):
         until(lambda: abs(ahead() - seconds) < 60, "its clock is stepped")
 
     def test_a_blocking_query_waits_as_long_as_it_asked(self):
-        for seconds in -2 * HOUR, 2 * HOUR:
+        def wait(service, duration):
+            index, began = self.server.ask("GET", f"catalog/service/{service}").index, time.monotonic()
+            return self.server.get(f"catalog/service/{service}?index={index}&wait={duration}", seconds=60), time.monotonic() - began
+
+        def waiting():
+            return self.server.metric("pharos_http_blocking_queries")
+
+        for service, seconds in ("back", -2 * HOUR), ("forward", 2 * HOUR):
             with self.subTest(seconds=seconds), concurrent.futures.ThreadPoolExecutor(2) as pool:
-                def wait(duration):
-                    index, began = self.server.ask("GET", "catalog/service/none").index, time.monotonic()
-                    self.server.get(f"catalog/service/none?index={index}&wait={duration}s", seconds=30)
-                    return time.monotonic() - began
-                waits = [pool.submit(wait, duration) for duration in (3, 6)]
-                until(lambda: self.server.metric("pharos_http_blocking_queries") == 2, "both wait")
+                long = pool.submit(wait, service, "10m")
+                until(lambda: waiting() == 1, "the long one waits")
+                short = pool.submit(wait, "none", "3s")
+                until(lambda: waiting() == 2 or short.done(), "the short one has begun")
                 self.step(self.server, seconds)
-                self.assertGreater(waits[0].result(), 2.9)
-                self.assertGreater(waits[1].result(), 5.9)
+                self.assertGreater(short.result()[1], 2.9)
+                self.server.register(service)
+                self.assertTrue(long.result()[0], "the change ends the long one, and not the step")
 
     def test_a_replica_does_not_expire_early(self):
         client = self.start("client", "127.0.0.3", retry_join=["127.0.0.2"], dns_config={"max_stale": "1h"})

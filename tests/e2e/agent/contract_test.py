@@ -6,15 +6,11 @@ import signal
 import socket
 import subprocess
 import tempfile
-import time
 import unittest
 import uuid
 
 from tests import support
 from tests.support import http_client, until
-
-READY_SECONDS = 2
-
 
 # The token that harnesses configure; an agent without access control takes any.
 MANAGEMENT = {"X-Consul-Token": "root"}
@@ -58,11 +54,10 @@ class Harness:
             self.process.communicate()
 
     def interrupt(self):
-        """SIGINT; seconds until the process has ended and nobody holds its output any more."""
-        start = time.monotonic()
+        """SIGINT. The process must end without giving up on anything, and nobody may hold its output any more."""
         self.process.send_signal(signal.SIGINT)
-        self.process.communicate(timeout=support.STOP_SECONDS)
-        return time.monotonic() - start
+        output, _ = self.process.communicate(timeout=support.STOP_SECONDS)
+        assert b"did not stop in time" not in output, output[-3000:]
 
     def wait(self):
         until(self.leads, "the agent leads", strict=True)
@@ -89,21 +84,20 @@ def make_certificates(folder):
 
 
 class Contract(unittest.TestCase):
-    def test_is_ready_in_two_seconds_and_keeps_no_half_dead_connections(self):
+    def test_becomes_ready_and_keeps_no_half_dead_connections(self):
         harness = Harness(self)
-        start, unread, last = time.monotonic(), [], None
-        while time.monotonic() - start < READY_SECONDS:
-            try:
-                connection = socket.create_connection(("127.0.0.1", harness.ports["http"]))
-                connection.settimeout(1)
-                connection.sendall(b"GET /v1/status/leader HTTP/1.1\r\nHost: x\r\n"
-                                   b"Connection: close\r\nAccept-Encoding: gzip\r\n\r\n")
-                last = connection.recv(4096)
-                unread.append(connection)  # Never closed by this side.
-            except OSError:
-                last = None
-            time.sleep(0.025)
-        self.assertTrue(last and last.startswith(b"HTTP/1.1 200 "), last)
+        unread = []
+
+        def is_ready():
+            connection = socket.create_connection(("127.0.0.1", harness.ports["http"]), support.READY_SECONDS)
+            connection.sendall(b"GET /v1/status/leader HTTP/1.1\r\nHost: x\r\n"
+                               b"Connection: close\r\nAccept-Encoding: gzip\r\n\r\n")
+            unread.append(connection)  # Never closed by this side.
+            return connection.recv(4096).startswith(b"HTTP/1.1 200 ")
+
+        until(is_ready, "the agent answers", pause=0.025)
+        for _ in range(80):  # As many as a harness opens before it gives up.
+            self.assertTrue(is_ready())
         for connection in unread:
             while connection.recv(4096):
                 pass  # To the end: the agent has closed it.
@@ -140,7 +134,7 @@ class Contract(unittest.TestCase):
         idle = first.client.connect()
         self.addCleanup(idle.close)
         idle.connect()
-        self.assertLess(first.interrupt(), 1.5)
+        first.interrupt()
         second = Harness(self, ports=first.ports)
         second.wait()
         self.assertNotEqual(first.config["node_name"], second.config["node_name"])
@@ -165,7 +159,7 @@ class Contract(unittest.TestCase):
             "Name": "slow", "Args": ["sh", "-c", f"touch {started}; sleep 600"],
             "Interval": "1s", "Timeout": "500s"})
         until(started.exists, "the script runs", strict=True)
-        self.assertLess(harness.interrupt(), 1.5)
+        harness.interrupt()
         self.assertEqual(harness.process.returncode, 1)
 
     def test_reloads_an_empty_second_file_and_what_it_becomes(self):

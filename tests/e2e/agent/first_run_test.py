@@ -55,7 +55,7 @@ class FirstRun(unittest.TestCase):
                 asker.send(wire.query("consul", "SOA"))
                 self.assertTrue(wire.Head(asker.recv(512)).has(wire.QR))
             for port in 8500, 8502, 8600:
-                socket.create_connection(("127.0.0.1", port), 5).close()
+                socket.create_connection(("127.0.0.1", port), 20).close()
             self.stop()
 
     def test_the_banner_comes_whole_before_the_log_and_is_true(self):
@@ -119,6 +119,7 @@ class FirstRun(unittest.TestCase):
             return [finding["What"] for finding in self.doctor() if finding["Name"] == "host-name"]
 
         self.assertRegex(until(findings, "doctor names it", 20)[0], "db .*pg.example.*recursors")
+        self.agent.wait_for_log("service=db host=pg.example")
         self.assertRegex(self.agent.log(), r"\[WARN\].*recursors: service=db host=pg.example more_services=0")
         client.put("agent/service/deregister/db")
         until(lambda: not findings(), "doctor no longer names it", 20)

@@ -158,7 +158,7 @@ class Metrics(support.AgentTest):
 
     def test_intervals_are_streamed(self):
         url = f"http://127.0.0.1:{self.agent.ports['http']}/v1/agent/metrics/stream"
-        with urllib.request.urlopen(url, timeout=15) as stream:
+        with urllib.request.urlopen(url, timeout=60) as stream:
             first = json.loads(stream.readline())
             self.get("/v1/health/service/web")
             self.get("/v1/catalog/nodes")

@@ -82,7 +82,7 @@ class Kept(unittest.TestCase):
         broken.write_text("{")
         agent.__enter__()
         self.assertIn("web", agent.http.get("agent/services").json)
-        self.assertIn(str(broken), agent.log_path.read_text())
+        agent.wait_for_log(str(broken))
         self.assertTrue(broken.exists())
 
 
@@ -92,8 +92,8 @@ class Kept(unittest.TestCase):
         agent.__enter__()
         agent.http.put("agent/service/register", {"Name": "web", "Port": 1})
         agent.http.put("catalog/deregister", {"Node": "agent-1"})
-        until(lambda: agent.dig("web.service.consul").status == "NOERROR",
-                   "the node is back with its service", seconds=5, strict=True)
+        # The periodic sync is a minute away.
+        until(lambda: agent.dig("web.service.consul").status == "NOERROR", "the node is back with its service", strict=True)
 
     def test_an_id_that_no_path_could_name(self):
         agent = Agent(mode="server")

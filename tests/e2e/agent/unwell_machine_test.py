@@ -52,6 +52,7 @@ class Disks(unittest.TestCase):
                         until(lambda client=client: client.dig("web.service.consul").answer,
                                      "the client answers")
                         self.assertIn("Cannot save the node ID", troubles(client))
+                        client.wait_for_log("Cannot save the node ID")
                         said = client.log().count("Cannot save the node ID")
                         self.assertEqual(said, 1, client.log())
                         first = client.get("/v1/agent/self")["Config"]["NodeID"]
@@ -126,7 +127,7 @@ class Disks(unittest.TestCase):
                 config.replace(str(late.folder / "data"), str(folder / "data")))
             late.start()
             until(lambda: late.dig("web.service.consul").answer, "it answers")
-            self.assertIn(f"the disk that holds {folder}/data: No space left on device", late.log())
+            late.wait_for_log(f"the disk that holds {folder}/data: No space left on device")
             self.assertEqual(cluster.voters(cluster[0]), ["server-0"])
             ballast.unlink()
             until(lambda: cluster.voters(cluster[0]) == ["server-0", "server-1"],
@@ -144,7 +145,7 @@ class Disks(unittest.TestCase):
                     server.start()
                 cluster.wait_ready()
                 self.assertEqual(cluster[0].catalog_register("web", 1), 200)
-                full = cluster.leader()
+                full = cluster.wait_leader()
                 ballast = fill(folders[full.number])
                 other = cluster[(full.number + 1) % 3]
                 # Uses up the space that the log has reserved.
@@ -184,13 +185,16 @@ class Descriptors(unittest.TestCase):
                 self.assertEqual(agent.dig("agent-1.node.consul").status, "NOERROR")
                 self.assertEqual(agent.dig("agent-1.node.consul", "A", "+tcp").status, "NOERROR")
                 self.assertGreater(agent.metric("process_open_fds"), 0)
-            self.assertIn("the limit is 160;", agent.log())
+            # Room was made at once, and not by the timeout of idle connections.
+            for name in "pharos_dns_tcp_closed_total", "pharos_http_refused_total":
+                self.assertGreater(agent.metric(name + '{reason="connection cap"}'), 0, name)
+            agent.wait_for_log("the limit is 160;")
             self.assertGreater(agent.metric("pharos_grpc_connections_refused_total"), 0)
             held.close()
             hello = b"PRI * HTTP/2.0\r\n\r\nSM\r\n\r\n" + bytes([0, 0, 0, 4, 0, 0, 0, 0, 0])
 
             def welcome():
-                with socket.create_connection(("127.0.0.1", agent.ports["grpc"]), 10) as client:
+                with socket.create_connection(("127.0.0.1", agent.ports["grpc"]), 20) as client:
                     client.sendall(hello)
                     return client.recv(4)[3:] == b"\4"  # SETTINGS, which an HTTP/2 server begins with.
 
@@ -228,6 +232,8 @@ class Systemd(unittest.TestCase):
                 self.assertEqual(manager.next("STATUS", "WATCHDOG"), "READY=1")
                 agent.process.send_signal(signal.SIGTERM)
                 self.assertEqual(manager.next("STATUS", "WATCHDOG"), "STOPPING=1")
+                self.assertEqual(agent.wait_exit(), 1)
+                self.assertNotIn("did not stop in time", agent.log())
 
     def test_a_server_that_waits_for_others_is_ready(self):
         with tempfile.TemporaryDirectory() as folder:

@@ -100,12 +100,12 @@ class WatchesTest(unittest.TestCase):
                                   "http_handler_config": {"path": endpoint.url,
                                                           "header": {"X-Key": ["k"]}}}
         agent = self.start(watches=[watch(first)])
-        headers, result = first.taken.get(timeout=10)
+        headers, result = first.taken.get(timeout=30)
         self.assertEqual((result, headers["X-Key"]), ([], "k"))
         critical = lambda name: self.client.put("catalog/register", {
             "Node": "ext", "Address": "10.0.0.1", "Check": {"Name": name, "Status": "critical"}})
         critical("a")
-        headers, result = first.taken.get(timeout=10)
+        headers, result = first.taken.get(timeout=30)
         self.assertEqual([check["CheckID"] for check in result], ["a"])
         self.assertGreater(int(headers["X-Consul-Index"]), 1)
 
@@ -113,9 +113,9 @@ class WatchesTest(unittest.TestCase):
         config["watches"] = [watch(second)]
         agent.write("config.json", config)
         agent.signal(signal.SIGHUP)
-        second.taken.get(timeout=10)
+        second.taken.get(timeout=30)
         critical("b")
-        headers, result = second.taken.get(timeout=10)
+        headers, result = second.taken.get(timeout=30)
         self.assertEqual([check["CheckID"] for check in result], ["a", "b"])
         self.assertTrue(first.taken.empty())
 

@@ -44,7 +44,7 @@ class Broken(unittest.TestCase):
             return all(words in said[0] for words in (row, *details))
 
         try:
-            until(is_named, f"{name} at {agent.name}")
+            until(is_named, f"{name} at {agent.name}", 60)
         except AssertionError:
             self.fail(f"{row!r} {details} for {name} at {agent.name}: {said[0]}")
 

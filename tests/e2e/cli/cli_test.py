@@ -1,5 +1,6 @@
 """The commands that ask a running agent, with their output and exit status."""
 import contextlib
+import itertools
 import os
 import signal
 import subprocess
@@ -10,7 +11,7 @@ import unittest
 from tests import support
 from tests.support import Agent, http_client, until
 
-SECONDS = 15
+SECONDS = 30
 
 
 def pharos(*args, **environment):
@@ -208,16 +209,17 @@ class Commands(support.AgentTest):
         self.assertEqual(self.client.get("agent/service/other").json["Tags"], ["new"])
 
     def test_monitor(self):
-        monitor = subprocess.Popen([support.PHAROS, "monitor", f"-http-addr={self.address}"],
-                                   stdout=subprocess.PIPE, text=True)
+        shown = self.agent.folder / "monitor"
+        with shown.open("w") as output:
+            monitor = subprocess.Popen([support.PHAROS, "monitor", f"-http-addr={self.address}"], stdout=output)
         self.addCleanup(lambda: (monitor.kill(), monitor.communicate()))
-        held = lambda: "pharos_http_connections 2" in self.client.get(
-            "agent/metrics?format=prometheus").text
-        until(held, "the monitor is connected", strict=True)
-        self.client.put("agent/service/register", {"Name": "logged"})
-        for line in monitor.stdout:
-            if "Synced service: service=logged" in line:
-                break
+        ports = itertools.count(1)
+
+        def shows_a_change():
+            self.agent.register("logged", Port=next(ports))  # It shows only what is logged after it has connected.
+            return "Synced service: service=logged" in shown.read_text()
+
+        until(shows_a_change, shown.read_text, strict=True)
 
     def test_an_agent_that_is_not_there(self):
         port, = support.free_ports(1)

@@ -141,7 +141,7 @@ class ExplainTest(support.AgentTest):
             until(lambda: "0 of 2 recursors responding; 127.0.0.1:1 has not been asked yet" in agent.cli("status", one_line=True)[1],
                   "status does not vouch for them")
             def says():
-                agent.dig("a.example.com", seconds=6)  # recursor_deadline, and some.
+                agent.dig("a.example.com")
                 return http.get("dns/explain?name=b.example.com").json["Steps"][-1]["Text"]
             until(lambda: says() == (
                 "forwarded to the recursors, unless the answer is cached; none is responding: "
@@ -177,17 +177,18 @@ class WithoutServers(unittest.TestCase):
             server, = dc.servers
             self.assertEqual(server.catalog_register("web", 80), 200)
             until(lambda: "10.0.0.1" in client.dig("web.service.consul").text, "the client has the catalog")
-            self.assertIn("Catalog:  fresh", client.cli("status")[1])
+            until(lambda: "Catalog:  fresh" in client.cli("status")[1], "status calls it fresh")
             server.kill()
             until(lambda: "EDE: 3 " in client.dig("web.service.consul").text, "DNS calls it stale")
-            refused = rf"no server is reachable:\s+{server.raft_address}\s+connection\s+refused"
+            # If gossip was slow to find the server, the address in retry_join is listed too.
+            refused = rf"no server is reachable:\s+(\S+\s+connection\s+refused,\s+)?{server.raft_address}\s+connection\s+refused"
             until(lambda: re.search(refused, client.cli("status")[1]), "status names the server")
             said = client.cli("explain", "web.service.consul")[1]
             self.assertRegex(said, r"(?m)^catalog +stale, \d+ s old: " + refused)
             self.assertRegex(said, r";; extended error 3 \(Stale Answer\): the catalog is stale")
             catalog = client.get("/v1/agent/self")["Stats"]["catalog"]
             self.assertEqual(catalog["state"], "stale")
-            self.assertIn("The catalog is stale: ", client.log())
+            client.wait_for_log("The catalog is stale: ")
 
 
 if __name__ == "__main__":

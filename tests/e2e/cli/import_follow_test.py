@@ -21,7 +21,7 @@ class Following(TwoClusters):
         self.assertLess(traffic() - before, 3000 * 4000 / 30)
 
     def test_keys_of_any_name_arrive_across_kills(self):
-        choose = random.Random(1)
+        choose = random.Random(support.seed())
         parts = ["a", "b", "ab", "/", "/", ".", "é", "ж", " ", "%", "\x01", "\ufffd", "~"]
 
         def name():

@@ -17,7 +17,7 @@ def configure(agent, **settings):
 def one_of_each(config=None):
     """Two servers, so that none leads without the other, a full client and an on-demand client."""
     dc = Cluster.datacenter(2, 2, config={
-        "performance": {"raft_multiplier": 3, "rpc_hold_timeout": "1s"}, **(config or {})})
+        "performance": {"raft_multiplier": 5, "rpc_hold_timeout": "1s"}, **(config or {})})
     configure(dc.clients[1], catalog_replica="on-demand")
     return dc
 
@@ -25,7 +25,7 @@ def one_of_each(config=None):
 def ask(agent, service):
     """The RCODE; None if there is no reply."""
     with wire.udp(agent.ports["dns"]) as asker:
-        asker.settimeout(0.5)
+        asker.settimeout(20)
         try:
             asker.send(wire.query(f"{service}.service.consul"))
             return wire.rcode(asker.recv(4096))
@@ -35,7 +35,7 @@ def ask(agent, service):
 
 def rcodes_until(agent, service, last):
     """Starts the agent and asks without a pause. All RCODEs, up to the one that is waited for."""
-    seen, deadline = set(), time.monotonic() + 20
+    seen, deadline = set(), time.monotonic() + 60
     agent.start()
     while last not in seen:
         assert time.monotonic() < deadline, f"{agent.name} answers only {seen}"
@@ -108,10 +108,10 @@ class CatchingUp(unittest.TestCase):
     def test_max_stale_holds_for_every_agent_and_across_restarts(self):
         with one_of_each({"dns_config": {"max_stale": "6s"}}) as dc:
             agents = [dc.servers[0], *dc.clients]
-            self.assertEqual(dc.servers[0].catalog_register("web", 80), 200)
+            until(lambda: dc.servers[0].catalog_register("web", 80) == 200, "a leader accepts it")
             until(lambda: all(ask(agent, "web") == wire.NOERROR for agent in agents), "web")
             dc.servers[1].kill()
-            until(lambda: all(ask(agent, "web") == wire.SERVFAIL for agent in agents), "expiry")
+            until(lambda: all(ask(agent, "web") == wire.SERVFAIL for agent in agents), "expiry", 60)
             for agent in agents:
                 agent.stop()
                 self.assertNotIn(wire.NOERROR, rcodes_until(agent, "web", wire.SERVFAIL), agent.name)

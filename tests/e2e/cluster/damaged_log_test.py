@@ -47,7 +47,7 @@ class DamagedLog(unittest.TestCase):
         for name in LOG_FILES + OTHER_FILES:
             for how in DAMAGES:
                 with self.subTest(name=name, how=how):
-                    leader = until(lambda: next(each for each in servers if each.raft_address == servers[0].leader()), "a leader")
+                    leader = until(lambda: {each.raft_address: each for each in servers}[servers[0].leader()], "a leader")
                     server = next(each for each in servers if each is not leader)
                     self.fill(leader, server)
                     self.damage(server, name, how)
@@ -57,6 +57,7 @@ class DamagedLog(unittest.TestCase):
                     if name in OTHER_FILES:
                         self.assertNotIn("rejoins as a new member", server.log())
                     elif how in ("emptied", "removed") and name != "log/snapshot-*":
+                        server.wait_for_log("rejoins as a new member")
                         self.assertRegex(server.log(), f"damaged: \\S+/raft/{name}.* rejoins as a new member")
                         self.assertTrue(list(server.folder.glob("data/raft/log.old/*")))
                     self.assertTrue(self.has_all_keys(leader))
@@ -65,7 +66,7 @@ class DamagedLog(unittest.TestCase):
 
     def test_a_member_that_has_lost_entries_does_not_elect_one_that_never_had_them(self):
         servers = self.cluster.start_three_servers(autopilot={"cleanup_dead_servers": False})
-        leader = until(lambda: next(each for each in servers if each.raft_address == servers[0].leader()), "a leader")
+        leader = until(lambda: {each.raft_address: each for each in servers}[servers[0].leader()], "a leader")
         behind, damaged = (each for each in servers if each is not leader)
         behind.kill()
         self.write(leader, 5)

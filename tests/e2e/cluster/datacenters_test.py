@@ -30,7 +30,7 @@ class Datacenters(unittest.TestCase):
         self.assertEqual(status, 200, said)
 
     def wait_addresses(self, agent, name, right):
-        until(lambda: set(wire.addresses(agent.ports["dns"], name, seconds=3)) == right,
+        until(lambda: set(wire.addresses(agent.ports["dns"], name, seconds=20)) == right,
                       f"{name} is {right} at {agent.name}")
 
     def test_names_of_the_other_are_answered_and_kept_up_to_date(self):
@@ -39,7 +39,7 @@ class Datacenters(unittest.TestCase):
             for name in ("web.service.dc2.consul", "WEB.service.DC2.consul",
                          "v1.web.service.dc2.consul", "web.service.dc2.dc.consul",
                          "far.node.dc2.consul"):
-                self.assertEqual(agent.dig(name, seconds=4).rdata(type="A"), ["10.2.0.1"],
+                self.assertEqual(agent.dig(name).rdata(type="A"), ["10.2.0.1"],
                                  (agent.name, name))
             srv = agent.dig("_web._v1.service.dc2.consul", "SRV")
             self.assertEqual(srv.rdata(), ["1 1 80 far.node.dc2.consul."])
@@ -47,7 +47,7 @@ class Datacenters(unittest.TestCase):
             self.assertEqual(agent.dig("far.node.dc2.consul", "TXT").rdata(), ['"rack=7"'])
             for name in ("web.service.dc3.consul", "nothing.service.dc2.consul",
                          "v2.web.service.dc2.consul", "web.service.consul"):
-                self.assertEqual(agent.dig(name, seconds=4).status, "NXDOMAIN", (agent.name, name))
+                self.assertEqual(agent.dig(name).status, "NXDOMAIN", (agent.name, name))
         waited = self.here[1].metric("pharos_dns_remote_total")
         for address in ("10.2.0.2", "10.2.0.3"):
             self.register("web", address)
@@ -91,8 +91,7 @@ class Datacenters(unittest.TestCase):
             index = int(headers["x-consul-index"])
             woken = []
             waiter = threading.Thread(target=lambda agent=agent, index=index: woken.append(agent.ask(
-                "GET", f"/v1/catalog/service/new-{agent.name}?dc=dc2&index={index}&wait=20s",
-                seconds=25)))
+                "GET", f"/v1/catalog/service/new-{agent.name}?dc=dc2&index={index}&wait=10m")))
             waiter.start()
             self.register(f"new-{agent.name}", "10.2.1.7", node="api-node")
             waiter.join()
@@ -193,10 +192,10 @@ class Datacenters(unittest.TestCase):
         self.there.kill()
         for agent in self.here:
             until(lambda agent=agent: "EDE: 3" in agent.dig(
-                "kept.service.dc2.consul", seconds=4).text, "stale")
+                "kept.service.dc2.consul").text, "stale")
             reply = agent.dig("kept.service.dc2.consul")
             self.assertEqual(reply.rdata(), ["10.2.3.1"])
-            reply = agent.dig("unknown.service.dc2.consul", seconds=5)
+            reply = agent.dig("unknown.service.dc2.consul")
             self.assertEqual(reply.status, "SERVFAIL")
             self.assertIn("EDE: 22", reply.text)
             # The own one is not touched by that.

@@ -31,7 +31,7 @@ class Causes(unittest.TestCase):
         until(lambda: "no longer has" not in agent.cli("status", one_line=True)[1], "it is back")
 
     def test_a_server_that_the_leader_cannot_reach(self):
-        servers = self.cluster.start_three_servers(performance={"raft_multiplier": 3})
+        servers = self.cluster.start_three_servers()
         address = until(servers[0].leader, "a leader")
         other, cut = [server for server in servers if server.raft_address != address]
         run(f"ip rule add priority 10 to {cut.address} ipproto tcp dport 8300 blackhole")
@@ -50,7 +50,7 @@ class Causes(unittest.TestCase):
         self.assertNotIn("no leader", said.lower())
 
     def test_a_renamed_server_is_not_down(self):
-        first, second, _ = self.cluster.start_three_servers(performance={"raft_multiplier": 3})
+        first, second, _ = self.cluster.start_three_servers()
         second.stop()
         second.start(node_name="renamed")
         names = ["renamed", "server-2", "server-4"]

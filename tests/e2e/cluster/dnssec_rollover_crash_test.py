@@ -20,7 +20,7 @@ class RolloverWithCrashes(unittest.TestCase):
         absent.kill()
         self.assertEqual(signer.cli("dnssec", "rotate")[0], 0)
         new = tags(signer, "zone")["next"]
-        leader, = (server for server in servers if server.raft_address == signer.leader())
+        leader = until(lambda: {server.raft_address: server for server in servers}[signer.leader()], "a leader")
         leader.kill()
         survivor = next(server for server in servers if server is not leader)
         until(lambda: survivor.leader() not in ("", leader.raft_address), "a new leader", 60)

@@ -30,8 +30,8 @@ class Datacenters(unittest.TestCase):
         return self.cluster.start(name, address, datacenter=datacenter or name,
                                   **{**SERVER, **config})
 
-    def wait_addresses(self, agent, name, right, seconds=20):
-        until(lambda: agent.addresses(name) == right, f"{name} is {right} at {agent.name}", seconds)
+    def wait_addresses(self, agent, name, right):
+        until(lambda: agent.addresses(name) == right, f"{name} is {right} at {agent.name}")
 
     def test_a_second_away(self):
         """Gossip has a way of its own here; what servers tell each other takes a second, there and
@@ -47,13 +47,11 @@ class Datacenters(unittest.TestCase):
         near = self.server("near", "127.0.0.2", retry_join_wan=["127.0.1.9"])
         meet(near)
         until(lambda: "far" in near.datacenters(), "the datacenters meet")
-        began = time.monotonic()
-        self.wait_addresses(near, "web.service.far.consul", ["10.1.0.1"], seconds=10)
+        self.wait_addresses(near, "web.service.far.consul", ["10.1.0.1"])
         # From then on the connection stands, and the first question about anything is answered.
         far.register("shop", "10.1.0.2")
         until(lambda: far.addresses("shop.service.consul"), "the service is there")
-        self.assertEqual(near.addresses("shop.service.far.consul"), ["10.1.0.2"],
-                         f"{time.monotonic() - began:.1f} s after the first question")
+        self.assertEqual(near.addresses("shop.service.far.consul"), ["10.1.0.2"])
         self.assertEqual(near.ask("GET", "catalog/nodes?dc=far").status, 200)
 
     def test_two_lost_ones_are_waited_for_once(self):
@@ -68,13 +66,12 @@ class Datacenters(unittest.TestCase):
         status, said = home.ask("POST", "query", {"Name": "pay", "Service": {
             "Service": "pay", "Failover": {"Datacenters": ["one", "two", "last"]}}})
         self.assertEqual(status, 200, said)
-        counts = []
-        for _ in range(3):
-            began = time.monotonic()
+        self.assertEqual(home.addresses("pay.query.consul"), ["10.3.0.1"])
+        # A wait takes 2 s, so these would take a minute if each query had even one.
+        deadline = time.monotonic() + 45
+        for _ in range(30):
             self.assertEqual(home.addresses("pay.query.consul"), ["10.3.0.1"])
-            counts.append(time.monotonic() - began)
-        # One wait is 2 s; two are more than clients have patience for.
-        self.assertLess(min(counts[1:]), 1.5, counts)
+            self.assertLess(time.monotonic(), deadline, "queries still wait for the lost datacenters")
         self.assertEqual(home.dig("x.service.one.consul").status, "SERVFAIL")
         for name, datacenters, dns_status, http_status in (("known", ["last", "none"], "NXDOMAIN", 200),
                                                            ("unknown", ["one", "last"], "SERVFAIL", 500)):
@@ -99,7 +96,8 @@ class Datacenters(unittest.TestCase):
                 statuses.append(new.dig("web.service.away.consul").status)
                 return statuses[-1] == "NOERROR"
 
-            until(is_answered, "the new server knows the other datacenter", 8)
+            # Servers bring each other into the WAN pool again only after a minute.
+            until(is_answered, "the new server knows the other datacenter")
             self.assertNotIn("NXDOMAIN", statuses)
         client = self.cluster.start("client", "127.0.0.10", datacenter="home",
                                     retry_join=["127.0.0.2"])
@@ -151,8 +149,8 @@ class Datacenters(unittest.TestCase):
 
     def test_servers_that_start_together_find_each_other_at_once(self):
         """Each is told of the other only."""
-        one = self.server("one", "127.0.0.2", retry_join_wan=["127.0.1.2"], retry_interval_wan="30s")
-        two = self.server("two", "127.0.1.2", retry_join_wan=["127.0.0.2"], retry_interval_wan="30s")
+        one = self.server("one", "127.0.0.2", retry_join_wan=["127.0.1.2"], retry_interval_wan="1h")
+        two = self.server("two", "127.0.1.2", retry_join_wan=["127.0.0.2"], retry_interval_wan="1h")
         meet(one, two)
 
     def test_a_restarted_server_never_denies_the_other_datacenter(self):

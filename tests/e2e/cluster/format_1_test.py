@@ -78,7 +78,7 @@ class Format1(unittest.TestCase):
             if "/" in question or question == "query":
                 continue
             qname, qtype = question.split()
-            reply = support.dig(PORTS[name], qname, qtype, "+tcp", seconds=5)
+            reply = support.dig(PORTS[name], qname, qtype, "+tcp", seconds=20)
             new = sorted(" ".join((record.owner, str(record.ttl), record.rclass, record.type,
                                    record.rdata)) for record in reply.answer)
             if new != sorted(old):

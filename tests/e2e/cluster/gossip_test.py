@@ -1,5 +1,6 @@
 """Agents in one encrypted pool with Serf's own (Debian's package `serf`), and with one another."""
 import base64
+import contextlib
 import json
 import pathlib
 import re
@@ -61,6 +62,17 @@ class Serf:
         if check and done.returncode != 0:
             raise AssertionError(f"{command} ended with {done.returncode}:\n{done.stdout}")
         return done
+
+    @contextlib.contextmanager
+    def query(self, *arguments):
+        """Yields a function that returns who has acknowledged the query so far."""
+        path = self.folder / arguments[-1]
+        with path.open("w") as output, subprocess.Popen(
+                ["serf", "query", f"-rpc-addr=127.0.0.1:{self.rpc_port}", "-timeout=10m", *arguments], stdout=output) as process:
+            try:
+                yield lambda: set(re.findall(r"Ack from '(\w+)'", path.read_text()))
+            finally:
+                process.kill()
 
     def members(self):
         listed = json.loads(self.run("members", "-format=json").stdout)["members"]
@@ -137,12 +149,11 @@ class WithSerf(unittest.TestCase):
         event = client(ours).ask("GET", "event/list?name=deploy").json[0]
         self.assertEqual((event["Name"], base64.b64decode(event["Payload"])), ("deploy", b"v7"))
         until(lambda: "consul:event:deploy" in beta.log(), "our event at serf", 30)
-        answers = alpha.run("query", "-timeout=3s", "uptime").stdout
-        self.assertIn("Ack from 'ours'", answers)
-        self.assertIn("Ack from 'beta'", answers)
-        answers = alpha.run("query", "-timeout=3s", "-tag", "server=1", "only-servers").stdout
-        self.assertIn("Ack from 'ours'", answers)
-        self.assertNotIn("Ack from 'beta'", answers)
+        with alpha.query("-tag", "server=1", "only-servers") as filtered:
+            until(lambda: "ours" in filtered(), "the server acknowledges", 30)
+            with alpha.query("uptime") as later:
+                until(lambda: {"ours", "beta"} <= later(), "all acknowledge", 30)
+            self.assertNotIn("beta", filtered())
         self.assertIn("Successfully contacted all live nodes", alpha.run("reachability").stdout)
         until(lambda: {"alpha", "beta", "ours"} <= {
             node["Node"] for node in client(ours).ask("GET", "coordinate/nodes").json}, "coordinates", 30, strict=True)
@@ -203,8 +214,8 @@ class WithSerf(unittest.TestCase):
                 Serf("alpha", key=NEW_KEY) as alpha:
             joined = alpha.run("join", f"127.0.0.1:{ours.ports['serf_lan']}", check=False)
             self.assertNotEqual(joined.returncode, 0)
-            self.assertIn("no installed key decrypts the stream", ours.log())
-            self.assertIn("Refused a stream: from=127.0.0.1:", ours.log())
+            ours.wait_for_log("no installed key decrypts the stream")
+            ours.wait_for_log("Refused a stream: from=127.0.0.1:")
             self.assertEqual(list(members(ours)), ["ours"])
 
 
@@ -258,7 +269,7 @@ class WithOneAnother(unittest.TestCase):
             self.assertEqual(first.json, [])
             waiting = subprocess.Popen(
                 ["curl", "-s", f"http://127.0.0.1:{one.ports['http']}/v1/event/list"
-                 f"?index={first.index}&wait=30s"], stdout=subprocess.PIPE, text=True)
+                 f"?index={first.index}&wait=10m"], stdout=subprocess.PIPE, text=True)
             self.assertIsNone(waiting.poll())
             client(one).ask("PUT", "event/fire/deploy", "x")
             out, _ = waiting.communicate(timeout=20)

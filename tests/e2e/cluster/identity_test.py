@@ -86,20 +86,22 @@ class Identity(unittest.TestCase):
         self.server.start()
         # Nobody in the new pool has ever heard of it.
         until(lambda: self.server.leader() and self.names("web") == 0,
-                          "web is answered no more")
+                          "web is answered no more", 60)
         self.assertEqual(self.nodes(), ["app", "dc1-server-0"])
         check, = self.server.get("/v1/health/node/app")
         self.assertEqual((check["CheckID"], check["Status"]), ("serfHealth", "critical"))
 
     def test_a_server_that_begins_anew_hears_of_all_at_once(self):
         names = [f"web-{i}" for i in range(3)]
+        # With this profile the periodic exchange of state, which would also tell the server, is a minute away.
+        gossip = {"profile": "wan", "probe_interval": "1s", "probe_timeout": "200ms", "gossip_interval": "100ms"}
         for i, name in enumerate(names):
-            self.client(f"app-{i}", name)
+            self.client(f"app-{i}", name, gossip_lan=gossip)
         until(lambda: all(map(self.names, names)), "they are registered")
         self.server.kill()
         shutil.rmtree(self.server.folder / "data")
         self.server.start()
-        until(lambda: all(map(self.names, names)), "all are answered", 12)
+        until(lambda: all(map(self.names, names)), "all are answered")
 
     def test_who_is_outside_the_pool_is_not_healthy_until_its_key_is_mended(self):
         # Which the pool would have told it.

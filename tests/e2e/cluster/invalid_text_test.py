@@ -17,7 +17,7 @@ REPAIRED = "f\ufffdr"
 
 def send(agent, method, target, token=ROOT_TOKEN.encode(), header=b"Accept: */*"):
     """The status and body for a request whose target and header go out byte for byte."""
-    with socket.create_connection(("127.0.0.1", agent.ports["http"]), timeout=12) as connection:
+    with socket.create_connection(("127.0.0.1", agent.ports["http"]), timeout=30) as connection:
         connection.sendall(b"%s %s HTTP/1.1\r\nHost: localhost\r\nConnection: close\r\n"
                            b"X-Consul-Token: %s\r\n%s\r\n\r\n" % (method, target, token, header))
         head, _, body = connection.makefile("rb").read().partition(b"\r\n\r\n")
@@ -119,7 +119,7 @@ class InvalidText(unittest.TestCase):
                     == ["after", "before", "noted"], "all but the invalid node")
                 self.assertEqual(notes(agent, "noted")["c"], "f\ufffd\ufffdr")
             self.assertEqual(dc.wait_leader().catalog_register("later", 80), 200)
-            self.assertIn("Skipped an invalid command in the log", leader.log())
+            leader.wait_for_log("Skipped an invalid command in the log")
 
 
 if __name__ == "__main__":

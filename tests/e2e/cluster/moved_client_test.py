@@ -18,7 +18,7 @@ class MovedClient(unittest.TestCase):
             for datacenter, addresses in ("dc1", ["10.0.0.1"]), ("dc2", []):
                 path.write_text(json.dumps({**json.loads(path.read_text()), "datacenter": datacenter}))
                 client.start()
-                reply = until(lambda: client.dig("db.service.consul", seconds=8), "it answers")
+                reply = until(lambda: client.dig("db.service.consul"), "it answers")
                 self.assertEqual(reply.rdata(), addresses)
                 client.stop()
 

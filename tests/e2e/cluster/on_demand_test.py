@@ -17,7 +17,7 @@ def register(agent, service, address, check=None):
 
 
 def addresses(agent, name):
-    return set(wire.addresses(agent.ports["dns"], name, seconds=3))
+    return set(wire.addresses(agent.ports["dns"], name, seconds=20))
 
 
 class OnDemand(unittest.TestCase):
@@ -85,7 +85,7 @@ class OnDemand(unittest.TestCase):
             self.assertEqual(
                 one.ask("PUT", "/v1/agent/check/fail/service:web-10.1.1.1").status, 200)
             until(lambda: addresses(one, "web.service.consul") == {"10.1.1.2"}, "its own failed")
-            self.assertEqual(one.dig("unheard.service.consul", seconds=4).status, "SERVFAIL")
+            self.assertEqual(one.dig("unheard.service.consul").status, "SERVFAIL")
             one.stop()
             one.start()
             until(lambda: addresses(one, "always.service.consul") == {"10.1.1.9"},

@@ -26,7 +26,7 @@ class FailingDisk(unittest.TestCase):
                 others = [cluster[1], cluster[2]]
                 until(lambda: others[0].catalog_register("web", 2) == 200, "changes are taken")
                 until(lambda: "running as a client until" in failing.log(), "it leaves Raft")
-                self.assertIn("Input/output error", failing.log())
+                failing.wait_for_log("Input/output error")
                 for port in range(3, 20):
                     until(lambda: others[port % 2].catalog_register("web", port) == 200, "changes are taken")
                 until(lambda: failing.dig("web.service.consul", "SRV").rdata()[0].split()[2] == "19", "its answers follow")
@@ -70,7 +70,9 @@ class FullDisk(unittest.TestCase):
             server = cluster[0]
             self.assertEqual(server.catalog_register("web", 1), 200)
             ballast = disks.fill(disk.path)
-            refused = until(lambda: (reply := server.ask("PUT", "kv/fill", "x" * 30000)).status != 200 and reply, "a refusal")
+            replies = (server.ask("PUT", "kv/fill", "x" * 30000) for _ in range(1000))
+            refused = next((reply for reply in replies if reply.status != 200), None)
+            self.assertIsNotNone(refused)
             self.assertIn("full", refused.text)
             self.assertEqual(server.port_of("web"), 1)
             self.assertTrue(server.dig("web.service.consul").answer)

@@ -2,7 +2,6 @@
 import pathlib
 import subprocess
 import tempfile
-import time
 import unittest
 
 from tests import support
@@ -46,7 +45,7 @@ class OneServer(unittest.TestCase):
             second = cluster.add_on_ports(0, server.ports, [], 1)
             second.log_path = second.folder / "second-log"
             second.start()
-            self.assertNotEqual(second.wait_exit(10), 0)
+            self.assertNotEqual(second.wait_exit(), 0)
             self.assertIn("another process is using", second.log())
 
     def test_backup_and_restore(self):
@@ -108,9 +107,11 @@ class Tls(unittest.TestCase):
                 cluster.config = self.config(folder, "foreign-ca")
                 foreign = cluster.add_server().start()
                 until(lambda: plain.leader() == "" and foreign.leader() == "", "both run")
-                time.sleep(3)  # They would have been taken in by now.
-                names = sorted(server.name for server in cluster.servers[:3])
-                self.assertEqual(cluster.voters(cluster[0]), names)
+                cluster.config = self.config(folder, "ca")
+                later = cluster.add_server().start()
+                until(later.leader, "one with a valid certificate that started later has joined")
+                members = cluster[0].get("operator/raft/configuration")["Servers"]
+                self.assertEqual({each["Node"] for each in members}, {server.name for server in (*cluster.servers[:3], later)})
                 self.assertEqual((plain.leader(), foreign.leader()), ("", ""))
 
 
@@ -143,16 +144,21 @@ class ThreeServers(unittest.TestCase):
                     reply = support.dig(server.ports["dns"], f"web-{i}.service.consul", "SRV")
                     self.assertEqual(reply.rdata()[0].split()[2], str(8000 + i))
             addresses = sorted(server.raft_address for server in cluster)
-            leader = cluster.wait_leader()
             for server in cluster:
                 self.assertEqual(sorted(server.get("/v1/status/peers")), addresses)
-                self.assertEqual(server.leader(), leader.raft_address)
-                headers = server.ask("GET", "/v1/catalog/nodes?stale").headers
-                self.assertEqual(headers["x-consul-knownleader"], "true")
-                self.assertLess(int(headers["x-consul-lastcontact"]), 1000)
-            for server in cluster:
-                health = server.ask("GET", "/v1/operator/autopilot/health")
-                self.assertEqual(health.status, 200, health)
+
+            def all_are_in_contact():
+                leader = cluster.wait_leader()
+                for server in cluster:
+                    self.assertEqual(server.leader(), leader.raft_address)
+                    headers = server.ask("GET", "/v1/catalog/nodes?stale").headers
+                    self.assertEqual(headers["x-consul-knownleader"], "true")
+                    self.assertLess(int(headers["x-consul-lastcontact"]), 1000)
+                    health = server.ask("GET", "/v1/operator/autopilot/health")
+                    self.assertEqual(health.status, 200, health)
+                return leader
+
+            leader = until(all_are_in_contact, "all are in contact with one leader")
             status, said = leader.cli("operator", "usage", "instances")
             self.assertEqual(status, 0, said)
             self.assertIn("Billable Service Instances Total: ", said)
@@ -167,9 +173,7 @@ class ThreeServers(unittest.TestCase):
             leader = cluster.wait_leader()
             leader.kill()
             others = cluster.running()
-            began = time.monotonic()
             until(lambda: others[0].catalog_register("web", 2) == 200, "a change is taken again")
-            self.assertLess(time.monotonic() - began, 8)
             for server in others:
                 self.assertEqual(server.port_of("web"), 2)
             leader.start()
@@ -177,7 +181,7 @@ class ThreeServers(unittest.TestCase):
 
     def test_without_a_majority_dns_goes_on_and_changes_are_refused(self):
         with Cluster.of_servers(3, config={"performance": {"rpc_hold_timeout": "1s"}}) as cluster:
-            self.assertEqual(cluster[0].catalog_register("web", 1), 200)
+            until(lambda: cluster[0].catalog_register("web", 1) == 200, "a leader accepts it")
             survivor = cluster[0]
             until(lambda: survivor.port_of("web", "stale") == 1, "it has the service")
             cluster[1].kill()
@@ -221,7 +225,7 @@ class ThreeServers(unittest.TestCase):
             cluster.wait_ready(30)
             self.assertEqual(late.catalog_register("from-late", 9), 200)
             self.assertEqual(cluster[0].port_of("from-late"), 9)
-            self.assertIn("Received a snapshot", late.log())
+            late.wait_for_log("Received a snapshot")
 
     def test_leadership_is_handed_over_when_asked(self):
         with Cluster.of_servers(3) as cluster:

@@ -36,7 +36,7 @@ class Changes(GuideTest):
 
     def test_add_and_remove_a_server(self):
         self.add(self.add_server("fourth", "127.0.0.5"))
-        leader = next(server for server in self.servers if server.raft_address == server.leader())
+        leader = until(lambda: [server for server in self.servers if server.raft_address == server.leader()], "a leader")[0]
         self.follow(GUIDE.section("Remove a server"), shell(leader))
         self.assertNotIn(leader, self.running_servers())
 

@@ -35,7 +35,7 @@ class ThreeServices(unittest.TestCase):
     def ask_web(self):
         """What web says; None while something on the way does not answer."""
         try:
-            with urllib.request.urlopen(f"http://127.0.0.1:{self.ports[2]}/", timeout=3) as reply:
+            with urllib.request.urlopen(f"http://127.0.0.1:{self.ports[2]}/", timeout=20) as reply:
                 return json.load(reply)
         except (urllib.error.URLError, ConnectionError):
             return None
@@ -51,14 +51,14 @@ class ThreeServices(unittest.TestCase):
         first, second = self.ports[4:]
         until(lambda: self.stock_ports() == sorted([first, second]),
                    "both instances of stock are well", strict=True)
-        until(self.ask_web, "web gets an answer through orders from stock", strict=True)
-        answer = self.ask_web()
+        answer = until(self.ask_web, "web gets an answer through orders from stock", strict=True)
         self.assertEqual(answer["then"]["service"], "orders")
         self.assertEqual(answer["then"]["then"]["service"], "stock")
 
         subprocess.run(["kill", str(self.processes[f"stock-{first}"])], check=True)
         until(lambda: self.stock_ports() == [second], "the instance has left DNS", strict=True)
-        self.assertEqual(self.ask_web()["then"]["then"]["instance"], f"stock-{second}")
+        answer = until(self.ask_web, "web gets an answer again", strict=True)
+        self.assertEqual(answer["then"]["then"]["instance"], f"stock-{second}")
 
         subprocess.run(["kill", str(self.processes[f"stock-{second}"])], check=True)
         until(lambda: support.dig(
