@@ -62,7 +62,8 @@ class BadDisks(unittest.TestCase):
 
     def test_a_damaged_snapshot_is_replaced_and_not_sent(self):
         cluster = self.enterContext(Cluster.of_servers(3, config={
-            "raft_snapshot_threshold": 100, "raft_trailing_logs": 10, "autopilot": {"cleanup_dead_servers": False}}))
+            "raft_snapshot_threshold": 100, "raft_trailing_logs": 10, "autopilot": {"cleanup_dead_servers": False},
+            "performance": {"raft_multiplier": 10}}))
         leader = cluster.wait_leader()
         follower = next(server for server in cluster if server is not leader)
         follower.kill()
@@ -74,8 +75,8 @@ class BadDisks(unittest.TestCase):
         data[len(data) // 2] ^= 1
         snapshot.write_bytes(data)
         follower.start()
-        until(lambda: follower.port_of("web", "stale", 1) == 149, "the follower catches up", 60)
-        self.assertIn("snapshot on this server's disk is damaged", leader.log())
+        until(lambda: follower.port_of("web", "stale") == 149, "the follower catches up", 60)
+        leader.wait_for_log("snapshot on this server's disk is damaged")
 
 
 if __name__ == "__main__":

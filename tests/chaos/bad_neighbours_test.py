@@ -74,7 +74,7 @@ class BadNeighbours(unittest.TestCase):
         self.cluster.wait_ready()
         for number in range(400):
             body = {"Name": "web", "ID": f"{number:0400}"}
-            self.assertEqual(server.ask("PUT", "/v1/agent/service/register", body, 5).status, 200)
+            self.assertEqual(server.ask("PUT", "/v1/agent/service/register", body).status, 200)
         self.assertIn(server.stop(seconds=support.STOP_SECONDS), (0, 1))
 
     def test_the_agent_works_and_stops_while_syslog_does_not_read(self):
@@ -86,7 +86,7 @@ class BadNeighbours(unittest.TestCase):
         server = self.alone(own_devices, enable_syslog=True)
         self.assertRegex(syslog.recv(9999), rb"pharos\[\d+\]: \[\w+\] +agent")
         for number in range(1200):
-            self.assertEqual(server.ask("PUT", "/v1/agent/service/register", {"Name": f"s{number}"}, 5).status, 200)
+            self.assertEqual(server.ask("PUT", "/v1/agent/service/register", {"Name": f"s{number}"}).status, 200)
         self.assertGreater(server.metric("pharos_log_dropped_lines_total"), 0)
         self.assertIn(server.stop(seconds=support.STOP_SECONDS), (0, 1))
         self.assertNotIn("did not stop in time", server.log())
@@ -122,6 +122,7 @@ class BadNeighbours(unittest.TestCase):
         self.addCleanup(namespace.take_off, "/run")
         for command in ("netns add gone", "link add here address 02:00:00:00:00:01 type veth peer name there netns gone",
                         "address add 10.9.0.1/24 dev here", "link set here up",
+                        "ntable change name arp_cache dev here retrans 600000",  # The replies wait for the whole test.
                         "-n gone address add 10.9.0.2/24 dev there", "-n gone link set there arp off up",
                         "-n gone neighbour add 10.9.0.1 lladdr 02:00:00:00:00:01 dev there"):
             subprocess.run(["ip", *command.split()], check=True)

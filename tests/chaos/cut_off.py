@@ -40,7 +40,7 @@ def make_namespace(number):
 
 def dns_port(server):
     """The port of `web` in its DNS."""
-    answer = server.dig("web.service.consul", "SRV", seconds=3)
+    answer = server.dig("web.service.consul", "SRV")
     return [int(rdata.split()[2]) for rdata in answer.rdata()]
 
 
@@ -52,12 +52,12 @@ def try_port_of(server, mode):
 
 
 def cut_and_heal(cluster):
-    leader = cluster.wait_leader()
-    others = [server for server in cluster if server is not leader]
-    assert leader.catalog_register("web", 1) == 200
+    until(lambda: cluster[0].catalog_register("web", 1) == 200, "a leader accepts a change")
     for server in cluster:
         until(lambda server=server: dns_port(server) == [1], "all show it")
 
+    leader = cluster.wait_leader()
+    others = [server for server in cluster if server is not leader]
     run("ip", "link", "set", f"peer{leader.number}", "down")
     began = time.monotonic()
     until(lambda: others[0].catalog_register("web", 2) == 200, "the others take changes")
@@ -74,10 +74,10 @@ def cut_and_heal(cluster):
 
     run("ip", "link", "set", f"peer{leader.number}", "up")
     began = time.monotonic()
-    until(lambda: dns_port(leader) == [2], "it catches up")
+    until(lambda: dns_port(leader) == [2], "it catches up", 60)
     healed = time.monotonic() - began
     cluster.wait_ready()
-    assert leader.catalog_register("web", 3) == 200
+    until(lambda: leader.catalog_register("web", 3) == 200, "it accepts changes again")
     for server in cluster:
         assert server.port_of("web") == 3
     fates = {server.port_of("lost") for server in cluster}

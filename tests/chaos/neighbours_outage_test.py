@@ -6,7 +6,7 @@ import sys
 import unittest
 
 from tests import support
-from tests.support import Cluster, askers, behind, http_client, namespace, resolvers, until
+from tests.support import Cluster, askers, behind, http_client, namespace, resolvers, until, wire
 from tests.support.guide import Guide
 
 namespace.enter()
@@ -28,13 +28,13 @@ class Outage(unittest.TestCase):
                    resolvers.Recursor: behind.recipe("PowerDNS Recursor", port)}
         started = [self.enterContext(kind(recipe, outside)) for kind, recipe in recipes.items()]
         return {each.program: lambda each=each:
-                support.dig(each.port, "web.service.consul", seconds=10).rdata() == ["127.0.0.1"] for each in started}
+                wire.addresses(each.port, "web.service.consul", seconds=20) == ["127.0.0.1"] for each in started}
 
     def start_haproxy(self, folder, port):
         (folder / "page").write_text("web")
         self.enterContext(askers.running(sys.executable, "-m", "http.server", "-b", "127.0.0.1", str(WEB), cwd=folder))
         (folder / "haproxy.cfg").write_text(
-            "defaults\n mode http\n timeout connect 5s\n timeout client 10s\n timeout server 10s\n"
+            "defaults\n mode http\n timeout connect 30s\n timeout client 30s\n timeout server 30s\n"
             f"frontend in\n bind 127.0.0.1:{BALANCER}\n default_backend web\n" +
             Guide("load-balancers").recipe("HAProxy", {"8600": str(port)}))
         self.enterContext(askers.running("/usr/sbin/haproxy", "-db", "-f", folder / "haproxy.cfg"))
@@ -60,6 +60,7 @@ class Outage(unittest.TestCase):
             "prometheus": self.start_prometheus(folder, asked.ports["http"])}))
         for server in cluster:
             server.kill()
+        until(lambda: "EDE: 3" in asked.dig("web.service.consul").text, "the catalog is stale", 60)
         self.assertEqual(neighbours.failures_of(40), [], "without servers")
         for server in cluster:
             server.start()

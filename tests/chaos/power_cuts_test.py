@@ -32,21 +32,23 @@ class PowerCuts(unittest.TestCase):
         self.pool = self.enterContext(concurrent.futures.ThreadPoolExecutor(4))
         self.data = self.disk.path / "data"
         self.acknowledged, self.numbers = set(), itertools.count()
+        self.random = random.Random(support.seed())
 
     def single(self, **config):
         return self.cluster.add("one", "127.0.0.2", data_dir=str(self.data), **SERVER, **config)
 
     def cut_within(self, seconds):
-        time.sleep(random.uniform(0, seconds))
+        time.sleep(self.random.uniform(0, seconds))
         for agent in self.cluster.agents:
             self.assertNotRegex(agent.log(), "damaged|Repairing|diverged")
         self.disk.cut_power(self.cluster.agents)
 
-    def write(self, server, seconds=15):
+    def write(self, server, seconds=30):
         """Whether a new key was acknowledged."""
         key = f"written/{next(self.numbers)}"
+        size = random.Random(f"{support.seed()} {key}").choice([10, 1000, 20000])  # Several threads write.
         with contextlib.suppress(OSError, http.client.HTTPException):
-            if server.ask("PUT", f"kv/{key}", "x" * random.choice([10, 1000, 20000]), seconds=seconds).status == 200:
+            if server.ask("PUT", f"kv/{key}", "x" * size, seconds=seconds).status == 200:
                 self.acknowledged.add(key)
                 return True
         return False
@@ -81,7 +83,7 @@ class PowerCuts(unittest.TestCase):
         for _ in range(CUTS):
             server.start()
             self.wait_for_file("raft")
-            self.cut_while_writing(server, random.choice([0.02, 0.1, 0.4]))
+            self.cut_while_writing(server, self.random.choice([0.02, 0.1, 0.4]))
             self.start_whole(server)
             server.kill()
             shutil.rmtree(self.data)
@@ -99,7 +101,7 @@ class PowerCuts(unittest.TestCase):
             self.sync()
             server.start()
             self.wait_for_file("raft/log.*")
-            self.cut_within(random.choice([0.01, 0.04, 0.1]))
+            self.cut_within(self.random.choice([0.01, 0.04, 0.1]))
             self.start_whole(server)
             for path, (_, answer) in json.loads((self.disk.path / "answers.json").read_text()).items():
                 if path.startswith("kv/") and answer:
@@ -124,7 +126,7 @@ class PowerCuts(unittest.TestCase):
         server = self.single(**SNAPSHOTS)
         self.start_whole(server)
         for _ in range(40):
-            self.assertEqual(server.ask("PUT", f"kv/saved/{next(self.numbers)}", os.urandom(50000).hex()).status, 200)
+            self.assertEqual(server.ask("PUT", f"kv/saved/{next(self.numbers)}", self.random.randbytes(50000).hex()).status, 200)
         saved, backup = server.get("kv/saved/?keys"), server.ask("GET", "snapshot").body
         began = time.monotonic()
         self.assertEqual(server.ask("PUT", "snapshot", backup).status, 200)
@@ -147,7 +149,7 @@ class PowerCuts(unittest.TestCase):
         self.start_whole(*servers)
         until(lambda: len(self.cluster.voters(servers[0])) == 3, "three voters", 60)
         for _ in range(CUTS):
-            leader = until(lambda: next(each for each in servers if each.raft_address == servers[0].leader()), "a leader")
+            leader = until(lambda: {each.raft_address: each for each in servers}[servers[0].leader()], "a leader")
             followers = [each for each in servers if each is not leader]
             for follower in followers:
                 follower.kill()

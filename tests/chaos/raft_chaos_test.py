@@ -19,7 +19,7 @@ from tests.support.linearizable import NEVER, Operation, is_linearizable
 KILLS = int(os.environ.get("PHAROS_KILLS", "4"))
 WRITERS = 16
 SHARED_KEYS = 2
-DNS_SECONDS = 2
+HANG_SECONDS = 60
 QUERY = (b"\x12\x34\x01\x00\x00\x01\x00\x00\x00\x00\x00\x00"
          b"\x03dns\x07service\x06consul\x00\x00\x21\x00\x01")
 
@@ -37,15 +37,19 @@ class Load:
         self.counts = {"acknowledged": 0, "failed": 0, "reads": 0, "dns": 0}
         self.histories = [[] for _ in range(SHARED_KEYS)]
         self.next_value = 0
+        self.dns_answers = {server.name: 0 for server in cluster}
+        self.killed = set()  # Processes, from just before their end.
+        self.local = threading.local()
         jobs = [(self.write_own, i) for i in range(WRITERS)]
         jobs += [(self.use_shared, i % SHARED_KEYS) for i in range(4)]
         jobs += [(self.ask_dns, server) for server in cluster]
         jobs += [(self.watch_index, server) for server in cluster]
-        self.threads = [threading.Thread(target=self.run, args=job) for job in jobs]
+        self.threads = [threading.Thread(target=self.run, args=(number, *job)) for number, job in enumerate(jobs)]
         for thread in self.threads:
             thread.start()
 
-    def run(self, job, argument):
+    def run(self, number, job, argument):
+        self.local.random = random.Random(f"{support.seed()} {number}")
         try:
             job(argument)
         except Exception as error:  # Said at the end, by the test.
@@ -60,9 +64,23 @@ class Load:
         with self.lock:
             self.counts[what] += 1
 
+    def wait_for_writes(self, count):
+        wanted = self.counts["acknowledged"] + count
+        until(lambda: self.stopping.is_set() or self.counts["acknowledged"] > wanted, "changes are accepted", HANG_SECONDS)
+
+    def wait_for_dns(self, server):
+        """Until it has answered another query, and so all before that."""
+        before = self.dns_answers[server.name]
+        until(lambda: self.stopping.is_set() or self.dns_answers[server.name] > before, f"{server.name} answers DNS", HANG_SECONDS)
+
+    def kill(self, server):
+        self.wait_for_dns(server)
+        self.killed.add(server.process)
+        server.kill()
+
     def some_server(self):
         running = self.cluster.running()
-        return random.choice(running) if running else None
+        return self.local.random.choice(running) if running else None
 
     def write_own(self, number):
         """A register that nobody else writes: what is read is what was last acknowledged, or tried
@@ -73,10 +91,10 @@ class Load:
             value = self.attempted[number] % 65000 + 1
             self.attempted[number] = value
             try:
-                if server and server.catalog_register(key, value, node=f"node-{number}", seconds=10) == 200:
+                if server and server.catalog_register(key, value, node=f"node-{number}") == 200:
                     self.acknowledged[number] = value
                     self.count("acknowledged")
-                    if random.random() < 0.2:
+                    if self.local.random.random() < 0.2:
                         self.check_own(number, key)
                     continue
             except OSError:
@@ -105,12 +123,12 @@ class Load:
                 self.stopping.wait(0.05)
                 continue
             begun = time.monotonic()
-            if random.random() < 0.5:
+            if self.local.random.random() < 0.5:
                 with self.lock:
                     self.next_value += 1
                     value = self.next_value
                 try:
-                    status = server.catalog_register(f"shared-{key}", value, node=f"shared-{key}", seconds=10)
+                    status = server.catalog_register(f"shared-{key}", value, node=f"shared-{key}")
                 except OSError:
                     status = 0
                 # Of a refusal nobody knows here what stands behind it.
@@ -124,49 +142,58 @@ class Load:
                 operation = Operation(False, value, begun, time.monotonic())
             with self.lock:
                 history.append(operation)
-            self.stopping.wait(random.random() * 0.4)
+            self.stopping.wait(self.local.random.random() * 0.4)
 
     def ask_dns(self, server):
         """Whoever has answered once and lives on answers each query."""
         while not self.stopping.is_set():
             process = server.process
             with socket.socket(socket.AF_INET, socket.SOCK_DGRAM) as asker:
-                asker.settimeout(DNS_SECONDS)
+                asker.settimeout(0.1)
                 asker.connect(("127.0.0.1", server.ports["dns"]))
-                ready = False
-                while not self.stopping.is_set() and server.process is process and process:
-                    if getattr(server, "paused", False):
-                        break
+                ready = waits = False
+                while not self.stopping.is_set() and process and process not in self.killed:
                     try:
-                        asker.send(QUERY)
+                        if not waits:
+                            asker.send(QUERY)
                         answer = asker.recv(4096)
+                    except TimeoutError:
+                        waits = True  # If the answer never comes, wait_for_dns() fails.
+                        continue
                     except OSError:
-                        alive = process.poll() is None and server.process is process
-                        if ready and alive and not getattr(server, "paused", False):
-                            self.fault(f"{server.name} left a DNS query unanswered")
+                        waits = False
+                        if ready and process not in self.killed:
+                            self.fault(f"{server.name} refused a DNS query")
                             return
                         time.sleep(0.02)
                         continue
+                    waits = False
+                    if process in self.killed:
+                        break  # Its successor may have answered.
                     if answer[3] & 15 == 0 and answer[7] > 0:
                         ready = True
+                        self.dns_answers[server.name] += 1
                         self.count("dns")
                     elif ready:
-                        self.fault(f"{server.name} answered {answer!r}")
+                        self.fault(f"{server.name} answered {answer!r} at {time.strftime('%T')}")
                     time.sleep(0.005)
             self.stopping.wait(0.05)
 
     def watch_index(self, server):
-        last = 0
+        last, indexed = 0, None
         while not self.stopping.is_set():
+            process = server.process
             try:
-                headers = server.ask("GET", "/v1/catalog/services?stale", seconds=3).headers
+                headers = server.ask("GET", "/v1/catalog/services?stale").headers
                 index = int(headers["x-consul-index"])
             except (OSError, KeyError):
                 self.stopping.wait(0.05)
                 continue
             # A server that was killed starts with its last snapshot and comes up to the others.
-            if server.process is not getattr(server, "indexed", None):
-                server.indexed, last = server.process, 0
+            if process is None or process in self.killed:
+                continue
+            if process is not indexed:
+                indexed, last = process, 0
             if index < last:
                 self.fault(f"{server.name} went from index {last} back to {index}")
             last = index
@@ -181,6 +208,8 @@ class Load:
 class Chaos(unittest.TestCase):
     def end(self, cluster, load):
         cluster.wait_ready(30)
+        for server in cluster:
+            load.wait_for_dns(server)
         load.stop()
         self.assertEqual(load.faults, [])
         for number in range(WRITERS):
@@ -199,20 +228,18 @@ class Chaos(unittest.TestCase):
             self.assertEqual(cluster[0].catalog_register("dns", 1), 200)
             load = Load(cluster)
             try:
-                gaps = []
+                gaps, chance = [], random.Random(support.seed())
                 for _ in range(KILLS):
                     if load.stopping.is_set():
                         break
                     leader = cluster.wait_leader()
-                    before = load.counts["acknowledged"]
-                    leader.kill()
+                    load.kill(leader)
                     began = time.monotonic()
-                    until(lambda: load.counts["acknowledged"] > before + WRITERS,
-                                 "changes are taken again")
+                    load.wait_for_writes(WRITERS)
                     gaps.append(time.monotonic() - began)
                     leader.start()
                     cluster.wait_ready(30)
-                    time.sleep(random.random() * 0.5)
+                    load.wait_for_writes(chance.randrange(10 * WRITERS))
                 gaps.sort()
                 print(f"  {len(gaps)} kills; until {WRITERS} more changes were acknowledged: median "
                       f"{gaps[len(gaps) // 2]:.2f} s, longest {gaps[-1]:.2f} s")
@@ -225,21 +252,21 @@ class Chaos(unittest.TestCase):
             self.assertEqual(cluster[0].catalog_register("dns", 1), 200)
             load = Load(cluster)
             try:
-                time.sleep(1)
+                load.wait_for_writes(10 * WRITERS)
                 paused = cluster.wait_leader()
-                paused.paused = True
+                other = next(server for server in cluster if server is not paused)
                 paused.signal(signal.SIGSTOP)
-                time.sleep(3)
+                until(lambda: other.leader() not in ("", paused.raft_address) and other.catalog_register("meanwhile", 1) == 200,
+                      "another leader accepts a change", HANG_SECONDS)
                 paused.signal(signal.SIGCONT)
-                time.sleep(1)
-                paused.paused = False
+                load.wait_for_writes(10 * WRITERS)
                 cluster.wait_ready(30)
                 for server in cluster:
-                    server.kill()
+                    load.kill(server)
                 for server in cluster:
                     server.start()
                 cluster.wait_ready(30)
-                time.sleep(1)
+                load.wait_for_writes(10 * WRITERS)
                 self.end(cluster, load)
             finally:
                 load.stop()

@@ -67,7 +67,7 @@ class RealClients(unittest.TestCase):
             return support.dig(53, name, server=NODE).rdata()
 
         def bind(name):
-            return support.dig(self.bind.port, name, seconds=8).rdata()
+            return support.dig(self.bind.port, name, seconds=20).rdata()
 
         def go(name):
             return sorted(lines(self.folder / "look", name))
@@ -91,10 +91,10 @@ class RealClients(unittest.TestCase):
                 self.assertEqual(server.ask("PUT", "agent/service/deregister/job").status, 200)
                 for look in glibc, dig, bind, go:
                     until(lambda: look("job.service.consul") == [], "the service is gone", 20)
+            until(lambda: self.counts()[0] - before[0] > 500, "500 queries", 120, pause=0.2)
             self.assertEqual(steady.failures_of(10), [])
         queries, fast, misses = (now - then for now, then in zip(self.counts(), before))
         print(f"{fast:.0f} of {queries:.0f} queries on the fast path, {misses:.0f} cache misses")
-        self.assertGreater(queries, 500)
         self.assertGreater(fast / (queries - misses), 0.95)
 
 

@@ -12,6 +12,8 @@ from . import values
 Field = descriptor_pb2.FieldDescriptorProto
 # A stream or a held call is cancelled after this long.
 CALL_SECONDS = 0.15
+# These end by themselves, and the test expects some to succeed.
+PATIENT_SECONDS = {"/pharos.discovery.v1.Registration/Hold": 20, "/pharos.discovery.v1.Discovery/Lookup": 20}
 
 
 def varint(number):
@@ -91,7 +93,8 @@ class GrpcRequests:
     def ask(self, path, messages, token):
         """The name of the status that the call ended with."""
         channel = self.channels["server" if ".peer." in path else "grpc"]
-        call = channel.stream_stream(path)(iter(messages), timeout=CALL_SECONDS, metadata=[("x-consul-token", token)])
+        call = channel.stream_stream(path)(iter(messages), timeout=PATIENT_SECONDS.get(path, CALL_SECONDS),
+                                           metadata=[("x-consul-token", token)])
         try:
             for _ in call:
                 pass

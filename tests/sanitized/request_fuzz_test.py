@@ -1,6 +1,6 @@
 """Odd requests to every HTTP route and gRPC method (tests/fuzz_requests).
 
-PHAROS_FUZZ_SEED and PHAROS_FUZZ_ROUNDS choose other and longer runs; PHAROS picks the binary.
+PHAROS_SEED and PHAROS_FUZZ_ROUNDS choose other and longer runs; PHAROS picks the binary.
 """
 import os
 import unittest
@@ -16,7 +16,7 @@ from tests.support import namespace
 
 class RequestFuzz(unittest.TestCase):
     def test_the_agent_survives_and_restarts_from_its_data(self):
-        outcomes = run.run(int(os.environ.get("PHAROS_FUZZ_SEED", "1")), int(os.environ.get("PHAROS_FUZZ_ROUNDS", "15")))
+        outcomes = run.run(support.seed(), int(os.environ.get("PHAROS_FUZZ_ROUNDS", "15")))
         for target, counts in sorted(outcomes.items()):
             print(target, dict(counts))
         # Requests that are all refused would show nothing.

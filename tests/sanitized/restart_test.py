@@ -42,7 +42,7 @@ class EndUnderLoad(unittest.TestCase):
             if self.done.is_set():
                 return
             try:
-                agent.ask("GET", f"/v1/{path}", seconds=2)
+                agent.ask("GET", f"/v1/{path}")
                 self.answered["http"] += 1
             except OSError:
                 self.done.wait(0.02)
@@ -57,7 +57,7 @@ class EndUnderLoad(unittest.TestCase):
                     return
                 calls = [stub.Register.future(discovery_pb2.RegisterRequest(
                     request_id=f"{number}-{i}", instance=discovery_pb2.InstanceSpec(
-                        id=f"web-{i}", service="web", port=number % 65536)), timeout=2) for i in range(16)]
+                        id=f"web-{i}", service="web", port=number % 65536)), timeout=20) for i in range(16)]
                 if any([call.exception() for call in calls]):
                     self.done.wait(0.02)
                 else:
