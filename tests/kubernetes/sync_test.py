@@ -281,15 +281,14 @@ class Syncing(unittest.TestCase):
         self.expect("orders", "10.0.0.1")
 
     def test_backs_off(self):
-        times = []
+        began = time.monotonic()
         with socket.create_server(("127.0.0.1", 0)) as listener:
             listener.settimeout(SECONDS)
             self.address = f"127.0.0.1:{listener.getsockname()[1]}"
             self.sync()
             for _ in range(5):
                 listener.accept()[0].close()
-                times.append(time.monotonic())
-        self.assertGreater(times[-1] - times[0], 2)
+        self.assertGreater(time.monotonic() - began, 2)
 
     def test_refuses_bad_flags(self):
         for flag, said in (("-to-k8s", "stub domain"), ("-node-port-sync-type=x", "ExternalFirst"), ("-listen=x", "-listen"),

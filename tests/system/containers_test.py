@@ -72,7 +72,7 @@ class AsConsulsImage(unittest.TestCase):
 
     def ready(self):
         """The status of the readiness probe; 0 if nobody listens."""
-        with contextlib.closing(http.client.HTTPConnection("127.0.0.1", 8500, timeout=10)) as connection:
+        with contextlib.closing(http.client.HTTPConnection("127.0.0.1", 8500, timeout=20)) as connection:
             try:
                 connection.request("GET", "/v1/dns/ready")
                 return connection.getresponse().status

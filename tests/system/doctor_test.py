@@ -11,16 +11,11 @@ CONFIG = "/etc/pharos.d/pharos.hcl"
 class DoctorTest(unittest.TestCase):
     maxDiff = None
 
-    @classmethod
-    def setUpClass(cls):
-        cls.package = machine.packages()["pharos"]
-
     def node(self, name="one", address=None, config=None):
         node = machine.Machine(name, address)
         node.__enter__()
         self.addCleanup(node.__exit__)
-        node.copy(self.package, "/root/pharos.deb")
-        node.run("apt-get install -y ./pharos.deb")
+        node.install()
         if config:
             node.path(CONFIG).write_text(f'data_dir = "/var/lib/pharos"\n{config}')
             node.run("systemctl restart pharos")
@@ -37,7 +32,7 @@ class DoctorTest(unittest.TestCase):
             found.update(self.findings(node)[0])
             return name in found
         try:
-            until(look, name, 40, pause=0.05, strict=True)
+            until(look, name, 40, strict=True)
         except AssertionError as error:
             raise AssertionError(f"{error}; there were {found}") from None
         return found[name]
@@ -76,7 +71,7 @@ class OneMachine(DoctorTest):
                 self.assertEqual(text.returncode,
                                  2 if "CRITICAL" in text.stdout else 1, text.stdout)
                 node.run(mends)
-                until(lambda: name not in self.findings(node)[0], f"the end of {name}", 40, pause=0.05, strict=True)
+                until(lambda: name not in self.findings(node)[0], f"the end of {name}", 40, strict=True)
 
     def test_what_only_the_service_runs_into_comes_first(self):
         node = self.node()
@@ -96,7 +91,7 @@ class OneMachine(DoctorTest):
                     found = [each for each in self.findings(node)[0].values() if each["Name"] != "clock"]
                     return found and found[0]["Name"] == name and words in found[0]["Mend"]
                 try:
-                    until(is_first, name, 40, pause=0.05, strict=True)
+                    until(is_first, name, 40, strict=True)
                 except AssertionError as error:
                     raise AssertionError(f"{error}; there were {self.findings(node)}") from None
 
@@ -115,7 +110,7 @@ class SeveralMachines(DoctorTest):
         one = self.server("one", addresses[0], addresses, 2)
         two = self.server("two", addresses[1], addresses, 2)
         until(lambda: one.run("pharos operator raft list-peers", check=False).stdout.count("true")
-                     == 2, "two voters", 60, pause=0.05, strict=True)
+                     == 2, "two voters", 60, strict=True)
         # A firewall that lets gossip through, and nothing to the servers' port.
         two.run("nft add table inet filter && nft 'add chain inet filter input { type filter hook input "
                 "priority 0; }' && nft add rule inet filter input tcp dport 8300 drop")

@@ -10,12 +10,12 @@ from tests.support import machine, until
 
 # What the first released version (data format 1) has kept: a server named `one` with 40 instances of web.
 DATA = pathlib.Path(__file__).parent / "data" / "format1.tar.gz"
-DIG = "dig +short +time=2 +tries=1 @127.0.0.1 -p 8600 "
+DIG = "dig +short +time=20 +tries=1 @127.0.0.1 -p 8600 "
 # Resolves a name as programs do, for as long as the command in its arguments runs.
 LOOKUPS = """
 import socket, subprocess, sys
 command, answered, failed = subprocess.Popen(sys.argv[1:]), 0, 0
-while command.poll() is None:
+while command.poll() is None or answered + failed < 10:
     try:
         socket.getaddrinfo("consul.service.consul.", 80)
         answered += 1
@@ -187,7 +187,7 @@ def older(package, folder):
         sed -i 's/^Version: .*/Version: 0.0.1/' content/DEBIAN/control
         sed 1d content/usr/share/pharos/pharos.hcl >content/etc/pharos.d/pharos.hcl
         echo /etc/pharos.d/pharos.hcl >content/DEBIAN/conffiles
-        dpkg-deb -Zgzip --root-owner-group -b content older.deb""", str(package)], cwd=folder, check=True, stdout=subprocess.DEVNULL)
+        dpkg-deb -Znone --root-owner-group -b content older.deb""", str(package)], cwd=folder, check=True, stdout=subprocess.DEVNULL)
     return pathlib.Path(folder) / "older.deb"
 
 

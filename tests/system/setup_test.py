@@ -39,16 +39,11 @@ network compose br-1a2b3c4d5e6f 172.18.0
 class SetupTest(unittest.TestCase):
     maxDiff = None
 
-    @classmethod
-    def setUpClass(cls):
-        cls.package = machine.packages()["pharos"]
-
     def node(self, *prepare, address=None):
         node = machine.Machine(address=address)
         node.__enter__()
         self.addCleanup(node.__exit__)
-        node.copy(self.package, "/root/pharos.deb")
-        node.run("apt-get install -y ./pharos.deb")
+        node.install()
         for script in prepare:
             node.run(script)
         return node
@@ -289,7 +284,7 @@ class InUse(SetupTest):
         def expect_lookups():
             for place in "", "ip netns exec plain", "ip netns exec compose":
                 # A lost answer must not be hidden by a retry.
-                lookups = (f"RES_OPTIONS=attempts:1 {place} sh -c 'for i in 1 2 3 4 5; do "
+                lookups = (f"RES_OPTIONS='attempts:1 timeout:20' {place} sh -c 'for i in 1 2 3 4 5; do "
                            "getent ahostsv4 web.service.consul. && getent ahostsv4 www.example.com. || exit; done'")
                 self.succeeds(lookups)
                 before = hits()

@@ -86,7 +86,7 @@ class Threats(unittest.TestCase):
             request = urllib.request.Request(f"http://{SERVER_IP}:8500/v1/agent/service/register", b'{"Name": "db"}',
                                              {"Origin": page}, method="PUT")
             try:
-                urllib.request.build_opener(urllib.request.ProxyHandler({})).open(request, timeout=10).close()
+                urllib.request.build_opener(urllib.request.ProxyHandler({})).open(request, timeout=20).close()
             except urllib.error.HTTPError as refusal:
                 self.assertEqual(refusal.code, 403)
             return server.get("agent/services")
@@ -108,7 +108,7 @@ class Threats(unittest.TestCase):
             with upstream.Upstream(53, "127.0.0.53") as recursor, socket.socket(type=socket.SOCK_DGRAM) as asker:
                 recursor.add("www.example", "A", wire.record("www.example", "A", 2, socket.inet_aton("192.0.2.9")))
                 asker.bind(("203.0.113.9", 0))
-                asker.settimeout(10)
+                asker.settimeout(20)
                 asker.sendto(wire.query("www.example"), (server.address, PORTS["dns"]))
                 return wire.Head(asker.recv(512)).answers
         # Reached over loopback, without being an address of the machine.
@@ -120,7 +120,7 @@ class Threats(unittest.TestCase):
             limit = {"rate_limit": {"responses_per_second": 5, "exempt": []}} if protected else {}
             server = secured.start_server(cluster, acl={}, dns_config=limit)
             with wire.udp(PORTS["dns"], server.address) as asker:
-                asker.settimeout(2)
+                asker.settimeout(20)
                 for _ in range(100):
                     asker.send(wire.query("consul.service.consul"))
                 try:

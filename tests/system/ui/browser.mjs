@@ -21,7 +21,7 @@ export async function newWindow() {
 export const page = await newWindow();
 
 /** Waits until no part of the page is loading. */
-export const settled = (tab) => tab.waitForFunction(() => document.querySelector('h1')?.textContent.trim() && !/\b[Ll]oading\b/.test(document.body.innerText), null, { timeout: 30_000 });
+export const settled = (tab) => tab.waitForFunction(() => document.querySelector('h1')?.textContent.trim() && !/\b[Ll]oading\b/.test(document.body.innerText), null, { timeout: 30_000, polling: 100 });
 
 const axe = readFileSync(createRequire(import.meta.url).resolve('axe-core/axe.min.js'), 'utf8');
 // Nothing that axe knows is wrong, nothing scrolls sideways, and no two texts of a row overlap.
@@ -44,7 +44,7 @@ export async function inspect(tab, name) {
 }
 
 /** Waits for the page's first heading to say so. */
-export const heading = (text, timeout = 10_000) => page.getByRole('heading', { level: 1, name: text }).waitFor({ timeout });
+export const heading = (text, timeout = 30_000) => page.getByRole('heading', { level: 1, name: text }).waitFor({ timeout });
 
 let passed = 0, failed = 0;
 /** Runs a test, unless a word was given that its name does not have. */

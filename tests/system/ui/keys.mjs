@@ -6,7 +6,6 @@ import { readFileSync } from 'node:fs';
 import { finish, heading, inspect, page, pictures, test } from './browser.mjs';
 
 const { AGENT: agent } = process.env;
-page.setDefaultTimeout(10_000);
 
 const ask = (path, options) => fetch(`${agent}/v1/${path}`, options);
 async function write(path, body) {

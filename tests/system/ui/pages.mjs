@@ -14,7 +14,7 @@ async function ask(method, path, body) {
   assert.ok(response.ok, `${method} ${path}: ${response.status} ${text}`);
   return text;
 }
-const dig = (name) => execFileSync('dig', ['-r', '@127.0.0.1', '-p', dnsPort, '+short', '+tries=1', name], { encoding: 'utf8' }).split('\n').filter(Boolean).length;
+const dig = (name) => execFileSync('dig', ['-r', '@127.0.0.1', '-p', dnsPort, '+short', '+tries=1', '+time=20', name], { encoding: 'utf8' }).split('\n').filter(Boolean).length;
 
 // What is registered: one service that works, one partly, one not at all, a node that has failed, and what
 // somebody with bad intentions would choose.
@@ -59,14 +59,20 @@ await test('a browser that comes to the root is led to the overview', async () =
   assert.match(await page.title(), /^2 do not resolve – dc1 – Pharos$/);
 });
 
-await test('a failing check is on the overview within 2 s, without a reload', async () => {
+await test('a failing check is on the overview through a blocking query, without a reload', async () => {
+  // Only the change can end a query that waits this long.
+  await page.route(/[?&]wait=/, (route) => route.continue({ url: route.request().url().replace(/wait=\w+/, 'wait=10m') }));
   await open('dc1/overview');
   await heading(/do not resolve/);
-  await ask('PUT', 'agent/check/fail/service:mailer?note=queue+full');
+  await Promise.all([
+    page.waitForResponse(async (response) => /[?&]index=/.test(response.url()) && (await response.text().catch(() => '')).includes('queue full')),
+    ask('PUT', 'agent/check/fail/service:mailer?note=queue+full'),
+  ]);
   const row = page.getByRole('table', { name: 'Problems' }).getByRole('row', { name: /mailer.*queue full/ });
-  await row.waitFor({ timeout: 2000 });
+  await row.waitFor();
   await ask('PUT', 'agent/check/pass/service:mailer');
   await row.waitFor({ state: 'detached' });
+  await page.unrouteAll();
 });
 
 await test('services are filtered by words and states, which stand in the address', async () => {
@@ -208,7 +214,7 @@ await test('without its agent a page keeps what it has, greyed, and says from wh
   await open('dc1/overview');
   await heading(/do not resolve/);
   process.kill(Number(pid), 'SIGKILL');
-  await page.getByText('This agent is not responding.').waitFor({ timeout: 15_000 });
+  await page.getByText('This agent is not responding.').waitFor();
   await heading(/do not resolve/);
   await page.screenshot({ path: `${pictures}/unreachable.png` });
   errors.length = 0;

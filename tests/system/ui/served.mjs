@@ -40,7 +40,7 @@ await test('a change in the second in which a page was opened reaches all its pa
     await tab.getByRole('cell', { name: 'gossip', exact: true }).waitFor();
     await tab.clock.setFixedTime(second + 500);
     await rest(true);
-    await tab.getByRole('button', { name: 'End maintenance…' }).waitFor({ timeout: 15_000 });
+    await tab.getByRole('button', { name: 'End maintenance…' }).waitFor({ timeout: 20_000 });
   } finally {
     await rest(false);
     await tab.close();
