@@ -65,11 +65,14 @@ void ServerFreshness::OnBehind(Standing standing) {
 }
 
 Freshness ServerFreshness::Judge(Standing standing) const {
-  if (!was_confirmed_ && !had_catalog_) {
-    // A follower that replays the log from its beginning passes through states that are long gone.
-    return standing.is_leader && standing.has_catalog ? Freshness::kCatchingUp : Freshness::kAbsent;
-  }
   const MonotonicTime now = clock_.Monotonic();
+  if (!was_confirmed_ && !had_catalog_) {
+    if (standing.is_leader && standing.has_catalog) return Freshness::kCatchingUp;
+    // A follower that replays the log from its beginning passes through states that are long gone.
+    if (freshness_.load() == Freshness::kAbsent) return Freshness::kAbsent;
+    // It answered as the leader, and keeps that catalog.
+    return now - started_ > max_stale_ ? Freshness::kExpired : Freshness::kCatchingUp;
+  }
   if (now - confirmed_.time() > max_stale_) return Freshness::kExpired;
   const bool is_starting = !was_confirmed_ && (!had_whole_catalog_ || now - started_ < kFindServer);
   return standing.is_led || is_starting ? Freshness::kCatchingUp : Freshness::kStale;

@@ -31,6 +31,19 @@ TEST(ServerFreshness, AnEmptyServerKnowsNothingUntilALeaderConfirmsIt) {
   EXPECT_EQ(server.freshness().load(), Freshness::kExpired);
 }
 
+TEST(ServerFreshness, ALeaderThatStepsDownBeforeItIsConfirmedKeepsAnswering) {
+  ManualClock clock;
+  ServerFreshness server("", clock, absl::Minutes(1));
+  server.OnStart(false, {}, absl::UnixEpoch());
+  server.OnBehind({.is_leader = true, .is_led = true, .has_catalog = true});
+  EXPECT_EQ(server.freshness().load(), Freshness::kCatchingUp);
+  server.OnBehind({.has_catalog = true});
+  EXPECT_EQ(server.freshness().load(), Freshness::kCatchingUp);
+  clock.Advance(absl::Minutes(2));
+  server.OnBehind({.has_catalog = true});
+  EXPECT_EQ(server.freshness().load(), Freshness::kExpired);
+}
+
 TEST(ServerFreshness, UnappliedEntriesMeanAPartialCatalogUnlessItStoppedThere) {
   const std::string path = testing::TempDir() + "/server_freshness_contact";
   ASSERT_TRUE(ReplaceFileLoosely(path, "").ok());
