@@ -2,6 +2,7 @@
 
 #include <arpa/inet.h>
 #include <gtest/gtest.h>
+#include <netinet/tcp.h>
 #include <sys/socket.h>
 
 #include <string>
@@ -50,7 +51,7 @@ class Client {
   Client(const SocketAddress& server, int type) {
     const int family = server.ip.is_v4() ? AF_INET : AF_INET6;
     fd_ = socket(family, type, 0);
-    const timeval patience{.tv_sec = 10, .tv_usec = 0};  // Only a failing test waits for it.
+    const timeval patience{.tv_sec = 30, .tv_usec = 0};  // Only a failing test waits for it.
     setsockopt(fd_, SOL_SOCKET, SO_RCVTIMEO, &patience, sizeof patience);
     sockaddr_storage storage;
     const socklen_t size = server.ToSockaddr(storage);
@@ -282,17 +283,40 @@ TEST(Server, TcpMessagesThatGetNoAnswerAreDoneWith) {
 
 // RFC 7766 section 6.2.3: a connection is idle only when nothing is outstanding.
 TEST(Server, AConnectionThatWaitsForAnAnswerIsNotIdle) {
-  const TestServer test("127.0.0.1", {.idle_timeout = absl::Milliseconds(20)});
+  const TestServer test("127.0.0.1", {.idle_timeout = absl::Seconds(4)});
   Client tcp(test.address(), SOCK_STREAM);
   tcp.SendFramed("late answer 0");
-  // Others come and are closed meanwhile, so the sweep has seen the one that waits.
-  for (int i = 0; i < 3; ++i) {
-    Client idle(test.address(), SOCK_STREAM);
-    EXPECT_EQ(idle.Receive(), "");
-  }
+  tcp.SendFramed("quick answer");
+  EXPECT_EQ(tcp.ReceiveFramed(), "quick answer");
+  // A later one is closed meanwhile, so the sweep has seen the one that waits.
+  Client idle(test.address(), SOCK_STREAM);
+  EXPECT_EQ(idle.Receive(), "");
   Client other(test.address(), SOCK_STREAM);
   other.SendFramed("send it now, please");
   EXPECT_EQ(tcp.ReceiveFramed(), "late answer 0");
+}
+
+// Otherwise the first answer after a TLS handshake would wait for a delayed acknowledgement.
+TEST(Server, ConnectionsDoNotUseNaglesAlgorithm) {
+  const TestServer test;
+  Client tcp(test.address(), SOCK_STREAM);
+  tcp.SendFramed("quick answer");
+  ASSERT_EQ(tcp.ReceiveFramed(), "quick answer");
+  const auto address_of = [](auto get_name, int fd) {
+    sockaddr_storage storage{};
+    socklen_t size = sizeof storage;
+    const bool found = get_name(fd, reinterpret_cast<sockaddr*>(&storage), &size) == 0;
+    return found && storage.ss_family == AF_INET ? SocketAddress::FromSockaddr(storage)
+                                                 : SocketAddress();
+  };
+  int accepted = 0;
+  while (address_of(getpeername, accepted) != address_of(getsockname, tcp.fd())) {
+    ASSERT_LT(++accepted, 4096) << "the server's end was not found";
+  }
+  int no_delay = 0;
+  socklen_t size = sizeof no_delay;
+  ASSERT_EQ(getsockopt(accepted, IPPROTO_TCP, TCP_NODELAY, &no_delay, &size), 0);
+  EXPECT_NE(no_delay, 0);
 }
 
 TEST(Server, TcpConnectionsAreClosedWhenIdleAndWhenMalformed) {

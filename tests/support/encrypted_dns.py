@@ -18,6 +18,7 @@ TYPE = "application/dns-message"
 SECONDS = 20
 DATA, HEADERS, RST_STREAM, SETTINGS, GOAWAY, WINDOW_UPDATE = 0, 1, 3, 4, 7, 8
 END_STREAM, END_HEADERS = 1, 4
+CANCEL = 8
 
 
 def client_context(ca_file, protocols=(), identity=None, version=None):
@@ -66,6 +67,7 @@ class Http2(Dot):
         self.socket.sendall(b"PRI * HTTP/2.0\r\n\r\nSM\r\n\r\n" + self.frame(SETTINGS, 0, 0))
         self.next_stream = 1
         self._bodies = collections.defaultdict(bytes)
+        self._reset = set()
 
     @staticmethod
     def frame(kind, flags, stream, payload=b""):
@@ -82,6 +84,11 @@ class Http2(Dot):
     def send(self, *messages):
         self.socket.sendall(b"".join(map(self.request, messages)))
 
+    def reset(self, stream):
+        """A response that the server sends before it reads the reset is ignored (RFC 9113 section 5.1)."""
+        self._reset.add(stream)
+        self.socket.sendall(self.frame(RST_STREAM, 0, stream, struct.pack("!I", CANCEL)))
+
     def read_frame(self):
         length_and_kind, flags, stream = struct.unpack("!IBI", self._exactly(9))
         return length_and_kind & 0xFF, flags, stream, self._exactly(length_and_kind >> 8)
@@ -94,7 +101,7 @@ class Http2(Dot):
             if kind == DATA and payload:
                 self._bodies[stream] += payload
                 self.socket.sendall(self.frame(WINDOW_UPDATE, 0, 0, struct.pack("!I", len(payload))))
-            if kind == DATA and flags & END_STREAM:
+            if kind == DATA and flags & END_STREAM and stream not in self._reset:
                 return self._bodies.pop(stream)
 
     def goaway_code(self):

@@ -1,14 +1,20 @@
 """A DNS server to be asked by the server under test: a scripted zone over UDP and TCP on one port
 of loopback, that can be slow, silent or refuse, and counts what it is asked."""
 import collections
+import contextlib
 import socket
 import struct
 import threading
+import time
 
 from tests import support
 from tests.support import wire
 
 Answer = collections.namedtuple("Answer", "rcode answer authority")
+# For dns_config where timeouts are not the subject: the agent waits for a recursor for longer than any test does.
+PATIENT = {"recursor_timeout": "5m", "recursor_deadline": "15m"}
+# After this long without a reply, at the earliest, the agent repeats a query, probes the recursor and asks the next one.
+LATE_SECONDS = 0.2
 
 
 class Upstream:
@@ -26,6 +32,8 @@ class Upstream:
         self.hold = None         # An Event that replies wait for.
         self.udp_count = self.tcp_count = 0
         self._asked = collections.Counter()
+        self._datagrams = []
+        self._drained = threading.Semaphore(0)
         self._lock = threading.Lock()
         self._stop = False
 
@@ -37,6 +45,25 @@ class Upstream:
         """How many questions came, about this name or in all; what is sent again counts again."""
         with self._lock:
             return self._asked[name] if name else sum(self._asked.values())
+
+    def received(self, name=None):
+        """(message, client) of each UDP query that has been sent to it so far, about this name or any."""
+        if not self._stop:
+            self._udp.sendto(b"", (self.host, self.port))
+            assert self._drained.acquire(timeout=wire.SECONDS), "the upstream does not read"
+        return [each for each in self._datagrams if name in (None, _read_name(each[0])[0].lower())]
+
+    def lookups(self, name):
+        """How many UDP queries came about this name. A retransmission by a PATIENT agent does not count again."""
+        return len({(message[:2], client) for message, client in self.received(name)})
+
+    @contextlib.contextmanager
+    def only_as_fallback(self, name):
+        """Fails if it is asked about the name in the block, unless that lasted until another recursor could be late."""
+        began = time.monotonic()
+        yield
+        may_be_late = time.monotonic() - began >= LATE_SECONDS
+        assert may_be_late or not self.received(name), f"{self.address} was asked about {name}"
 
     def __enter__(self):
         self._udp = socket.socket(socket.AF_INET, socket.SOCK_DGRAM)
@@ -72,7 +99,10 @@ class Upstream:
             except OSError:
                 return
             if not message:
+                if client:  # Without one, the socket was shut down.
+                    self._drained.release()
                 continue
+            self._datagrams.append((message, client))
             self.udp_count += 1
             threading.Thread(target=self._reply_udp, args=(self._udp, message, client),
                              daemon=True).start()

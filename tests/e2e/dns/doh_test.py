@@ -5,7 +5,7 @@ import struct
 import threading
 
 from tests import support
-from tests.support import encrypted_dns, secured, until, upstream, wire
+from tests.support import secured, until, upstream, wire
 from tests.support.encrypted_dns import TYPE, WEB, WEB_ADDRESS, EncryptedDnsTest, addresses_in, get_target
 
 VERSIONS = "1.1", "2"
@@ -14,7 +14,7 @@ VERSIONS = "1.1", "2"
 class Doh(EncryptedDnsTest):
     def start_with_recursor(self, **dns_config):
         self.outside = self.enterContext(upstream.Upstream())
-        return self.start(recursors=[self.outside.address], dns_config=dns_config)
+        return self.start(recursors=[self.outside.address], dns_config=upstream.PATIENT | dns_config)
 
     def test_get_and_post_need_no_accept_header_and_no_id(self):
         self.start()
@@ -92,14 +92,14 @@ class Doh(EncryptedDnsTest):
                 self.assertEqual(outcome(version, *lines), expected, (version, lines))
 
     def test_streams_that_were_reset_still_count_while_their_queries_wait(self):
-        agent = self.start_with_recursor(threads=1, recursor_timeout="40s", recursor_deadline="40s")
+        agent = self.start_with_recursor(threads=1)
         self.outside.hold = threading.Event()
         connection = self.http2()
         for i in range(128):
             stream = connection.next_stream
             connection.send(wire.query(f"{i}.example.com"))
             until(lambda: self.outside.asked(f"{i}.example.com"), "the query is forwarded", pause=0.001)
-            connection.socket.sendall(connection.frame(encrypted_dns.RST_STREAM, 0, stream, struct.pack("!I", 8)))
+            connection.reset(stream)
         connection.send(wire.query(WEB))
         self.assert_resolves(self.http2())
         self.assertEqual(agent.metric('pharos_dns_queries_total{transport="https"}'), 128 + 1)
