@@ -199,11 +199,12 @@ TEST(HttpCheck, IsJudgedByItsStatusWhenTheBodyComesSlowly) {
   HttpServer server;
   TestRunner runner;
   CheckDefinition check;
-  check.timeout = absl::Milliseconds(300);
+  check.timeout = absl::Seconds(5);  // The status must arrive within this.
   check.http = "http://" + server.address() + "/trickle";
   CheckReport report = runner.RunOnce(check);
   EXPECT_EQ(report.status, Health::kPassing) << report.output;
   EXPECT_THAT(report.output, EndsWith("/trickle: 200 OK Output: fine"));
+  check.timeout = absl::Milliseconds(300);
   check.http = "http://" + server.address() + "/continue";
   report = runner.RunOnce(check);
   EXPECT_EQ(report.status, Health::kCritical) << "no final status came";

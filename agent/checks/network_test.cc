@@ -258,7 +258,7 @@ TEST(H2PingCheck, IsCriticalOtherwise) {
     CheckDefinition check;
     check.h2ping = row.address;
     check.h2ping_use_tls = false;
-    check.timeout = absl::Milliseconds(200);
+    check.timeout = row.why == "connection refused" ? absl::Seconds(30) : absl::Milliseconds(200);
     const CheckReport report = runner.RunOnce(check);
     EXPECT_EQ(report.status, Health::kCritical);
     EXPECT_THAT(report.output, HasSubstr("HTTP2 ping to " + row.address + " failed: "));

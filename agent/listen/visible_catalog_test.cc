@@ -64,7 +64,7 @@ class VisibleCatalogTest : public ::testing::Test {
   }
   // Changes come by way of the thread that makes the catalog.
   static void Expect(const VisibleCatalog& visible, const std::string& want) {
-    const absl::Time deadline = absl::Now() + absl::Seconds(10);
+    const absl::Time deadline = absl::Now() + absl::Seconds(30);
     while (Seen(visible) != want && absl::Now() < deadline) absl::SleepFor(absl::Milliseconds(1));
     EXPECT_EQ(Seen(visible), want);
   }

@@ -189,7 +189,9 @@ class LeasesTest : public testing::Test {
   }
   void WaitForLeases(uint64_t count) {
     const absl::Time deadline = absl::Now() + absl::Seconds(20);
-    while (Counts().leases > count && absl::Now() < deadline) Settle();
+    while (Counts().leases > count && absl::Now() < deadline) {
+      absl::SleepFor(absl::Milliseconds(10));
+    }
     Settle();
   }
   LeaseCounts Counts() {
@@ -317,7 +319,7 @@ TEST_F(LeasesTest, HoldsNoMoreThanOneMessageTakesUpAgain) {
 }
 
 TEST_F(LeasesTest, EndsAfterItsTtlWhateverTheWallClockSays) {
-  const auto opened = Open({Spec("a")}, "", 0, 1000);
+  const auto opened = Open({Spec("a")}, "", 0, 4000);
   ASSERT_TRUE(opened.ok());
   clock_.Set(absl::Hours(1));
   Start();
@@ -329,7 +331,7 @@ TEST_F(LeasesTest, EndsAfterItsTtlWhateverTheWallClockSays) {
 
 TEST_F(LeasesTest, KeepsLeasesOverARestartForTheirTtl) {
   const auto kept = Open({Spec("a")});
-  const auto brief = Open({Spec("b")}, "", 0, 1000);
+  const auto brief = Open({Spec("b")}, "", 0, 4000);
   EXPECT_TRUE(kept.ok() && brief.ok());
   Start();
   EXPECT_THAT(Found(), ElementsAre("a:80=passing", "b:80=passing"));

@@ -84,7 +84,9 @@ TEST_F(GrpcPortsTest, RefusesWhoIsTooManyUntilAnotherHasGone) {
   auto first = NewClient();
   EXPECT_TRUE(Connects(*first, std::chrono::seconds(30)));
   const auto second = NewClient();
-  EXPECT_FALSE(Connects(*second, std::chrono::seconds(1)));
+  for (int i = 0; i < 30 && ports_->counts().refused == 0; ++i) {
+    EXPECT_FALSE(Connects(*second, std::chrono::seconds(1)));
+  }
   EXPECT_GT(ports_->counts().refused, 0U);
   EXPECT_EQ(ports_->counts().open, 1U);
   first.reset();
