@@ -84,12 +84,16 @@ class Messages(catalog.CatalogTest):
                  query("web.service.consul", edns=opt(options=option(wire.COOKIE, bytes(24)) +
                                                       option(wire.NSID)))]
         with wire.udp(self.port) as asker:
-            for _ in range(5000):
+            for number in range(5000):
                 message = bytearray(chosen.choice(whole))
                 for _ in range(chosen.randrange(1, 6)):
                     message[chosen.randrange(len(message))] = chosen.randrange(256)
                 asker.send(message[:chosen.randrange(1, len(message) + 1)]
                            if chosen.random() < 0.3 else message)
+                if number % 20 == 19:  # So that no queue overflows, however slowly the server reads.
+                    asker.send(query("consul", "SOA", ident=0xBEEF))
+                    while Head(asker.recv(65535)).ident != 0xBEEF:
+                        pass
         with Tcp(self.port) as tcp:
             tcp.send(*(bytes(chosen.randbytes(chosen.randrange(0, 60))) for _ in range(100)))
         self.assertIsNone(self.server.process.poll())
@@ -125,8 +129,8 @@ class Messages(catalog.CatalogTest):
                 self.assertLessEqual(len(ask(self.port, query(qname, qtype))), 512)
 
     def test_tools_find_nothing_to_complain_about(self):
-        for command in (["dig", "-r", f"@{support.DNS_HOST}", "-p", str(self.port), MANY, "SRV"],
-                        ["kdig", f"@{support.DNS_HOST}", "-p", str(self.port), MANY, "SRV"],
+        for command in (["dig", "-r", "+timeout=20", f"@{support.DNS_HOST}", "-p", str(self.port), MANY, "SRV"],
+                        ["kdig", "+timeout=20", f"@{support.DNS_HOST}", "-p", str(self.port), MANY, "SRV"],
                         ["drill", "-p", str(self.port), MANY, f"@{support.DNS_HOST}", "SRV"]):
             run = subprocess.run(command, capture_output=True, text=True, check=True)
             self.assertNotRegex(run.stdout + run.stderr, r"(?i)malformed|extra bytes|mismatch")

@@ -34,7 +34,7 @@ class NodeName(catalog.CatalogTest):
 
     def test_2_4_tools_show_it_as_text(self):
         self.assertIn('("agent-1")', str(self.dig(NAME, "A", "+nsid")))
-        run = subprocess.run(["kdig", f"@{support.DNS_HOST}", "-p", str(self.server.dns_port), "+nsid", NAME],
+        run = subprocess.run(["kdig", "+timeout=20", f"@{support.DNS_HOST}", "-p", str(self.server.dns_port), "+nsid", NAME],
                              capture_output=True, text=True, check=True)
         self.assertIn('"agent-1"', run.stdout)
 

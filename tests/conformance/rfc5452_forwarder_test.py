@@ -10,16 +10,12 @@ from tests import support
 from tests.support import Agent, until, upstream, wire
 
 
-class Recorder(upstream.Upstream):
-    """Keeps what it was asked by UDP, and from where."""
-
+class Interceptor(upstream.Upstream):
     def __init__(self):
         super().__init__()
-        self.datagrams = []
         self.before = None  # Called with (socket, message, client) ahead of the reply.
 
     def _reply_udp(self, udp, message, client):
-        self.datagrams.append((message, client))
         if self.before:
             self.before(udp, message, client)
         super()._reply_udp(udp, message, client)
@@ -27,42 +23,40 @@ class Recorder(upstream.Upstream):
 
 class Forwarder(unittest.TestCase):
     def setUp(self):
-        self.start()
-
-    def start(self, **config):
-        self.server = self.enterContext(Recorder())
+        self.server = self.enterContext(Interceptor())
         self.agent = self.enterContext(Agent(
             {"recursors": [self.server.address],
-             "dns_config": {"threads": 1, "recursor_timeout": "400ms",
-                            "recursor_deadline": "1s", **config}}))
+             "dns_config": {"threads": 1, **upstream.PATIENT}}))
 
     def add(self, name):
         """A name that exists is asked once; a denial would be checked in the client's spelling."""
         self.server.add(name, "A", wire.record(name, "A", 60, bytes([192, 0, 2, 1])))
 
     def ask_many(self, count):
+        """The first query that reaches the recursor for each of so many names, with its source."""
+        names = [f"n{number}.many-letters.example.com" for number in range(count)]
         with wire.udp(self.agent.dns_port) as asker:
-            for number in range(count):
-                name = f"n{number}.many-letters.example.com"
+            for number, name in enumerate(names):
                 self.add(name)
                 asker.send(wire.query(name, ident=number))
                 asker.recv(512)
+        return [self.server.received(name)[0] for name in names]
 
     def test_section_5_identical_questions_have_one_query_under_way(self):
-        self.start(recursor_timeout="5s", recursor_deadline="5s")
         self.add("www.example.com")
-        self.server.hold = threading.Event()
+        release = threading.Event()
+        self.addCleanup(release.set)
+        self.server.before = lambda udp, message, client: b"example" not in message.lower() or release.wait()
         with concurrent.futures.ThreadPoolExecutor(20) as pool:
-            asked = [pool.submit(self.agent.dig, "www.example.com", seconds=5)
+            asked = [pool.submit(self.agent.dig, "www.example.com", seconds=60)
                      for _ in range(20)]
-            until(lambda: self.server.datagrams, "the query", strict=True)
-            self.server.hold.set()
+            until(lambda: self.agent.metric("pharos_forwarder_coalesced_total") == 19, "all wait", 60, strict=True)
+            release.set()
             for each in asked:
                 each.result()
-        # One may be sent again, with the same id.
-        ids = {wire.Head(message).ident for message, _ in self.server.datagrams
-               if b"example" in message.lower()}
-        self.assertEqual(len(ids), 1, "a birthday attack needs several")
+        # The query starts again if the recursor was so slow with a probe that it counted as down.
+        restarts = self.agent.log().count("Recursor is responding again")
+        self.assertLessEqual(self.server.lookups("www.example.com"), 1 + restarts, "a birthday attack needs several")
 
     def test_section_9_1_replies_must_match_in_everything(self):
         def forge(udp, message, client):
@@ -87,12 +81,12 @@ class Forwarder(unittest.TestCase):
         self.server.add("www.example.com", "A",
                         wire.record("www.example.com", "A", 60, socket.inet_aton("192.0.2.1")))
         for _ in range(2):
-            self.assertEqual(self.agent.dig("www.example.com", seconds=5).rdata(), ["192.0.2.1"])
+            self.assertEqual(self.agent.dig("www.example.com", seconds=20).rdata(), ["192.0.2.1"])
 
     def test_section_9_2_each_query_has_a_port_and_an_id_of_its_own(self):
-        self.ask_many(200)
-        ports = [client[1] for _, client in self.server.datagrams]
-        ids = [wire.Head(message).ident for message, _ in self.server.datagrams]
+        queries = self.ask_many(200)
+        ports = [client[1] for _, client in queries]
+        ids = [wire.Head(message).ident for message, _ in queries]
         # Of 200 choices among 28,232 ports or 65,536 ids, a few may agree.
         for what, values in ("port", ports), ("id", ids):
             with self.subTest(what):
@@ -101,18 +95,18 @@ class Forwarder(unittest.TestCase):
                 self.assertGreater(len(steps), 150, "no counting up")
 
     def test_section_9_2_ids_come_from_the_whole_range(self):
-        self.ask_many(200)
-        ids = [wire.Head(message).ident for message, _ in self.server.datagrams]
+        queries = self.ask_many(200)
+        ids = [wire.Head(message).ident for message, _ in queries]
         for bit in range(16):
             ones = sum(ident >> bit & 1 for ident in ids)
             self.assertTrue(50 < ones < 150, f"bit {bit} is set in {ones} of {len(ids)}")
 
     def test_letter_case_is_random_too(self):
         """draft-vixie-dnsext-dns0x20, in which RFC 5452 section 9.3 counts as entropy."""
-        self.ask_many(50)
-        spelled = {message[14:60] for message, _ in self.server.datagrams}
+        queries = self.ask_many(50)
+        spelled = {message[14:60] for message, _ in queries}
         self.assertTrue(any(each != each.lower() for each in spelled))
-        letters = b"".join(message[12:40] for message, _ in self.server.datagrams)
+        letters = b"".join(message[12:40] for message, _ in queries)
         upper = sum(65 <= octet <= 90 for octet in letters)
         lower = sum(97 <= octet <= 122 for octet in letters)
         self.assertGreater(upper, lower / 2)

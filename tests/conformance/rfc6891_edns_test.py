@@ -108,7 +108,7 @@ class Edns(catalog.CatalogTest):
         self.assertEqual((wire.rcode(reply), options(reply)), (wire.FORMERR, {}))
 
     def test_kdig_and_drill_read_it(self):
-        for command in (["kdig", f"@{support.DNS_HOST}", "-p", str(self.port), "+edns=0", "+dnssec", MANY],
+        for command in (["kdig", "+timeout=20", f"@{support.DNS_HOST}", "-p", str(self.port), "+edns=0", "+dnssec", MANY],
                         ["drill", "-D", "-p", str(self.port), MANY, f"@{support.DNS_HOST}"]):
             run = subprocess.run(command, capture_output=True, text=True, check=True)
             self.assertRegex(run.stdout, r"(?i)flags: do", command)

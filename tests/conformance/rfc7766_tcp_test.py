@@ -11,7 +11,18 @@ from tests.support.wire import Head, Tcp, header, query
 MANY = "many.service.consul"
 
 
-class TcpTest(catalog.CatalogTest):
+class ConnectionTest(catalog.CatalogTest):
+    def setUp(self):
+        self.oldest = self.enterContext(Tcp(self.server.dns_port))
+
+    def assert_closed(self, tcp):
+        """Not by the idle timeout, which would have closed the oldest connection before."""
+        self.assertTrue(tcp.is_closed())
+        self.oldest.send(query("consul", "SOA"))
+        self.assertEqual(Head(self.oldest.receive()).answers, 1)
+
+
+class TcpTest(ConnectionTest):
     commands = catalog.instances("many", 300)
 
     @property
@@ -57,7 +68,7 @@ class TcpTest(catalog.CatalogTest):
             tcp.send(query("consul", "SOA", 1), query(MANY, "SRV", 2))
             tcp.socket.shutdown(socket.SHUT_WR)
             self.assertEqual([Head(tcp.receive()).ident for _ in range(2)], [1, 2])
-            self.assertTrue(tcp.is_closed())
+            self.assert_closed(tcp)
 
     def test_8_length_and_message_may_come_in_pieces(self):
         message = wire.framed(query("consul", "SOA", 3))
@@ -78,7 +89,7 @@ class TcpTest(catalog.CatalogTest):
                 tcp.send(query("consul", "SOA", 1))
                 tcp.socket.sendall(struct.pack("!H", length) + bytes(length))
                 self.assertEqual(Head(tcp.receive()).ident, 1)
-                self.assertTrue(tcp.is_closed())
+                self.assert_closed(tcp)
 
     def test_malformed_messages_are_answered_and_the_next_one_is_read(self):
         with Tcp(self.port) as tcp:
@@ -95,12 +106,12 @@ class TcpTest(catalog.CatalogTest):
             tcp.send(query("consul", "SOA", 1000))
             self.assertEqual(Head(tcp.receive()).ident, 1000)
             tcp.socket.shutdown(socket.SHUT_WR)
-            self.assertTrue(tcp.is_closed())
+            self.assert_closed(tcp)
 
     def test_dig_and_kdig_keep_a_connection_open(self):
-        for command in (["dig", "-r", f"@{support.DNS_HOST}", "-p", str(self.port), "+tcp", "+keepopen",
+        for command in (["dig", "-r", "+timeout=20", f"@{support.DNS_HOST}", "-p", str(self.port), "+tcp", "+keepopen",
                          "+short", "alpha.node.consul", "A", "single.service.consul", "A"],
-                        ["kdig", f"@{support.DNS_HOST}", "-p", str(self.port), "+tcp", "+keepopen", "+short",
+                        ["kdig", "+timeout=20", f"@{support.DNS_HOST}", "-p", str(self.port), "+tcp", "+keepopen", "+short",
                          "alpha.node.consul", "A", "single.service.consul", "A"]):
             run = subprocess.run(command, capture_output=True, text=True, check=True)
             self.assertEqual(run.stdout.split(), ["10.0.0.1", "10.9.0.1"], command)
@@ -111,7 +122,7 @@ class TcpTest(catalog.CatalogTest):
         self.assertIn("10.0.0.1", run.stdout)
 
 
-class OutOfOrder(catalog.CatalogTest):
+class OutOfOrder(ConnectionTest):
     """Section 6.2.1.1: an answer that is slow in coming holds back no other."""
 
     @classmethod
@@ -119,7 +130,7 @@ class OutOfOrder(catalog.CatalogTest):
         cls.upstream = cls.enterClassContext(upstream.Upstream())
         cls.upstream.add("slow.example.com", "A",
                          wire.record("slow.example.com", "A", 60, bytes([192, 0, 2, 1])))
-        cls.config = {"recursors": [cls.upstream.address]}
+        cls.config = {"recursors": [cls.upstream.address], "dns_config": upstream.PATIENT}
         super().setUpClass()
 
     def test_own_names_do_not_wait_for_forwarded_ones(self):
@@ -140,7 +151,7 @@ class OutOfOrder(catalog.CatalogTest):
             self.assertEqual(Head(tcp.receive()).ident, 2)
             hold.set()
             self.assertEqual(Head(tcp.receive()).ident, 1)
-            self.assertTrue(tcp.is_closed())
+            self.assert_closed(tcp)
 
 
 support.main()

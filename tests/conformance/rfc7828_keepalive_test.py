@@ -41,8 +41,8 @@ class Keepalive(catalog.CatalogTest):
 
     def test_3_4_connection_stays_open_for_as_long_as_told_and_is_then_closed(self):
         with Tcp(self.port) as tcp:
-            seconds = self.idle_seconds(tcp)
             asked = time.monotonic()
+            seconds = self.idle_seconds(tcp)
             tcp.socket.settimeout(seconds + 30)
             self.assertTrue(tcp.is_closed())
             self.assertGreaterEqual(time.monotonic() - asked, seconds - 0.1)

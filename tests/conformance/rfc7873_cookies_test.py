@@ -81,7 +81,7 @@ class Cookies(catalog.CatalogTest):
 
     def test_dig_and_kdig_accept_it(self):
         self.assertIn("(good)", str(self.dig(NAME, "A", "+cookie")))
-        run = subprocess.run(["kdig", f"@{support.DNS_HOST}", "-p", str(self.port), "+cookie", NAME],
+        run = subprocess.run(["kdig", "+timeout=20", f"@{support.DNS_HOST}", "-p", str(self.port), "+cookie", NAME],
                              capture_output=True, text=True, check=True)
         self.assertRegex(run.stdout, r"COOKIE: [0-9A-F]{48}")
 

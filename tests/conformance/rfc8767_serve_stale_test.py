@@ -1,13 +1,15 @@
 """RFC 8767, Serving Stale Data to Improve DNS Resiliency: names outside our zones, whose recursors
 answer no more."""
 import socket
+import time
 import unittest
 
 from tests import support
-from tests.support import Agent, until, upstream, wire
+from tests.support import Agent, secured, until, upstream, wire
 
 WWW = "www.example.com"
 STALE_TTL = 30
+STALE_PATIENCE_SECONDS = 1.8  # How long the agent waits for a fresh answer.
 
 
 def a(name, address, ttl):
@@ -24,7 +26,7 @@ class ServeStale(unittest.TestCase):
         self.server.add(WWW, "A", a(WWW, "192.0.2.1", 1))
         self.agent = self.enterContext(Agent(
             {"recursors": [self.server.address],
-             "dns_config": {"threads": 1, "recursor_timeout": "500ms", **config}}))
+             "dns_config": {"threads": 1, **upstream.PATIENT, **config}}))
 
     def fill(self):
         reply = self.agent.dig(WWW)
@@ -33,9 +35,9 @@ class ServeStale(unittest.TestCase):
     def until_stale(self):
         """Asks until the answer has expired, which its TTL of one second says when."""
         def stale():
-            reply = self.agent.dig(WWW, seconds=5)
+            reply = self.agent.dig(WWW, seconds=20)
             return reply if [each.ttl for each in reply.answer] == [STALE_TTL] else None
-        return until(stale, "a stale answer", strict=True)
+        return until(stale, "a stale answer", pause=0.2, strict=True)
 
     def test_section_4_expired_data_is_given_when_nobody_answers(self):
         self.fill()
@@ -59,29 +61,32 @@ class ServeStale(unittest.TestCase):
     def test_section_4_a_new_answer_takes_the_place_of_the_old_one(self):
         self.fill()
         del self.server.zone[WWW, wire.TYPES["A"]]
-        until(lambda: self.agent.dig(WWW).status == "NXDOMAIN", "NXDOMAIN", strict=True)
+        until(lambda: self.agent.dig(WWW).status == "NXDOMAIN", "NXDOMAIN", pause=0.2, strict=True)
         self.server.stop()
         # It expires in turn, and then it is what is given: not the address from before it.
 
         def stale():
-            reply = self.agent.dig(WWW, seconds=5)
+            reply = self.agent.dig(WWW, seconds=20)
             self.assertEqual((reply.status, reply.rdata()), ("NXDOMAIN", []), reply)
             return self.count("Stale") > 0
-        until(stale, "a stale answer", strict=True)
+        until(stale, "a stale answer", pause=0.2, strict=True)
 
     def count(self, what):
         return self.agent.get("dns/cache")[what]
 
     def test_section_5_fresh_data_is_asked_for_first(self):
+        began = time.monotonic()
         self.fill()
         self.server.add(WWW, "A", a(WWW, "192.0.2.2", 300))
-        until(lambda: self.agent.dig(WWW).rdata() == ["192.0.2.2"],
-                   "the new address", strict=True)
-        self.assertEqual(self.count("Stale"), 0)
+
+        def is_new():
+            reply = self.agent.dig(WWW)
+            self.assertTrue(self.count("Stale") == 0 or time.monotonic() - began >= 1 + STALE_PATIENCE_SECONDS, reply)
+            return reply.rdata() == ["192.0.2.2"]
+        until(is_new, "the new address", pause=0.2, strict=True)
 
     def test_section_5_a_client_gets_it_before_it_gives_up(self):
-        # The recursor would be waited for longer than dig waits below.
-        self.start(recursor_timeout="20s", recursor_deadline="20s")
+        # The agent waits for the recursor for longer than dig waits below.
         self.fill()
         self.server.silent = True
         self.assertEqual(self.until_stale().rdata(), ["192.0.2.1"])
@@ -90,20 +95,20 @@ class ServeStale(unittest.TestCase):
         self.fill()
         self.server.rcode = wire.SERVFAIL
         self.until_stale()
-        asked = self.server.asked(WWW)
+        until(lambda: self.agent.metric("pharos_forwarder_in_flight") == 0, "the refresh has failed")
+        asked = len(self.server.received(WWW))
         for _ in range(10):
             self.assertEqual(self.agent.dig(WWW).answer[0].ttl, STALE_TTL)
-        self.assertEqual(self.server.asked(WWW), asked)
+        self.assertEqual(len(self.server.received(WWW)), asked)
 
     def test_section_5_a_client_that_joins_a_refresh_gets_it_too(self):
-        self.start(recursor_timeout="20s", recursor_deadline="20s")
         self.server.add(WWW, "A", a(WWW, "192.0.2.1", 3))
         self.agent.dig(WWW)
         self.server.silent = True
         self.assertEqual(self.until_stale().rdata(), ["192.0.2.1"])
 
     def test_section_5_uncached_names_do_not_crowd_it_out(self):
-        self.start(recursor_deadline="60s", forwards_per_client_max=1)
+        self.start(forwards_per_client_max=1)
         self.fill()
         self.server.silent = True
         with wire.udp(self.agent.dns_port) as asker:
@@ -115,7 +120,8 @@ class ServeStale(unittest.TestCase):
     def test_section_6_only_names_that_were_asked_have_stale_data(self):
         self.fill()
         self.server.stop()
-        self.assertEqual(self.agent.dig("never.example.com", seconds=5).status, "SERVFAIL")
+        self.assertEqual(secured.reload(self.agent, dns_config={"threads": 1, "recursor_deadline": "1s"})[0], 200)
+        self.assertEqual(self.agent.dig("never.example.com", seconds=20).status, "SERVFAIL")
 
 
 support.main()

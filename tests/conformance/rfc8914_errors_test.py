@@ -48,7 +48,7 @@ class OwnAnswers(catalog.CatalogTest):
 
     def test_dig_and_kdig_show_it(self):
         self.assertIn("EDE: 20 (Not Authoritative)", str(self.dig("example.com")))
-        run = subprocess.run(["kdig", f"@{support.DNS_HOST}", "-p", str(self.port), "+edns", "example.com"],
+        run = subprocess.run(["kdig", "+timeout=20", f"@{support.DNS_HOST}", "-p", str(self.port), "+edns", "example.com"],
                              capture_output=True, text=True, check=True)
         self.assertIn("Not Authoritative", run.stdout)
 
@@ -59,7 +59,7 @@ class Recursors(catalog.CatalogTest):
         cls.upstream = cls.enterClassContext(upstream.Upstream())
         cls.config = {"recursors": [cls.upstream.address],
                       # One thread, and so one cache, whatever port a question comes from.
-                      "dns_config": {"recursor_timeout": "200ms", "threads": 1}}
+                      "dns_config": {"threads": 1, **upstream.PATIENT}}
         super().setUpClass()
 
     def tearDown(self):

@@ -1,6 +1,8 @@
 """A resolver that asks for one label after the other and takes NXDOMAIN at its word (strict QNAME
 minimisation, RFC 9156) finds every form of name we have."""
 
+import functools
+
 from tests import support
 from tests.support import catalog
 
@@ -23,6 +25,9 @@ FORMS = (
 
 
 class Walk(catalog.CatalogTest):
+    def setUp(self):
+        self.dig = functools.cache(self.dig)  # The names share most of their ancestors.
+
     def walk(self, name, type):
         """Section 3: each ancestor with A (which the section recommends) and NS, then the question
         itself. Names end in the zone, or in in-addr.arpa and ip6.arpa, which are asked elsewhere."""

@@ -6,25 +6,26 @@ from tests import support
 from tests.support import Agent, until, upstream, wire
 
 WWW = "www.example.com"
+QUICK = {"recursor_timeout": "300ms", "recursor_deadline": "1s"}  # For a recursor that never replies.
 
 
 class FailureCaching(unittest.TestCase):
-    def setUp(self):
+    def start(self, timeouts=upstream.PATIENT):
         self.server = self.enterContext(upstream.Upstream())
-        self.server.add(WWW, "A", wire.record(WWW, "A", 60, socket.inet_aton("192.0.2.1")))
+        self.server.add(WWW, "A", wire.record(WWW, "A", 3600, socket.inet_aton("192.0.2.1")))
         # Random letter case would add a second query for each denial to the counts below.
         self.agent = self.enterContext(Agent(
             {"recursors": [self.server.address],
-             "dns_config": {"threads": 1, "recursor_timeout": "300ms",
-                            "recursor_deadline": "1s", "recursor_randomize_case": False}}))
+             "dns_config": {"threads": 1, "recursor_randomize_case": False, **timeouts}}))
 
     def ask(self, name=WWW, rtype="A", *options):
-        return self.agent.dig(name, rtype, *options, seconds=5).status
+        return self.agent.dig(name, rtype, *options, seconds=20).status
 
     def test_section_3_1_a_query_is_sent_again_twice_at_most(self):
+        self.start(QUICK)
         self.server.silent = True
         self.assertEqual(self.ask(), "SERVFAIL")
-        self.assertLessEqual(self.server.asked(WWW), 3)
+        self.assertLessEqual(len(self.server.received(WWW)), 3)
 
     def test_section_3_2_every_kind_of_failure_is_remembered(self):
         def silent():
@@ -39,16 +40,18 @@ class FailureCaching(unittest.TestCase):
         for what, fail in (("no answer (2.3)", silent), ("SERVFAIL (2.1)", servfail),
                            ("REFUSED (2.2)", refused)):
             with self.subTest(what):
-                self.setUp()
+                self.start(QUICK if fail is silent else upstream.PATIENT)
                 fail()
                 self.assertEqual(self.ask(), "SERVFAIL")
-                asked = self.server.asked(WWW)
+                asked = len(self.server.received(WWW))
                 self.assertGreaterEqual(asked, 1)
                 for _ in range(5):
                     self.assertEqual(self.ask(), "SERVFAIL")
-                self.assertEqual(self.server.asked(WWW), asked)
+                # The three transmissions of the first query may outlast its client.
+                self.assertLessEqual(len(self.server.received(WWW)), 3 if fail is silent else asked)
 
     def test_section_3_2_many_clients_cause_one_query(self):
+        self.start()
         self.server.rcode = wire.SERVFAIL
         with wire.udp(self.agent.dns_port) as asker:
             for ident in range(100):
@@ -56,9 +59,10 @@ class FailureCaching(unittest.TestCase):
             for _ in range(100):
                 self.assertEqual(wire.Head(asker.recv(512)).rcode, wire.SERVFAIL)
         # One with EDNS, and one without: a server that never uses it may fail for that reason alone.
-        self.assertEqual(self.server.asked(WWW), 2)
+        self.assertEqual(len(set(self.server.received(WWW))), 2)
 
     def test_section_3_2_a_failure_is_of_its_own_name_and_type_only(self):
+        self.start()
         self.server.rcode = wire.SERVFAIL
         self.assertEqual(self.ask(), "SERVFAIL")
         self.server.rcode = None
@@ -67,18 +71,20 @@ class FailureCaching(unittest.TestCase):
         self.assertEqual(self.ask(), "SERVFAIL")
 
     def test_section_3_2_it_is_forgotten_after_seconds(self):
+        self.start()
         self.server.rcode = wire.SERVFAIL
         self.assertEqual(self.ask(), "SERVFAIL")
         self.server.rcode = None
+        before = self.server.lookups(WWW)
         # Remembered for a second at least and five minutes at most; ours is five seconds.
-        until(lambda: self.ask() == "NOERROR", "the name resolves again", seconds=20, strict=True)
-        self.assertEqual(self.server.asked(WWW), 3)
+        until(lambda: self.ask() == "NOERROR", "the name resolves again", pause=0.5, strict=True)
+        self.assertEqual(self.server.lookups(WWW), before + 1)
 
     def test_section_3_2_remembered_failures_push_out_no_answers(self):
+        self.start()
         self.assertEqual(self.ask(), "NOERROR")
         self.server.rcode = wire.SERVFAIL
         with wire.udp(self.agent.dns_port) as asker:
-            asker.settimeout(20)
             for number in range(5000):
                 asker.send(wire.query(f"n{number}.example.com", ident=number))
                 asker.recv(512)

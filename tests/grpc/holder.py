@@ -17,6 +17,7 @@ parser.add_argument("--grace-ms", type=int, default=0)
 parser.add_argument("--ttl-ms", type=int, default=0)
 parser.add_argument("--address", default="127.0.0.9")
 parser.add_argument("instances", nargs="+")
+parser.add_argument("--keepalive-ms", type=int, default=600_000)
 options = parser.parse_args()
 sys.path.insert(0, options.stubs)
 
@@ -49,8 +50,8 @@ def take_commands():
 threading.Thread(target=take_commands, daemon=True).start()
 channel = grpc.insecure_channel(options.agent, options=[
     ("grpc.initial_reconnect_backoff_ms", 20), ("grpc.min_reconnect_backoff_ms", 20),
-    ("grpc.max_reconnect_backoff_ms", 100), ("grpc.keepalive_time_ms", 1000),
-    ("grpc.keepalive_timeout_ms", 1000)])
+    ("grpc.max_reconnect_backoff_ms", 100), ("grpc.keepalive_time_ms", options.keepalive_ms),
+    ("grpc.keepalive_timeout_ms", options.keepalive_ms)])
 while True:
     requests.put(pb.HoldRequest(request_number=1, open=pb.HoldOpen(
         lease_id=lease_id, grace_ms=options.grace_ms, ttl_ms=options.ttl_ms, instances=specs())))

@@ -13,7 +13,7 @@ channel = grpc.insecure_channel(f"xds:///{service}")
 call = channel.unary_unary("/test.Echo/Say")
 while True:
     try:
-        print(call(b"", timeout=10, wait_for_ready=True).decode(), flush=True)
+        print(call(b"", timeout=60, wait_for_ready=True).decode(), flush=True)
     except grpc.RpcError as error:
         print("FAILED", error.code().name, error.details(), flush=True)
     time.sleep(pause)

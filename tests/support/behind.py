@@ -3,6 +3,7 @@ import concurrent.futures
 import os
 import pathlib
 import re
+import select
 import shutil
 import socket
 import subprocess
@@ -147,14 +148,14 @@ class BehindResolver:
         cls.outside = cls.enterClassContext(Outside())
         config = {"node_meta": {"rack": "r1"}, **cls.agent_config}
         if cls.agent_recurses:
-            config["recursors"] = [cls.outside.address]
+            config |= {"recursors": [cls.outside.address], "dns_config": upstream.PATIENT}
         cls.agent = cls.enterClassContext(Agent(config, cls.definitions))
         cls.resolver = cls.enterClassContext(
             cls.resolver_for(cls.agent.dns_port, cls.outside.port))
         cls.client = http_client.Client(cls.agent.ports["http"])
 
     def ask(self, name, type="A", *options):
-        return support.dig(self.resolver.port, name, type, *options, seconds=8)
+        return support.dig(self.resolver.port, name, type, *options)
 
     def check(self, name, type, *rdata):
         """That the answer is this and no more, whatever CNAMEs lead to it."""
@@ -275,7 +276,7 @@ class AllRecords:
         for type in "A", "SRV":
             for options in ("+noedns",), (), ("+tcp",):
                 with self.subTest(type=type, options=options):
-                    reply = support.dig(resolver.port, "many.service.consul", type, *options, seconds=8)
+                    reply = support.dig(resolver.port, "many.service.consul", type, *options)
                     self.assertEqual(len(reply.answer), 200, resolver.log())
 
 
@@ -296,19 +297,40 @@ class AgentsComeAndGo:
     def setUp(self):
         self.outside = self.enterContext(Outside())
         self.agent = self.enterContext(Agent(definitions=self.definitions))
+        self.agents = [self.agent]
 
-    def is_found(self, name, seconds=2):
-        """Whether a client finds it that asks again after a second, and gives up after so many."""
+    def resolve(self, name, seconds):
+        """Whether a client finds it that asks again after a second and gives up after so many, and how long it waited.
+        Time in which an agent or the resolver did not run counts as one second at most."""
         query = wire.query(name, "PTR" if name.endswith(".arpa") else "A")
         with wire.udp(self.resolver.port) as asker:
-            asker.settimeout(1)
-            for _ in range(seconds):
-                try:
-                    asker.send(query)
-                    return wire.Head(asker.recv(65535)).answers > 0
-                except OSError:
-                    pass
-        return False
+            for waited in range(seconds):
+                began = time.monotonic()
+                asker.send(query)
+                if select.select([asker], [], [], 1)[0] or self.is_answered_once_all_have_run(asker):
+                    return wire.Head(asker.recv(65535)).answers > 0, waited + min(time.monotonic() - began, 1)
+        return False, seconds
+
+    def is_answered_once_all_have_run(self, asker):
+        for agent in self.agents:
+            if agent.running:
+                wire.ask(agent.dns_port, wire.query("consul", "SOA"))
+        wire.ask(self.resolver.port, wire.query("db.example.com"))
+        return select.select([asker], [], [], 0)[0]
+
+    def is_found(self, name, seconds=2):
+        return self.resolve(name, seconds)[0]
+
+    def seconds_until_found(self, name):
+        """Counted as by resolve(), up to a minute."""
+        total = 0
+        while True:
+            found, waited = self.resolve(name, 2)
+            total += waited
+            if found or total >= 60:
+                return total
+            time.sleep(0.1)
+            total += 0.1
 
     def test_who_asks_during_a_restart_finds_all_names_soon_after_it(self):
         self.resolver = self.enterContext(
@@ -325,17 +347,12 @@ class AgentsComeAndGo:
         with concurrent.futures.ThreadPoolExecutor(len(self.names)) as pool:
             list(pool.map(ask_until_back, self.names))
             self.agent.__enter__()
-            began = time.monotonic()
-
-            def seconds_until_found(name):
-                until(lambda: self.is_found(name), name, seconds=60, strict=True)
-                return time.monotonic() - began
-
-            took = dict(zip(self.names, pool.map(seconds_until_found, self.names)))
+            took = dict(zip(self.names, pool.map(self.seconds_until_found, self.names)))
         self.assertLess(max(took.values()), self.back_seconds, f"{took}\n{self.resolver.log()}")
 
     def test_a_dead_one_of_two_agents_is_seldom_waited_for(self):
         other = self.enterContext(Agent(definitions=self.definitions))
+        self.agents.append(other)
         self.resolver = self.resolver_for(self.agent.dns_port, self.outside.port)
         self.resolver.add_agent(self.agent.dns_port, other.dns_port)
         self.enterContext(self.resolver)
@@ -345,9 +362,8 @@ class AgentsComeAndGo:
                 dead.stop()
                 late = 0
                 for i in range(20):
-                    began = time.monotonic()
-                    found = self.is_found(self.names[i % len(self.names)], seconds=8)
-                    late += not found or time.monotonic() - began > 1
+                    found, waited = self.resolve(self.names[i % len(self.names)], seconds=8)
+                    late += not found or waited > 1
                 self.assertLessEqual(late, self.late_max, self.resolver.log())
                 until(lambda: all(
                     self.is_found(name, seconds=8) for name in self.names), "all is found", seconds=60, strict=True)

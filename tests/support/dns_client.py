@@ -67,21 +67,35 @@ class NoReply(AssertionError):
     """Nobody answered in time."""
 
 
-def dig(port, name, type="A", *options, server=DNS_HOST, seconds=3, prefix=()):
+def dig(port, name, type="A", *options, server=DNS_HOST, seconds=wire.SECONDS, prefix=()):
     """Asks once. Raises NoReply when no reply comes."""
+    return Reply(_run_dig(port, [(name, type)], options, server, seconds, prefix))
+
+
+def dig_all(port, questions, *options, server=DNS_HOST):
+    """The reply to each (name, type), from one process: starting dig costs far more than a query."""
+    text = _run_dig(port, questions, options, server, wire.SECONDS, ())
+    replies = [Reply(part) for part in text.split(";; Got answer:")[1:]]
+    if len(replies) != len(questions):
+        raise NoReply(f"{len(replies)} replies to {len(questions)} queries:\n{text}")
+    return replies
+
+
+def _run_dig(port, questions, options, server, seconds, prefix):
     # dig sets SO_REUSEPORT, so the kernel may give two of them the same UDP port, and then both replies to one.
     source = [] if {"-b", "+tcp"} & set(options) else ["-b", f"{'::' if ':' in server else '0.0.0.0'}#{source_port()}"]
     command = [*prefix, "dig", "-r", f"@{server}", "-p", str(port), *source, f"+time={seconds}", "+tries=1",
                "+noall", "+comments", "+question", "+answer", "+authority", "+additional",
-               *(["+nocookie"] if over_kernel_cache.ON else []), *options, "-q", name, "-t", type]
+               *(["+nocookie"] if over_kernel_cache.ON else []), *options,
+               *(word for name, type in questions for word in ("-q", name, "-t", type))]
     run = over_kernel_cache.repeated(port, lambda: subprocess.run(command, stdout=subprocess.PIPE, stderr=subprocess.STDOUT,
                                                                   text=True, check=False))
     if source and "UDP setup with" in run.stdout and "address in use" in run.stdout:
         # Another program took the port after it was found free, so nothing was sent.
-        return dig(port, name, type, *options, server=server, seconds=seconds, prefix=prefix)
+        return _run_dig(port, questions, options, server, seconds, prefix)
     if "status:" not in run.stdout:
         raise NoReply(f"no reply to {' '.join(command)}:\n{run.stdout}")
-    return Reply(run.stdout)
+    return run.stdout
 
 
 def answers(port):
@@ -89,7 +103,7 @@ def answers(port):
     query = wire.query("consul", "SOA", flags=0)
     try:
         with wire.udp(port, "127.0.0.1") as asker:
-            asker.settimeout(0.1)
+            asker.settimeout(1)
             asker.send(query)
             reply = asker.recv(65535)
     except OSError:

@@ -65,7 +65,7 @@ class _UnixConnection(http.client.HTTPConnection):
 class Client:
     """A connection for each request. `port`, or `unix` a socket's path; `tls` an ssl.SSLContext."""
 
-    def __init__(self, port=None, unix=None, tls=None, timeout=10, host="127.0.0.1"):
+    def __init__(self, port=None, unix=None, tls=None, timeout=30, host="127.0.0.1"):
         self.host, self.port, self.unix, self.tls, self.timeout = host, port, unix, tls, timeout
 
     def connect(self, seconds=None):

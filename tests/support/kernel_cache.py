@@ -2,6 +2,7 @@
 import itertools
 import json
 import os
+import select
 import socket
 import struct
 import subprocess
@@ -112,8 +113,10 @@ class NetworkTest(KernelCacheTest):
 
     def is_answered(self, **where):
         with self.udp(**where) as asker:
-            asker.settimeout(0.5)
             asker.send(QUERY)
+            if not select.select([asker], [], [], 0.5)[0]:
+                self.state()  # An agent that was stalled has had its turn after this.
+            asker.setblocking(False)
             try:
                 return bool(asker.recv(4096))
             except OSError:

@@ -13,7 +13,7 @@ _counts = {"asked": 0, "answered": 0}
 
 def state(http, token=""):
     """What an agent reports of its kernel cache, once it has stored what was asked before."""
-    return http.must("agent/self", headers=http_client.token_header(token), seconds=15).json["Stats"]["kernel_cache"]
+    return http.must("agent/self", headers=http_client.token_header(token)).json["Stats"]["kernel_cache"]
 
 
 def turn_on(config):

@@ -46,7 +46,7 @@ def _set_up():
 
 def state(http_port, interface):
     """What an agent reports of AF_XDP on an interface."""
-    return http_client.Client(http_port, timeout=15).must("agent/self").json["Stats"][f"xdp_{interface}"]
+    return http_client.Client(http_port).must("agent/self").json["Stats"][f"xdp_{interface}"]
 
 
 class Attachment:
@@ -66,11 +66,11 @@ class Attachment:
         """Returns once AF_XDP has answered."""
         def is_taken():
             with socket.socket(type=socket.SOCK_DGRAM) as asker:
-                asker.settimeout(5)
+                asker.settimeout(20)
                 asker.sendto(_QUERY, (HOST, self.port))
                 asker.recv(4096)
             return self._state()["queries"] != "0"
-        until(is_taken, lambda: f"AF_XDP answers: {self._state()}", 15, pause=0, strict=True)
+        until(is_taken, lambda: f"AF_XDP answers: {self._state()}", 60, pause=0, strict=True)
         self._before = self._state()
 
     def end(self):

@@ -1,5 +1,6 @@
 """Debian's BIND, NSD, Knot and PowerDNS as secondaries of a zone, each as its manual has it."""
 import collections
+import contextlib
 import os
 import pathlib
 import re
@@ -33,6 +34,15 @@ def transfer(port, zone="consul", options=()):
     if serial is None:
         raise AssertionError(f"no zone from port {port}: {run.stdout}")
     return records, serial
+
+
+def _group_runs(group):
+    for path in pathlib.Path("/proc").glob("[0-9]*/stat"):
+        with contextlib.suppress(OSError):
+            state, _, its_group = path.read_text().rpartition(")")[2].split()[:3]
+            if state != "Z" and int(its_group) == group:
+                return True
+    return False
 
 
 class Secondary:
@@ -69,6 +79,8 @@ class Secondary:
             return
         self.signal(signal.SIGKILL)
         self.process.wait()
+        # NSD's children hold its port until they have ended too.
+        support.until(lambda: not _group_runs(self.process.pid), f"all processes of {self.program} have ended")
         self.process = None
 
     def signal(self, number):
@@ -78,7 +90,7 @@ class Secondary:
         text = (self.folder / "log").read_text(errors="replace")
         return "\n".join(text.splitlines()[-lines:])
 
-    def dig(self, name, type="A", *options, seconds=2):
+    def dig(self, name, type="A", *options, seconds=READY_SECONDS):
         return support.dig(self.port, name, type, *options, seconds=seconds)
 
     def serial(self):

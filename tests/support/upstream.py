@@ -104,8 +104,10 @@ class Upstream:
                 continue
             self._datagrams.append((message, client))
             self.udp_count += 1
-            threading.Thread(target=self._reply_udp, args=(self._udp, message, client),
-                             daemon=True).start()
+            if self.hold or type(self) is not Upstream:  # The reply may have to wait.
+                threading.Thread(target=self._reply_udp, args=(self._udp, message, client), daemon=True).start()
+            else:  # In order: after a stall, a reply to a probe that came first would make the agent start its query again.
+                self._reply_udp(self._udp, message, client)
 
     def _reply_udp(self, udp, message, client):
         reply = self._reply(message, self.truncate)

@@ -5,8 +5,7 @@ import re
 import subprocess
 import tempfile
 
-from tests import support
-from tests.support import resolvers
+from tests.support import dns_client, resolvers
 from tests.support.behind import instances
 
 SERVICES = [*instances("web", "10.0.0.1", "10.0.0.2", tags=["primary", "a.b.c"]),
@@ -49,7 +48,13 @@ class Validating:
 
     def outcome(self, name, type):
         """DATA, NODATA or NXDOMAIN if the answer validated; otherwise the reply and the log."""
-        reply = support.dig(self.port, name, type, "+dnssec", "+bufsize=4096", seconds=15)
+        return self.outcomes([(name, type)])[0]
+
+    def outcomes(self, questions):
+        replies = dns_client.dig_all(self.port, questions, "+dnssec", "+bufsize=4096")
+        return [self._outcome_of(reply, type) for reply, (_, type) in zip(replies, questions)]
+
+    def _outcome_of(self, reply, type):
         if "ad" not in reply.flags:
             return f"{reply}\n{self.log()}"
         return NXDOMAIN if reply.status == "NXDOMAIN" else DATA if type in reply.types("answer") else NODATA
@@ -97,6 +102,9 @@ class Delv(contextlib.AbstractContextManager):
     def __exit__(self, *unused):
         self._folder.cleanup()
 
+    def outcomes(self, questions):
+        return [self.outcome(name, type) for name, type in questions]
+
     def outcome(self, name, type):
         zone = next(zone for zone in self.zones if name.lower().endswith(zone))
         text = subprocess.run(["delv", f"@{self.address}", "-p", str(self.port), "-a", self.anchors, f"+root={zone}", "-q", name, "-t", type],
@@ -113,6 +121,6 @@ ALL = (Delv, Unbound, Bind, KnotResolver, Dnsmasq)
 
 def failures(validator, expected):
     """What is wrong with the outcomes of the (name, type, outcome) triples; empty if nothing is."""
-    found = ((name, type, wanted, validator.outcome(name, type)) for name, type, wanted in expected)
+    outcomes = validator.outcomes([(name, type) for name, type, _ in expected])
     return "\n".join(f"{validator.__class__.__name__}: {name} {type}: expected {wanted}, got {got}"
-                     for name, type, wanted, got in found if got != wanted)
+                     for (name, type, wanted), got in zip(expected, outcomes) if got != wanted)

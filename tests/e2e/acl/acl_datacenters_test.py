@@ -72,9 +72,9 @@ class SecondaryDatacenter(unittest.TestCase):
             self.assertEqual(self.ask(agent, "POST", "query", body={"Name": name, "Token": token, "Service": {
                 "Service": "shop", "Failover": {"Datacenters": ["dc2"]}}})[0], 200)
         for name in "web.service.dc2", "far.node.dc2", "lent.query":
-            until(lambda: home.dig(f"{name}.consul", seconds=5).rdata(type="A") == ["10.2.0.1"], name)
+            until(lambda: home.dig(f"{name}.consul", seconds=20).rdata(type="A") == ["10.2.0.1"], name)
         for name in "shop.service.dc2", "vault.node.dc2", "near.query", "there.query.dc2":
-            self.assertEqual(home.dig(f"{name}.consul", seconds=5).status, "NXDOMAIN", name)
+            self.assertEqual(home.dig(f"{name}.consul", seconds=20).status, "NXDOMAIN", name)
 
         home.kill()
         self.assertEqual(self.ask(client, "GET", "catalog/nodes", ASKS)[0], 200)

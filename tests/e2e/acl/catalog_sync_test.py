@@ -69,7 +69,7 @@ class Sync(unittest.TestCase):
         must(client, "PUT", "agent/token/agent", {"Token": secured.make_token(self.server, writes("node", "app"))})
         self.wait_for(client, {})
         until(lambda: must(self.server, "GET", "catalog/node/app")["Node"]["Meta"].get("rack"), "the node's metadata", SECONDS)
-        until(lambda: client.cli("status", "-token", MANAGER)[0] == 0, "the agent is healthy", SECONDS)
+        until(lambda: client.cli("status", "-token", MANAGER)[0] == 0, "the agent is healthy", SECONDS, pause=0.2)
 
 
 if __name__ == "__main__":

@@ -30,7 +30,7 @@ class DnsToken(unittest.TestCase):
         seen = set()
 
         def arrived():
-            answer = agent.dig(name, seconds=3)
+            answer = agent.dig(name, seconds=20)
             seen.add("NODATA" if answer.status == "NOERROR" and not answer.rdata(type="A") else answer.status)
             return answer.status == wanted
         until(arrived, lambda: f"{name} is {wanted} at {agent.name}, not {seen}", pause=0.005)

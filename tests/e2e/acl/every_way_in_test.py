@@ -245,7 +245,7 @@ class EveryMethod(EveryWayIn):
                     response_deserializer=output_type.FromString)
         request = self.fill(input_type())
         try:
-            answer = call(iter([request]) if proto.client_streaming else request, timeout=10,
+            answer = call(iter([request]) if proto.client_streaming else request, timeout=60,
                           metadata=[("x-consul-token", token)] if token else [])
             if proto.server_streaming:
                 answer = next(answer, "")

@@ -1,5 +1,4 @@
 """Certificates, CAs and tokens announce their end in a gauge, the log, `status` and `doctor`."""
-import datetime
 import json
 import re
 import subprocess
@@ -37,7 +36,7 @@ class Expiry(unittest.TestCase):
     def test_certificates_and_the_ca_that_signed_them(self):
         files = self.ca.issue(SERVER_NAME, "own")
         server = secured.start_server(self.cluster, **VERIFY, **files)
-        until(lambda: status(server)[0] == 0, "the server is healthy")
+        until(lambda: status(server)[0] == 0, "the server is healthy", pause=0.2)
         for name in ('pharos_tls_certificate_expiry_seconds{key="tls.internal_rpc.cert_file"}',
                      'pharos_tls_ca_expiry_seconds{key="tls.internal_rpc.ca_file"}'):
             self.assertAlmostEqual(gauge(server, name), 90 * DAY_S, delta=3600)
@@ -49,41 +48,40 @@ class Expiry(unittest.TestCase):
         expired = subprocess.run(["openssl", "x509", "-in", self.ca.pem, "-key", self.ca.key, "-days", "-1"], check=True,
                                  capture_output=True, text=True).stdout
         self.ca.pem.write_text(secured.Authority(self.cluster.folder, "next").pem.read_text() + expired)
-        until(lambda: status(server)[0] == 1, "the server is unhealthy")
+        until(lambda: status(server)[0] == 1, "the server is unhealthy", pause=0.2)
         self.assertRegex(status(server)[1], r"NOT healthy: .*the CA in \S+ca.pem .*expired on")
         self.assertTrue(doctor(server)["certificate"])
         self.assertLess(gauge(server, 'pharos_tls_ca_expiry_seconds{key="tls.internal_rpc.ca_file"}'), 0)
         self.assertIn("Not valid: the CA", server.log())
         self.ca.pem.write_text(valid)
-        until(lambda: status(server)[0] == 0, "the server is healthy again")
+        until(lambda: status(server)[0] == 0, "the server is healthy again", pause=0.2)
 
     def test_the_token_of_an_agent(self):
         server = secured.start_server(self.cluster)
         client = self.cluster.start("app", CLIENT_IP, retry_join=[SERVER_IP], acl=deny(agent=MANAGER, default=MANAGER))
-        until(lambda: status(client)[0] == 0, "the client is healthy")
-        ends = datetime.datetime.now(datetime.UTC) + datetime.timedelta(seconds=LIFETIME_S)
-        token = must(server, "PUT", "acl/token", {"Policies": [{"Name": "global-management"}], "ExpirationTime": ends.isoformat()})
+        until(lambda: status(client)[0] == 0, "the client is healthy", pause=0.2)
+        token = must(server, "PUT", "acl/token", {"Policies": [{"Name": "global-management"}], "ExpirationTTL": f"{LIFETIME_S}s"})
         must(client, "PUT", "agent/token/agent", {"Token": token["SecretID"]})
         left = until(lambda: gauge(client, 'pharos_acl_token_expiry_seconds{key="acl.tokens.agent"}'), "the gauge")
         self.assertLessEqual(left, LIFETIME_S)
-        until(lambda: "Not valid: the token acl.tokens.agent: it expired" in client.log(), "the expiry", LIFETIME_S + 30)
+        until(lambda: "Not valid: the token acl.tokens.agent: it expired" in client.log(), "the expiry", LIFETIME_S + 30, pause=0.5)
         self.assertIn("Expires soon: the token acl.tokens.agent", client.log())
         self.assertEqual((status(client)[0], doctor(client)["agent-token"]), (1, True))
         self.assertNotIn(token["SecretID"], client.log())
         must(client, "PUT", "agent/token/agent", {"Token": MANAGER})
-        until(lambda: status(client)[0] == 0, "the client is healthy again")
+        until(lambda: status(client)[0] == 0, "the client is healthy again", pause=0.2)
 
     def test_the_token_of_a_reviewer(self):
         server = secured.start_server(self.cluster)
-        until(lambda: status(server)[0] == 0, "the server is healthy")
+        until(lambda: status(server)[0] == 0, "the server is healthy", pause=0.2)
         secured.set_reviewer(server, self.ca, {"exp": int(time.time()) + 3600})
         until(lambda: 'Expires soon: the reviewer token of auth method "k8s"' in server.log(), "the warning")
         self.assertAlmostEqual(gauge(server, 'pharos_acl_reviewer_token_expiry_seconds{method="k8s"}'), 3600, delta=300)
         self.assertEqual((status(server)[0], doctor(server)["reviewer-token"]), (0, False))
         secured.set_reviewer(server, self.ca, {"exp": int(time.time()) - 1})
-        until(lambda: status(server)[0] == 1, "the server is unhealthy")
+        until(lambda: status(server)[0] == 1, "the server is unhealthy", pause=0.2)
         secured.set_reviewer(server, self.ca, {"sub": "lasting"})
-        until(lambda: status(server)[0] == 0, "the server is healthy again")
+        until(lambda: status(server)[0] == 0, "the server is healthy again", pause=0.2)
         self.assertNotIn("reviewer-token", doctor(server))
 
 

@@ -51,7 +51,7 @@ class ServersPolicy(AclTest):
         self.assertEqual(call(client, "GET", "agent/self")[0], 403)
         self.assertEqual(call(client, "PUT", "agent/service/register", {"Name": "web"})[0], 403)
         self.assert_denied(stubs.RegistrationStub(self.channel(client)).Register,
-                           pb.RegisterRequest(instance=pb.InstanceSpec(service="web")), timeout=10)
+                           pb.RegisterRequest(instance=pb.InstanceSpec(service="web")), timeout=60)
 
     def test_it_holds_at_clients_without_an_acl_block_also_without_servers(self):
         server = secured.start_server(self.cluster)
@@ -146,7 +146,7 @@ class Effects(AclTest):
         for taken in "DB", "consul":
             self.assertEqual(call(server, "PUT", "agent/service/register", {"Name": "web", "ID": taken}, token)[0], 403, taken)
             self.assert_denied(registration.Register, pb.RegisterRequest(instance=pb.InstanceSpec(service="web", id=taken)),
-                               metadata=[("x-consul-token", token)], timeout=10)
+                               metadata=[("x-consul-token", token)], timeout=60)
         for taken in "serfhealth", "_node_maintenance", "_service_maintenance:db":
             body = {"Name": "web", "Check": {"CheckID": taken, "TTL": "1h"}}
             self.assertEqual(call(server, "PUT", "agent/service/register", body, token)[0], 403, taken)

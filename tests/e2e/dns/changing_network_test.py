@@ -38,11 +38,11 @@ class ChangingNetwork(unittest.TestCase):
         ip("link add late0 type veth peer name late1", "link set late0 up", "link set late1 up",
            *(f"address add {address} dev late0 {'nodad' if ':' in address else ''}" for address in addresses))
 
-    def external(self, server="127.0.0.1", *options):
-        return support.dig(self.agent.dns_port, "www.example", "A", *options, server=server, seconds=1).status
+    def external(self, server="127.0.0.1", *options, seconds=wire.SECONDS):
+        return support.dig(self.agent.dns_port, "www.example", "A", *options, server=server, seconds=seconds).status
 
     def wait_for_external(self, *where):
-        until(lambda: self.external(*where) == "NOERROR", f"an answer at {where}", 20)
+        until(lambda: self.external(*where, seconds=1) == "NOERROR", f"an answer at {where}", 60, pause=0.1)
 
     def warnings(self):
         reply = http_client.Client(self.agent.ports["http"]).get("agent/self")
@@ -72,7 +72,7 @@ class ChangingNetwork(unittest.TestCase):
                                        (socket.AF_INET6, "2001:db8::1", link_local)):
             with self.subTest(target), socket.socket(family, socket.SOCK_DGRAM) as asker:
                 asker.setsockopt(socket.SOL_SOCKET, socket.SO_BROADCAST, 1)
-                asker.settimeout(10)
+                asker.settimeout(wire.SECONDS)
                 asker.bind((source, 0))
                 asker.sendto(wire.query("consul", "SOA"), target)
                 self.assertTrue(wire.Head(asker.recv(512)).has(wire.QR))
@@ -94,7 +94,7 @@ class ChangingNetwork(unittest.TestCase):
             self.wait_for_external(address)
             self.wait_for_external(address, "+tcp")
             for port in "http", "grpc":
-                socket.create_connection((address, self.agent.ports[port]), 5).close()
+                socket.create_connection((address, self.agent.ports[port]), wire.SECONDS).close()
         self.wait_for_no_warning()
 
     def test_dns_listens_on_the_address_of_an_interface_that_appears(self):

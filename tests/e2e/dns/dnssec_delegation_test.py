@@ -90,7 +90,7 @@ class Delegation(unittest.TestCase):
         # This one answers DNS on another address than its node's.
         cls.other = start("other", "127.0.0.5", SIGNS, retry_join=[cls.server.address], addresses={"dns": "127.0.0.6"},
                           catalog_replica="on-demand")
-        cls.other.dig = functools.partial(support.dig, 53, server="127.0.0.6", seconds=8)
+        cls.other.dig = functools.partial(support.dig, 53, server="127.0.0.6")
         for agent in cls.edge, cls.other:
             wait_for_keys(agent)
             until(lambda: len(agent.dig(f"many.service.{DOMAIN}", "A", "+tcp").answer) == 100, "the services are registered")

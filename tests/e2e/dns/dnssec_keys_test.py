@@ -98,7 +98,7 @@ class Clients(unittest.TestCase):
         until(lambda: 44 * HOUR < signer.metric(EXPIRY) <= 46 * HOUR, "the gauge counts from the renewal")
         self.assertIn("warning dnssec-keys: Expires soon", signer.cli("doctor", one_line=True)[1])
         clock.set(750 * HOUR)
-        until(lambda: "CRITICAL dnssec-keys: Not valid" in signer.cli("doctor", one_line=True)[1], "doctor says so")
+        until(lambda: "CRITICAL dnssec-keys: Not valid" in signer.cli("doctor", one_line=True)[1], "doctor says so", pause=0.3)
 
     def test_with_acls_a_key_needs_a_permission_and_tls(self):
         authority = secured.Authority(self.cluster.folder)

@@ -34,7 +34,7 @@ class Collector:
         """Ends it, upon which its file is whole."""
         if self.process.poll() is None:
             self.process.terminate()
-            self.process.wait(10)
+            self.process.wait(30)
 
     def messages(self):
         """Each frame's fields as dnstap-ldns prints them, and all of its text."""

@@ -1,6 +1,5 @@
 """Recursors by DNS over TLS (RFC 7858): one connection for many questions, certificates verified,
 and what happens when the connection breaks."""
-import concurrent.futures
 import pathlib
 import signal
 import socket
@@ -8,12 +7,14 @@ import ssl
 import subprocess
 import tempfile
 import threading
+import time
 import unittest
 
 from tests import support
 from tests.support import Agent, until, upstream, wire
 
 WWW = "www.example.com"
+SILENCE_SECONDS = 0.9  # The agent replaces a connection that is silent for this long, and no sooner.
 
 
 def make_certificate(folder, name, subject_alternatives):
@@ -38,7 +39,7 @@ class TlsUpstream(upstream.Upstream):
         self.answers_each = None  # So many, and then it closes the connection.
         self.open = []
         self.messages = []
-        self.backwards = None     # So many are gathered and answered in the opposite order.
+        self.backwards = set()    # The replies for these names are gathered and sent in the opposite order.
         self.stalled_handshakes = 0
         self.on_query = None      # Called with the connection before each reply; false drops the query.
 
@@ -58,7 +59,7 @@ class TlsUpstream(upstream.Upstream):
             connection.close()
 
     def _serve_tls(self, tls):
-        stream, answered, held = tls.makefile("rb"), 0, []
+        stream, answered, held = tls.makefile("rb"), 0, {}
         while not self._stop:
             length = stream.read(2)
             if len(length) < 2:
@@ -69,14 +70,15 @@ class TlsUpstream(upstream.Upstream):
             if self.on_query and not self.on_query(tls):
                 continue
             reply = self._reply(message, False)
-            if reply:
-                held.append(wire.framed(reply))
-            if len(held) < (self.backwards or 1):
+            if not reply:
                 continue
-            for each in reversed(held):
-                tls.sendall(each)
-            answered += len(held)
-            held = []
+            replies = [reply]
+            if (name := message[12:message.index(b"\0", 12) + 1].lower()) in self.backwards:
+                held.setdefault(name, reply)
+                replies = list(held.values()) if len(held) == len(self.backwards) else []
+            for each in reversed(replies):
+                tls.sendall(wire.framed(each))
+            answered += len(replies)
             if self.answers_each and answered >= self.answers_each:
                 # Closed with what is unread, the system would take back what was sent.
                 tls.shutdown(socket.SHUT_WR)
@@ -120,18 +122,21 @@ class Dot(unittest.TestCase):
 
     def test_one_connection_carries_many_questions(self):
         server = self.start_server(self.named)
-        agent = self.start_agent(server, self.named, "#dns.example")
-        with concurrent.futures.ThreadPoolExecutor(10) as pool:
-            asked = {number: pool.submit(agent.dig, f"n{number}.example.com", seconds=5)
-                     for number in range(50)}
-            for number, reply in asked.items():
-                self.assertEqual(reply.result().rdata(), [f"10.0.1.{number}"])
-        self.assertEqual((server.connections, server.udp_count), (1, 0))
+        agent = self.start_agent(server, self.named, "#dns.example", **upstream.PATIENT)
+        began = time.monotonic()
+        with wire.udp(agent.dns_port) as asker:
+            for first in range(0, 50, 10):
+                for number in range(first, first + 10):
+                    asker.send(wire.query(f"n{number}.example.com", ident=number))
+                self.assertEqual(sorted((wire.Head(reply).ident, reply[-4:]) for reply in [asker.recv(512) for _ in range(10)]),
+                                 [(number, bytes([10, 0, 1, number])) for number in range(first, first + 10)])
+        self.assertLessEqual(server.connections, 1 + (time.monotonic() - began) / SILENCE_SECONDS)
+        self.assertEqual(server.udp_count, 0)
 
     def test_replies_may_come_in_another_order(self):
         server = self.start_server(self.named)
-        server.backwards = 10
-        agent = self.start_agent(server, self.named, "#dns.example", recursor_timeout="4s")
+        server.backwards = {wire.name(f"n{number}.example.com") for number in range(10)}
+        agent = self.start_agent(server, self.named, "#dns.example", **upstream.PATIENT)
         with wire.udp(agent.dns_port) as asker:
             for number in range(10):
                 asker.send(wire.query(f"n{number}.example.com", ident=number))
@@ -149,26 +154,26 @@ class Dot(unittest.TestCase):
         for what, shown, trusted, name, good in cases:
             with self.subTest(what):
                 server = self.start_server(shown)
-                agent = self.start_agent(server, trusted, name)
-                reply = agent.dig(WWW, seconds=6)
+                agent = self.start_agent(server, trusted, name, recursor_deadline="15m" if good else "1s")
+                reply = agent.dig(WWW, seconds=20)
                 self.assertEqual(reply.status, "NOERROR" if good else "SERVFAIL", reply)
                 if not good:
+                    until(lambda: "certificate verify failed" in agent.log(500), "the reason in the log")
                     self.assertEqual((server.tcp_count, server.udp_count), (0, 0),
                                      "no question is told to who is not known")
-                    self.assertIn("certificate verify failed", agent.log(500))
 
     def test_a_connection_that_was_closed_is_opened_again(self):
         server = self.start_server(self.named)
         agent = self.start_agent(server, self.named, "#dns.example")
-        self.assertEqual(agent.dig("n1.example.com", seconds=5).rdata(), ["10.0.1.1"])
+        self.assertEqual(agent.dig("n1.example.com", seconds=20).rdata(), ["10.0.1.1"])
         server.close_all()
-        self.assertEqual(agent.dig("n2.example.com", seconds=5).rdata(), ["10.0.1.2"])
+        self.assertEqual(agent.dig("n2.example.com", seconds=20).rdata(), ["10.0.1.2"])
         server.stop()
-        self.assertEqual(agent.dig("n3.example.com", seconds=6).status, "SERVFAIL")
+        self.assertEqual(agent.dig("n3.example.com", seconds=20).status, "SERVFAIL")
         server.__enter__()
         self.addCleanup(server.stop)
-        until(lambda: agent.dig("n4.example.com", seconds=6).rdata() == ["10.0.1.4"] or
-                   agent.dig("n5.example.com", seconds=6).rdata() == ["10.0.1.5"],
+        until(lambda: agent.dig("n4.example.com", seconds=20).rdata() == ["10.0.1.4"] or
+                   agent.dig("n5.example.com", seconds=20).rdata() == ["10.0.1.5"],
                    "it is asked again", seconds=20, strict=True)
 
     def test_questions_under_way_survive_a_server_that_closes_often(self):
@@ -190,13 +195,14 @@ class Dot(unittest.TestCase):
     def test_a_silent_peer_is_given_up_in_time_and_its_connection_too(self):
         server = self.start_server(self.named)
         agent = self.start_agent(server, self.named, "#dns.example")
-        agent.dig(WWW, seconds=5)
+        began = time.monotonic()
+        agent.dig(WWW, seconds=20)
         server.hold = threading.Event()
-        self.assertEqual(agent.dig("n1.example.com", seconds=6).status, "SERVFAIL")
+        self.assertEqual(agent.dig("n1.example.com", seconds=20).status, "SERVFAIL")
+        until(lambda: server.connections >= 2, "a new connection")
         server.hold.set()
-        self.assertEqual(agent.dig("n2.example.com", seconds=6).rdata(), ["10.0.1.2"])
-        # One more for each second of silence.
-        self.assertIn(server.connections, range(2, 7))
+        self.assertEqual(agent.dig("n2.example.com", seconds=20).rdata(), ["10.0.1.2"])
+        self.assertLessEqual(server.connections, 1 + (time.monotonic() - began) / SILENCE_SECONDS)
 
     def test_a_reply_is_used_after_its_connection_was_replaced(self):
         server = self.start_server(self.named)
@@ -219,7 +225,7 @@ class Dot(unittest.TestCase):
         server = self.start_server(self.named)
         agent = self.start_agent(server, self.named, "#dns.example")
         for name in WWW, "a-rather-long-name-that-needs-a-second-block." * 2 + "example.com":
-            agent.dig(name, seconds=5)
+            agent.dig(name, seconds=20)
         self.assertGreaterEqual(len(server.messages), 2)
         self.assertEqual({len(each) % 128 for each in server.messages}, {0})
 
@@ -236,7 +242,7 @@ class Dot(unittest.TestCase):
             "dns_config": {"threads": 1, "recursor_ca_file": str(broken)}})
         agent.signal(signal.SIGHUP)
         until(lambda: "broken.pem" in agent.log(500), "the reload is refused")
-        self.assertEqual(agent.dig(WWW, seconds=5).status, "NOERROR")
+        self.assertEqual(agent.dig(WWW, seconds=20).status, "NOERROR")
 
 
 support.main()

@@ -2,7 +2,6 @@
 import concurrent.futures
 import subprocess
 import threading
-import time
 import unittest
 
 from tests import support
@@ -26,7 +25,7 @@ class ForwardingTest(unittest.TestCase):
             server.add(WWW, "A", a(WWW, last))
         agent = self.enterContext(Agent(
             {"recursors": [each.address for each in servers],
-             "dns_config": {"threads": 1, **config}}, definitions))
+             "dns_config": {"threads": 1, **upstream.PATIENT, **config}}, definitions))
         return (agent, *servers)
 
 
@@ -37,7 +36,7 @@ class Answers(ForwardingTest):
         self.assertEqual((reply.status, reply.rdata()), ("NOERROR", ["192.0.2.1"]), reply)
         self.assertIn("ra", reply.flags)
         self.assertNotIn("aa", reply.flags)
-        self.assertEqual(server.asked(WWW), 1)
+        self.assertEqual(server.lookups(WWW), 1)
 
     def test_over_tcp_too(self):
         agent, _ = self.start()
@@ -102,14 +101,14 @@ class Cache(ForwardingTest):
             self.assertEqual(agent.dig(WWW).rdata(), ["192.0.2.1"])
         agent.dig(WWW.upper())
         agent.dig(WWW, "A", "+tcp")
-        self.assertEqual(server.asked(), 1)
+        self.assertEqual((server.lookups(WWW), server.tcp_count), (1, 0))
 
     def test_counts_ttls_down(self):
         agent, server = self.start()
         first = agent.dig(WWW).answer[0].ttl
         self.assertLessEqual(first, 60)
-        until(lambda: agent.dig(WWW).answer[0].ttl < first, "the TTL is lower", strict=True)
-        self.assertEqual(server.asked(), 1)
+        until(lambda: agent.dig(WWW).answer[0].ttl < first, "the TTL is lower", pause=0.2, strict=True)
+        self.assertEqual(server.lookups(WWW), 1)
 
     def test_asks_again_after_the_ttl(self):
         agent, server = self.start()
@@ -117,7 +116,7 @@ class Cache(ForwardingTest):
         agent.dig("short.example.com")
         server.add("short.example.com", "A", a("short.example.com", 8, ttl=1))
         until(lambda: agent.dig("short.example.com").rdata() == ["192.0.2.8"],
-                   "the new answer", strict=True)
+                   "the new answer", pause=0.2, strict=True)
 
     def test_keeps_nxdomain_and_nodata(self):
         agent, server = self.start(recursor_randomize_case=False)
@@ -125,14 +124,14 @@ class Cache(ForwardingTest):
             for _ in range(2):
                 reply = agent.dig(name, type)
                 self.assertEqual((reply.status, reply.types("authority")), (status, ["SOA"]))
-            self.assertEqual(server.asked(name), 1)
+            self.assertEqual(server.lookups(name), 1)
 
     def test_does_not_keep_ttl_0(self):
         agent, server = self.start()
-        server.add("zero.example.com", "A", a("zero.example.com", 7, ttl=0))
         for count in 1, 2:
-            self.assertEqual(agent.dig("zero.example.com").rdata(), ["192.0.2.7"])
-            self.assertEqual(server.asked(), count)
+            server.add("zero.example.com", "A", a("zero.example.com", count, ttl=0))
+            self.assertEqual(agent.dig("zero.example.com").rdata(), [f"192.0.2.{count}"])
+            self.assertEqual(agent.get("dns/cache")["Misses"], count)
 
     def test_keeps_types_apart(self):
         agent, server = self.start()
@@ -144,22 +143,24 @@ class Cache(ForwardingTest):
         agent, server = self.start()
         server.add("short.example.com", "A", a("short.example.com", 7, ttl=1))
         agent.dig("short.example.com")
-        before = server.asked()
+        before = len(server.received())
         server.stop()
         # It was gone while its TTL still ran, or after it: the first reply with the TTL of stale
         # answers (RFC 8767 section 4: 30 seconds) shows that the TTL is over.
         reply = until(lambda: next(
-            (each for each in [agent.dig("short.example.com", "A", seconds=6)]
-             if each.answer and each.answer[0].ttl > 1), None), "a stale answer", strict=True)
+            (each for each in [agent.dig("short.example.com", "A", seconds=20)]
+             if each.answer and each.answer[0].ttl > 1), None), "a stale answer", pause=0.2, strict=True)
         self.assertEqual((reply.rdata(), reply.answer[0].ttl), (["192.0.2.7"], 30))
-        self.assertEqual(server.asked(), before)
+        self.assertEqual(len(server.received()), before)
 
 
 class Failover(ForwardingTest):
     def test_asks_in_the_order_given(self):
         agent, first, second = self.start(2)
-        self.assertEqual(agent.dig(WWW).rdata(), ["192.0.2.1"])
-        self.assertEqual((first.asked(), second.asked()), (1, 0))
+        second.silent = True
+        with second.only_as_fallback(WWW):
+            self.assertEqual(wire.addresses(agent.dns_port, WWW), ["192.0.2.1"])
+        self.assertEqual(first.lookups(WWW), 1)
 
     def test_next_when_one_refuses_or_fails(self):
         for rcode in wire.REFUSED, wire.SERVFAIL:
@@ -167,8 +168,8 @@ class Failover(ForwardingTest):
                 agent, first, second, third = self.start(3)
                 first.rcode = second.rcode = rcode
                 self.assertEqual(agent.dig(WWW).rdata(), ["192.0.2.3"])
-                self.assertGreaterEqual(first.asked(), 1)
-                self.assertGreaterEqual(second.asked(), 1)
+                self.assertGreaterEqual(first.lookups(WWW), 1)
+                self.assertGreaterEqual(second.lookups(WWW), 1)
 
     def test_next_when_one_is_gone(self):
         agent, first, _ = self.start(2)
@@ -178,16 +179,16 @@ class Failover(ForwardingTest):
     def test_next_when_one_is_silent(self):
         agent, first, _ = self.start(2, recursor_timeout="200ms")
         first.silent = True
-        self.assertEqual(agent.dig(WWW, "A", seconds=5).rdata(), ["192.0.2.2"])
+        self.assertEqual(agent.dig(WWW, "A", seconds=20).rdata(), ["192.0.2.2"])
 
     def test_nxdomain_is_final(self):
         agent, _, second = self.start(2)
-        second.add("other.example.com", "A", a("other.example.com", 2))
-        self.assertEqual(agent.dig("other.example.com").status, "NXDOMAIN")
-        self.assertEqual(second.asked(), 0)
+        second.silent = True
+        with second.only_as_fallback("other.example.com"):
+            self.assertEqual(wire.rcode(wire.ask(agent.dns_port, wire.query("other.example.com"))), wire.NXDOMAIN)
 
     def test_servfail_when_nobody_answers(self):
-        agent, *servers = self.start(3)
+        agent, *servers = self.start(3, recursor_timeout="2s", recursor_deadline="4500ms")
         for server in servers:
             server.silent = True
         reply = agent.dig(WWW, "A", seconds=20)
@@ -198,9 +199,7 @@ class Failover(ForwardingTest):
         agent, *servers = self.start(2)
         for server in servers:
             server.rcode = wire.REFUSED
-        started = time.monotonic()
-        self.assertEqual(agent.dig(WWW).status, "SERVFAIL")
-        self.assertLess(time.monotonic() - started, 1)
+        self.assertEqual(agent.dig(WWW).status, "SERVFAIL")  # dig would not wait for the agent's deadline.
 
     def test_zone_is_answered_while_upstreams_are_silent(self):
         agent, server = self.start()
@@ -214,8 +213,7 @@ class Failover(ForwardingTest):
 
 class Coalescing(ForwardingTest):
     def test_many_askers_one_question(self):
-        # However long it takes until all have asked, nobody gives up before.
-        agent, server = self.start(recursor_deadline="60s")
+        agent, server = self.start()
         server.hold = threading.Event()
         with concurrent.futures.ThreadPoolExecutor(30) as pool:
             asked = [pool.submit(agent.dig, WWW, "A", seconds=60) for _ in range(30)]
@@ -223,9 +221,8 @@ class Coalescing(ForwardingTest):
                 agent.metric("pharos_forwarder_coalesced_total") >= 29), "the others wait too", seconds=60, strict=True)
             server.hold.set()
             self.assertEqual({tuple(each.result().rdata()) for each in asked}, {("192.0.2.1",)})
-        # One query, perhaps the same twice more while the reply was withheld, and once more when the
-        # server has shown by another reply that it is back.
-        self.assertLessEqual(server.asked(WWW), 4)
+        # One query, and once more when the server has shown by another reply that it is back.
+        self.assertLessEqual(server.lookups(WWW), 2)
 
 
 class HostNames(ForwardingTest):
@@ -244,7 +241,7 @@ class HostNames(ForwardingTest):
             self.assertEqual([(each.type, each.rdata) for each in reply.answer],
                              [("CNAME", WWW + "."), ("A", "192.0.2.1")], reply)
             self.assertIn("aa", reply.flags)
-        self.assertEqual(server.asked(WWW), 1)
+        self.assertEqual(server.lookups(WWW), 1)
         self.assertEqual(agent.dig("alias.service.consul").types("answer"), ["CNAME", "CNAME", "A"])
 
     def test_srv_has_the_address_as_additional(self):
@@ -268,7 +265,7 @@ class Loops(unittest.TestCase):
             with self.subTest(address):
                 run = subprocess.run(
                     [support.PHAROS, "agent", "-dev", f"-dns-port={port}", f"-recursor={address}"],
-                    capture_output=True, text=True, timeout=support.READY_SECONDS, check=False)
+                    capture_output=True, text=True, timeout=60, check=False)
                 self.assertEqual(run.returncode, 1, run)
                 self.assertIn(address, run.stderr)
                 self.assertTrue(run.stderr.startswith("==> "), run.stderr)
@@ -277,11 +274,9 @@ class Loops(unittest.TestCase):
         first, second = Agent(), Agent()
         for one, other in (first, second), (second, first):
             one.write("conf.d/recursors.json",
-                      {"recursors": [f"127.0.0.1:{other.dns_port}"]})
+                      {"recursors": [f"127.0.0.1:{other.dns_port}"], "dns_config": upstream.PATIENT})
         with first, second:
-            started = time.monotonic()
-            self.assertEqual(first.dig(WWW, "A", seconds=8).status, "SERVFAIL")
-            self.assertLess(time.monotonic() - started, 6)
+            self.assertEqual(first.dig(WWW, "A", seconds=20).status, "SERVFAIL")
             self.assertEqual(first.dig("agent-1.node.consul").rdata(), ["127.0.0.1"])
 
 

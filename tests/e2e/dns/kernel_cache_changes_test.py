@@ -1,5 +1,5 @@
 """A differential test: across random changes of the catalog, the ACLs and the configuration, the kernel cache of a
-server and of a client agent never gives another answer than their sockets. Prints its seed, which PHAROS_TEST_SEED sets."""
+server and of a client agent never gives another answer than their sockets."""
 import contextlib
 import itertools
 import os
@@ -10,11 +10,12 @@ import threading
 from tests import support
 from tests.support import namespace, over_kernel_cache, secured, until, upstream, wire
 from tests.support.kernel_cache import KernelCacheTest
+from tests.support.seeds import seed
 
 STEPS = int(os.environ.get("PHAROS_TEST_STEPS", "200"))
 SERVICES, NODES, WWW = ["a", "b", "c"], ["n1", "n2", "n3"], "www.example.com"
 # Threads take a change of ACLs one after the other, so with several, the sockets would differ among themselves.
-DNS_CONFIG = {"kernel_cache": ["lo"], "threads": 1}
+DNS_CONFIG = {"kernel_cache": ["lo"], "threads": 1, **upstream.PATIENT}
 DNS_TOKEN = "5ec5ec5e-0000-4000-8000-0000000000bb"
 QUERIES = [wire.query(f"{prefix}{service}.service.consul", qtype, edns=wire.opt())
            for prefix, service, qtype in itertools.product(["", "x."], SERVICES, ["A", "AAAA", "SRV"])]
@@ -30,9 +31,7 @@ def meaning(reply):
 
 class Changes(KernelCacheTest):
     def setUp(self):
-        seed = int(os.environ.get("PHAROS_TEST_SEED", random.randrange(1 << 32)))
-        print(f"seed {seed}")
-        self.chance = random.Random(seed)
+        self.chance = random.Random(seed())
         self.recursor = self.enterContext(upstream.Upstream())
         self.cluster = self.enterContext(support.Cluster())
         shared = {"dns_config": DNS_CONFIG, "recursors": [self.recursor.address]}
@@ -103,7 +102,7 @@ class Changes(KernelCacheTest):
                     if got != before and (tcp.send(message) or meaning(tcp.receive())) == before:
                         # The kernel may be the first to have the new serial.
                         until(lambda: (tcp.send(message) or meaning(tcp.receive())) == got,
-                              f"{agent.name} gives {got} over TCP too, and not {before}", 2)
+                              f"{agent.name} gives {got} over TCP too, and not {before}")
 
     @contextlib.contextmanager
     def queries_meanwhile(self):
@@ -112,9 +111,13 @@ class Changes(KernelCacheTest):
 
         def ask():
             with socket.socket(type=socket.SOCK_DGRAM) as asker:
+                asker.settimeout(1)
                 while not end.wait(0.002):
                     for agent, message in itertools.product([self.server, self.client], QUERIES):
                         asker.sendto(message, (agent.address, agent.dns_port))
+                    with contextlib.suppress(TimeoutError):  # So that they do not fill the queue of an agent that is slow.
+                        for _ in range(2 * len(QUERIES)):
+                            asker.recv(4096)
         thread = threading.Thread(target=ask)
         thread.start()
         try:

@@ -1,6 +1,7 @@
 """The kernel cache on loopback: what it answers, that its responses are the socket's, and what operators see of it."""
 import collections
 import itertools
+import os
 import re
 import signal
 import socket
@@ -217,14 +218,12 @@ class Operation(KernelCacheTest):
         agent = self.start()
         self.wait_for_hit()
         agent.signal(signal.SIGSTOP)
-        last_sent = frozen = time.monotonic()
+        os.waitpid(agent.process.pid, os.WUNTRACED)
+        time.sleep(1)  # For this long the kernel may go on answering.
         with self.udp() as asker, self.assertRaises(TimeoutError):
-            while time.monotonic() < frozen + 10:
-                sent = time.monotonic()
-                asker.send(QUERY)
-                asker.recv(4096)
-                last_sent = sent
-        self.assertLess(last_sent - frozen, 1)
+            asker.settimeout(1)
+            asker.send(QUERY)
+            asker.recv(4096)
         agent.signal(signal.SIGCONT)
         self.wait_for_hit()
         agent.kill()

@@ -3,7 +3,7 @@ import subprocess
 import unittest
 
 from tests import support
-from tests.support import Agent, http_client, upstream, wire
+from tests.support import Agent, http_client, secured, upstream, wire
 
 KEY = "hmac-sha256:xfr:c2VjcmV0c2VjcmV0c2VjcmV0"
 
@@ -20,6 +20,9 @@ class CaseSensitive(upstream.Upstream):
         self.denial, self.spellings, self.known = denial, [], [wire.name(name) for name in names]
         for name in [*names, "www.example.com"]:
             self.add(name, "A", a(name))
+
+    def spellings_of(self, name):
+        return {each for each in self.spellings if each.lower() == wire.name(name)}
 
     def _reply(self, message, truncate):
         qname = message[12:message.index(b"\0", 12) + 1]
@@ -49,7 +52,7 @@ class Damaging(upstream.Upstream):
 class OddRecursors(unittest.TestCase):
     def start(self, server, definitions=None, **dns_config):
         self.enterContext(server)
-        return self.enterContext(Agent({"recursors": [server.address], "dns_config": dns_config}, definitions))
+        return self.enterContext(Agent({"recursors": [server.address], "dns_config": upstream.PATIENT | dns_config}, definitions))
 
     def lacks(self, agent):
         return http_client.Client(agent.ports["http"]).get("dns/cache").json["Upstreams"][0]["Lacks"]
@@ -70,6 +73,7 @@ class OddRecursors(unittest.TestCase):
         server._reply = lambda message, by_udp: reply(message, by_udp) if by_udp else None
         self.assertIn("tc", agent.dig("lost.example", "A", "+tcp").flags)
         server._reply = reply
+        self.assertEqual(secured.reload(agent, dns_config=upstream.PATIENT)[0], 200)
         self.assertEqual(agent.dig("next.example").rdata(), ["192.0.2.1"])
         self.assertNotIn("no TCP", self.lacks(agent))
 
@@ -113,9 +117,8 @@ class OddRecursors(unittest.TestCase):
                     self.assertEqual(agent.dig(name).rdata(), ["192.0.2.1"])
                 self.assertIn("case-sensitive", self.lacks(agent))
                 self.assertIn("recursor_randomize_case", agent.log())
-                server.spellings.clear()
                 self.assertEqual(agent.dig(names[2]).rdata(), ["192.0.2.1"])
-                self.assertEqual(server.spellings, [wire.name(names[2])])
+                self.assertEqual(server.spellings_of(names[2]), {wire.name(names[2])})
 
     def test_a_key_turns_random_case_off(self):
         name = "database.internal.example"
@@ -123,7 +126,7 @@ class OddRecursors(unittest.TestCase):
         agent = self.start(server, recursor_randomize_case=False)
         self.assertEqual(agent.dig(name.upper()).status, "NXDOMAIN")
         self.assertEqual(agent.dig(name).rdata(), ["192.0.2.1"], "another spelling's denial is not cached")
-        self.assertEqual(set(server.spellings), {wire.name(name.upper()), wire.name(name)})
+        self.assertEqual(server.spellings_of(name), {wire.name(name.upper()), wire.name(name)})
 
     def test_replies_that_involve_a_recursor_are_signed(self):
         server = upstream.Upstream()
@@ -133,7 +136,7 @@ class OddRecursors(unittest.TestCase):
         # Each twice: from the recursor, then from the cache.
         for name in ["www.example.com", "none.example.com", "db.service.consul", "consul.service.consul"] * 2:
             with self.subTest(name):
-                said = subprocess.run(["dig", "-r", "-y", KEY, "-p", str(agent.dns_port), "@127.0.0.1", name],
+                said = subprocess.run(["dig", "-r", "+timeout=20", "-y", KEY, "-p", str(agent.dns_port), "@127.0.0.1", name],
                                       stdout=subprocess.PIPE, stderr=subprocess.STDOUT, text=True, check=True).stdout
                 self.assertIn("TSIG PSEUDOSECTION", said)
                 self.assertNotIn("verify", said)

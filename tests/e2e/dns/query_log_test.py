@@ -59,7 +59,7 @@ class QueryLog(unittest.TestCase):
         server = self.enterContext(upstream.Upstream())
         server.add("www.example.com", "A",
                    wire.record("www.example.com", "A", 60, bytes([192, 0, 2, 7])))
-        agent = self.start(dns_config={"threads": 1, "forwards_per_client_max": 1},
+        agent = self.start(dns_config={"threads": 1, "forwards_per_client_max": 1, **upstream.PATIENT},
                            recursors=[server.address])
         agent.dig("www.example.com")
         agent.dig("www.example.com")
@@ -137,7 +137,7 @@ class QueryLog(unittest.TestCase):
         agent = self.start()
         agent.dig("web.service.consul")
         self.lines(1)
-        self.assertGreater(agent.metric("pharos_query_log_lines_total"), 0)
+        until(lambda: agent.metric("pharos_query_log_lines_total") > 0, "the line is counted", strict=True)
         self.assertEqual(agent.metric("pharos_query_log_dropped_total"), 0)
 
 

@@ -1,7 +1,6 @@
 """The rate limit of replies: what it lets through, cuts and drops, and whom it leaves alone."""
 import re
 import signal
-import socket
 import struct
 import unittest
 
@@ -17,19 +16,16 @@ def limits(**limit):
 
 
 def flood(port, message, count):
-    """Asks `count` times at once, and once more over TCP, which is answered when all others have
-    been dealt with; returns the replies by UDP."""
+    """Asks `count` times at once, and once about another name, which is answered when all others have
+    been dealt with; returns their replies."""
     replies = []
     with wire.udp(port) as asker:
         for _ in range(count):
             asker.send(message)
-        support.dig(port, "consul", "SOA", "+tcp")
-        asker.settimeout(0.05)
-        while True:
-            try:
-                replies.append(asker.recv(65535))
-            except socket.timeout:
-                return replies
+        asker.send(wire.query("consul", "SOA", ident=0xBEEF))
+        while wire.Head(reply := asker.recv(65535)).ident != 0xBEEF:
+            replies.append(reply)
+    return replies
 
 
 class RateLimit(unittest.TestCase):

@@ -5,7 +5,7 @@ import subprocess
 import unittest
 
 from tests import support
-from tests.support import Agent, until, upstream, wire
+from tests.support import Agent, secured, until, upstream, wire
 
 WWW, CORP = "www.example.com", "db.corp.example"
 
@@ -31,8 +31,7 @@ class RecursionTest(unittest.TestCase):
     def config(*servers, zones=None, **config):
         return {"recursors": [each.address for each in servers],
                 "forward_zones": zones or {},
-                "dns_config": {"threads": 1, "recursor_timeout": "300ms",
-                               "recursor_deadline": "1s", **config}}
+                "dns_config": {"threads": 1, **upstream.PATIENT, **config}}
 
     def reload(self, agent, config, done):
         agent.write("config.json", {"node_name": "agent-1", "bind_addr": "127.0.0.1",
@@ -52,7 +51,8 @@ class ForwardZones(RecursionTest):
         corp.add(ptr, "PTR", wire.record(ptr, "PTR", 60, wire.name(CORP)))
         self.assertEqual(agent.dig(ptr, "PTR").rdata(), [CORP + "."])
         corp.stop()
-        self.assertEqual(agent.dig("new.corp.example", seconds=5).status, "SERVFAIL")
+        self.assertEqual(secured.reload(agent, dns_config={"threads": 1, "recursor_deadline": "1s"})[0], 200)
+        self.assertEqual(agent.dig("new.corp.example", seconds=20).status, "SERVFAIL")
         self.assertEqual((recursor.asked(CORP), recursor.asked("new.corp.example"),
                           recursor.asked(ptr)), (0, 0, 0))
 
@@ -150,7 +150,7 @@ class Cache(RecursionTest):
     def pharos(self, agent, *arguments):
         return subprocess.run(
             [support.PHAROS, "cache", arguments[0], f"-http-addr=127.0.0.1:{agent.ports['http']}",
-             *arguments[1:]], capture_output=True, text=True, timeout=10, check=False)
+             *arguments[1:]], capture_output=True, text=True, timeout=60, check=False)
 
     def test_figures(self):
         server = self.start_upstream()
@@ -160,8 +160,10 @@ class Cache(RecursionTest):
         stats = self.api(agent)
         self.assertEqual((stats["Entries"], stats["Hits"], stats["Misses"]), (1, 1, 1), stats)
         self.assertTrue(0 < stats["Bytes"] < stats["BytesMax"], stats)
-        self.assertEqual([(each["Address"], each["State"], each["Queries"], each["Replies"])
-                          for each in stats["Upstreams"]], [(server.address, "up", 1, 1)])
+        [recursor] = stats["Upstreams"]
+        self.assertEqual((recursor["Address"], recursor["State"], server.lookups(WWW)), (server.address, "up", 1))
+        # Retransmissions and probes count too.
+        self.assertTrue(1 <= recursor["Replies"] <= recursor["Queries"] <= len(server.received()), recursor)
         shown = self.pharos(agent, "stats")
         self.assertEqual((shown.returncode, shown.stderr), (0, ""))
         self.assertIn(f"{server.address}  up", shown.stdout)
@@ -176,11 +178,10 @@ class Cache(RecursionTest):
         self.assertEqual((flushed.returncode, flushed.stdout), (0, "Flushed 2 cached answers\n"),
                          flushed)
         for name in WWW, CORP:
-            agent.dig(name)
-        self.assertEqual((server.asked(WWW), server.asked(CORP)), (2, 1))
+            server.add(name, "A", a(name, "192.0.2.2"))
+        self.assertEqual([agent.addresses(name) for name in (WWW, CORP)], [["192.0.2.2"], ["192.0.2.1"]])
         self.assertEqual(self.api(agent, "DELETE"), {"Flushed": 2})
-        agent.dig(CORP)
-        self.assertEqual(server.asked(CORP), 2)
+        self.assertEqual(agent.addresses(CORP), ["192.0.2.2"])
 
     def test_flush_says_what_is_wrong_with_a_name(self):
         agent = self.start_agent()
@@ -219,7 +220,7 @@ class Circles(RecursionTest):
             extra = [each.address for each in more] if one is agents[0] else []
             one.write("conf.d/recursors.json", {
                 "recursors": [f"127.0.0.1:{other.dns_port}", *extra],
-                "dns_config": {"threads": 1}})
+                "dns_config": {"threads": 1, **upstream.PATIENT}})
         for agent in agents:
             self.enterContext(agent)
         return agents
@@ -228,7 +229,7 @@ class Circles(RecursionTest):
         for count in 2, 3:
             with self.subTest(agents=count):
                 agents = self.start_circle(count)
-                self.assertEqual(agents[0].dig(WWW, seconds=6).status, "SERVFAIL")
+                self.assertEqual(agents[0].dig(WWW, seconds=20).status, "SERVFAIL")
                 until(lambda: any("looping" in self.looping(each) for each in agents),
                            "the circle is found out", strict=True)
                 looping = next(each for each in agents if "looping" in self.looping(each))
@@ -238,7 +239,7 @@ class Circles(RecursionTest):
     def test_another_recursor_answers_in_spite_of_it(self):
         server = self.start_upstream()
         agents = self.start_circle(2, server)
-        self.assertEqual(agents[0].dig(WWW, seconds=6).rdata(), ["192.0.2.1"])
+        self.assertEqual(agents[0].dig(WWW, seconds=20).rdata(), ["192.0.2.1"])
         self.assertEqual(agents[0].dig("agent-1.node.consul").status, "NOERROR")
 
 

@@ -41,7 +41,7 @@ class HostResolver(unittest.TestCase):
     @classmethod
     def setUpClass(cls):
         cls.folder = pathlib.Path(cls.enterClassContext(tempfile.TemporaryDirectory()))
-        (cls.folder / "resolv.conf").write_text("nameserver 127.0.0.1\noptions timeout:2\n")
+        (cls.folder / "resolv.conf").write_text("nameserver 127.0.0.1\noptions timeout:20\n")
         (cls.folder / "nsswitch.conf").write_text("hosts: files dns\n")
         (cls.folder / "agent.hcl").write_text(CONFIG)
         (cls.folder / "www").mkdir()
@@ -80,7 +80,7 @@ class HostResolver(unittest.TestCase):
     @classmethod
     def run_inside(cls, *command):
         return subprocess.run(cls.inside(*command), capture_output=True, text=True, check=False,
-                              timeout=20)
+                              timeout=60)
 
     def test_curl_finds_a_service(self):
         for name in "web.service.consul", "blue.web.service.consul", "WEB.service.dc1.consul":

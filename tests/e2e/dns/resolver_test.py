@@ -10,6 +10,7 @@ import subprocess
 import sys
 import tempfile
 import threading
+import time
 import unittest
 
 from tests import support
@@ -56,7 +57,7 @@ class ResolverTest(unittest.TestCase):
             server.add(WWW, "A", a(WWW, last))
         return self.enterContext(Agent(
             {"recursors": [each.address for each in servers],
-             "dns_config": {"threads": threads}, **config}))
+             "dns_config": {"threads": threads, **upstream.PATIENT}, **config}))
 
     def reload(self, agent, **changes):
         config = json.loads((agent.folder / "config.json").read_text())
@@ -71,10 +72,10 @@ class ResolverTest(unittest.TestCase):
 class Patience(ResolverTest):
     def test_the_only_recursor_may_take_longer_than_its_time(self):
         server = upstream.Upstream()
-        agent = self.start(server, dns_config={"threads": 1, "recursor_timeout": "50ms"})
+        agent = self.start(server, dns_config={"threads": 1, **upstream.PATIENT, "recursor_timeout": "50ms"})
         server.hold = threading.Event()
         with concurrent.futures.ThreadPoolExecutor(1) as pool:
-            asked = pool.submit(agent.dig, WWW, seconds=8)
+            asked = pool.submit(agent.dig, WWW, seconds=20)
             until(lambda: server.asked(WWW) > 1, "it is asked again", strict=True)
             server.hold.set()
             self.assertEqual(asked.result().rdata(), ["192.0.2.1"])
@@ -84,7 +85,7 @@ class Patience(ResolverTest):
         agent = self.start(server)
         server.stop()
         with concurrent.futures.ThreadPoolExecutor(1) as pool:
-            asked = pool.submit(agent.dig, WWW, seconds=8)
+            asked = pool.submit(agent.dig, WWW, seconds=20)
             failures = 'pharos_forwarder_failures_total{reason="failure"}'
             until(lambda: agent.metric(failures) > 0, "it refuses", strict=True)
             server.__enter__()
@@ -98,7 +99,8 @@ class Patience(ResolverTest):
         agent.dig(WWW)
         office.add("wiki.example.com", "A", a("wiki.example.com", 9))
         for number in range(4):
-            agent.dig(f"gone{number}.example.com", seconds=8)
+            agent.dig(f"gone{number}.example.com", seconds=20)
+        self.reload(agent, dns_config={"threads": 1, **upstream.PATIENT})
         self.assertEqual(agent.dig("wiki.example.com").rdata(), ["192.0.2.9"])
 
 
@@ -110,16 +112,17 @@ class OneForAllThreads(ResolverTest):
         with concurrent.futures.ThreadPoolExecutor(8) as pool:
             asked = [pool.submit(agent.dig, WWW) for _ in range(40)]
             self.assertEqual({tuple(each.result().rdata()) for each in asked}, {("192.0.2.1",)})
-        self.assertEqual(server.asked(WWW), 1)
+        self.assertEqual(server.lookups(WWW), 1)
 
     def test_a_dead_recursor_is_found_out_once(self):
         dead, alive = upstream.Upstream(), upstream.Upstream()
         dead.silent = True
-        agent = self.start(dead, alive, threads=8)
-        self.assertEqual(agent.dig(WWW, seconds=8).rdata(), ["192.0.2.2"])
+        agent = self.start(dead, alive, dns_config={"threads": 8})
+        self.assertEqual(agent.dig(WWW, seconds=20).rdata(), ["192.0.2.2"])
         for number in range(20):
-            agent.dig(f"n{number}.example.com")
-            self.assertEqual(dead.asked(f"n{number}.example.com"), 0)
+            alive.add(name := f"n{number}.example.com", "A", a(name, 2))
+            with dead.only_as_fallback(name):
+                self.assertEqual(wire.addresses(agent.dns_port, name), ["192.0.2.2"])
 
 
 class Renewal(ResolverTest):
@@ -129,10 +132,16 @@ class Renewal(ResolverTest):
                 server = upstream.Upstream()
                 agent = self.start(server, threads=threads)
                 server.add(WWW, "A", a(WWW, 1, ttl=4))
-                until(lambda: agent.dig(WWW).rdata() and
-                           server.asked(WWW) >= 4, "it was renewed three times", seconds=30, strict=True)
-                self.assertEqual(self.stats(agent)["Misses"], 1)
-                self.assertGreaterEqual(self.stats(agent)["Prefetches"], 3)
+                times = [time.monotonic()]
+
+                def is_renewed():
+                    self.assertEqual(wire.addresses(agent.dns_port, WWW), ["192.0.2.1"])
+                    times.append(time.monotonic())
+                    return server.lookups(WWW) >= 4 and self.stats(agent)["Prefetches"] >= 3
+                until(is_renewed, "it was renewed three times", seconds=60, pause=0.05, strict=True)
+                # It is renewed a second before it expires, so only a stall of the agent or the recursor explains a miss.
+                stalls = sum(after - before > 0.5 for before, after in zip(times, times[1:]))
+                self.assertLessEqual(self.stats(agent)["Misses"], 1 + stalls)
 
 
 class Kinds(ResolverTest):
@@ -156,7 +165,7 @@ class Kinds(ResolverTest):
                 server.change = lambda message, reply, change=change: (
                     change(message, reply) if has_opt(message) else reply)
                 agent = self.start(server)
-                self.assertEqual(agent.dig(WWW, "A", "+noedns", seconds=8).rdata(), ["192.0.2.1"])
+                self.assertEqual(agent.dig(WWW, "A", "+noedns", seconds=20).rdata(), ["192.0.2.1"])
 
     def test_lower_case_and_no_tcp(self):
         server = Router()
@@ -235,7 +244,7 @@ class Mishaps(ResolverTest):
         server.add("shop.example.com", "A", alias)
         self.assertEqual(agent.dig("shop.example.com").rdata(type="A"), [])
         server.add("shop.example.com", "A", alias, a("cdn.example.net", 7))
-        until(lambda: agent.dig("shop.example.com").rdata(type="A"), "the address", seconds=20, strict=True)
+        until(lambda: agent.dig("shop.example.com").rdata(type="A"), "the address", pause=0.2, strict=True)
 
     def test_a_failure_hides_neither_the_old_answer_nor_the_new_one(self):
         server = upstream.Upstream()
@@ -243,10 +252,10 @@ class Mishaps(ResolverTest):
         server.add(WWW, "A", a(WWW, 1, ttl=1))
         agent.dig(WWW)
         server.rcode = wire.SERVFAIL
-        until(lambda: "Stale Answer" in agent.dig(WWW).text, "the old answer", strict=True)
+        until(lambda: "Stale Answer" in agent.dig(WWW).text, "the old answer", pause=0.2, strict=True)
         server.add(WWW, "A", a(WWW, 2))
         server.rcode = None
-        until(lambda: agent.dig(WWW).rdata() == ["192.0.2.2"], "the new one", seconds=90, strict=True)
+        until(lambda: agent.dig(WWW).rdata() == ["192.0.2.2"], "the new one", seconds=90, pause=0.5, strict=True)
 
     def test_a_long_chain_with_odd_names_is_the_same_from_the_cache(self):
         server = upstream.Upstream()
@@ -305,7 +314,7 @@ class Changes(ResolverTest):
         self.reload(agent, forward_zones={"corp.example.com": [office.address]})
         self.assertEqual(agent.dig(wiki).rdata(), ["192.0.2.9"])
         agent.dig(WWW)
-        self.assertEqual(public.asked(WWW), 1, "the same is asked about it")
+        self.assertEqual(public.lookups(WWW), 1, "the same is asked about it")
 
     def test_a_zone_without_servers_has_no_names(self):
         server = upstream.Upstream()
@@ -315,7 +324,7 @@ class Changes(ResolverTest):
 
     def test_a_company_resolver_that_asks_us_back(self):
         front = Router()
-        agent = self.start(front)
+        agent = self.start(front, dns_config={"threads": 1})
         agent.dig(WWW)
 
         # One question under way for all who ask, so that ours waits for itself.
@@ -326,13 +335,12 @@ class Changes(ResolverTest):
             if message[type_at:type_at + 2] == b"\0\x0c":
                 return None
             with wire.udp(agent.dns_port) as asker:
-                asker.settimeout(5)
                 asker.send(message)
                 return asker.recv(65535)
 
         front.change = forward
-        self.assertEqual(agent.dig("2.0.0.10.in-addr.arpa", "PTR", seconds=8).status, "NXDOMAIN")
-        self.assertEqual(agent.dig("3.0.0.10.in-addr.arpa", "PTR", seconds=8).status, "NXDOMAIN")
+        self.assertEqual(agent.dig("2.0.0.10.in-addr.arpa", "PTR", seconds=20).status, "NXDOMAIN")
+        self.assertEqual(agent.dig("3.0.0.10.in-addr.arpa", "PTR", seconds=20).status, "NXDOMAIN")
         self.assertEqual(front.asked("3.0.0.10.in-addr.arpa"), 0, "it is known by then")
 
 

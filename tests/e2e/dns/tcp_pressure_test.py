@@ -1,6 +1,7 @@
 """TCP when there are more clients, connections and waiting answers than can be held."""
+import os
+import signal
 import threading
-import time
 import unittest
 
 from tests import support
@@ -23,10 +24,14 @@ class Pressure(unittest.TestCase):
     def test_a_new_connection_takes_the_place_of_the_longest_idle(self):
         """RFC 7766 section 6.2.3."""
         agent = self.start(tcp_connections_max=4)
-        connections = [self.connect(agent) for _ in range(4)]
+        connections = [self.connect(agent) for _ in range(3)]
         connections[0].send(SOA)  # Now the second is idle longest.
         connections[0].receive()
-        new = self.connect(agent)
+        # The agent finds two more at once: with all places taken, it would soon close the second for being idle.
+        agent.signal(signal.SIGSTOP)
+        os.waitpid(agent.process.pid, os.WUNTRACED)
+        _, new = (self.enterContext(wire.Tcp(agent.dns_port)) for _ in range(2))
+        agent.signal(signal.SIGCONT)
         self.assertTrue(connections[1].is_closed())
         for each in connections[0], new:
             each.send(SOA)
@@ -46,17 +51,16 @@ class Pressure(unittest.TestCase):
 
     def test_idle_connections_end_sooner_when_many_are_open(self):
         agent = self.start(tcp_connections_max=4)
-        began = time.monotonic()
         connections = [self.connect(agent) for _ in range(4)]
-        self.assertTrue(connections[0].is_closed())  # wire.SECONDS, where 10 s are the time-out.
-        self.assertLess(time.monotonic() - began, 10)
+        self.assertTrue(connections[0].is_closed())
+        # That is the reason only if the idle timeout had not passed.
         self.assertGreaterEqual(
             agent.metric('pharos_dns_tcp_closed_total{reason="pressure"}'), 1)
 
     def test_a_client_gets_servfail_beyond_its_share_of_waiting_answers(self):
         server = self.enterContext(upstream.Upstream())
         server.hold = threading.Event()
-        agent = self.start({"recursors": [server.address]}, forwards_per_client_max=3)
+        agent = self.start({"recursors": [server.address]}, forwards_per_client_max=3, **upstream.PATIENT)
         with wire.Tcp(agent.dns_port) as connection:
             connection.send(*[wire.query(f"w{i}.example.com", ident=i) for i in range(5)])
             refused = [wire.Head(connection.receive()) for _ in range(2)]

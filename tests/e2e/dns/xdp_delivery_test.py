@@ -3,6 +3,7 @@ import socket
 
 from tests import support
 from tests.support import namespace, until, veth, wire
+from tests.support.polling import within_polls
 from tests.support.xdp_agents import QUERY, SECONDS, XdpTest
 
 FAR = {version: veth.client_address(200, version) for version in (4, 6)}
@@ -68,7 +69,7 @@ class Sizes(DeliveryTest):
         self.wait_until_taken(server=server)
         self.assertFalse(self.leaves_through_the_socket(BIG, server=server))
         veth.sh(f"sysctl -q net.ipv6.conf.{self.link}.mtu=1280")
-        until(lambda: self.leaves_through_the_socket(BIG, server=server), "the MTU applies", 3)
+        within_polls(lambda: self.leaves_through_the_socket(BIG, server=server), "the MTU applies", 3)
 
     def test_responses_that_routers_may_fragment_leave_through_the_socket(self):
         self.start()

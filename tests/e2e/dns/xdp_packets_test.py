@@ -5,6 +5,7 @@ import struct
 
 from tests import support
 from tests.support import namespace, until, upstream, veth, wire
+from tests.support.polling import within_polls
 from tests.support.xdp_agents import QUERY, SECONDS, WEB, XdpTest
 
 IP_AT, UDP_AT = 14, 34
@@ -149,7 +150,7 @@ class Packets(XdpTest):
                         pass
                 return self.count() > before and response.startswith(veth.ethernet(mac, veth.server_mac(self.number), veth.IPV4))
             # Sooner than the regular refresh.
-            until(goes_there, f"a response to {mac}", 3)
+            within_polls(goes_there, f"a response to {mac}", 3)
 
         veth.sh(f"ip route add default via {veth.client_address(number)} table 7\nip rule add from {self.server} to {REMOTE} lookup 7")
         until(lambda: not self.is_taken(source=REMOTE) and self.count("passed_route"), "the rule applies", SECONDS)

@@ -5,7 +5,7 @@ import subprocess
 import unittest
 
 from tests import support
-from tests.support import Cluster, namespace, secondaries, secured, until
+from tests.support import Cluster, dns_client, namespace, secondaries, secured, until
 from tests.support.secured import MANAGER, must
 
 namespace.enter()
@@ -75,17 +75,17 @@ class TwoDatacenters(unittest.TestCase):
                                              *(f"_{name}._tcp.query" for name in with_queries)))]
 
     def differences(self, agent, secondary, questions):
-        def resolve(name, rtype):
-            reply = secondary.dig(name, rtype)
+        def outcome(reply, rtype):
             aliases = [record.rdata for record in reply.answer if record.type == "CNAME"]
             if aliases and not reply.rdata(type=rtype):  # Servers do not follow one into another zone.
-                return resolve(aliases[-1], rtype)
+                return outcome(secondary.dig(aliases[-1], rtype), rtype)
             return reply.status, reply.rdata(type=rtype)
 
+        questions = [(f"{name}.consul", rtype) for name, rtype in questions]
         different = {}
-        for name, rtype in questions:
-            ours = agent.dig(f"{name}.consul", rtype)
-            pair = (ours.status, ours.rdata(type=rtype)), resolve(f"{name}.consul", rtype)
+        for (name, rtype), ours, theirs in zip(questions, dns_client.dig_all(agent.dns_port, questions, server=agent.address),
+                                               dns_client.dig_all(secondary.port, questions)):
+            pair = (ours.status, ours.rdata(type=rtype)), outcome(theirs, rtype)
             if pair[0] != pair[1]:
                 different[name, rtype] = pair
         return different
@@ -101,7 +101,7 @@ class TwoDatacenters(unittest.TestCase):
         for secondary in servers:
             with self.subTest(secondary=secondary.program):
                 until(lambda each=secondary: each.dig("main.query.consul").answer and
-                     each.dig("db.service.dc2.consul").answer, "both zones", 40)
+                     each.dig("db.service.dc2.consul").answer, "both zones", 40, pause=0.2)
                 self.assertEqual(self.differences(client, secondary, self.questions()), {})
                 referral = secondary.dig("strict.query.consul")
                 self.assertEqual((referral.status, referral.rdata("authority")), ("NOERROR", ["ns.consul."]))
@@ -111,7 +111,7 @@ class TwoDatacenters(unittest.TestCase):
                 until(lambda each=secondary, name=name: each.dig(f"{name}.query.consul").rdata() == ["10.1.0.2"],
                      f"{name} is local again at {secondary.program}")
         for agent in client, second:
-            until(lambda each=agent: not findings(each), f"doctor has no finding at {agent.name}")
+            until(lambda each=agent: not findings(each), f"doctor has no finding at {agent.name}", pause=0.5)
 
     def test_a_resolver_follows_the_referrals(self):
         (port,) = support.free_ports(1)
@@ -120,7 +120,7 @@ class TwoDatacenters(unittest.TestCase):
         bind = secondaries.Bind(8600, port, primary_address=FIRST)
         bind.recursion = "yes"
         self.enterContext(bind)
-        until(lambda: bind.dig("strict.query.consul").rdata() == ["10.2.0.1"], "BIND follows the referral", 40)
+        until(lambda: bind.dig("strict.query.consul").rdata() == ["10.2.0.1"], "BIND follows the referral", 40, pause=0.2)
         self.assertEqual(self.differences(first, bind, self.questions(("site", "main", "strict"))), {})
 
     def test_both_push_to_one_zone(self):
@@ -131,7 +131,7 @@ class TwoDatacenters(unittest.TestCase):
 
         def expect(addresses):
             until(lambda: all(primary.dig(f"{name}.example.com").rdata(type="A") == wanted
-                             for name, wanted in addresses.items()), str(addresses), 40)
+                             for name, wanted in addresses.items()), str(addresses), 40, pause=0.2)
 
         expect({"web.service": ["10.1.0.1"], "db.service.dc2": ["10.2.0.1"], "db.service": [], "main.query": ["10.2.0.1"],
                 "consul.service": [FIRST], "consul.service.dc2": [SECOND]})
@@ -184,7 +184,7 @@ class OneDatacenter(unittest.TestCase):
                     f'keys = ["{secondaries.KEY_TEXT}", "other:c2VjcmV0"] }} }}')
 
         def expect(name, words):
-            until(lambda: words in findings(server)[name] and words in server.log(), f"{name}: {words}", 40)
+            until(lambda: words in findings(server)[name] and words in server.log(), f"{name}: {words}", 40, pause=0.5)
 
         def reload(hcl):
             (server.etc / "zone.hcl").write_text(hcl)
@@ -192,12 +192,12 @@ class OneDatacenter(unittest.TestCase):
 
         server = self.start(configure(LOCAL, " other"), acl=secured.deny(initial_management=MANAGER))
         bind = self.enterContext(secondaries.Bind(8600, self.port, True))
-        until(lambda: "cannot read all nodes and services" in findings(server)["zone-missing"], "why there is no zone")
+        until(lambda: "cannot read all nodes and services" in findings(server)["zone-missing"], "why there is no zone", pause=0.5)
         must(server, "PUT", "agent/token/dns", {"Token": MANAGER})
         expect("zone-notify", "rejects NOTIFY: BADKEY")
         self.assertRegex(must(server, "GET", "agent/metrics?format=prometheus"), r'notify_total{message="refused"} [1-9]')
         reload(configure(LOCAL, " xfr"))
-        until(lambda: bind.serial() and not findings(server), "all is well", 40)
+        until(lambda: bind.serial() and not findings(server), "all is well", 40, pause=0.5)
         reload(configure("192.0.2.1"))
         register(server, "web", "10.0.0.1")
         expect("zone-lag", "this address may not transfer the zone")

@@ -10,10 +10,9 @@ from tests.support.secondaries import KEY_TEXT
 
 namespace.enter()
 
-# From a registration until a secondary answers for it.
-SOON_SECONDS = 10  # Far below the time after which a secondary asks unbidden.
-# The first transfer comes after the start of a program, which a busy machine takes its time for.
-START_SECONDS = 30
+SECONDS = 60
+# No secondary asks unbidden while a test runs, so only NOTIFY can bring it a change.
+SOA = {"refresh": 3600}
 
 
 def register(server, service, node, address):
@@ -26,7 +25,7 @@ def one_server(secondary_ports, transfer):
     """A server with its data on disk, and the secondaries' ports among those it tells."""
     notify = [f"127.0.0.1:{port}" for port in secondary_ports]
     return Cluster.of_servers(1, config={"dns_config": {"zone_transfer": {
-        "allow": ["127.0.0.0/8"], "notify": notify, **transfer}}})
+        "allow": ["127.0.0.0/8"], "notify": notify, "soa": SOA, **transfer}}})
 
 
 class Secondaries(unittest.TestCase):
@@ -43,21 +42,21 @@ class Secondaries(unittest.TestCase):
         self.all = [self.enterContext(kind(self.server.ports["dns"], port, self.key))
                     for kind, port in zip(secondaries.ALL, ports)]
 
-    def wait_for(self, name, address, seconds, who=None):
+    def wait_for(self, name, address, who=None):
         for secondary in who or self.all:
             with self.subTest(secondary=secondary.program):
                 try:
-                    until(lambda each=secondary: address in each.dig(name).rdata(), name, seconds)
+                    until(lambda each=secondary: address in each.dig(name).rdata(), name, SECONDS, pause=0.1)
                 except AssertionError:
                     print(secondary.log())
                     raise
 
-    def check_equal(self, seconds=SOON_SECONDS + 10):
+    def check_equal(self):
         """That every secondary has just what the server has."""
         options = ["-y", KEY_TEXT] if self.key else []
         for secondary in self.all:
             with self.subTest(secondary=secondary.program):
-                until(lambda each=secondary: each.serial() == self.serial(), "the serial", seconds)
+                until(lambda each=secondary: each.serial() == self.serial(), "the serial", SECONDS, pause=0.1)
                 ours, theirs = (secondaries.transfer(self.server.ports["dns"], options=options)[0],
                                 secondary.records()[0])
                 self.assertEqual(ours - theirs, theirs - ours)
@@ -68,9 +67,9 @@ class Secondaries(unittest.TestCase):
 
 class WithoutKey(Secondaries):
     def test_follow_and_go_on_alone(self):
-        self.wait_for("first.service.consul", "10.0.0.1", START_SECONDS)
+        self.wait_for("first.service.consul", "10.0.0.1")
         register(self.server, "web", "n1", "10.0.0.11")
-        self.wait_for("web.service.consul", "10.0.0.11", SOON_SECONDS)
+        self.wait_for("web.service.consul", "10.0.0.11")
         srv = "1 1 80 n1.node.dc1.consul."
         for secondary in self.all:
             self.assertEqual(secondary.dig("_web._tcp.service.consul", "SRV").rdata(type="SRV"), [srv])
@@ -84,9 +83,9 @@ class WithoutKey(Secondaries):
             register(self.server, "web", f"m{i}", f"10.0.1.{i}")
         self.server.ask("PUT", "/v1/catalog/deregister", {"Node": "n1"})
         register(self.server, "api", "n2", "10.0.0.12")
-        self.wait_for("api.service.consul", "10.0.0.12", SOON_SECONDS, self.all[1:])
+        self.wait_for("api.service.consul", "10.0.0.12", self.all[1:])
         away.signal(signal.SIGCONT)
-        self.wait_for("api.service.consul", "10.0.0.12", 15)
+        self.wait_for("api.service.consul", "10.0.0.12")
         self.check_equal()
 
         before = self.serial()
@@ -96,7 +95,7 @@ class WithoutKey(Secondaries):
         self.server.start()
         self.cluster.wait_ready()
         register(self.server, "late", "n3", "10.0.0.13")
-        self.wait_for("late.service.consul", "10.0.0.13", 15)
+        self.wait_for("late.service.consul", "10.0.0.13")
         self.assertGreater(self.serial(), before)
         self.check_equal()
 
@@ -109,7 +108,7 @@ class WithoutKey(Secondaries):
         def reload():
             self.assertEqual(self.server.ask("PUT", "/v1/agent/reload").status, 200)
 
-        self.wait_for("first.service.consul", "10.0.0.1", START_SECONDS)
+        self.wait_for("first.service.consul", "10.0.0.1")
         path = self.server.folder / "config.json"
         for ttl, take_on in (2, reload), (3, restart):
             self.check_equal()
@@ -118,7 +117,7 @@ class WithoutKey(Secondaries):
             path.write_text(json.dumps(config))
             take_on()
             until(lambda: ("first.service.consul.", str(ttl), "A", "10.0.0.1") in
-                  secondaries.transfer(self.server.ports["dns"])[0], "the zone has the new TTL", SOON_SECONDS)
+                  secondaries.transfer(self.server.ports["dns"])[0], "the zone has the new TTL", SECONDS)
         self.check_equal()
 
     def test_names_and_addresses_as_people_have_them_hold_no_zone_up(self):
@@ -132,11 +131,11 @@ class WithoutKey(Secondaries):
                     "Service": {"Service": service, "Port": 80, "Address": address, "Tags": [tag]}}
             self.assertEqual(self.server.ask("PUT", "/v1/catalog/register", body).status, 200)
         register(self.server, "web", "n1", "10.0.0.11")
-        self.wait_for("web.service.consul", "10.0.0.11", START_SECONDS)
+        self.wait_for("web.service.consul", "10.0.0.11")
         self.check_equal()
         self.assertEqual(self.server.ask("PUT", "/v1/catalog/deregister", {"Node": "o"}).status, 200)
         register(self.server, "web", "n2", "10.0.0.12")
-        self.wait_for("web.service.consul", "10.0.0.12", START_SECONDS)
+        self.wait_for("web.service.consul", "10.0.0.12")
         self.check_equal()
 
 
@@ -145,9 +144,9 @@ class WithKey(Secondaries):
     transfer = {"keys": [KEY_TEXT]}
 
     def test_only_who_signs_has_the_zone(self):
-        self.wait_for("first.service.consul", "10.0.0.1", START_SECONDS)
+        self.wait_for("first.service.consul", "10.0.0.1")
         register(self.server, "web", "n1", "10.0.0.11")
-        self.wait_for("web.service.consul", "10.0.0.11", SOON_SECONDS)
+        self.wait_for("web.service.consul", "10.0.0.11")
         self.check_equal()
         with self.assertRaises(AssertionError):
             secondaries.transfer(self.server.ports["dns"])
@@ -169,7 +168,7 @@ class QueryTokens(unittest.TestCase):
             records, number = secondaries.transfer(self.server.ports["dns"])
             listed = {rdata for owner, _, rtype, rdata in records if (owner, rtype) == (f"{name}.query.consul.", "A")}
             return listed == addresses and number
-        return until(serial, f"the zone has {addresses} for {name}", SOON_SECONDS)
+        return until(serial, f"the zone has {addresses} for {name}", SECONDS)
 
     def test_the_zone_follows_the_token_of_a_query(self):
         self.server = self.enterContext(Agent({
@@ -258,9 +257,9 @@ class Updates(unittest.TestCase):
         server = cluster[0]
         self.assertEqual(server.catalog_register("web", 80, "n1"), 200)
 
-        def has(name, *rdata, seconds=15):
+        def has(name, *rdata):
             until(lambda: primary.dig(f"{name}.example.com").rdata() == sorted(rdata),
-                  f"{name} has {rdata}\n{primary.log()}", seconds)
+                  f"{name} has {rdata}\n{primary.log()}", SECONDS, pause=0.2)
 
         has("web.service.svc", "10.0.0.1")
         primary.update("update add web.service.svc.example.com 60 A 192.0.2.99",
@@ -273,20 +272,20 @@ class Updates(unittest.TestCase):
         until(lambda: server.metric("pharos_zone_update_failures_total") > 0,
                      "the server notices", 30)
         primary.signal(signal.SIGCONT)
-        has("db.service.svc", "10.0.0.1", seconds=40)
+        has("db.service.svc", "10.0.0.1")
         has("web.service.svc", "192.0.2.99")
         # Emptied by hand, with the markers and all.
         names = {(owner, rtype) for owner, _, rtype, _ in secondaries.transfer(port, "example.com")[0]
                  if owner.endswith(".svc.example.com.") and "web.service" not in owner}
         self.assertGreater(len(names), 10)
         primary.update(*(f"update delete {owner} {rtype}" for owner, rtype in names))
-        has("db.service.svc", "10.0.0.1", seconds=40)
+        has("db.service.svc", "10.0.0.1")
         # Another start knows what it wrote.
         server.kill()
         server.start()
         cluster.wait_ready()
         self.assertEqual(server.ask("PUT", "/v1/catalog/deregister", {"Node": "n2"}).status, 200)
-        has("db.service.svc", seconds=40)
+        has("db.service.svc")
         has("web.service.svc", "192.0.2.99")
         has("www", "192.0.2.80")
         has("mail", "192.0.2.25")
@@ -306,20 +305,20 @@ class Updates(unittest.TestCase):
             wanted = {(f"{name}.service.example.com.", rtype, address) for name in names}
             until(lambda: wanted <= {(owner, kind, rdata.rstrip(".")) for owner, _, kind, rdata in
                                      secondaries.transfer(port, "example.com")[0]},
-                  f"all have {address}", 30)
+                  f"all have {address}", SECONDS, pause=0.2)
 
 
 class PrimariesAsPeopleHaveThem(unittest.TestCase):
     def setUp(self):
         self.primary = self.enterContext(secondaries.Primary(0, None, True, "example.com"))
-        until(self.primary.serial, "the primary answers", START_SECONDS)
+        until(self.primary.serial, "the primary answers", SECONDS)
 
     def server(self, **update):
         return self.enterContext(Cluster.of_servers(1, config={"dns_config": {"zone_update": {
             "server": f"127.0.0.1:{self.primary.port}", "zone": "example.com", "key": KEY_TEXT, **update}}}))[0]
 
     def wait_for(self, service, rdata):
-        until(lambda: rdata in self.primary.dig(f"{service}.service.example.com").rdata(), service, 40)
+        until(lambda: rdata in self.primary.dig(f"{service}.service.example.com").rdata(), service, SECONDS, pause=0.2)
 
     def restart_primary(self, old, new):
         self.primary.stop()
@@ -343,7 +342,7 @@ class PrimariesAsPeopleHaveThem(unittest.TestCase):
         self.restart_primary("allow-update { key", "allow-update { !key")
         server = self.server()
         register(server, "web", "n", "10.0.0.1")
-        until(lambda: "updates fail with REFUSED" in server.log(), "the log says why", START_SECONDS)
+        until(lambda: "updates fail with REFUSED" in server.log(), "the log says why", SECONDS)
         path = self.primary.folder / "config"
         path.write_text(path.read_text().replace("!key", "key"))
         self.primary.signal(signal.SIGHUP)
@@ -362,7 +361,7 @@ class PrimariesAsPeopleHaveThem(unittest.TestCase):
                               ({"zone": "svc.example.com"}, "must be a zone apex"),
                               ({"zone": "example.org"}, "queries for example.org. fail with REFUSED")):
             server = self.server(**mistake)
-            until(lambda: said in server.log(), said, START_SECONDS)
+            until(lambda: said in server.log(), said, SECONDS)
 
 
 support.main()

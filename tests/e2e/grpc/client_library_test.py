@@ -40,22 +40,22 @@ class ClientLibrary(support.AgentTest):
 
     def test_a_forked_child_has_no_part_in_it(self):
         with Registrant("forks", self.address) as program:
-            self.assertEqual(program.ask("wait 10000"), "0")
+            self.assertEqual(program.ask("wait 60000"), "0")
             self.assertEqual(program.ask("fork"), "4")
             self.assertEqual(program.ask("held"), "1")
             self.assertEqual(self.dig("forks.service.consul").rdata(), ["127.0.0.1"])
 
     def test_signals_are_for_the_program(self):
         with Registrant("signals", self.address) as program:
-            self.assertEqual(program.ask("wait 10000"), "0")
+            self.assertEqual(program.ask("wait 60000"), "0")
             self.assertEqual(program.ask("signal"), "taken")
 
     def test_what_was_refused_does_not_keep_the_rest_away(self):
         agent = Agent()
         with agent, Registrant("good", f"127.0.0.1:{agent.ports['grpc']}") as program:
-            self.assertEqual(program.ask("wait 10000"), "0")
+            self.assertEqual(program.ask("wait 60000"), "0")
             self.assertEqual(program.ask("set " + "n" * 513), "asked")
-            self.assertRegex(program.ask("wait 10000"), "^3 register.instance.id")
+            self.assertRegex(program.ask("wait 60000"), "^3 register.instance.id")
             agent.stop()
             until(lambda: program.ask("held") == "0", "the registration is not held", 60, strict=True)
             self.assertRegex(program.ask("wait 100"), "^4 ", "wait agrees with held")
@@ -77,7 +77,7 @@ class TwoMachines(unittest.TestCase):
 
         with far, near, Registrant("moves", f"127.0.0.1:{ports[0]}",
                                    f"127.0.0.2:{ports[1]}") as program:
-            self.assertEqual(program.ask("wait 10000"), "0")
+            self.assertEqual(program.ask("wait 60000"), "0")
             self.assertEqual(named(near), ["127.0.0.1"])
             near.stop(signal.SIGKILL)
             until(lambda: named(far), "it is in DNS", 60, strict=True)
@@ -85,7 +85,7 @@ class TwoMachines(unittest.TestCase):
             near.__enter__()
             until(lambda: named(near) == ["127.0.0.1"], "it is in DNS", 60, strict=True)
             until(lambda: not named(far), "it is gone from DNS", 60, strict=True)
-            self.assertEqual(program.ask("wait 10000"), "0")
+            self.assertEqual(program.ask("wait 60000"), "0")
 
 
 if __name__ == "__main__":

@@ -36,7 +36,7 @@ class CutNetwork(unittest.TestCase):
     def start_holder(self, *instances):
         """On the other host, which is a network of the process's own until the link is moved there."""
         holder = self.enterContext(grpc_test.Holder(
-            self.agent.ports["grpc"], *instances, host=self.address,
+            self.agent.ports["grpc"], *instances, host=self.address, options=["--keepalive-ms", "1000"],
             prefix=["unshare", "--net", "sh", "-c", 'echo; read linked; exec "$@"', "holder"]))
         holder.process.stdout.readline()  # It is in its network.
         ip(f"link set {self.there} netns {holder.process.pid}")
@@ -49,9 +49,13 @@ class CutNetwork(unittest.TestCase):
         holder.wait_until_held()
         return holder
 
+    def wait_until_in_dns(self, service):
+        """With such short keepalives, a stall ends a stream too, and the holder opens another."""
+        until(lambda: grpc_test.addresses(self.agent, service) == ["127.0.0.9"], "it is in DNS", 60, strict=True)
+
     def test_a_holder_behind_it_is_gone_from_dns(self):
         self.start_holder("cut-off:c1:80")
-        self.assertEqual(grpc_test.addresses(self.agent, "cut-off"), ["127.0.0.9"])
+        self.wait_until_in_dns("cut-off")
         ip(f"link set {self.here} down")
         until(lambda: grpc_test.addresses(self.agent, "cut-off") == [], "it is gone from DNS", 60, strict=True)
 
@@ -61,7 +65,7 @@ class CutNetwork(unittest.TestCase):
         until(lambda: grpc_test.addresses(self.agent, "mended") == [], "it is gone from DNS", 60, strict=True)
         ip(f"link set {self.here} up")
         holder.wait_until_held()
-        self.assertEqual(grpc_test.addresses(self.agent, "mended"), ["127.0.0.9"])
+        self.wait_until_in_dns("mended")
 
 
 if __name__ == "__main__":

@@ -27,22 +27,22 @@ int main(int, char** argv) {
     instance.address = "10.7.0.1";
     instance.health = pharos::Health::kCritical;
     pharos::Registration registration(agents, {instance});
-    if (!registration.Wait(std::chrono::seconds(10)).ok()) return 1;
+    if (!registration.Wait(std::chrono::seconds(30)).ok()) return 1;
     registration.SetHealth("outside", pharos::Health::kPassing);
-    const grpc::Status healthy = registration.Wait(std::chrono::seconds(10));
+    const grpc::Status healthy = registration.Wait(std::chrono::seconds(30));
     if (!healthy.ok()) {
       std::cerr << healthy.error_message();
       return 1;
     }
     pharos::Watcher later(agents, "outside");
-    if (!later.Wait(std::chrono::seconds(10))) return 1;
+    if (!later.Wait(std::chrono::seconds(30))) return 1;
     for (const pharos::Instance& found : later.instances()) {
       std::cout << found.address
                 << (found.health == pharos::Health::kPassing ? " passing" : " not") << "\n";
     }
   }
   pharos::Watcher last(agents, "outside");
-  if (!last.Wait(std::chrono::seconds(10))) return 1;
+  if (!last.Wait(std::chrono::seconds(30))) return 1;
   std::cout << last.instances().size() << " left\n";
 }
 """
@@ -100,7 +100,7 @@ class Example(support.AgentTest):
         self.until_answered_by(shop, "d")
         old.send_signal(signal.SIGTERM)
         self.assertEqual(self.failed(shop), 0)
-        self.assertEqual(old.wait(5), 0)
+        self.assertEqual(old.wait(60), 0)
 
     def test_says_why_it_cannot_register(self):
         bad = subprocess.run([str(PROGRAMS / "orders"), "a\nb", self.address], text=True,

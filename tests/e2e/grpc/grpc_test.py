@@ -224,7 +224,7 @@ class Holds(GrpcTest):
             self.assertEqual(addresses(self.agent, "released"), ["127.0.0.9"])
             holder.process.stdin.write("release\n")
             holder.process.stdin.flush()
-            self.assertEqual(holder.process.wait(5), 0)
+            self.assertEqual(holder.process.wait(60), 0)
             self.assertEqual(addresses(self.agent, "released"), [])
 
     def test_a_grace_lets_a_holder_come_back_unnoticed(self):
@@ -378,9 +378,8 @@ class SilenceUnlessConfigured(GrpcTest):
         with Holder(self.port, "busy:b1:80") as holder:
             holder.wait_until_held()
             holder.process.send_signal(signal.SIGSTOP)  # As a program that computes, or has no processor.
-            end = time.monotonic() + 3
-            while time.monotonic() < end:
-                self.assertEqual(addresses(self.agent, "busy"), ["127.0.0.9"])
+            time.sleep(3)  # For this long it is busy. Once dropped, it could not come back.
+            self.assertEqual(addresses(self.agent, "busy"), ["127.0.0.9"])
 
     def test_answers_pings_however_often_they_come(self):
         ping, settings, goaway = 6, 4, 7

@@ -4,7 +4,6 @@ import os
 import subprocess
 import queue
 import threading
-import time
 
 from tests.support import grpc_client, until
 
@@ -110,16 +109,16 @@ class RealClient(XdsTest):
             caller.wait_for(lambda lines, new=f"b{i}": new in lines)
             self.assertEqual(server.drain(), 0)
         seen = len(caller.lines)
-        lines = caller.wait_for(lambda lines: len(lines) > seen + 200)
+        lines = caller.wait_for(lambda lines: len(lines) > max(seen + 200, 500))
         self.assertEqual([line for line in lines if line.startswith("FAILED")], [])
         self.assertEqual(set(lines[seen + 20:]), {"b0", "b1", "b2"})
-        self.assertGreater(len(lines), 500)
 
     def test_hears_of_a_killed_instance(self):
         killed, stays = self.server("k1", "killed"), self.server("k2", "killed")
         caller = self.caller("killed")
         caller.wait_for(lambda lines: {"k1", "k2"} <= set(lines))
         killed.process.kill()
+        killed.process.wait()
         seen = len(caller.lines)
         lines = caller.wait_for(lambda lines: len(lines) > seen + 200)
         self.assertLessEqual(len([line for line in lines if line.startswith("FAILED")]), 1)
@@ -128,7 +127,7 @@ class RealClient(XdsTest):
 
     def test_waits_for_a_service_that_is_not_there_yet(self):
         caller = self.caller("later")
-        time.sleep(0.5)  # So that it asks before there is anything to be told.
+        until(lambda: 'name="later"' in self.agent.log(), "it has asked", 60)
         self.assertEqual(caller.lines, [])
         self.server("l1", "later")
         caller.wait_for(lambda lines: "l1" in lines)
@@ -194,7 +193,7 @@ class ByHand(XdsTest):
 
         def ask():
             yield from requests
-            more.wait(20)
+            more.wait(60)
         call = self.ads.DeltaAggregatedResources(ask(), timeout=120)
         self.assertEqual(self.endpoints(next(call).resources[0].resource), [("a", 5, 81)])
         self.register("h2", 82)
@@ -220,7 +219,7 @@ class ByHand(XdsTest):
 
         def ask():
             yield ads_pb2.DiscoveryRequest(type_url=ENDPOINTS, resource_names=["hand"])
-            sent.wait(10)
+            sent.wait(60)
             request = ads_pb2.DiscoveryRequest(type_url=ENDPOINTS, resource_names=["hand"],
                                                response_nonce=nonce)
             request.error_detail.message = "not for me"

@@ -105,9 +105,9 @@ class Proxies(unittest.TestCase):
         path.write_text(textwrap.dedent(text).strip() + "\n")
         return str(path)
 
-    def who_answers(self, seconds=3):
+    def who_answers(self):
         try:
-            with urllib.request.urlopen(f"http://127.0.0.1:{self.port}/", timeout=seconds) as reply:
+            with urllib.request.urlopen(f"http://127.0.0.1:{self.port}/", timeout=30) as reply:
                 return reply.read().decode()
         except (urllib.error.URLError, OSError):
             return None
@@ -125,7 +125,7 @@ class Proxies(unittest.TestCase):
         self.client.put("agent/check/pass/service:web-0")
         self.both_answer()
 
-    def check_a_restart_costs_no_request(self, patience=3):
+    def check_a_restart_costs_no_request(self):
         self.both_answer()
         with concurrent.futures.ThreadPoolExecutor(1) as pool:
             back = threading.Event()
@@ -133,7 +133,7 @@ class Proxies(unittest.TestCase):
             def ask_until_back():
                 answers = collections.Counter()
                 while not back.wait(0.05):
-                    answers[self.who_answers(patience)] += 1
+                    answers[self.who_answers()] += 1
                 return answers
 
             asked = pool.submit(ask_until_back)
@@ -154,9 +154,9 @@ class Proxies(unittest.TestCase):
         config = self.write("haproxy.cfg", f"""
 defaults
   mode http
-  timeout connect 1s
-  timeout client 5s
-  timeout server 5s
+  timeout connect 30s
+  timeout client 30s
+  timeout server 30s
 {recipe}
 frontend in
   bind 127.0.0.1:{self.port}
@@ -209,7 +209,7 @@ http {{
 """)
         self.start(agent, "/usr/sbin/nginx", "-c", config, "-p", self.folder)
         self.check_health_is_followed()
-        self.check_a_restart_costs_no_request(patience=12)
+        self.check_a_restart_costs_no_request()
 
 
 @unittest.skipUnless(shutil.which("prometheus"), "Debian's package prometheus is not installed")
@@ -248,7 +248,7 @@ class Prometheus(unittest.TestCase):
     def ask(self, path):
         try:
             with urllib.request.urlopen(f"http://127.0.0.1:{self.port}/api/v1/{path}",
-                                        timeout=5) as reply:
+                                        timeout=30) as reply:
                 return json.load(reply)["data"]
         except OSError:
             return None

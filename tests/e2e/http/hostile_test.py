@@ -143,12 +143,12 @@ class Limits(support.AgentTest):
 
     def test_connections_of_one_client_are_bounded(self):
         port = self.agent.ports["http"]
-        held = [socket.create_connection(("127.0.0.1", port), timeout=5) for _ in range(5)]
+        held = [socket.create_connection(("127.0.0.1", port), timeout=20) for _ in range(5)]
         self.addCleanup(lambda: [connection.close() for connection in held])
         for connection in held:
             connection.sendall(b"GET /v1/status/leader HTTP/1.1\r\nHost: x\r\n\r\n")
             self.assertIn(b"200 OK", connection.recv(4096))
-        with socket.create_connection(("127.0.0.1", port), timeout=5) as extra:
+        with socket.create_connection(("127.0.0.1", port), timeout=20) as extra:
             answer = extra.recv(4096)
         self.assertIn(b" 429 ", answer)
         self.assertIn(b"Your IP is issuing too many concurrent connections", answer)

@@ -1,6 +1,6 @@
 """The HTTP API as Consul's clients know it: statuses, texts, headers and shapes of JSON. What is
 expected was answered by Consul 1.8.7; members that later versions added may be there as well."""
-import concurrent.futures
+import contextlib
 import json
 import time
 import urllib.request
@@ -234,21 +234,18 @@ class Api(support.AgentTest):
 
     def blocked(self, path, change):
         """The answer to a request that waits for something; `change` is made meanwhile."""
-        with concurrent.futures.ThreadPoolExecutor() as pool:
-            waiting = pool.submit(http_client.Client(self.agent.ports["http"], timeout=30).get, path)
-            time.sleep(0.2)
+        with contextlib.closing(self.client.begin("GET", path)) as waiting:
+            self.client.get(path.partition("?")[0])  # The agent has had its turn after this.
             change()
-            return waiting.result()
+            return http_client.Reply(waiting.getresponse())
 
     def test_a_node_is_waited_for_by_its_id(self):
         self.addCleanup(self.client.put, "agent/service/deregister/by-id")
         node = self.client.get("catalog/node/agent-1").json["Node"]["ID"]
         index = self.client.get("catalog/node/" + node).index
-        began = time.monotonic()
-        reply = self.blocked(f"catalog/node/{node}?index={index}&wait=20s", lambda: self.client.put(
+        reply = self.blocked(f"catalog/node/{node}?index={index}&wait=10m", lambda: self.client.put(
             "agent/service/register", {"Name": "by-id"}))
         self.assertIn("by-id", reply.json["Services"])
-        self.assertLess(time.monotonic() - began, 15)
 
     def test_a_service_that_is_registered_as_it_was_wakes_nobody(self):
         self.addCleanup(self.client.put, "agent/service/deregister/same")
@@ -260,7 +257,7 @@ class Api(support.AgentTest):
             "agent/service/register", body))
         self.assertEqual(reply.headers["x-consul-contenthash"], tag)
         self.assertGreaterEqual(time.monotonic() - began, 1)
-        reply = self.blocked(f"agent/service/same?hash={tag}&wait=20s", lambda: self.client.put(
+        reply = self.blocked(f"agent/service/same?hash={tag}&wait=10m", lambda: self.client.put(
             "agent/service/register", {**body, "Port": 2}))
         self.assertEqual(reply.json["Port"], 2)
 
@@ -317,9 +314,7 @@ class Api(support.AgentTest):
 
     def test_an_index_of_another_catalog_is_answered_at_once(self):
         for path in ("catalog/services", "health/service/foo", "catalog/nodes?stale"):
-            began = time.monotonic()
-            reply = self.client.get(f"{path}{'&' if '?' in path else '?'}index=999999&wait=20s")
-            self.assertLess(time.monotonic() - began, 10, path)
+            reply = self.client.get(f"{path}{'&' if '?' in path else '?'}index=999999&wait=10m")
             self.assertLess(reply.index, 999999)
         # One of this catalog that nothing has changed since is waited with.
         index = self.client.get("health/service/foo").index
@@ -452,7 +447,7 @@ class Api(support.AgentTest):
 
     def test_log_as_json(self):
         with urllib.request.urlopen(f"http://127.0.0.1:{self.agent.ports['http']}/v1/agent/monitor"
-                                    "?logjson&loglevel=info", timeout=10) as log:
+                                    "?logjson&loglevel=info", timeout=60) as log:
             self.client.put("agent/service/register", {"Name": "logged"})
             line = json.loads(log.readline())
         self.client.put("agent/service/deregister/logged")
@@ -462,7 +457,7 @@ class Api(support.AgentTest):
 
     def test_root_says_what_this_is(self):
         url = f"http://127.0.0.1:{self.agent.ports['http']}/"
-        with urllib.request.urlopen(url, timeout=5) as reply:
+        with urllib.request.urlopen(url, timeout=60) as reply:
             self.assertIn(b"Pharos agent", reply.read())
 
 

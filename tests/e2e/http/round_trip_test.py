@@ -1,7 +1,6 @@
 """A property of every writable object: what is written is read back, also after a restart and at a client agent."""
 import base64
 import datetime
-import os
 import random
 import unittest
 import uuid
@@ -10,8 +9,9 @@ from tests import support
 from tests.support import Cluster, namespace, secured, until
 from tests.support.issuers import Key
 from tests.support.secured import CLIENT_IP, MANAGER, SERVER_IP, must
+from tests.support.seeds import seed
 
-SEED = int(os.environ.get("PHAROS_FUZZ_SEED", "1"))
+SEED = seed()
 ROUNDS = 12
 
 

@@ -38,8 +38,9 @@ class Sequences(support.AgentTest):
         answers = []
         thread = threading.Thread(target=lambda: answers.append(self.read(path)))
         thread.start()
+        support.until(lambda: answers or self.agent.metric("pharos_http_blocking_queries") > 0, "it waits")
         change()
-        thread.join(10)
+        thread.join(30)
         self.assertTrue(answers, f"{path} was not woken")
         return answers[0]
 
@@ -89,7 +90,7 @@ class Sequences(support.AgentTest):
         self.assertEqual(ours, found)
 
         index = self.read("catalog/services?stale=").index
-        services = self.held(f"catalog/services?stale=&index={index}&wait=30000ms",
+        services = self.held(f"catalog/services?stale=&index={index}&wait=300000ms",
                              lambda: self.put("agent/service/register", {"Name": "new"})).json
         self.assertIn("new", services)
 
@@ -97,7 +98,7 @@ class Sequences(support.AgentTest):
         for path in ("health/service/web?stale=&passing=1", "catalog/services?stale=",
                      "catalog/nodes?stale="):
             index = self.read(path).index
-            again = self.held(f"{path}&index={index}&wait=60000ms", {
+            again = self.held(f"{path}&index={index}&wait=600000ms", {
                 "health": lambda: self.put("agent/check/fail/service:web-1"),
                 "catalog/s": lambda: self.put("agent/service/deregister/bare"),
                 "catalog/n": lambda: self.put("catalog/register",
@@ -109,7 +110,7 @@ class Sequences(support.AgentTest):
 
     def test_traefik(self):
         index = self.read("catalog/services").index
-        services = self.held(f"catalog/services?index={index}&wait=60s", lambda: self.put(
+        services = self.held(f"catalog/services?index={index}&wait=600s", lambda: self.put(
             "agent/service/register", {"Name": "app", "Tags": ["traefik.enable=true"], "Port": 7}))
         self.assertEqual(services.json["app"], ["traefik.enable=true"])
         entry, = self.read("health/service/app?passing=1&tag=traefik.enable=true").json

@@ -107,10 +107,10 @@ class Keys(unittest.TestCase):
         self.assertFalse(secured.stores(self.client, "only-on-servers"))
 
     def test_a_session_ends_with_its_ttl_and_wakes_a_reader(self):
-        session = self.session(TTL="1s", Behavior="delete")
+        session = self.session(TTL="3s", Behavior="delete")
         self.assertIs(must(self.client, "PUT", f"kv/ephemeral?acquire={session}"), True)
         index = must(self.client, "GET", "kv/ephemeral")[0]["ModifyIndex"]
-        self.assertEqual(call(self.client, "GET", f"kv/ephemeral?index={index}&wait=12s", token=MANAGER)[0], 404)
+        self.assertEqual(call(self.client, "GET", f"kv/ephemeral?index={index}&wait=10m", token=MANAGER)[0], 404)
         self.assertEqual(call(self.client, "PUT", f"session/renew/{session}", token=MANAGER)[0], 404)
 
     def test_a_closed_connection_ends_its_wait_on_the_server(self):
@@ -191,32 +191,32 @@ class Keys(unittest.TestCase):
         self.assertEqual(json.loads(run(self.client, "watch", "-type=key", "-key=watched")[1]), entry)
 
     def test_lock_excludes_and_cleans_up(self):
-        holder = self.start_lock("job", "echo $CONSUL_LOCK_HELD; sleep 60 & echo $!; wait")
+        holder = self.start_lock("job", "echo $CONSUL_LOCK_HELD; sleep 600 & echo $!; wait")
         self.assertEqual(holder.stdout.readline(), "true\n")
         grandchild = int(holder.stdout.readline())
         self.assertEqual(run(self.client, "lock", "-timeout=100ms", "job", "echo", "second")[:2], (1, b""))
         self.assertIn("does not match semaphore use", run(self.client, "lock", "-n=2", "job", "true")[2])
         holder.send_signal(signal.SIGHUP)
-        self.assertEqual(holder.wait(15), 0)
+        self.assertEqual(holder.wait(60), 0)
         self.assertFalse(is_running(grandchild))
         self.assertEqual(run(self.client, "lock", "-child-exit-code", "job", "exit 7"),
                          (2, b"", "Error running handler: exit status 7\n"))
         self.assertEqual(call(self.client, "GET", "kv/job/?keys", token=MANAGER)[0], 404)
 
     def test_a_lost_lock_stops_its_command(self):
-        holder = self.start_lock("-child-exit-code", "lost", "echo $CONSUL_LOCK_SESSION; exec sleep 60")
+        holder = self.start_lock("-child-exit-code", "lost", "echo $CONSUL_LOCK_SESSION; exec sleep 600")
         must(self.client, "PUT", f"session/destroy/{holder.stdout.readline().strip()}")
-        self.assertEqual(holder.wait(15), 2)
+        self.assertEqual(holder.wait(60), 2)
         self.assertIn("Lock lost", holder.stderr.read())
 
     def test_a_semaphore_admits_its_limit(self):
-        holders = [self.start_lock("-n=2", "pool", "echo in; exec sleep 60") for _ in range(2)]
+        holders = [self.start_lock("-n=2", "pool", "echo in; exec sleep 600") for _ in range(2)]
         self.assertEqual([each.stdout.readline() for each in holders], ["in\n"] * 2)
         third = "lock", "-n=2", "-timeout=100ms", "pool", "echo", "in"
         self.assertEqual(run(self.client, *third)[:2], (1, b""))
         for holder in holders:
             holder.terminate()
-            holder.wait(15)
+            holder.wait(60)
             self.assertEqual(run(self.client, *third)[:2], (0, b"in\n"))
 
     def test_snapshots_and_metrics_show_sizes(self):
@@ -242,7 +242,9 @@ class WhileServersStart(unittest.TestCase):
                    for i, address in enumerate(addresses)]
         servers[0].start()
         self.assertEqual(until(lambda: call(servers[0], "GET", "kv/a?stale", token=MANAGER)[0], "it answers"), 500)
-        servers[1].start()
+        servers[0].kill()
+        for server in servers:
+            server.start(performance={"raft_multiplier": 1})  # From here on, a request may wait for as long as usual.
         client = cluster.start("client", CLIENT_IP, retry_join=addresses, acl=secured.deny(default=MANAGER))
         # These requests have an empty token header, so the agent's default token counts.
         until(lambda: call(client, "PUT", "kv/a", 1)[0] == 200, "the write is accepted")

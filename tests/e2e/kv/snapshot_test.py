@@ -81,7 +81,7 @@ class LargeSnapshot(unittest.TestCase):
         restored = threading.Event()
 
         def repeat(probe):
-            while not restored.wait(0.002):
+            while not restored.wait(0.02):
                 probe()
 
         probes = [lambda: self.assertEqual(len(self.server.get("kv/big/?keys&stale")), KEYS),
