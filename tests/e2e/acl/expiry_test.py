@@ -52,7 +52,7 @@ class Expiry(unittest.TestCase):
         self.assertRegex(status(server)[1], r"NOT healthy: .*the CA in \S+ca.pem .*expired on")
         self.assertTrue(doctor(server)["certificate"])
         self.assertLess(gauge(server, 'pharos_tls_ca_expiry_seconds{key="tls.internal_rpc.ca_file"}'), 0)
-        self.assertIn("Not valid: the CA", server.log())
+        server.wait_for_log("Not valid: the CA")
         self.ca.pem.write_text(valid)
         until(lambda: status(server)[0] == 0, "the server is healthy again", pause=0.2)
 
@@ -65,7 +65,7 @@ class Expiry(unittest.TestCase):
         left = until(lambda: gauge(client, 'pharos_acl_token_expiry_seconds{key="acl.tokens.agent"}'), "the gauge")
         self.assertLessEqual(left, LIFETIME_S)
         until(lambda: "Not valid: the token acl.tokens.agent: it expired" in client.log(), "the expiry", LIFETIME_S + 30, pause=0.5)
-        self.assertIn("Expires soon: the token acl.tokens.agent", client.log())
+        client.wait_for_log("Expires soon: the token acl.tokens.agent")
         self.assertEqual((status(client)[0], doctor(client)["agent-token"]), (1, True))
         self.assertNotIn(token["SecretID"], client.log())
         must(client, "PUT", "agent/token/agent", {"Token": MANAGER})

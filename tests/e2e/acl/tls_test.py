@@ -100,7 +100,7 @@ class Identity(TlsTest):
         client = self.start_client(**self.ca.issue("client.dc1.consul"))
         until(lambda: "it is not valid for server.dc1.consul" in client.log(), "the refusal")
         self.assertEqual(client.dig("consul.service.consul").status, "SERVFAIL")
-        self.assertIn("is not a certificate for server.dc1.consul", server.log())
+        server.wait_for_log("is not a certificate for server.dc1.consul")
         self.assertEqual(secured.reload(server, **self.ca.issue(SERVER_NAME))[0], 200)
         until(lambda: client.addresses("consul.service.consul"), "the client follows")
 

@@ -105,8 +105,8 @@ class Tokens(unittest.TestCase):
         far.stop()
         far.start(primary_datacenter="dc1", retry_join_wan=[SERVER_IP], acl=deny(replication=MANAGER))
         until(lambda: must(far, "GET", "acl/token/self"), "the primary's token works")
-        self.assertIn('deletes policy "billing"', far.log())
-        self.assertIn(f'deletes token {accessor} ("invoices")', far.log())
+        far.wait_for_log('deletes policy "billing"')
+        far.wait_for_log(f'deletes token {accessor} ("invoices")')
 
 
 if __name__ == "__main__":

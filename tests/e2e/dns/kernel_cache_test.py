@@ -210,7 +210,7 @@ class Operation(KernelCacheTest):
     def test_without_the_capabilities_the_sockets_answer(self):
         agent = self.start(prefix=as_nobody())
         self.assert_never_hit()
-        self.assertIn("lacks CAP_BPF, CAP_NET_ADMIN", agent.log())
+        agent.wait_for_log("lacks CAP_BPF, CAP_NET_ADMIN")
         self.assertIn("xdp.conf", str(self.doctor()["kernel-cache-unused"]))
         self.assertEqual(agent.metric('pharos_dns_kernel_cache_in_use{interface="lo"}'), 0)
 

@@ -116,7 +116,7 @@ class OddRecursors(unittest.TestCase):
                 for name in "www.example.com", *names[:2]:
                     self.assertEqual(agent.dig(name).rdata(), ["192.0.2.1"])
                 self.assertIn("case-sensitive", self.lacks(agent))
-                self.assertIn("recursor_randomize_case", agent.log())
+                agent.wait_for_log("recursor_randomize_case")
                 self.assertEqual(agent.dig(names[2]).rdata(), ["192.0.2.1"])
                 self.assertEqual(server.spellings_of(names[2]), {wire.name(names[2])})
 

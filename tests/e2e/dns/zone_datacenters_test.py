@@ -135,7 +135,7 @@ class TwoDatacenters(unittest.TestCase):
 
         expect({"web.service": ["10.1.0.1"], "db.service.dc2": ["10.2.0.1"], "db.service": [], "main.query": ["10.2.0.1"],
                 "consul.service": [FIRST], "consul.service.dc2": [SECOND]})
-        self.assertIn("Another datacenter owns", second.log())
+        second.wait_for_log("Another datacenter owns")
         self.assertEqual([(record.ttl, record.rdata) for record in primary.dig("ns.example.com").answer], [(300, LOCAL)])
         first.kill()
         handover = guide_block("nsupdate").replace("192.0.2.53", f"{LOCAL} {primary.port}").replace("svc.", "")

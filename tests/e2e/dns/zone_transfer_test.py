@@ -332,7 +332,7 @@ class PrimariesAsPeopleHaveThem(unittest.TestCase):
             register(server, "my_api", f"n{i}", f"10.0.0.{i}")
         register(server, "warehouse", "z", "10.1.0.1")
         self.wait_for("warehouse", "10.1.0.1")
-        self.assertIn("name=my_api.service.example.com. type=A answer=REFUSED", server.log())
+        server.wait_for_log("name=my_api.service.example.com. type=A answer=REFUSED")
         self.restart_primary("type primary;", "type primary; check-names ignore;")
         server.kill()
         server.start()

@@ -230,7 +230,7 @@ class ByHand(XdsTest):
         admin = stubs.AdminStub(self.channel)
         request = pb.GetMetricsRequest(prefix="pharos_grpc_xds_nacks_total")
         until(lambda: admin.GetMetrics(request).metrics[0].value >= 1, "the refusal is counted", 60)
-        self.assertIn("not for me", self.agent.log())
+        self.agent.wait_for_log("not for me")
         call.cancel()
 
 
