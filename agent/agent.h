@@ -67,7 +67,7 @@ class Agent {
   // Empty if nobody has asked. Call it before acting: later requests need a new action.
   std::vector<Done> TakeRequests(Action action);
   // Keeps the sockets of DNS open for the program that takes this one's place.
-  void HandOver(HandedSockets& sockets) { dns_.HandOver(sockets); }
+  void HandOver(HandedSockets& sockets) { dns_.HandOver(sockets, config()); }
   bool leave_wanted() const { return leave_wanted_; }
   bool left() const { return left_; }
   // Leaves the servers' cluster and the pools, and waits until that is done.

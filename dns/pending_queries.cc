@@ -166,6 +166,15 @@ void PendingQueries::ShedOldest() {
   shedding_ = false;
 }
 
+void PendingQueries::FailAll() {
+  while (!waiting_.empty()) {
+    const std::shared_ptr<Waiting> oldest = waiting_.at(oldest_number_);
+    ReplyWriter writer(oldest->query, late_reply_, kPlainUdpOctetsMax, true);
+    writer.SetError({InfoCode::kNotReady, "the agent is stopping"});
+    Deliver(oldest, writer.Finish(Rcode::kServFail, kFlagRa));
+  }
+}
+
 void PendingQueries::AskFor(const std::shared_ptr<Waiting>& waiting,
                             const UpstreamQuestion& question) {
   ++questions_;

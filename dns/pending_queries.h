@@ -44,6 +44,10 @@ class PendingQueries {
   std::optional<size_t> Add(const Query& query, const Handled& handled, const Random& random_before,
                             const ReplyPath& path, MutableOctets reply);
 
+  bool empty() const { return waiting_.empty(); }
+  // The agent stops: each query that still waits gets SERVFAIL, so that its client can ask again.
+  void FailAll();
+
  private:
   struct Waiting;
 

@@ -33,7 +33,10 @@ Worker::Worker(const Published<registry::Snapshot>& catalog, std::unique_ptr<Res
   SetOptions({});
 }
 
-void Worker::Close(std::function<void()> closed) { resolver_->Close(std::move(closed)); }
+void Worker::Close(std::function<void()> closed) {
+  resolver_->Close(std::move(closed));
+  pending_.FailAll();
+}
 
 void Worker::SetConfig(std::shared_ptr<const AnswerConfig> config) {
   sources_.SetConfig(std::move(config));

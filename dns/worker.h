@@ -52,6 +52,7 @@ class Worker : public ThreadHandler {
                                     MutableOctets reply) override;
   std::optional<size_t> Handle(Octets request, const ReplyPath& path, MutableOctets reply) override;
   void Close(std::function<void()> closed) override;
+  bool HasPendingQueries() const override { return !pending_.empty(); }
 
   // On the worker's thread, between batches: from the next query on.
   void SetConfig(std::shared_ptr<const AnswerConfig> config);

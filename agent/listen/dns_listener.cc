@@ -1,5 +1,6 @@
 #include "agent/listen/dns_listener.h"
 
+#include <algorithm>
 #include <utility>
 
 #include "agent/listen/dns_setup.h"
@@ -7,6 +8,7 @@
 #include "base/mutex.h"
 #include "base/random.h"
 #include "base/status_macros.h"
+#include "base/trouble.h"
 
 namespace pharos::agent {
 namespace {
@@ -14,6 +16,7 @@ namespace {
 // Clients ask again, or give up, after five seconds; to start takes a part of them.
 constexpr absl::Duration kQuestionsWaitMax = absl::Seconds(3);
 constexpr absl::Duration kLookEvery = absl::Milliseconds(10);
+constexpr char kQueryLogOff[] = "The query log is off until the next reload";
 
 dns::Worker& WorkerOf(dns::ThreadHandler& handler) { return static_cast<dns::Worker&>(handler); }
 
@@ -70,14 +73,26 @@ absl::Status DnsListener::Open(const LoadedConfig& loaded, Sources sources) {
   }
   SetAnswerConfig(std::make_shared<const dns::AnswerConfig>(std::move(answers)));
   taps_ = std::make_unique<QueryTaps>(options.threads);
-  ASSIGN_OR_RETURN(QueryTaps::Prepared taps, taps_->Prepare(config.dns));
-  taps_->Change(std::move(taps), config.dns, [] {});  // There are no workers yet.
+  RETURN_IF_ERROR(OpenTaps(config.dns));
   resolver_ = std::make_unique<dns::SharedResolver>(network.resolver, options.threads);
   for (int i = 0; i < options.threads; ++i) names_.push_back(sources_->add_names());
   if (!config.dns.kernel_cache.interfaces.empty()) names_.push_back(sources_->add_names());
   unresolved_hosts_ = std::make_unique<UnresolvedHosts>(sources_->network.loop(), sources_->catalog,
                                                         [this] { return answer_config(); });
   if (!config.dns.xdp.interfaces.empty()) xdp_ = dns::XdpFrontEnd::Create(config.dns.xdp);
+  return absl::OkStatus();
+}
+
+absl::Status DnsListener::OpenTaps(DnsConfig config) {
+  absl::StatusOr<QueryTaps::Prepared> taps = taps_->Prepare(config);
+  const bool is_full = absl::IsResourceExhausted(taps.status());
+  ReportTrouble("agent.dns", kQueryLogOff, is_full ? taps.status() : absl::OkStatus());
+  if (is_full) {
+    config.query_log.file.clear();
+    taps = taps_->Prepare(config);
+  }
+  RETURN_IF_ERROR(taps.status());
+  taps_->Change(*std::move(taps), config, [] {});  // There are no workers yet.
   return absl::OkStatus();
 }
 
@@ -180,10 +195,11 @@ void DnsListener::WaitForCatalog() const {
 
 void DnsListener::Stop() {
   shown_cache_.End();
-  source_.End();
   unresolved_hosts_.reset();
   network_.reset();
   xdp_.reset();
+  if (server_ != nullptr && drain_max_) server_->Drain(*drain_max_);
+  source_.End();
   kernel_cache_.reset();
   server_.reset();
   zones_.reset();
@@ -191,8 +207,11 @@ void DnsListener::Stop() {
   taps_.reset();
 }
 
-void DnsListener::HandOver(HandedSockets& sockets) {
-  if (server_ != nullptr) server_->HandOver(sockets);
+void DnsListener::HandOver(HandedSockets& sockets, const Config& config) {
+  if (server_ == nullptr) return;
+  server_->HandOver(sockets);
+  // New queries wait meanwhile, so one recursor or server gets its time, and no second one.
+  drain_max_ = std::max(config.dns.recursor_timeout, cluster::PartCacheOptions().wait);
 }
 
 std::unique_ptr<dns::Worker> DnsListener::MakeWorker(const Config& config,
@@ -274,6 +293,7 @@ void DnsListener::Take(Prepared& prepared, const DnsNetwork::Settings& network) 
       WorkerOf(handler).SetObservers(taps_->MakeObservers(thread));
     });
   });
+  ReportTrouble("agent.dns", kQueryLogOff, absl::OkStatus());
 }
 
 std::shared_ptr<const dns::AnswerConfig> DnsListener::answer_config() const {

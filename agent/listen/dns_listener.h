@@ -5,11 +5,13 @@
 #include <atomic>
 #include <functional>
 #include <memory>
+#include <optional>
 #include <string>
 #include <vector>
 
 #include "absl/status/status.h"
 #include "absl/status/statusor.h"
+#include "absl/time/time.h"
 #include "agent/listen/dns_cache.h"
 #include "agent/listen/dns_network.h"
 #include "agent/listen/network_watch.h"
@@ -76,8 +78,9 @@ class DnsListener {
   // Closes the ports and ends the threads. The cache and the answer configuration remain.
   void Stop();
 
-  // Keeps its sockets open for the program that takes the place of this one.
-  void HandOver(HandedSockets& sockets);
+  // Keeps its sockets open for the program that takes the place of this one. Stop then first
+  // answers the queries in flight.
+  void HandOver(HandedSockets& sockets, const Config& config);
 
   std::vector<SocketAddress> addresses(Transport transport) const;
   // Of the encrypted ports; null without them, and before Serve.
@@ -118,6 +121,8 @@ class DnsListener {
   dns::KernelCatalog KernelCatalogOf(const VisibleCatalog::Source& source) const;
   // Makes the kernel cache and the workers answer by this configuration.
   void UseAnswerConfig(const std::shared_ptr<const dns::AnswerConfig>& answers);
+  // A query log that a full disk does not take stays off until a reload.
+  absl::Status OpenTaps(DnsConfig config);
   void FollowNetwork();
   void Take(Prepared& prepared, const DnsNetwork::Settings& network);
 
@@ -132,6 +137,7 @@ class DnsListener {
   std::atomic<bool> wants_zone_{false};
   std::string observer_;    // As in dns::KernelCacheConfig. After Serve, on the thread `network`.
   bool restarted_ = false;  // Queries that a previous process left may be waiting.
+  std::optional<absl::Duration> drain_max_;              // Set by HandOver.
   std::vector<std::shared_ptr<dns::NameSample>> names_;  // By thread; then the kernel cache's.
   // Each uses those before it, and ends before them.
   std::unique_ptr<QueryTaps> taps_;

@@ -22,8 +22,10 @@ constexpr absl::Duration kWriteInterval = absl::Milliseconds(100);
 absl::StatusOr<int> OpenFile(const std::string& path) {
   const int file = open(path.c_str(), O_WRONLY | O_APPEND | O_CREAT | O_CLOEXEC, 0640);
   if (file >= 0) return file;
-  return absl::InvalidArgumentError(absl::StrFormat("query_log.file \"%s\" cannot be opened: %s",
-                                                    path, std::generic_category().message(errno)));
+  const bool is_full = errno == ENOSPC || errno == EDQUOT;
+  const std::string message = absl::StrFormat("query_log.file \"%s\" cannot be opened: %s", path,
+                                              std::generic_category().message(errno));
+  return is_full ? absl::ResourceExhaustedError(message) : absl::InvalidArgumentError(message);
 }
 
 // A random number is below it as often as the sample wants.

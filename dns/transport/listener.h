@@ -75,6 +75,10 @@ class SocketListener : public Listener {
  public:
   virtual Transport transport() const = 0;
   virtual int descriptor() const = 0;
+  // Leaves further datagrams or connections in the socket's queue, for a process that has a copy of
+  // the descriptor, and closes the connections that wait for nothing. Call it again until it
+  // returns true: no connection is left.
+  virtual bool Drain() = 0;
   // From any one thread.
   virtual void ReportCounters(const CounterReader& reader) = 0;
 };

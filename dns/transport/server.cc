@@ -10,13 +10,17 @@
 #include <utility>
 
 #include "absl/strings/str_format.h"
+#include "absl/time/clock.h"
+#include "base/log.h"
 #include "base/status_macros.h"
+#include "base/times.h"
 
 namespace pharos::dns {
 namespace {
 
 // How often another port is tried when the kernel's choice for UDP is taken for TCP.
 constexpr int kPortTriesMax = 32;
+constexpr absl::Duration kDrainInterval = absl::Milliseconds(2);
 
 std::vector<Transport> TransportsAt(const ServerOptions& options, const SocketAddress& address) {
   const Transport stream = options.encryption.StreamTransportAt(address.port);
@@ -79,7 +83,7 @@ absl::StatusOr<HandedSockets> Server::Bind(const ServerOptions& options) {
   HandedSockets bound;
   for (const SocketAddress& address : options.addresses) {
     for (const Transport transport : TransportsAt(options, address)) {
-      for (int i = 0; i < options.threads; ++i) {
+      for (int i = 0; i < options.threads || IsHanded(options, transport, address); ++i) {
         ASSIGN_OR_RETURN(const Socket socket, TakeOrOpen(options, transport, address));
         if (!QueueArrivals(socket, transport, address.ip)) {
           return absl::ErrnoToStatus(errno, "cannot listen on " + address.ToString());
@@ -106,7 +110,20 @@ absl::StatusOr<std::unique_ptr<Server>> Server::Start(const ServerOptions& optio
   for (int i = 0; i < options.threads; ++i) {
     RETURN_IF_ERROR(server->StartThread(i, options, make_handler));
   }
+  RETURN_IF_ERROR(server->ListenOnSurplus(options));
   return server;
+}
+
+absl::Status Server::ListenOnSurplus(const ServerOptions& options) {
+  absl::Status status;
+  size_t next = 0;
+  for (const SocketAddress& address : options.addresses) {
+    while (status.ok() && IsHanded(options, TransportsAt(options, address).front(), address)) {
+      Thread& thread = *threads_[next++ % threads_.size()];
+      thread.loop->PostAndWait([&] { status = Listen(thread, options, address); });
+    }
+  }
+  return status;
 }
 
 absl::Status Server::StartThread(int index, const ServerOptions& options,
@@ -221,6 +238,29 @@ void Server::HandOver(HandedSockets& sockets) {
   for (const std::unique_ptr<Thread>& thread : threads_) {
     for (const auto& listener : thread->listeners) sockets.Add(listener->descriptor());
   }
+}
+
+void Server::Drain(absl::Duration wait_max) {
+  for (const bool udp : {false, true}) {
+    if (DrainListeners(udp)) continue;
+    PHAROS_LOG(kDebug, "dns", "Waiting for queries in flight: network=%s", udp ? "udp" : "tcp");
+    const MonotonicTime deadline = MonotonicTime::Now() + wait_max;
+    while (!DrainListeners(udp) && MonotonicTime::Now() < deadline) absl::SleepFor(kDrainInterval);
+  }
+}
+
+bool Server::DrainListeners(bool udp) {
+  bool is_done = true;
+  for (const std::unique_ptr<Thread>& thread : threads_) {
+    thread->loop->PostAndWait([&] {
+      for (const auto& listener : thread->listeners) {
+        if ((listener->transport() == Transport::kUdp) == udp && !listener->Drain())
+          is_done = false;
+      }
+      if (udp && thread->handler->HasPendingQueries()) is_done = false;
+    });
+  }
+  return is_done;
 }
 
 void Server::ForEachThread(const std::function<void(ThreadHandler&, int thread)>& work) {

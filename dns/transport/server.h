@@ -7,6 +7,7 @@
 #include <vector>
 
 #include "absl/status/statusor.h"
+#include "absl/time/time.h"
 #include "base/handed_sockets.h"
 #include "base/ip_address.h"
 #include "base/loop.h"
@@ -36,6 +37,8 @@ class ThreadHandler : public QueryHandler {
   // On the loop's thread, once: closes every handle; `closed` is called when no callback comes any
   // more and the handler may be destroyed.
   virtual void Close(std::function<void()> closed) = 0;
+  // Whether a query that was handled has yet to be answered.
+  virtual bool HasPendingQueries() const { return false; }
 };
 
 class Server {
@@ -70,6 +73,9 @@ class Server {
 
   // Keeps its sockets open for a process to come. From any one thread.
   void HandOver(HandedSockets& sockets);
+  // After HandOver: leaves new queries in the sockets, and waits until those that were read are
+  // answered. Connections come first, while UDP is still served; each of the two gets `wait_max`.
+  void Drain(absl::Duration wait_max);
 
   // Runs `work` on each thread with its handler, one after the other, and waits.
   void ForEachThread(const std::function<void(ThreadHandler&, int thread)>& work);
@@ -94,6 +100,10 @@ class Server {
   Server() = default;
   absl::Status StartThread(int index, const ServerOptions& options,
                            const HandlerFactory& make_handler);
+  // Closing the sockets of a process that had more threads would lose the queries in them.
+  absl::Status ListenOnSurplus(const ServerOptions& options);
+  // Drains the UDP listeners, or all others; returns whether that is done.
+  bool DrainListeners(bool udp);
   // On the thread's loop.
   static absl::Status Listen(Thread& thread, const ServerOptions& options,
                              const SocketAddress& address);

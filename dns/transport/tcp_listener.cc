@@ -2,6 +2,7 @@
 
 #include <netinet/in.h>
 #include <netinet/tcp.h>
+#include <sys/ioctl.h>
 #include <sys/socket.h>
 
 #include <algorithm>
@@ -25,6 +26,8 @@ constexpr size_t kReadBufferOctets = size_t{64} * 1024;
 // Of input that waits to be handled: more than the longest message.
 constexpr size_t kWaitingInputOctetsMax = size_t{128} * 1024;
 constexpr absl::Duration kLingerTimeout = absl::Seconds(2);
+// A client sends its first query as soon as it has connected.
+constexpr uint64_t kFirstQueryMs = 1000;
 constexpr absl::Duration kSweepIntervalMin = absl::Milliseconds(10);
 constexpr absl::Duration kSweepIntervalMax = absl::Milliseconds(500);
 
@@ -53,6 +56,7 @@ struct TcpListener::Connection {
   size_t in_flight = 0;      // Queries whose answer did not come at once.
   std::deque<std::unique_ptr<MessageSource>>
       streams;  // Answers of theirs; the first is being sent.
+  bool has_asked = false;
   bool reading = false;
   bool client_done = false;      // It will send no more.
   bool at_end_of_input = false;  // It has shut down its side of the socket.
@@ -109,8 +113,26 @@ absl::Status TcpListener::Listen(Socket socket) {
 
 int TcpListener::descriptor() const {
   uv_os_fd_t fd = -1;
-  uv_fileno(reinterpret_cast<const uv_handle_t*>(listening_.get()), &fd);
+  if (listening_) uv_fileno(reinterpret_cast<const uv_handle_t*>(listening_.get()), &fd);
   return fd;
+}
+
+bool TcpListener::Drain() {
+  listening_.Close();
+  const std::vector<Connection*> open(by_activity_.begin(), by_activity_.end());
+  for (Connection* connection : open) {
+    if (!IsInUse(*connection)) Close(*connection);
+  }
+  return connections_.empty();
+}
+
+bool TcpListener::IsInUse(const Connection& connection) const {
+  if (!connection.IsIdle() || !connection.input.empty() || connection.step != nullptr) return true;
+  if (!connection.has_asked && uv_now(loop_) - connection.active_at_ms < kFirstQueryMs) return true;
+  uv_os_fd_t fd = -1;
+  uv_fileno(reinterpret_cast<const uv_handle_t*>(&connection.handle), &fd);
+  int unread = 0;
+  return ioctl(fd, FIONREAD, &unread) == 0 && unread > 0;
 }
 
 void TcpListener::Accept() {
@@ -254,6 +276,7 @@ bool TcpListener::HandleSome(Connection& connection) {
     if (!query) break;
     if (!std::exchange(in_batch, true)) {
       handler_.BeginBatch();
+      connection.has_asked = true;
       Touch(connection);
       path.idle_timeout = IdleTimeoutAt(limits_, connections_.size());
     }

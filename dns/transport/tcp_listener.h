@@ -61,6 +61,7 @@ class TcpListener : public SocketListener {
   Transport transport() const override { return counters_.transport; }
   // Of the socket that connections come to.
   int descriptor() const override;
+  bool Drain() override;
   void ReportCounters(const CounterReader& reader) override { reader.tcp(counters_); }
 
  private:
@@ -103,6 +104,8 @@ class TcpListener : public SocketListener {
   // longest; null if there is none.
   Connection* FindLongestIdle(const IpAddress* client);
   void CloseLongestIdle();
+  // Whether a query of the connection is unanswered, unread or, on a new one, still to come.
+  bool IsInUse(const Connection& connection) const;
   void CloseOverdue();
   void Sweep();
 

@@ -102,6 +102,7 @@ UdpListener::UdpListener(uv_loop_t* loop, Socket socket, QueryHandler& handler)
       handler_(handler),
       bound_(BoundAddress(socket_)),
       wildcard_(bound_.ip.IsUnspecified()),
+      opened_(WallTime::Now()),
       requests_(kBatch),
       replies_(socket_.fd(), counters_.replies),
       late_(kBatch) {
@@ -136,6 +137,11 @@ UdpListener::UdpListener(uv_loop_t* loop, Socket socket, QueryHandler& handler)
 UdpListener::~UdpListener() {
   replies_.Flush();
   poll_.Close();  // Before the socket.
+}
+
+bool UdpListener::Drain() {
+  uv_poll_stop(poll_.get());
+  return true;
 }
 
 void UdpListener::OnReadable() {
@@ -217,7 +223,7 @@ void UdpListener::HandleBatch(int count) {
       counters_.too_short.Add();
       continue;
     }
-    if (stamping_ && Backlog::IsTooOld(ReadArrival(header), now)) {
+    if (stamping_ && ShouldShed(ReadArrival(header), now)) {
       counters_.shed.Add();
       continue;
     }
@@ -235,6 +241,12 @@ void UdpListener::HandleBatch(int count) {
   handler_.EndBatch();
   replies_.Flush();
   handling_ = false;
+}
+
+// Queries that were held during a restart are old, but not because of overload.
+bool UdpListener::ShouldShed(absl::Time arrived, absl::Time now) const {
+  const bool was_held = arrived < opened_ && opened_ - arrived < Backlog::kClockJump;
+  return !was_held && Backlog::IsTooOld(arrived, now);
 }
 
 // Late replies come in bunches, as what they waited for does, so they leave together.

@@ -9,6 +9,7 @@
 #include <cstdint>
 #include <vector>
 
+#include "absl/time/time.h"
 #include "base/counter.h"
 #include "base/ip_address.h"
 #include "base/socket.h"
@@ -51,6 +52,7 @@ class UdpListener : public SocketListener {
   SocketAddress LocalAddress() const override { return bound_; }
   Transport transport() const override { return Transport::kUdp; }
   int descriptor() const override { return socket_.fd(); }
+  bool Drain() override;
   void ReportCounters(const CounterReader& reader) override;
 
  private:
@@ -69,6 +71,7 @@ class UdpListener : public SocketListener {
   void PrepareToReceive(size_t i);
   int ReceiveBatch();
   void HandleBatch(int count);
+  bool ShouldShed(absl::Time arrived, absl::Time now) const;
   void SendAtOnce(const ReplyPath& path, Octets message);
 
   // Where a reply goes that was not ready when its query was handled.
@@ -84,6 +87,7 @@ class UdpListener : public SocketListener {
   QueryHandler& handler_;
   const SocketAddress bound_;
   const bool wildcard_;
+  const absl::Time opened_;
   size_t queue_bytes_max_ = 0;
   Backlog backlog_;
   Overload overload_;

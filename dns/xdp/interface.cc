@@ -217,8 +217,10 @@ void XdpInterface::UnbindStalledQueues() {
 void XdpInterface::Unbind(uint32_t index) {
   Queue& queue = queues_[index];
   if (queue.reader == nullptr) return;
-  server_.RunOnThread(first_thread_ + index,
-                      [&queue](const Server::Thread&) { queue.reader.reset(); });
+  server_.RunOnThread(first_thread_ + index, [&queue](const Server::Thread&) {
+    queue.reader->Drain();
+    queue.reader.reset();
+  });
   closed_counts_.Add(queue.rings->ReadKernelCounts());
   queue.rings.reset();
 }

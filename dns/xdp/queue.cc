@@ -58,6 +58,15 @@ void XdpQueue::Serve() {
   if (rings_.in_flight() > 0 && flush_delay_ms_ > 1) FlushLater(1);
 }
 
+void XdpQueue::Drain() {
+  is_draining_ = true;
+  // At most one ring's worth, as a program that is still attached goes on filling it.
+  for (size_t i = 0; i < XdpRings::kFrames && rings_.CountWaiting() > 0;
+       i += XdpRings::kFramesPerFlush) {
+    ServeSome();
+  }
+}
+
 void XdpQueue::ServeSome() {
   std::array<xdp_desc, XdpRings::kFramesPerFlush> room;
   std::span<xdp_desc> rest = rings_.Receive(room);
@@ -136,8 +145,8 @@ size_t XdpQueue::Answer(size_t index, ReplyPath& path) {
       thread_.handler->HandleAhead(index, messages_[index], path, response_).value_or(0);
   if (length == 0) return 0;
   const Octets response = Octets(response_).first(length);
-  if (length > frame.capacity()) {
-    counters_.large_responses.Add();
+  if (length > frame.capacity() || is_draining_) {
+    if (!is_draining_) counters_.large_responses.Add();
     path.listener->Send(path, response);
     return 0;
   }

@@ -37,6 +37,9 @@ class XdpQueue {
   XdpQueue(const XdpQueue&) = delete;
   XdpQueue& operator=(const XdpQueue&) = delete;
 
+  // Before the rings are closed: answers the queries in them, through the UDP sockets.
+  void Drain();
+
   // Whether responses are waiting and none has been sent for seconds. From any thread.
   bool is_stalled() const { return stalled_ms_.load(std::memory_order_relaxed) >= kStallMs; }
 
@@ -63,6 +66,7 @@ class XdpQueue {
   UvHandle<uv_poll_t> poll_;
   UvHandle<uv_idle_t> idle_;  // Takes the place of poll_ while queries are waiting.
   bool is_busy_ = true;
+  bool is_draining_ = false;
   LoopTimer flush_timer_;
   uint64_t flush_delay_ms_ = 0;  // That the timer was last set to.
   uint64_t checked_ms_ = 0;      // When CheckProgress last ran.
