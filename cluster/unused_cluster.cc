@@ -5,8 +5,10 @@
 #include <optional>
 
 #include "absl/strings/str_format.h"
+#include "base/file.h"
 #include "base/ip_address.h"
 #include "base/log.h"
+#include "cluster/raft/troubles.h"
 
 namespace pharos::cluster {
 namespace {
@@ -80,8 +82,8 @@ absl::Status SetUnusedClusterAside(const ServerCatalogOptions& options, const Cl
   std::filesystem::remove_all(aside, error);
   if (!error) std::filesystem::rename(path, aside, error);
   if (error) {
-    return absl::InternalError(
-        absl::StrFormat("cannot move %s to %s: %s", path, aside, error.message()));
+    return MarkDiskFailure(
+        FileError("move", absl::StrFormat("%s to %s", path, aside), error.value()));
   }
   PHAROS_LOG(kInfo, "agent.server",
              "Moved an unused single-server cluster to %s in order to join the other servers",

@@ -122,7 +122,7 @@ class Sources {
     std::sort(paths.begin(), paths.end());
     for (const std::string& path : paths) {
       if (!FormatOf(path).empty()) {
-        ReadOneFile(path);
+        ReadOneFile(path, /*was_listed=*/true);
       } else {
         warnings_.push_back(absl::StrFormat(
             "skipping file %s, extension must be .hcl or .json, or config format must be set",
@@ -131,8 +131,14 @@ class Sources {
     }
   }
 
-  void ReadOneFile(const std::string& path) {
+  void ReadOneFile(const std::string& path, bool was_listed = false) {
     const absl::StatusOr<std::string> text = ReadFile(path, kConfigOctetsMax);
+    // Removed since its directory was listed.
+    std::error_code error;
+    if (was_listed && absl::IsNotFound(text.status()) &&
+        !std::filesystem::is_symlink(path, error)) {
+      return;
+    }
     if (!text.ok()) {
       AddUnread(std::string(text.status().message()));
       return;

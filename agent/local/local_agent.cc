@@ -1,8 +1,10 @@
 #include "agent/local/local_agent.h"
 
 #include <algorithm>
+#include <chrono>
 #include <cstdlib>
-#include <latch>
+#include <future>
+#include <memory>
 #include <optional>
 #include <utility>
 
@@ -16,8 +18,10 @@
 #include "base/descriptors.h"
 #include "base/log.h"
 #include "base/random.h"
+#include "base/trouble.h"
 #include "base/utf8.h"
 #include "cluster/raft/state_full.h"
+#include "cluster/raft/troubles.h"
 #include "config/sidecar.h"
 #include "registry/make_records.h"
 #include "registry/records.h"
@@ -90,6 +94,14 @@ void LogNotTaken(const absl::Status& status) {
              std::string(status.message()));
 }
 
+// An only server whose disk is full holds a write until there is space. A start or a reload goes
+// on without it.
+void WaitUnlessDiskIsFull(const std::future<void>& written) {
+  while (written.wait_for(std::chrono::milliseconds(50)) != std::future_status::ready) {
+    if (Troubles().contains(cluster::kDiskTakesNothing)) return;
+  }
+}
+
 }  // namespace
 
 absl::StatusOr<std::unique_ptr<LocalAgent>> LocalAgent::Start(
@@ -98,8 +110,14 @@ absl::StatusOr<std::unique_ptr<LocalAgent>> LocalAgent::Start(
   std::unique_ptr<LocalAgent> agent(new LocalAgent(config, node_id, catalog, clock, access));
   // Without a leader there is nobody to tell yet; the sync does it later.
   if (catalog.has_leader() && !IsKnown(catalog, config.node_name)) {
-    LogNotTaken(
-        catalog.ProposeAndWait(Announce(agent->node_), agent->tokens_.MakeAuthor()).status());
+    const auto announced = std::make_shared<std::promise<void>>();
+    const std::future<void> written = announced->get_future();
+    catalog.Propose(Announce(agent->node_), agent->tokens_.MakeAuthor(),
+                    [announced](const absl::StatusOr<uint64_t>& outcome) {
+                      LogNotTaken(outcome.status());
+                      announced->set_value();
+                    });
+    WaitUnlessDiskIsFull(written);
   }
   agent->loop_->PostAndWait([&] { agent->Open(goes_on); });
   agent->Reload(config);
@@ -218,7 +236,8 @@ Subscription LocalAgent::Every(absl::Duration interval, std::function<void()> ti
 }
 
 void LocalAgent::Reload(const Config& config) {
-  std::latch finished(1);
+  const auto finished = std::make_shared<std::promise<void>>();
+  const std::future<void> written = finished->get_future();
   loop_->PostAndWait([&] {
     const catalog::v1::Node before = node_.node();
     node_ = MakeNodeRegistration(config, node_id_);
@@ -241,11 +260,11 @@ void LocalAgent::Reload(const Config& config) {
     sync_->Start();
     if (!catalog_.has_leader()) {
       sync_->SyncIn(kRetry);
-      return finished.count_down();
+      return finished->set_value();
     }
-    sync_->Sync([&](const absl::Status&) { finished.count_down(); });
+    sync_->Sync([finished](const absl::Status&) { finished->set_value(); });
   });
-  finished.wait();
+  WaitUnlessDiskIsFull(written);
 }
 
 void LocalAgent::RestoreChecks(const registry::NodeEntry* entry) {

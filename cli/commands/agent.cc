@@ -326,7 +326,9 @@ absl::Status AgentRun::Start() {
   sockets_ = {};
   // Only who has started, and so has the data folder, is the one that the file names.
   absl::StatusOr<std::unique_ptr<PidFile>> pid_file = PidFile::Write(config().pid_file);
-  if (!absl::IsUnavailable(pid_file.status())) RETURN_IF_ERROR(pid_file.status());
+  if (!absl::IsUnavailable(pid_file.status()) && !absl::IsResourceExhausted(pid_file.status())) {
+    RETURN_IF_ERROR(pid_file.status());
+  }
   ReportTrouble("agent", "Cannot write pid_file", pid_file.status());
   if (pid_file.ok()) pid_file_ = *std::move(pid_file);
   agent_->LogStarted();

@@ -5,7 +5,6 @@
 #include <unistd.h>
 
 #include <cerrno>
-#include <cstring>
 #include <filesystem>
 #include <nlohmann/json.hpp>
 #include <utility>
@@ -99,9 +98,7 @@ std::string DataDirectory::HowToStartOver() const {
 absl::Status DataDirectory::Lock() {
   const std::string path = path_ + "/LOCK";
   lock_ = open(path.c_str(), O_RDWR | O_CREAT | O_CLOEXEC, 0600);
-  if (lock_ < 0) {
-    return absl::InternalError(absl::StrFormat("cannot open %s: %s", path, std::strerror(errno)));
-  }
+  if (lock_ < 0) return FileError("open", path, errno);
   if (flock(lock_, LOCK_EX | LOCK_NB) == 0) return absl::OkStatus();
   return absl::FailedPreconditionError(absl::StrFormat(
       "another process is using %s: stop it first, or give each agent its own data_dir", path_));
