@@ -1,5 +1,7 @@
 """Asks every agent for names over UDP, five times a second, and judges each answer."""
+import bisect
 import collections
+import math
 import random
 import select
 import socket
@@ -7,19 +9,19 @@ import threading
 import time
 import traceback
 
-from tests.support import wire
-from .fleet import ADDED, EXTERNAL_ADDRESS, EXTERNAL_NAME, PORTS, addresses_in, addresses_of_mine, extended_error
+from tests.support import until, wire
+from .fleet import EXTERNAL_ADDRESS, EXTERNAL_NAME, HANG_S, PORTS, addresses_in, addresses_of_mine, extended_error
 
 INTERVAL_S = 0.2
-ANSWER_S = 8.0  # A query is unanswered after that.
-SILENT_S = 60.0  # An agent has started after that, however busy the machine.
-# An agent that is cut off takes up to 7 s to notice it, and only then marks its answers as stale.
-NOTICE_S = 15.0
-SPREAD_S = 2.0  # While nothing fails, every agent knows a write after that.
+# An agent that is cut off takes up to 7 s to notice it, and only then marks its answers as stale. These are 15 s of
+# ticks, or longer on a busy machine.
+NOTICE_TICKS = 75
+OWED_MAX = 200  # Queries to one agent. However long it takes to restart, they fit in its socket.
 DNSSEC_OK = 0x8000
 STALE_ANSWER, STALE_NXDOMAIN, NOT_READY, PROHIBITED, NO_AUTHORITY = 3, 19, 14, 18, 22
 
-Asked = collections.namedtuple("Asked", "agent life at kind dc name instance present_since")
+# `is_owed`: the agent had answered in this life, so its sockets were open.
+Asked = collections.namedtuple("Asked", "agent life is_owed at kind dc name instance present_since")
 
 
 class Asker:
@@ -28,7 +30,11 @@ class Asker:
     def __init__(self, fleet, instances, seed, report):
         self.fleet, self.instances, self.random, self.report = fleet, instances, random.Random(seed), report
         self.counts = collections.Counter()
-        self._heard = {}  # By agent: its last life that has answered, and when it first did.
+        self.ticks = []  # The times of the rounds before which every agent that had started answered something.
+        self._waiting = {}  # By the ID of the query.
+        self._heard = {}  # By agent: its last life that has answered, and when it last did.
+        # By agent and sequence of writes: when the latest write that it has shown was sent, and when it showed it.
+        self._shown = {}
         self._ended = set()
         self._stop = threading.Event()
         self._thread = threading.Thread(target=self._run)
@@ -45,9 +51,29 @@ class Asker:
         self._thread.join()
         self._socket.close()
 
+    def wait_ticks(self, count):
+        end = len(self.ticks) + count
+        until(lambda: len(self.ticks) >= end, "all agents answer", HANG_S + count)
+
+    def wait_for_answers(self, before):
+        """Until each query sent before that time is answered or reported. Otherwise a fault could hide its loss."""
+        until(lambda: not any(asked.at <= before for asked in self._owed()), "queries are answered", 2 * HANG_S)
+
+    def _owed(self):
+        return [asked for asked in list(self._waiting.values()) if asked.is_owed and self._may_answer(asked)]
+
+    def _may_answer(self, asked):
+        return asked.agent.awake and asked.life == asked.agent.life and asked.agent.process not in self._ended
+
+    def _has_started(self, agent, life):
+        return self._heard.get(agent, (None,))[0] == life
+
     def _queries(self, agent, now):
+        life = agent.life
+
         def asked(kind, dc, name, instance=None):
-            return Asked(agent, agent.life, now, kind, dc, name, instance, instance and instance.present_since)
+            return Asked(agent, life, self._has_started(agent, life), now, kind, dc, name, instance,
+                         instance and instance.present_since)
         for instance in self.random.sample(self.instances, 3):
             yield asked(instance.way, instance.dc, instance.qname, instance)
         dc = self.random.choice((1, 2))
@@ -63,24 +89,26 @@ class Asker:
             self.report(traceback.format_exc())
 
     def _ask(self):
-        waiting, ident, due = {}, 0, time.monotonic()
+        ident, began = 0, 0.0
         while not self._stop.is_set():
             now = time.monotonic()
-            if now >= due:
-                due = now + INTERVAL_S
+            if now >= began + INTERVAL_S:
+                if all(heard >= began for agent, (life, heard) in self._heard.items() if agent.awake and life == agent.life):
+                    self.ticks.append(now)
+                began = now
+                owed = collections.Counter(asked.agent for asked in self._owed())
                 for agent in self.fleet.agents:
                     self._check_alive(agent)
-                    # One that was paused needs a moment to see that time has passed.
-                    for asked in self._queries(agent, now) if agent.awake and now - agent.life_began > 0.3 else ():
+                    for asked in self._queries(agent, now) if agent.awake and owed[agent] < OWED_MAX else ():
                         ident = ident % 65535 + 1
-                        waiting[ident] = asked
-                        # The client that joins later gets its DNSSEC keys some seconds after its catalog.
-                        edns = wire.opt(flags=DNSSEC_OK if ident % 5 == 0 and agent.number != ADDED else 0)
+                        self._waiting[ident] = asked
+                        edns = wire.opt(flags=DNSSEC_OK if ident % 5 == 0 else 0)
                         self._socket.sendto(wire.query(asked.name, ident=ident, edns=edns), (agent.address, PORTS["dns"]))
+                for number in [number for number, asked in self._waiting.items() if now - asked.at > HANG_S]:
+                    self._on_silence(self._waiting[number])
+                    del self._waiting[number]
             select.select([self._socket], [], [], 0.02)
-            self._receive(waiting)
-            for number in [number for number, asked in waiting.items() if now - asked.at > ANSWER_S]:
-                self._on_silence(waiting.pop(number))
+            self._receive()
 
     def _check_alive(self, agent):
         process = agent.process
@@ -88,28 +116,38 @@ class Asker:
             self._ended.add(process)
             self.report(f"{agent.name} ended by itself with {process.returncode} ({agent.binary})")
 
-    def _receive(self, waiting):
+    def _receive(self):
         while True:
             try:
                 message = self._socket.recv(65535)
             except BlockingIOError:
                 return
-            asked = waiting.pop(wire.Head(message).ident, None)
+            asked = self._waiting.pop(wire.Head(message).ident, None)
             if asked is None or asked.life != asked.agent.life:
                 continue
-            if self._heard.get(asked.agent, (None,))[0] != asked.life:
-                self._heard[asked.agent] = asked.life, time.monotonic()
+            self._heard[asked.agent] = asked.life, time.monotonic()
             if why := self._judge(message, asked):
                 self.report(f"{asked.agent.name} {asked.name}: {why}")
 
     def _on_silence(self, asked):
-        agent = asked.agent
-        life, first = self._heard.get(agent, (None, 0))
-        # What was asked before its first answer may have come while it was starting.
-        had_started = life == asked.life and asked.at > first or asked.at - agent.life_began > SILENT_S
-        # During a restart in its process, the first answer may be from before the restart.
-        if not agent.restarting and asked.life == agent.life and had_started:
-            self.report(f"{agent.name} {asked.name}: no answer")
+        if self._may_answer(asked) and (asked.is_owed or not self._has_started(asked.agent, asked.life)):
+            self.report(f"{asked.agent.name} {asked.name}: no answer to a query of {time.monotonic() - asked.at:.0f} s ago")
+
+    def _is_overtaken(self, asked, address):
+        """Whether the agent has shown a write that must have been applied after this address was replaced."""
+        instance, agent = asked.instance, asked.agent
+        # A replica applies the writes to its catalog in order. Elsewhere each name is fetched on its own.
+        in_order = instance.owner is None and instance.dc == agent.dc and not agent.on_demand
+        outdated_after = {instance: instance.sent_at[address]}
+        if in_order:
+            outdated_after[instance.dc] = instance.replaced_at.get(address, math.inf)
+        is_overtaken = False
+        for sequence, limit in outdated_after.items():
+            sent, shown = self._shown.get((agent, sequence), (0, 0))
+            is_overtaken |= sent > limit and shown < asked.at and self.fleet.was_calm(shown)
+            if instance.sent_at[address] > sent:
+                self._shown[agent, sequence] = instance.sent_at[address], time.monotonic()
+        return is_overtaken
 
     def _judge(self, message, asked):
         """What is wrong with the answer, if anything."""
@@ -132,13 +170,12 @@ class Asker:
             return seen if not addresses <= right or calm and addresses != right else None
         instance = asked.instance
         if addresses:
-            if len(addresses) > 1 or not addresses <= instance.ever:
+            if len(addresses) > 1 or min(addresses) not in instance.sent_at:
                 return f"{seen}, which was never written"
-            age = asked.at - instance.replaced_at.get(min(addresses), asked.at)
-            is_late = age > SPREAD_S and self.fleet.was_calm(asked.at - SPREAD_S)
-            return f"{seen}, which was replaced {age:.0f} s before" if is_late else None
+            return f"{seen}, after it has shown a later write" if self._is_overtaken(asked, min(addresses)) else None
         since = asked.present_since
-        is_present = since is not None and since == instance.present_since and asked.at > since + NOTICE_S
+        is_present = since is not None and since == instance.present_since and \
+            bisect.bisect(self.ticks, asked.at) - bisect.bisect(self.ticks, since) > NOTICE_TICKS
         is_healthy = instance.owner is None or calm
         # Version 50b9580 denies names while it catches up, and so may those who ask it.
         is_promised = not any(agent.is_old for agent in self.fleet.agents) or calm

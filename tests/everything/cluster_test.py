@@ -2,10 +2,10 @@
 
 Needs root; it makes its own network namespaces.
 
-PHAROS_FAULT_SECONDS  how long faults go on (120); there are at least two rounds of them
-PHAROS_FAULT_SEED     which faults; the seed of each run is printed
-PHAROS                the binary, such as build-asan/agent/pharos
-PHAROS_OLD            an earlier version, which some servers start with and client agents are swapped with
+PHAROS_FAULT_DECKS  how often each kind of fault has its turn (2); a deck takes about a minute
+PHAROS_SEED         the order of the faults, and the agents that they hit (1)
+PHAROS              the binary, such as build-asan/agent/pharos
+PHAROS_OLD          an earlier version, which some servers start with and client agents are swapped with
 """
 import contextlib
 import os
@@ -22,11 +22,11 @@ namespace.enter()
 STUBS = grpc_client.make_stubs()
 from tests import support
 from tests.everything import asker, faults, healed, keys, procedures, workload
-from tests.everything.fleet import MIXED, Fleet, say
+from tests.everything.fleet import HANG_S, MIXED, Fleet, say
 
-SECONDS = float(os.environ.get("PHAROS_FAULT_SECONDS", "120"))
-SEED = int(os.environ.get("PHAROS_FAULT_SEED", time.time()))
-CALM_SECONDS = 4
+DECKS = int(os.environ.get("PHAROS_FAULT_DECKS", "2"))
+SEED = support.seed()
+CALM_TICKS = 18
 
 
 class EverythingOn(unittest.TestCase):
@@ -44,21 +44,30 @@ class EverythingOn(unittest.TestCase):
         chance = random.Random(SEED)
         trouble = faults.Faults(fleet, chance, os.environ.get("PHAROS_OLD"))
         operator = procedures.Procedures(fleet, chance)
-        end = time.monotonic() + SECONDS
         with questions:
-            while (time.monotonic() < end or not operator.all_have_begun) and not self.problems:
-                events = [trouble.step] * chance.randrange(3, 9) + operator.begin_round()
+            for _ in range(DECKS * trouble.ROUNDS_PER_DECK):
+                if self.problems:
+                    break
+                events = trouble.draw_round() + operator.begin_round()
                 chance.shuffle(events)
                 users.start()
                 # Once a key is written, no server can go back to an earlier version.
                 if not MIXED:
                     key_users.start()
                 try:
-                    time.sleep(CALM_SECONDS)
+                    questions.wait_ticks(CALM_TICKS)
+                    support.until(lambda: self.has_seen_successes(users, key_users, questions), "all kinds of requests succeed",
+                                  2 * HANG_S)
+                    users.stop()
+                    checks.expect_prompt_spread()
+                    users.start()
                     fleet.calm_since = None
                     for event in events:
-                        say(event())
-                        time.sleep(chance.uniform(0.2, 4))
+                        if done := event():
+                            say(done)
+                            done_at = time.monotonic()
+                            time.sleep(chance.uniform(0.2, 3))
+                            questions.wait_for_answers(done_at)
                     trouble.heal()
                 finally:
                     users.stop()
@@ -73,8 +82,28 @@ class EverythingOn(unittest.TestCase):
                 operator.finish_round()
                 say(f"all is healed; {sum(questions.counts.values())} answers so far, "
                     f"the largest agent has {checks.last_memory >> 20} MiB")
+            questions.wait_for_answers(time.monotonic())
+            for agent in fleet.agents:
+                healed.eventually(self.has_seen_queries, agent)
         for agent in fleet.agents:
             agent.stop()
+
+    def has_seen_successes(self, users, key_users, questions):
+        """A run in which nothing succeeds would show nothing."""
+        for way in "catalog", "http", "grpc", "file":
+            self.assertTrue(users.counts[way, "acknowledged"], way)
+            self.assertTrue(questions.counts[way, 0, None], way)
+        self.assertTrue(users.counts["large", "acknowledged"], "large")
+        self.assertTrue(users.counts["narrow read", "sees something"], "narrow read")
+        for outcome in ("key write", "acknowledged"), ("key read", "answered"), ("lock", "granted"):
+            self.assertTrue(MIXED or key_users.counts[outcome], outcome)
+        return True
+
+    def has_seen_queries(self, agent):
+        if agent.has_kernel_cache:
+            self.assertTrue("The kernel cache answers repeated UDP queries on asks" in agent.log(), agent.name)
+        else:
+            self.assertTrue((agent.folder / "queries").stat().st_size, f"the query log of {agent.name}")
 
     def test_answers_are_right_and_nothing_is_lost_whatever_fails(self):
         say(f"seed {SEED}")
@@ -96,19 +125,6 @@ class EverythingOn(unittest.TestCase):
             for counts in users.counts, key_users.counts, questions.counts:
                 print(*(f"{key}: {count}" for key, count in sorted(counts.items(), key=str)), sep="; ")
             self.assertFalse(self.problems[:3], f"seed {SEED}")
-            # A run in which nothing succeeds would show nothing.
-            for way in "catalog", "http", "grpc", "file":
-                self.assertTrue(users.counts[way, "acknowledged"], way)
-                self.assertTrue(questions.counts[way, 0, None], way)
-            self.assertTrue(users.counts["large", "acknowledged"])
-            self.assertTrue(users.counts["narrow read", "sees something"])
-            for outcome in ("key write", "acknowledged"), ("key read", "answered"), ("lock", "granted"):
-                self.assertTrue(MIXED or key_users.counts[outcome], outcome)
-            for agent in fleet.agents:
-                if agent.has_kernel_cache:
-                    self.assertIn("The kernel cache answers repeated UDP queries on asks", agent.log())
-                else:
-                    self.assertTrue((agent.folder / "queries").stat().st_size, f"the query log of {agent.name}")
 
     @staticmethod
     def keep_logs(fleet):

@@ -2,6 +2,7 @@
 import base64
 import os
 import pathlib
+import random
 import shutil
 import subprocess
 import tempfile
@@ -20,14 +21,15 @@ RULES = {
     "narrow": 'service "narrow" { policy = "write" } node "outside" { policy = "read" }',
 }
 ROTATED = "agent", "dns", "replication", "narrow"
+_RANDOM = random.Random(support.seed())
 
 
 def new_secrets():
-    return {policy: str(uuid.uuid4()) for policy in ROTATED}
+    return {policy: str(uuid.UUID(bytes=_RANDOM.randbytes(16), version=4)) for policy in ROTATED}
 
 
 def new_gossip_key():
-    return base64.b64encode(os.urandom(32)).decode()
+    return base64.b64encode(_RANDOM.randbytes(32)).decode()
 
 
 class Authority:

@@ -1,29 +1,31 @@
 """What goes wrong, and what operators do to a running cluster. A new feature adds its own to KINDS."""
+import signal
 import threading
 
 from tests import support
 from tests.support import until
 from tests.support.wall_clock import HOUR
-from .fleet import STEPS_CLOCK
+from .fleet import HANG_S, STEPS_CLOCK
 
 
 class Faults:
-    """Each kind returns what it did, or None if it is not possible now. The seed alone decides the
-    sequence, as no choice depends on what an agent answers."""
+    """Each kind returns what it did, or None if this kind of run lacks it. The seed alone decides the
+    sequence, as no choice depends on what an agent answers, or when."""
 
     KINDS = ["cut_wan", "cut", "pause", "kill", "stop", "kill_servers", "start", "start", "restart", "reload",
              "reload_restart", "fill_disk", "rotate_certificates", "swap", "step_clock", "step_clock"]
+    ROUNDS_PER_DECK = 2  # Half a deck leaves some agents awake, so every kind is possible.
 
     def __init__(self, fleet, random, old_binary):
         self.fleet, self.random, self.old_binary = fleet, random, old_binary
         self.deck, self.direction = [], random.choice((-1, 1))
 
-    def step(self):
-        """Every kind has its turn before any has a second one."""
-        while True:
-            self.deck = self.deck or self.random.sample(self.KINDS, len(self.KINDS))
-            if done := getattr(self, self.deck.pop())():
-                return done
+    def draw_round(self):
+        """Returns the next faults as functions. Every kind has its turn before any has a second one."""
+        if not self.deck:
+            kinds = self.random.sample(self.KINDS, len(self.KINDS))
+            self.deck = [kinds[i::self.ROUNDS_PER_DECK] for i in range(self.ROUNDS_PER_DECK)]
+        return [getattr(self, kind) for kind in self.deck.pop()]
 
     def heal(self):
         self.fleet.set_wan(True)
@@ -95,7 +97,7 @@ class Faults:
     def start(self):
         dead = [agent for agent in self.fleet.agents if not agent.running]
         if not dead:
-            return None
+            return self.restart()
         agent = self.random.choice(dead)
         agent.start()
         return f"{agent.name} is started"
@@ -108,23 +110,16 @@ class Faults:
 
     def reload_restart(self):
         def restart(agent):
-            starts = agent.log().count("agent running!")
-            agent.restarting = True
-            agent.new_life()
-            # A reload may be running, so the answer can take long.
-            if agent.call("PUT", "agent/reload?restart", seconds=60)[0] == 200:
-                until(lambda: agent.process.poll() is not None or agent.log().count("agent running!") > starts,
-                          f"{agent.name} is back", 60, pause=0.2)
-            agent.new_life()
-            agent.restarting = False
+            starts = until(agent.count_starts, f"{agent.name} has started", HANG_S, pause=0.2)
+            # An agent that has no tokens yet refuses the request.
+            if agent.call("PUT", "agent/reload?restart", seconds=HANG_S)[0] != 200:
+                agent.signal(signal.SIGUSR2)
+            until(lambda: agent.process.poll() is not None or agent.count_starts() > starts, f"{agent.name} is back",
+                  HANG_S, pause=0.2)
         return self._end_under_load(restart, "is restarted in its process", lambda agent: not agent.is_old)
 
     def fill_disk(self):
-        def fits(agent):
-            # A server exits if its disk fills between its check for free space and the opening of its log.
-            log = agent.log()
-            return not agent.disk_full and log.rfind("agent running!") > log.rfind("Starting Pharos agent")
-        return self._do(lambda agent: agent.set_disk_full(True), "has a full disk", fits)
+        return self._do(lambda agent: agent.set_disk_full(True), "has a full disk", lambda agent: not agent.disk_full)
 
     def rotate_certificates(self):
         with self.fleet.rotation:

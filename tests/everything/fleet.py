@@ -26,6 +26,7 @@ SECONDARY_PORT = 5353
 DOT_PORT = 853
 DISK_BYTES = 512 << 20
 LOG_BYTES = 1 << 20
+HANG_S = 60  # Nothing takes that long, however busy the machine.
 MIXED = bool(os.environ.get("PHAROS_OLD"))
 SANITIZED = bool(re.search(rb"__[at]san_init", support.PHAROS.read_bytes()))
 # Earlier versions do not survive a step, and sanitizers intercept the same calls as libfaketime.
@@ -72,9 +73,8 @@ class FleetAgent(Agent):
         self.data = self.folder / "data"
         self.data.mkdir()
         run("mount", "-t", "tmpfs", "-o", f"size={DISK_BYTES}", "none", self.data)
-        self.cut = self.paused = self.disk_full = self.restarting = False
-        # A life ends when the agent is stopped, restarted or paused.
-        self.life, self.life_began = 0, 0.0
+        self.cut = self.paused = self.disk_full = False
+        self.life = 0  # Ends when the agent is stopped or paused, but not at a restart in its process.
         self._make_namespace()
 
     def _make_namespace(self):
@@ -114,6 +114,8 @@ class FleetAgent(Agent):
             del config["query_log"]
         if not MIXED:
             config["dns_config"]["dnssec"] = {"enabled": True}
+            # The recursor never fails, but it is a thread of this test, and may be slow.
+            config["dns_config"].update(recursor_timeout=f"{HANG_S // 3}s", recursor_deadline=f"{HANG_S // 2}s")
             config["ports"] = PORTS | {"dns_tls": DOT_PORT}
         if self.is_server:
             config["bootstrap_expect"] = SERVERS
@@ -160,12 +162,12 @@ class FleetAgent(Agent):
     def is_old(self):
         return self.binary != support.PHAROS
 
-    def new_life(self):
-        self.life_began = time.monotonic()
-        self.life += 1
+    def count_starts(self):
+        """The completed ones of this process."""
+        return self._read_log(self._log_offset).count("agent running!")
 
     def start(self):
-        self.new_life()
+        self.life += 1
         # So that servers which were away need snapshots. Earlier versions do not know the keys.
         self.replace("log", {} if self.is_old else {"raft_snapshot_bytes": LOG_BYTES, "raft_trailing_bytes": LOG_BYTES})
         return super().start()
@@ -175,13 +177,18 @@ class FleetAgent(Agent):
 
     def stop(self, how=signal.SIGTERM, seconds=None):
         self.paused = False
-        self.new_life()
+        self.life += 1
         return super().stop(how, seconds)
 
     def set_paused(self, paused):
-        self.new_life()
-        self.paused = paused
+        self.life += 1
+        self.paused = True
         self.signal(signal.SIGSTOP if paused else signal.SIGCONT)
+        if not paused:
+            # The thread of its catalog must have a turn to see that time has passed.
+            self.call("GET", "agent/self", seconds=HANG_S)
+            self.life += 1
+            self.paused = False
 
     def set_cut(self, cut):
         self.cut = cut

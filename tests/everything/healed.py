@@ -1,4 +1,6 @@
 """What must become true once nothing fails any more. A new feature adds its invariants to check()."""
+import contextlib
+import itertools
 import socket
 import ssl
 import time
@@ -7,9 +9,9 @@ import grpc
 
 from tests.support import dnssec, secured, until, wire
 from . import credentials, crowd
-from .fleet import DOT_PORT, MIXED, PORTS, SANITIZED, SERVERS, addresses_in, addresses_of_mine, say
+from .fleet import DOT_PORT, HANG_S, MIXED, PORTS, SANITIZED, SERVERS, addresses_in, addresses_of_mine, say
 
-PATIENCE_S = 60
+SPREAD_ROUNDS = 15
 RAFT_CALL = "/pharos.peer.v1.Peers/Introduce"
 ALIVE = 1  # A member's status.
 # An agent's memory may grow by this factor and this much more from where it was at the first check.
@@ -21,7 +23,7 @@ MEMORY_SLACK_BYTES = 64 << 20
 def eventually(check, *arguments):
     """Repeats the check until it raises nothing and does not return False."""
     began = time.monotonic()
-    until(lambda: check(*arguments) is not False, check.__name__, PATIENCE_S, pause=0.2)
+    until(lambda: check(*arguments) is not False, check.__name__, HANG_S, pause=0.2)
     if time.monotonic() - began > 8:
         say(f"{check.__name__} took {time.monotonic() - began:.0f} s")
 
@@ -58,6 +60,17 @@ class Healed:
                 eventually(self.answers_over_tls, agent)
         self.check_memory()
         fleet.calm_since = time.monotonic()
+
+    def expect_prompt_spread(self):
+        """While nothing fails and nothing more is written, every agent soon knows the last writes. The limit is a
+        number of round trips through every agent to both leaders, so it grows when the machine is busy."""
+        for _ in range(SPREAD_ROUNDS):
+            with contextlib.suppress(AssertionError, OSError):
+                return self.all_agree()
+            time.sleep(0.2)
+            for agent, dc in itertools.product(self.fleet.agents, (1, 2)):
+                agent.call("GET", f"catalog/service/none?consistent&dc=dc{dc}", seconds=HANG_S)
+        return self.all_agree()
 
     def knows_members(self, agent):
         members = {each["Name"]: each["Status"] for each in agent.get("agent/members")}

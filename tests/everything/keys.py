@@ -19,7 +19,8 @@ class Keys:
     """Each client runs on a thread of its own between start() and stop()."""
 
     def __init__(self, fleet, seed, report):
-        self.fleet, self.seed, self.report = fleet, seed, report
+        self.fleet, self.report = fleet, report
+        self.randoms = [random.Random(f"{seed} {client}") for client in range(CLIENTS)]
         self.counts, self.serial = collections.Counter(), itertools.count(1)
         self.histories = collections.defaultdict(list)  # By datacenter and key.
         self.turns = {1: itertools.count(), 2: itertools.count()}
@@ -40,7 +41,7 @@ class Keys:
             thread.join()
 
     def _run(self, client):
-        chance = random.Random(f"{self.seed} {client} {next(self.serial)}")
+        chance = self.randoms[client]
         try:
             while not self._stop.wait(0.03):
                 awake = [agent for agent in self.fleet.agents if agent.awake] or self.fleet.agents

@@ -4,8 +4,7 @@ import subprocess
 from tests.support import Agent, until
 from tests.support.secured import shown_at
 from . import credentials
-from .fleet import MIXED, PORTS, SERVERS, say
-from .healed import PATIENCE_S
+from .fleet import HANG_S, MIXED, PORTS, SERVERS, say
 
 # The procedures run in the first two of so many rounds.
 ROUNDS_PER_CYCLE = 10
@@ -30,7 +29,7 @@ class Step:
                 raise
             return True
         self.act()
-        until(confirm_or_repeat, self.text, PATIENCE_S, pause=0.2)
+        until(confirm_or_repeat, self.text, HANG_S, pause=0.2)
         say(f"done: {self.text}")
 
 
@@ -41,10 +40,6 @@ class Procedures:
     def __init__(self, fleet, random):
         self.fleet, self.random = fleet, random
         self.rounds, self.plan, self.unfinished = 0, [], []
-
-    @property
-    def all_have_begun(self):
-        return self.rounds >= 2
 
     def begin_round(self):
         """Returns the attempts to be made among the faults. Each is a function that returns what it did."""
@@ -141,7 +136,7 @@ class Procedures:
 
     def _expect_refusal_of(self, key, dc):
         outsider = Agent({"node_name": "outsider", "datacenter": f"dc{dc}", "bind_addr": f"10.91.{dc}.254", "encrypt": key})
-        outsider.ready_seconds = PATIENCE_S
+        outsider.ready_seconds = HANG_S
         with outsider:
             for agent in self.fleet.of(dc):
                 status, said = outsider.ask("PUT", f"agent/join/{agent.peer}:{PORTS['serf_lan']}")

@@ -26,7 +26,7 @@ class Instance:
         self.qname = f"{name}.service.dc{dc}.consul"
         # The last acknowledged address, and one that was sent after it without success. None: absent.
         self.possible = {None}
-        self.ever = set()
+        self.sent_at = {}  # By address: when it was written.
         self.replaced_at = {}  # By address: when a later write was acknowledged.
         self.present_since = None  # From an acknowledgement until a deregistration is sent.
         # A write whose outcome is unknown may still arrive, so no other follows it before the healing.
@@ -102,15 +102,17 @@ class Workload:
 
     def _by_file(self, agent, instance, address):
         service = {"name": instance.name, "address": address, "token": credentials.SERVICES}
-        # Emptied, not removed: an agent that is starting fails on a file that vanishes after it was listed.
-        agent.replace(instance.name, {"service": service} if address else {})
+        if address or agent.is_old:  # An earlier version fails to start if a file vanishes after it was listed.
+            agent.replace(instance.name, {"service": service} if address else {})
+        else:
+            (agent.folder / "conf.d" / f"{instance.name}.json").unlink()
         return agent.call("PUT", "agent/reload")[0] == 200
 
     def write(self, agent, instance, remove=False):
         self.serial += 1
         address = None if remove else f"10.{100 + instance.dc}.{self.serial // 250 % 250}.{self.serial % 250 + 1}"
         instance.possible.add(address)
-        instance.ever.add(address)
+        instance.sent_at[address] = time.monotonic()
         if remove:
             instance.present_since = None
         acknowledged = getattr(self, f"_by_{instance.way}")(agent, instance, address)
