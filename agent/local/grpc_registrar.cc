@@ -80,8 +80,8 @@ void GrpcRegistrar::Register(Caller caller, discovery::v1::RegisterRequest reque
                                done = std::move(done)] {
     if (const absl::Status may = Admit(*caller, request.instance()); !may.ok()) return done(may);
     Once(
-        KeyOfRequest("r", request), [&](Done answer) { DoRegister(request, std::move(answer)); },
-        done);
+        KeyOfRequest("r", request),
+        [&](Done answer) { DoRegister(request, caller->secret(), std::move(answer)); }, done);
   });
 }
 
@@ -177,7 +177,8 @@ LocalAgent::Done GrpcRegistrar::WhenVisible(Done done) {
   };
 }
 
-void GrpcRegistrar::DoRegister(const discovery::v1::RegisterRequest& request, Done done) {
+void GrpcRegistrar::DoRegister(const discovery::v1::RegisterRequest& request,
+                               const std::string& token, Done done) {
   const std::string& id = rpc::IdOf(request.instance());
   if (const absl::Status free = local_.leases().CheckFree(id); !free.ok()) return done(free);
   const std::string body = MakeBody(request);
@@ -190,7 +191,7 @@ void GrpcRegistrar::DoRegister(const discovery::v1::RegisterRequest& request, Do
                      [](const absl::Status&) {});
   }
   // Whatever checks it had before are replaced: what is registered is what was asked for now.
-  local_.RegisterService(*std::move(service), body, true,
+  local_.RegisterService(*std::move(service), WithToken(body, token), true,
                          [this, id, done = std::move(done)](const absl::Status& status) {
                            if (!status.ok()) return done(status);
                            local_.WhenServed(id, done);

@@ -50,7 +50,8 @@ class GrpcRegistrar final : public rpc::Registrar {
   // If the caller may register the instance, that goes by its token from now on.
   absl::Status Admit(const http::Access& caller, const discovery::v1::InstanceSpec& instance);
   absl::Status Admit(const http::Access& caller, const discovery::v1::HoldOpen& request);
-  void DoRegister(const discovery::v1::RegisterRequest& request, Done done);
+  void DoRegister(const discovery::v1::RegisterRequest& request, const std::string& token,
+                  Done done);
   void DoDeregister(const std::string& id, Done done);
   void DoUpdateHealth(const discovery::v1::UpdateHealthRequest& request, Done done);
   // For what is answered once the catalog has it.
