@@ -5,6 +5,7 @@
 #include <array>
 #include <cstdlib>
 #include <deque>
+#include <functional>
 #include <memory>
 #include <optional>
 #include <string>
@@ -232,6 +233,63 @@ TEST(RaftNode, KeysAreRefusedUntilEveryServerCanReadThem) {
   EXPECT_TRUE(absl::IsFailedPrecondition(refused)) << refused;
   EXPECT_NE(refused.message().find("server-3"), absl::string_view::npos) << refused;
   EXPECT_TRUE(write_when(kLogVersion).ok());
+}
+
+TEST(RaftNode, AFormerLeadersUncommittedExpiryDoesNotEndARenewedSession) {
+  const std::string id = "00000000-0000-4000-8000-000000000001";
+  Trio trio;
+  const uint64_t first = trio.leader();
+  for (uint64_t server = 1; server <= 3; ++server) {
+    peer::v1::Server upgraded = trio.node(server).self();
+    upgraded.set_log_version(kLogVersion);
+    for (uint64_t told = 1; told <= 3; ++told) trio.node(told).Learn(upgraded, true);
+  }
+  const auto beat_until = [&trio](const std::function<bool()>& holds) {
+    for (int i = 0; i < 100 && !holds(); ++i) {
+      if (trio.leader() != 0) trio.node(trio.leader()).RunKeyTimers(0);
+      trio.Beat();
+    }
+    CHECK(holds());
+  };
+  const auto propose = [&](const std::shared_ptr<KeyCall>& call) {
+    std::optional<absl::StatusOr<uint64_t>> outcome;
+    Proposal proposal = Change(outcome);
+    proposal.keys = call;
+    trio.node(trio.leader()).Propose(std::move(proposal));
+    beat_until([&outcome] { return outcome.has_value(); });
+    EXPECT_TRUE(outcome->ok()) << outcome->status();
+  };
+  propose(nullptr);  // Registers the node.
+  const auto create = std::make_shared<KeyCall>();
+  kv::v1::Session& session = *create->request.mutable_create_session();
+  session.set_id(id);
+  session.set_node("alpha");
+  session.set_ttl_ms(500);
+  propose(create);
+  const uint64_t created_ms = trio.now_ms(), last_index = trio.node(first).engine().last_index();
+
+  // The first leader is cut off, and stores the expiry in its own log only.
+  trio.TakeDown(first, Trio::Down::kSwallows);
+  while (trio.now_ms() <= created_ms + 1'000) trio.Beat();
+  trio.node(first).RunKeyTimers(0);
+  trio.node(first).Settle();
+  trio.Run();
+  ASSERT_EQ(trio.node(first).engine().last_index(), last_index + 1);
+
+  beat_until([&trio] { return trio.leader() != 0; });
+  const uint64_t second = trio.leader(), term = trio.node(second).engine().term();
+  const auto renew = std::make_shared<KeyCall>();
+  renew->request.set_renew_session(id);
+  propose(renew);
+  ASSERT_TRUE(renew->result.has_session());
+
+  trio.TakeDown(second, Trio::Down::kSwallows);
+  trio.TakeDown(first, Trio::Down::kNot);
+  beat_until([&] {
+    return trio.leader() != 0 && trio.node(trio.leader()).is_ready() &&
+           trio.node(trio.leader()).engine().term() > term;
+  });
+  EXPECT_NE(trio.node(trio.leader()).state_machine().keys().FindSession(id), nullptr);
 }
 
 TEST(RaftNode, AForwardedCommandOfAnUnknownKindStaysOutOfTheLog) {

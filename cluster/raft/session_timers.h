@@ -16,9 +16,10 @@ class SessionTimers {
 
   // An expiry is proposed in the term that started its timer, and is never forwarded or repeated.
   void ProposeDue(int64_t now_unix_ms);
-  // False if this server does not lead, or has already proposed the session's expiry.
+  // False if this server does not lead, has applied no entry of its term yet, or has already
+  // proposed the session's expiry.
   bool Renew(const kv::v1::Session& session) {
-    return node_.is_ready_leader() && Running().Renew(session, node_.Now());
+    return node_.is_ready_leader() && HasAppliedOwnEntry() && Running().Renew(session, node_.Now());
   }
   // After each entry.
   void OnApplied(bool was_restore);
@@ -27,6 +28,11 @@ class SessionTimers {
  private:
   // Starts all timers anew in a new term, and after a pause.
   kv::Timers& Running();
+  // Until then, an expiry that only a former leader has in its log may still be committed. libraft
+  // begins a term with an entry only if the log has uncommitted ones.
+  bool HasAppliedOwnEntry() const {
+    return node_.engine.log().TermAt(node_.engine.last_applied()) == node_.led_term;
+  }
 
   NodeContext& node_;
   std::optional<kv::Timers> timers_;
