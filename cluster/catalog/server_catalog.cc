@@ -408,11 +408,8 @@ void ServerCatalog::Tick() {
 }
 
 bool ServerCatalog::IsReadable(ReadMode mode) const {
-  if (mode == ReadMode::kStale) return true;
-  const MonotonicTime end = lease_end_.load();
-  // Alone there is nobody to ask, whatever the mode.
-  return end == MonotonicTime::InfiniteFuture() ||
-         (mode == ReadMode::kDefault && MonotonicTime::Now() < end);
+  return mode == ReadMode::kStale ||
+         IsCoveredByLease(mode, lease_end_.load(), [] { return MonotonicTime::Now(); });
 }
 
 void ServerCatalog::WhenReadable(ReadMode mode, StatusDone done) {

@@ -32,12 +32,10 @@ void ReadIndex::Pump() {
 
 void ReadIndex::PumpAsLeader() {
   const MonotonicTime end = lease_end();
-  const bool is_leased = node_.Now() < end;
+  const auto now = [time = node_.Now()] { return time; };
   std::vector<uint64_t> covered;
   for (const auto& [id, read] : node_.pending.unasked()) {
-    if (end == MonotonicTime::InfiniteFuture() || (is_leased && read.mode == ReadMode::kDefault)) {
-      covered.push_back(id);
-    }
+    if (IsCoveredByLease(read.mode, end, now)) covered.push_back(id);
   }
   for (const uint64_t id : covered) node_.pending.SetIndex(id, node_.engine.commit_index());
   // One round at a time carries reads; those that come meanwhile share the next.

@@ -13,6 +13,14 @@
 
 namespace pharos::cluster {
 
+// Whether a leader whose lease ends then may answer without asking the others. A single voter may
+// in every mode, and `now` is not called for it.
+template <typename Now>
+bool IsCoveredByLease(ReadMode mode, MonotonicTime lease_end, Now now) {
+  return lease_end == MonotonicTime::InfiniteFuture() ||
+         (mode == ReadMode::kDefault && now() < lease_end);
+}
+
 class ReadIndex {
  public:
   // `extend` adds what else followers learn in each round, such as the checksum of the state.
