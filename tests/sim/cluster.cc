@@ -7,7 +7,7 @@
 namespace pharos::sim {
 namespace {
 
-constexpr int kClients = 4;
+constexpr int kClients = 3;  // Of the registers, and as many of the lock.
 constexpr size_t kEventsMax = 100'000;
 
 }  // namespace
@@ -16,7 +16,6 @@ Cluster::Cluster(const ClusterOptions& options)
     : options_(options),
       random_(options.seed),
       bootstrap_expect_(options.has_operator && random_.Below(2) == 0 ? 0 : options.servers) {
-  histories_.resize(static_cast<size_t>(options_.keys));
   for (int i = 0; i < options_.servers; ++i) NewServer();
 }
 
@@ -28,6 +27,14 @@ void Cluster::At(uint64_t delay_us, std::function<void()> what) {
 
 absl::Time Cluster::WallTime() const {
   return absl::FromUnixMicros(1'700'000'000'000'000 + static_cast<int64_t>(now_us_));
+}
+
+uint64_t Cluster::FastestClockUs(uint64_t at_us) const {
+  uint64_t clock_us = at_us * kClockPercentMax / 100;
+  for (const auto& [when_us, jump_us] : clock_jumps_) {
+    if (when_us <= at_us) clock_us += jump_us;
+  }
+  return clock_us;
 }
 
 void Cluster::Fail(const std::string& why) {
@@ -42,7 +49,8 @@ uint64_t Cluster::Delay() {
 }
 
 bool Cluster::IsCut(const Server& from, const Server& to) const {
-  return cuts_.contains({from.number(), to.number()});
+  const std::pair link(from.number(), to.number());
+  return cuts_.contains(link) || lease_cuts_.contains(link);
 }
 
 void Cluster::Isolate(const Server& server) {
@@ -50,31 +58,37 @@ void Cluster::Isolate(const Server& server) {
     cuts_.insert({server.number(), other->number()});
     cuts_.insert({other->number(), server.number()});
   }
-  ++report_.cuts;
+  ++report_.counts["cuts"];
 }
 
 void Cluster::Transmit(Server& from, Server& to, uint64_t delay_us,
                        std::function<void(cluster::RaftNode&)> receive) {
   if (IsCut(from, to) || !to.Admits(from)) return;
-  At(delay_us, [&to, id = to.id(), cluster_id = to.cluster_id, sender = from.self,
-                receive = std::move(receive)] {
+  auto arrive = [&to, id = to.id(), cluster_id = to.cluster_id, sender = from.self,
+                 receive = std::move(receive)] {
     if (!to.is_up() || to.id() != id || to.cluster_id != cluster_id) return;
     if (!to.node().servers().Find(sender.raft_id())) to.node().Learn(sender, true);
     receive(to.node());
     to.node().Settle();
-  });
+  };
+  // It may arrive after a restart.
+  At(delay_us,
+     [&to, arrive = std::move(arrive)] { to.is_running() ? arrive() : to.Post(0, arrive); });
 }
 
-void Cluster::Deliver(Server& from, Server& to, const peer::v1::Message& message) {
+void Cluster::Deliver(Server& from, Server& to, peer::v1::Message message) {
   const auto chance = [this](double of) { return random_.Below(10'000) < of * 10'000; };
   if (chance(drop_)) return;
-  // A stream between servers doubles nothing; Raft's own messages bear it anyway.
-  const bool once = message.has_write() || message.has_membership();
-  const int copies = !once && chance(duplicate_) ? 2 : 1;
-  for (int i = 0; i < copies; ++i) {
+  const auto send = [this, &from, &to](peer::v1::Message copy) {
     Transmit(from, to, Delay(),
-             [id = from.id(), message](cluster::RaftNode& node) { node.Receive(id, message); });
-  }
+             [this, id = from.id(), sent = std::move(copy)](cluster::RaftNode& node) mutable {
+               if (sent.has_raft()) NoteEarlyVote(node.engine(), sent.raft());
+               node.Receive(id, std::move(sent));
+             });
+  };
+  // A stream between servers doubles nothing; Raft's own messages bear it anyway.
+  if (!message.has_write() && !message.has_membership() && chance(duplicate_)) send(message);
+  send(std::move(message));
 }
 
 Cluster::Server& Cluster::NewServer() {
@@ -96,10 +110,10 @@ Cluster::Server& Cluster::AnyOf(const std::vector<Server*>& servers) {
 void Cluster::StartServer(Server& server) {
   if (server.is_up() || !server.is_wanted) return;
   server.Start();
+  early_vote_us_ = now_us_;
   departed_.erase(server.self.node_id());
   Introduce(server);
-  At(random_.Below(kHeartbeatMs * kMs),
-     [this, &server, incarnation = server.incarnation()] { TickServer(server, incarnation); });
+  server.Post(random_.Below(kHeartbeatMs * kMs), [this, &server] { TickServer(server); });
 }
 
 // As servers do by asking each other, which is not what is tried here.
@@ -111,7 +125,7 @@ void Cluster::Introduce(Server& server) {
     }
     if (cluster::IsLaterRecovery(other->cluster_id, server.cluster_id)) {
       // It stops being a server, and the operator does what its message says.
-      ++report_.actions["former servers refused"];
+      ++report_.counts["former servers refused"];
       Crash(server);
       server.Wipe();
       server.cluster_id.clear();
@@ -125,27 +139,24 @@ void Cluster::Introduce(Server& server) {
   }
 }
 
-void Cluster::TickServer(Server& server, uint64_t incarnation) {
-  if (!server.is_up() || server.incarnation() != incarnation) return;
+void Cluster::TickServer(Server& server) {
   server.node().SetDeparted(departed_);
   server.node().RunKeyTimers(absl::ToUnixMillis(WallTime()));
   server.node().Tick();
   if (random_.Below(10) == 0) Introduce(server);
-  At(kHeartbeatMs * kMs, [this, &server, incarnation] { TickServer(server, incarnation); });
+  server.Post(server.tick_us(), [this, &server] { TickServer(server); });
 }
 
 void Cluster::Crash(Server& server) {
   if (!server.is_up()) return;
-  ++report_.crashes;
-  report_.snapshots_installed += server.node().engine().counters().snapshots_installed;
-  if (server.node().engine().counters().messages_invalid > 0) {
-    Fail(absl::StrFormat("server %d took a peer's message for invalid", server.number()));
-  }
-  server.Stop(random_.Below(2) == 0, random_.Below(2) == 0);
+  ++report_.counts["crashes"];
+  CheckCounters(server);
+  // In two statements, as compilers evaluate arguments in different orders.
+  const bool after_write = random_.Below(2) == 0;
+  server.Stop(after_write, random_.Below(2) == 0);
   if (!server.is_silent()) {
     for (Server* other : Wanted()) {
-      At(Delay(), [other, id = server.id(), incarnation = other->incarnation()] {
-        if (!other->is_up() || other->incarnation() != incarnation) return;
+      other->Post(Delay(), [other, id = server.id()] {
         other->node().PeerLost(id);
         other->node().Settle();
       });
@@ -177,7 +188,7 @@ void Cluster::DoFault() {
       return Isolate(one);
     case 4:  // One way.
       cuts_.insert({one.number(), AnyOf(wanted).number()});
-      ++report_.cuts;
+      ++report_.counts["cuts"];
       return;
     case 5:
     case 6:
@@ -191,14 +202,19 @@ void Cluster::DoFault() {
       one.SetSlowDisk(random_.Below(2) == 0);
       if (one.is_up()) one.disk().SetFreeKilobytes(random_.Below(2) == 0 ? 0 : 32'768);
       return;
-    default:
-      one.JumpClock(random_.Below(2'000));
+    default: {
+      const uint64_t jump_ms = random_.Below(2'000);
+      one.JumpClock(jump_ms);
+      clock_jumps_.emplace_back(now_us_, jump_ms * kMs);
+      early_vote_us_ = now_us_;
+    }
   }
 }
 
 void Cluster::Heal() {
   peace_ = true;
   cuts_.clear();
+  lease_cuts_.clear();
   drop_ = duplicate_ = 0;
   for (const auto& server : servers_) {
     server->SetSlowDisk(false);
@@ -211,15 +227,17 @@ ClusterReport Cluster::Run() {
   for (Server* server : Wanted()) StartServer(*server);
   for (int client = 0; client < kClients; ++client) {
     At(2'000 * kMs + random_.Below(500 * kMs), [this] { RunClient(); });
+    At(2'000 * kMs + random_.Below(500 * kMs), [this] { RunLockClient(0); });
   }
   At(0, [this] { Operate(); });
   At(3'000 * kMs, [this] { ScheduleFault(); });
+  At(3'000 * kMs, [this] { ScheduleLeaseFault(); });
   At((3'000 + options_.fault_ms) * kMs, [this] { Heal(); });
   // It ends earlier once all requests have had their time and the cluster has settled.
   const uint64_t calm_us = (3'000 + options_.fault_ms + 5'000) * kMs;
   const uint64_t end_us = calm_us + options_.peace_ms * kMs;
   while (report_.failure.empty() && now_us_ < end_us &&
-         (now_us_ < calm_us || settled_ticks_ < 20)) {
+         (now_us_ < calm_us || settled_ticks_ < 20 || HasSessionTimers())) {
     const auto first = events_.begin();
     now_us_ = first->first.first;
     const std::function<void()> event = std::move(first->second);
@@ -229,6 +247,8 @@ ClusterReport Cluster::Run() {
     if (events_.size() > kEventsMax) Fail("messages multiply without limit");
   }
   if (report_.failure.empty()) FinalCheck();
+  // Any difference in the course of a run changes how many random numbers it draws.
+  report_.counts["fingerprint"] = random_.Next() % 1'000'000'000;
   return report_;
 }
 

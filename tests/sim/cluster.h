@@ -2,10 +2,12 @@
 // The same seed gives the same run.
 #pragma once
 
+#include <array>
 #include <cstdint>
 #include <functional>
 #include <map>
 #include <memory>
+#include <optional>
 #include <set>
 #include <string>
 #include <utility>
@@ -18,21 +20,23 @@
 
 namespace pharos::sim {
 
+// Each key has a history. Of the registers, even ones are services and odd ones are keys.
+inline constexpr size_t kRegisters = 4;
+inline constexpr size_t kProbedKey = 0;
+inline constexpr size_t kLockKey = kRegisters;
+
 struct ClusterOptions {
   uint64_t seed = 1;
   int servers = 3;
   uint64_t fault_ms = 20'000;  // Faults for so long, then peace.
   uint64_t peace_ms = 60'000;  // At most.
-  int keys = 4;                // Registers: even ones are services, odd ones are keys.
   // An operator changes the cluster, one procedure after the other, while the faults go on.
   bool has_operator = false;
 };
 
 struct ClusterReport {
-  std::string failure;  // Empty: all held.
-  uint64_t acknowledged = 0, unknown = 0, refused = 0, reads = 0;
-  uint64_t crashes = 0, cuts = 0, leaders = 0, snapshots_installed = 0;
-  std::map<std::string, uint64_t> actions;  // Of the operator, by kind.
+  std::string failure;                     // Empty: all held.
+  std::map<std::string, uint64_t> counts;  // Of what happened, by kind.
 };
 
 class Cluster {
@@ -43,8 +47,9 @@ class Cluster {
   // Runs to the end, checking after every step: at most one leader a term; logs match; every server
   // applies the same entry at an index; the cluster does not shrink by itself; it is not called
   // healthy while a member is down or does not vote. And at the end: the running servers are the
-  // voters, they have the same data, and each register's history is linearizable, so that nothing
-  // acknowledged was lost.
+  // voters, they have the same data, all sessions and lock-delays have ended, and each key's
+  // history is linearizable, so that nothing acknowledged was lost and the lock never had two
+  // holders.
   ClusterReport Run();
 
  private:
@@ -62,12 +67,18 @@ class Cluster {
     std::map<std::pair<uint64_t, uint64_t>, LogEntry> log_at;  // By index and term.
   };
 
+  // Empty where a request has failed or a read has not ended.
+  using History = std::vector<std::optional<Operation>>;
+  using Then = std::function<void(Operation::Result)>;
+
   void At(uint64_t delay_us, std::function<void()> what);
   absl::Time WallTime() const;
+  // No server's clock advances more between two times than this one.
+  uint64_t FastestClockUs(uint64_t at_us) const;
   void Fail(const std::string& why);
 
   // The network.
-  void Deliver(Server& from, Server& to, const peer::v1::Message& message);
+  void Deliver(Server& from, Server& to, peer::v1::Message message);
   void Transmit(Server& from, Server& to, uint64_t delay_us,
                 std::function<void(cluster::RaftNode&)> receive);
   bool IsCut(const Server& from, const Server& to) const;
@@ -80,7 +91,7 @@ class Cluster {
   Server& AnyOf(const std::vector<Server*>& servers);
   void Crash(Server& server);
   void StartServer(Server& server);
-  void TickServer(Server& server, uint64_t incarnation);
+  void TickServer(Server& server);
   void Introduce(Server& server);
   void ScheduleFault();
   void DoFault();
@@ -88,10 +99,24 @@ class Cluster {
 
   // clients.cc
   void RunClient();
-  void Write(Server& server, int key, const std::function<void()>& then);
-  void Read(Server& server, int key, const std::function<void()>& then);
-  void UseSession(Server& server);
-  static int64_t ValueOf(Server& server, int key);
+  void RunLockClient(size_t session);
+  void CreateSession(Server& server);
+  cluster::ReadMode AnyReadMode();
+  void Write(Server& server, size_t key, Operation operation, const Then& then);
+  void WriteUnrecorded(Server& server, size_t key);
+  void Read(Server& server, size_t key, cluster::ReadMode mode, const Then& then);
+  // A default read or a write that no client waits for.
+  void Probe(Server& server, size_t key, Operation::Kind kind);
+  static KeyState StateOf(Server& server, size_t key);
+
+  // lease.cc
+  void ScheduleLeaseFault();
+  void DoLeaseFault(Server& leader);
+  void ProbeNewLeader(Server& leader);
+  void ProbeDeposedLeaders(size_t key);
+  void NoteEarlyVote(const cluster::RaftEngine& receiver, const peer::v1::Raft& message);
+  // For a default read that ends now, in microseconds.
+  uint64_t StalenessAllowed(Server& server, uint64_t begun_us) const;
 
   // operator.cc
   void Operate();
@@ -109,9 +134,12 @@ class Cluster {
   Server* Leader() const;
   // Why the wanted servers are not the healthy voters; empty if they are.
   std::string WhyUnsettled() const;
+  bool HasSessionTimers() const;
   void CheckLeaders();
   void CheckMembership();
   void CheckLog(const Server& server);
+  void CheckCounters(Server& server);
+  void CheckHistory(Server& leader, size_t key);
   void FinalCheck();
 
   const ClusterOptions options_;
@@ -122,10 +150,15 @@ class Cluster {
   uint64_t last_raft_id_ = 0;
   bool peace_ = false;
   std::map<std::pair<uint64_t, uint64_t>, std::function<void()>> events_;  // By time and order.
-  std::set<std::pair<int, int>> cuts_;  // What is sent from one to the other is lost.
+  std::set<std::pair<int, int>> cuts_;        // What is sent from one to the other is lost.
+  std::set<std::pair<int, int>> lease_cuts_;  // Likewise, until the fault ends.
   double drop_ = 0, duplicate_ = 0;
-  std::map<std::string, Records> records_;         // By cluster ID.
-  std::vector<std::vector<Operation>> histories_;  // Of each key.
+  std::map<std::string, Records> records_;  // By cluster ID.
+  std::array<History, kLockKey + 1> histories_;
+  std::vector<std::pair<uint64_t, uint64_t>> clock_jumps_;  // When and how far, in microseconds.
+  // When a follower was last freed to vote before its election timeout had passed.
+  uint64_t early_vote_us_ = 0;
+  size_t last_session_ = 0;
   int64_t next_value_ = 1;
   ClusterReport report_;
 

@@ -1,6 +1,7 @@
 // What must hold in a simulated cluster.
 
 #include <algorithm>
+#include <utility>
 
 #include "absl/strings/str_format.h"
 #include "absl/strings/str_join.h"
@@ -60,13 +61,24 @@ std::string Cluster::WhyUnsettled() const {
   return state.servers.size() == wanted.size() ? "" : "a former server is still a member";
 }
 
+bool Cluster::HasSessionTimers() const {
+  Server* const leader = Leader();
+  if (leader == nullptr) return true;
+  const kv::Store& store = leader->node().state_machine().keys();
+  return store.sessions.size() + store.lock_delays.size() > 0;
+}
+
 void Cluster::CheckLeaders() {
   for (const auto& server : servers_) {
     if (!server->is_up() || !server->node().engine().is_leader()) continue;
     const uint64_t term = server->node().engine().term();
+    if (std::exchange(server->led_term, term) == term) continue;
     const auto [at, is_new] =
         records_[server->cluster_id].leader_of_term.try_emplace(term, server->id());
-    if (is_new) ++report_.leaders;
+    if (is_new) {
+      ++report_.counts["leaders"];
+      At(1, [this, &leader = *server] { ProbeNewLeader(leader); });
+    }
     if (at->second != server->id()) {
       Fail(
           absl::StrFormat("servers %d and %d both led in term %d", at->second, server->id(), term));
@@ -114,33 +126,50 @@ void Cluster::CheckLog(const Server& server) {
   }
 }
 
+// When it crashes, and at the end.
+void Cluster::CheckCounters(Server& server) {
+  const cluster::RaftNode& node = server.node();
+  report_.counts["snapshots installed"] += node.engine().counters().snapshots_installed;
+  report_.counts["sessions expired"] += node.counters().expired_sessions;
+  if (node.engine().counters().messages_invalid > 0) {
+    Fail(absl::StrFormat("server %d took a peer's message for invalid", server.number()));
+  }
+}
+
+// By the fastest clock, no TTL or lock-delay may end early, whichever servers have led.
+void Cluster::CheckHistory(Server& leader, size_t key) {
+  std::vector<Operation> history;
+  for (const std::optional<Operation>& operation : histories_[key]) {
+    if (operation) history.push_back(*operation);
+  }
+  history.push_back({.key = StateOf(leader, key), .begun = now_us_, .ended = now_us_ + 1});
+  for (Operation& operation : history) {
+    operation.begun = FastestClockUs(operation.begun);
+    if (operation.ended != Operation::kNever) operation.ended = FastestClockUs(operation.ended);
+  }
+  // Servers count whole milliseconds.
+  if (!IsLinearizable(history, {.lifetime = (2 * kSessionTtlMs - 1) * kMs,
+                                .lock_delay = (kLockDelayMs - 1) * kMs})) {
+    Fail(absl::StrFormat("the %d operations on %s are not linearizable", history.size(),
+                         key == kLockKey ? "the lock" : absl::StrFormat("register %d", key)));
+  }
+}
+
 void Cluster::FinalCheck() {
   if (const std::string why = WhyUnsettled(); !why.empty())
     return Fail("the cluster did not settle: " + why);
+  if (HasSessionTimers()) return Fail("a session or a lock-delay did not end");
   Server& leader = *Leader();
   for (Server* server : Wanted()) {
     const cluster::RaftNode& node = server->node();
-    report_.snapshots_installed += node.engine().counters().snapshots_installed;
-    if (node.engine().counters().messages_invalid > 0)
-      Fail("a peer's message was taken for invalid");
+    CheckCounters(*server);
     if (RecordsOf(node.state_machine()) != RecordsOf(leader.node().state_machine())) {
       Fail(absl::StrFormat("server %d (applied %d) and the leader (applied %d) have different data",
                            server->number(), node.engine().last_applied(),
                            leader.node().engine().last_applied()));
     }
   }
-  for (int key = 0; key < options_.keys; ++key) {
-    std::vector<Operation> history;
-    for (const Operation& operation : histories_[static_cast<size_t>(key)]) {
-      if (operation.is_write || operation.ended != Operation::kNever) history.push_back(operation);
-    }
-    history.push_back(
-        {.is_write = false, .value = ValueOf(leader, key), .begun = now_us_, .ended = now_us_ + 1});
-    if (!IsLinearizable(history, 0)) {
-      Fail(absl::StrFormat("the %d operations on register %d are not linearizable", history.size(),
-                           key));
-    }
-  }
+  for (size_t key = 0; key < histories_.size(); ++key) CheckHistory(leader, key);
 }
 
 }  // namespace pharos::sim

@@ -43,7 +43,7 @@ void Cluster::Operate() {
   if (!options_.has_operator) return;
   settled_ticks_ = 0;
   BeginAction();
-  ++report_.actions[action_];
+  ++report_.counts["operator: " + action_];
 }
 
 void Cluster::BeginAction() {
@@ -199,7 +199,7 @@ void Cluster::Corrupt(Server& server) {
     Server* const leads = Leader();
     if (leads == nullptr) return false;
     if (leads->node().engine().commit_index() >= corrupted_at_) return true;
-    UseSession(*leads);
+    WriteUnrecorded(*leads, kLockKey + 1);
     return false;
   };
 }

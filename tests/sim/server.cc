@@ -1,6 +1,7 @@
 #include "tests/sim/server.h"
 
 #include <algorithm>
+#include <array>
 #include <cstdio>
 
 #include "absl/strings/str_cat.h"
@@ -11,7 +12,11 @@
 
 namespace pharos::sim {
 
-Cluster::Server::Server(Cluster& cluster, int number) : cluster_(cluster), number_(number) {
+Cluster::Server::Server(Cluster& cluster, int number)
+    : cluster_(cluster),
+      number_(number),
+      clock_percent_(std::array<uint64_t, 3>{kClockPercentMin, 100,
+                                             kClockPercentMax}[cluster.random_.Below(3)]) {
   self.set_raft_id(++cluster_.last_raft_id_);
   self.set_name(absl::StrCat("server-", number_));
   self.set_node_id(absl::StrCat("node-", number_));
@@ -25,27 +30,34 @@ Cluster::Server::~Server() {
   if (node_ != nullptr) Stop(false);
 }
 
+void Cluster::Server::Post(uint64_t delay_us, std::function<void()> work) {
+  cluster_.At(delay_us, [this, incarnation = incarnation_, work = std::move(work)] {
+    if (incarnation != incarnation_ || !is_up()) return;
+    if (is_running()) return work();
+    Post(paused_until_us_ - cluster_.now_us_ + 1 + cluster_.random_.Below(10 * kMs), work);
+  });
+}
+
 void Cluster::Server::Start() {
   if (discards_log_) Wipe();
   ++incarnation_;
+  paused_until_us_ = led_term = 0;
   disk_ = std::make_unique<cluster::MemoryDisk>(
-      &content_, [this] { return cluster_.now_us_ / kMs + clock_ahead_ms_; },
+      &content_, [this] { return cluster_.now_us_ * clock_percent_ / 100 / kMs + clock_ahead_ms_; },
       [this](std::function<void()> work) {
         // A disk writes in order.
         disk_free_us_ = std::max(disk_free_us_, cluster_.now_us_) +
                         cluster_.random_.Below(slow_disk_ ? 40 * kMs : 5 * kMs);
-        cluster_.At(disk_free_us_ - cluster_.now_us_,
-                    [this, incarnation = incarnation_, work = std::move(work)] {
-                      if (incarnation != incarnation_ || node_ == nullptr) return;
-                      work();
-                      cluster_.CheckLog(*this);
-                      node_->Settle();
-                    });
+        Post(disk_free_us_ - cluster_.now_us_, [this, work = std::move(work)] {
+          work();
+          cluster_.CheckLog(*this);
+          node_->Settle();
+        });
       });
   cluster::RaftNodeOptions options;
   options.self = self;
   options.engine = {.id = id(),
-                    .election_timeout_ms = 500,
+                    .election_timeout_ms = kElectionMs,
                     .heartbeat_ms = kHeartbeatMs,
                     .snapshot_entries = 40,
                     .trailing_entries = 10};
@@ -112,16 +124,16 @@ Cluster::Server* Cluster::Server::Find(uint64_t raft_id) const {
   return nullptr;
 }
 
-bool Cluster::Server::SendTo(uint64_t to, peer::v1::Message message) {
-  if (!Reaches(to)) return false;
-  cluster_.Deliver(*this, *Find(to), message);
-  return true;
+Cluster::Server* Cluster::Server::FindConnected(uint64_t raft_id) const {
+  // A machine that is down says nothing any more.
+  Server* const other = node_ == nullptr ? nullptr : Find(raft_id);
+  return other != nullptr && (other->is_up() || other->is_silent_) ? other : nullptr;
 }
 
-bool Cluster::Server::Reaches(uint64_t to) {
-  // A machine that is down says nothing any more.
-  const Server* const other = node_ == nullptr ? nullptr : Find(to);
-  return other != nullptr && (other->is_up() || other->is_silent_);
+bool Cluster::Server::SendTo(uint64_t to, peer::v1::Message message) {
+  Server* const other = FindConnected(to);
+  if (other != nullptr) cluster_.Deliver(*this, *other, std::move(message));
+  return other != nullptr;
 }
 
 void Cluster::Server::SendSnapshotTo(uint64_t to, peer::v1::InstallSnapshot info,
@@ -133,15 +145,13 @@ void Cluster::Server::SendSnapshotTo(uint64_t to, peer::v1::InstallSnapshot info
       node.ReceiveSnapshot(from, info, std::make_shared<Blob>(*image->Read(0, image->size())));
     });
   }
-  cluster_.At(delay + kMs, [this, to, incarnation = incarnation_] {
-    if (incarnation == incarnation_ && node_ != nullptr) node_->SnapshotSent(to);
-  });
+  Post(delay + kMs, [this, to] { node_->SnapshotSent(to); });
 }
 
 void Cluster::Server::RunElsewhere(std::function<void()> work, std::function<void()> done) {
   elsewhere_.emplace_back(std::move(work), std::move(done));
-  cluster_.At(cluster_.random_.Below(300 * kMs), [this, incarnation = incarnation_] {
-    if (incarnation != incarnation_ || elsewhere_.empty()) return;
+  Post(cluster_.random_.Below(300 * kMs), [this] {
+    if (elsewhere_.empty()) return;
     auto [job, finished] = std::move(elsewhere_.front());
     elsewhere_.pop_front();
     job();
@@ -171,14 +181,13 @@ void Cluster::Server::OnDiverged(uint64_t index) {
   if (cluster_.corrupted_at_ == 0) {
     cluster_.Fail(absl::StrFormat("server %d diverged at index %d", number_, index));
   }
-  ++cluster_.report_.actions["divergences repaired"];
+  ++cluster_.report_.counts["divergences repaired"];
   discards_log_ = true;
   cluster_.At(0, [this] { cluster_.Crash(*this); });
 }
 
 void Cluster::Server::OnFatal(const std::string& why) {
-  std::fprintf(stderr, "--seed %llu: server %d stops: %s\n",
-               static_cast<unsigned long long>(cluster_.options_.seed), number_, why.c_str());
+  std::fprintf(stderr, "server %d stops: %s\n", number_, why.c_str());
   std::abort();
 }
 

@@ -16,7 +16,12 @@ namespace pharos::sim {
 
 inline constexpr uint64_t kMs = 1'000;  // The simulation counts microseconds.
 inline constexpr uint64_t kHeartbeatMs = 100;
+inline constexpr uint64_t kElectionMs = 500;
 inline constexpr uint64_t kDeadAfterMs = 5'000;
+inline constexpr uint64_t kSessionTtlMs = 1'000;
+inline constexpr uint64_t kLockDelayMs = 500;
+// The rates of clocks. The lease allows for one that is up to twice as fast as another.
+inline constexpr uint64_t kClockPercentMin = 75, kClockPercentMax = 140;
 
 class Cluster::Server : public cluster::RaftNodeHost {
  public:
@@ -27,14 +32,20 @@ class Cluster::Server : public cluster::RaftNodeHost {
   int number() const { return number_; }
   uint64_t id() const { return self.raft_id(); }
   bool is_up() const { return node_ != nullptr; }
+  bool is_running() const { return is_up() && cluster_.now_us_ >= paused_until_us_; }
   bool is_silent() const { return is_silent_; }
   uint64_t down_since_us() const { return down_since_us_; }
   cluster::RaftNode& node() { return *node_; }
-  uint64_t incarnation() const { return incarnation_; }
+  uint64_t tick_us() const { return kHeartbeatMs * kMs * 100 / clock_percent_; }
   cluster::MemoryDisk& disk() { return *disk_; }
   const cluster::LogState& content() const { return content_; }
   void JumpClock(uint64_t ms) { clock_ahead_ms_ += ms; }
   void SetSlowDisk(bool slow) { slow_disk_ = slow; }
+  // Its Raft thread does nothing for so long, while its clock runs on.
+  void Pause(uint64_t us) { paused_until_us_ = cluster_.now_us_ + us; }
+
+  // Runs `work` on its Raft thread, after a pause if there is one, unless it goes down first.
+  void Post(uint64_t delay_us, std::function<void()> work);
 
   void Start();
   // The machine goes down before or after the write that is under way. Silently, the
@@ -49,11 +60,12 @@ class Cluster::Server : public cluster::RaftNodeHost {
 
   peer::v1::Server self;   // Changed only while it is down.
   std::string cluster_id;  // As in its data directory.
+  uint64_t led_term = 0;   // The last in which it was seen to lead since it started.
   bool is_wanted = true;   // It starts again after a crash.
 
  private:
   bool SendTo(uint64_t to, peer::v1::Message message) override;
-  bool Reaches(uint64_t to) override;
+  bool Reaches(uint64_t to) override { return FindConnected(to) != nullptr; }
   void SendSnapshotTo(uint64_t to, peer::v1::InstallSnapshot info,
                       std::shared_ptr<const Blob> image) override;
   void RunElsewhere(std::function<void()> work, std::function<void()> done) override;
@@ -67,10 +79,14 @@ class Cluster::Server : public cluster::RaftNodeHost {
 
   // The machine with that Raft ID, if it is where this server thinks it is; else null.
   Server* Find(uint64_t raft_id) const;
+  // Likewise, if a connection to it seems to work.
+  Server* FindConnected(uint64_t raft_id) const;
 
   Cluster& cluster_;
   const int number_;
+  const uint64_t clock_percent_;
   uint64_t incarnation_ = 0;
+  uint64_t paused_until_us_ = 0;
   uint64_t clock_ahead_ms_ = 1'000;
   uint64_t disk_free_us_ = 0;
   uint64_t down_since_us_ = 0;

@@ -1,19 +1,33 @@
-// Runs simulated clusters: `sim [--seed N] [--runs N] [--servers N]`; prints a line for each run
-// that fails, and a summary. Runs with an even seed have an operator.
-// Exit status 1 when one failed.
+// Runs simulated clusters: `sim [--seed N] [--runs N] [--servers N]`; prints each run that fails
+// with the command that repeats it, and what happened in all. Runs with an even seed have an
+// operator. Exit status 1 when one failed.
+#include <unistd.h>
+
+#include <csignal>
 #include <cstdio>
 #include <cstring>
+#include <map>
 #include <string>
 
 #include "absl/strings/numbers.h"
+#include "absl/strings/str_format.h"
 #include "base/log.h"
 #include "tests/sim/cluster.h"
 
 namespace {
 
+char failed_line[128];  // For the current run.
+
 bool ReadNumber(int argc, char** argv, int& at, const char* name, uint64_t& target) {
   if (std::strcmp(argv[at], name) != 0 || at + 1 >= argc) return false;
   return absl::SimpleAtoi(argv[++at], &target);
+}
+
+void OnCrash(int number) {
+  [[maybe_unused]] const ssize_t written =
+      write(STDOUT_FILENO, failed_line, std::strlen(failed_line));
+  std::signal(number, SIG_DFL);
+  std::raise(number);
 }
 
 }  // namespace
@@ -29,8 +43,9 @@ int main(int argc, char** argv) {
     return 2;
   }
   pharos::SetLogLevel(verbose != 0 ? pharos::LogLevel::kInfo : pharos::LogLevel::kError);
+  for (const int number : {SIGABRT, SIGSEGV, SIGTERM}) std::signal(number, OnCrash);
   uint64_t failed = 0;
-  pharos::sim::ClusterReport total;
+  std::map<std::string, uint64_t> counts;
   for (uint64_t run = 0; run < runs; ++run) {
     pharos::sim::ClusterOptions options;
     options.seed = seed + run;
@@ -38,35 +53,16 @@ int main(int argc, char** argv) {
         servers != 0 ? static_cast<int>(servers) : static_cast<int>(3 + options.seed % 3 * 2);
     options.has_operator = options.seed % 2 == 0;
     if (options.has_operator) options.fault_ms = 60'000;
+    absl::SNPrintF(failed_line, sizeof(failed_line), "FAILED: scripts/sim --seed %d --servers %d\n",
+                   options.seed, options.servers);
     const pharos::sim::ClusterReport report = pharos::sim::Cluster(options).Run();
-    total.acknowledged += report.acknowledged;
-    total.unknown += report.unknown;
-    total.refused += report.refused;
-    total.reads += report.reads;
-    total.crashes += report.crashes;
-    total.cuts += report.cuts;
-    total.leaders += report.leaders;
-    total.snapshots_installed += report.snapshots_installed;
-    for (const auto& [action, count] : report.actions) total.actions[action] += count;
+    for (const auto& [what, count] : report.counts) counts[what] += count;
     if (report.failure.empty()) continue;
     ++failed;
-    std::printf("FAILED --seed %llu --servers %d: %s\n",
-                static_cast<unsigned long long>(options.seed), options.servers,
-                report.failure.c_str());
+    absl::PrintF("%s%s\n", failed_line, report.failure);
     std::fflush(stdout);
   }
-  std::printf(
-      "%llu runs, %llu failed: %llu writes acknowledged, %llu unknown, %llu refused, %llu "
-      "reads; %llu crashes, %llu cuts, %llu leaders, %llu snapshots installed\n",
-      static_cast<unsigned long long>(runs), static_cast<unsigned long long>(failed),
-      static_cast<unsigned long long>(total.acknowledged),
-      static_cast<unsigned long long>(total.unknown),
-      static_cast<unsigned long long>(total.refused), static_cast<unsigned long long>(total.reads),
-      static_cast<unsigned long long>(total.crashes), static_cast<unsigned long long>(total.cuts),
-      static_cast<unsigned long long>(total.leaders),
-      static_cast<unsigned long long>(total.snapshots_installed));
-  for (const auto& [action, count] : total.actions) {
-    std::printf("%8llu %s\n", static_cast<unsigned long long>(count), action.c_str());
-  }
+  absl::PrintF("%d runs, %d failed\n", runs, failed);
+  for (const auto& [what, count] : counts) absl::PrintF("  %12d %s\n", count, what);
   return failed == 0 ? 0 : 1;
 }
