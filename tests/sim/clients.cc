@@ -106,7 +106,8 @@ void Cluster::RunClient() {
   if (peace_) return;
   const size_t key = random_.Below(kRegisters);
   Server& server = AnyOf(Wanted());
-  if (!server.is_running() || histories_[key].size() >= kHistoryMax) {
+  if (!server.is_running() || now_us_ < clients_wait_until_us_ ||
+      histories_[key].size() >= kHistoryMax) {
     return At(100 * kMs, [this] { RunClient(); });
   }
   // Longer runs have slower clients, as the histories are limited.
@@ -127,7 +128,8 @@ void Cluster::RunClient() {
 void Cluster::RunLockClient(size_t session) {
   if (peace_ || histories_[kLockKey].size() >= kHistoryMax) return;
   Server& server = AnyOf(Wanted());
-  if (!server.is_running() || server.cluster_id != cluster_id_) {
+  if (!server.is_running() || now_us_ < clients_wait_until_us_ ||
+      server.cluster_id != cluster_id_) {
     return At(100 * kMs, [this, session] { RunLockClient(session); });
   }
   if (session == 0) return CreateSession(server);

@@ -134,6 +134,7 @@ class Cluster {
   Server* Leader() const;
   // Why the wanted servers are not the healthy voters; empty if they are.
   std::string WhyUnsettled() const;
+  std::string DescribeServers() const;
   bool HasSessionTimers() const;
   void CheckLeaders();
   void CheckMembership();
@@ -158,6 +159,7 @@ class Cluster {
   std::vector<std::pair<uint64_t, uint64_t>> clock_jumps_;  // When and how far, in microseconds.
   // When a follower was last freed to vote before its election timeout had passed.
   uint64_t early_vote_us_ = 0;
+  uint64_t clients_wait_until_us_ = 0;
   size_t last_session_ = 0;
   int64_t next_value_ = 1;
   ClusterReport report_;

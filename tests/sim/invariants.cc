@@ -61,6 +61,21 @@ std::string Cluster::WhyUnsettled() const {
   return state.servers.size() == wanted.size() ? "" : "a former server is still a member";
 }
 
+std::string Cluster::DescribeServers() const {
+  std::string text;
+  for (Server* server : Wanted()) {
+    if (!server->is_up()) continue;
+    const cluster::RaftEngine& engine = server->node().engine();
+    absl::StrAppendFormat(
+        &text, "\n  server %d: ID %d, term %d, leader %d, last %d, applied %d, %d voters",
+        server->number(), engine.id(), engine.term(), engine.leader(), engine.last_index(),
+        engine.last_applied(),
+        std::ranges::count(engine.configuration(), cluster::RaftRole::kVoter,
+                           &cluster::RaftServer::role));
+  }
+  return text;
+}
+
 bool Cluster::HasSessionTimers() const {
   Server* const leader = Leader();
   if (leader == nullptr) return true;
@@ -72,7 +87,8 @@ void Cluster::CheckLeaders() {
   for (const auto& server : servers_) {
     if (!server->is_up() || !server->node().engine().is_leader()) continue;
     const uint64_t term = server->node().engine().term();
-    if (std::exchange(server->led_term, term) == term) continue;
+    // The first leader has no cluster ID at first, and is recorded again once it has one.
+    if (!server->cluster_id.empty() && std::exchange(server->led_term, term) == term) continue;
     const auto [at, is_new] =
         records_[server->cluster_id].leader_of_term.try_emplace(term, server->id());
     if (is_new) {
@@ -100,7 +116,9 @@ void Cluster::CheckMembership() {
   for (const auto& server : servers_) {
     const bool is_member =
         std::ranges::count(state.servers, server->id(), &cluster::AutopilotServer::id) > 0;
-    if (is_member && !server->is_up() && now_us_ - server->down_since_us() > 1'000 * kMs) {
+    // After a pause, the leader takes the answers that have waited for new ones.
+    const uint64_t since_us = std::max(server->down_since_us(), leader->paused_until_us());
+    if (is_member && !server->is_up() && now_us_ > since_us + 1'000 * kMs) {
       Fail(absl::StrFormat("the cluster is called healthy while server %d is down",
                            server->number()));
     }
@@ -157,7 +175,7 @@ void Cluster::CheckHistory(Server& leader, size_t key) {
 
 void Cluster::FinalCheck() {
   if (const std::string why = WhyUnsettled(); !why.empty())
-    return Fail("the cluster did not settle: " + why);
+    return Fail("the cluster did not settle: " + why + DescribeServers());
   if (HasSessionTimers()) return Fail("a session or a lock-delay did not end");
   Server& leader = *Leader();
   for (Server* server : Wanted()) {

@@ -21,6 +21,7 @@ void Cluster::ScheduleLeaseFault() {
       DoLeaseFault(*leader);
     At(kLeaseFaultMs * kMs, [this] {
       lease_cuts_.clear();
+      for (const auto& server : servers_) server->SetClockRate(100);
       ScheduleLeaseFault();
     });
   });
@@ -33,6 +34,11 @@ void Cluster::DoLeaseFault(Server& leader) {
       if (from_leader) lease_cuts_.insert({leader.number(), other->number()});
     }
   };
+  if (random_.Below(2) == 0) {
+    ++report_.counts["leaders with a slow clock"];
+    for (const auto& server : servers_) server->SetClockRate(kClockPercentMax);
+    leader.SetClockRate(kClockPercentMin);
+  }
   switch (random_.Below(5)) {
     case 0:
       ++report_.counts["leaders isolated"];
@@ -62,7 +68,9 @@ void Cluster::DoLeaseFault(Server& leader) {
       return cut(random_.Below(4) != 0, false);
     }
     default: {
-      // One server is left to campaign. The others restart, and so forget their leader.
+      // One server campaigns, and clients wait so that its log stays complete. Then the others
+      // restart, and so forget their leader.
+      clients_wait_until_us_ = now_us_ + 1'000 * kMs;
       const Server& candidate = AnyOf(Wanted());
       lease_cuts_.insert({leader.number(), candidate.number()});
       At(1'000 * kMs, [this, &leader, &candidate, cut] {

@@ -1,7 +1,6 @@
 #include "tests/sim/server.h"
 
 #include <algorithm>
-#include <array>
 #include <cstdio>
 
 #include "absl/strings/str_cat.h"
@@ -12,11 +11,7 @@
 
 namespace pharos::sim {
 
-Cluster::Server::Server(Cluster& cluster, int number)
-    : cluster_(cluster),
-      number_(number),
-      clock_percent_(std::array<uint64_t, 3>{kClockPercentMin, 100,
-                                             kClockPercentMax}[cluster.random_.Below(3)]) {
+Cluster::Server::Server(Cluster& cluster, int number) : cluster_(cluster), number_(number) {
   self.set_raft_id(++cluster_.last_raft_id_);
   self.set_name(absl::StrCat("server-", number_));
   self.set_node_id(absl::StrCat("node-", number_));
@@ -28,6 +23,16 @@ Cluster::Server::Server(Cluster& cluster, int number)
 
 Cluster::Server::~Server() {
   if (node_ != nullptr) Stop(false);
+}
+
+uint64_t Cluster::Server::ClockUs() const {
+  return clock_us_ + (cluster_.now_us_ - clock_set_us_) * clock_percent_ / 100;
+}
+
+void Cluster::Server::SetClockRate(uint64_t percent) {
+  clock_us_ = ClockUs();
+  clock_set_us_ = cluster_.now_us_;
+  clock_percent_ = percent;
 }
 
 void Cluster::Server::Post(uint64_t delay_us, std::function<void()> work) {
@@ -43,7 +48,7 @@ void Cluster::Server::Start() {
   ++incarnation_;
   paused_until_us_ = led_term = 0;
   disk_ = std::make_unique<cluster::MemoryDisk>(
-      &content_, [this] { return cluster_.now_us_ * clock_percent_ / 100 / kMs + clock_ahead_ms_; },
+      &content_, [this] { return ClockUs() / kMs; },
       [this](std::function<void()> work) {
         // A disk writes in order.
         disk_free_us_ = std::max(disk_free_us_, cluster_.now_us_) +

@@ -19,7 +19,7 @@ inline constexpr uint64_t kHeartbeatMs = 100;
 inline constexpr uint64_t kElectionMs = 500;
 inline constexpr uint64_t kDeadAfterMs = 5'000;
 inline constexpr uint64_t kSessionTtlMs = 1'000;
-inline constexpr uint64_t kLockDelayMs = 500;
+inline constexpr uint64_t kLockDelayMs = 2'000;  // Longer than an election.
 // The rates of clocks. The lease allows for one that is up to twice as fast as another.
 inline constexpr uint64_t kClockPercentMin = 75, kClockPercentMax = 140;
 
@@ -34,12 +34,14 @@ class Cluster::Server : public cluster::RaftNodeHost {
   bool is_up() const { return node_ != nullptr; }
   bool is_running() const { return is_up() && cluster_.now_us_ >= paused_until_us_; }
   bool is_silent() const { return is_silent_; }
+  uint64_t paused_until_us() const { return paused_until_us_; }
   uint64_t down_since_us() const { return down_since_us_; }
   cluster::RaftNode& node() { return *node_; }
   uint64_t tick_us() const { return kHeartbeatMs * kMs * 100 / clock_percent_; }
   cluster::MemoryDisk& disk() { return *disk_; }
   const cluster::LogState& content() const { return content_; }
-  void JumpClock(uint64_t ms) { clock_ahead_ms_ += ms; }
+  void JumpClock(uint64_t ms) { clock_us_ += ms * kMs; }
+  void SetClockRate(uint64_t percent);
   void SetSlowDisk(bool slow) { slow_disk_ = slow; }
   // Its Raft thread does nothing for so long, while its clock runs on.
   void Pause(uint64_t us) { paused_until_us_ = cluster_.now_us_ + us; }
@@ -77,6 +79,7 @@ class Cluster::Server : public cluster::RaftNodeHost {
   void OnDiskFailure(const absl::Status& status) override { OnFatal(status.ToString()); }
   [[noreturn]] void OnFatal(const std::string& why) override;
 
+  uint64_t ClockUs() const;
   // The machine with that Raft ID, if it is where this server thinks it is; else null.
   Server* Find(uint64_t raft_id) const;
   // Likewise, if a connection to it seems to work.
@@ -84,10 +87,10 @@ class Cluster::Server : public cluster::RaftNodeHost {
 
   Cluster& cluster_;
   const int number_;
-  const uint64_t clock_percent_;
+  uint64_t clock_percent_ = 100;
   uint64_t incarnation_ = 0;
   uint64_t paused_until_us_ = 0;
-  uint64_t clock_ahead_ms_ = 1'000;
+  uint64_t clock_us_ = 1'000 * kMs, clock_set_us_ = 0;  // What it showed, and when.
   uint64_t disk_free_us_ = 0;
   uint64_t down_since_us_ = 0;
   uint32_t peak_size_ = 0;
