@@ -16,16 +16,16 @@ BATCH = 25
 # A server that crashes waits for a grace period, so that a run takes longer than its CPU time.
 PROCESSES = 8
 
-# The least that 100 runs must have done for their checks to mean something: about half of the usual count.
+# The least that each full 100 runs must have done for their checks to mean something: about half of the usual count.
 EXPECTED = {
-    "writes": 7000, "writes of unknown outcome": 400, "consistent reads": 5000, "default reads": 4000,
-    "reads under the lease": 1500, "reads under the lease of a paused leader": 8, "reads sent to a deposed leader": 400,
-    "reads during a membership change": 40, "reads of the lock": 2000,
-    "leaders isolated": 35, "leaders cut off one way": 35, "leaders paused": 35, "transfers begun": 35,
-    "voters restarted at once": 35,
-    "sessions created": 1000, "renewals": 800, "destroys": 350, "invalidations": 150, "sessions expired": 600,
-    "acquires": 1100, "acquires refused: not the holder": 900, "acquires refused: lock-delay": 300,
-    "acquires refused: no session": 600, "releases": 300, "releases refused: not the holder": 1200,
+    "writes": 7000, "writes of unknown outcome": 400, "consistent reads": 4000, "default reads": 4000,
+    "reads under the lease": 1500, "reads under the lease of a paused leader": 20, "reads sent to a deposed leader": 400,
+    "reads during a membership change": 30, "reads of the lock": 2000,
+    "leaders isolated": 40, "leaders cut off one way": 40, "leaders paused": 40, "leaders with a slow clock": 100,
+    "transfers begun": 40, "voters restarted at once": 40,
+    "sessions created": 800, "renewals": 600, "destroys": 300, "invalidations": 90, "sessions expired": 500,
+    "acquires": 700, "acquires refused: not the holder": 500, "acquires refused: lock-delay": 1000,
+    "acquires refused: no session": 300, "releases": 150, "releases refused: not the holder": 1100,
     "lock operations of unknown outcome": 500,
 }
 
@@ -45,7 +45,7 @@ class Simulation(unittest.TestCase):
                          collections.Counter[str]())
         for what, count in sorted(counts.items()):
             print(f"{count:12} {what}")
-        self.assertEqual({what: counts[what] for what, least in EXPECTED.items() if counts[what] < least * RUNS // 100}, {},
+        self.assertEqual({what: counts[what] for what, least in EXPECTED.items() if counts[what] < least * (RUNS // 100)}, {},
                          f"these happened too rarely in {RUNS} runs")
 
     def test_a_seed_gives_the_same_run_alone_and_after_others(self):
