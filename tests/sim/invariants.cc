@@ -76,11 +76,13 @@ std::string Cluster::DescribeServers() const {
   return text;
 }
 
+// On any server, as followers apply the last expiry after the leader.
 bool Cluster::HasSessionTimers() const {
-  Server* const leader = Leader();
-  if (leader == nullptr) return true;
-  const kv::Store& store = leader->node().state_machine().keys();
-  return store.sessions.size() + store.lock_delays.size() > 0;
+  return std::ranges::any_of(Wanted(), [](Server* server) {
+    if (!server->is_up()) return true;
+    const kv::Store& store = server->node().state_machine().keys();
+    return store.sessions.size() + store.lock_delays.size() > 0;
+  });
 }
 
 void Cluster::CheckLeaders() {
