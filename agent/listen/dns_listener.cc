@@ -210,7 +210,7 @@ void DnsListener::Stop() {
 void DnsListener::HandOver(HandedSockets& sockets, const Config& config) {
   if (server_ == nullptr) return;
   server_->HandOver(sockets);
-  // New queries wait meanwhile, so one recursor or server gets its time, and no second one.
+  // New connections wait meanwhile, so one recursor or server gets its time, and no second one.
   drain_max_ = std::max(config.dns.recursor_timeout, cluster::PartCacheOptions().wait);
 }
 

@@ -21,6 +21,8 @@ namespace {
 // How often another port is tried when the kernel's choice for UDP is taken for TCP.
 constexpr int kPortTriesMax = 32;
 constexpr absl::Duration kDrainInterval = absl::Milliseconds(2);
+// Of the five seconds that clients wait, the start takes a part.
+constexpr absl::Duration kUdpHoldMax = absl::Seconds(2);
 
 std::vector<Transport> TransportsAt(const ServerOptions& options, const SocketAddress& address) {
   const Transport stream = options.encryption.StreamTransportAt(address.port);
@@ -243,8 +245,8 @@ void Server::HandOver(HandedSockets& sockets) {
 void Server::Drain(absl::Duration wait_max) {
   for (const bool udp : {false, true}) {
     if (DrainListeners(udp)) continue;
-    PHAROS_LOG(kDebug, "dns", "Waiting for queries in flight: network=%s", udp ? "udp" : "tcp");
-    const MonotonicTime deadline = MonotonicTime::Now() + wait_max;
+    PHAROS_LOG(kDebug, "dns", "Waiting for queries in flight");
+    const MonotonicTime deadline = MonotonicTime::Now() + (udp ? kUdpHoldMax : wait_max);
     while (!DrainListeners(udp) && MonotonicTime::Now() < deadline) absl::SleepFor(kDrainInterval);
   }
 }
@@ -254,10 +256,10 @@ bool Server::DrainListeners(bool udp) {
   for (const std::unique_ptr<Thread>& thread : threads_) {
     thread->loop->PostAndWait([&] {
       for (const auto& listener : thread->listeners) {
-        if ((listener->transport() == Transport::kUdp) == udp && !listener->Drain())
-          is_done = false;
+        const bool has_turn = (listener->transport() == Transport::kUdp) == udp;
+        if (has_turn && !listener->Drain()) is_done = false;
       }
-      if (udp && thread->handler->HasPendingQueries()) is_done = false;
+      if (thread->handler->HasPendingQueries()) is_done = false;
     });
   }
   return is_done;

@@ -74,7 +74,7 @@ class Server {
   // Keeps its sockets open for a process to come. From any one thread.
   void HandOver(HandedSockets& sockets);
   // After HandOver: leaves new queries in the sockets, and waits until those that were read are
-  // answered. Connections come first, while UDP is still served; each of the two gets `wait_max`.
+  // answered. UDP is still served for up to `wait_max` of that time, and then held briefly.
   void Drain(absl::Duration wait_max);
 
   // Runs `work` on each thread with its handler, one after the other, and waits.

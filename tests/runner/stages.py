@@ -165,7 +165,7 @@ class Plan:
         return jobs
 
     def all_features(self, stage, needs, env=None):
-        return self.files(stage, needs, "everything", 4, int(os.environ.get("PHAROS_FAULT_SECONDS", "120")) + 600, env)
+        return self.files(stage, needs, "everything", 4, int(os.environ.get("PHAROS_FAULT_DECKS", "2")) * 300 + 900, env)
 
     def everything(self):
         return self.all_features("everything", [self.programs])

@@ -29,27 +29,27 @@ class InFlight(unittest.TestCase):
         return self.enterContext(Agent({"recursors": [self.recursor.address],
                                         "dns_config": {"recursor_timeout": "60s", "recursor_deadline": "60s"}}))
 
-    def restart_until_it_waits(self, agent, network):
+    def restart_until_it_waits(self, agent):
         until(lambda: self.recursor.asked(NAME), "the query is forwarded")
         agent.signal(signal.SIGUSR2)
-        until(lambda: f"queries in flight: network={network}" in agent.log() or agent.log().count("agent running!") == 2,
+        until(lambda: "queries in flight" in agent.log() or agent.log().count("agent running!") == 2,
               "the restart begins")
+        self.assertEqual(wire.addresses(agent.dns_port, "agent-1.node.consul"), ["127.0.0.1"], "UDP is served meanwhile")
 
     def test_a_udp_query_gets_the_answer_of_the_recursor(self):
         agent = self.start()
         with wire.udp(agent.dns_port) as client:
             client.send(wire.query(NAME))
-            self.restart_until_it_waits(agent, "udp")
+            self.restart_until_it_waits(agent)
             self.recursor.hold.set()
             self.assertEqual(addresses(client.recv(512)), [ADDRESS])
 
-    def test_tcp_queries_are_answered_and_udp_is_served_meanwhile(self):
+    def test_tcp_queries_are_answered(self):
         agent = self.start()
         with wire.Tcp(agent.dns_port) as client:
             second = wire.framed(wire.query("agent-1.node.consul"))
             client.socket.sendall(wire.framed(wire.query(NAME)) + second[:5])
-            self.restart_until_it_waits(agent, "tcp")
-            self.assertEqual(wire.addresses(agent.dns_port, "agent-1.node.consul"), ["127.0.0.1"])
+            self.restart_until_it_waits(agent)
             self.recursor.hold.set()
             self.assertEqual(addresses(client.receive()), [ADDRESS])
             client.socket.sendall(second[5:])
