@@ -74,11 +74,13 @@ def dig(port, name, type="A", *options, server=DNS_HOST, seconds=wire.SECONDS, p
 
 def dig_all(port, questions, *options, server=DNS_HOST):
     """The reply to each (name, type), from one process: starting dig costs far more than a query."""
-    text = _run_dig(port, questions, options, server, wire.SECONDS, ())
+    text = _run_dig(port, questions, (*options, "+ignore"), server, wire.SECONDS, ())
     replies = [Reply(part) for part in text.split(";; Got answer:")[1:]]
     if len(replies) != len(questions):
         raise NoReply(f"{len(replies)} replies to {len(questions)} queries:\n{text}")
-    return replies
+    # One process has one source port, which is not free in time for a second TCP connection.
+    return [dig(port, *question, *options, server=server) if "tc" in reply.flags else reply
+            for reply, question in zip(replies, questions)]
 
 
 def _run_dig(port, questions, options, server, seconds, prefix):
