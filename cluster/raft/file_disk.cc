@@ -71,7 +71,8 @@ absl::Status FileDisk::WriteNow(const LogState& state) {
     status = database_->Write(state);
   }
   full_ = absl::IsResourceExhausted(status) ? status : absl::OkStatus();
-  if (was_full) MeasureFreeSpace();
+  // Near the limit, a second of writes could use up the space in which changes are refused.
+  if (was_full || free_kilobytes() < UINT16_MAX) MeasureFreeSpace();
   return status;
 }
 
