@@ -107,10 +107,9 @@ dns_lib = static_library('dns',
   'transport/encryption.cc',
   'transport/framing.cc',
   'wire/padding.cc',
-  cpp_args: dns_args,
-  # GCC inlines less in a large unit, which adds up to 8 % to the instructions of a query. Add new
-  # files at the end, so that the others stay in their units.
-  override_options: cpp.get_id() == 'gcc' ? ['unity=on', 'unity_size=8'] : one_unit,
+  # By default GCC inlines less in a unit this large, which adds up to 8 % to the instructions of a query.
+  cpp_args: dns_args + (cpp.get_id() == 'gcc' ? ['--param=inline-unit-growth=100'] : []),
+  override_options: one_unit,
   include_directories: source_root,
   dependencies: [base, net, fstrm, openssl, proto, registry, acl])
 dns = declare_dependency(link_with: [fast_path_lib, dns_lib], dependencies: [base, net, registry, acl])
