@@ -6,7 +6,8 @@ import unittest
 from tests import support
 from tests.support import SERVER, Cluster, disks, namespace, until
 
-CONFIG = {"raft_snapshot_threshold": 40, "raft_trailing_logs": 4, "autopilot": {"server_stabilization_time": "100ms"}}
+THRESHOLD = 40
+CONFIG = {"raft_snapshot_threshold": THRESHOLD, "raft_trailing_logs": 4, "autopilot": {"server_stabilization_time": "100ms"}}
 DAMAGES = disks.damages("precious")
 # Damage to these loses entries; the others can be repaired from what is left.
 LOG_FILES = ["log/log.db", "log/log.db-wal", "log/snapshot-*"]
@@ -30,8 +31,15 @@ class DamagedLog(unittest.TestCase):
 
     def fill(self, writer, server):
         """Leaves entries in each of the log's files, and kills the server."""
-        self.write(writer, 45)
-        until(lambda: list(server.folder.glob("data/raft/log/snapshot-*")), "a snapshot")
+        def has_recent_snapshot():
+            """A snapshot empties the WAL, so none must be due during the last writes."""
+            index = max(int(path.name.split("-")[2]) for path in server.folder.glob("data/raft/log/snapshot-*"))
+            since = writer.metric("pharos_raft_applied_index") - index
+            if 20 <= since <= THRESHOLD:
+                self.write(writer, 1)
+            return since < 20
+        self.write(writer, THRESHOLD + 5)
+        until(has_recent_snapshot, "a snapshot", 60)
         self.write(writer, 5)
         until(lambda: self.has_all_keys(server), "it has the keys")
         server.kill()

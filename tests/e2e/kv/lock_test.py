@@ -3,6 +3,7 @@ import contextlib
 import os
 import pathlib
 import pty
+import re
 import select
 import signal
 import subprocess
@@ -11,6 +12,11 @@ import unittest
 from tests import support
 from tests.e2e.kv.keys_test import environment, is_running
 from tests.support import SERVER, Cluster, namespace, until
+
+
+def count_signaling_pipes(pid):
+    flags = (re.search(r"flags:\s+(\d+)", path.read_text())[1] for path in pathlib.Path(f"/proc/{pid}/fdinfo").iterdir())
+    return sum(bool(int(each, 8) & os.O_ASYNC) for each in flags)
 
 
 def kill_if_running(pid):
@@ -47,6 +53,7 @@ class Lock(unittest.TestCase):
 
     def test_killing_both_processes_stops_the_command(self):
         lock, supervisor, worker = self.start("both", "sleep 99 & echo $PPID $!; wait")
+        until(lambda: count_signaling_pipes(supervisor) == 2, "the supervisor has finished starting the command")
         for how in signal.SIGSTOP, signal.SIGKILL:
             os.kill(lock.pid, how)
             os.kill(supervisor, how)
