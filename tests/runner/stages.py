@@ -171,7 +171,8 @@ class Plan:
         return self.all_features("everything", [self.programs])
 
     def races(self):
-        return self.all_features("races", [self.tsan_agent], {"PHAROS": "build-tsan/agent/pharos"})
+        return self.all_features("races", [self.tsan_agent], {
+            "PHAROS": "build-tsan/agent/pharos", "PHAROS_FAULT_DECKS": os.environ.get("PHAROS_FAULT_DECKS", "1")})
 
     def sanitized(self):
         return self.files("sanitized", [self.asan_agent], slots=2, env={"PHAROS": "build-asan/agent/pharos"})
