@@ -100,7 +100,7 @@ int main(int argc, char** argv) {
     std::fprintf(stderr, "usage: echo PORT [merge]\n");
     return 2;
   }
-  const int fd = Listen(static_cast<uint16_t>(std::atoi(argv[1])));
+  const int fd = Listen(static_cast<uint16_t>(std::strtol(argv[1], nullptr, 10)));
   const int poller = epoll_create1(0);
   epoll_event wanted{};
   wanted.events = EPOLLIN;

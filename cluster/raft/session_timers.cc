@@ -25,7 +25,7 @@ void SessionTimers::ProposeDue(int64_t now_unix_ms) {
   kv::Timers& timers = Running();
   if (is_proposing_ || node_.engine.transferring()) return;
   std::optional<kv::v1::Upkeep> due = timers.TakeDue(node_.state.keys(), node_.Now());
-  if (!due && node_.state.keys().sessions.size() > 0 && !HasAppliedOwnEntry()) due.emplace();
+  if (!due && !node_.state.keys().sessions.empty() && !HasAppliedOwnEntry()) due.emplace();
   if (!due) return;
   log::v1::Entry entry;
   kv::v1::Request& request = *entry.add_requests();
