@@ -8,7 +8,7 @@ import sys
 from tests.runner import stages
 
 # The variables that choose what a test does. Credentials for the command line are not among them.
-SETTING = re.compile(r"PHAROS(?!_HTTP_|_GRPC_)\w*|NO_SKIPS|LINT_ALL|FUZZ_SECONDS")
+SETTING = re.compile(r"PHAROS(?!_HTTP_|_GRPC_)\w*|NO_SKIPS|FUZZ_SECONDS")
 
 
 def _refuse(argument):

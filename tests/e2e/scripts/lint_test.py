@@ -36,11 +36,11 @@ class Lint(unittest.TestCase):
         self.shell(f"git add . && for i in $(seq {times}); do git commit -q --allow-empty -m change; done")
 
     def lint(self, options=""):
-        return self.shell(f"LINT_ALL= python3 scripts/lint {options}; echo status $?")
+        return self.shell(f"python3 scripts/lint {options}; echo status $?")
 
     def test_a_changed_header_is_noticed_in_the_source_that_includes_it(self):
         self.assertRegex(self.lint(), "files checked: 0;.*\nstatus 0")
-        self.assertRegex(self.lint("-all"), "files checked: 2;.*\nstatus 0")
+        self.assertRegex(self.lint("base/name.h base/size.cc"), "files checked: 2;.*\nstatus 0")
         (self.root / "base/name.h").write_text(EXPENSIVE)
         self.assertRegex(self.lint(), f"(?s)size.cc:2:.*{FINDING}.*status 1")
         self.commit()
