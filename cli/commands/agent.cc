@@ -212,7 +212,7 @@ class AgentRun {
   void ShowStatus();
 
   const ConfigRequest& request_;
-  const LoadedConfig loaded_;
+  LoadedConfig loaded_;  // As of the last reload. An agent that replaces this one starts from it.
   ConfigFileWatch files_;
   const sigset_t& taken_;
   ServiceManager& manager_;
@@ -385,12 +385,14 @@ void AgentRun::Reload() {
   PHAROS_LOG(kInfo, "agent", "Reloading configuration...");
   manager_.Reloading();
   const auto waiting = agent_->TakeRequests(Agent::Action::kReload);
-  absl::StatusOr<LoadedConfig> loaded = LoadConfig(request_, ReadMachine());
-  absl::Status status = loaded.status();
-  if (loaded.ok()) {
-    LogNotes(*loaded);
-    status = agent_->Reload(*loaded);
-  }
+  const absl::Status status = [this]() -> absl::Status {
+    ASSIGN_OR_RETURN(const LoadedConfig fresh, LoadConfig(request_, ReadMachine()));
+    LogNotes(fresh);
+    ASSIGN_OR_RETURN(LoadedConfig reloaded, ReloadedConfig(loaded_, fresh));
+    RETURN_IF_ERROR(agent_->Reload(fresh));
+    loaded_ = std::move(reloaded);
+    return absl::OkStatus();
+  }();
   if (status.ok()) {
     PHAROS_LOG(kInfo, "agent", "Configuration reloaded");
   } else {

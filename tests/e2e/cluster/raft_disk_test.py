@@ -22,6 +22,8 @@ class FailingDisk(unittest.TestCase):
                     server.start()
                 cluster.wait_ready()
                 self.assertEqual(cluster[1].catalog_register("web", 1), 200)
+                failing.configure(services=[{"name": "reloaded", "address": "192.0.2.1"}])
+                self.assertEqual(failing.ask("PUT", "agent/reload").status, 200)
                 flag.touch()
                 others = [cluster[1], cluster[2]]
                 until(lambda: others[0].catalog_register("web", 2) == 200, "changes are taken")
@@ -30,10 +32,12 @@ class FailingDisk(unittest.TestCase):
                 for port in range(3, 20):
                     until(lambda: others[port % 2].catalog_register("web", port) == 200, "changes are taken")
                 until(lambda: failing.dig("web.service.consul", "SRV").rdata()[0].split()[2] == "19", "its answers follow")
+                self.assertIn("reloaded", failing.get("agent/services"))
                 flag.unlink()
                 until(lambda: failing.get("agent/self")["Config"]["Server"], "it is a server again", 90)
                 cluster.wait_ready(30)
                 self.assertEqual(failing.port_of("web"), 19)
+                self.assertIn("reloaded", failing.get("agent/services"))
 
 
 class RecoveredByRoot(unittest.TestCase):
