@@ -18,8 +18,7 @@ if get_option('b_sanitize').contains('thread')
   add_project_arguments('-U__SANITIZE_THREAD__', '-DPHAROS_TSAN=1', language: 'cpp')
 endif
 if get_option('b_sanitize').contains('undefined') and cpp.get_id() == 'clang'
-  # By this older name of the option, ccache knows that the file is an input. The path is relative so that clones
-  # share the cache.
+  # By this older name of the option, ccache knows that the file is an input.
   configure_file(input: 'tests/ubsan.ignorelist', output: 'ubsan.ignorelist', copy: true)
   add_project_arguments('-fsanitize-blacklist=ubsan.ignorelist', language: 'cpp')
 endif
