@@ -305,6 +305,16 @@ TEST_F(SignedAnswersTest, AdditionalSignaturesThatDoNotFitAreLeftOut) {
   EXPECT_THAT(DataOf(srv.additional, "RRSIG"), SizeIs(4));
 }
 
+TEST_F(SignedAnswersTest, AtMostSixteenAdditionalSetsAreSigned) {
+  LoadBig("many", 100);
+  // Later replies find more signatures in the cache.
+  for (int i = 0; i < 4; ++i) {
+    const Judged srv = AskSigned("many.service.consul.", RrType::kSrv, 1232, Transport::kTcp);
+    EXPECT_THAT(DataOf(srv.additional, "A"), SizeIs(100));
+    EXPECT_THAT(DataOf(srv.additional, "RRSIG"), SizeIs(16));
+  }
+}
+
 TEST_F(SignedAnswersTest, SignaturesAreRenewedWithAgeAndAfterAClockStep) {
   const auto costs_a_signature = [&](absl::Duration step) {
     clock_.StepWallClock(step);

@@ -21,8 +21,9 @@ namespace {
 constexpr uint16_t kPointerFlags = 0xc000;
 // unbound and ldns cannot verify an RRset of over 64 KiB, with its owner written in each record.
 constexpr size_t kUncompressedBytesMax = 65000;
-// Bounds the time for one reply. Later replies have the other signatures too.
-constexpr size_t kNewAdditionalSignaturesMax = 16;
+// unbound pauses for up to 400 ms after every eight signatures that it verifies, and drops a reply
+// that takes over 1.9 s.
+constexpr size_t kAdditionalSignaturesMax = 16;
 
 // Where the compression pointer at the end of `name` must point once everything from offset `from`
 // on has moved by `shift` bytes. 0 if there is no pointer, or its target stays.
@@ -248,17 +249,17 @@ class ReplySigner::Rewrite {
 
     if (out_.remaining() < sizeof(Signature)) return;
     FindOwnRrsets(records);
-    size_t made = 0;
+    size_t added = 0;
     for (const OwnRrset& rrset : signer_.rrsets_) {
-      if (RrsigBytes(rrset) > out_.remaining()) break;
+      if (added == kAdditionalSignaturesMax || RrsigBytes(rrset) > out_.remaining()) break;
       const RecordPlace& first = records_[rrset.first];
       // Several addresses may be a random subset, which nobody would ask for again.
       const bool is_stable = rrset.count == 1 || !first.is_address();
       const Signature* const signature = SignatureOf(rrset, [&] {
-        return is_stable && made++ < kNewAdditionalSignaturesMax &&
-               may_sign_(SignatureKind::kExistingName, false);
+        return is_stable && may_sign_(SignatureKind::kExistingName, false);
       });
       if (signature == nullptr) continue;
+      ++added;
       AddRrsig(Section::kAdditional, reply_.subspan(first.owner_at() + shift, first.owner.size()),
                first.ttl_s(), signature, *rrset.zone);
     }
