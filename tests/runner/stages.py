@@ -16,7 +16,8 @@ PACKAGES = ROOT / "build-packages/made"
 PROGRAMS = ["agent/pharos", "bench/catalog_agent/catalog_agent", "bench/followers/followers", "client/libpharos-client.a",
             "examples/grpc-service/orders", "examples/grpc-service/shop", "tests/conformance/catalog_server",
             "tests/grpc/library_driver", "tests/grpc/registrant"]
-RELEASE = ["agent/pharos", "bench/instructions/instructions", "bench/instructions/startup", "tests/sim/sim"]
+RELEASE = ["agent/pharos", "bench/catalog_agent/catalog_agent", "bench/instructions/instructions", "bench/instructions/startup",
+           "tests/sim/sim"]
 # Tests start in this order once their builds are done: those that wait longest for a build come first.
 STAGES = ["races", "system", "sanitized", "instructions", "unit", "everything", "chaos", "kubernetes", "e2e",
           "conformance", "static", "lint", "analyze", "asan", "tsan", "fuzz"]

@@ -24,7 +24,7 @@ class LargeAgent(Agent):
     ready_seconds = FILLED_SECONDS
     stdin = subprocess.PIPE
 
-    def __init__(self, config=None, build=support.BUILD):
+    def __init__(self, config=None, build=support.PHAROS.parents[1]):
         super().__init__({"log_level": "WARN", **(config or {})},
                          binary=build / "bench" / "catalog_agent" / "catalog_agent")
         self.url = f"http://127.0.0.1:{self.ports['http']}"
