@@ -159,7 +159,7 @@ class Syncing(unittest.TestCase):
             until(lambda: "failed, retrying" in late.log(), "one that starts now waits")
             late.stop()
             self.assertEqual(self.instances(), before)
-            sync.process.send_signal(signal.SIGSTOP)
+            support.send_signal(sync.process, signal.SIGSTOP)
         finally:
             self.plane.start_api_server()
         self.plane.delete(f"{services(self.name)}/gone")
@@ -183,7 +183,7 @@ class Syncing(unittest.TestCase):
 
         # A frozen writer loses its session, as a killed one does, and must not write when it wakes.
         third = self.sync().wait_ready(writer=False)
-        second.process.send_signal(signal.SIGSTOP)
+        support.send_signal(second.process, signal.SIGSTOP)
         self.set_endpoints("orders", "10.0.0.3")
         self.set_endpoints("orders", "10.0.0.4")
         self.expect("orders", "10.0.0.4")

@@ -9,7 +9,7 @@ from tests.runner import arguments, scheduler, stages
 
 LOGS = pathlib.Path("build-logs")
 LOG_LINES = int(os.environ.get("LOG_LINES", "100"))
-FAILURE = re.compile(r"^(FAIL|ERROR)|Error: |  FAILED  |: Failure$|, in test_|error: ")
+FAILURE = re.compile(r"^(FAIL|ERROR)|Error: |NoReply: |  FAILED  |: Failure$|, in test_|error: ")
 
 
 def show(outcome, progress):

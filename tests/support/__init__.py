@@ -13,7 +13,8 @@ from tests.support.dns_client import DNS_HOST, NoReply, answers, dig
 from tests.support.paths import BUILD, PHAROS, ROOT
 from tests.support.ports import free_ports
 from tests.support.seeds import seed
-from tests.support.waiting import until
+from tests.support.waiting import send_signal, until
 
 __all__ = ["BUILD", "DNS_HOST", "PHAROS", "PORTS", "READY_SECONDS", "ROOT", "SERVER", "STOP_SECONDS", "Agent", "AgentTest",
-           "Cluster", "NoReply", "answers", "dig", "free_ports", "main", "sanitizer_report", "seed", "until", "unwrapped"]
+           "Cluster", "NoReply", "answers", "dig", "free_ports", "main", "sanitizer_report", "seed", "send_signal", "until",
+           "unwrapped"]

@@ -11,7 +11,7 @@ from signal import SIGCONT, SIGKILL, SIGTERM
 from tests.support import dns_client, http_client, over_kernel_cache, over_xdp
 from tests.support.paths import PHAROS, dynamically_linked
 from tests.support.ports import free_ports
-from tests.support.waiting import until
+from tests.support.waiting import send_signal, until
 
 # These limits only end a hang. An agent that takes too long to stop says so itself, which stop() checks.
 READY_SECONDS = 30
@@ -160,7 +160,7 @@ class Agent:
 
     def signal(self, number):
         self._expect_running()
-        self.process.send_signal(number)
+        send_signal(self.process, number)
 
     def kill(self):
         """SIGKILL, if it is meant to run."""

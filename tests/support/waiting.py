@@ -1,5 +1,7 @@
 """Waiting for a condition."""
+import os
 import resource
+import signal
 import time
 
 SECONDS = 20
@@ -34,3 +36,10 @@ def until(condition, what, seconds=SECONDS, pause=0.02, strict=False):
         if waited >= seconds:
             raise AssertionError(f"not within {seconds} s: {what() if callable(what) else what}; last: {last!r:.2000}")
         time.sleep(max(pause, min(10 * (_cpu_of_programs() - cpu), waited / 2, 0.5)))
+
+
+def send_signal(process, number):
+    """After SIGSTOP, waits until all threads have stopped. The others run on until one of them has taken the signal."""
+    process.send_signal(number)
+    if number == signal.SIGSTOP:
+        os.waitid(os.P_PID, process.pid, os.WSTOPPED | os.WEXITED | os.WNOWAIT)

@@ -141,7 +141,7 @@ class Dnstap(unittest.TestCase):
         with self.collector:
             agent = self.start()
             self.until_connected(agent)
-            self.collector.process.send_signal(signal.SIGSTOP)
+            support.send_signal(self.collector.process, signal.SIGSTOP)
             try:
                 with wire.udp(agent.dns_port) as asker:
                     for i in range(20_000):

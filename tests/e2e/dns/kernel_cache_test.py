@@ -1,7 +1,6 @@
 """The kernel cache on loopback: what it answers, that its responses are the socket's, and what operators see of it."""
 import collections
 import itertools
-import os
 import re
 import signal
 import socket
@@ -218,7 +217,6 @@ class Operation(KernelCacheTest):
         agent = self.start()
         self.wait_for_hit()
         agent.signal(signal.SIGSTOP)
-        os.waitpid(agent.process.pid, os.WUNTRACED)
         time.sleep(1)  # For this long the kernel may go on answering.
         with self.udp() as asker, self.assertRaises(TimeoutError):
             asker.settimeout(1)

@@ -1,5 +1,4 @@
 """Overload of the UDP sockets: queries that have waited too long are given up, later ones answered."""
-import os
 import signal
 import time
 import unittest
@@ -15,7 +14,6 @@ class Overload(unittest.TestCase):
     def stall(self, agent, asker):
         """The agent is kept from its sockets for longer than queries are good for."""
         agent.signal(signal.SIGSTOP)
-        os.waitpid(agent.process.pid, os.WUNTRACED)
         try:
             for _ in range(FLOOD):
                 asker.send(SOA)

@@ -1,5 +1,4 @@
 """TCP when there are more clients, connections and waiting answers than can be held."""
-import os
 import signal
 import threading
 import unittest
@@ -29,7 +28,6 @@ class Pressure(unittest.TestCase):
         connections[0].receive()
         # The agent finds two more at once: with all places taken, it would soon close the second for being idle.
         agent.signal(signal.SIGSTOP)
-        os.waitpid(agent.process.pid, os.WUNTRACED)
         _, new = (self.enterContext(wire.Tcp(agent.dns_port)) for _ in range(2))
         agent.signal(signal.SIGCONT)
         self.assertTrue(connections[1].is_closed())

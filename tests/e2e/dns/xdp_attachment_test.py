@@ -1,5 +1,4 @@
 """When AF_XDP attaches, refuses and recovers. The sockets answer whenever it does not."""
-import os
 import pathlib
 import shutil
 import signal
@@ -113,7 +112,6 @@ class Queues(XdpTest):
 
     def suspend(self):
         self.agent.signal(signal.SIGSTOP)
-        os.waitpid(self.agent.process.pid, os.WUNTRACED)
 
     def test_each_queue_is_served_whatever_the_number_of_threads(self):
         for run in veth.sh, self.clients.sh:

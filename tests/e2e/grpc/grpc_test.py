@@ -367,7 +367,7 @@ class Silence(GrpcTest):
     def test_a_holder_that_does_not_answer_is_gone(self):
         with Holder(self.port, "stopped:s1:80") as holder:
             holder.wait_until_held()
-            holder.process.send_signal(signal.SIGSTOP)  # Its kernel answers, but nobody else.
+            support.send_signal(holder.process, signal.SIGSTOP)  # Its kernel answers, but nobody else.
             until(lambda: addresses(self.agent, "stopped") == [], "it is gone from DNS", 60, strict=True)
 
 
@@ -377,7 +377,7 @@ class SilenceUnlessConfigured(GrpcTest):
     def test_a_holder_that_is_busy_stays(self):
         with Holder(self.port, "busy:b1:80") as holder:
             holder.wait_until_held()
-            holder.process.send_signal(signal.SIGSTOP)  # As a program that computes, or has no processor.
+            support.send_signal(holder.process, signal.SIGSTOP)  # As a program that computes, or has no processor.
             time.sleep(3)  # For this long it is busy. Once dropped, it could not come back.
             self.assertEqual(addresses(self.agent, "busy"), ["127.0.0.9"])
 
@@ -652,7 +652,7 @@ class AgentRestarts(unittest.TestCase):
     def test_what_nobody_comes_back_to_goes_after_its_ttl(self):
         with Holder(self.agent.ports["grpc"], "left:l1:80", options=["--ttl-ms", "5000"]) as holder:
             holder.wait_until_held()
-            holder.process.send_signal(signal.SIGSTOP)
+            support.send_signal(holder.process, signal.SIGSTOP)
             self.restart(signal.SIGKILL)
             self.assertEqual(addresses(self.agent, "left"), ["127.0.0.9"])
             until(lambda: addresses(self.agent, "left") == [], "it is gone from DNS", 60, strict=True)

@@ -67,7 +67,7 @@ class Lock(unittest.TestCase):
 
     def test_a_frozen_lock_loses_its_command_before_its_session(self):
         lock, worker = self.start("frozen", "echo $$; exec sleep 99")
-        lock.send_signal(signal.SIGSTOP)
+        support.send_signal(lock, signal.SIGSTOP)
         self.assert_ends_while_held("frozen", worker)
         lock.send_signal(signal.SIGCONT)
         self.assertEqual(lock.wait(30), 2)
