@@ -28,6 +28,7 @@
 #include "base/status_macros.h"
 #include "base/times.h"
 #include "base/trouble.h"
+#include "cluster/catalog/freshness_stamp.h"
 #include "http/routes/routes.h"
 #include "registry/records.h"
 #include "rpc/tls_failures.h"
@@ -444,7 +445,7 @@ absl::Status Agent::StartHttp() {
             visible_->LookAgain(std::move(done));
           },
       .reload = [this](auto done) { Request(Action::kReload, std::move(done)); },
-      .restart = [this](auto done) { Request(Action::kRestart, std::move(done)); },
+      .restart = [this](auto done) { RequestRestart(std::move(done)); },
       .leave = [this](auto done) { Request(Action::kLeave, std::move(done)); }});
   stops_.AddStopOf(verifiers_);
   stops_.Add(role_->Answer(context, [this](http::Api& api) { AddCatalogRoutes(api); }));
@@ -490,6 +491,18 @@ void Agent::Request(Action action, Done done) {
   }
   if (action == Action::kLeave) leave_wanted_ = true;
   kill(getpid(), action == Action::kLeave ? SIGTERM : SIGHUP);
+}
+
+void Agent::RequestRestart(Done done) {
+  const std::string& data_dir = api_->config.data_dir;
+  if (data_dir.empty()) return Request(Action::kRestart, std::move(done));
+  const auto touch = [data_dir] { cluster::WriteStamp(data_dir, WallTime::Now()); };
+  ReadLater(data_dir + "/", touch, [this, mailbox = to_checks_, done](const absl::Status& status) {
+    LoopMailbox::Post(mailbox, [this, done, status] {
+      if (status.ok()) return Request(Action::kRestart, done);
+      done(absl::UnavailableError(absl::StrFormat("Not restarting: %s", status.message())));
+    });
+  });
 }
 
 std::vector<Agent::Done> Agent::TakeRequests(Action action) {

@@ -29,6 +29,7 @@
 #include "base/handed_sockets.h"
 #include "base/ip_address.h"
 #include "base/mutex.h"
+#include "base/store_later.h"
 #include "base/subscription.h"
 #include "cluster/catalog/catalog_access.h"
 #include "config/load.h"
@@ -124,9 +125,12 @@ class Agent {
   // On the thread `checks`, every few seconds: says in the log why the others take this node for
   // dead, or for another.
   void WatchStanding();
+  // Refuses if the disk hangs: the new process could not start, while DNS queries wait for it.
+  void RequestRestart(Done done);
   // On the thread `gossip`.
   void OnUserEvent(const gossip::UserEvent& event);
 
+  Subscription flushes_writes_{FlushWritesAtStop};  // First, so that it ends after all parts.
   LoadedConfig loaded_;
   std::string node_id_;
   RealClock clock_;

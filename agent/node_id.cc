@@ -9,6 +9,7 @@
 #include "absl/strings/str_cat.h"
 #include "absl/strings/str_format.h"
 #include "base/data_file.h"
+#include "base/disk_writer.h"
 #include "base/file.h"
 #include "base/log.h"
 #include "base/random.h"
@@ -60,6 +61,16 @@ std::string IdOfLog(const std::string& data_dir) {
   return IsUuid(id) ? id : std::string();
 }
 
+void SaveNodeIdLater(const std::string& data_dir, const std::string& id) {
+  const DataFile file = NodeIdFile(data_dir);
+  const auto run = [file, id] {
+    absl::Status saved = file.Write(id + "\n");
+    if (saved.ok()) ReportTrouble("agent", kNotKept, saved);
+    return saved;
+  };
+  DiskWriter::Shared().Write({.path = file.path(), .run = run, .fault = ""});
+}
+
 }  // namespace
 
 absl::StatusOr<std::string> ReadNodeId(const std::string& data_dir) {
@@ -91,7 +102,10 @@ std::string LoadNodeId(const std::string& given, const std::string& data_dir,
     if (absl::StripAsciiWhitespace(before) != *id) saved = file.Write(*id + "\n");
   }
   ReportTrouble("agent", kNotKept, saved);
-  return id.ok() && (saved.ok() || !is_new) ? *id : IdOfMachine(node_name);
+  std::string used = id.ok() && (saved.ok() || !is_new) ? *id : IdOfMachine(node_name);
+  // A file that could not be read may hold another ID, so it is left alone.
+  if (id.ok() && !saved.ok()) SaveNodeIdLater(data_dir, used);
+  return used;
 }
 
 }  // namespace pharos::agent

@@ -8,7 +8,9 @@
 #include <fstream>
 #include <string>
 
+#include "base/disk_writer.h"
 #include "base/file.h"
+#include "base/store_later.h"
 #include "base/trouble.h"
 
 namespace pharos::agent {
@@ -107,7 +109,7 @@ TEST_F(LoadNodeIdTest, AnOperatorCanReplaceOrRemoveTheFile) {
   EXPECT_NE(Load("", data_dir_), kGiven);
 }
 
-TEST_F(LoadNodeIdTest, IsTheSameAgainWhereItCannotBeKept) {
+TEST_F(LoadNodeIdTest, IsTheSameAgainWhereItCannotBeKeptAndIsStoredLater) {
   // A data_dir that cannot be made: its parent is a file.
   Keep(kGiven);
   const std::string below_a_file = data_dir_ + "/node-id/data";
@@ -118,8 +120,11 @@ TEST_F(LoadNodeIdTest, IsTheSameAgainWhereItCannotBeKept) {
   EXPECT_EQ(Load(kGiven, below_a_file), kGiven);
   EXPECT_THAT(Troubles(),
               testing::Contains(testing::Pair("Cannot save the node ID", HasSubstr(below_a_file))));
-  Load("", data_dir_);
-  Load(kGiven, data_dir_ + "/now");
+  std::filesystem::remove(data_dir_ + "/node-id");
+  FlushWritesAtStop();  // An attempt that began before may still fail.
+  EXPECT_TRUE(DiskWriter::Shared().Flush(absl::Minutes(10)).ok());
+  EXPECT_FALSE(Troubles().contains("Cannot save the node ID"));
+  EXPECT_EQ(ReadNodeId(below_a_file).value_or(""), kGiven);
 }
 
 }  // namespace

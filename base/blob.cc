@@ -2,7 +2,6 @@
 
 #include <fcntl.h>
 #include <sys/stat.h>
-#include <sys/statvfs.h>
 #include <unistd.h>
 
 #include <algorithm>
@@ -13,6 +12,7 @@
 
 #include "absl/strings/str_cat.h"
 #include "base/file.h"
+#include "base/spool.h"
 #include "base/status_macros.h"
 
 namespace pharos {
@@ -22,17 +22,8 @@ constexpr char kTemporaryPrefix[] = "tmp-";
 // Unwritten pages delay every fsync on the file system, and count against a cgroup's memory.
 constexpr uint64_t kUnsyncedBytesMax = uint64_t{8} << 20;
 constexpr size_t kPieceBytes = size_t{256} << 10;
-// A spool leaves this much disk space to files that must be written.
-constexpr uint64_t kSpoolReserveBytes = uint64_t{256} << 20;
-constexpr uint64_t kSpoolMemoryBytesMax = uint64_t{2} << 30;
 
 std::atomic<uint64_t> all_spooled_bytes{0};
-
-bool HasDiskSpace(int file, uint64_t bytes) {
-  struct statvfs disk {};
-  return fstatvfs(file, &disk) == 0 &&
-         uint64_t{disk.f_bavail} * disk.f_frsize >= kSpoolReserveBytes + bytes;
-}
 
 }  // namespace
 
@@ -69,9 +60,8 @@ absl::StatusOr<std::shared_ptr<Blob>> Blob::TemporaryAt(const std::string& path)
 }
 
 std::shared_ptr<Blob> Blob::Spool(const std::string& directory) {
-  std::shared_ptr<Blob> blob = Temporary(directory).value_or(std::make_shared<Blob>());
-  if (std::exchange(blob->is_temporary_, false)) unlink(blob->path_.c_str());
-  blob->is_spool_ = true;
+  auto blob = std::make_shared<Blob>();
+  blob->spool_ = std::make_shared<SpoolBytes>(directory);
   return blob;
 }
 
@@ -96,29 +86,20 @@ absl::StatusOr<std::shared_ptr<Blob>> Blob::Open(const std::string& path) {
 Blob::~Blob() {
   if (file_ >= 0) close(file_);
   if (is_temporary_) unlink(path_.c_str());
-  if (is_spool_) all_spooled_bytes.fetch_sub(size_, std::memory_order_relaxed);
+  if (spool_ != nullptr) all_spooled_bytes.fetch_sub(size_, std::memory_order_relaxed);
 }
 
-absl::Status Blob::AppendToSpool(std::string_view bytes) {
-  if (file_ >= 0 && bytes_.empty() && HasDiskSpace(file_, bytes.size()) &&
-      WriteAll(file_, bytes, path_).ok()) {
-    // Starts the writing without waiting for it, as event loops append too.
-    if (size_ / kUnsyncedBytesMax != (size_ + bytes.size()) / kUnsyncedBytesMax) {
-      sync_file_range(file_, 0, 0, SYNC_FILE_RANGE_WRITE);
-    }
-  } else if (bytes_.size() + bytes.size() <= kSpoolMemoryBytesMax) {
-    bytes_.append(bytes);
-  } else {
-    return absl::ResourceExhaustedError(
-        absl::StrCat("no disk space for a temporary file of ", size_ + bytes.size(), " bytes"));
-  }
-  size_ += bytes.size();
-  all_spooled_bytes.fetch_add(bytes.size(), std::memory_order_relaxed);
-  return absl::OkStatus();
+size_t Blob::memory_bytes() const {
+  return spool_ == nullptr ? bytes_.size() : spool_->memory_bytes();
 }
 
 absl::Status Blob::Append(std::string_view bytes) {
-  if (is_spool_) return AppendToSpool(bytes);
+  if (spool_ != nullptr) {
+    RETURN_IF_ERROR(spool_->Append(bytes));
+    size_ += bytes.size();
+    all_spooled_bytes.fetch_add(bytes.size(), std::memory_order_relaxed);
+    return absl::OkStatus();
+  }
   if (file_ < 0) {
     bytes_.append(bytes);
   } else {
@@ -143,9 +124,9 @@ absl::Status Blob::SaveAs(const std::string& path) {
 absl::StatusOr<std::string> Blob::Read(uint64_t offset, size_t size) const {
   offset = std::min(offset, size_);
   size = std::min<uint64_t>(size, size_ - offset);
-  const uint64_t file_size = size_ - bytes_.size();
-  if (offset >= file_size) return bytes_.substr(offset - file_size, size);
-  std::string bytes(std::min<uint64_t>(size, file_size - offset), '\0');
+  if (spool_ != nullptr) return spool_->Read(offset, size);
+  if (file_ < 0) return bytes_.substr(offset, size);
+  std::string bytes(size, '\0');
   for (size_t done = 0; done < bytes.size();) {
     const ssize_t got =
         pread(file_, &bytes[done], bytes.size() - done, static_cast<off_t>(offset + done));
@@ -154,7 +135,6 @@ absl::StatusOr<std::string> Blob::Read(uint64_t offset, size_t size) const {
     if (got == 0) return absl::DataLossError(absl::StrCat(path_, " is truncated"));
     done += static_cast<size_t>(got);
   }
-  bytes.append(bytes_, 0, size - bytes.size());
   return bytes;
 }
 

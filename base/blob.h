@@ -21,6 +21,8 @@ using ByteSource = std::function<absl::Status(const ByteSink&)>;
 ByteSource SourceOf(std::string_view bytes);
 absl::StatusOr<std::string> ReadAll(const ByteSource& source);
 
+class SpoolBytes;
+
 // Any thread may read it once it is written. Errors are those of base/file.h.
 class Blob {
  public:
@@ -31,8 +33,8 @@ class Blob {
   static absl::StatusOr<std::shared_ptr<Blob>> Temporary(const std::string& directory);
   // The same in the file `path`, which is overwritten.
   static absl::StatusOr<std::shared_ptr<Blob>> TemporaryAt(const std::string& path);
-  // An empty one for data in transit, in a nameless file of `directory`. It never fills the disk:
-  // what cannot be written there stays in memory, up to 2 GiB (ResourceExhausted beyond).
+  // An empty one for data in transit (base/spool.h). It fills neither the disk of `directory` nor
+  // the memory: Append returns ResourceExhausted instead. Event loops may append to it.
   static std::shared_ptr<Blob> Spool(const std::string& directory);
   // The size of all spools of this process.
   static uint64_t spooled_bytes();
@@ -54,7 +56,7 @@ class Blob {
   // Empty if it is in memory.
   const std::string& path() const { return path_; }
   // The part of size() that is not in a file.
-  size_t memory_bytes() const { return bytes_.size(); }
+  size_t memory_bytes() const;
   // `size` bytes, or fewer at the end. DataLoss if the file has become shorter.
   absl::StatusOr<std::string> Read(uint64_t offset, size_t size) const;
   // Both borrow this blob.
@@ -62,14 +64,12 @@ class Blob {
   ByteSink sink();
 
  private:
-  absl::Status AppendToSpool(std::string_view bytes);
-
-  std::string bytes_;  // What follows the bytes in the file.
+  std::string bytes_;  // If there is neither a file nor a spool.
   uint64_t size_;
   std::string path_;
   int file_ = -1;
   bool is_temporary_ = false;
-  bool is_spool_ = false;
+  std::shared_ptr<SpoolBytes> spool_;
 };
 
 }  // namespace pharos

@@ -1,5 +1,6 @@
 #include "base/data_file.h"
 
+#include <sys/stat.h>
 #include <unistd.h>
 
 #include <algorithm>
@@ -120,6 +121,10 @@ void DataFile::WriteCopy(std::string_view content) const {
 }
 
 absl::Status DataFile::Unlink(const std::string& file) const {
+  // On a read-only or frozen file system, unlink fails or waits even if there is no such file.
+  if (struct stat found{}; lstat(file.c_str(), &found) != 0 && errno == ENOENT) {
+    return absl::OkStatus();
+  }
   if (unlink(file.c_str()) == 0) return options_.durable ? SyncDirectoryOf(file) : absl::OkStatus();
   const int error = errno;
   // Something else in the place of a copy must not block writes.

@@ -8,12 +8,15 @@
 #include <algorithm>
 #include <array>
 #include <atomic>
+#include <chrono>
+#include <future>
 #include <memory>
 #include <mutex>
 #include <utility>
 #include <vector>
 
 #include "absl/strings/ascii.h"
+#include "base/loop.h"
 #include "base/mutex.h"
 #include "base/queued_syslog.h"
 #include "base/repeated_lines.h"
@@ -85,25 +88,57 @@ std::string JsonEscape(std::string_view text) {
   return clean;
 }
 
+constexpr size_t kLogFileQueueBytesMax = size_t{4} << 20;
+std::atomic<size_t> log_file_queue_bytes{0};
+std::atomic<uint64_t> log_file_dropped_lines{0};
+
+// Not the DiskWriter's thread: that one logs, and the log may be on another disk.
+Loop& LogFileLoop() {
+  static Loop* const loop = new Loop("log-file");  // It may hang until the process ends.
+  return *loop;
+}
+
 class LogFileSink : public spdlog::sinks::base_sink<std::mutex> {
  public:
   explicit LogFileSink(std::unique_ptr<LogFile> file) : file_(std::move(file)) {}
-  absl::Status Reopen() {
-    const std::scoped_lock lock(mutex_);
-    return file_->Reopen();
+  void Reopen() {
+    loop_.Post([file = file_] {
+      if (const absl::Status opened = file->Reopen(); !opened.ok()) {
+        PHAROS_LOG(kError, "agent", "%s", std::string(opened.message()));
+      }
+    });
+  }
+  void WaitForQueue() {
+    const auto written = std::make_shared<std::promise<void>>();
+    loop_.Post([written] { written->set_value(); });
+    written->get_future().wait_for(std::chrono::seconds(2));
   }
 
  protected:
   void sink_it_(const spdlog::details::log_msg& message) override {
-    spdlog::memory_buf_t line;
-    formatter_->format(message, line);
-    file_->Write({line.data(), line.size()});
+    spdlog::memory_buf_t formatted;
+    formatter_->format(message, formatted);
+    if (log_file_queue_bytes > kLogFileQueueBytesMax) {
+      ++log_file_dropped_lines;
+      return;
+    }
+    log_file_queue_bytes += formatted.size();
+    loop_.Post([file = file_, line = std::string(formatted.data(), formatted.size())] {
+      file->Write(line);
+      log_file_queue_bytes -= line.size();
+    });
   }
   void flush_() override {}  // Every line is.
 
  private:
-  std::unique_ptr<LogFile> file_;
+  Loop& loop_ = LogFileLoop();
+  const std::shared_ptr<LogFile> file_;
 };
+
+// Null if the log goes to standard output.
+std::shared_ptr<LogFileSink> CurrentLogFileSink() {
+  return std::dynamic_pointer_cast<LogFileSink>(spdlog::default_logger_raw()->sinks().front());
+}
 
 class StandardOutputSink : public spdlog::sinks::base_sink<std::mutex> {
  protected:
@@ -221,20 +256,18 @@ absl::Status SetUpLog(const LogOptions& options) {
 }
 
 void ReopenLogFile() {
-  const auto sink =
-      std::dynamic_pointer_cast<LogFileSink>(spdlog::default_logger_raw()->sinks().front());
-  if (sink == nullptr) return;
-  if (const absl::Status opened = sink->Reopen(); !opened.ok()) {
-    PHAROS_LOG(kError, "agent", "%s", std::string(opened.message()));
-  }
+  if (const auto sink = CurrentLogFileSink()) sink->Reopen();
 }
 
 void FlushLog() {
+  if (const auto sink = CurrentLogFileSink()) sink->WaitForQueue();
   FlushStandardOutput();
   FlushSyslog();
 }
 
-uint64_t DroppedLogLines() { return DroppedOutputLines() + DroppedSyslogLines(); }
+uint64_t DroppedLogLines() {
+  return DroppedOutputLines() + DroppedSyslogLines() + log_file_dropped_lines;
+}
 
 void SetLogLevel(LogLevel level) { spdlog::default_logger_raw()->set_level(ToSpdlog(level)); }
 

@@ -19,13 +19,14 @@ constexpr uint64_t kMallocArenasPerCore = 8;
 
 uint64_t SystemValue(int name) { return static_cast<uint64_t>(std::max(sysconf(name), 0L)); }
 
-uint64_t CountOwnThreads(const std::string& root) {
-  std::ifstream status(root + "/proc/self/status");
-  uint64_t threads = 0;
-  for (std::string word; status >> word;) {
-    if (word == "Threads:" && status >> threads) break;
+// The number after `name` in a file of /proc, or zero.
+uint64_t ProcValue(const std::string& path, const std::string& name) {
+  std::ifstream file(path);
+  uint64_t value = 0;
+  for (std::string word; file >> word;) {
+    if (word == name && file >> value) break;
   }
-  return threads;
+  return value;
 }
 
 uint64_t ThreadStackBytes() {
@@ -56,12 +57,23 @@ uint64_t UsableMemoryBytes(const std::string& root) {
         lowest = std::min(lowest, bytes);
     }
   }
-  const uint64_t threads = CountOwnThreads(root);
+  const uint64_t threads = ProcValue(root + "/proc/self/status", "Threads:");
   const uint64_t stacks = threads * ThreadStackBytes();
   const uint64_t arenas =
       std::min(threads, kMallocArenasPerCore * SystemValue(_SC_NPROCESSORS_ONLN));
   return std::min({lowest, LeftOfLimit(RLIMIT_DATA, stacks),
                    LeftOfLimit(RLIMIT_AS, stacks + arenas * kMallocArenaBytes)});
+}
+
+uint64_t MemoryLeftBytes() {
+  const auto less_used = [](uint64_t limit, const char* name) {
+    return limit - std::min(limit, ProcValue("/proc/self/status", name) << 10);
+  };
+  const uint64_t available = ProcValue("/proc/meminfo", "MemAvailable:") << 10;
+  return std::min({available == 0 ? UINT64_MAX : available,
+                   less_used(UsableMemoryBytes(), "RssAnon:"),
+                   less_used(LeftOfLimit(RLIMIT_DATA, 0), "VmData:"),
+                   less_used(LeftOfLimit(RLIMIT_AS, 0), "VmSize:")});
 }
 
 }  // namespace pharos

@@ -11,4 +11,7 @@ namespace pharos {
 // put before the paths of /proc and /sys.
 uint64_t UsableMemoryBytes(const std::string& root = "");
 
+// How much of that the process has not used yet, and the machine can still give.
+uint64_t MemoryLeftBytes();
+
 }  // namespace pharos

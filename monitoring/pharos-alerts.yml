@@ -115,9 +115,12 @@ groups:
           or increase(pharos_raft_snapshots_failed_total[15m]) > 0
           or increase(pharos_replica_keep_failures_total[15m]) > 0
           or increase(pharos_parts_keep_failures_total[15m]) > 0
+          or increase(pharos_disk_write_failures_total[15m]) > 0
+          or increase(pharos_disk_dropped_writes_total[15m]) > 0
+          or min_over_time(pharos_disk_slow[5m]) > 0
         labels: { severity: warning }
         annotations:
-          summary: "{{ $labels.instance }} has failed to write to its data directory."
+          summary: "{{ $labels.instance }} cannot write to its data directory, or only slowly."
           runbook_url: docs/guides/troubleshooting.md#disk-failing
 
       # The agent decides when to warn, from each credential's lifetime.

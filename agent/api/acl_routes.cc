@@ -1,7 +1,6 @@
 // /v1/acl: tokens, policies and roles, as servers have them.
 
 #include <algorithm>
-#include <filesystem>
 #include <functional>
 #include <memory>
 #include <optional>
@@ -17,9 +16,11 @@
 #include "agent/api/acl_router.h"
 #include "agent/api/acl_templates.h"
 #include "agent/api/agent_api.h"
+#include "base/disk_writer.h"
 #include "base/file.h"
 #include "base/random.h"
 #include "base/status_macros.h"
+#include "base/store_later.h"
 #include "base/times.h"
 #include "cluster/compat/log_version.h"
 #include "http/api/forward.h"
@@ -337,17 +338,9 @@ absl::StatusOr<uint64_t> TakeResetIndex(const std::string& path, uint64_t wanted
   return index;
 }
 
-void Bootstrap(http::Api& api, const AgentApi& agent, Routes& routes, const Shared& exchange) {
-  uint64_t wanted = 0;
-  {
-    const Published<registry::Snapshot>::ReadGuard snapshot(api.context().catalog.published());
-    wanted = snapshot->acl().bootstrap_index();
-  }
-  const std::string& data_dir = agent.config.data_dir;
-  const std::string path = data_dir + "/acl-bootstrap-reset";
-  absl::StatusOr<uint64_t> reset = 0;
-  if (wanted != 0 && !data_dir.empty()) reset = TakeResetIndex(path, wanted);
-  if (!reset.ok()) return exchange->Respond(http::ErrorResponse(reset.status()));
+// `path` is the file that has given a `reset` other than zero.
+void BootstrapWith(Routes& routes, const Shared& exchange, const std::string& path,
+                   uint64_t reset) {
   absl::StatusOr<acl::v1::Token> token = ParseBootstrapBody(exchange->request().body);
   if (!token.ok()) return exchange->Respond(http::ErrorResponse(token.status()));
   token->set_accessor_id(NewUuid());
@@ -356,18 +349,42 @@ void Bootstrap(http::Api& api, const AgentApi& agent, Routes& routes, const Shar
   token->set_created_unix_ms(absl::ToUnixMillis(WallTime::Now()));
   const std::string id = token->accessor_id();
   acl::v1::Change change;
-  change.mutable_bootstrap()->set_reset_index(*reset);
+  change.mutable_bootstrap()->set_reset_index(reset);
   *change.mutable_bootstrap()->mutable_token() = *std::move(token);
-  routes.Propose(exchange, std::move(change), id,
-                 [path, reset = *reset](const acl::State& state, const Exchange&,
-                                        const std::string& accessor_id, JsonWriter& json) {
-                   std::error_code none;
-                   if (reset != 0) std::filesystem::remove(path, none);
-                   const acl::TokenRecord* const made = state.FindToken(accessor_id);
-                   if (made == nullptr) return NotFound();
-                   WriteFirstToken(state, *made, json);
-                   return absl::OkStatus();
-                 });
+  routes.Propose(
+      exchange, std::move(change), id,
+      [path, reset](const acl::State& state, const Exchange&, const std::string& accessor_id,
+                    JsonWriter& json) {
+        if (reset != 0) {
+          DiskWriter::Shared().Write(
+              {.path = path, .run = [path] { return RemoveFile(path); }, .is_repeatable = false});
+        }
+        const acl::TokenRecord* const made = state.FindToken(accessor_id);
+        if (made == nullptr) return NotFound();
+        WriteFirstToken(state, *made, json);
+        return absl::OkStatus();
+      });
+}
+
+void Bootstrap(http::Api& api, const AgentApi& agent, Routes& routes, const Shared& exchange) {
+  uint64_t wanted = 0;
+  {
+    const Published<registry::Snapshot>::ReadGuard snapshot(api.context().catalog.published());
+    wanted = snapshot->acl().bootstrap_index();
+  }
+  if (wanted == 0 || agent.config.data_dir.empty()) return BootstrapWith(routes, exchange, "", 0);
+  const std::string path = agent.config.data_dir + "/acl-bootstrap-reset";
+  const auto reset = std::make_shared<absl::StatusOr<uint64_t>>();
+  const auto done = [&routes, mailbox = api.mailbox(), exchange, path,
+                     reset](const absl::Status& read) {
+    LoopMailbox::Post(mailbox, [&routes, exchange, path, reset, read] {
+      const absl::Status status = read.ok() ? reset->status() : absl::InternalError(read.message());
+      if (!status.ok()) return exchange->Respond(http::ErrorResponse(status));
+      BootstrapWith(routes, exchange, path, **reset);
+    });
+  };
+  ReadLater(
+      path, [path, wanted, reset] { *reset = TakeResetIndex(path, wanted); }, done);
 }
 
 std::string TimeOrNever(absl::Time time) {

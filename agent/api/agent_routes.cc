@@ -24,6 +24,7 @@
 #include "agent/listen/xdp_texts.h"
 #include "agent/local/standing.h"
 #include "base/go_duration.h"
+#include "base/store_later.h"
 #include "base/times.h"
 #include "base/trouble.h"
 #include "base/version.h"
@@ -260,7 +261,8 @@ std::map<std::string, uint64_t> ReadMemory() {
   return octets;
 }
 
-Response Host(const Config& config, JsonWriter json) {
+// `disk` is null if the file system of `path` does not answer.
+Response Host(const std::string& path, const struct statvfs* disk, JsonWriter json) {
   json.BeginObject();
   std::map<std::string, uint64_t> memory = ReadMemory();
   json.BeginObject("Memory");
@@ -284,13 +286,11 @@ Response Host(const Config& config, JsonWriter json) {
   json.Field("kernelVersion", system.release);
   json.Field("kernelArch", system.machine);
   json.EndObject();
-  struct statvfs disk {};
-  const std::string path = config.data_dir.empty() ? "/" : config.data_dir;
   json.BeginObject("Disk");
-  if (statvfs(path.c_str(), &disk) == 0) {
+  if (disk != nullptr) {
     json.Field("path", path);
-    json.UintField("total", disk.f_blocks * disk.f_frsize);
-    json.UintField("free", disk.f_bavail * disk.f_frsize);
+    json.UintField("total", disk->f_blocks * disk->f_frsize);
+    json.UintField("free", disk->f_bavail * disk->f_frsize);
   }
   json.EndObject();
   json.IntField("CollectionTime", absl::ToUnixNanos(WallTime::Now()));
@@ -298,6 +298,21 @@ Response Host(const Config& config, JsonWriter json) {
   json.Null();
   json.EndObject();
   return JsonResponse(json.Take());
+}
+
+void AnswerHost(http::Api& api, const Config& config, const Shared& exchange) {
+  const std::string path = config.data_dir.empty() ? "/" : config.data_dir;
+  const auto disk = std::make_shared<std::optional<struct statvfs>>();
+  const auto read = [path, disk] {
+    if (statvfs(path.c_str(), &disk->emplace()) != 0) disk->reset();
+  };
+  ReadLater(path + "/", read,
+            [&api, mailbox = api.mailbox(), exchange, path, disk](const absl::Status& status) {
+              LoopMailbox::Post(mailbox, [&api, exchange, path, disk, status] {
+                exchange->Respond(Host(path, status.ok() && *disk ? &**disk : nullptr,
+                                       api.MakeJson(exchange->request())));
+              });
+            });
 }
 
 Response Version(JsonWriter json) {
@@ -399,10 +414,9 @@ void AddAgentRoutes(http::Api& api, const AgentApi& agent) {
   using A = http::Api&;
   using B = const AgentApi&;
   using T = const std::string&;
-  add(http::Method::kGet, "/v1/agent/host", http::kReadOperator,
-      [](A a, B b, Exchange& exchange, T) {
-        return Host(b.config, a.MakeJson(exchange.request()));
-      });
+  router.Add(
+      http::Method::kGet, "/v1/agent/host", http::kReadOperator,
+      [&api, &agent](const Shared& exchange, T) { AnswerHost(api, agent.config, exchange); });
   add(http::Method::kGet, "/v1/agent/routes", http::kReadAgent, [](A a, B, Exchange& exchange, T) {
     return RouteList(a.router(), a.MakeJson(exchange.request()));
   });

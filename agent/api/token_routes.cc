@@ -32,16 +32,22 @@ void SetToken(http::Api& api, const AgentApi& agent, const Shared& exchange,
   const absl::Status read = ObjectReader(*body, "").String("Token", secret).Finish();
   if (!read.ok()) return exchange->Respond(http::ErrorResponse(read));
   agent.access.SetOwnToken(*which, secret);
-  const absl::Status kept = KeepOwnToken(agent.config, *which, secret);
-  if (!kept.ok()) {
-    return exchange->Respond(
-        http::TextResponse(500, absl::StrFormat("The token is active but will be lost on restart "
-                                                "because it cannot be saved in data_dir: %s",
-                                                std::string(kept.message()))));
-  }
-  agent.take_tokens([mailbox = api.mailbox(), exchange] {
-    LoopMailbox::Post(mailbox, [exchange] { exchange->Respond(http::EmptyResponse(200)); });
-  });
+  const auto respond = [&agent, mailbox = api.mailbox(), exchange](const absl::Status& kept) {
+    const http::Response response =
+        kept.ok() ? http::EmptyResponse(200)
+                  : http::TextResponse(
+                        500, absl::StrFormat(
+                                 "The token is active but not stored, so a restart would lose it. "
+                                 "The agent keeps trying to write to data_dir: %s",
+                                 kept.message()));
+    agent.take_tokens([mailbox, exchange, response] {
+      LoopMailbox::Post(mailbox, [exchange, response] { exchange->Respond(response); });
+    });
+  };
+  KeepOwnToken(agent.config, *which, secret,
+               [mailbox = api.mailbox(), respond](const absl::Status& kept) {
+                 LoopMailbox::Post(mailbox, [respond, kept] { respond(kept); });
+               });
 }
 
 }  // namespace

@@ -5,6 +5,7 @@
 
 #include "agent/dnssec/grant.h"
 #include "agent/dnssec/signing_status.h"
+#include "base/disk_writer.h"
 #include "base/log.h"
 #include "base/trouble.h"
 #include "registry/records.h"
@@ -45,9 +46,9 @@ KeyHolder::KeyHolder(const Config& config, Parts parts)
       mailbox_(std::make_shared<LoopMailbox>(parts_.loop)),
       cannot_sign_(kCannotSign, LogLevel::kError),
       cannot_renew_("This agent cannot renew its DNSSEC keys", LogLevel::kWarn) {
+  Load();
   parts_.loop.PostAndWait([&] {
     timer_ = std::make_unique<LoopTimer>(parts_.loop.uv());
-    Load();
     Configure(config);
   });
 }
@@ -87,7 +88,7 @@ void KeyHolder::Configure(const Config& config) {
     cannot_sign_.Report(absl::OkStatus(), parts_.clock.Monotonic());
     cannot_renew_.Report(absl::OkStatus(), parts_.clock.Monotonic());
   }
-  Store();
+  Store([] {});
   if (signs() != signed_before) Publish();
 }
 
@@ -98,14 +99,21 @@ void KeyHolder::Publish() {
   parts_.use(std::make_shared<const dns::SigningKeys>(ReadGrant(grant_).value_or(std::move(none))));
 }
 
-void KeyHolder::Store() {
-  if (is_stored_) return;
-  const absl::Status stored =
-      grant_.generation() == 0 ? file_.Remove() : file_.Write(grant_.SerializeAsString());
-  is_stored_ = stored.ok();
-  // A restart must not bring back keys that the servers believe to be out of use.
-  if (!is_stored_) file_.Remove().IgnoreError();
-  ReportTrouble("agent.dnssec", "The DNSSEC key in data_dir cannot be updated", stored);
+void KeyHolder::Store(const std::function<void()>& then) {
+  if (std::exchange(is_stored_, true) || !file_.is_stored()) return then();
+  const auto run = [file = file_, grant = grant_] {
+    absl::Status stored =
+        grant.generation() == 0 ? file.Remove() : file.Write(grant.SerializeAsString());
+    // A restart must not bring back keys that the servers believe to be out of use.
+    if (!stored.ok()) file.Remove().IgnoreError();
+    return stored;
+  };
+  DiskWriter::Shared().Write(
+      {.path = file_.path(),
+       .run = run,
+       .done = [mailbox = mailbox_,
+                then](const absl::Status&) { LoopMailbox::Post(mailbox, then); },
+       .fault = "The DNSSEC key in data_dir cannot be updated"});
 }
 
 bool KeyHolder::CoversZones() const {
@@ -162,13 +170,16 @@ void KeyHolder::OnResponse(const absl::StatusOr<dnssec::v1::GrantResponse>& resp
     is_stored_ = false;
     Publish();
   }
-  Store();
   if (signs()) {
     const bool has_keys = CoversZones();
     cannot_sign_.Report(has_keys ? absl::OkStatus() : status, parts_.clock.Monotonic());
     cannot_renew_.Report(has_keys ? status : absl::OkStatus(), parts_.clock.Monotonic());
   }
-  timer_->Once(pause, [this] { Ask(); });
+  timer_->Cancel();
+  // The next request tells the servers that the previous keys are out of use.
+  Store([this, pause, number = requests_] {
+    if (number == requests_) timer_->Once(pause, [this] { Ask(); });
+  });
 }
 
 }  // namespace pharos::agent

@@ -50,7 +50,8 @@ class KeyHolder {
   void Publish();
   void Ask();
   void OnResponse(const absl::StatusOr<dnssec::v1::GrantResponse>& response);
-  void Store();
+  // Calls `then` on the loop once the first attempt has ended.
+  void Store(const std::function<void()>& then);
   // Whether the grant has signatures for all of the agent's zones.
   bool CoversZones() const;
 
@@ -61,7 +62,7 @@ class KeyHolder {
   // Of the loop.
   dnssec::v1::Signer signer_;     // What the configuration says.
   dnssec::v1::Grant grant_;       // Its generation is 0 if there is none.
-  bool is_stored_ = true;         // The file is as `grant_` is.
+  bool is_stored_ = true;         // `grant_` is stored, or queued for that.
   bool may_be_recorded_ = false;  // The servers may count this agent as a signer.
   uint64_t requests_ = 0;         // Only the response to the last one counts.
   std::function<void()> cancel_;

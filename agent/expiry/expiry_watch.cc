@@ -1,10 +1,12 @@
 #include "agent/expiry/expiry_watch.h"
 
+#include <algorithm>
 #include <utility>
 
 #include "absl/strings/str_cat.h"
 #include "absl/strings/str_format.h"
 #include "absl/strings/strip.h"
+#include "base/store_later.h"
 #include "base/trouble.h"
 #include "dns/dnssec/signing_keys.h"
 #include "net/tls/tls_context.h"
@@ -23,6 +25,10 @@ constexpr std::pair<acl::OwnToken, const char*> kWatchedTokens[] = {
     {acl::OwnToken::kDns, "acl.tokens.dns"},
     {acl::OwnToken::kReplication, "acl.tokens.replication"},
     {acl::OwnToken::kConfigFileServiceRegistration, "acl.tokens.config_file_service_registration"}};
+
+bool NamesFiles(const PortTls& port) {
+  return port.files.has_certificate() || port.files.has_authorities();
+}
 
 std::string Describe(const Credential& credential) {
   if (credential.kind == Credential::Kind::kReviewerToken) {
@@ -68,7 +74,7 @@ ExpiryWatch::ExpiryWatch(Loop& loop, const Config& config,
       replicates_(is_server_ &&
                   config.primary_datacenter != registry::LowerCase(config.datacenter)),
       signing_authority_(ValidityOfChain(config.cluster.auto_encrypt.root_cert, clock.Now())),
-      ports_(TlsInUse(config)),
+      files_(ReadFiles({.ports = TlsInUse(config)}, clock.Now())),
       repeated_at_(clock.Monotonic()) {
   loop_.PostAndWait([this] {
     Look();
@@ -78,13 +84,14 @@ ExpiryWatch::ExpiryWatch(Loop& loop, const Config& config,
 }
 
 ExpiryWatch::~ExpiryWatch() {
+  mailbox_->Close();
   loop_.PostAndWait([this] { timer_.reset(); });
 }
 
 void ExpiryWatch::Reload(const Config& config) {
+  const auto files = ReadFiles({.ports = TlsInUse(config)}, clock_.Now());
   loop_.PostAndWait([&] {
-    ports_ = TlsInUse(config);
-    stamp_.clear();
+    files_ = files;
     Look();
   });
 }
@@ -93,7 +100,8 @@ void ExpiryWatch::Look() {
   const WallTime now = clock_.Now();
   credentials_.clear();
   Troubles troubles;
-  AddCertificates(now);
+  ReadFilesLater(now);
+  AddCertificates();
   AddDnssecKeys();
   if (access_.enabled())
     AddTokens(Published<registry::Snapshot>::ReadGuard(catalog_)->acl(), now, troubles);
@@ -106,16 +114,36 @@ void ExpiryWatch::Look() {
   Report(std::move(troubles));
 }
 
-void ExpiryWatch::AddCertificates(absl::Time now) {
+std::shared_ptr<const ExpiryWatch::Files> ExpiryWatch::ReadFiles(Files files, absl::Time now) {
   // Which certificate of a file counts also depends on the time.
   std::string stamp = absl::StrCat(absl::ToUnixSeconds(now) / 60);
-  for (const PortTls& port : ports_) {
-    if (port.files.has_certificate() || port.files.has_authorities())
-      stamp += StampOfTlsFiles(port.files);
+  for (const PortTls& port : files.ports) {
+    if (NamesFiles(port)) stamp += StampOfTlsFiles(port.files);
   }
-  if (stamp != stamp_) certificates_ = ReadCertificateFiles(ports_, now);
-  stamp_ = std::move(stamp);
-  credentials_ = certificates_;
+  if (stamp != files.stamp) files.certificates = ReadCertificateFiles(files.ports, now);
+  files.stamp = std::move(stamp);
+  return std::make_shared<const Files>(std::move(files));
+}
+
+void ExpiryWatch::ReadFilesLater(absl::Time now) {
+  const auto port = std::ranges::find_if(files_->ports, NamesFiles);
+  if (port == files_->ports.end()) return;
+  const auto read = [this, mailbox = mailbox_, before = files_, now] {
+    LoopMailbox::Post(mailbox, [this, before, after = ReadFiles(*before, now)] {
+      if (files_ != before || after->stamp == before->stamp) return;
+      files_ = after;
+      Look();
+    });
+  };
+  const TlsSettings& tls = port->files;
+  ReadLater(tls.has_certificate() ? tls.cert_file
+            : tls.ca_file.empty() ? tls.ca_path
+                                  : tls.ca_file,
+            read);
+}
+
+void ExpiryWatch::AddCertificates() {
+  credentials_ = files_->certificates;
   if (!signing_authority_) return;
   credentials_.push_back({Credential::Kind::kAuthority, "connect.ca_config.root_cert", "",
                           *signing_authority_, NoticeFor(*signing_authority_)});

@@ -14,6 +14,7 @@
 #include "agent/expiry/credentials.h"
 #include "base/clock.h"
 #include "base/loop.h"
+#include "base/loop_mailbox.h"
 #include "base/published.h"
 #include "dns/answer/answer_config.h"
 
@@ -45,7 +46,16 @@ class ExpiryWatch {
     MonotonicTime missing_since = MonotonicTime::InfiniteFuture();
   };
 
-  void AddCertificates(absl::Time now);
+  struct Files {
+    std::vector<PortTls> ports;
+    std::string stamp = {};  // Of the files that `certificates` were read from.
+    std::vector<Credential> certificates = {};
+  };
+
+  // Reads those that have changed. Not on the loop.
+  static std::shared_ptr<const Files> ReadFiles(Files files, absl::Time now);
+  void ReadFilesLater(absl::Time now);
+  void AddCertificates();
   void AddDnssecKeys();
   void AddTokens(const acl::State& state, absl::Time now, Troubles& troubles);
   void Report(Troubles troubles);
@@ -57,11 +67,11 @@ class ExpiryWatch {
   const ReadAnswerConfig answers_;
   const bool is_server_, replicates_;
   const std::optional<Validity> signing_authority_;  // connect.ca_config.root_cert
+  const std::shared_ptr<LoopMailbox> mailbox_ = std::make_shared<LoopMailbox>(loop_);
 
   // Of the loop.
-  std::vector<PortTls> ports_;
-  std::string stamp_;  // Of the files that `certificates_` were read from.
-  std::vector<Credential> certificates_, reviewer_tokens_, credentials_;
+  std::shared_ptr<const Files> files_;
+  std::vector<Credential> reviewer_tokens_, credentials_;
   uint64_t acl_index_ = 0;  // At which `reviewer_tokens_` were read.
   // An expired token is soon deleted, and then only this knows why it is gone.
   std::map<acl::OwnToken, SeenToken> seen_tokens_;

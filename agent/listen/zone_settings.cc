@@ -8,7 +8,8 @@
 #include "absl/strings/str_cat.h"
 #include "absl/strings/str_join.h"
 #include "absl/strings/str_split.h"
-#include "base/log.h"
+#include "base/disk_writer.h"
+#include "base/store_later.h"
 
 namespace pharos::agent {
 
@@ -58,12 +59,10 @@ std::set<std::string> ZoneSettings::datacenters() const {
 }
 
 void ZoneSettings::Store() const {
-  const absl::Status stored = file_.Write(absl::StrCat(*digest_, "\n", changed_unix_s_, "\n",
-                                                       absl::StrJoin(datacenters(), "\n"), "\n"));
-  if (stored.ok()) return;
-  PHAROS_LOG(kWarn, "agent.zone",
-             "Secondaries may miss settings that change at the next restart: %s",
-             std::string(stored.message()));
+  StoreLater(
+      file_,
+      absl::StrCat(*digest_, "\n", changed_unix_s_, "\n", absl::StrJoin(datacenters(), "\n"), "\n"),
+      kChangesNotStored);
 }
 
 }  // namespace pharos::agent

@@ -7,6 +7,7 @@
 #include "agent/listen/notify_sender.h"
 #include "agent/listen/zone_settings.h"
 #include "base/file.h"
+#include "base/store_later.h"
 
 namespace pharos::agent {
 namespace {
@@ -33,7 +34,10 @@ TEST(NotifySource, IsAnAddressThatTheSecondaryCanTransferFrom) {
 class ZoneSettingsTest : public testing::Test {
  protected:
   ZoneSettingsTest() { std::filesystem::create_directories(folder_); }
-  ~ZoneSettingsTest() override { std::filesystem::remove_all(folder_); }
+  ~ZoneSettingsTest() override {
+    FlushWritesAtStop();
+    std::filesystem::remove_all(folder_);
+  }
 
   bool Update(ZoneSettings& settings, absl::Duration after = {}) const {
     return settings.Update(current_, MonotonicTime() + after, absl::FromUnixSeconds(1000) + after);
@@ -56,6 +60,7 @@ TEST_F(ZoneSettingsTest, AChangeRaisesTheSerialTwiceAndARestartDoesNot) {
   EXPECT_TRUE(Update(settings, absl::Seconds(30)));
   EXPECT_FALSE(Update(settings, absl::Hours(1)));
 
+  FlushWritesAtStop();
   ZoneSettings restarted(folder_);
   current_.datacenters.clear();
   current_.knows_all_datacenters = false;
@@ -70,6 +75,7 @@ TEST_F(ZoneSettingsTest, AChangeRaisesTheSerialTwiceAndARestartDoesNot) {
 
 TEST_F(ZoneSettingsTest, AnOlderOrDamagedFileCountsAsAChange) {
   for (const char* stored : {"0.1.0 0123456789abcdef\n", "mixed\n", "", "a\n-1\n", "a\nx\ndc2\n"}) {
+    FlushWritesAtStop();
     ASSERT_TRUE(DiscardCopies(folder_).ok());
     ASSERT_TRUE(ReplaceFile(folder_ + "/zone-settings", stored).ok());
     ZoneSettings settings(folder_);

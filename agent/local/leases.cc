@@ -449,9 +449,7 @@ std::vector<std::string> Leases::Erase(const std::string& lease_id) {
   if (lease.session != 0) sessions_.erase(lease.session);
   expiries_.Take(lease.id);
   unkept_.erase(lease_id);
-  if (const absl::Status removed = store_.Remove(Kept::kLease, lease_id); !removed.ok()) {
-    PHAROS_LOG(kError, "agent", "%s", std::string(removed.message()));
-  }
+  store_.Remove(Kept::kLease, lease_id);
   leases_.erase(lease_id);
   return ids;
 }
@@ -473,11 +471,11 @@ void Leases::Keep(Lease& lease) {
     whole[kOutputsKey] = std::move(outputs);
     body = whole.dump(-1, ' ', false, nlohmann::json::error_handler_t::replace);
   }
-  const absl::Status put = encoded ? store_.Put(Kept::kLease, lease.id, body)
-                                   : absl::InternalError("cannot encode the lease as JSON");
-  if (!std::exchange(keeping_fails_, !put.ok()) && !put.ok()) {
-    PHAROS_LOG(kError, "agent", "Cannot save leases, so they will not survive an agent restart: %s",
-               std::string(put.message()));
+  if (encoded) {
+    store_.Put(Kept::kLease, lease.id, body);
+  } else {
+    PHAROS_LOG(kError, "agent", "Cannot encode lease \"%s\", so it will not survive a restart",
+               rpc::Excerpt(lease.id));
   }
   unkept_.erase(lease.id);
 }

@@ -126,7 +126,6 @@ class Leases {
   absl::flat_hash_map<rpc::Registrar::Session, Lease*> sessions_;
   absl::flat_hash_map<std::string, Lease*> owners_;  // By the instance's id in lower case.
   std::set<std::string> unkept_;                     // Ids of leases.
-  bool keeping_fails_ = false;                       // Which the log has been told.
   rpc::Registrar::Session last_session_ = 0;
   uint64_t expired_ = 0, refused_ = 0;
 };

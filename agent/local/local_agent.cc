@@ -6,6 +6,7 @@
 #include <future>
 #include <memory>
 #include <optional>
+#include <type_traits>
 #include <utility>
 
 #include "absl/strings/str_format.h"
@@ -18,6 +19,7 @@
 #include "base/descriptors.h"
 #include "base/log.h"
 #include "base/random.h"
+#include "base/store_later.h"
 #include "base/trouble.h"
 #include "base/utf8.h"
 #include "cluster/raft/state_full.h"
@@ -77,10 +79,11 @@ absl::Status HeldCheck(const std::string& id) {
                       id));
 }
 
-// Nothing is done by halves: what the data directory does not take is not registered either.
-absl::Status NotKept(const std::string& what, const absl::Status& why) {
-  return absl::InternalError(absl::StrFormat("%s is unchanged: cannot write to data_dir: %s", what,
-                                             std::string(why.message())));
+absl::Status NotStored(const std::string& what, const absl::Status& why) {
+  return absl::InternalError(absl::StrFormat(
+      "The change to %s is in effect but not stored, so a restart would undo it. %s: %s", what,
+      absl::IsAborted(why) ? "Repeat it later" : "The agent keeps trying to write to data_dir",
+      why.message()));
 }
 
 std::string ServiceText(const std::string& id) { return absl::StrFormat("service \"%s\"", id); }
@@ -152,6 +155,7 @@ void LocalAgent::Stop() {
   caught_up_.End();
   subscription_.End();
   loop_->Stop([this] { Close(); });
+  FlushWritesAtStop();
 }
 
 void LocalAgent::Open(bool goes_on) {
@@ -287,6 +291,30 @@ std::optional<registry::HealthCheck> LocalAgent::FindInCatalog(const std::string
   return **known;
 }
 
+LocalAgent::Done LocalAgent::AfterStoring(std::string what, Done done) {
+  return [mailbox = mailbox_, writes = store_.TakeWrites(), what = std::move(what),
+          done = std::move(done)](const absl::Status& status) {
+    const auto respond = [writes, what, done, status] {
+      const absl::Status stored = writes->Result().value_or(absl::OkStatus());
+      done(status.ok() && !stored.ok() ? NotStored(what, stored) : status);
+    };
+    if (writes->Result([mailbox, respond] { LoopMailbox::Post(mailbox, respond); })) respond();
+  };
+}
+
+template <typename Result>
+std::function<void(Result)> LocalAgent::AfterTrying(absl::Duration limit,
+                                                    std::function<void(Result)> done) {
+  return [this, writes = store_.TakeWrites(), until = MonotonicTime::Now() + limit,
+          done = std::move(done)](const std::decay_t<Result>& result) {
+    if (writes->Result()) return done(result);
+    const TimedWaits::Id wait =
+        sync_->waits().Add(until - MonotonicTime::Now(), [done, result] { done(result); });
+    const auto end = [this, wait] { sync_->waits().End(wait); };
+    if (writes->Result([mailbox = mailbox_, end] { LoopMailbox::Post(mailbox, end); })) end();
+  };
+}
+
 void LocalAgent::RegisterService(ServiceDefinition definition, std::string_view body,
                                  bool replace_checks, Done done) {
   if (sync_->leaving()) return done(Leaving());
@@ -295,18 +323,21 @@ void LocalAgent::RegisterService(ServiceDefinition definition, std::string_view 
   if (const absl::Status valid = TakeCheckIds(state_, node_.node(), definition); !valid.ok())
     return done(valid);
   const std::vector<std::string> replaced = registry_->ReplacedChecks(definition, replace_checks);
-  const absl::Status put = StoreService(store_, state_, definition, body, replaced);
-  if (!put.ok()) return done(NotKept(ServiceText(id), put));
+  store_.BeginRequest();
+  StoreService(store_, state_, definition, body, replaced);
   for (const std::string& check : replaced) registry_->RemoveCheck(check);
   const bool is_new = state_.FindService(id) == nullptr;
   registry_->AddService(std::move(definition), Source::kApi);
   // Also if it is as before: the response says that the catalog has it.
   state_.changed.insert(RecordKey::Service(id));
-  const auto acknowledge = [this, id, is_new, done = std::move(done)](const absl::Status& status) {
-    if (is_new && cluster::IsStateFull(status)) DeregisterService(id, [](const absl::Status&) {});
-    if (!status.ok()) return done(status);
-    sync_->WhenResolvable(id, [done] { done(absl::OkStatus()); });
-  };
+  const auto acknowledge =
+      [this, id, is_new,
+       done = AfterStoring(ServiceText(id), std::move(done))](const absl::Status& status) {
+        if (is_new && cluster::IsStateFull(status))
+          DeregisterService(id, [](const absl::Status&) {});
+        if (!status.ok()) return done(status);
+        sync_->WhenResolvable(id, [done] { done(absl::OkStatus()); });
+      };
   sync_->Push(acknowledge);
 }
 
@@ -319,20 +350,16 @@ void LocalAgent::DeregisterService(const std::string& id, Done done) {
         "Unknown service ID \"%s\". Ensure that the service ID is passed, not the service name.",
         id)));
   }
-  if (service->source == Source::kApi) {
-    if (const absl::Status removed = store_.Remove(Kept::kService, id); !removed.ok()) {
-      return done(NotKept(ServiceText(id), removed));
-    }
-  }
   // Its sidecar goes with it.
   const std::string sidecar_id = SidecarName(id);
   const LocalService* const sidecar = state_.FindService(sidecar_id);
   if (sidecar != nullptr && sidecar->definition.is_sidecar) {
     DeregisterService(sidecar_id, [](const absl::Status&) {});
   }
+  store_.BeginRequest();
   registry_->TakeFromLease(id);
   registry_->RemoveService(id);
-  sync_->Push(std::move(done));
+  sync_->Push(AfterStoring(ServiceText(id), std::move(done)));
 }
 
 bool LocalAgent::IsOfLease(const std::string& check_id) const {
@@ -353,13 +380,13 @@ void LocalAgent::RegisterCheck(const CheckDefinition& definition, std::string_vi
   valid.Update(ValidateCheck(node_.node(), definition));
   valid.Update(CheckOwner(state_, definition));
   if (!valid.ok()) return done(valid);
-  if (const absl::Status put = store_.Put(Kept::kCheck, id, body); !put.ok()) {
-    return done(NotKept(CheckText(id), put));
-  }
+  store_.BeginRequest();
+  store_.Put(Kept::kCheck, id, body);
   const bool is_new = state_.FindCheckLike(id) == nullptr;
   registry_->AddCheck(definition, Source::kApi);
   state_.changed.insert(RecordKey::Check(id));
-  sync_->Push([this, id, is_new, done = std::move(done)](const absl::Status& status) {
+  sync_->Push([this, id, is_new,
+               done = AfterStoring(CheckText(id), std::move(done))](const absl::Status& status) {
     if (is_new && cluster::IsStateFull(status)) DeregisterCheck(id, [](const absl::Status&) {});
     done(status);
   });
@@ -373,11 +400,10 @@ void LocalAgent::DeregisterCheck(const std::string& id, Done done) {
         "Unknown check ID \"%s\". Ensure that the check ID is passed, not the check name.", id)));
   }
   if (IsOfLease(id)) return done(HeldCheck(id));
-  absl::Status removed = StoreServiceWithout(store_, state_, found->second);
-  if (removed.ok()) removed = RemoveCheckFile(store_, found->second);
-  if (!removed.ok()) return done(NotKept(CheckText(id), removed));
+  store_.BeginRequest();
+  StoreServiceWithout(store_, state_, found->second);
   registry_->RemoveCheck(id);
-  sync_->Push(std::move(done));
+  sync_->Push(AfterStoring(CheckText(id), std::move(done)));
 }
 
 void LocalAgent::UpdateTtl(const std::string& id, registry::Health status, std::string output,
@@ -394,6 +420,7 @@ void LocalAgent::UpdateTtl(const std::string& id, registry::Health status, std::
                      .output = check.output,
                      .deadline = clock_.ToDate(
                          runner_->TtlDeadline(id).value_or(MonotonicTime::InfinitePast()))});
+  done = AfterTrying(check.definition.ttl / 4, std::move(done));
   if (!is_news) return done(absl::OkStatus());
   const TimedWaits::Id wait = sync_->waits().Add(
       ReportWait(check.definition.ttl), [done = std::move(done)] { done(absl::OkStatus()); });
@@ -434,30 +461,35 @@ void LocalAgent::SetMaintenance(const std::string& service_id, bool enable,
   }
   const std::string id = MaintenanceCheckId(service_id);
   const auto found = state_.checks.find(id);
-  if (enable == (found != state_.checks.end())) return done(absl::OkStatus());
   const std::string what = "maintenance mode for " + (service_id.empty() ? std::string("this node")
                                                                          : ServiceText(service_id));
-  if (!enable) {
-    if (const absl::Status removed = RemoveCheckFile(store_, found->second); !removed.ok()) {
-      return done(NotKept(what, removed));
+  store_.BeginRequest();
+  if (enable == (found != state_.checks.end())) {
+    // The request may be repeated because the first was not stored.
+    if (enable) {
+      store_.Put(Kept::kMaintenance, service_id, found->second.definition.notes);
+    } else {
+      store_.Remove(Kept::kMaintenance, service_id);
     }
+    return AfterStoring(what, std::move(done))(absl::OkStatus());
+  }
+  if (!enable) {
     registry_->RemoveCheck(id);
     PHAROS_LOG(kInfo, "agent", "Left maintenance mode: %s", id);
-    return sync_->Push(std::move(done));
+    return sync_->Push(AfterStoring(what, std::move(done)));
   }
   const CheckDefinition check = MakeMaintenanceCheck(service_id, reason).definition;
   if (const absl::Status valid = ValidateCheck(node_.node(), check); !valid.ok()) {
     return done(valid);
   }
-  if (const absl::Status put = maintenance_.Enter(service_id, reason); !put.ok()) {
-    return done(NotKept(what, put));
-  }
+  maintenance_.Enter(service_id, reason);
   PHAROS_LOG(kInfo, "agent", "Entered maintenance mode: %s", id);
-  sync_->Push(std::move(done));
+  sync_->Push(AfterStoring(what, std::move(done)));
 }
 
 void LocalAgent::ChangeHeld(std::vector<Held> set, const std::vector<std::string>& removed,
                             Indexed done) {
+  done = AfterTrying(absl::Milliseconds(rpc::kLeaseTtlDefaultMs) / 4, std::move(done));
   if (set.empty() && removed.empty()) return WhenInStep(std::move(done));
   for (const std::string& id : removed) {
     maintenance_.Suspend(id);

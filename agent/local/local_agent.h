@@ -81,9 +81,10 @@ class LocalAgent {
   const std::string& sync_error() const { return sync_->error(); }
   MonotonicTime last_sync() const { return sync_->last(); }
 
-  // Each of the following is done as a whole or, with an error, not at all: Internal where
-  // `data_dir` does not take the change, InvalidArgument for what the catalog never would,
-  // AlreadyExists for a service or a check that a lease holds while its holder is there.
+  // Each of the following is done as a whole or, with an error, not at all: InvalidArgument for
+  // what the catalog would never take, AlreadyExists for a service or a check that a lease holds
+  // while its holder is there. The exception is Internal: the change is in effect, but not stored
+  // yet.
 
   // `body` is what was requested, to be kept. Replaces what has the id. Checks of the service that
   // are not named any more stay, unless `replace_checks`. A check that has the id of another
@@ -144,6 +145,13 @@ class LocalAgent {
   void Close();
   // Stored checks and maintenance, once all services are known. `entry` may be null.
   void RestoreChecks(const registry::NodeEntry* entry);
+  // Returns a function that calls `done` once the store's latest writes have ended, with an error
+  // if one of them has failed. `what` is the subject of that error.
+  Done AfterStoring(std::string what, Done done);
+  // The same for writes that are not durable anyway: it waits at most for `limit`, and ignores
+  // their errors.
+  template <typename Result>
+  std::function<void(Result)> AfterTrying(absl::Duration limit, std::function<void(Result)> done);
   // How long a report of health may wait for the catalog, if it has to be repeated within `ttl`.
   absl::Duration ReportWait(absl::Duration ttl) const;
   // A check of this node as the catalog has it.

@@ -3,6 +3,8 @@
 #include <gmock/gmock.h>
 #include <gtest/gtest.h>
 
+#include <fcntl.h>
+#include <cstdio>
 #include <filesystem>
 #include <fstream>
 #include <latch>
@@ -104,8 +106,10 @@ class LocalAgentTest : public testing::Test {
     std::ofstream(folder_ / folder) << "full";
   }
   void FreeDisk(const std::string& folder) {
-    std::filesystem::remove(folder_ / folder);
-    std::filesystem::rename(folder_ / (folder + ".away"), folder_ / folder);
+    // In one step, or a retry could create the folder in between.
+    ASSERT_EQ(renameat2(AT_FDCWD, (folder_ / (folder + ".away")).c_str(), AT_FDCWD,
+                        (folder_ / folder).c_str(), RENAME_EXCHANGE),
+              0);
   }
 
   // What the catalog says, as `id` of services and `id=status` of checks but serfHealth.
@@ -335,7 +339,7 @@ TEST_F(LocalAgentTest, LoadsChecksOfOneIdThatWereKeptForTwoServices) {
   for (const std::string name : {"mysql", "redis"}) {
     const std::string body =
         R"({"Name":")" + name + R"(","Check":{"CheckID":"alive","TTL":"1h","Status":"passing"}})";
-    ASSERT_TRUE(store.Put(Kept::kService, name, body).ok());
+    store.Put(Kept::kService, name, body);
   }
   Start();
   EXPECT_THAT(Services(), ElementsAre("mysql", "redis"));
@@ -452,29 +456,30 @@ TEST_F(LocalAgentTest, LeavesTheCatalogAloneOnceItLeaves) {
   EXPECT_EQ(snapshot->FindNode("alpha"), nullptr);
 }
 
-TEST_F(LocalAgentTest, DoesNothingThatItCannotKeep) {
+TEST_F(LocalAgentTest, AppliesWhatItCannotStoreSaysSoAndStoresItLater) {
   ASSERT_TRUE(RegisterService(R"({"Name":"web","Port":1})").ok());
   ASSERT_TRUE(RegisterCheck(R"({"Name":"c","TTL":"1h"})").ok());
   ASSERT_TRUE(Maintain("web", true).ok());
-  const auto services = Services(), checks = Checks();
   for (const char* folder : {"services", "checks", "maintenance"}) FillDisk(folder);
   const absl::Status refused[] = {
       RegisterService(R"({"Name":"late"})"),
       RegisterService(R"({"Name":"web","Port":2})"),
-      DeregisterService("web"),
       RegisterCheck(R"({"Name":"late","TTL":"1h"})"),
       Do([](LocalAgent& agent, LocalAgent::Done done) {
         agent.DeregisterCheck("c", std::move(done));
       }),
       Maintain("", true),
+      Maintain("", true),
       Maintain("web", false),
+      DeregisterService("web"),
   };
   for (const absl::Status& status : refused) {
     EXPECT_TRUE(absl::IsInternal(status)) << status;
     EXPECT_THAT(std::string(status.message()), testing::HasSubstr(folder_.string()));
   }
-  EXPECT_EQ(Services(), services);
-  EXPECT_EQ(Checks(), checks);
+  const auto services = Services(), checks = Checks();
+  EXPECT_THAT(services, ElementsAre("late"));
+  EXPECT_THAT(checks, testing::UnorderedElementsAre("_node_maintenance=critical", "late=critical"));
   for (const char* folder : {"services", "checks", "maintenance"}) FreeDisk(folder);
   Start();
   EXPECT_EQ(Services(), services);
@@ -495,7 +500,7 @@ TEST_F(LocalAgentTest, RefusesIdsWithControlCharactersAndRemovesThoseThatItHas) 
   EXPECT_TRUE(absl::IsInvalidArgument(RegisterService(body)));
   EXPECT_TRUE(absl::IsInvalidArgument(RegisterCheck(R"({"ID":"a\tb","Name":"c","TTL":"1h"})")));
   EXPECT_THAT(Services(), IsEmpty());
-  ASSERT_TRUE(Store(folder_.string()).Put(Kept::kService, "web\n1", body).ok());
+  Store(folder_.string()).Put(Kept::kService, "web\n1", body);
   Start();
   EXPECT_THAT(Services(), ElementsAre("web\n1"));
   EXPECT_TRUE(DeregisterService("web\n1").ok());

@@ -82,7 +82,7 @@ void LocalRegistry::AddService(ServiceDefinition definition, Source source) {
   const LocalService* const before = state_.FindService(id);
   // What the files say takes the place of a request, for good.
   if (source == Source::kConfig && (before == nullptr || before->source == Source::kApi)) {
-    LogIfNotRemoved("API registration of service", id, parts_.store.Remove(Kept::kService, id));
+    parts_.store.Remove(Kept::kService, id);
   }
   state_.SetService({.definition = std::move(definition), .source = source});
   parts_.on_service(id);
@@ -109,9 +109,7 @@ void LocalRegistry::AddCheck(const CheckDefinition& definition, Source source) {
   bool was_healthy = false;  // In this agent's last life.
   if (before != state_.checks.end()) {
     // As AddService.
-    if (source == Source::kConfig)
-      LogIfNotRemoved("API registration of check", id,
-                      RemoveCheckFile(parts_.store, before->second));
+    if (source == Source::kConfig) RemoveCheckFile(parts_.store, before->second);
     // It goes on where it was: registering a service again is no news of its health.
     check.status = before->second.status;
     check.output = before->second.output;
@@ -148,8 +146,8 @@ void LocalRegistry::RemoveCheck(const std::string& id) {
   const auto found = state_.checks.find(id);
   if (found == state_.checks.end()) return;
   if (found->second.type == "alias") --alias_checks_;
-  LogIfNotRemoved("Check", id, RemoveCheckFile(parts_.store, found->second));
-  if (found->second.type == "ttl") parts_.store.RemoveTtl(id);
+  RemoveCheckFile(parts_.store, found->second);
+  if (found->second.type == "ttl") parts_.store.Remove(Kept::kTtl, id);
   parts_.runner.Remove(id);
   state_.changed_outputs.erase(id);
   state_.EraseCheck(id);
@@ -159,7 +157,7 @@ void LocalRegistry::RemoveService(const std::string& id) {
   const auto found = state_.services.find(id);
   if (found == state_.services.end()) return;
   if (found->second.source == Source::kApi) {
-    LogIfNotRemoved("Service", id, parts_.store.Remove(Kept::kService, id));
+    parts_.store.Remove(Kept::kService, id);
   }
   std::vector<std::string> checks;
   for (const LocalCheck* check : state_.ChecksOf(id)) checks.push_back(check->definition.id);

@@ -3,9 +3,6 @@
 #include <utility>
 #include <vector>
 
-#include "agent/local/stored_registrations.h"
-#include "base/status_macros.h"
-
 namespace pharos::agent {
 
 void Maintenance::Load() {
@@ -35,11 +32,8 @@ void Maintenance::ResumeAll() {
   });
 }
 
-absl::Status Maintenance::Enter(const std::string& service_id, const std::string& reason) {
-  RETURN_IF_ERROR(store_.Put(Kept::kMaintenance, service_id,
-                             MakeMaintenanceCheck(service_id, reason).definition.notes));
-  AddCheck(service_id, reason);
-  return absl::OkStatus();
+void Maintenance::Enter(const std::string& service_id, const std::string& reason) {
+  store_.Put(Kept::kMaintenance, service_id, AddCheck(service_id, reason).definition.notes);
 }
 
 void Maintenance::Suspend(const std::string& service_id) {
@@ -55,15 +49,13 @@ void Maintenance::Suspend(const std::string& service_id) {
 void Maintenance::OnServiceAdded(const std::string& service_id) {
   if (damaged_.empty() || damaged_.erase(Store::FileName(service_id)) == 0) return;
   const std::string reason = "The stored reason for this maintenance was damaged";
-  // If this fails, the damaged file has the same effect at the next start.
-  store_.Put(Kept::kMaintenance, service_id, reason).IgnoreError();
+  store_.Put(Kept::kMaintenance, service_id, reason);
   remembered_[service_id] = {reason, clock_.Monotonic()};
 }
 
 void Maintenance::Forget(const std::string& service_id) {
   if (remembered_.erase(service_id) == 0) return;
-  LogIfNotRemoved("Maintenance mode for service", service_id,
-                  store_.Remove(Kept::kMaintenance, service_id));
+  store_.Remove(Kept::kMaintenance, service_id);
 }
 
 void Maintenance::ForgetOld() {

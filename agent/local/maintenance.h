@@ -30,8 +30,7 @@ class Maintenance {
   // The same for all registered services.
   void ResumeAll();
 
-  // Fails, and changes nothing, if the file cannot be written.
-  absl::Status Enter(const std::string& service_id, const std::string& reason);
+  void Enter(const std::string& service_id, const std::string& reason);
   // The service's lease has ended: moves its check to what is remembered, unless that is full.
   void Suspend(const std::string& service_id);
   // A damaged file counts as maintenance, once a service matches its name. Call it before Resume.

@@ -23,7 +23,7 @@ class MaintenanceTest : public testing::Test {
 };
 
 TEST_F(MaintenanceTest, OutlastsARestartOfTheAgent) {
-  ASSERT_TRUE(maintenance_.Enter("web", "patching").ok());
+  maintenance_.Enter("web", "patching");
   LocalState restarted;
   Maintenance next(restarted, store_, clock_);
   next.Load();
@@ -33,7 +33,7 @@ TEST_F(MaintenanceTest, OutlastsARestartOfTheAgent) {
 }
 
 TEST_F(MaintenanceTest, OutlastsALeaseForALimitedTime) {
-  ASSERT_TRUE(maintenance_.Enter("web", "patching").ok());
+  maintenance_.Enter("web", "patching");
   maintenance_.Suspend("web");
   EXPECT_TRUE(state_.checks.empty());
   clock_.StepWallClock(absl::Hours(3));

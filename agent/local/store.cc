@@ -9,9 +9,10 @@
 
 #include "absl/strings/escaping.h"
 #include "absl/strings/str_cat.h"
+#include "absl/strings/str_format.h"
 #include "absl/strings/string_view.h"
+#include "base/disk_writer.h"
 #include "base/json_writer.h"
-#include "base/log.h"
 #include "base/trouble.h"
 
 namespace pharos::agent {
@@ -54,13 +55,44 @@ std::string FolderOf(Kept kept) {
       return "checks";
     case Kept::kLease:
       return "leases";
+    case Kept::kTtl:
+      return "checks/state";
     case Kept::kMaintenance:
       break;
   }
   return "maintenance";
 }
 
+bool IsRegistration(std::string_view text) { return Decode(text).has_value(); }
+
 }  // namespace
+
+void PendingWrites::Add() {
+  const MutexLock lock(mutex_);
+  ++unfinished_;
+}
+
+void PendingWrites::Finish(const absl::Status& status) {
+  MutexLock lock(mutex_);
+  status_.Update(status);
+  const std::function<void()> then = --unfinished_ == 0 ? std::exchange(then_, nullptr) : nullptr;
+  lock.Unlock();
+  if (then) then();
+}
+
+std::optional<absl::Status> PendingWrites::Result(std::function<void()> then) {
+  const MutexLock lock(mutex_);
+  if (unfinished_ == 0) return status_;
+  then_ = std::move(then);
+  return std::nullopt;
+}
+
+Store::Store(std::string data_dir) : data_dir_(std::move(data_dir)) {
+  for (const Kept kept :
+       {Kept::kService, Kept::kCheck, Kept::kMaintenance, Kept::kLease, Kept::kTtl}) {
+    ReadFolder(kept);
+  }
+}
 
 // An id may hold any octets and be long, so a file is named for its hash.
 std::string Store::FileName(const std::string& id) {
@@ -74,19 +106,10 @@ DataFile Store::File(Kept kept, const std::string& name) const {
   return {data_dir_,
           absl::StrCat(FolderOf(kept), "/", name),
           {.bytes_max = kStoredFileBytesMax,
-           .is_valid = [](std::string_view text) { return Decode(text).has_value(); },
-           .durable = kept != Kept::kLease,
+           .is_valid = kept == Kept::kTtl ? IsTtlState : IsRegistration,
+           .durable = kept != Kept::kLease && kept != Kept::kTtl,
            // Losing one of these would return an instance to DNS.
-           .restore_if_missing = kept == Kept::kCheck || kept == Kept::kMaintenance}};
-}
-
-DataFile Store::TtlFile(const std::string& id) const {
-  return {data_dir_,
-          "checks/state/" + FileName(id),
-          {.bytes_max = kStoredFileBytesMax,
-           .is_valid = IsTtlState,
-           .durable = false,
-           .restore_if_missing = true}};
+           .restore_if_missing = kept != Kept::kService && kept != Kept::kLease}};
 }
 
 void Store::ReportLoss(Kept kept, const std::string& name, const absl::Status& status) {
@@ -95,39 +118,84 @@ void Store::ReportLoss(Kept kept, const std::string& name, const absl::Status& s
                 status);
 }
 
-absl::Status Store::Put(Kept kept, const std::string& id, std::string_view body) {
-  const std::string name = FileName(id);
-  absl::Status put = File(kept, name).Write(Encode(id, body));
-  if (put.ok()) ReportLoss(kept, name, put);
-  if (kept != Kept::kLease) {
-    ReportTrouble("agent", "The last registration was rejected because it could not be stored",
-                  put);
+void Store::ReadFolder(Kept kept) {
+  auto& files = files_[kept];
+  for (const std::string& name : ListDataFiles(data_dir_, FolderOf(kept))) {
+    if (!name.ends_with(".json")) continue;
+    const absl::StatusOr<std::string> text = File(kept, name).Read();
+    if (absl::IsNotFound(text.status())) continue;
+    Content& content = *(files[name] = std::make_shared<Content>());
+    content.text = text.value_or("");
+    content.is_stored = true;
+    if (kept == Kept::kTtl || IsRegistration(content.text)) continue;
+    ReportLoss(
+        kept, name,
+        absl::DataLossError(absl::StrFormat("%s. Register it again, or remove the file and restart",
+                                            text.status().message())));
   }
-  return put;
 }
 
-absl::Status Store::RemoveFile(Kept kept, const std::string& name) {
+void Store::Submit(const DataFile& file, size_t bytes, std::function<absl::Status()> run) {
+  writes_->Add();
+  DiskWriter::Shared().Write(
+      {.path = file.path(),
+       .run = std::move(run),
+       .bytes = bytes,
+       .done = [writes = writes_](const absl::Status& status) { writes->Finish(status); }});
+}
+
+std::shared_ptr<PendingWrites> Store::TakeWrites() {
+  return std::exchange(writes_, std::make_shared<PendingWrites>());
+}
+
+void Store::Put(Kept kept, const std::string& id, std::string_view body) {
+  ReportLoss(kept, FileName(id), absl::OkStatus());
+  PutText(kept, id, Encode(id, body));
+}
+
+void Store::PutText(Kept kept, const std::string& id, std::string text) {
+  if (data_dir_.empty()) return;
+  const std::string name = FileName(id);
+  std::shared_ptr<Content>& content = files_[kept][name];
+  if (content != nullptr && content->is_stored && content->text == text) return;
+  content = std::make_shared<Content>();
+  content->text = std::move(text);
+  const DataFile file = File(kept, name);
+  Submit(file, content->text.size(), [file, content] {
+    absl::Status written = file.Write(content->text);
+    content->is_stored = written.ok();
+    return written;
+  });
+}
+
+void Store::RemoveByName(Kept kept, const std::string& name, const std::string& successor) {
+  const DataFile file = File(kept, name);
+  if (files_[kept].erase(name) == 0 && !DiskWriter::Shared().IsWaiting(file.path())) return;
   ReportLoss(kept, name, absl::OkStatus());
-  return File(kept, name).Remove();
+  Submit(file, 0, [file, successor] {
+    if (!DiskWriter::Shared().IsWaiting(successor)) return file.Remove();
+    return absl::UnavailableError(
+        absl::StrFormat("cannot remove %s before %s is written", file.path(), successor));
+  });
+}
+
+std::string_view Store::TextOf(Kept kept, const std::string& id) const {
+  const auto& files = files_.at(kept);
+  const auto found = files.find(FileName(id));
+  return found == files.end() ? std::string_view() : found->second->text;
 }
 
 std::optional<KeptRegistration> Store::Find(Kept kept, const std::string& id) const {
-  return Decode(File(kept, FileName(id)).Read().value_or(""));
+  return Decode(TextOf(kept, id));
 }
 
 std::vector<KeptRegistration> Store::Load(Kept kept, std::set<std::string>* damaged) const {
   std::vector<KeptRegistration> found;
-  for (const std::string& name : ListDataFiles(data_dir_, FolderOf(kept))) {
-    if (!name.ends_with(".json")) continue;
-    const absl::StatusOr<std::string> text = File(kept, name).Read();
-    if (std::optional<KeptRegistration> registration = Decode(text.value_or(""))) {
+  for (const auto& [name, content] : files_.at(kept)) {
+    if (std::optional<KeptRegistration> registration = Decode(content->text)) {
       found.push_back(*std::move(registration));
-    } else if (!absl::IsNotFound(text.status())) {
-      ReportLoss(
-          kept, name,
-          absl::DataLossError(absl::StrFormat(
-              "%s. Register it again, or remove the file and restart", text.status().message())));
-      if (damaged != nullptr) damaged->insert(name);
+    } else if (damaged != nullptr) {
+      damaged->insert(name);
     }
   }
   std::sort(found.begin(), found.end(),
@@ -144,21 +212,11 @@ void Store::PutTtl(const std::string& id, const KeptTtl& ttl) {
   writer.Field("Output", ttl.output);
   writer.IntField("ExpiresUnixMs", absl::ToUnixMillis(ttl.deadline));
   writer.EndObject();
-  const absl::Status put = TtlFile(id).Write(writer.Take());
-  const bool failed_before = std::exchange(ttl_fails_, !put.ok());
-  if (put.ok() || failed_before) return;
-  PHAROS_LOG(kError, "agent", "Cannot save TTL check states, so they will be lost on restart: %s",
-             std::string(put.message()));
-}
-
-void Store::RemoveTtl(const std::string& id) {
-  TtlFile(id).Remove().IgnoreError();  // The state expires with its TTL.
+  PutText(Kept::kTtl, id, writer.Take());
 }
 
 std::optional<KeptTtl> Store::LoadTtl(const std::string& id) const {
-  const absl::StatusOr<std::string> text = TtlFile(id).Read();
-  if (!text.ok()) return std::nullopt;
-  const json value = json::parse(*text, nullptr, false);
+  const json value = json::parse(TextOf(Kept::kTtl, id), nullptr, false);
   if (!value.is_object() || value.value("CheckID", "") != id) return std::nullopt;
   return KeptTtl{
       .status =

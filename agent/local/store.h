@@ -1,7 +1,12 @@
 // What was registered at this agent by request, kept in its data directory over restarts: a file
-// for each registration, and one for what each TTL check was last told.
+// for each registration, and one for what each TTL check was last told. The files are read once.
+// After that, changes take effect in memory, and the DiskWriter stores them.
 #pragma once
 
+#include <atomic>
+#include <functional>
+#include <map>
+#include <memory>
 #include <optional>
 #include <set>
 #include <string>
@@ -11,12 +16,14 @@
 #include "absl/status/status.h"
 #include "absl/time/time.h"
 #include "base/data_file.h"
+#include "base/mutex.h"
 #include "registry/types.h"
 
 namespace pharos::agent {
 
-// A lease survives the process alone: its holder's connection is lost with the machine.
-enum class Kept { kService, kCheck, kMaintenance, kLease };
+// Leases and TTL states survive the process, but perhaps not the machine: a holder's connection is
+// lost with it, and a check is told again within its TTL.
+enum class Kept { kService, kCheck, kMaintenance, kLease, kTtl };
 
 struct KeptRegistration {
   std::string id;    // Of a maintenance, the service's; empty for the node's.
@@ -29,39 +36,70 @@ struct KeptTtl {
   absl::Time deadline;
 };
 
+// The outcome of the writes of one request. Thread-safe.
+class PendingWrites {
+ public:
+  void Add();
+  void Finish(const absl::Status& status);
+  // The first error, or OK. nullopt while a write is unfinished; `then` is called on any thread
+  // when that has changed.
+  std::optional<absl::Status> Result(std::function<void()> then = nullptr);
+
+ private:
+  Mutex mutex_;
+  size_t unfinished_ ABSL_GUARDED_BY(mutex_) = 0;
+  absl::Status status_ ABSL_GUARDED_BY(mutex_);
+  std::function<void()> then_ ABSL_GUARDED_BY(mutex_);
+};
+
 // One thread.
 class Store {
  public:
-  // An empty path keeps nothing (-dev).
-  explicit Store(std::string data_dir) : data_dir_(std::move(data_dir)) {}
+  // Reads all files, so not on an event loop. An empty path keeps nothing (-dev).
+  explicit Store(std::string data_dir);
 
-  // Durable when it returns, but for leases.
-  absl::Status Put(Kept kept, const std::string& id, std::string_view body);
-  absl::Status Remove(Kept kept, const std::string& id) { return RemoveFile(kept, FileName(id)); }
-  absl::Status RemoveFile(Kept kept, const std::string& name);
-  // nullopt: none is kept, or it cannot be read.
+  void Put(Kept kept, const std::string& id, std::string_view body);
+  void Remove(Kept kept, const std::string& id) { RemoveByName(kept, FileName(id)); }
+  // With `successor`, the path of a file that replaces this one, it stays until that is stored.
+  void RemoveByName(Kept kept, const std::string& name, const std::string& successor = "");
+  // TakeWrites returns the writes since the last call of either.
+  void BeginRequest() { TakeWrites(); }
+  std::shared_ptr<PendingWrites> TakeWrites();
+
+  // nullopt: none is kept, or it could not be read.
   std::optional<KeptRegistration> Find(Kept kept, const std::string& id) const;
   // Everything of a kind, by id. Files that are damaged beyond repair are logged and left where
   // they are, and their names are added to `damaged`.
   std::vector<KeptRegistration> Load(Kept kept, std::set<std::string>* damaged = nullptr) const;
   // The name is a hash of the ID, so it still identifies a damaged file.
   static std::string FileName(const std::string& id);
-  DataFile File(Kept kept, const std::string& name) const;
+  std::string Path(Kept kept, const std::string& id) const {
+    return File(kept, FileName(id)).path();
+  }
 
-  // Survives the process, but perhaps not the machine: a check is told again within its TTL.
   void PutTtl(const std::string& id, const KeptTtl& ttl);
-  void RemoveTtl(const std::string& id);
-  // nullopt: nothing is known, or it cannot be read.
+  // nullopt: nothing is known, or it could not be read.
   std::optional<KeptTtl> LoadTtl(const std::string& id) const;
 
  private:
+  // Shared with the write that stores it.
+  struct Content {
+    std::string text;  // Empty if the file is damaged.
+    std::atomic<bool> is_stored = false;
+  };
+
   // Shown by `pharos status` until the registration is replaced or removed.
   static void ReportLoss(Kept kept, const std::string& name, const absl::Status& status);
 
-  DataFile TtlFile(const std::string& id) const;
+  DataFile File(Kept kept, const std::string& name) const;
+  void ReadFolder(Kept kept);
+  std::string_view TextOf(Kept kept, const std::string& id) const;
+  void PutText(Kept kept, const std::string& id, std::string text);
+  void Submit(const DataFile& file, size_t bytes, std::function<absl::Status()> run);
 
-  std::string data_dir_;
-  bool ttl_fails_ = false;  // Which the log has been told.
+  const std::string data_dir_;
+  std::map<Kept, std::map<std::string, std::shared_ptr<Content>>> files_;  // By file name.
+  std::shared_ptr<PendingWrites> writes_ = std::make_shared<PendingWrites>();
 };
 
 }  // namespace pharos::agent

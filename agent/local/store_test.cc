@@ -6,6 +6,9 @@
 #include <fstream>
 #include <string>
 
+#include "base/disk_writer.h"
+#include "base/store_later.h"
+
 namespace pharos::agent {
 namespace {
 
@@ -14,7 +17,15 @@ class StoreTest : public testing::Test {
   StoreTest()
       : folder_(std::filesystem::temp_directory_path() /
                 ("pharos-store-" + std::to_string(getpid()))) {}
-  ~StoreTest() override { std::filesystem::remove_all(folder_); }
+  ~StoreTest() override {
+    FlushWritesAtStop();
+    std::filesystem::remove_all(folder_);
+  }
+
+  Store Restarted() const {
+    EXPECT_TRUE(DiskWriter::Shared().Flush(absl::Minutes(10)).ok());
+    return Store(folder_.string());
+  }
 
   std::filesystem::path folder_;
   Store store_{folder_.string()};
@@ -22,12 +33,12 @@ class StoreTest : public testing::Test {
 
 TEST_F(StoreTest, KeepsRegistrationsOfEachKindApart) {
   const std::string odd = "a/../\"b\"\n" + std::string(300, 'x');
-  ASSERT_TRUE(store_.Put(Kept::kService, "web", R"({"Name":"web"})").ok());
-  ASSERT_TRUE(store_.Put(Kept::kService, odd, "{}").ok());
-  ASSERT_TRUE(store_.Put(Kept::kCheck, "web", "check").ok());
-  ASSERT_TRUE(store_.Put(Kept::kMaintenance, "", "why").ok());
+  store_.Put(Kept::kService, "web", R"({"Name":"web"})");
+  store_.Put(Kept::kService, odd, "{}");
+  store_.Put(Kept::kCheck, "web", "check");
+  store_.Put(Kept::kMaintenance, "", "why");
 
-  const Store again(folder_.string());
+  const Store again = Restarted();
   const auto services = again.Load(Kept::kService);
   ASSERT_EQ(services.size(), 2U);
   EXPECT_EQ(services[0].id, odd);
@@ -38,20 +49,23 @@ TEST_F(StoreTest, KeepsRegistrationsOfEachKindApart) {
 }
 
 TEST_F(StoreTest, ReplacesAndRemoves) {
-  ASSERT_TRUE(store_.Put(Kept::kService, "web", "1").ok());
-  ASSERT_TRUE(store_.Put(Kept::kService, "web", "2").ok());
-  EXPECT_EQ(store_.Load(Kept::kService).at(0).body, "2");
-  ASSERT_TRUE(store_.Remove(Kept::kService, "web").ok());
-  EXPECT_TRUE(store_.Load(Kept::kService).empty());
-  EXPECT_TRUE(store_.Remove(Kept::kService, "web").ok()) << "what is not there is no error";
-  EXPECT_TRUE(store_.Remove(Kept::kCheck, "web").ok()) << "nor is a folder that is not";
+  store_.Put(Kept::kService, "web", "1");
+  store_.Put(Kept::kService, "web", "2");
+  EXPECT_EQ(Restarted().Load(Kept::kService).at(0).body, "2");
+  store_.Remove(Kept::kService, "web");
+  EXPECT_TRUE(Restarted().Load(Kept::kService).empty());
+  store_.BeginRequest();
+  store_.Remove(Kept::kService, "web");
+  store_.Remove(Kept::kCheck, "web");
+  EXPECT_EQ(store_.TakeWrites()->Result(), absl::OkStatus()) << "what is not there is no error";
 }
 
 TEST_F(StoreTest, LeavesOutWhatItCannotReadAndLosesNothing) {
-  ASSERT_TRUE(store_.Put(Kept::kService, "web", "{}").ok());
+  store_.Put(Kept::kService, "web", "{}");
+  Restarted();
   const std::filesystem::path bad = folder_ / "services" / "bad.json";
   std::ofstream(bad) << "half of a fi";
-  EXPECT_EQ(store_.Load(Kept::kService).size(), 1U);
+  EXPECT_EQ(Restarted().Load(Kept::kService).size(), 1U);
   EXPECT_TRUE(std::filesystem::exists(bad));
 }
 
@@ -59,18 +73,18 @@ TEST_F(StoreTest, KeepsWhatATtlCheckWasTold) {
   EXPECT_FALSE(store_.LoadTtl("c"));
   const absl::Time deadline = absl::FromUnixMillis(1'700'000'000'123);
   store_.PutTtl("c", {.status = registry::Health::kWarning, .output = "hot", .deadline = deadline});
-  const auto kept = store_.LoadTtl("c");
+  const auto kept = Restarted().LoadTtl("c");
   ASSERT_TRUE(kept);
   EXPECT_EQ(kept->status, registry::Health::kWarning);
   EXPECT_EQ(kept->output, "hot");
   EXPECT_EQ(kept->deadline, deadline);
-  store_.RemoveTtl("c");
-  EXPECT_FALSE(store_.LoadTtl("c"));
+  store_.Remove(Kept::kTtl, "c");
+  EXPECT_FALSE(Restarted().LoadTtl("c"));
 }
 
 TEST(Store, KeepsNothingWithoutADataDirectory) {
   Store store("");
-  EXPECT_TRUE(store.Put(Kept::kService, "web", "{}").ok());
+  store.Put(Kept::kService, "web", "{}");
   EXPECT_TRUE(store.Load(Kept::kService).empty());
 }
 

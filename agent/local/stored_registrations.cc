@@ -9,14 +9,13 @@
 #include "agent/local/body.h"
 #include "agent/local/check_ids.h"
 #include "base/log.h"
-#include "base/status_macros.h"
 #include "http/json/check_body.h"
 
 namespace pharos::agent {
 namespace {
 
-absl::Status StoreCheck(Store& store, const CheckDefinition& check) {
-  return store.Put(Kept::kCheck, check.id, http::CheckDefinitionJson(check));
+void StoreCheck(Store& store, const CheckDefinition& check) {
+  store.Put(Kept::kCheck, check.id, http::CheckDefinitionJson(check));
 }
 
 // The replacement is a critical TTL check. Only the catalog can tell which check the file held; if
@@ -77,7 +76,7 @@ std::vector<CheckDefinition> LoadStoredChecks(Store& store, const LocalState& st
     }
     const auto there = state.checks.find(check->id);
     if (there != state.checks.end() && there->second.source == Source::kConfig) {
-      LogIfNotRemoved("API registration of check", kept.id, store.Remove(Kept::kCheck, kept.id));
+      store.Remove(Kept::kCheck, kept.id);
       continue;
     }
     ids.KeepApart(*check);
@@ -90,62 +89,53 @@ std::vector<CheckDefinition> LoadStoredChecks(Store& store, const LocalState& st
         std::ranges::count(checks, check.id, &CheckDefinition::id) > 0)
       continue;
     PHAROS_LOG(kError, "agent", "Check \"%s\" is critical: %s", check.id, check.notes);
-    absl::Status stored = StoreCheck(store, check);
-    if (stored.ok() && Store::FileName(check.id) != name)
-      stored = store.RemoveFile(Kept::kCheck, name);
-    LogIfNotRemoved("Damaged check", name, stored);
+    StoreCheck(store, check);
+    if (Store::FileName(check.id) != name) {
+      store.RemoveByName(Kept::kCheck, name, store.Path(Kept::kCheck, check.id));
+    }
     checks.push_back(std::move(check));
   }
   return checks;
 }
 
-absl::Status StoreService(Store& store, const LocalState& state, const ServiceDefinition& service,
-                          std::string_view body, const std::vector<std::string>& replaced) {
+void StoreService(Store& store, const LocalState& state, const ServiceDefinition& service,
+                  std::string_view body, const std::vector<std::string>& replaced) {
   absl::flat_hash_set<std::string> named(replaced.begin(), replaced.end());
   for (const CheckDefinition& check : service.checks) named.insert(check.id);
   for (const LocalCheck* check : state.ChecksOf(service.id)) {
     const std::string& id = check->definition.id;
     const bool stays =
         check->source == Source::kApi && check->type != "maintenance" && !named.contains(id);
-    if (stays && !store.Find(Kept::kCheck, id))
-      RETURN_IF_ERROR(StoreCheck(store, check->definition));
+    if (stays && !store.Find(Kept::kCheck, id)) StoreCheck(store, check->definition);
   }
-  RETURN_IF_ERROR(store.Put(Kept::kService, service.id, body));
+  store.Put(Kept::kService, service.id, body);
   // These are part of the service's file again.
   for (const CheckDefinition& check : service.checks) {
-    if (state.checks.contains(check.id))
-      LogIfNotRemoved("Previous check", check.id, store.Remove(Kept::kCheck, check.id));
+    if (!state.checks.contains(check.id)) continue;
+    store.RemoveByName(Kept::kCheck, Store::FileName(check.id),
+                       store.Path(Kept::kService, service.id));
   }
-  return absl::OkStatus();
 }
 
-absl::Status RemoveCheckFile(Store& store, const LocalCheck& check) {
+void RemoveCheckFile(Store& store, const LocalCheck& check) {
   if (check.type == "maintenance") {
     return store.Remove(Kept::kMaintenance, check.definition.service_id);
   }
-  if (check.source != Source::kApi) return absl::OkStatus();
-  return store.Remove(Kept::kCheck, check.definition.id);
+  if (check.source == Source::kApi) store.Remove(Kept::kCheck, check.definition.id);
 }
 
-absl::Status StoreServiceWithout(Store& store, const LocalState& state, const LocalCheck& check) {
+void StoreServiceWithout(Store& store, const LocalState& state, const LocalCheck& check) {
   const std::string& service_id = check.definition.service_id;
-  if (check.source != Source::kApi || service_id.empty()) return absl::OkStatus();
+  if (check.source != Source::kApi || service_id.empty()) return;
   const std::optional<KeptRegistration> kept = store.Find(Kept::kService, service_id);
   const std::optional<std::string> body = kept ? WithoutChecks(kept->body) : std::nullopt;
-  if (!body) return absl::OkStatus();
+  if (!body) return;
   // The others are kept by themselves from now on.
   for (const LocalCheck* other : state.ChecksOf(service_id)) {
     if (other == &check || other->source != Source::kApi || other->type == "maintenance") continue;
-    RETURN_IF_ERROR(StoreCheck(store, other->definition));
+    StoreCheck(store, other->definition);
   }
-  return store.Put(Kept::kService, service_id, *body);
-}
-
-void LogIfNotRemoved(const char* what, const std::string& id, const absl::Status& status) {
-  if (status.ok()) return;
-  PHAROS_LOG(kError, "agent",
-             "%s \"%s\" was removed but is still in data_dir and will return after a restart: %s",
-             what, id, std::string(status.message()));
+  store.Put(Kept::kService, service_id, *body);
 }
 
 }  // namespace pharos::agent

@@ -23,16 +23,13 @@ std::vector<CheckDefinition> LoadStoredChecks(Store& store, const LocalState& st
                                               bool scripts_enabled);
 
 // Stores `service` as requested in `body`. Its earlier checks stay, except those in `replaced`.
-absl::Status StoreService(Store& store, const LocalState& state, const ServiceDefinition& service,
-                          std::string_view body, const std::vector<std::string>& replaced);
+void StoreService(Store& store, const LocalState& state, const ServiceDefinition& service,
+                  std::string_view body, const std::vector<std::string>& replaced);
 
 // Removes the check's own file, if it has one.
-absl::Status RemoveCheckFile(Store& store, const LocalCheck& check);
+void RemoveCheckFile(Store& store, const LocalCheck& check);
 
 // Removes the check from the file of its service.
-absl::Status StoreServiceWithout(Store& store, const LocalState& state, const LocalCheck& check);
-
-// Logs a failure to remove a file that went with something else.
-void LogIfNotRemoved(const char* what, const std::string& id, const absl::Status& status);
+void StoreServiceWithout(Store& store, const LocalState& state, const LocalCheck& check);
 
 }  // namespace pharos::agent

@@ -25,7 +25,7 @@ TEST(StoredRegistrations, ACheckThatARequestNoLongerNamesGetsItsOwnFile) {
     state.SetCheck(check);
   }
   const std::string body = R"({"Name": "web"})";
-  ASSERT_TRUE(StoreService(store, state, *ParseServiceBody(body, false), body, {"b"}).ok());
+  StoreService(store, state, *ParseServiceBody(body, false), body, {"b"});
 
   LocalState restarted;
   restarted.services["web"].definition = LoadStoredServices(store, false).at(0);

@@ -12,6 +12,7 @@
 
 #include "agent/local/leases.h"
 #include "base/blob.h"
+#include "base/disk_writer.h"
 #include "base/log.h"
 #include "base/version.h"
 #include "http/api/api.h"
@@ -43,6 +44,28 @@ double OpenFiles() {
 
 double Seconds(const timeval& time) {
   return static_cast<double>(time.tv_sec) + static_cast<double>(time.tv_usec) / 1e6;
+}
+
+void CollectDisk(Families& families) {
+  const DiskWriter::Figures disk = DiskWriter::Shared().figures();
+  families.Gauge("pharos_disk_slow", "1 while the disk is slow or not responding.",
+                 disk.is_slow ? 1 : 0);
+  families.Gauge("pharos_disk_oldest_operation_seconds",
+                 "How long the oldest unfinished disk operation has run.",
+                 absl::ToDoubleSeconds(disk.oldest));
+  families.Counter("pharos_disk_operations_total", "Finished disk operations.", disk.operations);
+  families.Counter("pharos_disk_operation_seconds_total", "Time spent in finished disk operations.",
+                   absl::ToDoubleSeconds(disk.busy));
+  families.Gauge("pharos_disk_queued_writes", "Writes that wait for the disk or for a retry.",
+                 disk.queued);
+  families.Gauge("pharos_disk_queued_bytes", "Size of the waiting writes, up to 256 MiB.",
+                 disk.queued_bytes);
+  families.Gauge("pharos_disk_failing_writes", "Writes that have failed and are being retried.",
+                 disk.failing);
+  families.Counter("pharos_disk_write_failures_total", "Failed attempts to write a file.",
+                   disk.failures);
+  families.Counter("pharos_disk_dropped_writes_total", "Writes dropped because the queue was full.",
+                   disk.dropped);
 }
 
 void CollectRaft(const cluster::CatalogAccess& catalog, Families& families) {
@@ -385,9 +408,11 @@ void CollectLocal(const LocalAgent& local, MonotonicTime now, Families& families
 void CollectProcess(absl::Time started, Families& families) {
   rusage usage{};
   getrusage(RUSAGE_SELF, &usage);
-  families.Counter("pharos_log_dropped_lines_total",
-                   "Log lines dropped because standard output or syslog did not accept them.",
-                   DroppedLogLines());
+  families.Counter(
+      "pharos_log_dropped_lines_total",
+      "Log lines dropped because standard output, log_file or syslog did not accept them.",
+      DroppedLogLines());
+  CollectDisk(families);
   families.Gauge("process_resident_memory_bytes", "Resident memory in bytes.", ResidentOctets());
   families.Counter("process_cpu_seconds_total", "User and system CPU time.",
                    Seconds(usage.ru_utime) + Seconds(usage.ru_stime));

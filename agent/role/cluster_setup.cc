@@ -8,6 +8,7 @@
 #include "absl/strings/strip.h"
 #include "base/file.h"
 #include "base/ip_address.h"
+#include "base/store_later.h"
 #include "base/trouble.h"
 #include "base/version.h"
 #include "cluster/members/gossip_tags.h"
@@ -45,15 +46,17 @@ void ReportServerName(const cluster::PeerTls& tls) {
   if (!tls.verify_server_hostname || !tls.has_certificate()) return;
   constexpr size_t kCertificateBytesMax = size_t{1} << 20;
   const std::string path = tls.source->settings().cert_file;
-  const absl::StatusOr<std::string> pem = ReadFile(path, kCertificateBytesMax);
-  // TlsSource reports a file that cannot be read.
-  if (!pem.ok()) return;
-  ReportTrouble("agent.tls", "Other agents will reject this server",
-                CanBeServer(*pem, tls.ServerName())
-                    ? absl::OkStatus()
-                    : absl::FailedPreconditionError(
-                          absl::StrFormat("%s is not a certificate for %s (verify_server_hostname)",
-                                          path, tls.ServerName())));
+  ReadLater(path, [path, name = tls.ServerName()] {
+    const absl::StatusOr<std::string> pem = ReadFile(path, kCertificateBytesMax);
+    // TlsSource reports a file that cannot be read.
+    if (!pem.ok()) return;
+    ReportTrouble(
+        "agent.tls", "Other agents will reject this server",
+        CanBeServer(*pem, name)
+            ? absl::OkStatus()
+            : absl::FailedPreconditionError(absl::StrFormat(
+                  "%s is not a certificate for %s (verify_server_hostname)", path, name)));
+  });
 }
 
 std::string JoinAddress(const std::string& given, const Ports& ports) {

@@ -3,9 +3,11 @@
 #include <algorithm>
 #include <map>
 #include <nlohmann/json.hpp>
+#include <utility>
 
 #include "absl/strings/match.h"
 #include "base/data_file.h"
+#include "base/disk_writer.h"
 #include "base/log.h"
 #include "base/mutex.h"
 
@@ -46,13 +48,19 @@ DataFile TokensFile(const Config& config) {
           {.bytes_max = kTokensOctetsMax, .is_valid = is_valid, .editable = true}};
 }
 
-// Requests and reloads come on several threads.
-Mutex& TokensFileMutex() {
-  static Mutex mutex;
-  return mutex;
-}
-
 using Tokens = std::map<OwnToken, std::string>;
+
+// The content of the file, which is read only at the start. Requests and reloads come on several
+// threads.
+struct StoredTokens {
+  Mutex mutex;
+  Tokens tokens ABSL_GUARDED_BY(mutex);
+};
+
+StoredTokens& TokensInFile() {
+  static StoredTokens* const stored = new StoredTokens;
+  return *stored;
+}
 
 std::string NameOf(OwnToken token) {
   return std::string(std::ranges::find(kKinds, token, &Kind::token)->name);
@@ -86,12 +94,12 @@ Tokens ReadStoredTokens(const Config& config) {
   return stored;
 }
 
-absl::Status StoreTokens(const Config& config, const Tokens& tokens) {
+void StoreTokens(const Config& config, const Tokens& tokens, StoredDone done = nullptr) {
   nlohmann::json kept = nlohmann::json::object();
   for (const auto& [token, secret] : tokens) {
     if (!secret.empty()) kept[NameOf(token)] = secret;
   }
-  return TokensFile(config).Write(kept.dump(1) + "\n");
+  StoreLater(TokensFile(config), kept.dump(1) + "\n", kChangesNotStored, std::move(done));
 }
 
 void WarnOfStoredToken(const Config& config, OwnToken token) {
@@ -126,7 +134,9 @@ acl::AccessOptions MakeAccessOptions(const Config& config) {
 }
 
 void TakeOwnTokens(const Config& config, acl::AccessControl& access) {
-  Tokens stored = ReadStoredTokens(config);
+  StoredTokens& file = TokensInFile();
+  const MutexLock lock(file.mutex);
+  Tokens& stored = file.tokens = ReadStoredTokens(config);
   const size_t count = stored.size();
   for (const auto& [token, secret] : TokensOf(config.acl)) {
     // Earlier versions stored the tokens of the files, too, which then hid new ones.
@@ -134,15 +144,13 @@ void TakeOwnTokens(const Config& config, acl::AccessControl& access) {
     if (stored.contains(token) && !secret.empty()) WarnOfStoredToken(config, token);
     access.SetOwnToken(token, stored.contains(token) ? stored[token] : secret);
   }
-  if (stored.size() == count) return;
-  if (const absl::Status written = StoreTokens(config, stored); !written.ok()) {
-    PHAROS_LOG(kWarn, "agent", "Cannot update the stored tokens: %s", written.message());
-  }
+  if (stored.size() != count) StoreTokens(config, stored);
 }
 
 void ReloadOwnTokens(const Config& before, const Config& next, acl::AccessControl& access) {
-  const MutexLock lock(TokensFileMutex());
-  const Tokens stored = ReadStoredTokens(next), old = TokensOf(before.acl);
+  StoredTokens& file = TokensInFile();
+  const MutexLock lock(file.mutex);
+  const Tokens stored = file.tokens, old = TokensOf(before.acl);
   for (const auto& [token, secret] : TokensOf(next.acl)) {
     if (secret == old.at(token)) continue;
     if (!stored.contains(token)) {
@@ -153,11 +161,14 @@ void ReloadOwnTokens(const Config& before, const Config& next, acl::AccessContro
   }
 }
 
-absl::Status KeepOwnToken(const Config& config, OwnToken which, const std::string& secret) {
-  const MutexLock lock(TokensFileMutex());
-  Tokens stored = ReadStoredTokens(config);
-  stored[which] = secret;
-  return StoreTokens(config, stored);
+void KeepOwnToken(const Config& config, OwnToken which, const std::string& secret,
+                  StoredDone done) {
+  if (!TokensFile(config).is_stored()) return done(absl::OkStatus());
+  StoredTokens& file = TokensInFile();
+  const MutexLock lock(file.mutex);
+  file.tokens[which] = secret;
+  if (secret.empty()) file.tokens.erase(which);
+  StoreTokens(config, file.tokens, std::move(done));
 }
 
 }  // namespace pharos::agent

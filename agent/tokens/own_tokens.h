@@ -5,8 +5,8 @@
 #include <string>
 #include <string_view>
 
-#include "absl/status/status.h"
 #include "acl/access_control.h"
+#include "base/store_later.h"
 #include "config/config.h"
 
 namespace pharos::agent {
@@ -23,6 +23,7 @@ void ReloadOwnTokens(const Config& before, const Config& next, acl::AccessContro
 
 // With `acl.enable_token_persistence`, stores a token that was set by request in `acl-tokens.json`
 // of the data directory, which only its owner may read. An empty one is removed there. Any thread.
-absl::Status KeepOwnToken(const Config& config, acl::OwnToken which, const std::string& secret);
+void KeepOwnToken(const Config& config, acl::OwnToken which, const std::string& secret,
+                  StoredDone done);
 
 }  // namespace pharos::agent

@@ -2,8 +2,8 @@
 
 #include "absl/strings/ascii.h"
 #include "base/data_file.h"
+#include "base/disk_writer.h"
 #include "base/log.h"
-#include "base/trouble.h"
 
 namespace pharos::agent {
 namespace {
@@ -46,15 +46,17 @@ void TakeServersPolicy(acl::Policy policy, const std::string& data_dir,
                acl::PolicyWord(access.policy()), acl::PolicyWord(before));
   }
   const DataFile file = PolicyFileIn(data_dir);
-  const std::string text = std::string(acl::PolicyWord(policy)) + "\n";
-  const absl::StatusOr<std::string> stored = file.Read();
-  absl::Status written;
-  if (policy == acl::Policy::kOff) {
-    if (!absl::IsNotFound(stored.status())) written = file.Remove();
-  } else if (stored.value_or("") != text) {
-    written = file.Write(text);
-  }
-  ReportTrouble("agent", "Cannot save the servers' ACL policy for the next start", written);
+  if (!file.is_stored()) return;
+  const auto run = [file, policy] {
+    if (policy == acl::Policy::kOff) {
+      return absl::IsNotFound(file.Read().status()) ? absl::OkStatus() : file.Remove();
+    }
+    const std::string text = std::string(acl::PolicyWord(policy)) + "\n";
+    return file.Read().value_or("") == text ? absl::OkStatus() : file.Write(text);
+  };
+  DiskWriter::Shared().Write({.path = file.path(),
+                              .run = run,
+                              .fault = "Cannot save the servers' ACL policy for the next start"});
 }
 
 }  // namespace pharos::agent

@@ -3,7 +3,9 @@
 #include <algorithm>
 
 #include "absl/strings/str_format.h"
+#include "base/disk_writer.h"
 #include "base/file.h"
+#include "base/store_later.h"
 #include "cluster/catalog/freshness_stamp.h"
 
 namespace pharos::cluster {
@@ -22,15 +24,22 @@ void LastContact::Load(absl::Time last_change) {
 
 void LastContact::Store() const {
   if (path_.empty()) return;
-  if (ReadStamp(path_) || ReplaceFileLoosely(path_, "").ok())
-    WriteStamp(path_, clock_.ToDate(time_));
+  const auto run = [path = path_, date = clock_.ToDate(time_)] {
+    if (ReadStamp(path) || ReplaceFileLoosely(path, "").ok()) WriteStamp(path, date);
+    return absl::OkStatus();
+  };
+  DiskWriter::Shared().Write({.path = path_, .run = run});
 }
 
 void LastContact::StoreStop(LogPosition position) const {
   if (path_.empty()) return;
   // Without it, the next start waits for a leader before it denies a name.
-  ReplaceFileLoosely(path_, Format(position)).IgnoreError();
+  const auto run = [path = path_, text = Format(position)] {
+    return ReplaceFileLoosely(path, text);
+  };
+  DiskWriter::Shared().Write({.path = path_, .run = run, .is_repeatable = false});
   Store();
+  FlushWritesAtStop();
 }
 
 bool LastContact::StoppedAt(LogPosition position) const {

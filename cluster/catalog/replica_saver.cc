@@ -1,12 +1,15 @@
 #include "cluster/catalog/replica_saver.h"
 
 #include <malloc.h>
-#include <functional>
+#include <atomic>
 #include <utility>
 
 #include "absl/cleanup/cleanup.h"
+#include "base/disk_writer.h"
 #include "base/log.h"
+#include "base/mutex.h"
 #include "base/status_macros.h"
+#include "base/store_later.h"
 #include "base/trouble.h"
 
 namespace pharos::cluster {
@@ -16,59 +19,116 @@ constexpr absl::Duration kSaveInterval = absl::Seconds(10);
 
 }  // namespace
 
+struct ReplicaSaver::Shared {
+  Shared(const std::string& data_dir, ReplicaCounters& lent) : files(data_dir), counters(&lent) {}
+
+  absl::Status WriteImage(absl::Time date) {
+    // The image takes as much memory as the catalog.
+    const absl::Cleanup give_memory_back = [] { malloc_trim(0); };
+    MutexLock lock(mutex);
+    if (image == nullptr) return absl::CancelledError("the agent has stopped");
+    ASSIGN_OR_RETURN(const std::string bytes, ReadAll(std::exchange(image, nullptr)));
+    lock.Unlock();
+    return files.WriteImage(bytes, date);
+  }
+
+  void Finish(uint64_t index, const absl::Status& written) {
+    const MutexLock lock(mutex);
+    if (counters == nullptr) return;
+    ReportTrouble("agent.client", "Cannot save the catalog replica", written);
+    ++(written.ok() ? counters->kept : counters->keep_failures);
+    needs_image = !written.ok();
+    image = nullptr;
+    if (written.ok()) {
+      counters->kept_octets = files.bytes();
+      saved_index = index;
+    }
+    is_writing = false;
+  }
+
+  // These three are the writer's while `is_writing`.
+  ReplicaFiles files;
+  uint64_t saved_index = 0;
+  bool needs_image = false;
+  std::atomic<bool> is_writing = false;
+  Mutex mutex;
+  // Both are null after Stop.
+  ReplicaCounters* counters ABSL_GUARDED_BY(mutex);
+  ByteSource image ABSL_GUARDED_BY(mutex);
+};
+
+ReplicaSaver::ReplicaSaver(const std::string& data_dir, CatalogFollower& follower,
+                           const Clock& clock, ReplicaCounters& counters)
+    : shared_(std::make_shared<Shared>(data_dir, counters)),
+      follower_(follower),
+      clock_(clock),
+      counters_(counters) {}
+
+void ReplicaSaver::Stop() {
+  FlushWritesAtStop();
+  const MutexLock lock(shared_->mutex);
+  shared_->counters = nullptr;
+  shared_->image = nullptr;
+}
+
 std::optional<MonotonicTime> ReplicaSaver::Load() {
-  const absl::StatusOr<std::optional<absl::Time>> loaded = files_.Load(follower_);
+  const absl::StatusOr<std::optional<absl::Time>> loaded = shared_->files.Load(follower_);
   if (!loaded.ok()) {
     PHAROS_LOG(kWarn, "agent.client", "Ignoring the stored catalog replica in %s: %s",
-               files_.image_path(), std::string(loaded.status().message()));
+               shared_->files.image_path(), std::string(loaded.status().message()));
   }
   if (!loaded.ok() || !loaded->has_value()) return std::nullopt;
   const MonotonicTime current_at = clock_.FromDate(**loaded);
-  counters_.kept_octets = files_.bytes();
-  saved_index_ = follower_.index();
+  counters_.kept_octets = shared_->files.bytes();
+  shared_->saved_index = follower_.index();
   PHAROS_LOG(kInfo, "agent.client", "Loaded the stored catalog replica: index=%d age=%s",
-             saved_index_, absl::FormatDuration(clock_.Monotonic() - current_at));
+             shared_->saved_index, absl::FormatDuration(clock_.Monotonic() - current_at));
   return current_at;
 }
 
 void ReplicaSaver::Save(MonotonicTime current_at, bool is_last) {
-  if (is_writing_ || !follower_.has_catalog()) return;
-  if (std::exchange(is_replaced_, false)) saved_index_ = 0;
+  if (shared_->is_writing || !follower_.has_catalog()) return;
+  if (std::exchange(is_replaced_, false)) shared_->saved_index = 0;
   // Earlier versions stored the tokens of prepared queries.
   if (std::exchange(is_first_save_, false) && follower_.HasQuerySecrets()) {
-    saved_index_ = 0;
+    shared_->saved_index = 0;
     follower_.ForgetUnsaved();
   }
-  const bool has_changed = follower_.index() != saved_index_;
+  const bool has_changed = follower_.index() != shared_->saved_index;
   const MonotonicTime now = MonotonicTime::Now();
   if (!is_last && now - (has_changed ? saved_at_ : stamped_at_) < kSaveInterval) return;
   stamped_at_ = now;
   const absl::Time date = clock_.ToDate(current_at);
-  if (!has_changed) return files_.SetCurrentAt(date);
-  saved_at_ = now;
-  std::function<absl::Status()> write;
-  std::optional<std::string> changes = follower_.TakeUnsaved();
-  if (changes && files_.CanAppend(changes->size())) {
-    write = [this, date, changes = *std::move(changes)] { return files_.Append(changes, date); };
-  } else {
-    write = [this, date, source = follower_.TakeImage(absl::ToUnixMillis(date))] {
-      // The image takes as much memory as the catalog.
-      const absl::Cleanup give_memory_back = [] { malloc_trim(0); };
-      ASSIGN_OR_RETURN(const std::string image, ReadAll(source));
-      return files_.WriteImage(image, date);
+  const std::string& path = shared_->files.image_path();
+  if (!has_changed) {
+    const auto stamp = [shared = shared_, date] {
+      shared->files.SetCurrentAt(date);
+      return absl::OkStatus();
     };
+    return DiskWriter::Shared().Write({.path = path, .run = stamp});
   }
-  is_writing_ = true;
-  writer_.Post([this, index = follower_.index(), write = std::move(write)] {
-    const absl::Status written = write();
-    ReportTrouble("agent.client", "Cannot save the catalog replica", written);
-    ++(written.ok() ? counters_.kept : counters_.keep_failures);
-    if (written.ok()) {
-      counters_.kept_octets = files_.bytes();
-      saved_index_ = index;
-    }
-    is_writing_ = false;
-  });
+  saved_at_ = now;
+  std::optional<std::string> changes = follower_.TakeUnsaved();
+  if (changes && (shared_->needs_image || !shared_->files.CanAppend(changes->size())))
+    changes.reset();
+  const size_t bytes = changes ? changes->size() : 0;
+  if (!changes) {
+    const MutexLock lock(shared_->mutex);
+    shared_->image = follower_.TakeImage(absl::ToUnixMillis(date));
+  }
+  auto run = [shared = shared_, index = follower_.index(), date, changes = std::move(changes)] {
+    absl::Status written =
+        changes ? shared->files.Append(*changes, date) : shared->WriteImage(date);
+    shared->Finish(index, written);
+    return written;
+  };
+  const auto done = [shared = shared_](const absl::Status& status) {
+    if (absl::IsAborted(status)) shared->Finish(0, status);
+  };
+  shared_->is_writing = true;
+  // After a failure, the next call saves the catalog as it is by then.
+  DiskWriter::Shared().Write(
+      {.path = path, .run = std::move(run), .bytes = bytes, .done = done, .is_repeatable = false});
 }
 
 }  // namespace pharos::cluster

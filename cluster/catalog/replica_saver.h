@@ -1,14 +1,13 @@
 // Keeps a client agent's copy of the catalog on disk, so that DNS answers right after a restart. It
-// is called on the replica's thread, and writes on a thread of its own.
+// is called on the replica's thread, and writes through the DiskWriter.
 #pragma once
 
-#include <atomic>
 #include <cstdint>
+#include <memory>
 #include <optional>
 #include <string>
 
 #include "base/clock.h"
-#include "base/loop.h"
 #include "cluster/catalog/catalog_access.h"
 #include "cluster/catalog/replica_files.h"
 
@@ -17,8 +16,7 @@ namespace pharos::cluster {
 class ReplicaSaver {
  public:
   ReplicaSaver(const std::string& data_dir, CatalogFollower& follower, const Clock& clock,
-               ReplicaCounters& counters)
-      : files_(data_dir), follower_(follower), clock_(clock), counters_(counters) {}
+               ReplicaCounters& counters);
 
   // Returns when the stored copy was current; nullopt if there is none that can be read.
   std::optional<MonotonicTime> Load();
@@ -27,19 +25,19 @@ class ReplicaSaver {
   void Save(MonotonicTime current_at, bool is_last);
   // The follower has taken a whole catalog, so the same index may stand for other data.
   void OnReplaced() { is_replaced_ = true; }
-  // Waits for the last write. From another thread.
-  void Stop() { writer_.Stop(); }
+  // Waits a limited time for the last write, which then no longer uses the follower or the
+  // counters. From another thread.
+  void Stop();
 
  private:
-  ReplicaFiles files_;  // The writer's while `is_writing_`.
+  struct Shared;  // With the writes, which may outlive this.
+
+  const std::shared_ptr<Shared> shared_;
   CatalogFollower& follower_;
   const Clock& clock_;
   ReplicaCounters& counters_;
-  uint64_t saved_index_ = 0;  // The writer's while `is_writing_`.
   bool is_replaced_ = false, is_first_save_ = true;
   MonotonicTime saved_at_, stamped_at_;
-  std::atomic<bool> is_writing_ = false;
-  Loop writer_{"replica-keep"};
 };
 
 }  // namespace pharos::cluster

@@ -7,6 +7,7 @@
 
 #include "base/log.h"
 #include "base/random.h"
+#include "base/spool.h"
 #include "base/status_macros.h"
 #include "cluster/raft/restored_image.h"
 
@@ -15,6 +16,18 @@ namespace {
 
 constexpr size_t kRestorePartOctets = size_t{1} << 20;
 constexpr int kStalledSecondsMax = 30;
+
+// The state is larger in memory than its image, so the image is measured only if room is scarce.
+absl::Status CheckBackupRoom(const std::string& directory, uint64_t state_bytes,
+                             const ByteSource& image) {
+  if (CheckSpoolRoom(directory, state_bytes).ok()) return absl::OkStatus();
+  uint64_t bytes = 0;
+  RETURN_IF_ERROR(image([&bytes](std::string_view piece) {
+    bytes += piece.size();
+    return absl::OkStatus();
+  }));
+  return CheckSpoolRoom(directory, bytes);
+}
 
 }  // namespace
 
@@ -35,11 +48,22 @@ void ServerAdmin::Stop() {
 void ServerAdmin::Take(registry::Secrets secrets, CatalogStream::ImageDone done) {
   loop_.Post([this, secrets, done = std::move(done)] {
     auto make = node_.StreamImage(absl::ToUnixMillis(clock_.Now()), secrets);
-    const StateMachine& state = node_.state_machine();
+    StateMachine& state = node_.state_machine();
+    ByteSource trial =
+        secrets == registry::Secrets::kPlain
+            ? state.TakeImage(node_.engine().term(), absl::ToUnixMillis(clock_.Now()))
+            : nullptr;
     const uint64_t index =
         secrets == registry::Secrets::kPlain ? state.applied_index() : state.last_index();
-    backup_loop_.Post([make = std::move(make), index, version = state.log_version(),
-                       directory = state.temporary_directory(), done]() mutable {
+    backup_loop_.Post([make = std::move(make), trial = std::move(trial),
+                       state_bytes = node_.state_limit().bytes(), index,
+                       version = state.log_version(), directory = state.temporary_directory(),
+                       done]() mutable {
+      if (trial != nullptr) {
+        const absl::Status room =
+            CheckBackupRoom(directory, state_bytes, std::exchange(trial, nullptr));
+        if (!room.ok()) return done(room);
+      }
       const std::shared_ptr<Blob> image = Blob::Spool(directory);
       // The maker keeps its version of the state in memory.
       const absl::Status made = std::exchange(make, nullptr)(*image);

@@ -3,10 +3,11 @@
 #include <algorithm>
 #include <utility>
 
+#include "base/disk_writer.h"
 #include "base/log.h"
 #include "base/status_macros.h"
+#include "base/store_later.h"
 #include "base/times.h"
-#include "base/trouble.h"
 #include "base/utf8.h"
 #include "cluster/compat/log_version.h"
 #include "cluster/follow/catalog_service.h"
@@ -63,7 +64,6 @@ PartCache::PartCache(PartCacheOptions options, PathFinder& paths, const Clock& c
       published_(std::make_unique<registry::RemoteCatalogs>()),
       own_published_(std::make_unique<registry::Snapshot>()),
       started_ms_(NowMs()),
-      keep_loop_(std::make_unique<Loop>("remote-keep")),
       loop_(std::make_unique<Loop>("remote")) {}
 
 void PartCache::Stop() {
@@ -87,7 +87,8 @@ void PartCache::Stop() {
     published_.Publish(std::make_unique<registry::RemoteCatalogs>());
     datacenters_.clear();
   });
-  keep_loop_->Stop();
+  FlushWritesAtStop();
+  mailbox_->Close();
   loop_->Stop();
 }
 
@@ -605,7 +606,7 @@ void PartCache::TakeKept(const peer::v1::KeptPart& kept) {
 }
 
 void PartCache::Keep(bool last) {
-  if (!kept_file_.is_stored() || keeping_ || (part_count_ == 0 && !unkept_)) return;
+  if (!kept_file_.is_stored() || (part_count_ == 0 && !unkept_)) return;
   const uint64_t now = NowMs();
   // After a crash, parts count as being as old as the file. A short `max_stale` would notice.
   const bool is_urgent = unkept_ || options_.max_stale < absl::Milliseconds(10 * kStampMs);
@@ -622,15 +623,21 @@ void PartCache::Keep(bool last) {
         parts.push_back({name, topic.text(), fresh_unix_ms, std::move(response)});
     }
   }
-  keeping_ = true;
   unkept_ = false;
   kept_ms_ = now;
-  keep_loop_->Post([this, parts = std::move(parts)] {
-    const absl::Status kept = kept_file_.Write(EncodeKeptParts(parts));
-    ReportTrouble("agent.remote", "Cannot save cached catalog entries", kept);
-    ++(kept.ok() ? counters_.kept : counters_.keep_failures);
-    loop_->Post([this] { keeping_ = false; });
-  });
+  size_t bytes = 0;
+  for (const auto& [datacenter, topic, fresh_unix_ms, response] : parts) bytes += response->size();
+  const auto done = [this, mailbox = mailbox_](const absl::Status& kept) {
+    LoopMailbox::Post(mailbox,
+                      [this, kept] { ++(kept.ok() ? counters_.kept : counters_.keep_failures); });
+  };
+  DiskWriter::Shared().Write(
+      {.path = kept_file_.path(),
+       .run = [file = kept_file_,
+               parts = std::move(parts)] { return file.Write(EncodeKeptParts(parts)); },
+       .bytes = bytes,
+       .done = done,
+       .fault = "Cannot save cached catalog entries"});
 }
 
 // Who passes it on --------------------------------------------------------------------------------

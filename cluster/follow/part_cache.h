@@ -18,6 +18,7 @@
 #include "base/clock.h"
 #include "base/data_file.h"
 #include "base/loop.h"
+#include "base/loop_mailbox.h"
 #include "base/mutex.h"
 #include "base/published.h"
 #include "base/subscription.h"
@@ -228,7 +229,6 @@ class PartCache {
   std::map<std::string, Datacenter> datacenters_;
   size_t part_count_ = 0, part_octets_ = 0;
   bool unkept_ = false;  // Something has changed since it was last written.
-  bool keeping_ = false;
   uint64_t kept_ms_ = 0;
   DataFile kept_file_;
   uint64_t streams_ = 0;
@@ -239,8 +239,8 @@ class PartCache {
   uint64_t adopted_ms_ = 0;
   const uint64_t started_ms_;
   std::unique_ptr<LoopTimer> ticker_;
-  std::unique_ptr<Loop> keep_loop_;  // Writes what is kept, which takes a while.
   std::unique_ptr<Loop> loop_;
+  const std::shared_ptr<LoopMailbox> mailbox_ = std::make_shared<LoopMailbox>(*loop_);
   bool stopped_ = false;
 };
 

@@ -4,6 +4,7 @@
 #include <sys/stat.h>
 
 #include "base/file.h"
+#include "base/store_later.h"
 #include "cluster/gossip/join_address.h"
 #include "cluster/gossip/keyring_file.h"
 #include "cluster/gossip/snapshot_file.h"
@@ -30,7 +31,8 @@ TEST(SnapshotFile, RemembersWhoWasAlive) {
     file->SetAlive("c", "10.0.0.3:7946");
     file->SetGone("c");
     file->SetClocks(7, 8, 9);
-    EXPECT_TRUE(file->Flush().ok());
+    file->Flush();
+    FlushWritesAtStop();
   }
   const auto again = SnapshotFile::Open(stored, false);
   EXPECT_THAT(again->memory().alive,
@@ -46,7 +48,8 @@ TEST(SnapshotFile, ForgetsWhereTheNodeLeft) {
     auto file = SnapshotFile::Open(stored, false);
     file->SetAlive("a", "10.0.0.1:7946");
     file->SetLeft();
-    EXPECT_TRUE(file->Flush().ok());
+    file->Flush();
+    FlushWritesAtStop();
   }
   const std::string text = *stored.Read();
   EXPECT_THAT(ParsePoolMemory(text, false).alive, IsEmpty());
@@ -56,6 +59,7 @@ TEST(SnapshotFile, ForgetsWhereTheNodeLeft) {
 TEST(SnapshotFile, TellsWhetherAnOlderVersionWroteIt) {
   const DataFile stored = MemberListFile(NewFolder(), "local");
   SnapshotFile::Open(stored, false);
+  FlushWritesAtStop();
   EXPECT_FALSE(IsOfOlderVersion(stored));
   for (const std::string text : {"", "clock: 0\n", "alive: a 10.0.0.1:7946\nclock: 0\n"}) {
     ASSERT_TRUE(ReplaceFile(stored.path(), text).ok());
@@ -75,7 +79,8 @@ TEST(KeyringFile, KeepsTheOrderAndIsPrivate) {
   const std::string folder = NewFolder();
   const DataFile stored = KeyringFile(folder, "local"), missing = KeyringFile(folder, "remote");
   const std::string a(16, 'a'), b(32, 'b'), c(24, 'c');
-  ASSERT_TRUE(SaveKeyring(stored, Keyring({b, a})).ok());
+  SaveKeyring(stored, Keyring({b, a}));
+  FlushWritesAtStop();
   const struct {
     const char* shows;
     DataFile file;

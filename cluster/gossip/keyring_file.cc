@@ -2,10 +2,12 @@
 
 #include <nlohmann/json.hpp>
 #include <optional>
+#include <utility>
 
 #include "absl/strings/str_cat.h"
 #include "absl/strings/str_join.h"
 #include "absl/strings/str_split.h"
+#include "base/disk_writer.h"
 #include "base/json_writer.h"
 #include "base/status_macros.h"
 
@@ -43,8 +45,8 @@ void LoadRemovedKeys(const DataFile& file, Keyring& keyring) {
   keyring.SetRemoved(absl::StrSplit(file.Read().value_or(""), '\n', absl::SkipEmpty()));
 }
 
-absl::Status SaveRemovedKeys(const DataFile& file, const Keyring& keyring) {
-  return file.Write(absl::StrJoin(keyring.removed(), "\n") + "\n");
+void SaveRemovedKeys(const DataFile& file, const Keyring& keyring) {
+  StoreLater(file, absl::StrJoin(keyring.removed(), "\n") + "\n", kChangesNotStored);
 }
 
 absl::StatusOr<LoadedKeyring> LoadKeyring(const DataFile& file, const std::string& configured) {
@@ -68,12 +70,13 @@ absl::StatusOr<LoadedKeyring> LoadKeyring(const DataFile& file, const std::strin
   return loaded;
 }
 
-absl::Status SaveKeyring(const DataFile& file, const Keyring& keyring) {
+void SaveKeyring(const DataFile& file, const Keyring& keyring, StoredDone done) {
   JsonWriter json;
   json.BeginArray();
   for (const std::string& key : keyring.keys()) json.String(FormatKey(key));
   json.EndArray();
-  return file.Write(json.Take() + "\n");
+  StoreLater(file, json.Take() + "\n", "Cannot save the gossip key to " + file.path(),
+             std::move(done));
 }
 
 }  // namespace pharos::gossip

@@ -7,6 +7,7 @@
 #include "absl/status/status.h"
 #include "absl/status/statusor.h"
 #include "base/data_file.h"
+#include "base/store_later.h"
 #include "cluster/gossip/keyring.h"
 
 namespace pharos::gossip {
@@ -28,11 +29,11 @@ struct LoadedKeyring {
 absl::StatusOr<LoadedKeyring> LoadKeyring(const DataFile& file, const std::string& configured);
 
 // Replaces the file, for its owner's eyes only.
-absl::Status SaveKeyring(const DataFile& file, const Keyring& keyring);
+void SaveKeyring(const DataFile& file, const Keyring& keyring, StoredDone done = nullptr);
 
 // Keyring::removed, a line for each. It is a file of its own, as the keyring file is Consul's.
 DataFile RemovedKeysFile(const std::string& data_dir, const std::string& pool);
 void LoadRemovedKeys(const DataFile& file, Keyring& keyring);
-absl::Status SaveRemovedKeys(const DataFile& file, const Keyring& keyring);
+void SaveRemovedKeys(const DataFile& file, const Keyring& keyring);
 
 }  // namespace pharos::gossip

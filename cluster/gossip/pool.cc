@@ -150,14 +150,20 @@ void Pool::StartSerf() {
   if (serf.address.port == 0) serf.address.port = address_.port;
   options_.advertise = serf.address;
   serf.keyring = &keyring_;
-  serf.save_keys = [this](const Keyring& keyring) {
-    if (!options_.keyring_file.is_stored()) return absl::OkStatus();
-    absl::Status saved = keyring.removed() == keyring_.removed()
-                             ? absl::OkStatus()
-                             : SaveRemovedKeys(options_.removed_keys_file, keyring);
-    if (saved.ok()) saved = SaveKeyring(options_.keyring_file, keyring);
-    keyring_kept_ = keyring_kept_ || saved.ok();
-    return saved;
+  serf.save_keys = [this](const Keyring& keyring, const SerfOptions::KeysSaved& saved) {
+    if (keyring.removed() != keyring_.removed())
+      SaveRemovedKeys(options_.removed_keys_file, keyring);
+    keyring_kept_ = true;
+    SaveKeyring(options_.keyring_file, keyring,
+                [this, mailbox = mailbox_, saved](absl::Status status) {
+                  if (!status.ok()) {
+                    status = {status.code(),
+                              absl::StrCat("in effect but not stored yet: ", status.message())};
+                  }
+                  LoopMailbox::Post(mailbox, [this, saved, status] {
+                    Run([&](Serf&, MonotonicTime now) { saved(status, now); });
+                  });
+                });
   };
   serf.overhead_octets = [this] { return security_.overhead_octets(); };
   if (snapshot_ != nullptr) {
@@ -177,6 +183,7 @@ void Pool::StartSerf() {
 
 void Pool::CloseAll() {
   *alive_ = false;
+  mailbox_->Close();
   if (snapshot_ != nullptr && serf_ != nullptr) FlushSnapshot();
   timer_.reset();
   snapshot_timer_.reset();
@@ -421,11 +428,8 @@ void Pool::HandleEvents(SerfOutputs& outputs) {
 
 void Pool::KeepKeyring() {
   if (keyring_kept_ || keyring_.empty() || !options_.keyring_file.is_stored()) return;
-  const absl::Status saved = SaveKeyring(options_.keyring_file, keyring_);
-  ReportTrouble(options_.log_component,
-                absl::StrCat("Cannot save the gossip key to ", options_.keyring_file.path()),
-                saved);
-  keyring_kept_ = saved.ok();
+  SaveKeyring(options_.keyring_file, keyring_);
+  keyring_kept_ = true;
 }
 
 void Pool::LogMember(const MemberEvent& event) {
@@ -466,10 +470,7 @@ void Pool::FlushSnapshot() {
   if (!serf_->leaving()) {
     snapshot_->SetClocks(serf_->clock(), serf_->event_clock(), serf_->query_clock());
   }
-  ReportTrouble(
-      options_.log_component,
-      absl::StrCat("The member list in ", options_.snapshot_file.path(), " cannot be saved"),
-      snapshot_->Flush());
+  snapshot_->Flush();
 }
 
 void Pool::Run(const std::function<void(Serf& serf, MonotonicTime now)>& work) {

@@ -17,6 +17,7 @@
 #include "base/cidr.h"
 #include "base/data_file.h"
 #include "base/loop.h"
+#include "base/loop_mailbox.h"
 #include "base/socket.h"
 #include "base/times.h"
 #include "base/uv_handle.h"
@@ -196,6 +197,7 @@ class Pool {
   std::map<uint64_t, std::function<void(const absl::Status&)>> joins_;
   std::vector<std::function<void()>> leave_done_;
   bool left_ = false;
+  const std::shared_ptr<LoopMailbox> mailbox_ = std::make_shared<LoopMailbox>(loop_);
   // False once this is closed.
   std::shared_ptr<std::atomic<bool>> alive_ = std::make_shared<std::atomic<bool>>(true);
   std::list<std::unique_ptr<HostLookup>> lookups_;  // Of names to join.

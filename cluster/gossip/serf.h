@@ -82,9 +82,11 @@ struct SerfOptions {
   Tags tags = {};
   Profile profile = {};
   Versions versions = {};
-  // Encryption of the pool; null: no operations on keys. `save_keys` keeps a changed ring.
+  // Encryption of the pool; null: no operations on keys. `save_keys` stores a changed ring
+  // before it takes effect. The response waits for `saved`, which is an input to this Serf.
   Keyring* keyring = nullptr;
-  std::function<absl::Status(const Keyring&)> save_keys = {};
+  using KeysSaved = std::function<void(const absl::Status&, MonotonicTime now)>;
+  std::function<void(const Keyring&, KeysSaved saved)> save_keys = {};
   std::function<size_t()> overhead_octets = [] { return size_t{0}; };
   // Why a node with such tags may not be here; empty if it may.
   std::function<std::string(const std::string& name, const Tags& tags)> why_not_admitted = {};
@@ -234,7 +236,7 @@ class Serf final : public SwimDelegate {
   void HandleResponse(const QueryResponse& response, MonotonicTime now);
   void HandleRelay(Octets body);
   void Respond(const Query& query, uint32_t flags, std::string payload, MonotonicTime now);
-  std::string KeyAnswer(const Query& query);
+  void AnswerKeyQuery(const Query& query, MonotonicTime now);
   void EndQuery(uint32_t id);
   absl::Duration QueryTimeout() const;
 

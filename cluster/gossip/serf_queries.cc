@@ -133,7 +133,7 @@ void Serf::HandleInternalQuery(const Query& query, MonotonicTime now) {
   }
   for (const KeyOperation operation :
        {KeyOperation::kInstall, KeyOperation::kUse, KeyOperation::kRemove, KeyOperation::kList}) {
-    if (query.name == NameOf(operation)) return Respond(query, 0, KeyAnswer(query), now);
+    if (query.name == NameOf(operation)) return AnswerKeyQuery(query, now);
   }
 }
 
@@ -196,7 +196,7 @@ void Serf::HandleResponse(const QueryResponse& response, MonotonicTime now) {
 
 // Keys.
 
-std::string Serf::KeyAnswer(const Query& query) {
+void Serf::AnswerKeyQuery(const Query& query, MonotonicTime now) {
   KeyResponse answer;
   const auto request =
       query.payload.empty() || query.payload[0] != static_cast<char>(SerfType::kKeyRequest)
@@ -215,20 +215,28 @@ std::string Serf::KeyAnswer(const Query& query) {
     // The sender has not heard of the removal yet.
     answer.result = true;
   } else {
-    // Tried on a copy, so that what cannot be kept on disk is not used either.
     Keyring changed = *options_.keyring;
     absl::Status status;
     if (query.name == NameOf(KeyOperation::kInstall)) status = changed.Install(request->key);
     if (query.name == NameOf(KeyOperation::kUse)) status = changed.Use(request->key);
     if (query.name == NameOf(KeyOperation::kRemove)) status = changed.Remove(request->key);
-    if (status.ok() && options_.save_keys) status = options_.save_keys(changed);
+    const auto respond = [this, query](const absl::Status& result, MonotonicTime at) {
+      KeyResponse response;
+      response.result = result.ok();
+      response.message = std::string(result.message());
+      outputs_.swim.notes.push_back(
+          {result.ok() ? LogLevel::kInfo : LogLevel::kWarn,
+           absl::StrFormat("%s by %s: %s", query.name.substr(kInternalPrefix.size()),
+                           query.source_node, result.ok() ? "done" : response.message)});
+      Respond(query, 0, EncodeMessage(SerfType::kKeyResponse, response), at);
+    };
+    if (status.ok() && options_.save_keys) {
+      options_.save_keys(changed, respond);
+    } else {
+      respond(status, now);
+    }
     if (status.ok()) *options_.keyring = std::move(changed);
-    answer.result = status.ok();
-    answer.message = std::string(status.message());
-    outputs_.swim.notes.push_back(
-        {status.ok() ? LogLevel::kInfo : LogLevel::kWarn,
-         absl::StrFormat("%s by %s: %s", query.name.substr(kInternalPrefix.size()),
-                         query.source_node, status.ok() ? "done" : answer.message)});
+    return;
   }
   const size_t keys = answer.keys.size();
   std::string message = EncodeMessage(SerfType::kKeyResponse, answer);
@@ -240,7 +248,7 @@ std::string Serf::KeyAnswer(const Query& query) {
                                      answer.keys.size(), keys);
     message = EncodeMessage(SerfType::kKeyResponse, answer);
   }
-  return message;
+  Respond(query, 0, std::move(message), now);
 }
 
 void Serf::StartKeyOperation(KeyOperation operation, const std::string& key, uint8_t relay_factor,

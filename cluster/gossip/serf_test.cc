@@ -45,8 +45,9 @@ class Net {
     if (keys_) {
       node->keyring = std::make_unique<Keyring>(std::vector<std::string>{kKeyA});
       options.keyring = node->keyring.get();
-      options.save_keys = [raw = node.get()](const Keyring&) {
-        return raw->saves_keys ? absl::OkStatus() : absl::UnavailableError("disk full");
+      options.save_keys = [this, raw = node.get()](const Keyring&,
+                                                   const SerfOptions::KeysSaved& saved) {
+        saved(raw->saves_keys ? absl::OkStatus() : absl::UnavailableError("disk full"), now);
       };
     }
     node->serf = std::make_unique<Serf>(std::move(options), index + 1, now);
@@ -354,7 +355,7 @@ TEST(Serf, AKeyThatIsNotEverywhereIsReportedWithTheNode) {
   const KeyOutcome outcome = RunKeys(net, KeyOperation::kInstall, kKeyB);
   EXPECT_THAT(outcome.errors, ElementsAre("n2"));
   EXPECT_EQ(outcome.status().message(), "2/3 nodes reported success; n2: disk full");
-  EXPECT_THAT(net.node(2).keyring->keys(), ElementsAre(kKeyA)) << "not used if it is not kept";
+  EXPECT_THAT(net.node(2).keyring->keys(), ElementsAre(kKeyA, kKeyB)) << "used although not stored";
   Net plain(2);
   EXPECT_EQ(RunKeys(plain, KeyOperation::kList, "").messages.at("n1"),
             "No keyring to modify (encryption not enabled)");

@@ -6,6 +6,7 @@
 #include "absl/strings/numbers.h"
 #include "absl/strings/str_cat.h"
 #include "base/file.h"
+#include "base/store_later.h"
 
 namespace pharos::gossip {
 namespace {
@@ -71,7 +72,7 @@ bool IsOfOlderVersion(const DataFile& file) {
 std::unique_ptr<SnapshotFile> SnapshotFile::Open(DataFile file, bool rejoin_after_leave) {
   std::unique_ptr<SnapshotFile> opened(new SnapshotFile(std::move(file)));
   opened->memory_ = ParsePoolMemory(opened->file_.Read().value_or(""), rejoin_after_leave);
-  opened->Flush().IgnoreError();  // The next call tries again, and its error is reported.
+  opened->Flush();
   return opened;
 }
 
@@ -93,17 +94,16 @@ void SnapshotFile::SetClocks(LamportTime clock, LamportTime event_clock, Lamport
 
 void SnapshotFile::SetLeft() { has_left_ = is_changed_ = true; }
 
-absl::Status SnapshotFile::Flush() {
-  if (!is_changed_) return absl::OkStatus();
+void SnapshotFile::Flush() {
+  if (!std::exchange(is_changed_, false)) return;
   std::string text = kFirstLine;
   for (const auto& [name, address] : memory_.alive) {
     absl::StrAppend(&text, "alive: ", name, " ", address, "\n");
   }
   absl::StrAppend(&text, "clock: ", memory_.clock, "\nevent-clock: ", memory_.event_clock,
                   "\nquery-clock: ", memory_.query_clock, "\n", has_left_ ? "leave\n" : "");
-  absl::Status written = file_.Write(text);
-  is_changed_ = !written.ok();
-  return written;
+  StoreLater(file_, std::move(text),
+             absl::StrCat("The member list in ", file_.path(), " cannot be saved"));
 }
 
 }  // namespace pharos::gossip

@@ -7,7 +7,6 @@
 #include <string>
 #include <string_view>
 
-#include "absl/status/status.h"
 #include "base/data_file.h"
 #include "cluster/gossip/serf_messages.h"
 
@@ -27,7 +26,7 @@ DataFile MemberListFile(const std::string& data_dir, const std::string& pool);
 // Whether the file was last written by a version that keeps no copies (base/data_file.h).
 bool IsOfOlderVersion(const DataFile& file);
 
-// One thread. Errors of the disk cost the memory, not the pool; they are returned to be logged.
+// One thread. Errors of the disk cost the memory, not the pool.
 class SnapshotFile {
  public:
   // Reads the file if it can, and writes it again.
@@ -40,8 +39,8 @@ class SnapshotFile {
   void SetClocks(LamportTime clock, LamportTime event_clock, LamportTime query_clock);
   // This node leaves on purpose: who was alive is forgotten.
   void SetLeft();
-  // Writes what was set since the last time.
-  absl::Status Flush();
+  // Has the DiskWriter store what was set since the last time.
+  void Flush();
 
  private:
   explicit SnapshotFile(DataFile file) : file_(std::move(file)) {}

@@ -3,12 +3,16 @@
 #include <grpcpp/grpcpp.h>
 
 #include <algorithm>
+#include <future>
+#include <memory>
 #include <utility>
 
 #include "absl/strings/match.h"
 #include "absl/strings/str_format.h"
+#include "base/disk_writer.h"
 #include "base/log.h"
 #include "base/status_macros.h"
+#include "base/store_later.h"
 #include "base/times.h"
 #include "base/trouble.h"
 #include "cluster/peer/certificate_service.h"
@@ -146,7 +150,12 @@ absl::Status CertificateRenewal::RenewAt(const std::string& address) {
                             may_be_off ? "; the servers need auto_encrypt.allow_tls" : "")};
   }
   // One file, so that the certificate and its key change together.
-  RETURN_IF_ERROR(options_.file.Write(response.chain() + keys.private_key));
+  // Nothing depends on this thread, so it waits; TLS takes the certificate from the file.
+  const auto stored = std::make_shared<std::promise<absl::Status>>();
+  std::future<absl::Status> result = stored->get_future();
+  StoreLater(options_.file, response.chain() + keys.private_key, kChangesNotStored,
+             [stored](const absl::Status& status) { stored->set_value(status); });
+  RETURN_IF_ERROR(result.get());
   options_.tls.source->ReadAgain();
   Take(response.chain());
   PHAROS_LOG(kInfo, "agent.tls", "Received a certificate from a server: address=%s renewal=%s",

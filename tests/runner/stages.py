@@ -121,7 +121,7 @@ class Plan:
                    if path.is_file() and any(mark in path.read_text().partition("\n")[0] for mark in ("bash", "shellcheck shell"))]
         checks = {"format": ["scripts/format", "--check"], "ui": ["ui/lint"],
                   "scripts": ["shellcheck", "-x", "-P", "SCRIPTDIR", *scripts, "debian/service-hook"],
-                  **{name: [f"scripts/check-{name}"] for name in ("includes", "lifetimes", "proto", "python")}}
+                  **{name: [f"scripts/check-{name}"] for name in ("file-access", "includes", "lifetimes", "proto", "python")}}
         # The build installs the packages of ui/ too, which must not happen twice at once.
         needs = [self.tools if self.stages == ["static"] else self.programs]
         jobs = {name: Job("static", f"static/{name}", command, needs, slots=1) for name, command in checks.items()}

@@ -63,7 +63,7 @@ class Disks(unittest.TestCase):
                         self.assertEqual(client.get("/v1/agent/self")["Config"]["NodeID"], first)
                         client.stop()
 
-    def test_what_the_disk_does_not_take_is_not_registered(self):
+    def test_what_the_disk_does_not_take_is_registered_and_stored_later(self):
         with disk("size=64m") as folder, Cluster.of_servers(1, start=False) as cluster:
             server = cluster[0]
             path = server.folder / "config.json"
@@ -76,9 +76,9 @@ class Disks(unittest.TestCase):
             status, said = server.ask("PUT", register, {"Name": "late"})
             self.assertEqual(status, 500)
             self.assertIn("No space left on device", said)
-            self.assertEqual(server.get("/v1/agent/services"), {})
+            self.assertIn("late", server.get("/v1/agent/services"))
             ballast.unlink()
-            self.assertEqual(server.ask("PUT", register, {"Name": "late"}).status, 200)
+            until(lambda: server.metric("pharos_disk_queued_writes") == 0, "it is stored")
             server.kill()
             server.start()
             cluster.wait_ready()
