@@ -26,7 +26,7 @@ namespace pharos {
 
 // Faults (base/trouble.h). The reason names the directory or the file.
 inline constexpr char kDiskIsSlow[] = "The disk is slow or not responding";
-inline constexpr char kChangesNotStored[] = "Changes are in effect but not stored yet";
+inline constexpr char kChangesNotStored[] = "Changes are in effect but could not be stored";
 
 // `run` and `done` may outlive their caller, so they must own everything that they use.
 struct DiskWrite {

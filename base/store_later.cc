@@ -42,9 +42,9 @@ void FlushWritesAtStop() {
   const MonotonicTime start = MonotonicTime::Now();
   if (start - timed_out_at.load() < kStopMax) return;
   const absl::Status flushed = DiskWriter::Shared().Flush(limit);
-  if (flushed.ok() || MonotonicTime::Now() - start < limit) return;
-  timed_out_at.store(MonotonicTime::Now());
-  PHAROS_LOG(kWarn, "agent", "Not waiting for the disk any longer: %s", flushed.message());
+  if (flushed.ok()) return;
+  if (MonotonicTime::Now() - start >= limit) timed_out_at.store(MonotonicTime::Now());
+  PHAROS_LOG(kWarn, "agent", "Stopping without waiting for the disk: %s", flushed.message());
 }
 
 }  // namespace pharos

@@ -32,6 +32,7 @@ class FrozenDisk(unittest.TestCase):
                 "server": False, "data_dir": str(disk.path / "data"), "log_file": str(disk.path / "agent.log")})
             cluster.servers.append(client)
             client.start()
+            until(client.is_ready, "the client answers")
             register = "/v1/agent/service/register"
             worker = {"Name": "worker", "Address": "192.0.2.1", "Check": {"TTL": "1h", "Status": "passing"}}
             self.assertEqual(client.ask("PUT", register, worker).status, 200)
@@ -55,6 +56,7 @@ class FrozenDisk(unittest.TestCase):
             until(lambda: SLOW not in troubles(client) and client.metric("pharos_disk_queued_writes") == 0, "all is stored")
             client.kill()
             client.start()
+            until(client.is_ready, "the client answers")
             self.assertIn("late", client.get("/v1/agent/services"))
             self.assertEqual(client.get("/v1/agent/checks")["service:worker"]["Status"], "critical")
 

@@ -64,25 +64,22 @@ class Disks(unittest.TestCase):
                         client.stop()
 
     def test_what_the_disk_does_not_take_is_registered_and_stored_later(self):
-        with disk("size=64m") as folder, Cluster.of_servers(1, start=False) as cluster:
-            server = cluster[0]
-            path = server.folder / "config.json"
-            path.write_text(path.read_text().replace(str(server.folder / "data"),
-                                                     str(folder / "data")))
-            server.start()
-            cluster.wait_ready()
+        with disk("size=4m") as folder, Cluster.of_servers(1) as cluster:
+            client = self.client(cluster, folder / "data").start()
+            until(client.is_ready, "the client answers")
             ballast = fill(folder)
-            register = "/v1/agent/service/register"
-            status, said = server.ask("PUT", register, {"Name": "late"})
+            # Larger than the space that other writes may free.
+            late = {"Name": "late", "Meta": {f"key{number}": "x" * 500 for number in range(60)}}
+            status, said = client.ask("PUT", "/v1/agent/service/register", late)
             self.assertEqual(status, 500)
             self.assertIn("No space left on device", said)
-            self.assertIn("late", server.get("/v1/agent/services"))
+            until(lambda: cluster[0].dig("late.service.consul").answer, "it resolves")
             ballast.unlink()
-            until(lambda: server.metric("pharos_disk_queued_writes") == 0, "it is stored")
-            server.kill()
-            server.start()
-            cluster.wait_ready()
-            self.assertIn("late", server.get("/v1/agent/services"))
+            until(lambda: client.metric("pharos_disk_queued_writes") == 0, "it is stored")
+            client.kill()
+            client.start()
+            until(client.is_ready, "the client answers again")
+            self.assertIn("late", client.get("/v1/agent/services"))
 
     def test_a_server_that_has_lost_its_identity_answers_from_the_others(self):
         with Cluster.of_servers(3) as cluster:
