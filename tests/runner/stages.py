@@ -5,6 +5,7 @@ import pathlib
 import subprocess
 import sys
 
+from tests.failures import cells
 from tests.runner.scheduler import Job
 
 ROOT = pathlib.Path(__file__).resolve().parents[2]
@@ -19,8 +20,8 @@ PROGRAMS = ["agent/pharos", "bench/catalog_agent/catalog_agent", "bench/follower
 RELEASE = ["agent/pharos", "bench/catalog_agent/catalog_agent", "bench/instructions/instructions", "bench/instructions/startup",
            "tests/sim/sim"]
 # Tests start in this order once their builds are done: those that wait longest for a build come first.
-STAGES = ["races", "system", "sanitized", "instructions", "unit", "everything", "chaos", "kubernetes", "e2e",
-          "conformance", "static", "lint", "analyze", "asan", "tsan", "fuzz"]
+STAGES = ["races", "system", "sanitized", "instructions", "unit", "everything", "chaos", "failures", "kubernetes",
+          "e2e", "conformance", "static", "lint", "analyze", "asan", "tsan", "fuzz"]
 DEFAULT_STAGES = ["unit", "conformance", "e2e"]
 
 
@@ -110,11 +111,15 @@ class Plan:
                 jobs.append(Job(stage, name, command, list(needs), slots, True, dict(env or {})))
         return jobs
 
-    def agent_files(self, stage, needs, env=None, **options):
+    def on_either_build(self, jobs):
         """For tests that can run either build of the agent. The release starts eight times as fast."""
-        if self.on_release:
-            needs, env = [*needs, self.release], {"PHAROS": str(ROOT / "build-release/agent/pharos"), **(env or {})}
-        return self.files(stage, [self.programs, *needs], env=env, **options)
+        for job in jobs if self.on_release else []:
+            job.needs.append(self.release)
+            job.env.setdefault("PHAROS", str(ROOT / "build-release/agent/pharos"))
+        return jobs
+
+    def agent_files(self, stage, needs, **options):
+        return self.on_either_build(self.files(stage, [self.programs, *needs], **options))
 
     def static(self):
         scripts = [str(path) for folder in (".ci", "scripts") for path in sorted((ROOT / folder).iterdir())
@@ -164,6 +169,12 @@ class Plan:
             if job.name == "chaos/simulation_test":
                 job.needs, job.env = [self.release], {"PHAROS_BUILD": "build-release"}
         return jobs
+
+    def failures(self):
+        chosen = cells.ALL if self.names or os.environ.get("PHAROS_CELLS") == "all" else cells.IN_CI
+        command = [*own_network(), "timeout", os.environ.get("TEST_SECONDS", "1200"), *PYTHON, "tests.failures"]
+        return self.on_either_build([Job("failures", f"failures/{name}", [*command, name], [self.programs], 2, True)
+                                     for name in chosen])
 
     def all_features(self, stage, needs, env=None):
         return self.files(stage, needs, "everything", 4, int(os.environ.get("PHAROS_FAULT_DECKS", "2")) * 300 + 900, env)

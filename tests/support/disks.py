@@ -1,11 +1,15 @@
-"""Disks that fill up or lose power, and files that get damaged."""
+"""Disks that fill up, fail, hang or lose power, and files that get damaged."""
 import contextlib
 import fcntl
 import os
 import pathlib
+import shutil
 import struct
 import subprocess
 import tempfile
+import threading
+
+from tests.support.waiting import until
 
 EXT4_IOC_SHUTDOWN, NO_LOG_FLUSH = 0x8004587D, 2
 
@@ -17,7 +21,8 @@ class Disk:
         self._folder = tempfile.TemporaryDirectory(prefix="pharos-disk-")
         self._image, self.path = f"{self._folder.name}/image", pathlib.Path(self._folder.name) / "mount"
         self.path.mkdir()
-        subprocess.run(["mkfs.ext4", "-q", "-F", "-b", "4096", self._image, f"{megabytes}M"], check=True, stdout=subprocess.DEVNULL)
+        subprocess.run(["mkfs.ext4", "-q", "-F", "-b", "4096", "-m", "0", self._image, f"{megabytes}M"], check=True,
+                       stdout=subprocess.DEVNULL)
 
     def __enter__(self):
         subprocess.run(["mount", "-o", "loop", self._image, self.path], check=True)
@@ -39,17 +44,68 @@ class Disk:
         for agent in running:
             agent.process.wait()
             agent.process = None
+        self.mount_again()
+
+    def mount_again(self):
         subprocess.run(["umount", self.path], check=True)
         self.__enter__()
+
+    def remount(self, option):
+        """`ro`, `rw`, or `abort`: read-only despite open files, as after an error, until mount_again()."""
+        subprocess.run(["mount", "-o", f"remount,{option}", self.path], check=True)
+
+    @contextlib.contextmanager
+    def frozen(self):
+        """Every write waits. A process that waits cannot be killed, so end the block before stopping it."""
+        assert self.path.is_mount(), "this would freeze the machine's own disk"
+        try:
+            subprocess.run(["fsfreeze", "--freeze", self.path], check=True)
+            yield
+        finally:
+            subprocess.run(["fsfreeze", "--unfreeze", self.path], check=True)
+
+    @contextlib.contextmanager
+    def kept_full(self):
+        """Another program takes all space, and all that is freed later."""
+        ended = threading.Event()
+
+        def refill():
+            while not ended.wait(0.1):
+                fill(self.path)
+        ballast, thread = fill(self.path), threading.Thread(target=refill)
+        thread.start()
+        try:
+            yield
+        finally:
+            ended.set()
+            thread.join()
+            ballast.unlink()
 
 
 def fill(folder):
     """Leaves no space on the folder's disk; returns the file that takes it."""
     ballast = folder / "ballast"
-    with open(ballast, "ab", buffering=0) as file, contextlib.suppress(OSError):
-        while file.write(bytes(65536)):
-            pass
+    with open(ballast, "ab", buffering=0) as file:
+        with contextlib.suppress(OSError):  # Most of it, without writing.
+            os.posix_fallocate(file.fileno(), file.tell(), shutil.disk_usage(folder).free - (1 << 20))
+        with contextlib.suppress(OSError):
+            while file.write(bytes(65536)):
+                pass
     return ballast
+
+
+@contextlib.contextmanager
+def tampered(process, calls, effect, files=()):
+    """strace applies `effect`, such as `error=EIO`, to these system calls of a running process; with `files`, only on those."""
+    with tempfile.NamedTemporaryFile("r") as log, subprocess.Popen(
+            ["strace", "-f", "-o", "/dev/null", "-p", str(process.pid), f"--trace={calls}", f"--inject={calls}:{effect}",
+             *(f"--trace-path={file}" for file in files)], stderr=log) as tracer:
+        try:
+            said = pathlib.Path(log.name).read_text
+            until(lambda: " attached" in said(), lambda: f"strace attaches: {said()}", 60)
+            yield
+        finally:
+            tracer.terminate()
 
 
 def damages(text):

@@ -1,0 +1,156 @@
+"""The agents of one cell: one or three servers, a client agent, an on-demand agent, and for one role a second datacenter."""
+import collections
+import socket
+
+import grpc
+from proto import discovery_pb2, discovery_pb2_grpc
+
+from tests.support import PORTS, Agent, Cluster, disks, dnssec, secured, until, upstream, wire
+from tests.support.secured import MANAGER
+
+SECONDS = 25  # Only ends a hang. A server may pause for 30 s before it tries its disk again.
+RECOVERY_TOKEN = "5ec5ec5e-0000-4000-8000-0000000000bb"
+GRPC_PORT, CHECKED_PORT = 8502, 8080
+OLD, NEW = "192.0.2.1", "192.0.2.2"
+RELOADED_TTL = 7
+STALE = 3  # An extended DNS error.
+
+Answer = collections.namedtuple("Answer", "rcode addresses ttls stale")
+
+
+class Member(Agent):
+    disk = None
+    starts = 0
+    last_port = 80  # Of its service `changed`.
+
+    def start(self, **config):
+        self.starts += 1
+        return super().start(**config)
+
+    def expect_running(self):
+        if self.process is not None and not self.running:
+            raise RuntimeError(f"{self.name} ended by itself with {self.process.returncode}")
+
+    def put(self, path, body=None):
+        return self.ask("PUT", path, body, MANAGER, SECONDS)
+
+    def must_eventually(self, method, path, body=None):
+        def succeeds():
+            self.expect_running()
+            reply = self.ask(method, path, body, MANAGER, SECONDS)
+            assert reply.status == 200, f"{reply.status} {reply.text}"
+            return reply
+        return until(succeeds, f"{method} {path} at {self.name}", SECONDS, pause=0.2)
+
+    def resolve(self, name, seconds=wire.SECONDS):
+        with wire.udp(self.dns_port, self.address) as asker:
+            asker.settimeout(seconds)
+            asker.send(wire.query(name, edns=wire.opt()))
+            message = asker.recv(65535)
+        found = [record for record in wire.records(message) if record[:2] == ("answer", wire.TYPES["A"])]
+        error = wire.options(message).get(wire.EXTENDED_ERROR, b"")
+        return Answer(wire.rcode(message), [socket.inet_ntoa(record[4]) for record in found], {record[3] for record in found},
+                      int.from_bytes(error[:2], "big") == STALE)
+
+    def service(self, kind):
+        return f"{kind}-{self.name}"
+
+    def name_of(self, kind):
+        return f"{self.service(kind)}.service.{self.settings['datacenter']}.consul"
+
+    def definition(self, kind, address=OLD, **more):
+        return {"name": self.service(kind), "address": address, "port": 80, **more}
+
+    def external(self, kind, address=OLD):
+        """The body that registers a service on a node without an agent."""
+        return {"Node": "outside", "Address": OLD, "Service": {"Service": self.service(kind), "Address": address}}
+
+
+class Deployment:
+    """Nothing runs before start(). `stack` ends everything."""
+
+    def __init__(self, stack, cell):
+        self.role, self.has_everything = cell.role, cell.configuration == "everything"
+        self.recursor = stack.enter_context(upstream.Upstream())
+        self.cluster = Cluster()
+        self._authority = secured.Authority(self.cluster.folder) if self.has_everything else None
+        count = 3 if self.role in ("leader", "follower", "all_servers") else 1
+        self._join = [f"127.0.0.{2 + i}" for i in range(count)]
+        self.servers = [self._add(f"server-{i + 1}", address, server=True, bootstrap_expect=count)
+                        for i, address in enumerate(self._join)]
+        others = {"client_agent": self._add("client", "127.0.0.10"),
+                  "on_demand_agent": self._add("on-demand", "127.0.0.11", catalog_replica="on-demand")}
+        if self.role == "second_datacenter":
+            others[self.role] = self._add("remote", "127.0.0.20", datacenter="dc2", server=True, bootstrap_expect=1, retry_join=[],
+                                          retry_join_wan=self._join)
+        self.agents = self.cluster.agents
+        self.victims = self.servers if self.role == "all_servers" else [others.get(self.role, self.servers[0])]
+        for victim in self.victims:
+            victim.disk = stack.enter_context(disks.Disk(cell.fault.disk_megabytes))
+            victim.configure(data_dir=str(victim.disk.path / "data"))
+        stack.enter_context(self.cluster)
+        self.checked_port = stack.enter_context(socket.create_server(("127.0.0.1", CHECKED_PORT), backlog=4096))
+
+    def _add(self, name, address, **config):
+        # No stall makes a node fail, so a healthy instance that is denied is always a fault.
+        gossip = {"profile": "local", "probe_interval": "3s", "suspicion_mult": 100}
+        config = {"datacenter": "dc1", "retry_join": self._join, "performance": {"raft_multiplier": 5}, "gossip_lan": gossip,
+                  "gossip_wan": gossip, "ports": PORTS | {"grpc": GRPC_PORT, "grpc_tls": -1}, "recursors": [self.recursor.address],
+                  "dns_config": dict(upstream.PATIENT), **config}
+        if self.has_everything:
+            self._turn_everything_on(name, config)
+        return self.cluster.add(name, address, kind=Member, **config)
+
+    def _turn_everything_on(self, name, config):
+        is_server, datacenter = config.get("server"), config["datacenter"]
+        tokens = dict.fromkeys(["agent", "dns", "config_file_service_registration"], MANAGER)
+        if is_server:
+            tokens["initial_management" if datacenter == "dc1" else "replication"] = MANAGER
+            config.update(auto_encrypt={"allow_tls": True}, raft_snapshot_threshold=50, raft_trailing_logs=20)
+            config["dns_config"]["zone_transfer"] = {"allow": ["127.0.0.1"]}
+        if name == "client":
+            config["auto_encrypt"] = {"tls": True}
+            tls = {"ca_file": str(self._authority.pem), **secured.VERIFY, "verify_incoming": False}
+        else:
+            tls = self._authority.issue(f"{'server' if is_server else 'client'}.{datacenter}.consul") | secured.VERIFY
+        config.update(primary_datacenter="dc1", encrypt="cGhhcm9zLWZhaWx1cmUtbWF0cml4LWdvc3NpcC1rZXk=", tls={"defaults": tls},
+                      acl=secured.deny(agent_recovery=RECOVERY_TOKEN, **tokens) | {"enable_token_persistence": True},
+                      query_log={"file": f"{self.cluster.folder}/{name}.queries"})
+        config["dns_config"].update(dnssec.SIGNS)
+
+    def start(self):
+        for agent in self.agents:
+            agent.start()
+        until(lambda: len(Cluster.voters(self.servers[0], MANAGER)) == len(self.servers), "all servers vote", SECONDS, pause=0.1)
+        for agent in self.agents:
+            self._populate(agent)
+        for victim in self.victims:
+            for kind, more in {"ttl": {"check": {"ttl": "1h", "status": "passing"}}, "maintained": {}, "changed": {}, "tcp": {
+                    "check": {"tcp": f"127.0.0.1:{CHECKED_PORT}", "interval": "1s", "timeout": "2m"}}}.items():
+                victim.must_eventually("PUT", "agent/service/register", victim.definition(kind, **more))
+
+    def _populate(self, agent):
+        for kind in "rare", "moved":
+            agent.must_eventually("PUT", "catalog/register", agent.external(kind))
+        agent.must_eventually("PUT", "agent/service/register", agent.definition("http"))
+        agent.configure(services=[agent.definition("file")], dns_config=agent.settings["dns_config"] | {
+            "service_ttl": {"*": f"{RELOADED_TTL}s"}})
+        agent.must_eventually("PUT", "agent/reload")
+        request = discovery_pb2.RegisterRequest(instance=discovery_pb2.InstanceSpec(service=agent.service("grpc"), address=OLD))
+        with grpc.insecure_channel(f"{agent.address}:{GRPC_PORT}", [("grpc.enable_http_proxy", 0)]) as channel:
+            register = discovery_pb2_grpc.RegistrationStub(channel).Register
+            until(lambda: register.future(request, SECONDS, [("x-consul-token", MANAGER)]).code() == grpc.StatusCode.OK,
+                  f"{agent.name} registers by gRPC", SECONDS, pause=0.2)
+
+    def assign_role(self):
+        """A stall may move leadership again, so no check depends on it."""
+        if self.role in ("leader", "follower"):
+            leader = self.servers[self.role == "follower"]
+            node_id = leader.get("agent/self", MANAGER)["Config"]["NodeID"]
+
+            def leads():
+                if leader.leader() == leader.raft_address:
+                    return True
+                leader.ask("POST", f"operator/raft/transfer-leader?id={node_id}", token=MANAGER)
+                return False
+            until(leads, f"{leader.name} leads", SECONDS, pause=0.3)

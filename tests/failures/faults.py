@@ -1,0 +1,167 @@
+"""The rows of the matrix. To add one, add a class to FAULTS, and its exceptions to docs/reference/failures.md."""
+import contextlib
+import os
+import subprocess
+
+from tests.support import disks, secured
+
+SERVERS = ["only_server", "leader", "follower", "all_servers", "second_datacenter"]
+ROLES = [*SERVERS, "client_agent", "on_demand_agent"]
+
+
+class NoFault(contextlib.ExitStack):
+    """The base of all faults, and the control. Each victim has an instance; closing it must leave the victim able to stop."""
+
+    name = "no_fault"
+    roles = ROLES  # Those that it can hit.
+    disk_megabytes = 400
+    stops_voting = False
+
+    def __init__(self, victim):
+        """Before the victim's first start."""
+        super().__init__()
+        self.victim = victim
+
+    def symptom(self, restarted):
+        """What `status` and `doctor` must name. None if the agent need not notice the fault."""
+        return None
+
+    def begin(self):
+        pass
+
+    def stop_victim(self):
+        self.victim.stop()
+
+    def start_victim(self):
+        self.victim.start()
+
+    def end(self):
+        self.close()
+
+
+class DiskFault(NoFault):
+    stops_voting = True
+
+    def symptom(self, restarted):
+        return self.victim.settings["data_dir"]
+
+
+class FullDisk(DiskFault):
+    name = "full_disk"
+
+    def begin(self):
+        self.enter_context(self.victim.disk.kept_full())
+
+
+class ReadOnlyDisk(DiskFault):
+    name = "read_only_disk"
+    is_aborted = True
+
+    def begin(self):
+        self.victim.disk.remount("abort")
+
+    def start_victim(self):
+        self.victim.disk.mount_again()
+        self.victim.disk.remount("ro")
+        self.is_aborted = False
+        self.victim.start()
+
+    def end(self):
+        if self.is_aborted:  # ext4 cannot undo that while it is mounted.
+            self.victim.stop()
+            self.start_victim()
+        self.victim.disk.remount("rw")
+
+
+class HangingDisk(DiskFault):
+    name = "hanging_disk"
+
+    def begin(self):
+        self.enter_context(self.victim.disk.frozen())
+
+    def stop_victim(self):
+        self.close()
+        self.victim.stop()
+
+    def start_victim(self):
+        self.begin()
+        self.victim.start()
+
+
+class WriteErrors(DiskFault):
+    name = "write_errors"
+    calls, effect = "pwrite64,pwritev,fallocate,ftruncate,fsync,fdatasync", "error=EIO"
+
+    def files(self):
+        return []
+
+    def begin(self):
+        self.enter_context(disks.tampered(self.victim.process, self.calls, self.effect, self.files()))
+
+    def start_victim(self):
+        victim, prefix = self.victim, self.victim.prefix
+        # It waits for the tracer.
+        victim.prefix, victim.stdin = ["sh", "-c", 'read -r line; exec "$@"', "sh", *prefix], subprocess.PIPE
+        victim.start()
+        victim.prefix = prefix
+        self.begin()
+        victim.process.stdin.close()
+
+
+class SlowDisk(WriteErrors):
+    name = "slow_disk"
+    calls, effect = "fsync,fdatasync", "delay_enter=500ms"
+    stops_voting = False
+
+
+class ReadErrors(WriteErrors):
+    name = "read_errors"
+    calls = "read,readv,pread64,preadv"
+    stops_voting = False
+
+    def files(self):
+        return [path for path in self.victim.disk.path.rglob("*") if path.is_file()]
+
+    def symptom(self, restarted):
+        return super().symptom(restarted) if restarted else None
+
+
+class DiskFullOfOwnData(NoFault):
+    """A program leaks keys until they are refused, and a backup is tried. The operator deletes the keys."""
+
+    name = "disk_full_of_own_data"
+    roles = SERVERS
+    disk_megabytes = 120
+
+    def symptom(self, restarted):
+        return "limits.state_max_bytes"
+
+    def begin(self):
+        for number in range(2000):
+            # Another error may be an election. The check of new data sees whether it lasts.
+            if self.victim.put(f"kv/leak/{number}", os.urandom(400_000)).status == 429:
+                break
+            self.victim.expect_running()
+        self.victim.ask("GET", "snapshot?stale", token=secured.MANAGER, seconds=300)  # It may be refused.
+
+    def end(self):
+        self.victim.must_eventually("DELETE", "kv/leak/?recurse")
+
+
+class LowMemory(DiskFullOfOwnData):
+    name = "low_memory"
+    roles = [role for role in SERVERS if role != "all_servers"]
+    disk_megabytes = 2000
+
+    def __init__(self, victim):
+        super().__init__(victim)
+        victim.prefix = ["prlimit", f"--data={400 << 20}"]
+
+
+class LowMemoryAndDiskSpace(LowMemory):
+    name = "low_memory_and_disk_space"
+    disk_megabytes = 400
+
+
+FAULTS = [NoFault, FullDisk, DiskFullOfOwnData, ReadOnlyDisk, WriteErrors, ReadErrors, SlowDisk, HangingDisk, LowMemory,
+          LowMemoryAndDiskSpace]

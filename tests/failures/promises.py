@@ -1,0 +1,304 @@
+"""What every cell checks. A check either holds at all times, or must come to hold; none depends on how long anything takes."""
+import collections
+import concurrent.futures
+import contextlib
+import itertools
+import re
+import socket
+import threading
+import time
+
+from tests.failures.deployment import NEW, OLD, RECOVERY_TOKEN, RELOADED_TTL, SECONDS
+from tests.support import dnssec, until, wire
+from tests.support.secured import MANAGER
+
+HARMFUL_ADVICE = re.compile(r"raft recover|remove-peer|force-leave|\b(mv|rm) [^.]*/raft\b")
+LOCAL_FAILURES = "ttl", "tcp", "maintained"
+POPULAR_EXTERNAL = "popular.example"
+# More than a leader sends to a follower that has not stored them.
+MANY_WRITES = 300
+
+
+class Promises:
+    """Knows what is registered and what was acknowledged. `lost` is what the manual lets the cell lose during the fault."""
+
+    def __init__(self, deployment, faults, lost):
+        self.deployment, self.faults, self.lost = deployment, faults, lost
+        self.agents, self.victims = deployment.agents, deployment.victims
+        self.popular = [agent.name_of(kind) for agent in self.agents for kind in ("file", "http", "grpc")]
+        self.anchors = None
+        self.keys = collections.defaultdict(set)  # The acknowledged ones, by the agent that acknowledged them.
+        self.moved = []  # The agents that acknowledged the new address of their service `moved`.
+        self.winners = collections.defaultdict(set)  # By datacenter: the agents that acknowledged creating one and the same key.
+        self.violation = None
+        self._serial = itertools.count()
+        self._began = time.monotonic()
+        self._add_external(POPULAR_EXTERNAL)
+
+    def eventually(self, check, agents=None, what=""):
+        """Repeats the check for each agent until it raises nothing."""
+        def holds():
+            if self.violation:
+                raise RuntimeError(self.violation)
+            for each in self.agents:
+                each.expect_running()
+            check(agent)
+            return True
+        print(f"{time.monotonic() - self._began:5.1f} s: {check.__name__}", flush=True)
+        for agent in self.agents if agents is None else agents:
+            until(holds, f"{check.__name__} at {agent.name}{what}", SECONDS, pause=0.3)
+
+    def kept_unless_lost(self, promise, kept, lost, agents=None):
+        if promise in self.lost:
+            self.eventually(lost, self.victims, f", as the manual says that it loses {promise}")
+        else:
+            self.eventually(kept, agents)
+
+    # The phases.
+
+    def before(self):
+        if self.deployment.has_everything:
+            dnssec.wait_for_keys(self.agents[0], MANAGER)
+            self.anchors = dnssec.anchors_of(self.agents[0], MANAGER)
+        self.eventually(self.resolves_popular_names)
+        self.eventually(self.signs)
+        self.eventually(self.accepts_new_data)
+        self.eventually(self.resolves_own_services, self.victims)
+        self.eventually(self.is_healthy, self.victims)
+
+    def during(self):
+        silent = self.victims if "all_answers" in self.lost else []
+        awake = [agent for agent in self.agents if agent not in silent]
+        without_catalog = self.victims if self.lost & {"all_answers", "catalog_names"} else []
+        serving = [agent for agent in self.agents if agent not in without_catalog]
+        victims = [agent for agent in self.victims if agent in serving]
+        self.eventually(self.resolves_external_names, awake)
+        self.eventually(self.resolves_popular_names, serving)
+        if victims:
+            self.kept_unless_lost("stored_registrations", self.stores_registrations, self.says_not_stored, victims)
+        if "writes" not in self.lost:
+            self.kept_unless_lost("new_data", self.accepts_new_data, self.is_at_its_limit, serving)
+            if self.deployment.role == "follower" and "new_data" not in self.lost:
+                self.eventually(self.accepts_many_writes, self.deployment.servers[1:2])
+            self.eventually(self.accepts_a_change, serving)
+        elif victims:
+            self.eventually(self.refuses_writes, victims, ", as the manual says that it loses writes")
+        self.claim_one_key(serving)
+        self.eventually(self.has_changes_or_says_stale, serving)
+        if victims or "fresh_answers" not in self.lost:
+            self.kept_unless_lost("fresh_answers", self.is_fresh, self.says_stale, serving)
+        if victims:
+            self.eventually(self.resolves_rare_names, serving)
+        self.eventually(self.signs, serving)
+        self.eventually(self.keeps_its_role, serving)
+        self.eventually(self.names_the_fault, [agent for agent in self.victims if agent in awake])
+        if len(self.deployment.servers) > len(self.victims) and self.faults[0].stops_voting:
+            self.eventually(self.is_not_safe_to_stop, self.deployment.servers[1:])
+        self.fail_locally(victims)
+        self.eventually(self.applies_local_failures, victims)
+        if "writes" not in self.lost and victims:
+            self.eventually(self.applies_local_failures, serving)
+        if without_catalog:
+            self.eventually(self.does_not_answer if silent else self.answers_servfail, without_catalog, ", as the manual says")
+
+    def after(self):
+        self.eventually(self.accepts_new_data)
+        self.eventually(self.accepts_a_change)
+        self.eventually(self.recovers_locally, self.victims)
+        self.everything_holds()
+
+    def everything_holds(self):
+        for check in (self.has_all_that_was_acknowledged, self.resolves_popular_names, self.resolves_rare_names, self.is_fresh,
+                      self.resolves_external_names, self.keeps_its_role, self.signs):
+            self.eventually(check)
+        self.eventually(self.resolves_own_services, self.victims)
+        self.eventually(self.has_its_last_registration, self.victims)
+        self.eventually(self.is_healthy, self.victims)
+        self.eventually(self.is_safe_to_stop, self.deployment.servers[1:2])
+
+    # Names.
+
+    @contextlib.contextmanager
+    def never_denied(self):
+        """Asks every agent for the popular names throughout. Only one that was restarted may say that it does not know."""
+        def ask():
+            while not ended.wait(0.5):
+                for agent in self.agents:
+                    with contextlib.suppress(OSError):  # A stall. The other checks wait for answers.
+                        for name in self.popular:
+                            answer = agent.resolve(name, seconds=1)
+                            is_unsure = agent.starts > 1 and (answer.stale or answer.rcode == wire.SERVFAIL)
+                            if (answer.addresses, answer.ttls) != ([OLD], {RELOADED_TTL}) and not is_unsure:
+                                self.violation = self.violation or f"{agent.name} answered {answer} for {name}"
+        ended, thread = threading.Event(), threading.Thread(target=ask)
+        thread.start()
+        try:
+            yield
+        finally:
+            ended.set()
+            thread.join()
+        assert not self.violation, self.violation
+
+    @staticmethod
+    def _expect(agent, names, addresses=(OLD,)):
+        for name in names:
+            answer = agent.resolve(name)
+            assert answer.addresses == list(addresses) and answer.rcode != wire.SERVFAIL, f"{name}: {answer}"
+
+    def resolves_popular_names(self, agent):
+        self._expect(agent, self.popular)
+        assert agent.resolve(agent.name_of("file")).ttls == {RELOADED_TTL}, "the reloaded configuration is lost"
+
+    def resolves_rare_names(self, agent):
+        self._expect(agent, [each.name_of("rare") for each in self.agents])
+
+    def resolves_own_services(self, agent):
+        self._expect(agent, map(agent.name_of, LOCAL_FAILURES))
+
+    def _add_external(self, name):
+        self.deployment.recursor.add(name, "A", wire.record(name, "A", 3600, socket.inet_aton(OLD)))
+        return name
+
+    def resolves_external_names(self, agent):
+        self._expect(agent, [POPULAR_EXTERNAL, self._add_external(f"rare-{next(self._serial)}.example")])
+
+    def signs(self, agent):
+        if self.anchors:
+            assert dnssec.validates(agent.dns_port, agent.name_of("file"), self.anchors, agent.address)
+
+    def answers_servfail(self, agent):
+        answer = agent.resolve(agent.name_of("rare"))
+        assert answer.rcode == wire.SERVFAIL, answer
+
+    def does_not_answer(self, agent):
+        with contextlib.suppress(OSError):
+            raise AssertionError(agent.resolve(POPULAR_EXTERNAL, seconds=2))
+
+    # Writes.
+
+    def _write(self, agent, size):
+        key = f"written/{next(self._serial)}"
+        reply = agent.put(f"kv/{key}", bytes(size))
+        if reply.status == 200:
+            self.keys[agent].add(key)
+        return reply.status, reply.text
+
+    def accepts_new_data(self, agent):
+        status, said = self._write(agent, 400_000 if agent in self.victims else 10)
+        assert status == 200, said
+
+    def accepts_many_writes(self, agent):
+        while len(self.keys[agent]) < MANY_WRITES:
+            self.accepts_new_data(agent)
+
+    def is_at_its_limit(self, agent):
+        status, said = self._write(agent, 400_000)
+        assert status == 429, said
+
+    def refuses_writes(self, agent):
+        status, said = self._write(agent, 100_000)
+        assert status >= 500 and re.search("disk|No cluster leader", said), f"{status} {said}"
+
+    def accepts_a_change(self, agent):
+        reply = agent.put("catalog/register", agent.external("moved", NEW))
+        assert reply.status == 200, reply.text
+        self.moved.append(agent)
+
+    def claim_one_key(self, agents):
+        def claim(agent):
+            with contextlib.suppress(OSError):
+                if tuple(agent.put("kv/claimed?cas=0", agent.name))[1].strip() == "true":
+                    self.winners[agent.settings["datacenter"]].add(agent.name)
+        with concurrent.futures.ThreadPoolExecutor(len(agents)) as pool:
+            list(pool.map(claim, agents))
+
+    def has_changes_or_says_stale(self, agent):
+        for each in self.moved:
+            answer = agent.resolve(each.name_of("moved"))
+            assert answer.addresses == [NEW] or answer.stale, f"{each.name_of('moved')}: {answer}"
+
+    def is_fresh(self, agent):
+        self._expect(agent, [each.name_of("moved") for each in self.moved], [NEW])
+        assert not agent.resolve(agent.name_of("file")).stale
+
+    def says_stale(self, agent):
+        assert agent.resolve(agent.name_of("file")).stale
+
+    def has_all_that_was_acknowledged(self, agent):
+        datacenter = agent.settings["datacenter"]
+        keys = {key for each in self.agents if each.settings["datacenter"] == datacenter for key in self.keys[each]}
+        for mode in "consistent", "stale":
+            missing = keys.difference(agent.get(f"kv/written/?keys&{mode}", MANAGER))
+            assert not missing, f"a {mode} read lacks {missing}"
+        if winners := self.winners[datacenter]:
+            assert winners == {agent.ask("GET", "kv/claimed?raw", token=MANAGER).text}, f"{winners} have created the same key"
+
+    # The node's own services.
+
+    def _register(self, agent):
+        """Each call changes the port. It must take effect whether or not it is stored."""
+        agent.last_port = 1000 + next(self._serial)
+        status, said = agent.put("agent/service/register", agent.definition("changed", port=agent.last_port))
+        self.has_its_last_registration(agent)
+        return status, said
+
+    def has_its_last_registration(self, agent):
+        port = agent.get(f"agent/service/{agent.service('changed')}", MANAGER)["Port"]
+        assert port == agent.last_port, f"the port is {port}; expected {agent.last_port}"
+
+    def stores_registrations(self, agent):
+        status, said = self._register(agent)
+        assert status == 200, said
+
+    def says_not_stored(self, agent):
+        status, said = self._register(agent)
+        assert status >= 500 and "stored" in said, f"{status} {said}"
+
+    def fail_locally(self, agents):
+        """The responses may say that the changes were not stored."""
+        if agents:
+            self.deployment.checked_port.shutdown(socket.SHUT_RD)
+        for agent in agents:
+            agent.put(f"agent/check/fail/service:{agent.service('ttl')}")
+            agent.put(f"agent/service/maintenance/{agent.service('maintained')}?enable=true")
+
+    def applies_local_failures(self, agent):
+        owners = self.victims if "writes" not in self.lost else [agent]
+        self._expect(agent, [owner.name_of(kind) for owner in owners for kind in LOCAL_FAILURES], [])
+
+    def recovers_locally(self, agent):
+        self.deployment.checked_port.listen(4096)
+        agent.must_eventually("PUT", f"agent/check/pass/service:{agent.service('ttl')}")
+        agent.must_eventually("PUT", f"agent/service/maintenance/{agent.service('maintained')}?enable=false")
+
+    # What an operator is told.
+
+    def keeps_its_role(self, agent):
+        assert agent.get("agent/self", MANAGER)["Config"]["Server"] == agent.settings.get("server", False)
+
+    def is_healthy(self, agent):
+        status, said = agent.cli("status", "-token", MANAGER, one_line=True)
+        assert status == 0, said
+
+    def names_the_fault(self, agent):
+        symptom = self.faults[self.victims.index(agent)].symptom(agent.starts > 1)
+        token = RECOVERY_TOKEN if "catalog_names" in self.lost else MANAGER
+        if not self.lost:  # An idle disk shows no fault.
+            self._register(agent)
+        for command in "status", "doctor":
+            status, said = agent.cli(command, "-token", token, one_line=True)
+            assert not HARMFUL_ADVICE.search(said), f"{command} gives harmful advice: {said}"
+            # A long path may be wrapped anywhere.
+            assert not symptom or (status != 0 and symptom in said.replace(" ", "")), f"{command} exits with {status}: {said}"
+
+    @staticmethod
+    def _safe_to_stop(agent):
+        return agent.cli("operator", "autopilot", "safe-to-stop", "-timeout=2s", "-token", MANAGER, one_line=True)
+
+    def is_not_safe_to_stop(self, agent):
+        status, said = self._safe_to_stop(agent)
+        assert status == 1, said
+
+    def is_safe_to_stop(self, agent):
+        status, said = self._safe_to_stop(agent)
+        assert status == 0, said
