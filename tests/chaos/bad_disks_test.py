@@ -1,4 +1,4 @@
-"""Servers on disks and kernels that lack common features, fill up, or damage what was written."""
+"""Servers on disks and kernels that lack common features, or damage what was written. tests/failures has failing disks."""
 import pathlib
 import subprocess
 import tempfile
@@ -8,7 +8,7 @@ from tests.support import namespace
 
 namespace.enter()
 from tests import support
-from tests.support import Cluster, disks, until
+from tests.support import Cluster, until
 
 
 class BadDisks(unittest.TestCase):
@@ -38,27 +38,6 @@ class BadDisks(unittest.TestCase):
         for port in range(10):
             self.assertEqual(server.catalog_register("web", port), 200)
         until(lambda: list(server.folder.rglob("snapshot-*")), "a snapshot is written")
-
-    def test_a_server_with_a_full_disk_says_so_and_stops(self):
-        folder = self.mounted("-t", "tmpfs", "-o", "size=96m")
-        server = self.alone(data_dir=str(folder), raft_snapshot_threshold=20)
-        for port in range(5):
-            self.assertEqual(server.catalog_register("web", port), 200)
-
-        def is_full():
-            disks.fill(folder)  # Again after the server has given up its reserve.
-            return server.catalog_register("web", 6) != 200
-        until(is_full, "changes are refused")
-        until(lambda: "Cannot write the Raft log to disk" in server.log(), "the log has the cause")
-        disks.fill(folder)
-        self.assertEqual(server.ask("PUT", "/v1/agent/service/register", {"Name": "db"}).status, 500)
-        self.assertRegex(support.unwrapped(server.cli("status")[1]), "could not be stored")
-        self.assertIn(server.stop(seconds=support.STOP_SECONDS), (0, 1))
-        disks.fill(folder)
-        server.start()
-        until(lambda: "This server is running as a client until" in
-                          support.unwrapped(server.cli("status")[1]).partition("NOT healthy:")[2], "status names the disk")
-        self.assertNotIn("did not stop in time", server.log())
 
     def test_a_damaged_snapshot_is_replaced_and_not_sent(self):
         cluster = self.enterContext(Cluster.of_servers(3, config={

@@ -27,7 +27,7 @@ EACH_FAULT_ONCE = [
     "low_memory-second_datacenter-running-defaults",
     "low_memory_and_disk_space-only_server-running-defaults",
 ]
-# Add each cell that finds a fault which no cell of CI finds.
+# Add each cell that finds a bug which the cells of CI miss.
 HAVE_FAILED = [
 ]
 IN_CI = EACH_FAULT_ONCE + HAVE_FAILED

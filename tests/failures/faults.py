@@ -16,6 +16,7 @@ class NoFault(contextlib.ExitStack):
     roles = ROLES  # Those that it can hit.
     disk_megabytes = 400
     stops_voting = False
+    is_a_warning = False  # Whether `status` may name the symptom and still succeed.
 
     def __init__(self, victim):
         """Before the victim's first start."""
@@ -111,6 +112,7 @@ class WriteErrors(DiskFault):
 class SlowDisk(WriteErrors):
     name = "slow_disk"
     calls, effect = "fsync,fdatasync", "delay_enter=500ms"
+    is_a_warning = True
     stops_voting = False
 
 
@@ -132,6 +134,7 @@ class DiskFullOfOwnData(NoFault):
     name = "disk_full_of_own_data"
     roles = SERVERS
     disk_megabytes = 120
+    is_a_warning = True
 
     def symptom(self, restarted):
         return "limits.state_max_bytes"
@@ -155,7 +158,7 @@ class LowMemory(DiskFullOfOwnData):
 
     def __init__(self, victim):
         super().__init__(victim)
-        victim.prefix = ["prlimit", f"--data={400 << 20}"]
+        victim.prefix = ["prlimit", f"--data={(500 + 50 * os.cpu_count()) << 20}"]  # The stacks of its threads count too.
 
 
 class LowMemoryAndDiskSpace(LowMemory):

@@ -281,15 +281,17 @@ class Promises:
         assert status == 0, said
 
     def names_the_fault(self, agent):
-        symptom = self.faults[self.victims.index(agent)].symptom(agent.starts > 1)
+        fault = self.faults[self.victims.index(agent)]
+        symptom = fault.symptom(agent.starts > 1)
         token = RECOVERY_TOKEN if "catalog_names" in self.lost else MANAGER
         if not self.lost:  # An idle disk shows no fault.
             self._register(agent)
         for command in "status", "doctor":
             status, said = agent.cli(command, "-token", token, one_line=True)
             assert not HARMFUL_ADVICE.search(said), f"{command} gives harmful advice: {said}"
-            # A long path may be wrapped anywhere.
-            assert not symptom or (status != 0 and symptom in said.replace(" ", "")), f"{command} exits with {status}: {said}"
+            if symptom:
+                assert symptom in said.replace(" ", ""), f"{command} does not name {symptom}: {said}"  # A path may be wrapped.
+                assert status != 0 or (command == "status" and fault.is_a_warning), f"{command} succeeds: {said}"
 
     @staticmethod
     def _safe_to_stop(agent):

@@ -89,7 +89,7 @@ def fill(folder):
         with contextlib.suppress(OSError):  # Most of it, without writing.
             os.posix_fallocate(file.fileno(), file.tell(), shutil.disk_usage(folder).free - (1 << 20))
         with contextlib.suppress(OSError):
-            while file.write(bytes(65536)):
+            while file.write(bytes(4096)):
                 pass
     return ballast
 
