@@ -23,6 +23,10 @@ class Member(Agent):
     starts = 0
     last_port = 80  # Of its service `changed`.
 
+    @property
+    def datacenter(self):
+        return self.settings["datacenter"]
+
     def start(self, **config):
         self.starts += 1
         return super().start(**config)
@@ -56,7 +60,7 @@ class Member(Agent):
         return f"{kind}-{self.name}"
 
     def name_of(self, kind):
-        return f"{self.service(kind)}.service.{self.settings['datacenter']}.consul"
+        return f"{self.service(kind)}.service.{self.datacenter}.consul"
 
     def definition(self, kind, address=OLD, **more):
         return {"name": self.service(kind), "address": address, "port": 80, **more}

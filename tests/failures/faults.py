@@ -16,6 +16,7 @@ class NoFault(contextlib.ExitStack):
     roles = ROLES  # Those that it can hit.
     disk_megabytes = 400
     stops_voting = False
+    ends_with_a_restart = False
     is_a_warning = False  # Whether `status` may name the symptom and still succeed.
 
     def __init__(self, victim):
@@ -56,7 +57,7 @@ class FullDisk(DiskFault):
 
 class ReadOnlyDisk(DiskFault):
     name = "read_only_disk"
-    is_aborted = True
+    ends_with_a_restart = True  # ext4 cannot undo an abort while it is mounted.
 
     def begin(self):
         self.victim.disk.remount("abort")
@@ -64,14 +65,16 @@ class ReadOnlyDisk(DiskFault):
     def start_victim(self):
         self.victim.disk.mount_again()
         self.victim.disk.remount("ro")
-        self.is_aborted = False
+        self.ends_with_a_restart = False
         self.victim.start()
 
     def end(self):
-        if self.is_aborted:  # ext4 cannot undo that while it is mounted.
+        if self.ends_with_a_restart:
             self.victim.stop()
-            self.start_victim()
-        self.victim.disk.remount("rw")
+            self.victim.disk.mount_again()
+            self.victim.start()
+        else:
+            self.victim.disk.remount("rw")
 
 
 class HangingDisk(DiskFault):

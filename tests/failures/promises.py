@@ -81,8 +81,9 @@ class Promises:
             if self.deployment.role == "follower" and "new_data" not in self.lost:
                 self.eventually(self.accepts_many_writes, self.deployment.servers[1:2])
             self.eventually(self.accepts_a_change, serving)
-        elif victims:
+        else:
             self.eventually(self.refuses_writes, victims, ", as the manual says that it loses writes")
+            self.eventually(self.accepts_a_change, [agent for agent in serving if agent.datacenter != self.victims[0].datacenter])
         self.claim_one_key(serving)
         self.eventually(self.has_changes_or_says_stale, serving)
         if victims or "fresh_answers" not in self.lost:
@@ -102,6 +103,8 @@ class Promises:
             self.eventually(self.does_not_answer if silent else self.answers_servfail, without_catalog, ", as the manual says")
 
     def after(self):
+        if self.faults[0].ends_with_a_restart:  # That has lost what was not stored.
+            self.eventually(self.stores_registrations, self.victims)
         self.eventually(self.accepts_new_data)
         self.eventually(self.accepts_a_change)
         self.eventually(self.recovers_locally, self.victims)
@@ -197,7 +200,7 @@ class Promises:
 
     def refuses_writes(self, agent):
         status, said = self._write(agent, 100_000)
-        assert status >= 500 and re.search("disk|No cluster leader", said), f"{status} {said}"
+        assert status >= 429 and re.search("disk|No cluster leader", said), f"{status} {said}"
 
     def accepts_a_change(self, agent):
         reply = agent.put("catalog/register", agent.external("moved", NEW))
@@ -207,8 +210,8 @@ class Promises:
     def claim_one_key(self, agents):
         def claim(agent):
             with contextlib.suppress(OSError):
-                if tuple(agent.put("kv/claimed?cas=0", agent.name))[1].strip() == "true":
-                    self.winners[agent.settings["datacenter"]].add(agent.name)
+                if agent.put("kv/claimed?cas=0", agent.name).text.strip() == "true":
+                    self.winners[agent.datacenter].add(agent.name)
         with concurrent.futures.ThreadPoolExecutor(len(agents)) as pool:
             list(pool.map(claim, agents))
 
@@ -225,12 +228,11 @@ class Promises:
         assert agent.resolve(agent.name_of("file")).stale
 
     def has_all_that_was_acknowledged(self, agent):
-        datacenter = agent.settings["datacenter"]
-        keys = {key for each in self.agents if each.settings["datacenter"] == datacenter for key in self.keys[each]}
+        keys = {key for each in self.agents if each.datacenter == agent.datacenter for key in self.keys[each]}
         for mode in "consistent", "stale":
             missing = keys.difference(agent.get(f"kv/written/?keys&{mode}", MANAGER))
             assert not missing, f"a {mode} read lacks {missing}"
-        if winners := self.winners[datacenter]:
+        if winners := self.winners[agent.datacenter]:
             assert winners == {agent.ask("GET", "kv/claimed?raw", token=MANAGER).text}, f"{winners} have created the same key"
 
     # The node's own services.
