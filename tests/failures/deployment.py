@@ -27,6 +27,10 @@ class Member(Agent):
     def datacenter(self):
         return self.settings["datacenter"]
 
+    @property
+    def is_server(self):
+        return self.settings.get("server", False)
+
     def start(self, **config):
         self.starts += 1
         return super().start(**config)

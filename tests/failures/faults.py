@@ -17,7 +17,7 @@ class NoFault(contextlib.ExitStack):
     disk_megabytes = 400
     stops_voting = False
     ends_with_a_restart = False
-    is_a_warning = False  # Whether `status` may name the symptom and still succeed.
+    is_a_warning = False  # Whether a server's `status` may name the symptom and still succeed.
 
     def __init__(self, victim):
         """Before the victim's first start."""

@@ -276,11 +276,11 @@ class Promises:
     # What an operator is told.
 
     def keeps_its_role(self, agent):
-        assert agent.get("agent/self", MANAGER)["Config"]["Server"] == agent.settings.get("server", False)
+        assert agent.get("agent/self", MANAGER)["Config"]["Server"] == agent.is_server
 
     def is_healthy(self, agent):
         status, said = agent.cli("status", "-token", MANAGER, one_line=True)
-        assert status == 0, said
+        assert status == 0 and agent.settings["data_dir"] not in said.replace(" ", ""), said
 
     def names_the_fault(self, agent):
         fault = self.faults[self.victims.index(agent)]
@@ -293,7 +293,8 @@ class Promises:
             assert not HARMFUL_ADVICE.search(said), f"{command} gives harmful advice: {said}"
             if symptom:
                 assert symptom in said.replace(" ", ""), f"{command} does not name {symptom}: {said}"  # A path may be wrapped.
-                assert status != 0 or (command == "status" and fault.is_a_warning), f"{command} succeeds: {said}"
+                may_succeed = command == "status" and (fault.is_a_warning or not agent.is_server)
+                assert status != 0 or may_succeed, f"{command} succeeds: {said}"
 
     @staticmethod
     def _safe_to_stop(agent):
