@@ -29,6 +29,12 @@ EACH_FAULT_ONCE = [
 ]
 # Add each cell that finds a bug which the cells of CI miss.
 HAVE_FAILED = [
+    "full_disk-all_servers-restarted-everything",
+    "read_only_disk-all_servers-restarted-defaults",
+    "write_errors-all_servers-running-defaults",
+    "read_errors-only_server-restarted-defaults",
+    "read_errors-follower-restarted-defaults",
+    "read_errors-client_agent-restarted-everything",
 ]
 IN_CI = EACH_FAULT_ONCE + HAVE_FAILED
 assert {ALL[name].fault for name in IN_CI} >= set(FAULTS[1:]), "CI must run each fault"
