@@ -7,10 +7,11 @@ from tests.failures.faults import FAULTS, ROLES
 from tests.support import ROOT
 
 TIMES = ["running", "restarted"]
+WITH_AUTO_ENCRYPT = "restarted_with_auto_encrypt"  # A narrower time, for the table.
 CONFIGURATIONS = ["defaults", "everything"]
 # What a cell may lose, and what it then loses too.
 LOSSES = {"new_data": [], "stored_registrations": [], "fresh_answers": [], "writes": ["new_data"], "catalog_names": [],
-          "all_answers": []}
+          "api_registrations": [], "all_answers": []}
 
 Cell = collections.namedtuple("Cell", "fault role time configuration")
 ALL = {"-".join([fault.name, *rest]): Cell(fault, *rest)
@@ -51,10 +52,12 @@ def losses(cell):
     """What the rows of the table "What happens when" that match the cell say it loses."""
     page = (ROOT / "docs/reference/failures.md").read_text()
     rows = re.search(r"^\| Fault \|.*\n.*\n((?:\|.*\n)+)", page, re.MULTILINE)[1]
-    lost = set()
+    lost, when = set(), {cell.time}
+    if (cell.time, cell.configuration) == ("restarted", "everything"):
+        when.add(WITH_AUTO_ENCRYPT)
     for row in rows.splitlines():
-        columns = zip(row.split("|")[1:], ([fault.name for fault in FAULTS], ROLES, TIMES, LOSSES))
+        columns = zip(row.split("|")[1:], ([fault.name for fault in FAULTS], ROLES, [*TIMES, WITH_AUTO_ENCRYPT], LOSSES))
         faults, roles, times, listed = (_terms(*column) for column in columns)
-        if cell.fault.name in faults and cell.role in roles and cell.time in times:
+        if cell.fault.name in faults and cell.role in roles and when & times:
             lost.update(listed, *(LOSSES[each] for each in listed))
     return lost

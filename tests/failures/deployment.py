@@ -9,7 +9,6 @@ from tests.support import PORTS, Agent, Cluster, disks, dnssec, secured, until, 
 from tests.support.secured import MANAGER
 
 SECONDS = 120  # Only ends a hang. A server may pause for 30 s before it tries its disk again.
-RECOVERY_TOKEN = "5ec5ec5e-0000-4000-8000-0000000000bb"
 GRPC_PORT, CHECKED_PORT = 8502, 8080
 OLD, NEW = "192.0.2.1", "192.0.2.2"
 RELOADED_TTL = 7
@@ -19,6 +18,7 @@ Answer = collections.namedtuple("Answer", "rcode addresses ttls stale")
 
 
 class Member(Agent):
+    token_without_servers = "5ec5ec5e-0000-4000-8000-0000000000bb"
     disk = None
     starts = 0
     last_port = 80  # Of its service `changed`.
@@ -122,7 +122,7 @@ class Deployment:
         else:
             tls = self._authority.issue(f"{'server' if is_server else 'client'}.{datacenter}.consul") | secured.VERIFY
         config.update(primary_datacenter="dc1", encrypt="cGhhcm9zLWZhaWx1cmUtbWF0cml4LWdvc3NpcC1rZXk=", tls={"defaults": tls},
-                      acl=secured.deny(agent_recovery=RECOVERY_TOKEN, **tokens) | {"enable_token_persistence": True},
+                      acl=secured.deny(agent_recovery=Member.token_without_servers, **tokens) | {"enable_token_persistence": True},
                       query_log={"file": f"{self.cluster.folder}/{name}.queries"})
         config["dns_config"].update(dnssec.SIGNS)
 

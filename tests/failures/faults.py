@@ -130,6 +130,18 @@ class ReadErrors(WriteErrors):
     def symptom(self, restarted):
         return super().symptom(restarted) if restarted else None
 
+    def start_victim(self):
+        self.ends_with_a_restart = True
+        super().start_victim()
+
+    def end(self):
+        self.close()
+        if self.ends_with_a_restart:
+            said = self.victim.cli("status", "-token", self.victim.token_without_servers, one_line=True)[1]
+            assert "Restart the agent" in said, f"status does not name the step: {said}"
+            self.victim.stop()
+            self.victim.start()
+
 
 class DiskFullOfOwnData(NoFault):
     """A program leaks keys until they are refused, and a backup is tried. The operator deletes the keys."""

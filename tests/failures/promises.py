@@ -8,7 +8,7 @@ import socket
 import threading
 import time
 
-from tests.failures.deployment import NEW, OLD, RECOVERY_TOKEN, RELOADED_TTL, SECONDS
+from tests.failures.deployment import NEW, OLD, RELOADED_TTL, SECONDS
 from tests.support import dnssec, until, wire
 from tests.support.secured import MANAGER
 
@@ -25,7 +25,8 @@ class Promises:
     def __init__(self, deployment, faults, lost):
         self.deployment, self.faults, self.lost = deployment, faults, lost
         self.agents, self.victims = deployment.agents, deployment.victims
-        self.popular = [agent.name_of(kind) for agent in self.agents for kind in ("file", "http", "grpc")]
+        self.popular = {agent.name_of(kind) for agent in self.agents for kind in ("file", "http", "grpc")}
+        self.excused = set()  # Popular names that need not resolve.
         self.anchors = None
         self.keys = collections.defaultdict(set)  # The acknowledged ones, by the agent that acknowledged them.
         self.moved = []  # The agents that acknowledged the new address of their service `moved`.
@@ -65,6 +66,8 @@ class Promises:
         self.eventually(self.accepts_new_data)
         self.eventually(self.resolves_own_services, self.victims)
         self.eventually(self.is_healthy, self.victims)
+        if "api_registrations" in self.lost:
+            self.excused = {victim.name_of(kind) for victim in self.victims for kind in ("http", "grpc")}
 
     def during(self):
         silent = self.victims if "all_answers" in self.lost else []
@@ -95,10 +98,11 @@ class Promises:
         self.eventually(self.names_the_fault, [agent for agent in self.victims if agent in awake])
         if len(self.deployment.servers) > len(self.victims) and self.faults[0].stops_voting:
             self.eventually(self.is_not_safe_to_stop, self.deployment.servers[1:])
-        self.fail_locally(victims)
-        self.eventually(self.applies_local_failures, victims)
-        if "writes" not in self.lost and victims:
-            self.eventually(self.applies_local_failures, serving)
+        if "api_registrations" in self.lost:
+            self.eventually(self.lacks_its_registrations, victims, ", as the manual says")
+        elif victims:
+            self.fail_locally(victims)
+            self.eventually(self.applies_local_failures, victims if "writes" in self.lost else serving)
         if without_catalog:
             self.eventually(self.does_not_answer if silent else self.answers_servfail, without_catalog, ", as the manual says")
 
@@ -108,6 +112,8 @@ class Promises:
         self.eventually(self.accepts_new_data)
         self.eventually(self.accepts_a_change)
         self.eventually(self.recovers_locally, self.victims)
+        self.eventually(self.resolves_excused_names)
+        self.excused = set()
         self.everything_holds()
 
     def everything_holds(self):
@@ -128,7 +134,7 @@ class Promises:
             while not ended.wait(0.5):
                 for agent in self.agents:
                     with contextlib.suppress(OSError):  # A stall. The other checks wait for answers.
-                        for name in self.popular:
+                        for name in self.popular - self.excused:
                             answer = agent.resolve(name, seconds=1)
                             is_unsure = agent.starts > 1 and (answer.stale or answer.rcode == wire.SERVFAIL)
                             if (answer.addresses, answer.ttls) != ([OLD], {RELOADED_TTL}) and not is_unsure:
@@ -149,8 +155,11 @@ class Promises:
             assert answer.addresses == list(addresses) and answer.rcode != wire.SERVFAIL, f"{name}: {answer}"
 
     def resolves_popular_names(self, agent):
-        self._expect(agent, self.popular)
+        self._expect(agent, self.popular - self.excused)
         assert agent.resolve(agent.name_of("file")).ttls == {RELOADED_TTL}, "the reloaded configuration is lost"
+
+    def resolves_excused_names(self, agent):
+        self._expect(agent, self.excused)
 
     def resolves_rare_names(self, agent):
         self._expect(agent, [each.name_of("rare") for each in self.agents])
@@ -248,6 +257,9 @@ class Promises:
         port = agent.get(f"agent/service/{agent.service('changed')}", MANAGER)["Port"]
         assert port == agent.last_port, f"the port is {port}; expected {agent.last_port}"
 
+    def lacks_its_registrations(self, agent):
+        assert agent.service("http") not in agent.get("agent/services", MANAGER)
+
     def stores_registrations(self, agent):
         status, said = self._register(agent)
         assert status == 200, said
@@ -258,8 +270,7 @@ class Promises:
 
     def fail_locally(self, agents):
         """The responses may say that the changes were not stored."""
-        if agents:
-            self.deployment.checked_port.shutdown(socket.SHUT_RD)
+        self.deployment.checked_port.shutdown(socket.SHUT_RD)
         for agent in agents:
             agent.put(f"agent/check/fail/service:{agent.service('ttl')}")
             agent.put(f"agent/service/maintenance/{agent.service('maintained')}?enable=true")
@@ -285,7 +296,7 @@ class Promises:
     def names_the_fault(self, agent):
         fault = self.faults[self.victims.index(agent)]
         symptom = fault.symptom(agent.starts > 1)
-        token = RECOVERY_TOKEN if "catalog_names" in self.lost else MANAGER
+        token = agent.token_without_servers if "catalog_names" in self.lost else MANAGER
         if not self.lost:  # An idle disk shows no fault.
             self._register(agent)
         for command in "status", "doctor":
