@@ -38,11 +38,13 @@ uint64_t ThreadStackBytes() {
   return bytes;
 }
 
-uint64_t LeftOfLimit(int resource, uint64_t reserved_bytes) {
+uint64_t LeftOfLimit(int resource, uint64_t stack_bytes, uint64_t arena_bytes) {
   rlimit limit{};
   if (getrlimit(resource, &limit) != 0 || limit.rlim_cur == RLIM_INFINITY) return UINT64_MAX;
-  // The reservations are an estimate, so they never count for more than half.
-  return limit.rlim_cur - std::min<uint64_t>(reserved_bytes, limit.rlim_cur / 2);
+  // The arenas are an estimate, so they never bring the reservations above half.
+  const uint64_t reserved_bytes =
+      std::max(stack_bytes, std::min<uint64_t>(stack_bytes + arena_bytes, limit.rlim_cur / 2));
+  return limit.rlim_cur - std::min<uint64_t>(reserved_bytes, limit.rlim_cur);
 }
 
 }  // namespace
@@ -61,8 +63,8 @@ uint64_t UsableMemoryBytes(const std::string& root) {
   const uint64_t stacks = threads * ThreadStackBytes();
   const uint64_t arenas =
       std::min(threads, kMallocArenasPerCore * SystemValue(_SC_NPROCESSORS_ONLN));
-  return std::min({lowest, LeftOfLimit(RLIMIT_DATA, stacks),
-                   LeftOfLimit(RLIMIT_AS, stacks + arenas * kMallocArenaBytes)});
+  return std::min({lowest, LeftOfLimit(RLIMIT_DATA, stacks, 0),
+                   LeftOfLimit(RLIMIT_AS, stacks, arenas * kMallocArenaBytes)});
 }
 
 uint64_t MemoryLeftBytes() {
@@ -72,8 +74,8 @@ uint64_t MemoryLeftBytes() {
   const uint64_t available = ProcValue("/proc/meminfo", "MemAvailable:") << 10;
   return std::min({available == 0 ? UINT64_MAX : available,
                    less_used(UsableMemoryBytes(), "RssAnon:"),
-                   less_used(LeftOfLimit(RLIMIT_DATA, 0), "VmData:"),
-                   less_used(LeftOfLimit(RLIMIT_AS, 0), "VmSize:")});
+                   less_used(LeftOfLimit(RLIMIT_DATA, 0, 0), "VmData:"),
+                   less_used(LeftOfLimit(RLIMIT_AS, 0, 0), "VmSize:")});
 }
 
 }  // namespace pharos
