@@ -15,6 +15,7 @@
 #include "base/random.h"
 #include "base/text.h"
 #include "base/trouble.h"
+#include "cluster/raft/troubles.h"
 
 namespace pharos::agent {
 namespace {
@@ -93,13 +94,18 @@ std::string LoadNodeId(const std::string& given, const std::string& data_dir,
                id.status().message());
   }
   const bool is_new = is_damaged || absl::IsNotFound(id.status());
-  // One that this process has had already, while the disk took nothing, stays.
-  if (is_new) id = Troubles().contains(kNotKept) ? IdOfMachine(node_name) : NewUuid();
+  if (is_new) id = NewUuid();
   absl::Status saved = id.status();
   if (id.ok()) {
     const DataFile file = NodeIdFile(data_dir);
     const std::string before = is_new ? "" : file.Read().value_or("");
     if (absl::StripAsciiWhitespace(before) != *id) saved = file.Write(*id + "\n");
+  }
+  if (absl::IsUnavailable(id.status())) {
+    ReportTrouble("agent", cluster::kNodeIdUnknown,
+                  absl::UnavailableError(absl::StrCat(
+                      id.status().message(), ". Restart the agent once the disk can be read")));
+    return IdOfMachine(node_name);
   }
   ReportTrouble("agent", kNotKept, saved);
   std::string used = id.ok() && (saved.ok() || !is_new) ? *id : IdOfMachine(node_name);

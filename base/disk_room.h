@@ -1,15 +1,15 @@
-// Whether a disk takes what is written to it, found out by writing.
+// How much space the file system of a directory has.
 #pragma once
 
 #include <cstdint>
+#include <optional>
 #include <string>
-
-#include "absl/status/status.h"
 
 namespace pharos {
 
-// Whether so many octets can be written to `directory`, which is made if it is not there: they are,
-// and go again. PermissionDenied is for an operator to mend; any other error is the disk's.
-absl::Status CheckRoom(const std::string& directory, int64_t octets);
+// Both are nullopt if it cannot be examined, or reports no size.
+std::optional<uint64_t> TotalDiskBytes(const std::string& directory);
+// What this process may still use.
+std::optional<uint64_t> FreeDiskBytes(const std::string& directory);
 
 }  // namespace pharos

@@ -8,7 +8,7 @@
 #include "base/file.h"
 #include "base/ip_address.h"
 #include "base/log.h"
-#include "cluster/raft/troubles.h"
+#include "cluster/raft/data_directory.h"
 
 namespace pharos::cluster {
 namespace {
@@ -82,8 +82,7 @@ absl::Status SetUnusedClusterAside(const ServerCatalogOptions& options, const Cl
   std::filesystem::remove_all(aside, error);
   if (!error) std::filesystem::rename(path, aside, error);
   if (error) {
-    return MarkDiskFailure(
-        FileError("move", absl::StrFormat("%s to %s", path, aside), error.value()));
+    return FileError("move", absl::StrFormat("%s to %s", path, aside), error.value());
   }
   PHAROS_LOG(kInfo, "agent.server",
              "Moved an unused single-server cluster to %s in order to join the other servers",

@@ -181,8 +181,7 @@ class Sources {
   Value merged_ = Value::Map({});
 };
 
-// What keys alone do not say: the machine's addresses may have changed since the start, and a
-// server may run as a client for a while.
+// What keys alone do not say: the machine's addresses may have changed since the start.
 void KeepWhatWasStarted(const Config& running, Config& next) {
   next.data_dir = running.data_dir;
   next.server = running.server;

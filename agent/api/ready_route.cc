@@ -40,10 +40,12 @@ http::Response ReadyUnless(const std::string& why) {
 // It depends on the other servers only through the leader, so one failure does not fail all probes.
 void AnswerStatusReady(http::Api& api, const AgentApi& agent,
                        const std::shared_ptr<http::Exchange>& exchange) {
-  for (const auto& [what, why] : Troubles()) {
-    if (what.starts_with(cluster::kRunsAsClient)) return exchange->Respond(ReadyUnless(what));
-  }
   cluster::CatalogAccess& catalog = api.context().catalog;
+  for (const auto& [what, why] : Troubles()) {
+    // A leader stays only if no server can do better, and deletions must reach it.
+    if (cluster::StopsStoring(what) && !catalog.is_leader())
+      return exchange->Respond(ReadyUnless(what));
+  }
   if (!catalog.has_leader()) return exchange->Respond(ReadyUnless("no leader is known"));
   const auto respond = [mailbox = api.mailbox(), exchange](const std::string& why) {
     LoopMailbox::Post(mailbox, [exchange, why] { exchange->Respond(ReadyUnless(why)); });

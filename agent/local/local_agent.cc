@@ -23,7 +23,6 @@
 #include "base/trouble.h"
 #include "base/utf8.h"
 #include "cluster/raft/state_full.h"
-#include "cluster/raft/troubles.h"
 #include "config/sidecar.h"
 #include "registry/make_records.h"
 #include "registry/records.h"
@@ -97,14 +96,6 @@ void LogNotTaken(const absl::Status& status) {
              std::string(status.message()));
 }
 
-// An only server whose disk is full holds a write until there is space. A start or a reload goes
-// on without it.
-void WaitUnlessDiskIsFull(const std::future<void>& written) {
-  while (written.wait_for(std::chrono::milliseconds(50)) != std::future_status::ready) {
-    if (Troubles().contains(cluster::kDiskTakesNothing)) return;
-  }
-}
-
 }  // namespace
 
 absl::StatusOr<std::unique_ptr<LocalAgent>> LocalAgent::Start(
@@ -120,7 +111,7 @@ absl::StatusOr<std::unique_ptr<LocalAgent>> LocalAgent::Start(
                       LogNotTaken(outcome.status());
                       announced->set_value();
                     });
-    WaitUnlessDiskIsFull(written);
+    written.wait();
   }
   agent->loop_->PostAndWait([&] { agent->Open(goes_on); });
   agent->Reload(config);
@@ -268,7 +259,7 @@ void LocalAgent::Reload(const Config& config) {
     }
     sync_->Sync([finished](const absl::Status&) { finished->set_value(); });
   });
-  WaitUnlessDiskIsFull(written);
+  written.wait();
 }
 
 void LocalAgent::RestoreChecks(const registry::NodeEntry* entry) {

@@ -6,6 +6,8 @@
 #include "agent/role/cluster_setup.h"
 #include "base/log.h"
 #include "base/status_macros.h"
+#include "base/trouble.h"
+#include "cluster/raft/troubles.h"
 #include "cluster/unused_cluster.h"
 #include "http/api/forward.h"
 
@@ -50,6 +52,8 @@ absl::StatusOr<std::unique_ptr<Role>> ServerRole::Start(const Config& config,
   cluster::ServerCatalogOptions options = MakeServerCatalogOptions(config, node_id, role->tls());
   if (ExpectsOtherServers(config)) RETURN_IF_ERROR(cluster::SetUnusedClusterAside(options, clock));
   options.access = &access;
+  options.is_node_id_temporary = Troubles().contains(cluster::kNodeIdUnknown);
+  options.runs_without_data = !config.bootstrap || !config.dns.recursors.empty();
   if (LetsInByAddress(config)) {
     role->members_.Set("self", config.advertise_addr);
     options.admits = [role = role.get()](const IpAddress& address) {

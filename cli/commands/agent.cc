@@ -23,7 +23,6 @@
 #include "agent/start_check.h"
 #include "base/capabilities.h"
 #include "base/descriptors.h"
-#include "base/disk_room.h"
 #include "base/file.h"
 #include "base/file_owner.h"
 #include "base/handed_sockets.h"
@@ -38,7 +37,6 @@
 #include "cli/client/command.h"
 #include "cli/commands/agent_flags.h"
 #include "cli/commands/banner.h"
-#include "cluster/raft/troubles.h"
 #include "config/file_watch.h"
 #include "config/load.h"
 
@@ -164,13 +162,7 @@ bool LeavesAt(int signal, const Config& config, const Agent& agent) {
   return signal == SIGINT ? !config.skip_leave_on_interrupt : config.leave_on_terminate;
 }
 
-// What a server's log takes at once, and a little for all else.
-constexpr int64_t kServerRoomOctets = int64_t{10} << 20;
-constexpr absl::Duration kRoomEvery = absl::Seconds(5);
-// Each attempt restarts the agent, so the pause doubles while the disk keeps failing.
-constexpr uint64_t kRetryDiskMinMs = 4'000, kRetryDiskMaxMs = 60'000;
-constexpr absl::Duration kCheckServerEvery = absl::Milliseconds(500);
-constexpr uint64_t kRefetchEveryMs = 3'600'000;
+constexpr absl::Duration kShowStatusEvery = absl::Seconds(5);
 constexpr absl::Duration kWatchFilesEvery = absl::Milliseconds(500);
 // The log waits for the banner, but a start that takes longer than this shows what it is doing.
 constexpr absl::Duration kLogHeldMax = absl::Seconds(10);
@@ -178,31 +170,18 @@ constexpr absl::Duration kLogHeldMax = absl::Seconds(10);
 // One process of `pharos agent`, from its start to its end; on the main thread.
 class AgentRun {
  public:
-  AgentRun(const ConfigRequest& request, LoadedConfig loaded, ConfigFileWatch files,
-           const sigset_t& taken, ServiceManager& manager)
-      : request_(request),
-        loaded_(std::move(loaded)),
-        files_(std::move(files)),
-        taken_(taken),
-        manager_(manager) {}
+  AgentRun(const ConfigRequest& request, ConfigFileWatch files, const sigset_t& taken,
+           ServiceManager& manager)
+      : request_(request), files_(std::move(files)), taken_(taken), manager_(manager) {}
 
-  absl::Status Start();
+  absl::Status Start(const LoadedConfig& loaded);
   // Until a signal ends it. `left`: whether it was told to leave its cluster.
   absl::Status Run(bool& left);
 
  private:
-  const Config& config() const { return loaded_.config; }
-  absl::Status StartAgent(const Agent::Opened& opened = nullptr);
-  // OK for a server whose disk takes its log, and for whoever has none.
-  absl::Status CheckServerDisk() const;
-  absl::Status StartAsClient(const Agent::Opened& opened);
-  void SetDiskStatus(const absl::Status& status);
-  // Starts the agent again. DNS queries wait meanwhile.
-  absl::Status ReplaceAgent(bool as_server);
-  // The same with an empty log, or as a client.
-  absl::Status ReplaceUnfitServer(const cluster::UnfitServer& unfit);
+  const Config& config() const { return agent_->config(); }
   // What there is to do without a signal.
-  absl::Status OnTick();
+  void OnTick();
   absl::Duration TickInterval() const;
   void Reload();
   // Runs the program anew in this process, with all that its files say now; DNS questions wait
@@ -212,118 +191,27 @@ class AgentRun {
   void ShowStatus();
 
   const ConfigRequest& request_;
-  LoadedConfig loaded_;  // As of the last reload. An agent that replaces this one starts from it.
   ConfigFileWatch files_;
   const sigset_t& taken_;
   ServiceManager& manager_;
-  HandedSockets sockets_ = HandedSockets::FromEnvironment();
   std::unique_ptr<Agent> agent_;
   std::unique_ptr<PidFile> pid_file_;
-  // Why this server answers as a client does for now; OK if it does not.
-  absl::Status disk_;
-  uint64_t disk_failed_ms_ = 0, retry_disk_ms_ = 0;
-  std::optional<uint64_t> diverged_ms_;  // When this server last discarded its log.
 };
 
-// Whether a server can be of use to its node without what it has stored.
-bool HasOthersToAsk(const Config& config) {
-  return !config.bootstrap || !config.dns.recursors.empty();
-}
-
-absl::Status AgentRun::CheckServerDisk() const {
-  if (!config().server || config().data_dir.empty()) return absl::OkStatus();
-  return CheckRoom(config().data_dir, kServerRoomOctets);
-}
-
-absl::Status AgentRun::StartAgent(const Agent::Opened& opened) {
-  absl::Status disk = CheckServerDisk();
-  // A directory of somebody else's is a mistake that is better found at once.
-  if (absl::IsPermissionDenied(disk)) return disk;
-  if (disk.ok()) {
-    absl::StatusOr<std::unique_ptr<Agent>> started = Agent::Start(loaded_, &sockets_, opened);
-    const bool damaged =
-        config().server && absl::IsDataLoss(started.status()) && HasOthersToAsk(config());
-    ReportTrouble("agent", absl::StrCat(cluster::kRunsAsClient, " because its data are damaged"),
-                  damaged ? started.status() : absl::OkStatus());
-    if (cluster::IsDiskFailure(started.status())) {
-      disk = started.status();
-    } else if (!damaged) {
-      SetDiskStatus(absl::OkStatus());
-      RETURN_IF_ERROR(started.status());
-      agent_ = *std::move(started);
-      return absl::OkStatus();
-    }
-  }
-  SetDiskStatus(disk);
-  return StartAsClient(opened);
-}
-
-void AgentRun::SetDiskStatus(const absl::Status& status) {
-  disk_ = status;
-  if (!status.ok()) {
-    const bool fails_again = NowMs() - disk_failed_ms_ < 2 * kRetryDiskMaxMs;
-    retry_disk_ms_ =
-        std::clamp(fails_again ? 2 * retry_disk_ms_ : 0, kRetryDiskMinMs, kRetryDiskMaxMs);
-    disk_failed_ms_ = NowMs();
-  }
-  ReportTrouble("agent",
-                absl::StrCat(cluster::kRunsAsClient, " until its Raft log can be written to disk"),
-                disk_);
-}
-
-absl::Status AgentRun::ReplaceAgent(bool as_server) {
-  agent_->HandOver(sockets_);
-  agent_.reset();
-  RETURN_IF_ERROR(as_server ? StartAgent() : StartAsClient(nullptr));
-  sockets_ = {};
-  agent_->LogStarted();
-  return absl::OkStatus();
-}
-
-absl::Status AgentRun::StartAsClient(const Agent::Opened& opened) {
-  LoadedConfig as_client = loaded_;
-  as_client.config.server = as_client.config.bootstrap = false;
-  as_client.config.bootstrap_expect = 0;
-  ASSIGN_OR_RETURN(agent_, Agent::Start(std::move(as_client), &sockets_, opened));
-  return absl::OkStatus();
-}
-
-absl::Status AgentRun::ReplaceUnfitServer(const cluster::UnfitServer& unfit) {
-  if (unfit.cause == cluster::UnfitServer::Cause::kDiskFails) {
-    SetDiskStatus(absl::UnavailableError(unfit.why));
-    return ReplaceAgent(false);
-  }
-  const bool diverged = unfit.cause == cluster::UnfitServer::Cause::kDiverged;
-  const bool refetches = diverged && (!diverged_ms_ || NowMs() - *diverged_ms_ > kRefetchEveryMs);
-  if (refetches) {
-    diverged_ms_ = NowMs();
-    PHAROS_LOG(kError, "agent.server",
-               "This server has diverged: %s. Fetching the leader's data; the former log is kept "
-               "in raft/log.old. Check this machine's disk and memory",
-               unfit.why);
-  } else {
-    ReportTrouble("agent",
-                  absl::StrCat(cluster::kRunsAsClient,
-                               diverged ? " because it has diverged twice within an hour"
-                                        : " because the cluster was recovered without it"),
-                  absl::FailedPreconditionError(unfit.why));
-  }
-  return ReplaceAgent(refetches);
-}
-
-absl::Status AgentRun::Start() {
+absl::Status AgentRun::Start(const LoadedConfig& loaded) {
+  HandedSockets sockets = HandedSockets::FromEnvironment();
   std::optional<HeldLogLines> held(std::in_place, kLogHeldMax);
-  RETURN_IF_ERROR(StartLog(config().log));
+  RETURN_IF_ERROR(StartLog(loaded.config.log));
   AllowManyFiles();
   WriteToStandardOutput("==> Starting Pharos agent...\n");
   // Whoever waits for a DNS answer then finds the log of the start.
-  RETURN_IF_ERROR(StartAgent([&](const Agent& agent) {
-    PrintBanner(agent);
-    held.reset();
-    LogNotes(loaded_);
-  }));
+  ASSIGN_OR_RETURN(agent_, Agent::Start(loaded, &sockets, [&](const Agent& agent) {
+                     PrintBanner(agent);
+                     held.reset();
+                     LogNotes(loaded);
+                   }));
   // Who still had one that nobody reads would wait for ever.
-  sockets_ = {};
+  sockets = {};
   // Only who has started, and so has the data folder, is the one that the file names.
   absl::StatusOr<std::unique_ptr<PidFile>> pid_file = PidFile::Write(config().pid_file);
   if (!absl::IsUnavailable(pid_file.status()) && !absl::IsResourceExhausted(pid_file.status())) {
@@ -339,28 +227,19 @@ absl::Status AgentRun::Start() {
 }
 
 absl::Duration AgentRun::TickInterval() const {
-  const absl::Duration own =
-      disk_.ok() && !manager_.present() ? absl::InfiniteDuration() : kRoomEvery;
+  const absl::Duration status = manager_.present() ? kShowStatusEvery : absl::InfiniteDuration();
   const absl::Duration files = config().auto_reload ? kWatchFilesEvery : absl::InfiniteDuration();
-  const absl::Duration server =
-      agent_->config().server ? kCheckServerEvery : absl::InfiniteDuration();
-  return std::min({own, files, server, manager_.alive_interval()});
+  return std::min({status, files, manager_.alive_interval()});
 }
 
-absl::Status AgentRun::OnTick() {
+void AgentRun::OnTick() {
   // Whoever does not answer keeps this thread waiting, and systemd without a sign of life.
   if (manager_.alive_interval() != absl::InfiniteDuration()) {
     agent_->WaitForThreads();
     manager_.StillAlive();
   }
-  if (!disk_.ok() && NowMs() - disk_failed_ms_ >= retry_disk_ms_ && CheckServerDisk().ok()) {
-    PHAROS_LOG(kInfo, "agent", "Disk is writable again; rejoining the cluster as a server");
-    RETURN_IF_ERROR(ReplaceAgent(true));
-  }
-  if (const auto unfit = agent_->catalog().unfit()) RETURN_IF_ERROR(ReplaceUnfitServer(*unfit));
   if (config().auto_reload && files_.TakeChange()) Reload();
   ShowStatus();
-  return absl::OkStatus();
 }
 
 void AgentRun::ShowStatus() {
@@ -388,10 +267,7 @@ void AgentRun::Reload() {
   const absl::Status status = [this]() -> absl::Status {
     ASSIGN_OR_RETURN(const LoadedConfig fresh, LoadConfig(request_, ReadMachine()));
     LogNotes(fresh);
-    ASSIGN_OR_RETURN(LoadedConfig reloaded, ReloadedConfig(loaded_, fresh));
-    RETURN_IF_ERROR(agent_->Reload(fresh));
-    loaded_ = std::move(reloaded);
-    return absl::OkStatus();
+    return agent_->Reload(fresh);
   }();
   if (status.ok()) {
     PHAROS_LOG(kInfo, "agent", "Configuration reloaded");
@@ -433,7 +309,7 @@ absl::Status AgentRun::Run(bool& left) {
     const absl::Duration until_tick =
         TickInterval() - absl::Milliseconds(static_cast<int64_t>(NowMs() - ticked_ms));
     if (until_tick <= absl::ZeroDuration()) {
-      RETURN_IF_ERROR(OnTick());
+      OnTick();
       ticked_ms = NowMs();
       continue;
     }
@@ -494,8 +370,8 @@ absl::Status Run(const ParsedFlags& parsed, bool& left) {
     }
   };
   EndIfStopSignalIsIgnored();
-  AgentRun run(request, std::move(loaded), std::move(files), taken, manager);
-  RETURN_IF_ERROR(run.Start());
+  AgentRun run(request, std::move(files), taken, manager);
+  RETURN_IF_ERROR(run.Start(std::exchange(loaded, {})));
   return run.Run(left);
 }
 

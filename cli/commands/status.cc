@@ -11,9 +11,11 @@
 #include "agent/dnssec/signing_status.h"
 #include "agent/expiry/credentials.h"
 #include "agent/listen/absent_addresses.h"
+#include "base/disk_writer.h"
 #include "base/status_macros.h"
 #include "cli/client/api_command.h"
 #include "cli/doctor/diagnosis.h"
+#include "cluster/raft/troubles.h"
 #include "registry/check_output.h"
 
 namespace pharos::agent {
@@ -111,7 +113,8 @@ void ShowTroubles(const json& self, std::ostream& out, Reasons& reasons) {
   const json troubles = self.value("Stats", json::object()).value("troubles", json::object());
   for (const auto& [what, why] : troubles.items()) {
     const std::string text = absl::StrCat(what, ": ", why.get<std::string>());
-    if (StopsServer(what) || what == kAdvertisedAddressLost || what == kCannotSign ||
+    if (StopsServer(what) || what == cluster::kNodeIdUnknown || what == kDiskIsSlow ||
+        what == kChangesNotStored || what == kAdvertisedAddressLost || what == kCannotSign ||
         what.starts_with(kNoLongerValid)) {
       reasons.push_back(text);
     } else {

@@ -574,7 +574,9 @@ void JudgeKernelCache(const dns::KernelCacheStatus& status, Findings& findings) 
 }  // namespace
 
 bool StopsServer(std::string_view trouble) {
-  return trouble == cluster::kDiskTakesNothing || trouble.starts_with(cluster::kRunsAsClient);
+  // The second is what agents before 0.4.0 report.
+  return cluster::StopsStoring(trouble) ||
+         trouble.starts_with("This server is running as a client");
 }
 
 std::vector<Finding> Diagnose(const Evidence& seen) {

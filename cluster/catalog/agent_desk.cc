@@ -98,10 +98,21 @@ std::function<void()> AgentDesk::OnHttp(
   return nullptr;
 }
 
+bool AgentDesk::MayServe(const registry::Topic& topic) const {
+  using registry::Freshness;
+  const Freshness freshness = server_.freshness.load();
+  if (freshness == Freshness::kFresh) return true;
+  if (!IsStale(freshness) || !server_.is_held_up_by_disks()) return false;
+  // One that expects newer data denies nothing.
+  return freshness == Freshness::kStale ||
+         registry::HasAnyOf(*Published<registry::Snapshot>::ReadGuard(server_.catalog.published()),
+                            topic);
+}
+
 absl::StatusOr<std::unique_ptr<PartWatcher>> AgentDesk::OnWatch(
     const peer::v1::WatchRequest& request, bool only_direct, std::function<void()> ready) {
   if (request.datacenter() == server_.datacenter) {
-    if (server_.freshness.load() != registry::Freshness::kFresh) {
+    if (!MayServe(registry::Topic(request.topic()))) {
       return absl::UnavailableError("this server has not caught up with a leader");
     }
     return parts_.Watch(registry::Topic(request.topic()), std::move(ready));

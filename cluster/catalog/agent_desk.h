@@ -35,6 +35,9 @@ class AgentDesk : private CatalogEvents {
     std::string datacenter;
     CatalogAccess& catalog;
     const registry::SharedFreshness& freshness;
+    // Whether disks are why it is stale, so that another server is unlikely to do better. Any
+    // thread.
+    std::function<bool()> is_held_up_by_disks;
     acl::Policy policy = acl::Policy::kOff;
     // Makes an image of the catalog without secrets, and calls back on any thread.
     std::function<void(CatalogStream::ImageDone)> make_image;
@@ -86,6 +89,7 @@ class AgentDesk : private CatalogEvents {
   void OnClientWaits(const std::string& connection) override;
 
   void Wake();
+  bool MayServe(const registry::Topic& topic) const;
   void WakeFollowers();  // On the thread.
 
   const Server server_;

@@ -76,17 +76,6 @@ struct ConsensusStatus {
   uint64_t autopilot_create_index = 0, autopilot_modify_index = 0;
 };
 
-// Why a server cannot go on with the data that it has.
-struct UnfitServer {
-  enum class Cause : uint8_t {
-    kDiverged,    // From the other servers. It starts with an empty log the next time.
-    kSuperseded,  // The cluster was recovered without it.
-    kDiskFails,   // Its log cannot be written or read.
-  };
-  Cause cause = Cause::kDiverged;
-  std::string why;
-};
-
 // What may be concluded from what is published.
 enum class Knowledge : uint8_t {
   kNothing,    // It is nothing, or a part: what the servers have was not heard since the start.
@@ -164,9 +153,6 @@ class CatalogAccess {
   virtual void WithStatus(View view, std::function<void(ConsensusStatus)> done) = 0;
   // Waits for that; not from the catalog's thread.
   virtual ConsensusStatus status() = 0;
-
-  // If set, the agent must stop using this catalog. From any thread.
-  virtual std::optional<UnfitServer> unfit() const { return std::nullopt; }
 
   // Null: this agent is no server.
   virtual ServerAdmin* admin() { return nullptr; }

@@ -5,6 +5,7 @@
 #include "absl/strings/str_format.h"
 #include "base/log.h"
 #include "base/status_macros.h"
+#include "base/usable_memory.h"
 #include "cluster/raft/cluster_id.h"
 
 namespace pharos::cluster {
@@ -31,6 +32,31 @@ void RaftTransport::SetClusterId(const std::string& cluster_id) {
   if (client_ != nullptr) client_->SetClusterId(cluster_id);
   const MutexLock lock(mutex_);
   cluster_id_ = cluster_id;
+}
+
+void RaftTransport::OnNewSelf() {
+  id_ = node_.self().raft_id();
+  if (client_ != nullptr) client_->SetSelf(node_.self());
+}
+
+void RaftTransport::SetSnapshotDirectory(const std::string& directory) {
+  const MutexLock lock(mutex_);
+  snapshot_directory_ = directory;
+}
+
+absl::StatusOr<std::shared_ptr<Blob>> RaftTransport::MakeSnapshotBlob(uint64_t bytes) {
+  std::string directory;
+  {
+    const MutexLock lock(mutex_);
+    directory = snapshot_directory_;
+  }
+  // The state may take three fifths of the memory, and a growing string twice its size.
+  if (directory.empty() && bytes > UsableMemoryBytes() / 8) {
+    return absl::ResourceExhaustedError(absl::StrFormat(
+        "this server cannot write to its disk, and has no memory for a snapshot of %d bytes",
+        bytes));
+  }
+  return Blob::Temporary(directory);
 }
 
 std::string RaftTransport::AddressOf(uint64_t id) const {
@@ -85,9 +111,9 @@ absl::Status RaftTransport::OnPeer(const peer::v1::Server& from, uint64_t to,
   if (options_.alone) {
     return absl::FailedPreconditionError("this server is a standalone cluster");
   }
-  if (to != node_.self().raft_id()) {
-    return absl::FailedPreconditionError(absl::StrFormat(
-        "this server has Raft ID %d, but the request is for %d", node_.self().raft_id(), to));
+  if (!HasId(to)) {
+    return absl::FailedPreconditionError(
+        absl::StrFormat("this server has Raft ID %d, but the request is for %d", id_.load(), to));
   }
   if (from.datacenter() != options_.datacenter) {
     return absl::FailedPreconditionError(

@@ -2,6 +2,7 @@
 // admits only servers of this cluster, and verifies each snapshot at both ends.
 #pragma once
 
+#include <atomic>
 #include <cstdint>
 #include <functional>
 #include <memory>
@@ -34,12 +35,17 @@ class RaftTransport : public PeerEvents {
         loop_(loop),
         node_(node),
         counters_(counters),
-        events_(std::move(events)) {}
+        events_(std::move(events)),
+        id_(node.self().raft_id()) {}
 
   // Without this call, nothing is sent. On the raft thread, as are the following.
   absl::Status Connect();
   PeerClient* client() const { return client_.get(); }
   void SetClusterId(const std::string& cluster_id);
+  // After the node was reset.
+  void OnNewSelf();
+  // Where snapshots that arrive are put; empty: in memory.
+  void SetSnapshotDirectory(const std::string& directory);
   // As in RaftNodeHost.
   bool Send(uint64_t to, peer::v1::Message message);
   bool Reaches(uint64_t to);
@@ -54,7 +60,9 @@ class RaftTransport : public PeerEvents {
   // PeerEvents; on gRPC's threads.
   absl::Status OnPeer(const peer::v1::Server& from, uint64_t to,
                       const std::string& cluster_id) override;
+  bool HasId(uint64_t id) const override { return id == id_.load(std::memory_order_relaxed); }
   void OnMessages(uint64_t from, peer::v1::Envelope envelope) override;
+  absl::StatusOr<std::shared_ptr<Blob>> MakeSnapshotBlob(uint64_t bytes) override;
   void OnSnapshot(uint64_t from, peer::v1::InstallSnapshot info, std::shared_ptr<Blob> image,
                   std::function<void(absl::Status)> done) override;
   void OnIntroduce(peer::v1::IntroduceRequest request,
@@ -69,7 +77,9 @@ class RaftTransport : public PeerEvents {
   RaftNode& node_;
   ConsensusCounters& counters_;
   const Events events_;
+  std::atomic<uint64_t> id_;
   Mutex mutex_;
+  std::string snapshot_directory_ ABSL_GUARDED_BY(mutex_);
   std::vector<std::pair<uint64_t, peer::v1::Envelope>> inbox_
       ABSL_GUARDED_BY(mutex_);  // With the sender.
   size_t inbox_bytes_ ABSL_GUARDED_BY(mutex_) = 0;

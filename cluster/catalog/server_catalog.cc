@@ -13,10 +13,11 @@
 #include "base/log.h"
 #include "base/random.h"
 #include "base/status_macros.h"
+#include "base/trouble.h"
 #include "base/utf8.h"
 #include "cluster/catalog/server_port.h"
 #include "cluster/follow/freshness_limits.h"
-#include "cluster/raft/file_disk.h"
+#include "cluster/raft/cluster_id.h"
 #include "cluster/raft/memory_disk.h"
 #include "cluster/raft/open_log.h"
 #include "cluster/raft/troubles.h"
@@ -26,6 +27,9 @@ namespace {
 
 constexpr absl::Duration kLastSnapshotMax = absl::Seconds(4);
 constexpr absl::Duration kPulseInterval = absl::Seconds(1);
+constexpr char kDataDamaged[] = "its data are damaged";
+constexpr char kDivergedTwice[] = "it has diverged twice within an hour";
+constexpr char kSuperseded[] = "the cluster was recovered without it";
 
 ServerCatalogOptions InMemory(std::string datacenter) {
   ServerCatalogOptions options;
@@ -33,9 +37,12 @@ ServerCatalogOptions InMemory(std::string datacenter) {
   return options;
 }
 
+// Without a Raft ID, it is an observer.
 peer::v1::Server MakeSelf(const ServerCatalogOptions& options, uint64_t raft_id) {
   peer::v1::Server self;
-  self.set_raft_id(raft_id);
+  self.set_raft_id(raft_id != 0 ? raft_id : NewRaftId());
+  self.set_is_observer(raft_id == 0);
+  self.set_has_feed(true);
   self.set_name(options.node_name);
   self.set_node_id(options.node_id);
   self.set_address(options.address);
@@ -50,34 +57,41 @@ LastContact::LogPosition PositionOf(const RaftEngine& engine) {
   return {.applied = engine.last_applied(), .last = engine.last_index()};
 }
 
+// A directory of another process, version or user is a mistake that is better found at once.
+bool PreventsStart(const StoredServer& stored, const ServerCatalogOptions& options) {
+  if (absl::IsFailedPrecondition(stored.fault)) return true;
+  return !stored.is_readable && (absl::IsPermissionDenied(stored.fault) ||
+                                 (absl::IsDataLoss(stored.fault) && !options.runs_without_data));
+}
+
+void ReportNotStoring(std::string_view cause, const absl::Status& status) {
+  for (const char* each : {"", kDataDamaged, kDivergedTwice, kSuperseded}) {
+    ReportTrouble("agent.raft",
+                  *each == '\0' ? kDiskTakesNothing : absl::StrCat(kOutsideRaft, " because ", each),
+                  each == cause ? status : absl::OkStatus());
+  }
+}
+
 }  // namespace
 
 ServerCatalog::ServerCatalog(std::string datacenter, const Clock& clock)
-    : ServerCatalog(InMemory(std::move(datacenter)), clock, nullptr) {
+    : ServerCatalog(InMemory(std::move(datacenter)), clock, std::in_place) {
   CHECK(StartNode().ok());
 }
 
 absl::StatusOr<std::unique_ptr<ServerCatalog>> ServerCatalog::Start(ServerCatalogOptions options,
                                                                     const Clock& clock) {
-  std::unique_ptr<DataDirectory> directory;
-  if (!options.data_dir.empty()) {
-    auto opened = DataDirectory::Open(options.data_dir, options.node_id);
-    if (!opened.ok()) return MarkDiskFailure(opened.status());
-    directory = *std::move(opened);
-  }
   std::unique_ptr<ServerCatalog> catalog(
-      new ServerCatalog(std::move(options), clock, std::move(directory)));
+      new ServerCatalog(std::move(options), clock, std::in_place));
   RETURN_IF_ERROR(catalog->StartNode());
   return catalog;
 }
 
-ServerCatalog::ServerCatalog(ServerCatalogOptions options, const Clock& clock,
-                             std::unique_ptr<DataDirectory> directory)
+ServerCatalog::ServerCatalog(ServerCatalogOptions options, const Clock& clock, std::in_place_t)
     : options_(std::move(options)),
       clock_(clock),
-      directory_(std::move(directory)),
-      freshness_(directory_ == nullptr ? "" : directory_->last_contact_path(), clock,
-                 options_.max_stale),
+      freshness_(options_.data_dir.empty() ? "" : DataDirectory::LastContactPath(options_.data_dir),
+                 clock, options_.max_stale),
       loop_(std::make_unique<Loop>("raft")),
       proposals_(
           *loop_, clock_, counters_, [this] { Drain(); }, options_.queue_bytes) {}
@@ -87,44 +101,60 @@ void ServerCatalog::Stop() {
   proposals_.Close();
   StopNode();
   if (desk_ != nullptr) desk_->Stop();
+  if (files_ != nullptr) files_->Stop();
   loop_->Stop();
+  if (files_ != nullptr) ReportNotStoring("", absl::OkStatus());
 }
 
 absl::Status ServerCatalog::StartNode() {
+  StoredServer stored;
+  if (options_.data_dir.empty()) {
+    stored.raft_id = NewRaftId();
+    disk_ = std::make_unique<MemoryDisk>(
+        nullptr, NowMs, [this](std::function<void()> work) { loop_->Post(std::move(work)); });
+  } else {
+    auto files =
+        std::make_unique<FileDisk>(options_.data_dir, MakeSelf(options_, NewRaftId()), *loop_);
+    files_ = files.get();
+    disk_ = std::move(files);
+    if (options_.is_node_id_temporary) {
+      source_.Exclude(CatalogSource::Exclusion::kUnknownIdentity);
+      stored.fault = absl::UnavailableError(absl::StrFormat(
+          "%s could not be read at the start. Restart the agent once it can", options_.data_dir));
+    } else {
+      stored = files_->OpenAndWait({});
+    }
+    if (PreventsStart(stored, options_)) return stored.fault;
+  }
   absl::Status started;
-  loop_->PostAndWait([&] { started = MakeNode(); });
+  loop_->PostAndWait([&] { started = MakeNode(stored); });
   RETURN_IF_ERROR(started);
-  RETURN_IF_ERROR(membership_->CheckIsNoCopy());
+  if (stored.fault.ok()) RETURN_IF_ERROR(membership_->CheckIsNoCopy());
   if (!options_.listen.empty()) {
-    ASSIGN_OR_RETURN(service_, OpenServerPort({options_, *this, clock_, *transport_, *desk_,
-                                               disk_->directory()}));
+    ASSIGN_OR_RETURN(service_, OpenServerPort({options_, *this, clock_, *transport_, *desk_}));
   }
   // Alone, it leads by the time that this returns.
   loop_->PostAndWait([&] {
     // Also before there is a cluster: who asks for something then is not kept waiting for ever.
     ticker_ = std::make_unique<LoopTimer>(loop_->uv());
     ticker_->Every(absl::Milliseconds(options_.heartbeat_ms), [this] { Tick(); });
-    if (membership_->MayStartAtOnce()) started = StartEngine(options_.bootstrap);
-    if (started.ok()) membership_->StartSeeking();
+    StartFrom(stored);
+    const absl::Status& failure = node_->engine().failure();
+    if (absl::IsDataLoss(failure) && !standing().has_catalog && !options_.runs_without_data) {
+      started = failure;
+      return;
+    }
+    WatchSource();
+    membership_->StartSeeking();
   });
   return started;
 }
 
-absl::Status ServerCatalog::MakeNode() {
+absl::Status ServerCatalog::MakeNode(const StoredServer& stored) {
   RaftNodeOptions options;
-  if (directory_ != nullptr) {
-    absl::StatusOr<OpenedLog> log = OpenLog(*directory_, MakeSelf(options_, directory_->raft_id()));
-    if (!log.ok()) return MarkDiskFailure(log.status());
-    disk_ = std::make_unique<FileDisk>(std::move(log->database), std::move(log->state),
-                                       directory_->reserve_path(), *loop_);
-    options.peak_size = directory_->peak_size();
-  } else {
-    disk_ = std::make_unique<MemoryDisk>(
-        nullptr, NowMs, [this](std::function<void()> work) { loop_->Post(std::move(work)); });
-  }
-  const uint64_t raft_id = directory_ != nullptr ? directory_->raft_id() : NewRaftId();
-  options.self = MakeSelf(options_, raft_id);
-  options.engine = {.id = raft_id,
+  options.peak_size = stored_peak_size_ = stored.peak_size;
+  options.self = MakeSelf(options_, stored.raft_id);
+  options.engine = {.id = options.self.raft_id(),
                     .election_timeout_ms = options_.election_timeout_ms,
                     .heartbeat_ms = options_.heartbeat_ms,
                     .snapshot_entries = options_.snapshot_entries,
@@ -135,11 +165,12 @@ absl::Status ServerCatalog::MakeNode() {
   options.hold = options_.hold;
   options.autopilot = options_.autopilot;
   options.seed = SecureRandomU64();
-  options.makes_images = directory_ != nullptr;
+  options.makes_images = files_ != nullptr;
   RaftNodeHost& host = *this;
   node_ = std::make_unique<RaftNode>(options, *disk_, host);
   node_->state_machine().SetTemporaryDirectory(options_.data_dir);
-  node_->state_limit().SetOwn(state_limit_watch_.OwnBytesMax());
+  node_->state_limit().SetOwn(
+      state_limit_watch_.OwnBytesMax(files_ == nullptr ? UINT64_MAX : files_->total_bytes()));
   published_ = &node_->state_machine().published();
   keys_ = std::make_unique<KeyAccess>(node_->state_machine().published_keys(), proposals_);
   transport_ = std::make_unique<RaftTransport>(
@@ -148,27 +179,33 @@ absl::Status ServerCatalog::MakeNode() {
           .adopt_cluster = [this](const std::string& id) { return AdoptCluster(id); },
           .introduce = [this](const auto& request) { return membership_->Answer(request); }});
   if (!options_.listen.empty() && !options_.alone) RETURN_IF_ERROR(transport_->Connect());
-  if (directory_ != nullptr) transport_->SetClusterId(directory_->cluster_id());
+  transport_->SetSnapshotDirectory(stored.fault.ok() ? disk_->directory() : "");
+  transport_->SetClusterId(cluster_id_ = stored.cluster_id);
   membership_ = MakeMembership();
+  membership_->OnOpened(stored.peers);
+  // Before other servers can call, which would start an engine that has not stopped.
+  if (!stored.fault.ok()) engine_started_ = true;
   admin_ = std::make_unique<ServerAdmin>(*loop_, *node_, *membership_, clock_);
   if (!options_.listen.empty()) desk_ = MakeDesk();
   return absl::OkStatus();
 }
 
 std::unique_ptr<Membership> ServerCatalog::MakeMembership() {
-  const auto start = [this](bool bootstrap) {
-    const absl::Status started = StartEngine(bootstrap);
-    if (!started.ok()) OnDiskFailure(started);
-  };
-  return std::make_unique<Membership>(
-      Membership::Parts{
-          .loop = *loop_,
-          .node = *node_,
-          .claims = claims_,
-          .directory = directory_.get(),
-          .client = transport_->client(),
-          .engine = {.is_started = [this] { return engine_started_; }, .start = start}},
-      options_.join, options_.bootstrap);
+  const Membership::Host host = {
+      .is_started = [this] { return engine_started_; },
+      .start = [this](bool bootstrap) { StartEngine(bootstrap); },
+      .cluster_id = [this] { return cluster_id_; },
+      .keep_peers =
+          [this](const auto& peers) {
+            if (files_ != nullptr) files_->SetPeers(peers);
+          },
+      .observe = [this](const auto& cluster_id, const auto& why) { Observe(cluster_id, why); }};
+  return std::make_unique<Membership>(Membership::Parts{.loop = *loop_,
+                                                        .node = *node_,
+                                                        .claims = claims_,
+                                                        .client = transport_->client(),
+                                                        .host = host},
+                                      options_.join, options_.bootstrap);
 }
 
 std::unique_ptr<AgentDesk> ServerCatalog::MakeDesk() {
@@ -176,6 +213,7 @@ std::unique_ptr<AgentDesk> ServerCatalog::MakeDesk() {
       .datacenter = options_.datacenter,
       .catalog = *this,
       .freshness = freshness(),
+      .is_held_up_by_disks = [this] { return is_blocked_.load(std::memory_order_relaxed); },
       .policy = options_.access == nullptr ? acl::Policy::kOff : options_.access->policy(),
       .make_image = [this](CatalogStream::ImageDone done) { admin_->TakeImage(std::move(done)); },
       .read_index =
@@ -198,20 +236,134 @@ Subscription ServerCatalog::ServeHttp(AgentDesk::HttpHandler handler) {
   return desk_ == nullptr ? Subscription() : desk_->ServeHttp(std::move(handler));
 }
 
-absl::Status ServerCatalog::StartEngine(bool bootstrap) {
-  // Before the loop waits, and after it has handled what woke it.
-  const auto settle = [](auto* handle) { static_cast<ServerCatalog*>(handle->data)->Settle(); };
-  uv_prepare_start(prepare_.Init(this, uv_prepare_init, loop_->uv()), settle);
-  uv_check_start(check_.Init(this, uv_check_init, loop_->uv()), settle);
-  engine_started_ = true;
+void ServerCatalog::StartFrom(const StoredServer& stored) {
+  is_disk_open_ = stored.fault.ok();
+  if (stored.fault.ok()) {
+    if (membership_->MayStartAtOnce()) StartEngine(options_.bootstrap);
+    return;
+  }
+  if (stored.is_readable) {
+    node_->StartReadOnly(stored.fault, stored.is_complete);
+  } else {
+    node_->Stop(stored.fault);
+  }
+  OnEngineStarted(stored.is_complete);
+}
+
+void ServerCatalog::StartEngine(bool bootstrap) {
   // Who was part of a cluster begins no other, even when nothing is left of its log.
-  const absl::Status begun =
-      node_->Start(bootstrap && (directory_ == nullptr || directory_->cluster_id().empty()));
-  const int64_t changed = Published<registry::Snapshot>::ReadGuard(*published_)->changed_unix_s();
-  freshness_.OnStart(standing().has_catalog, PositionOf(node_->engine()),
-                     absl::FromUnixSeconds(changed));
+  const absl::Status begun = node_->Start(bootstrap && cluster_id_.empty());
+  if (absl::IsDataLoss(begun)) node_->Stop(ExplainDamage(options_.data_dir, begun));
+  OnEngineStarted(true);
+}
+
+void ServerCatalog::OnEngineStarted(bool is_complete) {
+  engine_started_ = true;
+  if (!std::exchange(is_settling_, true)) {
+    // Before the loop waits, and after it has handled what woke it.
+    const auto settle = [](auto* handle) { static_cast<ServerCatalog*>(handle->data)->Settle(); };
+    uv_prepare_start(prepare_.Init(this, uv_prepare_init, loop_->uv()), settle);
+    uv_check_start(check_.Init(this, uv_check_init, loop_->uv()), settle);
+  }
+  if (freshness().load() == registry::Freshness::kAbsent) {
+    const int64_t changed = Published<registry::Snapshot>::ReadGuard(*published_)->changed_unix_s();
+    LastContact::LogPosition position = PositionOf(node_->engine());
+    if (!is_complete) ++position.last;
+    freshness_.OnStart(standing().has_catalog, position, absl::FromUnixSeconds(changed));
+  }
   Settle();
-  return directory_ == nullptr ? begun : MarkDiskFailure(ExplainDamage(*directory_, begun));
+}
+
+void ServerCatalog::WatchSource() {
+  if (files_ == nullptr) return;
+  const RaftEngine& engine = node_->engine();
+  const bool is_unloaded = node_->Unload();
+  if (is_unloaded && std::exchange(is_disk_open_, false)) files_->Close();
+  if (is_unloaded && !superseded_by_.empty()) {
+    const absl::Status why = engine.failure();
+    SetClusterId(std::exchange(superseded_by_, {}));
+    ResetNode(MakeSelf(options_, 0), {});
+    node_->DistrustState();
+    node_->Stop(why);
+  }
+  const CatalogSource::State before = source_.state();
+  const bool has_catalog = standing().has_catalog;
+  if (const auto reopen =
+          source_.Next({.is_storing = engine.is_storing(),
+                        .is_unloaded = is_unloaded,
+                        .is_led_by_other = !engine.is_leader() && engine.leader() != 0,
+                        .has_catalog = has_catalog},
+                       MonotonicTime::Now())) {
+    files_->Open({.may_create = reopen->may_create, .reads_despite_fault = !has_catalog},
+                 [this](const StoredServer& stored) { OnReopened(stored); });
+  }
+  // Temporary files would fail or hang too.
+  transport_->SetSnapshotDirectory(engine.is_storing() ? disk_->directory() : "");
+  node_->state_machine().SetTemporaryDirectory(engine.is_storing() ? options_.data_dir : "");
+  ReportSource(before);
+}
+
+void ServerCatalog::ReportSource(CatalogSource::State before) const {
+  using State = CatalogSource::State;
+  using Exclusion = CatalogSource::Exclusion;
+  absl::Status why = node_->engine().WhyNotStoring();
+  if (why.ok() && disk_->free_kilobytes() < kFreeKilobytesMin) {
+    why = absl::ResourceExhaustedError(
+        absl::StrFormat("the disk that holds %s is full: less than %d MiB are free",
+                        disk_->directory(), kFreeKilobytesMin >> 10));
+  }
+  if (node_->engine().has_final_state() && (absl::IsDataLoss(why) || absl::IsNotFound(why))) {
+    why = absl::DataLossError(absl::StrCat(why.message(),
+                                           ". This server still has all changes in memory, so "
+                                           "first run `pharos snapshot save -stale`"));
+  }
+  ReportNotStoring(source_.exclusion() == Exclusion::kSuperseded      ? kSuperseded
+                   : source_.exclusion() == Exclusion::kDivergedTwice ? kDivergedTwice
+                   : absl::IsDataLoss(why)                            ? kDataDamaged
+                                                                      : "",
+                   why);
+  if (source_.state() == before) return;
+  PHAROS_LOG(kInfo, "agent.server", "%s",
+             source_.state() == State::kStoring ? "This server stores its log again"
+             : source_.state() == State::kFollowing
+                 ? "This server follows the leader in memory, without a vote"
+                 : "This server serves the catalog that it has in memory");
+}
+
+void ServerCatalog::OnReopened(const StoredServer& stored) {
+  source_.OnOpened();
+  is_disk_open_ = stored.fault.ok();
+  if (ticker_ == nullptr || source_.exclusion() != CatalogSource::Exclusion::kNone) return;
+  // The feed may have brought a catalog meanwhile.
+  if (!stored.fault.ok() && (!stored.is_readable || standing().has_catalog)) {
+    disk_->Load();  // Closes the snapshot.
+    return node_->Stop(stored.fault);
+  }
+  if (!stored.cluster_id.empty() && stored.cluster_id != cluster_id_) {
+    node_->DistrustState();
+    SetClusterId(stored.cluster_id);
+  }
+  if (!cluster_id_.empty()) files_->SetClusterId(cluster_id_);
+  ResetNode(MakeSelf(options_, stored.raft_id), stored);
+  engine_started_ = false;
+  StartFrom(stored);
+  WatchSource();
+}
+
+void ServerCatalog::ResetNode(const peer::v1::Server& self, const StoredServer& stored) {
+  const bool is_new = self.raft_id() != node_->self().raft_id();
+  node_->Reset(self, stored_peak_size_ = stored.peak_size);
+  if (is_new) transport_->OnNewSelf();
+  membership_->OnOpened(stored.peers);
+}
+
+// Nothing of this is stored, so a restart undoes a mistaken recovery.
+void ServerCatalog::Observe(const std::string& cluster_id, const std::string& why_superseded) {
+  if (why_superseded.empty()) return SetClusterId(cluster_id);
+  source_.Exclude(CatalogSource::Exclusion::kSuperseded);
+  superseded_by_ = cluster_id;
+  node_->Stop(absl::FailedPreconditionError(why_superseded));
+  WatchSource();
 }
 
 void ServerCatalog::StopNode() {
@@ -219,13 +371,13 @@ void ServerCatalog::StopNode() {
   service_.reset();
   if (admin_ != nullptr) admin_->Stop();
   // So that the next start has the whole catalog before it has a leader.
-  if (directory_ != nullptr && engine_started_) {
+  if (files_ != nullptr && node_ != nullptr) {
     const MonotonicTime deadline = MonotonicTime::Now() + kLastSnapshotMax;
     const RaftEngine& engine = node_->engine();
     const auto has_changed = [&engine] { return engine.snapshot_index() < engine.last_applied(); };
     bool pending = false;
     loop_->PostAndWait([&] {
-      pending = has_changed();
+      pending = engine.is_storing() && has_changed();
       if (pending) node_->RequestSnapshot();
     });
     while (pending && MonotonicTime::Now() < deadline) {
@@ -237,7 +389,7 @@ void ServerCatalog::StopNode() {
   loop_->PostAndWait([&] {
     if (node_ == nullptr) return closed.count_down();
     Drain();
-    freshness_.OnStop(PositionOf(node_->engine()));
+    if (node_->engine().is_storing()) freshness_.OnStop(PositionOf(node_->engine()));
     ticker_.reset();
     if (membership_ != nullptr) membership_->Stop();
     prepare_.Close();
@@ -291,7 +443,9 @@ void ServerCatalog::Settle() {
   is_leader_.store(leads, std::memory_order_relaxed);
   has_leader_.store(node_->engine().leader() != 0, std::memory_order_relaxed);
   lease_end_.store(node_->reads().lease_end());
-  leader_heard_.store(node_->servers().leader_heard());
+  is_blocked_.store(node_->lag().is_blocked() || !node_->engine().is_storing(),
+                    std::memory_order_relaxed);
+  current_at_.store(node_->lag().current_at());
   const uint64_t leader = node_->engine().leader();
   if (leader != 0 && std::exchange(last_leader_, leader) != leader) ++counters_.leader_changes;
   if (leader != 0) freshness_.OnLeaderKnown();
@@ -299,39 +453,40 @@ void ServerCatalog::Settle() {
   if (discards) on_caught_up_.Emit();
 }
 
-bool ServerCatalog::IsLed() const {
-  return node_->engine().leader() != 0 && node_->servers().last_contact() <= kStaleAfter;
-}
+bool ServerCatalog::IsLed() const { return node_->engine().leader() != 0 && Lag() <= kStaleAfter; }
 
 void ServerCatalog::ApplyOwnChanges() {
   if (IsLed() || freshness().load() == registry::Freshness::kAbsent)
     return own_changes_.DropWaiting();
   StateMachine& state = node_->state_machine();
   // An election takes less, and the changes are then committed as usual.
-  if (state.has_unpublished() || (freshness_.knowledge() == Knowledge::kAll &&
-                                  node_->servers().last_contact() < kOwnChangesAfter))
+  if (state.has_unpublished() ||
+      (freshness_.knowledge() == Knowledge::kAll && Lag() < kOwnChangesAfter))
     return;
   own_changes_.ApplyWaiting(state);
   node_->Settle();
 }
 
 ServerFreshness::Standing ServerCatalog::standing() const {
+  const CatalogLag& lag = node_->lag();
   return {.is_leader = is_leader(),
-          .is_led = IsLed(),
+          .is_led = node_->engine().leader() != 0 && !lag.is_blocked() &&
+                    MonotonicTime::Now() - lag.heard() <= kStaleAfter,
           .has_catalog = node_->state_machine().last_index() > 1};
 }
 
 void ServerCatalog::OnFresh() {
-  if (!freshness_.OnConfirmed()) return;
+  if (!IsLed() || !freshness_.OnConfirmed()) return;
   next_pulse_ = {};
+  are_parts_stale_ = false;
   if (desk_ != nullptr) desk_->SetStaleSince(0);
   on_caught_up_.Emit();
 }
 
 void ServerCatalog::CatchUp() {
-  if (IsReadable(ReadMode::kDefault)) return OnFresh();
+  if (IsLed() && IsReadable(ReadMode::kDefault)) return OnFresh();
   freshness_.OnBehind(standing());
-  if (!has_leader() || std::exchange(catching_up_, true)) return;
+  if (!IsLed() || std::exchange(catching_up_, true)) return;
   node_->Read(ReadMode::kDefault, [this](const absl::Status& status) {
     catching_up_ = false;
     if (status.ok()) OnFresh();
@@ -378,13 +533,13 @@ void ServerCatalog::Tick() {
   const bool is_pulse_due = MonotonicTime::Now() >= next_pulse_;
   if (is_pulse_due) next_pulse_ = MonotonicTime::Now() + kPulseInterval;
   if (is_pulse_due && desk_ != nullptr) Pulse();
+  WatchSource();
   if (!engine_started_) return;
   membership_->WatchPool();
-  if (const std::string& why = membership_->why_superseded(); !why.empty()) {
-    SetUnfit(UnfitServer::Cause::kSuperseded, why);
-  }
-  if (freshness_.OnSilence(node_->servers().last_contact(), standing()) && desk_ != nullptr) {
-    desk_->SetStaleSince(node_->servers().leader_heard().millis());
+  freshness_.OnSilence(Lag(), standing());
+  if (desk_ != nullptr && freshness().load() != registry::Freshness::kFresh &&
+      !std::exchange(are_parts_stale_, true)) {
+    desk_->SetStaleSince(node_->lag().current_at().millis());
   }
   AutopilotState own = node_->servers().State();
   JudgePool(membership_->pool_view(), own);
@@ -398,13 +553,15 @@ void ServerCatalog::Tick() {
       ReportClusterHealth(state, counters_);
     });
   }
-  state_limit_watch_.Tick(*node_);
+  state_limit_watch_.Tick(*node_, files_ == nullptr ? UINT64_MAX : files_->total_bytes());
   UpdateCounters(*node_, counters_);
   if (const PeerClient* client = transport_->client())
     counters_.messages_dropped = client->counters().dropped;
-  if (directory_ == nullptr || node_->state_machine().cluster_id().empty()) return;
-  const absl::Status kept = directory_->SetPeakSize(node_->peak_size());
-  if (!kept.ok()) PHAROS_LOG(kWarn, "agent.raft", "%s", std::string(kept.message()));
+  if (files_ == nullptr || !node_->engine().is_storing() ||
+      node_->state_machine().cluster_id().empty())
+    return;
+  if (std::exchange(stored_peak_size_, node_->peak_size()) != node_->peak_size())
+    files_->SetPeakSize(stored_peak_size_);
 }
 
 bool ServerCatalog::IsReadable(ReadMode mode) const {
@@ -425,9 +582,9 @@ void ServerCatalog::WhenReadable(ReadMode mode, StatusDone done) {
 }
 
 absl::Duration ServerCatalog::last_contact() const {
-  if (is_leader()) return absl::ZeroDuration();
-  const MonotonicTime heard = leader_heard_.load();
-  return MonotonicTime::Now() - heard + freshness_.stored_age();
+  if (is_leader() && !is_blocked_.load(std::memory_order_relaxed)) return absl::ZeroDuration();
+  const MonotonicTime current_at = current_at_.load();
+  return MonotonicTime::Now() - current_at + freshness_.stored_age();
 }
 
 void ServerCatalog::WithStatus(View view, std::function<void(ConsensusStatus)> done) {
@@ -449,12 +606,18 @@ ConsensusStatus ServerCatalog::status() {
 }
 
 absl::Status ServerCatalog::AdoptCluster(const std::string& cluster_id) {
-  if (directory_ == nullptr)
+  if (files_ == nullptr)
     return absl::FailedPreconditionError("this server is a standalone cluster");
-  RETURN_IF_ERROR(directory_->SetClusterId(cluster_id));
+  // Another server may have called at the same time.
+  if (!cluster_id_.empty() && cluster_id_ != cluster_id)
+    return absl::FailedPreconditionError(DescribeMismatch(cluster_id_, cluster_id));
   OnClusterId(cluster_id);
-  if (engine_started_) return absl::OkStatus();
-  return StartEngine(false);
+  if (!engine_started_) StartEngine(false);
+  return absl::OkStatus();
+}
+
+void ServerCatalog::SetClusterId(const std::string& cluster_id) {
+  transport_->SetClusterId(cluster_id_ = cluster_id);
 }
 
 void ServerCatalog::OnPublished(const registry::Changes& changes) {
@@ -469,32 +632,30 @@ void ServerCatalog::OnPublished(const registry::Changes& changes) {
 
 void ServerCatalog::OnClusterId(const std::string& cluster_id) {
   if (desk_ != nullptr) desk_->SetClusterId(cluster_id);
-  if (directory_ == nullptr) return;
-  transport_->SetClusterId(cluster_id);
-  if (const absl::Status kept = directory_->SetClusterId(cluster_id); !kept.ok()) {
-    if (absl::IsFailedPrecondition(kept)) OnFatal(std::string(kept.message()));
-    OnDiskFailure(kept);
+  // A recovery that could not be carried out has left the former log.
+  if (IsLaterRecovery(cluster_id_, cluster_id)) return;
+  if (files_ == nullptr || cluster_id == cluster_id_) return;
+  if (!cluster_id_.empty()) {
+    // Others' messages are compared before, so this is what the server's own log has begun again.
+    OnFatal(absl::StrFormat(
+        "%s/raft belongs to cluster %s, but its log belongs to cluster %s: the log is damaged and "
+        "its first entries are lost. %s",
+        options_.data_dir, cluster_id_, cluster_id, HowToStartOver(options_.data_dir)));
   }
+  SetClusterId(cluster_id);
+  files_->SetClusterId(cluster_id);
 }
 
 void ServerCatalog::OnDiverged(uint64_t index) {
-  const std::string why =
-      absl::StrFormat("its data differ from those of the other servers at index %d", index);
-  CHECK(directory_ != nullptr);  // A server in memory has no peers.
-  if (const absl::Status kept = directory_->DiscardLogAtNextOpen(); !kept.ok()) {
-    return OnDiskFailure(absl::UnavailableError(absl::StrCat(why, ", and ", kept.message())));
-  }
-  SetUnfit(UnfitServer::Cause::kDiverged, why);
-}
-
-void ServerCatalog::SetUnfit(UnfitServer::Cause cause, std::string why) {
-  const MutexLock lock(mutex_);
-  unfit_ = {.cause = cause, .why = std::move(why)};
-}
-
-std::optional<UnfitServer> ServerCatalog::unfit() const {
-  const MutexLock lock(mutex_);
-  return unfit_;
+  CHECK(files_ != nullptr);  // A server in memory has no peers.
+  files_->DiscardLog();
+  source_.OnDiverged(MonotonicTime::Now());
+  if (source_.exclusion() != CatalogSource::Exclusion::kNone) return;
+  PHAROS_LOG(kError, "agent.server",
+             "This server has diverged: its data differ from those of the other servers at index "
+             "%d. Fetching the leader's data; the former log is kept "
+             "in raft/log.old. Check this machine's disk and memory",
+             index);
 }
 
 void ServerCatalog::OnFatal(const std::string& why) {

@@ -8,16 +8,15 @@
 #include <cstdint>
 #include <functional>
 #include <memory>
-#include <optional>
 #include <string>
 
 #include "absl/status/statusor.h"
 #include "base/clock.h"
 #include "base/loop.h"
-#include "base/mutex.h"
 #include "base/random.h"
 #include "cluster/catalog/agent_desk.h"
 #include "cluster/catalog/catalog_access.h"
+#include "cluster/catalog/catalog_source.h"
 #include "cluster/catalog/key_access.h"
 #include "cluster/catalog/own_changes.h"
 #include "cluster/catalog/proposal_queue.h"
@@ -28,7 +27,7 @@
 #include "cluster/catalog/state_limit_watch.h"
 #include "cluster/members/membership.h"
 #include "cluster/members/node_claims.h"
-#include "cluster/raft/data_directory.h"
+#include "cluster/raft/file_disk.h"
 #include "cluster/raft/raft_node.h"
 #include "proto/catalog.pb.h"
 
@@ -40,7 +39,7 @@ class ServerCatalog : public CatalogAccess, private RaftNodeHost {
  public:
   // A cluster of one in memory. Starts the thread `raft`. `clock` is borrowed.
   ServerCatalog(std::string datacenter, const Clock& clock);
-  // What `options` say. An error leaves nothing running.
+  // What `options` say. An error leaves nothing running. A disk that fails is none.
   static absl::StatusOr<std::unique_ptr<ServerCatalog>> Start(ServerCatalogOptions options,
                                                               const Clock& clock);
   // Proposals that have no outcome yet are answered with Unavailable or Unknown. With a disk, a
@@ -71,7 +70,6 @@ class ServerCatalog : public CatalogAccess, private RaftNodeHost {
   absl::Duration last_contact() const override;
   void WithStatus(View view, std::function<void(ConsensusStatus)> done) override;
   ConsensusStatus status() override;
-  std::optional<UnfitServer> unfit() const override;
   ServerAdmin* admin() override { return admin_.get(); }
   KeyAccess* keys() const override { return keys_.get(); }
   const CatalogStreamCounters* stream_counters() const override {
@@ -91,8 +89,7 @@ class ServerCatalog : public CatalogAccess, private RaftNodeHost {
   bool sees_pool() const { return sees_pool_.load(std::memory_order_relaxed); }
 
  private:
-  ServerCatalog(ServerCatalogOptions options, const Clock& clock,
-                std::unique_ptr<DataDirectory> directory);
+  ServerCatalog(ServerCatalogOptions options, const Clock& clock, std::in_place_t);
   absl::Status StartNode();
   void StopNode();
 
@@ -116,19 +113,26 @@ class ServerCatalog : public CatalogAccess, private RaftNodeHost {
   void OnEarlierEntries(const EarlierEntries& earlier) override;
   std::string NewClusterId() override { return NewUuid(); }
   void OnDiverged(uint64_t index) override;
-  void OnDiskFailure(const absl::Status& status) override {
-    SetUnfit(UnfitServer::Cause::kDiskFails, std::string(status.message()));
-  }
   [[noreturn]] void OnFatal(const std::string& why) override;
 
-  absl::Status MakeNode();
+  absl::Status MakeNode(const StoredServer& stored);
   std::unique_ptr<Membership> MakeMembership();
   std::unique_ptr<AgentDesk> MakeDesk();
   // Starts it, once it is known how: alone, with others, or with what the disk has.
-  absl::Status StartEngine(bool bootstrap);
+  void StartEngine(bool bootstrap);
+  // The same if that is known already, or else as far as a disk with a fault allows.
+  void StartFrom(const StoredServer& stored);
+  void OnEngineStarted(bool is_complete);
   absl::Status AdoptCluster(const std::string& cluster_id);
+  void SetClusterId(const std::string& cluster_id);
   ConsensusStatus MakeStatus() const { return MakeServerStatus(*node_, *membership_); }
-  void SetUnfit(UnfitServer::Cause cause, std::string why);
+
+  // Carries out what `source_` decides.
+  void WatchSource();
+  void ReportSource(CatalogSource::State before) const;
+  void OnReopened(const StoredServer& stored);
+  void ResetNode(const peer::v1::Server& self, const StoredServer& stored);
+  void Observe(const std::string& cluster_id, const std::string& why_superseded);
 
   // Gives the node what is queued, but for what its author may not do.
   void Drain();
@@ -137,7 +141,9 @@ class ServerCatalog : public CatalogAccess, private RaftNodeHost {
   // Finds out whether what it has is as new as the leader had it since the start.
   void CatchUp();
   void OnFresh();
-  // Whether a leader is known and was heard from recently.
+  // For how long the cluster may have had changes that this server lacks, or could take none.
+  absl::Duration Lag() const { return MonotonicTime::Now() - node_->lag().current_at(); }
+  // Whether a leader is known, and changes arrive from it.
   bool IsLed() const;
   ServerFreshness::Standing standing() const;
   // Makes changes of this server's own node visible here while there is no leader to commit them.
@@ -148,23 +154,28 @@ class ServerCatalog : public CatalogAccess, private RaftNodeHost {
   const ServerCatalogOptions options_;
   StateLimitWatch state_limit_watch_{options_.state_bytes_max};
   const Clock& clock_;
-  std::unique_ptr<DataDirectory> directory_;  // Null: in memory.
-  mutable Mutex mutex_;
   std::atomic<bool> has_leader_{false}, is_leader_{false};
   std::atomic<bool> sees_pool_{true};
   AtomicTime lease_end_;
-  AtomicTime leader_heard_{MonotonicTime::Now()};  // Not while it leads.
-  std::optional<UnfitServer> unfit_ ABSL_GUARDED_BY(mutex_);
+  std::atomic<bool> is_blocked_{false};  // It cannot store, or the leader cannot commit.
+  AtomicTime current_at_{MonotonicTime::Now()};
 
   // Of the raft thread.
   ServerFreshness freshness_;
-  bool engine_started_ = false;
+  CatalogSource source_;
+  std::string cluster_id_;     // Empty: of none yet.
+  std::string superseded_by_;  // The ID of a recovered cluster that is yet to be observed.
+  uint32_t stored_peak_size_ = 0;
+  bool engine_started_ = false;  // Also if it has stopped since.
+  bool is_disk_open_ = false, is_settling_ = false;
   uint64_t last_leader_ = 0;
   bool catching_up_ = false;
+  bool are_parts_stale_ = false;  // As `desk_` was told.
   OwnChanges own_changes_{options_.node_id};
   Signal<> on_caught_up_;
   NodeClaims claims_;
   std::unique_ptr<RaftDisk> disk_;
+  FileDisk* files_ = nullptr;  // The same; null: in memory.
   std::unique_ptr<RaftNode> node_;
   std::unique_ptr<RaftTransport> transport_;
   const Published<registry::Snapshot>* published_ = nullptr;

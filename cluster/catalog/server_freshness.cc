@@ -50,7 +50,7 @@ bool ServerFreshness::OnSilence(absl::Duration silence, Standing standing) {
   if (silence <= kStaleAfter) return false;
   // Others may have gone on without this server.
   freshness_.Set(Judge(standing));
-  PHAROS_LOG(kWarn, "agent.server", "The catalog is stale: no leader for %s",
+  PHAROS_LOG(kWarn, "agent.server", "The catalog is stale: no leader has confirmed it for %s",
              absl::FormatDuration(kStaleAfter));
   return true;
 }

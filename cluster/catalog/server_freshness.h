@@ -18,7 +18,7 @@ class ServerFreshness {
   // What the Raft node says now.
   struct Standing {
     bool is_leader = false;
-    bool is_led = false;       // A leader is known, and was heard from recently.
+    bool is_led = false;       // A leader that can commit was heard from recently.
     bool has_catalog = false;  // Something was applied.
   };
 
@@ -31,7 +31,7 @@ class ServerFreshness {
   void OnStop(LastContact::LogPosition position) const;
   // Returns true if it was behind until now.
   bool OnConfirmed();
-  // To be called regularly with the time since the leader was heard. Returns true if that has
+  // To be called regularly with the time since the catalog was current. Returns true if that has
   // just made the catalog stale.
   bool OnSilence(absl::Duration silence, Standing standing);
   // While it is not fresh, after each event.

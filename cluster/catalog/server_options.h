@@ -20,9 +20,10 @@ struct ServerCatalogOptions {
   std::string data_dir;  // Empty: everything is in memory.
   std::string node_name;
   std::string node_id;
-  std::string address;            // Where other servers find this one: IP:PORT.
-  std::string listen;             // Where it listens for them, IP:PORT; empty: nowhere.
-  std::vector<std::string> join;  // Where it looks for them, HOST:PORT.
+  bool is_node_id_temporary = false;  // The log then counts as another node's, and stays closed.
+  std::string address;                // Where other servers find this one: IP:PORT.
+  std::string listen;                 // Where it listens for them, IP:PORT; empty: nowhere.
+  std::vector<std::string> join;      // Where it looks for them, HOST:PORT.
   PeerTls tls;
   // Who may connect to it, by the address; null: everybody. Any thread.
   std::function<bool(const IpAddress&)> admits = nullptr;
@@ -48,7 +49,9 @@ struct ServerCatalogOptions {
   uint64_t inflight_bytes = RaftEngineOptions().inflight_bytes;
   uint64_t queue_bytes = kDefaultQueueBytes;
   uint64_t incoming_snapshot_bytes = kDefaultIncomingSnapshotBytes;
-  uint64_t state_bytes_max = 0;  // 0: derived from the memory.
+  uint64_t state_bytes_max = 0;  // 0: derived from the memory and the disk.
+  // Whether it is of use to its node even if nothing of a damaged log can be read.
+  bool runs_without_data = false;
   AutopilotOptions autopilot;
   // Who may change what. Borrowed; null: everybody everything.
   const acl::AccessControl* access = nullptr;

@@ -41,7 +41,6 @@ absl::StatusOr<std::unique_ptr<PeerService>> OpenServerPort(const ServerPortPart
                           .tls = options.tls,
                           .admits = options.admits,
                           .incoming_snapshot_bytes = options.incoming_snapshot_bytes,
-                          .snapshot_directory = parts.snapshot_directory,
                           .connections_per_client_max = options.connections_per_client_max,
                           .handshake_timeout = options.handshake_timeout,
                           .waiting = &parts.agents.counters().connections_waiting},

@@ -18,7 +18,6 @@ struct ServerPortParts {
   const Clock& clock;
   PeerEvents& peers;
   AgentDesk& agents;
-  std::string snapshot_directory;
 };
 
 // What the parts refer to must outlive the result. It is null if a standalone server cannot listen:

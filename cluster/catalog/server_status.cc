@@ -23,7 +23,9 @@ ConsensusStatus MakeServerStatus(const RaftNode& node, const Membership& members
   status.last_index = engine.last_index();
   status.snapshot_index = engine.snapshot_index();
   status.state = engine.state();
-  status.last_contact = node.servers().last_contact();
+  status.last_contact = engine.is_leader() && !node.lag().is_blocked()
+                            ? absl::ZeroDuration()
+                            : engine.Now() - node.lag().current_at();
   status.autopilot = node.servers().State();
   JudgePool(membership.pool_view(), status.autopilot);
   status.cluster_id = node.state_machine().cluster_id();

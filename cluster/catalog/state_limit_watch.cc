@@ -14,6 +14,9 @@ namespace {
 constexpr uint64_t kProgramBytes = uint64_t{64} << 20;
 constexpr uint64_t kStateBytesLeast = uint64_t{8} << 20;
 constexpr uint64_t kStatePercentOfMemory = 60;
+constexpr uint64_t kStatesOnDisk = 6;
+// The reserve, the write-ahead log and the free space below which changes are refused.
+constexpr uint64_t kDiskOverheadBytes = uint64_t{28} << 20;
 // The warning ends lower than it begins, so that a state near the threshold does not flood the log.
 constexpr uint64_t kWarnFromPercent = 80, kWarnDownToPercent = 78;
 // A container's limit can change while it runs.
@@ -21,20 +24,23 @@ constexpr uint64_t kReadMemoryEveryMs = 1000;
 
 }  // namespace
 
-uint64_t DefaultStateBytesMax(uint64_t usable_memory_bytes) {
+uint64_t DefaultStateBytesMax(uint64_t usable_memory_bytes, uint64_t disk_bytes) {
   const uint64_t left = usable_memory_bytes - std::min(usable_memory_bytes, kProgramBytes);
-  return std::max(left / 100 * kStatePercentOfMemory, kStateBytesLeast);
+  const uint64_t disk_left = disk_bytes - std::min(disk_bytes, kDiskOverheadBytes);
+  return std::max(std::min(left / 100 * kStatePercentOfMemory, disk_left / kStatesOnDisk),
+                  kStateBytesLeast);
 }
 
-uint64_t StateLimitWatch::OwnBytesMax() const {
-  return configured_bytes_ != 0 ? configured_bytes_ : DefaultStateBytesMax(UsableMemoryBytes());
+uint64_t StateLimitWatch::OwnBytesMax(uint64_t disk_bytes) const {
+  return configured_bytes_ != 0 ? configured_bytes_
+                                : DefaultStateBytesMax(UsableMemoryBytes(), disk_bytes);
 }
 
-void StateLimitWatch::Tick(RaftNode& node) {
+void StateLimitWatch::Tick(RaftNode& node, uint64_t disk_bytes) {
   StateLimit& limit = node.state_limit();
   if (NowMs() >= read_memory_at_ms_) {
     read_memory_at_ms_ = NowMs() + kReadMemoryEveryMs;
-    limit.SetOwn(OwnBytesMax());
+    limit.SetOwn(OwnBytesMax(disk_bytes));
   }
   limit.Measure(node.engine().last_applied(), node.engine().last_index());
   const uint64_t percent = 100 * limit.bytes() / limit.bytes_max();

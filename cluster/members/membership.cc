@@ -34,13 +34,16 @@ Membership::Membership(Parts parts, std::vector<std::string> join, bool bootstra
     : loop_(parts.loop),
       node_(parts.node),
       claims_(parts.claims),
-      directory_(parts.directory),
       client_(parts.client),
-      engine_(std::move(parts.engine)),
+      host_(std::move(parts.host)),
       raft_id_(node_.self().raft_id()),
-      joining_(node_.self(), std::move(join), bootstrap) {
-  if (directory_ == nullptr) return;
-  for (const peer::v1::Server& peer : directory_->LoadPeers()) {
+      joining_(node_.self(), std::move(join), bootstrap) {}
+
+void Membership::OnOpened(const std::vector<peer::v1::Server>& peers) {
+  raft_id_ = node_.self().raft_id();
+  joining_.SetSelf(node_.self());
+  kept_peers_.clear();
+  for (const peer::v1::Server& peer : peers) {
     if (peer.raft_id() == raft_id_) last_address_ = peer.address();
     node_.Learn(peer, false);
   }
@@ -83,7 +86,8 @@ void Membership::Stop() {
 
 void Membership::Introduce(const Joining::Ask& ask, OnAnswer on_answer) {
   peer::v1::IntroduceRequest request;
-  *request.mutable_from() = node_.self();
+  // An older server would make a member of an observer.
+  if (!node_.self().is_observer()) *request.mutable_from() = node_.self();
   request.set_cluster_id(OwnState().cluster_id);
   request.set_claim(ask.claim);
   client_->Introduce(ask.address, std::move(request),
@@ -95,7 +99,8 @@ void Membership::Introduce(const Joining::Ask& ask, OnAnswer on_answer) {
 }
 
 peer::v1::IntroduceResponse Membership::Answer(const peer::v1::IntroduceRequest& request) {
-  if (leaving_) return {};  // Or who asks would take this server in again.
+  if (leaving_ || node_.self().is_observer())
+    return {};  // Or who asks would take this server in again.
   const Joining::Own own = OwnState();
   const bool fits = MayBeOneCluster(own.cluster_id, request.cluster_id()) &&
                     request.from().datacenter() == node_.self().datacenter();
@@ -105,14 +110,14 @@ peer::v1::IntroduceResponse Membership::Answer(const peer::v1::IntroduceRequest&
 
 void Membership::Learn(const std::string& address) {
   loop_.Post([this, address] {
-    const std::vector<peer::v1::Server> known = node_.servers().known().All();
+    const std::vector<peer::v1::Server> known = node_.servers().known().AllButObservers();
     const bool is_known = std::any_of(known.begin(), known.end(),
                                       [&](const auto& each) { return each.address() == address; });
     if (is_known || client_ == nullptr || leaving_) return;
     Introduce({.address = address}, [this](const peer::v1::IntroduceResponse& answer) {
+      NoticeCluster(answer);
       const bool fits = MayBeOneCluster(OwnState().cluster_id, answer.cluster_id());
       if (fits && answer.self().raft_id() != raft_id_) node_.Learn(answer.self(), true);
-      NoticeCluster(answer);
     });
   });
 }
@@ -120,8 +125,13 @@ void Membership::Learn(const std::string& address) {
 void Membership::NoticeCluster(const peer::v1::IntroduceResponse& answer) {
   const std::string who = absl::StrCat(answer.self().name(), " at ", answer.self().address());
   if (IsLaterRecovery(answer.cluster_id(), OwnState().cluster_id)) {
-    why_superseded_ = absl::StrFormat("server %s has the recovered catalog. %s", who, kHowToRejoin);
-    return node_.Retire();
+    return host_.observe(
+        answer.cluster_id(),
+        absl::StrFormat("server %s has the recovered catalog. %s", who, kHowToRejoin));
+  }
+  if (host_.cluster_id().empty() && !node_.engine().is_storing() && answer.leader() != 0 &&
+      answer.self().datacenter() == node_.self().datacenter()) {
+    host_.observe(answer.cluster_id(), "");
   }
   const PoolView pool = pool_view();
   if (MayBeOneCluster(OwnState().cluster_id, answer.cluster_id()) || !pool.anybody ||
@@ -145,14 +155,14 @@ std::string Membership::DescribeOtherClusters() const {
 
 Joining::Own Membership::OwnState() const {
   Joining::Own own;
-  own.started = engine_.is_started();
+  own.started = host_.is_started();
   own.has_state = node_.engine().has_configuration();
   for (const RaftServer& server : node_.engine().configuration()) {
     own.is_member = own.is_member || server.id == raft_id_;
   }
-  if (directory_ != nullptr) own.cluster_id = directory_->cluster_id();
+  own.cluster_id = host_.cluster_id();
   own.leader = node_.engine().leader();
-  own.known = node_.servers().known().All();
+  own.known = node_.servers().known().AllButObservers();
   return own;
 }
 
@@ -184,7 +194,7 @@ void Membership::Seek() {
   const bool bootstrap = verdict == Joining::Verdict::kBootstrap;
   if (bootstrap)
     PHAROS_LOG(kInfo, "agent.server", "Found expected number of peers, attempting bootstrap");
-  engine_.start(bootstrap);
+  host_.start(bootstrap);
 }
 
 std::string Membership::WhyNoElection() const {
@@ -192,21 +202,16 @@ std::string Membership::WhyNoElection() const {
 }
 
 void Membership::KeepPeers() {
-  const std::vector<peer::v1::Server> peers = node_.servers().known().All();
   std::map<uint64_t, std::string> addresses;
-  std::string text;
-  for (const peer::v1::Server& peer : peers) {
+  for (const peer::v1::Server& peer : node_.servers().known().All())
     addresses[peer.raft_id()] = peer.address();
-    text += peer.SerializeAsString();
-  }
   for (const RaftServer& server : node_.engine().configuration()) addresses[server.id];
   client_->KeepOnly(addresses);
-  if (directory_ == nullptr || text == kept_peers_) return;
-  kept_peers_ = text;
-  if (const absl::Status saved = directory_->SavePeers(peers); !saved.ok()) {
-    PHAROS_LOG(kWarn, "agent.server", "Cannot save the list of known servers: %s",
-               std::string(saved.message()));
-  }
+  const std::vector<peer::v1::Server> peers = node_.servers().known().AllButObservers();
+  std::string text;
+  for (const peer::v1::Server& peer : peers) text += peer.SerializeAsString();
+  if (!node_.self().is_observer() && std::exchange(kept_peers_, text) != text)
+    host_.keep_peers(peers);
 }
 
 PoolView Membership::pool_view() const {

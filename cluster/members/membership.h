@@ -16,7 +16,6 @@
 #include "cluster/members/node_claims.h"
 #include "cluster/members/pool_watch.h"
 #include "cluster/peer/peer_client.h"
-#include "cluster/raft/data_directory.h"
 #include "cluster/raft/joining.h"
 #include "cluster/raft/raft_node.h"
 
@@ -26,23 +25,29 @@ namespace pharos::cluster {
 class Membership {
  public:
   using StatusDone = std::function<void(absl::Status)>;
-  struct Engine {
-    std::function<bool()> is_started;
+  struct Host {
+    std::function<bool()> is_started;           // Also true while the engine is stopped.
     std::function<void(bool bootstrap)> start;  // Called once enough servers are found.
+    std::function<std::string()> cluster_id;
+    std::function<void(const std::vector<peer::v1::Server>&)> keep_peers;
+    // A server has answered that is in a cluster which this one can only observe: this one knows no
+    // cluster, or else the cluster was recovered without it, which `why` then explains.
+    std::function<void(const std::string& cluster_id, const std::string& why)> observe;
   };
   // All borrowed: `client` until Stop, the others for as long as the loop runs.
   struct Parts {
     Loop& loop;
     RaftNode& node;
     const NodeClaims& claims;
-    DataDirectory* directory;  // Null: in memory.
-    PeerClient* client;        // Null: this server stays alone.
-    Engine engine;
+    PeerClient* client;  // Null: this server stays alone.
+    Host host;
   };
 
   // `join` and `bootstrap` are Joining's.
   Membership(Parts parts, std::vector<std::string> join, bool bootstrap);
 
+  // After the node was made or reset, with the servers that its disk names.
+  void OnOpened(const std::vector<peer::v1::Server>& peers);
   // FailedPrecondition if a server with this one's Raft id runs where this one last did. If the
   // address has changed, waits up to two seconds. From another thread, before this server listens.
   absl::Status CheckIsNoCopy();
@@ -59,8 +64,6 @@ class Membership {
   PoolView pool_view() const;
   // Servers in that pool which have a catalog of their own, in words for operators; empty: none.
   std::string DescribeOtherClusters() const;
-  // Empty unless another server has said that the cluster was recovered without this one.
-  const std::string& why_superseded() const { return why_superseded_; }
   // Call it at least once a second. Deals with servers that are outside the pool.
   void WatchPool();
 
@@ -88,17 +91,15 @@ class Membership {
   Loop& loop_;
   RaftNode& node_;
   const NodeClaims& claims_;
-  DataDirectory* const directory_;
   PeerClient* client_;
-  const Engine engine_;
-  const uint64_t raft_id_;
+  const Host host_;
+  uint64_t raft_id_;
   Joining joining_;
   PoolWatch pool_watch_;
   uint64_t pool_watched_ms_ = 0;
   uint64_t warn_at_ms_ = 0;  // Of WhyNoElection.
   // `NAME at ADDRESS` of such servers, with when each last answered. No more than the pool has.
   std::map<std::string, uint64_t> of_other_clusters_;
-  std::string why_superseded_;
   bool leaving_ = false;
   std::string last_address_;  // Of this server, before the start.
   std::string kept_peers_;    // As they are on disk.

@@ -322,6 +322,12 @@ void PeerClient::SetClusterId(const std::string& cluster_id) {
   shared_->cluster_id = cluster_id;
 }
 
+void PeerClient::SetSelf(const peer::v1::Server& self) {
+  KeepOnly({});
+  const MutexLock lock(shared_->mutex);
+  shared_->options.self = self;
+}
+
 bool PeerClient::Send(uint64_t to, const std::string& address, peer::v1::Message message) {
   if (message.raft().overtakes()) {
     return PipeTo(heartbeat_pipes_, to, address).Send(std::move(message));

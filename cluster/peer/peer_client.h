@@ -38,6 +38,8 @@ class PeerClient {
 
   // All from the raft thread.
   void SetClusterId(const std::string& cluster_id);
+  // Ends all streams, as each names its sender only at its beginning.
+  void SetSelf(const peer::v1::Server& self);
   // False: the message was dropped, and never leaves. Else it may be lost on the way, which is told
   // by `on_lost`.
   bool Send(uint64_t to, const std::string& address, peer::v1::Message message);

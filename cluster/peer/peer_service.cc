@@ -36,6 +36,10 @@ class PipeReader : public grpc::ServerReadReactor<peer::v1::Envelope> {
         return Finish(net::ToGrpc(known));
       }
       from_ = envelope_.from().raft_id();
+      to_ = envelope_.to();
+    }
+    if (!events_.HasId(to_)) {
+      return Finish(net::ToGrpc(absl::FailedPreconditionError("this server has a new Raft ID")));
     }
     events_.OnMessages(from_, std::move(envelope_));
     envelope_.Clear();
@@ -45,14 +49,13 @@ class PipeReader : public grpc::ServerReadReactor<peer::v1::Envelope> {
 
  private:
   PeerEvents& events_;
-  uint64_t from_ = 0;
+  uint64_t from_ = 0, to_ = 0;
   peer::v1::Envelope envelope_;
 };
 
 // The sizes of the snapshots that are arriving.
 struct IncomingSnapshots {
   const uint64_t bytes_max;
-  const std::string directory;
   std::atomic<uint64_t> bytes{0};
 };
 
@@ -93,7 +96,7 @@ class SnapshotReader : public grpc::ServerReadReactor<peer::v1::SnapshotChunk> {
           "a snapshot of %d bytes exceeds this server's raft_incoming_snapshot_bytes (%d)", bytes,
           incoming_.bytes_max));
     }
-    ASSIGN_OR_RETURN(image_, Blob::Temporary(incoming_.directory));
+    ASSIGN_OR_RETURN(image_, events_.MakeSnapshotBlob(bytes));
     from_ = chunk_.from().raft_id();
     info_ = std::move(*chunk_.mutable_snapshot());
     return absl::OkStatus();
@@ -118,7 +121,7 @@ class SnapshotReader : public grpc::ServerReadReactor<peer::v1::SnapshotChunk> {
 class Service : public peer::v1::Peers::CallbackService {
  public:
   Service(PeerEvents& events, const PeerService::Options& options)
-      : events_(events), incoming_{options.incoming_snapshot_bytes, options.snapshot_directory} {}
+      : events_(events), incoming_{options.incoming_snapshot_bytes} {}
 
   grpc::ServerReadReactor<peer::v1::Envelope>* Pipe(grpc::CallbackServerContext*,
                                                     peer::v1::PipeEnd*) override {

@@ -28,7 +28,13 @@ class PeerEvents {
   // May this server be listened to? Says why not.
   virtual absl::Status OnPeer(const peer::v1::Server& from, uint64_t to,
                               const std::string& cluster_id) = 0;
+  // Whether this server still has the Raft ID with which OnPeer accepted a stream.
+  virtual bool HasId(uint64_t /*id*/) const { return true; }
   virtual void OnMessages(uint64_t from, peer::v1::Envelope envelope) = 0;
+  // An empty place for a snapshot of that size.
+  virtual absl::StatusOr<std::shared_ptr<Blob>> MakeSnapshotBlob(uint64_t /*bytes*/) {
+    return std::make_shared<Blob>();
+  }
   // `done` is called once the snapshot was handed over, or was not.
   virtual void OnSnapshot(uint64_t from, peer::v1::InstallSnapshot info,
                           std::shared_ptr<Blob> image, std::function<void(absl::Status)> done) = 0;
@@ -43,7 +49,6 @@ class PeerService {
     PeerTls tls{};
     std::function<bool(const IpAddress&)> admits = nullptr;  // As GrpcPorts has it.
     uint64_t incoming_snapshot_bytes = kDefaultIncomingSnapshotBytes;
-    std::string snapshot_directory{};          // For those that arrive, as in Blob::Temporary.
     size_t connections_per_client_max = 0;     // 0: no limit.
     absl::Duration handshake_timeout{};        // Zero: gRPC's two minutes.
     std::atomic<uint64_t>* waiting = nullptr;  // As GrpcPorts has it.

@@ -12,8 +12,10 @@ constexpr absl::Duration kBehindMax = absl::Seconds(5);
 // The leader hears from each server several times a second.
 constexpr absl::Duration kSilentAfter = absl::Seconds(2);
 
-const char* WhyUnhealthy(const AutopilotServer& server) {
-  if (server.healthy) return server.role == RaftRole::kVoter ? nullptr : "is not a voter yet";
+std::string WhyUnhealthy(const AutopilotServer& server) {
+  if (server.healthy) return server.role == RaftRole::kVoter ? "" : "is not a voter yet";
+  if (!IsSilent(server) && !server.disk_fault.empty())
+    return "cannot store its log: " + server.disk_fault;
   if (IsSilent(server) || server.last_term == 0) return "does not answer the leader";
   if (server.trails || server.behind_for > kBehindMax) return "has not caught up";
   return "answers slowly or is outside the gossip pool";
@@ -59,6 +61,7 @@ peer::v1::AutopilotResult ToProto(const AutopilotState& state) {
     member.set_last_index(server.last_index);
     member.set_last_term(server.last_term);
     member.set_behind_ms(absl::ToInt64Milliseconds(server.behind_for));
+    member.set_disk_fault(server.disk_fault);
     member.set_stable_ms(absl::ToInt64Milliseconds(server.stable_for));
   }
   result.mutable_joining()->Assign(state.joining.begin(), state.joining.end());
@@ -83,6 +86,7 @@ AutopilotState FromProto(const peer::v1::AutopilotResult& result) {
     server.last_index = member.last_index();
     server.last_term = member.last_term();
     server.behind_for = absl::Milliseconds(member.behind_ms());
+    server.disk_fault = member.disk_fault();
     server.stable_for = absl::Milliseconds(member.stable_ms());
     state.servers.push_back(std::move(server));
   }
@@ -98,10 +102,10 @@ void JudgeHealth(const AutopilotOptions& options, AutopilotState& state) {
   const uint64_t last_index = leader == state.servers.end() ? 0 : leader->last_index;
   for (AutopilotServer& server : state.servers) {
     server.trails = server.last_index + options.max_trailing_logs < last_index;
-    server.healthy =
-        state.known && (server.leader || (server.last_term != 0 &&
-                                          server.last_contact <= options.last_contact_threshold &&
-                                          server.behind_for <= kBehindMax && !server.trails));
+    server.healthy = state.known && server.disk_fault.empty() &&
+                     (server.leader || (server.last_term != 0 &&
+                                        server.last_contact <= options.last_contact_threshold &&
+                                        server.behind_for <= kBehindMax && !server.trails));
   }
   SummarizeHealth(state);
 }
@@ -121,7 +125,7 @@ std::vector<std::string> WhyUnhealthy(const AutopilotState& state) {
   if (!state.known) return {"this server has no contact with a leader"};
   std::vector<std::string> reasons = state.faults;
   for (const AutopilotServer& server : state.servers) {
-    if (const char* why = WhyUnhealthy(server)) {
+    if (const std::string why = WhyUnhealthy(server); !why.empty()) {
       reasons.push_back(absl::StrFormat("server %s %s", server.server.name(), why));
     }
   }

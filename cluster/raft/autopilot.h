@@ -41,7 +41,8 @@ struct AutopilotServer {
   uint64_t last_term = 0;  // 0 until it has answered this leader.
   // For how long it has lacked an entry that the leader has. Few entries may be many bytes.
   absl::Duration behind_for;
-  bool trails = false;  // By more than max_trailing_logs.
+  std::string disk_fault = {};  // Why it cannot store its log; empty if it can.
+  bool trails = false;          // By more than max_trailing_logs.
   bool healthy = false;
   absl::Duration stable_for;
 };

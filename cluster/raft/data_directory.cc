@@ -76,10 +76,22 @@ absl::StatusOr<std::unique_ptr<DataDirectory>> DataDirectory::Open(const std::st
   }
   RETURN_IF_ERROR(CreateDirectories(directory->path_));
   RETURN_IF_ERROR(directory->Lock());
-  RETURN_IF_ERROR(directory->Load());
+  if (const absl::Status loaded = directory->Load(); absl::IsNotFound(loaded)) {
+    directory->raft_id_ = NewRaftId();
+    RETURN_IF_ERROR(directory->Save());
+  } else {
+    RETURN_IF_ERROR(loaded);
+  }
   Blob::RemoveTemporaries(directory->path_);
   RETURN_IF_ERROR(directory->FinishReplacingLog());
   RETURN_IF_ERROR(directory->ReadConsulPeersFile());
+  return directory;
+}
+
+absl::StatusOr<std::unique_ptr<DataDirectory>> DataDirectory::OpenReadOnly(
+    const std::string& data_dir, const std::string& node_id) {
+  std::unique_ptr<DataDirectory> directory(new DataDirectory(data_dir, node_id));
+  RETURN_IF_ERROR(directory->Load());
   return directory;
 }
 
@@ -87,12 +99,13 @@ DataDirectory::~DataDirectory() {
   if (lock_ >= 0) close(lock_);
 }
 
-std::string DataDirectory::HowToStartOver() const {
+std::string HowToStartOver(const std::string& data_dir) {
   return absl::StrFormat(
-      "To start over, move %s aside and restart: the server joins the other servers if there are "
+      "To start over, move %s/raft aside and restart: the server joins the other servers if there "
+      "are "
       "any, "
       "and otherwise you can then restore a backup (docs/guides/recovery.md)",
-      path_);
+      data_dir);
 }
 
 absl::Status DataDirectory::Lock() {
@@ -100,6 +113,7 @@ absl::Status DataDirectory::Lock() {
   lock_ = open(path.c_str(), O_RDWR | O_CREAT | O_CLOEXEC, 0600);
   if (lock_ < 0) return FileError("open", path, errno);
   if (flock(lock_, LOCK_EX | LOCK_NB) == 0) return absl::OkStatus();
+  if (errno != EWOULDBLOCK) return FileError("lock", path, errno);
   return absl::FailedPreconditionError(absl::StrFormat(
       "another process is using %s: stop it first, or give each agent its own data_dir", path_));
 }
@@ -111,19 +125,19 @@ absl::Status DataDirectory::Load() {
     if (!IsEmpty(log_path())) {
       return absl::DataLossError(absl::StrFormat(
           "%s has a Raft log but no server.json, so the owner of the log is unknown. %s", path_,
-          HowToStartOver()));
+          HowToStartOver(data_dir_)));
     }
-    raft_id_ = NewRaftId();
-    return Save();
+    return value.status();
   }
+  if (absl::IsUnavailable(value.status())) return value.status();
   if (!value.ok()) {
-    return absl::DataLossError(
-        absl::StrFormat("%s. %s", std::string(value.status().message()), HowToStartOver()));
+    return absl::DataLossError(absl::StrFormat("%s. %s", std::string(value.status().message()),
+                                               HowToStartOver(data_dir_)));
   }
   const auto format = value->find("format");
   if (format == value->end() || !format->is_number_integer()) {
     return absl::DataLossError(
-        absl::StrFormat("%s has no format version. %s", path, HowToStartOver()));
+        absl::StrFormat("%s has no format version. %s", path, HowToStartOver(data_dir_)));
   }
   if (format->get<int64_t>() > kFormat) {
     return absl::FailedPreconditionError(
@@ -133,7 +147,8 @@ absl::Status DataDirectory::Load() {
   }
   format_ = format->get<int64_t>();
   if (!absl::SimpleAtoi(TextOf(*value, "raft_id"), &raft_id_) || raft_id_ == 0) {
-    return absl::DataLossError(absl::StrFormat("%s has no raft_id. %s", path, HowToStartOver()));
+    return absl::DataLossError(
+        absl::StrFormat("%s has no raft_id. %s", path, HowToStartOver(data_dir_)));
   }
   cluster_id_ = TextOf(*value, "cluster_id");
   pending_ = TextOf(*value, "pending");
@@ -141,7 +156,7 @@ absl::Status DataDirectory::Load() {
   const std::string reached = TextOf(*value, "reached_index");
   if (!reached.empty() && !absl::SimpleAtoi(reached, &reached_index_)) {
     return absl::DataLossError(absl::StrFormat("%s has an invalid reached_index \"%s\". %s", path,
-                                               reached, HowToStartOver()));
+                                               reached, HowToStartOver(data_dir_)));
   }
   const std::string node_id = TextOf(*value, "node_id");
   if (!node_id.empty() && node_id != node_id_) {
@@ -165,7 +180,10 @@ absl::Status DataDirectory::Save() const {
 }
 
 absl::Status DataDirectory::SetPeakSize(uint32_t size) {
-  return std::exchange(peak_size_, size) == size ? absl::OkStatus() : Save();
+  const uint32_t before = std::exchange(peak_size_, size);
+  absl::Status saved = before == size ? absl::OkStatus() : Save();
+  if (!saved.ok()) peak_size_ = before;
+  return saved;
 }
 
 absl::Status DataDirectory::SetPending(std::string pending) {
@@ -184,7 +202,7 @@ absl::Status DataDirectory::BeginRecovery(absl::Time now) {
 }
 
 absl::Status DataDirectory::RenewRaftId() {
-  RETURN_IF_ERROR(RemoveFile(last_contact_path()));
+  RETURN_IF_ERROR(RemoveFile(LastContactPath(data_dir_)));
   raft_id_ = NewRaftId();
   return Save();
 }
@@ -242,10 +260,12 @@ absl::Status DataDirectory::SetClusterId(const std::string& cluster_id) {
     return absl::FailedPreconditionError(
         absl::StrFormat("%s belongs to cluster %s, but its log belongs to cluster %s: the log is "
                         "damaged and its first entries are lost. %s",
-                        path_, cluster_id_, cluster_id, HowToStartOver()));
+                        path_, cluster_id_, cluster_id, HowToStartOver(data_dir_)));
   }
   cluster_id_ = cluster_id;
-  return Save();
+  absl::Status saved = Save();
+  if (!saved.ok()) cluster_id_.clear();
+  return saved;
 }
 
 std::vector<peer::v1::Server> DataDirectory::LoadPeers() const {

@@ -29,6 +29,9 @@ namespace pharos::cluster {
 // Random, and never 0. It has 63 bits, as some programs show it as a signed number.
 uint64_t NewRaftId();
 
+// What to do when nothing in `data_dir`/raft can be used any more.
+std::string HowToStartOver(const std::string& data_dir);
+
 class DataDirectory {
  public:
   // Opens, or makes, `data_dir`/raft. FailedPrecondition when another process has it, when it is of
@@ -36,6 +39,9 @@ class DataDirectory {
   // out.
   static absl::StatusOr<std::unique_ptr<DataDirectory>> Open(const std::string& data_dir,
                                                              const std::string& node_id);
+  // Writes nothing, and is only good for reading. NotFound if no server has used the directory.
+  static absl::StatusOr<std::unique_ptr<DataDirectory>> OpenReadOnly(const std::string& data_dir,
+                                                                     const std::string& node_id);
   ~DataDirectory();
   DataDirectory(const DataDirectory&) = delete;
   DataDirectory& operator=(const DataDirectory&) = delete;
@@ -44,12 +50,11 @@ class DataDirectory {
   const std::string& cluster_id() const { return cluster_id_; }
   std::string log_path() const { return path_ + "/log"; }
   std::string old_log_path() const { return path_ + "/log.old"; }
-  std::string last_contact_path() const { return path_ + "/last_contact"; }
-  std::string reserve_path() const { return path_ + "/reserve"; }
+  static std::string LastContactPath(const std::string& data_dir) {
+    return data_dir + "/raft/last_contact";
+  }
   const std::string& path() const { return path_; }
   const std::string& data_dir() const { return data_dir_; }
-  // What to do when nothing in the directory can be used any more.
-  std::string HowToStartOver() const;
 
   // False for a new directory, and for one of a version before 0.3.0.
   bool has_database() const { return format_ == kFormat; }

@@ -43,8 +43,8 @@ class DivergenceCheck {
   void Want(uint64_t index);
   void Compare();
 
-  const uint64_t self_;
-  const std::function<uint64_t()> checksum_;
+  uint64_t self_;
+  std::function<uint64_t()> checksum_;
   uint64_t wanted_ = 0;               // The next index to take a checksum at; 0: none.
   std::map<uint64_t, uint64_t> own_;  // The last checksums, by index.
   peer::v1::Checksum agreed_;

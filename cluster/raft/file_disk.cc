@@ -2,16 +2,20 @@
 
 #include <fcntl.h>
 #include <sys/stat.h>
-#include <sys/statvfs.h>
 #include <unistd.h>
 
 #include <algorithm>
 #include <utility>
 
 #include "absl/strings/str_format.h"
+#include "base/disk_room.h"
+#include "base/disk_writer.h"
+#include "base/file.h"
+#include "base/log.h"
+#include "base/status_macros.h"
 #include "base/times.h"
 #include "base/trouble.h"
-#include "cluster/raft/troubles.h"
+#include "cluster/raft/open_log.h"
 
 namespace pharos::cluster {
 namespace {
@@ -19,6 +23,8 @@ namespace {
 // Enough for elections and health changes until leadership has moved or an operator frees space.
 constexpr uint64_t kReserveBytes = uint64_t{2} * kFreeKilobytesMin << 10;
 constexpr char kDiskNearlyFull[] = "The disk that holds the Raft log is nearly full";
+
+std::string ReservePath(const std::string& data_dir) { return data_dir + "/raft/reserve"; }
 
 // Returns the size of the file, which is made if there is plenty of space.
 uint64_t KeepReserve(const std::string& path, uint64_t free_bytes) {
@@ -32,31 +38,148 @@ uint64_t KeepReserve(const std::string& path, uint64_t free_bytes) {
   return 0;  // Still counted in `free_bytes`.
 }
 
+void Describe(const DataDirectory& directory, StoredServer& stored) {
+  stored.raft_id = directory.raft_id();
+  stored.cluster_id = directory.cluster_id();
+  stored.peak_size = directory.peak_size();
+  stored.peers = directory.LoadPeers();
+}
+
 }  // namespace
 
-FileDisk::FileDisk(std::unique_ptr<LogDatabase> database, LogState state, std::string reserve_path,
-                   Loop& engine_loop)
-    : database_(std::move(database)),
-      loaded_(std::move(state)),
-      reserve_path_(std::move(reserve_path)),
-      engine_loop_(engine_loop) {
+FileDisk::FileDisk(std::string data_dir, peer::v1::Server self, Loop& engine_loop)
+    : data_dir_(std::move(data_dir)), self_(std::move(self)), engine_loop_(engine_loop) {
   loop_.PostAndWait([this] {
-    MeasureFreeSpace();
     timer_ = std::make_unique<LoopTimer>(loop_.uv());
     timer_->Every(absl::Seconds(1), [this] {
+      if (database_ == nullptr) return;
+      const DiskOperation operation(directory());
       database_->SyncLastWrite();
+      SaveIdentity().IgnoreError();  // The next write reports it.
+      SavePeers();
       MeasureFreeSpace();
     });
   });
 }
 
-FileDisk::~FileDisk() {
+void FileDisk::Stop() {
   loop_.Stop([this] { timer_.reset(); });
-  for (const char* trouble : {kDiskTakesNothing, kDiskNearlyFull})
-    ReportTrouble("agent.raft", trouble, absl::OkStatus());
+  ReportTrouble("agent.raft", kDiskNearlyFull, absl::OkStatus());
 }
 
 uint64_t FileDisk::NowMs() const { return pharos::NowMs(); }
+
+StoredServer FileDisk::OpenAndWait(Opening opening) {
+  StoredServer stored;
+  loop_.PostAndWait([&] { stored = OpenNow(opening); });
+  return stored;
+}
+
+void FileDisk::Open(Opening opening, std::function<void(StoredServer)> done) {
+  loop_.Post([this, opening, done = std::move(done)] {
+    engine_loop_.Post([done, stored = OpenNow(opening)] { done(stored); });
+  });
+}
+
+StoredServer FileDisk::OpenNow(Opening opening) {
+  StoredServer stored;
+  stored.fault = OpenForWriting(opening.may_create);
+  if (absl::IsResourceExhausted(stored.fault) && GiveUpReserve())
+    stored.fault = OpenForWriting(opening.may_create);
+  if (stored.fault.ok()) {
+    Describe(*directory_, stored);
+    is_full_ = false;
+    MeasureFreeSpace();
+    return stored;
+  }
+  directory_.reset();
+  // The directory is another process's, version's or server's.
+  if (!absl::IsFailedPrecondition(stored.fault))
+    ReadWithoutWriting(stored, opening.reads_despite_fault);
+  return stored;
+}
+
+absl::Status FileDisk::OpenForWriting(bool may_create) {
+  directory_.reset();
+  if (!may_create &&
+      absl::IsNotFound(DataDirectory::OpenReadOnly(data_dir_, self_.node_id()).status())) {
+    return absl::NotFoundError(absl::StrFormat("%s/raft is empty or missing", data_dir_));
+  }
+  ASSIGN_OR_RETURN(directory_, DataDirectory::Open(data_dir_, self_.node_id()));
+  if (discards_log_) RETURN_IF_ERROR(directory_->DiscardLogAtNextOpen());
+  self_.set_raft_id(directory_->raft_id());
+  ASSIGN_OR_RETURN(OpenedLog log, OpenLog(*directory_, self_));
+  discards_log_ = false;
+  database_ = std::move(log.database);
+  loaded_ = std::move(log.state);
+  // An operator may have recovered the cluster meanwhile.
+  if (!directory_->cluster_id().empty()) cluster_id_.clear();
+  return absl::OkStatus();
+}
+
+void FileDisk::ReadWithoutWriting(StoredServer& stored, bool reads_log) {
+  const auto directory = DataDirectory::OpenReadOnly(data_dir_, self_.node_id());
+  if (!directory.ok()) return;
+  Describe(**directory, stored);
+  if (!reads_log || (*directory)->is_discarding()) return;
+  absl::StatusOr<FoundLog> found = ReadLog(**directory);
+  if (!found.ok() || found->state.last_index == 0) return;
+  stored.is_readable = true;
+  stored.is_complete = found->is_complete;
+  loaded_ = std::move(found->state);
+}
+
+void FileDisk::Close() {
+  loop_.Post([this] {
+    database_.reset();
+    directory_.reset();
+    free_kilobytes_ = 0;
+  });
+}
+
+void FileDisk::SetClusterId(const std::string& cluster_id) {
+  loop_.Post([this, cluster_id] {
+    cluster_id_ = cluster_id;
+    if (directory_ != nullptr) SaveIdentity().IgnoreError();
+  });
+}
+
+void FileDisk::SetPeakSize(uint32_t size) {
+  loop_.Post([this, size] {
+    peak_size_ = size;
+    if (directory_ != nullptr) SaveIdentity().IgnoreError();
+  });
+}
+
+void FileDisk::SetPeers(std::vector<peer::v1::Server> peers) {
+  loop_.Post([this, peers = std::move(peers)] {
+    peers_ = peers;
+    if (directory_ != nullptr) SavePeers();
+  });
+}
+
+void FileDisk::DiscardLog() {
+  loop_.Post([this] {
+    discards_log_ = true;
+    if (directory_ != nullptr)
+      directory_->DiscardLogAtNextOpen().IgnoreError();  // Open repeats it.
+  });
+}
+
+absl::Status FileDisk::SaveIdentity() {
+  if (peak_size_ && directory_->SetPeakSize(*peak_size_).ok()) peak_size_.reset();
+  if (cluster_id_.empty()) return absl::OkStatus();
+  RETURN_IF_ERROR(directory_->SetClusterId(cluster_id_));
+  cluster_id_.clear();
+  return absl::OkStatus();
+}
+
+void FileDisk::SavePeers() {
+  if (!peers_) return;
+  const absl::Status saved = directory_->SavePeers(*peers_);
+  ReportTrouble("agent.server", "Cannot save the list of known servers", saved, LogLevel::kWarn);
+  if (saved.ok()) peers_.reset();
+}
 
 void FileDisk::Write(LogState state, WriteDone done) {
   loop_.Post([this, state = std::move(state), done = std::move(done)] {
@@ -65,34 +188,36 @@ void FileDisk::Write(LogState state, WriteDone done) {
 }
 
 absl::Status FileDisk::WriteNow(const LogState& state) {
-  absl::Status status = database_->Write(state);
-  const bool was_full = !full_.ok() || absl::IsResourceExhausted(status);
-  if (absl::IsResourceExhausted(status) && unlink(reserve_path_.c_str()) == 0) {
-    status = database_->Write(state);
-  }
-  full_ = absl::IsResourceExhausted(status) ? status : absl::OkStatus();
+  const DiskOperation operation(directory());
+  const auto write = [&] {
+    if (!cluster_id_.empty()) RETURN_IF_ERROR(SaveIdentity());
+    return database_->Write(state);
+  };
+  absl::Status status = write();
+  const bool was_full = is_full_ || absl::IsResourceExhausted(status);
+  if (absl::IsResourceExhausted(status) && GiveUpReserve()) status = write();
+  is_full_ = absl::IsResourceExhausted(status);
   // Near the limit, a second of writes could use up the space in which changes are refused.
   if (was_full || free_kilobytes() < UINT16_MAX) MeasureFreeSpace();
   return status;
 }
 
+bool FileDisk::GiveUpReserve() { return unlink(ReservePath(data_dir_).c_str()) == 0; }
+
 void FileDisk::MeasureFreeSpace() {
   uint64_t kilobytes = UINT16_MAX;
-  // Some file systems report no size at all.
-  if (struct statvfs disk{}; statvfs(directory().c_str(), &disk) == 0 && disk.f_blocks > 0) {
-    const uint64_t bytes = (geteuid() == 0 ? disk.f_bfree : disk.f_bavail) * disk.f_frsize;
-    kilobytes = std::min(kilobytes, (bytes + KeepReserve(reserve_path_, bytes)) >> 10);
+  if (const std::optional<uint64_t> bytes = FreeDiskBytes(directory())) {
+    kilobytes = std::min(kilobytes, (*bytes + KeepReserve(ReservePath(data_dir_), *bytes)) >> 10);
   }
-  free_kilobytes_ = full_.ok() ? static_cast<uint16_t>(kilobytes) : 0;
-  const auto check_free = [&](uint64_t wanted) {
-    if (kilobytes >= wanted) return absl::OkStatus();
-    return absl::ResourceExhaustedError(absl::StrFormat(
-        "the disk that holds %s is full: less than %d MiB are free", directory(), wanted >> 10));
-  };
+  total_bytes_ = TotalDiskBytes(directory()).value_or(UINT64_MAX);
+  free_kilobytes_ = is_full_ ? 0 : static_cast<uint16_t>(kilobytes);
+  constexpr uint64_t kWanted = (kReserveBytes >> 10) + kFreeKilobytesMin;
   ReportTrouble("agent.raft", kDiskNearlyFull,
-                check_free((kReserveBytes >> 10) + kFreeKilobytesMin));
-  ReportTrouble("agent.raft", kDiskTakesNothing,
-                full_.ok() ? check_free(kFreeKilobytesMin) : full_);
+                kilobytes >= kWanted
+                    ? absl::OkStatus()
+                    : absl::ResourceExhaustedError(absl::StrFormat(
+                          "the disk that holds %s is full: less than %d MiB are free", directory(),
+                          kWanted >> 10)));
 }
 
 }  // namespace pharos::cluster

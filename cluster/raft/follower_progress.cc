@@ -47,6 +47,7 @@ void FollowerProgress::Describe(uint64_t match_index, MonotonicTime now,
   server.stable_for = now - follower.healthy_since.value_or(now);
   server.last_index = std::max(follower.last_index, match_index);
   server.last_term = follower.term;
+  server.disk_fault = follower.disk_fault;
   const auto lacked = committed_.upper_bound(server.last_index);
   if (lacked != committed_.end()) server.behind_for = now - lacked->second;
 }

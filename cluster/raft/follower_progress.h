@@ -5,6 +5,7 @@
 #include <cstdint>
 #include <map>
 #include <optional>
+#include <string>
 
 #include "base/times.h"
 #include "cluster/raft/autopilot.h"
@@ -22,6 +23,7 @@ class FollowerProgress {
   // gone on for longer than a reordering of messages explains.
   bool OnDenial(uint64_t id, bool denies, MonotonicTime now);
   bool IsDenying(uint64_t id) { return followers_[id].denies_since.has_value(); }
+  void OnDiskFault(uint64_t id, const std::string& fault) { followers_[id].disk_fault = fault; }
   void OnHealth(uint64_t id, bool is_healthy, MonotonicTime now);
   // To be called regularly.
   void OnCommit(uint64_t commit_index, MonotonicTime now);
@@ -34,6 +36,7 @@ class FollowerProgress {
     MonotonicTime heard = MonotonicTime::InfinitePast();
     uint64_t last_index = 0, term = 0;
     std::optional<MonotonicTime> denies_since = {}, healthy_since = {};
+    std::string disk_fault = {};
   };
 
   std::map<uint64_t, Follower> followers_;

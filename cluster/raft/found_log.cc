@@ -12,6 +12,15 @@
 #include "cluster/raft/raft_configuration.h"
 
 namespace pharos::cluster {
+namespace {
+
+absl::StatusOr<std::shared_ptr<Blob>> OpenIntactImage(const std::string& path) {
+  ASSIGN_OR_RETURN(std::shared_ptr<Blob> image, Blob::Open(path));
+  RETURN_IF_ERROR(VerifyImageFile(*image));
+  return image;
+}
+
+}  // namespace
 
 void LogParts::NoteLoss(std::string what) {
   if (loss_.empty()) loss_ = std::move(what);
@@ -21,20 +30,23 @@ void LogParts::NoteDamage(uint64_t index, const std::string& what) {
   damaged_.try_emplace(index, what);
 }
 
-absl::Status LogParts::OfferSnapshot(const std::string& path, RaftSnapshot snapshot) {
+absl::Status LogParts::OfferSnapshot(const std::string& path, RaftSnapshot snapshot,
+                                     const std::string& copy_path) {
   if (snapshot_ != nullptr) return absl::OkStatus();
-  absl::Status status = [&] {
-    ASSIGN_OR_RETURN(snapshot.image, Blob::Open(path));
-    return VerifyImageFile(*snapshot.image);
-  }();
-  if (absl::IsPermissionDenied(status) || absl::IsUnavailable(status)) return status;
-  if (status.ok()) {
-    snapshot_ = std::make_shared<RaftSnapshot>(std::move(snapshot));
-  } else if (snapshot_damage_.empty()) {
+  const absl::StatusOr<std::shared_ptr<Blob>> image = OpenIntactImage(path);
+  const std::shared_ptr<Blob> copy =
+      copy_path.empty() ? nullptr : OpenIntactImage(copy_path).value_or(nullptr);
+  const absl::Status& status = image.status();
+  if (absl::IsPermissionDenied(status) || (absl::IsUnavailable(status) && copy == nullptr))
+    return status;
+  if (!status.ok() && snapshot_damage_.empty()) {
     damaged_snapshot_index_ = snapshot.index;
     snapshot_damage_ = absl::IsNotFound(status) ? path + " is missing"
                                                 : absl::StrCat(path, ": ", status.message());
   }
+  snapshot.image = image.value_or(copy);
+  snapshot.copy = image.ok() ? copy : nullptr;
+  if (snapshot.image != nullptr) snapshot_ = std::make_shared<RaftSnapshot>(std::move(snapshot));
   return absl::OkStatus();
 }
 

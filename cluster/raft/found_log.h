@@ -30,7 +30,9 @@ class LogParts {
   // The entry at `index` is unreadable. That is a loss unless the snapshot includes it.
   void NoteDamage(uint64_t index, const std::string& what);
   // Takes the file as the snapshot if it is intact and no other was taken. An error is not damage.
-  absl::Status OfferSnapshot(const std::string& path, RaftSnapshot snapshot);
+  // An intact copy at `copy_path` stands in for a file that is damaged or unreadable.
+  absl::Status OfferSnapshot(const std::string& path, RaftSnapshot snapshot,
+                             const std::string& copy_path = "");
   FoundLog Assemble() &&;
 
   RaftVote vote;

@@ -47,6 +47,7 @@ class Joining {
   Joining(peer::v1::Server self, std::vector<std::string> join, bool bootstrap)
       : self_(std::move(self)), join_(std::move(join)), bootstrap_(bootstrap) {}
 
+  void SetSelf(peer::v1::Server self) { self_ = std::move(self); }
   // Whom to ask now.
   std::vector<Ask> Due(uint64_t now_ms, const Own& own);
   void OnAnswer(uint64_t now_ms, const Own& own, const std::string& address,
@@ -75,7 +76,7 @@ class Joining {
   bool IsFirst(uint64_t now_ms) const;
   bool GaveWord(uint64_t now_ms) const { return word_to_ != 0 && now_ms - word_ms_ < kWordMs; }
 
-  const peer::v1::Server self_;
+  peer::v1::Server self_;
   const std::vector<std::string> join_;
   const bool bootstrap_;
   uint64_t asked_ms_ = 0;

@@ -29,7 +29,8 @@ peer::v1::Server DecodeServerAddress(uint64_t raft_id, const std::string& addres
   return server;
 }
 
-KnownServers::KnownServers(const peer::v1::Server& self) : self_(self.raft_id()) {
+void KnownServers::SetSelf(const peer::v1::Server& self) {
+  known_.erase(std::exchange(self_, self.raft_id()));
   known_[self_].server = self;
 }
 
@@ -42,6 +43,12 @@ void KnownServers::Learn(const peer::v1::Server& server, bool alive, uint64_t no
       return std::pair(each.first == self_ || members_.contains(each.first), each.second.alive_ms);
     }));
   }
+  // An observer has another ID each time.
+  std::erase_if(known_, [&](const auto& each) {
+    const peer::v1::Server& other = each.second.server;
+    return alive && other.is_observer() && other.address() == server.address() &&
+           each.first != self_;
+  });
   Known& known = known_[server.raft_id()];
   if (alive || known.server.raft_id() == 0) known.server = server;
   if (alive) known.alive_ms = now_ms;
@@ -68,10 +75,17 @@ std::vector<peer::v1::Server> KnownServers::All() const {
   return servers;
 }
 
+std::vector<peer::v1::Server> KnownServers::AllButObservers() const {
+  std::vector<peer::v1::Server> servers = All();
+  std::erase_if(servers, [](const peer::v1::Server& server) { return server.is_observer(); });
+  return servers;
+}
+
 std::vector<Candidate> KnownServers::Candidates(uint64_t now_ms) const {
   std::vector<Candidate> candidates;
   for (const auto& [id, known] : known_) {
-    if (members_.contains(id) || known.alive_ms == 0 || now_ms - known.alive_ms >= kAliveMs) {
+    if (members_.contains(id) || known.server.is_observer() || known.alive_ms == 0 ||
+        now_ms - known.alive_ms >= kAliveMs) {
       continue;
     }
     candidates.push_back(

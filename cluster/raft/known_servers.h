@@ -30,8 +30,9 @@ class KnownServers {
  public:
   static constexpr size_t kServersMax = 256;
 
-  explicit KnownServers(const peer::v1::Server& self);
+  explicit KnownServers(const peer::v1::Server& self) { SetSelf(self); }
 
+  void SetSelf(const peer::v1::Server& self);
   // `alive`: the server itself has just said this. Otherwise another one has.
   void Learn(const peer::v1::Server& server, bool alive, uint64_t now_ms);
   // A server that was removed is not a candidate until it is heard from again.
@@ -42,6 +43,7 @@ class KnownServers {
   // Null if there is none.
   const peer::v1::Server* Find(uint64_t raft_id) const;
   std::vector<peer::v1::Server> All() const;
+  std::vector<peer::v1::Server> AllButObservers() const;
   std::vector<Candidate> Candidates(uint64_t now_ms) const;
 
  private:
@@ -50,7 +52,7 @@ class KnownServers {
     uint64_t alive_ms = 0;  // 0: not heard from since the start, or since its removal.
   };
 
-  const uint64_t self_;
+  uint64_t self_ = 0;
   std::map<uint64_t, Known> known_;
   std::set<uint64_t> members_;
 };

@@ -31,6 +31,29 @@ std::string EncodeBatch(uint64_t proposer, uint64_t number, ProposalBatch& batch
   return bytes;
 }
 
+bool OnlyDeletes(const catalog::v1::Command& command) {
+  const auto& batch = command.batch().commands();
+  const acl::v1::Change& acl = command.acl();
+  return command.has_deregister() || command.has_delete_prepared_query() ||
+         command.has_delete_ingress_gateway() || acl.has_delete_token() ||
+         acl.has_delete_policy() || acl.has_delete_role() ||
+         (!batch.empty() && std::ranges::all_of(batch, OnlyDeletes));
+}
+
+bool FreesSpace(const Proposal& proposal) {
+  if (proposal.keys == nullptr) return OnlyDeletes(proposal.command);
+  const kv::v1::Request& request = proposal.keys->request;
+  using Operation = kv::v1::Operation;
+  const auto deletes = [](const Operation& operation) {
+    return operation.verb() == Operation::VERB_DELETE ||
+           operation.verb() == Operation::VERB_DELETE_CAS ||
+           operation.verb() == Operation::VERB_DELETE_TREE;
+  };
+  return request.has_end_sessions() ||
+         (request.has_transaction() &&
+          std::ranges::all_of(request.transaction().operations(), deletes));
+}
+
 }  // namespace
 
 void RefuseTooNew(const StateMachine& state, const ServerHealth& servers,
@@ -143,9 +166,12 @@ void LeaderWrites::AnswerRenewals(ProposalBatch& batch) {
 // A restore is not limited, as the backup may be all that is left.
 void LeaderWrites::RefuseGrowth(ProposalBatch& batch) {
   std::erase_if(batch, [this](const Proposal& proposal) {
-    const absl::Status admitted =
-        parts_.limit.Admit(proposal.command, proposal.keys ? &proposal.keys->request : nullptr,
-                           node_.engine.last_applied(), node_.engine.last_index());
+    absl::Status admitted = node_.engine.Admit(FreesSpace(proposal));
+    if (admitted.ok()) {
+      admitted =
+          parts_.limit.Admit(proposal.command, proposal.keys ? &proposal.keys->request : nullptr,
+                             node_.engine.last_applied(), node_.engine.last_index());
+    }
     if (!admitted.ok()) proposal.done(admitted);
     return !admitted.ok();
   });
@@ -160,11 +186,15 @@ void LeaderWrites::ProposeBatch(ProposalBatch batch) {
   // A server leads only once in a term, so it has never used this number, even before a restart.
   const uint64_t number = (node_.engine.term() << 32) + ++batches_;
   const std::string entry = EncodeBatch(node_.engine.id(), number, batch);
+  const bool only_deletes = std::ranges::all_of(batch, FreesSpace);
   inflight_.emplace(number, std::move(batch));
-  const absl::Status proposed = node_.engine.Propose(entry, [this, number](const absl::Status&) {
-    // If it was applied, OnApplied has taken it.
-    if (auto lost = inflight_.extract(number)) parts_.waiting.OnLost(std::move(lost.mapped()));
-  });
+  const absl::Status proposed = node_.engine.Propose(
+      entry,
+      [this, number](const absl::Status&) {
+        // If it was applied, OnApplied has taken it.
+        if (auto lost = inflight_.extract(number)) parts_.waiting.OnLost(std::move(lost.mapped()));
+      },
+      only_deletes);
   if (proposed.ok()) return;
   ProposalBatch refused = std::move(inflight_.extract(number).mapped());
   // This server no longer leads, so they wait for the next leader.

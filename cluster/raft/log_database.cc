@@ -12,6 +12,7 @@
 #include "absl/strings/str_cat.h"
 #include "absl/strings/str_format.h"
 #include "base/crc32.h"
+#include "base/disk_room.h"
 #include "base/file.h"
 #include "base/log.h"
 #include "base/status_macros.h"
@@ -24,6 +25,8 @@ constexpr char kDatabaseName[] = "log.db";
 constexpr char kLastWriteName[] = "last-write";
 // Free pages are used again; with more than these 128 MiB, the file is shrunk.
 constexpr uint64_t kFreePagesMax = 32768;
+// With less free space, it always is.
+constexpr uint64_t kTightDiskBytes = uint64_t{128} << 20;
 
 uint64_t RowChecksum(uint64_t index, uint64_t term, uint64_t type, std::string_view data) {
   std::string header;
@@ -51,6 +54,21 @@ absl::StatusOr<LogEntry> ReadRow(Sqlite& database, uint64_t index) {
       }));
   if (entry) return *std::move(entry);
   return absl::DataLossError(absl::StrFormat("%s: entry %d %s", database.path(), index, fault));
+}
+
+std::string CopyName(const RaftSnapshot& snapshot) {
+  return absl::StrFormat("snapshot-%d-%d-0", snapshot.term, snapshot.index);
+}
+
+absl::Status CheckSpaceFor(const LogState& state, const std::string& directory) {
+  constexpr uint64_t kRowBytes = 64, kSpareBytes = uint64_t{256} << 10;
+  uint64_t needed = kSpareBytes + (state.snapshot == nullptr ? 0 : state.snapshot->image->size());
+  for (const LogEntry& entry : state.entries) needed += kRowBytes + entry.size;
+  const uint64_t free = FreeDiskBytes(directory).value_or(UINT64_MAX);
+  if (needed <= free) return absl::OkStatus();
+  return absl::ResourceExhaustedError(
+      absl::StrFormat("a new log in %s needs %d MiB, but the disk has only %d MiB free", directory,
+                      (needed >> 20) + 1, free >> 20));
 }
 
 std::string EncodeLastWrite(uint64_t write) {
@@ -88,9 +106,11 @@ std::string LogDatabase::PathOf(std::string_view name) const {
 }
 
 absl::Status LogDatabase::Create(const std::string& directory, LogState state) {
+  RETURN_IF_ERROR(CheckSpaceFor(state, directory));
   if (state.snapshot != nullptr) {
     const Blob& image = *state.snapshot->image;
     RaftSnapshot copy = *state.snapshot;
+    copy.copy = nullptr;  // The engine makes another.
     ASSIGN_OR_RETURN(copy.image, Blob::Temporary(directory));
     RETURN_IF_ERROR(image.source()(copy.image->sink()));
     state.snapshot = std::make_shared<RaftSnapshot>(std::move(copy));
@@ -103,26 +123,34 @@ absl::Status LogDatabase::Create(const std::string& directory, LogState state) {
   RETURN_IF_ERROR(writer.Run("PRAGMA auto_vacuum = INCREMENTAL"));
   RETURN_IF_ERROR(writer.Run(
       "CREATE TABLE entries (log_index INTEGER PRIMARY KEY, term, type, checksum, data)"));
-  RETURN_IF_ERROR(database.PrepareForWriting());
+  // The directory is not in use before it is complete. A journal would hold the log a second time.
+  RETURN_IF_ERROR(writer.Run("PRAGMA journal_mode = OFF"));
+  RETURN_IF_ERROR(writer.Run("PRAGMA synchronous = FULL"));
+  RETURN_IF_ERROR(database.OpenLastWrite());
   RETURN_IF_ERROR(database.Write(state));
+  RETURN_IF_ERROR(database.PrepareForWriting());
   RETURN_IF_ERROR(database.Checkpoint());
   return SyncDirectoryOf(writer.path());
 }
 
 // Loading --------------------------------------------------------------------------------------
 
-absl::Status LogDatabase::Connect() {
+absl::Status LogDatabase::Connect(Data data) {
   const std::string& path = writer_.path();
   struct stat status {};
   if (stat(path.c_str(), &status) != 0 ||
-      faccessat(AT_FDCWD, path.c_str(), W_OK, AT_EACCESS) != 0) {
+      faccessat(AT_FDCWD, path.c_str(), data == Data::kLoad ? R_OK : W_OK, AT_EACCESS) != 0) {
     return errno == ENOENT ? absl::DataLossError(path + " is missing")
                            : FileError("open", path, errno);
   }
   // SQLite would take it for a new database.
   if (status.st_size == 0) return absl::DataLossError(path + " is empty");
-  RETURN_IF_ERROR(writer_.Open());
-  RETURN_IF_ERROR(reader_.Open());
+  if (data == Data::kLoad) {
+    RETURN_IF_ERROR(reader_.OpenReadOnly());
+  } else {
+    RETURN_IF_ERROR(writer_.Open());
+    RETURN_IF_ERROR(reader_.Open());
+  }
   // Reads a file that is shorter than its header says, as far as it goes.
   RETURN_IF_ERROR(reader_.Run("PRAGMA writable_schema = ON"));
   return reader_.Run("PRAGMA cache_size = 64");
@@ -132,6 +160,7 @@ absl::Status LogDatabase::ReadHead() {
   ASSIGN_OR_RETURN(const LogEntry row, ReadRow(reader_, 0));
   std::string_view rest = *row.data;
   LogState& state = head_.state;
+  state.commit_index = row.term;
   RaftSnapshot snapshot;
   uint64_t name_size = 0;
   for (uint64_t* number : {&head_.write, &state.vote.term, &state.vote.voted_for,
@@ -162,7 +191,7 @@ absl::Status LogDatabase::ReadEntries(Data data, LogParts& parts) {
 
 absl::StatusOr<FoundLog> LogDatabase::Load(Data data) {
   LogParts parts;
-  absl::Status status = Connect();
+  absl::Status status = Connect(data);
   if (status.ok()) status = ReadHead();
   if (absl::IsDataLoss(status)) {
     parts.NoteLoss(std::string(status.message()));
@@ -180,7 +209,9 @@ absl::StatusOr<FoundLog> LogDatabase::Load(Data data) {
                                      *last_write - head_.write));
     }
     if (head_.state.snapshot != nullptr) {
-      RETURN_IF_ERROR(parts.OfferSnapshot(PathOf(head_.snapshot_name), *head_.state.snapshot));
+      const RaftSnapshot& snapshot = *head_.state.snapshot;
+      RETURN_IF_ERROR(
+          parts.OfferSnapshot(PathOf(head_.snapshot_name), snapshot, PathOf(CopyName(snapshot))));
     }
   }
   // Without row 0 a snapshot has no configuration, but a recovery can still use it.
@@ -192,6 +223,7 @@ absl::StatusOr<FoundLog> LogDatabase::Load(Data data) {
     }
   }
   FoundLog found = std::move(parts).Assemble();
+  found.state.commit_index = head_.state.commit_index;
   if (!found.damage.empty() || data == Data::kLoad) return found;
 
   head_.state.snapshot = found.state.snapshot;
@@ -228,6 +260,10 @@ absl::Status LogDatabase::PrepareForWriting() {
                               "PRAGMA temp_store = MEMORY", "PRAGMA cache_size = 256"}) {
     RETURN_IF_ERROR(writer_.Run(setting));
   }
+  return last_write_file_ >= 0 ? absl::OkStatus() : OpenLastWrite();
+}
+
+absl::Status LogDatabase::OpenLastWrite() {
   const std::string path = PathOf(kLastWriteName);
   last_write_file_ = open(path.c_str(), O_WRONLY | O_CREAT | O_CLOEXEC, 0600);
   const auto size = static_cast<off_t>(EncodeLastWrite(0).size());
@@ -242,14 +278,17 @@ absl::Status LogDatabase::Write(const LogState& state) {
     snapshot_name = absl::StrFormat("snapshot-%d-%d-%d", state.snapshot->term,
                                     state.snapshot->index, head_.write + 1);
     RETURN_IF_ERROR(state.snapshot->image->SaveAs(PathOf(snapshot_name)));
+    if (const auto& copy = state.snapshot->copy)
+      RETURN_IF_ERROR(copy->SaveAs(PathOf(CopyName(*state.snapshot))));
   }
   if (absl::Status status = Commit(state, snapshot_name); !status.ok()) {
     writer_.Run("ROLLBACK").IgnoreError();  // SQLite may have done it.
     return status;
   }
-  head_ = {head_.write + 1,
-           {state.vote, state.snapshot, state.first_index, state.last_index, {}},
-           std::move(snapshot_name)};
+  head_ = {
+      head_.write + 1,
+      {state.vote, state.snapshot, state.first_index, state.last_index, {}, state.commit_index},
+      std::move(snapshot_name)};
   const std::string last_write = EncodeLastWrite(head_.write);
   [[maybe_unused]] const ssize_t written =
       pwrite(last_write_file_, last_write.data(), last_write.size(), 0);
@@ -260,7 +299,9 @@ absl::Status LogDatabase::Write(const LogState& state) {
   uint64_t free_pages = 0;
   writer_.Run("PRAGMA freelist_count", {}, [&](Sqlite::Row row) { free_pages = row.Number(0); })
       .IgnoreError();
-  if (free_pages > kFreePagesMax) writer_.Run("PRAGMA incremental_vacuum(16384)").IgnoreError();
+  const bool is_tight = FreeDiskBytes(directory_).value_or(UINT64_MAX) < kTightDiskBytes;
+  if (free_pages > (is_tight ? 0 : kFreePagesMax))
+    writer_.Run("PRAGMA incremental_vacuum(16384)").IgnoreError();
   Checkpoint().IgnoreError();
   return absl::OkStatus();
 }
@@ -287,7 +328,7 @@ absl::Status LogDatabase::Commit(const LogState& state, const std::string& snaps
     AppendLittleEndian(head, 8, number);
   }
   head.append(snapshot_name).append(snapshot.configuration);
-  RETURN_IF_ERROR(WriteRow(writer_, 0, 0, EntryType::kBarrier, head));
+  RETURN_IF_ERROR(WriteRow(writer_, 0, state.commit_index, EntryType::kBarrier, head));
   return writer_.Run("COMMIT");
 }
 
@@ -298,9 +339,13 @@ void LogDatabase::SyncLastWrite() {
 }
 
 void LogDatabase::RemoveOtherSnapshots() const {
+  const auto& snapshot = head_.state.snapshot;
+  const std::string copy_name =
+      snapshot != nullptr && snapshot->copy != nullptr ? CopyName(*snapshot) : "";
   for (const SnapshotFile& file :
        FindSnapshotFiles(ListDirectory(directory_).value_or(std::vector<std::string>()))) {
-    if (file.name != head_.snapshot_name) unlink(PathOf(file.name).c_str());
+    if (file.name != head_.snapshot_name && file.name != copy_name)
+      unlink(PathOf(file.name).c_str());
   }
 }
 

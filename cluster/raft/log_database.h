@@ -1,8 +1,10 @@
 // A server's vote, log and snapshot in a directory (docs/decisions/0041-raft-storage.md).
 //
 //   log.db, log.db-wal  SQLite. Each row of `entries` has a checksum that includes its index. Row 0
-//                       has the vote, the range of the log and the name of the snapshot
+//                       has the vote, the range of the log and the name of the snapshot, and as its
+//                       term the commit index
 //   snapshot-T-I-N      the image, with its term and index
+//   snapshot-T-I-0      a copy of it, on an only server
 //   last-write          the number of the last transaction. SQLite takes a damaged end of its
 //                       write-ahead log for an interrupted write; this shows that it was none
 #pragma once
@@ -31,7 +33,8 @@ class LogDatabase {
   LogDatabase(const LogDatabase&) = delete;
   LogDatabase& operator=(const LogDatabase&) = delete;
 
-  // Opens and verifies all files. Damage is no error; the other methods need a log without any.
+  // Opens and verifies all files. Damage is no error; the other methods need a log without any, and
+  // kLeaveOnDisk. With kLoad, nothing is written.
   absl::StatusOr<FoundLog> Load(Data data);
 
   // As in RaftDisk. One thread may read while another writes.
@@ -49,10 +52,11 @@ class LogDatabase {
     std::string snapshot_name;
   };
 
-  absl::Status Connect();
+  absl::Status Connect(Data data);
   absl::Status ReadHead();
   absl::Status ReadEntries(Data data, LogParts& parts);
   absl::Status PrepareForWriting();
+  absl::Status OpenLastWrite();
   absl::Status Commit(const LogState& state, const std::string& snapshot_name);
   absl::Status Checkpoint();
   void RemoveOtherSnapshots() const;

@@ -87,6 +87,7 @@ bool HasQuorumWithout(const AutopilotState& state, uint64_t id, absl::Duration t
   for (const AutopilotServer& member : state.servers) {
     if (member.id == id || member.role != RaftRole::kVoter) continue;
     ++voters;
+    if (!member.disk_fault.empty()) continue;
     if (member.leader || (member.last_term != 0 && member.last_contact < timeout)) ++answering;
   }
   return answering > voters / 2;

@@ -3,6 +3,7 @@
 #include <utility>
 
 #include "base/check.h"
+#include "base/status_macros.h"
 
 namespace pharos::cluster {
 
@@ -30,6 +31,7 @@ absl::StatusOr<std::shared_ptr<const std::string>> MemoryDisk::Read(uint64_t ind
 }
 
 absl::Status MemoryDisk::Store(const LogState& state) {
+  if (filter_ != nullptr) RETURN_IF_ERROR(filter_(state));
   if (free_kilobytes_ == 0) return absl::ResourceExhaustedError("the disk is full");
   if (content_ == nullptr) return absl::OkStatus();
   std::deque<LogEntry> entries = std::move(content_->entries);

@@ -33,6 +33,10 @@ class MemoryDisk : public RaftDisk {
   void Finish();
   // With 0, writes fail.
   void SetFreeKilobytes(uint16_t kilobytes) { free_kilobytes_ = kilobytes; }
+  // Is given each write first. An error is the write's.
+  void SetFilter(std::function<absl::Status(const LogState&)> filter) {
+    filter_ = std::move(filter);
+  }
 
  private:
   struct PendingWrite {
@@ -46,6 +50,7 @@ class MemoryDisk : public RaftDisk {
   LogState* content_;
   std::function<uint64_t()> now_ms_;
   Later later_;
+  std::function<absl::Status(const LogState&)> filter_;
   std::shared_ptr<PendingWrite> pending_;
   uint16_t free_kilobytes_ = UINT16_MAX;
 };

@@ -53,11 +53,9 @@ class RaftNodeHost {
   virtual void OnRestored(uint64_t /*index*/) {}
   // After OnRestored at the start: the entries that led to that catalog.
   virtual void OnEarlierEntries(const EarlierEntries& /*earlier*/) {}
-  // A majority of the voters has another state at `index`. This server sends no more Raft
-  // messages; the host is to restart it with an empty log and a new Raft ID.
+  // A majority of the voters has another state at `index`. The engine has stopped; the host is to
+  // reset the node with an empty log and a new Raft ID.
   virtual void OnDiverged(uint64_t index) = 0;
-  // As in RaftEngineHost. The node takes no part in Raft any more.
-  virtual void OnDiskFailure(const absl::Status& status) = 0;
   // This server cannot go on without doing harm.
   [[noreturn]] virtual void OnFatal(const std::string& why) = 0;
 };

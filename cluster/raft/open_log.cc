@@ -28,7 +28,7 @@ absl::Status Recover(DataDirectory& directory, const peer::v1::Server& self,
                      const FoundLog& found) {
   absl::StatusOr<LogState> recovered =
       RecoverLog(found.state, self, directory.cluster_id(), directory.path());
-  RETURN_IF_ERROR(ExplainDamage(directory, recovered.status()));
+  RETURN_IF_ERROR(ExplainDamage(directory.data_dir(), recovered.status()));
   if (!found.is_complete) {
     PHAROS_LOG(kError, "agent.raft", "Changes after index %d are lost: %s", found.state.last_index,
                found.damage);
@@ -66,7 +66,7 @@ absl::Status RefuseToStart(const DataDirectory& directory, const FoundLog& found
         "agent and run `pharos operator raft recover -data-dir %s -yes`",
         found.state.last_index, directory.data_dir());
   }
-  return ExplainDamage(directory, absl::DataLossError(damage));
+  return ExplainDamage(directory.data_dir(), absl::DataLossError(damage));
 }
 
 // Writes a new log from the one that cannot be used as it is.
@@ -106,16 +106,12 @@ absl::StatusOr<OpenedLog> OpenLog(DataDirectory& directory, const peer::v1::Serv
     RETURN_IF_ERROR(directory.RenewRaftId());
     RETURN_IF_ERROR(ReplaceLog(directory, {}));
     RETURN_IF_ERROR(directory.ClearPending());
-  } else if (!directory.has_database()) {
-    ASSIGN_OR_RETURN(FoundLog found, ReadSegments(directory.log_path(), directory.reached_index()));
-    RETURN_IF_ERROR(Rewrite(directory, self, std::move(found)));
   } else {
-    if (!directory.is_recovering()) {
+    if (directory.has_database() && !directory.is_recovering()) {
       ASSIGN_OR_RETURN(OpenedLog opened, OpenIfIntact(directory, damage));
       if (opened.database != nullptr) return opened;
     }
-    ASSIGN_OR_RETURN(FoundLog found,
-                     LogDatabase(directory.log_path()).Load(LogDatabase::Data::kLoad));
+    ASSIGN_OR_RETURN(FoundLog found, ReadLog(directory));
     if (found.damage.empty()) found.damage = damage;
     RETURN_IF_ERROR(Rewrite(directory, self, std::move(found)));
   }
@@ -124,11 +120,16 @@ absl::StatusOr<OpenedLog> OpenLog(DataDirectory& directory, const peer::v1::Serv
   return absl::UnavailableError("the disk does not keep what is written to it: " + damage);
 }
 
-absl::Status ExplainDamage(const DataDirectory& directory, const absl::Status& status) {
+absl::StatusOr<FoundLog> ReadLog(const DataDirectory& directory) {
+  if (!directory.has_database())
+    return ReadSegments(directory.log_path(), directory.reached_index());
+  return LogDatabase(directory.log_path()).Load(LogDatabase::Data::kLoad);
+}
+
+absl::Status ExplainDamage(const std::string& data_dir, const absl::Status& status) {
   if (!absl::IsDataLoss(status)) return status;
-  return absl::DataLossError(absl::StrFormat("the Raft log is damaged: %s. %s",
-                                             std::string(status.message()),
-                                             directory.HowToStartOver()));
+  return absl::DataLossError(absl::StrFormat(
+      "the Raft log is damaged: %s. %s", std::string(status.message()), HowToStartOver(data_dir)));
 }
 
 }  // namespace pharos::cluster

@@ -20,7 +20,10 @@ struct OpenedLog {
 // added it again. If it knows no other server, the result is DataLoss, with the steps to take.
 absl::StatusOr<OpenedLog> OpenLog(DataDirectory& directory, const peer::v1::Server& self);
 
+// What is intact of the log, with its data. Writes nothing.
+absl::StatusOr<FoundLog> ReadLog(const DataDirectory& directory);
+
 // Adds those steps to DataLoss.
-absl::Status ExplainDamage(const DataDirectory& directory, const absl::Status& status);
+absl::Status ExplainDamage(const std::string& data_dir, const absl::Status& status);
 
 }  // namespace pharos::cluster

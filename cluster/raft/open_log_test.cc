@@ -122,6 +122,30 @@ TEST_F(OpenLogTest, RepairsDamageThatTheSnapshotCovers) {
   EXPECT_TRUE(std::filesystem::exists(path_ + "/raft/log.old/log.db"));
 }
 
+TEST_F(OpenLogTest, ACopyStandsInForADamagedSnapshot) {
+  Reset();
+  std::filesystem::copy(PathOf(kSnapshot), PathOf("snapshot-2-10-0"));
+  EXPECT_NE(Open()->snapshot->copy, nullptr);
+  Edit(kSnapshot, [](std::string& bytes) { bytes.back() ^= 1; });
+  const LogState state = *Open();
+  EXPECT_EQ(state.last_index, 20u);
+  EXPECT_TRUE(VerifyImageFile(*state.snapshot->image).ok());
+  EXPECT_FALSE(has_new_id_);
+}
+
+TEST_F(OpenLogTest, ReadingChangesNoFile) {
+  Reset();
+  const FoundLog found = *ReadLog(**DataDirectory::OpenReadOnly(path_, "node-1"));
+  EXPECT_EQ(found.damage, "");
+  EXPECT_EQ(*found.state.entries.back().data, DataOf(20));
+  const std::vector<std::string> names = *ListDirectory(PathOf(""));
+  for (const std::string& name : names) {
+    EXPECT_EQ(*ReadFile(PathOf(name), SIZE_MAX),
+              ReadFile(crashed_ + "/raft/log/" + name, SIZE_MAX).value_or("?"))
+        << name;
+  }
+}
+
 TEST_F(OpenLogTest, AloneItNamesTheFileAndARecoveryKeepsTheRest) {
   Reset();
   FlipEntry("log.db", 12);

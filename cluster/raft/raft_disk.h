@@ -42,6 +42,8 @@ struct RaftSnapshot {
   std::string configuration;  // Encoded (cluster/raft/raft_configuration.h).
   uint64_t configuration_index = 0;
   std::shared_ptr<Blob> image;
+  std::shared_ptr<Blob> copy =
+      nullptr;  // Of the image, in a second file. Only an only server has one.
 };
 
 // The whole persistent state of a server.
@@ -53,6 +55,8 @@ struct LogState {
   uint64_t last_index = 0;
   // Ends at `last_index`. When loaded, it has all entries; in a write, those that are new.
   std::deque<LogEntry> entries;
+  // Known to be committed, so a server has these entries' changes before it has a leader.
+  uint64_t commit_index = 0;
 };
 
 // All calls, and the callbacks, are on the engine's thread.

@@ -3,6 +3,7 @@
 #include <algorithm>
 #include <utility>
 
+#include "absl/strings/str_format.h"
 #include "base/check.h"
 #include "base/log.h"
 #include "base/status_macros.h"
@@ -18,16 +19,28 @@ namespace {
 constexpr unsigned kInflightEntriesMax = 256;
 constexpr size_t kHeldMessagesMax = 32;
 constexpr uint64_t kWriteRetryMs = 1000;
+// The last commit index gets a write of its own once the log has been idle for this long.
+constexpr uint64_t kStoreCommitAfterMs = 1000;
+constexpr uint32_t kElectionDoublingsMax = 4;
 
 }  // namespace
 
 RaftEngine::RaftEngine(const RaftEngineOptions& options, uint64_t seed, RaftDisk& disk,
                        RaftEngineHost& host)
-    : options_(options), disk_(disk), host_(host), core_(std::make_unique<struct raft>()) {
+    : options_(options),
+      seed_(seed),
+      disk_(disk),
+      host_(host),
+      core_(std::make_unique<struct raft>()) {
+  InitCore();
+}
+
+void RaftEngine::InitCore() {
   struct raft* const core = core_.get();
+  *core = {};  // NOLINT(bugprone-invalid-enum-default-initialization): set by raft_init.
   CHECK(options_.id != 0 && raft_init(core, nullptr, nullptr, options_.id, "") == 0);
   core->tracer = nullptr;  // The default one formats every line, and then drops it.
-  raft_seed(core, static_cast<unsigned>(seed));
+  raft_seed(core, static_cast<unsigned>(seed_));
   raft_set_election_timeout(core, options_.election_timeout_ms);
   // Slightly less than a tick, so that an early tick does not skip a heartbeat.
   raft_set_heartbeat_timeout(core, options_.heartbeat_ms * 9 / 10);
@@ -48,7 +61,16 @@ absl::Status RaftEngine::Start(const std::vector<RaftServer>& founders) {
     if (term() == 0) log_.SetVote({.term = 1});
     log_.Append(LogEntry::Make(1, 1, EntryType::kConfiguration, EncodeConfiguration(founders)));
   }
-  RETURN_IF_ERROR(RestoreAtStart());
+  if (is_only_voter() && last_index() < last_applied()) {
+    Fail(absl::DataLossError(
+        absl::StrFormat("the log ends at index %d, but this server has applied index %d",
+                        last_index(), last_applied())));
+    has_final_state_ = true;
+  } else {
+    Fail(ApplyStored(log_.stored_commit_index()));
+  }
+  RETURN_IF_ERROR(failure_);
+  election_term_ = term();
   std::vector<raft_entry> entries;
   for (uint64_t index = log_.first_index(); index <= last_index(); ++index) {
     const LogEntry& entry = log_.at(index);
@@ -72,6 +94,52 @@ absl::Status RaftEngine::Start(const std::vector<RaftServer>& founders) {
   return failure_;
 }
 
+// The core learns again what is committed, so the state is ahead of it until then.
+absl::Status RaftEngine::ApplyStored(uint64_t through) {
+  RETURN_IF_ERROR(RestoreAtStart());
+  while (applied_index_ < through) RETURN_IF_ERROR(ApplyNext());
+  applied_index_ = snapshot_index();
+  return absl::OkStatus();
+}
+
+void RaftEngine::StartReadOnly(const absl::Status& why, bool is_complete) {
+  log_.Load(disk_.Load());
+  // Other voters may have overruled what is not known to be committed.
+  const absl::Status read =
+      ApplyStored(is_only_voter() ? last_index() : log_.stored_commit_index());
+  Fail(why);
+  has_final_state_ = read.ok() && is_complete && is_only_voter();
+}
+
+void RaftEngine::Stop(const absl::Status& why) {
+  if (!failure_.ok()) failure_ = why;
+  Fail(why);
+  ApplyAndAnswer();
+}
+
+bool RaftEngine::Unload() {
+  if (failure_.ok() || is_writing_ || is_taking_snapshot_) return false;
+  if (std::exchange(is_unloaded_, true)) return true;
+  ApplyAndAnswer();
+  raft_close(core_.get(), nullptr);
+  InitCore();
+  log_ = {};
+  held_.clear();
+  is_started_ = is_installing_ = replaces_snapshot_ = false;
+  applied_index_ = election_backoff_ = 0;
+  disk_full_ = absl::OkStatus();
+  return true;
+}
+
+void RaftEngine::Reset(uint64_t id) {
+  CHECK(std::exchange(is_unloaded_, false));
+  options_.id = id;
+  raft_close(core_.get(), nullptr);
+  InitCore();
+  failure_ = absl::OkStatus();
+  has_final_state_ = false;
+}
+
 void RaftEngine::Close(std::function<void()> closed) {
   CHECK(!std::exchange(is_closing_, true));
   on_closed_ = std::move(closed);
@@ -88,13 +156,41 @@ void RaftEngine::MaybeClose() {
 
 void RaftEngine::Fail(const absl::Status& status) {
   if (status.ok() || !failure_.ok()) return;
+  last_configuration_ = log_.configuration();
+  has_final_state_ = is_leader() && is_only_voter() && last_applied() >= commit_index();
   failure_ = status;
-  host_.OnDiskFailure(status);
+}
+
+absl::Status RaftEngine::WhyNotStoring() const {
+  RETURN_IF_ERROR(failure_);
+  if (!is_write_hanging()) return disk_full_;
+  return absl::DeadlineExceededError(absl::StrFormat(
+      "a write to %s has not finished within %d seconds", disk_.directory(), kWriteHangsMs / 1000));
+}
+
+bool RaftEngine::is_only_voter() const {
+  const auto is_voter = [](const RaftServer& server) { return server.role == RaftRole::kVoter; };
+  const std::vector<RaftServer>& servers = configuration();
+  return std::ranges::count_if(servers, is_voter) == 1 &&
+         std::ranges::find_if(servers, is_voter)->id == id();
+}
+
+// An election takes two writes in a row. On slow disks it succeeds only once the timeout is longer
+// than that. A single split vote is normal, and changes nothing.
+void RaftEngine::AdaptElectionTimeout() {
+  if (std::exchange(election_term_, term()) != term()) {
+    // Servers that are down are no reason to wait longer.
+    elections_ = std::exchange(has_heard_, false) || is_writing_ ? elections_ + 1 : 0;
+  }
+  if (followed_leader() != 0) elections_ = 0;
+  const uint32_t backoff = std::clamp(elections_, 2U, 2 + kElectionDoublingsMax) - 2;
+  if (std::exchange(election_backoff_, backoff) == backoff) return;
+  raft_set_election_timeout(core_.get(), options_.election_timeout_ms << backoff);
 }
 
 int RaftEngine::Step(raft_event event) {
   event.time = NowMs();
-  event.capacity = disk_.free_kilobytes();
+  event.capacity = capacity();
   raft_update update{};
   const int code = raft_step(core_.get(), &event, &update);
   log_.SetVote({raft_current_term(core_.get()), raft_voted_for(core_.get())});
@@ -114,13 +210,14 @@ int RaftEngine::Step(raft_event event) {
   for (const raft_message& message : std::span(update.messages.batch, update.messages.n)) {
     Send(message);
   }
+  AdaptElectionTimeout();
   return code;
 }
 
 void RaftEngine::Tick() {
   if (is_running()) {
     CHECK(Step(NewEvent(RAFT_TIMEOUT)) == 0);
-    TransferIfDiskIsFull();
+    TransferIfDiskFails();
   }
   ApplyAndAnswer();
 }
@@ -135,6 +232,8 @@ void RaftEngine::Settle() {
 void RaftEngine::Receive(uint64_t from, const peer::v1::Raft& message) {
   if (!is_running()) return;
   if (!IsAcceptable(*this, from, message)) return DropInvalid(from);
+  // A term or vote that cannot be stored would only silence this server.
+  if ((message.has_request_vote() || message.has_timeout_now()) && !is_storing()) return;
   std::vector<raft_entry> entries;
   raft_message converted = MessageFromProto(message, from, entries);
   Deliver(converted);
@@ -145,6 +244,7 @@ void RaftEngine::Receive(uint64_t from, const peer::v1::Raft& message) {
 }
 
 void RaftEngine::Deliver(raft_message& message) {
+  has_heard_ = true;
   raft_event event = NewEvent(RAFT_RECEIVE);
   event.receive.message = &message;
   if (Step(event) != 0) DropInvalid(message.server_id);
@@ -161,7 +261,13 @@ void RaftEngine::DropInvalid(uint64_t from) {
 // Sending --------------------------------------------------------------------------------------
 
 void RaftEngine::Send(const raft_message& message) {
-  if (message.type == RAFT_INSTALL_SNAPSHOT) return SendSnapshot(message.server_id);
+  if (message.type == RAFT_REQUEST_VOTE && !is_storing()) return;
+  if (message.type == RAFT_INSTALL_SNAPSHOT) {
+    const auto reported = free_space_.find(message.server_id);
+    if (reported == free_space_.end() || reported->second.kilobytes > 0)
+      SendSnapshot(message.server_id);
+    return;
+  }
   if (message.type == RAFT_APPEND_ENTRIES) return Fail(SendEntries(message));
   SendAfterVote(message.server_id, MessageToProto(message));
 }
@@ -215,13 +321,20 @@ absl::StatusOr<std::shared_ptr<const std::string>> RaftEngine::Read(uint64_t ind
 
 // What changes during one write goes into the next, and shares its fsync.
 void RaftEngine::BeginWrite() {
-  if (is_writing_ || !log_.has_changes() || !failure_.ok() || NowMs() < write_retry_ms_) return;
+  if (is_writing_ || !failure_.ok()) return;
+  log_.SetCommitIndex(applied_index_);
+  // An only voter knows it anyway.
+  const bool stores_commit = !is_closing_ && log_.stored_commit_index() < applied_index_ &&
+                             !is_only_voter() && NowMs() - write_began_ms_ >= kStoreCommitAfterMs;
+  if (!(log_.has_changes() || stores_commit) || NowMs() < write_retry_ms_) return;
   is_writing_ = true;
+  write_began_ms_ = NowMs();
   disk_.Write(log_.BeginWrite(), [this](const absl::Status& status) { OnWritten(status); });
 }
 
 void RaftEngine::OnWritten(const absl::Status& status) {
   is_writing_ = false;
+  disk_full_ = absl::IsResourceExhausted(status) ? status : absl::OkStatus();
   if (status.ok()) {
     log_.OnWritten();
   } else if (absl::IsResourceExhausted(status)) {
@@ -249,9 +362,9 @@ void RaftEngine::OnWritten(const absl::Status& status) {
 
 // Proposing and applying -----------------------------------------------------------------------
 
-absl::Status RaftEngine::Propose(std::string_view entry, Done done) {
+absl::Status RaftEngine::Propose(std::string_view entry, Done done, bool only_deletes) {
   CHECK(!entry.empty() && entry.size() % kEntryAlignment == 0);
-  RETURN_IF_ERROR(CheckFreeSpace());
+  RETURN_IF_ERROR(Admit(only_deletes));
   return Submit(EntryType::kCommand, entry, std::move(done));
 }
 
@@ -260,6 +373,7 @@ absl::Status RaftEngine::Submit(EntryType type, std::string_view data, Done done
   raft_entry entry = BorrowEntry(term(), static_cast<int>(type), data, true);
   raft_event event = NewEvent(RAFT_SUBMIT);
   event.submit = {.entries = &entry, .n = 1};
+  if (applied_index_ == last_index()) committed_ms_ = NowMs();
   if (Step(event) != 0) {
     raft_free(entry.batch);
     return absl::FailedPreconditionError(raft_errmsg(core_.get()));
@@ -268,14 +382,35 @@ absl::Status RaftEngine::Submit(EntryType type, std::string_view data, Done done
   return absl::OkStatus();
 }
 
+absl::Status RaftEngine::ApplyToState(Position position, std::string_view entry) {
+  const absl::Status applied =
+      entry.empty() ? absl::OkStatus() : host_.Apply(position.index, AsOctets(entry));
+  if (!applied.ok()) DistrustState();  // It may have been applied in part.
+  state_ = position;
+  return applied;
+}
+
 absl::Status RaftEngine::ApplyNext() {
   const uint64_t index = applied_index_ + 1;
-  const EntryType type = log_.at(index).type;
-  ASSIGN_OR_RETURN(const auto data, Read(index));
-  if (type == EntryType::kCommand) RETURN_IF_ERROR(host_.Apply(index, AsOctets(*data)));
-  if (type == EntryType::kConfiguration) {
+  const LogEntry& entry = log_.at(index);
+  if (index == 1 && std::exchange(is_state_distrusted_, false)) {
+    host_.Clear();
+    state_ = {};
+  }
+  if (index > state_.index) {
+    ASSIGN_OR_RETURN(const auto data, Read(index));
+    RETURN_IF_ERROR(ApplyToState({index, entry.term},
+                                 entry.type == EntryType::kCommand ? *data : std::string_view()));
+  } else if (entry.term > state_.term || (index == state_.index && entry.term != state_.term) ||
+             (is_leader() && last_index() < state_.index)) {
+    // Only servers that were rolled back can have committed another history.
+    DistrustState();
+    return absl::AbortedError(
+        absl::StrFormat("the log contradicts the applied entry at index %d", state_.index));
+  }
+  if (entry.type == EntryType::kConfiguration && is_started_) {
     raft_event event = NewEvent(RAFT_CONFIGURATION);
-    event.configuration = {.index = index, .conf = ToLibraftConfiguration(*data)};
+    event.configuration = {.index = index, .conf = ToLibraftConfiguration(*entry.data)};
     CHECK(Step(event) == 0);
   }
   applied_index_ = index;
@@ -288,7 +423,8 @@ void RaftEngine::ApplyAndAnswer() {
     proposals_.pop_front();
     done(status);
   };
-  while (is_running() && !is_installing_ && applied_index_ < commit_index()) {
+  const uint64_t applied_before = applied_index_;
+  while (is_running() && !is_installing_ && applied_index_ < raft_commit_index(core_.get())) {
     Fail(ApplyNext());
     if (!proposals_.empty() && proposals_.front().index == applied_index_ &&
         proposals_.front().term == log_.TermAt(applied_index_)) {
@@ -296,12 +432,58 @@ void RaftEngine::ApplyAndAnswer() {
     }
   }
   log_.Evict(applied_index_);
-  while (!proposals_.empty() && (!is_leader() || proposals_.front().term != term())) {
+  if (applied_index_ > applied_before || applied_index_ == last_index() || !is_leader())
+    committed_ms_ = NowMs();
+  while (!proposals_.empty() &&
+         (!is_leader() || proposals_.front().term != term() || is_commit_blocked())) {
     answer_first(LeadershipLostError());
   }
   if (!is_leader()) free_space_.clear();
   AdvancePromotion();
   AdvanceTransfer();
+}
+
+// The feed -------------------------------------------------------------------------------------
+
+bool RaftEngine::needs_feed() const {
+  if (is_closing_ || is_leader()) return false;
+  return !is_storing() || is_state_distrusted_ || last_index() < state_.index;
+}
+
+void RaftEngine::FillFeed(uint64_t to, uint64_t snapshot_index_min, peer::v1::FeedResult& result) {
+  result.set_commit(applied_index_);
+  result.set_is_blocked(!CheckDisks(false).ok());
+  result.set_configuration(EncodeConfiguration(configuration()));
+  const uint64_t after = result.after();
+  if (after == 0 || after < log_.first_index() - 1) {
+    if (snapshot_index() >= std::max<uint64_t>(snapshot_index_min, 1)) return SendSnapshot(to);
+    wants_snapshot_ = !is_taking_snapshot_;
+    return;
+  }
+  for (uint64_t last = after;
+       last < applied_index_ &&
+       (last == after || log_.Bytes(after, last + 1) <= options_.inflight_bytes);
+       ++last) {
+    const auto data = Read(last + 1);
+    if (!data.ok()) return Fail(data.status());
+    const LogEntry& entry = log_.at(last + 1);
+    result.add_entries(entry.type == EntryType::kCommand ? **data : std::string());
+    result.set_last_term(entry.term);
+  }
+}
+
+void RaftEngine::ApplyFeed(uint64_t from, const peer::v1::FeedResult& result) {
+  if (!needs_feed()) return;
+  feed_leader_ = from;
+  feed_heard_ms_ = NowMs();
+  has_final_state_ = false;
+  if (auto servers = DecodeConfiguration(result.configuration()))
+    last_configuration_ = *std::move(servers);
+  uint64_t index = result.after();
+  for (const std::string& entry : result.entries()) {
+    if (++index == state_.index + 1 && !is_state_distrusted_)
+      Fail(ApplyToState({index, result.last_term()}, entry));
+  }
 }
 
 // State ----------------------------------------------------------------------------------------
@@ -321,13 +503,21 @@ RaftState RaftEngine::state() const {
 bool RaftEngine::transferring() const { return is_leader() && raft_transferee(core_.get()) != 0; }
 
 uint64_t RaftEngine::leader() const {
+  const bool is_fed = feed_leader_ != 0 && !is_leader() &&
+                      NowMs() - feed_heard_ms_ < uint64_t{2} * options_.election_timeout_ms;
+  return is_fed && (needs_feed() || followed_leader() == 0) ? feed_leader_ : followed_leader();
+}
+
+uint64_t RaftEngine::followed_leader() const {
   raft_id id = 0;
   const char* address = nullptr;
   if (failure_.ok()) raft_leader(core_.get(), &id, &address);
   return id;
 }
 
-uint64_t RaftEngine::commit_index() const { return raft_commit_index(core_.get()); }
+uint64_t RaftEngine::commit_index() const {
+  return std::max<uint64_t>(raft_commit_index(core_.get()), last_applied());
+}
 
 uint64_t RaftEngine::match_index(uint64_t id) const {
   raft_index index = 0;

@@ -66,10 +66,10 @@ class RaftEngineHost {
   virtual void OnEarlierEntries(std::span<const StoredEntry> /*entries*/) {}
   // The state becomes that of an image. An error stops the engine.
   virtual absl::Status Restore(const Blob& image) = 0;
+  // The state becomes that before the first entry.
+  virtual void Clear() = 0;
   // Runs `work` on another thread, and then `done` on this one.
   virtual void RunElsewhere(std::function<void()> work, std::function<void()> done) = 0;
-  // The engine has stopped because data cannot be written or read. Must not call the engine.
-  virtual void OnDiskFailure(const absl::Status& status) = 0;
 };
 
 class RaftEngine {
@@ -78,6 +78,8 @@ class RaftEngine {
   static constexpr size_t kEntryAlignment = 8;
   // Proposals are refused while the leader's own disk is this far behind.
   static constexpr uint64_t kUnwrittenBytesMax = uint64_t{64} << 20;
+  // A write that takes longer counts as hanging.
+  static constexpr uint64_t kWriteHangsMs = 5'000;
   // Outcome of a proposal: OK once it is applied; Aborted when leadership was lost or the engine
   // closed, so that nobody knows whether it will be.
   using Done = std::function<void(absl::Status)>;
@@ -92,6 +94,17 @@ class RaftEngine {
   // Starts from what the disk has. If that is nothing, `founders` are the first configuration of a
   // new cluster; without any, the server waits for a leader.
   absl::Status Start(const std::vector<RaftServer>& founders = {});
+  // Applies what is known to be committed of a log that cannot be written, and then stops.
+  // `is_complete`: the log lacks nothing that was stored.
+  void StartReadOnly(const absl::Status& why, bool is_complete);
+  // Takes no part in Raft any more, like a server that is down. The host's state stays. The engine
+  // also stops by itself, when data cannot be written or read.
+  void Stop(const absl::Status& why);
+  // After Stop: lets go of the log and its files. False until the last write and snapshot have
+  // ended.
+  bool Unload();
+  // After Unload: prepares another Start, which does not apply again what the host's state has.
+  void Reset(uint64_t id);
   // `closed` is called when the last write and snapshot have ended.
   void Close(std::function<void()> closed);
 
@@ -107,9 +120,24 @@ class RaftEngine {
   // The transfer of a snapshot to a server has ended, successfully or not.
   void SnapshotSent(uint64_t to);
 
-  // FailedPrecondition unless it leads, ResourceExhausted when disks are full; then nothing was
-  // proposed. Otherwise `done` follows.
-  absl::Status Propose(std::string_view entry, Done done);
+  // For CommitFeed. The leader fills in the committed entries that follow `result.after`, or sends
+  // a snapshot that includes at least `snapshot_index_min` if there are none to build on.
+  void FillFeed(uint64_t to, uint64_t snapshot_index_min, peer::v1::FeedResult& result);
+  // Applies them without storing them. `from` counts as the leader for an election timeout or two.
+  void ApplyFeed(uint64_t from, const peer::v1::FeedResult& result);
+  // Whether the log cannot keep the host's state current.
+  bool needs_feed() const;
+  // Nothing more is applied to the host's state before it is replaced as a whole.
+  void DistrustState() { is_state_distrusted_ = true; }
+
+  // ResourceExhausted if too few disks work for a change to be committed. The last of the free
+  // space is kept for changes that only delete.
+  absl::Status CheckDisks(bool only_deletes) const;
+  // The same for a change, whose refusal is counted.
+  absl::Status Admit(bool only_deletes);
+  // FailedPrecondition unless it leads, or the error of Admit; then nothing was proposed.
+  // Otherwise `done` follows.
+  absl::Status Propose(std::string_view entry, Done done, bool only_deletes = false);
   // Changes of the configuration, one at a time (FailedPrecondition during another). A server is
   // added as a spare, and becomes a voter only when it has caught up.
   absl::Status Add(uint64_t id, const std::string& address, Done done);
@@ -119,9 +147,19 @@ class RaftEngine {
   absl::Status Transfer(uint64_t id, Done done);
   // Takes a snapshot if anything was applied since the last.
   void RequestSnapshot();
+  // An upper estimate of the next snapshot's size.
+  void SetStateBytes(uint64_t bytes) { state_bytes_ = bytes; }
   // Takes one in any case, because the stored one is damaged.
   void ReplaceSnapshot() { replaces_snapshot_ = true; }
   bool is_taking_snapshot() const { return is_taking_snapshot_ || wants_snapshot_; }
+
+  // OK unless it has stopped, the disk is full, or a write hangs. It does not vote meanwhile.
+  absl::Status WhyNotStoring() const;
+  bool is_storing() const { return failure_.ok() && disk_full_.ok() && !is_write_hanging(); }
+  // Why it has stopped; OK if it has not.
+  const absl::Status& failure() const { return failure_; }
+  // It has stopped as the only voter, so the host's state has every acknowledged change.
+  bool has_final_state() const { return has_final_state_; }
 
   RaftState state() const;
   bool is_leader() const { return state() == RaftState::kLeader; }
@@ -129,15 +167,20 @@ class RaftEngine {
   uint64_t id() const { return options_.id; }
   uint64_t term() const { return log_.vote().term; }
   uint64_t leader() const;  // 0: not known.
+  // The same, but not by the feed: this server votes for no other.
+  uint64_t followed_leader() const;
   uint64_t commit_index() const;
   uint64_t last_index() const { return log_.last_index(); }
-  uint64_t last_applied() const { return applied_index_; }
+  // Of the host's state, which the feed may have taken beyond the log.
+  uint64_t last_applied() const { return is_state_distrusted_ ? 0 : state_.index; }
   uint64_t snapshot_index() const { return log_.snapshot_index(); }
   const RaftLog& log() const { return log_; }
   // Of another server, while this one leads; 0 where it is not known.
   uint64_t match_index(uint64_t id) const;
-  std::vector<RaftServer> configuration() const { return log_.configuration(); }
-  bool has_configuration() const { return !log_.configuration().empty(); }
+  const std::vector<RaftServer>& configuration() const {
+    return failure_.ok() ? log_.configuration() : last_configuration_;
+  }
+  bool has_configuration() const { return !configuration().empty(); }
   bool change_pending() const;
   uint64_t NowMs() const { return disk_.NowMs(); }
   MonotonicTime Now() const { return MonotonicTime::FromMillis(NowMs()); }
@@ -167,6 +210,16 @@ class RaftEngine {
     uint64_t heard_ms;
   };
 
+  struct Position {
+    uint64_t index = 0, term = 0;
+  };
+
+  void InitCore();
+  bool is_write_hanging() const {
+    return is_writing_ && NowMs() - write_began_ms_ >= kWriteHangsMs;
+  }
+  bool is_only_voter() const;
+  void AdaptElectionTimeout();
   bool is_running() const { return is_started_ && !is_closing_ && failure_.ok(); }
   // Gives the core an event, and carries out what it decides. Returns libraft's error code.
   int Step(raft_event event);
@@ -174,6 +227,7 @@ class RaftEngine {
   // After Step, unless the caller may be one of the callbacks that this calls.
   void ApplyAndAnswer();
   absl::Status ApplyNext();
+  absl::Status ApplyStored(uint64_t through);
   absl::Status Submit(EntryType type, std::string_view data, Done done);
   absl::StatusOr<std::shared_ptr<const std::string>> Read(uint64_t index);
   void Send(const raft_message& message);
@@ -182,26 +236,36 @@ class RaftEngine {
   void BeginWrite();
   void OnWritten(const absl::Status& status);
   void Fail(const absl::Status& status);
+  // Both move `state_` there. An empty entry is no command.
+  absl::Status ApplyToState(Position position, std::string_view entry);
+  absl::Status RestoreState(Position position, const Blob& image);
   void MaybeClose();
   void DropInvalid(uint64_t from);
 
   // raft_engine_snapshots.cc
   absl::Status RestoreAtStart();
+  bool WouldSnapshotFreeSpace() const;
   void MaybeTakeSnapshot();
   void OnSnapshotTaken(const std::shared_ptr<RaftSnapshot>& snapshot, const absl::Status& status);
   void SendSnapshot(uint64_t to);
   void FinishInstallation();
   uint64_t image_bytes() const;
+  // `configured` bytes of the log, or fewer on a disk that is nearly full.
+  uint64_t FitToDisk(uint64_t configured) const;
 
   // raft_engine_members.cc
   absl::Status CheckMayChange() const;
   absl::Status SubmitRole(uint64_t id, RaftRole role, Done done);
   void AdvancePromotion();
   void AdvanceTransfer();
-  absl::Status CheckFreeSpace();
-  void TransferIfDiskIsFull();
+  // How many voters have at least so much space, as far as the leader knows.
+  size_t CountVotersWith(uint32_t kilobytes) const;
+  uint16_t capacity() const { return is_storing() ? disk_.free_kilobytes() : 0; }
+  bool is_commit_blocked() const;
+  void TransferIfDiskFails();
 
-  const RaftEngineOptions options_;
+  RaftEngineOptions options_;
+  const uint64_t seed_;
   RaftDisk& disk_;
   RaftEngineHost& host_;
   const std::unique_ptr<struct raft> core_;
@@ -214,10 +278,24 @@ class RaftEngine {
   absl::Status failure_;
   std::function<void()> on_closed_;
 
-  uint64_t applied_index_ = 0;
+  bool is_unloaded_ = false;
+  bool has_final_state_ = false;
+  std::vector<RaftServer> last_configuration_;  // Used once it has stopped.
+
+  Position state_;  // Of the host's state.
+  bool is_state_distrusted_ = false;
+  uint64_t feed_leader_ = 0, feed_heard_ms_ = 0;
+  uint64_t election_term_ = 0;
+  uint32_t elections_ = 0;  // Since a leader was last known.
+  bool has_heard_ = false;  // From any server, in this term.
+  uint32_t election_backoff_ = 0;
+
+  uint64_t applied_index_ = 0;    // In the log. Never beyond a trusted `state_`.
+  uint64_t committed_ms_ = 0;     // When an entry was last applied, or none was waiting.
   uint64_t persisted_index_ = 0;  // As the core was told.
   bool is_writing_ = false;
-  uint64_t write_retry_ms_ = 0;
+  uint64_t write_began_ms_ = 0, write_retry_ms_ = 0;
+  absl::Status disk_full_;                                 // Of the last write.
   std::vector<std::pair<uint64_t, peer::v1::Raft>> held_;  // Until the vote is stored.
   std::deque<Proposal> proposals_;
 
@@ -225,7 +303,9 @@ class RaftEngine {
   bool is_installing_ = false;
   bool wants_snapshot_ = false;
   bool replaces_snapshot_ = false;
-  uint64_t snapshot_retry_ms_ = 0;
+  uint64_t state_bytes_ = 0;
+  bool wants_copy_ = false;  // The stored snapshot of an only server has none.
+  uint64_t snapshot_taken_ms_ = 0, snapshot_retry_ms_ = 0;
   std::map<uint64_t, uint64_t> next_snapshot_ms_;  // When a server may be sent another.
 
   std::optional<Wait> promotion_;

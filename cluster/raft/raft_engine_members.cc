@@ -110,48 +110,66 @@ void RaftEngine::AdvanceTransfer() {
   done(is_leader() ? absl::UnavailableError("no server took over leadership") : absl::OkStatus());
 }
 
-absl::Status RaftEngine::CheckFreeSpace() {
-  if (!is_leader()) return absl::OkStatus();
-  int voters = 0, with_space = 0;
-  for (const RaftServer& server : log_.configuration()) {
-    if (server.role != RaftRole::kVoter) continue;
-    ++voters;
+size_t RaftEngine::CountVotersWith(uint32_t kilobytes) const {
+  return std::ranges::count_if(log_.configuration(), [&](const RaftServer& server) {
+    if (server.role != RaftRole::kVoter) return false;
+    if (server.id == id()) return capacity() >= kilobytes;
     const auto reported = free_space_.find(server.id);
-    const uint32_t kilobytes = server.id == id()               ? disk_.free_kilobytes()
-                               : reported == free_space_.end() ? kFreeKilobytesMin
-                                                               : reported->second.kilobytes;
-    if (kilobytes >= kFreeKilobytesMin) ++with_space;
-  }
-  if (with_space <= voters / 2) {
-    ++counters_.disk_full;
+    return reported == free_space_.end() || reported->second.kilobytes >= kilobytes;
+  });
+}
+
+// Also where one voter is down and another cannot store.
+bool RaftEngine::is_commit_blocked() const {
+  return applied_index_ < last_index() && NowMs() - committed_ms_ >= kWriteHangsMs &&
+         CountVotersWith(1) < CountVotersWith(0);
+}
+
+absl::Status RaftEngine::CheckDisks(bool only_deletes) const {
+  if (has_final_state_ || (is_leader() && is_only_voter() && !is_storing())) {
     return absl::ResourceExhaustedError(
-        "a majority of the servers have full disks; nothing was changed");
+        absl::StrFormat("the only server cannot write to its disk (%s); nothing was changed",
+                        std::string(WhyNotStoring().message())));
+  }
+  if (!is_leader()) return absl::OkStatus();
+  if (CountVotersWith(only_deletes ? 1 : kFreeKilobytesMin) <= CountVotersWith(0) / 2 ||
+      is_commit_blocked()) {
+    return absl::ResourceExhaustedError(
+        "a majority of the servers have full disks or cannot write to them; nothing was changed");
   }
   if (log_.Bytes(log_.stored_index(), last_index()) <= kUnwrittenBytesMax) return absl::OkStatus();
   return absl::ResourceExhaustedError("the leader's disk is full or too slow; nothing was changed");
 }
 
-// If no voter has more space, the leader stays: it still answers reads.
-void RaftEngine::TransferIfDiskIsFull() {
+absl::Status RaftEngine::Admit(bool only_deletes) {
+  absl::Status disks = CheckDisks(only_deletes);
+  if (!disks.ok()) ++counters_.disk_full;
+  return disks;
+}
+
+// If no other voter can do better, the leader stays: it still answers reads.
+void RaftEngine::TransferIfDiskFails() {
   const uint64_t now = NowMs();
-  if (!is_leader() || disk_.free_kilobytes() >= kLeaderKilobytesMin || transfer_ ||
-      now < transfer_retry_ms_) {
+  if (!is_leader() || capacity() >= kLeaderKilobytesMin || transfer_ || now < transfer_retry_ms_)
     return;
-  }
+  size_t votes = capacity() > 0 ? 1 : 0;
   uint64_t next = 0;
   uint32_t most = kLeaderKilobytesMin;
   for (const RaftServer& server : log_.configuration()) {
     const auto reported = free_space_.find(server.id);
     if (server.role != RaftRole::kVoter || reported == free_space_.end()) continue;
     const FreeSpace& space = reported->second;
-    if (now - space.heard_ms >= options_.election_timeout_ms || space.kilobytes < most) continue;
+    if (now - space.heard_ms >= options_.election_timeout_ms) continue;
+    if (space.kilobytes > 0) ++votes;
+    if (space.kilobytes < most) continue;
     next = server.id;
     most = space.kilobytes;
   }
-  if (next == 0) return;
+  if (next == 0 || votes <= CountVotersWith(0) / 2) return;
   transfer_retry_ms_ = now + kTransferRetryMs;
-  PHAROS_LOG(kWarn, "agent.raft",
-             "The leader's disk is full: transferring leadership to a server with free space");
+  PHAROS_LOG(
+      kWarn, "agent.raft",
+      "The leader's disk is full or failing: transferring leadership to a server with free space");
   const auto report = [](const absl::Status& status) {
     if (status.ok()) return;
     PHAROS_LOG(kWarn, "agent.raft", "Leadership transfer failed: %s",

@@ -3,6 +3,7 @@
 #include <utility>
 
 #include "base/check.h"
+#include "base/disk_room.h"
 #include "base/status_macros.h"
 #include "base/trouble.h"
 #include "cluster/raft/message_checks.h"
@@ -13,7 +14,17 @@ namespace pharos::cluster {
 namespace {
 
 constexpr uint64_t kSnapshotRetryMs = 10'000;
+constexpr uint64_t kTightSnapshotBytesMin = uint64_t{1} << 20;
 constexpr char kSnapshotFails[] = "Cannot write a snapshot, so the Raft log keeps growing";
+
+// Null if it cannot be written, or would leave too little space.
+std::shared_ptr<Blob> CopyImage(const Blob& image, const std::string& directory) {
+  if (FreeDiskBytes(directory).value_or(UINT64_MAX) <
+      image.size() + uint64_t{kFreeKilobytesMin} * 3 * 1024)
+    return nullptr;
+  const std::shared_ptr<Blob> copy = Blob::Temporary(directory).value_or(nullptr);
+  return copy != nullptr && image.source()(copy->sink()).ok() && copy->Sync().ok() ? copy : nullptr;
+}
 
 }  // namespace
 
@@ -21,9 +32,17 @@ uint64_t RaftEngine::image_bytes() const {
   return log_.snapshot() == nullptr ? 0 : log_.snapshot()->image->size();
 }
 
+uint64_t RaftEngine::FitToDisk(uint64_t configured) const {
+  const uint64_t kilobytes = disk_.free_kilobytes();
+  return kilobytes == UINT16_MAX ? configured : std::min(configured, kilobytes / 8 << 10);
+}
+
 absl::Status RaftEngine::RestoreAtStart() {
   if (log_.snapshot() == nullptr) return absl::OkStatus();
   applied_index_ = snapshot_index();
+  if (is_only_voter() && log_.snapshot()->copy == nullptr && !disk_.directory().empty())
+    wants_copy_ = true;
+  if (last_applied() >= applied_index_) return absl::OkStatus();
   {
     std::vector<std::shared_ptr<const std::string>> owners;
     std::vector<StoredEntry> earlier;
@@ -38,7 +57,19 @@ absl::Status RaftEngine::RestoreAtStart() {
     std::ranges::reverse(earlier);
     host_.OnEarlierEntries(earlier);
   }
-  return host_.Restore(*log_.snapshot()->image);
+  return RestoreState({snapshot_index(), log_.snapshot()->term}, *log_.snapshot()->image);
+}
+
+absl::Status RaftEngine::RestoreState(Position position, const Blob& image) {
+  if (position.index <= last_applied()) return absl::OkStatus();
+  const absl::Status restored = host_.Restore(image);
+  if (restored.ok()) {
+    state_ = position;
+    is_state_distrusted_ = false;
+  } else if (absl::IsUnavailable(restored)) {
+    DistrustState();  // It may have been replaced in part.
+  }
+  return restored;
 }
 
 void RaftEngine::RequestSnapshot() {
@@ -46,15 +77,29 @@ void RaftEngine::RequestSnapshot() {
   snapshot_retry_ms_ = 0;
 }
 
+// Only a new snapshot gives back the space of what was deleted.
+bool RaftEngine::WouldSnapshotFreeSpace() const {
+  const uint64_t free_kilobytes = capacity();
+  return free_kilobytes < uint64_t{3} * kFreeKilobytesMin &&
+         state_bytes_ < (free_kilobytes << 10) / 2 &&
+         image_bytes() + log_.Bytes(0, applied_index_) >
+             2 * state_bytes_ + kTightSnapshotBytesMin &&
+         NowMs() >= snapshot_taken_ms_ + kSnapshotRetryMs;
+}
+
 void RaftEngine::MaybeTakeSnapshot() {
   if (is_taking_snapshot_) return;
   const bool is_wanted = std::exchange(wants_snapshot_, false);
-  if (!is_running() || is_installing_) return;
+  if (!is_running() || is_installing_ || last_applied() != applied_index_) return;
   const uint64_t entries = applied_index_ - snapshot_index();
-  const bool is_due = is_wanted || entries >= options_.snapshot_entries ||
+  const bool is_due = is_wanted || WouldSnapshotFreeSpace() ||
+                      entries >= options_.snapshot_entries ||
                       log_.Bytes(snapshot_index(), applied_index_) >=
-                          std::max(options_.snapshot_bytes, image_bytes() / 2);
-  if (!(replaces_snapshot_ || (is_due && entries > 0)) || NowMs() < snapshot_retry_ms_) return;
+                          std::max({FitToDisk(options_.snapshot_bytes), image_bytes() / 2,
+                                    std::min(options_.snapshot_bytes, kTightSnapshotBytesMin)});
+  if (!(replaces_snapshot_ || wants_copy_ || (is_due && entries > 0)) ||
+      NowMs() < snapshot_retry_ms_)
+    return;
   ImageMaker make_image = host_.TakeImage();
   if (make_image == nullptr) return;
   const auto& [configuration_index, servers] = log_.ConfigurationAt(applied_index_);
@@ -62,10 +107,15 @@ void RaftEngine::MaybeTakeSnapshot() {
       RaftSnapshot{applied_index_, log_.TermAt(applied_index_), EncodeConfiguration(servers),
                    configuration_index, nullptr});
   const auto status = std::make_shared<absl::Status>();
-  const auto write = [snapshot, directory = disk_.directory()](const ImageMaker& make) {
+  // No other server could replace a damaged one.
+  const bool copies = is_only_voter() && !disk_.directory().empty();
+  wants_copy_ = false;
+  const auto write = [snapshot, copies, directory = disk_.directory()](const ImageMaker& make) {
     ASSIGN_OR_RETURN(snapshot->image, Blob::Temporary(directory));
     RETURN_IF_ERROR(make(*snapshot->image));
-    return snapshot->image->Sync();
+    RETURN_IF_ERROR(snapshot->image->Sync());
+    if (copies) snapshot->copy = CopyImage(*snapshot->image, directory);
+    return absl::OkStatus();
   };
   is_taking_snapshot_ = true;
   host_.RunElsewhere(
@@ -79,6 +129,8 @@ void RaftEngine::MaybeTakeSnapshot() {
 void RaftEngine::OnSnapshotTaken(const std::shared_ptr<RaftSnapshot>& snapshot,
                                  const absl::Status& status) {
   is_taking_snapshot_ = false;
+  snapshot_taken_ms_ = NowMs();
+  if (!failure_.ok()) return MaybeClose();
   ReportTrouble("agent.raft", kSnapshotFails, status);
   if (!status.ok()) {
     ++counters_.snapshots_failed;
@@ -90,7 +142,8 @@ void RaftEngine::OnSnapshotTaken(const std::shared_ptr<RaftSnapshot>& snapshot,
   const uint64_t index = snapshot->index;
   uint64_t through = log_.first_index() - 1;
   if (index > snapshot_index()) {
-    const uint64_t bytes = std::max(options_.trailing_bytes, snapshot->image->size() / 2);
+    const uint64_t bytes =
+        FitToDisk(std::max(options_.trailing_bytes, snapshot->image->size() / 2));
     // The core needs the last entry of the snapshot, and those that are not stored yet.
     while (through < std::min(index - 1, log_.stored_index()) &&
            (index - through > options_.trailing_entries || log_.Bytes(through, index) > bytes)) {
@@ -126,6 +179,11 @@ void RaftEngine::SnapshotSent(uint64_t to) {
 
 bool RaftEngine::ReceiveSnapshot(uint64_t from, const peer::v1::InstallSnapshot& info,
                                  std::shared_ptr<Blob> image) {
+  // It was received into memory if the disk did not work then.
+  if (!is_storing() || (image->path().empty() && !disk_.directory().empty())) {
+    if (needs_feed()) Fail(RestoreState({info.last_index(), info.last_term()}, *image));
+    return needs_feed();
+  }
   if (!is_running()) return false;
   // A snapshot that is being taken pins the old state, so memory would have to hold two.
   if (is_taking_snapshot_ || is_installing_) {
@@ -158,7 +216,7 @@ bool RaftEngine::ReceiveSnapshot(uint64_t from, const peer::v1::InstallSnapshot&
 }
 
 void RaftEngine::FinishInstallation() {
-  Fail(host_.Restore(*log_.snapshot()->image));
+  Fail(RestoreState({snapshot_index(), log_.snapshot()->term}, *log_.snapshot()->image));
   if (!is_running()) return;
   ++counters_.snapshots_installed;
   is_installing_ = replaces_snapshot_ = false;

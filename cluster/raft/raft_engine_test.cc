@@ -124,7 +124,7 @@ TEST(RaftEngine, OldEntriesAreSentFromTheDiskAndItStopsIfTheyAreGone) {
   EXPECT_EQ(leader.sent[3].at(0).append_entries().data(), std::string(600'000, 'x'));
   leader.content().entries.clear();
   leader.Answer(3, 2);
-  EXPECT_TRUE(absl::IsDataLoss(leader.failure));
+  EXPECT_TRUE(absl::IsDataLoss(leader.engine().failure()));
   EXPECT_EQ(leader.engine().state(), RaftState::kUnavailable);
 }
 
@@ -324,7 +324,7 @@ TEST(RaftEngine, AWriteToAFullDiskIsTriedAgain) {
   server.Tick(10);
   server.WriteAll();
   EXPECT_EQ(server.last_sent(2).append_entries_result().last_log_index(), 2u);
-  EXPECT_TRUE(server.failure.ok());
+  EXPECT_TRUE(server.engine().failure().ok());
 }
 
 TEST(RaftEngine, RefusesProposalsWhileAMajorityHasNoSpace) {
@@ -334,6 +334,136 @@ TEST(RaftEngine, RefusesProposalsWhileAMajorityHasNoSpace) {
   EXPECT_TRUE(leader.Propose("hello").ok());
   leader.Answer(3, 1, 0, 0);
   EXPECT_TRUE(absl::IsResourceExhausted(leader.Propose("hello")));
+}
+
+TEST(RaftEngine, TheLastFreeSpaceIsForDeletions) {
+  EngineHost leader(Voters({1}));
+  leader.disk().SetFreeKilobytes(kFreeKilobytesMin - 1);
+  EXPECT_TRUE(absl::IsResourceExhausted(leader.Propose("an entry")));
+  EXPECT_TRUE(leader.engine().Propose("deletion", Ignore, true).ok());
+  leader.WriteAll();
+  EXPECT_EQ(leader.applied.rbegin()->second, "deletion");
+}
+
+TEST(RaftEngine, OnAFullDiskASnapshotIsTakenOnceTheStateFits) {
+  EngineHost leader(Voters({1}));
+  for (int i = 0; i < 5; ++i) ASSERT_TRUE(leader.Propose(std::string(600'000, 'x')).ok());
+  leader.BeginSnapshot();
+  leader.FinishSnapshot();
+  for (int i = 0; i < 2; ++i) ASSERT_TRUE(leader.Propose(std::string(400'000, 'x')).ok());
+  leader.Tick(100);
+  leader.engine().SetStateBytes(3'000'000);
+  leader.disk().SetFreeKilobytes(kFreeKilobytesMin - 1);
+  leader.engine().Settle();
+  EXPECT_TRUE(leader.elsewhere.empty());
+  leader.engine().SetStateBytes(1'000);
+  leader.engine().Settle();
+  EXPECT_EQ(leader.elsewhere.size(), 1u);
+}
+
+TEST(RaftEngine, ALeaderWhoseWriteHangsGivesWay) {
+  EngineHost leader(Voters({1, 2, 3}));
+  leader.Lead();
+  ASSERT_TRUE(leader.engine().Propose("an entry", Ignore).ok());
+  leader.engine().Settle();
+  for (uint64_t ms = 0; ms < RaftEngine::kWriteHangsMs; ms += 100) {
+    EXPECT_FALSE(leader.engine().transferring());
+    peer::v1::Raft answer;
+    answer.set_term(leader.engine().term());
+    answer.mutable_append_entries_result()->set_last_log_index(leader.engine().last_index());
+    answer.mutable_append_entries_result()->set_capacity(32'768);
+    for (const uint64_t from : {2, 3}) leader.engine().Receive(from, answer);
+    leader.Tick();
+  }
+  EXPECT_TRUE(absl::IsDeadlineExceeded(leader.engine().WhyNotStoring()));
+  EXPECT_TRUE(leader.engine().transferring());
+}
+
+TEST(RaftEngine, AnOnlyServerEndsAProposalThatItCannotStore) {
+  EngineHost leader(Voters({1}));
+  std::optional<absl::Status> outcome;
+  ASSERT_TRUE(leader.engine()
+                  .Propose("an entry", [&](const absl::Status& status) { outcome = status; })
+                  .ok());
+  leader.disk().SetFreeKilobytes(0);
+  leader.WriteAll();
+  leader.Tick(RaftEngine::kWriteHangsMs / 100);
+  EXPECT_TRUE(absl::IsAborted(outcome.value_or(absl::OkStatus())));
+  EXPECT_TRUE(leader.engine().is_leader());
+}
+
+TEST(RaftEngine, TheElectionTimeoutGrowsWhileElectionsFail) {
+  EngineHost server(Voters({1, 2, 3}));
+  const auto ticks_of_an_election = [&server] {
+    server.sent.clear();
+    int ticks = 0;
+    for (; server.sent[2].empty() && ticks < 1000; ++ticks) {
+      server.Tick();
+      server.WriteAll();
+    }
+    // A pre-vote succeeds, and a vote comes too late.
+    const bool is_pre_vote = server.last_sent(2).request_vote().pre_vote();
+    server.Receive(2, GrantVote(server.engine().term() + (is_pre_vote ? 1 : -1), is_pre_vote));
+    return ticks;
+  };
+  for (int i = 0; i < 3; ++i) EXPECT_LE(ticks_of_an_election(), 10);
+  // Servers that are down are no reason to wait longer.
+  server.sent.clear();
+  for (int i = 0; i < 200; ++i) {
+    server.Tick();
+    server.WriteAll();
+  }
+  EXPECT_GE(server.sent[2].size(), 15u);
+  for (int i = 0; i < 7; ++i) ticks_of_an_election();
+  EXPECT_GE(ticks_of_an_election(), 80);
+  server.Receive(2, Append(server.engine().term(), 1, 1, {}));
+  EXPECT_LE(ticks_of_an_election(), 10);
+}
+
+TEST(RaftEngine, WhatWasCommittedIsAppliedAtTheStartWithoutALeader) {
+  LogState content;
+  {
+    EngineHost server(Voters({1, 2, 3}), &content);
+    server.Receive(2, Append(2, 1, 1, {2, 2}));
+    server.Receive(2, Append(2, 3, 2, {}, 2));
+    server.Tick(10);
+    server.WriteAll();
+  }
+  EngineHost restarted({}, &content);
+  EXPECT_EQ(restarted.applied, (std::map<uint64_t, std::string>{{2, "an entry"}}));
+}
+
+TEST(RaftEngine, WhatTheFeedHasAppliedIsNotAppliedAgain) {
+  EngineHost server(Voters({1, 2, 3}));
+  server.Receive(2, Append(2, 1, 1, {2}, 2));
+  server.engine().Stop(absl::UnavailableError("I/O error"));
+  ASSERT_TRUE(server.engine().Unload());
+  peer::v1::FeedResult result;
+  result.set_after(2);
+  result.add_entries("from the feed");
+  result.set_last_term(2);
+  server.engine().ApplyFeed(2, result);
+  EXPECT_EQ(server.engine().leader(), 2u);
+  EXPECT_EQ(server.applied[3], "from the feed");
+
+  server.applied.clear();
+  server.engine().Reset(1);
+  ASSERT_TRUE(server.engine().Start().ok());
+  server.Receive(2, Append(2, 2, 2, {2, 2}, 4));
+  EXPECT_EQ(server.applied, (std::map<uint64_t, std::string>{{4, "an entry"}}));
+}
+
+TEST(RaftEngine, AnOnlyServerKeepsAStateThatIsNewerThanItsLog) {
+  EngineHost server(Voters({1}));
+  const LogState older = server.content();
+  ASSERT_TRUE(server.Propose("hello").ok());
+  server.engine().Stop(absl::UnavailableError("I/O error"));
+  ASSERT_TRUE(server.engine().Unload());
+  server.content() = older;
+  server.engine().Reset(1);
+  EXPECT_TRUE(absl::IsDataLoss(server.engine().Start()));
+  EXPECT_TRUE(server.engine().has_final_state());
+  EXPECT_EQ(server.applied.rbegin()->second, "hello");
 }
 
 TEST(RaftEngine, ALeaderWhoseDiskIsFullGivesWayToTheVoterWithMostSpace) {

@@ -169,13 +169,13 @@ class EngineHost : public RaftEngineHost {
   void RunElsewhere(std::function<void()> work, std::function<void()> done) override {
     elsewhere.emplace_back(std::move(work), std::move(done));
   }
-  void OnDiskFailure(const absl::Status& status) override { failure = status; }
+  void Clear() override { applied.clear(); }
 
   std::map<uint64_t, std::vector<peer::v1::Raft>> sent;  // By receiver.
   std::vector<peer::v1::InstallSnapshot> snapshots;
   std::map<uint64_t, std::string> applied;
   std::string restored;
-  absl::Status image_error, failure;
+  absl::Status image_error;
   std::deque<std::pair<std::function<void()>, std::function<void()>>> elsewhere;
 
  private:

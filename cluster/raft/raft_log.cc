@@ -25,7 +25,8 @@ void RaftLog::Load(LogState state) {
   first_index_ = state.first_index;
   for (LogEntry& entry : state.entries) Append(std::move(entry));
   evicted_index_ = last_index();
-  stored_ = {vote_, snapshot_, last_index()};
+  commit_index_ = std::min(state.commit_index, last_index());
+  stored_ = {vote_, snapshot_, last_index(), commit_index_};
 }
 
 void RaftLog::Append(LogEntry entry) {
@@ -35,6 +36,7 @@ void RaftLog::Append(LogEntry entry) {
   stored_.index = std::min(stored_.index, previous);
   writing_.index = std::min(writing_.index, previous);
   evicted_index_ = std::min(evicted_index_, previous);
+  commit_index_ = std::min(commit_index_, previous);
   if (entry.index > snapshot_index()) {
     configurations_.erase(configurations_.upper_bound(previous), configurations_.end());
     if (entry.type == EntryType::kConfiguration) {
@@ -58,7 +60,10 @@ void RaftLog::Install(std::shared_ptr<const RaftSnapshot> snapshot) {
   slots_.clear();
   first_index_ = snapshot_->index + 1;
   stored_.index = writing_.index = evicted_index_ = 0;
-  configurations_ = {{snapshot_->configuration_index, DecodeChecked(snapshot_->configuration)}};
+  // What is left of a damaged log may have none. It is only read.
+  const std::string& servers = snapshot_->configuration;
+  configurations_ = {{snapshot_->configuration_index,
+                      servers.empty() ? std::vector<RaftServer>() : DecodeChecked(servers)}};
 }
 
 void RaftLog::Evict(uint64_t applied_index) {
@@ -75,8 +80,8 @@ bool RaftLog::has_changes() const {
 }
 
 LogState RaftLog::BeginWrite() {
-  writing_ = {vote_, snapshot_, last_index()};
-  LogState state{vote_, snapshot_, first_index_, last_index(), {}};
+  writing_ = {vote_, snapshot_, last_index(), commit_index_};
+  LogState state{vote_, snapshot_, first_index_, last_index(), {}, commit_index_};
   for (uint64_t index = std::max(stored_.index + 1, first_index_); index <= last_index(); ++index) {
     state.entries.push_back(at(index));
   }

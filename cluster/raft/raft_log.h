@@ -2,6 +2,7 @@
 // Only recent entries have their data in memory.
 #pragma once
 
+#include <algorithm>
 #include <cstdint>
 #include <deque>
 #include <map>
@@ -21,6 +22,8 @@ class RaftLog {
   void Load(LogState state);
 
   void SetVote(RaftVote vote) { vote_ = vote; }
+  // It is stored with the next write, but is no reason for one.
+  void SetCommitIndex(uint64_t index) { commit_index_ = std::max(commit_index_, index); }
   // Replaces the entries from its index on.
   void Append(LogEntry entry);
   // A snapshot of this log. Removes the entries up to `through`, which are stored.
@@ -44,6 +47,7 @@ class RaftLog {
   uint64_t last_index() const { return first_index_ + slots_.size() - 1; }
   // The disk agrees with the log up to here.
   uint64_t stored_index() const { return stored_.index; }
+  uint64_t stored_commit_index() const { return stored_.commit_index; }
   const LogEntry& at(uint64_t index) const { return slots_.at(index - first_index_).entry; }
   // 0 if it is not known.
   uint64_t TermAt(uint64_t index) const;
@@ -63,6 +67,7 @@ class RaftLog {
     RaftVote vote;
     std::shared_ptr<const RaftSnapshot> snapshot;
     uint64_t index = 0;
+    uint64_t commit_index = 0;
   };
 
   uint64_t BytesThrough(uint64_t index) const;
@@ -71,6 +76,7 @@ class RaftLog {
   std::shared_ptr<const RaftSnapshot> snapshot_;
   std::deque<Slot> slots_;
   uint64_t first_index_ = 1;
+  uint64_t commit_index_ = 0;
   uint64_t removed_bytes_ = 0;
   uint64_t evicted_index_ = 0;
   std::map<uint64_t, std::vector<RaftServer>> configurations_{{0, {}}};  // By index.

@@ -3,6 +3,8 @@
 #include <algorithm>
 #include <optional>
 
+#include "absl/strings/str_format.h"
+#include "base/check.h"
 #include "base/log.h"
 #include "base/status_macros.h"
 #include "cluster/raft/peer_status.h"
@@ -26,6 +28,19 @@ absl::Status RaftNode::Start(bool bootstrap) {
   return absl::OkStatus();
 }
 
+void RaftNode::StartReadOnly(const absl::Status& why, bool is_complete) {
+  engine_.StartReadOnly(why, is_complete);
+  Settle();
+}
+
+void RaftNode::Reset(const peer::v1::Server& self, uint32_t peak_size) {
+  options_.self = self;
+  engine_.Reset(self.raft_id());
+  health_.known().SetSelf(self);
+  changes_.planner().SetPeakSize(peak_size);
+  divergence_ = MakeDivergenceCheck();
+}
+
 void RaftNode::Close(std::function<void()> closed) {
   closing_ = true;
   waiting_.Close();
@@ -44,7 +59,10 @@ void RaftNode::Settle() {
   NoticeLeadership();
   ProposeClusterId();
   PublishApplied();
+  if (node_.led_term != 0) lag_.OnCommit(engine_.last_applied(), node_.Now());
+  lag_.OnApplied(engine_.last_applied());
   node_.pending.OnApplied(engine_.last_applied());
+  feed_.Pump();
   leader_writes_.Pump();
   if (!engine_.is_leader()) forwarded_.Pump();
   reads_.Pump();
@@ -56,6 +74,7 @@ void RaftNode::Settle() {
 void RaftNode::Tick() {
   if (closing_) return;
   engine_.Tick();
+  engine_.SetStateBytes(state_limit_.bytes());
   const MonotonicTime now = node_.Now();
   waiting_.Expire(now);
   forwarded_.Expire(now);
@@ -68,10 +87,16 @@ void RaftNode::Tick() {
     voters.insert(engine_.id());
     divergence_.Lead(now.millis(), engine_.last_index(), voters);
   }
-  if (divergence_.diverged_at() != 0 && !std::exchange(retired_, true)) {
-    host_.OnDiverged(divergence_.diverged_at());
+  if (const uint64_t index = divergence_.diverged_at(); index != 0) {
+    divergence_ = MakeDivergenceCheck();
+    engine_.DistrustState();
+    engine_.Stop(absl::DataLossError(
+        absl::StrFormat("its data differ from those of the other servers at index %d", index)));
+    host_.OnDiverged(index);
   }
+  feed_.Tick();
   if (node_.led_term != 0) {
+    lag_.SetBlocked(!engine_.CheckDisks(false).ok());
     state_limit_.SetServers(engine_.configuration(), engine_.id());
     if (engine_.configuration().size() > 1) reads_.StartRound();
     health_.progress().OnCommit(engine_.commit_index(), now);
@@ -125,6 +150,12 @@ void RaftNode::PublishApplied() {
   const bool changed = changes.nodes || changes.services || changes.checks || changes.queries ||
                        changes.ingress || changes.acl || !changes.service_names.empty();
   if (changed) host_.OnPublished(changes);
+}
+
+void RaftNode::Propose(Proposal proposal) {
+  // No leader will come that it could wait for.
+  if (engine_.has_final_state()) return proposal.done(engine_.Admit(false));
+  leader_writes_.Accept(std::move(proposal));
 }
 
 void RaftNode::Read(ReadMode mode, StatusDone done) {
@@ -182,6 +213,10 @@ void RaftNode::Receive(uint64_t from, Message message) {
       return health_.OnRequest(from, message.autopilot().id());
     case Message::kAutopilotResult:
       return health_.OnResult(message.autopilot_result());
+    case Message::kFeed:
+      return feed_.OnRequest(from, message.feed());
+    case Message::kFeedResult:
+      return feed_.OnResult(from, message.feed_result());
     case Message::MESSAGE_NOT_SET:
       return;  // Of a newer version, which does without an answer.
   }
@@ -193,15 +228,17 @@ void RaftNode::OnRaft(uint64_t from, const peer::v1::Raft& message) {
   if (is_answer) health_.progress().OnHeard(from, node_.Now());
   engine_.Receive(from, message);
   if (is_answer) health_.OnAppendResult(from, message);
-  if (message.has_append_entries() && engine_.leader() == from &&
+  if (message.has_append_entries() && engine_.followed_leader() == from &&
       message.term() == engine_.term()) {
     health_.OnLeaderHeard();
+    lag_.OnCommit(message.append_entries().leader_commit(), node_.Now());
   }
 }
 
 void RaftNode::ExtendConfirm(peer::v1::Confirm& confirm) const {
   confirm.set_peak_size(peak_size());
   confirm.set_state_max_bytes(state_limit_.bytes_max());
+  confirm.set_is_blocked(lag_.is_blocked());
   divergence_.FillRequest(confirm);
 }
 
@@ -209,13 +246,15 @@ void RaftNode::OnConfirm(uint64_t from, const peer::v1::Confirm& confirm) {
   Message message;
   peer::v1::ConfirmResult& result = *message.mutable_confirm_result();
   result.set_number(confirm.number());
-  const bool follows = !engine_.is_leader() && engine_.leader() == from;
+  const bool follows = !engine_.is_leader() && engine_.followed_leader() == from;
   result.set_term(follows ? engine_.term() : 0);
   const uint64_t ago = absl::ToInt64Milliseconds(node_.Now() - health_.leader_heard());
   result.set_heard_ms_ago(static_cast<uint32_t>(std::min<uint64_t>(ago, UINT32_MAX)));
   result.set_last_index(engine_.last_index());
   result.set_state_max_bytes(state_limit_.own_bytes_max());
+  result.set_disk_fault(ToUtf8(std::string(engine_.WhyNotStoring().message())));
   if (follows) {
+    lag_.SetBlocked(confirm.is_blocked());
     state_limit_.OnLeaderLimit(confirm.state_max_bytes());
     if (confirm.peak_size() != 0) changes_.planner().SetPeakSize(confirm.peak_size());
     divergence_.OnRequest(confirm);
@@ -227,6 +266,7 @@ void RaftNode::OnConfirm(uint64_t from, const peer::v1::Confirm& confirm) {
 void RaftNode::OnConfirmResult(uint64_t from, const peer::v1::ConfirmResult& result) {
   if (node_.led_term == 0) return;
   health_.progress().OnHeard(from, node_.Now());
+  health_.progress().OnDiskFault(from, result.disk_fault());
   divergence_.OnReport(from, result.checksum());
   state_limit_.OnFollowerLimit(from, result.state_max_bytes());
   if (reads_.OnConfirmResult(from, result))
@@ -237,7 +277,7 @@ bool RaftNode::ReceiveSnapshot(uint64_t from, const peer::v1::InstallSnapshot& i
                                std::shared_ptr<Blob> image) {
   if (closing_) return false;
   const bool taken = engine_.ReceiveSnapshot(from, info, std::move(image));
-  if (engine_.leader() == from) health_.OnLeaderHeard();
+  if (engine_.followed_leader() == from) health_.OnLeaderHeard();
   return taken;
 }
 
@@ -307,6 +347,12 @@ ImageMaker RaftNode::StreamImage(int64_t time_unix_ms, registry::Secrets secrets
 ImageMaker RaftNode::TakeImage() {
   if (!options_.makes_images) return [](Blob&) { return absl::OkStatus(); };
   return state_machine_.is_restoring() ? nullptr : StreamImage(0);
+}
+
+void RaftNode::Clear() {
+  StateMachine empty(options_.self.datacenter());
+  Blob image;
+  CHECK(empty.StreamImage(0, 0)(image).ok() && Restore(image).ok());
 }
 
 absl::Status RaftNode::Restore(const Blob& image) {

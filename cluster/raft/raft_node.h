@@ -16,6 +16,7 @@
 #include <utility>
 #include <vector>
 
+#include "cluster/raft/commit_feed.h"
 #include "cluster/raft/divergence_check.h"
 #include "cluster/raft/forwarded_writes.h"
 #include "cluster/raft/leader_writes.h"
@@ -29,6 +30,13 @@ class RaftNode : private RaftEngineHost {
 
   // With `bootstrap`, a server without a log begins a cluster by itself.
   absl::Status Start(bool bootstrap);
+  // As in RaftEngine. The catalog stays, and CommitFeed keeps it current while the engine is
+  // stopped.
+  void StartReadOnly(const absl::Status& why, bool is_complete);
+  void Stop(const absl::Status& why) { engine_.Stop(why); }
+  bool Unload() { return engine_.Unload(); }
+  void Reset(const peer::v1::Server& self, uint32_t peak_size);
+  void DistrustState() { engine_.DistrustState(); }
   // Everything that waits is answered, then `closed` is called.
   void Close(std::function<void()> closed);
 
@@ -46,7 +54,7 @@ class RaftNode : private RaftEngineHost {
   // Nothing reaches the server any more: what it was asked and has not answered it may have done.
   void PeerLost(uint64_t id);
 
-  void Propose(Proposal proposal) { leader_writes_.Accept(std::move(proposal)); }
+  void Propose(Proposal proposal);
   void Read(ReadMode mode, StatusDone done);
   void ChangeMembership(peer::v1::MembershipRequest request, StatusDone done);
   void AskAutopilot(ServerHealth::Done done);
@@ -74,6 +82,7 @@ class RaftNode : private RaftEngineHost {
   StateLimit& state_limit() { return state_limit_; }
   const DivergenceCheck& divergence() const { return divergence_; }
   const ServerHealth& servers() const { return health_; }
+  const CatalogLag& lag() const { return lag_; }
   const ReadIndex& reads() const { return reads_; }
   uint32_t peak_size() const { return changes_.planner().peak_size(); }
   bool is_voter() const { return node_.Voters().contains(engine_.id()); }
@@ -99,11 +108,14 @@ class RaftNode : private RaftEngineHost {
     earlier_ = EarlierEntries::From(entries);
   }
   absl::Status Restore(const Blob& image) override;
+  void Clear() override;
   void RunElsewhere(std::function<void()> work, std::function<void()> done) override {
     host_.RunElsewhere(std::move(work), std::move(done));
   }
-  void OnDiskFailure(const absl::Status& status) override { host_.OnDiskFailure(status); }
 
+  DivergenceCheck MakeDivergenceCheck() {
+    return {engine_.id(), [this] { return state_machine_.Checksum(); }};
+  }
   void NoticeLeadership();
   void ProposeClusterId();
   void PublishApplied();
@@ -115,17 +127,19 @@ class RaftNode : private RaftEngineHost {
   void OnConfirm(uint64_t from, const peer::v1::Confirm& confirm);
   void OnConfirmResult(uint64_t from, const peer::v1::ConfirmResult& result);
 
-  const RaftNodeOptions options_;
+  RaftNodeOptions options_;
   RaftNodeHost& host_;
   StateMachine state_machine_;
   StateLimit state_limit_{state_machine_};
   EarlierEntries earlier_;  // From loading the log until the snapshot is restored.
   RaftEngine engine_;
   NodeContext node_{options_, host_, engine_, state_machine_};
-  DivergenceCheck divergence_{engine_.id(), [this] { return state_machine_.Checksum(); }};
+  DivergenceCheck divergence_ = MakeDivergenceCheck();
   ServerHealth health_{node_, [this] { return Faults(); }};
   ReadIndex reads_{node_, [this](peer::v1::Confirm& confirm) { ExtendConfirm(confirm); }};
   ServerChanges changes_{node_, health_, [this] { reads_.StartRound(); }};
+  CatalogLag lag_{node_.Now()};
+  CommitFeed feed_{node_, health_.known(), lag_};
   SessionTimers sessions_{node_};
   WaitingProposals waiting_;
   LeaderWrites leader_writes_{node_, {waiting_, health_, reads_, sessions_, state_limit_}};

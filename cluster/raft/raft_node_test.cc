@@ -47,6 +47,7 @@ class Trio {
   }
 
   RaftNode& node(uint64_t id) { return *at(id).node; }
+  MemoryDisk& disk(uint64_t id) { return *at(id).disk; }
   uint64_t now_ms() const { return now_ms_; }
   int read_requests() const { return read_requests_; }
   // 0: none, as far as those know that are up.
@@ -126,7 +127,6 @@ class Trio {
     void OnClusterId(const std::string&) override {}
     void OnDiverged(uint64_t) override { ADD_FAILURE() << "diverged"; }
     std::string NewClusterId() override { return "cluster"; }
-    void OnDiskFailure(const absl::Status& status) override { ADD_FAILURE() << status; }
     [[noreturn]] void OnFatal(const std::string& why) override {
       ADD_FAILURE() << why;
       std::abort();
@@ -177,6 +177,48 @@ TEST(RaftNode, AChangeThatDoesNotReachTheDeadLeaderIsTheNextOnes) {
   ASSERT_TRUE(outcome.has_value());
   EXPECT_TRUE(outcome->ok()) << outcome->status();
   EXPECT_NE(trio.leader(), dead);
+}
+
+absl::Duration LagOf(const RaftNode& node) { return node.engine().Now() - node.lag().current_at(); }
+
+TEST(RaftNode, AFollowerThatCannotStoreStaysCurrentAndIsNotHealthy) {
+  Trio trio;
+  const uint64_t full = trio.follower();
+  trio.disk(full).SetFreeKilobytes(0);
+  // More than the leader sends beyond what is stored.
+  for (int i = 0; i < 300; ++i) {
+    std::optional<absl::StatusOr<uint64_t>> outcome;
+    trio.node(full).Propose(Change(outcome));
+    while (!outcome) trio.Beat();
+    ASSERT_TRUE(outcome->ok()) << outcome->status();
+    ASSERT_GE(trio.node(full).engine().last_applied(), **outcome);
+  }
+  EXPECT_LT(LagOf(trio.node(full)), absl::Seconds(1));
+  const auto state = [&trio] { return trio.node(trio.leader()).servers().State(); };
+  EXPECT_EQ(
+      WhyUnhealthy(state()),
+      std::vector{absl::StrCat("server server-", full, " cannot store its log: the disk is full")});
+  EXPECT_EQ(state().failure_tolerance, 0);
+
+  trio.disk(full).SetFreeKilobytes(32'768);
+  for (int i = 0; i < 50; ++i) trio.Beat();
+  EXPECT_TRUE(state().healthy);
+  EXPECT_EQ(trio.node(full).engine().log().stored_index(),
+            trio.node(trio.leader()).engine().last_index());
+}
+
+TEST(RaftNode, NoServerIsCurrentWhileAMajorityCannotStore) {
+  Trio trio;
+  ASSERT_EQ(trio.leader(), 1u);
+  trio.disk(2).SetFreeKilobytes(0);
+  trio.Beat();
+  trio.disk(1).SetFreeKilobytes(0);
+  for (int i = 0; i < 100; ++i) trio.Beat();
+  EXPECT_NE(trio.leader(), 0u);
+  for (const uint64_t id : {1, 2, 3}) EXPECT_GT(LagOf(trio.node(id)), absl::Seconds(5)) << id;
+  for (const uint64_t id : {1, 2}) trio.disk(id).SetFreeKilobytes(32'768);
+  for (int i = 0; i < 30; ++i) trio.Beat();
+  for (const uint64_t id : {1, 2, 3}) EXPECT_LT(LagOf(trio.node(id)), absl::Seconds(1)) << id;
 }
 
 TEST(RaftNode, NothingIsPutIntoTheLogThatAServerCannotRead) {

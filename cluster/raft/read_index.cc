@@ -12,6 +12,7 @@ void ReadIndex::Read(ReadMode mode, StatusDone done) {
 }
 
 MonotonicTime ReadIndex::lease_end() const {
+  if (node_.engine.has_final_state()) return MonotonicTime::InfiniteFuture();
   if (!node_.is_ready_leader() || node_.engine.transferring()) return MonotonicTime::InfinitePast();
   const std::set<uint64_t> voters = node_.Voters();
   if (voters.size() == 1 && voters.contains(node_.engine.id()))
@@ -23,7 +24,7 @@ MonotonicTime ReadIndex::lease_end() const {
 void ReadIndex::Pump() {
   if (node_.pending.unasked().empty()) return;
   const uint64_t leader = node_.engine.leader();
-  if (node_.is_ready_leader()) {
+  if (node_.is_ready_leader() || node_.engine.has_final_state()) {
     PumpAsLeader();
   } else if (leader != 0 && leader != node_.engine.id()) {
     AskLeader(leader);

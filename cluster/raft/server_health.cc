@@ -4,6 +4,7 @@
 
 #include "base/log.h"
 #include "base/status_macros.h"
+#include "base/utf8.h"
 
 namespace pharos::cluster {
 
@@ -48,6 +49,7 @@ AutopilotState ServerHealth::State() const {
     server.last_index = engine.last_index();
     server.last_term = engine.term();
     server.last_contact = last_contact();
+    server.disk_fault = ToUtf8(std::string(engine.WhyNotStoring().message()));
   }
   if (state.known) {
     for (const Candidate& candidate : known_.Candidates(node_.Now().millis())) {

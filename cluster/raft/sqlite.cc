@@ -36,6 +36,15 @@ absl::Status Sqlite::Open() {
   return StatusOf(sqlite3_busy_timeout(connection_, 1000));
 }
 
+absl::Status Sqlite::OpenReadOnly() {
+  // A file that is open for reading cannot be locked exclusively. Without locks, the pragma still
+  // keeps the index of the write-ahead log on the heap.
+  RETURN_IF_ERROR(StatusOf(sqlite3_open_v2(
+      path_.c_str(), &connection_, SQLITE_OPEN_READONLY | SQLITE_OPEN_NOMUTEX, "unix-none")));
+  sqlite3_db_config(connection_, SQLITE_DBCONFIG_NO_CKPT_ON_CLOSE, 1, nullptr);
+  return Run("PRAGMA locking_mode = EXCLUSIVE");
+}
+
 absl::Status Sqlite::Run(const char* sql, std::initializer_list<Value> parameters,
                          const std::function<void(Row)>& on_row) {
   sqlite3_stmt*& statement = statements_[sql];

@@ -41,6 +41,8 @@ class Sqlite {
 
   // The file exists. Only connections of this process can use it meanwhile.
   absl::Status Open();
+  // Needs no right to write, nor free space. No other connection may be open.
+  absl::Status OpenReadOnly();
   // `sql` is a string literal with one statement, which is prepared once.
   absl::Status Run(const char* sql, std::initializer_list<Value> parameters = {},
                    const std::function<void(Row)>& on_row = nullptr);

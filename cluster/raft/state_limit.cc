@@ -63,7 +63,7 @@ absl::Status StateLimit::Admit(const catalog::v1::Command& command, const kv::v1
     ++refused_;
     return absl::ResourceExhaustedError(absl::StrFormat(
         "%s: it takes %d of %d bytes (limits.state_max_bytes), and this write needs %d more. "
-        "Delete keys or services, or give the servers more memory or a higher limit",
+        "Delete keys or services, or give the servers more memory, larger disks or a higher limit",
         kStateFull, bytes() + pending_bytes_, limit, growth));
   }
   pending_[last_index + 1] += growth;

@@ -140,6 +140,10 @@ TEST_F(StateLimitTest, TheSmallestServerCountsUntilItIsRemoved) {
   EXPECT_EQ(limit_.bytes_max(), 300U);
 }
 
+TEST(DefaultStateBytesMax, FitsTheDisk) {
+  EXPECT_EQ(DefaultStateBytesMax(uint64_t{8} << 30, uint64_t{628} << 20) >> 20, 100U);
+}
+
 TEST(DefaultStateBytesMax, LeavesRoomForTheProgram) {
   EXPECT_EQ(DefaultStateBytesMax(uint64_t{700} << 20) >> 20, 381U);
   EXPECT_EQ(DefaultStateBytesMax(uint64_t{32} << 20) >> 20, 8U);

@@ -1,28 +1,18 @@
 // The troubles (base/trouble.h) that keep a server from storing changes.
 #pragma once
 
-#include "absl/status/status.h"
-#include "absl/strings/cord.h"
+#include <string_view>
 
 namespace pharos::cluster {
 
 inline constexpr char kDiskTakesNothing[] = "Cannot write the Raft log to disk";
-// The start of each name that says why a server takes no part in Raft.
-inline constexpr char kRunsAsClient[] = "This server is running as a client";
+// The start of the names of the other causes.
+inline constexpr char kOutsideRaft[] = "This server takes no part in Raft";
+// Of any agent whose disk could not be read at its start.
+inline constexpr char kNodeIdUnknown[] = "This agent runs with a temporary node ID";
 
-inline constexpr char kDiskFailurePayload[] = "pharos/raft-disk";
-
-// Marks a file error of the log, after which the agent runs as a client and tries again. Other
-// errors are left as they are.
-inline absl::Status MarkDiskFailure(absl::Status status) {
-  if (absl::IsUnavailable(status) || absl::IsResourceExhausted(status)) {
-    status.SetPayload(kDiskFailurePayload, {});
-  }
-  return status;
-}
-
-inline bool IsDiskFailure(const absl::Status& status) {
-  return status.GetPayload(kDiskFailurePayload).has_value();
+inline bool StopsStoring(std::string_view trouble) {
+  return trouble == kDiskTakesNothing || trouble.starts_with(kOutsideRaft);
 }
 
 }  // namespace pharos::cluster

@@ -255,9 +255,8 @@ class ReplySigner::Rewrite {
       const RecordPlace& first = records_[rrset.first];
       // Several addresses may be a random subset, which nobody would ask for again.
       const bool is_stable = rrset.count == 1 || !first.is_address();
-      const Signature* const signature = SignatureOf(rrset, [&] {
-        return is_stable && may_sign_(SignatureKind::kExistingName, false);
-      });
+      const Signature* const signature = SignatureOf(
+          rrset, [&] { return is_stable && may_sign_(SignatureKind::kExistingName, false); });
       if (signature == nullptr) continue;
       ++added;
       AddRrsig(Section::kAdditional, reply_.subspan(first.owner_at() + shift, first.owner.size()),

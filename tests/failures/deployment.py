@@ -8,7 +8,7 @@ from proto import discovery_pb2, discovery_pb2_grpc
 from tests.support import PORTS, Agent, Cluster, disks, dnssec, secured, until, upstream, wire
 from tests.support.secured import MANAGER
 
-SECONDS = 120  # Only ends a hang. A server may pause for 30 s before it tries its disk again.
+SECONDS = 120  # Only ends a hang.
 GRPC_PORT, CHECKED_PORT = 8502, 8080
 OLD, NEW = "192.0.2.1", "192.0.2.2"
 RELOADED_TTL = 7
@@ -21,7 +21,7 @@ class Member(Agent):
     token_without_servers = "5ec5ec5e-0000-4000-8000-0000000000bb"
     disk = None
     starts = 0
-    last_port = 80  # Of its service `changed`.
+    last_port, tags = 80, ()  # Of its service `changed`.
 
     @property
     def datacenter(self):

@@ -246,10 +246,10 @@ class Promises:
 
     # The node's own services.
 
-    def _register(self, agent):
+    def _register(self, agent, **more):
         """Each call changes the port. It must take effect whether or not it is stored."""
         agent.last_port = 1000 + next(self._serial)
-        status, said = agent.put("agent/service/register", agent.definition("changed", port=agent.last_port))
+        status, said = agent.put("agent/service/register", agent.definition("changed", port=agent.last_port, **more))
         self.has_its_last_registration(agent)
         return status, said
 
@@ -265,7 +265,9 @@ class Promises:
         assert status == 200, said
 
     def says_not_stored(self, agent):
-        status, said = self._register(agent)
+        # Larger each time: on a full disk, a file can be replaced by one of its own size.
+        agent.tags = [f"{i:0200}" for i in range(len(agent.tags) + 60)]
+        status, said = self._register(agent, tags=agent.tags)
         assert status >= 500 and "stored" in said, f"{status} {said}"
 
     def fail_locally(self, agents):

@@ -114,7 +114,7 @@ class Disks(unittest.TestCase):
                 self.assertEqual(pool["encrypted"], "true")
                 self.assertIn("The gossip keyring is damaged", str(troubles(cluster[0])))
 
-    def test_a_server_without_room_answers_as_a_client_until_it_has_some(self):
+    def test_a_server_without_room_follows_the_leader_until_it_has_some(self):
         with Cluster.of_servers(1) as cluster, disk("size=64m") as folder:
             self.assertEqual(cluster[0].catalog_register("web", 1), 200)
             ballast = fill(folder)
@@ -124,12 +124,12 @@ class Disks(unittest.TestCase):
                 config.replace(str(late.folder / "data"), str(folder / "data")))
             late.start()
             until(lambda: late.dig("web.service.consul").answer, "it answers")
-            late.wait_for_log(f"the disk that holds {folder}/data: No space left on device")
+            self.assertRegex(troubles(late)["Cannot write the Raft log to disk"], f"{folder}/data.*No space left on device")
             self.assertEqual(cluster.voters(cluster[0]), ["server-0"])
             ballast.unlink()
             until(lambda: cluster.voters(cluster[0]) == ["server-0", "server-1"],
                          "it joins the cluster", 40)
-            self.assertEqual(troubles(late), {})
+            until(lambda: troubles(late) == {}, "all is stored")
 
     def test_a_leader_without_room_hands_the_lead_over(self):
         with contextlib.ExitStack() as disks:

@@ -10,7 +10,8 @@ THRESHOLD = 40
 CONFIG = {"raft_snapshot_threshold": THRESHOLD, "raft_trailing_logs": 4, "autopilot": {"server_stabilization_time": "100ms"}}
 DAMAGES = disks.damages("precious")
 # Damage to these loses entries; the others can be repaired from what is left.
-LOG_FILES = ["log/log.db", "log/log.db-wal", "log/snapshot-*"]
+SNAPSHOT, SNAPSHOT_COPY = "log/snapshot-*-*-[1-9]*", "log/snapshot-*-0"
+LOG_FILES = ["log/log.db", "log/log.db-wal", SNAPSHOT]
 OTHER_FILES = ["log/last-write", "server.json", "peers.json", "copies/server.json", "copies/peers.json"]
 
 
@@ -64,7 +65,7 @@ class DamagedLog(unittest.TestCase):
                     until(lambda: self.has_all_keys(server) and len(self.cluster.voters(leader)) == 3, "it is repaired", 40)
                     if name in OTHER_FILES:
                         self.assertNotIn("rejoins as a new member", server.log())
-                    elif how in ("emptied", "removed") and name != "log/snapshot-*":
+                    elif how in ("emptied", "removed") and name != SNAPSHOT:
                         server.wait_for_log("rejoins as a new member")
                         self.assertRegex(server.log(), f"damaged: \\S+/raft/{name}.* rejoins as a new member")
                         self.assertTrue(list(server.folder.glob("data/raft/log.old/*")))
@@ -88,12 +89,12 @@ class DamagedLog(unittest.TestCase):
         leader.start()
         until(lambda: all(self.has_all_keys(each) for each in servers), "all have the keys", 60)
 
-    def test_a_single_server_starts_whole_or_names_the_file_and_a_step_that_works(self):
+    def test_a_single_server_starts_whole_or_serves_what_is_intact_and_names_a_step_that_works(self):
         server = self.cluster.start("one", "127.0.0.2", **SERVER, **CONFIG)
         self.fill(server, server)
         data, intact = server.folder / "data", server.folder / "intact"
         shutil.copytree(data, intact)
-        for name in LOG_FILES + OTHER_FILES:
+        for name in [*LOG_FILES, SNAPSHOT_COPY, *OTHER_FILES]:
             for how in DAMAGES:
                 with self.subTest(name=name, how=how):
                     server.kill()
@@ -101,22 +102,32 @@ class DamagedLog(unittest.TestCase):
                     shutil.copytree(intact, data)
                     self.damage(server, name, how)
                     server.start()
-                    until(lambda: "Raft log is damaged" in server.log() or self.has_all_keys(server), "it starts or refuses")
+                    until(lambda: "Raft log is damaged" in server.log() or self.has_all_keys(server), "it starts")
                     if "Raft log is damaged" not in server.log():
+                        until(lambda: server.ask("PUT", "kv/other", "x").status == 200, "it takes writes")
+                        until(lambda: len(list(data.glob("raft/log/snapshot-*"))) == 2, "it has two copies of its snapshot")
                         continue
-                    self.assertIn(name, LOG_FILES)
-                    self.assertRegex(server.log(), r"damaged: \S+/raft/log/(log.db|snapshot-)")
-                    self.assertEqual(server.wait_exit(), 1)
-                    if command := re.search("`pharos (operator raft recover .*?)`", server.log()):
-                        status, said = server.cli(*command[1].split())
-                        self.assertEqual(status, 0, said)
-                    else:
-                        self.assertIn(f"move {data}/raft aside", server.log())
-                        (data / "raft").rename(data / "raft.aside")
+                    self.assertIn(name, ["log/log.db", "log/log.db-wal"])
+                    self.assertRegex(server.log(), r"damaged: \S+/raft/log/log.db")
+                    until(lambda: server.addresses("one.node.consul") == ["127.0.0.2"], "it answers from what is intact")
+                    status, said = server.cli("status", one_line=True)
+                    self.assertNotEqual(status, 0)
+                    self.assertIn("pharos operator raft recover", said)
+                    server.stop()
+                    status, said = server.cli(*re.search("`pharos (operator raft recover .*?)`", server.log())[1].split())
+                    self.assertEqual(status, 0, said)
                     server.start()
                     until(lambda: server.ask("PUT", "kv/other", "x").status == 200, "it takes writes")
-                    if command:
-                        self.assertEqual(server.ask("GET", "kv/key-0000?raw").text, "precious key-0000")
+                    self.assertEqual(server.ask("GET", "kv/key-0000?raw").text, "precious key-0000")
+
+    def test_a_single_server_with_nothing_intact_does_not_start(self):
+        server = self.cluster.start("one", "127.0.0.2", **SERVER)
+        self.write(server, 1)
+        server.kill()
+        self.damage(server, "log/log.db", "emptied")
+        server.start()
+        self.assertEqual(server.wait_exit(), 1)
+        self.assertIn(f"move {server.folder}/data/raft aside", server.log())
 
 
 if __name__ == "__main__":

@@ -10,7 +10,7 @@ from tests.support import Cluster, disks, until
 
 
 class FailingDisk(unittest.TestCase):
-    def test_a_server_whose_disk_fails_runs_as_a_client_until_it_works_again(self):
+    def test_a_server_whose_disk_fails_follows_the_leader_until_it_works_again(self):
         with tempfile.TemporaryDirectory() as folder:
             library, flag = f"{folder}/eio.so", pathlib.Path(folder) / "eio"
             subprocess.run(["gcc", "-shared", "-fPIC", "-o", library,
@@ -27,14 +27,15 @@ class FailingDisk(unittest.TestCase):
                 flag.touch()
                 others = [cluster[1], cluster[2]]
                 until(lambda: others[0].catalog_register("web", 2) == 200, "changes are taken")
-                until(lambda: "running as a client until" in failing.log(), "it leaves Raft")
+                failing.wait_for_log("follows the leader in memory")
                 failing.wait_for_log("Input/output error")
                 for port in range(3, 20):
                     until(lambda: others[port % 2].catalog_register("web", port) == 200, "changes are taken")
                 until(lambda: failing.dig("web.service.consul", "SRV").rdata()[0].split()[2] == "19", "its answers follow")
                 self.assertIn("reloaded", failing.get("agent/services"))
+                self.assertEqual(failing.ask("GET", "status/ready").status, 503)
                 flag.unlink()
-                until(lambda: failing.get("agent/self")["Config"]["Server"], "it is a server again", 90)
+                until(lambda: failing.ask("GET", "status/ready").status == 200, "it stores again", 90)
                 cluster.wait_ready(30)
                 self.assertEqual(failing.port_of("web"), 19)
                 self.assertIn("reloaded", failing.get("agent/services"))
