@@ -1,5 +1,7 @@
 #include "tests/sim/cluster.h"
 
+#include <cerrno>
+
 #include "absl/strings/str_format.h"
 #include "cluster/raft/cluster_id.h"
 #include "tests/sim/server.h"
@@ -143,6 +145,7 @@ void Cluster::TickServer(Server& server) {
   server.node().SetDeparted(departed_);
   server.node().RunKeyTimers(absl::ToUnixMillis(WallTime()));
   server.node().Tick();
+  server.WatchSource();
   if (random_.Below(10) == 0) Introduce(server);
   server.Post(server.tick_us(), [this, &server] { TickServer(server); });
 }
@@ -177,7 +180,7 @@ void Cluster::ScheduleFault() {
 void Cluster::DoFault() {
   const std::vector<Server*> wanted = Wanted();
   Server& one = AnyOf(wanted);
-  switch (random_.Below(10)) {
+  switch (random_.Below(11)) {
     case 0:
     case 1:
       return Crash(one);
@@ -200,8 +203,11 @@ void Cluster::DoFault() {
       return;
     case 8:
       one.SetSlowDisk(random_.Below(2) == 0);
-      if (one.is_up()) one.disk().SetFreeKilobytes(random_.Below(2) == 0 ? 0 : 32'768);
+      for (Server* server : wanted) server->SetDiskError(0);
       return;
+    case 9:
+      if (random_.Below(4) == 0) return one.HangDisk(random_.Below(8'000) * kMs);
+      return one.SetDiskError(random_.Below(2) == 0 ? ENOSPC : EIO);
     default: {
       const uint64_t jump_ms = random_.Below(2'000);
       one.JumpClock(jump_ms);
@@ -218,7 +224,7 @@ void Cluster::Heal() {
   drop_ = duplicate_ = 0;
   for (const auto& server : servers_) {
     server->SetSlowDisk(false);
-    if (server->is_up()) server->disk().SetFreeKilobytes(32'768);
+    server->SetDiskError(0);
     StartServer(*server);
   }
 }

@@ -1,6 +1,7 @@
 #include "tests/sim/server.h"
 
 #include <algorithm>
+#include <cerrno>
 #include <cstdio>
 
 #include "absl/strings/str_cat.h"
@@ -10,6 +11,11 @@
 #include "cluster/raft/recover.h"
 
 namespace pharos::sim {
+namespace {
+
+constexpr uint64_t kSeedsForEachWithFiles = 16;
+
+}  // namespace
 
 Cluster::Server::Server(Cluster& cluster, int number) : cluster_(cluster), number_(number) {
   self.set_raft_id(++cluster_.last_raft_id_);
@@ -19,6 +25,9 @@ Cluster::Server::Server(Cluster& cluster, int number) : cluster_(cluster), numbe
   self.set_datacenter("dc1");
   self.set_log_version(cluster::kLogVersion);
   self.set_bootstrap_expect(cluster_.bootstrap_expect_);
+  if (cluster_.options_.seed % kSeedsForEachWithFiles != 0) return;
+  files_ = std::make_unique<RealLog>();
+  files_->Replace(content_);
 }
 
 Cluster::Server::~Server() {
@@ -43,8 +52,52 @@ void Cluster::Server::Post(uint64_t delay_us, std::function<void()> work) {
   });
 }
 
+void Cluster::Server::SetDiskError(int error) {
+  disk_error_ = error;
+  if (is_up()) disk_->SetFreeKilobytes(error == ENOSPC ? 0 : 32'768);
+}
+
+// Every transaction takes at least two writes.
+RealLog::Fault Cluster::Server::NextFault() {
+  return {.error = disk_error_, .good_writes = static_cast<int>(cluster_.random_.Below(2))};
+}
+
+absl::Status Cluster::Server::OpenLog() {
+  absl::Status opened = files_ != nullptr  ? files_->Open(content_, NextFault())
+                        : disk_error_ != 0 ? absl::UnavailableError("cannot write")
+                                           : absl::OkStatus();
+  if (absl::IsInternal(opened))
+    cluster_.Fail(absl::StrCat("server ", number_, ": ", opened.message()));
+  return opened;
+}
+
+void Cluster::Server::WatchSource() {
+  const cluster::RaftEngine& engine = node_->engine();
+  const bool is_unloaded = node_->Unload();
+  const auto reopen = source_.Next({.is_storing = engine.is_storing(),
+                                    .is_unloaded = is_unloaded,
+                                    .is_led_by_other = !engine.is_leader() && engine.leader() != 0,
+                                    .has_catalog = true},
+                                   engine.Now());
+  if (!reopen) return;
+  source_.OnOpened();
+  if (!OpenLog().ok()) return;
+  ++cluster_.report_.counts["logs opened again"];
+  if (discards_log_) {
+    Wipe();
+    if (!OpenLog().ok()) return;
+  } else {
+    peak_size_ = node_->peak_size();
+  }
+  led_term = 0;
+  cluster_.early_vote_us_ = cluster_.now_us_;
+  node_->Reset(self, peak_size_);
+  CHECK(node_->Start(id() == 1).ok());
+}
+
 void Cluster::Server::Start() {
   if (discards_log_) Wipe();
+  source_ = {};
   ++incarnation_;
   paused_until_us_ = led_term = 0;
   disk_ = std::make_unique<cluster::MemoryDisk>(
@@ -59,6 +112,13 @@ void Cluster::Server::Start() {
           node_->Settle();
         });
       });
+  disk_->SetFilter([this](const cluster::LogState& state) {
+    if (files_ == nullptr)
+      return disk_error_ == EIO ? absl::UnavailableError("I/O error") : absl::OkStatus();
+    absl::Status written = files_->Write(state, NextFault());
+    ++cluster_.report_.counts[written.ok() ? "writes to files" : "failed writes to files"];
+    return written;
+  });
   cluster::RaftNodeOptions options;
   options.self = self;
   options.engine = {.id = id(),
@@ -73,7 +133,13 @@ void Cluster::Server::Start() {
   options.seed = cluster_.random_.Next();
   cluster::RaftNodeHost& host = *this;
   node_ = std::make_unique<cluster::RaftNode>(options, *disk_, host);
-  CHECK(node_->Start(id() == 1).ok());
+  SetDiskError(disk_error_);
+  if (const absl::Status opened = OpenLog(); opened.ok()) {
+    CHECK(node_->Start(id() == 1).ok());
+  } else {
+    ++cluster_.report_.counts["read-only starts"];
+    node_->StartReadOnly(opened, true);
+  }
 }
 
 void Cluster::Server::Stop(bool after_write, bool silently) {
@@ -81,6 +147,7 @@ void Cluster::Server::Stop(bool after_write, bool silently) {
   down_since_us_ = cluster_.now_us_;
   peak_size_ = node_->peak_size();
   disk_->Crash(after_write);
+  disk_->SetFilter(nullptr);
   // What ran elsewhere is over; the engine waits for it.
   auto node = std::move(node_);
   node_ = nullptr;
@@ -101,6 +168,7 @@ void Cluster::Server::Stop(bool after_write, bool silently) {
 
 void Cluster::Server::Wipe() {
   content_ = {};
+  if (files_ != nullptr) files_->Replace(content_);
   peak_size_ = 0;
   discards_log_ = false;
   self.set_raft_id(++cluster_.last_raft_id_);
@@ -113,6 +181,7 @@ void Cluster::Server::Recover() {
   if (!recovered.ok())
     return cluster_.Fail("the recovery failed: " + recovered.status().ToString());
   content_ = *std::move(recovered);
+  if (files_ != nullptr) files_->Replace(content_);
 }
 
 bool Cluster::Server::Admits(const Server& peer) {
@@ -175,6 +244,7 @@ void Cluster::Server::OnClusterId(const std::string& id) {
 void Cluster::Server::OnApplied(uint64_t index, Octets entry) {
   // While a server that has crashed is cleared away, it may do what nobody sees.
   if (node_ == nullptr) return;
+  if (!node_->engine().is_storing()) ++cluster_.report_.counts["entries applied without storing"];
   const size_t hash = std::hash<std::string_view>()(AsText(entry));
   const auto [at, is_new] = cluster_.records_[cluster_id].entry_at.try_emplace(index, hash);
   if (!is_new && at->second != hash) {
@@ -188,7 +258,10 @@ void Cluster::Server::OnDiverged(uint64_t index) {
   }
   ++cluster_.report_.counts["divergences repaired"];
   discards_log_ = true;
-  cluster_.At(0, [this] { cluster_.Crash(*this); });
+  source_.OnDiverged(node_->engine().Now());
+  // The operator restarts it.
+  if (source_.exclusion() != cluster::CatalogSource::Exclusion::kNone)
+    cluster_.At(0, [this] { cluster_.Crash(*this); });
 }
 
 void Cluster::Server::OnFatal(const std::string& why) {

@@ -8,9 +8,11 @@
 #include <string>
 #include <utility>
 
+#include "cluster/catalog/catalog_source.h"
 #include "cluster/raft/memory_disk.h"
 #include "cluster/raft/raft_node.h"
 #include "tests/sim/cluster.h"
+#include "tests/sim/real_log.h"
 
 namespace pharos::sim {
 
@@ -38,11 +40,15 @@ class Cluster::Server : public cluster::RaftNodeHost {
   uint64_t down_since_us() const { return down_since_us_; }
   cluster::RaftNode& node() { return *node_; }
   uint64_t tick_us() const { return kHeartbeatMs * kMs * 100 / clock_percent_; }
-  cluster::MemoryDisk& disk() { return *disk_; }
   const cluster::LogState& content() const { return content_; }
   void JumpClock(uint64_t ms) { clock_us_ += ms * kMs; }
   void SetClockRate(uint64_t percent);
   void SetSlowDisk(bool slow) { slow_disk_ = slow; }
+  // Writes fail with ENOSPC or EIO, also after a restart. 0 ends that.
+  void SetDiskError(int error);
+  void HangDisk(uint64_t us) { disk_free_us_ = std::max(disk_free_us_, cluster_.now_us_ + us); }
+  // On each tick: does what CatalogSource decides.
+  void WatchSource();
   // Its Raft thread does nothing for so long, while its clock runs on.
   void Pause(uint64_t us) { paused_until_us_ = cluster_.now_us_ + us; }
 
@@ -76,10 +82,11 @@ class Cluster::Server : public cluster::RaftNodeHost {
   std::string NewClusterId() override { return "cluster"; }
   void OnApplied(uint64_t index, Octets entry) override;
   void OnDiverged(uint64_t index) override;
-  void OnDiskFailure(const absl::Status& status) override { OnFatal(status.ToString()); }
   [[noreturn]] void OnFatal(const std::string& why) override;
 
   uint64_t ClockUs() const;
+  RealLog::Fault NextFault();
+  absl::Status OpenLog();
   // The machine with that Raft ID, if it is where this server thinks it is; else null.
   Server* Find(uint64_t raft_id) const;
   // Likewise, if a connection to it seems to work.
@@ -97,7 +104,10 @@ class Cluster::Server : public cluster::RaftNodeHost {
   bool slow_disk_ = false;
   bool is_silent_ = false;
   bool discards_log_ = false;  // At the next start.
+  int disk_error_ = 0;
+  cluster::CatalogSource source_;
   cluster::LogState content_;
+  std::unique_ptr<RealLog> files_;  // In some runs, which take longer.
   std::unique_ptr<cluster::MemoryDisk> disk_;
   std::unique_ptr<cluster::RaftNode> node_;
   std::deque<std::pair<std::function<void()>, std::function<void()>>> elsewhere_;
