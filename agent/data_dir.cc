@@ -2,6 +2,7 @@
 
 #include "base/data_file.h"
 #include "base/log.h"
+#include "base/mount_watch.h"
 #include "base/trouble.h"
 #include "cluster/gossip/snapshot_file.h"
 #include "cluster/peer/certificate_renewal.h"
@@ -32,6 +33,7 @@ void VerifyIssuedCertificate(const std::string& data_dir) {
 
 void PrepareDataDir(const std::string& data_dir) {
   if (data_dir.empty()) return;
+  RememberMountOf(data_dir);
   DiscardOutdatedCopies(data_dir);
   VerifyIssuedCertificate(data_dir);
 }

@@ -5,8 +5,9 @@
 
 namespace pharos::agent {
 
-// Discards the copies (base/data_file.h) that an older version has outdated, and repairs or removes
-// the auto_encrypt certificate, which OpenSSL reads directly. Failures are logged.
+// Notes its mount. Discards the copies (base/data_file.h) that an older version has outdated, and
+// repairs or removes the auto_encrypt certificate, which OpenSSL reads directly. Failures are
+// logged.
 void PrepareDataDir(const std::string& data_dir);
 
 }  // namespace pharos::agent

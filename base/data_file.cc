@@ -16,6 +16,7 @@
 #include "base/crc32.h"
 #include "base/file.h"
 #include "base/log.h"
+#include "base/mount_watch.h"
 #include "base/status_macros.h"
 
 namespace pharos {
@@ -96,6 +97,7 @@ absl::StatusOr<std::string> DataFile::Read() const {
 
 absl::Status DataFile::Write(std::string_view content) const {
   if (!is_stored()) return absl::OkStatus();
+  RETURN_IF_ERROR(CheckStillMounted(directory_));
   RETURN_IF_ERROR(Unlink(CopyPath()));
   RETURN_IF_ERROR(PutFile(path(), content, options_.durable));
   WriteCopy(content);
@@ -104,6 +106,7 @@ absl::Status DataFile::Write(std::string_view content) const {
 
 absl::Status DataFile::Remove() const {
   if (!is_stored()) return absl::OkStatus();
+  RETURN_IF_ERROR(CheckStillMounted(directory_));
   RETURN_IF_ERROR(Unlink(CopyPath()));
   return Unlink(path());
 }

@@ -118,6 +118,7 @@ groups:
           or increase(pharos_disk_write_failures_total[15m]) > 0
           or increase(pharos_disk_dropped_writes_total[15m]) > 0
           or min_over_time(pharos_disk_slow[5m]) > 0
+          or max_over_time(pharos_raft_storing[1m]) == 0
         labels: { severity: warning }
         annotations:
           summary: "{{ $labels.instance }} cannot write to its data directory, or only slowly."

@@ -129,6 +129,8 @@ void CollectRaft(const cluster::CatalogAccess& catalog, Families& families) {
   families.Counter("pharos_raft_inbox_dropped_total",
                    "Incoming Raft messages dropped because the queue was full.",
                    counters.inbox_dropped);
+  families.Gauge("pharos_raft_storing", "1 while this server can store its log.",
+                 counters.is_storing ? 1 : 0);
   families.Counter("pharos_raft_disk_full_total", "Times the disk holding the Raft log was full.",
                    counters.disk_full);
 }

@@ -267,9 +267,9 @@ void ServerCatalog::OnEngineStarted(bool is_complete) {
   }
   if (freshness().load() == registry::Freshness::kAbsent) {
     const int64_t changed = Published<registry::Snapshot>::ReadGuard(*published_)->changed_unix_s();
-    LastContact::LogPosition position = PositionOf(node_->engine());
-    if (!is_complete) ++position.last;
-    freshness_.OnStart(standing().has_catalog, position, absl::FromUnixSeconds(changed));
+    freshness_.OnStart(standing().has_catalog, PositionOf(node_->engine()),
+                       absl::FromUnixSeconds(changed));
+    if (!is_complete && standing().has_catalog) freshness_.OnLoss();
   }
   Settle();
 }
@@ -313,9 +313,9 @@ void ServerCatalog::ReportSource(CatalogSource::State before) const {
                         disk_->directory(), kFreeKilobytesMin >> 10));
   }
   if (node_->engine().has_final_state() && (absl::IsDataLoss(why) || absl::IsNotFound(why))) {
-    why = absl::DataLossError(absl::StrCat(why.message(),
-                                           ". This server still has all changes in memory, so "
-                                           "first run `pharos snapshot save -stale`"));
+    why = absl::Status(why.code(), absl::StrCat(why.message(),
+                                                ". This server still has all changes in memory, so "
+                                                "first run `pharos snapshot save -stale`"));
   }
   ReportNotStoring(source_.exclusion() == Exclusion::kSuperseded      ? kSuperseded
                    : source_.exclusion() == Exclusion::kDivergedTwice ? kDivergedTwice
@@ -545,12 +545,12 @@ void ServerCatalog::Tick() {
   JudgePool(membership_->pool_view(), own);
   sees_pool_ = !IsOutsider(own, membership_->pool_view());
   if (own.known) {
-    ReportClusterHealth(own, counters_);
+    ReportClusterHealth(own, node_->engine().id(), counters_);
   } else if (is_pulse_due) {
     // Only the leader hears from all servers.
     node_->AskAutopilot([this](AutopilotState state) {
       JudgePool(membership_->pool_view(), state);
-      ReportClusterHealth(state, counters_);
+      ReportClusterHealth(state, node_->engine().id(), counters_);
     });
   }
   state_limit_watch_.Tick(*node_, files_ == nullptr ? UINT64_MAX : files_->total_bytes());

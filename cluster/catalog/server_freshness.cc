@@ -74,7 +74,8 @@ Freshness ServerFreshness::Judge(Standing standing) const {
     return now - started_ > max_stale_ ? Freshness::kExpired : Freshness::kCatchingUp;
   }
   if (now - confirmed_.time() > max_stale_) return Freshness::kExpired;
-  const bool is_starting = !was_confirmed_ && (!had_whole_catalog_ || now - started_ < kFindServer);
+  const bool is_starting =
+      !was_confirmed_ && (!had_whole_catalog_ || has_loss_ || now - started_ < kFindServer);
   return standing.is_led || is_starting ? Freshness::kCatchingUp : Freshness::kStale;
 }
 

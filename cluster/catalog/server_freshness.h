@@ -28,6 +28,8 @@ class ServerFreshness {
 
   // What the disk had at the start. `last_change` is the time of that catalog's last change.
   void OnStart(bool has_catalog, LastContact::LogPosition position, absl::Time last_change);
+  // After OnStart: the log is damaged. What is left is served, but denies nothing.
+  void OnLoss() { had_whole_catalog_ = has_loss_ = true; }
   void OnStop(LastContact::LogPosition position) const;
   // Returns true if it was behind until now.
   bool OnConfirmed();
@@ -50,7 +52,8 @@ class ServerFreshness {
   const Clock& clock_;
   const absl::Duration max_stale_;
   LastContact confirmed_;
-  MonotonicTime started_, stored_at_;            // The second: when `confirmed_` was last stored.
+  MonotonicTime started_, stored_at_;  // The second: when `confirmed_` was last stored.
+  bool has_loss_ = false;
   bool had_catalog_ = false;                     // At the start, however old.
   std::atomic<bool> had_whole_catalog_ = false;  // All that it had when it stopped.
   std::atomic<bool> was_confirmed_ = false;      // At any time since the start.

@@ -3,6 +3,7 @@
 #include <algorithm>
 #include <cstdint>
 
+#include "absl/strings/str_cat.h"
 #include "absl/strings/str_join.h"
 #include "base/trouble.h"
 
@@ -61,15 +62,23 @@ void UpdateCounters(RaftNode& node, ConsensusCounters& counters) {
   counters.state_bytes_max = limit.bytes_max();
   counters.state_refused = limit.refused();
   counters.log_bytes = engine.log().Bytes(0, UINT64_MAX);
+  counters.is_storing = engine.is_storing();
   counters.disk_full = engine.counters().disk_full;
 }
 
-void ReportClusterHealth(const AutopilotState& state, ConsensusCounters& counters) {
+void ReportClusterHealth(const AutopilotState& state, uint64_t self, ConsensusCounters& counters) {
   counters.healthy = state.healthy;
   counters.failure_tolerance = static_cast<uint64_t>(state.failure_tolerance);
-  ReportTrouble("agent.server", "The servers need attention",
-                state.faults.empty() ? absl::OkStatus()
-                                     : absl::UnavailableError(absl::StrJoin(state.faults, "; ")));
+  std::vector<std::string> faults = state.faults;
+  for (const AutopilotServer& server : state.servers) {
+    if (server.id != self && !server.disk_fault.empty() && !IsSilent(server)) {
+      faults.push_back(absl::StrCat("server ", server.server.name(),
+                                    " cannot store its log: ", server.disk_fault));
+    }
+  }
+  ReportTrouble(
+      "agent.server", "The servers need attention",
+      faults.empty() ? absl::OkStatus() : absl::UnavailableError(absl::StrJoin(faults, "; ")));
 }
 
 }  // namespace pharos::cluster

@@ -14,6 +14,6 @@ ConsensusStatus MakeServerStatus(const RaftNode& node, const Membership& members
 void UpdateCounters(RaftNode& node, ConsensusCounters& counters);
 
 // Sets the cluster's health in `counters`, and reports its faults (base/trouble.h).
-void ReportClusterHealth(const AutopilotState& state, ConsensusCounters& counters);
+void ReportClusterHealth(const AutopilotState& state, uint64_t self, ConsensusCounters& counters);
 
 }  // namespace pharos::cluster

@@ -198,7 +198,8 @@ void Membership::Seek() {
 }
 
 std::string Membership::WhyNoElection() const {
-  return joining_.WhyNoElection(NowMs(), OwnState());
+  // Its disk is then the cause, and is reported.
+  return node_.engine().is_storing() ? joining_.WhyNoElection(NowMs(), OwnState()) : "";
 }
 
 void Membership::KeepPeers() {

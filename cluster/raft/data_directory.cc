@@ -283,6 +283,8 @@ std::vector<peer::v1::Server> DataDirectory::LoadPeers() const {
     server.set_node_id(TextOf(each, "node_id"));
     server.set_address(TextOf(each, "address"));
     server.set_datacenter(TextOf(each, "datacenter"));
+    if (uint32_t version = 0; absl::SimpleAtoi(TextOf(each, "log_version"), &version))
+      server.set_log_version(version);
     peers.push_back(std::move(server));
   }
   return peers;
@@ -295,7 +297,8 @@ absl::Status DataDirectory::SavePeers(const std::vector<peer::v1::Server>& peers
                     {"name", peer.name()},
                     {"node_id", peer.node_id()},
                     {"address", peer.address()},
-                    {"datacenter", peer.datacenter()}});
+                    {"datacenter", peer.datacenter()},
+                    {"log_version", absl::StrCat(peer.log_version())}});
   }
   return JsonFile(path_, "peers.json")
       .Write(json{{"servers", list}}.dump(2, ' ', false, json::error_handler_t::replace) + "\n");

@@ -39,6 +39,7 @@ TEST_F(DataDirectoryTest, KeepsWhoTheServerIs) {
     peer::v1::Server peer;
     peer.set_raft_id(7);
     peer.set_name("seven");
+    peer.set_log_version(7);
     peer.set_address("10.0.0.7:8300");
     EXPECT_TRUE((*directory)->SavePeers({peer}).ok());
   }
@@ -48,6 +49,7 @@ TEST_F(DataDirectoryTest, KeepsWhoTheServerIs) {
   EXPECT_EQ((*again)->cluster_id(), "c-1");
   ASSERT_EQ((*again)->LoadPeers().size(), 1u);
   EXPECT_EQ((*again)->LoadPeers()[0].address(), "10.0.0.7:8300");
+  EXPECT_EQ((*again)->LoadPeers()[0].log_version(), 7u);
   EXPECT_TRUE(absl::IsFailedPrecondition((*again)->SetClusterId("c-2")));
 }
 

@@ -12,6 +12,7 @@
 #include "base/disk_writer.h"
 #include "base/file.h"
 #include "base/log.h"
+#include "base/mount_watch.h"
 #include "base/status_macros.h"
 #include "base/times.h"
 #include "base/trouble.h"
@@ -101,6 +102,7 @@ StoredServer FileDisk::OpenNow(Opening opening) {
 
 absl::Status FileDisk::OpenForWriting(bool may_create) {
   directory_.reset();
+  RETURN_IF_ERROR(CheckStillMounted(data_dir_));
   if (!may_create &&
       absl::IsNotFound(DataDirectory::OpenReadOnly(data_dir_, self_.node_id()).status())) {
     return absl::NotFoundError(absl::StrFormat("%s/raft is empty or missing", data_dir_));
@@ -215,9 +217,8 @@ void FileDisk::MeasureFreeSpace() {
   ReportTrouble("agent.raft", kDiskNearlyFull,
                 kilobytes >= kWanted
                     ? absl::OkStatus()
-                    : absl::ResourceExhaustedError(absl::StrFormat(
-                          "the disk that holds %s is full: less than %d MiB are free", directory(),
-                          kWanted >> 10)));
+                    : absl::ResourceExhaustedError(absl::StrFormat("%s has less than %d MiB free",
+                                                                   directory(), kWanted >> 10)));
 }
 
 }  // namespace pharos::cluster

@@ -30,7 +30,7 @@ struct StoredServer {
 class FileDisk : public RaftDisk {
  public:
   struct Opening {
-    // Otherwise a missing directory is a fault: it may be the mount point of a disk that is gone.
+    // Otherwise a missing directory is a fault.
     bool may_create = true;
     bool reads_despite_fault = true;
   };

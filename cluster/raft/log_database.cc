@@ -63,7 +63,7 @@ std::string CopyName(const RaftSnapshot& snapshot) {
 absl::Status CheckSpaceFor(const LogState& state, const std::string& directory) {
   constexpr uint64_t kRowBytes = 64, kSpareBytes = uint64_t{256} << 10;
   uint64_t needed = kSpareBytes + (state.snapshot == nullptr ? 0 : state.snapshot->image->size());
-  for (const LogEntry& entry : state.entries) needed += kRowBytes + entry.size;
+  for (const LogEntry& entry : state.entries) needed += kRowBytes + entry.size + entry.size / 32;
   const uint64_t free = FreeDiskBytes(directory).value_or(UINT64_MAX);
   if (needed <= free) return absl::OkStatus();
   return absl::ResourceExhaustedError(

@@ -6,7 +6,7 @@ import tempfile
 import unittest
 
 from tests import support
-from tests.support import Cluster, disks, until
+from tests.support import Cluster, disks, namespace, until
 
 
 class FailingDisk(unittest.TestCase):
@@ -39,6 +39,29 @@ class FailingDisk(unittest.TestCase):
                 cluster.wait_ready(30)
                 self.assertEqual(failing.port_of("web"), 19)
                 self.assertIn("reloaded", failing.get("agent/services"))
+
+
+class Repair(unittest.TestCase):
+    def test_a_failed_disk_is_unmounted_and_mounted_under_a_running_server(self):
+        if os.geteuid() != 0:
+            self.skipTest("mounting takes root")
+        with disks.Disk() as disk, Cluster.of_servers(1, config={"data_dir": f"{disk.path}/data"}) as cluster:
+            server = cluster[0]
+            self.assertEqual(server.catalog_register("web", 1), 200)
+            disk.remount("abort")
+            self.assertNotEqual(server.catalog_register("other", 1), 200)
+            until(lambda: subprocess.run(["umount", "-q", disk.path], check=False).returncode == 0, "it has closed its files")
+            reply = server.ask("PUT", "agent/service/register", {"Name": "late", "Address": "192.0.2.1"})
+            self.assertIn("no longer mounted", reply.text)
+            until(lambda: "no longer mounted" in server.get("agent/self")["Stats"]["troubles"]["Cannot write the Raft log to disk"],
+                  "it has tried its log", 60)
+            self.assertEqual(list(disk.path.iterdir()), [])
+            self.assertEqual(server.port_of("web"), 1)
+            disk.__enter__()
+            until(lambda: server.catalog_register("web", 2) == 200, "changes are taken", 60)
+            server.stop()
+            server.start()
+            until(lambda: "late" in server.get("agent/services"), "the registration was stored")
 
 
 class RecoveredByRoot(unittest.TestCase):
@@ -87,4 +110,5 @@ class FullDisk(unittest.TestCase):
 
 
 if __name__ == "__main__":
+    namespace.enter()
     support.main()

@@ -83,6 +83,7 @@ CASES = [
     *((f"{name} grows", server("a", **{name: "0+1x60"}), ["DiskFailing warning"]) for name in (
         "pharos_raft_disk_full_total", "pharos_raft_snapshots_failed_total", "pharos_replica_keep_failures_total",
         "pharos_parts_keep_failures_total", "pharos_disk_write_failures_total", "pharos_disk_dropped_writes_total")),
+    ("a server that cannot store", server("a", pharos_raft_storing="1+0x9 0+0x50"), ["DiskFailing warning"]),
     ("a disk that is slow for a moment", client("c", pharos_disk_slow="0+0x9 1 1 0+0x48"), []),
     ("a disk that stays slow", client("c", pharos_disk_slow="0+0x9 1+0x50"), ["DiskFailing warning"]),
     ("a short-lived certificate", client("c", **certificate(DAY_S // 2, 0)), []),
