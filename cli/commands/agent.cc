@@ -371,7 +371,7 @@ absl::Status Run(const ParsedFlags& parsed, bool& left) {
   };
   EndIfStopSignalIsIgnored();
   AgentRun run(request, std::move(files), taken, manager);
-  RETURN_IF_ERROR(run.Start(std::exchange(loaded, {})));
+  RETURN_IF_ERROR(run.Start(LoadedConfig(std::move(loaded))));
   return run.Run(left);
 }
 
