@@ -18,7 +18,7 @@ bool MayLead(const RaftEngine& engine, uint64_t term) {
 }
 
 bool ContradictsCommitted(const RaftEngine& engine, uint64_t index, uint64_t term) {
-  if (index == 0 || index > engine.commit_index()) return false;
+  if (index == 0 || index > engine.log_commit_index()) return false;
   const uint64_t own = engine.log().TermAt(index);
   return own != 0 && own != term;
 }

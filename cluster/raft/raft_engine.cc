@@ -424,7 +424,7 @@ void RaftEngine::ApplyAndAnswer() {
     done(status);
   };
   const uint64_t applied_before = applied_index_;
-  while (is_running() && !is_installing_ && applied_index_ < raft_commit_index(core_.get())) {
+  while (is_running() && !is_installing_ && applied_index_ < log_commit_index()) {
     Fail(ApplyNext());
     if (!proposals_.empty() && proposals_.front().index == applied_index_ &&
         proposals_.front().term == log_.TermAt(applied_index_)) {
@@ -515,9 +515,7 @@ uint64_t RaftEngine::followed_leader() const {
   return id;
 }
 
-uint64_t RaftEngine::commit_index() const {
-  return std::max<uint64_t>(raft_commit_index(core_.get()), last_applied());
-}
+uint64_t RaftEngine::log_commit_index() const { return raft_commit_index(core_.get()); }
 
 uint64_t RaftEngine::match_index(uint64_t id) const {
   raft_index index = 0;

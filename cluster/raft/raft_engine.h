@@ -3,6 +3,7 @@
 // Source: Ongaro and Ousterhout, "In Search of an Understandable Consensus Algorithm" (2014).
 #pragma once
 
+#include <algorithm>
 #include <cstdint>
 #include <deque>
 #include <functional>
@@ -169,7 +170,9 @@ class RaftEngine {
   uint64_t leader() const;  // 0: not known.
   // The same, but not by the feed: this server votes for no other.
   uint64_t followed_leader() const;
-  uint64_t commit_index() const;
+  uint64_t commit_index() const { return std::max(log_commit_index(), last_applied()); }
+  // Later entries of the log may be replaced, even where the feed has applied that index.
+  uint64_t log_commit_index() const;
   uint64_t last_index() const { return log_.last_index(); }
   // Of the host's state, which the feed may have taken beyond the log.
   uint64_t last_applied() const { return is_state_distrusted_ ? 0 : state_.index; }

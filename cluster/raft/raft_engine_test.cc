@@ -453,6 +453,22 @@ TEST(RaftEngine, WhatTheFeedHasAppliedIsNotAppliedAgain) {
   EXPECT_EQ(server.applied, (std::map<uint64_t, std::string>{{4, "an entry"}}));
 }
 
+TEST(RaftEngine, AnEntryIsReplacedAlthoughTheFeedHasPassedIt) {
+  EngineHost server(Voters({1, 2, 3}));
+  server.Receive(2, Append(2, 1, 1, {2}, 1));
+  server.disk().SetFreeKilobytes(0);
+  server.Receive(2, Append(2, 2, 2, {2}, 1));
+  peer::v1::FeedResult result;
+  result.set_after(1);
+  result.add_entries("of term 3");
+  result.set_last_term(3);
+  server.engine().ApplyFeed(3, result);
+  server.Receive(3, Append(3, 1, 1, {3}, 2));
+  EXPECT_EQ(server.engine().counters().messages_invalid, 0u);
+  EXPECT_EQ(server.engine().log().TermAt(2), 3u);
+  EXPECT_EQ(server.applied[2], "of term 3");
+}
+
 TEST(RaftEngine, AnOnlyServerKeepsAStateThatIsNewerThanItsLog) {
   EngineHost server(Voters({1}));
   const LogState older = server.content();

@@ -295,7 +295,7 @@ void RaftNode::Send(uint64_t to, peer::v1::Raft raft) {
 // there are no next entries, a heartbeat now makes the change visible everywhere at once.
 void RaftNode::Hint() {
   if (node_.led_term == 0 || !engine_.is_leader() || !leader_writes_.is_idle()) return;
-  const uint64_t commit = engine_.commit_index();
+  const uint64_t commit = engine_.log_commit_index();
   if (commit <= node_.ready_index) return;  // Of an earlier term: its entry's term is not at hand.
   for (const RaftServer& server : engine_.configuration()) {
     if (server.id == engine_.id() || commit_sent_[server.id] >= commit) continue;
