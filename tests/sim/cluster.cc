@@ -242,8 +242,9 @@ ClusterReport Cluster::Run() {
   // It ends earlier once all requests have had their time and the cluster has settled.
   const uint64_t calm_us = (3'000 + options_.fault_ms + 5'000) * kMs;
   const uint64_t end_us = calm_us + options_.peace_ms * kMs;
-  while (report_.failure.empty() && now_us_ < end_us &&
-         (now_us_ < calm_us || settled_ticks_ < 20 || HasSessionTimers())) {
+  while (
+      report_.failure.empty() && now_us_ < end_us &&
+      (now_us_ < calm_us || settled_ticks_ < 20 || HasSessionTimers() || HasUnappliedEntries())) {
     const auto first = events_.begin();
     now_us_ = first->first.first;
     const std::function<void()> event = std::move(first->second);

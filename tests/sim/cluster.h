@@ -136,6 +136,7 @@ class Cluster {
   std::string WhyUnsettled() const;
   std::string DescribeServers() const;
   bool HasSessionTimers() const;
+  bool HasUnappliedEntries() const;
   void CheckLeaders();
   void CheckMembership();
   void CheckLog(const Server& server);

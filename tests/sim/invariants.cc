@@ -85,6 +85,15 @@ bool Cluster::HasSessionTimers() const {
   });
 }
 
+// A disk that hung may commit a write long after its client has given up.
+bool Cluster::HasUnappliedEntries() const {
+  Server* const leader = Leader();
+  return leader == nullptr || std::ranges::any_of(Wanted(), [leader](Server* server) {
+           return !server->is_up() ||
+                  server->node().engine().last_applied() != leader->node().engine().last_index();
+         });
+}
+
 void Cluster::CheckLeaders() {
   for (const auto& server : servers_) {
     if (!server->is_up() || !server->node().engine().is_leader()) continue;
