@@ -279,7 +279,12 @@ class Promises:
 
     def applies_local_failures(self, agent):
         owners = self.victims if "writes" not in self.lost else [agent]
-        self._expect(agent, [owner.name_of(kind) for owner in owners for kind in LOCAL_FAILURES], [])
+        # Without a leader since its start, a server cannot rule out other instances in the end of its log.
+        may_not_know = agent.starts > 1 and "writes" in self.lost and len(self.deployment.servers) > 1
+        for name in (owner.name_of(kind) for owner in owners for kind in LOCAL_FAILURES):
+            answer = agent.resolve(name)
+            assert not answer.addresses and (answer.rcode != wire.SERVFAIL or may_not_know), f"{name}: {answer}"
+        self.resolves_popular_names(agent)
 
     def recovers_locally(self, agent):
         self.deployment.checked_port.listen(4096)
