@@ -98,10 +98,10 @@ class FullDisk(unittest.TestCase):
             server = cluster[0]
             self.assertEqual(server.catalog_register("web", 1), 200)
             ballast = disks.fill(disk.path)
-            replies = (server.ask("PUT", "kv/fill", "x" * 30000) for _ in range(1000))
+            replies = (server.ask("PUT", f"kv/fill/{i}", "x" * 30000) for i in range(1000))
             refused = next((reply for reply in replies if reply.status != 200), None)
             self.assertIsNotNone(refused)
-            self.assertIn("full", refused.text)
+            self.assertRegex(refused.text, "full disks|No space left")
             self.assertEqual(server.port_of("web"), 1)
             self.assertTrue(server.dig("web.service.consul").answer)
             ballast.unlink()
