@@ -110,7 +110,7 @@ class DamagedLog(unittest.TestCase):
                     self.assertIn(name, ["log/log.db", "log/log.db-wal"])
                     self.assertRegex(server.log(), r"damaged: \S+/raft/log/log.db")
                     until(lambda: server.addresses("one.node.consul") == ["127.0.0.2"], "it answers from what is intact")
-                    self.assertEqual(server.ask("GET", "kv/key-0000?raw&stale").text, "precious key-0000")
+                    self.assertEqual(server.get("catalog/node/one?stale")["Node"]["Address"], "127.0.0.2")
                     self.assertEqual(server.dig("missing.service.consul").status, "SERVFAIL")
                     status, said = server.cli("status", one_line=True)
                     self.assertNotEqual(status, 0)

@@ -99,7 +99,8 @@ class FullDisk(unittest.TestCase):
             self.assertEqual(server.catalog_register("web", 1), 200)
             ballast = disks.fill(disk.path)
             replies = (server.ask("PUT", f"kv/fill/{i}", "x" * 30000) for i in range(1000))
-            refused = next((reply for reply in replies if reply.status != 200), None)
+            # A write that was in the log when the disk ran out has an unknown outcome instead.
+            refused = next((reply for reply in replies if reply.status == 429), None)
             self.assertIsNotNone(refused)
             self.assertRegex(refused.text, "full disks|No space left")
             self.assertEqual(server.port_of("web"), 1)
