@@ -16,7 +16,6 @@
 #include "agent/api/acl_router.h"
 #include "agent/api/acl_templates.h"
 #include "agent/api/agent_api.h"
-#include "base/disk_writer.h"
 #include "base/file.h"
 #include "base/random.h"
 #include "base/status_macros.h"
@@ -325,7 +324,8 @@ void AddTokenObjects(http::Api& api, const std::shared_ptr<Routes>& routes) {
 // Bootstrap ------------------------------------------------------------------------------------
 
 // What an operator writes into the data directory, who has lost all tokens: the index that the
-// refusal named.
+// refusal named. As in Consul, a valid file is removed whether or not the bootstrap succeeds, so
+// that it cannot allow another one after a snapshot is restored.
 absl::StatusOr<uint64_t> TakeResetIndex(const std::string& path, uint64_t wanted) {
   const absl::StatusOr<std::string> text = ReadFile(path, kResetOctetsMax);
   if (absl::IsNotFound(text.status())) return 0;
@@ -335,52 +335,47 @@ absl::StatusOr<uint64_t> TakeResetIndex(const std::string& path, uint64_t wanted
     return absl::InternalError(absl::StrFormat(
         "Invalid bootstrap reset index (specified %d, reset index: %d)", index, wanted));
   }
+  RemoveFile(path).IgnoreError();  // A read-only disk must not lock the operator out.
   return index;
 }
 
-// `path` is the file that has given a `reset` other than zero.
-void BootstrapWith(Routes& routes, const Shared& exchange, const std::string& path,
-                   uint64_t reset) {
-  absl::StatusOr<acl::v1::Token> token = ParseBootstrapBody(exchange->request().body);
-  if (!token.ok()) return exchange->Respond(http::ErrorResponse(token.status()));
-  token->set_accessor_id(NewUuid());
-  if (token->secret().empty()) token->set_secret(NewUuid());
-  token->set_description("Bootstrap Token (Global Management)");
-  token->set_created_unix_ms(absl::ToUnixMillis(WallTime::Now()));
-  const std::string id = token->accessor_id();
+void BootstrapWith(Routes& routes, const Shared& exchange, acl::v1::Token token, uint64_t reset) {
+  token.set_accessor_id(NewUuid());
+  if (token.secret().empty()) token.set_secret(NewUuid());
+  token.set_description("Bootstrap Token (Global Management)");
+  token.set_created_unix_ms(absl::ToUnixMillis(WallTime::Now()));
+  const std::string id = token.accessor_id();
   acl::v1::Change change;
   change.mutable_bootstrap()->set_reset_index(reset);
-  *change.mutable_bootstrap()->mutable_token() = *std::move(token);
-  routes.Propose(
-      exchange, std::move(change), id,
-      [path, reset](const acl::State& state, const Exchange&, const std::string& accessor_id,
+  *change.mutable_bootstrap()->mutable_token() = std::move(token);
+  routes.Propose(exchange, std::move(change), id,
+                 [](const acl::State& state, const Exchange&, const std::string& accessor_id,
                     JsonWriter& json) {
-        if (reset != 0) {
-          DiskWriter::Shared().Write(
-              {.path = path, .run = [path] { return RemoveFile(path); }, .is_repeatable = false});
-        }
-        const acl::TokenRecord* const made = state.FindToken(accessor_id);
-        if (made == nullptr) return NotFound();
-        WriteFirstToken(state, *made, json);
-        return absl::OkStatus();
-      });
+                   const acl::TokenRecord* const made = state.FindToken(accessor_id);
+                   if (made == nullptr) return NotFound();
+                   WriteFirstToken(state, *made, json);
+                   return absl::OkStatus();
+                 });
 }
 
 void Bootstrap(http::Api& api, const AgentApi& agent, Routes& routes, const Shared& exchange) {
+  const absl::StatusOr<acl::v1::Token> token = ParseBootstrapBody(exchange->request().body);
+  if (!token.ok()) return exchange->Respond(http::ErrorResponse(token.status()));
   uint64_t wanted = 0;
   {
     const Published<registry::Snapshot>::ReadGuard snapshot(api.context().catalog.published());
     wanted = snapshot->acl().bootstrap_index();
   }
-  if (wanted == 0 || agent.config.data_dir.empty()) return BootstrapWith(routes, exchange, "", 0);
+  if (wanted == 0 || agent.config.data_dir.empty())
+    return BootstrapWith(routes, exchange, *token, 0);
   const std::string path = agent.config.data_dir + "/acl-bootstrap-reset";
   const auto reset = std::make_shared<absl::StatusOr<uint64_t>>();
-  const auto done = [&routes, mailbox = api.mailbox(), exchange, path,
+  const auto done = [&routes, mailbox = api.mailbox(), exchange, token = *token,
                      reset](const absl::Status& read) {
-    LoopMailbox::Post(mailbox, [&routes, exchange, path, reset, read] {
+    LoopMailbox::Post(mailbox, [&routes, exchange, token, reset, read] {
       const absl::Status status = read.ok() ? reset->status() : absl::InternalError(read.message());
       if (!status.ok()) return exchange->Respond(http::ErrorResponse(status));
-      BootstrapWith(routes, exchange, path, **reset);
+      BootstrapWith(routes, exchange, token, **reset);
     });
   };
   ReadLater(
