@@ -37,6 +37,12 @@ http::Response ReadyUnless(const std::string& why) {
                      : http::TextResponse(503, "not ready: " + why);
 }
 
+std::string WhyServerIsNotReady(const cluster::ConsensusStatus& status) {
+  if (!status.is_voter) return "this server is not a voter yet";
+  if (!status.autopilot.known) return "the leader does not answer";
+  return status.is_replacing ? "the server that this one replaces is still a voter" : "";
+}
+
 // It depends on the other servers only through the leader, so one failure does not fail all probes.
 void AnswerStatusReady(http::Api& api, const AgentApi& agent,
                        const std::shared_ptr<http::Exchange>& exchange) {
@@ -53,11 +59,10 @@ void AnswerStatusReady(http::Api& api, const AgentApi& agent,
   const auto on_read = [&catalog, respond,
                         is_server = agent.replica == nullptr](const absl::Status& read) {
     if (!read.ok()) return respond("the agent has not caught up with the leader");
-    catalog.WithStatus(
-        cluster::CatalogAccess::View::kOwn,
-        [respond, is_server](const cluster::ConsensusStatus& status) {
-          respond(is_server && !status.is_voter ? "this server is not a voter yet" : "");
-        });
+    catalog.WithStatus(cluster::CatalogAccess::View::kLeaders,
+                       [respond, is_server](const cluster::ConsensusStatus& status) {
+                         respond(is_server ? WhyServerIsNotReady(status) : "");
+                       });
   };
   catalog.WhenReadable(cluster::ReadMode::kDefault, on_read);
 }

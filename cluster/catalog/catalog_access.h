@@ -64,7 +64,8 @@ struct ReplicaCounters {
 struct ConsensusStatus {
   bool is_leader = false;
   bool is_voter = false;
-  peer::v1::Server leader;  // Its raft_id is 0 while there is none.
+  bool is_replacing = false;  // As in AutopilotState::replacement. Only in the leader's view.
+  peer::v1::Server leader;    // Its raft_id is 0 while there is none.
   uint64_t term = 0, commit_index = 0, applied_index = 0, last_index = 0, snapshot_index = 0;
   RaftState state = RaftState::kFollower;
   absl::Duration last_contact;

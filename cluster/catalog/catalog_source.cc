@@ -1,7 +1,6 @@
 #include "cluster/catalog/catalog_source.h"
 
 #include <algorithm>
-#include <utility>
 
 namespace pharos::cluster {
 namespace {
@@ -10,6 +9,8 @@ namespace {
 constexpr absl::Duration kReopenPauseMin = absl::Seconds(2), kReopenPauseMax = absl::Seconds(16);
 // A server that diverges more often has a fault that a new log does not mend.
 constexpr absl::Duration kDivergesAtMostEvery = absl::Hours(1);
+// If the others have no leader for so long, they may need the vote of a diverged server.
+constexpr absl::Duration kLeaderlessMax = absl::Seconds(5);
 
 }  // namespace
 
@@ -18,6 +19,7 @@ std::optional<CatalogSource::Reopen> CatalogSource::Next(const Input& input, Mon
            : input.is_led_by_other ? State::kFollowing
                                    : State::kAlone;
   if (!input.is_unloaded || is_opening_ || exclusion_ != Exclusion::kNone) return std::nullopt;
+  if (is_diverged_) return NextRepair(input, now);
   if (!reopen_at_) {
     const bool fails_again = now - reopened_at_ < kReopenPauseMax;
     pause_ =
@@ -32,10 +34,21 @@ std::optional<CatalogSource::Reopen> CatalogSource::Next(const Input& input, Mon
   return Reopen{.may_create = state_ == State::kFollowing || !input.has_catalog};
 }
 
+std::optional<CatalogSource::Reopen> CatalogSource::NextRepair(const Input& input,
+                                                               MonotonicTime now) {
+  if (input.is_led_by_other) led_at_ = now;
+  const bool repairs = may_repair_ && input.is_led_by_other && input.is_state_trusted;
+  if (!repairs && now - led_at_ < kLeaderlessMax) return std::nullopt;
+  if (repairs) repaired_at_ = now;
+  is_diverged_ = false;
+  is_opening_ = true;
+  return Reopen{.may_create = repairs, .discards_log = repairs};
+}
+
 void CatalogSource::OnDiverged(MonotonicTime now) {
-  if (now - std::exchange(diverged_at_, now) < kDivergesAtMostEvery)
-    exclusion_ = Exclusion::kDivergedTwice;
-  reopen_at_ = now;
+  is_diverged_ = true;
+  may_repair_ = now - repaired_at_ >= kDivergesAtMostEvery;
+  led_at_ = now;
 }
 
 }  // namespace pharos::cluster

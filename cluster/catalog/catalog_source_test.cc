@@ -15,6 +15,7 @@ class CatalogSourceTest : public testing::Test {
     for (int seconds = 0; seconds < 100; ++seconds, now_ += absl::Seconds(1)) {
       if (const auto reopen = source_.Next(input_, now_)) {
         may_create_ = reopen->may_create;
+        discards_log_ = reopen->discards_log;
         return seconds;
       }
     }
@@ -24,7 +25,7 @@ class CatalogSourceTest : public testing::Test {
   CatalogSource source_;
   CatalogSource::Input input_ = {.is_storing = false, .is_unloaded = true, .has_catalog = true};
   MonotonicTime now_ = MonotonicTime::FromMillis(1000);
-  bool may_create_ = false;
+  bool may_create_ = false, discards_log_ = false;
 };
 
 TEST_F(CatalogSourceTest, ThePauseGrowsWhileTheDiskKeepsFailing) {
@@ -57,16 +58,28 @@ TEST_F(CatalogSourceTest, AnEmptyLogIsMadeOnlyWhileAnotherServerLeads) {
   EXPECT_TRUE(may_create_);
 }
 
+TEST_F(CatalogSourceTest, ADivergedServerKeepsItsLogUntilItHasTheLeadersState) {
+  source_.OnDiverged(now_);
+  input_.is_led_by_other = true;
+  input_.is_state_trusted = false;
+  EXPECT_EQ(SecondsUntilReopen(), -1);
+  input_.is_led_by_other = false;
+  EXPECT_EQ(SecondsUntilReopen(), 4) << "the others need its vote";
+  EXPECT_FALSE(discards_log_);
+}
+
 TEST_F(CatalogSourceTest, ADivergenceIsRepairedOnceAnHour) {
+  input_.is_led_by_other = true;
   for (int i = 0; i < 2; ++i) {
     now_ += absl::Minutes(61);
     source_.OnDiverged(now_);
     EXPECT_EQ(SecondsUntilReopen(), 0);
+    EXPECT_TRUE(discards_log_);
     source_.OnOpened();
   }
   source_.OnDiverged(now_ + absl::Minutes(59));
   EXPECT_EQ(SecondsUntilReopen(), -1);
-  EXPECT_EQ(source_.exclusion(), CatalogSource::Exclusion::kDivergedTwice);
+  EXPECT_TRUE(source_.is_diverged_again());
 }
 
 TEST_F(CatalogSourceTest, ASupersededServerStaysOut) {

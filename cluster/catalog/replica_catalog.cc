@@ -21,18 +21,19 @@ absl::StatusOr<std::unique_ptr<ReplicaCatalog>> ReplicaCatalog::Start(ReplicaOpt
 
 ReplicaCatalog::ReplicaCatalog(ReplicaOptions options, const Clock& clock)
     : options_(std::move(options)),
-      follower_(options_.datacenter, options_.node_name, options_.own_tokens),
+      follower_(options_.datacenter, options_.node_name, options_.own_tokens,
+                [this](const Provenance& offered) { return MayReplace(offered); }),
       currency_(MonotonicTime::Now(), options_.join_after, options_.max_stale),
       link_(*loop_, calls_, options_.tls, replica_counters_,
             ServerChoice(options_.node_name, options_.join,
                          (MonotonicTime::Now() + options_.join_after).millis()),
             {.make_request =
                  [this] {
+                   server_age_ = absl::InfiniteDuration();
                    peer::v1::FollowRequest request = follower_.Begin();
                    request.set_pulses_only(options_.pulses_only);
                    return request;
                  },
-             .on_policy = options_.on_policy,
              .on_response = [this](const auto& response) { OnResponse(response); },
              .on_lost = [this] { OnServerLost(); }}),
       requests_({.loop = *loop_,
@@ -44,8 +45,11 @@ ReplicaCatalog::ReplicaCatalog(ReplicaOptions options, const Clock& clock)
                  .on_answer = [this] { Settle(); },
                  .on_commit_index =
                      [this](uint64_t index) {
-                       if (link_.is_following() && index < follower_.begun_at())
-                         FollowAnew(follower_.Diverge());
+                       if (!link_.is_following() || index >= follower_.begun_at() ||
+                           follower_.is_server_foreign())
+                         return;
+                       const absl::Status why = follower_.Diverge();
+                       LeaveServer(why, follower_.has_diverged());
                      }}),
       proposals_(
           *loop_, clock, counters_, [this] { Drain(); }, options_.queue_bytes) {
@@ -56,6 +60,7 @@ ReplicaCatalog::ReplicaCatalog(ReplicaOptions options, const Clock& clock)
 void ReplicaCatalog::Open() {
   if (const auto current_at = saver_ == nullptr ? std::nullopt : saver_->Load()) {
     currency_.OnLoaded(*current_at);
+    link_.clusters().OnLoaded(*current_at);
     knowledge_ = Knowledge::kWhatItHas;
     replica_counters_.has_catalog = 1;
     Publish();
@@ -104,17 +109,35 @@ void ReplicaCatalog::Tick() {
   if (saver_ != nullptr) saver_->Save(currency_.current_at(), false);
 }
 
+absl::Status ReplicaCatalog::MayReplace(const Provenance& offered) {
+  return link_.clusters().Admit(
+      {.cluster_id = cluster_id(), .version = follower_.index()},
+      {.address = link_.server()->address, .catalog = offered, .age = server_age_},
+      MonotonicTime::Now());
+}
+
+// Of a server before 0.4.0, only the catalog itself shows the cluster.
+absl::Status ReplicaCatalog::CheckPulse(const peer::v1::Pulse& pulse) {
+  server_age_.reset();
+  if (!pulse.cluster_id().empty()) server_age_ = absl::Milliseconds(pulse.age_ms());
+  if (cluster_id().empty() && !currency_.was_in_step() && pulse.leader().raft_id() != 0)
+    RETURN_IF_ERROR(link_.clusters().AdmitFirst(link_.MembersOf(pulse)));
+  if (pulse.cluster_id().empty() || pulse.cluster_id() == cluster_id()) return absl::OkStatus();
+  if (!cluster_id().empty()) RETURN_IF_ERROR(MayReplace({.cluster_id = pulse.cluster_id()}));
+  followed_cluster_id_ = pulse.cluster_id();
+  return absl::OkStatus();
+}
+
 void ReplicaCatalog::OnResponse(const peer::v1::FollowResponse& response) {
   const bool had_diverged = follower_.has_diverged();
-  if (const absl::Status taken = follower_.Take(response); !taken.ok()) {
-    if (!had_diverged && follower_.has_diverged() && absl::IsDataLoss(taken))
-      return FollowAnew(taken);
-    PHAROS_LOG(kError, "agent.client", "Cannot apply data from the server at %s: %s",
-               link_.server()->address, std::string(taken.message()));
-    link_.Fail(absl::StrCat("is not followed: ", taken.message()));
-    return Settle();
-  }
-  link_.OnResponseTaken(!follower_.awaits_restore());
+  absl::Status taken = response.has_pulse() ? CheckPulse(response.pulse()) : absl::OkStatus();
+  if (taken.ok()) taken = follower_.Take(response);
+  if (!taken.ok()) return LeaveServer(taken, !had_diverged && follower_.has_diverged());
+  const bool is_accepted = follower_.matches_server() || !follower_.has_catalog();
+  if (const auto policy = is_accepted ? link_.TakePolicy() : std::nullopt;
+      policy && options_.on_policy)
+    options_.on_policy(*policy);
+  link_.OnResponseTaken(is_accepted);
   const uint64_t images = follower_.counters().images;
   const bool took_image = replica_counters_.images.exchange(images) < images;
   if (took_image && saver_ != nullptr) saver_->OnReplaced();
@@ -125,7 +148,9 @@ void ReplicaCatalog::OnResponse(const peer::v1::FollowResponse& response) {
 
   const MonotonicTime now = MonotonicTime::Now();
   const peer::v1::Pulse& pulse = follower_.pulse();
-  const bool has_catalog = follower_.has_catalog() || options_.pulses_only;
+  const bool has_catalog =
+      options_.pulses_only ||
+      (follower_.has_catalog() && !follower_.is_server_foreign() && !follower_.is_ahead());
   if (!currency_.IsLed(now)) currency_.OnOutOfStep(now);
   const bool in_step = currency_.IsLed(now) && has_catalog && !follower_.has_diverged() &&
                        !pulse.behind() && pulse.index() <= seen_index();
@@ -146,7 +171,11 @@ void ReplicaCatalog::OnPulse(const peer::v1::Pulse& pulse) {
   const absl::Duration silence = absl::Milliseconds(std::max<int64_t>(pulse.last_contact_ms(), 0));
   // A server that restarts without a leader counts the silence from its own start.
   const bool is_led = pulse.leader().raft_id() != 0 && currency_.OnLeader(silence, now);
-  link_.OnPulse(pulse, is_led, !follower_.awaits_restore());
+  // A server without a leader may be too far behind to match.
+  const bool is_of_cluster = !pulse.cluster_id().empty() && pulse.cluster_id() == cluster_id();
+  link_.OnPulse(pulse, is_led,
+                is_led ? follower_.matches_server() || options_.pulses_only
+                       : follower_.matches_server() || is_of_cluster);
   // Whether this server lags or all have lost entries, the leader's index tells.
   if (currency_.IsLed(now) && pulse.index() < follower_.begun_at()) {
     WhenReadable(ReadMode::kConsistent, [](const absl::Status&) {});
@@ -164,10 +193,16 @@ void ReplicaCatalog::OnServerLost() {
   followed_.clear();
 }
 
-void ReplicaCatalog::FollowAnew(const absl::Status& why) {
-  PHAROS_LOG(kWarn, "agent.client", "Discarding the catalog replica: %s",
-             std::string(why.message()));
-  link_.Leave();
+void ReplicaCatalog::LeaveServer(const absl::Status& why, bool is_new_divergence) {
+  if (is_new_divergence && absl::IsDataLoss(why)) {
+    PHAROS_LOG(kWarn, "agent.client", "Discarding the catalog replica: %s",
+               std::string(why.message()));
+    link_.Leave();
+  } else {
+    PHAROS_LOG(kError, "agent.client", "Cannot apply data from the server at %s: %s",
+               link_.server()->address, std::string(why.message()));
+    link_.Refuse(why);
+  }
   Settle();
 }
 

@@ -111,7 +111,14 @@ class ReplicaCatalog : public CatalogAccess, public PathFinder {
   void OnResponse(const peer::v1::FollowResponse& response);
   void OnPulse(const peer::v1::Pulse& pulse);
   void OnServerLost();
-  void FollowAnew(const absl::Status& why);
+  // Whether the server that has sent it may be followed.
+  absl::Status CheckPulse(const peer::v1::Pulse& pulse);
+  absl::Status MayReplace(const Provenance& offered);
+  // Acts on an error of `follower_`, or of CheckPulse. `is_new_divergence`: the whole is wanted.
+  void LeaveServer(const absl::Status& why, bool is_new_divergence);
+  const std::string& cluster_id() const {
+    return options_.pulses_only ? followed_cluster_id_ : follower_.cluster_id();
+  }
   void Publish();
   void Drain();
   // False if it may be possible later.
@@ -135,6 +142,8 @@ class ReplicaCatalog : public CatalogAccess, public PathFinder {
 
   // Of the replica's thread.
   CatalogFollower follower_;
+  std::string followed_cluster_id_;           // Without a copy.
+  std::optional<absl::Duration> server_age_;  // As in ClusterChoice::Offer.
   ReplicaFreshness currency_;
   ServerLink link_;
   ServerRequests requests_;

@@ -9,6 +9,7 @@
 #include "base/random.h"
 #include "base/spool.h"
 #include "base/status_macros.h"
+#include "cluster/raft/cluster_id.h"
 #include "cluster/raft/restored_image.h"
 
 namespace pharos::cluster {
@@ -79,7 +80,7 @@ void ServerAdmin::RestoreBackup(ByteSource image, StatusDone done) {
     const absl::StatusOr<uint32_t> log_version = PrepareRestore(image, *prepared);
     malloc_trim(0);  // The raft thread cannot reuse what the check has freed on this one.
     if (!log_version.ok()) return done(log_version.status());
-    RestorePart(prepared, *log_version, NewUuid(), 0, done);
+    RestorePart(prepared, *log_version, NewTimedId(clock_.Now()), 0, done);
   });
 }
 

@@ -17,7 +17,6 @@
 #include "base/utf8.h"
 #include "cluster/catalog/server_port.h"
 #include "cluster/follow/freshness_limits.h"
-#include "cluster/raft/cluster_id.h"
 #include "cluster/raft/memory_disk.h"
 #include "cluster/raft/open_log.h"
 #include "cluster/raft/troubles.h"
@@ -30,27 +29,13 @@ constexpr absl::Duration kPulseInterval = absl::Seconds(1);
 constexpr char kDataDamaged[] = "its data are damaged";
 constexpr char kDivergedTwice[] = "it has diverged twice within an hour";
 constexpr char kSuperseded[] = "the cluster was recovered without it";
+constexpr char kSharedIdentity[] = "another server has its ID";
+constexpr char kOtherHistory[] = "the cluster has lost changes that this server has";
 
 ServerCatalogOptions InMemory(std::string datacenter) {
   ServerCatalogOptions options;
   options.datacenter = std::move(datacenter);
   return options;
-}
-
-// Without a Raft ID, it is an observer.
-peer::v1::Server MakeSelf(const ServerCatalogOptions& options, uint64_t raft_id) {
-  peer::v1::Server self;
-  self.set_raft_id(raft_id != 0 ? raft_id : NewRaftId());
-  self.set_is_observer(raft_id == 0);
-  self.set_has_feed(true);
-  self.set_name(options.node_name);
-  self.set_node_id(options.node_id);
-  self.set_address(options.address);
-  self.set_datacenter(options.datacenter);
-  self.set_version(options.version);
-  self.set_log_version(kLogVersion);
-  self.set_bootstrap_expect(options.bootstrap_expect);
-  return self;
 }
 
 LastContact::LogPosition PositionOf(const RaftEngine& engine) {
@@ -65,7 +50,8 @@ bool PreventsStart(const StoredServer& stored, const ServerCatalogOptions& optio
 }
 
 void ReportNotStoring(std::string_view cause, const absl::Status& status) {
-  for (const char* each : {"", kDataDamaged, kDivergedTwice, kSuperseded}) {
+  for (const char* each :
+       {"", kDataDamaged, kDivergedTwice, kSuperseded, kSharedIdentity, kOtherHistory}) {
     ReportTrouble("agent.raft",
                   *each == '\0' ? kDiskTakesNothing : absl::StrCat(kOutsideRaft, " because ", each),
                   each == cause ? status : absl::OkStatus());
@@ -96,6 +82,23 @@ ServerCatalog::ServerCatalog(ServerCatalogOptions options, const Clock& clock, s
       proposals_(
           *loop_, clock_, counters_, [this] { Drain(); }, options_.queue_bytes) {}
 
+// Without a Raft ID, it is an observer.
+peer::v1::Server ServerCatalog::MakeSelf(uint64_t raft_id) const {
+  peer::v1::Server self;
+  self.set_raft_id(raft_id != 0 ? raft_id : NewRaftId());
+  self.set_is_observer(raft_id == 0);
+  self.set_has_feed(true);
+  self.set_name(options_.node_name);
+  self.set_node_id(options_.node_id);
+  self.set_address(options_.address);
+  self.set_datacenter(options_.datacenter);
+  self.set_version(options_.version);
+  self.set_log_version(kLogVersion);
+  self.set_bootstrap_expect(options_.bootstrap_expect);
+  self.set_started_unix_ms(absl::ToUnixMillis(started_));
+  return self;
+}
+
 void ServerCatalog::Stop() {
   if (std::exchange(stopped_, true)) return;
   proposals_.Close();
@@ -113,8 +116,7 @@ absl::Status ServerCatalog::StartNode() {
     disk_ = std::make_unique<MemoryDisk>(
         nullptr, NowMs, [this](std::function<void()> work) { loop_->Post(std::move(work)); });
   } else {
-    auto files =
-        std::make_unique<FileDisk>(options_.data_dir, MakeSelf(options_, NewRaftId()), *loop_);
+    auto files = std::make_unique<FileDisk>(options_.data_dir, MakeSelf(NewRaftId()), *loop_);
     files_ = files.get();
     disk_ = std::move(files);
     if (options_.is_node_id_temporary) {
@@ -153,7 +155,7 @@ absl::Status ServerCatalog::StartNode() {
 absl::Status ServerCatalog::MakeNode(const StoredServer& stored) {
   RaftNodeOptions options;
   options.peak_size = stored_peak_size_ = stored.peak_size;
-  options.self = MakeSelf(options_, stored.raft_id);
+  options.self = MakeSelf(stored.raft_id);
   options.engine = {.id = options.self.raft_id(),
                     .election_timeout_ms = options_.election_timeout_ms,
                     .heartbeat_ms = options_.heartbeat_ms,
@@ -191,6 +193,7 @@ absl::Status ServerCatalog::MakeNode(const StoredServer& stored) {
 }
 
 std::unique_ptr<Membership> ServerCatalog::MakeMembership() {
+  using Exclusion = CatalogSource::Exclusion;
   const Membership::Host host = {
       .is_started = [this] { return engine_started_; },
       .start = [this](bool bootstrap) { StartEngine(bootstrap); },
@@ -199,7 +202,18 @@ std::unique_ptr<Membership> ServerCatalog::MakeMembership() {
           [this](const auto& peers) {
             if (files_ != nullptr) files_->SetPeers(peers);
           },
-      .observe = [this](const auto& cluster_id, const auto& why) { Observe(cluster_id, why); }};
+      .observe = [this](const auto& cluster_id) { SetClusterId(cluster_id); },
+      .stand_down = [this](const auto& cluster_id,
+                           const auto& why) { Observe(Exclusion::kSuperseded, cluster_id, why); },
+      .return_to_former =
+          [this] {
+            if (source_.exclusion() != Exclusion::kSuperseded) return;
+            to_observe_.clear();
+            source_.Exclude(Exclusion::kNone);
+          },
+      .yield_raft_id =
+          [this](const auto& why) { Observe(Exclusion::kSharedIdentity, cluster_id_, why); },
+      .leaderless = [this] { return Lag() + freshness_.stored_age(); }};
   return std::make_unique<Membership>(Membership::Parts{.loop = *loop_,
                                                         .node = *node_,
                                                         .claims = claims_,
@@ -279,10 +293,15 @@ void ServerCatalog::WatchSource() {
   const RaftEngine& engine = node_->engine();
   const bool is_unloaded = node_->Unload();
   if (is_unloaded && std::exchange(is_disk_open_, false)) files_->Close();
-  if (is_unloaded && !superseded_by_.empty()) {
+  if (engine.has_other_history() && source_.exclusion() == CatalogSource::Exclusion::kNone)
+    source_.Exclude(CatalogSource::Exclusion::kOtherHistory);
+  if (is_unloaded && !to_observe_.empty()) {
     const absl::Status why = engine.failure();
-    SetClusterId(std::exchange(superseded_by_, {}));
-    ResetNode(MakeSelf(options_, 0), {});
+    peer::v1::Server observer = MakeSelf(0);
+    if (source_.exclusion() == CatalogSource::Exclusion::kSharedIdentity)
+      observer.set_shared_id(std::string(why.message()));
+    SetClusterId(std::exchange(to_observe_, {}));
+    ResetNode(observer, {});
     node_->DistrustState();
     node_->Stop(why);
   }
@@ -292,13 +311,16 @@ void ServerCatalog::WatchSource() {
           source_.Next({.is_storing = engine.is_storing(),
                         .is_unloaded = is_unloaded,
                         .is_led_by_other = !engine.is_leader() && engine.leader() != 0,
-                        .has_catalog = has_catalog},
+                        .has_catalog = has_catalog,
+                        .is_state_trusted = engine.last_applied() > 0},
                        MonotonicTime::Now())) {
+    if (reopen->discards_log) files_->DiscardLog();
     files_->Open({.may_create = reopen->may_create, .reads_despite_fault = !has_catalog},
                  [this](const StoredServer& stored) { OnReopened(stored); });
   }
   // Temporary files would fail or hang too.
-  transport_->SetSnapshotDirectory(engine.is_storing() ? disk_->directory() : "");
+  transport_->SetSnapshotDirectory(engine.is_storing() || source_.is_diverged() ? disk_->directory()
+                                                                                : "");
   node_->state_machine().SetTemporaryDirectory(engine.is_storing() ? options_.data_dir : "");
   ReportSource(before);
 }
@@ -317,10 +339,12 @@ void ServerCatalog::ReportSource(CatalogSource::State before) const {
                                                 ". This server still has all changes in memory, so "
                                                 "first run `pharos snapshot save -stale`"));
   }
-  ReportNotStoring(source_.exclusion() == Exclusion::kSuperseded      ? kSuperseded
-                   : source_.exclusion() == Exclusion::kDivergedTwice ? kDivergedTwice
-                   : absl::IsDataLoss(why)                            ? kDataDamaged
-                                                                      : "",
+  ReportNotStoring(source_.exclusion() == Exclusion::kSuperseded       ? kSuperseded
+                   : source_.exclusion() == Exclusion::kSharedIdentity ? kSharedIdentity
+                   : source_.exclusion() == Exclusion::kOtherHistory   ? kOtherHistory
+                   : source_.is_diverged_again()                       ? kDivergedTwice
+                   : absl::IsDataLoss(why)                             ? kDataDamaged
+                                                                       : "",
                    why);
   if (source_.state() == before) return;
   PHAROS_LOG(kInfo, "agent.server", "%s",
@@ -344,7 +368,7 @@ void ServerCatalog::OnReopened(const StoredServer& stored) {
     SetClusterId(stored.cluster_id);
   }
   if (!cluster_id_.empty()) files_->SetClusterId(cluster_id_);
-  ResetNode(MakeSelf(options_, stored.raft_id), stored);
+  ResetNode(MakeSelf(stored.raft_id), stored);
   engine_started_ = false;
   StartFrom(stored);
   WatchSource();
@@ -357,12 +381,11 @@ void ServerCatalog::ResetNode(const peer::v1::Server& self, const StoredServer& 
   membership_->OnOpened(stored.peers);
 }
 
-// Nothing of this is stored, so a restart undoes a mistaken recovery.
-void ServerCatalog::Observe(const std::string& cluster_id, const std::string& why_superseded) {
-  if (why_superseded.empty()) return SetClusterId(cluster_id);
-  source_.Exclude(CatalogSource::Exclusion::kSuperseded);
-  superseded_by_ = cluster_id;
-  node_->Stop(absl::FailedPreconditionError(why_superseded));
+void ServerCatalog::Observe(CatalogSource::Exclusion exclusion, const std::string& cluster_id,
+                            const std::string& why) {
+  source_.Exclude(exclusion);
+  to_observe_ = cluster_id;
+  node_->Stop(absl::FailedPreconditionError(why));
   WatchSource();
 }
 
@@ -472,7 +495,8 @@ ServerFreshness::Standing ServerCatalog::standing() const {
   return {.is_leader = is_leader(),
           .is_led = node_->engine().leader() != 0 && !lag.is_blocked() &&
                     MonotonicTime::Now() - lag.heard() <= kStaleAfter,
-          .has_catalog = node_->state_machine().last_index() > 1};
+          .has_catalog = node_->state_machine().last_index() > 1,
+          .is_storing = node_->engine().is_storing()};
 }
 
 void ServerCatalog::OnFresh() {
@@ -502,6 +526,10 @@ void ServerCatalog::Pulse() {
   peer::v1::Pulse pulse;
   pulse.set_index(node_->state_machine().last_index());
   pulse.set_fingerprint(node_->state_machine().fingerprint());
+  pulse.set_cluster_id(status.cluster_id);
+  pulse.set_age_ms(absl::ToInt64Milliseconds(
+      std::min(AgeOfId(status.cluster_id, clock_.Now()),
+               AgeOfId(node_->state_machine().last_restore_id(), clock_.Now()))));
   pulse.set_why_no_election(ToUtf8(status.why_no_election));
   *pulse.mutable_leader() = status.leader;
   pulse.set_last_contact_ms(absl::ToInt64Milliseconds(status.last_contact));
@@ -592,6 +620,7 @@ void ServerCatalog::WithStatus(View view, std::function<void(ConsensusStatus)> d
     if (view == View::kOwn) return done(MakeStatus());
     node_->AskAutopilot([this, done](AutopilotState state) {
       ConsensusStatus status = MakeStatus();
+      status.is_replacing = state.replacement == node_->engine().id();
       status.autopilot = std::move(state);
       JudgePool(membership_->pool_view(), status.autopilot);
       done(std::move(status));
@@ -648,9 +677,8 @@ void ServerCatalog::OnClusterId(const std::string& cluster_id) {
 
 void ServerCatalog::OnDiverged(uint64_t index) {
   CHECK(files_ != nullptr);  // A server in memory has no peers.
-  files_->DiscardLog();
   source_.OnDiverged(MonotonicTime::Now());
-  if (source_.exclusion() != CatalogSource::Exclusion::kNone) return;
+  if (source_.is_diverged_again()) return;
   PHAROS_LOG(kError, "agent.server",
              "This server has diverged: its data differ from those of the other servers at index "
              "%d. Fetching the leader's data; the former log is kept "

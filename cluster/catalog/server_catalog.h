@@ -13,7 +13,6 @@
 #include "absl/status/statusor.h"
 #include "base/clock.h"
 #include "base/loop.h"
-#include "base/random.h"
 #include "cluster/catalog/agent_desk.h"
 #include "cluster/catalog/catalog_access.h"
 #include "cluster/catalog/catalog_source.h"
@@ -27,6 +26,7 @@
 #include "cluster/catalog/state_limit_watch.h"
 #include "cluster/members/membership.h"
 #include "cluster/members/node_claims.h"
+#include "cluster/raft/cluster_id.h"
 #include "cluster/raft/file_disk.h"
 #include "cluster/raft/raft_node.h"
 #include "proto/catalog.pb.h"
@@ -111,7 +111,7 @@ class ServerCatalog : public CatalogAccess, private RaftNodeHost {
   void OnApplied(uint64_t index, Octets entry) override;
   void OnRestored(uint64_t index) override;
   void OnEarlierEntries(const EarlierEntries& earlier) override;
-  std::string NewClusterId() override { return NewUuid(); }
+  std::string NewClusterId() override { return NewTimedId(clock_.Now()); }
   void OnDiverged(uint64_t index) override;
   [[noreturn]] void OnFatal(const std::string& why) override;
 
@@ -132,7 +132,10 @@ class ServerCatalog : public CatalogAccess, private RaftNodeHost {
   void ReportSource(CatalogSource::State before) const;
   void OnReopened(const StoredServer& stored);
   void ResetNode(const peer::v1::Server& self, const StoredServer& stored);
-  void Observe(const std::string& cluster_id, const std::string& why_superseded);
+  // Leaves Raft, and follows the leader of that cluster in memory.
+  void Observe(CatalogSource::Exclusion exclusion, const std::string& cluster_id,
+               const std::string& why);
+  peer::v1::Server MakeSelf(uint64_t raft_id) const;
 
   // Gives the node what is queued, but for what its author may not do.
   void Drain();
@@ -154,6 +157,7 @@ class ServerCatalog : public CatalogAccess, private RaftNodeHost {
   const ServerCatalogOptions options_;
   StateLimitWatch state_limit_watch_{options_.state_bytes_max};
   const Clock& clock_;
+  const absl::Time started_ = clock_.Now();
   std::atomic<bool> has_leader_{false}, is_leader_{false};
   std::atomic<bool> sees_pool_{true};
   AtomicTime lease_end_;
@@ -163,8 +167,8 @@ class ServerCatalog : public CatalogAccess, private RaftNodeHost {
   // Of the raft thread.
   ServerFreshness freshness_;
   CatalogSource source_;
-  std::string cluster_id_;     // Empty: of none yet.
-  std::string superseded_by_;  // The ID of a recovered cluster that is yet to be observed.
+  std::string cluster_id_;  // Empty: of none yet.
+  std::string to_observe_;  // The ID of a cluster, until the engine has let go of the log.
   uint32_t stored_peak_size_ = 0;
   bool engine_started_ = false;  // Also if it has stopped since.
   bool is_disk_open_ = false, is_settling_ = false;

@@ -39,20 +39,19 @@ bool ServerFreshness::OnConfirmed() {
   return true;
 }
 
-bool ServerFreshness::OnSilence(absl::Duration silence, Standing standing) {
-  if (freshness_.load() != Freshness::kFresh) return false;
+void ServerFreshness::OnSilence(absl::Duration silence, Standing standing) {
+  if (freshness_.load() != Freshness::kFresh) return;
   const MonotonicTime now = clock_.Monotonic();
   confirmed_.Set(now - silence);
-  if (silence > kStaleAfter || now - stored_at_ >= kStoreContactInterval) {
+  if (standing.is_storing && (silence > kStaleAfter || now - stored_at_ >= kStoreContactInterval)) {
     stored_at_ = now;
     confirmed_.Store();
   }
-  if (silence <= kStaleAfter) return false;
+  if (silence <= kStaleAfter) return;
   // Others may have gone on without this server.
   freshness_.Set(Judge(standing));
   PHAROS_LOG(kWarn, "agent.server", "The catalog is stale: no leader has confirmed it for %s",
              absl::FormatDuration(kStaleAfter));
-  return true;
 }
 
 void ServerFreshness::OnBehind(Standing standing) {

@@ -20,6 +20,7 @@ class ServerFreshness {
     bool is_leader = false;
     bool is_led = false;       // A leader that can commit was heard from recently.
     bool has_catalog = false;  // Something was applied.
+    bool is_storing = true;    // Otherwise the disk has an older catalog, or another one.
   };
 
   // `path` is LastContact's file; empty: none.
@@ -33,9 +34,8 @@ class ServerFreshness {
   void OnStop(LastContact::LogPosition position) const;
   // Returns true if it was behind until now.
   bool OnConfirmed();
-  // To be called regularly with the time since the catalog was current. Returns true if that has
-  // just made the catalog stale.
-  bool OnSilence(absl::Duration silence, Standing standing);
+  // To be called regularly with the time since the catalog was current.
+  void OnSilence(absl::Duration silence, Standing standing);
   // While it is not fresh, after each event.
   void OnBehind(Standing standing);
   void OnLeaderKnown() { stored_age_ms_ = 0; }

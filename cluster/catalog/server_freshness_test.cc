@@ -21,8 +21,9 @@ TEST(ServerFreshness, AnEmptyServerKnowsNothingUntilALeaderConfirmsIt) {
   EXPECT_FALSE(server.OnConfirmed());
   EXPECT_EQ(server.knowledge(), Knowledge::kAll);
 
-  EXPECT_FALSE(server.OnSilence(absl::Seconds(5), {}));
-  EXPECT_TRUE(server.OnSilence(absl::Seconds(6), {}));
+  server.OnSilence(absl::Seconds(5), {});
+  EXPECT_EQ(server.freshness().load(), registry::Freshness::kFresh);
+  server.OnSilence(absl::Seconds(6), {});
   clock.StepWallClock(absl::Hours(5));
   server.OnBehind({});
   EXPECT_EQ(server.freshness().load(), Freshness::kStale);

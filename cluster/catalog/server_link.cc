@@ -1,5 +1,6 @@
 #include "cluster/catalog/server_link.h"
 
+#include <algorithm>
 #include <vector>
 
 #include "absl/strings/str_cat.h"
@@ -44,6 +45,7 @@ void ServerLink::Tick(bool has_catalog) {
 }
 
 void ServerLink::Open(const std::string& address) {
+  clusters_.OnAttempt(address);
   if (std::exchange(needs_new_channel_, false) || server_ == nullptr ||
       server_->address != address) {
     auto credentials = PeerChannelCredentials(tls_);
@@ -93,6 +95,11 @@ void ServerLink::Fail(std::string_view why) {
   Leave();
 }
 
+void ServerLink::Refuse(const absl::Status& why) {
+  choice_.SetOutsider(server_->address, true);
+  Fail(absl::StrCat("is not followed: ", why.message()));
+}
+
 void ServerLink::Close() {
   is_closed_ = true;
   if (stream_ != nullptr) Leave();
@@ -104,10 +111,11 @@ void ServerLink::OnResponse(const peer::v1::FollowResponse& response) {
                server_->address);
     const auto& metadata = stream_->GetServerInitialMetadata();
     const auto found = metadata.find(kAclPolicyKey);
-    if (found != metadata.end() && events_.on_policy) {
+    policy_.reset();
+    if (found != metadata.end()) {
       // A policy of a later version is taken for the strictest.
-      events_.on_policy(acl::ParsePolicy({found->second.data(), found->second.size()})
-                            .value_or(acl::Policy::kDeny));
+      policy_ = acl::ParsePolicy({found->second.data(), found->second.size()})
+                    .value_or(acl::Policy::kDeny);
     }
   }
   events_.on_response(response);
@@ -119,13 +127,25 @@ void ServerLink::OnResponseTaken(bool is_usable) {
   if (is_usable) choice_.OnGood(server_->address);
 }
 
-void ServerLink::OnPulse(const peer::v1::Pulse& pulse, bool is_led, bool is_usable) {
-  std::vector<std::string> servers = {server_->address};
-  for (const peer::v1::Server& server : pulse.servers()) servers.push_back(server.address());
-  choice_.SetKnown(servers, heard_at_.millis());
-  if (!is_led) return AddUnreached(kKnowsNoLeader);
+std::vector<std::string> ServerLink::MembersOf(const peer::v1::Pulse& pulse) const {
+  std::vector<std::string> members = {server_->address};
+  for (const peer::v1::Server& server : pulse.servers()) members.push_back(server.address());
+  return members;
+}
+
+void ServerLink::OnPulse(const peer::v1::Pulse& pulse, bool is_led, bool is_own) {
+  const std::vector<std::string> members = MembersOf(pulse);
+  choice_.SetKnown(members, heard_at_.millis());
+  if (!is_led) {
+    if (is_own) clusters_.OnLeaderless(server_->address);
+    return AddUnreached(kKnowsNoLeader);
+  }
   led_at_ = heard_at_;
-  if (is_usable) unreached_.clear();
+  if (!is_own) return;
+  unreached_.clear();
+  clusters_.OnLed(members, heard_at_ - absl::Milliseconds(pulse.last_contact_ms()));
+  for (const std::string& address : choice_.Addresses())
+    choice_.SetOutsider(address, std::ranges::count(members, address) == 0);
 }
 
 void ServerLink::OnEnded(const absl::Status& why) {

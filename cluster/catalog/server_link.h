@@ -7,13 +7,16 @@
 #include <functional>
 #include <map>
 #include <memory>
+#include <optional>
 #include <string>
 #include <string_view>
 #include <utility>
+#include <vector>
 
 #include "acl/policy.h"
 #include "base/loop.h"
 #include "cluster/catalog/catalog_access.h"
+#include "cluster/follow/cluster_choice.h"
 #include "cluster/follow/server_choice.h"
 #include "cluster/peer/peer_channel.h"
 #include "cluster/peer/peer_grpc.h"
@@ -33,8 +36,6 @@ class ServerLink {
   };
   struct Events {
     std::function<peer::v1::FollowRequest()> make_request;
-    // Before a stream's first response, if the server has named its ACL policy. May be null.
-    std::function<void(acl::Policy)> on_policy;
     std::function<void(const peer::v1::FollowResponse&)> on_response;
     std::function<void()> on_lost;
   };
@@ -49,6 +50,7 @@ class ServerLink {
         events_(std::move(events)) {}
 
   ServerChoice& choice() { return choice_; }
+  ClusterChoice& clusters() { return clusters_; }
   // Opens a stream, unless there is one or all servers have just failed.
   void Connect();
   // `has_catalog`: the server has one, so an election is worth waiting for.
@@ -56,11 +58,19 @@ class ServerLink {
   // Ends the stream. Fail also avoids the server for a while.
   void Leave();
   void Fail(std::string_view why);
+  // Fail, for a server whose catalog this agent does not accept.
+  void Refuse(const absl::Status& why);
   void Close();
   // After a response, which may have taken long to apply. `is_usable` resets the server's backoff.
   void OnResponseTaken(bool is_usable);
-  // After a pulse: whether the server has heard from a leader recently.
-  void OnPulse(const peer::v1::Pulse& pulse, bool is_led, bool is_usable);
+  // After a pulse: whether the server has heard from a leader recently, and whether its
+  // catalog is known to be this agent's.
+  void OnPulse(const peer::v1::Pulse& pulse, bool is_led, bool is_own);
+  // Of the followed server and those that it lists.
+  std::vector<std::string> MembersOf(const peer::v1::Pulse& pulse) const;
+
+  // Once for each stream that has responded: the server's ACL policy, if it has named one.
+  std::optional<acl::Policy> TakePolicy() { return std::exchange(policy_, std::nullopt); }
 
   bool is_following() const { return stream_ != nullptr && has_responded_; }
   // The one that is followed, or was last. Calls in progress share it.
@@ -81,10 +91,12 @@ class ServerLink {
   const PeerTls& tls_;
   ReplicaCounters& counters_;
   ServerChoice choice_;
+  ClusterChoice clusters_{choice_};
   const Events events_;
   std::shared_ptr<Server> server_;
   std::shared_ptr<grpc::ClientContext> stream_;  // Null: there is none.
   uint64_t stream_number_ = 0;
+  std::optional<acl::Policy> policy_;
   bool has_responded_ = false, needs_new_channel_ = false, is_closed_ = false;
   MonotonicTime heard_at_, led_at_, balanced_at_;
   std::map<std::string, std::string> unreached_;  // By address.

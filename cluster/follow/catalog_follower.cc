@@ -24,14 +24,17 @@ bool HasQueryToken(const catalog::v1::Command& command) {
 
 }  // namespace
 
-CatalogFollower::CatalogFollower(std::string datacenter, std::string node, OwnTokens own_tokens)
+CatalogFollower::CatalogFollower(std::string datacenter, std::string node, OwnTokens own_tokens,
+                                 MayReplace may_replace)
     : datacenter_(std::move(datacenter)),
       node_(std::move(node)),
       own_tokens_(std::move(own_tokens)),
+      may_replace_(std::move(may_replace)),
       state_(datacenter_) {}
 
 peer::v1::FollowRequest CatalogFollower::Begin() {
   std::string().swap(image_);
+  matches_server_ = false;
   peer::v1::FollowRequest request;
   request.set_datacenter(datacenter_);
   request.set_node(node_);
@@ -44,19 +47,28 @@ peer::v1::FollowRequest CatalogFollower::Begin() {
 }
 
 absl::Status CatalogFollower::Take(const peer::v1::FollowResponse& response) {
+  if (response.has_pulse()) pulse_ = response.pulse();
   absl::Status taken = TakeParts(response);
   for (const peer::v1::Change& change : response.changes()) {
     if (taken.ok()) taken = TakeChange(change);
   }
-  if (taken.ok() && begun_at_ == index() && response.pulse().index() == begun_at_) {
+  if (taken.ok() && has_catalog_ && begun_at_ == index() && response.pulse().index() == begun_at_ &&
+      !is_server_foreign()) {
     taken = CheckFingerprint(response.pulse().fingerprint());
   }
-  broken_ = !taken.ok();
-  if (response.has_pulse()) pulse_ = response.pulse();
+  // One that is ahead goes on asking for changes, as the servers may get their data back.
+  broken_ = !taken.ok() && !is_ahead_;
   return taken;
 }
 
+absl::Status CatalogFollower::MayGoBack() const {
+  return may_replace_ ? may_replace_({.cluster_id = cluster_id()}) : absl::OkStatus();
+}
+
 absl::Status CatalogFollower::Diverge() {
+  const absl::Status may = MayGoBack();
+  is_ahead_ = !may.ok();
+  RETURN_IF_ERROR(may);
   diverged_ = true;
   begun_at_ = 0;
   return absl::DataLossError(
@@ -67,16 +79,15 @@ absl::Status CatalogFollower::Diverge() {
 
 absl::Status CatalogFollower::CheckCluster(const std::string& cluster_id, const acl::State& acl) {
   awaits_restore_ = false;
-  if (!has_catalog_ || cluster_id == state_.cluster_id() ||
-      IsLaterRecovery(cluster_id, state_.cluster_id())) {
-    return absl::OkStatus();
-  }
+  if (!has_catalog_ || cluster_id == state_.cluster_id()) return absl::OkStatus();
   // Servers of earlier versions do not notice this themselves.
   if (IsLaterRecovery(state_.cluster_id(), cluster_id)) {
     diverged_ = true;
     return absl::FailedPreconditionError("the cluster was recovered without this server");
   }
-  if (own_tokens_ == nullptr) return absl::OkStatus();
+  if (may_replace_) RETURN_IF_ERROR(may_replace_({.cluster_id = cluster_id}));
+  if (own_tokens_ == nullptr || IsLaterRecovery(cluster_id, state_.cluster_id()))
+    return absl::OkStatus();
   awaits_restore_ = std::ranges::any_of(own_tokens_(), [&](const std::string& secret) {
     return HasRights(state_.acl(), secret) && !HasRights(acl, secret);
   });
@@ -89,12 +100,16 @@ absl::Status CatalogFollower::CheckCluster(const std::string& cluster_id, const 
 
 absl::Status CatalogFollower::CheckFingerprint(uint64_t theirs) {
   const uint64_t ours = state_.fingerprint();
-  return ours == 0 || theirs == 0 || ours == theirs ? absl::OkStatus() : Diverge();
+  if (ours != 0 && theirs != 0 && ours != theirs) return Diverge();
+  matches_server_ = true;
+  is_ahead_ = false;
+  return absl::OkStatus();
 }
 
 absl::Status CatalogFollower::TakeParts(const peer::v1::FollowResponse& response) {
   for (const peer::v1::ImagePart& part : response.image()) {
     if (part.first()) image_.clear();
+    if (part.first() && is_ahead_ && !is_server_foreign()) RETURN_IF_ERROR(MayGoBack());
     if (image_.size() + part.data().size() > kImageOctetsMax) {
       return absl::DataLossError(absl::StrFormat(
           "the catalog sent by the server exceeds the limit of %d bytes", kImageOctetsMax));
@@ -107,8 +122,8 @@ absl::Status CatalogFollower::TakeParts(const peer::v1::FollowResponse& response
         state_.Restore(AsOctets(image), "", std::bind_front(&CatalogFollower::CheckCluster, this)));
     ++counters_.images;
     unsaved_.reset();
-    has_catalog_ = true;
-    broken_ = diverged_ = false;
+    has_catalog_ = matches_server_ = true;
+    broken_ = diverged_ = is_ahead_ = false;
     begun_at_ = 0;
   }
   return absl::OkStatus();

@@ -13,6 +13,7 @@
 #include "absl/status/status.h"
 #include "base/octets.h"
 #include "base/published.h"
+#include "cluster/raft/replacement.h"
 #include "cluster/raft/state_machine.h"
 #include "proto/catalog.pb.h"
 #include "proto/peer.pb.h"
@@ -33,7 +34,11 @@ class CatalogFollower {
   // anonymous token. None if ACLs are off.
   using OwnTokens = std::function<std::vector<std::string>()>;
 
-  CatalogFollower(std::string datacenter, std::string node, OwnTokens own_tokens = nullptr);
+  // Whether the present catalog may be given up for that of the followed server.
+  using MayReplace = std::function<absl::Status(const Provenance& offered)>;
+
+  CatalogFollower(std::string datacenter, std::string node, OwnTokens own_tokens = nullptr,
+                  MayReplace may_replace = nullptr);
 
   // Until there is a catalog, what is published is empty and its index 0.
   const Published<registry::Snapshot>& published() const { return state_.published(); }
@@ -58,8 +63,16 @@ class CatalogFollower {
   // The index that Begin named, until a whole catalog has come; else 0.
   uint64_t begun_at() const { return begun_at_; }
   // The catalog has entries that the servers have lost: until their whole has come, Begin asks for
-  // that, however old. Take finds it out by fingerprints. Returns DataLoss, in words for the log.
+  // that, however old. Take finds it out by fingerprints. Returns DataLoss, in words for the log,
+  // or the error of `may_replace`; the catalog is then kept, and is ahead.
   absl::Status Diverge();
+  bool is_ahead() const { return is_ahead_; }
+  // What the server has sent since Begin shows that it has the history of this catalog.
+  bool matches_server() const { return matches_server_; }
+  // The server has said that its catalog is of another cluster than this one.
+  bool is_server_foreign() const {
+    return !pulse_.cluster_id().empty() && pulse_.cluster_id() != cluster_id();
+  }
   bool has_diverged() const { return diverged_; }
   // Take has refused the catalog of a new cluster, which lacks this agent's tokens: all servers
   // were lost, and their data have not been restored yet. The catalog stays as it was.
@@ -90,6 +103,7 @@ class CatalogFollower {
  private:
   absl::Status TakeParts(const peer::v1::FollowResponse& response);
   absl::Status CheckCluster(const std::string& cluster_id, const acl::State& acl);
+  absl::Status MayGoBack() const;
   absl::Status CheckFingerprint(uint64_t theirs);
   absl::Status TakeChange(const peer::v1::Change& change);
   absl::Status Apply(const peer::v1::Change& change);
@@ -97,9 +111,10 @@ class CatalogFollower {
 
   const std::string datacenter_, node_;
   const OwnTokens own_tokens_;
+  const MayReplace may_replace_;
   StateMachine state_;
   bool has_catalog_ = false;
-  bool diverged_ = false;
+  bool diverged_ = false, is_ahead_ = false, matches_server_ = false;
   bool awaits_restore_ = false;
   uint64_t begun_at_ = 0;
   bool broken_ = false;  // The whole is needed.

@@ -132,6 +132,7 @@ absl::Status TakeImageOf(Server& server, CatalogFollower& follower) {
   follower.Begin();
   peer::v1::FollowResponse response;
   peer::v1::ImagePart& part = *response.add_image();
+  part.set_first(true);
   part.set_last(true);
   part.set_data(ReadAll(server.state.TakeImage(0, 0)).value());
   return follower.Take(response);
@@ -148,6 +149,22 @@ TEST(CatalogStream, AFollowerOfARecoveredClusterNeverGoesBackToTheFormerOne) {
                    .ok());
   EXPECT_FALSE(TakeImageOf(former, follower).ok());
   EXPECT_EQ(follower.cluster_id(), "cluster.5000");
+}
+
+TEST(CatalogStream, AFollowerThatIsAheadKeepsItsCatalogUntilItMayGoBack) {
+  Server before, after;
+  before.Apply(RegisterEntry("lost", 1));
+  absl::Status may = absl::FailedPreconditionError("no");
+  CatalogFollower follower("dc1", "client-1", nullptr, [&may](const Provenance&) { return may; });
+  ASSERT_TRUE(TakeImageOf(before, follower).ok());
+  EXPECT_EQ(follower.Diverge(), may);
+  EXPECT_EQ(follower.Begin().index(), before.index) << "the newer disks may return";
+  EXPECT_EQ(TakeImageOf(after, follower), may);
+  EXPECT_TRUE(follower.is_ahead());
+  may = absl::OkStatus();
+  EXPECT_TRUE(TakeImageOf(after, follower).ok());
+  EXPECT_EQ(follower.index(), after.index);
+  EXPECT_FALSE(follower.is_ahead());
 }
 
 TEST(CatalogStream, AFollowerKeepsItsCatalogUntilANewClusterKnowsItsTokens) {

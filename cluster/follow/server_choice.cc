@@ -20,7 +20,10 @@ void ServerChoice::SetAlive(const std::string& address, bool alive, uint64_t now
   Server& server = at->second;
   if (added || server.alive != alive) server.since_ms = now_ms;
   // Who has just come back is worth a try at once.
-  if (alive && (added || !server.alive)) failures_.erase(address);
+  if (alive && (added || !server.alive)) {
+    failures_.erase(address);
+    server.is_outsider = false;
+  }
   server.gossiped = true;
   server.alive = alive;
 }
@@ -38,6 +41,23 @@ void ServerChoice::SetKnown(const std::vector<std::string>& addresses, uint64_t 
     return !servers_.contains(failure.first) &&
            std::find(join_.begin(), join_.end(), failure.first) == join_.end();
   });
+}
+
+void ServerChoice::SetOutsider(const std::string& address, bool is_outsider) {
+  if (const auto found = servers_.find(address); found != servers_.end())
+    found->second.is_outsider = is_outsider;
+}
+
+std::vector<std::string> ServerChoice::Addresses() const {
+  std::vector<std::string> addresses;
+  addresses.reserve(servers_.size());
+  for (const auto& [address, server] : servers_) addresses.push_back(address);
+  return addresses;
+}
+
+bool ServerChoice::IsAlive(const std::string& address) const {
+  const auto found = servers_.find(address);
+  return found != servers_.end() && found->second.alive;
 }
 
 void ServerChoice::OnFailed(const std::string& address, uint64_t now_ms) {
@@ -79,8 +99,8 @@ std::optional<std::string> ServerChoice::Pick(uint64_t now_ms, const std::string
   };
   bool any_alive = false;
   for (const auto& [address, server] : servers_) {
-    consider(address, server.alive);
-    any_alive = any_alive || server.alive;
+    consider(address, server.is_usable());
+    any_alive = any_alive || server.is_usable();
   }
   if (!any_alive && now_ms >= join_from_ms_) {
     for (const std::string& address : join_) consider(address, false);
@@ -92,7 +112,7 @@ std::optional<std::string> ServerChoice::Better(const std::string& present, uint
   std::optional<std::string> best;
   uint64_t best_rank = RankOf(present);
   for (const auto& [address, server] : servers_) {
-    const bool settled = server.alive && now_ms - server.since_ms >= kSettledMs;
+    const bool settled = server.is_usable() && now_ms - server.since_ms >= kSettledMs;
     if (!settled || failures_.contains(address) || RankOf(address) <= best_rank) continue;
     best = address;
     best_rank = RankOf(address);

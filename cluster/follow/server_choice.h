@@ -31,6 +31,9 @@ class ServerChoice {
   void Forget(const std::string& address);
   // Takes the followed server's list of servers. Drops all others, except those known from gossip.
   void SetKnown(const std::vector<std::string>& addresses, uint64_t now_ms);
+  // The server is no member of this agent's cluster, or is one again. Until then it is tried like
+  // one that is dead.
+  void SetOutsider(const std::string& address, bool is_outsider);
   // It did not answer, or ended; it is left alone for a while, longer each time. What else fails
   // there meanwhile, as all that goes over one connection does, counts as the same failure.
   void OnFailed(const std::string& address, uint64_t now_ms);
@@ -42,11 +45,18 @@ class ServerChoice {
   // Another that the agent is to go over to from `present`, as it is to be preferred and settled.
   std::optional<std::string> Better(const std::string& present, uint64_t now_ms) const;
   size_t size() const { return servers_.size(); }
+  // Without those that are only in `join`.
+  std::vector<std::string> Addresses() const;
+  bool IsAlive(const std::string& address) const;
+  const std::vector<std::string>& join() const { return join_; }
+  uint64_t join_from_ms() const { return join_from_ms_; }
 
  private:
   struct Server {
     bool gossiped = false, alive = true;
     uint64_t since_ms = 0;  // That it is alive.
+    bool is_outsider = false;
+    bool is_usable() const { return alive && !is_outsider; }
   };
   struct Failure {
     uint64_t count = 0, until_ms = 0;

@@ -13,6 +13,8 @@
 #include "base/log.h"
 #include "base/times.h"
 #include "cluster/raft/cluster_id.h"
+#include "cluster/raft/replacement.h"
+#include "cluster/raft/shared_identity.h"
 
 namespace pharos::cluster {
 namespace {
@@ -104,8 +106,41 @@ peer::v1::IntroduceResponse Membership::Answer(const peer::v1::IntroduceRequest&
   const Joining::Own own = OwnState();
   const bool fits = MayBeOneCluster(own.cluster_id, request.cluster_id()) &&
                     request.from().datacenter() == node_.self().datacenter();
-  if (fits && request.from().raft_id() != raft_id_) node_.Learn(request.from(), true);
-  return joining_.Answer(NowMs(), own, request);
+  if (fits) Meet(request.from(), true);
+  peer::v1::IntroduceResponse answer = joining_.Answer(NowMs(), own, request);
+  answer.set_age_ms(absl::ToInt64Milliseconds(AgeOfId(own.cluster_id, WallTime::Now())));
+  return answer;
+}
+
+void Membership::Meet(const peer::v1::Server& server, bool alive) {
+  if (server.raft_id() != raft_id_) return node_.Learn(server, alive);
+  if (ShareRaftId(node_.self(), server) && suspects_.size() < KnownServers::kServersMax)
+    suspects_.insert(server.address());
+}
+
+void Membership::NoticeSharedRaftId(const peer::v1::IntroduceResponse& answer) {
+  const peer::v1::Server &self = node_.self(), &other = answer.self();
+  if (ShareRaftId(self, other) && answer.cluster_id() == host_.cluster_id() &&
+      YieldsRaftId(self, other))
+    host_.yield_raft_id(DescribeSharedRaftId(other, self));
+}
+
+// The decision is not stored, and is undone if it turns out to be wrong.
+void Membership::NoticeRecovery(const peer::v1::IntroduceResponse& answer) {
+  const std::string own = former_cluster_id_.empty() ? host_.cluster_id() : former_cluster_id_;
+  if (answer.cluster_id() == own && answer.leader() != 0) {
+    peer_led_at_ = MonotonicTime::Now();
+    if (!std::exchange(former_cluster_id_, {}).empty()) host_.return_to_former();
+  }
+  if (!IsLaterRecovery(answer.cluster_id(), host_.cluster_id()) || node_.engine().leader() != 0)
+    return;
+  const absl::Duration age = answer.age_ms() != 0 ? absl::Milliseconds(answer.age_ms())
+                                                  : AgeOfId(answer.cluster_id(), WallTime::Now());
+  if (!IsSuccessor(age, std::min(host_.leaderless(), MonotonicTime::Now() - peer_led_at_))) return;
+  former_cluster_id_ = own;
+  host_.stand_down(answer.cluster_id(),
+                   absl::StrFormat("server %s at %s has the recovered catalog. %s",
+                                   answer.self().name(), answer.self().address(), kHowToRejoin));
 }
 
 void Membership::Learn(const std::string& address) {
@@ -117,21 +152,22 @@ void Membership::Learn(const std::string& address) {
     Introduce({.address = address}, [this](const peer::v1::IntroduceResponse& answer) {
       NoticeCluster(answer);
       const bool fits = MayBeOneCluster(OwnState().cluster_id, answer.cluster_id());
-      if (fits && answer.self().raft_id() != raft_id_) node_.Learn(answer.self(), true);
+      if (fits) Meet(answer.self(), true);
     });
   });
 }
 
 void Membership::NoticeCluster(const peer::v1::IntroduceResponse& answer) {
-  const std::string who = absl::StrCat(answer.self().name(), " at ", answer.self().address());
-  if (IsLaterRecovery(answer.cluster_id(), OwnState().cluster_id)) {
-    return host_.observe(
-        answer.cluster_id(),
-        absl::StrFormat("server %s has the recovered catalog. %s", who, kHowToRejoin));
+  NoticeSharedRaftId(answer);
+  NoticeRecovery(answer);
+  std::string who = absl::StrCat(answer.self().name(), " at ", answer.self().address());
+  if (IsLaterRecovery(answer.cluster_id(), host_.cluster_id())) {
+    absl::StrAppend(&who, " (it was recovered from this cluster; to keep only that one, follow ",
+                    "step 3 of \"Lost quorum\" in the recovery guide)");
   }
   if (host_.cluster_id().empty() && !node_.engine().is_storing() && answer.leader() != 0 &&
       answer.self().datacenter() == node_.self().datacenter()) {
-    host_.observe(answer.cluster_id(), "");
+    host_.observe(answer.cluster_id());
   }
   const PoolView pool = pool_view();
   if (MayBeOneCluster(OwnState().cluster_id, answer.cluster_id()) || !pool.anybody ||
@@ -169,7 +205,8 @@ Joining::Own Membership::OwnState() const {
 void Membership::Seek() {
   if (leaving_) return;  // A server that is asked would take this one in again.
   const Joining::Own own = OwnState();
-  for (const Joining::Ask& ask : joining_.Due(NowMs(), own)) {
+  const std::vector<Joining::Ask> asks = joining_.Due(NowMs(), own);
+  for (const Joining::Ask& ask : asks) {
     Introduce(ask, [this, address = ask.address](const peer::v1::IntroduceResponse& answer) {
       joining_.OnAnswer(NowMs(), OwnState(), address, answer);
       NoticeCluster(answer);
@@ -179,9 +216,15 @@ void Membership::Seek() {
                    address, DescribeMismatch(own_cluster, answer.cluster_id()));
         return;
       }
-      if (answer.self().raft_id() != raft_id_) node_.Learn(answer.self(), true);
-      for (const peer::v1::Server& server : answer.servers()) node_.Learn(server, false);
+      Meet(answer.self(), true);
+      for (const peer::v1::Server& server : answer.servers()) Meet(server, false);
     });
+  }
+  // If this server is a copy, the original may start again where it was.
+  if (!last_address_.empty() && last_address_ != node_.self().address() && !asks.empty())
+    suspects_.insert(last_address_);
+  for (const std::string& address : std::exchange(suspects_, {})) {
+    Introduce({.address = address}, [this](const auto& answer) { NoticeSharedRaftId(answer); });
   }
   KeepPeers();
   if (NowMs() >= warn_at_ms_) {

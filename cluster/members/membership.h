@@ -13,6 +13,7 @@
 #include "absl/status/status.h"
 #include "absl/time/time.h"
 #include "base/loop.h"
+#include "base/times.h"
 #include "cluster/members/node_claims.h"
 #include "cluster/members/pool_watch.h"
 #include "cluster/peer/peer_client.h"
@@ -30,9 +31,16 @@ class Membership {
     std::function<void(bool bootstrap)> start;  // Called once enough servers are found.
     std::function<std::string()> cluster_id;
     std::function<void(const std::vector<peer::v1::Server>&)> keep_peers;
-    // A server has answered that is in a cluster which this one can only observe: this one knows no
-    // cluster, or else the cluster was recovered without it, which `why` then explains.
-    std::function<void(const std::string& cluster_id, const std::string& why)> observe;
+    // This server knows no cluster and cannot store, and has found one that it can observe.
+    std::function<void(const std::string& cluster_id)> observe;
+    // The cluster was recovered without this server, which is to observe the recovered one.
+    std::function<void(const std::string& cluster_id, const std::string& why)> stand_down;
+    // Undoes that, because its former cluster has a leader.
+    std::function<void()> return_to_former;
+    // Another server keeps the Raft ID that both have.
+    std::function<void(const std::string& why)> yield_raft_id;
+    // Since this server last knew of a leader, also before its start.
+    std::function<absl::Duration()> leaderless;
   };
   // All borrowed: `client` until Stop, the others for as long as the loop runs.
   struct Parts {
@@ -86,6 +94,10 @@ class Membership {
   // If the server answers, calls `on_answer` on the raft thread.
   void Introduce(const Joining::Ask& ask, OnAnswer on_answer);
   void NoticeCluster(const peer::v1::IntroduceResponse& answer);
+  void NoticeRecovery(const peer::v1::IntroduceResponse& answer);
+  void NoticeSharedRaftId(const peer::v1::IntroduceResponse& answer);
+  // Learns of a server of this cluster. One with this server's Raft ID is asked whether it runs.
+  void Meet(const peer::v1::Server& server, bool alive);
   void KeepPeers();
 
   Loop& loop_;
@@ -97,7 +109,11 @@ class Membership {
   Joining joining_;
   PoolWatch pool_watch_;
   uint64_t pool_watched_ms_ = 0;
-  uint64_t warn_at_ms_ = 0;  // Of WhyNoElection.
+  uint64_t warn_at_ms_ = 0;         // Of WhyNoElection.
+  std::set<std::string> suspects_;  // Addresses at which this server's Raft ID may be in use.
+  std::string former_cluster_id_;   // While it has stood down.
+  // When another server of its own cluster last had a leader.
+  MonotonicTime peer_led_at_ = MonotonicTime::InfinitePast();
   // `NAME at ADDRESS` of such servers, with when each last answered. No more than the pool has.
   std::map<std::string, uint64_t> of_other_clusters_;
   bool leaving_ = false;

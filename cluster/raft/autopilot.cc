@@ -66,6 +66,7 @@ peer::v1::AutopilotResult ToProto(const AutopilotState& state) {
   }
   result.mutable_joining()->Assign(state.joining.begin(), state.joining.end());
   result.mutable_faults()->Assign(state.faults.begin(), state.faults.end());
+  result.set_replacement(state.replacement);
   return result;
 }
 
@@ -74,6 +75,7 @@ AutopilotState FromProto(const peer::v1::AutopilotResult& result) {
   state.known = true;
   state.joining.assign(result.joining().begin(), result.joining().end());
   state.faults.assign(result.faults().begin(), result.faults().end());
+  state.replacement = result.replacement();
   for (const auto& member : result.members()) {
     AutopilotServer server;
     server.id = member.server().raft_id();

@@ -52,6 +52,8 @@ struct AutopilotState {
   std::vector<AutopilotServer> servers;
   std::vector<std::string> joining;  // Names of running servers that are not members yet.
   std::vector<std::string> faults;   // That last until an operator acts, in words.
+  // The Raft ID of a new voter whose predecessor is about to be removed; 0: none.
+  uint64_t replacement = 0;
   bool healthy = false;
   int failure_tolerance = 0;  // Voters that may still fail.
 };

@@ -5,6 +5,8 @@
 
 #include "absl/strings/numbers.h"
 #include "absl/strings/str_cat.h"
+#include "absl/strings/str_format.h"
+#include "base/random.h"
 
 namespace pharos::cluster {
 namespace {
@@ -22,6 +24,19 @@ ClusterIdParts SplitClusterId(const std::string& id) {
 }
 
 }  // namespace
+
+std::string NewTimedId(absl::Time now) {
+  const auto ms = static_cast<uint64_t>(absl::ToUnixMillis(now));
+  return absl::StrFormat("%08x-%04x-7%s", ms >> 16 & 0xffffffff, ms & 0xffff, NewUuid().substr(15));
+}
+
+absl::Duration AgeOfId(const std::string& id, absl::Time now) {
+  int64_t ms = SplitClusterId(id).recovered_unix_ms;
+  if (ms == 0 && (id.size() < 15 || id[14] != '7' ||
+                  !absl::SimpleHexAtoi(id.substr(0, 8) + id.substr(9, 4), &ms)))
+    return absl::InfiniteDuration();
+  return now - absl::FromUnixMillis(ms);
+}
 
 std::string RecoveredClusterId(const std::string& id, absl::Time now) {
   const ClusterIdParts parts = SplitClusterId(id);

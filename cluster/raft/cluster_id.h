@@ -8,6 +8,11 @@
 
 namespace pharos::cluster {
 
+// A UUID that contains the time (RFC 9562, version 7), for a new cluster or a restore.
+std::string NewTimedId(absl::Time now);
+// Since that UUID was made, or the cluster was recovered. Infinite for those made before 0.4.0.
+absl::Duration AgeOfId(const std::string& id, absl::Time now);
+
 // Later than `id`, even if the clock is behind.
 std::string RecoveredClusterId(const std::string& id, absl::Time now);
 // Whether `later` comes from a recovery of the same cluster that is newer than `earlier`.

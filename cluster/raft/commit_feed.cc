@@ -68,6 +68,13 @@ void CommitFeed::OnRequest(uint64_t from, const peer::v1::FeedRequest& request) 
   }
 }
 
+std::vector<uint64_t> CommitFeed::Readers() const {
+  std::vector<uint64_t> ids;
+  ids.reserve(readers_.size());
+  for (const auto& [id, reader] : readers_) ids.push_back(id);
+  return ids;
+}
+
 void CommitFeed::Answer(uint64_t to, Reader& reader) {
   const peer::v1::FeedRequest request = *std::exchange(reader.request, std::nullopt);
   if (!node_.engine.is_leader()) return;

@@ -8,6 +8,7 @@
 #include <cstdint>
 #include <map>
 #include <optional>
+#include <vector>
 
 #include "cluster/raft/catalog_lag.h"
 #include "cluster/raft/known_servers.h"
@@ -25,6 +26,8 @@ class CommitFeed {
   void Tick();
   void OnRequest(uint64_t from, const peer::v1::FeedRequest& request);
   void OnResult(uint64_t from, const peer::v1::FeedResult& result);
+  // The Raft IDs of the servers that this leader feeds.
+  std::vector<uint64_t> Readers() const;
 
  private:
   struct Reader {

@@ -9,6 +9,10 @@ namespace {
 
 constexpr uint64_t kCompareEveryMs = 1'000;
 constexpr size_t kIndexesKept = 64;
+// Followers repeat their report with each heartbeat.
+constexpr uint64_t kReportValidMs = 1'000;
+// After this long, a server that has not returned from its repair holds up no other.
+constexpr uint64_t kRepairMaxMs = 60'000;
 
 template <typename Map>
 void KeepNewest(Map& by_index) {
@@ -42,13 +46,39 @@ void DivergenceCheck::Want(uint64_t index) {
 void DivergenceCheck::Compare() {
   const auto own = own_.find(agreed_.index());
   if (own == own_.end() || agreed_.version() != kChecksumVersion) return;
-  (own->second == agreed_.value() ? verified_at_ : diverged_at_) = own->first;
+  if (own->second == agreed_.value()) {
+    verified_at_ = own->first;
+  } else if (repair_ == self_) {
+    diverged_at_ = own->first;
+  }
+}
+
+void DivergenceCheck::ForgetReports(uint64_t id) {
+  for (auto& [index, reports] : reports_) reports.erase(id);
+  reported_ms_.erase(id);
+}
+
+// A repaired server returns under a new Raft ID.
+void DivergenceCheck::ChooseRepair(uint64_t now_ms, const std::map<uint64_t, uint64_t>& reports,
+                                   const std::set<uint64_t>& voters) {
+  const bool is_under_way =
+      last_repair_.id != 0 && now_ms - last_repair_.since_ms < kRepairMaxMs &&
+      (voters.contains(last_repair_.id) || voters.size() < last_repair_.voters);
+  for (const auto& [id, value] : reports) {
+    if (value == agreed_.value() || (is_under_way && id != last_repair_.id)) continue;
+    if (!is_under_way) last_repair_ = {.id = id, .since_ms = now_ms, .voters = voters.size()};
+    repair_ = id;
+    return;
+  }
 }
 
 void DivergenceCheck::Lead(uint64_t now_ms, uint64_t last_index, const std::set<uint64_t>& voters) {
-  if (voters.size() < 2) {
-    is_undecided_ = false;
-    return;
+  agreed_.Clear();
+  repair_ = 0;
+  is_undecided_ = false;
+  if (voters.size() < 2) return;
+  for (const auto& [id, at_ms] : std::map(reported_ms_)) {
+    if (now_ms - at_ms >= kReportValidMs) ForgetReports(id);
   }
   if (!own_.empty()) reports_[own_.rbegin()->first][self_] = own_.rbegin()->second;
   for (auto at = reports_.rbegin(); at != reports_.rend(); ++at) {
@@ -60,7 +90,9 @@ void DivergenceCheck::Lead(uint64_t now_ms, uint64_t last_index, const std::set<
         votes, [&](const auto& each) { return each.second > voters.size() / 2; });
     if (majority == votes.end() && votes.size() < 2) continue;
     is_undecided_ = majority == votes.end();
-    if (!is_undecided_) agreed_ = MakeChecksum(at->first, majority->first);
+    if (is_undecided_) break;
+    agreed_ = MakeChecksum(at->first, majority->first);
+    ChooseRepair(now_ms, at->second, voters);
     break;
   }
   KeepNewest(reports_);
@@ -73,18 +105,26 @@ void DivergenceCheck::Lead(uint64_t now_ms, uint64_t last_index, const std::set<
 
 void DivergenceCheck::FillRequest(peer::v1::Confirm& confirm) const {
   confirm.set_checksum_index(asked_index_);
+  confirm.set_repair(repair_);
   if (agreed_.index() != 0) *confirm.mutable_agreed() = agreed_;
 }
 
-void DivergenceCheck::OnReport(uint64_t from, const peer::v1::Checksum& checksum) {
-  if (checksum.version() != kChecksumVersion || checksum.index() > asked_index_) return;
+void DivergenceCheck::OnReport(uint64_t now_ms, uint64_t from,
+                               const peer::v1::ConfirmResult& result) {
+  const peer::v1::Checksum& checksum = result.checksum();
+  // A server that has restarted has no checksum at first, and may then have another one.
+  if (checksum.version() != kChecksumVersion || !result.disk_fault().empty())
+    return ForgetReports(from);
+  if (checksum.index() > asked_index_) return;
+  reported_ms_[from] = now_ms;
   reports_[checksum.index()][from] = checksum.value();
   KeepNewest(reports_);
 }
 
 void DivergenceCheck::OnRequest(const peer::v1::Confirm& confirm) {
   Want(confirm.checksum_index());
-  if (confirm.has_agreed()) agreed_ = confirm.agreed();
+  agreed_ = confirm.agreed();
+  repair_ = confirm.repair();
   Compare();
 }
 

@@ -22,7 +22,6 @@ class FollowerProgress {
   // Whether the server denies entries that it has acknowledged. Returns true each time that has
   // gone on for longer than a reordering of messages explains.
   bool OnDenial(uint64_t id, bool denies, MonotonicTime now);
-  bool IsDenying(uint64_t id) { return followers_[id].denies_since.has_value(); }
   void OnDiskFault(uint64_t id, const std::string& fault) { followers_[id].disk_fault = fault; }
   void OnHealth(uint64_t id, bool is_healthy, MonotonicTime now);
   // To be called regularly.

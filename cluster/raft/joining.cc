@@ -47,6 +47,7 @@ void Joining::OnAnswer(uint64_t now_ms, const Own& own, const std::string& addre
   heard.blank = !answer.has_state() && answer.cluster_id().empty();
   heard.in_cluster = answer.has_state() && !answer.cluster_id().empty();
   heard.word = answer.claim_granted();
+  heard.awaits_leader = answer.awaits_leader();
   heard.is_led = own.leader == 0 && answer.leader() != 0 && answer.cluster_id() == own.cluster_id;
 }
 
@@ -78,6 +79,10 @@ Joining::Verdict Joining::Decide(uint64_t now_ms, const Own& own) const {
   return enough && !GaveWord(now_ms) ? Verdict::kBootstrap : Verdict::kWait;
 }
 
+bool Joining::AwaitsLeader(const Own& own) const {
+  return own.started && !own.has_state && self_.bootstrap_expect() > 1;
+}
+
 std::string Joining::WhyNoElection(uint64_t now_ms, const Own& own) const {
   if (own.leader != 0) return {};
   std::string empty = own.has_state ? "" : self_.name();
@@ -98,9 +103,10 @@ std::string Joining::WhyNoElection(uint64_t now_ms, const Own& own) const {
   }
   const int expected = self_.bootstrap_expect();
   int found = 1;
-  std::string names = self_.name(), differing;
+  std::string names = self_.name(), differing, waiting = AwaitsLeader(own) ? self_.name() : "";
   for (const auto& [id, heard] : heard_) {
     if (!IsFresh(now_ms, heard)) continue;
+    if (heard.awaits_leader) waiting += (waiting.empty() ? "" : ", ") + heard.server.name();
     if (heard.server.bootstrap_expect() == expected) {
       ++found;
       names += ", " + heard.server.name();
@@ -108,6 +114,13 @@ std::string Joining::WhyNoElection(uint64_t now_ms, const Own& own) const {
       absl::StrAppendFormat(&differing, "; %s has bootstrap_expect = %d", heard.server.name(),
                             heard.server.bootstrap_expect());
     }
+  }
+  if (!waiting.empty()) {
+    return absl::StrFormat(
+        "servers without data wait for the leader of a cluster that they have met: %s. Start that "
+        "cluster's servers. If they are lost, restart the waiting servers to bootstrap a new "
+        "cluster, and restore a snapshot",
+        waiting);
   }
   if (expected == 0) {
     return absl::StrFormat("the cluster is not bootstrapped: bootstrap_expect is not set on %s%s",
@@ -126,6 +139,7 @@ peer::v1::IntroduceResponse Joining::Answer(uint64_t now_ms, const Own& own,
   answer.set_cluster_id(own.cluster_id);
   answer.set_leader(own.leader);
   answer.set_has_state(own.has_state);
+  answer.set_awaits_leader(AwaitsLeader(own));
   for (const peer::v1::Server& server : own.known) *answer.add_servers() = server;
   const uint64_t from = request.from().raft_id();
   const bool may_give = request.claim() && !own.started && own.cluster_id.empty() && !bootstrap_ &&

@@ -68,12 +68,15 @@ class Joining {
     bool in_cluster = false;
     bool is_led = false;  // It has a leader of this server's cluster.
     bool word = false;    // It gave us its word.
+    bool awaits_leader = false;
   };
   bool IsFresh(uint64_t now_ms, const Heard& heard) const {
     return now_ms - heard.at_ms < kFreshMs;
   }
   // The blank servers that this one would begin a cluster with are enough, and it is to begin it.
   bool IsFirst(uint64_t now_ms) const;
+  // It has met a cluster, whose servers may only be down for a while, so it begins no other.
+  bool AwaitsLeader(const Own& own) const;
   bool GaveWord(uint64_t now_ms) const { return word_to_ != 0 && now_ms - word_ms_ < kWordMs; }
 
   peer::v1::Server self_;

@@ -35,6 +35,17 @@ TEST(Joining, SaysWhenOnlyThisServerHasNoLeader) {
             std::string::npos);
 }
 
+TEST(Joining, EmptyServersThatHaveMetAClusterSayWhatTheyWaitFor) {
+  peer::v1::Server self = ServerOf(1, 2);
+  self.set_name("early");
+  Joining early(self, {}, false), late(ServerOf(2, 2), {}, false);
+  Joining::Own started;
+  started.started = true;
+  late.OnAnswer(1000, {}, self.address(), early.Answer(1000, started, {}));
+  for (const std::string& why : {early.WhyNoElection(1000, started), late.WhyNoElection(1000, {})})
+    EXPECT_NE(why.find("have met: early. Start"), std::string::npos) << why;
+}
+
 TEST(Joining, DoesNotBlameAServerThatHadNoDataBeforeTheLastLeader) {
   Joining joining(ServerOf(1, 2), {}, false);
   peer::v1::IntroduceResponse blank;

@@ -33,6 +33,10 @@ VoterCount CountVoters(const AutopilotState& state) {
   return count;
 }
 
+bool IsRunning(const AutopilotServer& member) {
+  return member.last_term != 0 && member.last_contact < kRunningWithin;
+}
+
 bool HasIdentityOf(const peer::v1::Server& a, const peer::v1::Server& b) {
   return absl::EqualsIgnoreCase(a.name(), b.name()) ||
          (!a.node_id().empty() && a.node_id() == b.node_id());
@@ -93,11 +97,58 @@ bool HasQuorumWithout(const AutopilotState& state, uint64_t id, absl::Duration t
   return answering > voters / 2;
 }
 
+std::vector<std::string> DescribeSharedIdentities(const AutopilotState& state) {
+  std::vector<std::string> texts;
+  for (const AutopilotServer& a : state.servers) {
+    for (const AutopilotServer& b : state.servers) {
+      if (a.id >= b.id || !IsRunning(a) || !IsRunning(b) || !HasIdentityOf(a.server, b.server) ||
+          a.server.address() == b.server.address())
+        continue;
+      texts.push_back(absl::StrFormat(
+          "%s at %s and %s at %s have the same %s; stop one, and give it a name and an empty "
+          "data_dir of its own",
+          a.server.name(), a.server.address(), b.server.name(), b.server.address(),
+          a.server.node_id() == b.server.node_id() ? "node ID" : "name"));
+    }
+  }
+  return texts;
+}
+
+void MembershipPlanner::NoteVoters(const std::set<uint64_t>& voters, uint64_t now_ms) {
+  if (!voters_.empty() && !std::ranges::includes(voters_, voters)) promoted_ms_ = now_ms;
+  voters_ = voters;
+}
+
+bool MembershipPlanner::HasSurplus(const Input& input) const {
+  return input.options.cleanup_dead_servers &&
+         CountVoters(input.state).voters > ExpectedVoters(input);
+}
+
+bool MembershipPlanner::IsReplaced(const Input& input, const AutopilotServer& member,
+                                   uint64_t now_ms) const {
+  if (!promoted_ms_ || member.role != RaftRole::kVoter || !HasSurplus(input)) return false;
+  const absl::Duration since = absl::Milliseconds(now_ms - *promoted_ms_);
+  // A new leader counts the silence from its election.
+  return since < input.options.dead_after &&
+         (member.last_contact >= since || member.last_term == 0);
+}
+
+// Members are listed in the order in which they were added.
+uint64_t MembershipPlanner::UnfinishedReplacement(const Input& input, bool is_changing) const {
+  uint64_t newest = 0;
+  bool has_stopped_voter = false;
+  for (const AutopilotServer& member : input.state.servers) {
+    if (member.role != RaftRole::kVoter) continue;
+    newest = member.id;
+    has_stopped_voter = has_stopped_voter || !IsRunning(member);
+  }
+  return is_changing || (has_stopped_voter && HasSurplus(input)) ? newest : 0;
+}
+
 void MembershipPlanner::NoteSize(const AutopilotState& state) {
   const VoterCount count = CountVoters(state);
   const bool all_answer = std::ranges::all_of(state.servers, [](const AutopilotServer& member) {
-    return member.role != RaftRole::kVoter ||
-           (member.last_term != 0 && member.last_contact < kRunningWithin);
+    return member.role != RaftRole::kVoter || IsRunning(member);
   });
   if (all_answer) {
     // An extra voter that makes the number even adds no failure tolerance. It is usually the
@@ -122,7 +173,8 @@ uint32_t MembershipPlanner::ExpectedVoters(const Input& input) const {
                   count.all_declare ? std::min(count.declared, peak_size_) : peak_size_);
 }
 
-std::vector<MembershipChange> MembershipPlanner::WantedChanges(const Input& input) const {
+std::vector<MembershipChange> MembershipPlanner::WantedChanges(const Input& input,
+                                                               uint64_t now_ms) const {
   const AutopilotOptions& options = input.options;
   const VoterCount count = CountVoters(input.state);
   const uint32_t expected = ExpectedVoters(input);
@@ -148,8 +200,9 @@ std::vector<MembershipChange> MembershipPlanner::WantedChanges(const Input& inpu
       want(ChangeKind::kRemoveSuperseded);
     } else if (input.departed.contains(member.server.node_id())) {
       want(ChangeKind::kRemoveDeparted);
-    } else if (options.cleanup_dead_servers && member.last_contact >= options.dead_after &&
-               (member.role != RaftRole::kVoter || count.voters > expected)) {
+    } else if (IsReplaced(input, member, now_ms) ||
+               (options.cleanup_dead_servers && member.last_contact >= options.dead_after &&
+                (member.role != RaftRole::kVoter || count.voters > expected))) {
       want(ChangeKind::kRemoveDead);
     }
   }
@@ -159,7 +212,7 @@ std::vector<MembershipChange> MembershipPlanner::WantedChanges(const Input& inpu
 
 std::optional<MembershipChange> MembershipPlanner::Next(const Input& input, uint64_t now_ms) {
   NoteSize(input.state);
-  const std::vector<MembershipChange> wanted = WantedChanges(input);
+  const std::vector<MembershipChange> wanted = WantedChanges(input, now_ms);
   std::erase_if(failures_, [&](const auto& failure) {
     return std::ranges::none_of(wanted, [&](const MembershipChange& change) {
       return change.server.raft_id() == failure.first;

@@ -2,8 +2,9 @@
 // and the time, and does no I/O.
 //
 // A new server is added, gets the log, and votes once it is stable. A member is removed if it has
-// left, if a server with its name or node ID has taken its place, or if it is dead and the cluster
-// keeps its expected size without it. See docs/decisions/0039-repairing-a-cluster.md.
+// left, if a server with its name or node ID has taken its place, or if it is dead or
+// replaced and the cluster keeps its expected size without it. See
+// docs/decisions/0039-repairing-a-cluster.md.
 #pragma once
 
 #include <cstdint>
@@ -39,6 +40,9 @@ const char* Describe(MembershipChange::Kind kind);
 // removal of `id` would take effect at once and never be committed.
 bool HasQuorumWithout(const AutopilotState& state, uint64_t id, absl::Duration timeout);
 
+// Pairs of running members that have one name or node ID, in words for operators.
+std::vector<std::string> DescribeSharedIdentities(const AutopilotState& state);
+
 class MembershipPlanner {
  public:
   struct Input {
@@ -54,6 +58,12 @@ class MembershipPlanner {
   void OnResult(const MembershipChange& change, const absl::Status& status, uint64_t now_ms);
   // The changes that keep failing, in words for operators.
   std::vector<std::string> DescribeFailures() const;
+
+  // To be called regularly on every server, as any may lead next.
+  void NoteVoters(const std::set<uint64_t>& voters, uint64_t now_ms);
+  // The Raft ID of the newest voter while a surplus one that is down still counts, so that the next
+  // server must not be stopped yet; else 0. `is_changing`: a change is not committed.
+  uint64_t UnfinishedReplacement(const Input& input, bool is_changing) const;
 
   // Next does this too. Call it more often, so that a short-lived leader misses no growth.
   void NoteSize(const AutopilotState& state);
@@ -72,10 +82,15 @@ class MembershipPlanner {
   };
 
   uint32_t ExpectedVoters(const Input& input) const;
+  bool HasSurplus(const Input& input) const;
+  // Whether it is a surplus voter that has not answered since another was promoted.
+  bool IsReplaced(const Input& input, const AutopilotServer& member, uint64_t now_ms) const;
   // The most urgent first.
-  std::vector<MembershipChange> WantedChanges(const Input& input) const;
+  std::vector<MembershipChange> WantedChanges(const Input& input, uint64_t now_ms) const;
 
   uint32_t peak_size_ = 0;
+  std::set<uint64_t> voters_;
+  std::optional<uint64_t> promoted_ms_;   // When the last voter was added.
   std::map<uint64_t, Failure> failures_;  // By Raft ID.
 };
 

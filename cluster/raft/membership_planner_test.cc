@@ -142,6 +142,32 @@ TEST_F(MembershipPlannerTest, RemovesADeadVoterOnlyOnceItIsReplaced) {
   }
 }
 
+TEST_F(MembershipPlannerTest, AReplacementIsUnfinishedUntilTheStoppedVoterIsRemoved) {
+  StartCluster(3, 3);
+  planner_.NoteVoters({1, 2, 3}, now_ms_);
+  Kill(2, absl::Seconds(1));
+  EXPECT_EQ(planner_.UnfinishedReplacement(input_, false), 0u);
+  AddMember(NewServer(4), RaftRole::kStandby);
+  EXPECT_EQ(RunPlanner(), Steps({"vote 4"}));
+  planner_.NoteVoters({1, 2, 3, 4}, now_ms_);
+  EXPECT_EQ(planner_.UnfinishedReplacement(input_, false), 4u);
+  now_ms_ += 1000;
+  Kill(2, absl::Seconds(2));
+  EXPECT_EQ(RunPlanner(), Steps({"remove 2"}));
+  EXPECT_EQ(planner_.UnfinishedReplacement(input_, true), 4u);
+  EXPECT_EQ(planner_.UnfinishedReplacement(input_, false), 0u);
+}
+
+TEST_F(MembershipPlannerTest, NamesBothRunningHoldersOfAName) {
+  StartCluster(3, 3);
+  member(3).server.set_name("S2");
+  EXPECT_THAT(DescribeSharedIdentities(input_.state),
+              testing::ElementsAre(
+                  testing::StartsWith("s2 at 10.0.0.2 and S2 at 10.0.0.3 have the same name")));
+  Kill(2);
+  EXPECT_THAT(DescribeSharedIdentities(input_.state), testing::IsEmpty());
+}
+
 TEST_F(MembershipPlannerTest, RemovesDeadVotersDownToBootstrapExpect) {
   StartCluster(6, 3);
   for (const uint64_t id : {6, 5, 4}) {

@@ -17,12 +17,6 @@ bool MayLead(const RaftEngine& engine, uint64_t term) {
   return term != 0 && (!engine.is_leader() || term != engine.term());
 }
 
-bool ContradictsCommitted(const RaftEngine& engine, uint64_t index, uint64_t term) {
-  if (index == 0 || index > engine.log_commit_index()) return false;
-  const uint64_t own = engine.log().TermAt(index);
-  return own != 0 && own != term;
-}
-
 bool IsEntry(uint64_t index, uint32_t type, std::string_view data) {
   if (data.empty() || data.size() % RaftEngine::kEntryAlignment != 0) return false;
   if (type == static_cast<uint32_t>(EntryType::kConfiguration)) {
@@ -32,23 +26,18 @@ bool IsEntry(uint64_t index, uint32_t type, std::string_view data) {
                        type == static_cast<uint32_t>(EntryType::kBarrier));
 }
 
-bool AreEntriesAcceptable(const RaftEngine& engine, uint64_t term,
-                          const peer::v1::AppendEntries& append) {
+bool AreEntriesAcceptable(uint64_t term, const peer::v1::AppendEntries& append) {
   uint64_t index = append.prev_log_index(), entry_term = append.prev_log_term();
   if (append.types_size() != append.terms_size() || append.octets_size() != append.terms_size() ||
       index >= kTermOrIndexMax || (index == 0) != (entry_term == 0) || entry_term > term) {
     return false;
   }
-  // A former leader's entries may differ; libraft rejects them by the term, and tells it so.
-  const bool is_current = term >= engine.term();
-  if (is_current && ContradictsCommitted(engine, index, entry_term)) return false;
   std::string_view data = append.data();
   for (int i = 0; i < append.terms_size(); ++i) {
     if (append.terms(i) == 0 || append.terms(i) < entry_term || append.terms(i) > term)
       return false;
     entry_term = append.terms(i);
     ++index;
-    if (is_current && ContradictsCommitted(engine, index, entry_term)) return false;
     const std::string_view entry = data.substr(0, append.octets(i));
     if (entry.size() != append.octets(i) || !IsEntry(index, append.types(i), entry)) return false;
     data.remove_prefix(entry.size());
@@ -63,7 +52,7 @@ bool IsAcceptable(const RaftEngine& engine, uint64_t from, const peer::v1::Raft&
   if (!IsPeer(engine, from, term)) return false;
   switch (message.message_case()) {
     case peer::v1::Raft::kAppendEntries:
-      return MayLead(engine, term) && AreEntriesAcceptable(engine, term, message.append_entries());
+      return MayLead(engine, term) && AreEntriesAcceptable(term, message.append_entries());
     case peer::v1::Raft::kAppendEntriesResult:
       // Only what was sent can be rejected. An answer from an earlier term is ignored anyway.
       return !engine.is_leader() || term != engine.term() ||
@@ -83,8 +72,6 @@ bool IsAcceptable(const RaftEngine& engine, uint64_t from, const peer::v1::Insta
          info.last_term() != 0 && info.last_term() <= info.term() &&
          info.last_index() < kTermOrIndexMax && info.configuration_index() != 0 &&
          info.configuration_index() <= info.last_index() &&
-         (info.term() < engine.term() ||
-          !ContradictsCommitted(engine, info.last_index(), info.last_term())) &&
          DecodeConfiguration(info.configuration()).has_value();
 }
 

@@ -53,8 +53,8 @@ class RaftNodeHost {
   virtual void OnRestored(uint64_t /*index*/) {}
   // After OnRestored at the start: the entries that led to that catalog.
   virtual void OnEarlierEntries(const EarlierEntries& /*earlier*/) {}
-  // A majority of the voters has another state at `index`. The engine has stopped; the host is to
-  // reset the node with an empty log and a new Raft ID.
+  // A majority of the voters has another state at `index`. The engine has stopped. Once the feed
+  // has brought the leader's state, the host is to reset the node with an empty log and a new ID.
   virtual void OnDiverged(uint64_t index) = 0;
   // This server cannot go on without doing harm.
   [[noreturn]] virtual void OnFatal(const std::string& why) = 0;

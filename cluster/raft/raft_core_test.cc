@@ -67,6 +67,18 @@ TEST(RaftCore, AnOvertakenRejectionChangesNothing) {
   EXPECT_EQ(leader.last_sent(3).append_entries().terms_size(), 1);
 }
 
+TEST(RaftCore, EntriesAreSentAgainToAServerThatLostThem) {
+  EngineHost leader(Voters({1, 2, 3}));
+  leader.Lead();
+  ASSERT_TRUE(leader.Propose("first").ok());
+  leader.Answer(3, 2);
+  leader.engine().ForgetProgress(3);
+  leader.Answer(3, 1, 2);
+  EXPECT_EQ(leader.last_sent(3).append_entries().prev_log_index(), 1u);
+  EXPECT_EQ(leader.last_sent(3).append_entries().terms_size(), 1);
+  EXPECT_EQ(leader.engine().commit_index(), 2u);
+}
+
 TEST(RaftCore, AStandbyVotes) {
   EngineHost standby({{1, "1", RaftRole::kStandby}, {2, "2", RaftRole::kVoter}});
   standby.Receive(2, RequestVote(2, 2, 1));

@@ -126,7 +126,7 @@ bool RaftEngine::Unload() {
   log_ = {};
   held_.clear();
   is_started_ = is_installing_ = replaces_snapshot_ = false;
-  applied_index_ = election_backoff_ = 0;
+  applied_index_ = leader_commit_index_ = election_backoff_ = 0;
   disk_full_ = absl::OkStatus();
   return true;
 }
@@ -137,7 +137,7 @@ void RaftEngine::Reset(uint64_t id) {
   raft_close(core_.get(), nullptr);
   InitCore();
   failure_ = absl::OkStatus();
-  has_final_state_ = false;
+  has_final_state_ = has_other_history_ = false;
 }
 
 void RaftEngine::Close(std::function<void()> closed) {
@@ -234,9 +234,15 @@ void RaftEngine::Receive(uint64_t from, const peer::v1::Raft& message) {
   if (!IsAcceptable(*this, from, message)) return DropInvalid(from);
   // A term or vote that cannot be stored would only silence this server.
   if ((message.has_request_vote() || message.has_timeout_now()) && !is_storing()) return;
+  // Raft itself sees to this, unless the disk of this server or of another was rolled back.
+  if (message.has_request_vote() && !MayLeadWith(message.request_vote().last_log_index())) return;
+  if (message.has_append_entries() && !MatchesHistory(message.term(), message.append_entries()))
+    return;
   std::vector<raft_entry> entries;
   raft_message converted = MessageFromProto(message, from, entries);
   Deliver(converted);
+  if (message.has_append_entries() && message.term() == term())
+    leader_commit_index_ = message.append_entries().leader_commit();
   if (message.has_append_entries_result() && is_leader()) {
     free_space_[from] = {message.append_entries_result().capacity(), NowMs()};
   }
@@ -253,15 +259,57 @@ void RaftEngine::Deliver(raft_message& message) {
 void RaftEngine::DropInvalid(uint64_t from) {
   ++counters_.messages_invalid;
   PHAROS_LOG(kError, "agent.raft",
-             "Dropped a message that is malformed or contradicts this server's committed log: "
-             "raft_id=%d. If this repeats, repair this server (docs/guides/recovery.md)",
+             "Dropped a malformed message: raft_id=%d. If this repeats, repair that server "
+             "(docs/guides/recovery.md)",
              from);
 }
+
+uint64_t RaftEngine::known_commit_index() const {
+  return std::min(last_index(),
+                  std::max({log_commit_index(), log_.stored_commit_index(), snapshot_index()}));
+}
+
+bool RaftEngine::MatchesHistory(uint64_t leader_term, Position entry) {
+  // A former leader's entries may differ; libraft rejects them by the term, and tells it so.
+  if (leader_term < term() || entry.index == 0 || entry.index > known_commit_index()) return true;
+  const uint64_t own = log_.TermAt(entry.index);
+  // Terms never fall, so the snapshot's limits those before it.
+  if (own == 0 ? entry.term <= log_.TermAt(snapshot_index()) : entry.term == own) return true;
+  StopForOtherHistory();
+  return false;
+}
+
+bool RaftEngine::MatchesHistory(uint64_t leader_term, const peer::v1::AppendEntries& append) {
+  uint64_t index = append.prev_log_index();
+  return MatchesHistory(leader_term, {index, append.prev_log_term()}) &&
+         std::ranges::all_of(append.terms(), [&](uint64_t entry_term) {
+           return MatchesHistory(leader_term, {++index, entry_term});
+         });
+}
+
+void RaftEngine::OnTermStart(uint64_t leader_term, uint64_t index) {
+  const uint64_t committed = known_commit_index();
+  if (is_running() && leader_term >= term() && index < committed &&
+      log_.TermAt(committed) < leader_term)
+    StopForOtherHistory();
+}
+
+void RaftEngine::StopForOtherHistory() {
+  has_other_history_ = true;
+  Stop(absl::FailedPreconditionError(absl::StrFormat(
+      "it has acknowledged changes up to index %d, of which the leader lacks some, because the "
+      "disks of other servers were rolled back. To keep them, run `pharos snapshot save -stale` "
+      "here, and restore that on the leader. In any case, then stop this server, move "
+      "data_dir/raft aside and start it",
+      known_commit_index())));
+}
+
+void RaftEngine::ForgetProgress(uint64_t id) { raft_forget_progress(core_.get(), id); }
 
 // Sending --------------------------------------------------------------------------------------
 
 void RaftEngine::Send(const raft_message& message) {
-  if (message.type == RAFT_REQUEST_VOTE && !is_storing()) return;
+  if (message.type == RAFT_REQUEST_VOTE && !(is_storing() && MayLeadWith(last_index()))) return;
   if (message.type == RAFT_INSTALL_SNAPSHOT) {
     const auto reported = free_space_.find(message.server_id);
     if (reported == free_space_.end() || reported->second.kilobytes > 0)
@@ -446,7 +494,7 @@ void RaftEngine::ApplyAndAnswer() {
 // The feed -------------------------------------------------------------------------------------
 
 bool RaftEngine::needs_feed() const {
-  if (is_closing_ || is_leader()) return false;
+  if (is_closing_ || is_leader() || has_other_history_) return false;
   return !is_storing() || is_state_distrusted_ || last_index() < state_.index;
 }
 

@@ -121,6 +121,11 @@ class RaftEngine {
   // The transfer of a snapshot to a server has ended, successfully or not.
   void SnapshotSent(uint64_t to);
 
+  // Sends a server its entries again, because it has lost some that it had acknowledged.
+  void ForgetProgress(uint64_t id);
+  // The leader of `term` has no entry of an earlier term after `index`.
+  void OnTermStart(uint64_t term, uint64_t index);
+
   // For CommitFeed. The leader fills in the committed entries that follow `result.after`, or sends
   // a snapshot that includes at least `snapshot_index_min` if there are none to build on.
   void FillFeed(uint64_t to, uint64_t snapshot_index_min, peer::v1::FeedResult& result);
@@ -161,6 +166,10 @@ class RaftEngine {
   const absl::Status& failure() const { return failure_; }
   // It has stopped as the only voter, so the host's state has every acknowledged change.
   bool has_final_state() const { return has_final_state_; }
+
+  // It has stopped because the leader lacks entries that are committed here. That happens only if
+  // the disks of other servers were rolled back. The log and the host's state stay as they are.
+  bool has_other_history() const { return has_other_history_; }
 
   RaftState state() const;
   bool is_leader() const { return state() == RaftState::kLeader; }
@@ -244,6 +253,16 @@ class RaftEngine {
   absl::Status RestoreState(Position position, const Blob& image);
   void MaybeClose();
   void DropInvalid(uint64_t from);
+  // The end of what this log is known to have committed, also before a leader has said so.
+  uint64_t known_commit_index() const;
+  // Stops the engine and returns false if the leader's entry contradicts a committed one.
+  bool MatchesHistory(uint64_t leader_term, Position entry);
+  bool MatchesHistory(uint64_t leader_term, const peer::v1::AppendEntries& append);
+  void StopForOtherHistory();
+  // Whether a log that ends there may have every committed entry.
+  bool MayLeadWith(uint64_t last_index) const {
+    return last_index >= std::max(known_commit_index(), leader_commit_index_);
+  }
 
   // raft_engine_snapshots.cc
   absl::Status RestoreAtStart();
@@ -283,6 +302,8 @@ class RaftEngine {
 
   bool is_unloaded_ = false;
   bool has_final_state_ = false;
+  bool has_other_history_ = false;
+  uint64_t leader_commit_index_ = 0;            // As last heard. It may lie beyond this log.
   std::vector<RaftServer> last_configuration_;  // Used once it has stopped.
 
   Position state_;  // Of the host's state.
@@ -307,7 +328,8 @@ class RaftEngine {
   bool wants_snapshot_ = false;
   bool replaces_snapshot_ = false;
   uint64_t state_bytes_ = 0;
-  bool wants_copy_ = false;  // The stored snapshot of an only server has none.
+  // The last one failed, or the stored one of an only server has no copy.
+  bool repeats_snapshot_ = false;
   uint64_t snapshot_taken_ms_ = 0, snapshot_retry_ms_ = 0;
   std::map<uint64_t, uint64_t> next_snapshot_ms_;  // When a server may be sent another.
 

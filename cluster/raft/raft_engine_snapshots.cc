@@ -41,7 +41,7 @@ absl::Status RaftEngine::RestoreAtStart() {
   if (log_.snapshot() == nullptr) return absl::OkStatus();
   applied_index_ = snapshot_index();
   if (is_only_voter() && log_.snapshot()->copy == nullptr && !disk_.directory().empty())
-    wants_copy_ = true;
+    repeats_snapshot_ = true;
   if (last_applied() >= applied_index_) return absl::OkStatus();
   {
     std::vector<std::shared_ptr<const std::string>> owners;
@@ -90,14 +90,15 @@ bool RaftEngine::WouldSnapshotFreeSpace() const {
 void RaftEngine::MaybeTakeSnapshot() {
   if (is_taking_snapshot_) return;
   const bool is_wanted = std::exchange(wants_snapshot_, false);
-  if (!is_running() || is_installing_ || last_applied() != applied_index_) return;
+  if (!is_running() || is_installing_ || applied_index_ == 0 || last_applied() != applied_index_)
+    return;
   const uint64_t entries = applied_index_ - snapshot_index();
   const bool is_due = is_wanted || WouldSnapshotFreeSpace() ||
                       entries >= options_.snapshot_entries ||
                       log_.Bytes(snapshot_index(), applied_index_) >=
                           std::max({FitToDisk(options_.snapshot_bytes), image_bytes() / 2,
                                     std::min(options_.snapshot_bytes, kTightSnapshotBytesMin)});
-  if (!(replaces_snapshot_ || wants_copy_ || (is_due && entries > 0)) ||
+  if (!(replaces_snapshot_ || repeats_snapshot_ || (is_due && entries > 0)) ||
       NowMs() < snapshot_retry_ms_)
     return;
   ImageMaker make_image = host_.TakeImage();
@@ -109,7 +110,7 @@ void RaftEngine::MaybeTakeSnapshot() {
   const auto status = std::make_shared<absl::Status>();
   // No other server could replace a damaged one.
   const bool copies = is_only_voter() && !disk_.directory().empty();
-  wants_copy_ = false;
+  repeats_snapshot_ = false;
   const auto write = [snapshot, copies, directory = disk_.directory()](const ImageMaker& make) {
     ASSIGN_OR_RETURN(snapshot->image, Blob::Temporary(directory));
     RETURN_IF_ERROR(make(*snapshot->image));
@@ -134,6 +135,7 @@ void RaftEngine::OnSnapshotTaken(const std::shared_ptr<RaftSnapshot>& snapshot,
   ReportTrouble("agent.raft", kSnapshotFails, status);
   if (!status.ok()) {
     ++counters_.snapshots_failed;
+    repeats_snapshot_ = true;
     snapshot_retry_ms_ = NowMs() + kSnapshotRetryMs;
     return MaybeClose();
   }
@@ -194,6 +196,7 @@ bool RaftEngine::ReceiveSnapshot(uint64_t from, const peer::v1::InstallSnapshot&
     DropInvalid(from);
     return false;
   }
+  if (!MatchesHistory(info.term(), {info.last_index(), info.last_term()})) return false;
   raft_message message{};  // NOLINT(bugprone-invalid-enum-default-initialization): set below.
   message.type = RAFT_INSTALL_SNAPSHOT;
   message.server_id = from;

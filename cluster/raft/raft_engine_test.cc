@@ -135,15 +135,47 @@ TEST(RaftEngine, DropsMessagesThatNoCorrectServerSends) {
   wrong[0].mutable_append_entries()->set_octets(0, 16);
   wrong[1].mutable_append_entries()->set_types(0, 99);
   wrong[2].mutable_append_entries()->set_types(0, 3);
-  // These contradict what is committed.
-  wrong.push_back(Append(3, 3, 3, {3}));
-  wrong.push_back(Append(3, 2, 2, {3, 3}));
   for (const peer::v1::Raft& message : wrong) server.Receive(3, message);
   peer::v1::InstallSnapshot snapshot = SnapshotAt(6, 9);
   snapshot.set_configuration("no configuration");
   EXPECT_FALSE(server.engine().ReceiveSnapshot(2, snapshot, std::make_shared<Blob>()));
   EXPECT_EQ(server.engine().counters().messages_invalid, wrong.size() + 1);
   EXPECT_EQ(server.engine().term(), 2u);
+}
+
+TEST(RaftEngine, KeepsItsLogAndStopsIfTheLeaderLacksCommittedEntries) {
+  const std::vector<std::function<void(EngineHost&)>> contradictions = {
+      [](EngineHost& server) { server.Receive(3, Append(3, 3, 3, {3})); },
+      [](EngineHost& server) {
+        server.Receive(3, Append(3, 2, 2, {3, 3}));
+      },
+      [](EngineHost& server) {
+        server.engine().ReceiveSnapshot(3, SnapshotAt(3, 3), std::make_shared<Blob>());
+      },
+      [](EngineHost& server) { server.engine().OnTermStart(3, 2); }};
+  for (const auto& contradict : contradictions) {
+    EngineHost server(Voters({1, 2, 3}));
+    server.Receive(2, Append(2, 1, 1, {2, 2, 2}, 3));
+    server.engine().OnTermStart(2, 1);
+    server.engine().OnTermStart(3, 3);
+    ASSERT_TRUE(server.engine().is_storing());
+    contradict(server);
+    EXPECT_TRUE(server.engine().has_other_history());
+    EXPECT_FALSE(server.engine().needs_feed());
+    EXPECT_EQ(server.content().last_index, 4u);
+    EXPECT_EQ(server.content().entries.back().term, 2u);
+  }
+}
+
+TEST(RaftEngine, NobodyWhoLacksAnEntryKnownToBeCommittedGetsItsVote) {
+  EngineHost server(Voters({1, 2, 3}));
+  server.Receive(2, Append(2, 1, 1, {2}, 5));
+  server.sent.clear();
+  server.Tick(30);
+  server.Receive(3, RequestVote(3, 4, 2));
+  EXPECT_TRUE(server.sent.empty());
+  server.Receive(3, RequestVote(3, 5, 2));
+  EXPECT_TRUE(server.last_sent(3).request_vote_result().vote_granted());
 }
 
 // Messages whose numbers lie around those of the engine, so that many of them get far.

@@ -173,14 +173,18 @@ void RaftNode::AskAutopilot(ServerHealth::Done done) {
   health_.AskLeader(std::move(done));
 }
 
-std::vector<std::string> RaftNode::Faults() const {
-  std::vector<std::string> faults = changes_.planner().DescribeFailures();
+void RaftNode::Describe(AutopilotState& state) const {
+  changes_.Describe(state);
+  for (const uint64_t id : feed_.Readers()) {
+    const peer::v1::Server* const reader = health_.known().Find(id);
+    if (reader != nullptr && !reader->shared_id().empty())
+      state.faults.push_back(reader->shared_id());
+  }
   if (divergence_.is_undecided()) {
-    faults.emplace_back(
+    state.faults.emplace_back(
         "the servers hold different data, and no majority agrees: start the missing servers, or "
         "restore a snapshot (docs/guides/recovery.md)");
   }
-  return faults;
 }
 
 void RaftNode::PeerLost(uint64_t id) {
@@ -239,10 +243,12 @@ void RaftNode::ExtendConfirm(peer::v1::Confirm& confirm) const {
   confirm.set_peak_size(peak_size());
   confirm.set_state_max_bytes(state_limit_.bytes_max());
   confirm.set_is_blocked(lag_.is_blocked());
+  confirm.set_term_start(node_.ready_index);
   divergence_.FillRequest(confirm);
 }
 
 void RaftNode::OnConfirm(uint64_t from, const peer::v1::Confirm& confirm) {
+  if (confirm.term_start() != 0) engine_.OnTermStart(confirm.term(), confirm.term_start());
   Message message;
   peer::v1::ConfirmResult& result = *message.mutable_confirm_result();
   result.set_number(confirm.number());
@@ -267,7 +273,7 @@ void RaftNode::OnConfirmResult(uint64_t from, const peer::v1::ConfirmResult& res
   if (node_.led_term == 0) return;
   health_.progress().OnHeard(from, node_.Now());
   health_.progress().OnDiskFault(from, result.disk_fault());
-  divergence_.OnReport(from, result.checksum());
+  divergence_.OnReport(node_.Now().millis(), from, result);
   state_limit_.OnFollowerLimit(from, result.state_max_bytes());
   if (reads_.OnConfirmResult(from, result))
     health_.progress().OnLog(from, result.last_index(), result.term());

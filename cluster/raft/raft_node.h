@@ -120,7 +120,7 @@ class RaftNode : private RaftEngineHost {
   void ProposeClusterId();
   void PublishApplied();
   void Hint();
-  std::vector<std::string> Faults() const;
+  void Describe(AutopilotState& state) const;
   void OnRaft(uint64_t from, const peer::v1::Raft& message);
   // The leader's rounds also carry the peak size, the state limit and checksums.
   void ExtendConfirm(peer::v1::Confirm& confirm) const;
@@ -135,7 +135,7 @@ class RaftNode : private RaftEngineHost {
   RaftEngine engine_;
   NodeContext node_{options_, host_, engine_, state_machine_};
   DivergenceCheck divergence_ = MakeDivergenceCheck();
-  ServerHealth health_{node_, [this] { return Faults(); }};
+  ServerHealth health_{node_, [this](AutopilotState& state) { Describe(state); }};
   ReadIndex reads_{node_, [this](peer::v1::Confirm& confirm) { ExtendConfirm(confirm); }};
   ServerChanges changes_{node_, health_, [this] { reads_.StartRound(); }};
   CatalogLag lag_{node_.Now()};

@@ -5,6 +5,8 @@
 #include <cstdint>
 #include <string>
 
+#include "absl/time/time.h"
+
 namespace pharos::cluster {
 
 struct Provenance {
@@ -18,5 +20,10 @@ enum class Replacement { kAccepted, kOlder, kForeign };
 // later recovery of a cluster is newer than all that came before it, whatever the versions.
 Replacement JudgeReplacement(const Provenance& current, const Provenance& offered,
                              bool is_confirmed = false);
+
+// Whether a cluster that was founded, recovered or restored `age` ago is meant to take the place of
+// one that has had no leader for `leaderless`. If both worked at the same time, it is not: it is a
+// test, a drill or a mistake. Both are durations, so the clocks of the two need not agree.
+inline bool IsSuccessor(absl::Duration age, absl::Duration leaderless) { return age < leaderless; }
 
 }  // namespace pharos::cluster

@@ -1,6 +1,7 @@
 #include "cluster/raft/server_changes.h"
 
 #include <algorithm>
+#include <iterator>
 #include <optional>
 
 #include "absl/strings/str_format.h"
@@ -12,12 +13,23 @@ namespace {
 
 constexpr absl::Duration kAutopilotInterval = absl::Milliseconds(500);
 
+// Whether a change of the voters is not committed yet.
+bool IsChangingVoters(const RaftEngine& engine) {
+  const auto count = [](const std::vector<RaftServer>& servers) {
+    return std::ranges::count(servers, RaftRole::kVoter, &RaftServer::role);
+  };
+  return engine.is_leader() && engine.change_pending() && engine.log_commit_index() > 0 &&
+         count(engine.log().ConfigurationAt(engine.log_commit_index()).second) !=
+             count(engine.configuration());
+}
+
 }  // namespace
 
 void ServerChanges::RunAutopilot() {
   // On every server, as any may lead next.
   health_.known().SetMembers(node_.engine.configuration());
   const MonotonicTime now = node_.Now();
+  planner_.NoteVoters(node_.Voters(), now.millis());
   if (!node_.is_ready_leader()) return;
   planner_.NoteSize(health_.State());
   if (now < next_run_) return;
@@ -33,7 +45,7 @@ void ServerChanges::RunAutopilot() {
   if (node_.engine.change_pending() || node_.engine.transferring()) return;
   const std::optional<MembershipChange> change = planner_.Next(input, now.millis());
   if (!change) return;
-  PHAROS_LOG(kInfo, "agent.server", "%s: server=%s address=%s", Describe(change->kind),
+  PHAROS_LOG(kInfo, "agent.server", "%s: server=%s address=%s", cluster::Describe(change->kind),
              change->server.name(), change->server.address());
   const auto done = [this, change = *change](const absl::Status& status) {
     planner_.OnResult(change, status, node_.Now().millis());
@@ -42,6 +54,17 @@ void ServerChanges::RunAutopilot() {
                change.server.name(), std::string(status.message()));
   };
   if (const absl::Status started = StartChange(*change, done); !started.ok()) done(started);
+}
+
+void ServerChanges::Describe(AutopilotState& state) const {
+  state.replacement = planner_.UnfinishedReplacement({.options = health_.options(),
+                                                      .state = state,
+                                                      .candidates = {},
+                                                      .departed = {},
+                                                      .election_timeout = node_.election_timeout()},
+                                                     IsChangingVoters(node_.engine));
+  state.faults = planner_.DescribeFailures();
+  std::ranges::move(DescribeSharedIdentities(state), std::back_inserter(state.faults));
 }
 
 absl::Status ServerChanges::StartChange(const MembershipChange& change, const StatusDone& done) {

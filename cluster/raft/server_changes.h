@@ -28,6 +28,8 @@ class ServerChanges {
   void SetDeparted(std::set<std::string> node_ids) { departed_ = std::move(node_ids); }
   // On each tick.
   void RunAutopilot();
+  // Adds the planner's view to the leader's state.
+  void Describe(AutopilotState& state) const;
 
   // Carries it out, or sends it to the leader.
   void Request(peer::v1::MembershipRequest request, StatusDone done);

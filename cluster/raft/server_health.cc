@@ -55,9 +55,11 @@ AutopilotState ServerHealth::State() const {
     for (const Candidate& candidate : known_.Candidates(node_.Now().millis())) {
       state.joining.push_back(candidate.server.name());
     }
-    state.faults = faults_();
   }
   JudgeHealth(options(), state);
+  if (!state.known) return state;
+  complete_(state);
+  SummarizeHealth(state);
   return state;
 }
 
@@ -99,28 +101,18 @@ void ServerHealth::OnLeadershipChanged() {
     progress_.Reset(server.id, node_.Now());
 }
 
-// A leader never resends what a server has acknowledged. If the server has lost it, only the next
-// leader will send it again.
 void ServerHealth::OnAppendResult(uint64_t from, const peer::v1::Raft& message) {
   const peer::v1::AppendEntriesResult& result = message.append_entries_result();
   const uint64_t acknowledged = node_.engine.match_index(from);
   progress_.OnLog(from, std::nullopt, message.term());
-  const bool denies = result.rejected() != 0 && result.last_log_index() < acknowledged;
+  const bool denies = result.rejected() != 0 &&
+                      std::min(result.rejected() - 1, result.last_log_index()) < acknowledged;
   if (!progress_.OnDenial(from, denies, node_.Now())) return;
-  const std::vector<AutopilotServer> servers = State().servers;
-  const auto next = std::ranges::find_if(servers, [&](const AutopilotServer& server) {
-    return server.role == RaftRole::kVoter && server.healthy && !server.leader &&
-           !progress_.IsDenying(server.id);
-  });
-  const bool handed =
-      next != servers.end() && node_.engine.Transfer(next->id, [](const absl::Status&) {}).ok();
+  node_.engine.ForgetProgress(from);
   PHAROS_LOG(kError, "agent.server",
              "A server has lost entries that it had acknowledged, possibly because its disk was "
-             "rolled back: server=%s had=%d has=%d. %s",
-             Find(from).value_or(peer::v1::Server()).name(), acknowledged, result.last_log_index(),
-             handed ? "Transferring leadership so that the next leader resends them"
-                    : "The leader may have the only copy: save a snapshot from it with -stale "
-                      "before it restarts");
+             "rolled back: server=%s had=%d has=%d. Sending them again",
+             Find(from).value_or(peer::v1::Server()).name(), acknowledged, result.last_log_index());
 }
 
 }  // namespace pharos::cluster

@@ -19,9 +19,9 @@ class ServerHealth {
  public:
   using Done = std::function<void(AutopilotState)>;
 
-  // `faults` lists what operators must attend to, in words; it is called only on the leader.
-  ServerHealth(NodeContext& node, std::function<std::vector<std::string>()> faults)
-      : node_(node), faults_(std::move(faults)), known_(node.options.self) {}
+  // `complete` adds what other parts know to the state; it is called only on the leader.
+  ServerHealth(NodeContext& node, std::function<void(AutopilotState&)> complete)
+      : node_(node), complete_(std::move(complete)), known_(node.options.self) {}
 
   KnownServers& known() { return known_; }
   const KnownServers& known() const { return known_; }
@@ -52,7 +52,7 @@ class ServerHealth {
 
  private:
   NodeContext& node_;
-  const std::function<std::vector<std::string>()> faults_;
+  const std::function<void(AutopilotState&)> complete_;
   KnownServers known_;
   FollowerProgress progress_;
   MonotonicTime leader_heard_ = node_.Now();

@@ -7,6 +7,7 @@
 #include <string_view>
 
 #include "base/crc32.h"
+#include "registry/image.h"
 #include "registry/node_entry.h"
 
 namespace pharos::cluster {
@@ -33,14 +34,6 @@ class RecordHash {
     const uint64_t crc = Crc32(text);
     Add(crc << 32 | static_cast<uint32_t>(text.size()));
   }
-  void Add(const std::vector<std::string>& texts) {
-    Add(texts.size());
-    for (const std::string& text : texts) Add(text);
-  }
-  void Add(const registry::StringPairs& pairs) {
-    Add(pairs.size());
-    for (const auto& [key, value] : pairs) Add(Of(key, value));
-  }
   void Add(const MessageLite& message) {
     std::string bytes;
     {
@@ -55,20 +48,22 @@ class RecordHash {
   uint64_t value_ = 1;
 };
 
-uint64_t HashOf(const registry::Node& node) {
-  return RecordHash::Of(node.name, node.id.str(), node.address.str(), node.tagged_addresses.get(),
-                        node.meta.get(), node.modify_index);
+// By way of the record's message, so that no field can be forgotten.
+template <typename Record, typename Message>
+uint64_t HashOfCopy(const Record& record, void (*copy)(const Record&, Message&)) {
+  Message message;
+  copy(record, message);
+  return RecordHash::Of(message, record.modify_index);
 }
 
+uint64_t HashOf(const registry::Node& node) { return HashOfCopy(node, registry::CopyNode); }
+
 uint64_t HashOf(const registry::Service& service) {
-  return RecordHash::Of(service.id.str(), service.name.str(), service.address.str(), service.port,
-                        service.weight_passing, service.weight_warning, service.tags.get(),
-                        service.meta.get(), service.modify_index);
+  return HashOfCopy(service, registry::CopyService);
 }
 
 uint64_t HashOf(const registry::HealthCheck& check) {
-  return RecordHash::Of(check.id, static_cast<uint64_t>(check.status), check.service_id.get(),
-                        check.output.get(), check.modify_index);
+  return HashOfCopy(check, registry::CopyCheck);
 }
 
 uint64_t HashOf(const kv::Entry& entry) {

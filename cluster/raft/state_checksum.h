@@ -1,7 +1,7 @@
 // A checksum of the catalog, ACLs, keys and sessions, by which servers notice that they differ.
 //
 // It is a sum over all records, so it does not depend on their order, and an update costs only as
-// much as has changed. It covers each record's modify index and the fields that answers depend on.
+// much as has changed. It covers all fields of each record, and its modify index.
 // It must be the same whether a record came from the log or from a snapshot.
 #pragma once
 
@@ -13,7 +13,7 @@
 namespace pharos::cluster {
 
 // Servers compare only checksums of one version. Raise it with any change to what is summed.
-inline constexpr uint32_t kChecksumVersion = 1;
+inline constexpr uint32_t kChecksumVersion = 2;
 
 // On the thread that writes the state. It keeps the last state that it was given.
 class StateChecksum {

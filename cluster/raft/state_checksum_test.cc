@@ -4,6 +4,7 @@
 #include <gtest/gtest.h>
 
 #include <set>
+#include <vector>
 
 #include "cluster/raft/state_machine.h"
 
@@ -47,6 +48,22 @@ TEST(StateChecksum, FollowsEveryChangeAndSurvivesASnapshot) {
   }
   EXPECT_EQ(machine.Checksum(), 10077741765088817462u)
       << "servers of other releases compare it: raise kChecksumVersion";
+}
+
+TEST(StateChecksum, CoversEveryFieldOfAnInstance) {
+  const std::vector<const char*> fields = {
+      "", R"(tagged_addresses { key: "wan" value { address: "192.0.2.1" } })",
+      R"(locality { region: "r" })", "connect_native: true", "enable_tag_override: true"};
+  std::set<uint64_t> seen;
+  for (const char* field : fields) {
+    log::v1::Entry entry;
+    ASSERT_TRUE(google::protobuf::TextFormat::ParseFromString(kChecksumEntries[2], &entry));
+    ASSERT_TRUE(google::protobuf::TextFormat::MergeFromString(
+        field, entry.mutable_commands(0)->mutable_register_()->mutable_services(0)));
+    StateMachine machine("dc1");
+    ASSERT_TRUE(machine.Apply(2, entry).ok());
+    EXPECT_TRUE(seen.insert(machine.Checksum()).second) << field;
+  }
 }
 
 }  // namespace

@@ -204,6 +204,7 @@ absl::Status StateMachine::TakePart(uint64_t index, const log::v1::RestorePart& 
   ReadImage& read = *loaded;
   // The log goes on, and indexes with it: clients that wait must see them grow.
   read.catalog->MoveTo(index);
+  last_restore_id_ = part.id();
   log_version_ = std::max(log_version_, read.info.log_version());
   keys_.Restore(std::move(read.keys), index);
   Replace(std::move(read.catalog));
@@ -275,6 +276,7 @@ ByteSource StateMachine::TakeImage(uint64_t term, int64_t time_unix_ms, registry
         Published<kv::Store>::ReadGuard(published_keys_));
     if (applied_index_ > last_index_) info.set_applied_index(applied_index_);
     info.set_key_effect_index(key_effect_index_);
+    info.set_last_restore_id(last_restore_id_);
   }
   const Published<registry::Snapshot>::ReadGuard guard(published_);
   auto pin = local_ != nullptr ? local_->committed
@@ -392,6 +394,7 @@ absl::Status StateMachine::Install(const ByteSource& image, const std::string& d
   };
   ASSIGN_OR_RETURN(ReadImage read, Load(image, UINT64_MAX, check));
   cluster_id_ = read.info.cluster_id();
+  last_restore_id_ = read.info.last_restore_id();
   last_index_ = std::max<uint64_t>(read.info.index(), 1);
   fingerprint_ = read.info.fingerprint();
   previous_fingerprint_ = 0;

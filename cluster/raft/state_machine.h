@@ -141,6 +141,8 @@ class StateMachine {
   uint64_t previous_fingerprint() const { return previous_fingerprint_; }
   // Of the cluster whose log this is; empty until its first entry was applied.
   const std::string& cluster_id() const { return cluster_id_; }
+  // Of the last backup that was restored; empty if there was none.
+  const std::string& last_restore_id() const { return last_restore_id_; }
   // For a recovery.
   void SetClusterId(std::string cluster_id);
   // Of all that was applied. It costs as much as has changed since the last call.
@@ -176,7 +178,7 @@ class StateMachine {
   // The empty catalog is that of index 1: clients take 0 for no index at all.
   uint64_t last_index_ = 1;
   uint64_t fingerprint_ = 0, previous_fingerprint_ = 0;
-  std::string cluster_id_;
+  std::string cluster_id_, last_restore_id_;
   log::v1::Autopilot autopilot_;
   RestoreParts restore_;
   std::string temporary_directory_;

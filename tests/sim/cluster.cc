@@ -4,6 +4,8 @@
 
 #include "absl/strings/str_format.h"
 #include "cluster/raft/cluster_id.h"
+#include "cluster/raft/replacement.h"
+#include "cluster/raft/shared_identity.h"
 #include "tests/sim/server.h"
 
 namespace pharos::sim {
@@ -125,7 +127,17 @@ void Cluster::Introduce(Server& server) {
         IsCut(*other, server)) {
       continue;
     }
-    if (cluster::IsLaterRecovery(other->cluster_id, server.cluster_id)) {
+    if (cluster::ShareRaftId(server.self, other->self)) {
+      if (!cluster::YieldsRaftId(server.self, other->self)) continue;
+      ++report_.counts["copies refused"];
+      server.is_wanted = false;
+      Crash(server);
+      return server.Wipe();
+    }
+    if (cluster::IsLaterRecovery(other->cluster_id, server.cluster_id) &&
+        cluster::IsSuccessor(cluster::AgeOfId(other->cluster_id, WallTime()),
+                             absl::Microseconds(now_us_ - server.led_us))) {
+      if (other->is_spare) Fail("a server has left its cluster for a recovery drill");
       // It stops being a server, and the operator does what its message says.
       ++report_.counts["former servers refused"];
       Crash(server);
@@ -146,6 +158,7 @@ void Cluster::TickServer(Server& server) {
   server.node().RunKeyTimers(absl::ToUnixMillis(WallTime()));
   server.node().Tick();
   server.WatchSource();
+  if (server.node().engine().leader() != 0) server.led_us = now_us_;
   if (random_.Below(10) == 0) Introduce(server);
   server.Post(server.tick_us(), [this, &server] { TickServer(server); });
 }
@@ -172,7 +185,7 @@ void Cluster::ScheduleFault() {
   if (peace_) return;
   // The operator waits for a healthy cluster between actions.
   At(200 * kMs + random_.Below((options_.has_operator ? 6'000 : 1'500) * kMs), [this] {
-    if (!peace_) DoFault();
+    if (!peace_ && !is_calm_) DoFault();
     ScheduleFault();
   });
 }
@@ -217,16 +230,20 @@ void Cluster::DoFault() {
   }
 }
 
-void Cluster::Heal() {
-  peace_ = true;
+void Cluster::EndFaults() {
   cuts_.clear();
   lease_cuts_.clear();
   drop_ = duplicate_ = 0;
   for (const auto& server : servers_) {
     server->SetSlowDisk(false);
     server->SetDiskError(0);
-    StartServer(*server);
   }
+}
+
+void Cluster::Heal() {
+  peace_ = true;
+  EndFaults();
+  for (Server* server : Wanted()) StartServer(*server);
 }
 
 ClusterReport Cluster::Run() {
@@ -236,15 +253,16 @@ ClusterReport Cluster::Run() {
     At(2'000 * kMs + random_.Below(500 * kMs), [this] { RunLockClient(0); });
   }
   At(0, [this] { Operate(); });
+  At(0, [this] { RunAgent(); });
   At(3'000 * kMs, [this] { ScheduleFault(); });
   At(3'000 * kMs, [this] { ScheduleLeaseFault(); });
   At((3'000 + options_.fault_ms) * kMs, [this] { Heal(); });
   // It ends earlier once all requests have had their time and the cluster has settled.
   const uint64_t calm_us = (3'000 + options_.fault_ms + 5'000) * kMs;
   const uint64_t end_us = calm_us + options_.peace_ms * kMs;
-  while (
-      report_.failure.empty() && now_us_ < end_us &&
-      (now_us_ < calm_us || settled_ticks_ < 20 || HasSessionTimers() || HasUnappliedEntries())) {
+  while (report_.failure.empty() && now_us_ < end_us &&
+         (now_us_ < calm_us || settled_ticks_ < 20 || agent_.cluster_id != cluster_id_ ||
+          HasSessionTimers() || HasUnappliedEntries())) {
     const auto first = events_.begin();
     now_us_ = first->first.first;
     const std::function<void()> event = std::move(first->second);

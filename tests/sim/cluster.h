@@ -14,6 +14,7 @@
 #include <vector>
 
 #include "base/random.h"
+#include "cluster/follow/cluster_choice.h"
 #include "cluster/raft/memory_disk.h"
 #include "cluster/raft/raft_node.h"
 #include "tests/sim/linearizable.h"
@@ -46,10 +47,10 @@ class Cluster {
 
   // Runs to the end, checking after every step: at most one leader a term; logs match; every server
   // applies the same entry at an index; the cluster does not shrink by itself; it is not called
-  // healthy while a member is down or does not vote. And at the end: the running servers are the
-  // voters, they have the same data, all sessions and lock-delays have ended, and each key's
-  // history is linearizable, so that nothing acknowledged was lost and the lock never had two
-  // holders.
+  // healthy while a member is down or does not vote; nobody moves to another cluster. And at the
+  // end: the running servers are the voters, they have the same data, all sessions and lock-delays
+  // have ended, and each key's history is linearizable, so that nothing acknowledged was lost and
+  // the lock never had two holders.
   ClusterReport Run();
 
  private:
@@ -95,7 +96,13 @@ class Cluster {
   void Introduce(Server& server);
   void ScheduleFault();
   void DoFault();
+  void EndFaults();
   void Heal();
+
+  // agent.cc
+  void RunAgent();
+  // False if the agent leaves it.
+  bool FollowServer(Server& server);
 
   // clients.cc
   void RunClient();
@@ -123,11 +130,20 @@ class Cluster {
   void BeginAction();
   void Retire(Server& server);
   void Replace(Server& lost, uint32_t shared);
+  void ReplaceRapidly(int count);
   void ReturnRetired();
   void Leave(Server& server);
   void Recover();
   void Corrupt(Server& server);
   size_t ExpectedSize(size_t size) const;
+
+  // mistakes.cc
+  // Suspends the faults. The next step comes after that time, once the cluster is healthy.
+  void AfterCalm(uint64_t calm_ms, std::function<void()> step);
+  Server& AnyFollower();
+  void Clone();
+  void RollBack();
+  void RunOtherCluster(bool is_drill);
 
   // invariants.cc
   // Of the cluster that clients use, in its latest term; null if there is none.
@@ -151,6 +167,7 @@ class Cluster {
   uint64_t sequence_ = 0;
   uint64_t last_raft_id_ = 0;
   bool peace_ = false;
+  bool is_calm_ = false;  // No faults begin, until the operator's next action.
   std::map<std::pair<uint64_t, uint64_t>, std::function<void()>> events_;  // By time and order.
   std::set<std::pair<int, int>> cuts_;        // What is sent from one to the other is lost.
   std::set<std::pair<int, int>> lease_cuts_;  // Likewise, until the fault ends.
@@ -165,10 +182,17 @@ class Cluster {
   int64_t next_value_ = 1;
   ClusterReport report_;
 
+  struct Agent {
+    cluster::ServerChoice servers{"agent", {}, 0};
+    cluster::ClusterChoice clusters{servers};
+    std::optional<std::string> address;  // Of the server that it follows.
+    std::string cluster_id;
+  } agent_;
+
   // Of the operator.
   std::string cluster_id_ = "cluster";  // Of the last recovery.
   std::string action_;                  // The last one.
-  std::function<bool()> next_step_;     // Called until it returns true; null: none is left.
+  std::function<void()> next_step_;     // Called until it replaces itself; null: none is left.
   int settled_ticks_ = 0;               // In a row, since the faults ended.
   size_t voters_min_ = 0;               // Fewer voters than this are a failure.
   std::set<std::string> departed_;      // Node IDs, as gossip would tell them.

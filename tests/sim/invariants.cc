@@ -125,8 +125,9 @@ void Cluster::CheckMembership() {
   if (!state.healthy) return;
   if (voters < state.servers.size()) Fail("the cluster is called healthy before a server votes");
   for (const auto& server : servers_) {
-    const bool is_member =
-        std::ranges::count(state.servers, server->id(), &cluster::AutopilotServer::id) > 0;
+    const bool has_clone = std::ranges::count(servers_, server->id(), &Server::id) > 1;
+    const bool is_member = !has_clone && std::ranges::count(state.servers, server->id(),
+                                                            &cluster::AutopilotServer::id) > 0;
     // After a pause, the leader takes the answers that have waited for new ones.
     const uint64_t since_us = std::max(server->down_since_us(), leader->paused_until_us());
     if (is_member && !server->is_up() && now_us_ > since_us + 1'000 * kMs) {
@@ -160,7 +161,7 @@ void Cluster::CheckCounters(Server& server) {
   const cluster::RaftNode& node = server.node();
   report_.counts["snapshots installed"] += node.engine().counters().snapshots_installed;
   report_.counts["sessions expired"] += node.counters().expired_sessions;
-  if (node.engine().counters().messages_invalid > 0) {
+  if (node.engine().counters().messages_invalid > 0 || node.engine().has_other_history()) {
     Fail(absl::StrFormat("server %d took a peer's message for invalid", server.number()));
   }
 }
@@ -188,6 +189,8 @@ void Cluster::FinalCheck() {
   if (const std::string why = WhyUnsettled(); !why.empty())
     return Fail("the cluster did not settle: " + why + DescribeServers());
   if (HasSessionTimers()) return Fail("a session or a lock-delay did not end");
+  if (agent_.cluster_id != cluster_id_)
+    return Fail("the agent has not found the recovered cluster");
   Server& leader = *Leader();
   for (Server* server : Wanted()) {
     const cluster::RaftNode& node = server->node();

@@ -17,7 +17,7 @@ constexpr uint64_t kLeaseMaxUs = (kElectionMs / 2 + 1) * kMs * 100 / kClockPerce
 void Cluster::ScheduleLeaseFault() {
   At(random_.Below((options_.has_operator ? 20'000 : 2'000) * kMs), [this] {
     if (peace_) return;
-    if (Server* const leader = Leader(); leader != nullptr && leader->is_running())
+    if (Server* const leader = Leader(); leader != nullptr && leader->is_running() && !is_calm_)
       DoLeaseFault(*leader);
     At(kLeaseFaultMs * kMs, [this] {
       lease_cuts_.clear();

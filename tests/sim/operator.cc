@@ -29,7 +29,8 @@ size_t Cluster::ExpectedSize(size_t size) const {
 void Cluster::Operate() {
   At(200 * kMs, [this] { Operate(); });
   CheckMembership();
-  if (next_step_ != nullptr && next_step_()) next_step_ = nullptr;
+  // A copy, as the step replaces itself.
+  if (const std::function<void()> step = next_step_) step();
   if (next_step_ != nullptr || !WhyUnsettled().empty()) {
     settled_ticks_ = 0;
     return;
@@ -42,6 +43,7 @@ void Cluster::Operate() {
   settled_ticks_ = std::min(settled_ticks_, 4);
   if (!options_.has_operator) return;
   settled_ticks_ = 0;
+  is_calm_ = false;
   BeginAction();
   ++report_.counts["operator: " + action_];
 }
@@ -49,7 +51,7 @@ void Cluster::Operate() {
 void Cluster::BeginAction() {
   const size_t size = Wanted().size();
   Server& server = AnyOf(Wanted());
-  switch (random_.Below(12)) {
+  switch (random_.Below(17)) {
     case 0:
       if (size >= kServersMax) return Leave(server);
       action_ = "add";
@@ -64,9 +66,9 @@ void Cluster::BeginAction() {
       voters_min_ = std::min(voters_min_, ExpectedSize(size - 1));
       // A small cluster gets a new server, once the former one is gone.
       next_step_ = [this] {
-        if (!WhyUnsettled().empty()) return false;
+        if (!WhyUnsettled().empty()) return;
         if (Wanted().size() < kServersMin) StartServer(NewServer());
-        return true;
+        next_step_ = nullptr;
       };
       return;
     case 3:
@@ -82,7 +84,7 @@ void Cluster::BeginAction() {
       next_step_ = [this, &server, until_us = now_us_ + 2 * kDeadAfterMs * kMs] {
         server.is_wanted = now_us_ >= until_us;
         StartServer(server);
-        return server.is_wanted;
+        if (server.is_wanted) next_step_ = nullptr;
       };
       return;
     case 5:
@@ -99,6 +101,16 @@ void Cluster::BeginAction() {
       return Recover();
     case 8:
       return Corrupt(server);
+    case 9:
+      return ReplaceRapidly(3);
+    case 10:
+      return Clone();
+    case 11:
+      return RollBack();
+    case 12:
+      return RunOtherCluster(true);
+    case 13:
+      return RunOtherCluster(false);
     default:
       return Replace(server, random_.Below(8));
   }
@@ -121,6 +133,26 @@ void Cluster::Replace(Server& lost, uint32_t shared) {
   if (shared & kSameAddress) successor.self.set_address(lost.self.address());
   StartServer(successor);
   if (shared & (kSameName | kSameNodeId)) --voters_min_;
+}
+
+// Each step waits only until /v1/status/ready succeeds on the new server.
+void Cluster::ReplaceRapidly(int count) {
+  Replace(*Wanted().front(), 0);
+  action_ = "replace rapidly";
+  next_step_ = [this, count, &successor = *servers_.back()] {
+    Server* const leader = Leader();
+    if (leader == nullptr || !leader->is_running() || !successor.is_running() ||
+        !successor.node().is_voter())
+      return;
+    const cluster::AutopilotState state = leader->node().servers().State();
+    const auto member =
+        std::ranges::find(state.servers, successor.id(), &cluster::AutopilotServer::id);
+    if (member == state.servers.end() || member->role != cluster::RaftRole::kVoter ||
+        state.replacement == successor.id())
+      return;
+    next_step_ = nullptr;
+    if (count > 1) ReplaceRapidly(count - 1);
+  };
 }
 
 // With its disk. It takes the place of the servers that have its name, node ID or address.
@@ -146,7 +178,8 @@ void Cluster::Leave(Server& server) {
   voters_min_ = std::min(voters_min_, ExpectedSize(Wanted().size() - 1));
   const auto is_removed = std::make_shared<bool>(false);
   next_step_ = [this, &server, is_removed] {
-    if (*is_removed || !server.is_up()) return *is_removed;
+    if (*is_removed) next_step_ = nullptr;
+    if (*is_removed || !server.is_up()) return;
     peer::v1::MembershipRequest request;
     const bool leads = server.node().engine().is_leader();
     leads ? request.set_transfer_to(0) : request.set_remove(server.id());
@@ -157,7 +190,6 @@ void Cluster::Leave(Server& server) {
       departed_.insert(server.self.node_id());
       At(0, [this, &server] { Retire(server); });
     });
-    return false;
   };
 }
 
@@ -179,6 +211,17 @@ void Cluster::Recover() {
   voters_min_ = 1;
   Isolate(survivor);
   At(6'000 * kMs, [this] { cuts_.clear(); });
+  // Those that have elected a leader meanwhile stay apart, until the operator discards their logs.
+  next_step_ = [this, until_us = now_us_ + 8'000 * kMs] {
+    if (now_us_ < until_us) return;
+    for (Server* server : Wanted()) {
+      if (server->cluster_id.empty() || server->cluster_id == cluster_id_) continue;
+      Crash(*server);
+      server->Wipe();
+      server->cluster_id.clear();
+    }
+    next_step_ = nullptr;
+  };
 }
 
 // As a fault of the memory would, behind the log's back.
@@ -197,10 +240,10 @@ void Cluster::Corrupt(Server& server) {
   voters_min_ = 2;
   next_step_ = [this] {
     Server* const leads = Leader();
-    if (leads == nullptr) return false;
-    if (leads->node().engine().commit_index() >= corrupted_at_) return true;
-    WriteUnrecorded(*leads, kLockKey + 1);
-    return false;
+    if (leads == nullptr) return;
+    if (leads->node().engine().commit_index() < corrupted_at_)
+      return WriteUnrecorded(*leads, kLockKey + 1);
+    next_step_ = nullptr;
   };
 }
 

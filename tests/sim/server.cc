@@ -77,10 +77,12 @@ void Cluster::Server::WatchSource() {
   const auto reopen = source_.Next({.is_storing = engine.is_storing(),
                                     .is_unloaded = is_unloaded,
                                     .is_led_by_other = !engine.is_leader() && engine.leader() != 0,
-                                    .has_catalog = true},
+                                    .has_catalog = true,
+                                    .is_state_trusted = engine.last_applied() > 0},
                                    engine.Now());
   if (!reopen) return;
   source_.OnOpened();
+  discards_log_ = discards_log_ || reopen->discards_log;
   if (!OpenLog().ok()) return;
   ++cluster_.report_.counts["logs opened again"];
   if (discards_log_) {
@@ -98,6 +100,7 @@ void Cluster::Server::WatchSource() {
 void Cluster::Server::Start() {
   if (discards_log_) Wipe();
   source_ = {};
+  self.set_started_unix_ms(absl::ToUnixMillis(cluster_.WallTime()));
   ++incarnation_;
   paused_until_us_ = led_term = 0;
   disk_ = std::make_unique<cluster::MemoryDisk>(
@@ -135,7 +138,7 @@ void Cluster::Server::Start() {
   node_ = std::make_unique<cluster::RaftNode>(options, *disk_, host);
   SetDiskError(disk_error_);
   if (const absl::Status opened = OpenLog(); opened.ok()) {
-    CHECK(node_->Start(id() == 1).ok());
+    CHECK(node_->Start(id() == 1 || is_spare).ok());
   } else {
     ++cluster_.report_.counts["read-only starts"];
     node_->StartReadOnly(opened, true);
@@ -172,6 +175,12 @@ void Cluster::Server::Wipe() {
   peak_size_ = 0;
   discards_log_ = false;
   self.set_raft_id(++cluster_.last_raft_id_);
+}
+
+void Cluster::Server::SetDisk(const cluster::LogState& content, const std::string& id) {
+  content_ = content;
+  cluster_id = id;
+  if (files_ != nullptr) files_->Replace(content_);
 }
 
 void Cluster::Server::Recover() {
@@ -257,11 +266,9 @@ void Cluster::Server::OnDiverged(uint64_t index) {
     cluster_.Fail(absl::StrFormat("server %d diverged at index %d", number_, index));
   }
   ++cluster_.report_.counts["divergences repaired"];
-  discards_log_ = true;
   source_.OnDiverged(node_->engine().Now());
   // The operator restarts it.
-  if (source_.exclusion() != cluster::CatalogSource::Exclusion::kNone)
-    cluster_.At(0, [this] { cluster_.Crash(*this); });
+  if (source_.is_diverged_again()) cluster_.At(0, [this] { cluster_.Crash(*this); });
 }
 
 void Cluster::Server::OnFatal(const std::string& why) {

@@ -61,6 +61,8 @@ class Cluster::Server : public cluster::RaftNodeHost {
   void Stop(bool after_write, bool silently = true);
   // While it is down: empties the log, which gives it a new Raft ID.
   void Wipe();
+  // While it is down: gives it a copy of a disk.
+  void SetDisk(const cluster::LogState& content, const std::string& id);
   // While it is down: `operator raft recover`.
   void Recover();
   // The check of a peer's cluster ID. A server without one takes the peer's.
@@ -69,7 +71,9 @@ class Cluster::Server : public cluster::RaftNodeHost {
   peer::v1::Server self;   // Changed only while it is down.
   std::string cluster_id;  // As in its data directory.
   uint64_t led_term = 0;   // The last in which it was seen to lead since it started.
+  uint64_t led_us = 0;     // When it last knew of a leader.
   bool is_wanted = true;   // It starts again after a crash.
+  bool is_spare = false;   // It is a cluster of its own, which nobody must move to.
 
  private:
   bool SendTo(uint64_t to, peer::v1::Message message) override;
@@ -79,7 +83,7 @@ class Cluster::Server : public cluster::RaftNodeHost {
   void RunElsewhere(std::function<void()> work, std::function<void()> done) override;
   void OnPublished(const registry::Changes&) override {}
   void OnClusterId(const std::string& id) override;
-  std::string NewClusterId() override { return "cluster"; }
+  std::string NewClusterId() override { return is_spare ? cluster_id : "cluster"; }
   void OnApplied(uint64_t index, Octets entry) override;
   void OnDiverged(uint64_t index) override;
   [[noreturn]] void OnFatal(const std::string& why) override;

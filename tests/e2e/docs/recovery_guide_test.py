@@ -46,15 +46,28 @@ class Recovery(GuideTest):
             until(lambda: must(lost[0], "PUT", "kv/owner", "returned"), "they form a quorum", 60)
             survivor.signal(signal.SIGCONT)
             for server in lost:
-                until(lambda: "recovered without it" in self.status(server), f"{server.name} stands down", 60)
-                until(lambda: server.get("kv/owner?raw", MANAGER) == "survivor", f"{server.name} serves the recovered data", 60)
-                self.assertEqual(server.ask("GET", "status/ready").status, 503)
+                until(lambda: "it was recovered from this cluster" in self.status(server), f"{server.name} says so", 60)
+                until(lambda: must(server, "PUT", "kv/owner", "returned"), "nobody leaves a cluster that has a quorum", 60)
 
         def all_have_the_survivors_write():
             for agent in *self.servers, self.client:
                 self.assertEqual(agent.get("kv/owner?stale&raw", MANAGER), "survivor")
         self.follow(GUIDE.section("Lost quorum"), {"survivor": shell(survivor), "former": [shell(server) for server in lost]},
                     fault=lose_two_servers, steps={"mv ": return_with_another_history}, invariants=[all_have_the_survivors_write])
+
+    def test_a_former_server_without_a_quorum_follows_the_recovered_cluster(self):
+        survivor, former, _ = self.servers
+        for server in self.servers:
+            server.kill()
+        self.assertEqual(survivor.cli("operator", "raft", "recover", "-data-dir", str(survivor.folder / "data"), "-yes")[0], 0)
+        survivor.start()
+        until(lambda: must(self.client, "PUT", "kv/owner", "survivor"), "the client follows the recovered server", 60)
+        for _ in "first start", "restart":
+            former.start()
+            until(lambda: "recovered without it" in self.status(former), "it stands down", 60)
+            until(lambda: former.get("kv/owner?raw", MANAGER) == "survivor", "it serves the recovered data", 60)
+            self.assertEqual(former.ask("GET", "status/ready").status, 503)
+            former.stop()
 
     def test_loss_of_all_servers(self):
         first = shell(self.servers[0])

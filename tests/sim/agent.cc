@@ -1,0 +1,58 @@
+// A client agent, as far as it chooses a server and a cluster. Gossip tells it of every machine.
+
+#include "absl/strings/str_cat.h"
+#include "cluster/raft/cluster_id.h"
+#include "tests/sim/server.h"
+
+namespace pharos::sim {
+
+void Cluster::RunAgent() {
+  At(100 * kMs, [this] { RunAgent(); });
+  const auto now = MonotonicTime::FromMillis(now_us_ / kMs);
+  std::map<std::string, Server*> running;
+  for (const auto& server : servers_) {
+    if (server->is_up()) running[server->self.address()] = server.get();
+  }
+  for (const auto& server : servers_) {
+    const std::string& address = server->self.address();
+    agent_.servers.SetAlive(address, running.contains(address), now.millis());
+  }
+  if (!agent_.address) {
+    agent_.address = agent_.servers.Pick(now.millis());
+    if (!agent_.address) return;
+    agent_.clusters.OnAttempt(*agent_.address);
+  }
+  const auto found = running.find(*agent_.address);
+  if (found != running.end() && FollowServer(*found->second)) return;
+  agent_.servers.OnFailed(*agent_.address, now.millis());
+  agent_.address.reset();
+}
+
+bool Cluster::FollowServer(Server& server) {
+  const auto now = MonotonicTime::FromMillis(now_us_ / kMs);
+  const std::string& address = server.self.address();
+  const std::string& offered = server.node().state_machine().cluster_id();
+  if (offered.empty()) return false;
+  const cluster::ClusterChoice::Offer offer = {.address = address,
+                                               .catalog = {.cluster_id = offered},
+                                               .age = cluster::AgeOfId(offered, WallTime())};
+  if (!agent_.clusters.Admit({.cluster_id = agent_.cluster_id}, offer, now).ok()) {
+    ++report_.counts["servers refused by the agent"];
+    agent_.servers.SetOutsider(address, true);
+    return false;
+  }
+  if (server.is_spare) Fail(absl::StrCat("the agent has moved to the cluster ", offered));
+  agent_.cluster_id = offered;
+  if (server.node().engine().leader() == 0) {
+    agent_.clusters.OnLeaderless(address);
+    return false;
+  }
+  std::vector<std::string> members;
+  for (const cluster::AutopilotServer& member : server.node().servers().State().servers)
+    members.push_back(member.server.address());
+  agent_.servers.OnGood(address);
+  agent_.clusters.OnLed(members, now);
+  return true;
+}
+
+}  // namespace pharos::sim
