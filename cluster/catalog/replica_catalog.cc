@@ -300,7 +300,10 @@ void ReplicaCatalog::OnServer(const std::string& address, bool alive) {
 }
 
 void ReplicaCatalog::OnServerGone(const std::string& address) {
-  loop_->Post([this, address] { link_.choice().Forget(address); });
+  loop_->Post([this, address] {
+    link_.choice().Forget(address);
+    link_.clusters().Forget(address);
+  });
 }
 
 Subscription ReplicaCatalog::OnCaughtUp(std::function<void()> listener) {

@@ -33,7 +33,10 @@ void ClusterChoice::Forget(const std::string& address) {
 
 bool ClusterChoice::HasTriedAll(MonotonicTime now) const {
   const auto is_tried = [this](const std::string& address) { return tried_.contains(address); };
-  return std::ranges::all_of(servers_.Addresses(), is_tried) &&
+  const auto is_ruled_out = [&](const std::string& address) {
+    return is_tried(address) || !(servers_.IsAlive(address) || own_.contains(address));
+  };
+  return std::ranges::all_of(servers_.Addresses(), is_ruled_out) &&
          (was_led_ ||
           (now.millis() >= servers_.join_from_ms() && std::ranges::all_of(own_, is_tried)));
 }

@@ -127,6 +127,9 @@ bool MembershipPlanner::HasSurplus(const Input& input) const {
 bool MembershipPlanner::IsReplaced(const Input& input, const AutopilotServer& member,
                                    uint64_t now_ms) const {
   if (!promoted_ms_ || member.role != RaftRole::kVoter || !HasSurplus(input)) return false;
+  // Otherwise the cluster may just have grown, before its size was noted.
+  const VoterCount count = CountVoters(input.state);
+  if (count.voters % 2 != 0 || count.voters <= std::max(count.declared, 2U)) return false;
   const absl::Duration since = absl::Milliseconds(now_ms - *promoted_ms_);
   // A new leader counts the silence from its election.
   return since < input.options.dead_after &&

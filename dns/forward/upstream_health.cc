@@ -73,6 +73,7 @@ void UpstreamHealth::GoDown(MonotonicTime given_up_at) {
 }
 
 void UpstreamHealth::NoteAnswered(const UpstreamQuestion& question, MonotonicTime now) {
+  refusals_ = 0;
   if (spare_question_ && now < known_since_ + kKnownQuestionLifetime) return;
   if (known_question_ && known_question_->qname == question.qname) return;
   spare_question_ = std::exchange(known_question_, question);
@@ -138,6 +139,7 @@ std::vector<std::string> UpstreamHealth::Lacks(MonotonicTime now) const {
   if (LacksTcp(now)) lacks.emplace_back("no TCP");
   if (loses_case_) lacks.emplace_back("loses letter case");
   if (case_sensitivity_.IsSensitive(now)) lacks.emplace_back("case-sensitive");
+  if (refusals_ == kRefusalsToReport) lacks.emplace_back("refuses queries");
   return lacks;
 }
 

@@ -2,6 +2,7 @@
 // not do that others do, and whether what it is asked comes back to us. One thread.
 #pragma once
 
+#include <algorithm>
 #include <cstdint>
 #include <optional>
 #include <string>
@@ -54,6 +55,8 @@ class UpstreamHealth {
   // Queries with EDNS that it did not answer, and the same without which it did, before it counts
   // as one that knows no EDNS: datagrams get lost.
   static constexpr int kSilencesToBelieve = 2;
+  // Replies with REFUSED in a row before it is reported.
+  static constexpr int kRefusalsToReport = 8;
 
   explicit UpstreamHealth(Upstream upstream) : upstream_(std::move(upstream)) {}
 
@@ -90,6 +93,8 @@ class UpstreamHealth {
 
   // A question that it answered, and so can again at once if it is there.
   void NoteAnswered(const UpstreamQuestion& question, MonotonicTime now);
+  // It answered REFUSED. It is still asked, as it may serve other names.
+  void NoteRefusal() { refusals_ = std::min(refusals_ + 1, kRefusalsToReport); }
   // With `spare` it is about another name, in case the first has stopped resolving.
   UpstreamQuestion KnownQuestion(bool spare = false) const;
 
@@ -110,7 +115,8 @@ class UpstreamHealth {
   CaseSensitivity& case_sensitivity() { return case_sensitivity_; }
   // As CaseSensitivity::NoteDifference, and logs when it returns true.
   bool NoteCaseDifference(MonotonicTime now);
-  // All of this, for people: "no EDNS", "no TCP", "loses letter case", "case-sensitive".
+  // All of this, for people: "no EDNS", "no TCP", "loses letter case", "case-sensitive",
+  // "refuses queries".
   std::vector<std::string> Lacks(MonotonicTime now) const;
 
   // Probes below `domain` have proved a loop of all names. True if that is new.
@@ -154,6 +160,7 @@ class UpstreamHealth {
   MonotonicTime lacks_tcp_until_ = MonotonicTime::InfinitePast();
   int edns_refusals_ = 0;  // In a row.
   int tcp_failures_ = 0;   // In a row.
+  int refusals_ = 0;       // In a row.
   bool loses_case_ = false;
   CaseSensitivity case_sensitivity_;
 
