@@ -65,6 +65,7 @@ class Clients(unittest.TestCase):
         signer = self.client("signer", 11, dns_config=SIGNS, catalog_replica="on-demand", alt_domain="own.test").start()
         wait_for_keys(signer)
         self.assertIn("own.test. IN DS", plain.cli("dnssec", "ds")[1])
+        until((signer.folder / "data/dnssec-key").exists, "the key is stored")
         self.assertEqual(stat.S_IMODE((signer.folder / "data/dnssec-key").stat().st_mode), 0o600)
         self.assertEqual(len(private_keys(signer)), 1)
         self.assertEqual(len(private_keys(server) - private_keys(signer)), 1)
@@ -78,7 +79,7 @@ class Clients(unittest.TestCase):
         self.assertEqual(private_keys(plain), set())
 
         secured.reload(signer, dns_config={})
-        self.assertEqual(private_keys(signer), set())
+        until(lambda: not private_keys(signer), "the key is removed")
         self.assertEqual(signing(signer), {})
         until(lambda: server.get("operator/dnssec")["Datacenters"][0]["Signers"] == 0, "the server no longer counts it")
 
@@ -91,6 +92,7 @@ class Clients(unittest.TestCase):
         tag, expires = wait_for_keys(signer), signing(signer)["expires"]
         clock.set(25 * HOUR)
         until(lambda: signing(signer)["expires"] > expires, "the signature is renewed")
+        until(lambda: signer.metric("pharos_disk_queued_writes") == 0, "it is stored")
         server.kill()
         signer.kill()
         clock.set(700 * HOUR)

@@ -83,7 +83,7 @@ class TwoDatacenters(unittest.TestCase):
             until(lambda: first.ask("PUT", FINISH, token=MANAGER).status == 200, "it can be finished")
             until(lambda: "," not in signing(client, MANAGER)["trust_anchors"], "only the new key is left")
             self.assertEqual(askers.failures_of(1), [])
-        self.assertEqual(len(private_keys(client)), 1)
+        until(lambda: len(private_keys(client)) == 1, "only the last key is stored")
 
         first.kill()
         secured.reload(self.second, dns_config={"dnssec": {"key_validity": "48h"}})

@@ -81,7 +81,7 @@ class DnssecGuide(unittest.TestCase):
         last = anchors_of(agent)
         settings.write_text(settings.read_text().replace("enabled = true", GUIDE.inline("enabled")))
         run_procedure(GUIDE.section("Stop signing"), shell)
-        self.assertFalse((agent.folder / "data/dnssec-key").exists())
+        until(lambda: not (agent.folder / "data/dnssec-key").exists(), "the key is removed")
         self.assertFalse(validates(agent.dns_port, NAME, last))
         self.assertEqual(anchors_of(agent), last)
 
