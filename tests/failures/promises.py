@@ -67,7 +67,8 @@ class Promises:
         self.eventually(self.resolves_own_services, self.victims)
         self.eventually(self.is_healthy, self.victims)
         if "api_registrations" in self.lost:
-            self.excused = {victim.name_of(kind) for victim in self.victims for kind in ("http", "grpc")}
+            left = [victim for victim in self.victims if not victim.is_server]  # A client agent leaves the catalog when it stops.
+            self.excused = {victim.name_of(kind) for victim in left for kind in ("http", "grpc")}
 
     def during(self):
         silent = self.victims if "all_answers" in self.lost else []
