@@ -1,7 +1,6 @@
 #include "base/spool.h"
 
 #include <fcntl.h>
-#include <sys/statvfs.h>
 #include <unistd.h>
 
 #include <algorithm>
@@ -10,6 +9,7 @@
 #include <cstdlib>
 
 #include "absl/strings/str_format.h"
+#include "base/disk_room.h"
 #include "base/disk_writer.h"
 #include "base/file.h"
 #include "base/usable_memory.h"
@@ -27,9 +27,8 @@ constexpr uint64_t kSpoolReserveBytes = uint64_t{256} << 20;
 constexpr uint64_t kSpoolMemoryBytesMax = uint64_t{2} << 30;
 
 uint64_t SpareDiskBytes(const std::string& directory) {
-  struct statvfs disk {};
-  if (statvfs(directory.c_str(), &disk) != 0 || (disk.f_flag & ST_RDONLY) != 0) return 0;
-  const uint64_t free = uint64_t{disk.f_bavail} * disk.f_frsize;
+  if (access(directory.c_str(), W_OK) != 0) return 0;
+  const uint64_t free = FreeDiskBytes(directory).value_or(0);
   return free - std::min(free, kSpoolReserveBytes);
 }
 
