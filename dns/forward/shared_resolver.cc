@@ -1,25 +1,54 @@
 #include "dns/forward/shared_resolver.h"
 
 #include <latch>
+#include <optional>
 #include <utility>
 
 namespace pharos::dns {
 
+// The options, with the servers that their files name.
+struct SharedResolver::Files {
+  Files(ResolverOptions options, LastNameservers named)
+      : given(std::move(options)), last(std::move(named)) {
+    Update();
+  }
+
+  // Waits for the disk. Returns whether the files have changed.
+  bool Update() {
+    const std::string now = FilesFingerprint(given.upstreams, given.forward_zones);
+    if (std::exchange(fingerprint, now) == now) return false;
+    expanded = given;
+    expanded.upstreams = ExpandFiles(given.upstreams, given.is_own, last);
+    for (ForwardZone& zone : expanded.forward_zones) {
+      if (zone.upstreams.empty()) continue;
+      zone.upstreams = ExpandFiles(zone.upstreams, given.is_own, last);
+      zone.awaits_file = zone.upstreams.empty();
+    }
+    return true;
+  }
+
+  const ResolverOptions given;
+  LastNameservers last;
+  ResolverOptions expanded;
+  std::optional<std::string> fingerprint;  // Empty if the options name no file.
+};
+
 SharedResolver::SharedResolver(const ResolverOptions& options, int threads)
     : own_loop_(threads > 1 ? std::make_unique<Loop>("resolver") : nullptr),
       loop_(own_loop_.get()),
-      options_(options) {
+      files_(std::make_shared<Files>(options, LastNameservers())) {
   if (own_loop_ != nullptr) own_loop_->PostAndWait([this] { Begin(); });
 }
 
 void SharedResolver::Begin() {
-  resolver_ = std::make_unique<UvResolver>(loop_->uv(), Expand());
+  resolver_ = std::make_unique<UvResolver>(loop_->uv(), files_->expanded);
   timer_ = std::make_unique<LoopTimer>(loop_->uv());
   FollowFiles();
 }
 
 void SharedResolver::Close(std::function<void()> closed) {
   timer_.reset();
+  files_.reset();
   resolver_->Close(std::move(closed));
 }
 
@@ -36,31 +65,44 @@ void SharedResolver::Run(const std::function<void(UvResolver&)>& work) {
 }
 
 void SharedResolver::Reconfigure(const ResolverOptions& options) {
+  LastNameservers last;
+  Run([&](UvResolver&) { last = last_; });
+  auto files = std::make_shared<Files>(options, std::move(last));
   Run([&](UvResolver& resolver) {
-    options_ = options;
-    resolver.Reconfigure(Expand());
+    files_ = std::move(files);
+    resolver.Reconfigure(files_->expanded);
     FollowFiles();
   });
 }
 
-ResolverOptions SharedResolver::Expand() {
-  files_ = FilesFingerprint(options_.upstreams, options_.forward_zones);
-  ResolverOptions expanded = options_;
-  expanded.upstreams = ExpandFiles(options_.upstreams, options_.is_own, last_);
-  for (ForwardZone& zone : expanded.forward_zones) {
-    if (zone.upstreams.empty()) continue;
-    zone.upstreams = ExpandFiles(zone.upstreams, options_.is_own, last_);
-    zone.awaits_file = zone.upstreams.empty();
-  }
-  return expanded;
+void SharedResolver::FollowFiles() {
+  last_ = files_->last;
+  if (files_->fingerprint == "") return timer_->Cancel();
+  timer_->Once(kFileInterval, [this] { CheckFiles(); });
 }
 
-void SharedResolver::FollowFiles() {
-  if (files_.empty()) return timer_->Cancel();
-  timer_->Every(kFileInterval, [this] {
-    if (FilesFingerprint(options_.upstreams, options_.forward_zones) == files_) return;
-    resolver_->Reconfigure(Expand());
-  });
+void SharedResolver::CheckFiles() {
+  struct Check {
+    uv_work_t request;
+    SharedResolver* shared;
+    std::weak_ptr<Files> files;  // Expired once they are replaced, or `shared` is closed.
+    std::shared_ptr<Files> in_use;
+    bool has_changed;
+  };
+  auto* const check = new Check{{}, this, files_, files_, false};
+  check->request.data = check;
+  const auto work = [](uv_work_t* request) {
+    Check& self = *static_cast<Check*>(request->data);
+    self.has_changed = std::exchange(self.in_use, nullptr)->Update();
+  };
+  const auto done = [](uv_work_t* request, int) {
+    const std::unique_ptr<Check> ended(static_cast<Check*>(request->data));
+    const std::shared_ptr<Files> files = ended->files.lock();
+    if (files == nullptr) return;
+    if (ended->has_changed) ended->shared->resolver_->Reconfigure(files->expanded);
+    ended->shared->FollowFiles();
+  };
+  uv_queue_work(loop_->uv(), &check->request, work, done);  // It fails only without `work`.
 }
 
 ResolverClient::ResolverClient(SharedResolver& shared, Loop& loop)

@@ -38,20 +38,22 @@ class SharedResolver {
   // How often it is looked whether a file has changed.
   static constexpr absl::Duration kFileInterval = absl::Seconds(1);
 
+  struct Files;
+
   // On its thread, as everything below.
   void Begin();
   void Close(std::function<void()> closed);
-  // Takes the options, with the servers that files name now.
-  ResolverOptions Expand();
+  // Has a thread of libuv look for changes, as the files' disk may hang.
   void FollowFiles();
+  void CheckFiles();
 
   const std::unique_ptr<Loop> own_loop_;  // Null: it is on its only client's.
   Loop* loop_;
-  ResolverOptions options_;  // As given.
-  std::string files_;        // What those that it names were like.
+  // Each configuration has its own. While a check is in flight, only that may look into it.
+  std::shared_ptr<Files> files_;
+  LastNameservers last_;  // What the files named, for the next configuration.
   std::unique_ptr<LoopTimer> timer_;
   std::unique_ptr<UvResolver> resolver_;
-  LastNameservers last_;  // What the files named.
 };
 
 // What a DNS thread asks it by.
