@@ -29,6 +29,7 @@
 #include "base/times.h"
 #include "base/trouble.h"
 #include "cluster/catalog/freshness_stamp.h"
+#include "cluster/raft/troubles.h"
 #include "http/routes/routes.h"
 #include "registry/records.h"
 #include "rpc/tls_failures.h"
@@ -85,14 +86,16 @@ absl::Status Agent::StartParts(HandedSockets* sockets, const Opened& opened) {
   rpc::TakeGrpcLog();
   PrepareDataDir(config.data_dir);
   RETURN_IF_ERROR(CheckCanStart(config));
-  node_id_ = LoadNodeId(config.node_id, config.data_dir, config.node_name);
+  const std::string own_id = LoadNodeId(config.node_id, config.data_dir, config.node_name);
+  // In the pool or the catalog, a substitute for an unreadable ID would replace the real one.
+  node_id_ = Troubles().contains(cluster::kNodeIdUnknown) ? "" : own_id;
   acl::AccessOptions access = MakeAccessOptions(config);
   access.follows_servers = IsClient(config);
   access_ = std::make_unique<acl::AccessControl>(std::move(access));
   TakeOwnTokens(config, *access_);
   const auto while_starting_or_stopping = [](const acl::State&) { return false; };
   access_->SetCompletenessTest(while_starting_or_stopping);
-  ASSIGN_OR_RETURN(role_, Role::Start(config, node_id_, clock_, *access_));
+  ASSIGN_OR_RETURN(role_, Role::Start(config, own_id, clock_, *access_));
   stops_.AddStopOf(*role_);
   cluster::CatalogAccess& catalog = role_->catalog();
   const bool goes_on = sockets != nullptr && !sockets->empty();

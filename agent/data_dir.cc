@@ -1,5 +1,9 @@
 #include "agent/data_dir.h"
 
+#include <cerrno>
+#include <system_error>
+
+#include "absl/strings/match.h"
 #include "base/data_file.h"
 #include "base/log.h"
 #include "base/mount_watch.h"
@@ -25,11 +29,17 @@ void VerifyIssuedCertificate(const std::string& data_dir) {
   const DataFile file = cluster::IssuedCertificateFile(data_dir);
   const absl::Status read = file.Read().status();
   // Nothing is logged for a directory that cannot be used at all; other reports cover that.
-  if (read.ok() || absl::IsNotFound(read) || !file.Remove().ok()) return;
+  if (read.ok() || absl::IsNotFound(read) || IsUnreadable(read) || !file.Remove().ok()) return;
   PHAROS_LOG(kWarn, "agent.tls", "Discarding the stored certificate: %s", read.message());
 }
 
 }  // namespace
+
+bool IsUnreadable(const absl::Status& read) {
+  // No file can exist below another one.
+  return absl::IsUnavailable(read) &&
+         !absl::EndsWith(read.message(), std::generic_category().message(ENOTDIR));
+}
 
 void PrepareDataDir(const std::string& data_dir) {
   if (data_dir.empty()) return;

@@ -8,6 +8,7 @@
 #include "absl/strings/ascii.h"
 #include "absl/strings/str_cat.h"
 #include "absl/strings/str_format.h"
+#include "agent/data_dir.h"
 #include "base/data_file.h"
 #include "base/disk_writer.h"
 #include "base/file.h"
@@ -101,7 +102,7 @@ std::string LoadNodeId(const std::string& given, const std::string& data_dir,
     const std::string before = is_new ? "" : file.Read().value_or("");
     if (absl::StripAsciiWhitespace(before) != *id) saved = file.Write(*id + "\n");
   }
-  if (absl::IsUnavailable(id.status())) {
+  if (IsUnreadable(id.status())) {
     ReportTrouble("agent", cluster::kNodeIdUnknown,
                   absl::UnavailableError(absl::StrCat(
                       id.status().message(), ". Restart the agent once the disk can be read")));

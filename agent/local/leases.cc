@@ -99,8 +99,10 @@ Leases::Leases(LocalAgent& agent, Store& store, Loop& loop, uint64_t seed)
       keep_timer_(loop.uv()) {}
 
 void Leases::Restore() {
+  const size_t before = leases_.size();
   std::vector<LocalAgent::Held> held;
   for (const KeptRegistration& kept : store_.Load(Kept::kLease)) {
+    if (leases_.contains(kept.id)) continue;
     HoldRequest request;
     HoldOpen& open = *request.mutable_open();
     google::protobuf::util::JsonParseOptions options;
@@ -127,9 +129,9 @@ void Leases::Restore() {
     }
     expiries_.Set(lease.id, absl::Milliseconds(lease.ttl_ms));
   }
-  if (leases_.empty()) return;
+  if (leases_.size() == before) return;
   PHAROS_LOG(kInfo, "agent", "Waiting for lease holders to reconnect: leases=%d instances=%d",
-             leases_.size(), held.size());
+             leases_.size() - before, held.size());
   agent_.ChangeHeld(std::move(held), {}, [](const absl::StatusOr<uint64_t>&) {});
 }
 

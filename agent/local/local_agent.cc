@@ -33,6 +33,7 @@ namespace {
 
 // Until the catalog is told what it could not be told at the start.
 constexpr absl::Duration kRetry = absl::Seconds(1);
+constexpr absl::Duration kReadRetry = absl::Seconds(2);
 constexpr absl::Duration kReapInterval = absl::Seconds(30);
 // Output of this size is stored whole, whatever check_output_max_size says.
 constexpr size_t kHeldOutputBytes = 4096;
@@ -46,6 +47,7 @@ catalog::v1::Command Announce(const catalog::v1::Register& node) {
   change = node;
   change.mutable_node()->clear_tagged_addresses();
   change.mutable_node()->clear_meta();
+  change.set_skip_node_update(node.node().id().empty());
   return command;
 }
 
@@ -115,7 +117,10 @@ absl::StatusOr<std::unique_ptr<LocalAgent>> LocalAgent::Start(
   }
   agent->loop_->PostAndWait([&] { agent->Open(goes_on); });
   agent->Reload(config);
-  agent->loop_->PostAndWait([&] { agent->registry_->SetEarlierChecks(nullptr, false); });
+  agent->loop_->PostAndWait([&] {
+    agent->registry_->SetEarlierChecks(nullptr, false);
+    agent->ReadStoreLater();
+  });
   // It may have missed something while this agent was cut off.
   agent->caught_up_ = catalog.OnCaughtUp([&agent = *agent] {
     LoopMailbox::Post(agent.mailbox_, [&agent] { agent.sync_->OnCaughtUp(); });
@@ -150,6 +155,8 @@ void LocalAgent::Stop() {
 }
 
 void LocalAgent::Open(bool goes_on) {
+  state_.is_complete = !store_.has_unread();
+  read_timer_ = std::make_unique<LoopTimer>(loop_->uv());
   reports_ = std::make_unique<CheckReports>(*loop_, clock_, state_, [this] { sync_->Wake(); });
   runner_ = std::make_unique<CheckRunner>(
       *loop_, clock_, runner_options_,
@@ -208,6 +215,7 @@ void LocalAgent::Close() {
   runner_.reset();
   reports_.reset();
   reap_timer_.reset();
+  read_timer_.reset();
 }
 
 void LocalAgent::SyncSoon() {
@@ -271,6 +279,54 @@ void LocalAgent::RestoreChecks(const registry::NodeEntry* entry) {
   // The catalog on disk lacks what changed while no leader was reached. Without a leader the first
   // comparison is a second away, so maintenance is corrected ahead of it.
   if (entry != nullptr) state_.changed = FindWrongMaintenance(*entry, state_);
+}
+
+void LocalAgent::ReadStoreLater() {
+  if (!store_.has_unread()) return;
+  read_timer_->Once(kReadRetry, [this] {
+    const auto texts = std::make_shared<Store::Texts>();
+    const auto take = [this, texts](const absl::Status& read) {
+      if (read.ok() && store_.AddRead(*texts)) RestoreLate();
+      state_.is_complete = !store_.has_unread();
+      if (state_.is_complete) sync_->SyncIn(absl::ZeroDuration());
+      ReadStoreLater();
+    };
+    ReadLater(
+        store_.Path(Kept::kService, ""), [texts, read = store_.UnreadReader()] { *texts = read(); },
+        [mailbox = mailbox_, take](const absl::Status& read) {
+          LoopMailbox::Post(mailbox, [take, read] { take(read); });
+        });
+  });
+}
+
+void LocalAgent::RestoreLate() {
+  // Until a check has run, it keeps its status in the catalog.
+  registry_->SetEarlierChecks([this](const std::string& id) { return FindInCatalog(id); }, true);
+  maintenance_.Load();
+  maintenance_.Resume("");
+  for (ServiceDefinition& service : LoadStoredServices(store_, remote_scripts_)) {
+    if (state_.FindService(service.id) != nullptr) continue;
+    // First, because a service that is added now would count as new, and lose its maintenance.
+    maintenance_.OnServiceAdded(service.id);
+    maintenance_.Resume(service.id);
+    registry_->AddService(std::move(service), Source::kApi);
+  }
+  leases_->Restore();
+  const Published<registry::Snapshot>::Pin snapshot{
+      Published<registry::Snapshot>::ReadGuard(catalog_.published())};
+  for (const CheckDefinition& check :
+       LoadStoredChecks(store_, state_, FindOwnNode(*snapshot, node_), remote_scripts_)) {
+    registry_->AddCheck(check, Source::kApi);
+  }
+  maintenance_.ResumeAll();
+  registry_->SetEarlierChecks(nullptr, false);
+  sync_->Wake();
+}
+
+absl::Status LocalAgent::Unknown(const std::string& message) const {
+  if (state_.is_complete) return absl::NotFoundError(message);
+  return absl::UnavailableError(absl::StrFormat(
+      "%s, so this agent cannot tell whether it has that ID", kRegistrationsUnread));
 }
 
 std::optional<registry::HealthCheck> LocalAgent::FindInCatalog(const std::string& check_id) const {
@@ -337,7 +393,7 @@ void LocalAgent::DeregisterService(const std::string& id, Done done) {
   if (const absl::Status free = leases_->CheckFree(id); !free.ok()) return done(free);
   const LocalService* const service = state_.FindService(id);
   if (service == nullptr) {
-    return done(absl::NotFoundError(absl::StrFormat(
+    return done(Unknown(absl::StrFormat(
         "Unknown service ID \"%s\". Ensure that the service ID is passed, not the service name.",
         id)));
   }
@@ -387,7 +443,7 @@ void LocalAgent::DeregisterCheck(const std::string& id, Done done) {
   if (sync_->leaving()) return done(Leaving());
   const auto found = state_.checks.find(id);
   if (found == state_.checks.end()) {
-    return done(absl::NotFoundError(absl::StrFormat(
+    return done(Unknown(absl::StrFormat(
         "Unknown check ID \"%s\". Ensure that the check ID is passed, not the check name.", id)));
   }
   if (IsOfLease(id)) return done(HeldCheck(id));
@@ -446,9 +502,8 @@ void LocalAgent::SetMaintenance(const std::string& service_id, bool enable,
                                 const std::string& reason, Done done) {
   if (sync_->leaving()) return done(Leaving());
   if (!service_id.empty() && state_.FindService(service_id) == nullptr) {
-    maintenance_.Forget(service_id);
-    return done(
-        absl::NotFoundError(absl::StrFormat("No service registered with ID \"%s\"", service_id)));
+    if (state_.is_complete) maintenance_.Forget(service_id);
+    return done(Unknown(absl::StrFormat("No service registered with ID \"%s\"", service_id)));
   }
   const std::string id = MaintenanceCheckId(service_id);
   const auto found = state_.checks.find(id);
@@ -461,6 +516,10 @@ void LocalAgent::SetMaintenance(const std::string& service_id, bool enable,
       store_.Put(Kept::kMaintenance, service_id, found->second.definition.notes);
     } else {
       store_.Remove(Kept::kMaintenance, service_id);
+    }
+    if (!state_.is_complete) {  // The catalog may have it from a file that could not be read.
+      state_.changed.insert(RecordKey::Check(id));
+      return sync_->Push(AfterStoring(what, std::move(done)));
     }
     return AfterStoring(what, std::move(done))(absl::OkStatus());
   }

@@ -145,6 +145,12 @@ class LocalAgent {
   void Close();
   // Stored checks and maintenance, once all services are known. `entry` may be null.
   void RestoreChecks(const registry::NodeEntry* entry);
+  // Tries the files that could not be read, until all are.
+  void ReadStoreLater();
+  // Adds what the store has and the state lacks.
+  void RestoreLate();
+  // NotFound, or Unavailable if it may be in a file that could not be read.
+  absl::Status Unknown(const std::string& message) const;
   // Returns a function that calls `done` once the store's latest writes have ended, with an error
   // if one of them has failed. `what` is the subject of that error.
   Done AfterStoring(std::string what, Done done);
@@ -184,7 +190,7 @@ class LocalAgent {
   std::unique_ptr<LocalRegistry> registry_;
   std::unique_ptr<Leases> leases_;
   std::unique_ptr<CatalogSync> sync_;
-  std::unique_ptr<LoopTimer> reap_timer_;
+  std::unique_ptr<LoopTimer> reap_timer_, read_timer_;
   bool stopped_ = false;
 };
 

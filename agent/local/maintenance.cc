@@ -59,6 +59,7 @@ void Maintenance::Forget(const std::string& service_id) {
 }
 
 void Maintenance::ForgetOld() {
+  if (store_.has_unread()) return;  // The services may be among those files.
   std::vector<std::string> old;
   for (const auto& [id, past] : remembered_) {
     if (clock_.Monotonic() - past.since > kRememberedFor) old.push_back(id);

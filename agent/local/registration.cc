@@ -188,6 +188,7 @@ bool Differs(const RecordKey& key, const catalog::v1::Register& node, const Loca
   if (key.kind == RecordKey::Kind::kCheck) {
     return CheckDiffers(key, node, state, acl::FindCheck(entry, key.id));
   }
+  if (entry != nullptr && node.node().id().empty() && !entry->node->id.empty()) return false;
   return entry == nullptr ||
          !SameContent(*entry->node, *registry::MakeNode(node.node(), node.node().datacenter()));
 }
@@ -197,7 +198,9 @@ std::set<RecordKey> FindWrongMaintenance(const registry::NodeEntry& entry,
   std::set<RecordKey> wrong;
   const auto compare = [&](const std::string& service_id) {
     const RecordKey key = RecordKey::Check(MaintenanceCheckId(service_id));
-    if (IsInCatalog(&entry, key) != (state.FindCheckLike(key.id) != nullptr)) wrong.insert(key);
+    const bool is_wanted = state.FindCheckLike(key.id) != nullptr;
+    if (IsInCatalog(&entry, key) != is_wanted && (is_wanted || state.is_complete))
+      wrong.insert(key);
   };
   compare("");
   for (const auto& service : entry.services) compare(service->id.str());

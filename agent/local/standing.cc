@@ -9,7 +9,7 @@ namespace pharos::agent {
 std::string WhyNotInStanding(const registry::Snapshot& catalog, const catalog::v1::Node& self) {
   const registry::NodeEntry* const entry = catalog.FindNode(registry::LowerCase(self.name()));
   if (entry == nullptr) return "";
-  if (!entry->node->id.empty() && entry->node->id != self.id()) {
+  if (!self.id().empty() && !entry->node->id.empty() && entry->node->id != self.id()) {
     return absl::StrFormat(
         "the name %s is already used by node %s at %s; this node, %s at %s, needs a unique name "
         "(node_name)",

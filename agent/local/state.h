@@ -57,6 +57,8 @@ struct LocalState {
   std::map<std::string, std::string> check_spellings;  // Ids of checks by themselves in lower case.
   // Records that the catalog must be told of. The next four add to it, and SyncPlanner empties it.
   std::set<RecordKey> changed;
+  // False while stored registrations cannot be read. What only the catalog has may be one of them.
+  bool is_complete = true;
 
   void SetService(LocalService service);
   // Its checks must have been erased.

@@ -11,8 +11,11 @@
 #include "absl/strings/str_cat.h"
 #include "absl/strings/str_format.h"
 #include "absl/strings/string_view.h"
+#include "agent/data_dir.h"
 #include "base/disk_writer.h"
+#include "base/file.h"
 #include "base/json_writer.h"
+#include "base/mount_watch.h"
 #include "base/trouble.h"
 
 namespace pharos::agent {
@@ -90,8 +93,10 @@ std::optional<absl::Status> PendingWrites::Result(std::function<void()> then) {
 Store::Store(std::string data_dir) : data_dir_(std::move(data_dir)) {
   for (const Kept kept :
        {Kept::kService, Kept::kCheck, Kept::kMaintenance, Kept::kLease, Kept::kTtl}) {
-    ReadFolder(kept);
+    files_.try_emplace(kept);
+    if (!data_dir_.empty()) unread_.emplace(kept, "");
   }
+  AddRead(UnreadReader()());
 }
 
 // An id may hold any octets and be long, so a file is named for its hash.
@@ -102,8 +107,8 @@ std::string Store::FileName(const std::string& id) {
   return absl::StrCat(absl::BytesToHexString(octets), ".json");
 }
 
-DataFile Store::File(Kept kept, const std::string& name) const {
-  return {data_dir_,
+DataFile Store::FileIn(const std::string& data_dir, Kept kept, const std::string& name) {
+  return {data_dir,
           absl::StrCat(FolderOf(kept), "/", name),
           {.bytes_max = kStoredFileBytesMax,
            .is_valid = kept == Kept::kTtl ? IsTtlState : IsRegistration,
@@ -118,13 +123,40 @@ void Store::ReportLoss(Kept kept, const std::string& name, const absl::Status& s
                 status);
 }
 
-void Store::ReadFolder(Kept kept) {
-  auto& files = files_[kept];
-  for (const std::string& name : ListDataFiles(data_dir_, FolderOf(kept))) {
-    if (!name.ends_with(".json")) continue;
-    const absl::StatusOr<std::string> text = File(kept, name).Read();
-    if (absl::IsNotFound(text.status())) continue;
-    Content& content = *(files[name] = std::make_shared<Content>());
+std::function<Store::Texts()> Store::UnreadReader() const {
+  return [data_dir = data_dir_, unread = unread_] {
+    Texts texts;
+    for (const auto& [kept, name] : unread) {
+      if (!name.empty()) {
+        texts[{kept, name}] = FileIn(data_dir, kept, name).Read();
+        continue;
+      }
+      const absl::Status listed = ListDirectory(data_dir + "/" + FolderOf(kept)).status();
+      texts[{kept, ""}] = IsUnreadable(listed) ? listed : absl::NotFoundError("it is a folder");
+      if (IsUnreadable(listed)) continue;
+      for (const std::string& each : ListDataFiles(data_dir, FolderOf(kept))) {
+        if (each.ends_with(".json")) texts[{kept, each}] = FileIn(data_dir, kept, each).Read();
+      }
+    }
+    // While the disk is unmounted for a repair, all its files seem to be gone.
+    return CheckStillMounted(data_dir).ok() ? texts : Texts();
+  };
+}
+
+bool Store::AddRead(const Texts& texts) {
+  bool has_more = false;
+  absl::Status error;
+  for (const auto& [key, text] : texts) {
+    const auto& [kept, name] = key;
+    unread_.erase(key);
+    if (superseded_.contains(key) || absl::IsNotFound(text.status())) continue;
+    if (IsUnreadable(text.status())) {
+      unread_.insert(key);
+      error.Update(text.status());
+      continue;
+    }
+    has_more = true;
+    Content& content = *(files_[kept][name] = std::make_shared<Content>());
     content.text = text.value_or("");
     content.is_stored = true;
     if (kept == Kept::kTtl || IsRegistration(content.text)) continue;
@@ -133,6 +165,23 @@ void Store::ReadFolder(Kept kept) {
         absl::DataLossError(absl::StrFormat("%s. Register it again, or remove the file and restart",
                                             text.status().message())));
   }
+  if (!error.ok()) {
+    ReportTrouble(
+        "agent", kRegistrationsUnread,
+        absl::UnavailableError(absl::StrCat(
+            error.message(),
+            ". Until it can be read, they stay in the catalog, but their checks do not run")));
+  } else if (unread_.empty()) {
+    superseded_.clear();
+    ReportTrouble("agent", kRegistrationsUnread, absl::OkStatus());
+  }
+  return has_more;
+}
+
+bool Store::Supersede(const Name& name) {
+  if (!unread_.contains(name) && !unread_.contains({name.first, ""})) return false;
+  superseded_.insert(name);
+  return true;
 }
 
 void Store::Submit(const DataFile& file, size_t bytes, std::function<absl::Status()> run) {
@@ -156,6 +205,7 @@ void Store::Put(Kept kept, const std::string& id, std::string_view body) {
 void Store::PutText(Kept kept, const std::string& id, std::string text) {
   if (data_dir_.empty()) return;
   const std::string name = FileName(id);
+  Supersede({kept, name});
   std::shared_ptr<Content>& content = files_[kept][name];
   if (content != nullptr && content->is_stored && content->text == text) return;
   content = std::make_shared<Content>();
@@ -170,7 +220,9 @@ void Store::PutText(Kept kept, const std::string& id, std::string text) {
 
 void Store::RemoveByName(Kept kept, const std::string& name, const std::string& successor) {
   const DataFile file = File(kept, name);
-  if (files_[kept].erase(name) == 0 && !DiskWriter::Shared().IsWaiting(file.path())) return;
+  const bool may_exist = Supersede({kept, name});
+  if (files_[kept].erase(name) == 0 && !may_exist && !DiskWriter::Shared().IsWaiting(file.path()))
+    return;
   ReportLoss(kept, name, absl::OkStatus());
   Submit(file, 0, [file, successor] {
     if (!DiskWriter::Shared().IsWaiting(successor)) return file.Remove();

@@ -1,5 +1,5 @@
 // What was registered at this agent by request, kept in its data directory over restarts: a file
-// for each registration, and one for what each TTL check was last told. The files are read once.
+// for each registration, and one for what each TTL check was last told. Each file is read once.
 // After that, changes take effect in memory, and the DiskWriter stores them.
 #pragma once
 
@@ -11,15 +11,20 @@
 #include <set>
 #include <string>
 #include <string_view>
+#include <utility>
 #include <vector>
 
 #include "absl/status/status.h"
+#include "absl/status/statusor.h"
 #include "absl/time/time.h"
 #include "base/data_file.h"
 #include "base/mutex.h"
 #include "registry/types.h"
 
 namespace pharos::agent {
+
+// A fault (base/trouble.h).
+inline constexpr char kRegistrationsUnread[] = "Stored registrations cannot be read";
 
 // Leases and TTL states survive the process, but perhaps not the machine: a holder's connection is
 // lost with it, and a check is told again within its TTL.
@@ -58,6 +63,17 @@ class Store {
   // Reads all files, so not on an event loop. An empty path keeps nothing (-dev).
   explicit Store(std::string data_dir);
 
+  using Name = std::pair<Kept, std::string>;  // Of a file; an empty one stands for the folder.
+  using Texts = std::map<Name, absl::StatusOr<std::string>>;
+  // Whether the disk has failed to return a file or a folder's list. Such files are not damaged:
+  // Load leaves them out, and they stay until they are replaced or removed by their ID.
+  bool has_unread() const { return !unread_.empty(); }
+  // Returns a function that reads those again. It owns all that it uses, and waits for the disk.
+  std::function<Texts()> UnreadReader() const;
+  // Takes over its result, except for files that have changed since the start. Returns whether
+  // there is more to load now.
+  bool AddRead(const Texts& texts);
+
   void Put(Kept kept, const std::string& id, std::string_view body);
   void Remove(Kept kept, const std::string& id) { RemoveByName(kept, FileName(id)); }
   // With `successor`, the path of a file that replaces this one, it stays until that is stored.
@@ -91,14 +107,18 @@ class Store {
   // Shown by `pharos status` until the registration is replaced or removed.
   static void ReportLoss(Kept kept, const std::string& name, const absl::Status& status);
 
-  DataFile File(Kept kept, const std::string& name) const;
-  void ReadFolder(Kept kept);
+  static DataFile FileIn(const std::string& data_dir, Kept kept, const std::string& name);
+  DataFile File(Kept kept, const std::string& name) const { return FileIn(data_dir_, kept, name); }
+  // Notes that the file on the disk is outdated. Returns whether it may exist without being known.
+  bool Supersede(const Name& name);
   std::string_view TextOf(Kept kept, const std::string& id) const;
   void PutText(Kept kept, const std::string& id, std::string text);
   void Submit(const DataFile& file, size_t bytes, std::function<absl::Status()> run);
 
   const std::string data_dir_;
   std::map<Kept, std::map<std::string, std::shared_ptr<Content>>> files_;  // By file name.
+  std::set<Name> unread_;
+  std::set<Name> superseded_;  // Only of files that may be unread.
   std::shared_ptr<PendingWrites> writes_ = std::make_shared<PendingWrites>();
 };
 

@@ -65,7 +65,9 @@ SyncPlanner::Id SyncPlanner::CompareAll(const registry::Snapshot& catalog) {
     if (key.kind == RecordKey::Kind::kService && !IsTracked(key) && !keys.contains(key)) {
       if (const registry::Service* const there = acl::FindService(entry, key.id)) adopt_(*there);
     }
-    if (denied_.erase(key) > 0 || Differs(key, node_, state_, entry)) keys.insert(key);
+    if (denied_.erase(key) > 0 || (Differs(key, node_, state_, entry) && !MayBeUnread(key))) {
+      keys.insert(key);
+    }
   }
   // The rest are removals of what neither side has.
   for (const RecordKey& key : std::exchange(denied_, {})) tokens_.Forget(key);
@@ -84,6 +86,10 @@ void SyncPlanner::Requeue(std::set<RecordKey>& keys) {
 bool SyncPlanner::IsTracked(const RecordKey& key) const {
   return queued_.contains(key) || split_.contains(key) || in_flight_.contains(key) ||
          denied_.contains(key) || failed_.contains(key);
+}
+
+bool SyncPlanner::MayBeUnread(const RecordKey& key) const {
+  return !state_.is_complete && !Differs(key, node_, state_, nullptr);
 }
 
 void SyncPlanner::Settle(const std::vector<Id>& changes, const absl::Status& status) {
@@ -198,7 +204,7 @@ void SyncPlanner::Observe(const registry::NodeEntry* before, const registry::Nod
 // do their changes of the node itself. But neither can be told from a late request of this agent.
 bool SyncPlanner::NeedsRepair(const RecordKey& key, bool has_changed,
                               const registry::NodeEntry* entry, MonotonicTime now) const {
-  if (IsTracked(key)) return false;
+  if (IsTracked(key) || MayBeUnread(key)) return false;
   const bool is_own = key.kind == RecordKey::Kind::kService
                           ? state_.service_spellings.contains(key.id)
                           : state_.check_spellings.contains(key.id);

@@ -109,6 +109,8 @@ class SyncPlanner {
   void Fail(const Sent& sent, const absl::Status& status, MonotonicTime now);
   void Requeue(std::set<RecordKey>& keys);
   bool IsTracked(const RecordKey& key) const;
+  // Whether the state lacks the record, but an unread registration may have it.
+  bool MayBeUnread(const RecordKey& key) const;
 
   void Observe(const registry::NodeEntry* before, const registry::NodeEntry* entry);
   void OnRecordChanged(const RecordKey& key);

@@ -97,7 +97,9 @@ catalog::v1::Command SyncRequest::Finish() {
   // Removals are also followed by the node, which tells the servers who asks
   // (cluster/members/node_claims.h). Registering services needs no permission on the node.
   *change_.mutable_node() = node_.node();
-  change_.set_skip_node_update(!registers_ || !review_.owns_node());
+  const bool may_erase_id =
+      node_.node().id().empty() && (entry_ == nullptr || !entry_->node->id.empty());
+  change_.set_skip_node_update(!registers_ || !review_.owns_node() || may_erase_id);
   if (!change_.skip_node_update()) written_.insert(RecordKey::Node());
   catalog::v1::Command command = std::move(removals_);
   catalog::v1::Command& last =

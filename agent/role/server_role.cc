@@ -114,7 +114,8 @@ void ServerRole::OnServers(const std::vector<PoolServer>& servers) {
       departed.insert(each.node_id);
       continue;
     }
-    if (each.node_id != node_id_) neighbours.push_back(each.address);
+    // One that does not know its ID may be this server.
+    if (!each.node_id.empty() && each.node_id != node_id_) neighbours.push_back(each.address);
     catalog_->membership().Learn(each.address);
   }
   wan_paths_.SetNeighbours(neighbours);

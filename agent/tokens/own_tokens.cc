@@ -6,10 +6,13 @@
 #include <utility>
 
 #include "absl/strings/match.h"
+#include "absl/strings/str_cat.h"
+#include "agent/data_dir.h"
 #include "base/data_file.h"
 #include "base/disk_writer.h"
 #include "base/log.h"
 #include "base/mutex.h"
+#include "base/trouble.h"
 
 namespace pharos::agent {
 namespace {
@@ -55,6 +58,7 @@ using Tokens = std::map<OwnToken, std::string>;
 struct StoredTokens {
   Mutex mutex;
   Tokens tokens ABSL_GUARDED_BY(mutex);
+  absl::Status unreadable ABSL_GUARDED_BY(mutex);  // The file may hold other tokens.
 };
 
 StoredTokens& TokensInFile() {
@@ -75,8 +79,7 @@ Tokens TokensOf(const AclConfig& acl) {
           {OwnToken::kConfigFileServiceRegistration, acl.file_registration_token}};
 }
 
-Tokens ReadStoredTokens(const Config& config) {
-  const absl::StatusOr<std::string> text = TokensFile(config).Read();
+Tokens ParseStoredTokens(const Config& config, const absl::StatusOr<std::string>& text) {
   if (absl::IsNotFound(text.status())) return {};
   const nlohmann::json kept =
       text.ok() ? nlohmann::json::parse(*text, nullptr, false) : nlohmann::json();
@@ -136,7 +139,14 @@ acl::AccessOptions MakeAccessOptions(const Config& config) {
 void TakeOwnTokens(const Config& config, acl::AccessControl& access) {
   StoredTokens& file = TokensInFile();
   const MutexLock lock(file.mutex);
-  Tokens& stored = file.tokens = ReadStoredTokens(config);
+  const absl::StatusOr<std::string> text = TokensFile(config).Read();
+  file.unreadable =
+      IsUnreadable(text.status())
+          ? absl::UnavailableError(absl::StrCat(text.status().message(),
+                                                ". Restart the agent once the disk can be read"))
+          : absl::OkStatus();
+  ReportTrouble("agent", "Stored tokens are not in use", file.unreadable);
+  Tokens& stored = file.tokens = ParseStoredTokens(config, text);
   const size_t count = stored.size();
   for (const auto& [token, secret] : TokensOf(config.acl)) {
     // Earlier versions stored the tokens of the files, too, which then hid new ones.
@@ -168,6 +178,7 @@ void KeepOwnToken(const Config& config, OwnToken which, const std::string& secre
   const MutexLock lock(file.mutex);
   file.tokens[which] = secret;
   if (secret.empty()) file.tokens.erase(which);
+  if (!file.unreadable.ok()) return done(file.unreadable);
   StoreTokens(config, file.tokens, std::move(done));
 }
 

@@ -71,7 +71,9 @@ bool IsOfOlderVersion(const DataFile& file) {
 
 std::unique_ptr<SnapshotFile> SnapshotFile::Open(DataFile file, bool rejoin_after_leave) {
   std::unique_ptr<SnapshotFile> opened(new SnapshotFile(std::move(file)));
-  opened->memory_ = ParsePoolMemory(opened->file_.Read().value_or(""), rejoin_after_leave);
+  const absl::StatusOr<std::string> text = opened->file_.Read();
+  opened->is_unread_ = absl::IsUnavailable(text.status());
+  opened->memory_ = ParsePoolMemory(text.value_or(""), rejoin_after_leave);
   opened->Flush();
   return opened;
 }
@@ -95,6 +97,8 @@ void SnapshotFile::SetClocks(LamportTime clock, LamportTime event_clock, Lamport
 void SnapshotFile::SetLeft() { has_left_ = is_changed_ = true; }
 
 void SnapshotFile::Flush() {
+  if (is_unread_ && memory_.alive.empty()) return;  // The file may know better.
+  is_unread_ = false;
   if (!std::exchange(is_changed_, false)) return;
   std::string text = kFirstLine;
   for (const auto& [name, address] : memory_.alive) {

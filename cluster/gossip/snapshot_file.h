@@ -49,6 +49,7 @@ class SnapshotFile {
   PoolMemory memory_;
   bool has_left_ = false;
   bool is_changed_ = true;
+  bool is_unread_ = false;
 };
 
 }  // namespace pharos::gossip
