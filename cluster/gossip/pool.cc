@@ -15,6 +15,7 @@
 #include "base/status_macros.h"
 #include "base/trouble.h"
 #include "cluster/gossip/keyring_file.h"
+#include "cluster/gossip/troubles.h"
 
 namespace pharos::gossip {
 namespace {
@@ -23,6 +24,10 @@ constexpr int kReceiveBuffer = 2 << 20;
 // Datagrams in one turn of the loop; then timers and streams get theirs.
 constexpr int kPacketsATurn = 512;
 constexpr absl::Duration kRefusedEvery = absl::Seconds(10);
+constexpr absl::Duration kReportEvery = absl::Seconds(1);
+// Failed members and the addresses of retry_join are tried again more often than this.
+constexpr absl::Duration kOtherKeyRemembered = absl::Minutes(10);
+constexpr size_t kFaultsNamedMax = 16;
 constexpr absl::Duration kSnapshotEvery = absl::Milliseconds(500);
 
 const char* EventName(MemberEvent::Kind kind) {
@@ -53,6 +58,7 @@ absl::StatusOr<LoadedKeyring> LoadKeys(const PoolOptions& options) {
     SecureRandom(key);
     RETURN_IF_ERROR(configured.keyring.Install(std::string(key.begin(), key.end())));
   }
+  configured.kept = absl::IsUnavailable(why);  // A file that cannot be read now is not replaced.
   ReportTrouble(options.log_component,
                 options.encrypt_key.empty()
                     ? "The gossip keyring is damaged; not joining the pool"
@@ -260,6 +266,42 @@ void Pool::OnTimer() {
   serf_->Tick(MonotonicTime::Now());
   Flush();
   LogHeldBack();
+  ReportFaults(MonotonicTime::Now());
+}
+
+void Pool::ReportFaults(MonotonicTime now) {
+  if (now - reported_at_ < kReportEvery) return;
+  reported_at_ = now;
+  const auto report = [this](const char* fault, const std::vector<std::string>& details) {
+    const bool is_wan = options_.log_component.ends_with(".wan");
+    ReportTrouble(options_.log_component, absl::StrCat(fault, is_wan ? " in the WAN pool" : ""),
+                  details.empty() ? absl::OkStatus()
+                                  : absl::FailedPreconditionError(absl::StrJoin(details, "; ")),
+                  LogLevel::kDebug);  // The log has each event.
+  };
+  std::vector<std::string> details;
+  for (const auto& [name, other] : serf_->NameConflicts(now)) {
+    if (details.size() == kFaultsNamedMax) break;
+    details.push_back(absl::StrFormat("%s at %s and at %s", name,
+                                      serf_->members().at(name).address.ToString(),
+                                      other.ToString()));
+  }
+  report(kDuplicateName, details);
+
+  details.clear();
+  std::erase_if(other_keys_,
+                [&](const auto& each) { return now - each.second > kOtherKeyRemembered; });
+  for (const auto& [address, since] : other_keys_) {
+    const auto member = std::ranges::find_if(serf_->members(), [&at = address](const auto& each) {
+      return each.second.address.ToString() == at;
+    });
+    if (member == serf_->members().end()) {
+      details.push_back(absl::StrCat("the agent at ", address, " uses another key"));
+    } else if (member->second.status == MemberStatus::kFailed) {
+      details.push_back(absl::StrCat(member->first, " at ", address, " uses another key"));
+    }
+  }
+  report(kKeysDiffer, details);
 }
 
 void Pool::Flush() {
@@ -312,6 +354,10 @@ void Pool::OpenStream(const Dial& dial) {
       }
     }
     const uint64_t dialled = found->second.dial;
+    other_keys_.erase(to.ToString());
+    if (absl::IsUnauthenticated(answer.status()) && other_keys_.size() < kFaultsNamedMax) {
+      other_keys_[to.ToString()] = MonotonicTime::Now();
+    }
     CloseStream(id);
     serf_->OnStreamAnswer(dialled, answer, MonotonicTime::Now());
     Flush();
@@ -397,6 +443,7 @@ void Pool::HandleEvents(SerfOutputs& outputs) {
   const SocketAddress own = options_.advertise;
   for (const MemberEvent& event : outputs.members) {
     LogMember(event);
+    if (event.kind == MemberEvent::Kind::kJoin) other_keys_.erase(event.member.address.ToString());
     if (event.kind == MemberEvent::Kind::kJoin && event.member.name != options_.serf.name) {
       KeepKeyring();
     }

@@ -131,6 +131,8 @@ class Pool {
   void ReadPackets();
   void ReadPacket(const SocketAddress& from, Octets datagram, MonotonicTime now);
   void OnTimer();
+  // Updates the troubles of troubles.h.
+  void ReportFaults(MonotonicTime now);
   // Sends what is to be sent, tells what is to be told, and sets the timer anew.
   void Flush();
   void SendPacket(const gossip::SendPacket& packet);
@@ -202,6 +204,9 @@ class Pool {
   std::shared_ptr<std::atomic<bool>> alive_ = std::make_shared<std::atomic<bool>>(true);
   std::list<std::unique_ptr<HostLookup>> lookups_;  // Of names to join.
 
+  // Addresses whose last response could not be decrypted, and when.
+  std::map<std::string, MonotonicTime> other_keys_;
+  MonotonicTime reported_at_ = MonotonicTime::InfinitePast();
   MonotonicTime refused_logged_ = MonotonicTime::InfinitePast();
   uint64_t refused_since_ = 0;
   LineLimit lines_;

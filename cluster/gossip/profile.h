@@ -20,9 +20,6 @@ struct Profile {
   absl::Duration gossip_interval = absl::Milliseconds(200);
   absl::Duration gossip_to_the_dead = absl::Seconds(30);
   bool tcp_pings = true;
-  // How long after its failure a name may come back at another address without being known by its
-  // id; zero: never.
-  absl::Duration dead_node_reclaim = absl::Seconds(30);
 
   static Profile Lan() { return {}; }
   static Profile Wan() {

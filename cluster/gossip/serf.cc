@@ -234,10 +234,14 @@ void Serf::OnConflict(const SwimNode& known, const Alive& claim, MonotonicTime n
   const std::optional<IpAddress> ip = ParseAddress(claim.address);
   const SocketAddress other{ip.value_or(IpAddress()), claim.port};
   // It is heard of again and again.
-  if (conflicts_said_.size() >= kConflictsMax) conflicts_said_.clear();
-  const auto said = conflicts_said_.find(known.name);
-  if (said == conflicts_said_.end() || now - said->second >= kConflictsEvery) {
-    conflicts_said_[known.name] = now;
+  if (conflicts_.size() >= kConflictsMax) conflicts_.clear();
+  Conflict& conflict = conflicts_[known.name];
+  // A node that waits for the name of its failing predecessor never learns when that has ended.
+  if (known.name != options_.name || swim_->is_in_pool() || swim_->is_copy()) {
+    conflict = {.holder = known.address, .other = other, .heard = now, .said = conflict.said};
+  }
+  if (now - conflict.said >= kConflictsEvery) {
+    conflict.said = now;
     outputs_.swim.notes.push_back(
         {LogLevel::kWarn,
          absl::StrFormat("Two nodes have the same name: node=%s address=%s other=%s", known.name,
@@ -263,6 +267,20 @@ void Serf::OnConflict(const SwimNode& known, const Alive& claim, MonotonicTime n
     if (for_us < responses / 2 + 1) outputs_.lost_name = true;
   };
   if (!StartQuery(std::move(request), now).ok()) asking_for_name_ = false;
+}
+
+std::map<std::string, SocketAddress> Serf::NameConflicts(MonotonicTime now) const {
+  std::map<std::string, SocketAddress> found;
+  for (const auto& [name, conflict] : conflicts_) {
+    const auto member = members_.find(name);
+    // The other node repeats its claim with each exchange of state.
+    if (now - conflict.heard < 3 * options_.profile.push_pull_interval &&
+        member != members_.end() && member->second.status == MemberStatus::kAlive &&
+        member->second.address == conflict.holder) {
+      found[name] = conflict.other;
+    }
+  }
+  return found;
 }
 
 std::string Serf::AckPayload() { return PackCoordinate(coordinates_.coordinate()); }

@@ -170,6 +170,8 @@ class Serf final : public SwimDelegate {
   const std::map<std::string, Member>& members() const { return members_; }
   const Member& self() const { return members_.at(options_.name); }
   size_t alive_count() const;
+  // Living members whose name another node has claimed recently, with the address of that node.
+  std::map<std::string, SocketAddress> NameConflicts(MonotonicTime now) const;
   const Swim& swim() const { return *swim_; }
   const SerfOptions& options() const { return options_; }
   const SerfCounters& counters() const { return counters_; }
@@ -266,7 +268,11 @@ class Serf final : public SwimDelegate {
   MonotonicTime leave_deadline_ = MonotonicTime::InfiniteFuture();
   uint64_t leave_broadcast_ = 0;
   std::set<std::string> prunes_;  // Leaving members to forget once they are gone.
-  std::map<std::string, MonotonicTime> conflicts_said_;  // By name, when.
+  struct Conflict {
+    SocketAddress holder = {}, other = {};
+    MonotonicTime heard = MonotonicTime::InfinitePast(), said = MonotonicTime::InfinitePast();
+  };
+  std::map<std::string, Conflict> conflicts_;  // By name.
   bool asking_for_name_ = false;
   bool is_new_ = true;          // It was in no pool yet, in no earlier life either.
   std::unique_ptr<Swim> swim_;  // Last, as it calls into this from its start.

@@ -10,6 +10,8 @@ namespace pharos::gossip {
 namespace {
 
 constexpr int kQueryTimeoutMultiplier = 16;
+// A change of keys is answered once it is stored, or once the disk has hung for 5 seconds.
+constexpr absl::Duration kKeyStoreTime = absl::Seconds(6);
 constexpr std::string_view kInternalPrefix = "_serf_";
 
 std::string NameOf(KeyOperation operation) {
@@ -281,6 +283,7 @@ void Serf::StartKeyOperation(KeyOperation operation, const std::string& key, uin
                          }
                          done(keys);
                        }};
+  if (operation != KeyOperation::kList) request.timeout = QueryTimeout() + kKeyStoreTime;
   if (!only.empty()) request.filters = {PackNodeFilter(only)};
   if (const absl::Status status = StartQuery(std::move(request), now); !status.ok()) {
     KeyOutcome refused{.nodes = nodes};

@@ -439,6 +439,60 @@ TEST(Serf, AnIdIsOneNode) {
   EXPECT_EQ(net.serf(0).members().at("third").address, Net::AddressOf(3));
 }
 
+TEST(Serf, ARebuiltNodeAtANewAddressGetsItsNameOnceTheOldOneHasFailed) {
+  Net net(3);
+  net.Kill(2);
+  const size_t rebuilt = net.Add({.name = "n2"});
+  net.Join(rebuilt, 0);
+  const auto is_replaced = [&net] {
+    const Member& member = net.serf(0).members().at("n2");
+    return member.status == MemberStatus::kFailed || member.address != Net::AddressOf(2);
+  };
+  for (int i = 0; i < 300 && !is_replaced(); ++i) net.Run(absl::Milliseconds(100));
+  net.Run(absl::Seconds(2));
+  for (const size_t node : {size_t{0}, size_t{1}, rebuilt}) {
+    EXPECT_EQ(net.serf(node).members().at("n2").address, Net::AddressOf(rebuilt));
+    EXPECT_EQ(net.serf(node).members().at("n2").status, MemberStatus::kAlive);
+    EXPECT_THAT(net.serf(node).NameConflicts(net.now), IsEmpty());
+  }
+}
+
+TEST(Serf, KnowsBothHoldersOfANameWhileBothRun) {
+  Net net(3);
+  const size_t clone = net.Add({.name = "n2"});
+  net.Join(clone, 0);
+  for (const absl::Duration later : {absl::Seconds(3), absl::Minutes(5)}) {
+    net.Run(later);
+    EXPECT_THAT(net.serf(2).NameConflicts(net.now),
+                ElementsAre(testing::Pair("n2", Net::AddressOf(clone))));
+    EXPECT_EQ(net.serf(0).members().at("n2").address, Net::AddressOf(2));
+  }
+  net.Kill(clone);
+  net.Run(absl::Seconds(91));
+  EXPECT_THAT(net.serf(2).NameConflicts(net.now), IsEmpty());
+}
+
+TEST(Serf, AChangeOfKeysWaitsForASlowDisk) {
+  Net net(1);
+  Keyring keyring({kKeyA});
+  SerfOptions::KeysSaved saved;
+  const size_t slow = net.Add(
+      {.keyring = &keyring, .save_keys = [&saved](const Keyring&, SerfOptions::KeysSaved then) {
+         saved = std::move(then);
+       }});
+  std::optional<KeyOutcome> outcome;
+  net.serf(slow).StartKeyOperation(
+      KeyOperation::kInstall, kKeyB, 0, [&outcome](const KeyOutcome& keys) { outcome = keys; },
+      net.now);
+  net.Flush(slow);
+  net.Run(absl::Seconds(5));
+  EXPECT_FALSE(outcome.has_value());
+  saved(absl::OkStatus(), net.now);
+  net.Flush(slow);
+  net.Run(absl::Seconds(1));
+  EXPECT_TRUE(outcome.value_or(KeyOutcome{.nodes = 1}).status().ok());
+}
+
 TEST(Serf, ACopyOfALivingNodeTakesNothingFromIt) {
   Net net(2);
   net.Add({.name = "app", .tags = {{"id", "x"}}});

@@ -99,6 +99,7 @@ void Swim::ReceivePing(const SocketAddress& from, const Ping& ping, MonotonicTim
   if (!ping.node.empty() && ping.node != options_.name) return;
   const std::optional<IpAddress> source = ParseAddress(ping.source_address);
   const bool given = source && ping.source_port != 0;
+  is_in_pool_ |= !ping.node.empty() && ping.source_node != options_.name;
   if (given && ping.source_node == options_.name &&
       SocketAddress{*source, ping.source_port} != self_->address) {
     // A copy of this node that looks whether it is one (AskFormerPlace).
@@ -230,13 +231,11 @@ void Swim::ForEachNode(const std::function<void(const SwimNode&)>& visit) const 
   for (const SwimNode* node : probe_order_) visit(*node);
 }
 
-bool Swim::AcceptsAddress(const SwimNode& node, const Alive& claim, MonotonicTime now) {
+bool Swim::AcceptsAddress(const SwimNode& node, const Alive& claim) {
   if (&node == self_) return false;
   if (node.status == NodeStatus::kLeft) return true;
   const bool dead = node.status == NodeStatus::kDead;
-  if (delegate_.IsSameNode(node, claim)) return dead || claim.incarnation > node.incarnation;
-  const absl::Duration reclaim = options_.profile.dead_node_reclaim;
-  return dead && reclaim > absl::ZeroDuration() && now - node.status_since > reclaim;
+  return dead || (delegate_.IsSameNode(node, claim) && claim.incarnation > node.incarnation);
 }
 
 SwimNode* Swim::AddNode(const Alive& claim, MonotonicTime now) {
@@ -289,10 +288,11 @@ void Swim::HandleAlive(const Alive& claim, MonotonicTime now, bool own) {
   if (moved && about_self && now - started_ < kSettling && delegate_.IsSameNode(*node, claim)) {
     return AskFormerPlace(claim, address, now);
   }
-  if (moved && !AcceptsAddress(*node, claim, now)) {
+  if (moved && !AcceptsAddress(*node, claim)) {
     // An old claim of the same node is no conflict.
     if (!about_self && delegate_.IsSameNode(*node, claim)) return;
     ++counters_.conflicts;
+    is_name_taken_ |= about_self && !delegate_.IsSameNode(*node, claim);
     // Who has the name hears of it from nobody else, as the other takes itself for that node.
     if (!about_self && IsUp(*node)) {
       Send(node->address, {EncodeMessage(MessageType::kAlive, claim)}, false);
@@ -506,6 +506,8 @@ void Swim::Tick(MonotonicTime now) {
   if (now >= next_probe_) {
     // While a probe runs, the next one waits for its end.
     if (!probe_) StartProbe(now);
+    // The name is free once its holder has failed, but nobody tells this node when that is.
+    if (is_name_taken_ && !is_in_pool_ && !leaving_ && now - started_ < kSettling) BroadcastSelf();
     next_probe_ = std::max(now, next_probe_ + options_.profile.probe_interval);
     if (probe_) next_probe_ = std::max(next_probe_, now + absl::Milliseconds(1));
   }

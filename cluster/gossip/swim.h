@@ -184,6 +184,8 @@ class Swim {
   const SwimOptions& options() const { return options_; }
   // Another node of the same name and id answers where this one was before: its disk was copied.
   bool is_copy() const { return former_place_ && former_place_->taken; }
+  // Whether another node has probed this one, and so has accepted its name and address.
+  bool is_in_pool() const { return is_in_pool_; }
   const SwimNode& self() const { return *self_; }
   const SwimNode* Find(std::string_view name) const;
   // Alive, suspected, and dead ones that are not yet forgotten.
@@ -252,7 +254,7 @@ class Swim {
   void HandleAlive(const Alive& claim, MonotonicTime now, bool own = false);
   void HandleSuspect(const Suspect& suspect, MonotonicTime now);
   void HandleDead(const Dead& dead, MonotonicTime now);
-  bool AcceptsAddress(const SwimNode& node, const Alive& claim, MonotonicTime now);
+  bool AcceptsAddress(const SwimNode& node, const Alive& claim);
   SwimNode* AddNode(const Alive& claim, MonotonicTime now);
   void Refute(uint32_t accused);
   // Others know this node at another address. Unless somebody answers there, it has moved.
@@ -321,6 +323,8 @@ class Swim {
     bool taken = false;  // Somebody answered: this node is a copy of that one.
   };
   std::optional<FormerPlace> former_place_;
+  bool is_in_pool_ = false;
+  bool is_name_taken_ = false;  // By a node with another ID, at some time since the start.
   DeadlineQueue<uint32_t, Relay> relays_;  // By our own sequence number.
   uint64_t next_dial_ = 1;
   std::map<uint64_t, DialKind> dials_;

@@ -407,21 +407,18 @@ TEST_F(SwimTest, AcceptsANewAddressOfAKnownNode) {
     const char* shows;
     const char* meta;
     bool dead;
-    absl::Duration later;
     bool want;
   } kRows[] = {
-      {"alive, the same id", "id 1", false, absl::ZeroDuration(), true},
-      {"alive, no id", "", false, absl::ZeroDuration(), false},
-      {"dead, the same id", "id 1", true, absl::ZeroDuration(), true},
-      {"dead, no id, too early", "", true, absl::Seconds(29), false},
-      {"dead, no id, late enough", "", true, absl::Seconds(29) + absl::Milliseconds(1500), true},
+      {"alive, the same id", "id 1", false, true},
+      {"alive, no id", "", false, false},
+      {"dead, the same id", "id 1", true, true},
+      {"dead, no id", "", true, true},
   };
   int number = 0;
   for (const auto& row : kRows) {
     const std::string name = "n" + std::to_string(number++);
     Receive(MessageType::kAlive, AliveOf(name, kBeta, 1, row.meta));
     if (row.dead) Receive(MessageType::kDead, Dead{.incarnation = 1, .node = name, .from = "x"});
-    now_ += row.later;  // As if nothing was due; forgetting would hide what is asked here.
     Receive(MessageType::kAlive, AliveOf(name, kElsewhere, 2, row.meta));
     EXPECT_EQ(swim_.Find(name)->address == kElsewhere, row.want) << row.shows;
   }
