@@ -41,6 +41,7 @@
 #include "cli/doctor/diagnosis.h"
 #include "cli/doctor/file_access.h"
 #include "cli/doctor/port_holder.h"
+#include "cli/doctor/primaries.h"
 #include "cli/doctor/security_probes.h"
 #include "cli/setup/resolver_probe.h"
 #include "cli/setup/resolver_setup.h"
@@ -279,25 +280,29 @@ void LookAtMachine(Evidence& seen) {
   seen.resolver_asks_us = MachineResolves(absl::StrCat("consul.service.", seen.domain));
 }
 
+// The errno of an attempt to connect; 0 if it succeeds.
+int TryToConnect(const SocketAddress& target) {
+  sockaddr_storage storage{};
+  const socklen_t size = target.ToSockaddr(storage);
+  const Socket socket(::socket(storage.ss_family, SOCK_STREAM | SOCK_NONBLOCK | SOCK_CLOEXEC, 0));
+  if (connect(socket.fd(), reinterpret_cast<const sockaddr*>(&storage), size) == 0) return 0;
+  int error = errno;
+  if (error == EINPROGRESS) {
+    pollfd waiting{.fd = socket.fd(), .events = POLLOUT, .revents = 0};
+    if (poll(&waiting, 1, kConnectMs) == 0) return ETIMEDOUT;
+    socklen_t octets = sizeof(error);
+    getsockopt(socket.fd(), SOL_SOCKET, SO_ERROR, &error, &octets);
+  }
+  return error;
+}
+
 // Why no connection can be made; empty: one can, or is refused by the machine itself, as when only
 // the agent is gone.
 std::string WhyUnreachable(const std::string& ip, int port) {
   const std::optional<IpAddress> address = IpAddress::Parse(ip);
   if (!address || port <= 0) return "";
-  sockaddr_storage storage{};
-  const SocketAddress target{.ip = *address, .port = static_cast<uint16_t>(port)};
-  const socklen_t size = target.ToSockaddr(storage);
-  const Socket socket(::socket(storage.ss_family, SOCK_STREAM | SOCK_NONBLOCK | SOCK_CLOEXEC, 0));
-  if (connect(socket.fd(), reinterpret_cast<const sockaddr*>(&storage), size) == 0) return "";
-  int error = errno;
-  if (error == EINPROGRESS) {
-    pollfd waiting{.fd = socket.fd(), .events = POLLOUT, .revents = 0};
-    if (poll(&waiting, 1, kConnectMs) == 0) {
-      return absl::StrFormat("connection to TCP port %d timed out", port);
-    }
-    socklen_t octets = sizeof(error);
-    getsockopt(socket.fd(), SOL_SOCKET, SO_ERROR, &error, &octets);
-  }
+  const int error = TryToConnect({.ip = *address, .port = static_cast<uint16_t>(port)});
+  if (error == ETIMEDOUT) return absl::StrFormat("connection to TCP port %d timed out", port);
   return error == 0 || error == ECONNREFUSED
              ? ""
              : absl::StrFormat("TCP port %d: %s", port, std::strerror(error));
@@ -336,13 +341,16 @@ void LookAtVoters(const ApiClient& client, Evidence& seen) {
   if (!raft.is_object()) return;
   for (const json& server : raft.value("Servers", json::array())) {
     if (!server.value("Voter", false)) continue;
-    ++seen.voters;
-    const std::string name = server.value("Node", "");
-    seen.voters_alive +=
-        std::any_of(seen.members.begin(), seen.members.end(),
-                    [&](const auto& member) { return member.alive && member.name == name; })
-            ? 1
-            : 0;
+    using State = Evidence::Voter::State;
+    Evidence::Voter voter{.name = server.value("Node", ""), .address = server.value("Address", "")};
+    if (std::ranges::none_of(seen.members, [&](const auto& member) {
+          return member.alive && member.name == voter.name;
+        })) {
+      const absl::StatusOr<SocketAddress> address = ParseSocketAddress(voter.address, 0);
+      const int error = address.ok() ? TryToConnect(*address) : EINVAL;
+      if (error != 0) voter.state = error == ECONNREFUSED ? State::kStopped : State::kSilent;
+    }
+    seen.voters.push_back(std::move(voter));
   }
 }
 
@@ -415,6 +423,8 @@ void LookAtAgent(const ApiClient& client, const json& self, Evidence& seen) {
   seen.in_pool = !Text(statistics, "serf_lan", "members").empty();
   seen.join_error = Text(statistics, "serf_lan", "join_error");
   seen.dns_token_error = Text(statistics, "agent", "dns_token_error");
+  seen.not_healthy = Text(statistics, "agent", "not_healthy");
+  seen.other_primaries = DescribeOtherPrimaries(client, self);
   seen.permission_error = Text(statistics, "agent", "permission_error");
   const std::string catalog_state = Text(statistics, "catalog", "state");
   seen.catalog_served = catalog_state != "absent" && catalog_state != "expired";

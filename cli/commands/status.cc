@@ -11,10 +11,12 @@
 #include "agent/dnssec/signing_status.h"
 #include "agent/expiry/credentials.h"
 #include "agent/listen/absent_addresses.h"
+#include "agent/local/store.h"
 #include "base/disk_writer.h"
 #include "base/status_macros.h"
 #include "cli/client/api_command.h"
 #include "cli/doctor/diagnosis.h"
+#include "cli/doctor/primaries.h"
 #include "cluster/raft/troubles.h"
 #include "registry/check_output.h"
 
@@ -114,8 +116,8 @@ void ShowTroubles(const json& self, std::ostream& out, Reasons& reasons) {
   for (const auto& [what, why] : troubles.items()) {
     const std::string text = absl::StrCat(what, ": ", why.get<std::string>());
     if (StopsServer(what) || what == cluster::kNodeIdUnknown || what == kDiskIsSlow ||
-        what == kChangesNotStored || what == kAdvertisedAddressLost || what == kCannotSign ||
-        what.starts_with(kNoLongerValid)) {
+        what == kChangesNotStored || what == kRegistrationsUnread ||
+        what == kAdvertisedAddressLost || what == kCannotSign || what.starts_with(kNoLongerValid)) {
       reasons.push_back(text);
     } else {
       out << FormatProse({{"Warning:", text}});
@@ -163,6 +165,9 @@ absl::StatusOr<int> ShowStatus(const ApiClient& client, const ParsedFlags&, std:
                          config.value("Server", false) ? "server" : "client",
                          config.value("Version", ""));
   ShowTroubles(self, out, reasons);
+  if (const std::string primaries = DescribeOtherPrimaries(client, self); !primaries.empty()) {
+    out << FormatProse({{"Warning:", primaries}});
+  }
   ShowCluster(self, leader, members, out, reasons);
   out << absl::StrFormat("DNS:      port %d, zone %s\n", debug.value("DNSPort", -1),
                          debug.value("DNSDomain", ""));

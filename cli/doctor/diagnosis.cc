@@ -1,8 +1,10 @@
 #include "cli/doctor/diagnosis.h"
 
 #include <algorithm>
+#include <iterator>
 #include <map>
 #include <set>
+#include <utility>
 
 #include "absl/strings/ascii.h"
 #include "absl/strings/match.h"
@@ -12,11 +14,13 @@
 #include "absl/strings/str_split.h"
 #include "agent/expiry/credentials.h"
 #include "agent/listen/absent_addresses.h"
+#include "base/disk_writer.h"
 #include "base/ip_address.h"
 #include "base/shell_word.h"
 #include "cli/doctor/dnssec_findings.h"
 #include "cli/doctor/security_findings.h"
 #include "cluster/catalog/state_limit_watch.h"
+#include "cluster/gossip/troubles.h"
 #include "cluster/raft/troubles.h"
 #include "config/load.h"
 #include "dns/forward/upstream.h"
@@ -27,8 +31,37 @@ namespace {
 
 constexpr int64_t kRoomOctets = int64_t{256} << 20;
 constexpr double kFilesNearLimit = 0.9;
+constexpr char kShowLog[] = "journalctl -u pharos -n 20";
 
 using Findings = std::vector<Finding>;
+
+// The command for the fault of the disk that `error` describes, or else `otherwise`.
+std::string FixForDisk(const Evidence& seen, const std::string& error, std::string otherwise) {
+  const std::string text = absl::AsciiStrToLower(error);
+  const auto says = [&text](std::initializer_list<const char*> phrases) {
+    return std::ranges::any_of(phrases,
+                               [&text](const char* each) { return absl::StrContains(text, each); });
+  };
+  const std::string directory =
+      seen.data_dir.empty() ? "/var/lib/pharos" : ShellWord(seen.data_dir);
+  if (says({"no space left", "disk is full", "quota exceeded", "mib free"})) {
+    return absl::StrFormat("df -h %1$s; df -i %1$s  # free space or inodes", directory);
+  }
+  if (says({"read-only file system", "readonly database", "no longer mounted"})) {
+    return absl::StrFormat(
+        "findmnt -T %s; dmesg | tail  # repair the file system if it has errors, and mount it "
+        "read-write",
+        directory);
+  }
+  if (says({"has not finished", "disk is slow", "waiting for the disk"})) {
+    return "cat /proc/pressure/io; dmesg | tail  # do not restart the agent while its disk hangs";
+  }
+  if (says({"input/output error", "i/o error", "does not keep what is written",
+            "could not be read"})) {
+    return absl::StrFormat("dmesg | tail; findmnt -T %s  # repair or replace that disk", directory);
+  }
+  return otherwise;
+}
 
 std::string FixForStartError(const Evidence& seen) {
   const std::string path = PathInError(seen.start_error);
@@ -135,7 +168,7 @@ void JudgeMachine(const Evidence& seen, bool down, Findings& findings) {
     findings.push_back(
         {true, "data-dir", absl::StrFormat("data_dir %s: %s", seen.data_dir, seen.data_error),
          "A server cannot start, and a client agent loses its copy of the catalog when it stops.",
-         absl::StrFormat("chown -R pharos:pharos %s", ShellWord(seen.data_dir))});
+         FixForDisk(seen, seen.data_error, "chown -R pharos:pharos " + ShellWord(seen.data_dir))});
   }
   if (seen.free_octets >= 0 && seen.free_octets < kRoomOctets) {
     findings.push_back(
@@ -143,7 +176,8 @@ void JudgeMachine(const Evidence& seen, bool down, Findings& findings) {
          absl::StrFormat("The disk that holds %s has %d MiB free", seen.data_dir,
                          seen.free_octets >> 20),
          "A server cannot take part in the cluster without disk space for its Raft log.",
-         "journalctl --vacuum-size=100M"});
+         absl::StrFormat("df -h %1$s; df -i %1$s; journalctl --vacuum-size=100M",
+                         ShellWord(seen.data_dir))});
   }
   if (down) {
     findings.push_back({true, "agent-down",
@@ -223,7 +257,7 @@ void JudgeDns(const Evidence& seen, Findings& findings) {
 
 // A new cluster in which no server is told to hold the first election. All else follows from that.
 void JudgeBootstrap(const Evidence& seen, Findings& findings) {
-  if (!seen.leader_asked || !seen.leader.empty() || seen.voters > 0) return;
+  if (!seen.leader_asked || !seen.leader.empty() || !seen.voters.empty()) return;
   if (seen.server && !seen.lacks_bootstrap) return;
   // A server that cannot join, or that does not show its members, may belong to a running cluster.
   if (!seen.join_error.empty() ||
@@ -248,8 +282,56 @@ void JudgeBootstrap(const Evidence& seen, Findings& findings) {
                        seen.config_path)});
 }
 
+using VoterState = Evidence::Voter::State;
+
+std::vector<std::string> VotersThatAre(const Evidence& seen, VoterState state) {
+  std::vector<std::string> found;
+  for (const Evidence::Voter& voter : seen.voters) {
+    if (voter.state == state) found.push_back(voter.name + " at " + voter.address);
+  }
+  return found;
+}
+
+bool MissesQuorum(const Evidence& seen) {
+  return seen.leader.empty() && !seen.voters.empty() &&
+         VotersThatAre(seen, VoterState::kUp).size() * 2 <= seen.voters.size();
+}
+
+// A recovery would take a working cluster over, so it is advised only if so many servers are known
+// to be stopped that the others cannot have a leader.
+Finding QuorumFinding(const Evidence& seen) {
+  std::vector<std::string> missing = VotersThatAre(seen, VoterState::kStopped);
+  const bool is_lost = missing.size() * 2 >= seen.voters.size() &&
+                       !absl::StrContains(seen.catalog_why, "has a leader");
+  std::ranges::copy(VotersThatAre(seen, VoterState::kSilent), std::back_inserter(missing));
+  const size_t up = seen.voters.size() - missing.size();
+  if (is_lost) {
+    return {true, "no-quorum",
+            absl::StrFormat("%d of %d servers are alive; down: %s", up, seen.voters.size(),
+                            absl::StrJoin(missing, ", ")),
+            "Nothing can be registered; DNS answers from the last known catalog.",
+            "systemctl start pharos  # on those servers; if they are permanently lost: "
+            "pharos operator raft recover"};
+  }
+  return {
+      true, "servers-unreachable",
+      absl::StrFormat("This agent reaches %d of %d servers; no response from: %s", up,
+                      seen.voters.size(), absl::StrJoin(missing, ", ")),
+      "Nothing can be registered through this agent. It cannot tell whether those servers are "
+      "down, or have a leader behind a network fault.",
+      "pharos status  # on those servers; only if their machines are lost, see the recovery guide"};
+}
+
+// The pool remembers a failed server for days after it was replaced. `expected` is
+// bootstrap_expect.
+bool IsMissed(const Evidence& seen, const Evidence::Member& server, int expected) {
+  if (!server.server || server.alive) return false;
+  const auto voter = std::ranges::find(seen.voters, server.name, &Evidence::Voter::name);
+  if (voter != seen.voters.end()) return voter->state != VoterState::kUp;
+  return seen.voters.size() % 2 == 0 || std::cmp_less(seen.voters.size(), expected);
+}
+
 void JudgeServers(const Evidence& seen, Findings& findings) {
-  std::vector<std::string> gone;
   std::set<int> expected;
   std::vector<std::string> first;  // Those that elect themselves.
   std::string firewalled;
@@ -260,26 +342,24 @@ void JudgeServers(const Evidence& seen, Findings& findings) {
       firewalled = absl::StrFormat("%s at %s: %s", member.name, member.address, member.unreachable);
     }
     if (!member.server) continue;
-    if (!member.alive) gone.push_back(absl::StrFormat("%s at %s", member.name, member.address));
     if (member.expect > 0) expected.insert(member.expect);
     if (member.bootstrap) first.push_back(member.name);
   }
-  // An agent outside the servers' gossip pool sees none of them, though they have a leader.
-  const bool no_quorum = seen.voters > 0 && seen.voters_alive * 2 <= seen.voters &&
-                         (seen.leader.empty() || !gone.empty());
-  if (no_quorum) {
-    findings.push_back({true, "no-quorum",
-                        absl::StrFormat("%d of %d servers are alive; down: %s", seen.voters_alive,
-                                        seen.voters, absl::StrJoin(gone, ", ")),
-                        "Nothing can be registered; DNS answers from the last known catalog.",
-                        "systemctl start pharos  # on those servers; if they are permanently lost: "
-                        "pharos operator raft recover"});
+  std::vector<std::string> gone;
+  for (const Evidence::Member& member : seen.members) {
+    if (IsMissed(seen, member, expected.empty() ? 0 : *expected.rbegin()))
+      gone.push_back(absl::StrFormat("%s at %s", member.name, member.address));
+  }
+  if (MissesQuorum(seen)) {
+    findings.push_back(QuorumFinding(seen));
   } else if (!gone.empty()) {
-    findings.push_back({false, "server-gone",
-                        absl::StrCat("Servers down: ", absl::StrJoin(gone, ", ")),
-                        "The cluster's failure tolerance is reduced.",
-                        "systemctl start pharos  # on those servers; if one is permanently lost: "
-                        "pharos force-leave NODE"});
+    findings.push_back(
+        {false, "server-gone", absl::StrCat("Servers down: ", absl::StrJoin(gone, ", ")),
+         seen.voters.empty()
+             ? "Unless they were replaced, the cluster's failure tolerance is reduced."
+             : "The cluster's failure tolerance is reduced.",
+         "systemctl start pharos  # on those servers; if one is permanently lost: "
+         "pharos force-leave NODE"});
   }
   if (expected.size() > 1) {
     findings.push_back(
@@ -334,6 +414,12 @@ Finding NoLeaderFinding(const Evidence& seen) {
           "server, which may have one"};
 }
 
+std::string FixForName(const Evidence& seen) {
+  return absl::StrFormat(
+      "grep -rn node_name %s  # give the newer node a name of its own, and restart it",
+      seen.config_path);
+}
+
 // The command that makes a server start again without its Raft log.
 std::string MoveRaftAside(const Evidence& seen) {
   return absl::StrFormat(
@@ -353,7 +439,7 @@ std::string FixForStoppedServer(const Evidence& seen, const std::string& what,
     return MoveRaftAside(seen) +
            "  # only if other servers or a snapshot have the data: see the recovery guide";
   }
-  return absl::StrFormat("df -h %s; journalctl -u pharos -n 20", ShellWord(seen.data_dir));
+  return FixForDisk(seen, error, kShowLog);
 }
 
 void JudgeCluster(const Evidence& seen, Findings& findings) {
@@ -362,6 +448,18 @@ void JudgeCluster(const Evidence& seen, Findings& findings) {
         {true, "split-cluster", absl::StrCat("The cluster is split: ", seen.other_clusters),
          "Each part has its own catalog, so some services do not resolve on this node.",
          MoveRaftAside(seen) + "  # on the servers whose catalog you give up"});
+  }
+  if (!seen.other_primaries.empty()) {
+    findings.push_back(
+        {false, "two-primaries", seen.other_primaries,
+         "Each primary datacenter has its own ACL tokens, which the others reject.",
+         absl::StrFormat("grep -rn primary_datacenter %s  # use the same value in every datacenter",
+                         seen.config_path)});
+  }
+  if (absl::StrContains(seen.not_healthy, "needs a unique name")) {
+    findings.push_back({true, "duplicate-name",
+                        absl::StrCat("The catalog rejects this node: ", seen.not_healthy),
+                        "Its services do not resolve.", FixForName(seen)});
   }
   JudgeServers(seen, findings);
   const auto is_server = [](const Evidence::Member& member) {
@@ -397,7 +495,7 @@ void JudgeCluster(const Evidence& seen, Findings& findings) {
     findings.push_back({true, "no-server", "This agent's gossip pool contains no server",
                         "Nothing can be registered; DNS answers from the last known catalog.",
                         "pharos members; pharos join ADDRESS  # the address of a server"});
-  } else if (seen.leader.empty() && (seen.voters == 0 || seen.voters_alive * 2 > seen.voters)) {
+  } else if (seen.leader.empty() && !MissesQuorum(seen)) {
     findings.push_back(NoLeaderFinding(seen));
   }
   if (seen.joins_others && seen.advertises_loopback) {
@@ -414,6 +512,11 @@ void JudgeCluster(const Evidence& seen, Findings& findings) {
                                             : "DNS returns SERVFAIL for services and nodes.",
                         "pharos status"});
   }
+}
+
+bool IsAboutDataDir(const Evidence& seen, const std::string& trouble) {
+  return trouble.starts_with(kDiskIsSlow) ||
+         (!seen.data_dir.empty() && absl::StrContains(trouble, seen.data_dir));
 }
 
 void JudgeAgent(const Evidence& seen, Findings& findings) {
@@ -442,6 +545,22 @@ void JudgeAgent(const Evidence& seen, Findings& findings) {
       continue;
     }
     const std::string what = absl::StrCat(trouble.path, ": ", trouble.error);
+    if (trouble.path.starts_with(gossip::kDuplicateName)) {
+      findings.push_back({false, "duplicate-name", what,
+                          "Only the services of the node that had the name first resolve.",
+                          FixForName(seen)});
+      continue;
+    }
+    if (trouble.path.starts_with(gossip::kKeysDiffer)) {
+      const bool is_wan = trouble.path != gossip::kKeysDiffer;
+      if (!is_wan && std::ranges::count(findings, "key", &Finding::name) > 0) continue;
+      findings.push_back(
+          {false, is_wan ? "wan-key" : "key", what,
+           is_wan ? "The datacenters may not find each other."
+                  : "These agents consider each other failed.",
+           "pharos keyring -list  # on both sides; install the missing keys on each"});
+      continue;
+    }
     if (trouble.path == cluster::kStateNearlyFull) {
       findings.push_back({false, "state-size", what,
                           "At the limit, new keys, sessions and services are refused. Delete some, "
@@ -454,7 +573,7 @@ void JudgeAgent(const Evidence& seen, Findings& findings) {
             ? Finding{false, "restart-needed", what, "The agent still uses their old values.",
                       "pharos reload -restart"}
             : Finding{false, "trouble", what, "The agent keeps running despite this fault.",
-                      "journalctl -u pharos -n 20"});
+                      IsAboutDataDir(seen, what) ? FixForDisk(seen, what, kShowLog) : kShowLog});
   }
 }
 

@@ -85,9 +85,20 @@ struct Evidence {
   };
   std::vector<Member> members;  // Without those that left.
   std::string other_clusters;   // Names the servers in the pool that have another catalog.
-  int voters = 0, voters_alive = 0;
-  bool catalog_served = true;  // False: it is absent, or older than max_stale.
-  std::string catalog_why;     // Why the catalog is not fresh; empty: it is.
+  struct Voter {
+    enum class State {
+      kUp,       // It is alive in the gossip pool, or its server port accepts connections.
+      kStopped,  // Otherwise, if its machine refuses connections to that port.
+      kSilent,   // Otherwise. It may be running behind a network fault.
+    };
+    std::string name, address;
+    State state = State::kUp;
+  };
+  std::vector<Voter> voters;    // Empty if they are unknown.
+  std::string other_primaries;  // See primaries.h.
+  std::string not_healthy;      // Why the catalog excludes this node; empty: it does not.
+  bool catalog_served = true;   // False: it is absent, or older than max_stale.
+  std::string catalog_why;      // Why the catalog is not fresh; empty: it is.
   std::vector<std::string> recursors_down;
   // A service whose address is a host name: this machine resolves the host, but not the service.
   std::string unresolved_service, unresolved_host;

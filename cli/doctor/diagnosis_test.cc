@@ -11,6 +11,7 @@ namespace {
 
 using testing::HasSubstr;
 using testing::IsEmpty;
+using VoterIs = Evidence::Voter::State;
 
 // A server of three, of which all is well.
 Evidence Healthy() {
@@ -18,8 +19,8 @@ Evidence Healthy() {
   seen.server = seen.in_pool = seen.joins_others = true;
   seen.data_dir = "/var/lib/pharos";
   seen.leader = "10.0.0.1:8300";
-  seen.voters = seen.voters_alive = 3;
   for (const char* const name : {"one", "two", "three"}) {
+    seen.voters.push_back({.name = name, .address = "10.0.0.1:8300"});
     seen.members.push_back({.name = name,
                             .address = "10.0.0.1",
                             .version = "1.0.0",
@@ -92,13 +93,13 @@ TEST(Diagnose, NamesEachFaultAndWhatMendsIt) {
       {"server-gone", false,
        [](Evidence& seen) {
          seen.members[0].alive = false;
-         seen.voters_alive = 2;
+         seen.voters[0].state = VoterIs::kSilent;
        },
        "pharos force-leave"},
       {"no-quorum", true,
        [](Evidence& seen) {
          seen.members[0].alive = seen.members[1].alive = false;
-         seen.voters_alive = 1;
+         seen.voters[0].state = seen.voters[1].state = VoterIs::kStopped;
          seen.leader = "";
        },
        "pharos operator raft recover"},
@@ -186,6 +187,66 @@ TEST(Diagnose, DoesNotBlameTheClusterForAClientsConnection) {
   EXPECT_EQ(findings[1].name, "catalog-stale");
 }
 
+TEST(Diagnose, AdvisesARecoveryOnlyIfTheQuorumIsKnownToBeLost) {
+  const struct {
+    VoterIs first, second;
+    std::string leader, why, finding;
+  } kRows[] = {
+      {VoterIs::kStopped, VoterIs::kStopped, "", "", "no-quorum"},
+      {VoterIs::kStopped, VoterIs::kSilent, "", "", "servers-unreachable"},
+      {VoterIs::kSilent, VoterIs::kSilent, "", "", "servers-unreachable"},
+      {VoterIs::kStopped, VoterIs::kStopped, "", "server three has a leader",
+       "servers-unreachable"},
+      {VoterIs::kStopped, VoterIs::kStopped, "10.0.0.1:8300", "", "server-gone"},
+      {VoterIs::kUp, VoterIs::kUp, "10.0.0.1:8300", "", ""},
+  };
+  for (const auto& row : kRows) {
+    Evidence seen = Healthy();
+    seen.members[0].alive = seen.members[1].alive = false;
+    seen.voters[0].state = row.first;
+    seen.voters[1].state = row.second;
+    seen.leader = row.leader;
+    seen.catalog_why = row.why;
+    const std::vector<Finding> findings = Diagnose(seen);
+    const Finding first = findings.empty() ? Finding() : findings[0];
+    EXPECT_EQ(first.name, row.finding);
+    EXPECT_EQ(first.mend.find("raft recover") != std::string::npos, row.finding == "no-quorum");
+  }
+}
+
+TEST(Diagnose, MissesAFailedServerUntilItIsReplaced) {
+  Evidence seen = Healthy();
+  seen.members[2].alive = false;
+  seen.voters.pop_back();
+  EXPECT_EQ(Diagnose(seen).at(0).name, "server-gone");
+  seen.members.push_back(seen.members[0]);
+  seen.members.back().name = "four";
+  seen.voters.push_back({.name = "four", .address = "10.0.0.4:8300"});
+  EXPECT_THAT(Diagnose(seen), IsEmpty());
+}
+
+TEST(Diagnose, FitsItsAdviceToTheFaultOfTheDisk) {
+  const struct {
+    std::string error, advice;
+  } kRows[] = {
+      {"cannot write /var/lib/pharos/a: No space left on device", "df -i /var/lib/pharos"},
+      {"/var/lib/pharos/raft/log/log.db: database or disk is full", "df -h /var/lib/pharos"},
+      {"cannot write /var/lib/pharos/a: Read-only file system", "mount it read-write"},
+      {"cannot fsync /var/lib/pharos/a: Input/output error", "repair or replace"},
+      {"a write to /var/lib/pharos/raft has not finished within 5 seconds", "do not restart"},
+      {"cannot write /var/lib/pharos/a: Too many open files", "journalctl"},
+  };
+  for (const auto& row : kRows) {
+    for (const char* trouble : {"Cannot write the Raft log to disk", "Cannot save the node ID"}) {
+      Evidence seen = Healthy();
+      seen.troubles = {{trouble, row.error}};
+      const std::string advice = Diagnose(seen).at(0).mend;
+      EXPECT_THAT(advice, HasSubstr(row.advice));
+      EXPECT_EQ(advice.starts_with("df "), row.advice.starts_with("df ")) << row.error;
+    }
+  }
+}
+
 TEST(Diagnose, NamesAMissingBootstrapExpectFirst) {
   const struct {
     std::string_view shows;
@@ -198,7 +259,7 @@ TEST(Diagnose, NamesAMissingBootstrapExpectFirst) {
       {"at a client of such a server", [](Evidence& seen) { seen.server = false; }, true},
       {"it has bootstrap_expect", [](Evidence& seen) { seen.lacks_bootstrap = false; }, false},
       {"another server has it", [](Evidence& seen) { seen.members[0].expect = 3; }, false},
-      {"it has been in a cluster", [](Evidence& seen) { seen.voters = 3; }, false},
+      {"it has been in a cluster", [](Evidence& seen) { seen.voters.resize(3); }, false},
       {"it cannot reach its cluster", [](Evidence& seen) { seen.join_error = "refused"; }, false},
       {"the leader is unknown", [](Evidence& seen) { seen.leader_asked = false; }, false},
   };
@@ -207,7 +268,7 @@ TEST(Diagnose, NamesAMissingBootstrapExpectFirst) {
     seen.lacks_bootstrap = seen.leader_asked = true;
     seen.joins_others = false;
     seen.leader.clear();
-    seen.voters = seen.voters_alive = 0;
+    seen.voters.clear();
     seen.members.resize(1);
     seen.members[0].expect = 0;
     row.change(seen);
