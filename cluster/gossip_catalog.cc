@@ -37,6 +37,7 @@ void FillNode(const Member& member, const std::string& datacenter, const NodeEnt
   node.set_address(member.address.ip.ToString());
   node.set_datacenter(datacenter);
   if (entry == nullptr) return;
+  if (node.id().empty()) node.set_id(entry->node->id.str());  // The agent could not read it.
   for (const auto& [key, value] : entry->node->meta) (*node.mutable_meta())[key] = value;
   for (const auto& [key, value] : entry->node->tagged_addresses) {
     (*node.mutable_tagged_addresses())[key] = value;
@@ -58,7 +59,8 @@ Command Judge(const std::string& node, bool alive) {
 // The node with its check, if the catalog does not have it so.
 std::optional<Command> Register(const Member& member, bool alive, const std::string& datacenter,
                                 const NodeEntry* entry) {
-  const bool same_node = entry != nullptr && entry->node->id == member.Tag("id") &&
+  const bool same_node = entry != nullptr &&
+                         (member.Tag("id").empty() || entry->node->id == member.Tag("id")) &&
                          entry->node->address == member.address.ip.ToString();
   const registry::HealthCheck* const check = entry == nullptr ? nullptr : FindSerfHealth(*entry);
   if (same_node && check != nullptr && SaysAlive(*check) == alive) return std::nullopt;

@@ -7,6 +7,7 @@
 #include "absl/strings/str_cat.h"
 #include "base/log.h"
 #include "base/status_macros.h"
+#include "base/store_later.h"
 #include "cluster/raft/peer_status.h"
 
 namespace pharos::cluster {
@@ -81,6 +82,8 @@ void ReplicaCatalog::Stop() {
   });
   // Its calls need the loop to end.
   calls_.Stop();
+  // The last save is skipped while an earlier one is being written.
+  if (saver_ != nullptr) FlushWritesAtStop();
   loop_->PostAndWait([this] {
     requests_.Close();
     if (saver_ != nullptr) saver_->Save(currency_.current_at(), true);

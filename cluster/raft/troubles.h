@@ -9,7 +9,7 @@ inline constexpr char kDiskTakesNothing[] = "Cannot write the Raft log to disk";
 // The start of the names of the other causes.
 inline constexpr char kOutsideRaft[] = "This server takes no part in Raft";
 // Of any agent whose disk could not be read at its start.
-inline constexpr char kNodeIdUnknown[] = "This agent runs with a temporary node ID";
+inline constexpr char kNodeIdUnknown[] = "This agent does not know its node ID";
 
 inline bool StopsStoring(std::string_view trouble) {
   return trouble == kDiskTakesNothing || trouble.starts_with(kOutsideRaft);

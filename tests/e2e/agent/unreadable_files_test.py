@@ -52,7 +52,7 @@ class UnreadableFiles(unittest.TestCase):
             until(lambda: resolving() == {"before", "after", "web"}, "nothing is removed")
             until(lambda: {member["Name"]: member["Tags"]["id"] for member in server.get("agent/members")}["app"] == "",
                   "the pool knows that it lacks its ID")
-            self.assertIn(server.get("catalog/node/app")["Node"]["ID"], (node_id, ""))
+            self.assertEqual(server.get("catalog/node/app")["Node"]["ID"], node_id)
             self.assertEqual(client.ask("PUT", "agent/service/deregister/web").status, 500)
             status, said = client.cli("status", one_line=True)
             self.assertEqual(status, 1)
