@@ -122,7 +122,8 @@ PartCache::Part* PartCache::FindOrAdd(const std::string& datacenter, const regis
     return std::any_of(known_.begin(), known_.end(),
                        [&](const auto& each) { return each.first == datacenter; });
   };
-  if (!is_known() && !(UpdateKnown() && is_known())) {
+  if (!is_known() && UpdateKnown()) Publish();
+  if (!is_known()) {
     why = absl::NotFoundError("No path to datacenter");
     return nullptr;
   }
