@@ -194,8 +194,16 @@ std::optional<Handled> FailOver(PendingReply& reply) {
     if (reply.explains()) reply.Tell("failover", "answered by datacenter \"" + name + "\"");
     return unless_denied(AnswerFrom(reply, name, *known, &reply.snapshot));
   }
-  if (all_known) return std::nullopt;
-  return reply.Fail(kCandidateUnreachable);
+  if (!all_known) return reply.Fail(kCandidateUnreachable);
+  // The list of datacenters is a copy, which may lack one that has just joined.
+  for (const std::string& name : order) {
+    const bool is_own =
+        name == reply.config.datacenter || (home != nullptr && name == home->config.datacenter);
+    if (is_own || catalogs.Find(name) != nullptr || reply.parts.IsUnavailable(name, part)) continue;
+    reply.parts.SetMissing(std::make_unique<NeededPart>(NeededPart{name, part}));
+    return reply.parts.Request();
+  }
+  return std::nullopt;
 }
 
 }  // namespace pharos::dns

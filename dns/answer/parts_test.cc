@@ -330,6 +330,10 @@ TEST_F(Parts, AQueryIsDeniedOnlyIfEveryDatacenterWasAsked) {
     own_ = Of("dc1", "", {}, QueryWithFailover(listed, nearest_n)).snapshot;
     catalogs_ = {};
     Know("dc2", Of("dc2", "", {web}));
+    if (nearest_n == 0) {
+      EXPECT_EQ(Needed(name), (NeededPart{"dc9", web})) << "it may just have joined";
+      unavailable_ = {{"dc9", web}};
+    }
     EXPECT_THAT(status(), StartsWith("NXDOMAIN"));
     catalogs_.complete = false;
     EXPECT_THAT(status(), StartsWith("SERVFAIL")) << "there may be more datacenters";
