@@ -7,7 +7,8 @@ namespace pharos::acl {
 namespace {
 
 constexpr std::array<std::string_view, kResources> kResourceWords = {
-    "agent", "event", "key", "node", "query", "service", "session", "acl", "keyring", "operator"};
+    "agent",   "event", "key",     "node",     "query", "service",
+    "session", "acl",   "keyring", "operator", "dnssec"};
 constexpr std::array<std::string_view, 4> kLevelWords = {"deny", "read", "list", "write"};
 
 template <typename Enum, size_t kSize>
@@ -30,7 +31,7 @@ std::optional<Level> ParseLevel(std::string_view word) { return Parse<Level>(kLe
 
 bool HasNames(Resource resource) {
   return resource != Resource::kAcl && resource != Resource::kKeyring &&
-         resource != Resource::kOperator;
+         resource != Resource::kOperator && resource != Resource::kDnssec;
 }
 
 }  // namespace pharos::acl

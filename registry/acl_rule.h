@@ -8,8 +8,9 @@
 
 namespace pharos::acl {
 
-// `acl`, `keyring` and `operator` have no names; all others are named for what they are of (`agent`
-// and `session` for a node).
+// `acl`, `keyring`, `operator` and `dnssec` have no names; all others are named for what they are
+// of
+// (`agent` and `session` for a node).
 enum class Resource : uint8_t {
   kAgent,
   kEvent,
@@ -20,9 +21,10 @@ enum class Resource : uint8_t {
   kSession,
   kAcl,
   kKeyring,
-  kOperator
+  kOperator,
+  kDnssec  // Versions before 0.4.0 store its rules and ignore them.
 };
-inline constexpr size_t kResources = 10;
+inline constexpr size_t kResources = 11;
 
 // Each has what is in those before it.
 enum class Level : uint8_t { kDeny, kRead, kList, kWrite };

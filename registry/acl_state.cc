@@ -41,6 +41,8 @@ v1::Policy ManagementPolicy() {
   policy.set_text(kManagementText);
   for (size_t i = 0; i < kResources; ++i) {
     const auto resource = static_cast<Resource>(i);
+    // Every version must build the same policy. Its `keyring` rule includes this permission.
+    if (resource == Resource::kDnssec) continue;
     v1::Rule& rule = *policy.add_rules();
     rule.set_resource(std::string(ResourceWord(resource)));
     rule.set_prefix(HasNames(resource));
