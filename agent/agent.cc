@@ -379,6 +379,7 @@ void Agent::AddCatalogRoutes(http::Api& api) const {
   http::AddConfigEntryRoutes(api);
   http::AddOperatorRoutes(api);
   http::AddSnapshotRoutes(api);
+  AddRestoreRoute(api, *api_);
   http::AddKvRoutes(api);
   http::AddSessionRoutes(api);
   http::AddTxnRoutes(api);

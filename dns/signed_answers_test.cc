@@ -339,16 +339,24 @@ TEST_F(SignedAnswersTest, ANewKeyOrTtlGetsNewSignatures) {
   EXPECT_EQ(signatures(), 3u);
 }
 
-TEST_F(SignedAnswersTest, WithoutAUsableKeyTheReplyIsServFail) {
+TEST_F(SignedAnswersTest, WithoutAUsableKeyAnswersAreUnsigned) {
+  const auto ask = [this](const char* name, RrType type) {
+    HandleSigned(name, type, 1232, Transport::kUdp);
+    return std::pair(reply_[3] & 0x0f, int{LoadU16(&reply_[6])});  // The RCODE and ANCOUNT.
+  };
   clock_.Advance(absl::Hours(30 * 24));
-  EXPECT_EQ(AskSigned("web.service.consul.", RrType::kA).rcode, 2);
+  EXPECT_EQ(ask("web.service.consul.", RrType::kA).first, 0);
+  EXPECT_GT(ask("web.service.consul.", RrType::kA).second, 0);
+  EXPECT_EQ(ask("consul.", kTypeDnskey), std::pair(2, 0));
   EXPECT_THAT(std::string(AsText(reply_)), HasSubstr("has expired"));
   auto none = std::make_shared<SigningKeys>();
   none->problem = "no server reachable";
   UseKeys(none);
-  EXPECT_EQ(AskSigned("missing.service.consul.", RrType::kA).rcode, 2);
+  EXPECT_EQ(ask("missing.service.consul.", RrType::kA), std::pair(3, 0));
+  EXPECT_EQ(ask("consul.", kTypeDnskey), std::pair(2, 0));
   EXPECT_THAT(std::string(AsText(reply_)), HasSubstr("no server reachable"));
-  EXPECT_EQ(counters_.signing.without_key.value(), 2u);
+  EXPECT_EQ(counters_.signing.without_key.value(), 5u);
+  EXPECT_EQ(signatures(), 0u);
 }
 
 TEST_F(SignedAnswersTest, ReverseNamesStayUnsigned) {

@@ -185,7 +185,7 @@ groups:
         for: 5m
         labels: { severity: critical }
         annotations:
-          summary: "{{ $labels.instance }} has no valid DNSSEC key, and answers validating resolvers with SERVFAIL."
+          summary: "{{ $labels.instance }} has no valid DNSSEC key, so validating resolvers reject its answers."
           runbook_url: docs/guides/troubleshooting.md#cannot-sign
 
       - alert: PharosZoneNotPublished

@@ -16,6 +16,7 @@
 #include "agent/api/acl_router.h"
 #include "agent/api/acl_templates.h"
 #include "agent/api/agent_api.h"
+#include "agent/tokens/acl_source.h"
 #include "base/file.h"
 #include "base/random.h"
 #include "base/status_macros.h"
@@ -405,14 +406,16 @@ void WriteReplication(const AclReplication* replication, JsonWriter& json) {
   json.EndObject();
 }
 
-// For servers of other datacenters.
-void AnswerCopy(http::Api& api, const Shared& exchange) {
+void SendCopy(http::Api& api, const Shared& exchange, const std::string& cluster_id) {
+  // Read first, so that it is never sent with ACLs from before it.
+  const int64_t confirmed_unix_ms = AclsConfirmedUnixMs(api.context().catalog);
   uint64_t index = 0;
   std::string copy;
   {
     const Published<registry::Snapshot>::ReadGuard snapshot(api.context().catalog.published());
     index = std::max<uint64_t>(snapshot->acl().replicated_index(), 1);
-    if (exchange->request().Parameter("index") != absl::StrCat(index)) {
+    if (exchange->request().Parameter("index") != absl::StrCat(index) ||
+        exchange->request().Parameter(kAclCopyCluster).value_or(cluster_id) != cluster_id) {
       catalog::v1::ImageChunk records = acl::CopyOf(snapshot->acl());
       if (!exchange->request().HasParameter(kAclCopyVersion)) {
         cluster::RewriteForOlder(records);
@@ -424,8 +427,42 @@ void AnswerCopy(http::Api& api, const Shared& exchange) {
   Response response = http::EmptyResponse(200);
   response.content_type = "application/octet-stream";
   response.headers.emplace_back(kAclIndexHeader, absl::StrCat(index));
+  response.headers.emplace_back(kAclClusterHeader, cluster_id);
+  response.headers.emplace_back(kAclConfirmedHeader, absl::StrCat(confirmed_unix_ms));
+  response.headers.emplace_back(kAclTimeHeader,
+                                absl::StrCat(absl::ToUnixMillis(api.context().clock.Now())));
   response.body = std::make_shared<const http::Body>(std::move(copy));
   exchange->Respond(std::move(response));
+}
+
+// For servers of other datacenters.
+void AnswerCopy(http::Api& api, const Shared& exchange) {
+  const auto send = [&api, exchange] {
+    api.WithStatus([&api, exchange](const cluster::ConsensusStatus& status) {
+      SendCopy(api, exchange, status.cluster_id);
+    });
+  };
+  uint64_t held = 0;
+  const bool is_behind =
+      absl::SimpleAtoi(std::string(exchange->request().Parameter(kAclCopyHeld).value_or("")),
+                       &held) &&
+      Published<registry::Snapshot>::ReadGuard(api.context().catalog.published())
+              ->acl()
+              .replicated_index() < held;
+  // A server that lags must not be taken for a datacenter that was rolled back.
+  is_behind ? api.WhenReadable(exchange, {}, {}, send) : send();
+}
+
+void ConfirmReplication(http::Api& api, const Shared& exchange) {
+  api.WhenReadable(exchange, {}, {}, [&api, exchange] {
+    ConfirmAcls(api.context().catalog, api.context().clock.Now(),
+                [mailbox = api.mailbox(), exchange](const absl::Status& status) {
+                  LoopMailbox::Post(mailbox, [exchange, status] {
+                    exchange->Respond(status.ok() ? JsonResponse("true")
+                                                  : http::ProposalErrorResponse(status));
+                  });
+                });
+  });
 }
 
 void AddTemplateRoutes(http::Api& api, Routes& routes) {
@@ -462,6 +499,9 @@ void AddAclRoutes(http::Api& api, const AgentApi& agent) {
                });
   routes->Add(Method::kGet, kAclCopyPath, http::kReadAcl,
               [&api](const Shared& exchange, const std::string&) { AnswerCopy(api, exchange); });
+  routes->Change(
+      Method::kPut, "/v1/acl/replication/confirm", http::kWriteAcl,
+      [&api](const Shared& exchange, const std::string&) { ConfirmReplication(api, exchange); });
   AddLoginRoutes(api, agent, routes);
   AddPolicyRoutes(routes);
   AddRoleRoutes(routes);

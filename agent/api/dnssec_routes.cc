@@ -8,14 +8,13 @@
 #include "agent/api/agent_api.h"
 #include "agent/dnssec/grant.h"
 #include "agent/dnssec/key_keeper.h"
+#include "agent/dnssec/lineage.h"
 #include "http/server/errors.h"
 
 namespace pharos::agent {
 namespace {
 
 using DnssecExchange = std::shared_ptr<http::Exchange>;
-
-constexpr auto kWriteKeyringRight = http::Right::To(acl::Level::kWrite, acl::Resource::kKeyring);
 
 // What it returns may be called on any thread.
 auto RespondLater(http::Api& api, const DnssecExchange& exchange) {
@@ -26,6 +25,7 @@ auto RespondLater(http::Api& api, const DnssecExchange& exchange) {
 }
 
 http::Response DnssecError(const absl::Status& error) {
+  if (IsKeyRefusal(error)) return http::TextResponse(412, std::string(error.message()));
   return absl::IsAborted(error) ? http::TextResponse(409, std::string(error.message()))
                                 : http::ProposalErrorResponse(error);
 }
@@ -101,10 +101,20 @@ absl::StatusOr<Rotation> ParseRotation(const http::Request& request) {
   return rotation;
 }
 
+// Policies from before 0.4.0 give signers keyring:write.
+absl::Status CheckMaySign(const http::Access& access) {
+  return access.May(acl::Resource::kKeyring, acl::Level::kWrite)
+             ? absl::OkStatus()
+             : access.Check(acl::Resource::kDnssec, acl::Level::kWrite);
+}
+
 // `serve` is the keeper's method for a `Request`.
 template <typename Request>
 void AnswerWithSecret(http::Api& api, const DnssecExchange& exchange, KeyKeeper& keeper,
                       auto serve) {
+  if (const absl::Status may = CheckMaySign(*exchange->access()); !may.ok()) {
+    return exchange->Respond(http::ErrorResponse(may));
+  }
   Request request;
   if (!request.ParseFromString(exchange->request().body)) {
     return exchange->Respond(http::TextResponse(400, "the request cannot be read"));
@@ -137,18 +147,22 @@ void AddDnssecRoutes(http::Api& api, const AgentApi& agent) {
                        respond(status.ok() ? http::JsonResponse("true") : DnssecError(status));
                      });
                    });
+  api.router().Add(http::Method::kPut, "/v1/operator/dnssec/confirm", http::kWriteOperator,
+                   [&api, &agent](const DnssecExchange& exchange, const std::string&) {
+                     agent.key_keeper->Confirm(
+                         [respond = RespondLater(api, exchange)](const absl::Status& status) {
+                           respond(status.ok() ? http::JsonResponse("true") : DnssecError(status));
+                         });
+                   });
   if (!api.context().forwarded) return;
-  api.router().Add(http::Method::kPost, kGrantPath, kWriteKeyringRight,
+  api.router().Add(http::Method::kPost, kGrantPath, http::Right::Known(),
                    [&api, &agent](const DnssecExchange& exchange, const std::string&) {
                      AnswerWithSecret<dnssec::v1::GrantRequest>(api, exchange, *agent.key_keeper,
                                                                 &KeyKeeper::Grant);
                    });
-  api.router().Add(http::Method::kPost, kKeyCopyPath, kWriteKeyringRight,
+  // The token of a signing agent must not be enough for the key-signing key.
+  api.router().Add(http::Method::kPost, kKeyCopyPath, http::kReadAcl,
                    [&api, &agent](const DnssecExchange& exchange, const std::string&) {
-                     // The token of a signing agent must not be enough for the key-signing key.
-                     const absl::Status may =
-                         exchange->access()->Check(acl::Resource::kAcl, acl::Level::kRead);
-                     if (!may.ok()) return exchange->Respond(http::ErrorResponse(may));
                      AnswerWithSecret<dnssec::v1::Datacenter>(api, exchange, *agent.key_keeper,
                                                               &KeyKeeper::Copy);
                    });

@@ -6,15 +6,18 @@
 #include <utility>
 
 #include "absl/strings/str_format.h"
+#include "agent/dnssec/lineage.h"
+#include "base/octets.h"
 #include "base/status_macros.h"
 
 namespace pharos::agent {
 namespace {
 
 constexpr absl::Duration kGrantRenewalMax = absl::Hours(24);
-// Signatures begin this much earlier, for validators whose clocks are behind.
-constexpr absl::Duration kGrantBackdating = absl::Hours(1);
-constexpr int kSignerZonesMax = 2;  // `domain` and `alt_domain`
+constexpr absl::Duration kGrantBackdating = absl::Seconds(dns::kSignatureBackdatingSeconds);
+constexpr absl::Duration kGrantClockTolerance = absl::Minutes(30);
+constexpr size_t kRrsigInceptionAt = 12;  // RFC 4034 section 3.1
+constexpr int kSignerZonesMax = 2;        // `domain` and `alt_domain`
 constexpr size_t kSignerNameBytesMax = 512;
 
 absl::StatusOr<dns::Name> ParseSignedZone(const std::string& text) {
@@ -63,7 +66,7 @@ bool NeedsGrant(const dnssec::v1::GrantRequest& request, const dnssec::v1::Keys&
                 absl::Duration validity, absl::Time now) {
   const absl::Duration age = now - absl::FromUnixSeconds(request.issued_unix_s());
   return request.signer().generation() != keys.generation() ||
-         age >= std::min(kGrantRenewalMax, validity / 4) || age < -kGrantBackdating / 2 ||
+         age >= std::min(kGrantRenewalMax, validity / 4) || age < -kGrantClockTolerance ||
          request.signer().expires_unix_s() !=
              request.issued_unix_s() + absl::ToInt64Seconds(validity);
 }
@@ -74,6 +77,9 @@ absl::StatusOr<dnssec::v1::Grant> MakeGrant(const dnssec::v1::Keys& keys,
   ASSIGN_OR_RETURN(const std::vector<PublishedKey> published, PublishedKeys(keys));
   dnssec::v1::Grant grant;
   grant.set_generation(keys.generation());
+  grant.set_origin(LineageOf(keys).origin());
+  grant.set_version(keys.version());
+  *grant.mutable_replaces() = keys.replaces();
   grant.set_zone_key(keys.zone_key());
   grant.set_issued_unix_s(absl::ToUnixSeconds(now));
   grant.set_expires_unix_s(grant.issued_unix_s() + absl::ToInt64Seconds(validity));
@@ -103,14 +109,48 @@ absl::StatusOr<dns::SigningKeys> ReadGrant(const dnssec::v1::Grant& grant) {
   if (std::ranges::count(keys.dnskeys, keys.zone_key->dnskey()) == 0) {
     return absl::InvalidArgumentError("the DNSKEY set lacks the zone key");
   }
+  keys.issued = absl::FromUnixSeconds(grant.issued_unix_s());
   for (const dnssec::v1::Grant::Zone& zone : grant.zones()) {
     ASSIGN_OR_RETURN(const dns::Name name, ParseSignedZone(zone.name()));
-    if (zone.rrsigs().empty()) return absl::InvalidArgumentError("the DNSKEY set is not signed");
+    if (zone.rrsigs().empty() || zone.rrsigs(0).size() < kRrsigInceptionAt + sizeof(uint32_t)) {
+      return absl::InvalidArgumentError("the DNSKEY set is not signed");
+    }
+    // Versions differ in how far they backdate. The field counts modulo 2^32.
+    const uint32_t backdating_s = static_cast<uint32_t>(grant.issued_unix_s()) -
+                                  LoadU32(AsOctets(zone.rrsigs(0)).data() + kRrsigInceptionAt);
+    keys.inception = keys.issued - absl::Seconds(backdating_s);
     keys.signatures.push_back({name, {zone.rrsigs().begin(), zone.rrsigs().end()}});
   }
-  keys.inception = absl::FromUnixSeconds(grant.issued_unix_s()) - kGrantBackdating;
   keys.expires = absl::FromUnixSeconds(grant.expires_unix_s());
   return keys;
+}
+
+absl::StatusOr<dnssec::v1::Grant> AcceptGrant(const dnssec::v1::Grant& held,
+                                              dnssec::v1::Grant offered, absl::Time now) {
+  ASSIGN_OR_RETURN(const dns::SigningKeys next, ReadGrant(offered));
+  const absl::StatusOr<dns::SigningKeys> present = ReadGrant(held);
+  if (!present.ok()) return offered;
+  const bool has_same_keys = offered.generation() == held.generation();
+  const bool has_lineage = offered.origin() != 0;
+  if (!has_lineage || has_same_keys)
+    offered.set_version(std::max(offered.version(), held.version()));
+  if (!has_same_keys) {
+    RETURN_IF_ERROR(KeyRefusal(JudgeKeys(LineageOf(held), LineageOf(offered), offered.replaces())));
+  }
+  if (!has_lineage) offered.set_origin(LineageOf(held).origin());
+  const auto is_valid = [now](const dns::SigningKeys& keys) {
+    return keys.inception <= now && now < keys.expires;
+  };
+  const bool is_shortened =
+      has_same_keys && next.issued < now - kGrantClockTolerance && next.expires < present->expires;
+  const auto zone_of = &dns::SigningKeys::ZoneSignatures::zone;
+  if ((is_valid(next) && !is_shortened) || !is_valid(*present) ||
+      !std::ranges::equal(next.signatures, present->signatures, {}, zone_of, zone_of)) {
+    return offered;
+  }
+  return absl::OutOfRangeError(absl::StrFormat(
+      "the server dates them %s, so this agent keeps its valid ones. Check both clocks",
+      absl::FormatTime("%Y-%m-%d %H:%M UTC", next.issued, absl::UTCTimeZone())));
 }
 
 }  // namespace pharos::agent

@@ -37,4 +37,10 @@ absl::StatusOr<dnssec::v1::Grant> MakeGrant(const dnssec::v1::Keys& keys,
 // InvalidArgument if the grant is incomplete or inconsistent.
 absl::StatusOr<dns::SigningKeys> ReadGrant(const dnssec::v1::Grant& grant);
 
+// Returns the grant to use in the place of `held`, which may be empty. A KeyRefusal if
+// `offered` has older or foreign keys, OutOfRange if its dates are worse by this agent's clock, and
+// the errors of ReadGrant.
+absl::StatusOr<dnssec::v1::Grant> AcceptGrant(const dnssec::v1::Grant& held,
+                                              dnssec::v1::Grant offered, absl::Time now);
+
 }  // namespace pharos::agent

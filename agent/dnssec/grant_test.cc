@@ -71,6 +71,42 @@ TEST(Grant, IsRenewedDailyAndAfterChanges) {
   }
 }
 
+dnssec::v1::Grant GrantOf(const dnssec::v1::Keys& keys, absl::Duration server_ahead = {}) {
+  return MakeGrant(keys, SignerFor({"consul."}), kGrantValidity, kGrantTime + server_ahead).value();
+}
+
+TEST(Grant, ThatIsValidIsNotReplacedBecauseOfAWrongClock) {
+  const dnssec::v1::Keys keys = NewDnssecKeys().value();
+  const auto accepts = [&keys](absl::Duration server_ahead, absl::Duration later = {}) {
+    return AcceptGrant(GrantOf(keys), GrantOf(keys, server_ahead), kGrantTime + later).ok();
+  };
+  EXPECT_TRUE(accepts(absl::Hours(48))) << "it is backdated by more";
+  EXPECT_FALSE(accepts(absl::Hours(8 * 24))) << "not yet valid";
+  EXPECT_FALSE(accepts(-absl::Hours(2))) << "it ends sooner";
+  EXPECT_TRUE(accepts(absl::Hours(24), absl::Hours(26))) << "the agent's clock is ahead";
+  EXPECT_TRUE(accepts(absl::Hours(90 * 24), kGrantValidity)) << "the held one has expired";
+  EXPECT_TRUE(AcceptGrant({}, GrantOf(keys, absl::Hours(8 * 24)), kGrantTime).ok());
+}
+
+TEST(Grant, OfAnEarlierVersionIsJudgedByItsKeySigningKeys) {
+  const auto without_lineage = [](dnssec::v1::Grant grant) {
+    grant.clear_origin();
+    grant.clear_version();
+    return grant;
+  };
+  dnssec::v1::Keys keys = NewDnssecKeys().value();
+  const dnssec::v1::Grant first = GrantOf(keys);
+  ASSERT_TRUE(RotateKeys({}, kGrantTime, keys).ok());
+  const auto second = AcceptGrant(first, without_lineage(GrantOf(keys)), kGrantTime);
+  ASSERT_TRUE(second.ok()) << second.status();
+  EXPECT_EQ(second->origin(), first.origin());
+  EXPECT_EQ(second->version(), 1);
+  EXPECT_FALSE(AcceptGrant(GrantOf(keys), first, kGrantTime).ok());
+  const dnssec::v1::Grant foreign = without_lineage(GrantOf(NewDnssecKeys().value()));
+  EXPECT_FALSE(AcceptGrant(first, foreign, kGrantTime).ok());
+  EXPECT_FALSE(AcceptGrant(without_lineage(first), foreign, kGrantTime).ok());
+}
+
 TEST(Grant, IsForAtMostTwoWellFormedZones) {
   EXPECT_TRUE(ValidateSigner(SignerFor({"consul.", "b.test."})).ok());
   EXPECT_FALSE(ValidateSigner(SignerFor({"a.", "b.", "c."})).ok());

@@ -12,16 +12,16 @@
 
 namespace pharos::agent {
 
-// A GrantRequest for a GrantResponse; needs keyring:write.
+// A GrantRequest for a GrantResponse; needs dnssec:write or keyring:write.
 inline constexpr char kGrantPath[] = "/secrets/dnssec/grant";
-// A Datacenter for the Keys, or for nothing if it has them; needs keyring:write and acl:read.
+// A Datacenter for the Keys, or for nothing if it has them; also needs acl:read.
 inline constexpr char kKeyCopyPath[] = "/secrets/dnssec/keys";
 
 struct SecretRequest {
   std::string datacenter, path, token, body;
 };
 // Calls `done` on any thread with the body of the response. PermissionDenied if the token is
-// refused. What is returned cancels the request; it may be null.
+// refused; a KeyRefusal is passed on. What is returned cancels the request; it may be null.
 std::function<void()> AskForKeys(cluster::PartCache& remote, SecretRequest request,
                                  std::function<void(absl::StatusOr<std::string>)> done);
 

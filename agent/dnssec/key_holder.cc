@@ -3,11 +3,14 @@
 #include <algorithm>
 #include <utility>
 
+#include "absl/strings/str_format.h"
 #include "agent/dnssec/grant.h"
+#include "agent/dnssec/lineage.h"
 #include "agent/dnssec/signing_status.h"
 #include "base/disk_writer.h"
 #include "base/log.h"
 #include "base/trouble.h"
+#include "dns/dnssec/rrset_signer.h"
 #include "registry/records.h"
 
 namespace pharos::agent {
@@ -15,6 +18,12 @@ namespace {
 
 constexpr absl::Duration kGrantRetry = absl::Seconds(1), kGrantRetryIfRefused = absl::Seconds(5);
 constexpr absl::Duration kGrantTimeout = absl::Seconds(15), kGrantIntervalMax = absl::Minutes(2);
+constexpr absl::Duration kClockSkewNotice = absl::Minutes(30);
+// How far the clock may be wrong while signatures still validate, with an hour to spare.
+constexpr absl::Duration kSignerAheadMax =
+    absl::Seconds(dns::RrsetSigner::kBackdatedSeconds - 3600);
+constexpr absl::Duration kSignerBehindMax =
+    absl::Seconds(dns::RrsetSigner::kUsableSeconds - dns::RrsetSigner::kRenewSeconds - 3600);
 
 bool IsGrant(std::string_view content) {
   dnssec::v1::Grant grant;
@@ -45,7 +54,10 @@ KeyHolder::KeyHolder(const Config& config, Parts parts)
       file_(config.data_dir, "dnssec-key", {.is_valid = IsGrant}),
       mailbox_(std::make_shared<LoopMailbox>(parts_.loop)),
       cannot_sign_(kCannotSign, LogLevel::kError),
-      cannot_renew_("This agent cannot renew its DNSSEC keys", LogLevel::kWarn) {
+      cannot_renew_("This agent cannot renew its DNSSEC keys", LogLevel::kWarn),
+      refuses_(kKeysRefused, LogLevel::kError),
+      clock_differs_("This agent signs with a clock that may be wrong", LogLevel::kWarn),
+      clock_is_wrong_(kSigningClockWrong, LogLevel::kError) {
   Load();
   parts_.loop.PostAndWait([&] {
     timer_ = std::make_unique<LoopTimer>(parts_.loop.uv());
@@ -85,8 +97,10 @@ void KeyHolder::Configure(const Config& config) {
   if (!signs()) {
     if (grant_.generation() != 0) is_stored_ = false;
     grant_.Clear();
-    cannot_sign_.Report(absl::OkStatus(), parts_.clock.Monotonic());
-    cannot_renew_.Report(absl::OkStatus(), parts_.clock.Monotonic());
+    for (LastingTrouble* const each :
+         {&cannot_sign_, &cannot_renew_, &refuses_, &clock_differs_, &clock_is_wrong_}) {
+      each->Report(absl::OkStatus(), parts_.clock.Monotonic());
+    }
   }
   Store([] {});
   if (signs() != signed_before) Publish();
@@ -129,6 +143,7 @@ void KeyHolder::Ask() {
   *request.mutable_signer() = signer_;
   request.mutable_signer()->set_generation(grant_.generation());
   request.mutable_signer()->set_expires_unix_s(grant_.expires_unix_s());
+  if (grant_.generation() != 0) *request.mutable_signer()->mutable_lineage() = LineageOf(grant_);
   if (CoversZones()) request.set_issued_unix_s(grant_.issued_unix_s());
   const auto done = [this, mailbox = mailbox_, number = ++requests_](
                         const absl::StatusOr<dnssec::v1::GrantResponse>& response) {
@@ -153,33 +168,51 @@ void KeyHolder::Ask() {
 
 void KeyHolder::OnResponse(const absl::StatusOr<dnssec::v1::GrantResponse>& response) {
   ++requests_;
-  const absl::Status status = signs() && response.ok() && response->has_grant()
-                                  ? ReadGrant(response->grant()).status()
-                                  : response.status();
+  absl::StatusOr<dnssec::v1::Grant> accepted = dnssec::v1::Grant();
+  if (signs() && response.ok() && response->has_grant()) {
+    accepted = AcceptGrant(grant_, response->grant(), parts_.clock.Now());
+  }
+  const absl::Status status = response.ok() ? accepted.status() : response.status();
   const bool is_refused = absl::IsPermissionDenied(status) || absl::IsUnimplemented(status);
-  absl::Duration pause = is_refused ? kGrantRetryIfRefused : kGrantRetry;
+  absl::Duration pause = is_refused || IsKeyRefusal(status) ? kGrantRetryIfRefused : kGrantRetry;
   if (!signs()) {
     may_be_recorded_ = !status.ok() && !is_refused;
-  } else if (response.ok() && !response->has_grant()) {
-    pause =
-        std::clamp(absl::Milliseconds(response->ask_again_ms()), kGrantRetry, kGrantIntervalMax);
-  } else if (status.ok()) {
+  } else if (response.ok() && accepted.ok() && accepted->generation() != 0) {
     // A rollover waits for the next request.
-    if (grant_.generation() != response->grant().generation()) pause = absl::ZeroDuration();
-    grant_ = response->grant();
+    if (grant_.generation() != accepted->generation()) pause = absl::ZeroDuration();
+    grant_ = *std::move(accepted);
     is_stored_ = false;
     Publish();
+  } else if (response.ok()) {
+    // Each grant costs the servers a write, also one that is not accepted.
+    const int factor = status.ok() ? 1 : 5;
+    pause = std::clamp(factor * absl::Milliseconds(response->ask_again_ms()), kGrantRetry,
+                       kGrantIntervalMax);
   }
-  if (signs()) {
-    const bool has_keys = CoversZones();
-    cannot_sign_.Report(has_keys ? absl::OkStatus() : status, parts_.clock.Monotonic());
-    cannot_renew_.Report(has_keys ? status : absl::OkStatus(), parts_.clock.Monotonic());
-  }
+  if (signs()) Report(status, response.ok() ? response->now_unix_s() : 0);
   timer_->Cancel();
   // The next request tells the servers that the previous keys are out of use.
   Store([this, pause, number = requests_] {
     if (number == requests_) timer_->Once(pause, [this] { Ask(); });
   });
+}
+
+void KeyHolder::Report(const absl::Status& status, int64_t server_unix_s) {
+  const MonotonicTime now = parts_.clock.Monotonic();
+  const absl::Status fine;
+  const bool has_keys = CoversZones(), is_refusal = IsKeyRefusal(status);
+  cannot_sign_.Report(has_keys ? fine : status, now);
+  cannot_renew_.Report(has_keys && !is_refusal ? status : fine, now);
+  refuses_.Report(has_keys && is_refusal ? status : fine, now);
+  if (server_unix_s == 0) return;
+  const absl::Duration ahead = parts_.clock.Now().date() - absl::FromUnixSeconds(server_unix_s);
+  const absl::Duration skew = absl::AbsDuration(ahead);
+  const absl::Status differs = absl::OutOfRangeError(absl::StrFormat(
+      "its clock is %.1f hours %s its server's. Correct the one that is wrong",
+      absl::ToDoubleHours(skew), ahead > absl::ZeroDuration() ? "ahead of" : "behind"));
+  const bool is_fault = ahead > kSignerAheadMax || -ahead > kSignerBehindMax;
+  clock_is_wrong_.Report(is_fault ? differs : fine, now);
+  clock_differs_.Report(!is_fault && skew > kClockSkewNotice ? differs : fine, now);
 }
 
 }  // namespace pharos::agent

@@ -50,6 +50,8 @@ class KeyHolder {
   void Publish();
   void Ask();
   void OnResponse(const absl::StatusOr<dnssec::v1::GrantResponse>& response);
+  // Reports the outcome of a request. `server_unix_s` is 0 if the server did not say.
+  void Report(const absl::Status& status, int64_t server_unix_s);
   // Calls `then` on the loop once the first attempt has ended.
   void Store(const std::function<void()>& then);
   // Whether the grant has signatures for all of the agent's zones.
@@ -66,7 +68,7 @@ class KeyHolder {
   bool may_be_recorded_ = false;  // The servers may count this agent as a signer.
   uint64_t requests_ = 0;         // Only the response to the last one counts.
   std::function<void()> cancel_;
-  LastingTrouble cannot_sign_, cannot_renew_;
+  LastingTrouble cannot_sign_, cannot_renew_, refuses_, clock_differs_, clock_is_wrong_;
   std::unique_ptr<LoopTimer> timer_;
 };
 

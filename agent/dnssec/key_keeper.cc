@@ -7,7 +7,10 @@
 #include "absl/strings/str_format.h"
 #include "absl/strings/str_join.h"
 #include "agent/dnssec/grant.h"
+#include "agent/dnssec/lineage.h"
+#include "agent/dnssec/signing_status.h"
 #include "base/log.h"
+#include "base/status_macros.h"
 #include "cluster/catalog/key_access.h"
 #include "registry/records.h"
 
@@ -30,6 +33,18 @@ std::string DescribeKeys(const dnssec::v1::Keys& keys) {
   return absl::StrJoin(words, " ");
 }
 
+// Whether the primary's keys, or new ones, would replace some that are in use.
+absl::Status CheckUndisputed(const KeyOverview& overview) {
+  const std::vector<dnssec::v1::Lineage> disputes = overview.Disputes();
+  if (!disputes.empty()) {
+    return KeyRefusal(
+        JudgeKeys(disputes.front(), LineageOf(overview.keys), overview.keys.replaces()));
+  }
+  // Agents before 0.4.0 report only that they have keys.
+  const bool are_lost = !overview.has_keys() && !overview.distribution().is_complete;
+  return are_lost ? KeyRefusal(cluster::Replacement::kForeign) : absl::OkStatus();
+}
+
 }  // namespace
 
 KeyKeeper::KeyKeeper(Loop& loop, const Config& config, cluster::CatalogAccess& catalog,
@@ -46,7 +61,8 @@ KeyKeeper::KeyKeeper(Loop& loop, const Config& config, cluster::CatalogAccess& c
       validity_(config.dns.dnssec.key_validity),
       trouble_(is_primary() ? "The DNSSEC keys cannot be updated"
                             : "The DNSSEC keys cannot be copied from the primary datacenter",
-               LogLevel::kWarn) {
+               LogLevel::kWarn),
+      dispute_(kKeysDisputed, LogLevel::kError) {
   loop_.PostAndWait([this] {
     timer_ = std::make_unique<LoopTimer>(loop_.uv());
     timer_->Every(kKeeperInterval, [this] { Look(); });
@@ -84,6 +100,12 @@ KeyOverview KeyKeeper::ReadOverview() const {
   const StoreGuard store(catalog_.keys()->published());
   const Published<registry::Snapshot>::ReadGuard snapshot(catalog_.published());
   return ReadKeyOverview(*store, *snapshot, datacenter_, has_left, clock_.Now());
+}
+
+absl::StatusOr<dnssec::v1::Keys> KeyKeeper::MakeKeys() const {
+  ASSIGN_OR_RETURN(dnssec::v1::Keys keys, NewDnssecKeys());
+  keys.set_made_unix_ms(absl::ToUnixMillis(clock_.Now()));
+  return keys;
 }
 
 void KeyKeeper::Write(std::string entry, std::string value, uint64_t index, StatusDone done) {
@@ -141,10 +163,22 @@ void KeyKeeper::GrantNow(const dnssec::v1::GrantRequest& request,
     response->set_ask_again_ms(std::max(
         kAskAgainMsMin, kAskAgainMsPerSigner * static_cast<uint32_t>(store->internal.size())));
   }
+  const int64_t now_unix_s = absl::ToUnixSeconds(clock_.Now());
+  response->set_now_unix_s(now_unix_s);
   const bool signs = !signer.zones().empty();
-  if (signs && keys.generation() == 0) {
+  absl::Status refusal;
+  if (signs && signer.generation() != keys.generation() &&
+      (keys.generation() != 0 || is_primary())) {
+    refusal = KeyRefusal(JudgeKeys(signer.lineage(), LineageOf(keys), keys.replaces()));
+  }
+  if (!refusal.ok()) {
+    // The record must stay for a confirmation, even if the signer's grant has expired.
+    constexpr int64_t kDayS = 24 * 3600;
+    signer.set_expires_unix_s(std::max(signer.expires_unix_s(), (now_unix_s / kDayS + 2) * kDayS));
+    response = refusal;
+  } else if (signs && keys.generation() == 0) {
     response = absl::UnavailableError(
-        is_primary() ? "the leader has not made the keys yet"
+        is_primary() ? "the leader has not made the keys yet; see its log"
                      : absl::StrFormat("the leader has not copied the keys from datacenter %s yet; "
                                        "see its log",
                                        primary_));
@@ -168,9 +202,13 @@ void KeyKeeper::Copy(dnssec::v1::Datacenter asker, Done<dnssec::v1::Keys> done) 
     auto keys = ParseRecord<dnssec::v1::Keys>(
         StoreGuard(catalog_.keys()->published())->internal.Find(kDnssecKeysEntry));
     keys.clear_distributed_unix_s();
+    if (keys.generation() == 0 && (asker.generation() != 0 || asker.behind() > 0)) {
+      status = KeyRefusal(cluster::Replacement::kForeign);
+    }
     if (keys.generation() == asker.generation()) keys.Clear();
     Record(kDatacenterEntries + asker.name(), asker.SerializeAsString(),
-           [keys, done](const absl::Status& recorded) {
+           [keys, status, done](absl::Status recorded) {
+             recorded.Update(status);
              recorded.ok() ? done(keys) : done(recorded);
            });
   });
@@ -184,6 +222,13 @@ void KeyKeeper::Rotate(Rotation rotation, StatusDone done) {
     if (!overview.has_keys()) {
       return done(absl::AbortedError(
           "there are no DNSSEC keys yet; set dns_config.dnssec.enabled on an agent"));
+    }
+    // New versions would let keys that were rolled back overtake those in use.
+    const dnssec::v1::Lineage own = LineageOf(overview.keys);
+    for (const dnssec::v1::Lineage& held : overview.Disputes()) {
+      const cluster::Replacement verdict = JudgeKeys(held, own, {});
+      if (verdict != cluster::Replacement::kOlder) continue;
+      return done(absl::AbortedError(KeyRefusal(verdict).message()));
     }
     dnssec::v1::Keys keys = overview.keys;
     status = RotateKeys(rotation, clock_.Now(), keys);
@@ -199,6 +244,22 @@ void KeyKeeper::Rotate(Rotation rotation, StatusDone done) {
   });
 }
 
+void KeyKeeper::Confirm(StatusDone done) {
+  WhenCurrent([this, done = std::move(done)](absl::Status status) {
+    status.Update(CheckIsPrimary());
+    if (!status.ok()) return done(status);
+    const KeyOverview overview = ReadOverview();
+    if (CheckUndisputed(overview).ok()) {
+      return done(absl::AbortedError("no agent or datacenter has reported other DNSSEC keys"));
+    }
+    absl::StatusOr<dnssec::v1::Keys> keys = overview.has_keys() ? overview.keys : MakeKeys();
+    if (!keys.ok()) return done(keys.status());
+    for (const dnssec::v1::Lineage& held : overview.Disputes()) Supersede(held, *keys);
+    BeginGeneration(*keys);
+    StoreKeys(*keys, overview, done);
+  });
+}
+
 void KeyKeeper::Describe(std::function<void(const KeyOverview&)> done) {
   const StatusDone read = [this, done = std::move(done)](const absl::Status&) {
     done(ReadOverview());
@@ -209,7 +270,8 @@ void KeyKeeper::Describe(std::function<void(const KeyOverview&)> done) {
 
 void KeyKeeper::Look() {
   if (is_busy_) return;
-  if (!catalog_.is_leader() || StoreGuard(catalog_.keys()->published())->internal.size() == 0) {
+  if (!catalog_.is_leader() ||
+      StoreGuard(catalog_.keys()->published())->internal.WithPrefix(kDnssecEntries).size() == 0) {
     return Finish(absl::OkStatus());
   }
   is_busy_ = true;
@@ -225,10 +287,12 @@ void KeyKeeper::Look() {
 }
 
 void KeyKeeper::Maintain(const KeyOverview& overview) {
-  absl::StatusOr<dnssec::v1::Keys> keys = overview.has_keys() ? overview.keys : NewDnssecKeys();
+  const absl::Status undisputed = CheckUndisputed(overview);
+  if (!undisputed.ok() && !overview.has_keys()) return Finish(undisputed);
+  absl::StatusOr<dnssec::v1::Keys> keys = overview.has_keys() ? overview.keys : MakeKeys();
   if (!keys.ok()) return Finish(keys.status());
   if (overview.has_keys() && !AdvanceRollover(overview.distribution(), clock_.Now(), *keys)) {
-    return Finish(absl::OkStatus());
+    return Finish(undisputed);
   }
   StoreKeys(*keys, overview, [this](const absl::Status& status) { Finish(status); });
 }
@@ -240,6 +304,9 @@ void KeyKeeper::CopyFromPrimary(const KeyOverview& overview) {
     if (!keys.ParseFromString(*body) || keys.generation() == 0 || !PublishedKeys(keys).ok()) {
       return Finish(absl::InternalError("its response cannot be read"));
     }
+    const absl::Status refusal =
+        KeyRefusal(JudgeKeys(LineageOf(overview.keys), LineageOf(keys), keys.replaces()));
+    if (!refusal.ok()) return Finish(refusal);
     StoreKeys(keys, overview, [this](const absl::Status& status) { Finish(status); });
   };
   AskForKeys(remote_,
@@ -266,7 +333,9 @@ void KeyKeeper::StoreKeys(const dnssec::v1::Keys& keys, const KeyOverview& befor
 
 void KeyKeeper::Finish(const absl::Status& status) {
   is_busy_ = false;
-  trouble_.Report(status, clock_.Monotonic());
+  const bool is_refusal = IsKeyRefusal(status);
+  trouble_.Report(is_refusal ? absl::OkStatus() : status, clock_.Monotonic());
+  dispute_.Report(is_refusal ? status : absl::OkStatus(), clock_.Monotonic());
 }
 
 }  // namespace pharos::agent

@@ -1,6 +1,6 @@
 // A server's part in DNSSEC. Every server issues grants and records who has them. The leader of the
-// primary datacenter makes the keys when the first signer appears, and rolls them over; the leaders
-// of other datacenters copy them.
+// primary datacenter makes the keys when the first signer appears, unless someone has keys already,
+// and rolls them over; the leaders of other datacenters copy them.
 #pragma once
 
 #include <functional>
@@ -36,12 +36,15 @@ class KeyKeeper {
 
   void Reload(const Config& config);
 
-  // Unavailable until there are keys.
+  // Unavailable until there are keys. A KeyRefusal if the signer would not accept them.
   void Grant(dnssec::v1::GrantRequest request, Done<dnssec::v1::GrantResponse> done);
   // For the leader of another datacenter. The keys are empty if it has them, or there are none.
   void Copy(dnssec::v1::Datacenter asker, Done<dnssec::v1::Keys> done);
   // Aborted if the keys are not in a state for it, or this is not the primary datacenter.
   void Rotate(Rotation rotation, StatusDone done);
+  // Makes all who refuse the keys accept them, and makes keys if there are none. Aborted if nobody
+  // refuses, or this is not the primary datacenter.
+  void Confirm(StatusDone done);
   // Without a leader, this is what the server last knew.
   void Describe(std::function<void(const KeyOverview&)> done);
 
@@ -51,6 +54,7 @@ class KeyKeeper {
   // Calls `then` on the loop once the store is as new as the leader's.
   void WhenCurrent(StatusDone then);
   KeyOverview ReadOverview() const;
+  absl::StatusOr<dnssec::v1::Keys> MakeKeys() const;
   void Write(std::string entry, std::string value, uint64_t index, StatusDone done);
   // Writes a record unless it is stored already. An empty value deletes it.
   void Record(const std::string& entry, std::string value, StatusDone done);
@@ -73,7 +77,7 @@ class KeyKeeper {
   // Of the loop.
   absl::Duration validity_;
   bool is_busy_ = false;
-  LastingTrouble trouble_;
+  LastingTrouble trouble_, dispute_;
   std::unique_ptr<LoopTimer> timer_;
 };
 

@@ -3,6 +3,7 @@
 #include <algorithm>
 #include <set>
 
+#include "agent/dnssec/lineage.h"
 #include "registry/prepared_query.h"
 
 namespace pharos::agent {
@@ -10,6 +11,18 @@ namespace {
 
 constexpr int kDelayingNodesListed = 20;
 constexpr size_t kSignedZonesListed = 20;
+constexpr int kLineagesListed = 16;
+
+// Of each origin, the newest version is enough to judge all.
+void AddLineage(const dnssec::v1::Lineage& lineage, dnssec::v1::Datacenter& datacenter) {
+  if (lineage.key_signing_keys().empty()) return;
+  for (dnssec::v1::Lineage& known : *datacenter.mutable_lineages()) {
+    if (known.origin() != lineage.origin()) continue;
+    if (known.version() < lineage.version()) known = lineage;
+    return;
+  }
+  if (datacenter.lineages_size() < kLineagesListed) *datacenter.add_lineages() = lineage;
+}
 
 void AddOwnSigners(const kv::Store& store, const registry::Snapshot& catalog, absl::Time now,
                    KeyOverview& overview) {
@@ -21,6 +34,8 @@ void AddOwnSigners(const kv::Store& store, const registry::Snapshot& catalog, ab
       overview.expired.emplace_back(entry->key(), entry->modify_index());
       continue;
     }
+    // A rebuilt cluster may hear from a signer before its node is registered.
+    if (signer.generation() != own.generation()) AddLineage(signer.lineage(), own);
     if (catalog.FindNode(signer.node()) == nullptr) continue;
     own.set_signers(own.signers() + 1);
     own.set_longest_ttl_s(std::max(own.longest_ttl_s(), signer.longest_ttl_s()));
@@ -48,6 +63,19 @@ Distribution KeyOverview::distribution() const {
   return all;
 }
 
+std::vector<dnssec::v1::Lineage> KeyOverview::Disputes() const {
+  const dnssec::v1::Lineage offered = LineageOf(keys);
+  std::vector<dnssec::v1::Lineage> disputes;
+  for (const dnssec::v1::Datacenter& each : datacenters) {
+    for (const dnssec::v1::Lineage& held : each.lineages()) {
+      if (JudgeKeys(held, offered, keys.replaces()) != cluster::Replacement::kAccepted) {
+        disputes.push_back(held);
+      }
+    }
+  }
+  return disputes;
+}
+
 KeyOverview ReadKeyOverview(const kv::Store& store, const registry::Snapshot& catalog,
                             const std::string& datacenter,
                             const std::function<bool(const std::string&)>& has_left,
@@ -60,6 +88,7 @@ KeyOverview ReadKeyOverview(const kv::Store& store, const registry::Snapshot& ca
   own.set_name(datacenter);
   own.set_generation(overview.keys.generation());
   if (store.internal.size() == 0) return overview;
+  AddLineage(LineageOf(overview.keys), own);
   AddOwnSigners(store, catalog, now, overview);
   catalog.ForEachQuery([&own](const registry::PreparedQuery& query) {
     own.set_longest_ttl_s(std::max(own.longest_ttl_s(), query.dns_ttl_s.value_or(0)));

@@ -15,6 +15,7 @@
 
 namespace pharos::agent {
 
+inline constexpr char kDnssecEntries[] = "dnssec/";  // How all below begin.
 inline constexpr char kDnssecKeysEntry[] = "dnssec/keys";
 inline constexpr char kSignerEntries[] = "dnssec/signer/";          // And the node's name.
 inline constexpr char kDatacenterEntries[] = "dnssec/datacenter/";  // Only in the primary.
@@ -41,6 +42,8 @@ struct KeyOverview {
     return datacenter.generation() != keys.generation() || datacenter.behind() > 0;
   }
   Distribution distribution() const;
+  // The keys in use whose holders refuse `keys`.
+  std::vector<dnssec::v1::Lineage> Disputes() const;
 };
 
 KeyOverview ReadKeyOverview(const kv::Store& store, const registry::Snapshot& catalog,

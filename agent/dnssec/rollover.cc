@@ -6,6 +6,7 @@
 
 #include "absl/strings/str_cat.h"
 #include "agent/dnssec/grant.h"
+#include "agent/dnssec/lineage.h"
 #include "base/random.h"
 #include "base/status_macros.h"
 #include "dns/dnssec/key.h"
@@ -16,11 +17,6 @@ namespace {
 // No resolver caches an answer beyond the end of its signature (RFC 4035 section 5.3.3).
 constexpr absl::Duration kAnswerSignatureLifetime = absl::Hours(24);
 constexpr absl::Duration kDnskeyTtl = absl::Seconds(dns::kDnskeyTtlSeconds);
-
-void BeginGeneration(dnssec::v1::Keys& keys) {
-  keys.set_generation(SecureRandomU64() | 1);
-  keys.clear_distributed_unix_s();
-}
 
 // Some validators give up on a DNSKEY set in which two keys have the same tag.
 absl::StatusOr<std::string> GenerateBeside(const dnssec::v1::Keys& keys, dns::KeyRole role) {
@@ -79,6 +75,13 @@ absl::Status WithdrawKeySigningKey(bool at_once, absl::Time now, dnssec::v1::Key
 
 }  // namespace
 
+void BeginGeneration(dnssec::v1::Keys& keys) {
+  keys.set_generation(SecureRandomU64() | 1);
+  keys.set_origin(LineageOf(keys).origin());
+  keys.set_version(keys.version() + 1);
+  keys.clear_distributed_unix_s();
+}
+
 absl::StatusOr<dnssec::v1::Keys> NewDnssecKeys() {
   dnssec::v1::Keys keys;
   RETURN_IF_ERROR(AddKeySigningKey(keys));
@@ -88,9 +91,11 @@ absl::StatusOr<dnssec::v1::Keys> NewDnssecKeys() {
 }
 
 absl::Status RotateKeys(const Rotation& rotation, absl::Time now, dnssec::v1::Keys& keys) {
+  const uint64_t origin = LineageOf(keys).origin();
   RETURN_IF_ERROR(!rotation.key_signing_key ? RotateZoneKey(rotation.at_once, keys)
                   : rotation.finish         ? WithdrawKeySigningKey(rotation.at_once, now, keys)
                                             : AddKeySigningKey(keys));
+  keys.set_origin(origin);
   BeginGeneration(keys);
   return absl::OkStatus();
 }

@@ -16,6 +16,8 @@
 namespace pharos::agent {
 
 absl::StatusOr<dnssec::v1::Keys> NewDnssecKeys();
+// Makes signers and other datacenters fetch the keys again.
+void BeginGeneration(dnssec::v1::Keys& keys);
 
 struct Rotation {
   bool key_signing_key = false;

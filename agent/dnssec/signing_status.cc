@@ -9,6 +9,11 @@
 
 namespace pharos::agent {
 
+bool IsSigningFault(std::string_view trouble) {
+  return trouble == kCannotSign || trouble == kKeysRefused || trouble == kKeysDisputed ||
+         trouble == kSigningClockWrong;
+}
+
 std::map<std::string, std::string> SigningStatus(const dns::AnswerConfig& answers) {
   const dns::SigningKeys& keys = *answers.dnssec;
   std::map<std::string, std::string> texts = {{"enabled", "true"}};
@@ -33,8 +38,7 @@ std::string DescribeSigning(const dns::SigningKeys& keys, absl::Time now) {
   return keys.zone_key && now < keys.expires
              ? "only queries with the DO bit (dig +dnssec) get signatures; these, and DNSKEY and "
                "NSEC records, are not shown here"
-             : "queries with the DO bit, which unbound and BIND always set, get SERVFAIL, because "
-               "this agent has no valid key; see `pharos doctor`";
+             : "answers are unsigned, because this agent has no valid key; see `pharos doctor`";
 }
 
 }  // namespace pharos::agent

@@ -3,13 +3,24 @@
 
 #include <map>
 #include <string>
+#include <string_view>
 
 #include "dns/answer/answer_config.h"
 
 namespace pharos::agent {
 
-// A trouble (base/trouble.h).
+// Troubles (base/trouble.h) that make an agent unhealthy.
 inline constexpr char kCannotSign[] = "This agent cannot sign DNS answers";
+inline constexpr char kKeysRefused[] = "This agent refuses its servers' DNSSEC keys";
+inline constexpr char kKeysDisputed[] = "The primary datacenter lacks the DNSSEC keys in use";
+inline constexpr char kSigningClockWrong[] = "Resolvers may reject this agent's signatures";
+bool IsSigningFault(std::string_view trouble);
+
+// A restore that has left out the snapshot's keys sets this header, and logs this text.
+inline constexpr char kKeptKeysHeader[] = "x-pharos-kept-dnssec-keys";
+inline constexpr char kRestoreKeptKeys[] =
+    "The snapshot has older or other DNSSEC keys, so the current ones were kept. To replace them, "
+    "run `pharos snapshot restore -dnssec-keys`";
 
 // The section of Stats, which only an agent with dns_config.dnssec.enabled has, and its keys.
 inline constexpr char kSigningSection[] = "dnssec";

@@ -153,7 +153,8 @@ void ExpiryWatch::AddDnssecKeys() {
   const std::shared_ptr<const dns::AnswerConfig> answers = answers_();
   if (answers == nullptr || answers->dnssec == nullptr || !answers->dnssec->zone_key) return;
   const Validity validity = {answers->dnssec->inception, answers->dnssec->expires};
-  credentials_.push_back({Credential::Kind::kDnssecKeys, "", "", validity, NoticeFor(validity)});
+  credentials_.push_back({Credential::Kind::kDnssecKeys, "", "", validity,
+                          NoticeFor({answers->dnssec->issued, validity.end})});
 }
 
 void ExpiryWatch::AddTokens(const acl::State& state, absl::Time now, Troubles& troubles) {

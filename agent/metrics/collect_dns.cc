@@ -48,8 +48,7 @@ void CollectWorker(const dns::WorkerCounters& counters, Families& families) {
                    "Signatures that were computed because the cache had none.",
                    signing.signatures.value());
   const char* const unsigned_name = "pharos_dnssec_failures_total";
-  const char* const unsigned_help =
-      "Queries answered with SERVFAIL because they could not be signed.";
+  const char* const unsigned_help = "Queries that could not be signed.";
   families.Counter(unsigned_name, unsigned_help, signing.without_key.value(),
                    {{"reason", "no_key"}});
   families.Counter(unsigned_name, unsigned_help, signing.limited.value(),

@@ -15,6 +15,7 @@
 #include "acl/replication.h"
 #include "base/log.h"
 #include "base/trouble.h"
+#include "cluster/catalog/key_access.h"
 #include "cluster/compat/log_version.h"
 #include "http/api/forward.h"
 #include "http/server/access.h"
@@ -28,6 +29,7 @@ constexpr int kPauseAfterFailure = 5;
 constexpr absl::Duration kLostAfter = absl::Seconds(30);
 constexpr size_t kChangesAtOnce = 256;
 constexpr int kOlderMax = 10;
+constexpr char kReplicationFails[] = "ACL replication from the primary datacenter is failing";
 
 // Whether a token's body has `"Local": true`, however that is written.
 bool SaysLocal(const std::string& body) {
@@ -44,6 +46,14 @@ const acl::TokenRecord* FindTokenOf(const peer::v1::HttpRequest& request, const 
   *head.mutable_parameters() = request.parameters();
   *head.mutable_headers() = request.headers();
   return state.FindTokenByDigest(acl::DigestOf(http::TokenOf(http::FromMessage(std::move(head)))));
+}
+
+// Empty if it is absent.
+std::string HeaderOfCopy(const peer::v1::HttpResponse& response, absl::string_view name) {
+  for (const peer::v1::HttpPair& header : response.headers()) {
+    if (absl::EqualsIgnoreCase(header.name(), name)) return header.value();
+  }
+  return "";
 }
 
 // Empty unless the change deletes something.
@@ -104,7 +114,8 @@ AclReplication::AclReplication(Loop& loop, cluster::CatalogAccess& catalog,
       access_(access),
       clock_(clock),
       options_(std::move(options)),
-      last_contact_(clock.Monotonic()),
+      started_(clock.Monotonic()),
+      last_contact_(started_),
       mailbox_(std::make_shared<LoopMailbox>(loop)) {
   loop_.PostAndWait([this] {
     timer_ = std::make_unique<LoopTimer>(loop_.uv());
@@ -145,7 +156,10 @@ void AclReplication::Look() {
     pair.set_name(name);
     pair.set_value(value);
   };
-  add(*request.mutable_parameters(), "index", absl::StrCat(index_));
+  add(*request.mutable_parameters(), "index", absl::StrCat(offered_.index));
+  add(*request.mutable_parameters(), kAclCopyCluster, offered_.cluster_id);
+  asked_held_ = held_.datacenter == options_.primary ? held_.index : 0;
+  add(*request.mutable_parameters(), kAclCopyHeld, absl::StrCat(asked_held_));
   add(*request.mutable_parameters(), kAclCopyVersion, absl::StrCat(cluster::kLogVersion));
   add(*request.mutable_headers(), "x-consul-token", token);
   asking_ = true;
@@ -157,69 +171,150 @@ void AclReplication::Look() {
 
 void AclReplication::OnCopy(absl::StatusOr<peer::v1::HttpResponse> response) {
   asking_ = false;
-  const absl::Status taken = response.ok() ? Take(*response) : response.status();
-  if (!taken.ok()) {
-    Fail(std::string(taken.message()));
+  const absl::StatusOr<absl::Duration> confirmed_ago =
+      response.ok() ? Take(*response) : response.status();
+  if (!confirmed_ago.ok()) {
+    Fail(std::string(confirmed_ago.status().message()));
     // An election there is soon over, and requests with new tokens wait for the copy.
     if (!response.ok() || response->status() >= 500) pause_ = 0;
     return;
   }
-  ReportTrouble("agent.server", "ACL replication from the primary datacenter is failing",
-                absl::OkStatus());
-  {
-    const MutexLock lock(mutex_);
-    status_.running = true;
-    status_.last_success = clock_.Now();
-    last_contact_ = clock_.Monotonic();
-  }
+  ReportTrouble("agent.server", kReplicationFails, absl::OkStatus());
+  LoadHeld();
+  const absl::Duration heard_ago =
+      held_heard_ ? clock_.Monotonic() - *held_heard_
+                  : std::max(clock_.Now().date() - absl::FromUnixMillis(held_.accepted_unix_ms),
+                             clock_.Monotonic() - started_);
+  const cluster::Replacement verdict = JudgeAcls(held_, offered_, *confirmed_ago < heard_ago);
+  verdict == cluster::Replacement::kAccepted ? Accept() : Refuse(verdict);
   MakeChanges();
 }
 
-absl::Status AclReplication::Take(const peer::v1::HttpResponse& response) {
+absl::StatusOr<absl::Duration> AclReplication::Take(const peer::v1::HttpResponse& response) {
   if (response.status() != 200) {
     return absl::UnavailableError(absl::StrFormat("%s returned status %d: %s", options_.primary,
                                                   response.status(), response.body()));
   }
-  uint64_t index = 0;
-  for (const peer::v1::HttpPair& header : response.headers()) {
-    if (absl::EqualsIgnoreCase(header.name(), kAclIndexHeader) &&
-        !absl::SimpleAtoi(header.value(), &index)) {
-      return absl::InternalError("the primary datacenter returned no index");
+  AclSource source;
+  source.datacenter = options_.primary;
+  source.cluster_id = HeaderOfCopy(response, kAclClusterHeader);
+  if (!absl::SimpleAtoi(HeaderOfCopy(response, kAclIndexHeader), &source.index)) {
+    return absl::InternalError("the primary datacenter returned no index");
+  }
+  int64_t time_unix_ms = 0;
+  if (!absl::SimpleAtoi(HeaderOfCopy(response, kAclConfirmedHeader), &source.confirmed_unix_ms) ||
+      !absl::SimpleAtoi(HeaderOfCopy(response, kAclTimeHeader), &time_unix_ms)) {
+    source.confirmed_unix_ms = 0;
+  }
+  source.digest = offered_.digest;
+  if (source.index != offered_.index || !response.body().empty()) {
+    catalog::v1::ImageChunk copy;
+    if (!copy.ParseFromString(response.body())) {
+      return absl::InternalError("cannot parse the response from the primary datacenter");
     }
+    copy_ = std::move(copy);
+    source.digest = absl::BytesToHexString(acl::DigestOf(response.body()));
+    equal_ = {0, 0};
   }
-  // Nothing has changed since, or this server has not heard of it yet. One that stays behind is
-  // what the primary has become.
-  if (index == index_) older_ = 0;
-  if (index == index_ || (index < index_ && ++older_ < kOlderMax)) return absl::OkStatus();
+  offered_ = std::move(source);
+  return absl::FromUnixMillis(time_unix_ms) - absl::FromUnixMillis(offered_.confirmed_unix_ms);
+}
+
+void AclReplication::Accept() {
+  AclSource next = offered_;
+  if (next.cluster_id.empty() && held_.datacenter == next.datacenter) {
+    next.cluster_id = held_.cluster_id;
+    next.confirmed_unix_ms = held_.confirmed_unix_ms;
+  }
+  if (next.index < held_.index || next.cluster_id != held_.cluster_id) was_equal_ = false;
+  next.accepted_unix_ms = held_.accepted_unix_ms;
+  if (next != held_) next.accepted_unix_ms = absl::ToUnixMillis(clock_.Now());
+  held_ = std::move(next);
+  held_heard_ = clock_.Monotonic();
   older_ = 0;
-  if (index < index_) was_equal_ = false;
-  catalog::v1::ImageChunk copy;
-  if (!copy.ParseFromString(response.body())) {
-    return absl::InternalError("cannot parse the response from the primary datacenter");
+  ReportTrouble("agent.server", kAclsRefused, absl::OkStatus());
+  const MutexLock lock(mutex_);
+  status_.running = true;
+  status_.last_success = clock_.Now();
+  last_contact_ = clock_.Monotonic();
+}
+
+void AclReplication::Refuse(cluster::Replacement verdict) {
+  const bool is_older = verdict == cluster::Replacement::kOlder;
+  // A server that names its cluster has caught up before it answers with less than was asked.
+  if (is_older && !offered_.cluster_id.empty() && offered_.cluster_id == held_.cluster_id &&
+      offered_.index < asked_held_) {
+    held_.was_rolled_back = true;
   }
-  copy_ = std::move(copy);
-  index_ = index;
-  return absl::OkStatus();
+  if (is_older && !held_.was_rolled_back && older_ < kOlderMax) {
+    ++older_;
+    return;
+  }
+  const std::string why = absl::StrFormat(
+      "%s %s, so the copy here is kept. Restore a snapshot there, or %srun `pharos acl confirm` "
+      "there to replace the copy",
+      options_.primary, is_older ? "has older ACLs" : "is now another cluster",
+      offered_.cluster_id.empty() ? "upgrade it and " : "");
+  ReportTrouble("agent.server", kAclsRefused, absl::FailedPreconditionError(why));
+  const MutexLock lock(mutex_);
+  status_.running = false;
+  status_.last_error = clock_.Now();
+  status_.error = why;
+}
+
+void AclReplication::LoadHeld() {
+  const Published<kv::Store>::ReadGuard store(catalog_.keys()->published());
+  const kv::Entry* const entry = store->internal.Find(kAclSourceEntry);
+  stored_index_ = entry == nullptr ? 0 : entry->modify_index();
+  const std::string text(entry == nullptr ? "" : entry->value());
+  if (std::exchange(stored_, text) == text || text.empty()) return;
+  // What this server wrote may be older than what it has accepted since.
+  if (std::exchange(written_, "") == text) return;
+  AclSource loaded = ParseAclSource(text);
+  if (loaded.cluster_id != held_.cluster_id) held_heard_.reset();
+  held_ = std::move(loaded);
+}
+
+// It fails while a server is older than 0.3.0. This one then remembers only until it stops.
+void AclReplication::StoreHeld() {
+  std::string text = SerializeAclSource(held_);
+  if (storing_ || text == stored_) return;
+  kv::v1::Request request;
+  request.mutable_set_internal()->set_key(kAclSourceEntry);
+  request.mutable_set_internal()->set_value(text);
+  request.mutable_set_internal()->set_index(stored_index_);
+  written_ = std::move(text);
+  storing_ = true;
+  catalog_.keys()->Submit(std::move(request),
+                          [this, mailbox = mailbox_](const absl::StatusOr<kv::v1::Result>&) {
+                            LoopMailbox::Post(mailbox, [this] { storing_ = false; });
+                          });
 }
 
 void AclReplication::MakeChanges() {
-  if (index_ == 0 || changing_ > 0) return;
+  // A new leader may not have applied its predecessor's last entry of `held_` yet.
+  const bool is_current_leader =
+      catalog_.is_leader() && catalog_.IsReadable(cluster::ReadMode::kDefault);
+  LoadHeld();
+  if (is_current_leader && held_.was_rolled_back) StoreHeld();
+  const uint64_t index = offered_.index;
+  if (index == 0 || changing_ > 0 || offered_.digest != held_.digest) return;
   std::vector<acl::v1::Change> changes;
   uint64_t own_index = 0;
   {
     const Published<registry::Snapshot>::ReadGuard snapshot(catalog_.published());
     own_index = snapshot->acl().replicated_index();
-    if (equal_ == std::pair(index_, own_index)) return;
-    changes = acl::ChangesTo(snapshot->acl(), copy_);
+    if (equal_ != std::pair(index, own_index)) changes = acl::ChangesTo(snapshot->acl(), copy_);
   }
   if (changes.empty()) {
-    equal_ = {index_, own_index};
+    equal_ = {index, own_index};
     was_equal_ = true;
+    if (is_current_leader) StoreHeld();
     const MutexLock lock(mutex_);
-    status_.index = index_;
+    status_.index = index;
     return;
   }
-  if (!catalog_.is_leader()) return;
+  if (!is_current_leader) return;
   changes.resize(std::min(changes.size(), kChangesAtOnce));
   LogDeletions(changes);
   changing_ = static_cast<int>(changes.size());
@@ -258,8 +353,7 @@ void AclReplication::LogDeletions(const std::vector<acl::v1::Change>& changes) c
 
 void AclReplication::Fail(const std::string& why) {
   pause_ = kPauseAfterFailure;
-  ReportTrouble("agent.server", "ACL replication from the primary datacenter is failing",
-                absl::UnavailableError(why));
+  ReportTrouble("agent.server", kReplicationFails, absl::UnavailableError(why));
   const MutexLock lock(mutex_);
   status_.running = false;
   status_.last_error = clock_.Now();

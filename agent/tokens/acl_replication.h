@@ -4,6 +4,7 @@
 
 #include <cstdint>
 #include <memory>
+#include <optional>
 #include <string>
 #include <utility>
 
@@ -11,6 +12,7 @@
 #include "absl/status/statusor.h"
 #include "absl/time/time.h"
 #include "acl/access_control.h"
+#include "agent/tokens/acl_source.h"
 #include "base/clock.h"
 #include "base/loop.h"
 #include "base/loop_mailbox.h"
@@ -26,6 +28,12 @@ namespace pharos::agent {
 inline constexpr char kAclCopyPath[] = "/v1/acl/replication/copy";
 inline constexpr char kAclCopyVersion[] = "log-version";  // A parameter, since version 4.
 inline constexpr char kAclIndexHeader[] = "X-Consul-Index";
+// Since 0.4.0. Parameters: the cluster that `index` is of, and the index that was last accepted.
+inline constexpr char kAclCopyCluster[] = "cluster", kAclCopyHeld[] = "held";
+// Headers: the primary's cluster ID, AclsConfirmedUnixMs, and the time by the same clock.
+inline constexpr char kAclClusterHeader[] = "X-Pharos-Cluster";
+inline constexpr char kAclConfirmedHeader[] = "X-Pharos-Confirmed";
+inline constexpr char kAclTimeHeader[] = "X-Pharos-Time";
 
 // Whether a request changes what is written in the primary datacenter. `state` is what was copied
 // from there, with the local tokens of this one.
@@ -65,7 +73,13 @@ class AclReplication {
  private:
   void Look();
   void OnCopy(absl::StatusOr<peer::v1::HttpResponse> response);
-  absl::Status Take(const peer::v1::HttpResponse& response);
+  // Makes it `offered_` and `copy_`, and returns the age of its confirmation.
+  absl::StatusOr<absl::Duration> Take(const peer::v1::HttpResponse& response);
+  void Accept();
+  void Refuse(cluster::Replacement verdict);
+  // `held_` is shared with the other servers through an internal entry.
+  void LoadHeld();
+  void StoreHeld();
   void MakeChanges();
   void LogDeletions(const std::vector<acl::v1::Change>& changes) const;
   void Fail(const std::string& why);
@@ -76,17 +90,24 @@ class AclReplication {
   const acl::AccessControl& access_;
   const Clock& clock_;
   const Options options_;
+  const MonotonicTime started_;
   MonotonicTime last_contact_ ABSL_GUARDED_BY(mutex_);  // With the primary, or else the start.
   std::shared_ptr<LoopMailbox> mailbox_;
   // Of the loop.
   std::unique_ptr<LoopTimer> timer_;
   bool asking_ = false;
-  bool was_equal_ = false;  // To the primary, since the start or since its index fell.
-  int pause_ = 0;           // Looks that are left out after a failure.
-  int changing_ = 0;        // Changes under way.
-  uint64_t index_ = 0;
-  int older_ = 0;  // Answers, one after the other, of servers that are behind.
+  bool was_equal_ = false;    // To the primary, since the start or since its index fell.
+  int pause_ = 0;             // Looks that are left out after a failure.
+  int changing_ = 0;          // Changes under way.
+  int older_ = 0;             // Answers, one after the other, of servers that are behind.
+  AclSource held_, offered_;  // Of the last copy that was accepted, and of `copy_`.
   catalog::v1::ImageChunk copy_;
+  std::optional<MonotonicTime> held_heard_;  // When this server last accepted an answer.
+  uint64_t asked_held_ = 0;                  // The index of `held_` in the last request.
+  // The internal entry as it was last read, and as this server last wrote it.
+  std::string stored_, written_;
+  uint64_t stored_index_ = 0;
+  bool storing_ = false;
   // Of the copy and of the own state that say the same.
   std::pair<uint64_t, uint64_t> equal_ = {0, 0};
   mutable Mutex mutex_;

@@ -237,10 +237,12 @@ absl::Status ApiClient::Put(const std::string& path, const QueryPairs& query,
   return Send("PUT", path, query, body).status();
 }
 
-absl::Status ApiClient::Upload(const std::string& path, const Blob& body) const {
-  ASSIGN_OR_RETURN(const ApiReply reply, Perform(path, {}, {.method = "PUT", .upload = &body}));
+absl::StatusOr<ApiReply> ApiClient::Upload(const std::string& path, const QueryPairs& query,
+                                           const Blob& body) const {
+  ASSIGN_OR_RETURN(ApiReply reply, Perform(path, query, {.method = "PUT", .upload = &body}));
   // A response with a body does not come from an agent.
-  return reply.status == 200 && reply.body.empty() ? absl::OkStatus() : Unexpected(reply);
+  if (reply.status != 200 || !reply.body.empty()) return Unexpected(reply);
+  return reply;
 }
 
 absl::Status ApiClient::Stream(const std::string& path, const QueryPairs& query,

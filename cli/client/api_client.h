@@ -87,7 +87,8 @@ class ApiClient {
   absl::Status Put(const std::string& path, const QueryPairs& query = {},
                    const std::string& body = "") const;
   // As Put, and reads the body while it is sent.
-  absl::Status Upload(const std::string& path, const Blob& body) const;
+  absl::StatusOr<ApiReply> Upload(const std::string& path, const QueryPairs& query,
+                                  const Blob& body) const;
   // Hands on what comes as it comes, until `take` returns false or the agent ends it.
   absl::Status Stream(const std::string& path, const QueryPairs& query,
                       const std::function<bool(std::string_view)>& take) const;

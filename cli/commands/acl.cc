@@ -510,6 +510,19 @@ Runner BootstrapCommand() {
       Operands::kAnywhere);
 }
 
+Runner ConfirmCommand() {
+  return ApiCommand(
+      "Usage: pharos acl confirm [options]\n\n"
+      "  Run it in a primary datacenter that was rebuilt or rolled back. Other datacenters\n"
+      "  then replace the tokens, policies and roles that they have kept with its own.",
+      {}, "Failed to confirm the ACLs",
+      [](const ApiClient& client, const ParsedFlags&, std::ostream& out) -> absl::StatusOr<int> {
+        RETURN_IF_ERROR(client.Put("acl/replication/confirm"));
+        out << "Other datacenters will accept the ACLs of the primary datacenter\n";
+        return kExitOk;
+      });
+}
+
 Runner SetAgentTokenCommand() {
   return ApiCommand(
       "Usage: pharos acl set-agent-token [options] TYPE TOKEN", {}, "Failed to set the token",
@@ -535,15 +548,17 @@ Runner SetAgentTokenCommand() {
 
 int RunAcl(Arguments arguments, const Streams& streams) {
   return Subcommands(
-      "acl", {{"auth-method", "Manages auth methods, with which workloads log in", RunAuthMethods},
-              {"binding-rule", "Manages the rules that say what a login gets", RunBindingRules},
-              {"bootstrap", "Creates the initial management token", BootstrapCommand()},
-              {"policy", "Manages ACL policies", PolicyCommands()},
-              {"role", "Manages ACL roles (named sets of policies)", RoleCommands()},
-              {"set-agent-token", "Sets a token that the agent uses for its own requests",
-               SetAgentTokenCommand()},
-              {"templated-policy", "Shows the built-in policy templates", RunAclTemplates},
-              {"token", "Manages ACL tokens", TokenCommands()}})(arguments, streams);
+      "acl",
+      {{"auth-method", "Manages auth methods, with which workloads log in", RunAuthMethods},
+       {"binding-rule", "Manages the rules that say what a login gets", RunBindingRules},
+       {"bootstrap", "Creates the initial management token", BootstrapCommand()},
+       {"confirm", "Makes other datacenters accept a rebuilt primary's ACLs", ConfirmCommand()},
+       {"policy", "Manages ACL policies", PolicyCommands()},
+       {"role", "Manages ACL roles (named sets of policies)", RoleCommands()},
+       {"set-agent-token", "Sets a token that the agent uses for its own requests",
+        SetAgentTokenCommand()},
+       {"templated-policy", "Shows the built-in policy templates", RunAclTemplates},
+       {"token", "Manages ACL tokens", TokenCommands()}})(arguments, streams);
 }
 
 }  // namespace pharos::agent

@@ -118,12 +118,30 @@ absl::StatusOr<int> RotateDnssecKey(const ApiClient& client, const ParsedFlags& 
   return kExitOk;
 }
 
+absl::StatusOr<int> ConfirmDnssecKeys(const ApiClient& client, const ParsedFlags& parsed,
+                                      std::ostream& out) {
+  ASSIGN_OR_RETURN(const ApiClient primary, ClientOfPrimary(client));
+  const absl::Status confirmed = primary.Put(absl::StrCat(kDnssecPath, "/confirm"));
+  if (absl::IsNotFound(confirmed)) {
+    return absl::UnimplementedError("upgrade the servers of the primary datacenter first");
+  }
+  RETURN_IF_ERROR(confirmed);
+  out << "All agents will sign with the servers' keys. Resolvers need these records:\n";
+  return PrintDs(primary, parsed, out);
+}
+
 }  // namespace
 
 int RunDnssec(Arguments arguments, const Streams& streams) {
   return Subcommands(
       "dnssec",
-      {{"ds", "Prints the DS records, for trust anchors or a parent zone",
+      {{"confirm", "Makes agents accept the keys of rebuilt servers",
+        ApiCommand("Usage: pharos dnssec confirm [options]\n\n"
+                   "  Replaces the keys that agents have kept with those of the primary\n"
+                   "  datacenter, which makes new ones if it has none. Validation fails until\n"
+                   "  resolvers have the DS records that this prints.",
+                   {}, "Error confirming the keys", ConfirmDnssecKeys)},
+       {"ds", "Prints the DS records, for trust anchors or a parent zone",
         ApiCommand("Usage: pharos dnssec ds [options]\n\n"
                    "  Prints a DS record for each domain and key-signing key.",
                    {}, "Error reading the DNSSEC keys", PrintDs)},

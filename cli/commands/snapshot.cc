@@ -13,6 +13,7 @@
 #include "absl/strings/str_replace.h"
 #include "absl/strings/str_split.h"
 #include "absl/time/time.h"
+#include "agent/dnssec/signing_status.h"
 #include "base/blob.h"
 #include "base/file.h"
 #include "base/file_owner.h"
@@ -162,8 +163,11 @@ absl::StatusOr<int> Restore(const ApiClient& client, const ParsedFlags& parsed, 
     return absl::InvalidArgumentError("expected one argument: the file to read");
   }
   ASSIGN_OR_RETURN(const auto packed, OpenSnapshot(std::string(parsed.arguments[0])));
-  RETURN_IF_ERROR(client.Upload("snapshot", *packed));
+  QueryPairs query;
+  if (parsed.Has("dnssec-keys")) query.emplace_back("dnssec-keys", "true");
+  ASSIGN_OR_RETURN(const ApiReply reply, client.Upload("snapshot", query, *packed));
   out << "Restored snapshot\n";
+  if (reply.headers.contains(kKeptKeysHeader)) out << kRestoreKeptKeys << ".\n";
   return kExitOk;
 }
 
@@ -233,7 +237,9 @@ int RunSnapshot(Arguments arguments, const Streams& streams) {
        {"restore", "Replaces the catalog with a snapshot",
         ApiCommand("Usage: pharos snapshot restore [options] FILE\n\n"
                    "  Replaces the current catalog with the snapshot in FILE.",
-                   {}, "Error restoring snapshot", Restore, Operands::kAnywhere)},
+                   {{"dnssec-keys", "",
+                     "Also replace the DNSSEC keys if the snapshot has older or other ones."}},
+                   "Error restoring snapshot", Restore, Operands::kAnywhere)},
        {"save", "Saves a snapshot of the catalog",
         ApiCommand(
             "Usage: pharos snapshot save [options] FILE\n\n  Saves a snapshot of the "

@@ -12,6 +12,7 @@
 #include "agent/expiry/credentials.h"
 #include "agent/listen/absent_addresses.h"
 #include "agent/local/store.h"
+#include "agent/tokens/acl_source.h"
 #include "base/disk_writer.h"
 #include "base/status_macros.h"
 #include "cli/client/api_command.h"
@@ -116,8 +117,8 @@ void ShowTroubles(const json& self, std::ostream& out, Reasons& reasons) {
   for (const auto& [what, why] : troubles.items()) {
     const std::string text = absl::StrCat(what, ": ", why.get<std::string>());
     if (StopsServer(what) || what == cluster::kNodeIdUnknown || what == kDiskIsSlow ||
-        what == kChangesNotStored || what == kRegistrationsUnread ||
-        what == kAdvertisedAddressLost || what == kCannotSign || what.starts_with(kNoLongerValid)) {
+        what == kChangesNotStored || what == kAdvertisedAddressLost || IsSigningFault(what) ||
+        what == kAclsRefused || what == kRegistrationsUnread || what.starts_with(kNoLongerValid)) {
       reasons.push_back(text);
     } else {
       out << FormatProse({{"Warning:", text}});

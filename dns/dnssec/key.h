@@ -18,6 +18,9 @@ namespace pharos::dns {
 
 inline constexpr uint8_t kDnssecAlgorithm = 13;
 inline constexpr uint32_t kDnskeyTtlSeconds = 300;
+// Signatures begin this long before they are made, so that they validate although the signer's
+// clock is ahead or the validator's is behind. Unlike a later end, this helps no replay.
+inline constexpr uint32_t kSignatureBackdatingSeconds = 7 * 24 * 3600;
 
 // The values are the flags of the DNSKEY record.
 enum class KeyRole : uint16_t { kZone = 256, kKeySigning = 257 };

@@ -481,6 +481,8 @@ std::optional<size_t> ReplySigner::Sign(const Query& query, const AnswerContext&
   const bool has_keys = keys.zone_key && signatures != keys.signatures.end();
   if (!has_keys || context.clock->Now().date() >= keys.expires) {
     counters_.without_key.Add();
+    // Resolvers that validate reject an unsigned answer, but others set DO too and can use it.
+    if (query.qtype != kTypeDnskey && !context.config.AsksForProof(query)) return bytes;
     const ExtendedError why =
         has_keys ? ExtendedError{InfoCode::kSignatureExpired,
                                  "the signature of the DNSKEY set has expired"}

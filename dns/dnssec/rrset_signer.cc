@@ -25,7 +25,7 @@ const Signature* RrsetSigner::Get(const RrsetHash& hash, SignatureKind kind, con
   const uint32_t age_s =
       cached == nullptr ? UINT32_MAX : now_unix_s - (cached->inception() + kBackdatedSeconds);
   if (age_s < kRenewSeconds + hash.value() % 3600) return cached;
-  const Signature* const still_valid = age_s < kValidSeconds - kBackdatedSeconds ? cached : nullptr;
+  const Signature* const still_valid = age_s < kUsableSeconds ? cached : nullptr;
   const std::optional<Rrset> rrset = to_sign();
   if (!rrset || !key_) return still_valid;
   const absl::StatusOr<std::string> rrsig =

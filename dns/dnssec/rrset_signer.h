@@ -19,9 +19,9 @@ enum class SignatureKind : uint8_t { kExistingName, kMissingName };
 // One thread.
 class RrsetSigner {
  public:
-  // The inception lies in the past, for validators whose clock is behind.
-  static constexpr uint32_t kBackdatedSeconds = 3600;
+  static constexpr uint32_t kBackdatedSeconds = kSignatureBackdatingSeconds;
   static constexpr uint32_t kValidSeconds = 24 * 3600;
+  static constexpr uint32_t kUsableSeconds = kValidSeconds - 3600;
   // A signature is replaced at this age plus up to an hour, so that not all are at once.
   static constexpr uint32_t kRenewSeconds = 6 * 3600;
   static constexpr size_t kExistingCacheBytes = 28 << 20;

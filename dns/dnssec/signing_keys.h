@@ -18,14 +18,15 @@ struct SigningKeys {
     std::vector<std::string> rrsigs;
   };
 
-  // Signs all other records. Without it, queries with DO get SERVFAIL with `problem` as the text of
-  // the extended error, and so do those for a zone that `signatures` lacks, and all after
-  // `expires`.
+  // Signs all other records. Without it, for a zone that `signatures` lacks, and after `expires`,
+  // answers are unsigned, and queries for the types of DNSSEC get SERVFAIL with `problem` as the
+  // text of the extended error.
   std::optional<DnssecKey> zone_key;
   std::string problem;
   // The RDATA of the DNSKEY set, which is the same for all zones and has kDnskeyTtlSeconds.
   std::vector<std::string> dnskeys;
   std::vector<ZoneSignatures> signatures;
+  absl::Time issued = absl::InfinitePast();     // By the clock of the server.
   absl::Time inception = absl::InfinitePast();  // Of `signatures`.
   absl::Time expires = absl::InfinitePast();    // Of the first of `signatures` to do so.
 };

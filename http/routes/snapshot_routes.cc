@@ -1,4 +1,4 @@
-// /v1/snapshot: the whole catalog as a file, and a file in its place.
+// /v1/snapshot: the whole catalog as a file. The restore is in agent/api/restore_route.cc.
 
 #include <string>
 #include <utility>
@@ -58,30 +58,8 @@ void Save(Api& api, const Shared& exchange) {
   api.WhenReadable(exchange, *options, {Topic::Nodes()}, [&api, save] { api.WithStatus(save); });
 }
 
-void Restore(Api& api, const Shared& exchange) {
-  const Request& request = exchange->request();
-  const std::shared_ptr<const Blob> file =
-      request.file != nullptr ? request.file : std::make_shared<const Blob>(request.body);
-  const auto image = [file](const ByteSink& sink) {
-    const absl::Status read = UnpackSnapshot(file->source(), sink);
-    if (read.ok()) return absl::OkStatus();
-    return absl::DataLossError(
-        absl::StrCat("failed to read snapshot file: ", std::string(read.message())));
-  };
-  api.context().catalog.admin()->RestoreBackup(
-      image, [mailbox = api.mailbox(), exchange](const absl::Status& status) {
-        LoopMailbox::Post(mailbox, [exchange, status] {
-          exchange->Respond(status.ok() ? EmptyResponse(200)
-                                        : TextResponse(500, std::string(status.message())));
-        });
-      });
-}
-
 }  // namespace
 
-void AddSnapshotRoutes(Api& api) {
-  api.AddAdmin(Method::kGet, kSnapshotPath, kWriteAcl, Save);
-  api.AddAdmin(Method::kPut, kSnapshotPath, kWriteAcl, Restore);
-}
+void AddSnapshotRoutes(Api& api) { api.AddAdmin(Method::kGet, kSnapshotPath, kWriteAcl, Save); }
 
 }  // namespace pharos::http

@@ -6,7 +6,7 @@ import unittest
 
 from tests import support
 from tests.support import SERVER, Agent, Cluster, namespace, secured, until
-from tests.support.dnssec import SIGNS, private_keys, signing, tags, wait_for_keys
+from tests.support.dnssec import SIGNS, anchors_of, private_keys, signing, tags, validates, wait_for_keys
 from tests.support.secured import MANAGER
 from tests.support.wall_clock import HOUR, WallClock
 
@@ -36,20 +36,36 @@ class OneAgent(unittest.TestCase):
             self.assertIn("dnssec-transfers", said)
             self.assertIn("dnssec-unprotected", said)
 
-    def test_a_snapshot_restores_the_keys(self):
-        with Agent(mode="server") as first, Agent({"dns_config": SIGNS}, mode="server") as second:
-            until(first.leader, "a leader")
-            without, backup = first.folder / "without.snap", first.folder / "backup.snap"
-            self.assertEqual(first.cli("snapshot", "save", without)[0], 0)
-            secured.reload(first, dns_config=SIGNS)
-            tag, anchors = wait_for_keys(first), first.cli("dnssec", "ds")
-            self.assertEqual(first.cli("snapshot", "save", backup)[0], 0)
-            wait_for_keys(second)
-            self.assertEqual(second.cli("snapshot", "restore", backup)[0], 0)
-            until(lambda: wait_for_keys(second) == tag, "it signs with the restored key")
-            self.assertEqual(second.cli("dnssec", "ds"), anchors)
-            self.assertEqual(second.cli("snapshot", "restore", without)[0], 0)
-            self.assertEqual(second.cli("dnssec", "ds"), anchors, "a snapshot from before DNSSEC leaves the keys")
+    def test_a_restore_replaces_keys_only_if_asked_or_on_rebuilt_servers(self):
+        def restore(agent, *words):
+            status, said = agent.cli("snapshot", "restore", *words)
+            self.assertEqual(status, 0, said)
+            return said
+
+        first = self.enterContext(Agent(mode="server"))
+        until(first.leader, "a leader")
+        without, backup = first.folder / "without.snap", first.folder / "backup.snap"
+        self.assertEqual(first.cli("snapshot", "save", without)[0], 0)
+        secured.reload(first, dns_config=SIGNS)
+        tag, anchors = wait_for_keys(first), first.cli("dnssec", "ds")
+        self.assertEqual(first.cli("snapshot", "save", backup)[0], 0)
+
+        rebuilt = self.enterContext(Agent({"dns_config": SIGNS}, mode="server"))
+        wait_for_keys(rebuilt)
+        restore(rebuilt, backup)
+        until(lambda: wait_for_keys(rebuilt) == tag, "it signs with the restored key")
+        self.assertEqual(rebuilt.cli("dnssec", "ds"), anchors)
+
+        for words in "-ksk", "-ksk -finish -now", "-now":
+            self.assertEqual(first.cli("dnssec", "rotate", *words.split())[0], 0)
+        until(lambda: wait_for_keys(first) != tag, "it signs with the new key")
+        rotated = first.cli("dnssec", "ds")
+        self.assertNotIn("DNSSEC", restore(first, without))
+        self.assertIn("the current ones were kept", restore(first, backup))
+        self.assertEqual(first.cli("dnssec", "ds"), rotated)
+        restore(first, "-dnssec-keys", backup)
+        until(lambda: wait_for_keys(first) == tag, "it signs with the restored key")
+        self.assertEqual(first.cli("dnssec", "ds"), anchors)
 
 
 class Clients(unittest.TestCase):
@@ -102,6 +118,14 @@ class Clients(unittest.TestCase):
         clock.set(750 * HOUR)
         until(lambda: "CRITICAL dnssec-keys: Not valid" in signer.cli("doctor", one_line=True)[1], "doctor says so", pause=0.3)
 
+    def test_an_agent_whose_clock_is_ahead_signs_valid_answers_and_says_so(self):
+        server, signer = self.cluster.start("server", secured.SERVER_IP, **SERVER), self.client("signer", 10, dns_config=SIGNS)
+        signer.env = WallClock(pathlib.Path(self.cluster.folder, "clock"), 48 * HOUR).env
+        wait_for_keys(signer.start())
+        anchors = anchors_of(server)
+        until(lambda: validates(signer.dns_port, "server.node.consul", anchors, signer.address), "its answers validate")
+        signer.wait_for_log("48.0 hours ahead of its server's")
+
     def test_with_acls_a_key_needs_a_permission_and_tls(self):
         authority = secured.Authority(self.cluster.folder)
         server = secured.start_server(self.cluster, **authority.issue(secured.SERVER_NAME))
@@ -109,16 +133,19 @@ class Clients(unittest.TestCase):
         token, tls = secured.make_token(server, rules), {"ca_file": str(authority.pem), "verify_outgoing": True}
         clear = self.client("clear", 10, dns_config=SIGNS, acl=secured.deny(agent=MANAGER)).start()
         weak = self.client("weak", 11, dns_config=SIGNS, acl=secured.deny(agent=token), **tls).start()
-        for agent, why in (clear, "private keys only over TLS"), (weak, "keyring:write"):
+        for agent, why in (clear, "private keys only over TLS"), (weak, "dnssec:write"):
             until(lambda: why in agent.log(), f"{agent.name} says why it cannot sign", 60)
             self.assertEqual(private_keys(agent), set())
             self.assertEqual(agent.dig("consul", "DNSKEY").status, "SERVFAIL")
+            self.assertEqual(agent.dig("consul", "SOA", "+dnssec").status, "NOERROR")
         self.assertRegex(clear.cli("doctor", "-token", MANAGER, one_line=True)[1], "CRITICAL dnssec-keys: This agent cannot sign.*TLS")
         self.assertRegex(clear.cli("status", "-token", MANAGER, one_line=True)[1], "NOT healthy.*cannot sign")
-        self.assertIn("get SERVFAIL, because this agent has no valid key",
+        self.assertIn("unsigned, because this agent has no valid key",
                       clear.cli("explain", "-token", MANAGER, "consul.service.consul", one_line=True)[1])
-        secured.set_rules(server, token, rules + 'keyring = "write"')
+        secured.set_rules(server, token, rules + 'dnssec = "write"')
         wait_for_keys(weak, MANAGER)
+        for method in "GET", "POST":
+            self.assertEqual(weak.ask(method, "operator/keyring", token=token).status, 403)
         self.assertNotIn("dnssec-unprotected", weak.cli("doctor", "-token", MANAGER)[1])
         self.assertEqual(weak.ask("PUT", "operator/dnssec/rotate", token=token).status, 403)
 
@@ -129,7 +156,7 @@ class Clients(unittest.TestCase):
         wait_for_keys(first, MANAGER)
         second = self.cluster.start("second", "127.0.0.3", **SERVER, **tls, **authority.issue("server.dc2.consul"),
                                     datacenter="dc2", primary_datacenter="dc1", retry_join_wan=[first.address],
-                                    acl=secured.deny(replication=secured.make_token(first, 'keyring = "write"')))
+                                    acl=secured.deny(replication=secured.make_token(first, 'dnssec = "write"')))
         until(lambda: re.search("DNSSEC keys cannot be copied.*acl:read", second.log()), "it is refused", 60)
         self.assertEqual(private_keys(second), set())
 

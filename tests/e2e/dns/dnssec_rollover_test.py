@@ -28,8 +28,8 @@ class TwoDatacenters(unittest.TestCase):
         signs = secured.make_token(first, 'node_prefix "" { policy = "write" } keyring = "write"')
         self.second = self.start("second", "server.dc2", {"replication": replicates}, **SERVER, retry_join_wan=[first.address])
         self.client = self.start("client", "client.dc2", {"agent": signs}, retry_join=[self.second.address], **signer)
-        until(lambda: "cannot be copied" in self.second.log() and "keyring:write" in self.second.log(), "replication is refused", 60)
-        secured.set_rules(first, replicates, 'acl = "read" keyring = "write"')
+        until(lambda: "cannot be copied" in self.second.log() and "dnssec:write" in self.second.log(), "replication is refused", 60)
+        secured.set_rules(first, replicates, 'acl = "read" dnssec = "write"')
         wait_for_keys(self.client, MANAGER)
         for agent in first, self.client:
             until(lambda: len(agent.dig("many.service.consul", "A", "+tcp").rdata(type="A")) == 100, "the services are registered", 60)

@@ -1,0 +1,50 @@
+// Decides whether the ACLs that the primary datacenter offers may replace those that a secondary
+// one has copied. Both sides keep what this needs among their internal entries (kv/store.h).
+#pragma once
+
+#include <cstdint>
+#include <functional>
+#include <string>
+#include <string_view>
+
+#include "absl/status/status.h"
+#include "absl/time/time.h"
+#include "cluster/catalog/catalog_access.h"
+#include "cluster/raft/replacement.h"
+
+namespace pharos::agent {
+
+// A trouble (base/trouble.h).
+inline constexpr char kAclsRefused[] = "This datacenter refuses the ACLs of the primary datacenter";
+
+inline constexpr char kAclSourceEntry[] = "acl/source";  // In a secondary datacenter.
+
+// Where a copy of the ACLs comes from.
+struct AclSource {
+  std::string datacenter;
+  std::string cluster_id;  // Empty if the primary is older than 0.4.0.
+  uint64_t index = 0;
+  std::string digest;             // Of the copy, in hexadecimal; empty if there is none.
+  int64_t confirmed_unix_ms = 0;  // Of the last ConfirmAcls there, by its clock.
+  // Only of a copy that was accepted:
+  int64_t accepted_unix_ms = 0;
+  bool was_rolled_back = false;  // The source has had a lower index since, so it has forked.
+
+  bool operator==(const AclSource&) const = default;
+};
+
+std::string SerializeAclSource(const AclSource& source);
+// Without a digest if `text` cannot be read.
+AclSource ParseAclSource(std::string_view text);
+
+// `is_recent`: the offer's confirmation was given after the source of `held` was last heard.
+cluster::Replacement JudgeAcls(const AclSource& held, const AclSource& offered, bool is_recent);
+
+// On a server of the primary datacenter: tells secondary ones to accept the present ACLs. Calls
+// `done` on any thread, with the errors of a proposal.
+void ConfirmAcls(cluster::CatalogAccess& catalog, absl::Time now,
+                 std::function<void(const absl::Status&)> done);
+// When that was last done; 0: never.
+int64_t AclsConfirmedUnixMs(const cluster::CatalogAccess& catalog);
+
+}  // namespace pharos::agent
