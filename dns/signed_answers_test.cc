@@ -327,7 +327,7 @@ TEST_F(SignedAnswersTest, SignaturesAreRenewedWithAgeAndAfterAClockStep) {
   EXPECT_TRUE(costs_a_signature(absl::Hours(2)));
   EXPECT_TRUE(costs_a_signature(-absl::Hours(2)));
   EXPECT_THAT(DataOf(AskSigned("single.service.consul.", RrType::kA).answer, "RRSIG"),
-              ElementsAre(StartsWith("A 13 3 0 20231116031320 20231115021320 ")));
+              ElementsAre(StartsWith("A 13 3 0 20231116031320 20231108031320 ")));
 }
 
 TEST_F(SignedAnswersTest, ANewKeyOrTtlGetsNewSignatures) {
