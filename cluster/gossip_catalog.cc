@@ -5,6 +5,8 @@
 #include <utility>
 
 #include "base/log.h"
+#include "base/trouble.h"
+#include "cluster/gossip/troubles.h"
 #include "cluster/members/gossip_tags.h"
 #include "registry/records.h"
 
@@ -314,6 +316,10 @@ void GossipCatalog::Reconcile() {
 
 void GossipCatalog::Apply(const std::vector<Member>& members) {
   if (!sources_.is_leader()) return;
+  // Its own key is then the likely fault, and it cannot tell who is alive.
+  if (std::ranges::count(members, MemberStatus::kAlive, &Member::status) <= 1 &&
+      Troubles().contains(gossip::kKeysDiffer))
+    return;
   std::vector<Command> commands;
   {
     const Published<registry::Snapshot>::ReadGuard snapshot(catalog_.published());

@@ -9,8 +9,7 @@
 namespace pharos::acl {
 
 // `acl`, `keyring`, `operator` and `dnssec` have no names; all others are named for what they are
-// of
-// (`agent` and `session` for a node).
+// of (`agent` and `session` for a node).
 enum class Resource : uint8_t {
   kAgent,
   kEvent,

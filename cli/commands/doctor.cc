@@ -42,6 +42,7 @@
 #include "cli/doctor/file_access.h"
 #include "cli/doctor/port_holder.h"
 #include "cli/doctor/primaries.h"
+#include "cli/doctor/recursor_lacks.h"
 #include "cli/doctor/security_probes.h"
 #include "cli/setup/resolver_probe.h"
 #include "cli/setup/resolver_setup.h"
@@ -460,7 +461,11 @@ void LookAtAgent(const ApiClient& client, const json& self, Evidence& seen) {
     for (const json& upstream : cache.value("Upstreams", json::array())) {
       const std::string address = upstream.value("Address", "");
       seen.recursors.push_back(address);
-      if (upstream.value("State", "up") != "up") seen.recursors_down.push_back(address);
+      if (upstream.value("State", "up") != "up" || RecursorLacks(upstream, kRefusesQueries)) {
+        seen.recursors_down.push_back(address);
+      } else if (RecursorLacks(upstream, kNoTcp)) {
+        seen.recursors_without_tcp.push_back(address);
+      }
     }
   }
   const absl::StatusOr<ApiReply> metrics = client.Get("agent/metrics", {{"format", "prometheus"}});

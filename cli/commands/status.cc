@@ -18,6 +18,7 @@
 #include "cli/client/api_command.h"
 #include "cli/doctor/diagnosis.h"
 #include "cli/doctor/primaries.h"
+#include "cli/doctor/recursor_lacks.h"
 #include "cluster/raft/troubles.h"
 #include "registry/check_output.h"
 
@@ -65,8 +66,8 @@ void ShowChecks(const json& checks, std::ostream& out, Reasons& reasons) {
 }
 
 // How the agent does with the servers: its catalog, who leads, and who is in its pool.
-void ShowCluster(const json& self, const json& leader, const json& members, std::ostream& out,
-                 Reasons& reasons) {
+void ShowCluster(const json& self, const json& leader, const json& members, const json& raft,
+                 std::ostream& out, Reasons& reasons) {
   const std::string leads = leader.is_string() ? leader.get<std::string>() : "";
   const std::string state = Statistic(self, "catalog", "state");
   const std::string age = Statistic(self, "catalog", "age_s");
@@ -83,6 +84,15 @@ void ShowCluster(const json& self, const json& leader, const json& members, std:
     } else {
       lost.push_back(absl::StrCat(member.value("Name", ""), " at ", member.value("Addr", "")));
     }
+  }
+  // A pool whose agents have all restarted does not know the servers that are down.
+  for (const json& server : raft.value("Servers", json::array())) {
+    const std::string name = server.value("Node", "");
+    const auto has_name = [&name](const json& member) { return member.value("Name", "") == name; };
+    if (alive == 0 || !server.value("Voter", false) || std::ranges::any_of(members, has_name))
+      continue;
+    ++servers;
+    lost.push_back(absl::StrCat(name, " at ", server.value("Address", "")));
   }
   out << FormatProse({{"Leader: ", leads.empty() ? "none known" : leads}});
   if (!state.empty()) {
@@ -133,9 +143,18 @@ void ShowRecursors(const json& cache, std::ostream& out, Reasons& reasons) {
   size_t down = 0;
   for (const json& upstream : upstreams) {
     const std::string state = upstream.value("State", ""), address = upstream.value("Address", "");
+    if (RecursorLacks(upstream, kNoTcp)) {
+      out << FormatProse(
+          {{"Warning:",
+            absl::StrFormat("Recursor %s does not respond over TCP, so large answers are truncated",
+                            address)}});
+    }
     if (state != "up") {
       ++down;
       others.push_back(absl::StrCat(address, " is ", state));
+    } else if (RecursorLacks(upstream, kRefusesQueries)) {
+      ++down;
+      others.push_back(absl::StrCat(address, " ", kRefusesQueries));
     } else if (upstream.value("Replies", uint64_t{0}) == 0) {
       const bool asked = upstream.value("Queries", uint64_t{0}) > 0;
       others.push_back(
@@ -169,7 +188,12 @@ absl::StatusOr<int> ShowStatus(const ApiClient& client, const ParsedFlags&, std:
   if (const std::string primaries = DescribeOtherPrimaries(client, self); !primaries.empty()) {
     out << FormatProse({{"Warning:", primaries}});
   }
-  ShowCluster(self, leader, members, out, reasons);
+  // Without a leader, a client agent would wait for one.
+  const bool has_leader = leader.is_string() && !leader.get<std::string>().empty();
+  const json raft =
+      has_leader ? client.GetJson("operator/raft/configuration?stale").value_or(json::object())
+                 : json::object();
+  ShowCluster(self, leader, members, raft, out, reasons);
   out << absl::StrFormat("DNS:      port %d, zone %s\n", debug.value("DNSPort", -1),
                          debug.value("DNSDomain", ""));
   ShowRecursors(cache, out, reasons);

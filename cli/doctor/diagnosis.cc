@@ -194,11 +194,11 @@ void JudgeMachine(const Evidence& seen, bool down, Findings& findings) {
 }
 
 // Shows why a recursor fails. dig would not verify a certificate as the agent does.
-std::string CommandForRecursor(const std::string& text) {
+std::string CommandForRecursor(const std::string& text, const char* options = "") {
   const absl::StatusOr<dns::Upstream> recursor = dns::ParseUpstream(text);
   if (!recursor.ok() || recursor->tls) return "journalctl -u pharos | grep agent.dns | tail";
-  return absl::StrFormat("dig @%s -p %d debian.org", recursor->address.ip.ToString(),
-                         recursor->address.port);
+  return absl::StrFormat("dig @%s -p %d debian.org%s", recursor->address.ip.ToString(),
+                         recursor->address.port, options);
 }
 
 void JudgeDns(const Evidence& seen, Findings& findings) {
@@ -226,6 +226,10 @@ void JudgeDns(const Evidence& seen, Findings& findings) {
          all ? "External names resolve only if they are cached."
              : "The remaining recursors answer, but queries may take longer.",
          CommandForRecursor(seen.recursors_down[0])});
+  }
+  for (const std::string& address : seen.recursors_without_tcp) {
+    findings.push_back({false, "recursor-tcp", "Recursor not responding over TCP: " + address,
+                        "Large answers are truncated.", CommandForRecursor(address, " +tcp")});
   }
   if (!seen.unresolved_service.empty()) {
     findings.push_back(
@@ -350,6 +354,11 @@ void JudgeServers(const Evidence& seen, Findings& findings) {
     if (IsMissed(seen, member, expected.empty() ? 0 : *expected.rbegin()))
       gone.push_back(absl::StrFormat("%s at %s", member.name, member.address));
   }
+  for (const Evidence::Voter& voter : seen.voters) {
+    if (voter.state != VoterState::kUp &&
+        std::ranges::count(seen.members, voter.name, &Evidence::Member::name) == 0)
+      gone.push_back(absl::StrFormat("%s at %s", voter.name, voter.address));
+  }
   if (MissesQuorum(seen)) {
     findings.push_back(QuorumFinding(seen));
   } else if (!gone.empty()) {
@@ -435,6 +444,10 @@ std::string FixForStoppedServer(const Evidence& seen, const std::string& what,
         "systemctl start pharos  # loses the changes after the damage",
         ShellWord(seen.data_dir));
   }
+  if (absl::StrContains(what, "has its ID"))
+    return "systemctl stop pharos  # on the copy; then restart the original, if it is this server";
+  if (absl::StrContains(what, "has lost changes"))
+    return "pharos snapshot save -stale lost-changes.pharos  # before you discard its log";
   if (absl::StrContains(what, "recovered") || absl::StrContains(what, "damaged")) {
     return MoveRaftAside(seen) +
            "  # only if other servers or a snapshot have the data: see the recovery guide";
@@ -444,10 +457,13 @@ std::string FixForStoppedServer(const Evidence& seen, const std::string& what,
 
 void JudgeCluster(const Evidence& seen, Findings& findings) {
   if (!seen.other_clusters.empty()) {
-    findings.push_back(
-        {true, "split-cluster", absl::StrCat("The cluster is split: ", seen.other_clusters),
-         "Each part has its own catalog, so some services do not resolve on this node.",
-         MoveRaftAside(seen) + "  # on the servers whose catalog you give up"});
+    findings.push_back({true, "split-cluster",
+                        absl::StrCat("The cluster is split: ", seen.other_clusters),
+                        "Each part has its own catalog, so services of the other part do not "
+                        "resolve on this node.",
+                        "pharos operator raft list-peers  # on both sides; then stop the servers "
+                        "that do not belong, or "
+                        "see the troubleshooting guide"});
   }
   if (!seen.other_primaries.empty()) {
     findings.push_back(

@@ -99,7 +99,7 @@ struct Evidence {
   std::string not_healthy;      // Why the catalog excludes this node; empty: it does not.
   bool catalog_served = true;   // False: it is absent, or older than max_stale.
   std::string catalog_why;      // Why the catalog is not fresh; empty: it is.
-  std::vector<std::string> recursors_down;
+  std::vector<std::string> recursors_down, recursors_without_tcp;
   // A service whose address is a host name: this machine resolves the host, but not the service.
   std::string unresolved_service, unresolved_host;
   bool node_in_maintenance = false;

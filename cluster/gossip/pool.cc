@@ -296,9 +296,10 @@ void Pool::ReportFaults(MonotonicTime now) {
       return each.second.address.ToString() == at;
     });
     if (member == serf_->members().end()) {
-      details.push_back(absl::StrCat("the agent at ", address, " uses another key"));
+      details.push_back(absl::StrCat("the agent at ", address, " uses another key (encrypt)"));
     } else if (member->second.status == MemberStatus::kFailed) {
-      details.push_back(absl::StrCat(member->first, " at ", address, " uses another key"));
+      details.push_back(
+          absl::StrCat(member->first, " at ", address, " uses another key (encrypt)"));
     }
   }
   report(kKeysDiffer, details);

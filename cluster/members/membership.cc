@@ -109,6 +109,8 @@ peer::v1::IntroduceResponse Membership::Answer(const peer::v1::IntroduceRequest&
   if (fits) Meet(request.from(), true);
   peer::v1::IntroduceResponse answer = joining_.Answer(NowMs(), own, request);
   answer.set_age_ms(absl::ToInt64Milliseconds(AgeOfId(own.cluster_id, WallTime::Now())));
+  answer.set_commit_index(node_.engine().known_commit_index());
+  answer.set_commit_term(node_.engine().log().TermAt(answer.commit_index()));
   return answer;
 }
 
@@ -216,6 +218,8 @@ void Membership::Seek() {
                    address, DescribeMismatch(own_cluster, answer.cluster_id()));
         return;
       }
+      if (answer.cluster_id() == own_cluster)
+        node_.OnPeerCommit(answer.commit_index(), answer.commit_term());
       Meet(answer.self(), true);
       for (const peer::v1::Server& server : answer.servers()) Meet(server, false);
     });
@@ -241,8 +245,13 @@ void Membership::Seek() {
 }
 
 std::string Membership::WhyNoElection() const {
-  // Its disk is then the cause, and is reported.
-  return node_.engine().is_storing() ? joining_.WhyNoElection(NowMs(), OwnState()) : "";
+  const RaftEngine& engine = node_.engine();
+  if (!engine.is_storing()) return "";  // Its disk is then the cause, and is reported.
+  std::string why = joining_.WhyNoElection(NowMs(), OwnState());
+  if (!why.empty() || engine.leader() != 0 || engine.MayLeadWith(engine.last_index())) return why;
+  return absl::StrFormat(
+      "server %s lacks committed changes, and votes only for a server that has them",
+      node_.self().name());
 }
 
 void Membership::KeepPeers() {

@@ -27,6 +27,7 @@ constexpr char kLastWriteName[] = "last-write";
 constexpr uint64_t kFreePagesMax = 32768;
 // With less free space, it always is.
 constexpr uint64_t kTightDiskBytes = uint64_t{128} << 20;
+constexpr uint64_t kRowsDeletedAtOnce = 2048;
 
 uint64_t RowChecksum(uint64_t index, uint64_t term, uint64_t type, std::string_view data) {
   std::string header;
@@ -281,7 +282,12 @@ absl::Status LogDatabase::Write(const LogState& state) {
     if (const auto& copy = state.snapshot->copy)
       RETURN_IF_ERROR(copy->SaveAs(PathOf(CopyName(*state.snapshot))));
   }
-  if (absl::Status status = Commit(state, snapshot_name); !status.ok()) {
+  const bool is_tight =
+      has_new_snapshot && FreeDiskBytes(directory_).value_or(UINT64_MAX) < kTightDiskBytes;
+  // Rows before the first entry are ignored, so they can also be deleted after the commit.
+  const uint64_t deleted_before = is_tight ? head_.state.first_index : state.first_index;
+  const uint64_t former_last_index = head_.state.last_index;
+  if (absl::Status status = Commit(state, snapshot_name, deleted_before); !status.ok()) {
     writer_.Run("ROLLBACK").IgnoreError();  // SQLite may have done it.
     return status;
   }
@@ -296,22 +302,32 @@ absl::Status LogDatabase::Write(const LogState& state) {
 
   // The write is durable. What follows only frees space, and is repeated at the next snapshot.
   RemoveOtherSnapshots();
+  if (is_tight) DeleteInSteps(deleted_before, std::min(state.first_index, former_last_index + 1));
   uint64_t free_pages = 0;
   writer_.Run("PRAGMA freelist_count", {}, [&](Sqlite::Row row) { free_pages = row.Number(0); })
       .IgnoreError();
-  const bool is_tight = FreeDiskBytes(directory_).value_or(UINT64_MAX) < kTightDiskBytes;
   if (free_pages > (is_tight ? 0 : kFreePagesMax))
     writer_.Run("PRAGMA incremental_vacuum(16384)").IgnoreError();
   Checkpoint().IgnoreError();
   return absl::OkStatus();
 }
 
-absl::Status LogDatabase::Commit(const LogState& state, const std::string& snapshot_name) {
-  RETURN_IF_ERROR(writer_.Run("BEGIN IMMEDIATE"));
-  if (state.first_index > head_.state.first_index) {
-    RETURN_IF_ERROR(writer_.Run("DELETE FROM entries WHERE log_index > 0 AND log_index < ?",
-                                {state.first_index}));
+absl::Status LogDatabase::DeleteBefore(uint64_t index) {
+  return writer_.Run("DELETE FROM entries WHERE log_index > 0 AND log_index < ?", {index});
+}
+
+// One transaction would copy every page that it empties into the write-ahead log.
+void LogDatabase::DeleteInSteps(uint64_t first, uint64_t end) {
+  while (first < end) {
+    first = std::min(first + kRowsDeletedAtOnce, end);
+    if (!DeleteBefore(first).ok()) return;
   }
+}
+
+absl::Status LogDatabase::Commit(const LogState& state, const std::string& snapshot_name,
+                                 uint64_t deleted_before) {
+  RETURN_IF_ERROR(writer_.Run("BEGIN IMMEDIATE"));
+  if (deleted_before > head_.state.first_index) RETURN_IF_ERROR(DeleteBefore(deleted_before));
   if (const uint64_t kept = state.last_index - state.entries.size();
       kept < head_.state.last_index) {
     RETURN_IF_ERROR(writer_.Run("DELETE FROM entries WHERE log_index > ?", {kept}));

@@ -57,7 +57,10 @@ class LogDatabase {
   absl::Status ReadEntries(Data data, LogParts& parts);
   absl::Status PrepareForWriting();
   absl::Status OpenLastWrite();
-  absl::Status Commit(const LogState& state, const std::string& snapshot_name);
+  absl::Status Commit(const LogState& state, const std::string& snapshot_name,
+                      uint64_t deleted_before);
+  absl::Status DeleteBefore(uint64_t index);
+  void DeleteInSteps(uint64_t first, uint64_t end);
   absl::Status Checkpoint();
   void RemoveOtherSnapshots() const;
   std::string PathOf(std::string_view name) const;

@@ -126,7 +126,7 @@ bool RaftEngine::Unload() {
   log_ = {};
   held_.clear();
   is_started_ = is_installing_ = replaces_snapshot_ = false;
-  applied_index_ = leader_commit_index_ = election_backoff_ = 0;
+  applied_index_ = heard_commit_index_ = election_backoff_ = 0;
   disk_full_ = absl::OkStatus();
   return true;
 }
@@ -242,7 +242,7 @@ void RaftEngine::Receive(uint64_t from, const peer::v1::Raft& message) {
   raft_message converted = MessageFromProto(message, from, entries);
   Deliver(converted);
   if (message.has_append_entries() && message.term() == term())
-    leader_commit_index_ = message.append_entries().leader_commit();
+    heard_commit_index_ = message.append_entries().leader_commit();
   if (message.has_append_entries_result() && is_leader()) {
     free_space_[from] = {message.append_entries_result().capacity(), NowMs()};
   }
@@ -292,6 +292,12 @@ void RaftEngine::OnTermStart(uint64_t leader_term, uint64_t index) {
   if (is_running() && leader_term >= term() && index < committed &&
       log_.TermAt(committed) < leader_term)
     StopForOtherHistory();
+}
+
+void RaftEngine::OnPeerCommit(uint64_t index, uint64_t entry_term) {
+  // With an entry of a later term, this log is of another history, and would refuse that server.
+  if (is_running() && followed_leader() == 0 && log_.TermAt(last_index()) <= entry_term)
+    heard_commit_index_ = std::max(heard_commit_index_, index);
 }
 
 void RaftEngine::StopForOtherHistory() {

@@ -125,6 +125,14 @@ class RaftEngine {
   void ForgetProgress(uint64_t id);
   // The leader of `term` has no entry of an earlier term after `index`.
   void OnTermStart(uint64_t term, uint64_t index);
+  // Another server of the cluster has committed this entry.
+  void OnPeerCommit(uint64_t index, uint64_t term);
+  // The end of what this log is known to have committed, also before a leader has said so.
+  uint64_t known_commit_index() const;
+  // Whether a log that ends there may have every committed entry. Otherwise it gets no vote.
+  bool MayLeadWith(uint64_t last_index) const {
+    return last_index >= std::max(known_commit_index(), heard_commit_index_);
+  }
 
   // For CommitFeed. The leader fills in the committed entries that follow `result.after`, or sends
   // a snapshot that includes at least `snapshot_index_min` if there are none to build on.
@@ -253,16 +261,10 @@ class RaftEngine {
   absl::Status RestoreState(Position position, const Blob& image);
   void MaybeClose();
   void DropInvalid(uint64_t from);
-  // The end of what this log is known to have committed, also before a leader has said so.
-  uint64_t known_commit_index() const;
   // Stops the engine and returns false if the leader's entry contradicts a committed one.
   bool MatchesHistory(uint64_t leader_term, Position entry);
   bool MatchesHistory(uint64_t leader_term, const peer::v1::AppendEntries& append);
   void StopForOtherHistory();
-  // Whether a log that ends there may have every committed entry.
-  bool MayLeadWith(uint64_t last_index) const {
-    return last_index >= std::max(known_commit_index(), leader_commit_index_);
-  }
 
   // raft_engine_snapshots.cc
   absl::Status RestoreAtStart();
@@ -303,7 +305,7 @@ class RaftEngine {
   bool is_unloaded_ = false;
   bool has_final_state_ = false;
   bool has_other_history_ = false;
-  uint64_t leader_commit_index_ = 0;            // As last heard. It may lie beyond this log.
+  uint64_t heard_commit_index_ = 0;             // From other servers. It may lie beyond this log.
   std::vector<RaftServer> last_configuration_;  // Used once it has stopped.
 
   Position state_;  // Of the host's state.

@@ -178,6 +178,18 @@ TEST(RaftEngine, NobodyWhoLacksAnEntryKnownToBeCommittedGetsItsVote) {
   EXPECT_TRUE(server.last_sent(3).request_vote_result().vote_granted());
 }
 
+TEST(RaftEngine, DoesNotStandWhileAPeerHasCommittedMoreOfTheSameHistory) {
+  for (const uint64_t peers_term : {1, 2}) {
+    EngineHost server(Voters({1, 2, 3}));
+    server.Receive(2, Append(2, 1, 1, {2}));
+    server.Tick(20);
+    server.engine().OnPeerCommit(5, peers_term);
+    server.sent.clear();
+    server.Tick(20);
+    EXPECT_EQ(server.sent.empty(), peers_term == 2);
+  }
+}
+
 // Messages whose numbers lie around those of the engine, so that many of them get far.
 class RandomPeer {
  public:

@@ -36,7 +36,8 @@ bool Cluster::FollowServer(Server& server) {
   const cluster::ClusterChoice::Offer offer = {.address = address,
                                                .catalog = {.cluster_id = offered},
                                                .age = cluster::AgeOfId(offered, WallTime())};
-  if (!agent_.clusters.Admit({.cluster_id = agent_.cluster_id}, offer, now).ok()) {
+  agent_.refusal = agent_.clusters.Admit({.cluster_id = agent_.cluster_id}, offer, now);
+  if (!agent_.refusal.ok()) {
     ++report_.counts["servers refused by the agent"];
     agent_.servers.SetOutsider(address, true);
     return false;

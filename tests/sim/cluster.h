@@ -187,6 +187,7 @@ class Cluster {
     cluster::ClusterChoice clusters{servers};
     std::optional<std::string> address;  // Of the server that it follows.
     std::string cluster_id;
+    absl::Status refusal;  // Of the last server.
   } agent_;
 
   // Of the operator.

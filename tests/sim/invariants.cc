@@ -190,7 +190,7 @@ void Cluster::FinalCheck() {
     return Fail("the cluster did not settle: " + why + DescribeServers());
   if (HasSessionTimers()) return Fail("a session or a lock-delay did not end");
   if (agent_.cluster_id != cluster_id_)
-    return Fail("the agent has not found the recovered cluster");
+    return Fail("the agent has not found the recovered cluster: " + agent_.refusal.ToString());
   Server& leader = *Leader();
   for (Server* server : Wanted()) {
     const cluster::RaftNode& node = server->node();

@@ -63,6 +63,18 @@ class OddRecursors(unittest.TestCase):
         reply = agent.dig("_dns.resolver.arpa", "SVCB")
         self.assertEqual((reply.status, reply.rdata(), server.asked()), ("NOERROR", [], 0), reply)
 
+    def test_status_and_doctor_name_a_recursor_that_refuses_every_query(self):
+        server = upstream.Upstream()
+        agent = self.start(server)
+        server.rcode = wire.REFUSED
+        for number in range(8):
+            self.assertNotEqual(agent.dig(f"name-{number}.example").status, "NOERROR")
+        self.assertIn(f"{server.address} refuses queries", agent.cli("status", one_line=True)[1])
+        self.assertIn(f"Recursors not responding: {server.address}", agent.cli("doctor", one_line=True)[1])
+        server.rcode = None
+        self.assertEqual(agent.dig("missing.example").status, "NXDOMAIN")
+        self.assertNotIn("refuses queries", self.lacks(agent))
+
     def test_one_lost_tcp_query_does_not_truncate_the_next_answers(self):
         server = upstream.Upstream()
         agent = self.start(server, recursor_timeout="300ms")
