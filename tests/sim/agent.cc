@@ -17,6 +17,11 @@ void Cluster::RunAgent() {
     const std::string& address = server->self.address();
     agent_.servers.SetAlive(address, running.contains(address), now.millis());
   }
+  // In the end, the operator runs force-leave for the servers that are gone.
+  for (const std::string& address : agent_.servers.Addresses()) {
+    if (peace_ && next_step_ == nullptr && !running.contains(address))
+      agent_.clusters.Forget(address);
+  }
   if (!agent_.address) {
     agent_.address = agent_.servers.Pick(now.millis());
     if (!agent_.address) return;
