@@ -23,7 +23,7 @@ kv::Timers& SessionTimers::Running() {
 void SessionTimers::ProposeDue(int64_t now_unix_ms) {
   if (!node_.is_ready_leader()) return timers_.reset();
   kv::Timers& timers = Running();
-  if (is_proposing_ || node_.engine.transferring()) return;
+  if (is_proposing_ || is_outcome_unknown() || node_.engine.transferring()) return;
   std::optional<kv::v1::Upkeep> due = timers.TakeDue(node_.state.keys(), node_.Now());
   if (!due && !node_.state.keys().sessions.empty() && !HasAppliedOwnEntry()) due.emplace();
   if (!due) return;
@@ -32,11 +32,14 @@ void SessionTimers::ProposeDue(int64_t now_unix_ms) {
   request.set_time_unix_ms(now_unix_ms);
   const auto end = [this, expired = due->expired_sessions_size()](const absl::Status& status) {
     is_proposing_ = false;
+    if (absl::IsAborted(status)) given_up_index_ = node_.engine.last_index();
     if (!status.ok()) return timers_.reset();
     expired_sessions_ += static_cast<uint64_t>(expired);
   };
   *request.mutable_upkeep() = *std::move(due);
   is_proposing_ = true;
+  proposed_term_ = node_.led_term;
+  given_up_index_ = 0;
   if (const absl::Status proposed = node_.engine.Propose(EncodeEntry(entry), end); !proposed.ok())
     end(proposed);
 }

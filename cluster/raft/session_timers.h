@@ -19,7 +19,8 @@ class SessionTimers {
   // False if this server does not lead, has applied no entry of its term yet, or has already
   // proposed the session's expiry.
   bool Renew(const kv::v1::Session& session) {
-    return node_.is_ready_leader() && HasAppliedOwnEntry() && Running().Renew(session, node_.Now());
+    return node_.is_ready_leader() && HasAppliedOwnEntry() && !is_outcome_unknown() &&
+           Running().Renew(session, node_.Now());
   }
   // After each entry.
   void OnApplied(bool was_restore);
@@ -33,12 +34,17 @@ class SessionTimers {
   bool HasAppliedOwnEntry() const {
     return node_.engine.log().TermAt(node_.engine.last_applied()) == node_.led_term;
   }
+  // A leader whose commits are blocked gives up on a proposal, which may still take effect.
+  bool is_outcome_unknown() const {
+    return proposed_term_ == node_.led_term && node_.engine.last_applied() < given_up_index_;
+  }
 
   NodeContext& node_;
   std::optional<kv::Timers> timers_;
   uint64_t term_ = 0;
   MonotonicTime last_used_;
   bool is_proposing_ = false;
+  uint64_t proposed_term_ = 0, given_up_index_ = 0;
   uint64_t expired_sessions_ = 0;
 };
 

@@ -13,14 +13,13 @@ void Cluster::RunAgent() {
   for (const auto& server : servers_) {
     if (server->is_up()) running[server->self.address()] = server.get();
   }
-  for (const auto& server : servers_) {
-    const std::string& address = server->self.address();
-    agent_.servers.SetAlive(address, running.contains(address), now.millis());
-  }
-  // In the end, the operator runs force-leave for the servers that are gone.
+  for (const auto& [address, server] : running)
+    agent_.servers.SetAlive(address, true, now.millis());
   for (const std::string& address : agent_.servers.Addresses()) {
-    if (peace_ && next_step_ == nullptr && !running.contains(address))
-      agent_.clusters.Forget(address);
+    if (running.contains(address)) continue;
+    agent_.servers.SetAlive(address, false, now.millis());
+    // In the end, the operator runs force-leave for the servers that are gone.
+    if (peace_ && next_step_ == nullptr) agent_.clusters.Forget(address);
   }
   if (!agent_.address) {
     agent_.address = agent_.servers.Pick(now.millis());
