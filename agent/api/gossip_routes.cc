@@ -49,6 +49,7 @@ gossip::Tags ShownTags(const Member& member) {
   const auto server = tags.find(cluster::kServerTag);
   role->second = server != tags.end() && server->second == "1" ? "consul" : "node";
   if (server != tags.end()) tags.erase(server);
+  tags.erase(cluster::kClusterIdTag);
   return tags;
 }
 

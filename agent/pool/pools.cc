@@ -12,6 +12,7 @@
 #include "base/log.h"
 #include "base/status_macros.h"
 #include "base/times.h"
+#include "base/trouble.h"
 #include "base/version.h"
 #include "cluster/gossip/coordinate.h"
 #include "cluster/gossip/keyring_file.h"
@@ -186,8 +187,10 @@ absl::Status Pools::StartPools(const Config& config, const std::string& node_id,
       if (MayHaveRestarted(event)) joined_wan_.insert(event.member.name);
       if (publish_timer_ != nullptr) loop_->Post([this] { TellWanComplete(); });
     };
-    ASSIGN_OR_RETURN(wan_,
-                     Pool::Start(*loop_, MakeWanOptions(config, node_id), {.member = on_member}));
+    PoolOptions options = MakeWanOptions(config, node_id);
+    if (const std::string id = events.cluster_id(); !id.empty())
+      options.serf.tags[cluster::kClusterIdTag] = id;
+    ASSIGN_OR_RETURN(wan_, Pool::Start(*loop_, std::move(options), {.member = on_member}));
     distance_ = events.distance;
   }
   ASSIGN_OR_RETURN(
@@ -208,9 +211,10 @@ absl::Status Pools::StartPools(const Config& config, const std::string& node_id,
                              },
                          .user_event = events.user_event,
                          .failed = events.failed}));
-  loop_->PostAndWait([this] {
+  loop_->PostAndWait([this, &events] {
     publish_timer_ = std::make_unique<LoopTimer>(loop_->uv());
-    publish_timer_->Every(kPublishEvery, [this] {
+    publish_timer_->Every(kPublishEvery, [this, cluster_id = events.cluster_id] {
+      if (wan_ != nullptr) wan_->SetTag(cluster::kClusterIdTag, cluster_id());
       Publish();
       TellServers();
       RepairKeys(*lan_, std::exchange(joined_lan_, {}), is_leader_(), mailbox_);
@@ -380,9 +384,10 @@ void Pools::TellWanComplete() {
 
 void Pools::WatchNamesakes() {
   if (wan_ == nullptr) return;
-  for (const std::string& line : namesakes_.Watch(view(), MonotonicTime::Now())) {
-    PHAROS_LOG(kWarn, "agent.server", "%s", line);
-  }
+  const std::vector<std::string> lines = namesakes_.Watch(view(), MonotonicTime::Now());
+  ReportTrouble("agent.server", "Two clusters in the WAN pool share the datacenter name",
+                lines.empty() ? absl::OkStatus() : absl::FailedPreconditionError(lines.front()),
+                LogLevel::kWarn);
 }
 
 }  // namespace pharos::agent

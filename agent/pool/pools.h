@@ -53,6 +53,8 @@ class Pools {
         [](const std::vector<PoolServer>&) {};
     // Asked on the thread `gossip`: whether this agent looks after what others have missed.
     std::function<bool()> is_leader = [] { return false; };
+    // Asked on any thread: of this server; empty if it has none yet.
+    std::function<std::string()> cluster_id = [] { return std::string(); };
     // The agent cannot go on; in words for the operator.
     std::function<void(const absl::Status&)> failed = [](const absl::Status&) {};
   };

@@ -43,7 +43,7 @@ std::vector<std::string> FindMissingInWan(const PoolsView& pools) {
 
 std::vector<std::string> NamesakeWatch::Watch(const PoolsView& pools, MonotonicTime now) {
   std::vector<std::string> lines;
-  std::map<std::string, Seen> strangers;
+  std::map<std::string, MonotonicTime> strangers;
   const std::string ending = absl::StrCat(".", pools.datacenter);
   const auto self = pools.wan.find(pools.node_name + ending);
   for (const auto& [wan_name, member] : pools.wan) {
@@ -53,15 +53,13 @@ std::vector<std::string> NamesakeWatch::Watch(const PoolsView& pools, MonotonicT
     // One of ours that failed here a moment ago is alive there for a little longer.
     if (here != pools.lan.end() && here->second.Tag("id") == member.Tag("id")) continue;
     const auto before = strangers_.find(wan_name);
-    Seen& seen = strangers[wan_name];
-    seen = before == strangers_.end() ? Seen{.since = now} : before->second;
-    if (now - seen.since < kPatience || now - seen.said < kSayEvery) continue;
-    seen.said = now;
+    strangers[wan_name] = before == strangers_.end() ? now : before->second;
+    if (now - strangers[wan_name] < kPatience) continue;
     lines.push_back(absl::StrFormat(
-        "Two clusters in the WAN pool share the datacenter name %s: server %s at %s is not in the "
-        "LAN pool of this server, %s at %s. Other datacenters treat them as one and may see the "
-        "services of either. Rename one cluster (datacenter) or join them (retry_join)",
-        pools.datacenter, name, member.address.ToString(), pools.node_name,
+        "server %s at %s is also in %s, but is not in the LAN pool of this server, %s at %s. Other "
+        "datacenters use only one of the two. Rename one cluster (datacenter) or join them "
+        "(retry_join)",
+        name, member.address.ToString(), pools.datacenter, pools.node_name,
         self == pools.wan.end() ? "" : self->second.address.ToString()));
   }
   strangers_ = std::move(strangers);

@@ -31,18 +31,13 @@ class NamesakeWatch {
  public:
   // A server that starts may be in one pool before it is in the other.
   static constexpr absl::Duration kPatience = absl::Seconds(6);
-  static constexpr absl::Duration kSayEvery = absl::Minutes(1);
 
-  // Lines for the log: of living servers that say they are of this datacenter and are not in its
-  // pool. To be asked every few seconds.
+  // A description of each of the living servers that say they are of this datacenter and are not in
+  // its pool. To be asked every few seconds.
   std::vector<std::string> Watch(const PoolsView& pools, MonotonicTime now);
 
  private:
-  struct Seen {
-    MonotonicTime since;
-    MonotonicTime said = MonotonicTime::InfinitePast();
-  };
-  std::map<std::string, Seen> strangers_;  // By their names in the WAN pool.
+  std::map<std::string, MonotonicTime> strangers_;  // By their names in the WAN pool.
 };
 
 }  // namespace pharos::agent

@@ -43,7 +43,7 @@ TEST(FindMissingInWan, NamesLivingServersOfTheDatacenterOnly) {
   EXPECT_THAT(FindMissingInWan(pools), ElementsAre("two.dc1/10.0.0.2:8302"));
 }
 
-TEST(NamesakeWatch, SaysOnceAMinuteThatAnotherClusterHasTheName) {
+TEST(NamesakeWatch, SaysThatAnotherClusterHasTheName) {
   const Members lan = {{"one", MakeServer("1", "dc1", "10.0.0.1", 8301)}};
   Members wan = {{"one.dc1", MakeServer("1", "dc1", "10.0.0.1", 8302)},
                  {"far.dc2", MakeServer("7", "dc2", "10.2.0.1", 8302)},
@@ -53,12 +53,10 @@ TEST(NamesakeWatch, SaysOnceAMinuteThatAnotherClusterHasTheName) {
   EXPECT_THAT(watch.Watch(pools, kStart), IsEmpty()) << "it may be about to join";
   const MonotonicTime later = kStart + NamesakeWatch::kPatience;
   EXPECT_THAT(watch.Watch(pools, later),
-              ElementsAre(AllOf(HasSubstr("other at 10.9.0.1:8302"), HasSubstr("name dc1"),
+              ElementsAre(AllOf(HasSubstr("other at 10.9.0.1:8302"), HasSubstr("in dc1"),
                                 HasSubstr("one at 10.0.0.1:8302"))));
-  EXPECT_THAT(watch.Watch(pools, later + absl::Seconds(2)), IsEmpty());
-  EXPECT_EQ(watch.Watch(pools, later + NamesakeWatch::kSayEvery).size(), 1u);
   wan.erase("other.dc1");
-  EXPECT_THAT(watch.Watch(pools, later + 2 * NamesakeWatch::kSayEvery), IsEmpty());
+  EXPECT_THAT(watch.Watch(pools, later), IsEmpty());
 }
 
 TEST(NamesakeWatch, AServerOfTheSameNameWithAnotherIdIsAStranger) {

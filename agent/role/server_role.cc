@@ -7,6 +7,7 @@
 #include "base/log.h"
 #include "base/status_macros.h"
 #include "base/trouble.h"
+#include "cluster/members/gossip_tags.h"
 #include "cluster/raft/troubles.h"
 #include "cluster/unused_cluster.h"
 #include "http/api/forward.h"
@@ -81,6 +82,7 @@ void ServerRole::Hear(Pools::Events& events) {
   events.wan_complete = [this](bool complete) { wan_paths_.SetComplete(complete); };
   if (!in_cluster_) return;
   events.servers = [this](const std::vector<PoolServer>& servers) { OnServers(servers); };
+  events.cluster_id = [this] { return catalog_->cluster_id(); };
   events.is_leader = [this] { return catalog_->is_leader(); };
 }
 
@@ -102,7 +104,8 @@ void ServerRole::OnWanMember(const gossip::MemberEvent& event) {
     wan_paths_.RemoveServer(datacenter, name);
   } else {
     wan_paths_.SetServer(datacenter, name, *address,
-                         event.member.status == gossip::MemberStatus::kAlive);
+                         event.member.status == gossip::MemberStatus::kAlive,
+                         event.member.Tag(cluster::kClusterIdTag));
   }
 }
 

@@ -120,11 +120,7 @@ absl::Status RaftTransport::OnPeer(const peer::v1::Server& from, uint64_t to,
         absl::StrFormat("this server is in datacenter \"%s\", but the peer is in \"%s\"",
                         options_.datacenter, from.datacenter()));
   }
-  std::string ours;
-  {
-    const MutexLock lock(mutex_);
-    ours = cluster_id_;
-  }
+  const std::string ours = this->cluster_id();
   absl::Status known;
   if (cluster_id.empty()) {
     known = absl::FailedPreconditionError("the calling server does not belong to a cluster");

@@ -42,6 +42,11 @@ class RaftTransport : public PeerEvents {
   absl::Status Connect();
   PeerClient* client() const { return client_.get(); }
   void SetClusterId(const std::string& cluster_id);
+  // From any thread.
+  std::string cluster_id() {
+    const MutexLock lock(mutex_);
+    return cluster_id_;
+  }
   // After the node was reset.
   void OnNewSelf();
   // Where snapshots that arrive are put; empty: in memory.

@@ -81,6 +81,8 @@ class ServerCatalog : public CatalogAccess, private RaftNodeHost {
   Subscription ServeRemote(PartCache& remote);
   Subscription ServeHttp(AgentDesk::HttpHandler handler);
 
+  // Empty if it has none yet. From any thread.
+  std::string cluster_id() const { return transport_->cluster_id(); }
   Membership& membership() { return *membership_; }
   // Tells what becomes of a member of the datacenter's pool. From any thread.
   void OnMember(const gossip::MemberEvent& event) { claims_.OnMember(event, clock_.Monotonic()); }

@@ -3,12 +3,15 @@
 #include <algorithm>
 #include <utility>
 
+#include "absl/strings/str_cat.h"
+#include "absl/strings/str_join.h"
 #include "base/times.h"
+#include "base/trouble.h"
 
 namespace pharos::cluster {
 
 void WanPaths::SetServer(const std::string& datacenter, const std::string& name,
-                         const std::string& address, bool alive) {
+                         const std::string& address, bool alive, const std::string& cluster_id) {
   if (datacenter == datacenter_) return;
   const MutexLock lock(mutex_);
   if (datacenters_.size() >= kDatacentersMax && !datacenters_.contains(datacenter)) return;
@@ -19,25 +22,36 @@ void WanPaths::SetServer(const std::string& datacenter, const std::string& name,
   if (added) {
     for (const std::string& neighbour : neighbours_) of.neighbours.SetAlive(neighbour, true, now);
   }
-  Forget(of, names_[datacenter].Set(name, address));
-  of.addresses.insert(address);
-  of.servers.SetAlive(address, alive, now);
+  Update(datacenter, name, RemoteCluster::Server{address, cluster_id, alive});
 }
 
-void WanPaths::Forget(Datacenter& of, const std::optional<std::string>& address) {
-  if (!address) return;
-  of.servers.Forget(*address);
-  of.addresses.erase(*address);
+void WanPaths::Update(const std::string& datacenter, const std::string& name,
+                      std::optional<RemoteCluster::Server> server) {
+  Datacenter& of = datacenters_.at(datacenter);
+  of.cluster.Set(name, std::move(server), MonotonicTime::Now(), WallTime::Now());
+  const std::map<std::string, bool> usable = of.cluster.Usable();
+  for (const std::string& address : of.servers.Addresses()) {
+    if (!usable.contains(address)) of.servers.Forget(address);
+  }
+  for (const auto& [address, is_alive] : usable) of.servers.SetAlive(address, is_alive, NowMs());
+  const std::vector<std::string> ignored = of.cluster.Ignored();
+  ReportTrouble(
+      "agent.server", absl::StrCat("Ignoring another cluster that is also named ", datacenter),
+      ignored.empty()
+          ? absl::OkStatus()
+          : absl::FailedPreconditionError(absl::StrCat(
+                absl::StrJoin(ignored, ", "),
+                ". To use it instead, remove the former servers with `pharos force-leave`")),
+      LogLevel::kWarn);
 }
 
 void WanPaths::RemoveServer(const std::string& datacenter, const std::string& name) {
   const MutexLock lock(mutex_);
   const auto found = datacenters_.find(datacenter);
   if (found == datacenters_.end()) return;
-  Forget(found->second, names_[datacenter].Remove(name));
-  if (!found->second.addresses.empty()) return;
+  Update(datacenter, name, std::nullopt);
+  if (!found->second.cluster.empty()) return;
   datacenters_.erase(found);
-  names_.erase(datacenter);
   if (left_.size() < kDatacentersMax) left_.insert(datacenter);
 }
 
@@ -96,7 +110,7 @@ ServerChoice* WanPaths::ChoiceOf(const std::string& datacenter, const std::strin
   const auto found = datacenters_.find(datacenter);
   if (found == datacenters_.end()) return nullptr;
   Datacenter& of = found->second;
-  return of.addresses.contains(address) ? &of.servers : &of.neighbours;
+  return of.cluster.Usable().contains(address) ? &of.servers : &of.neighbours;
 }
 
 void WanPaths::OnFailed(const std::string& datacenter, const std::string& address) {

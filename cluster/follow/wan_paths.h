@@ -14,7 +14,7 @@
 #include "absl/time/time.h"
 #include "base/mutex.h"
 #include "cluster/follow/path_finder.h"
-#include "cluster/follow/server_addresses.h"
+#include "cluster/follow/remote_cluster.h"
 #include "cluster/follow/server_choice.h"
 
 namespace pharos::cluster {
@@ -29,9 +29,9 @@ class WanPaths : public PathFinder {
       : datacenter_(std::move(datacenter)), node_(std::move(node)) {}
 
   // That the pool has a server, by its name there, of a datacenter at the address (IP:PORT). What
-  // was known of it at another address is forgotten.
+  // was known of it at another address is forgotten. `cluster_id` is as in RemoteCluster.
   void SetServer(const std::string& datacenter, const std::string& name, const std::string& address,
-                 bool alive);
+                 bool alive, const std::string& cluster_id = "");
   // That it has left for good. A datacenter without servers has left, too.
   void RemoveServer(const std::string& datacenter, const std::string& name);
   // The other servers of this datacenter that live (IP:PORT).
@@ -51,22 +51,21 @@ class WanPaths : public PathFinder {
  private:
   struct Datacenter {
     explicit Datacenter(const std::string& node) : servers(node, {}, 0), neighbours(node, {}, 0) {}
+    RemoteCluster cluster{MonotonicTime::Now()};
     ServerChoice servers;
     // By what they can do for this datacenter: one may have no way there either.
     ServerChoice neighbours;
-    std::set<std::string> addresses;  // Of its servers.
     absl::Duration distance = absl::InfiniteDuration();
   };
   ServerChoice* ChoiceOf(const std::string& datacenter, const std::string& address)
       ABSL_EXCLUSIVE_LOCKS_REQUIRED(mutex_);
-  void Forget(Datacenter& of, const std::optional<std::string>& address)
-      ABSL_EXCLUSIVE_LOCKS_REQUIRED(mutex_);
+  void Update(const std::string& datacenter, const std::string& name,
+              std::optional<RemoteCluster::Server> server) ABSL_EXCLUSIVE_LOCKS_REQUIRED(mutex_);
 
   const std::string datacenter_, node_;
   std::atomic<bool> complete_{true};
   mutable Mutex mutex_;
   std::map<std::string, Datacenter> datacenters_ ABSL_GUARDED_BY(mutex_);
-  std::map<std::string, ServerAddresses> names_ ABSL_GUARDED_BY(mutex_);  // By datacenter.
   std::vector<std::string> neighbours_ ABSL_GUARDED_BY(mutex_);
   std::set<std::string> left_ ABSL_GUARDED_BY(mutex_);
 };

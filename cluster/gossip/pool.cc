@@ -526,6 +526,13 @@ void Pool::Run(const std::function<void(Serf& serf, MonotonicTime now)>& work) {
   Flush();
 }
 
+void Pool::SetTag(const std::string& name, const std::string& value) {
+  if (left_ || serf_->leaving() || serf_->self().Tag(name) == value) return;
+  Tags tags = serf_->self().tags;
+  tags[name] = value;
+  if (serf_->SetTags(std::move(tags), MonotonicTime::Now()).ok()) Flush();
+}
+
 void Pool::Leave(std::function<void()> done) {
   if (left_) return done();
   leave_done_.push_back(std::move(done));

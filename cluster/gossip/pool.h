@@ -103,6 +103,8 @@ class Pool {
   // joined, and what went wrong with the others, by address.
   using JoinDone = std::function<void(int joined, std::map<std::string, std::string> errors)>;
   void Join(std::vector<std::string> addresses, JoinDone done);
+  // Tells the others, unless the tag has that value already.
+  void SetTag(const std::string& name, const std::string& value);
   // Leaves the pool in good order; `done` once that is done.
   void Leave(std::function<void()> done);
   // Calls that change Serf's state; what comes of them goes out at once.
