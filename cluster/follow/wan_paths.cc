@@ -41,7 +41,7 @@ void WanPaths::Update(const std::string& datacenter, const std::string& name,
           ? absl::OkStatus()
           : absl::FailedPreconditionError(absl::StrCat(
                 absl::StrJoin(ignored, ", "),
-                ". To use it instead, remove the former servers with `pharos force-leave`")),
+                ". To use it instead, remove the former servers with `pharos force-leave -wan`")),
       LogLevel::kWarn);
 }
 
