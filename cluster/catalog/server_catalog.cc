@@ -538,6 +538,11 @@ void ServerCatalog::Pulse() {
     *pulse.add_servers() = server.server;
   }
   desk_->Tell(std::move(pulse));
+  const std::string ahead = desk_->AgentAhead();
+  ReportTrouble("agent.server", "Client agents have changes that the servers have lost",
+                ahead.empty()
+                    ? absl::OkStatus()
+                    : absl::DataLossError(absl::StrFormat("run `pharos status` on %s", ahead)));
 }
 
 void ServerCatalog::OnApplied(uint64_t index, Octets entry) {

@@ -38,6 +38,8 @@ peer::v1::FollowRequest CatalogFollower::Begin() {
   peer::v1::FollowRequest request;
   request.set_datacenter(datacenter_);
   request.set_node(node_);
+  request.set_is_ahead(is_ahead_);
+  request.set_chooses_cluster(may_replace_ != nullptr);
   begun_at_ = diverged_ ? 0 : index();
   request.set_cluster_id(state_.cluster_id());
   if (begun_at_ == 0) return request;
@@ -80,8 +82,7 @@ absl::Status CatalogFollower::Diverge() {
 absl::Status CatalogFollower::CheckCluster(const std::string& cluster_id, const acl::State& acl) {
   awaits_restore_ = false;
   if (!has_catalog_ || cluster_id == state_.cluster_id()) return absl::OkStatus();
-  // Servers of earlier versions do not notice this themselves.
-  if (IsLaterRecovery(state_.cluster_id(), cluster_id)) {
+  if (!may_replace_ && IsLaterRecovery(state_.cluster_id(), cluster_id)) {
     diverged_ = true;
     return absl::FailedPreconditionError("the cluster was recovered without this server");
   }

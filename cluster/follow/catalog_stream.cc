@@ -17,6 +17,8 @@ namespace {
 constexpr uint64_t kImageKeptPulses = 15;
 // How often in an interval all followers are looked at, however often the catalog changes.
 constexpr uint64_t kSearchesPerInterval = 16;
+// Such an agent tries each server again more often than this.
+constexpr uint64_t kAgentAheadMs = 15'000;
 
 }  // namespace
 
@@ -90,7 +92,7 @@ absl::StatusOr<std::unique_ptr<CatalogStream::Follower>> CatalogStream::Follow(
   follower->connection_ = std::move(connection);
   if (request.pulses_only()) follower->phase_ = Follower::Phase::kPulses;
   const MutexLock lock(mutex_);
-  if (IsLaterRecovery(request.cluster_id(), cluster_id_)) {
+  if (!request.chooses_cluster() && IsLaterRecovery(request.cluster_id(), cluster_id_)) {
     ++counters_.refused;
     return absl::FailedPreconditionError(
         absl::StrCat("the cluster was recovered without this server. ", kHowToRejoin));
@@ -100,10 +102,19 @@ absl::StatusOr<std::unique_ptr<CatalogStream::Follower>> CatalogStream::Follow(
     return absl::ResourceExhaustedError(
         absl::StrFormat("follower limit reached (%d)", kFollowersMax));
   }
+  if (request.is_ahead() && request.cluster_id() == cluster_id_) {
+    agent_ahead_ = request.node();
+    agent_ahead_ms_ = now_ms_();
+  }
   followers_.insert(follower.get());
   by_connection_.emplace(follower->connection_, follower.get());
   counters_.followers = followers_.size();
   return follower;
+}
+
+std::string CatalogStream::AgentAhead() const {
+  const MutexLock lock(mutex_);
+  return now_ms_() - agent_ahead_ms_ < kAgentAheadMs ? agent_ahead_ : "";
 }
 
 // Not decided once: a server that is starting takes followers before it has read its log.

@@ -109,6 +109,9 @@ class CatalogStream {
   // milliseconds it is to be called again for those whose interval has not ended.
   std::optional<uint64_t> Wake();
 
+  // Any thread: an agent that has recently refused the catalog as older than its own, or nothing.
+  std::string AgentAhead() const;
+
   const CatalogStreamCounters& counters() const { return counters_; }
   CatalogStreamCounters& counters() { return counters_; }
 
@@ -139,6 +142,8 @@ class CatalogStream {
   absl::flat_hash_set<Follower*> followers_ ABSL_GUARDED_BY(mutex_);
   std::set<std::pair<std::string_view, Follower*>> by_connection_ ABSL_GUARDED_BY(mutex_);
   std::vector<std::function<void()>> woken_ ABSL_GUARDED_BY(mutex_);  // For Wake to call.
+  std::string agent_ahead_ ABSL_GUARDED_BY(mutex_);
+  uint64_t agent_ahead_ms_ ABSL_GUARDED_BY(mutex_) = 0;
   uint64_t next_search_ms_ ABSL_GUARDED_BY(mutex_) = 0;
   SharedOctets pulse_ ABSL_GUARDED_BY(mutex_);
   uint64_t pulse_number_ ABSL_GUARDED_BY(mutex_) = 0;

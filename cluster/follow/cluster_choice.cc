@@ -45,8 +45,14 @@ absl::Status ClusterChoice::Admit(const Provenance& current, const Offer& offer,
                                   MonotonicTime now) {
   const bool is_successor = !offer.age || IsSuccessor(*offer.age - kMessageDelayMax, now - led_at_);
   const Replacement replacement = JudgeReplacement(current, offer.catalog);
-  if (IsLaterRecovery(current.cluster_id, offer.catalog.cluster_id))
-    return absl::FailedPreconditionError("the cluster was recovered without this server");
+  if (IsLaterRecovery(current.cluster_id, offer.catalog.cluster_id)) {
+    own_.erase(offer.address);
+    if (offer.age && HasTriedAll(now) && leaderless_.empty() && (is_successor || own_.empty()))
+      return absl::OkStatus();
+    return absl::FailedPreconditionError(
+        "this agent follows a recovery of the cluster, which has left that server out. If the "
+        "recovery was a mistake, stop its servers and remove them with `pharos force-leave`");
+  }
   if (replacement == Replacement::kOlder) {
     if (is_successor) return absl::OkStatus();
     return absl::FailedPreconditionError(

@@ -65,6 +65,17 @@ TEST_F(ClusterChoiceTest, AnotherClusterOnAllOfItsMachinesIsAccepted) {
   EXPECT_TRUE(Offer("former", kOld, "own-2").ok());
 }
 
+TEST_F(ClusterChoiceTest, ItReturnsFromARecoveryOnlyOnceThatIsRemoved) {
+  const auto offer_former = [this] {
+    TryAll();
+    return clusters_.Admit({"ours.5", 100}, {"listed", {"ours", 200}, kOld}, now_);
+  };
+  EXPECT_FALSE(offer_former().ok());
+  clusters_.Forget("own-1");
+  clusters_.Forget("own-2");
+  EXPECT_TRUE(offer_former().ok());
+}
+
 TEST_F(ClusterChoiceTest, AnOlderCatalogNeedsARestore) {
   EXPECT_THAT(std::string(Offer("ours", kOld, "own-1", 99).message()),
               testing::HasSubstr("pharos snapshot restore"));

@@ -164,8 +164,9 @@ void Membership::NoticeCluster(const peer::v1::IntroduceResponse& answer) {
   NoticeRecovery(answer);
   std::string who = absl::StrCat(answer.self().name(), " at ", answer.self().address());
   if (IsLaterRecovery(answer.cluster_id(), host_.cluster_id())) {
-    absl::StrAppend(&who, " (it was recovered from this cluster; to keep only that one, follow ",
-                    "step 3 of \"Lost quorum\" in the recovery guide)");
+    absl::StrAppend(
+        &who, " (it was recovered from this cluster: stop it if that was a drill or a mistake, ",
+        "or else see \"Lost quorum\" in the recovery guide)");
   }
   if (host_.cluster_id().empty() && !node_.engine().is_storing() && answer.leader() != 0 &&
       answer.self().datacenter() == node_.self().datacenter()) {

@@ -302,12 +302,13 @@ void RaftEngine::OnPeerCommit(uint64_t index, uint64_t entry_term) {
 
 void RaftEngine::StopForOtherHistory() {
   has_other_history_ = true;
-  Stop(absl::FailedPreconditionError(absl::StrFormat(
-      "it has acknowledged changes up to index %d, of which the leader lacks some, because the "
-      "disks of other servers were rolled back. To keep them, run `pharos snapshot save -stale` "
-      "here, and restore that on the leader. In any case, then stop this server, move "
-      "data_dir/raft aside and start it",
-      known_commit_index())));
+  // Other servers show this text too.
+  Stop(absl::FailedPreconditionError(
+      "the leader lacks acknowledged changes, because the disks of a majority were rolled back. To "
+      "keep them, run `pharos snapshot save -stale` on the server that has them, and restore that "
+      "on the leader. In any case, then stop the server that has them, move its data_dir/raft "
+      "aside "
+      "and start it"));
 }
 
 void RaftEngine::ForgetProgress(uint64_t id) { raft_forget_progress(core_.get(), id); }

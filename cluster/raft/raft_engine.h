@@ -178,6 +178,7 @@ class RaftEngine {
   // It has stopped because the leader lacks entries that are committed here. That happens only if
   // the disks of other servers were rolled back. The log and the host's state stay as they are.
   bool has_other_history() const { return has_other_history_; }
+  void StopForOtherHistory();
 
   RaftState state() const;
   bool is_leader() const { return state() == RaftState::kLeader; }
@@ -195,6 +196,8 @@ class RaftEngine {
   uint64_t last_applied() const { return is_state_distrusted_ ? 0 : state_.index; }
   uint64_t snapshot_index() const { return log_.snapshot_index(); }
   const RaftLog& log() const { return log_; }
+  // The data of an entry that the log has.
+  absl::StatusOr<std::shared_ptr<const std::string>> Read(uint64_t index);
   // Of another server, while this one leads; 0 where it is not known.
   uint64_t match_index(uint64_t id) const;
   const std::vector<RaftServer>& configuration() const {
@@ -249,7 +252,6 @@ class RaftEngine {
   absl::Status ApplyNext();
   absl::Status ApplyStored(uint64_t through);
   absl::Status Submit(EntryType type, std::string_view data, Done done);
-  absl::StatusOr<std::shared_ptr<const std::string>> Read(uint64_t index);
   void Send(const raft_message& message);
   absl::Status SendEntries(const raft_message& message);
   void SendAfterVote(uint64_t to, peer::v1::Raft message);
@@ -264,7 +266,6 @@ class RaftEngine {
   // Stops the engine and returns false if the leader's entry contradicts a committed one.
   bool MatchesHistory(uint64_t leader_term, Position entry);
   bool MatchesHistory(uint64_t leader_term, const peer::v1::AppendEntries& append);
-  void StopForOtherHistory();
 
   // raft_engine_snapshots.cc
   absl::Status RestoreAtStart();

@@ -38,6 +38,7 @@ void RaftNode::Reset(const peer::v1::Server& self, uint32_t peak_size) {
   engine_.Reset(self.raft_id());
   health_.known().SetSelf(self);
   changes_.planner().SetPeakSize(peak_size);
+  history_.OnLeadershipChanged();
   divergence_ = MakeDivergenceCheck();
 }
 
@@ -87,7 +88,8 @@ void RaftNode::Tick() {
     voters.insert(engine_.id());
     divergence_.Lead(now.millis(), engine_.last_index(), voters);
   }
-  if (const uint64_t index = divergence_.diverged_at(); index != 0) {
+  if (const uint64_t index = divergence_.diverged_at();
+      index != 0 && !engine_.has_other_history()) {
     divergence_ = MakeDivergenceCheck();
     engine_.DistrustState();
     engine_.Stop(absl::DataLossError(
@@ -118,6 +120,7 @@ void RaftNode::NoticeLeadership() {
     is_proposing_cluster_id_ = false;
     commit_sent_.clear();
     health_.OnLeadershipChanged();
+    history_.OnLeadershipChanged();
     reads_.OnLeadershipChanged();
     PHAROS_LOG(kInfo, "agent.server", "cluster leadership %s", led_term == 0 ? "lost" : "acquired");
     if (led_term != 0)
@@ -230,6 +233,7 @@ void RaftNode::OnRaft(uint64_t from, const peer::v1::Raft& message) {
   // Only an answer shows that the connection works in both directions.
   const bool is_answer = message.has_append_entries_result() && node_.led_term != 0;
   if (is_answer) health_.progress().OnHeard(from, node_.Now());
+  history_.BeforeMessage();
   engine_.Receive(from, message);
   if (is_answer) health_.OnAppendResult(from, message);
   if (message.has_append_entries() && engine_.followed_leader() == from &&
@@ -243,7 +247,7 @@ void RaftNode::ExtendConfirm(peer::v1::Confirm& confirm) const {
   confirm.set_peak_size(peak_size());
   confirm.set_state_max_bytes(state_limit_.bytes_max());
   confirm.set_is_blocked(lag_.is_blocked());
-  confirm.set_term_start(node_.ready_index);
+  history_.FillRequest(confirm);
   divergence_.FillRequest(confirm);
 }
 
@@ -265,6 +269,8 @@ void RaftNode::OnConfirm(uint64_t from, const peer::v1::Confirm& confirm) {
     if (confirm.peak_size() != 0) changes_.planner().SetPeakSize(confirm.peak_size());
     divergence_.OnRequest(confirm);
     divergence_.FillReport(result);
+    history_.FillReport(result);
+    history_.OnRequest(confirm);
   }
   host_.SendTo(from, std::move(message));
 }
@@ -274,6 +280,7 @@ void RaftNode::OnConfirmResult(uint64_t from, const peer::v1::ConfirmResult& res
   health_.progress().OnHeard(from, node_.Now());
   health_.progress().OnDiskFault(from, result.disk_fault());
   divergence_.OnReport(node_.Now().millis(), from, result);
+  history_.OnReport(from, result);
   state_limit_.OnFollowerLimit(from, result.state_max_bytes());
   if (reads_.OnConfirmResult(from, result))
     health_.progress().OnLog(from, result.last_index(), result.term());

@@ -19,6 +19,7 @@
 #include "cluster/raft/commit_feed.h"
 #include "cluster/raft/divergence_check.h"
 #include "cluster/raft/forwarded_writes.h"
+#include "cluster/raft/history_check.h"
 #include "cluster/raft/leader_writes.h"
 #include "cluster/raft/server_changes.h"
 
@@ -136,6 +137,7 @@ class RaftNode : private RaftEngineHost {
   RaftEngine engine_;
   NodeContext node_{options_, host_, engine_, state_machine_};
   DivergenceCheck divergence_ = MakeDivergenceCheck();
+  HistoryCheck history_{node_};
   ServerHealth health_{node_, [this](AutopilotState& state) { Describe(state); }};
   ReadIndex reads_{node_, [this](peer::v1::Confirm& confirm) { ExtendConfirm(confirm); }};
   ServerChanges changes_{node_, health_, [this] { reads_.StartRound(); }};

@@ -256,7 +256,7 @@ void Attempt::CheckSpelling(UpstreamAnswer&& denial, Step& step) {
 }
 
 void Attempt::Settle(UpstreamAnswer&& answer, Step& step) {
-  if (answer.rcode == Rcode::kRefused) upstream_->NoteRefusal();
+  upstream_->NoteRefusal(answer.rcode == Rcode::kRefused);
   if (IsGood(answer.rcode)) {
     if (without_edns_ && SaysSomething(answer)) upstream_->NoteNoEdns(step.now);
     if (answer.rcode == Rcode::kNoError) upstream_->NoteAnswered(*question_, step.now);

@@ -73,7 +73,6 @@ void UpstreamHealth::GoDown(MonotonicTime given_up_at) {
 }
 
 void UpstreamHealth::NoteAnswered(const UpstreamQuestion& question, MonotonicTime now) {
-  refusals_ = 0;
   if (spare_question_ && now < known_since_ + kKnownQuestionLifetime) return;
   if (known_question_ && known_question_->qname == question.qname) return;
   spare_question_ = std::exchange(known_question_, question);

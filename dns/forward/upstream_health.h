@@ -93,8 +93,10 @@ class UpstreamHealth {
 
   // A question that it answered, and so can again at once if it is there.
   void NoteAnswered(const UpstreamQuestion& question, MonotonicTime now);
-  // It answered REFUSED. It is still asked, as it may serve other names.
-  void NoteRefusal() { refusals_ = std::min(refusals_ + 1, kRefusalsToReport); }
+  // One that only answers REFUSED is reported. It is still asked, as it may serve other names.
+  void NoteRefusal(bool is_refused) {
+    refusals_ = is_refused ? std::min(refusals_ + 1, kRefusalsToReport) : 0;
+  }
   // With `spare` it is about another name, in case the first has stopped resolving.
   UpstreamQuestion KnownQuestion(bool spare = false) const;
 
