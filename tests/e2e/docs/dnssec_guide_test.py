@@ -64,12 +64,16 @@ class DnssecGuide(unittest.TestCase):
         said = run_procedure(GUIDE.section("Replace the zone key"), shell)
         self.assertIn("The next zone key starts to sign", said)
 
+        def key_age():
+            return 720 * 3600 - agent.metric("pharos_dnssec_key_expiry_seconds")
+
         def wait_for_the_rollovers():
             cluster.take_step(agent)
             cluster.take_step(agent)
             until(lambda: "try again in" in agent.ask("PUT", "operator/dnssec/rotate?ksk&finish").text, "the agent has the keys")
+            until(lambda: key_age() < 300, "the metric shows these keys")
             cluster.skip_wait()
-            until(lambda: agent.metric("pharos_dnssec_key_expiry_seconds") < 720 * 3600 - 300, "its clock is stepped")
+            until(lambda: key_age() > 300, "its clock is stepped")
         run_procedure(GUIDE.section("Replace the key-signing key"), shell, steps={"-finish": wait_for_the_rollovers})
         self.assertEqual(len({*first, *anchors_of(agent)}), 2)
 
