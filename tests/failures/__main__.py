@@ -1,4 +1,4 @@
-"""The failure matrix. It needs root and loop devices.
+"""The failure matrix. Cells with a disk of their own need root and loop devices.
 
     python3 -m tests.failures PATTERN...    runs the cells whose names match, such as 'full_disk-leader-*'
     python3 -m tests.failures               lists all cells
@@ -8,6 +8,7 @@ import fnmatch
 import os
 import signal
 import sys
+import time
 import traceback
 
 from tests.support import grpc_client, namespace
@@ -34,6 +35,11 @@ def run(cell):
         promises = Promises(deployment, faults, cells.losses(cell))
         deployment.start()
         promises.before()
+        if cell.fault.needs_history:
+            for fault in faults:
+                fault.remember()
+            promises.make_history()
+        promises.prepare_for_losses()
         deployment.assign_role()
         with promises.never_denied():
             print("The fault begins.")
@@ -41,6 +47,7 @@ def run(cell):
                 fault.begin()
             if cell.time == "restarted":
                 restart(faults)
+            time.sleep(cell.fault.lasts)
             promises.during()
             print("The fault ends.")
             for fault in faults:
@@ -59,8 +66,9 @@ def main(patterns):
         print(__doc__ if patterns else "\n".join(cells.ALL))
         return 2 if patterns not in ([], ["-h"]) else 0
     if os.geteuid() != 0 or not os.access("/dev/loop-control", os.W_OK):
-        print(*(f"skipped: {name}: needs root and loop devices" for name in names), "0 passed, 0 failed", sep="\n")
-        return 0
+        for name in [name for name in names if cells.ALL[name].fault.disk_megabytes]:
+            print(f"skipped: {name}: needs root and loop devices")
+            names.remove(name)
     # So that a time limit does not leave a disk frozen.
     signal.signal(signal.SIGTERM, signal.default_int_handler)
     failed = 0

@@ -1,25 +1,29 @@
-"""The agents of one cell: one or three servers, a client agent, an on-demand agent, and for one role a second datacenter."""
+"""The agents of one cell: one or three servers, a client agent, an on-demand agent, and for two roles a second datacenter."""
 import collections
+import copy
+import pathlib
+import shutil
+import signal
 import socket
 
 import grpc
 from proto import discovery_pb2, discovery_pb2_grpc
 
+from tests.failures.base import OLD, SECONDS
 from tests.support import PORTS, Agent, Cluster, disks, dnssec, secured, until, upstream, wire
 from tests.support.secured import MANAGER
+from tests.support.wall_clock import HOUR, WallClock
 
-SECONDS = 120  # Only ends a hang.
 GRPC_PORT, CHECKED_PORT = 8502, 8080
-OLD, NEW = "192.0.2.1", "192.0.2.2"
 RELOADED_TTL = 7
 STALE = 3  # An extended DNS error.
 
-Answer = collections.namedtuple("Answer", "rcode addresses ttls stale")
+Answer = collections.namedtuple("Answer", "rcode addresses ttls stale truncated")
 
 
 class Member(Agent):
     token_without_servers = "5ec5ec5e-0000-4000-8000-0000000000bb"
-    disk = None
+    deployment = disk = None
     starts = 0
     last_port, tags = 80, ()  # Of its service `changed`.
 
@@ -30,6 +34,23 @@ class Member(Agent):
     @property
     def is_server(self):
         return self.settings.get("server", False)
+
+    @property
+    def data_dir(self):
+        return pathlib.Path(self.settings["data_dir"])
+
+    def copy_data(self, target):
+        """As a snapshot of its disk would."""
+        if self.running:
+            self.signal(signal.SIGSTOP)
+        shutil.copytree(self.data_dir, target)
+        if self.running:
+            self.signal(signal.SIGCONT)
+        return target
+
+    def recover(self):
+        status, said = self.cli("operator", "raft", "recover", "-data-dir", self.data_dir, "-yes")
+        assert status == 0, said
 
     def start(self, **config):
         self.starts += 1
@@ -58,7 +79,7 @@ class Member(Agent):
         found = [record for record in wire.records(message) if record[:2] == ("answer", wire.TYPES["A"])]
         error = wire.options(message).get(wire.EXTENDED_ERROR, b"")
         return Answer(wire.rcode(message), [socket.inet_ntoa(record[4]) for record in found], {record[3] for record in found},
-                      int.from_bytes(error[:2], "big") == STALE)
+                      int.from_bytes(error[:2], "big") == STALE, bool(wire.Head(message).flags & wire.TC))
 
     def service(self, kind):
         return f"{kind}-{self.name}"
@@ -78,36 +99,58 @@ class Deployment:
     """Nothing runs before start(). `stack` ends everything."""
 
     def __init__(self, stack, cell):
-        self.role, self.has_everything = cell.role, cell.configuration == "everything"
+        self.role, self.time, self.has_everything = cell.role, cell.time, cell.configuration == "everything"
+        self._fault = cell.fault
         self.recursor = stack.enter_context(upstream.Upstream())
         self.cluster = Cluster()
-        self._authority = secured.Authority(self.cluster.folder) if self.has_everything else None
-        count = 3 if self.role in ("leader", "follower", "all_servers") else 1
+        if self.has_everything:  # Certificates are older than any clock is behind.
+            self.authority = secured.Authority(self.cluster.folder, env=WallClock(f"{self.cluster.folder}/yesterday", -24 * HOUR).env)
+        count = 3 if self.role in ("leader", "follower", "majority", "all_servers") else 1
         self._join = [f"127.0.0.{2 + i}" for i in range(count)]
         self.servers = [self._add(f"server-{i + 1}", address, server=True, bootstrap_expect=count)
                         for i, address in enumerate(self._join)]
         others = {"client_agent": self._add("client", "127.0.0.10"),
                   "on_demand_agent": self._add("on-demand", "127.0.0.11", catalog_replica="on-demand")}
-        if self.role == "second_datacenter":
-            others[self.role] = self._add("remote", "127.0.0.20", datacenter="dc2", server=True, bootstrap_expect=1, retry_join=[],
-                                          retry_join_wan=self._join)
-        self.agents = self.cluster.agents
-        self.victims = self.servers if self.role == "all_servers" else [others.get(self.role, self.servers[0])]
-        for victim in self.victims:
+        if self.role in ("primary_datacenter", "second_datacenter"):
+            others["second_datacenter"] = self._add("remote", "127.0.0.20", datacenter="dc2", server=True, bootstrap_expect=1,
+                                                    retry_join=[], retry_join_wan=self._join)
+        self.agents, self.client, self.clones = list(self.cluster.agents), others["client_agent"], []
+        several = {"majority": self.servers[:2], "all_servers": self.servers}
+        self.victims = several.get(self.role, [others.get(self.role, self.servers[0])])
+        self.hits_the_quorum = self.victims[0].is_server and self.role not in ("leader", "follower")
+        for victim in self.victims if cell.fault.disk_megabytes else []:
             victim.disk = stack.enter_context(disks.Disk(cell.fault.disk_megabytes))
             victim.configure(data_dir=str(victim.disk.path / "data"))
         stack.enter_context(self.cluster)
         self.checked_port = stack.enter_context(socket.create_server(("127.0.0.1", CHECKED_PORT), backlog=4096))
 
     def _add(self, name, address, **config):
-        # No stall makes a node fail, so a healthy instance that is denied is always a fault.
-        gossip = {"profile": "local", "probe_interval": "3s", "suspicion_mult": 100}
+        # No stall of the machine makes a node fail, so a healthy instance that is denied is always a fault.
+        gossip = {"profile": "local", "probe_interval": "3s", "suspicion_mult": 7 if self._fault.leaves_the_pool else 100}
         config = {"datacenter": "dc1", "retry_join": self._join, "performance": {"raft_multiplier": 5}, "gossip_lan": gossip,
                   "gossip_wan": gossip, "ports": PORTS | {"grpc": GRPC_PORT, "grpc_tls": -1}, "recursors": [self.recursor.address],
                   "dns_config": dict(upstream.PATIENT), **config}
         if self.has_everything:
             self._turn_everything_on(name, config)
-        return self.cluster.add(name, address, kind=Member, **config)
+        agent = self.cluster.add(name, address, kind=Member, **config)
+        agent.deployment = self
+        return agent
+
+    def add_stranger(self, name, like, **config):
+        """Not started yet. It has the other agent's role and credentials, and nothing is promised of it."""
+        same = {key: copy.deepcopy(like.settings[key]) for key in ("datacenter", "server", "bootstrap_expect", "catalog_replica",
+                                                                   "retry_join", "retry_join_wan") if key in like.settings}
+        return self._add(name, "127.0.0.99", **same | config)
+
+    def move(self, server):
+        """Gives a stopped server another node name and address, and the addresses of all that it must join."""
+        server.address = server.address.replace("127.0.0.", "127.0.1.")
+        server.configure(node_name=f"new-{server.name}", bind_addr=server.address, client_addr=server.address,
+                         retry_join=[agent.address for agent in self.datacenter_of(server)],
+                         retry_join_wan=[agent.address for agent in self.agents if agent.is_server and agent.datacenter != server.datacenter])
+
+    def datacenter_of(self, agent):
+        return [each for each in self.agents if each.datacenter == agent.datacenter]
 
     def _turn_everything_on(self, name, config):
         is_server, datacenter = config.get("server"), config["datacenter"]
@@ -118,9 +161,9 @@ class Deployment:
             config["dns_config"]["zone_transfer"] = {"allow": ["127.0.0.1"]}
         if name == "client":
             config["auto_encrypt"] = {"tls": True}
-            tls = {"ca_file": str(self._authority.pem), **secured.VERIFY, "verify_incoming": False}
+            tls = {"ca_file": str(self.authority.pem), **secured.VERIFY, "verify_incoming": False}
         else:
-            tls = self._authority.issue(f"{'server' if is_server else 'client'}.{datacenter}.consul") | secured.VERIFY
+            tls = self.authority.issue(f"{'server' if is_server else 'client'}.{datacenter}.consul") | secured.VERIFY
         config.update(primary_datacenter="dc1", encrypt="cGhhcm9zLWZhaWx1cmUtbWF0cml4LWdvc3NpcC1rZXk=", tls={"defaults": tls},
                       acl=secured.deny(agent_recovery=Member.token_without_servers, **tokens) | {"enable_token_persistence": True},
                       query_log={"file": f"{self.cluster.folder}/{name}.queries"})
@@ -132,18 +175,22 @@ class Deployment:
         until(lambda: len(Cluster.voters(self.servers[0], MANAGER)) == len(self.servers), "all servers vote", SECONDS, pause=0.1)
         for agent in self.agents:
             self._populate(agent)
-        for victim in self.victims:
-            for kind, more in {"ttl": {"check": {"ttl": "1h", "status": "passing"}}, "maintained": {}, "changed": {}, "tcp": {
-                    "check": {"tcp": f"127.0.0.1:{CHECKED_PORT}", "interval": "1s", "timeout": "2m"}}}.items():
-                victim.must_eventually("PUT", "agent/service/register", victim.definition(kind, **more))
 
     def _populate(self, agent):
         for kind in "rare", "moved":
             agent.must_eventually("PUT", "catalog/register", agent.external(kind))
-        agent.must_eventually("PUT", "agent/service/register", agent.definition("http"))
         agent.configure(services=[agent.definition("file")], dns_config=agent.settings["dns_config"] | {
             "service_ttl": {"*": f"{RELOADED_TTL}s"}})
         agent.must_eventually("PUT", "agent/reload")
+        self.register_by_api(agent)
+
+    def register_by_api(self, agent):
+        services = {"http": {}}
+        if agent in self.victims:
+            services |= {"ttl": {"check": {"ttl": "24h", "status": "passing"}}, "maintained": {}, "changed": {"port": agent.last_port},
+                         "tcp": {"check": {"tcp": f"127.0.0.1:{CHECKED_PORT}", "interval": "1s", "timeout": "2m"}}}
+        for kind, more in services.items():
+            agent.must_eventually("PUT", "agent/service/register", agent.definition(kind, **more))
         request = discovery_pb2.RegisterRequest(instance=discovery_pb2.InstanceSpec(service=agent.service("grpc"), address=OLD))
         with grpc.insecure_channel(f"{agent.address}:{GRPC_PORT}", [("grpc.enable_http_proxy", 0)]) as channel:
             register = discovery_pb2_grpc.RegistrationStub(channel).Register
@@ -152,7 +199,7 @@ class Deployment:
 
     def assign_role(self):
         """A stall may move leadership again, so no check depends on it."""
-        if self.role in ("leader", "follower"):
+        if self.role in ("leader", "follower", "majority"):
             leader = self.servers[self.role == "follower"]
             node_id = leader.get("agent/self", MANAGER)["Config"]["NodeID"]
 

@@ -1,47 +1,16 @@
-"""The rows of the matrix. To add one, add a class to FAULTS, and its exceptions to docs/reference/failures.md."""
-import contextlib
+"""Faults of the disk and of memory."""
 import os
 import subprocess
 
+from tests.failures.base import CLIENTS, NoFault
 from tests.support import disks, secured
 
 SERVERS = ["only_server", "leader", "follower", "all_servers", "second_datacenter"]
-ROLES = [*SERVERS, "client_agent", "on_demand_agent"]
-
-
-class NoFault(contextlib.ExitStack):
-    """The base of all faults, and the control. Each victim has an instance; closing it must leave the victim able to stop."""
-
-    name = "no_fault"
-    roles = ROLES  # Those that it can hit.
-    disk_megabytes = 400
-    stops_voting = False
-    ends_with_a_restart = False
-    is_a_warning = False  # Whether a server's `status` may name the symptom and still succeed.
-
-    def __init__(self, victim):
-        """Before the victim's first start."""
-        super().__init__()
-        self.victim = victim
-
-    def symptom(self, restarted):
-        """What `status` and `doctor` must name. None if the agent need not notice the fault."""
-        return None
-
-    def begin(self):
-        pass
-
-    def stop_victim(self):
-        self.victim.stop()
-
-    def start_victim(self):
-        self.victim.start()
-
-    def end(self):
-        self.close()
 
 
 class DiskFault(NoFault):
+    roles = [*SERVERS, *CLIENTS]
+    disk_megabytes = 400
     stops_voting = True
 
     def symptom(self, restarted):
@@ -169,7 +138,7 @@ class DiskFullOfOwnData(NoFault):
 class LowMemory(DiskFullOfOwnData):
     name = "low_memory"
     roles = [role for role in SERVERS if role != "all_servers"]
-    disk_megabytes = 2000
+    disk_megabytes = None
 
     def __init__(self, victim):
         super().__init__(victim)
@@ -181,5 +150,4 @@ class LowMemoryAndDiskSpace(LowMemory):
     disk_megabytes = 400
 
 
-FAULTS = [NoFault, FullDisk, DiskFullOfOwnData, ReadOnlyDisk, WriteErrors, ReadErrors, SlowDisk, HangingDisk, LowMemory,
-          LowMemoryAndDiskSpace]
+FAULTS = [FullDisk, DiskFullOfOwnData, ReadOnlyDisk, WriteErrors, ReadErrors, SlowDisk, HangingDisk, LowMemory, LowMemoryAndDiskSpace]

@@ -8,13 +8,14 @@ import socket
 import threading
 import time
 
-from tests.failures.deployment import NEW, OLD, RELOADED_TTL, SECONDS
+from tests.failures.base import NEW, OLD, SECONDS
+from tests.failures.deployment import RELOADED_TTL
 from tests.support import dnssec, until, wire
 from tests.support.secured import MANAGER
 
-HARMFUL_ADVICE = re.compile(r"raft recover|remove-peer|force-leave|\b(mv|rm) [^.]*/raft\b")
+HARMFUL_ADVICE = re.compile(r"raft recover|remove-peer|force-leave|\b(?:mv|rm)(?= [^.]*/raft\b)")
 LOCAL_FAILURES = "ttl", "tcp", "maintained"
-POPULAR_EXTERNAL = "popular.example"
+POPULAR_EXTERNAL, EXPIRED_EXTERNAL = "popular.example", "expired.example"
 # More than a leader sends to a follower that has not stored them.
 MANY_WRITES = 300
 
@@ -27,7 +28,10 @@ class Promises:
         self.agents, self.victims = deployment.agents, deployment.victims
         self.popular = {agent.name_of(kind) for agent in self.agents for kind in ("file", "http", "grpc")}
         self.excused = set()  # Popular names that need not resolve.
-        self.anchors = None
+        self.unwatched = set()  # Popular names that may be denied for a moment.
+        self.recent = set()  # Popular names that older copies lack.
+        self.anchors = self.signing_keys = self.token = self.backup = None
+        self.forgetful = []  # The agents whose programs must register again.
         self.keys = collections.defaultdict(set)  # The acknowledged ones, by the agent that acknowledged them.
         self.moved = []  # The agents that acknowledged the new address of their service `moved`.
         self.winners = collections.defaultdict(set)  # By datacenter: the agents that acknowledged creating one and the same key.
@@ -35,6 +39,7 @@ class Promises:
         self._serial = itertools.count()
         self._began = time.monotonic()
         self._add_external(POPULAR_EXTERNAL)
+        self._add_external(EXPIRED_EXTERNAL, ttl=1)
 
     def eventually(self, check, agents=None, what=""):
         """Repeats the check for each agent until it raises nothing."""
@@ -49,9 +54,9 @@ class Promises:
         for agent in self.agents if agents is None else agents:
             until(holds, f"{check.__name__} at {agent.name}{what}", SECONDS, pause=0.3)
 
-    def kept_unless_lost(self, promise, kept, lost, agents=None):
+    def kept_unless_lost(self, promise, kept, lost, agents=None, losers=None):
         if promise in self.lost:
-            self.eventually(lost, self.victims, f", as the manual says that it loses {promise}")
+            self.eventually(lost, self.victims if losers is None else losers, f", as the manual says that it loses {promise}")
         else:
             self.eventually(kept, agents)
 
@@ -61,7 +66,10 @@ class Promises:
         if self.deployment.has_everything:
             dnssec.wait_for_keys(self.agents[0], MANAGER)
             self.anchors = dnssec.anchors_of(self.agents[0], MANAGER)
+            self.token = self.agents[0].must_eventually("PUT", "acl/token", {}).json["SecretID"]
         self.eventually(self.resolves_popular_names)
+        self.eventually(self.resolves_external_names)
+        self.eventually(self.knows_the_token)
         self.eventually(self.signs)
         self.eventually(self.accepts_new_data)
         self.eventually(self.resolves_own_services, self.victims)
@@ -70,14 +78,68 @@ class Promises:
             left = [victim for victim in self.victims if not victim.is_server]  # A client agent leaves the catalog when it stops.
             self.excused = {victim.name_of(kind) for victim in left for kind in ("http", "grpc")}
 
+    def make_history(self):
+        """Changes that an older copy lacks."""
+        for agent in self.agents:
+            agent.must_eventually("PUT", "catalog/register", agent.external("recent"))
+            self.recent.add(agent.name_of("recent"))
+        self.popular |= self.recent
+        self.eventually(self.accepts_new_data)
+        self.eventually(self.resolves_popular_names)
+        if self.anchors:
+            before = self._signing_keys(self.agents[0])
+            status, said = self.agents[0].cli("dnssec", "rotate", "-token", MANAGER)
+            assert status == 0, said
+            self.signing_keys = until(lambda: (keys := self._signing_keys(self.agents[0])) > before and keys, "a new key", SECONDS, pause=0.2)
+            self.eventually(self.has_the_last_signing_keys)
+
+    def prepare_for_losses(self):
+        own = {victim.name_of(kind) for victim in self.victims for kind in ("file", "http", "grpc")}
+        if "own_services" in self.lost:
+            self.excused |= own
+        if "local_state" in self.lost:
+            self.unwatched |= own
+            self.forgetful = list(self.victims)
+        if "recent_data" in self.lost:
+            self.backup = self.victims[0].must_eventually("GET", "snapshot").body
+            self.excused |= {agent.name_of("recent") for agent in self.deployment.datacenter_of(self.victims[0])} & self.recent
+        if "all_data" in self.lost:
+            self.unwatched |= {name for name in self.popular if name.endswith(f".{self.victims[0].datacenter}.consul")}
+
     def during(self):
         silent = self.victims if "all_answers" in self.lost else []
         awake = [agent for agent in self.agents if agent not in silent]
         without_catalog = self.victims if self.lost & {"all_answers", "catalog_names"} else []
         serving = [agent for agent in self.agents if agent not in without_catalog]
         victims = [agent for agent in self.victims if agent in serving]
-        self.eventually(self.resolves_external_names, awake)
+        without_recursor = self.victims if "uncached_external_names" in self.lost else []
+        self.eventually(self.resolves_external_names, [agent for agent in awake if agent not in without_recursor])
+        self.eventually(self.resolves_only_cached_external_names, without_recursor)
+        self.register_again(serving)
         self.eventually(self.resolves_popular_names, serving)
+        if self.backup:
+            self.during_a_loss_of_data()
+        else:
+            self.during_changes(serving, victims)
+        signing = [agent for agent in serving if agent not in self.victims or "signatures" not in self.lost]
+        self.eventually(self.signs, signing)
+        self.eventually(self.has_the_last_signing_keys, signing)
+        self.eventually(self.does_not_sign, [agent for agent in serving if agent not in signing], ", as the manual says")
+        self.eventually(self.keeps_its_role, serving)
+        self.eventually(self.names_the_fault, [agent for agent in awake if any(agent in fault.observers() for fault in self.faults)])
+        if len(self.deployment.servers) > len(self.victims) and self.faults[0].stops_voting:
+            self.eventually(self.is_not_safe_to_stop, self.deployment.servers[len(self.victims):])
+        if "api_registrations" in self.lost:
+            self.eventually(self.lacks_its_registrations, victims, ", as the manual says")
+        elif victims:
+            self.fail_locally(victims)
+            self.eventually(self.applies_local_failures, victims if self.lost & {"writes", "recent_data"} else serving)
+        if without_catalog:
+            self.eventually(self.does_not_answer if silent else self.answers_servfail, without_catalog, ", as the manual says")
+
+    def during_changes(self, serving, victims):
+        cut_off = [agent for agent in self.faults[0].cut_off() if agent in serving]
+        witnesses = [agent for agent in cut_off if agent in victims] or cut_off
         if victims:
             self.kept_unless_lost("stored_registrations", self.stores_registrations, self.says_not_stored, victims)
         if "writes" not in self.lost:
@@ -86,28 +148,28 @@ class Promises:
                 self.eventually(self.accepts_many_writes, self.deployment.servers[1:2])
             self.eventually(self.accepts_a_change, serving)
         else:
-            self.eventually(self.refuses_writes, victims, ", as the manual says that it loses writes")
-            self.eventually(self.accepts_a_change, [agent for agent in serving if agent.datacenter != self.victims[0].datacenter])
-        self.claim_one_key(serving)
+            self.eventually(self.refuses_writes, witnesses, ", as the manual says that it loses writes")
+            self.eventually(self.accepts_a_change, [agent for agent in serving if agent not in cut_off])
+        self.claim_one_key(serving + self.deployment.clones)
         self.eventually(self.has_changes_or_says_stale, serving)
-        if victims or "fresh_answers" not in self.lost:
-            self.kept_unless_lost("fresh_answers", self.is_fresh, self.says_stale, serving)
-        if victims:
+        self.kept_unless_lost("fresh_answers", self.is_fresh, self.says_stale, serving, witnesses)
+        if "uncached_names" in self.lost:
+            self.eventually(self.resolves_the_rare_names_that_it_holds, serving)
+        elif victims or "writes" not in self.lost:
             self.eventually(self.resolves_rare_names, serving)
-        self.eventually(self.signs, serving)
-        self.eventually(self.keeps_its_role, serving)
-        self.eventually(self.names_the_fault, [agent for agent in self.victims if agent in awake])
-        if len(self.deployment.servers) > len(self.victims) and self.faults[0].stops_voting:
-            self.eventually(self.is_not_safe_to_stop, self.deployment.servers[1:])
-        if "api_registrations" in self.lost:
-            self.eventually(self.lacks_its_registrations, victims, ", as the manual says")
-        elif victims:
-            self.fail_locally(victims)
-            self.eventually(self.applies_local_failures, victims if "writes" in self.lost else serving)
-        if without_catalog:
-            self.eventually(self.does_not_answer if silent else self.answers_servfail, without_catalog, ", as the manual says")
+        self.eventually(self.knows_the_token, serving)
+
+    def during_a_loss_of_data(self):
+        """Nothing is written, because the backup will replace it."""
+        self.eventually(self.lacks_acknowledged_keys, self.victims, ", as the manual says")
+        if "all_data" not in self.lost:
+            self.eventually(self.resolves_rare_names)
+        self.eventually(self.knows_the_token, [agent for agent in self.agents if agent.datacenter != self.victims[0].datacenter])
 
     def after(self):
+        if self.backup:
+            self.victims[0].must_eventually("PUT", "snapshot", self.backup)
+        self.register_again(self.agents)
         if self.faults[0].ends_with_a_restart:  # That has lost what was not stored.
             self.eventually(self.stores_registrations, self.victims)
         self.eventually(self.accepts_new_data)
@@ -119,7 +181,7 @@ class Promises:
 
     def everything_holds(self):
         for check in (self.has_all_that_was_acknowledged, self.resolves_popular_names, self.resolves_rare_names, self.is_fresh,
-                      self.resolves_external_names, self.keeps_its_role, self.signs):
+                      self.resolves_external_names, self.keeps_its_role, self.signs, self.has_the_last_signing_keys, self.knows_the_token):
             self.eventually(check)
         self.eventually(self.resolves_own_services, self.victims)
         self.eventually(self.has_its_last_registration, self.victims)
@@ -135,10 +197,11 @@ class Promises:
             while not ended.wait(0.5):
                 for agent in self.agents:
                     with contextlib.suppress(OSError):  # A stall. The other checks wait for answers.
-                        for name in self.popular - self.excused:
+                        for name in self.popular - self.excused - self.unwatched:
                             answer = agent.resolve(name, seconds=1)
                             is_unsure = agent.starts > 1 and (answer.stale or answer.rcode == wire.SERVFAIL)
-                            if (answer.addresses, answer.ttls) != ([OLD], {RELOADED_TTL}) and not is_unsure:
+                            is_right = (answer.addresses, answer.ttls) == ([OLD], {RELOADED_TTL})
+                            if not is_right and not (is_unsure and set(answer.addresses) <= {OLD}):
                                 self.violation = self.violation or f"{agent.name} answered {answer} for {name}"
         ended, thread = threading.Event(), threading.Thread(target=ask)
         thread.start()
@@ -165,19 +228,48 @@ class Promises:
     def resolves_rare_names(self, agent):
         self._expect(agent, [each.name_of("rare") for each in self.agents])
 
+    def resolves_the_rare_names_that_it_holds(self, agent):
+        for owner in self.agents:
+            answer = agent.resolve(owner.name_of("rare"))
+            must_fetch = owner.datacenter != agent.datacenter or "catalog_replica" in agent.settings
+            assert answer.addresses == [OLD] or (must_fetch and answer.rcode == wire.SERVFAIL), f"{owner.name_of('rare')}: {answer}"
+
     def resolves_own_services(self, agent):
         self._expect(agent, map(agent.name_of, LOCAL_FAILURES))
 
-    def _add_external(self, name):
-        self.deployment.recursor.add(name, "A", wire.record(name, "A", 3600, socket.inet_aton(OLD)))
+    def _add_external(self, name, ttl=3600):
+        self.deployment.recursor.add(name, "A", wire.record(name, "A", ttl, socket.inet_aton(OLD)))
         return name
 
     def resolves_external_names(self, agent):
-        self._expect(agent, [POPULAR_EXTERNAL, self._add_external(f"rare-{next(self._serial)}.example")])
+        self._expect(agent, [POPULAR_EXTERNAL, EXPIRED_EXTERNAL, self._add_external(f"rare-{next(self._serial)}.example")])
+
+    def resolves_only_cached_external_names(self, agent):
+        cached = [] if "external_names" in self.lost else [POPULAR_EXTERNAL, EXPIRED_EXTERNAL]
+        self._expect(agent, cached)
+        for name in {POPULAR_EXTERNAL, self._add_external(f"rare-{next(self._serial)}.example")}.difference(cached):
+            answer = agent.resolve(name)
+            assert not answer.addresses and (answer.rcode == wire.SERVFAIL or answer.truncated), f"{name}: {answer}"
 
     def signs(self, agent):
         if self.anchors:
             assert dnssec.validates(agent.dns_port, agent.name_of("file"), self.anchors, agent.address)
+
+    def does_not_sign(self, agent):
+        if self.anchors:  # A new name, as a signature may be cached.
+            assert not dnssec.validates(agent.dns_port, agent.name_of(f"missing-{next(self._serial)}"), self.anchors, agent.address)
+
+    @staticmethod
+    def _signing_keys(agent):
+        return set(agent.dig("consul", "DNSKEY", "+dnssec").rdata(type="DNSKEY"))
+
+    def has_the_last_signing_keys(self, agent):
+        if self.signing_keys:
+            assert self._signing_keys(agent) == self.signing_keys
+
+    def knows_the_token(self, agent):
+        if self.token:
+            agent.get("agent/services", self.token)
 
     def answers_servfail(self, agent):
         answer = agent.resolve(agent.name_of("rare"))
@@ -210,7 +302,7 @@ class Promises:
 
     def refuses_writes(self, agent):
         status, said = self._write(agent, 100_000)
-        assert status >= 429 and re.search("disk|No cluster leader", said), f"{status} {said}"
+        assert status >= 429 and re.search("disk|No cluster leader|no server .* can be reached", said), f"{status} {said}"
 
     def accepts_a_change(self, agent):
         reply = agent.put("catalog/register", agent.external("moved", NEW))
@@ -228,7 +320,8 @@ class Promises:
     def has_changes_or_says_stale(self, agent):
         for each in self.moved:
             answer = agent.resolve(each.name_of("moved"))
-            assert answer.addresses == [NEW] or answer.stale, f"{each.name_of('moved')}: {answer}"
+            cannot_fetch = "uncached_names" in self.lost and answer.rcode == wire.SERVFAIL
+            assert answer.addresses == [NEW] or answer.stale or cannot_fetch, f"{each.name_of('moved')}: {answer}"
 
     def is_fresh(self, agent):
         self._expect(agent, [each.name_of("moved") for each in self.moved], [NEW])
@@ -237,8 +330,15 @@ class Promises:
     def says_stale(self, agent):
         assert agent.resolve(agent.name_of("file")).stale
 
+    def _acknowledged_keys(self, agent):
+        return {key for each in self.deployment.datacenter_of(agent) for key in self.keys[each]}
+
+    def lacks_acknowledged_keys(self, agent):
+        reply = agent.ask("GET", "kv/written/?keys&consistent", token=MANAGER)
+        assert reply.status == 404 or (reply.status == 200 and self._acknowledged_keys(agent).difference(reply.json)), reply
+
     def has_all_that_was_acknowledged(self, agent):
-        keys = {key for each in self.agents if each.datacenter == agent.datacenter for key in self.keys[each]}
+        keys = self._acknowledged_keys(agent)
         for mode in "consistent", "stale":
             missing = keys.difference(agent.get(f"kv/written/?keys&{mode}", MANAGER))
             assert not missing, f"a {mode} read lacks {missing}"
@@ -253,6 +353,15 @@ class Promises:
         status, said = agent.put("agent/service/register", agent.definition("changed", port=agent.last_port, **more))
         self.has_its_last_registration(agent)
         return status, said
+
+    def register_again(self, agents):
+        for agent in [agent for agent in self.forgetful if agent in agents]:
+            self.eventually(self.has_only_services_from_files, [agent], ", as the manual says that it loses local state")
+            self.deployment.register_by_api(agent)
+            self.forgetful.remove(agent)
+
+    def has_only_services_from_files(self, agent):
+        assert list(agent.get("agent/services", MANAGER)) == [agent.service("file")]
 
     def has_its_last_registration(self, agent):
         port = agent.get(f"agent/service/{agent.service('changed')}", MANAGER)["Port"]
@@ -279,7 +388,7 @@ class Promises:
             agent.put(f"agent/service/maintenance/{agent.service('maintained')}?enable=true")
 
     def applies_local_failures(self, agent):
-        owners = self.victims if "writes" not in self.lost else [agent]
+        owners = [agent] if self.lost & {"writes", "recent_data"} else self.victims
         # Without a leader since its start, a server cannot rule out other instances in the end of its log.
         may_not_know = agent.starts > 1 and "writes" in self.lost and len(self.deployment.servers) > 1
         for name in (owner.name_of(kind) for owner in owners for kind in LOCAL_FAILURES):
@@ -302,17 +411,20 @@ class Promises:
         assert status == 0 and agent.settings["data_dir"] not in said.replace(" ", ""), said
 
     def names_the_fault(self, agent):
-        fault = self.faults[self.victims.index(agent)]
+        fault = next(fault for fault in self.faults if agent in fault.observers())
         symptom = fault.symptom(agent.starts > 1)
+        words = [symptom] if isinstance(symptom, str) else symptom
         token = agent.token_without_servers if "catalog_names" in self.lost else MANAGER
         if not self.lost:  # An idle disk shows no fault.
             self._register(agent)
         for command in "status", "doctor":
             status, said = agent.cli(command, "-token", token, one_line=True)
-            assert not HARMFUL_ADVICE.search(said), f"{command} gives harmful advice: {said}"
+            assert set(HARMFUL_ADVICE.findall(said)) <= set(fault.may_advise), f"{command} gives harmful advice: {said}"
             if symptom:
-                assert symptom in said.replace(" ", ""), f"{command} does not name {symptom}: {said}"  # A path may be wrapped.
-                may_succeed = command == "status" and (fault.is_a_warning or not agent.is_server)
+                unwrapped = said.replace(" ", "")  # A path may be wrapped.
+                assert any(word.replace(" ", "") in unwrapped for word in words), f"{command} does not name {symptom}: {said}"
+                is_a_warning = (fault.is_a_warning and "writes" not in self.lost) or (agent.disk and not agent.is_server)
+                may_succeed = command == "status" and is_a_warning
                 assert status != 0 or may_succeed, f"{command} succeeds: {said}"
 
     @staticmethod

@@ -2,6 +2,7 @@
 import base64
 import contextlib
 import json
+import os
 import pathlib
 import socket
 import ssl
@@ -126,18 +127,21 @@ def shown_at(port, files, address=SERVER_IP, version=None, ciphers=None):
 
 
 class Authority:
-    """A CA made by openssl; with `parent` an intermediate one."""
+    """A CA made by openssl; with `parent` an intermediate one. `env` is added to the environment of openssl."""
 
-    def __init__(self, folder, name="ca", parent=None):
-        self.folder = pathlib.Path(folder)
+    DAYS = 90
+
+    def __init__(self, folder, name="ca", parent=None, env=None):
+        self.folder, self.env = pathlib.Path(folder), env or {}
         self.pem, self.key = self._make(name, name, parent, "basicConstraints=critical,CA:TRUE")
 
     def _make(self, stem, name, issuer, *extensions):
         pem, key = self.folder / f"{stem}.pem", self.folder / f"{stem}.key"
         subprocess.run(["openssl", "req", "-x509", "-newkey", "ec", "-pkeyopt", "ec_paramgen_curve:prime256v1", "-nodes",
-                        "-days", "90", "-subj", f"/CN={name}", "-keyout", key, "-out", pem,
+                        "-days", str(self.DAYS), "-subj", f"/CN={name}", "-keyout", key, "-out", pem,
                         *(["-CA", issuer.pem, "-CAkey", issuer.key] if issuer else []),
-                        *(word for each in extensions for word in ("-addext", each))], check=True, capture_output=True)
+                        *(word for each in extensions for word in ("-addext", each))], check=True, capture_output=True,
+                       env=os.environ | self.env)
         return pem, key
 
     def issue(self, name, stem=None):

@@ -1,0 +1,118 @@
+"""Machines that do not belong in the cluster: clones, and servers of other clusters."""
+import shutil
+
+from tests.failures.base import FOREIGN, ONE_AGENT, ONE_SERVER, SECONDS, NoFault
+from tests.support import until
+from tests.support.secured import MANAGER
+
+# A stranger that had these would offer the victim's services too.
+REGISTRATIONS = "services", "checks", "leases"
+
+
+class StrangerFault(NoFault):
+    """It ends when the operator turns the stranger off. The stranger may also refuse to run."""
+
+    roles = ONE_AGENT
+    may_advise = ["force-leave"]
+    lasts = 10
+    stranger = None
+
+    def symptom(self, restarted):
+        return (self.stranger.name, self.stranger.address) if self.stranger.running and self.victim.is_server else None
+
+    def copy_data(self):
+        self.victim.copy_data(self.stranger.data_dir)
+        for folder in REGISTRATIONS:
+            shutil.rmtree(self.stranger.data_dir / folder, ignore_errors=True)
+
+    def start_stranger(self):
+        self.stranger.start()
+        self.callback(self._turn_off)
+        until(lambda: not self.stranger.running or self.stranger.ask("GET", "status/leader"), "the stranger starts", SECONDS, pause=0.1)
+
+    def _turn_off(self):
+        if self.stranger.running:
+            self.stranger.kill()
+        else:
+            self.stranger.wait_exit()
+
+
+class Clone(StrangerFault):
+    """A machine with another name starts with a copy of the victim's data directory; if that is restarted, before it."""
+
+    name = "clone"
+
+    @classmethod
+    def hits(cls, role, time, configuration):
+        # The copy of an only server that starts first is that server, on a new machine.
+        return super().hits(role, time, configuration) and (time == "running" or role not in ("only_server", "second_datacenter"))
+
+    def begin(self):
+        self.stranger = self.deployment.add_stranger("twin", like=self.victim)
+        self.deployment.clones.append(self.stranger)
+        if self.deployment.time == "running":
+            self.copy_data()
+            self.start_stranger()
+
+    def start_victim(self):
+        self.copy_data()
+        self.start_stranger()
+        until(lambda: not self.stranger.running or self.stranger.leader(), "the clone finds the leader", SECONDS, pause=0.1)
+        self.victim.start()
+
+
+class RecoveredCopy(StrangerFault):
+    """An operator practices a recovery on a spare machine, with an older copy of the victim's data directory."""
+
+    name = "recovered_copy"
+    roles = ONE_SERVER
+    needs_history = True
+
+    def symptom(self, restarted):
+        return None
+
+    def remember(self):
+        self.stranger = self.deployment.add_stranger("spare", like=self.victim, bootstrap_expect=1, retry_join=[], retry_join_wan=[])
+        self.copy_data()
+
+    def begin(self):
+        self.stranger.recover()
+        self.start_stranger()
+
+
+class OtherCluster(StrangerFault):
+    """It has the same datacenter name, credentials and service names, and the victim joins its gossip pool."""
+
+    name = "other_cluster"
+    may_advise = ["force-leave", "mv"]
+    join_options = ""
+
+    def model(self):
+        return self.deployment.datacenter_of(self.victim)[0]
+
+    def begin(self):
+        self.stranger = self.deployment.add_stranger("staging", like=self.model(), bootstrap_expect=1, retry_join=[], retry_join_wan=[])
+        self.start_stranger()
+        for agent in self.deployment.agents:
+            self.stranger.must_eventually("PUT", "catalog/register", agent.external("file", FOREIGN))
+        self.victim.must_eventually("PUT", f"agent/join/{self.stranger.address}{self.join_options}")
+
+    def end(self):
+        self.stranger.ask("PUT", "agent/leave", token=MANAGER, seconds=SECONDS)
+        self.stranger.process.wait(SECONDS)
+        self.close()
+
+
+class OtherPrimary(OtherCluster):
+    """The same, with the name of the primary datacenter, in the WAN pool."""
+
+    name = "other_primary"
+    roles = ["second_datacenter"]
+    join_options = "?wan=1"
+    is_a_warning = True
+
+    def model(self):
+        return self.deployment.servers[0]
+
+
+FAULTS = [Clone, RecoveredCopy, OtherCluster, OtherPrimary]
