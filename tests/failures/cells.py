@@ -12,7 +12,8 @@ WITH_AUTO_ENCRYPT = "restarted_with_auto_encrypt"  # A narrower time, for the ta
 # What a cell may lose, and what it then loses too.
 LOSSES = {"new_data": [], "stored_registrations": [], "fresh_answers": [], "writes": ["new_data"], "catalog_names": [],
           "api_registrations": [], "all_answers": []}
-LOSSES |= {"local_state": [], "own_services": [], "uncached_names": [], "recent_data": [], "all_data": ["recent_data"], "signatures": [],
+LOSSES |= {"local_state": ["own_services_briefly"], "own_services_briefly": [],
+           "own_services": [], "uncached_names": [], "recent_data": [], "all_data": ["recent_data"], "signatures": [],
            "uncached_external_names": [], "external_names": ["uncached_external_names"]}
 
 Cell = collections.namedtuple("Cell", "fault role time configuration")

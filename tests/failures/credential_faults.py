@@ -78,8 +78,12 @@ class DeletedAgentToken(TokenFault):
     kinds = "agent", "config_file_service_registration", "replication"
     lasts = 5
 
+    @property
+    def is_a_warning(self):
+        return self.victim.datacenter != "dc1" and "replication" in self.kinds
+
     def symptom(self, restarted):
-        return "token"
+        return "token", "ACL not found"
 
     def begin(self):
         rules = 'acl = "read" keyring = "write" ' + writes("node_prefix", "") + writes("service_prefix", "")
@@ -112,7 +116,6 @@ class MissingSigningKeys(TokenFault):
 class ExpiredCertificate(CredentialFault):
     name = "expired_certificate"
     roles = ["only_server", "leader", "follower", "on_demand_agent"]  # The client agent renews its own.
-    lasts = 6  # It expires meanwhile.
 
     def symptom(self, restarted):
         return "expired"
@@ -130,6 +133,7 @@ class ExpiredCertificate(CredentialFault):
             self.victim.configure(tls={"defaults": self.valid["defaults"] | authority.issue(name)})
             return self.victim.put("agent/reload").status == 200
         until(loads_one_that_expires_soon, "a reload", SECONDS)
+        until(lambda: "Not valid" in self.victim.cli("status", "-token", MANAGER, one_line=True)[1], "it expires", SECONDS, pause=1)
 
     def end(self):
         self.reload(tls=self.valid)
@@ -142,7 +146,6 @@ class OldGossipKey(CredentialFault):
     roles, times = ["leader", "follower", *CLIENTS], ["restarted"]
     leaves_the_pool = True
     may_advise = ["force-leave"]
-    lasts = 25  # The others declare it failed.
 
     def symptom(self, restarted):
         return "encrypt"

@@ -97,8 +97,9 @@ class Promises:
         own = {victim.name_of(kind) for victim in self.victims for kind in ("file", "http", "grpc")}
         if "own_services" in self.lost:
             self.excused |= own
-        if "local_state" in self.lost:
+        if "own_services_briefly" in self.lost:
             self.unwatched |= own
+        if "local_state" in self.lost:
             self.forgetful = list(self.victims)
         if "recent_data" in self.lost:
             self.backup = self.victims[0].must_eventually("GET", "snapshot").body
@@ -123,10 +124,13 @@ class Promises:
             self.during_changes(serving, victims)
         signing = [agent for agent in serving if agent not in self.victims or "signatures" not in self.lost]
         self.eventually(self.signs, signing)
-        self.eventually(self.has_the_last_signing_keys, signing)
+        rolled_back = self.victims if self.backup and not self.faults[0].is_on_purpose else []
+        self.eventually(self.has_the_last_signing_keys, [agent for agent in signing if agent not in rolled_back])
         self.eventually(self.does_not_sign, [agent for agent in serving if agent not in signing], ", as the manual says")
         self.eventually(self.keeps_its_role, serving)
         self.eventually(self.names_the_fault, [agent for agent in awake if any(agent in fault.observers() for fault in self.faults)])
+        if not self.backup:
+            self.claim_one_key(serving + self.deployment.clones)
         if len(self.deployment.servers) > len(self.victims) and self.faults[0].stops_voting:
             self.eventually(self.is_not_safe_to_stop, self.deployment.servers[len(self.victims):])
         if "api_registrations" in self.lost:
@@ -150,7 +154,8 @@ class Promises:
         else:
             self.eventually(self.refuses_writes, witnesses, ", as the manual says that it loses writes")
             self.eventually(self.accepts_a_change, [agent for agent in serving if agent not in cut_off])
-        self.claim_one_key(serving + self.deployment.clones)
+        if "own_services" in self.lost and "writes" not in self.lost:
+            self.eventually(self.denies_excused_names, self.deployment.servers[-1:], ", as the manual says")
         self.eventually(self.has_changes_or_says_stale, serving)
         self.kept_unless_lost("fresh_answers", self.is_fresh, self.says_stale, serving, witnesses)
         if "uncached_names" in self.lost:
@@ -164,6 +169,8 @@ class Promises:
         self.eventually(self.lacks_acknowledged_keys, self.victims, ", as the manual says")
         if "all_data" not in self.lost:
             self.eventually(self.resolves_rare_names)
+            if not self.faults[0].is_on_purpose and self.deployment.client.datacenter == self.victims[0].datacenter:
+                self.eventually(self.resolves_excused_names, [self.deployment.client])
         self.eventually(self.knows_the_token, [agent for agent in self.agents if agent.datacenter != self.victims[0].datacenter])
 
     def after(self):
@@ -192,14 +199,15 @@ class Promises:
 
     @contextlib.contextmanager
     def never_denied(self):
-        """Asks every agent for the popular names throughout. Only one that was restarted may say that it does not know."""
+        """Asks every agent for the popular names throughout. Only one that was restarted, or loses them, may be unsure."""
         def ask():
             while not ended.wait(0.5):
                 for agent in self.agents:
                     with contextlib.suppress(OSError):  # A stall. The other checks wait for answers.
                         for name in self.popular - self.excused - self.unwatched:
                             answer = agent.resolve(name, seconds=1)
-                            is_unsure = agent.starts > 1 and (answer.stale or answer.rcode == wire.SERVFAIL)
+                            may_not_know = agent.starts > 1 or (agent in self.victims and "catalog_names" in self.lost)
+                            is_unsure = may_not_know and (answer.stale or answer.rcode == wire.SERVFAIL)
                             is_right = (answer.addresses, answer.ttls) == ([OLD], {RELOADED_TTL})
                             if not is_right and not (is_unsure and set(answer.addresses) <= {OLD}):
                                 self.violation = self.violation or f"{agent.name} answered {answer} for {name}"
@@ -219,11 +227,14 @@ class Promises:
             assert answer.addresses == list(addresses) and answer.rcode != wire.SERVFAIL, f"{name}: {answer}"
 
     def resolves_popular_names(self, agent):
-        self._expect(agent, self.popular - self.excused)
-        assert agent.resolve(agent.name_of("file")).ttls == {RELOADED_TTL}, "the reloaded configuration is lost"
+        self._expect(agent, names := self.popular - self.excused)
+        assert agent.resolve(min(names)).ttls == {RELOADED_TTL}, "the reloaded configuration is lost"
 
     def resolves_excused_names(self, agent):
         self._expect(agent, self.excused)
+
+    def denies_excused_names(self, agent):
+        self._expect(agent, self.excused, [])
 
     def resolves_rare_names(self, agent):
         self._expect(agent, [each.name_of("rare") for each in self.agents])

@@ -70,6 +70,10 @@ class RecursorFault(NoFault):
         victim.configure(recursors=[f"tls://{self.recursor.address}#{NAME}" if self.transport == "tls" else self.recursor.address],
                          dns_config=settings | {"recursor_ca_file": str(authority.pem)})
 
+    @property
+    def is_a_warning(self):
+        return self.transport == "tcp"  # Small answers would not need it.
+
     def symptom(self, restarted):
         return None if self.failure == "slow" else self.recursor.address
 

@@ -64,8 +64,7 @@ class EmptyDataDirectory(NoFault):
         return ["raft recover", "force-leave"] if self.deployment.role == "majority" else []
 
     def symptom(self, restarted):
-        survivor = self.deployment.servers[-1]
-        return (survivor.name, f"{survivor.address}:") if self.deployment.role == "majority" else None
+        return ("without data", self.deployment.servers[-1].name) if self.deployment.role == "majority" else None
 
     def stop_victim(self):
         self.victim.kill()
@@ -119,6 +118,11 @@ class OlderDataDirectory(NoFault):
     needs_history = True
     lasts = 5
 
+    def __init__(self, victim):
+        super().__init__(victim)
+        if self.deployment.role == "majority":  # The server that has everything is the last to start an election.
+            self.deployment.servers[-1].configure(performance={"raft_multiplier": 10})
+
     def remember(self):
         self.image = self.victim.copy_data(self.victim.folder / "image")
 
@@ -133,7 +137,7 @@ class OlderSnapshot(NoFault):
 
     name = "older_snapshot"
     roles = [*ONE_SERVER, "primary_datacenter"]
-    needs_history = True
+    needs_history = is_on_purpose = True
     lasts = 5
 
     def remember(self):

@@ -1,5 +1,6 @@
 """Machines that do not belong in the cluster: clones, and servers of other clusters."""
 import shutil
+import subprocess
 
 from tests.failures.base import FOREIGN, ONE_AGENT, ONE_SERVER, SECONDS, NoFault
 from tests.support import until
@@ -26,9 +27,15 @@ class StrangerFault(NoFault):
             shutil.rmtree(self.stranger.data_dir / folder, ignore_errors=True)
 
     def start_stranger(self):
-        self.stranger.start()
-        self.callback(self._turn_off)
-        until(lambda: not self.stranger.running or self.stranger.ask("GET", "status/leader"), "the stranger starts", SECONDS, pause=0.1)
+        """Meanwhile the victim's server port refuses new connections, so a check at the start cannot find it."""
+        rule = f"ip daddr {self.victim.address} tcp dport {self.victim.ports['server']} tcp flags syn reject with tcp reset"
+        subprocess.run(["nft", f"table ip stranger {{ chain input {{ type filter hook input priority 0; {rule}; }}; }}"], check=True)
+        try:
+            self.stranger.start()
+            self.callback(self._turn_off)
+            until(lambda: not self.stranger.running or self.stranger.ask("GET", "status/leader"), "the stranger starts", SECONDS, pause=0.1)
+        finally:
+            subprocess.run(["nft", "delete table ip stranger"], check=True)
 
     def _turn_off(self):
         if self.stranger.running:
