@@ -12,8 +12,8 @@ WITH_AUTO_ENCRYPT = "restarted_with_auto_encrypt"  # A narrower time, for the ta
 # What a cell may lose, and what it then loses too.
 LOSSES = {"new_data": [], "stored_registrations": [], "fresh_answers": [], "writes": ["new_data"], "catalog_names": [],
           "api_registrations": [], "all_answers": []}
-LOSSES |= {"local_state": ["own_services_briefly"], "own_services_briefly": [],
-           "own_services": [], "uncached_names": [], "recent_data": [], "all_data": ["recent_data"], "signatures": [],
+LOSSES |= {"own_services": [], "own_services_briefly": [], "local_state": ["own_services_briefly"], "uncached_names": [],
+           "other_datacenters": [], "recent_data": [], "all_data": ["recent_data"], "signatures": [],
            "uncached_external_names": [], "external_names": ["uncached_external_names"]}
 
 Cell = collections.namedtuple("Cell", "fault role time configuration")
@@ -30,6 +30,28 @@ EACH_FAULT_ONCE = [
     "hanging_disk-client_agent-running-defaults",
     "low_memory-second_datacenter-running-defaults",
     "low_memory_and_disk_space-only_server-running-defaults",
+    "down-only_server-running-defaults",
+    "stalled-only_server-restarted-everything",
+    "empty_data_directory-client_agent-restarted-defaults",
+    "new_servers-only_server-restarted-defaults",
+    "rolling_replacement-follower-running-defaults",
+    "older_data_directory-client_agent-restarted-everything",
+    "older_snapshot-second_datacenter-running-defaults",
+    "clone-client_agent-restarted-defaults",
+    "other_cluster-client_agent-running-defaults",
+    "silent_udp_recursor-client_agent-running-defaults",
+    "silent_tls_recursor-only_server-restarted-defaults",
+    "refusing_tls_recursor-on_demand_agent-running-defaults",
+    "slow_udp_recursor-client_agent-running-defaults",
+    "slow_tcp_recursor-client_agent-running-defaults",
+    "slow_tls_recursor-only_server-restarted-defaults",
+    "clock_ahead-on_demand_agent-restarted-defaults",
+    "clock_behind-only_server-running-everything",
+    "deleted_agent_token-client_agent-running-everything",
+    "deleted_dns_token-only_server-running-everything",
+    "missing_signing_keys-client_agent-restarted-everything",
+    "expired_certificate-on_demand_agent-restarted-everything",
+    "old_gossip_key-client_agent-restarted-everything",
 ]
 # Add each cell that finds a bug which the cells of CI miss.
 HAVE_FAILED = [

@@ -1,5 +1,5 @@
 """Tokens, certificates and keys that are no longer valid, and wrong clocks."""
-from tests.failures.base import CLIENTS, ONE_AGENT, SECONDS, NoFault
+from tests.failures.base import CLIENTS, ONE_AGENT, ONE_SERVER, SECONDS, NoFault
 from tests.support import until
 from tests.support.secured import MANAGER, READS, writes
 from tests.support.wall_clock import HOUR, WallClock
@@ -115,7 +115,7 @@ class MissingSigningKeys(TokenFault):
 
 class ExpiredCertificate(CredentialFault):
     name = "expired_certificate"
-    roles = ["only_server", "leader", "follower", "on_demand_agent"]  # The client agent renews its own.
+    roles = [*ONE_SERVER, "on_demand_agent"]  # The client agent renews its own.
 
     def symptom(self, restarted):
         return "expired"
@@ -143,7 +143,7 @@ class OldGossipKey(CredentialFault):
     """The key is rotated, and the victim starts with only the one in its configuration."""
 
     name = "old_gossip_key"
-    roles, times = ["leader", "follower", *CLIENTS], ["restarted"]
+    times = ["restarted"]
     leaves_the_pool = True
     may_advise = ["force-leave"]
 

@@ -31,6 +31,7 @@ class Promises:
         self.unwatched = set()  # Popular names that may be denied for a moment.
         self.recent = set()  # Popular names that older copies lack.
         self.anchors = self.signing_keys = self.token = self.backup = None
+        self.is_partitioned = False  # Whether datacenters need not reach each other.
         self.forgetful = []  # The agents whose programs must register again.
         self.keys = collections.defaultdict(set)  # The acknowledged ones, by the agent that acknowledged them.
         self.moved = []  # The agents that acknowledged the new address of their service `moved`.
@@ -95,6 +96,7 @@ class Promises:
 
     def prepare_for_losses(self):
         own = {victim.name_of(kind) for victim in self.victims for kind in ("file", "http", "grpc")}
+        self.is_partitioned = "other_datacenters" in self.lost
         if "own_services" in self.lost:
             self.excused |= own
         if "own_services_briefly" in self.lost:
@@ -158,6 +160,8 @@ class Promises:
             self.eventually(self.denies_excused_names, self.deployment.servers[-1:], ", as the manual says")
         self.eventually(self.has_changes_or_says_stale, serving)
         self.kept_unless_lost("fresh_answers", self.is_fresh, self.says_stale, serving, witnesses)
+        if self.is_partitioned:
+            self.eventually(self.cannot_reach_the_primary, self.victims, ", as the manual says")
         if "uncached_names" in self.lost:
             self.eventually(self.resolves_the_rare_names_that_it_holds, serving)
         elif victims or "writes" not in self.lost:
@@ -176,6 +180,7 @@ class Promises:
     def after(self):
         if self.backup:
             self.victims[0].must_eventually("PUT", "snapshot", self.backup)
+        self.is_partitioned = False
         self.register_again(self.agents)
         if self.faults[0].ends_with_a_restart:  # That has lost what was not stored.
             self.eventually(self.stores_registrations, self.victims)
@@ -220,10 +225,14 @@ class Promises:
             thread.join()
         assert not self.violation, self.violation
 
-    @staticmethod
-    def _expect(agent, names, addresses=(OLD,)):
+    def _is_out_of_reach(self, agent, name, answer):
+        is_remote = name.endswith(".consul") and not name.endswith(f".{agent.datacenter}.consul")
+        return self.is_partitioned and is_remote and (answer.rcode == wire.SERVFAIL or (answer.stale and answer.addresses))
+
+    def _expect(self, agent, names, addresses=(OLD,)):
         for name in names:
-            answer = agent.resolve(name)
+            if self._is_out_of_reach(agent, name, answer := agent.resolve(name)):
+                continue
             assert answer.addresses == list(addresses) and answer.rcode != wire.SERVFAIL, f"{name}: {answer}"
 
     def resolves_popular_names(self, agent):
@@ -282,6 +291,10 @@ class Promises:
         if self.token:
             agent.get("agent/services", self.token)
 
+    def cannot_reach_the_primary(self, agent):
+        answer = agent.resolve(self.agents[0].name_of("missing"))
+        assert answer.rcode == wire.SERVFAIL, answer
+
     def answers_servfail(self, agent):
         answer = agent.resolve(agent.name_of("rare"))
         assert answer.rcode == wire.SERVFAIL, answer
@@ -331,7 +344,7 @@ class Promises:
     def has_changes_or_says_stale(self, agent):
         for each in self.moved:
             answer = agent.resolve(each.name_of("moved"))
-            cannot_fetch = "uncached_names" in self.lost and answer.rcode == wire.SERVFAIL
+            cannot_fetch = self.lost & {"uncached_names", "other_datacenters"} and answer.rcode == wire.SERVFAIL
             assert answer.addresses == [NEW] or answer.stale or cannot_fetch, f"{each.name_of('moved')}: {answer}"
 
     def is_fresh(self, agent):
