@@ -46,6 +46,7 @@ def run(cell):
             for fault in faults:
                 fault.begin()
             if cell.time == "restarted":
+                time.sleep(cell.fault.lasts)
                 restart(faults)
             time.sleep(cell.fault.lasts)
             promises.during()

@@ -27,7 +27,7 @@ class NoFault(contextlib.ExitStack):
     leaves_the_pool = False  # Whether gossip declares the victim failed. Otherwise it never does that to any node.
     needs_history = False  # Whether remember() is called, followed by more changes.
     is_on_purpose = False  # Whether an operator has asked for the loss of data.
-    lasts = 0  # Seconds for which it acts before the checks begin, to give an automatic step time to do harm.
+    lasts = 0  # Seconds for which it acts before a restart and before the checks, to give an automatic step time to do harm.
 
     @classmethod
     def hits(cls, role, time, configuration):

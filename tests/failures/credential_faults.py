@@ -147,6 +147,10 @@ class OldGossipKey(CredentialFault):
     leaves_the_pool = True
     may_advise = ["force-leave"]
 
+    @property
+    def is_a_warning(self):
+        return self.victim.datacenter != "dc1"
+
     def symptom(self, restarted):
         return "encrypt"
 

@@ -161,7 +161,7 @@ class Promises:
         self.eventually(self.has_changes_or_says_stale, serving)
         self.kept_unless_lost("fresh_answers", self.is_fresh, self.says_stale, serving, witnesses)
         if self.is_partitioned:
-            self.eventually(self.cannot_reach_the_primary, self.victims, ", as the manual says")
+            self.eventually(self.cannot_reach_the_other_datacenter, [agent for agent in serving if agent.is_server], ", as the manual says")
         if "uncached_names" in self.lost:
             self.eventually(self.resolves_the_rare_names_that_it_holds, serving)
         elif victims or "writes" not in self.lost:
@@ -237,7 +237,8 @@ class Promises:
 
     def resolves_popular_names(self, agent):
         self._expect(agent, names := self.popular - self.excused)
-        assert agent.resolve(min(names)).ttls == {RELOADED_TTL}, "the reloaded configuration is lost"
+        local = min(name for name in names if name.endswith(f".{agent.datacenter}.consul"))
+        assert agent.resolve(local).ttls == {RELOADED_TTL}, "the reloaded configuration is lost"
 
     def resolves_excused_names(self, agent):
         self._expect(agent, self.excused)
@@ -291,8 +292,9 @@ class Promises:
         if self.token:
             agent.get("agent/services", self.token)
 
-    def cannot_reach_the_primary(self, agent):
-        answer = agent.resolve(self.agents[0].name_of("missing"))
+    def cannot_reach_the_other_datacenter(self, agent):
+        other = next(each for each in self.agents if each.datacenter != agent.datacenter)
+        answer = agent.resolve(other.name_of(f"missing-{next(self._serial)}"))
         assert answer.rcode == wire.SERVFAIL, answer
 
     def answers_servfail(self, agent):
@@ -416,7 +418,8 @@ class Promises:
         # Without a leader since its start, a server cannot rule out other instances in the end of its log.
         may_not_know = agent.starts > 1 and "writes" in self.lost and len(self.deployment.servers) > 1
         for name in (owner.name_of(kind) for owner in owners for kind in LOCAL_FAILURES):
-            answer = agent.resolve(name)
+            if self._is_out_of_reach(agent, name, answer := agent.resolve(name)):
+                continue
             assert not answer.addresses and (answer.rcode != wire.SERVFAIL or may_not_know), f"{name}: {answer}"
         self.resolves_popular_names(agent)
 

@@ -14,7 +14,8 @@ class StrangerFault(NoFault):
     """It ends when the operator turns the stranger off. The stranger may also refuse to run."""
 
     roles = ONE_AGENT
-    may_advise = ["force-leave"]
+    may_advise = ["force-leave", "mv"]  # For the servers whose data the operator gives up.
+    is_a_warning = True
     lasts = 10
     stranger = None
 
@@ -67,6 +68,14 @@ class Clone(StrangerFault):
         until(lambda: not self.stranger.running or self.stranger.leader(), "the clone finds the leader", SECONDS, pause=0.1)
         self.victim.start()
 
+    def end(self):
+        self.close()
+        if self.deployment.time == "restarted" and self.victim.is_server:  # It started later, so it has yielded.
+            said = self.victim.cli("status", "-token", MANAGER, one_line=True)[1]
+            assert "restart" in said, f"status does not name the step: {said}"
+            self.victim.stop()
+            self.victim.start()
+
 
 class RecoveredCopy(StrangerFault):
     """An operator practices a recovery on a spare machine, with an older copy of the victim's data directory."""
@@ -74,9 +83,6 @@ class RecoveredCopy(StrangerFault):
     name = "recovered_copy"
     roles = ONE_SERVER
     needs_history = True
-
-    def symptom(self, restarted):
-        return None
 
     def remember(self):
         self.stranger = self.deployment.add_stranger("spare", like=self.victim, bootstrap_expect=1, retry_join=[], retry_join_wan=[])
@@ -91,7 +97,6 @@ class OtherCluster(StrangerFault):
     """It has the same datacenter name, credentials and service names, and the victim joins its gossip pool."""
 
     name = "other_cluster"
-    may_advise = ["force-leave", "mv"]
     join_options = ""
 
     def model(self):
@@ -116,7 +121,6 @@ class OtherPrimary(OtherCluster):
     name = "other_primary"
     roles = ["second_datacenter"]
     join_options = "?wan=1"
-    is_a_warning = True
 
     def model(self):
         return self.deployment.servers[0]
