@@ -13,8 +13,8 @@ WITH_AUTO_ENCRYPT = "restarted_with_auto_encrypt"  # A narrower time, for the ta
 LOSSES = {"new_data": [], "stored_registrations": [], "fresh_answers": [], "writes": ["new_data"], "catalog_names": [],
           "api_registrations": [], "all_answers": []}
 LOSSES |= {"own_services": [], "own_services_briefly": [], "local_state": ["own_services_briefly"], "uncached_names": [],
-           "other_datacenters": [], "recent_data": [], "all_data": ["recent_data"], "signatures": [],
-           "uncached_external_names": [], "external_names": ["uncached_external_names"]}
+           "other_datacenters": [], "names_of_the_primary": [], "recent_data": [], "all_data": ["recent_data"],
+           "signatures": [], "uncached_external_names": [], "external_names": ["uncached_external_names"]}
 
 Cell = collections.namedtuple("Cell", "fault role time configuration")
 ALL = {"-".join([fault.name, *rest]): Cell(fault, *rest)

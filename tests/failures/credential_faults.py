@@ -18,9 +18,6 @@ class ClockAhead(NoFault):
         self.clock = WallClock(victim.folder / "clock")
         victim.env = self.clock.env
 
-    def symptom(self, restarted):
-        return "clock" if self.deployment.has_everything else None
-
     def begin(self):
         self.clock.set(self.seconds)
 
@@ -31,9 +28,6 @@ class ClockAhead(NoFault):
 class ClockBehind(ClockAhead):
     name = "clock_behind"
     seconds = -3 * HOUR
-
-    def symptom(self, restarted):
-        return None
 
 
 class CredentialFault(NoFault):
