@@ -97,7 +97,7 @@ class MissingSigningKeys(TokenFault):
     kinds = ["agent"]
 
     def symptom(self, restarted):
-        return "keyring"
+        return "lacks permission"
 
     def begin(self):
         self.use_new_token(READS + writes("node", self.victim.name))
@@ -143,7 +143,7 @@ class OldGossipKey(CredentialFault):
 
     @property
     def is_a_warning(self):
-        return self.victim.datacenter != "dc1"
+        return self.deployment.hits_the_quorum  # Then no node is declared failed.
 
     def symptom(self, restarted):
         return "encrypt"

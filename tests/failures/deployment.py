@@ -114,6 +114,8 @@ class Deployment:
         if self.role in ("primary_datacenter", "second_datacenter"):
             others["second_datacenter"] = self._add("remote", "127.0.0.20", datacenter="dc2", server=True, bootstrap_expect=1,
                                                     retry_join=[], retry_join_wan=self._join)
+        if self.role == "primary_datacenter":  # Otherwise an empty one cannot know of the other.
+            self.servers[0].configure(retry_join_wan=[others["second_datacenter"].address])
         self.agents, self.client, self.clones = list(self.cluster.agents), others["client_agent"], []
         several = {"majority": self.servers[:2], "all_servers": self.servers}
         self.victims = several.get(self.role, [others.get(self.role, self.servers[0])])

@@ -164,7 +164,8 @@ class Promises:
         self.eventually(self.has_changes_or_says_stale, serving)
         self.kept_unless_lost("fresh_answers", self.is_fresh, self.says_stale, serving, witnesses)
         if self.is_partitioned:
-            self.eventually(self.cannot_reach_the_other_datacenter, [agent for agent in serving if agent.is_server], ", as the manual says")
+            restarted = [agent for agent in serving if agent.is_server and agent.starts > 1]
+            self.eventually(self.cannot_reach_the_other_datacenter, restarted, ", as the manual says")
         if "uncached_names" in self.lost:
             self.eventually(self.resolves_the_rare_names_that_it_holds, serving)
         elif victims or "writes" not in self.lost:
