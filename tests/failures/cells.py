@@ -13,8 +13,8 @@ WITH_AUTO_ENCRYPT = "restarted_with_auto_encrypt"  # A narrower time, for the ta
 LOSSES = {"new_data": [], "stored_registrations": [], "fresh_answers": [], "writes": ["new_data"], "catalog_names": [],
           "api_registrations": [], "all_answers": []}
 LOSSES |= {"own_services": [], "own_services_briefly": [], "local_state": ["own_services_briefly"], "uncached_names": [],
-           "other_datacenters": [], "names_of_the_primary": [], "recent_data": [], "all_data": ["recent_data"],
-           "signatures": [], "uncached_external_names": [], "external_names": ["uncached_external_names"]}
+           "other_datacenters": [], "recent_data": [], "all_data": ["recent_data"], "signatures": [],
+           "uncached_external_names": [], "external_names": ["uncached_external_names"]}
 
 Cell = collections.namedtuple("Cell", "fault role time configuration")
 ALL = {"-".join([fault.name, *rest]): Cell(fault, *rest)
@@ -34,18 +34,23 @@ EACH_FAULT_ONCE = [
     "stalled-only_server-restarted-everything",
     "empty_data_directory-client_agent-restarted-defaults",
     "new_servers-only_server-restarted-defaults",
-    "rolling_replacement-follower-running-defaults",
+    "rolling_replacement-all_servers-running-defaults",
     "older_data_directory-client_agent-restarted-everything",
-    "older_snapshot-second_datacenter-running-defaults",
-    "clone-client_agent-restarted-defaults",
+    "older_snapshot-only_server-running-everything",
+    "clone-only_server-running-defaults",
+    "recovered_copy-only_server-running-defaults",
     "other_cluster-client_agent-running-defaults",
+    "other_primary-second_datacenter-running-defaults",
     "silent_udp_recursor-client_agent-running-defaults",
+    "silent_tcp_recursor-client_agent-running-defaults",
     "silent_tls_recursor-only_server-restarted-defaults",
+    "refusing_udp_recursor-client_agent-running-defaults",
+    "refusing_tcp_recursor-client_agent-running-defaults",
     "refusing_tls_recursor-on_demand_agent-running-defaults",
     "slow_udp_recursor-client_agent-running-defaults",
     "slow_tcp_recursor-client_agent-running-defaults",
     "slow_tls_recursor-only_server-restarted-defaults",
-    "clock_ahead-on_demand_agent-restarted-defaults",
+    "clock_ahead-client_agent-restarted-everything",
     "clock_behind-only_server-running-everything",
     "deleted_agent_token-client_agent-running-everything",
     "deleted_dns_token-only_server-running-everything",
@@ -61,9 +66,13 @@ HAVE_FAILED = [
     "read_errors-only_server-restarted-defaults",
     "read_errors-follower-restarted-defaults",
     "read_errors-client_agent-restarted-everything",
+    "down-follower-restarted-defaults",
+    "empty_data_directory-primary_datacenter-restarted-everything",
+    "older_data_directory-majority-restarted-defaults",
+    "old_gossip_key-only_server-restarted-everything",
 ]
 IN_CI = EACH_FAULT_ONCE + HAVE_FAILED
-# ASSERT
+assert {ALL[name].fault for name in IN_CI} >= set(FAULTS[1:]), "CI must run each fault"
 
 
 def _terms(text, known):

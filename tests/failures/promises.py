@@ -32,7 +32,6 @@ class Promises:
         self.recent = set()  # Popular names that older copies lack.
         self.anchors = self.signing_keys = self.token = self.backup = None
         self.is_partitioned = False  # Whether datacenters need not reach each other.
-        self.misled = []  # The agents that may answer anything for names in other datacenters.
         self.forgetful = []  # The agents whose programs must register again.
         self.keys = collections.defaultdict(set)  # The acknowledged ones, by the agent that acknowledged them.
         self.moved = []  # The agents that acknowledged the new address of their service `moved`.
@@ -98,7 +97,6 @@ class Promises:
     def prepare_for_losses(self):
         own = {victim.name_of(kind) for victim in self.victims for kind in ("file", "http", "grpc")}
         self.is_partitioned = "other_datacenters" in self.lost
-        self.misled = self.victims if "names_of_the_primary" in self.lost else []
         if "own_services" in self.lost:
             self.excused |= own
         if "own_services_briefly" in self.lost:
@@ -108,9 +106,8 @@ class Promises:
         if "recent_data" in self.lost:
             self.backup = self.victims[0].must_eventually("GET", "snapshot").body
             self.excused |= {agent.name_of("recent") for agent in self.deployment.datacenter_of(self.victims[0])} & self.recent
-        if self.misled or "all_data" in self.lost:
-            datacenter = (self.agents if self.misled else self.victims)[0].datacenter
-            self.unwatched |= {name for name in self.popular if name.endswith(f".{datacenter}.consul")}
+        if "all_data" in self.lost:
+            self.unwatched |= {name for name in self.popular if name.endswith(f".{self.victims[0].datacenter}.consul")}
 
     def during(self):
         silent = self.victims if "all_answers" in self.lost else []
@@ -184,7 +181,7 @@ class Promises:
     def after(self):
         if self.backup:
             self.victims[0].must_eventually("PUT", "snapshot", self.backup)
-        self.is_partitioned, self.misled = False, []
+        self.is_partitioned = False
         self.register_again(self.agents)
         if self.faults[0].ends_with_a_restart:  # That has lost what was not stored.
             self.eventually(self.stores_registrations, self.victims)
@@ -231,8 +228,7 @@ class Promises:
 
     def _is_out_of_reach(self, agent, name, answer):
         is_remote = name.endswith(".consul") and not name.endswith(f".{agent.datacenter}.consul")
-        is_unsure = answer.rcode == wire.SERVFAIL or (answer.stale and answer.addresses)
-        return is_remote and (agent in self.misled or (self.is_partitioned and is_unsure))
+        return self.is_partitioned and is_remote and (answer.rcode == wire.SERVFAIL or (answer.stale and answer.addresses))
 
     def _expect(self, agent, names, addresses=(OLD,)):
         for name in names:
@@ -351,7 +347,7 @@ class Promises:
     def has_changes_or_says_stale(self, agent):
         for each in self.moved:
             answer = agent.resolve(each.name_of("moved"))
-            cannot_fetch = agent in self.misled or (self.lost & {"uncached_names", "other_datacenters"} and answer.rcode == wire.SERVFAIL)
+            cannot_fetch = self.lost & {"uncached_names", "other_datacenters"} and answer.rcode == wire.SERVFAIL
             assert answer.addresses == [NEW] or answer.stale or cannot_fetch, f"{each.name_of('moved')}: {answer}"
 
     def is_fresh(self, agent):
@@ -449,6 +445,8 @@ class Promises:
         token = agent.token_without_servers if "catalog_names" in self.lost else MANAGER
         if not self.lost:  # An idle disk shows no fault.
             self._register(agent)
+        if "uncached_external_names" in self.lost:  # Nor does an idle recursor.
+            self.resolves_only_cached_external_names(agent)
         for command in "status", "doctor":
             status, said = agent.cli(command, "-token", token, one_line=True)
             assert set(HARMFUL_ADVICE.findall(said)) <= set(fault.may_advise), f"{command} gives harmful advice: {said}"

@@ -122,9 +122,6 @@ class OtherPrimary(OtherCluster):
     roles = ["second_datacenter"]
     join_options = "?wan=1"
 
-    def symptom(self, restarted):
-        return None
-
     def model(self):
         return self.deployment.servers[0]
 
