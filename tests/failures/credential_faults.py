@@ -140,6 +140,7 @@ class OldGossipKey(CredentialFault):
     times = ["restarted"]
     leaves_the_pool = True
     may_advise = ["force-leave"]
+    lasts = 18  # A server waits 15 seconds for the nodes in its catalog to join.
 
     @property
     def is_a_warning(self):
