@@ -70,6 +70,7 @@ HAVE_FAILED = [
     "empty_data_directory-primary_datacenter-restarted-everything",
     "older_data_directory-majority-restarted-defaults",
     "old_gossip_key-only_server-restarted-everything",
+    "clone-second_datacenter-running-defaults",
 ]
 IN_CI = EACH_FAULT_ONCE + HAVE_FAILED
 assert {ALL[name].fault for name in IN_CI} >= set(FAULTS[1:]), "CI must run each fault"
