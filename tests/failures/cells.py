@@ -71,6 +71,8 @@ HAVE_FAILED = [
     "older_data_directory-majority-restarted-defaults",
     "old_gossip_key-only_server-restarted-everything",
     "clone-second_datacenter-running-defaults",
+    "stalled-leader-restarted-defaults",
+    "down-majority-restarted-defaults",
 ]
 IN_CI = EACH_FAULT_ONCE + HAVE_FAILED
 assert {ALL[name].fault for name in IN_CI} >= set(FAULTS[1:]), "CI must run each fault"
