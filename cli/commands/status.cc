@@ -188,11 +188,11 @@ absl::StatusOr<int> ShowStatus(const ApiClient& client, const ParsedFlags&, std:
   if (const std::string primaries = DescribeOtherPrimaries(client, self); !primaries.empty()) {
     out << FormatProse({{"Warning:", primaries}});
   }
-  // Without a leader, a client agent would wait for one.
-  const bool has_leader = leader.is_string() && !leader.get<std::string>().empty();
+  // A client agent that reaches no server would wait for one.
   const json raft =
-      has_leader ? client.GetJson("operator/raft/configuration?stale").value_or(json::object())
-                 : json::object();
+      Statistic(self, "catalog", "why").starts_with("no server is")
+          ? json::object()
+          : client.GetJson("operator/raft/configuration?stale").value_or(json::object());
   ShowCluster(self, leader, members, raft, out, reasons);
   out << absl::StrFormat("DNS:      port %d, zone %s\n", debug.value("DNSPort", -1),
                          debug.value("DNSDomain", ""));

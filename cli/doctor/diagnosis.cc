@@ -354,8 +354,14 @@ void JudgeServers(const Evidence& seen, Findings& findings) {
     if (IsMissed(seen, member, expected.empty() ? 0 : *expected.rbegin()))
       gone.push_back(absl::StrFormat("%s at %s", member.name, member.address));
   }
+  const bool sees_servers =
+      std::ranges::count_if(seen.members,
+                            [](const auto& member) { return member.server && member.alive; }) *
+          2 >
+      std::ssize(seen.voters);
   for (const Evidence::Voter& voter : seen.voters) {
-    if (voter.state != VoterState::kUp &&
+    // The port of a stalled server still accepts connections.
+    if ((voter.state != VoterState::kUp || sees_servers) &&
         std::ranges::count(seen.members, voter.name, &Evidence::Member::name) == 0)
       gone.push_back(absl::StrFormat("%s at %s", voter.name, voter.address));
   }
