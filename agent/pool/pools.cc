@@ -313,14 +313,24 @@ uint64_t Pools::coordinates_index() const {
 
 void Pools::TellServers() {
   std::vector<PoolServer> servers;
-  for (const auto& [name, member] : lan_->serf().members()) {
+  const auto add = [&](const Member& member) {
     const bool left = member.status == gossip::MemberStatus::kLeft;
     const bool alive = member.status == gossip::MemberStatus::kAlive;
     uint32_t port = 0;
-    if (!(left || alive) || !IsServer(member) || member.Tag("dc") != datacenter_) continue;
-    if (!absl::SimpleAtoi(member.Tag("port"), &port) || port > 65535) continue;
+    if (!(left || alive) || !IsServer(member) || member.Tag("dc") != datacenter_) return;
+    if (!absl::SimpleAtoi(member.Tag("port"), &port) || port > 65535) return;
     const SocketAddress address{member.address.ip, static_cast<uint16_t>(port)};
     servers.push_back({.address = address.ToString(), .node_id = member.Tag("id"), .left = left});
+  };
+  for (const auto& [name, member] : lan_->serf().members()) add(member);
+  if (wan_ != nullptr) {
+    // A copy of this server may have found only the WAN pool.
+    const Member& self = wan_->serf().self();
+    for (const auto& [name, member] : wan_->serf().members()) {
+      if (name != self.name && member.status == gossip::MemberStatus::kAlive &&
+          !self.Tag("id").empty() && member.Tag("id") == self.Tag("id"))
+        add(member);
+    }
   }
   on_servers_(servers);
 }

@@ -37,7 +37,6 @@ ServerRole::ServerRole(const Config& config, std::string node_id, const Clock& c
     : Role(config),
       in_cluster_(config.server),
       node_id_(std::move(node_id)),
-      wan_name_(config.node_name + "." + config.datacenter),
       clock_(clock),
       access_(access),
       wan_paths_(config.datacenter, config.node_name) {
@@ -101,10 +100,6 @@ void ServerRole::OnWanMember(const gossip::MemberEvent& event) {
   if (!address) return;
   const std::string datacenter = event.member.Tag("dc");
   const std::string& name = event.member.name;
-  // A copy of this server may have found only the WAN pool.
-  if (in_cluster_ && !node_id_.empty() && event.member.Tag("id") == node_id_ && name != wan_name_ &&
-      event.member.status == gossip::MemberStatus::kAlive)
-    catalog_->membership().Learn(*address);
   if (IsGone(event)) {
     wan_paths_.RemoveServer(datacenter, name);
   } else {

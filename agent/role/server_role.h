@@ -42,7 +42,7 @@ class ServerRole : public Role {
   void OnServers(const std::vector<PoolServer>& servers);
 
   const bool in_cluster_;  // An agent in development mode may be no server to others.
-  const std::string node_id_, wan_name_;
+  const std::string node_id_;
   const Clock& clock_;
   const acl::AccessControl& access_;
   cluster::WanPaths wan_paths_;

@@ -61,6 +61,10 @@ class Clone(StrangerFault):
         if self.deployment.time == "running":
             self.copy_data()
             self.start_stranger()
+            until(self._has_yielded, "the clone gives up the vote", SECONDS, pause=0.5)
+
+    def _has_yielded(self):
+        return not (self.victim.is_server and self.stranger.running) or "another server has its ID" in self.stranger.log()
 
     def start_victim(self):
         self.copy_data()
