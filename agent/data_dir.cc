@@ -1,12 +1,9 @@
 #include "agent/data_dir.h"
 
-#include <cerrno>
-#include <system_error>
-
-#include "absl/strings/match.h"
 #include "base/data_file.h"
 #include "base/log.h"
 #include "base/mount_watch.h"
+#include "base/read_error.h"
 #include "base/trouble.h"
 #include "cluster/gossip/snapshot_file.h"
 #include "cluster/peer/certificate_renewal.h"
@@ -34,12 +31,6 @@ void VerifyIssuedCertificate(const std::string& data_dir) {
 }
 
 }  // namespace
-
-bool IsUnreadable(const absl::Status& read) {
-  // No file can exist below another one.
-  return absl::IsUnavailable(read) &&
-         !absl::EndsWith(read.message(), std::generic_category().message(ENOTDIR));
-}
 
 void PrepareDataDir(const std::string& data_dir) {
   if (data_dir.empty()) return;

@@ -11,11 +11,11 @@
 #include "absl/strings/str_cat.h"
 #include "absl/strings/str_format.h"
 #include "absl/strings/string_view.h"
-#include "agent/data_dir.h"
 #include "base/disk_writer.h"
 #include "base/file.h"
 #include "base/json_writer.h"
 #include "base/mount_watch.h"
+#include "base/read_error.h"
 #include "base/trouble.h"
 
 namespace pharos::agent {

@@ -7,11 +7,11 @@
 
 #include "absl/strings/match.h"
 #include "absl/strings/str_cat.h"
-#include "agent/data_dir.h"
 #include "base/data_file.h"
 #include "base/disk_writer.h"
 #include "base/log.h"
 #include "base/mutex.h"
+#include "base/read_error.h"
 #include "base/trouble.h"
 
 namespace pharos::agent {

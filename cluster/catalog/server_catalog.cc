@@ -16,21 +16,16 @@
 #include "base/trouble.h"
 #include "base/utf8.h"
 #include "cluster/catalog/server_port.h"
+#include "cluster/catalog/source_report.h"
 #include "cluster/follow/freshness_limits.h"
 #include "cluster/raft/memory_disk.h"
 #include "cluster/raft/open_log.h"
-#include "cluster/raft/troubles.h"
 
 namespace pharos::cluster {
 namespace {
 
 constexpr absl::Duration kLastSnapshotMax = absl::Seconds(4);
 constexpr absl::Duration kPulseInterval = absl::Seconds(1);
-constexpr char kDataDamaged[] = "its data are damaged";
-constexpr char kDivergedTwice[] = "it has diverged twice within an hour";
-constexpr char kSuperseded[] = "the cluster was recovered without it";
-constexpr char kSharedIdentity[] = "another server has its ID";
-constexpr char kOtherHistory[] = "the cluster has lost changes that this server has";
 
 ServerCatalogOptions InMemory(std::string datacenter) {
   ServerCatalogOptions options;
@@ -47,15 +42,6 @@ bool PreventsStart(const StoredServer& stored, const ServerCatalogOptions& optio
   if (absl::IsFailedPrecondition(stored.fault)) return true;
   return !stored.is_readable && (absl::IsPermissionDenied(stored.fault) ||
                                  (absl::IsDataLoss(stored.fault) && !options.runs_without_data));
-}
-
-void ReportNotStoring(std::string_view cause, const absl::Status& status) {
-  for (const char* each :
-       {"", kDataDamaged, kDivergedTwice, kSuperseded, kSharedIdentity, kOtherHistory}) {
-    ReportTrouble("agent.raft",
-                  *each == '\0' ? kDiskTakesNothing : absl::StrCat(kOutsideRaft, " because ", each),
-                  each == cause ? status : absl::OkStatus());
-  }
 }
 
 }  // namespace
@@ -106,7 +92,7 @@ void ServerCatalog::Stop() {
   if (desk_ != nullptr) desk_->Stop();
   if (files_ != nullptr) files_->Stop();
   loop_->Stop();
-  if (files_ != nullptr) ReportNotStoring("", absl::OkStatus());
+  if (files_ != nullptr) EndSourceReport();
 }
 
 absl::Status ServerCatalog::StartNode() {
@@ -322,36 +308,7 @@ void ServerCatalog::WatchSource() {
   transport_->SetSnapshotDirectory(engine.is_storing() || source_.is_diverged() ? disk_->directory()
                                                                                 : "");
   node_->state_machine().SetTemporaryDirectory(engine.is_storing() ? options_.data_dir : "");
-  ReportSource(before);
-}
-
-void ServerCatalog::ReportSource(CatalogSource::State before) const {
-  using State = CatalogSource::State;
-  using Exclusion = CatalogSource::Exclusion;
-  absl::Status why = node_->engine().WhyNotStoring();
-  if (why.ok() && disk_->free_kilobytes() < kFreeKilobytesMin) {
-    why = absl::ResourceExhaustedError(
-        absl::StrFormat("the disk that holds %s is full: less than %d MiB are free",
-                        disk_->directory(), kFreeKilobytesMin >> 10));
-  }
-  if (node_->engine().has_final_state() && (absl::IsDataLoss(why) || absl::IsNotFound(why))) {
-    why = absl::Status(why.code(), absl::StrCat(why.message(),
-                                                ". This server still has all changes in memory, so "
-                                                "first run `pharos snapshot save -stale`"));
-  }
-  ReportNotStoring(source_.exclusion() == Exclusion::kSuperseded       ? kSuperseded
-                   : source_.exclusion() == Exclusion::kSharedIdentity ? kSharedIdentity
-                   : source_.exclusion() == Exclusion::kOtherHistory   ? kOtherHistory
-                   : source_.is_diverged_again()                       ? kDivergedTwice
-                   : absl::IsDataLoss(why)                             ? kDataDamaged
-                                                                       : "",
-                   why);
-  if (source_.state() == before) return;
-  PHAROS_LOG(kInfo, "agent.server", "%s",
-             source_.state() == State::kStoring ? "This server stores its log again"
-             : source_.state() == State::kFollowing
-                 ? "This server follows the leader in memory, without a vote"
-                 : "This server serves the catalog that it has in memory");
+  ReportSource(source_, before, engine, *disk_);
 }
 
 void ServerCatalog::OnReopened(const StoredServer& stored) {

@@ -131,7 +131,6 @@ class ServerCatalog : public CatalogAccess, private RaftNodeHost {
 
   // Carries out what `source_` decides.
   void WatchSource();
-  void ReportSource(CatalogSource::State before) const;
   void OnReopened(const StoredServer& stored);
   void ResetNode(const peer::v1::Server& self, const StoredServer& stored);
   // Leaves Raft, and follows the leader of that cluster in memory.
@@ -159,7 +158,7 @@ class ServerCatalog : public CatalogAccess, private RaftNodeHost {
   const ServerCatalogOptions options_;
   StateLimitWatch state_limit_watch_{options_.state_bytes_max};
   const Clock& clock_;
-  const absl::Time started_ = clock_.Now();
+  const WallTime started_ = clock_.Now();
   std::atomic<bool> has_leader_{false}, is_leader_{false};
   std::atomic<bool> sees_pool_{true};
   AtomicTime lease_end_;

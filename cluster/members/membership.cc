@@ -251,7 +251,8 @@ std::string Membership::WhyNoElection() const {
   std::string why = joining_.WhyNoElection(NowMs(), OwnState());
   if (!why.empty() || engine.leader() != 0 || engine.MayLeadWith(engine.last_index())) return why;
   return absl::StrFormat(
-      "server %s lacks committed changes, and votes only for a server that has them",
+      "server %s lacks committed changes, and votes only for a server that has them. If that one "
+      "is lost, see \"Lost quorum\" in the recovery guide",
       node_.self().name());
 }
 
