@@ -173,7 +173,7 @@ void KeyKeeper::GrantNow(const dnssec::v1::GrantRequest& request,
   }
   if (!refusal.ok()) {
     // The record must stay for a confirmation, even if the signer's grant has expired.
-    constexpr int64_t kDayS = 24 * 3600;
+    constexpr int64_t kDayS = int64_t{24} * 3600;
     signer.set_expires_unix_s(std::max(signer.expires_unix_s(), (now_unix_s / kDayS + 2) * kDayS));
     response = refusal;
   } else if (signs && keys.generation() == 0) {
