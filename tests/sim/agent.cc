@@ -37,9 +37,10 @@ bool Cluster::FollowServer(Server& server) {
   const std::string& address = server.self.address();
   const std::string& offered = server.node().state_machine().cluster_id();
   if (offered.empty()) return false;
-  const cluster::ClusterChoice::Offer offer = {.address = address,
-                                               .catalog = {.cluster_id = offered},
-                                               .age = cluster::AgeOfId(offered, WallTime())};
+  cluster::ClusterChoice::Offer offer;
+  offer.address = address;
+  offer.catalog.cluster_id = offered;
+  offer.age = cluster::AgeOfId(offered, WallTime());
   agent_.refusal = agent_.clusters.Admit({.cluster_id = agent_.cluster_id}, offer, now);
   if (!agent_.refusal.ok()) {
     ++report_.counts["servers refused by the agent"];
