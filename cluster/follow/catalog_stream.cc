@@ -13,7 +13,8 @@
 namespace pharos::cluster {
 namespace {
 
-// So many pulses after anybody took it, an image is forgotten: it is as large as the catalog.
+// An image is dropped this many pulses after it was made, even if followers keep asking for it: one
+// that has refused it, because it lacks its tokens, must get a newer one.
 constexpr uint64_t kImageKeptPulses = 15;
 // How often in an interval all followers are looked at, however often the catalog changes.
 constexpr uint64_t kSearchesPerInterval = 16;
@@ -195,7 +196,6 @@ std::vector<SharedOctets> CatalogStream::Next(Follower& follower) {
       follower.image_at_ = 0;
       follower.resume_at_ = 0;
       follower.index_ = image_index_;
-      image_pulse_ = pulse_number_;
       ++counters_.images_sent;
     } else if (Helps(ring_.last_index(), follower)) {
       RequestImage();

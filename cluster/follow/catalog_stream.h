@@ -150,7 +150,7 @@ class CatalogStream {
   // The newest image, for all who need one while the ring has what follows it.
   std::shared_ptr<StreamedImage> image_ ABSL_GUARDED_BY(mutex_);
   uint64_t image_index_ ABSL_GUARDED_BY(mutex_) = 0;
-  uint64_t image_pulse_ ABSL_GUARDED_BY(mutex_) = 0;   // The newest pulse when somebody took it.
+  uint64_t image_pulse_ ABSL_GUARDED_BY(mutex_) = 0;   // The newest pulse when it was made.
   bool image_wanted_ ABSL_GUARDED_BY(mutex_) = false;  // One is being made.
 };
 

@@ -338,6 +338,19 @@ TEST(CatalogStream, OneImageIsMadeForAllWhoNeedIt) {
   EXPECT_EQ(server.stream.counters().images_made, 1u);
 }
 
+TEST(CatalogStream, AFollowerThatKeepsAskingGetsANewerImage) {
+  Server server;
+  for (int pulse = 0; pulse < 20; ++pulse) {
+    Client client;
+    client.Connect(server);
+    client.Run();
+    if (server.image_wanted) server.MakeImage();
+    server.Apply(RegisterEntry("web", pulse + 1));
+    server.Pulse();
+  }
+  EXPECT_EQ(server.stream.counters().images_made, 2u);
+}
+
 TEST(CatalogStream, ChangesMadeHereGoWhenAServerIsFollowedAgain) {
   Server server;
   Client client;
