@@ -2,12 +2,15 @@
 
 #include <gmock/gmock.h>
 #include <gtest/gtest.h>
+#include <sqlite3.h>
 #include <unistd.h>
 
+#include <cerrno>
 #include <filesystem>
 #include <functional>
 #include <string>
 
+#include "absl/strings/match.h"
 #include "absl/strings/str_cat.h"
 #include "absl/strings/str_format.h"
 #include "base/check.h"
@@ -167,6 +170,48 @@ TEST_F(OpenLogTest, InAClusterItKeepsWhatIsIntactUnderANewId) {
   EXPECT_TRUE(has_new_id_);
   EXPECT_EQ(state.last_index, 17u);
   EXPECT_EQ(state.vote, (RaftVote{3, 0}));
+}
+
+// While it exists, SQLite's reads fail from the given one on.
+class FailingReads {
+ public:
+  explicit FailingReads(int good_reads) {
+    good_reads_ = good_reads;
+    Set(reinterpret_cast<sqlite3_syscall_ptr>(Read));
+  }
+  ~FailingReads() { Set(nullptr); }
+  static bool has_failed() { return good_reads_ < 0; }
+
+ private:
+  static void Set(sqlite3_syscall_ptr call) {
+    sqlite3_vfs* const vfs = sqlite3_vfs_find("unix");
+    for (const char* name : {"pread", "pread64"}) vfs->xSetSystemCall(vfs, name, call);
+  }
+  static ssize_t Read(int file, void* bytes, size_t size, off_t offset) {
+    if (good_reads_-- > 0) return pread(file, bytes, size, offset);
+    errno = EIO;
+    return -1;
+  }
+
+  static inline int good_reads_ = 0;
+};
+
+TEST_F(OpenLogTest, AReadErrorIsNotDamage) {
+  int good_reads = 0;
+  for (bool has_failed = true; has_failed; ++good_reads) {
+    SCOPED_TRACE(good_reads);
+    Reset();
+    AddPeer();
+    {
+      const FailingReads reads(good_reads);
+      const absl::Status status = OpenLog(**DataDirectory::Open(path_, "node-1"), self_).status();
+      has_failed = FailingReads::has_failed();
+      EXPECT_TRUE(status.ok() || absl::EndsWith(status.message(), "Input/output error")) << status;
+    }
+    EXPECT_EQ(Open()->last_index, 20u);
+    EXPECT_FALSE(has_new_id_);
+  }
+  EXPECT_GT(good_reads, 10);
 }
 
 TEST_F(OpenLogTest, DiscardsTheLogOfAServerThatHasDiverged) {

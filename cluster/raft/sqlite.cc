@@ -48,6 +48,7 @@ absl::Status Sqlite::OpenReadOnly() {
 absl::Status Sqlite::Run(const char* sql, std::initializer_list<Value> parameters,
                          const std::function<void(Row)>& on_row) {
   sqlite3_stmt*& statement = statements_[sql];
+  errno = 0;
   if (statement == nullptr) {
     RETURN_IF_ERROR(StatusOf(sqlite3_prepare_v2(connection_, sql, -1, &statement, nullptr)));
   }
@@ -71,14 +72,16 @@ absl::Status Sqlite::Run(const char* sql, std::initializer_list<Value> parameter
 
 absl::Status Sqlite::StatusOf(int code) const {
   if (code == SQLITE_OK) return absl::OkStatus();
-  // sqlite3_system_errno is not set when a commit fails.
-  const bool is_system_error = code == SQLITE_IOERR || code == SQLITE_CANTOPEN;
+  // sqlite3_system_errno is not set when a commit fails. SQLite reports a failed read as damage,
+  // but the file may be intact.
+  const bool is_system_error =
+      code == SQLITE_IOERR || code == SQLITE_CANTOPEN || (code == SQLITE_CORRUPT && errno == EIO);
   const int error = code == SQLITE_FULL ? ENOSPC : is_system_error ? errno : 0;
   const std::string message = absl::StrCat(
       path_, ": ", error != 0 ? std::generic_category().message(error) : sqlite3_errstr(code));
   if (error == ENOSPC || error == EDQUOT) return absl::ResourceExhaustedError(message);
   // With our statements, the last three only come from a damaged header, schema or row.
-  if (code == SQLITE_CORRUPT || code == SQLITE_NOTADB || code == SQLITE_ERROR ||
+  if ((code == SQLITE_CORRUPT && error == 0) || code == SQLITE_NOTADB || code == SQLITE_ERROR ||
       code == SQLITE_READONLY || code == SQLITE_CONSTRAINT) {
     return absl::DataLossError(message);
   }

@@ -2,8 +2,8 @@
 import os
 import subprocess
 
-from tests.failures.base import CLIENTS, NoFault
-from tests.support import disks, secured
+from tests.failures.base import CLIENTS, SECONDS, NoFault
+from tests.support import disks, secured, until
 
 SERVERS = ["only_server", "leader", "follower", "all_servers", "second_datacenter"]
 
@@ -89,15 +89,40 @@ class SlowDisk(WriteErrors):
 
 
 class ReadErrors(WriteErrors):
+    """A running agent need not read, so a server is made to compact its log."""
+
     name = "read_errors"
     calls = "read,readv,pread64,preadv"
-    stops_voting = False
+
+    def __init__(self, victim):
+        super().__init__(victim)
+        self.stops_voting = victim.is_server and self.deployment.time == "running"
+        if self.stops_voting:
+            victim.configure(raft_snapshot_threshold=50, raft_trailing_logs=20)
 
     def files(self):
         return [path for path in self.victim.disk.path.rglob("*") if path.is_file()]
 
     def symptom(self, restarted):
-        return super().symptom(restarted) if restarted else None
+        return super().symptom(restarted) if restarted or self.stops_voting else None
+
+    def observers(self):
+        """Without a quorum there are no more writes, so one of three servers may never have to read."""
+        return [self.victim] if not self.stops_voting or self._has_noticed(self.victim) else []
+
+    @staticmethod
+    def _has_noticed(server):
+        return "Input/output error" in server.log()
+
+    def begin(self):
+        super().begin()
+        victims = self.deployment.victims
+
+        def a_majority_has_noticed():
+            self.victim.put("kv/rewritten", os.urandom(100_000))
+            return sum(map(self._has_noticed, victims)) > len(victims) // 2
+        if self.stops_voting and self.victim is victims[-1]:
+            until(a_majority_has_noticed, "the servers read their logs", SECONDS)
 
     def start_victim(self):
         self.ends_with_a_restart = True
