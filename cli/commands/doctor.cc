@@ -32,6 +32,7 @@
 #include "agent/listen/xdp_texts.h"
 #include "agent/start_check.h"
 #include "base/file.h"
+#include "base/go_duration.h"
 #include "base/json_writer.h"
 #include "base/name_service.h"
 #include "base/program_output.h"
@@ -337,6 +338,18 @@ void LookAtMembers(const ApiClient& client, Evidence& seen) {
   }
 }
 
+// The port of a stalled server still accepts connections.
+bool LeaderHasLost(const ApiClient& client, const std::string& name) {
+  static constexpr absl::Duration kLostAfter = absl::Seconds(5);
+  const json state = Ask(client, "operator/autopilot/state");
+  if (!state.is_object()) return false;
+  const json servers = state.value("Servers", json::object());
+  return std::any_of(servers.begin(), servers.end(), [&name](const json& server) {
+    const auto contact = ParseGoDuration(server.value("LastContact", ""));
+    return server.value("Name", "") == name && contact.value_or(kLostAfter) >= kLostAfter;
+  });
+}
+
 void LookAtVoters(const ApiClient& client, Evidence& seen) {
   const json raft = Ask(client, "operator/raft/configuration?stale");
   if (!raft.is_object()) return;
@@ -350,6 +363,9 @@ void LookAtVoters(const ApiClient& client, Evidence& seen) {
       const absl::StatusOr<SocketAddress> address = ParseSocketAddress(voter.address, 0);
       const int error = address.ok() ? TryToConnect(*address) : EINVAL;
       if (error != 0) voter.state = error == ECONNREFUSED ? State::kStopped : State::kSilent;
+      if (error == 0 && !seen.leader.empty() && LeaderHasLost(client, voter.name)) {
+        voter.state = State::kSilent;
+      }
     }
     seen.voters.push_back(std::move(voter));
   }
