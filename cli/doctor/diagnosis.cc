@@ -404,6 +404,13 @@ void JudgeAgent(const Evidence& seen, Findings& findings) {
                           FixForName(seen)});
       continue;
     }
+    if (trouble.path.starts_with(gossip::kDuplicateId)) {
+      findings.push_back(
+          {false, "duplicate-id", what,
+           "One data_dir is a copy of the other. A lookup by ID may find the wrong node.",
+           "pharos members  # stop the copy, and start it with an empty data_dir"});
+      continue;
+    }
     if (trouble.path.starts_with(gossip::kKeysDiffer)) {
       const bool is_wan = trouble.path != gossip::kKeysDiffer;
       if (!is_wan && std::ranges::count(findings, "key", &Finding::name) > 0) continue;

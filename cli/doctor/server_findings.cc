@@ -148,8 +148,8 @@ void JudgeServers(const Evidence& seen, std::vector<Finding>& findings) {
         {false, "two-bootstraps",
          absl::StrCat("Multiple servers are in bootstrap mode: ", absl::StrJoin(first, ", ")),
          "Each forms a separate cluster and does not see the others' services.",
-         absl::StrFormat("grep -rn bootstrap %s  # set bootstrap_expect = %d on each, and empty "
-                         "data_dir on all but one",
+         absl::StrFormat("grep -rn bootstrap %s  # if they should be one cluster, set "
+                         "bootstrap_expect = %d on each, and see the troubleshooting guide",
                          seen.config_path, first.size())});
   }
   if (!firewalled.empty()) {

@@ -289,6 +289,15 @@ void Pool::ReportFaults(MonotonicTime now) {
   report(kDuplicateName, details);
 
   details.clear();
+  for (const Member* const twin : serf_->Twins()) {
+    if (details.size() == kFaultsNamedMax) break;
+    details.push_back(absl::StrFormat("%s at %s and %s at %s", serf_->self().name,
+                                      serf_->self().address.ToString(), twin->name,
+                                      twin->address.ToString()));
+  }
+  report(kDuplicateId, details);
+
+  details.clear();
   std::erase_if(other_keys_,
                 [&](const auto& each) { return now - each.second > kOtherKeyRemembered; });
   for (const auto& [address, since] : other_keys_) {

@@ -187,20 +187,32 @@ void Serf::OnJoin(const SwimNode& node, MonotonicTime now) {
   Emit(MemberEvent::Kind::kJoin, member);
 }
 
+bool Serf::IsTwin(const Member& member) const {
+  const auto own = options_.tags.find(options_.id_tag);
+  return own != options_.tags.end() && !own->second.empty() && member.name != options_.name &&
+         member.Tag(options_.id_tag) == own->second && member.address != options_.address;
+}
+
+std::vector<const Member*> Serf::Twins() const {
+  std::vector<const Member*> twins;
+  if (!has_met_twin_) return twins;
+  for (const auto& [name, member] : members_) {
+    if (member.status == MemberStatus::kAlive && IsTwin(member)) twins.push_back(&member);
+  }
+  return twins;
+}
+
 // It stays, under its own name; only who looks for nodes by their ids finds the wrong one.
 void Serf::NoteTwin(const Member& member) {
-  const auto own = options_.tags.find(options_.id_tag);
-  if (own == options_.tags.end() || own->second.empty() || member.name == options_.name ||
-      member.Tag(options_.id_tag) != own->second || member.address == options_.address) {
-    return;
-  }
+  if (!IsTwin(member)) return;
+  has_met_twin_ = true;
   outputs_.swim.notes.push_back(
       {LogLevel::kWarn,
        absl::StrFormat("Two nodes have the same ID, %s: node=%s address=%s other=%s address=%s. If "
                        "one disk was cloned from the other, remove the node-id file from the "
                        "data_dir of one node and restart it",
-                       own->second, options_.name, options_.address.ToString(), member.name,
-                       member.address.ToString())});
+                       member.Tag(options_.id_tag), options_.name, options_.address.ToString(),
+                       member.name, member.address.ToString())});
 }
 
 void Serf::OnUpdate(const SwimNode& node, MonotonicTime) {

@@ -172,6 +172,8 @@ class Serf final : public SwimDelegate {
   size_t alive_count() const;
   // Living members whose name another node has claimed recently, with the address of that node.
   std::map<std::string, SocketAddress> NameConflicts(MonotonicTime now) const;
+  // Living members that have this node's ID.
+  std::vector<const Member*> Twins() const;
   const Swim& swim() const { return *swim_; }
   const SerfOptions& options() const { return options_; }
   const SerfCounters& counters() const { return counters_; }
@@ -243,6 +245,7 @@ class Serf final : public SwimDelegate {
   absl::Duration QueryTimeout() const;
 
   void Emit(MemberEvent::Kind kind, const Member& member);
+  bool IsTwin(const Member& member) const;
   // Says that a member has the id of this node.
   void NoteTwin(const Member& member);
   void Reap(MonotonicTime now);
@@ -273,6 +276,7 @@ class Serf final : public SwimDelegate {
     MonotonicTime heard = MonotonicTime::InfinitePast(), said = MonotonicTime::InfinitePast();
   };
   std::map<std::string, Conflict> conflicts_;  // By name.
+  bool has_met_twin_ = false;
   bool asking_for_name_ = false;
   bool is_new_ = true;          // It was in no pool yet, in no earlier life either.
   std::unique_ptr<Swim> swim_;  // Last, as it calls into this from its start.

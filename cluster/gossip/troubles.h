@@ -4,6 +4,7 @@
 namespace pharos::gossip {
 
 inline constexpr char kDuplicateName[] = "Two nodes have the same name";
+inline constexpr char kDuplicateId[] = "Two nodes have the same ID";
 inline constexpr char kKeysDiffer[] = "Gossip keys differ";
 
 }  // namespace pharos::gossip

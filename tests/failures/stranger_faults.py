@@ -20,7 +20,10 @@ class StrangerFault(NoFault):
     stranger = None
 
     def symptom(self, restarted):
-        return (self.stranger.name, self.stranger.address) if self.stranger.running and self.victim.is_server else None
+        return (self.stranger.name, self.stranger.address) if self.stranger.running and self.is_noticed() else None
+
+    def is_noticed(self):
+        return self.victim.is_server
 
     def copy_data(self):
         self.victim.copy_data(self.stranger.data_dir)
@@ -54,6 +57,9 @@ class Clone(StrangerFault):
     def hits(cls, role, time, configuration):
         # The copy of an only server that starts first is that server, on a new machine.
         return super().hits(role, time, configuration) and (time == "running" or role not in ("only_server", "second_datacenter"))
+
+    def is_noticed(self):
+        return True
 
     def begin(self):
         self.stranger = self.deployment.add_stranger("twin", like=self.victim)

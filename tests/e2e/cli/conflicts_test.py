@@ -32,6 +32,13 @@ class Conflicts(unittest.TestCase):
             self.expect(agent, "duplicate-name", "127.0.0.10", "127.0.0.11")
         clone.kill()
 
+    def test_two_clients_with_one_id(self):
+        self.cluster.start("server", "127.0.0.2", **SERVER)
+        twins = [self.cluster.start(name, address, retry_join=["127.0.0.2"], node_id="11111111-0000-4000-8000-000000000001")
+                 for name, address in (("app", "127.0.0.10"), ("clone", "127.0.0.11"))]
+        for agent in twins:
+            self.expect(agent, "duplicate-id", "app at 127.0.0.10", "clone at 127.0.0.11")
+
     def test_two_primary_datacenters(self):
         acl = deny(initial_management=MANAGER)
         home = self.cluster.start("home", "127.0.0.2", **SERVER, datacenter="home", acl=acl)
