@@ -114,6 +114,9 @@ class OtherCluster(StrangerFault):
 
     def begin(self):
         self.stranger = self.deployment.add_stranger("staging", like=self.model(), bootstrap_expect=1, retry_join=[], retry_join_wan=[])
+        if acl := self.stranger.settings.get("acl"):
+            self.stranger.configure(primary_datacenter=self.stranger.datacenter,
+                                    acl=acl | {"tokens": acl["tokens"] | {"initial_management": MANAGER}})
         self.start_stranger()
         for agent in self.deployment.agents:
             self.stranger.must_eventually("PUT", "catalog/register", agent.external("file", FOREIGN))
