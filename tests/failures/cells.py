@@ -73,6 +73,8 @@ HAVE_FAILED = [
     "clone-second_datacenter-running-defaults",
     "stalled-leader-restarted-defaults",
     "down-majority-restarted-defaults",
+    "stalled-follower-running-defaults",
+    "read_errors-only_server-running-defaults",
 ]
 IN_CI = EACH_FAULT_ONCE + HAVE_FAILED
 assert {ALL[name].fault for name in IN_CI} >= set(FAULTS[1:]), "CI must run each fault"
