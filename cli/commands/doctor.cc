@@ -32,7 +32,6 @@
 #include "agent/listen/xdp_texts.h"
 #include "agent/start_check.h"
 #include "base/file.h"
-#include "base/go_duration.h"
 #include "base/json_writer.h"
 #include "base/name_service.h"
 #include "base/program_output.h"
@@ -282,20 +281,25 @@ void LookAtMachine(Evidence& seen) {
   seen.resolver_asks_us = MachineResolves(absl::StrCat("consul.service.", seen.domain));
 }
 
-// The errno of an attempt to connect; 0 if it succeeds.
-int TryToConnect(const SocketAddress& target) {
+// The errno of an attempt to connect; 0 if it succeeds. The kernel accepts connections for a
+// stalled process too, so with `needs_process` the other side must also notice that this one
+// closes.
+int TryToConnect(const SocketAddress& target, bool needs_process = false) {
   sockaddr_storage storage{};
   const socklen_t size = target.ToSockaddr(storage);
   const Socket socket(::socket(storage.ss_family, SOCK_STREAM | SOCK_NONBLOCK | SOCK_CLOEXEC, 0));
-  if (connect(socket.fd(), reinterpret_cast<const sockaddr*>(&storage), size) == 0) return 0;
-  int error = errno;
+  int error =
+      connect(socket.fd(), reinterpret_cast<const sockaddr*>(&storage), size) == 0 ? 0 : errno;
+  pollfd waiting{.fd = socket.fd(), .events = POLLOUT, .revents = 0};
   if (error == EINPROGRESS) {
-    pollfd waiting{.fd = socket.fd(), .events = POLLOUT, .revents = 0};
     if (poll(&waiting, 1, kConnectMs) == 0) return ETIMEDOUT;
     socklen_t octets = sizeof(error);
     getsockopt(socket.fd(), SOL_SOCKET, SO_ERROR, &error, &octets);
   }
-  return error;
+  if (error != 0 || !needs_process) return error;
+  shutdown(socket.fd(), SHUT_WR);
+  waiting.events = POLLIN;
+  return poll(&waiting, 1, kConnectMs) == 0 ? ETIMEDOUT : 0;
 }
 
 // Why no connection can be made; empty: one can, or is refused by the machine itself, as when only
@@ -338,18 +342,6 @@ void LookAtMembers(const ApiClient& client, Evidence& seen) {
   }
 }
 
-// The port of a stalled server still accepts connections.
-bool LeaderHasLost(const ApiClient& client, const std::string& name) {
-  static constexpr absl::Duration kLostAfter = absl::Seconds(5);
-  const json state = Ask(client, "operator/autopilot/state");
-  if (!state.is_object()) return false;
-  const json servers = state.value("Servers", json::object());
-  return std::any_of(servers.begin(), servers.end(), [&name](const json& server) {
-    const auto contact = ParseGoDuration(server.value("LastContact", ""));
-    return server.value("Name", "") == name && contact.value_or(kLostAfter) >= kLostAfter;
-  });
-}
-
 void LookAtVoters(const ApiClient& client, Evidence& seen) {
   const json raft = Ask(client, "operator/raft/configuration?stale");
   if (!raft.is_object()) return;
@@ -361,11 +353,8 @@ void LookAtVoters(const ApiClient& client, Evidence& seen) {
           return member.alive && member.name == voter.name;
         })) {
       const absl::StatusOr<SocketAddress> address = ParseSocketAddress(voter.address, 0);
-      const int error = address.ok() ? TryToConnect(*address) : EINVAL;
+      const int error = address.ok() ? TryToConnect(*address, true) : EINVAL;
       if (error != 0) voter.state = error == ECONNREFUSED ? State::kStopped : State::kSilent;
-      if (error == 0 && !seen.leader.empty() && LeaderHasLost(client, voter.name)) {
-        voter.state = State::kSilent;
-      }
     }
     seen.voters.push_back(std::move(voter));
   }

@@ -87,7 +87,7 @@ struct Evidence {
   std::string other_clusters;   // Names the servers in the pool that have another catalog.
   struct Voter {
     enum class State {
-      kUp,       // It is alive in the gossip pool, or accepts connections and answers the leader.
+      kUp,       // It is alive in the gossip pool, or a process serves its server port.
       kStopped,  // Otherwise, if its machine refuses connections to that port.
       kSilent,   // Otherwise. It may be running behind a network fault.
     };

@@ -118,7 +118,6 @@ void JudgeServers(const Evidence& seen, std::vector<Finding>& findings) {
           2 >
       std::ssize(seen.voters);
   for (const Evidence::Voter& voter : seen.voters) {
-    // The port of a stalled server still accepts connections.
     if ((voter.state != VoterState::kUp || sees_servers) &&
         std::ranges::count(seen.members, voter.name, &Evidence::Member::name) == 0)
       gone.push_back(absl::StrFormat("%s at %s", voter.name, voter.address));
