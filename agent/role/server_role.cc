@@ -62,6 +62,7 @@ absl::StatusOr<std::unique_ptr<Role>> ServerRole::Start(const Config& config,
     };
   }
   ASSIGN_OR_RETURN(role->catalog_, cluster::ServerCatalog::Start(std::move(options), clock));
+  if (config.ports.serf_lan > 0) role->catalog_->ExpectPool();
   ASSIGN_OR_RETURN(role->remote_,
                    cluster::PartCache::Start(MakePartCacheOptions(config, role->tls()),
                                              role->wan_paths_, clock));

@@ -86,6 +86,7 @@ class ServerCatalog : public CatalogAccess, private RaftNodeHost {
   Membership& membership() { return *membership_; }
   // Tells what becomes of a member of the datacenter's pool. From any thread.
   void OnMember(const gossip::MemberEvent& event) { claims_.OnMember(event, clock_.Monotonic()); }
+  void ExpectPool() { claims_.ExpectPool(); }
   // While it leads: whether it is in the pool that the other servers are in, and so can tell who is
   // alive. From any thread.
   bool sees_pool() const { return sees_pool_.load(std::memory_order_relaxed); }

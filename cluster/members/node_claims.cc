@@ -197,8 +197,11 @@ std::optional<std::string> NodeClaims::FormerName(const registry::Snapshot& cata
     const NodeEntry* const entry = name == key ? nullptr : catalog.FindNode(name);
     if (entry == nullptr || entry->node->id != node.id()) continue;
     const std::optional<Holder> holder = FindHolder(name, entry);
+    // A copy of a server registers itself before its gossip starts.
+    const bool may_be_in_pool =
+        has_pool_ || (expects_pool_ && entry->node->address.str() != node.address());
     const bool lives =
-        holder ? holder->id == node.id() : !settled_ && has_pool_ && RegistersAlive(*entry);
+        holder ? holder->id == node.id() : !settled_ && may_be_in_pool && RegistersAlive(*entry);
     if (!lives) {
       former = entry->node->name;
       continue;

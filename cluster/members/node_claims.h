@@ -14,6 +14,7 @@
 // skip_node_update and nothing else, which goes no further.
 #pragma once
 
+#include <atomic>
 #include <cstdint>
 #include <functional>
 #include <optional>
@@ -55,6 +56,9 @@ class NodeClaims {
   // no pool, and ids alone count.
   void OnMember(const gossip::MemberEvent& event, MonotonicTime now);
 
+  // From any thread: such calls will come, but gossip has not started yet.
+  void ExpectPool() { expects_pool_ = true; }
+
   // Whether the node is alive in the pool, or there is none; any thread, as the next.
   bool Lives(const std::string& name, const std::string& id) const;
   size_t living_count() const;
@@ -95,6 +99,8 @@ class NodeClaims {
   // By lower-case name: "app" and "APP" are two members of the pool and one name in the catalog.
   absl::flat_hash_map<std::string, std::vector<Holder>> living_ ABSL_GUARDED_BY(mutex_);
   MonotonicTime pool_since_ ABSL_GUARDED_BY(mutex_) = MonotonicTime::InfiniteFuture();
+
+  std::atomic<bool> expects_pool_{false};
 
   // Of the present call.
   bool has_pool_ = false, settled_ = false;

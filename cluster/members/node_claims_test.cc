@@ -157,6 +157,13 @@ TEST_F(NodeClaimsTest, TwoLivingMachinesWithOneIdStayApart) {
   EXPECT_THAT(Nodes(), ElementsAre("copy web", "first db web"));
 }
 
+TEST_F(NodeClaimsTest, ACopyDoesNotRenameItsOriginalBeforeGossipStarts) {
+  claims_.ExpectPool();
+  ASSERT_TRUE(Apply(WithSerfHealth(Registration({"first", kOne, "10.0.0.1"}, "web"))).ok());
+  ASSERT_TRUE(Apply(Registration({"copy", kOne, "10.0.0.2"}, "web")).ok());
+  EXPECT_THAT(Nodes(), ElementsAre("copy web", "first web"));
+}
+
 TEST_F(NodeClaimsTest, NobodyIsAliveByItsOwnWordAlone) {
   Tell(MemberEvent::Kind::kJoin, {"server", "s", "10.0.0.9"});
   const Machine app{"app", kOne, "10.0.0.1"};
