@@ -62,7 +62,7 @@ forward-zone:
 {addresses}remote-control:
   control-enable: no
 """)
-        with rivals.run(["/usr/sbin/unbound", "-d", "-c", place / "unbound.conf"], port,
+        with rivals.run([rivals.PROGRAMS["unbound"], "-d", "-c", place / "unbound.conf"], port,
                         place / "log"):
             yield {"dns": port}
 

@@ -18,6 +18,9 @@ from bench import measure
 from tests import support
 
 READY_SECONDS = 600
+# Made by `scripts/setup bench`.
+PROGRAMS = {name: str(support.ROOT / "build-packages/rivals/bin" / file)
+            for name, file in {"knot": "knotd", "nsd": "nsd", "unbound": "unbound", "dnsdist": "dnsdist"}.items()}
 # For glibc: all memory of malloc in one heap, which the kernel is asked to put in pages of 2 MiB.
 HUGE_PAGES = "glibc.malloc.hugetlb=1:glibc.malloc.arena_max=1"
 
@@ -176,7 +179,7 @@ def knot(build: pathlib.Path, pin: Sequence[str], catalog: Catalog) -> Iterator[
     with folder() as place:
         write_zone(place / "consul.zone", catalog)
         write_knot_config(place, port, {"consul.": "consul.zone"})
-        command: Command = [*pin, "/usr/sbin/knotd", "-c", place / "knot.conf"]
+        command: Command = [*pin, PROGRAMS["knot"], "-c", place / "knot.conf"]
         with run(command, port, place / "log", ready=lambda: loaded(port)) as server:
             yield server
 
@@ -212,7 +215,7 @@ def nsd(build: pathlib.Path, pin: Sequence[str], catalog: Catalog) -> Iterator[R
     with folder() as place:
         write_zone(place / "consul.zone", catalog)
         write_nsd_config(place, port, {"consul.": "consul.zone"})
-        command: Command = [*pin, "/usr/sbin/nsd", "-d", "-c", place / "nsd.conf"]
+        command: Command = [*pin, PROGRAMS["nsd"], "-d", "-c", place / "nsd.conf"]
         with run(command, port, place / "log", ready=lambda: loaded(port)) as server:
             yield server
 
@@ -240,7 +243,7 @@ def unbound(build: pathlib.Path, pin: Sequence[str], catalog: Catalog, settings:
             config.writelines(f"  local-data: \"{owner} 0 IN {rtype} {rdata}\"\n"
                               for owner, rtype, rdata in zone_records(catalog))
             config.write("remote-control:\n  control-enable: no\n")
-        command: Command = [*pin, "/usr/sbin/unbound", "-d", "-c", place / "unbound.conf"]
+        command: Command = [*pin, PROGRAMS["unbound"], "-d", "-c", place / "unbound.conf"]
         with run(command, port, place / "log") as server:
             yield server
 
@@ -262,7 +265,7 @@ def outside(pin: Sequence[str], ttl_s: int) -> Iterator[Running]:
             zone.writelines(f"host-{i}.example. IN A 192.0.2.{i % 250}\n"
                             for i in range(OUTSIDE_NAMES))
         write_knot_config(place, port, {OUTSIDE_ZONE: "example.zone"})
-        command: Command = [*pin, "/usr/sbin/knotd", "-c", place / "knot.conf"]
+        command: Command = [*pin, PROGRAMS["knot"], "-c", place / "knot.conf"]
         with run(command, port, place / "log",
                  ready=lambda: loaded(port, "ns.example")) as server:
             yield server
@@ -332,7 +335,7 @@ def forwarding_unbound(build: pathlib.Path, pin: Sequence[str], upstream: Runnin
     [port] = support.free_ports(1)
     with folder() as place:
         write_forwarding_unbound_config(place, port, upstream.port)
-        command: Command = [*pin, "/usr/sbin/unbound", "-d", "-c", place / "unbound.conf"]
+        command: Command = [*pin, PROGRAMS["unbound"], "-d", "-c", place / "unbound.conf"]
         with run(command, port, place / "log") as server:
             yield server
 
@@ -350,7 +353,7 @@ setSecurityPollSuffix("")
 setUDPMultipleMessagesVectorSize(64)
 {'getPool(""):setCache(newPacketCache(200000))' if cache else ""}
 {settings}""")
-        command: Command = [*pin, "/usr/bin/dnsdist", "--supervised", "-C", place / "dnsdist.conf"]
+        command: Command = [*pin, PROGRAMS["dnsdist"], "--supervised", "-C", place / "dnsdist.conf"]
         with run(command, port, place / "log",
                  ready=lambda: loaded(port, "ns.example")) as server:
             yield server
@@ -369,5 +372,3 @@ SERVERS: dict[str, Callable[[pathlib.Path, Sequence[str], Catalog], Server]] = {
     "agent, huge": agent_in_huge_pages, "knot": knot, "nsd": nsd, "unbound": unbound}
 FORWARDERS: dict[str, Callable[[pathlib.Path, Sequence[str], Running], Server]] = {
     "echo": echo, "agent": forwarding_agent, "unbound": forwarding_unbound, "dnsdist": forwarding_dnsdist}
-PROGRAMS = {"knot": "/usr/sbin/knotd", "nsd": "/usr/sbin/nsd", "unbound": "/usr/sbin/unbound",
-            "dnsdist": "/usr/bin/dnsdist"}
