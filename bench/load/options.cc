@@ -29,9 +29,10 @@ const char kUsage[] =
     "  -burst N            1; a socket waits until it can send N queries at once\n"
     "  -rate N             queries a second, sent when due; 0 (as the window allows)\n"
     "  -count N            0 (no bound), queries in all\n"
-    "  -seconds S          5\n"
+    "  -seconds S          5; SIGTERM ends it earlier, unless it replays\n"
     "  -timeout S          1, after which a query is lost\n"
     "  -edns BYTES         0 (no OPT record)\n"
+    "  -dnssec N           0; 1: sets DO in that record\n"
     "  -seed N             1, of the order of the queries\n"
     "  -merge N            0; 1: sends queries, and takes replies, in messages of many, so that\n"
     "                      the generator is far quicker than a server\n"
@@ -84,6 +85,7 @@ std::map<std::string_view, Number> NumbersOf(Options& options) {
       {"timeout",
        {0.001, 60, false, [&](double value) { options.timeout = absl::Seconds(value); }}},
       {"edns", {0, 65'535, true, whole(options.edns_octets)}},
+      {"dnssec", {0, 1, true, whole(options.dnssec_ok)}},
       {"seed", {0, kMost, true, whole(options.seed)}},
       {"merge", {0, 1, true, whole(options.merge)}},
       {"rcode", {0, 15, true, u16(options.rcode)}},

@@ -35,6 +35,7 @@ struct Options {
   absl::Duration duration = absl::Seconds(5);
   absl::Duration timeout = absl::Seconds(1);  // After it a query counts as lost.
   uint16_t edns_octets = 0;                   // Advertised UDP size; 0: no OPT record.
+  bool dnssec_ok = false;                     // Sets DO in that record.
   uint64_t seed = 1;
   // Queries of one size leave as one message (UDP_SEGMENT), and replies are taken as the server
   // merged them (UDP_GRO): what the generator spends is then so little that the server is never

@@ -56,7 +56,8 @@ absl::StatusOr<Question> ReadLine(const std::string& line, const Options& option
     return absl::InvalidArgumentError(
         absl::StrFormat("\"%s\" is given; expected NAME TYPE [RCODE [ANCOUNT]]", line));
   }
-  ASSIGN_OR_RETURN(Question question, MakeQuestion(name, type, options.edns_octets));
+  ASSIGN_OR_RETURN(Question question,
+                   MakeQuestion(name, type, options.edns_octets, options.dnssec_ok));
   question.rcode = rcode.empty() ? options.rcode : ReadU16(rcode);
   question.answers = answers.empty() ? options.answers : ReadU16(answers);
   if ((!rcode.empty() && !question.rcode) || (!answers.empty() && !question.answers)) {
@@ -90,7 +91,7 @@ absl::StatusOr<std::vector<Question>> ReadQuestions(const Options& options) {
 }  // namespace
 
 absl::StatusOr<Question> MakeQuestion(std::string_view name, std::string_view type,
-                                      uint16_t edns_octets) {
+                                      uint16_t edns_octets, bool dnssec_ok) {
   const std::optional<dns::Name> qname = dns::Name::FromText(name);
   if (!qname) {
     return absl::InvalidArgumentError(absl::StrFormat("\"%s\" is not a domain name", name));
@@ -117,7 +118,7 @@ absl::StatusOr<Question> MakeQuestion(std::string_view name, std::string_view ty
     writer.U8(0);
     writer.U16(static_cast<uint16_t>(dns::RrType::kOpt));
     writer.U16(edns_octets);
-    writer.U32(0);
+    writer.U32(dnssec_ok ? dns::kDnssecOk : 0);
     writer.U16(0);
   }
   question.message.resize(writer.offset());
@@ -133,7 +134,8 @@ absl::StatusOr<std::vector<Question>> MakeQuestions(const Options& options) {
   for (size_t i = 0; i < names; ++i) {
     std::string name = options.pattern;
     if (at != std::string::npos) name.replace(at, 2, std::to_string(i));
-    ASSIGN_OR_RETURN(Question question, MakeQuestion(name, options.type, options.edns_octets));
+    ASSIGN_OR_RETURN(Question question,
+                     MakeQuestion(name, options.type, options.edns_octets, options.dnssec_ok));
     question.rcode = options.rcode;
     question.answers = options.answers;
     questions.push_back(std::move(question));

@@ -25,7 +25,7 @@ struct Question {
 // `type` is a mnemonic (A, SRV, ...) or TYPEnnn (RFC 3597 section 5). The error says which of the
 // two was not understood.
 absl::StatusOr<Question> MakeQuestion(std::string_view name, std::string_view type,
-                                      uint16_t edns_octets);
+                                      uint16_t edns_octets, bool dnssec_ok = false);
 
 // Every query the options ask for: at least one. Errors name the file and the line.
 absl::StatusOr<std::vector<Question>> MakeQuestions(const Options& options);

@@ -3,6 +3,7 @@
 #include <netinet/in.h>
 #include <netinet/udp.h>
 #include <poll.h>
+#include <signal.h>
 #include <sys/socket.h>
 #include <unistd.h>
 
@@ -30,6 +31,8 @@ constexpr size_t kBatch = 64;
 constexpr size_t kReplyExtraOctets = 64;
 // What the kernel hands over at most in one piece where it may merge datagrams.
 constexpr size_t kMergedOctetsMax = 65'535;
+
+volatile sig_atomic_t is_terminated = 0;
 
 int64_t NowNs() {
   return std::chrono::duration_cast<std::chrono::nanoseconds>(
@@ -178,7 +181,8 @@ class Generator {
   }
 
   bool MaySend(int64_t now_ns) const {
-    return now_ns < end_ns_ && (options_.count == 0 || outcome_.sent < options_.count);
+    return now_ns < end_ns_ && is_terminated == 0 &&
+           (options_.count == 0 || outcome_.sent < options_.count);
   }
 
   bool AllDone() const {
@@ -349,6 +353,7 @@ void Outcome::AddReply(const Question& question, Octets reply, int64_t waited_ns
 }
 
 absl::StatusOr<Outcome> Run(const Options& options, const std::vector<Question>& questions) {
+  signal(SIGTERM, [](int) { is_terminated = 1; });
   // Too large for a stack.
   return std::make_unique<Generator>(options, questions)->Run();
 }
