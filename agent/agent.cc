@@ -83,6 +83,7 @@ Agent::~Agent() {
 
 absl::Status Agent::StartParts(HandedSockets* sockets, const Opened& opened) {
   const Config& config = loaded_.config;
+  stops_.Add(Subscription([this] { dns_.FinishHandOver(); }));
   rpc::TakeGrpcLog();
   PrepareDataDir(config.data_dir);
   RETURN_IF_ERROR(CheckCanStart(config));
@@ -426,6 +427,7 @@ absl::Status Agent::StartHttp() {
       .unresolved_hosts = dns_.unresolved_hosts(),
       .zone_problems = [this] { return dns_.ZoneProblems(); },
       .xdp = dns_.xdp(),
+      .dns_has_predecessor = [this] { return dns_.has_predecessor(); },
       .freshness = &role_->freshness(),
       .visible = visible_.get(),
       .replica = role_->replica(),

@@ -27,12 +27,21 @@ namespace {
 constexpr char kVariable[] = "PHAROS_SOCKETS";
 constexpr int kFirstOther = 3;  // Behind standard input, output and error.
 
-bool Fits(const Socket& socket, Transport transport, const SocketAddress& address) {
+int TypeOf(const Socket& socket) {
   int type = 0;
   socklen_t size = sizeof type;
-  return getsockopt(socket.fd(), SOL_SOCKET, SO_TYPE, &type, &size) == 0 &&
-         type == (transport == Transport::kUdp ? SOCK_DGRAM : SOCK_STREAM) &&
+  return getsockopt(socket.fd(), SOL_SOCKET, SO_TYPE, &type, &size) == 0 ? type : 0;
+}
+
+bool Fits(const Socket& socket, Transport transport, const SocketAddress& address) {
+  return TypeOf(socket) == (transport == Transport::kUdp ? SOCK_DGRAM : SOCK_STREAM) &&
          BoundAddress(socket) == address;
+}
+
+std::string InstalledProgram() {
+  std::error_code failed;
+  const std::string link = std::filesystem::read_symlink("/proc/self/exe", failed).string();
+  return std::string(absl::StripSuffix(link, " (deleted)"));
 }
 
 }  // namespace
@@ -57,9 +66,15 @@ void HandedSockets::Add(int fd) {
 }
 
 std::optional<Socket> HandedSockets::Take(Transport transport, const SocketAddress& address) {
-  const auto found = std::find_if(sockets_.begin(), sockets_.end(), [&](const Socket& socket) {
-    return Fits(socket, transport, address);
-  });
+  return TakeIf([&](const Socket& socket) { return Fits(socket, transport, address); });
+}
+
+std::optional<Socket> HandedSockets::TakeChannel() {
+  return TakeIf([](const Socket& socket) { return TypeOf(socket) == SOCK_SEQPACKET; });
+}
+
+std::optional<Socket> HandedSockets::TakeIf(absl::FunctionRef<bool(const Socket&)> fits) {
+  const auto found = std::find_if(sockets_.begin(), sockets_.end(), fits);
   if (found == sockets_.end()) return std::nullopt;
   Socket taken = std::move(*found);
   sockets_.erase(found);
@@ -71,10 +86,20 @@ bool HandedSockets::Has(Transport transport, const SocketAddress& address) const
                      [&](const Socket& socket) { return Fits(socket, transport, address); });
 }
 
+bool HandedSockets::HasPort(Transport transport, uint16_t port) const {
+  return std::ranges::any_of(sockets_, [&](const Socket& socket) {
+    return Fits(socket, transport, {.ip = BoundAddress(socket).ip, .port = port});
+  });
+}
+
+absl::Status HandedSockets::CheckProgram() {
+  const std::string program = InstalledProgram();
+  if (faccessat(AT_FDCWD, program.c_str(), X_OK, AT_EACCESS) == 0) return absl::OkStatus();
+  return absl::ErrnoToStatus(errno, "cannot run " + program);
+}
+
 absl::Status HandedSockets::ReplaceProcess() {
-  std::error_code failed;
-  const std::string link = std::filesystem::read_symlink("/proc/self/exe", failed).string();
-  const std::string program(absl::StripSuffix(link, " (deleted)"));
+  const std::string program = InstalledProgram();
   std::vector<std::string> arguments = ProcessArguments();
   std::vector<char*> argv;
   argv.reserve(arguments.size() + 1);

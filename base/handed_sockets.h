@@ -5,6 +5,7 @@
 #include <optional>
 #include <vector>
 
+#include "absl/functional/function_ref.h"
 #include "absl/status/status.h"
 #include "base/ip_address.h"
 #include "base/socket.h"
@@ -25,7 +26,14 @@ class HandedSockets {
   void Add(int fd);
   // A socket that is bound to the address; each is given once.
   std::optional<Socket> Take(Transport transport, const SocketAddress& address);
+  // The one that leads to a stand-in (base/stand_in.h).
+  std::optional<Socket> TakeChannel();
   bool Has(Transport transport, const SocketAddress& address) const;
+  // On any address.
+  bool HasPort(Transport transport, uint16_t port) const;
+
+  // Fails if ReplaceProcess would find no program.
+  static absl::Status CheckProgram();
 
   // Runs the program of this process once more, with its arguments, its environment and these
   // sockets; every other descriptor from 3 is closed. `program` is what /proc/self/exe names, or
@@ -33,6 +41,8 @@ class HandedSockets {
   absl::Status ReplaceProcess();
 
  private:
+  std::optional<Socket> TakeIf(absl::FunctionRef<bool(const Socket&)> fits);
+
   std::vector<Socket> sockets_;
 };
 

@@ -9,6 +9,7 @@
 #include <utility>
 
 #include "base/check.h"
+#include "base/thread_priority.h"
 
 namespace pharos {
 namespace {
@@ -18,7 +19,7 @@ constexpr int kBatchesPerTurn = 16;
 
 }  // namespace
 
-Loop::Loop(const std::string& name) {
+Loop::Loop(std::string name, Priority priority) : name_(std::move(name)), priority_(priority) {
   CHECK(uv_loop_init(&loop_) == 0);
   wake_fd_ = eventfd(0, EFD_NONBLOCK | EFD_CLOEXEC);
   CHECK(wake_fd_ >= 0);
@@ -30,7 +31,19 @@ Loop::Loop(const std::string& name) {
           eventfd_read(loop->wake_fd_, &times);
           loop->RunPosted();
         }) == 0);
-  thread_ = std::thread([this, name] { Run(name); });
+  Resume();
+}
+
+void Loop::Resume() {
+  thread_ = std::thread([this] { Run(); });
+}
+
+void Loop::Suspend() {
+  Post([this] {
+    is_suspending_ = true;
+    uv_stop(&loop_);
+  });
+  thread_.join();
 }
 
 Loop::~Loop() {
@@ -38,10 +51,11 @@ Loop::~Loop() {
   close(wake_fd_);
 }
 
-void Loop::Run(const std::string& name) {
-  pthread_setname_np(pthread_self(), name.substr(0, 15).c_str());
+void Loop::Run() {
+  if (priority_ == Priority::kPreferred) PreferThisThread();
+  pthread_setname_np(pthread_self(), name_.substr(0, 15).c_str());
   uv_run(&loop_, UV_RUN_DEFAULT);
-  CHECK(uv_loop_close(&loop_) == 0);
+  if (!std::exchange(is_suspending_, false)) CHECK(uv_loop_close(&loop_) == 0);
 }
 
 bool Loop::Post(std::function<void()> work) {

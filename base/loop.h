@@ -17,8 +17,10 @@ namespace pharos {
 
 class Loop {
  public:
+  enum class Priority { kNormal, kPreferred };  // See base/thread_priority.h.
+
   // Starts the thread; `name` (at most 15 octets) is what ps and gdb show.
-  explicit Loop(const std::string& name);
+  explicit Loop(std::string name, Priority priority = Priority::kNormal);
   // Stops if that was not done.
   ~Loop();
   Loop(const Loop&) = delete;
@@ -36,15 +38,23 @@ class Loop {
   // aborts. Not from the loop's own thread.
   void Stop(const std::function<void()>& last = nullptr);
 
+  // Ends the thread, but keeps the handles and the posted work for the thread that Resume starts.
+  // That may be in a child process, if the parent never uses or destroys the loop again.
+  void Suspend();
+  void Resume();
+
   // For use on the loop's thread.
   uv_loop_t* uv() { return &loop_; }
   bool IsCurrentThread() const { return std::this_thread::get_id() == thread_.get_id(); }
 
  private:
-  void Run(const std::string& name);
+  void Run();
   void Wake();
   void RunPosted();
 
+  const std::string name_;
+  const Priority priority_;
+  bool is_suspending_ = false;  // Of the thread.
   uv_loop_t loop_;
   // An eventfd and the loop's watch on it. libuv's own uv_async_t has the thread that is woken spin
   // until the waking one has come back from its write, which on a busy core it has to be let run

@@ -9,10 +9,16 @@
 namespace pharos::published_internal {
 namespace {
 
+bool is_reclaiming = true;
+
 // liburcu must know a thread before it reads, and until it ends.
 struct ThreadRegistration {
-  ThreadRegistration() { urcu_memb_register_thread(); }
-  ~ThreadRegistration() { urcu_memb_unregister_thread(); }
+  ThreadRegistration() {
+    if (is_reclaiming) urcu_memb_register_thread();
+  }
+  ~ThreadRegistration() {
+    if (is_reclaiming) urcu_memb_unregister_thread();
+  }
 };
 
 void EnsureRegistered() { thread_local const ThreadRegistration registration; }
@@ -52,6 +58,7 @@ struct Retirement::Request {
 };
 
 void Retirement::Retire(Cell* cell) {
+  if (!is_reclaiming) return;
   EnsureRegistered();
   ++pending_;
   auto* request = new Request{{}, this, cell};
@@ -95,3 +102,5 @@ Retirement::~Retirement() {
 }
 
 }  // namespace pharos::published_internal
+
+void pharos::StopReclaimingAfterFork() { published_internal::is_reclaiming = false; }

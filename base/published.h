@@ -50,6 +50,10 @@ void ReadUnlock(const Cell* cell);
 
 }  // namespace published_internal
 
+// For the child of a fork, before it starts threads. liburcu's own thread and its list of readers
+// are those of the parent, so retired values are no longer freed.
+void StopReclaimingAfterFork();
+
 template <typename T>
 class Published {
   struct TypedCell : published_internal::Cell {

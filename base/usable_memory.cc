@@ -67,6 +67,8 @@ uint64_t UsableMemoryBytes(const std::string& root) {
                    LeftOfLimit(RLIMIT_AS, stacks, arenas * kMallocArenaBytes)});
 }
 
+uint64_t UsedMemoryBytes() { return ProcValue("/proc/self/status", "RssAnon:") << 10; }
+
 uint64_t MemoryLeftBytes() {
   const auto less_used = [](uint64_t limit, const char* name) {
     return limit - std::min(limit, ProcValue("/proc/self/status", name) << 10);

@@ -14,4 +14,7 @@ uint64_t UsableMemoryBytes(const std::string& root = "");
 // How much of that the process has not used yet, and the machine can still give.
 uint64_t MemoryLeftBytes();
 
+// What it has used, without files.
+uint64_t UsedMemoryBytes();
+
 }  // namespace pharos

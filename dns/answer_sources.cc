@@ -12,8 +12,11 @@ AnswerSources::AnswerSources(const Published<registry::Snapshot>& catalog, const
       cookies_(config_->cookies),
       random_(seed) {}
 
-AnswerSources::~AnswerSources() {
+AnswerSources::~AnswerSources() { SetRemote({}); }
+
+void AnswerSources::SetRemote(RemoteSource remote) {
   if (remote_.mailbox != nullptr) remote_.mailbox->Close();
+  remote_ = std::move(remote);
 }
 
 void AnswerSources::BeginBatch() {

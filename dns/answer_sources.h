@@ -79,7 +79,7 @@ class AnswerSources final : public Clock {
   void SetFreshness(const registry::SharedFreshness& freshness) { freshness_ = &freshness; }
   void SetRights(const QuestionRights* rights) { rights_ = rights; }
   void SetPreparedChoices(PreparedChoiceCache& cache) { scratch_.prepared_choices = &cache; }
-  void SetRemote(RemoteSource remote) { remote_ = std::move(remote); }
+  void SetRemote(RemoteSource remote);
 
  private:
   AnswerContext MakeWholeContext(const ReplyPath& path, Random& random,

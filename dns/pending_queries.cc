@@ -58,6 +58,8 @@ struct PendingQueries::Waiting {
   size_t missing = 0;
   int rounds = 0;
   bool forwarded = false;  // Its own name is external.
+  bool can_relay = false;
+  bool is_unsigned = false;  // It waits only for a signature, and not within its client's limit.
   absl::Time asked;
   uint64_t number = 0;  // In waiting_.
   // While Add is still running, where its reply goes.
@@ -90,11 +92,7 @@ std::optional<size_t> PendingQueries::Add(const Query& query, const Handled& han
       return Refuse({path, query, AnswerSource::kBound}, reply);
     }
   }
-  const auto waiting = std::make_shared<Waiting>(query, path, random_before, reply);
-  waiting->number = next_number_++;
-  waiting_.emplace(waiting->number, waiting);
-  waiting->config = sources_.shared_config();
-  waiting->asked = sources_.Now();
+  const std::shared_ptr<Waiting> waiting = BeginWaiting(query, random_before, path, reply);
   if (handled.outcome == Outcome::kForward) {
     counters_.forwarded.Add();
     if (query.qtype == RrType::kPtr) counters_.reverse_forwarded.Add();
@@ -118,6 +116,70 @@ std::optional<size_t> PendingQueries::Add(const Query& query, const Handled& han
     WantPart(waiting, handled);
   }
   return Leave(*waiting);
+}
+
+std::shared_ptr<PendingQueries::Waiting> PendingQueries::BeginWaiting(const Query& query,
+                                                                      const Random& random_before,
+                                                                      const ReplyPath& path,
+                                                                      MutableOctets reply) {
+  auto waiting = std::make_shared<Waiting>(query, path, random_before, reply);
+  waiting->number = next_number_++;
+  waiting_.emplace(waiting->number, waiting);
+  waiting->config = sources_.shared_config();
+  waiting->asked = sources_.Now();
+  return waiting;
+}
+
+void PendingQueries::DeferSigningOn(uv_loop_t* loop) { signing_.Init(this, uv_idle_init, loop); }
+
+bool PendingQueries::CanDeferSigning() const {
+  return signing_ && unsigned_.size() < kUnsignedMax && waiting_.size() < kWaitingMax;
+}
+
+bool PendingQueries::DefersSigningFor(const IpAddress& client) const {
+  return !unsigned_.empty() && unsigned_.back()->path.client.ip == client;
+}
+
+void PendingQueries::SignLater(const Query& query, const Random& random_before,
+                               const ReplyPath& path) {
+  Waiting& waiting = *unsigned_.emplace_back(BeginWaiting(query, random_before, path, {}));
+  waiting.at_once = false;
+  waiting.is_unsigned = true;
+  uv_idle_start(signing_.get(),
+                [](uv_idle_t* idle) { static_cast<PendingQueries*>(idle->data)->SignNext(); });
+}
+
+void PendingQueries::SignNext() {
+  for (size_t i = 0; i < kSignedPerTurn && !unsigned_.empty(); ++i) {
+    const std::shared_ptr<Waiting> waiting = std::move(unsigned_.front());
+    unsigned_.pop_front();
+    if (waiting_.contains(waiting->number)) AnswerResolved(waiting);
+  }
+  if (unsigned_.empty()) uv_idle_stop(signing_.get());
+}
+
+void PendingQueries::Hold(const Query& query, const Random& random_before, const ReplyPath& path) {
+  const std::shared_ptr<Waiting> waiting = BeginWaiting(query, random_before, path, {});
+  waiting->can_relay = true;
+  Leave(*waiting);
+}
+
+std::vector<PendingQueries::Relayed> PendingQueries::ListRelayed() const {
+  std::vector<Relayed> found;
+  for (const auto& [number, waiting] : waiting_) {
+    if (!waiting->can_relay) continue;
+    found.push_back(
+        {number, waiting->path.transport, {waiting->request.begin(), waiting->request.end()}});
+  }
+  return found;
+}
+
+void PendingQueries::AnswerRelayed(const Relayed& reply) {
+  const auto found = waiting_.find(reply.number);
+  if (found == waiting_.end()) return;
+  const std::shared_ptr<Waiting> waiting = found->second;
+  EndWaiting(*waiting);
+  waiting->path.listener->Send(waiting->path, reply.message);
 }
 
 Counter* PendingQueries::LimitReached(const IpAddress& client) {
@@ -249,7 +311,7 @@ std::optional<size_t> PendingQueries::Leave(Waiting& waiting) {
 }
 
 void PendingQueries::EndWaiting(const Waiting& waiting) {
-  if (!waiting.at_once) clients_waiting_.Remove(waiting.path.client.ip);
+  if (!waiting.at_once && !waiting.is_unsigned) clients_waiting_.Remove(waiting.path.client.ip);
   waiting_.erase(waiting.number);
   if (waiting.number != oldest_number_) return;
   while (++oldest_number_ < next_number_ && !waiting_.contains(oldest_number_)) {
@@ -306,6 +368,7 @@ size_t PendingQueries::AnswerAboveOurs(const Waiting& waiting, MutableOctets tar
 void PendingQueries::WantPart(const std::shared_ptr<Waiting>& waiting, const Handled& handled,
                               Again again) {
   const NeededPart& part = *handled.part;
+  waiting->can_relay = true;
   ++questions_;
   // After the last round nothing more is asked for.
   const bool last = ++waiting->part_rounds >= kPartRoundsMax;
@@ -313,6 +376,7 @@ void PendingQueries::WantPart(const std::shared_ptr<Waiting>& waiting, const Han
   sources_.remote().want(part, [this, number = waiting->number, part, again](bool there) {
     const std::shared_ptr<Waiting> found = TakeCallback(number);
     if (found == nullptr) return;
+    found->can_relay = false;
     if (!there) found->unavailable.push_back(part);
     (this->*again)(found);
   });
@@ -353,8 +417,8 @@ void PendingQueries::AnswerResolved(const std::shared_ptr<Waiting>& waiting) {
   const MutableOctets target = BufferFor(*waiting);
   Handled handled = HandleQuery(waiting->query.message, context, waiting->query, target);
   if (handled.outcome == Outcome::kReply && context.config.NeedsSigner(waiting->query)) {
-    handled.reply_octets =
-        signed_answers_.Sign(waiting->query, context, target, handled.reply_octets);
+    handled.reply_octets = signed_answers_.Sign(waiting->query, context, target,
+                                                handled.reply_octets, waiting->is_unsigned);
   }
   sources_.EndBatch();
   switch (handled.outcome) {
@@ -385,7 +449,8 @@ void PendingQueries::Deliver(const std::shared_ptr<Waiting>& waiting, size_t rep
     return;
   }
   EndWaiting(*waiting);
-  const size_t octets = finish(AnswerSource::kUpstream, late_reply_);
+  const size_t octets =
+      finish(waiting->is_unsigned ? AnswerSource::kZone : AnswerSource::kUpstream, late_reply_);
   if (octets > 0) {
     waiting->path.listener->Send(waiting->path, Octets(late_reply_).first(octets));
   }

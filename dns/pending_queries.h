@@ -1,12 +1,15 @@
-// The queries of one DNS thread that wait for a recursor or for data of another datacenter.
+// The queries of one DNS thread that wait for a recursor, for data of another datacenter, or for a
+// signature.
 #pragma once
 
 #include <cstdint>
+#include <deque>
 #include <memory>
 #include <optional>
 #include <vector>
 
 #include "absl/container/flat_hash_map.h"
+#include "base/uv_handle.h"
 #include "dns/answer/answer.h"
 #include "dns/answer_sources.h"
 #include "dns/forward/resolver.h"
@@ -27,6 +30,8 @@ class PendingQueries {
   static constexpr size_t kWaitingMax = 8192;
   // Questions under way, also for answers that were given up; a query beyond cannot wait.
   static constexpr size_t kQuestionsMax = 4 * kWaitingMax;
+  // Of those, the ones that wait for a signature, and how many are signed in a turn of the loop.
+  static constexpr size_t kUnsignedMax = kWaitingMax / 2, kSignedPerTurn = 4;
   // How often one answer may turn out to need further host names.
   static constexpr int kResolveRoundsMax = 3;
 
@@ -44,6 +49,27 @@ class PendingQueries {
   std::optional<size_t> Add(const Query& query, const Handled& handled, const Random& random_before,
                             const ReplyPath& path, MutableOctets reply);
 
+  // Lets queries wait for their signatures until the loop has read its sockets again.
+  void DeferSigningOn(uv_loop_t* loop);
+  bool CanDeferSigning() const;
+  // Whether the last query that waits for a signature is this client's.
+  bool DefersSigningFor(const IpAddress& client) const;
+  // For a query whose signature SignedAnswers has deferred.
+  void SignLater(const Query& query, const Random& random_before, const ReplyPath& path);
+
+  // A query that another process is to answer.
+  struct Relayed {
+    uint64_t number = 0;
+    Transport transport = Transport::kUdp;
+    std::vector<uint8_t> message;
+  };
+  // Lets a query wait for that, as those do that need data of another datacenter.
+  void Hold(const Query& query, const Random& random_before, const ReplyPath& path);
+  // Both kinds.
+  std::vector<Relayed> ListRelayed() const;
+  // Sends the finished reply, if the query still waits.
+  void AnswerRelayed(const Relayed& reply);
+
   bool empty() const { return waiting_.empty(); }
   // The agent stops: each query that still waits gets SERVFAIL, so that its client can ask again.
   void FailAll();
@@ -51,6 +77,9 @@ class PendingQueries {
  private:
   struct Waiting;
 
+  std::shared_ptr<Waiting> BeginWaiting(const Query& query, const Random& random_before,
+                                        const ReplyPath& path, MutableOctets reply);
+  void SignNext();
   // The counter of the limit that keeps the client from waiting; null if it may wait.
   Counter* LimitReached(const IpAddress& client);
   // All that the query needs from the recursors, fresh or stale. Empty unless all is cached.
@@ -98,6 +127,8 @@ class PendingQueries {
   ClientCounts clients_waiting_;
   size_t questions_ = 0;  // Under way at the resolver.
   bool shedding_ = false;
+  std::deque<std::shared_ptr<Waiting>> unsigned_;
+  UvHandle<uv_idle_t> signing_;  // Runs while there are any.
 };
 
 }  // namespace pharos::dns

@@ -23,7 +23,7 @@ RateLimitOptions SigningLimit(uint32_t factor) {
 
 Handled SignedAnswers::Answer(const Query& query, const ServiceLookup* service,
                               const AnswerContext& context, MutableOctets reply,
-                              Random& continue_with) {
+                              Random& continue_with, bool* is_deferred) {
   bool is_fast = false;
   const auto answer_unsigned = [&] {
     const size_t bytes =
@@ -39,11 +39,17 @@ Handled SignedAnswers::Answer(const Query& query, const ServiceLookup* service,
   if (is_fast) counters_.fast_path.Add();
   if (handled.outcome == Outcome::kReply) {
     bool has_new_set = false;
-    const std::optional<size_t> bytes = signer_.Sign(
-        query, context, reply, handled.reply_octets, [&](SignatureKind kind, bool is_set) {
-          has_new_set = has_new_set || is_set;
-          return !is_set && TakeFromLimit(kind, context);
-        });
+    const auto may_sign = [&](SignatureKind kind, bool is_set) {
+      has_new_set = has_new_set || is_set;
+      if (is_set || !TakeFromLimit(kind, context)) return false;
+      if (kind != SignatureKind::kMissingName) return true;
+      ++denials_;
+      if (is_deferred != nullptr) *is_deferred = true;
+      return is_deferred == nullptr;
+    };
+    const std::optional<size_t> bytes =
+        signer_.Sign(query, context, reply, handled.reply_octets, may_sign);
+    if (is_deferred != nullptr && *is_deferred) return handled;
     if (bytes || !has_new_set) {
       handled.reply_octets = bytes ? *bytes : Refuse(query, context, reply);
       return handled;
@@ -60,10 +66,12 @@ Handled SignedAnswers::Answer(const Query& query, const ServiceLookup* service,
 }
 
 size_t SignedAnswers::Sign(const Query& query, const AnswerContext& context, MutableOctets reply,
-                           size_t bytes) {
-  const std::optional<size_t> signed_bytes = signer_.Sign(
-      query, context, reply, bytes,
-      [&](SignatureKind kind, bool /*is_set*/) { return TakeFromLimit(kind, context); });
+                           size_t bytes, bool was_deferred) {
+  const std::optional<size_t> signed_bytes =
+      signer_.Sign(query, context, reply, bytes, [&](SignatureKind kind, bool /*is_set*/) {
+        return (was_deferred && kind == SignatureKind::kMissingName) ||
+               TakeFromLimit(kind, context);
+      });
   return signed_bytes ? *signed_bytes : Refuse(query, context, reply);
 }
 

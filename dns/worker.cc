@@ -112,14 +112,29 @@ std::optional<size_t> Worker::HandleAhead(size_t i, Octets request, const ReplyP
   Random random_before = context.random;
   const bool is_signed = context.config.NeedsSigner(query) && read.parsed == ParseResult::kQuery &&
                          (!query.edns || AcceptEdns(context, *query.edns));
+  // A signature takes far longer than an answer, so a flood of missing names must not come first.
+  const bool may_defer =
+      is_signed && pending_.CanDeferSigning() &&
+      (denied_in_batch_ == batches_ || pending_.DefersSigningFor(path.client.ip));
+  const uint64_t denials = signed_answers_.denials();
+  bool is_deferred = false;
   const Handled handled =
-      is_signed ? signed_answers_.Answer(query,
-                                         read.kind == ReadQuery::kService ? &read.service : nullptr,
-                                         context, reply, random_before)
+      is_signed ? signed_answers_.Answer(
+                      query, read.kind == ReadQuery::kService ? &read.service : nullptr, context,
+                      reply, random_before, may_defer ? &is_deferred : nullptr)
                 : HandleParsedQuery(read.parsed, context, query, reply);
+  if (signed_answers_.denials() != denials) denied_in_batch_ = batches_;
   CountQuery(query, context);
   switch (handled.outcome) {
     case Outcome::kReply:
+      if (is_deferred) {
+        pending_.SignLater(query, random_before, path);
+        return std::nullopt;
+      }
+      if (holds_failures_ && static_cast<Rcode>(reply[3] & 0x0f) == Rcode::kServFail) {
+        pending_.Hold(query, random_before, path);
+        return std::nullopt;
+      }
       return finisher_.FinishReply({path, query, AnswerSource::kZone}, reply, handled.reply_octets);
     case Outcome::kDrop:
     case Outcome::kElsewhere:

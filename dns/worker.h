@@ -71,7 +71,7 @@ class Worker : public ThreadHandler {
   // Between queries: whose rights questions go by; else everybody may know everything.
   // Borrowed.
   void SetRights(const QuestionRights* rights) { sources_.SetRights(rights); }
-  // Before the first query. What is borrowed outlives the worker.
+  // Between queries. What is borrowed outlives the worker. The former source calls back no more.
   void SetRemote(RemoteSource remote) { sources_.SetRemote(std::move(remote)); }
   // Who is told of queries from now on, in the place of those who were.
   void SetObservers(std::vector<std::unique_ptr<QueryObserver>> observers) {
@@ -79,6 +79,9 @@ class Worker : public ThreadHandler {
   }
   // Where a sample of the names goes that are answered, from now on; shared with who reads it.
   void SetNames(std::shared_ptr<NameSample> names) { finisher_.SetNames(std::move(names)); }
+  // For a stand-in: from now on, a query that would get SERVFAIL from the catalog waits instead.
+  void HoldFailures() { holds_failures_ = true; }
+  PendingQueries& pending() { return pending_; }
   Resolver& resolver() { return *resolver_; }
   // Null when nothing is limited.
   const RateLimiter* rate_limiter() const { return finisher_.rate_limiter(); }
@@ -107,10 +110,12 @@ class Worker : public ThreadHandler {
   ReplyFinisher finisher_;
   SignedAnswers signed_answers_;
   PendingQueries pending_;
+  bool holds_failures_ = false;
   int batch_depth_ = 0;
   uint64_t batches_ = 0;
   uint64_t batch_began_ns_ = 0;  // Of one whose latency is taken; else 0.
   uint64_t batch_queries_ = 0;
+  uint64_t denied_in_batch_ = 0;  // The last one in which a missing name needed a signature.
   size_t ahead_count_ = 0;
   std::array<ReadQuery, kBatchMax> ahead_;
 };

@@ -57,6 +57,8 @@ struct AgentApi {
   const UnresolvedHosts* unresolved_hosts;                       // Null where DNS is not served.
   std::function<std::vector<dns::ZoneProblem>()> zone_problems;  // Any thread.
   dns::XdpFrontEnd* xdp;                                         // Null unless it is configured.
+  // Any thread: whether DNS is still answered by the program before a restart.
+  std::function<bool()> dns_has_predecessor;
   // Of the catalog; null: it is always as new as it gets.
   const registry::SharedFreshness* freshness;
   const VisibleCatalog* visible;           // What questions see; null: all of the catalog.

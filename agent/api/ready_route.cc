@@ -53,6 +53,7 @@ void AnswerStatusReady(http::Api& api, const AgentApi& agent,
       return exchange->Respond(ReadyUnless(what));
   }
   if (!catalog.has_leader()) return exchange->Respond(ReadyUnless("no leader is known"));
+  if (agent.dns_has_predecessor()) return exchange->Respond(ReadyUnless("DNS is restarting"));
   const auto respond = [mailbox = api.mailbox(), exchange](const std::string& why) {
     LoopMailbox::Post(mailbox, [exchange, why] { exchange->Respond(ReadyUnless(why)); });
   };

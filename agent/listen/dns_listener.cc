@@ -1,6 +1,7 @@
 #include "agent/listen/dns_listener.h"
 
 #include <algorithm>
+#include <tuple>
 #include <utility>
 
 #include "agent/listen/dns_setup.h"
@@ -15,6 +16,7 @@ namespace {
 
 // Clients ask again, or give up, after five seconds; to start takes a part of them.
 constexpr absl::Duration kQuestionsWaitMax = absl::Seconds(3);
+constexpr absl::Duration kStandInWaitMax = absl::Seconds(20);
 constexpr absl::Duration kLookEvery = absl::Milliseconds(10);
 constexpr char kQueryLogOff[] = "The query log is off until the next reload";
 
@@ -41,7 +43,11 @@ absl::Status DnsListener::Open(const LoadedConfig& loaded, Sources sources) {
   const Config& config = loaded.config;
   dns::ServerOptions options = MakeServerOptions(config);
   wants_zone_ = loaded.config.zone.enabled();
+  std::optional<Predecessor> predecessor;
+  if (sources.handed != nullptr) predecessor = Predecessor::Find(*sources.handed);
   if (options.addresses.empty()) return absl::OkStatus();
+  predecessor_ = std::move(predecessor);
+  has_predecessor_ = predecessor_.has_value();
   sources_ = std::make_unique<Sources>(std::move(sources));
   options.handed = std::exchange(sources_->handed, nullptr);
   restarted_ = options.handed != nullptr && !options.handed->empty();
@@ -126,6 +132,8 @@ absl::Status DnsListener::Serve(const Config& config) {
   ASSIGN_OR_RETURN(server_, dns::Server::Start(options, [&](Loop& loop, int thread) {
                      return MakeWorker(config, source, loop, thread);
                    }));
+  if (predecessor_) std::exchange(predecessor_, std::nullopt)->Dismiss();
+  has_predecessor_ = false;
   observer_ = FindObserver(config);
   if (!config.dns.kernel_cache.interfaces.empty()) {
     kernel_cache_ =
@@ -186,9 +194,14 @@ VisibleCatalog::Source DnsListener::ShownSource() const {
 }
 
 void DnsListener::WaitForCatalog() const {
-  const MonotonicTime until = MonotonicTime::Now() + kQuestionsWaitMax;
-  while (ShownSource().freshness->load() != registry::Freshness::kFresh &&
-         MonotonicTime::Now() < until) {
+  const MonotonicTime began = MonotonicTime::Now();
+  while (ShownSource().freshness->load() != registry::Freshness::kFresh) {
+    // The stand-in's answers are better than those of a catalog that is still being loaded.
+    const registry::Freshness whole = sources_->whole.freshness->load();
+    const bool is_loading =
+        whole == registry::Freshness::kAbsent || whole == registry::Freshness::kCatchingUp;
+    const bool has_time = is_loading && predecessor_ && predecessor_->is_serving();
+    if (MonotonicTime::Now() - began >= (has_time ? kStandInWaitMax : kQuestionsWaitMax)) return;
     absl::SleepFor(kLookEvery);
   }
 }
@@ -198,9 +211,20 @@ void DnsListener::Stop() {
   unresolved_hosts_.reset();
   network_.reset();
   xdp_.reset();
-  if (server_ != nullptr && drain_max_) server_->Drain(*drain_max_);
+  const absl::Duration stand_in_time =
+      hand_over_ ? DnsStandIn::TimeAllowed(hand_over_->config, ShownSource().freshness->load(),
+                                           sources_->catalog.last_contact())
+                 : absl::ZeroDuration();
+  const bool can_stand_in = stand_in_time > absl::ZeroDuration();
+  if (hand_over_ && !can_stand_in) server_->Drain(DrainLimit(hand_over_->config));
   source_.End();
   kernel_cache_.reset();
+  if (!can_stand_in) return Close();
+  stand_in_.emplace(*hand_over_, stand_in_time);
+  zones_.reset();
+}
+
+void DnsListener::Close() {
   server_.reset();
   zones_.reset();
   resolver_.reset();
@@ -210,8 +234,23 @@ void DnsListener::Stop() {
 void DnsListener::HandOver(HandedSockets& sockets, const Config& config) {
   if (server_ == nullptr) return;
   server_->HandOver(sockets);
-  // New connections wait meanwhile, so one recursor or server gets its time, and no second one.
-  drain_max_ = std::max(config.dns.recursor_timeout, cluster::PartCacheOptions().wait);
+  hand_over_.emplace(DnsStandIn::Parts{.server = *server_,
+                                       .resolver = *resolver_,
+                                       .config = config.dns,
+                                       .remote = sources_->remote.published(),
+                                       .on_demand = sources_->on_demand,
+                                       .sockets = sockets});
+}
+
+void DnsListener::FinishHandOver() {
+  if (!stand_in_) return;
+  if (stand_in_->Fork()) {
+    std::ignore = server_.release();
+    std::ignore = resolver_.release();
+  } else {
+    server_->Drain(DrainLimit(hand_over_->config));
+  }
+  Close();
 }
 
 std::unique_ptr<dns::Worker> DnsListener::MakeWorker(const Config& config,
@@ -222,6 +261,7 @@ std::unique_ptr<dns::Worker> DnsListener::MakeWorker(const Config& config,
       answer_config(), SecureRandomU64());
   worker->SetOptions(MakeWorkerOptions(config));
   worker->SetRemote(MakeRemoteSource(loop));
+  worker->pending().DeferSigningOn(loop.uv());
   worker->SetFreshness(*source.freshness);
   worker->SetRights(source.rights);
   worker->SetObservers(taps_->MakeObservers(thread));

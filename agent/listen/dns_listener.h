@@ -14,6 +14,7 @@
 #include "absl/time/time.h"
 #include "agent/listen/dns_cache.h"
 #include "agent/listen/dns_network.h"
+#include "agent/listen/dns_stand_in.h"
 #include "agent/listen/network_watch.h"
 #include "agent/listen/query_taps.h"
 #include "agent/listen/unresolved_hosts.h"
@@ -78,9 +79,14 @@ class DnsListener {
   // Closes the ports and ends the threads. The cache and the answer configuration remain.
   void Stop();
 
-  // Keeps its sockets open for the program that takes the place of this one. Stop then first
-  // answers the queries in flight.
+  // Keeps its sockets open for the program that takes the place of this one. Stop then leaves the
+  // threads running for a stand-in if it can, and otherwise first answers the queries in flight.
+  // Both arguments are borrowed until FinishHandOver.
   void HandOver(HandedSockets& sockets, const Config& config);
+  // After Stop, when the sources have stopped too, but still exist.
+  void FinishHandOver();
+  // Any thread: whether the former program still answers in its place.
+  bool has_predecessor() const { return has_predecessor_; }
 
   std::vector<SocketAddress> addresses(Transport transport) const;
   // Of the encrypted ports; null without them, and before Serve.
@@ -112,6 +118,8 @@ class DnsListener {
   // Until there is something to answer the questions from that wait.
   void WaitForCatalog() const;
 
+  void Close();
+
   dns::AnswerConfig Complete(dns::AnswerConfig answers) const;
   void SetAnswerConfig(std::shared_ptr<const dns::AnswerConfig> config);
   std::unique_ptr<dns::Worker> MakeWorker(const Config& config,
@@ -137,7 +145,10 @@ class DnsListener {
   std::atomic<bool> wants_zone_{false};
   std::string observer_;    // As in dns::KernelCacheConfig. After Serve, on the thread `network`.
   bool restarted_ = false;  // Queries that a previous process left may be waiting.
-  std::optional<absl::Duration> drain_max_;              // Set by HandOver.
+  std::optional<Predecessor> predecessor_;  // Until Serve.
+  std::atomic<bool> has_predecessor_{false};
+  std::optional<DnsStandIn::Parts> hand_over_;
+  std::optional<DnsStandIn> stand_in_;                   // From Stop on.
   std::vector<std::shared_ptr<dns::NameSample>> names_;  // By thread; then the kernel cache's.
   // Each uses those before it, and ends before them.
   std::unique_ptr<QueryTaps> taps_;

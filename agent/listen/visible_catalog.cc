@@ -54,12 +54,7 @@ void VisibleCatalog::Stop() {
   whole_freshness_.End();
   subscription_.End();
   mailbox_->Close();
-  loop_->Stop([this] {
-    timer_.reset();
-    published_.reset();
-    shown_.reset();
-    shown_from_ = {};
-  });
+  loop_->Stop([this] { timer_.reset(); });
 }
 
 VisibleCatalog::Source VisibleCatalog::source() const {

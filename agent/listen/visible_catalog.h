@@ -40,7 +40,7 @@ class VisibleCatalog {
   // what the token sees now. `parts` is null unless this is an on-demand agent.
   VisibleCatalog(cluster::CatalogAccess& catalog, Source whole, acl::AccessControl& access,
                  const Clock& clock, const Published<registry::RemoteCatalogs>* parts);
-  // Ends the thread. Nothing is published afterwards.
+  // Ends the thread. What it has published stays readable.
   void Stop();
   ~VisibleCatalog() { Stop(); }
 

@@ -29,6 +29,7 @@
 #include "base/log.h"
 #include "base/service_manager.h"
 #include "base/socket.h"
+#include "base/stand_in.h"
 #include "base/standard_output.h"
 #include "base/status_macros.h"
 #include "base/stop_deadline.h"
@@ -184,9 +185,8 @@ class AgentRun {
   void OnTick();
   absl::Duration TickInterval() const;
   void Reload();
-  // Runs the program anew in this process, with all that its files say now; DNS questions wait
-  // meanwhile. Comes back when the files are wrong, and nothing has changed, or with an error after
-  // which there is no agent.
+  // Runs the program anew in this process, with all that its files say now. Comes back when the
+  // files are wrong, and nothing has changed, or with an error after which there is no agent.
   absl::Status Restart(const std::vector<std::function<void(absl::Status)>>& waiting);
   void ShowStatus();
 
@@ -200,6 +200,7 @@ class AgentRun {
 
 absl::Status AgentRun::Start(const LoadedConfig& loaded) {
   HandedSockets sockets = HandedSockets::FromEnvironment();
+  ReapInheritedChildren();
   std::optional<HeldLogLines> held(std::in_place, kLogHeldMax);
   RETURN_IF_ERROR(StartLog(loaded.config.log));
   AllowManyFiles();
@@ -284,7 +285,8 @@ void AgentRun::Reload() {
 
 absl::Status AgentRun::Restart(const std::vector<std::function<void(absl::Status)>>& waiting) {
   const absl::StatusOr<LoadedConfig> loaded = LoadConfig(request_, ReadMachine());
-  const absl::Status status = loaded.ok() ? CheckCanStart(loaded->config) : loaded.status();
+  absl::Status status = loaded.ok() ? CheckCanStart(loaded->config) : loaded.status();
+  status.Update(HandedSockets::CheckProgram());
   for (const auto& done : waiting) done(status);
   if (!status.ok()) {
     PHAROS_LOG(kError, "agent", "Restart canceled, keeping the current configuration: %s",

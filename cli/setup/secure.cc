@@ -175,7 +175,7 @@ absl::Status Setup::RestartWith(const std::string& settings, int step) {
   const std::string path = config_ + "/secure.json";
   const absl::StatusOr<std::string> before = ReadFile(path, kSecureFileBytesMax);
   RETURN_IF_ERROR(WriteSettings(settings));
-  out_ << "==> Restarting the agent; DNS queries are queued until it is back\n" << std::flush;
+  out_ << "==> Restarting the agent; no DNS query is lost\n" << std::flush;
   const QueryPairs restart = {{"restart", "1"}};
   absl::Status restarted = view_.Client().Put("agent/reload", restart);
   if (!restarted.ok() && view_.agent.step > 0 && view_.secrets->acl())

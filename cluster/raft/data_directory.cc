@@ -96,7 +96,9 @@ absl::StatusOr<std::unique_ptr<DataDirectory>> DataDirectory::OpenReadOnly(
 }
 
 DataDirectory::~DataDirectory() {
-  if (lock_ >= 0) close(lock_);
+  if (lock_ < 0) return;
+  flock(lock_, LOCK_UN);  // A child process may have a copy of the descriptor.
+  close(lock_);
 }
 
 std::string HowToStartOver(const std::string& data_dir) {

@@ -38,7 +38,8 @@ std::shared_ptr<const acl::Authorizer> ViewerElsewhere(PendingReply& reply,
 
 Handled AnswerFrom(PendingReply& reply, const std::string& datacenter,
                    const registry::RemoteCatalogs::Datacenter& known,
-                   const registry::Snapshot* query_snapshot) {
+                   const registry::Snapshot* query_snapshot,
+                   registry::Freshness of_part = registry::Freshness::kFresh) {
   static const registry::PartUses& none = *new const registry::PartUses();
   static const registry::Snapshot& empty = *new const registry::Snapshot();
   const AnswerConfig* const config = reply.context.others->ConfigFor(reply.config, datacenter);
@@ -58,7 +59,7 @@ Handled AnswerFrom(PendingReply& reply, const std::string& datacenter,
       .idle_timeout = reply.context.idle_timeout,
       .cookies = reply.context.cookies,
       .clock = reply.context.clock,
-      .freshness = known.freshness,
+      .freshness = std::max(known.freshness, of_part),
       // A query that is asked there may fail over from there.
       .others = asks_query ? reply.context.others : nullptr,
       .parts = known.parts == nullptr ? &none : known.parts.get(),
@@ -192,7 +193,7 @@ std::optional<Handled> FailOver(PendingReply& reply) {
       continue;
     }
     if (reply.explains()) reply.Tell("failover", "answered by datacenter \"" + name + "\"");
-    return unless_denied(AnswerFrom(reply, name, *known, &reply.snapshot));
+    return unless_denied(AnswerFrom(reply, name, *known, &reply.snapshot, freshness));
   }
   if (!all_known) return reply.Fail(kCandidateUnreachable);
   // The list of datacenters is a copy, which may lack one that has just joined.

@@ -34,7 +34,8 @@ struct SharedResolver::Files {
 };
 
 SharedResolver::SharedResolver(const ResolverOptions& options, int threads)
-    : own_loop_(threads > 1 ? std::make_unique<Loop>("resolver") : nullptr),
+    : own_loop_(threads > 1 ? std::make_unique<Loop>("resolver", Loop::Priority::kPreferred)
+                            : nullptr),
       loop_(own_loop_.get()),
       files_(std::make_shared<Files>(options, LastNameservers())) {
   if (own_loop_ != nullptr) own_loop_->PostAndWait([this] { Begin(); });

@@ -32,6 +32,8 @@ class SharedResolver {
   // thread and waits.
   void Run(const std::function<void(UvResolver&)>& work);
   void Reconfigure(const ResolverOptions& options);
+  // Null if it runs on its only client's loop.
+  Loop* own_loop() const { return own_loop_.get(); }
 
  private:
   friend class ResolverClient;

@@ -60,6 +60,7 @@ class Encryption {
   Encryption(const Encryption&) = delete;
   Encryption& operator=(const Encryption&) = delete;
 
+  Loop& loop() { return thread_; }
   const EncryptionOptions& options() const { return options_; }
   void SetTrustedProxies(const std::vector<Cidr>& proxies) { options_.trusted_proxies = proxies; }
 

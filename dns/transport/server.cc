@@ -11,7 +11,6 @@
 
 #include "absl/strings/str_format.h"
 #include "absl/time/clock.h"
-#include "base/log.h"
 #include "base/status_macros.h"
 #include "base/times.h"
 
@@ -21,8 +20,6 @@ namespace {
 // How often another port is tried when the kernel's choice for UDP is taken for TCP.
 constexpr int kPortTriesMax = 32;
 constexpr absl::Duration kDrainInterval = absl::Milliseconds(2);
-// Of the five seconds that clients wait, the start takes a part.
-constexpr absl::Duration kUdpHoldMax = absl::Seconds(2);
 
 std::vector<Transport> TransportsAt(const ServerOptions& options, const SocketAddress& address) {
   const Transport stream = options.encryption.StreamTransportAt(address.port);
@@ -48,7 +45,8 @@ absl::StatusOr<Socket> TakeOrOpen(const ServerOptions& options, Transport transp
 // same user join in unseen and take half of the queries.
 absl::Status CheckNobodyListens(const ServerOptions& options, const SocketAddress& address) {
   for (const Transport transport : TransportsAt(options, address)) {
-    if (IsHanded(options, transport, address)) continue;
+    // A handed socket on a wildcard address conflicts with any other, and the reverse.
+    if (options.handed != nullptr && options.handed->HasPort(transport, address.port)) continue;
     RETURN_IF_ERROR(CheckAddressIsFree(transport, address, AbsentAddress::kAccept));
   }
   return absl::OkStatus();
@@ -132,7 +130,8 @@ absl::Status Server::StartThread(int index, const ServerOptions& options,
                                  const HandlerFactory& make_handler) {
   threads_.push_back(std::make_unique<Thread>());
   Thread& thread = *threads_.back();
-  thread.loop = std::make_unique<Loop>(absl::StrFormat("dns-%d", index));
+  thread.loop =
+      std::make_unique<Loop>(absl::StrFormat("dns-%d", index), Loop::Priority::kPreferred);
   std::vector<SocketAddress> all;
   {
     const MutexLock lock(mutex_);
@@ -242,22 +241,29 @@ void Server::HandOver(HandedSockets& sockets) {
   }
 }
 
-void Server::Drain(absl::Duration wait_max) {
-  for (const bool udp : {false, true}) {
-    if (DrainListeners(udp)) continue;
-    PHAROS_LOG(kDebug, "dns", "Waiting for queries in flight");
-    const MonotonicTime deadline = MonotonicTime::Now() + (udp ? kUdpHoldMax : wait_max);
-    while (!DrainListeners(udp) && MonotonicTime::Now() < deadline) absl::SleepFor(kDrainInterval);
+void Server::Drain(absl::Duration wait_max, const std::function<void()>& meanwhile) {
+  const MonotonicTime deadline = MonotonicTime::Now() + wait_max;
+  while (!StopReading() && MonotonicTime::Now() < deadline) {
+    if (meanwhile != nullptr) meanwhile();
+    absl::SleepFor(kDrainInterval);
   }
 }
 
-bool Server::DrainListeners(bool udp) {
+std::vector<Loop*> Server::loops() const {
+  std::vector<Loop*> loops;
+  for (const std::unique_ptr<Thread>& thread : threads_) {
+    if (thread->encryption != nullptr) loops.insert(loops.begin(), &thread->encryption->loop());
+    loops.push_back(thread->loop.get());
+  }
+  return loops;
+}
+
+bool Server::StopReading() {
   bool is_done = true;
   for (const std::unique_ptr<Thread>& thread : threads_) {
     thread->loop->PostAndWait([&] {
       for (const auto& listener : thread->listeners) {
-        const bool has_turn = (listener->transport() == Transport::kUdp) == udp;
-        if (has_turn && !listener->Drain()) is_done = false;
+        if (!listener->Drain()) is_done = false;
       }
       if (thread->handler->HasPendingQueries()) is_done = false;
     });

@@ -73,9 +73,13 @@ class Server {
 
   // Keeps its sockets open for a process to come. From any one thread.
   void HandOver(HandedSockets& sockets);
-  // After HandOver: leaves new queries in the sockets, and waits until those that were read are
-  // answered. UDP is still served for up to `wait_max` of that time, and then held briefly.
-  void Drain(absl::Duration wait_max);
+  // After HandOver: leaves new queries in the sockets, and closes idle connections. Returns whether
+  // all queries that were read are answered, and all connections closed.
+  bool StopReading();
+  // Repeats StopReading, and `meanwhile`, until that is so, for at most `wait_max`.
+  void Drain(absl::Duration wait_max, const std::function<void()>& meanwhile = nullptr);
+  // The loops of all its threads, those for handshakes first.
+  std::vector<Loop*> loops() const;
 
   // Runs `work` on each thread with its handler, one after the other, and waits.
   void ForEachThread(const std::function<void(ThreadHandler&, int thread)>& work);
@@ -102,8 +106,6 @@ class Server {
                            const HandlerFactory& make_handler);
   // Closing the sockets of a process that had more threads would lose the queries in them.
   absl::Status ListenOnSurplus(const ServerOptions& options);
-  // Drains the UDP listeners, or all others; returns whether that is done.
-  bool DrainListeners(bool udp);
   // On the thread's loop.
   static absl::Status Listen(Thread& thread, const ServerOptions& options,
                              const SocketAddress& address);
