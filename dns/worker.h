@@ -120,4 +120,7 @@ class Worker : public ThreadHandler {
   std::array<ReadQuery, kBatchMax> ahead_;
 };
 
+// For a server whose handlers are Workers.
+inline Worker& WorkerOf(ThreadHandler& handler) { return static_cast<Worker&>(handler); }
+
 }  // namespace pharos::dns

@@ -20,8 +20,6 @@ constexpr absl::Duration kStandInWaitMax = absl::Seconds(20);
 constexpr absl::Duration kLookEvery = absl::Milliseconds(10);
 constexpr char kQueryLogOff[] = "The query log is off until the next reload";
 
-dns::Worker& WorkerOf(dns::ThreadHandler& handler) { return static_cast<dns::Worker&>(handler); }
-
 std::string FindObserver(const Config& config) {
   if (MakeWorkerOptions(config).rate_limit.IsOn()) return "dns_config.rate_limit";
   if (!config.dns.dnstap.socket.empty()) return "dnstap";

@@ -19,8 +19,6 @@ constexpr absl::Duration kStandInMin = absl::Seconds(5);
 // A lock that another thread held during the fork is never released.
 constexpr absl::Duration kStandInExitMax = absl::Seconds(15);
 
-dns::Worker& AsWorker(dns::ThreadHandler& handler) { return static_cast<dns::Worker&>(handler); }
-
 std::unique_ptr<const registry::RemoteCatalogs> StaleCopyOf(
     const Published<registry::RemoteCatalogs>& remote) {
   auto copy = std::make_unique<registry::RemoteCatalogs>(
@@ -50,10 +48,10 @@ DnsStandIn::DnsStandIn(Parts parts, absl::Duration serve_max)
     : parts_(parts), serve_max_(serve_max), remote_(StaleCopyOf(parts.remote)) {
   parts_.server.ForEachThread([this](dns::ThreadHandler& handler, int) {
     handlers_.push_back(&handler);
-    AsWorker(handler).SetFreshness(freshness_);
+    WorkerOf(handler).SetFreshness(freshness_);
     // Queries that need other data wait for the successor.
-    AsWorker(handler).HoldFailures();
-    AsWorker(handler).SetRemote({.published = &remote_,
+    WorkerOf(handler).HoldFailures();
+    WorkerOf(handler).SetRemote({.published = &remote_,
                                  .own = parts_.on_demand,
                                  .want = [](const dns::NeededPart&, const auto&) {},
                                  .mailbox = nullptr});
@@ -79,7 +77,7 @@ void DnsStandIn::Serve(const StandIn& stand_in, const std::vector<Loop*>& loops)
   QueryTaps taps(static_cast<int>(handlers_.size()));
   taps.Change(taps.Prepare(parts_.config).value_or(QueryTaps::Prepared()), parts_.config, [&] {
     for (size_t i = 0; i < handlers_.size(); ++i) {
-      AsWorker(*handlers_[i]).SetObservers(taps.MakeObservers(static_cast<int>(i)));
+      WorkerOf(*handlers_[i]).SetObservers(taps.MakeObservers(static_cast<int>(i)));
     }
   });
   for (size_t i = loops.size(); i > 0; --i) loops[i - 1]->Resume();
@@ -95,8 +93,8 @@ void DnsStandIn::Serve(const StandIn& stand_in, const std::vector<Loop*>& loops)
     if (!plain.empty()) RelayWaitingQueries(server, plain.front());
   });
   server.ForEachThread([](dns::ThreadHandler& handler, int) {
-    AsWorker(handler).pending().FailAll();
-    AsWorker(handler).SetObservers({});
+    WorkerOf(handler).pending().FailAll();
+    WorkerOf(handler).SetObservers({});
   });
   server.Drain(absl::Milliseconds(100));  // For those replies.
 }

@@ -65,16 +65,12 @@ bool ReceiveRelayed(const Socket& socket, Relayed& query, MonotonicTime deadline
   return true;
 }
 
-dns::PendingQueries& PendingOf(dns::ThreadHandler& handler) {
-  return static_cast<dns::Worker&>(handler).pending();
-}
-
 }  // namespace
 
 void RelayWaitingQueries(dns::Server& server, const SocketAddress& successor) {
   std::vector<std::pair<size_t, Relayed>> queries;  // With their threads.
   server.ForEachThread([&](dns::ThreadHandler& handler, int thread) {
-    for (Relayed& query : PendingOf(handler).ListRelayed()) {
+    for (Relayed& query : WorkerOf(handler).pending().ListRelayed()) {
       queries.emplace_back(thread, std::move(query));
     }
   });
@@ -92,7 +88,7 @@ void RelayWaitingQueries(dns::Server& server, const SocketAddress& successor) {
         continue;
       }
       server.RunOnThread(queries[first + i].first, [&query](const dns::Server::Thread& thread) {
-        PendingOf(*thread.handler).AnswerRelayed(query);
+        WorkerOf(*thread.handler).pending().AnswerRelayed(query);
       });
     }
   }
