@@ -50,8 +50,8 @@ bool StandIn::Start(HandedSockets& sockets, const std::function<void(const Stand
     _exit(0);
   }
   if (child < 0) return false;
-  // Until then this process leaves the core to it.
   own = Socket();
+  // Leaves the core to the child until it serves.
   HasNews(successor, kStandInReplyMax);
   sockets.Add(successor.fd());
   return true;

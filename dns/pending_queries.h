@@ -30,7 +30,7 @@ class PendingQueries {
   static constexpr size_t kWaitingMax = 8192;
   // Questions under way, also for answers that were given up; a query beyond cannot wait.
   static constexpr size_t kQuestionsMax = 4 * kWaitingMax;
-  // Of those, the ones that wait for a signature, and how many are signed in a turn of the loop.
+  // Answers that wait for a signature, and how many are signed in a turn of the loop.
   static constexpr size_t kUnsignedMax = kWaitingMax / 2, kSignedPerTurn = 4;
   // How often one answer may turn out to need further host names.
   static constexpr int kResolveRoundsMax = 3;
@@ -63,9 +63,9 @@ class PendingQueries {
     Transport transport = Transport::kUdp;
     std::vector<uint8_t> message;
   };
-  // Lets a query wait for that, as those do that need data of another datacenter.
+  // Makes a query wait to be relayed.
   void Hold(const Query& query, const Random& random_before, const ReplyPath& path);
-  // Both kinds.
+  // The held queries, and those that wait for data of another datacenter.
   std::vector<Relayed> ListRelayed() const;
   // Sends the finished reply, if the query still waits.
   void AnswerRelayed(const Relayed& reply);

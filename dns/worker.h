@@ -64,7 +64,7 @@ class Worker : public ThreadHandler {
   }
   // The same for the guards. A rate limit that has not changed remembers what it counted.
   void SetOptions(const WorkerOptions& options);
-  // Before the first query: how far the catalog may be believed; else it always may. Borrowed.
+  // Between queries: how far the catalog may be believed; else it always may. Borrowed.
   void SetFreshness(const registry::SharedFreshness& freshness) {
     sources_.SetFreshness(freshness);
   }
