@@ -32,7 +32,7 @@ CHANGES_PER_SECOND, MIX_QUERIES_PER_SECOND, MIX_SECONDS = 100, 10000, 10
 # A Debian that has systemd-resolved, which would change this machine's resolver if it were installed here.
 DEBIAN = support.ROOT / "build-packages/debian"
 # Without CAP_PERFMON the kernel adds barriers to the BPF programs.
-CAPABILITIES = ["setpriv", "--bounding-set=-all,+bpf,+net_admin,+net_bind_service"]
+CAPABILITIES = ["setpriv", "--bounding-set=-all,+bpf,+net_admin,+net_bind_service,+sys_nice"]  # The unit has LimitNICE instead.
 SERVICES = [{"name": "web", "id": address, "address": address} for address in ADDRESSES]
 
 Way = Callable[[], contextlib.AbstractContextManager[object]]

@@ -78,6 +78,8 @@ def run(command: Command, port: int, output: pathlib.Path, ready: Callable[[], b
                 if process.poll() is not None or time.monotonic() > deadline:
                     sys.exit(f"{command} does not answer:\n{pathlib.Path(output).read_text()}")
                 time.sleep(0.05)
+            if command[0] == "taskset":  # Knot DNS moves its first worker to core 0.
+                subprocess.run(["taskset", "-apc", command[2], str(process.pid)], stdout=subprocess.DEVNULL, check=True)
             yield Running(process.pid, port)
         finally:
             process.terminate()

@@ -55,7 +55,7 @@ SEC("tc") int answer(struct __sk_buff* skb) {
   struct BpfFlow flow;
   *(__u32*)flow.address = headers.ip.saddr;
   *(__u32*)flow.endpoint.address = headers.ip.daddr;
-  WriteIpv4(&flow, udp_bytes, 64, &headers.ip);
+  WriteIpv4(&flow, udp_bytes, 64, 0, &headers.ip);
   headers.udp = (struct udphdr){bpf_htons(53), headers.udp.source, bpf_htons(udp_bytes), 0};
   headers.dns[2] = 0x85, headers.dns[3] = 0x80, headers.dns[7] = is_a ? kRecords : 0;
   if (is_a && (bpf_skb_change_tail(skb, end + sizeof *records, 0) != 0 ||
