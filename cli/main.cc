@@ -49,6 +49,7 @@ const Command kCommands[] = {
     {"snapshot", "Saves, restores and inspects snapshots", RunSnapshot},
     {"status", "Summarizes the health of this node", RunStatus},
     {"sync", "Registers Kubernetes Services in the catalog", RunSync},
+    {"takeover", "Moves this node from Consul to Pharos, or back", RunTakeover},
     {"tls", "Creates a CA and certificates for a cluster", RunTls},
     {"validate", "Validates configuration files and directories", RunValidate},
     {"version", "Prints the Pharos version", RunVersion},

@@ -58,6 +58,7 @@ cli_lib = static_library('cli',
   'import/list_watch.cc',
   'import/node_kind.cc',
   'import/object_kinds.cc',
+  'import/source_options.cc',
   'import/source_record.cc',
   'setup/resolved_config.cc',
   'setup/resolver_probe.cc',
@@ -88,6 +89,22 @@ sync_lib = static_library('sync',
   include_directories: source_root,
   dependencies: agent_needs)
 
+takeover_lib = static_library('takeover',
+  'takeover/agent_process.cc',
+  'takeover/agent_state.cc',
+  'takeover/answers.cc',
+  'takeover/catalog_node.cc',
+  'takeover/consul_files.cc',
+  'takeover/journal_file.cc',
+  'takeover/move.cc',
+  'takeover/pharos_config.cc',
+  'takeover/pool_client.cc',
+  'takeover/preflight.cc',
+  'takeover/takeover.cc',
+  override_options: one_unit,
+  include_directories: source_root,
+  dependencies: [agent_needs, takeover_proto])
+
 cli_main = files('main.cc', 'image_entry.cc', 'process_one.cc') + (one_file ? files('../base/static_names.cc') : [])
 
 sync_tests = files('sync/mapping_test.cc', 'sync/objects_test.cc')
@@ -105,4 +122,5 @@ cli_tests = files(
   'setup/resolver_setup_test.cc',
   'setup/secure_steps_test.cc',
   'setup/tls_test.cc',
+  'takeover/consul_files_test.cc',
 )

@@ -56,6 +56,13 @@ if whole
   import_proto = declare_dependency(sources: import_pb[1],
     link_with: static_library('import_proto', import_pb, dependencies: protobuf,
       include_directories: source_root, override_options: generated))
+  takeover_pb = custom_target('takeover_pb',
+    input: 'takeover.proto',
+    output: ['takeover.pb.cc', 'takeover.pb.h'],
+    command: [protoc, '--proto_path=' + proto_source, '--cpp_out=' + proto_build, '@INPUT@'])
+  takeover_proto = declare_dependency(sources: takeover_pb[1],
+    link_with: static_library('takeover_proto', takeover_pb, dependencies: protobuf,
+      include_directories: source_root, override_options: generated))
   # Only for the agent.
   dnssec_pb = custom_target('dnssec_pb',
     input: 'dnssec.proto',

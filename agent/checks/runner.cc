@@ -133,13 +133,13 @@ absl::Duration CheckRunner::RandomPart(absl::Duration whole) {
   return whole * (static_cast<double>(random_.Below(1'000'000)) / 1'000'000);
 }
 
-void CheckRunner::RunNow(std::string_view id) {
+void CheckRunner::RunAfter(std::string_view id, absl::Duration delay) {
   const auto found = checks_.find(std::string(id));
   if (found == checks_.end()) return;
   Check& check = *found->second;
   if (check.pool == nullptr || check.probe != nullptr || check.waiting) return;
   check.pause = RandomPart(check.interval);
-  check.timer.Once(absl::ZeroDuration(), [this, &check] { WaitForTurn(check); });
+  check.timer.Once(delay, [this, &check] { WaitForTurn(check); });
 }
 
 void CheckRunner::SetTlsFiles(const TlsSettings& files) {

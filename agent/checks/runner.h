@@ -75,9 +75,9 @@ class CheckRunner {
   // InvalidArgument, in Consul's words: a check of no kind, a timed one without an interval.
   absl::Status Set(const CheckDefinition& definition, registry::Health initial,
                    MonotonicTime ttl_deadline = MonotonicTime::InfinitePast());
-  // Runs a timed check as soon as its pool has room, and then within one interval, so that checks
-  // stay spread. Nothing for any other id.
-  void RunNow(std::string_view id);
+  // Runs a timed check after `delay`, once its pool has room, and then within one interval, so that
+  // checks stay spread. Nothing for any other id.
+  void RunAfter(std::string_view id, absl::Duration delay);
   // What checks show and trust over TLS from their next run on, in place of that in the options.
   void SetTlsFiles(const TlsSettings& files);
   // Ends the check, its run too; nothing if there is none.

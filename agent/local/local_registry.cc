@@ -106,7 +106,7 @@ void LocalRegistry::AddCheck(const CheckDefinition& definition, Source source) {
   check.type = registry::TypeWordOf(definition);
   check.status = registry::ParseHealth(definition.status).value_or(registry::Health::kCritical);
   MonotonicTime ttl_deadline = MonotonicTime::InfinitePast();
-  bool was_healthy = false;  // In this agent's last life.
+  std::optional<absl::Duration> first_run;  // Otherwise at some time within its interval.
   if (before != state_.checks.end()) {
     // As AddService.
     if (source == Source::kConfig) RemoveCheckFile(parts_.store, before->second);
@@ -122,12 +122,22 @@ void LocalRegistry::AddCheck(const CheckDefinition& definition, Source source) {
       check.output = kept->output;
       ttl_deadline = parts_.clock.FromDate(kept->deadline);
     }
+  } else if (const std::optional<KeptTtl> carried = parts_.store.LoadTtl(id)) {
+    // From `pharos takeover`. It counts once, until the check has run.
+    parts_.store.Remove(Kept::kTtl, id);
+    if (carried->deadline > parts_.clock.Now()) {
+      check.status = carried->status;
+      check.output = carried->output;
+    }
+    first_run = kCarriedCheckDelay;
   } else if (const auto known = find_earlier_ ? find_earlier_(id) : std::nullopt) {
     if (adopts_earlier_) {
       check.status = known->status;
       check.output = known->output.get();
     }
-    was_healthy = known->status != registry::Health::kCritical;
+    // It was healthy before this agent started.
+    if (known->status != registry::Health::kCritical && check.status == registry::Health::kCritical)
+      first_run = absl::ZeroDuration();
   }
   if (check.status == registry::Health::kCritical) check.critical_since = parts_.clock.Monotonic();
   alias_checks_ += check.type == "alias" ? 1 : 0;
@@ -139,7 +149,7 @@ void LocalRegistry::AddCheck(const CheckDefinition& definition, Source source) {
     PHAROS_LOG(kError, "agent", "Cannot start check \"%s\": %s", id,
                std::string(started.message()));
   }
-  if (was_healthy && initial == registry::Health::kCritical) parts_.runner.RunNow(id);
+  if (first_run) parts_.runner.RunAfter(id, *first_run);
 }
 
 void LocalRegistry::RemoveCheck(const std::string& id) {

@@ -16,6 +16,10 @@
 
 namespace pharos::agent {
 
+// Until the first run of a check whose result was carried over from Consul. The check may depend on
+// this agent's DNS or API, which open after it has been added.
+inline constexpr absl::Duration kCarriedCheckDelay = absl::Seconds(3);
+
 class LocalRegistry {
  public:
   struct Parts {

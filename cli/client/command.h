@@ -84,6 +84,7 @@ int RunServices(Arguments arguments, const Streams& streams);
 int RunSnapshot(Arguments arguments, const Streams& streams);
 int RunStatus(Arguments arguments, const Streams& streams);
 int RunSync(Arguments arguments, const Streams& streams);
+int RunTakeover(Arguments arguments, const Streams& streams);
 int RunWatch(Arguments arguments, const Streams& streams);
 int RunLookup(Arguments arguments, const Streams& streams);
 int RunDiscover(Arguments arguments, const Streams& streams);

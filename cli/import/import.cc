@@ -14,27 +14,12 @@
 #include "cli/import/dns_comparison.h"
 #include "cli/import/import_json.h"
 #include "cli/import/importer.h"
+#include "cli/import/source_options.h"
 
 namespace pharos::agent {
 namespace {
 
 using ImportMode = CopyOptions::Mode;
-
-constexpr std::string_view kFromPrefix = "from-";
-
-// Never the target's environment: its token must not go to the source.
-absl::StatusOr<ApiOptions> ReadSourceOptions(const ParsedFlags& parsed) {
-  if (parsed.Last("from").empty()) {
-    return absl::InvalidArgumentError("-from is missing; expected the address of a Consul agent");
-  }
-  ParsedFlags own;
-  own.values.emplace_back("http-addr", parsed.Last("from"));
-  for (const auto& [name, value] : parsed.values) {
-    if (name.starts_with(kFromPrefix))
-      own.values.emplace_back(name.substr(kFromPrefix.size()), value);
-  }
-  return ReadApiOptions(own, [](const char*) { return std::string(); });
-}
 
 absl::StatusOr<CopyOptions> ReadCopyOptions(const ParsedFlags& parsed) {
   constexpr std::pair<const char*, const char*> kExclusive[] = {
@@ -218,26 +203,22 @@ int RunImport(Arguments arguments, const Streams& streams) {
       "  keys from a running Consul cluster to the cluster at -http-addr. It can be\n"
       "  repeated, and also copies from Pharos back to Consul. It changes only what it\n"
       "  has written itself; anything else that differs is a conflict, with exit status 1.",
-      {{"from", "address", "Address of an agent of the source cluster."},
-       {"from-token-file", "path", "File containing a management token of the source."},
-       {"from-datacenter", "name", "Datacenter of the source. Default: that agent's."},
-       {"from-ca-file", "path", "File of CA certificates to trust for the source."},
-       {"from-client-cert", "path", "Client certificate file for the source."},
-       {"from-client-key", "path", "Private key file for that certificate."},
-       {"from-tls-server-name", "name", "Name to expect in the source's certificate."},
-       {"from-dns-addr", "address",
-        "DNS server of the source, for -verify. Default: that agent's."},
-       {"agent-nodes", "", "Also copy nodes that run an agent, with their services and health."},
-       {"dns-addr", "address", "DNS server of the target, for -verify. Default: that agent's."},
-       {"dry-run", "", "Write nothing; list what would change and what cannot be copied."},
-       {"exclude", "prefix", "Leave out the keys that begin with this. Repeatable."},
-       {"follow", "", "Keep copying changes, including deletions, until interrupted."},
-       {"force", "", "Go on once although the source has lost data or deleted much."},
-       {"only", "kinds", "Copy only some of acl, agents, services, queries and keys."},
-       {"overwrite", "", "Resolve conflicts by replacing the target's items."},
-       {"prefix", "prefix", "Of the keys, take only those that begin with this."},
-       {"prune", "", "Delete keys, queries and external nodes that the source lacks."},
-       {"verify", "", "Write nothing; compare data and DNS answers, and exit 0 if they agree."}},
+      WithSourceFlags(
+          {{"from-dns-addr", "address",
+            "DNS server of the source, for -verify. Default: that agent's."},
+           {"agent-nodes", "",
+            "Also copy nodes that run an agent, with their services and health."},
+           {"dns-addr", "address", "DNS server of the target, for -verify. Default: that agent's."},
+           {"dry-run", "", "Write nothing; list what would change and what cannot be copied."},
+           {"exclude", "prefix", "Leave out the keys that begin with this. Repeatable."},
+           {"follow", "", "Keep copying changes, including deletions, until interrupted."},
+           {"force", "", "Go on once although the source has lost data or deleted much."},
+           {"only", "kinds", "Copy only some of acl, agents, services, queries and keys."},
+           {"overwrite", "", "Resolve conflicts by replacing the target's items."},
+           {"prefix", "prefix", "Of the keys, take only those that begin with this."},
+           {"prune", "", "Delete keys, queries and external nodes that the source lacks."},
+           {"verify", "",
+            "Write nothing; compare data and DNS answers, and exit 0 if they agree."}}),
       "Error importing", arguments, streams,
       [&streams](const ApiClient& client, const ParsedFlags& parsed, std::ostream&) {
         return Import(client.options(), parsed, streams);

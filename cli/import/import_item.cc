@@ -25,6 +25,8 @@ ImportAction DecideImport(const ImportPair& pair, const ImportRecord* record,
   }
   if (wanted != nullptr && wanted->digest == existing->digest) return ImportAction::kSame;
   const ImportAction change = wanted == nullptr ? ImportAction::kDelete : ImportAction::kWrite;
+  // An agent has had the node since the record was made, and has handed it over.
+  if (wanted != nullptr && existing->is_mirror && existing->is_default) return change;
   if (record == nullptr) {
     // Only an import makes a mirror, and older versions kept no records. Another source's is kept.
     if (wanted == nullptr) return ImportAction::kOnlyInTarget;

@@ -2,6 +2,7 @@
 
 #include "absl/strings/ascii.h"
 #include "base/url.h"
+#include "cli/import/agent_copy.h"
 #include "cli/import/import_json.h"
 #include "cli/import/import_kind.h"
 #include "cli/import/list_watch.h"
@@ -13,9 +14,6 @@ namespace {
 
 using nlohmann::json;
 
-constexpr char kAgentCheck[] = "serfHealth";
-// Under its own ID, the leader would remove the node, as gossip does not know it.
-constexpr char kCopiedAgentCheck[] = "imported-serfHealth";
 // The other cluster's servers are not this one's.
 constexpr char kServersService[] = "consul";
 
@@ -60,6 +58,7 @@ std::optional<ImportItem> MakeNodeItem(NodeParts parts, bool is_source,
   } else if (is_copy) {
     if (is_source) return std::nullopt;
     item.is_mirror = true;
+    item.is_default = FieldOf(parts.listed, "Meta").contains(kHandedOverKey);
   } else if (!context.takes_external_nodes) {
     item.skip = "it is an external node";
   }
@@ -277,7 +276,9 @@ class NodeKind : public ImportKind {
     const absl::StatusOr<json> nodes = ReadList(context_.target, "catalog/nodes");
     if (!nodes.ok()) return absl::OkStatus();  // Again in the next round.
     ImportIds present;
-    for (const json& node : *nodes) present.insert(NodeIdOf(node));
+    for (const json& node : *nodes) {
+      if (!FieldOf(node, "Meta").contains(kHandedOverKey)) present.insert(NodeIdOf(node));
+    }
     for (const auto& [id, item] : items_) {
       if (item.is_mirror && !present.contains(id)) changed.insert(id);
     }

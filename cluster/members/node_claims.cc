@@ -57,11 +57,12 @@ const registry::HealthCheck* FindSerfHealth(const NodeEntry& entry) {
 
 void NodeClaims::OnMember(const gossip::MemberEvent& event, MonotonicTime now) {
   const gossip::Member& member = event.member;
-  if (member.Tag(kRoleTag) != kRole) return;
-  const bool alive = event.kind == gossip::MemberEvent::Kind::kJoin ||
-                     event.kind == gossip::MemberEvent::Kind::kUpdate;
+  // An agent that has moved to another cluster changes its role before it leaves.
+  const bool is_agent = member.Tag(kRoleTag) == kRole;
+  const bool alive = is_agent && (event.kind == gossip::MemberEvent::Kind::kJoin ||
+                                  event.kind == gossip::MemberEvent::Kind::kUpdate);
   const MutexLock lock(mutex_);
-  pool_since_ = std::min(pool_since_, now);
+  if (is_agent) pool_since_ = std::min(pool_since_, now);
   const std::string key = LowerCase(member.name);
   std::vector<Holder>& holders = living_[key];
   std::erase_if(holders, [&member](const Holder& holder) { return holder.name == member.name; });

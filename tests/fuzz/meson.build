@@ -7,6 +7,7 @@ fuzz_targets = {
   'catalog_image': 'cluster',
   'command': 'registry',
   'config_json': 'agent',
+  'consul_file': 'agent',
   'dnssec_grant': 'agent',
   'doh_connection': 'doh',
   'doh_message': 'doh',

@@ -20,7 +20,7 @@ PROGRAMS = ["agent/pharos", "bench/catalog_agent/catalog_agent", "bench/follower
 RELEASE = ["agent/pharos", "bench/catalog_agent/catalog_agent", "bench/instructions/instructions", "bench/instructions/startup",
            "tests/sim/sim"]
 # Tests start in this order once their builds are done: those that wait longest for a build come first.
-STAGES = ["races", "system", "sanitized", "instructions", "unit", "everything", "chaos", "failures", "kubernetes",
+STAGES = ["races", "system", "sanitized", "instructions", "unit", "everything", "chaos", "failures", "kubernetes", "consul",
           "e2e", "conformance", "static", "lint", "analyze", "asan", "tsan", "fuzz"]
 DEFAULT_STAGES = ["unit", "conformance", "e2e"]
 
@@ -196,11 +196,18 @@ class Plan:
         # Of the release, as users get them.
         packages = Job("system", "system/packages", ["sh", "-c", 'rm -rf "$0" && scripts/package "$0"', str(PACKAGES)],
                        [self.release], slots=1)
-        return self.agent_files("system", [roots, browser, packages], slots=2, env={"PACKAGES": str(PACKAGES)})
+        return self.agent_files("system", [roots, browser, packages, self.real_consul], slots=2, env={"PACKAGES": str(PACKAGES)})
 
     def kubernetes(self):
         control_plane = Job("setup", "setup/kubernetes", ["scripts/setup", "kubernetes"], [self.tools], slots=1)
         return self.agent_files("kubernetes", [control_plane], slots=2)
+
+    @functools.cached_property
+    def real_consul(self):
+        return Job("setup", "setup/consul", ["scripts/setup", "consul"], [self.tools], slots=1)
+
+    def consul(self):
+        return self.agent_files("consul", [self.real_consul])
 
     def sanitized_unit_tests(self, stage, sanitizers, agent):
         built = self.build(f"{stage}-tests", "-s", sanitizers, "meson-test-prereq", needs=[agent])

@@ -78,8 +78,8 @@ class Cluster:
         agent.name, agent.address, agent.ports = name, address, PORTS | agent.ports
         return agent
 
-    def start(self, name, address, prefix=(), **config):
-        return self.add(name, address, prefix, **config).start()
+    def start(self, name, address, prefix=(), kind=Agent, **config):
+        return self.add(name, address, prefix, kind, **config).start()
 
     def start_three_servers(self, token="", **config):
         """At 127.0.0.2 to 4; returns them once all vote."""

@@ -1,0 +1,90 @@
+#include "cli/takeover/answers.h"
+
+#include <algorithm>
+#include <set>
+
+#include "absl/strings/str_cat.h"
+#include "absl/strings/str_format.h"
+#include "cli/client/dns_client.h"
+#include "cli/import/import_json.h"
+
+namespace pharos::agent {
+namespace {
+
+std::string NodeName(const Config& config) {
+  return absl::StrCat(config.node_name, ".node.", config.dns.domain);
+}
+
+std::string ServiceName(const Config& config, const std::string& service) {
+  return absl::StrCat(service, ".service.", config.dns.domain);
+}
+
+bool IsResolved(const Config& config, const std::string& name) {
+  if (config.ports.dns <= 0 || config.addresses.dns.empty()) return false;
+  bool over_tcp = false;
+  // Linux takes the unspecified address for the local one.
+  const absl::StatusOr<LookupReply> reply =
+      AskDns({.server = {config.addresses.dns[0], static_cast<uint16_t>(config.ports.dns)},
+              .name = name,
+              .type = name != NodeName(config)        ? "SRV"
+                      : config.advertise_addr.is_v4() ? "A"
+                                                      : "AAAA",
+              .timeout = absl::Seconds(2),
+              .short_form = true},
+             over_tcp);
+  return reply.ok() && reply->no_error && !reply->text.empty();
+}
+
+}  // namespace
+
+std::vector<std::string> ResolvedNames(const Config& config, const CatalogNode& entry) {
+  if (!IsResolved(config, NodeName(config))) return {};
+  std::set<std::string> services;
+  for (const auto& [id, instance] : entry.Instances()) {
+    if (instance.is_healthy()) services.insert(TextField(entry.services[id], "Service"));
+  }
+  std::vector<std::string> names = {NodeName(config)};
+  for (const std::string& service : services) {
+    if (IsResolved(config, ServiceName(config, service)))
+      names.push_back(ServiceName(config, service));
+  }
+  return names;
+}
+
+absl::Status CompareInstances(const Journal& journal, const AgentState& all,
+                              const CatalogNode& entry) {
+  NodeInstances now = entry.Instances();
+  for (const auto& [id, before] : journal.instances()) {
+    if (!all.services.contains(id)) continue;
+    if (!now.contains(id))
+      return absl::UnavailableError(absl::StrFormat("the instance %s is missing", id));
+    if (now[id].description() != before.description()) {
+      return absl::UnavailableError(absl::StrFormat("the instance %s is %s instead of %s", id,
+                                                    now[id].description(), before.description()));
+    }
+    if (!before.is_healthy() || now[id].is_healthy()) continue;
+    std::string why;
+    for (const nlohmann::json& check : entry.checks) {
+      const std::string service = TextField(check, "ServiceID");
+      if (TextField(check, "Status") == "critical" && (service.empty() || service == id)) {
+        why = absl::StrFormat("the check %s says: %s", TextField(check, "CheckID"),
+                              TextField(check, "Output").substr(0, 300));
+      }
+    }
+    return absl::UnavailableError(absl::StrFormat("the instance %s was healthy, but %s", id, why));
+  }
+  return absl::OkStatus();
+}
+
+absl::Status CompareNames(const Journal& journal, const AgentState& all, const Config& config) {
+  if (config.ports.dns <= 0) return absl::OkStatus();
+  std::set<std::string> wanted = {NodeName(config)};
+  for (const auto& [id, service] : all.services) wanted.insert(ServiceName(config, service.name));
+  for (const std::string& name : journal.names()) {
+    if (wanted.contains(name) && !IsResolved(config, name))
+      return absl::UnavailableError(absl::StrFormat("the local agent does not resolve %s", name));
+  }
+  return absl::OkStatus();
+}
+
+}  // namespace pharos::agent

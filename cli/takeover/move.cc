@@ -1,0 +1,399 @@
+#include "cli/takeover/move.h"
+
+#include <unistd.h>
+
+#include <algorithm>
+#include <cerrno>
+#include <filesystem>
+#include <functional>
+#include <optional>
+#include <utility>
+
+#include "absl/strings/str_cat.h"
+#include "absl/strings/str_format.h"
+#include "agent/local/local_registry.h"
+#include "agent/node_id.h"
+#include "base/file.h"
+#include "base/status_macros.h"
+#include "base/url.h"
+#include "cli/client/api_command.h"
+#include "cli/import/agent_copy.h"
+#include "cli/import/import_json.h"
+#include "cli/takeover/answers.h"
+#include "cli/takeover/consul_files.h"
+#include "cli/takeover/journal_file.h"
+#include "cli/takeover/pharos_config.h"
+#include "cli/takeover/pool_client.h"
+#include "cli/takeover/wait_for.h"
+
+namespace pharos::agent {
+namespace {
+
+using nlohmann::json;
+
+// The node in one of the clusters.
+struct Side {
+  std::string name;
+  const ApiClient& cluster;
+  const AgentProcess& process;
+  absl::StatusOr<AgentState> (*read_state)(const Config&);
+  Config config = {};
+
+  absl::StatusOr<AgentState> ReadState() const {
+    const ActAsAgent acting(process);
+    return read_state(config);
+  }
+  absl::StatusOr<PoolClient> Pool() const {
+    ASSIGN_OR_RETURN(const std::vector<std::string> keys, ReadGossipKeys(config));
+    return PoolClient::Make(cluster, keys, config.gossip.verify_outgoing);
+  }
+};
+
+// Gives each check a last result. `entry` has those that the agent keeps only in memory.
+void CompleteResults(const CatalogNode& entry, const Config& config, AgentState& state) {
+  const absl::Time now = WallTime::Now().date();
+  std::map<std::string, KeptTtl> stored = std::exchange(state.results, {});
+  const AgentState all = WithConfigured(state, config);
+  for (const json& check : entry.checks) {
+    const std::string id = TextField(check, "CheckID");
+    const auto status = registry::ParseHealth(TextField(check, "Status"));
+    if (status && id != kAgentCheck && id != kCopiedAgentCheck) {
+      state.results[id] = {.status = *status,
+                           .output = TextField(check, "Output"),
+                           .deadline = now + absl::Minutes(5)};
+    }
+  }
+  for (const auto& [id, check] : all.checks) {
+    if (check.ttl == absl::ZeroDuration()) continue;
+    if (stored.contains(id)) {
+      const bool has_expired = stored[id].deadline <= now;
+      state.results[id] =
+          !has_expired ? stored[id] : KeptTtl{.output = "TTL expired", .deadline = now + check.ttl};
+    } else if (state.results.contains(id)) {
+      state.results[id].deadline = now + check.ttl;
+    }
+  }
+}
+
+// The API of the agent that runs with this configuration.
+ApiClient LocalApi(const Config& config, const std::string& token) {
+  const bool has_http = !config.addresses.http.empty() &&
+                        (config.ports.http > 0 || !config.addresses.http[0].unix_path.empty());
+  const std::vector<ListenAddress>& addresses =
+      has_http ? config.addresses.http : config.addresses.https;
+  const ListenAddress address = addresses.empty() ? ListenAddress() : addresses[0];
+  const auto port = static_cast<uint16_t>(has_http ? config.ports.http : config.ports.https);
+  ApiOptions options;
+  options.base_url =
+      (has_http ? "http://" : "https://") + SocketAddress{address.ip, port}.ToString();
+  options.unix_path = address.unix_path;
+  options.token = token;
+  options.client_cert = config.tls.cert_file;
+  options.client_key = config.tls.key_file;
+  options.verify_tls = false;  // The certificate need not name this machine's addresses.
+  options.timeout = absl::Seconds(5);
+  return ApiClient(std::move(options));
+}
+
+class Move {
+ public:
+  Move(const TakeoverContext& context, Journal& journal)
+      : context_(context),
+        journal_(journal),
+        node_(journal.node()),
+        files_(journal.files().begin(), journal.files().end()),
+        consul_{"Consul", context.consul, journal.consul(), ReadConsulState},
+        pharos_{"Pharos", context.pharos, journal.pharos(), ReadPharosState} {}
+
+  absl::Status ToPharos();
+  absl::StatusOr<bool> ToConsul();
+
+ private:
+  absl::Status Save() const { return SaveJournal(context_.config_dir, journal_); }
+  absl::Status Retry(const std::function<absl::Status()>& step) const {
+    return WaitFor(context_.timeout, step);
+  }
+  absl::StatusOr<CatalogNode> Read(const Side& side) const {
+    return ReadCatalogNode(side.cluster, node_);
+  }
+  static absl::Status Load(Side& side);
+  absl::Status MakeDataDir() const;
+  absl::Status NoteNames(const Side& old);
+  // Without a record in the pool, it uses `otherwise`.
+  absl::Status Withdraw(const Side& side, std::optional<gossip::NodeState> otherwise = {}) const;
+  absl::Status CopyState(const Side& from, const Side& to,
+                         const std::function<absl::Status(AgentState)>& write);
+  // Like Retry, but fails at once if the agent has ended.
+  absl::Status WaitWhileRunning(const Side& side, absl::Duration limit,
+                                const std::function<absl::Status()>& step) const;
+  absl::Status WaitForReport(const Side& side) const;
+  absl::Status WaitForConsulChecks() const;
+  absl::Status Confirm(const Side& next) const;
+  absl::Status Release(const Side& old, const Side& next) const;
+  absl::Status RemovePharosFiles() const;
+
+  const TakeoverContext& context_;
+  Journal& journal_;
+  const std::string node_;
+  const ConfigFiles files_;
+  Side consul_, pharos_;
+};
+
+absl::Status Move::Load(Side& side) {
+  absl::StatusOr<LoadedConfig> loaded = LoadAgentConfig(side.process);
+  if (loaded.ok()) side.config = std::move(loaded->config);
+  return Because("cannot read the configuration of " + side.name, loaded.status());
+}
+
+absl::Status Move::MakeDataDir() const {
+  const std::string& path = journal_.data_dir();
+  std::error_code error;
+  std::filesystem::create_directories(std::filesystem::path(path).parent_path(), error);
+  RETURN_IF_ERROR(CreateDirectories(path));
+  const takeover::v1::User& user = pharos_.process.user();
+  return chown(path.c_str(), user.uid(), user.gid()) == 0 ? absl::OkStatus()
+                                                          : FileError("give away", path, errno);
+}
+
+absl::Status Move::NoteNames(const Side& old) {
+  if (journal_.is_copied() || !IsAgentRunning(old.process)) return absl::OkStatus();
+  const std::vector<std::string> names =
+      ResolvedNames(old.config, Read(old).value_or(CatalogNode()));
+  journal_.mutable_names()->Assign(names.begin(), names.end());
+  return Save();
+}
+
+absl::Status Move::Withdraw(const Side& side, std::optional<gossip::NodeState> otherwise) const {
+  const absl::Status status = [&]() -> absl::Status {
+    ASSIGN_OR_RETURN(const PoolClient pool, side.Pool());
+    ASSIGN_OR_RETURN(std::optional<gossip::NodeState> member, pool.FindMember(node_));
+    if (!member) member = std::move(otherwise);
+    return member ? pool.Withdraw(*std::move(member)) : absl::OkStatus();
+  }();
+  return Because("cannot take the node out of the gossip pool of " + side.name, status);
+}
+
+absl::Status Move::CopyState(const Side& from, const Side& to,
+                             const std::function<absl::Status(AgentState)>& write) {
+  if (journal_.is_copied()) return absl::OkStatus();
+  absl::StatusOr<CatalogNode> entry = Read(from);
+  if (!entry.ok() || entry->node.is_null()) entry = Read(to);
+  RETURN_IF_ERROR(entry.status());
+  ASSIGN_OR_RETURN(AgentState state, from.ReadState());
+  CompleteResults(*entry, from.config, state);
+  {
+    const ActAsAgent acting(to.process);
+    RETURN_IF_ERROR(write(std::move(state)));
+  }
+  // A move that is put back is compared with its own start.
+  if (journal_.instances().empty()) {
+    const NodeInstances instances = entry->Instances();
+    journal_.mutable_instances()->insert(instances.begin(), instances.end());
+  }
+  return absl::OkStatus();
+}
+
+absl::Status Move::WaitWhileRunning(const Side& side, absl::Duration limit,
+                                    const std::function<absl::Status()>& step) const {
+  return WaitFor(limit, [&] {
+    if (IsAgentRunning(side.process)) return step();
+    return absl::FailedPreconditionError(
+        absl::StrFormat("%s has stopped:\n%s", side.name, LastOutputOf(side.process)));
+  });
+}
+
+absl::Status Move::WaitForReport(const Side& side) const {
+  // Consul retries a report after up to 30 seconds, and longer in a large cluster.
+  const absl::Duration more = &side == &consul_ ? absl::Minutes(2) : absl::ZeroDuration();
+  const absl::Status status =
+      WaitWhileRunning(side, context_.timeout + more, [&]() -> absl::Status {
+        ASSIGN_OR_RETURN(const CatalogNode entry, Read(side));
+        if (entry.IsReportedBy(journal_.node_id())) return absl::OkStatus();
+        return absl::DeadlineExceededError(side.name + " has not registered the node");
+      });
+  if (!absl::IsDeadlineExceeded(status)) return status;
+  return absl::DeadlineExceededError(
+      absl::StrCat(status.message(), ":\n", LastOutputOf(side.process)));
+}
+
+// Until the checks that the catalog has as healthy are so again, or have had the time to run.
+absl::Status Move::WaitForConsulChecks() const {
+  ASSIGN_OR_RETURN(const CatalogNode entry, Read(consul_));
+  ASSIGN_OR_RETURN(const AgentState state, consul_.ReadState());
+  std::vector<std::string> healthy;
+  absl::Duration longest;
+  for (const auto& [id, check] : WithConfigured(state, consul_.config).checks) {
+    if (entry.StatusOf(id).empty() || entry.StatusOf(id) == "critical") continue;
+    healthy.push_back(id);
+    longest = std::max(longest, check.interval * std::max(check.success_before_passing, 1));
+  }
+  const ApiClient local = LocalApi(consul_.config, context_.consul.options().token);
+  if (longest > absl::ZeroDuration())
+    context_.Say("Waiting for Consul to run its checks, which can take " +
+                 absl::FormatDuration(longest) + ".");
+  const absl::Status status =
+      WaitWhileRunning(consul_, longest + context_.timeout, [&]() -> absl::Status {
+        const ActAsAgent acting(consul_.process);
+        ASSIGN_OR_RETURN(const json checks, local.GetJson("agent/checks"));
+        for (const std::string& id : healthy) {
+          if (TextField(FieldOf(checks, id), "Status") == "critical")
+            return absl::UnavailableError(
+                absl::StrFormat("the check %s does not pass in Consul", id));
+        }
+        return absl::OkStatus();
+      });
+  if (absl::IsFailedPrecondition(status)) return status;
+  context_.Warn(status);
+  return absl::OkStatus();
+}
+
+absl::Status Move::Confirm(const Side& next) const {
+  const absl::Duration steady = kCarriedCheckDelay + absl::Seconds(2);
+  MonotonicTime same_since = MonotonicTime::Now();
+  const absl::Status status = WaitWhileRunning(next, 4 * steady, [&]() -> absl::Status {
+    const MonotonicTime before = std::exchange(same_since, MonotonicTime::InfiniteFuture());
+    ASSIGN_OR_RETURN(const AgentState state, next.ReadState());
+    ASSIGN_OR_RETURN(const CatalogNode entry, Read(next));
+    const AgentState all = WithConfigured(state, next.config);
+    RETURN_IF_ERROR(CompareInstances(journal_, all, entry));
+    RETURN_IF_ERROR(CompareNames(journal_, all, next.config));
+    same_since = std::min(before, MonotonicTime::Now());
+    return MonotonicTime::Now() - same_since >= steady
+               ? absl::OkStatus()
+               : absl::UnavailableError("the answers keep changing");
+  });
+  return Because("the answers of " + next.name + " differ", status);
+}
+
+// Leaves the node's entry in the old cluster to the import, and its sessions to nobody.
+absl::Status Move::Release(const Side& old, const Side& next) const {
+  RETURN_IF_ERROR(
+      Because("cannot update the node in " + old.name, Retry([&]() -> absl::Status {
+                RETURN_IF_ERROR(HandToImport(old.cluster, node_));
+                ASSIGN_OR_RETURN(const json sessions,
+                                 ReadList(old.cluster, "session/node/" + EncodePathPart(node_)));
+                for (const json& session : sessions) {
+                  RETURN_IF_ERROR(old.cluster.Put("session/destroy/" + TextField(session, "ID")));
+                }
+                return absl::OkStatus();
+              })));
+  // It only shortens the list of members, and fails if the pool has forgotten the node.
+  old.cluster.Put("agent/force-leave/" + EncodePathPart(node_), {{"prune", "1"}}).IgnoreError();
+  return Because(
+      "the answers of " + old.name + " differ", Retry([&]() -> absl::Status {
+        ASSIGN_OR_RETURN(const CatalogNode copy, Read(old));
+        if (!copy.IsImported())
+          return absl::UnavailableError("no import has copied the node from " + next.name);
+        ASSIGN_OR_RETURN(const AgentState state, next.ReadState());
+        return CompareInstances(journal_, WithConfigured(state, next.config), copy);
+      }));
+}
+
+absl::Status Move::ToPharos() {
+  RETURN_IF_ERROR(Load(consul_));
+  if (!journal_.is_copied()) {
+    RETURN_IF_ERROR(WriteConfigFiles(files_, context_.config_dir, pharos_.process));
+    RETURN_IF_ERROR(MakeDataDir());
+  }
+  RETURN_IF_ERROR(Load(pharos_));
+  RETURN_IF_ERROR(NoteNames(consul_));
+  context_.Say("Replacing Consul by Pharos.");
+  RETURN_IF_ERROR(KillAgent(consul_.process));
+  RETURN_IF_ERROR(Withdraw(consul_));
+  RETURN_IF_ERROR(CopyState(consul_, pharos_, [this](const AgentState& state) {
+    LoadNodeId(journal_.node_id(), journal_.data_dir(), node_);
+    return WritePharosState(journal_.data_dir(), state);
+  }));
+  journal_.set_is_copied(true);
+  RETURN_IF_ERROR(Save());
+  RETURN_IF_ERROR(StartAgent(pharos_.process));
+  context_.Say("Comparing the answers.");
+  RETURN_IF_ERROR(WaitForReport(pharos_));
+  RETURN_IF_ERROR(Confirm(pharos_));
+  RETURN_IF_ERROR(Release(consul_, pharos_));
+  journal_.set_is_finished(true);
+  journal_.clear_instances();
+  journal_.clear_names();
+  return Save();
+}
+
+absl::Status Move::RemovePharosFiles() const {
+  RETURN_IF_ERROR(RemoveConfigFiles(files_));
+  {
+    // It was empty before the move.
+    const ActAsAgent acting(pharos_.process);
+    const std::string& folder = journal_.data_dir();
+    for (const std::string& name : ListDirectory(folder).value_or(std::vector<std::string>())) {
+      std::error_code error;
+      if (name != "lost+found") std::filesystem::remove_all(absl::StrCat(folder, "/", name), error);
+      if (error) return FileError("empty", folder, error.value());
+    }
+  }
+  RETURN_IF_ERROR(UnblockAgent(pharos_.process));
+  return RemoveJournal(context_.config_dir);
+}
+
+// Whatever fails before Consul runs again is only a warning.
+absl::StatusOr<bool> Move::ToConsul() {
+  RETURN_IF_ERROR(Load(consul_));
+  if (!Load(pharos_).ok()) pharos_.config = consul_.config;
+  pharos_.config.data_dir = journal_.data_dir();
+  if (!journal_.goes_back()) {
+    journal_.set_goes_back(true);
+    journal_.set_is_copied(
+        !journal_.is_copied());  // If Pharos has not run, Consul's files are current.
+    journal_.set_is_finished(false);
+    RETURN_IF_ERROR(Save());
+  }
+  if (journal_.is_finished()) {
+    RETURN_IF_ERROR(RemovePharosFiles());
+    return true;
+  }
+  if (journal_.names().empty()) context_.Warn(NoteNames(pharos_));
+  context_.Say("Replacing Pharos by Consul.");
+  if (!IsAgentRunning(consul_.process)) {
+    // The leader removes a node with a serfHealth check unless the pool has a member of that name.
+    const auto member = gossip::DecodePushPull(AsOctets(journal_.member()));
+    if (member && member->nodes.size() == 1) context_.Warn(Withdraw(consul_, member->nodes[0]));
+    context_.Warn(BlockReports(context_.consul, node_, journal_.node_id()));
+  }
+  RETURN_IF_ERROR(KillAgent(pharos_.process));
+  context_.Warn(Withdraw(pharos_));
+  if (!IsAgentRunning(consul_.process)) {
+    context_.Warn(CopyState(pharos_, consul_, [this](AgentState state) {
+      const AgentState all = WithConfigured(state, consul_.config);
+      std::erase_if(state.results, [&all](const auto& result) {
+        const auto check = all.checks.find(result.first);
+        return check == all.checks.end() || check->second.ttl == absl::ZeroDuration();
+      });
+      return WriteConsulState(consul_.config, state);
+    }));
+  }
+  journal_.set_is_copied(true);
+  context_.Warn(Save());
+  RETURN_IF_ERROR(StartAgent(consul_.process));
+  RETURN_IF_ERROR(Retry([this] { return WaitForConsulChecks(); }));
+  RETURN_IF_ERROR(
+      Retry([this] { return AllowReports(context_.consul, node_, journal_.node_id()); }));
+  context_.Say("Waiting for Consul to report, which can take 30 seconds.");
+  RETURN_IF_ERROR(WaitForReport(consul_));
+  const absl::Status confirmed = Confirm(consul_);
+  context_.Warn(confirmed);
+  context_.Warn(Release(pharos_, consul_));
+  journal_.set_is_finished(true);
+  RETURN_IF_ERROR(Save());
+  RETURN_IF_ERROR(RemovePharosFiles());
+  return confirmed.ok();
+}
+
+}  // namespace
+
+absl::Status MoveToPharos(const TakeoverContext& context, Journal& journal) {
+  return Move(context, journal).ToPharos();
+}
+
+absl::StatusOr<bool> MoveToConsul(const TakeoverContext& context, Journal& journal) {
+  return Move(context, journal).ToConsul();
+}
+
+}  // namespace pharos::agent

@@ -1,0 +1,149 @@
+#include "cli/takeover/pool_client.h"
+
+#include <algorithm>
+#include <memory>
+#include <utility>
+
+#include "absl/strings/str_format.h"
+#include "base/file.h"
+#include "base/random.h"
+#include "base/status_macros.h"
+#include "cli/client/api_command.h"
+#include "cli/import/import_json.h"
+#include "cli/takeover/wait_for.h"
+#include "cluster/gossip/keyring_file.h"
+#include "cluster/gossip/serf_messages.h"
+#include "cluster/gossip/stream_socket.h"
+#include "cluster/members/gossip_tags.h"
+
+namespace pharos::agent {
+namespace {
+
+constexpr absl::Duration kExchangeTimeout = absl::Seconds(10);
+
+absl::StatusOr<std::string> SendToPool(const SocketAddress& server, const std::string& message,
+                                       const gossip::Security& security) {
+  gossip::Nonce nonce;
+  std::ranges::generate(nonce, [] { return static_cast<uint8_t>(SecureRandomU64()); });
+  gossip::StreamReader reader(gossip::StreamSide::kAcceptor, security);
+  absl::StatusOr<bool> is_whole = false;
+  uv_loop_t loop;
+  if (uv_loop_init(&loop) != 0) return absl::UnavailableError("cannot create an event loop");
+  auto socket = std::make_unique<gossip::StreamSocket>(&loop);
+  socket->on_read = [&](const absl::StatusOr<Octets>& bytes) {
+    is_whole = bytes.ok() ? reader.Feed(*bytes) : bytes.status();
+    if (is_whole.value_or(true)) socket.reset();
+  };
+  socket->SetDeadline(kExchangeTimeout);
+  socket->Connect(server,
+                  SealStream(AsOctets(message), gossip::StreamSide::kDialler, nonce, security));
+  uv_run(&loop, UV_RUN_DEFAULT);
+  uv_loop_close(&loop);
+  RETURN_IF_ERROR(is_whole.status());
+  return reader.message();
+}
+
+}  // namespace
+
+absl::StatusOr<std::vector<std::string>> ReadGossipKeys(const Config& config) {
+  // Not through the DataFile, which would write a copy into Consul's directory.
+  const std::string path = gossip::KeyringFile(config.data_dir, "local").path();
+  const absl::StatusOr<std::string> text = ReadFile(path, size_t{1} << 20);
+  std::vector<std::string> keys;
+  if (!config.gossip.keep_keys || absl::IsNotFound(text.status())) {
+    if (!config.gossip.encrypt.empty()) keys.push_back(config.gossip.encrypt);
+    return keys;
+  }
+  RETURN_IF_ERROR(text.status());
+  const nlohmann::json listed = nlohmann::json::parse(*text, nullptr, false);
+  if (!listed.is_array()) return absl::DataLossError(path + " is damaged; expected a JSON list");
+  for (const nlohmann::json& key : listed) {
+    if (key.is_string()) keys.push_back(key.get<std::string>());
+  }
+  return keys;
+}
+
+absl::StatusOr<PoolClient> PoolClient::Make(const ApiClient& cluster,
+                                            const std::vector<std::string>& keys, bool encrypts) {
+  PoolClient pool;
+  pool.encrypts_ = encrypts;
+  for (const std::string& text : keys) {
+    ASSIGN_OR_RETURN(std::string key, gossip::ParseKey(text));
+    RETURN_IF_ERROR(pool.keyring_.Install(std::move(key)));
+  }
+  ASSIGN_OR_RETURN(const nlohmann::json members, ReadList(cluster, "agent/members"));
+  for (const nlohmann::json& member : members) {
+    const std::optional<IpAddress> ip = IpAddress::Parse(TextField(member, "Addr"));
+    if (ip && FieldOf(member, "Status") == kAlive &&
+        TextField(FieldOf(member, "Tags"), cluster::kRoleTag) == "consul") {
+      pool.servers_.push_back({*ip, static_cast<uint16_t>(NumberField(member, "Port"))});
+    }
+  }
+  if (pool.servers_.empty()) {
+    return absl::UnavailableError(
+        absl::StrFormat("%s lists no live server", cluster.options().base_url));
+  }
+  return pool;
+}
+
+absl::StatusOr<gossip::PushPull> PoolClient::Exchange(const SocketAddress& server,
+                                                      const gossip::PushPull& sent) const {
+  const absl::StatusOr<std::string> reply =
+      SendToPool(server, gossip::EncodePushPull(sent),
+                 {.keyring = &keyring_, .verify_incoming = false, .verify_outgoing = encrypts_});
+  if (reply.ok() && gossip::TypeOf(AsOctets(*reply)) == gossip::MessageType::kPushPull) {
+    if (std::optional<gossip::PushPull> state = gossip::DecodePushPull(AsOctets(*reply)))
+      return *std::move(state);
+  }
+  return absl::UnavailableError(absl::StrFormat(
+      "cannot gossip with the server at %s: %s", server.ToString(),
+      reply.ok() ? "it refused the request" : std::string(reply.status().message())));
+}
+
+absl::StatusOr<std::optional<gossip::NodeState>> PoolClient::FindMember(
+    const std::string& name) const {
+  std::optional<gossip::NodeState> newest;
+  for (const SocketAddress& server : servers_) {
+    ASSIGN_OR_RETURN(const gossip::PushPull state, Exchange(server, {}));
+    for (const gossip::NodeState& node : state.nodes) {
+      if (node.name == name && (!newest || node.incarnation > newest->incarnation)) newest = node;
+    }
+  }
+  return newest;
+}
+
+absl::Status PoolClient::Withdraw(gossip::NodeState member) const {
+  gossip::Tags tags = gossip::ParseTags(member.meta);
+  tags[cluster::kRoleTag] = "moved";
+  member.meta = gossip::PackTags(tags);
+  // The agent's last refutations may still be on their way to the servers.
+  member.incarnation += 16;
+  member.state = static_cast<uint8_t>(gossip::NodeStatus::kAlive);
+  gossip::PushPull state;
+  for (const SocketAddress& server : servers_) {
+    // A server replies before it merges what it was sent.
+    RETURN_IF_ERROR(WaitFor(kExchangeTimeout, [&]() -> absl::Status {
+      ASSIGN_OR_RETURN(state, Exchange(server, {.nodes = {member}}));
+      for (const gossip::NodeState& node : state.nodes) {
+        if (node.name == member.name && node.meta == member.meta) return absl::OkStatus();
+      }
+      return absl::UnavailableError(absl::StrFormat("the server at %s still takes %s for an agent",
+                                                    server.ToString(), member.name));
+    }));
+  }
+  member.state = static_cast<uint8_t>(gossip::NodeStatus::kLeft);
+  // Without Serf's part, the member would count as failed, and the others would keep dialing it.
+  gossip::SerfState left{.left_members = {member.name}};
+  if (!state.user_state.empty()) {
+    const auto serf =
+        gossip::DecodeRecord<gossip::SerfState>(AsOctets(state.user_state).subspan(1));
+    left.status_times.emplace_back(member.name, serf ? serf->time : 0);
+  }
+  const gossip::PushPull departure{.nodes = {member},
+                                   .user_state = EncodeMessage(gossip::SerfType::kPushPull, left)};
+  for (const SocketAddress& server : servers_)
+    RETURN_IF_ERROR(Exchange(server, departure).status());
+  return absl::OkStatus();
+}
+
+}  // namespace pharos::agent

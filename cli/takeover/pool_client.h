@@ -1,0 +1,43 @@
+// Speaks to the servers of a LAN gossip pool, of Consul or of Pharos, without being a member.
+#pragma once
+
+#include <optional>
+#include <string>
+#include <vector>
+
+#include "cli/client/api_client.h"
+#include "cluster/gossip/keyring.h"
+#include "cluster/gossip/messages.h"
+#include "config/config.h"
+
+namespace pharos::agent {
+
+// The gossip keys that the agent uses, in base64, the primary one first.
+absl::StatusOr<std::vector<std::string>> ReadGossipKeys(const Config& config);
+
+class PoolClient {
+ public:
+  // For the live servers that `cluster` lists.
+  static absl::StatusOr<PoolClient> Make(const ApiClient& cluster,
+                                         const std::vector<std::string>& keys, bool encrypts);
+
+  const std::vector<SocketAddress>& servers() const { return servers_; }
+
+  // Asks every server, and returns the newest record; nullopt if none has one.
+  absl::StatusOr<std::optional<gossip::NodeState>> FindMember(const std::string& name) const;
+
+  // Takes an agent that is not running out of the pool, so that the leader keeps its node in the
+  // catalog as it is. A leader ignores members whose role is not an agent's, so this announces
+  // another role to all servers, and only then the departure.
+  absl::Status Withdraw(gossip::NodeState member) const;
+
+ private:
+  absl::StatusOr<gossip::PushPull> Exchange(const SocketAddress& server,
+                                            const gossip::PushPull& sent) const;
+
+  std::vector<SocketAddress> servers_;
+  gossip::Keyring keyring_;
+  bool encrypts_ = true;
+};
+
+}  // namespace pharos::agent

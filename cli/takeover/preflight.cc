@@ -1,0 +1,374 @@
+#include "cli/takeover/preflight.h"
+
+#include <fcntl.h>
+#include <unistd.h>
+
+#include <cerrno>
+#include <filesystem>
+#include <map>
+#include <set>
+#include <utility>
+#include <vector>
+
+#include "absl/strings/ascii.h"
+#include "absl/strings/escaping.h"
+#include "absl/strings/match.h"
+#include "absl/strings/str_format.h"
+#include "absl/strings/str_join.h"
+#include "agent/role/cluster_setup.h"
+#include "base/file.h"
+#include "base/status_macros.h"
+#include "base/url.h"
+#include "cli/doctor/security_probes.h"
+#include "cli/import/agent_copy.h"
+#include "cli/import/import_heartbeat.h"
+#include "cli/import/import_json.h"
+#include "cli/import/importer.h"
+#include "cli/takeover/catalog_node.h"
+#include "cli/takeover/consul_files.h"
+#include "cli/takeover/pharos_config.h"
+#include "cli/takeover/pool_client.h"
+#include "cli/takeover/wait_for.h"
+#include "cluster/peer/port_probe.h"
+#include "registry/acl_state.h"
+
+namespace pharos::agent {
+namespace {
+
+using nlohmann::json;
+
+struct LocalConsul {
+  AgentProcess process;
+  LoadedConfig loaded;
+};
+
+absl::StatusOr<LocalConsul> FindLocalConsul(const std::string& node) {
+  std::vector<LocalConsul> found;
+  std::vector<std::string> names;
+  absl::Status unreadable;
+  for (const AgentProcess& process : FindConsulAgents()) {
+    absl::StatusOr<LoadedConfig> loaded = LoadAgentConfig(process);
+    unreadable.Update(Because("cannot read Consul's configuration", loaded.status()));
+    if (!loaded.ok()) continue;
+    names.push_back(loaded->config.node_name);
+    if (node.empty() || node == names.back()) found.push_back({process, *std::move(loaded)});
+  }
+  if (found.empty()) RETURN_IF_ERROR(unreadable);
+  if (names.empty()) {
+    return absl::NotFoundError(
+        "no `consul agent` runs on this machine, outside of a container, that this user can see");
+  }
+  if (found.size() != 1) {
+    return absl::InvalidArgumentError(
+        absl::StrFormat("-node is \"%s\"; expected one of this machine's Consul agents: %s", node,
+                        absl::StrJoin(names, ", ")));
+  }
+  if (found[0].loaded.config.server) {
+    return absl::FailedPreconditionError(absl::StrFormat(
+        "%s is a Consul server; only client agents move", found[0].loaded.config.node_name));
+  }
+  return std::move(found[0]);
+}
+
+absl::Status CheckCluster(const ApiClient& cluster, const Config& config, bool is_pharos) {
+  const std::string option = is_pharos ? "-http-addr" : "-from";
+  const absl::StatusOr<json> self = cluster.GetSelf();
+  RETURN_IF_ERROR(Because("cannot ask the agent in " + option, self.status()));
+  const json& agent = FieldOf(*self, "Config");
+  if (absl::StrContains(TextField(agent, "Version"), "pharos") != is_pharos ||
+      TextField(agent, "NodeName") == config.node_name ||
+      TextField(agent, "Datacenter") != config.datacenter) {
+    return absl::InvalidArgumentError(absl::StrFormat(
+        "%s is %s in %s, with version %s; expected a server of %s in %s", option,
+        TextField(agent, "NodeName"), TextField(agent, "Datacenter"), TextField(agent, "Version"),
+        is_pharos ? "Pharos" : "Consul", config.datacenter));
+  }
+  ASSIGN_OR_RETURN(const AclAccess access, FindAclAccess(cluster));
+  if (access != AclAccess::kLimited) return absl::OkStatus();
+  return absl::PermissionDeniedError(
+      absl::StrFormat("expected a token with the policy global-management in %s",
+                      is_pharos ? "-token-file" : "-from-token-file"));
+}
+
+absl::Status CheckImport(const ApiClient& target, const char* name) {
+  ASSIGN_OR_RETURN(const bool is_following, IsFollowingAgents(target));
+  if (is_following) return absl::OkStatus();
+  return absl::UnavailableError(absl::StrFormat(
+      "no `pharos import -follow` is copying agents' nodes to %s; both imports must run", name));
+}
+
+absl::Status CheckCopy(const ApiClient& pharos, const ApiClient& consul, const std::string& name) {
+  ASSIGN_OR_RETURN(const CatalogNode original, ReadCatalogNode(consul, name));
+  ASSIGN_OR_RETURN(const CatalogNode copy, ReadCatalogNode(pharos, name));
+  const NodeInstances copied = copy.Instances();
+  bool is_complete = copy.IsImported();
+  for (const auto& [id, instance] : original.Instances()) is_complete &= copied.contains(id);
+  if (is_complete) return absl::OkStatus();
+  return absl::UnavailableError(absl::StrFormat(
+      "Pharos has no complete copy of the node %s; see the output of the import", name));
+}
+
+absl::Status CheckDirectory(const std::string& data_dir) {
+  absl::StatusOr<std::vector<std::string>> names = ListDirectory(data_dir);
+  if (absl::IsNotFound(names.status())) return absl::OkStatus();
+  RETURN_IF_ERROR(names.status());
+  std::erase(*names, "lost+found");
+  if (names->empty()) return absl::OkStatus();
+  return absl::FailedPreconditionError(absl::StrFormat(
+      "%s contains %s; expected an empty directory in -data-dir", data_dir, names->front()));
+}
+
+// The operator's files may override anything.
+absl::Status CheckIsSameNode(const Config& consul, const Config& pharos, const Journal& journal) {
+  const char* const key =
+      pharos.server                                    ? "server"
+      : pharos.node_name != consul.node_name           ? "node_name"
+      : pharos.datacenter != consul.datacenter         ? "datacenter"
+      : pharos.advertise_addr != consul.advertise_addr ? "bind_addr or advertise_addr"
+      : pharos.data_dir != journal.data_dir()          ? "data_dir"
+      : !pharos.node_id.empty() && pharos.node_id != journal.node_id() ? "node_id"
+                                                                       : nullptr;
+  if (key == nullptr) return absl::OkStatus();
+  return absl::FailedPreconditionError(
+      absl::StrFormat("a file in -config-dir changes %s; remove that setting", key));
+}
+
+absl::Status CheckPharosServers(const ApiClient& cluster, const Config& config,
+                                const AgentProcess& pharos) {
+  ASSIGN_OR_RETURN(const std::vector<std::string> keys, ReadGossipKeys(config));
+  ASSIGN_OR_RETURN(const PoolClient pool,
+                   PoolClient::Make(cluster, keys, config.gossip.verify_outgoing));
+  RETURN_IF_ERROR(
+      Because("Pharos could not join. If its cluster has another gossip key, set "
+              "`encrypt` in a file in -config-dir",
+              pool.FindMember(config.node_name).status()));
+  if (config.cluster.tls.issued) return absl::OkStatus();  // It has no certificate yet.
+  ASSIGN_OR_RETURN(const json members, ReadList(cluster, "agent/members"));
+  const ActAsAgent acting(pharos);
+  for (const ProbedServer& server : LivingServersOf(members)) {
+    const absl::StatusOr<bool> answers = cluster::AnswersWith(server.address, MakePeerTls(config));
+    if (answers.value_or(false)) continue;
+    return absl::FailedPreconditionError(absl::StrFormat(
+        "Pharos could not connect to the server at %s: %s. If its cluster has other certificates, "
+        "name them in a file in -config-dir",
+        server.address.ToString(),
+        answers.ok() ? "the TLS settings do not fit" : std::string(answers.status().message())));
+  }
+  return absl::OkStatus();
+}
+
+absl::Status CheckToken(const ApiClient& cluster, const std::string& token, const char* resource,
+                        const std::string& name, const char* remedy) {
+  ApiOptions options = cluster.options();
+  options.token = token.empty() ? std::string(acl::kAnonymousSecret) : token;
+  const absl::StatusOr<json> answer = ApiClient(options).SendJson(
+      "POST", "internal/acl/authorize",
+      json::array({{{"Resource", resource}, {"Segment", name}, {"Access", "write"}}}));
+  if (!answer.ok() && !absl::IsPermissionDenied(answer.status())) return answer.status();
+  if (answer.ok() && answer->is_array() && !answer->empty() &&
+      FieldOf((*answer)[0], "Allow") == true)
+    return absl::OkStatus();
+  return absl::PermissionDeniedError(
+      absl::StrFormat("the token for the %s %s %s in Pharos. %s", resource, name,
+                      answer.ok() ? "may not register it" : "does not exist", remedy));
+}
+
+absl::Status CheckTokens(const ApiClient& cluster, const Config& config, const AgentState& state) {
+  ASSIGN_OR_RETURN(const AclAccess access, FindAclAccess(cluster));
+  if (access == AclAccess::kDisabled) return absl::OkStatus();
+  const auto stored_or = [&](const char* kind, const std::string& configured) {
+    return state.tokens.contains(kind) ? state.tokens.at(kind) : configured;
+  };
+  const auto or_default = [&](const std::string& token) {
+    return token.empty() ? stored_or("default", config.acl.default_token) : token;
+  };
+  RETURN_IF_ERROR(CheckToken(
+      cluster, or_default(stored_or("agent", config.acl.agent_token)), "node", config.node_name,
+      "A token from `set-agent-token` can be read only with acl.enable_token_persistence; "
+      "otherwise set acl.tokens in a file in -config-dir"));
+  const std::string for_files =
+      stored_or("config_file_service_registration", config.acl.file_registration_token);
+  for (const auto& [id, service] : WithConfigured(state, config).services) {
+    const std::string token =
+        service.token.empty() && !state.services.contains(id) ? for_files : service.token;
+    RETURN_IF_ERROR(
+        CheckToken(cluster, or_default(token), "service", service.name,
+                   "Register it with one that does; tokens from logins are not copied"));
+  }
+  return absl::OkStatus();
+}
+
+absl::Status CheckScripts(const AgentState& all, const AgentProcess& pharos) {
+  const ActAsAgent acting(pharos);
+  for (const auto& [id, check] : all.checks) {
+    if (registry::TypeWordOf(check) != "script" || !absl::StrContains(check.args[0], '/')) continue;
+    if (faccessat(AT_FDCWD, check.args[0].c_str(), X_OK, AT_EACCESS) != 0 && errno == EACCES) {
+      return absl::PermissionDeniedError(absl::StrFormat(
+          "the user of Pharos may not run %s, for the check %s", check.args[0], id));
+    }
+  }
+  return absl::OkStatus();
+}
+
+using Losses = std::vector<std::string>;
+
+// What the agent has reported, but the next one would not have.
+void AddLostRegistrations(const CatalogNode& entry, const AgentState& all, Losses& losses) {
+  for (const auto& [id, service] : entry.services.items()) {
+    if (!all.services.contains(id)) losses.push_back("service " + id + ", which no file has");
+  }
+  for (const json& check : entry.checks) {
+    const std::string id = TextField(check, "CheckID");
+    const auto service = all.services.find(TextField(check, "ServiceID"));
+    // A sidecar gets default checks.
+    const bool has_owner = service == all.services.end() ? TextField(check, "ServiceID").empty()
+                                                         : !service->second.is_sidecar;
+    if (has_owner && id != kAgentCheck && id != kCopiedAgentCheck && !all.checks.contains(id) &&
+        TextField(check, "Type") != "maintenance") {
+      losses.push_back("check " + id + ", which no file has");
+    }
+  }
+}
+
+absl::Status AddSessions(const ApiClient& cluster, const std::string& node, Losses& losses) {
+  ASSIGN_OR_RETURN(const json sessions, ReadList(cluster, "session/node/" + EncodePathPart(node)));
+  if (sessions.empty()) return absl::OkStatus();
+  ASSIGN_OR_RETURN(const ApiReply reply, cluster.GetOrMissing("kv/", {{"recurse", ""}}));
+  std::map<std::string, std::string> locks;
+  if (const json keys = json::parse(reply.body, nullptr, false); keys.is_array()) {
+    for (const json& key : keys) {
+      if (const std::string session = TextField(key, "Session"); !session.empty())
+        locks[session] += ", and its lock on " + TextField(key, "Key");
+    }
+  }
+  for (const json& session : sessions) {
+    const std::string id = TextField(session, "ID");
+    losses.push_back(
+        absl::StrFormat("session %s (%s)%s", id, TextField(session, "Name"), locks[id]));
+  }
+  return absl::OkStatus();
+}
+
+absl::Status Confirm(const TakeoverContext& context, const Losses& losses) {
+  for (const std::string& loss : losses) context.Say("Would end: " + absl::Utf8SafeCEscape(loss));
+  if (losses.empty() || context.forces) return absl::OkStatus();
+  return absl::FailedPreconditionError(
+      "the move would end what is listed above. Stop or move those programs first, or add -force");
+}
+
+// Settings that cannot stay as they are; null removes one.
+absl::StatusOr<json> OwnSettings(const TakeoverContext& context, const Journal& journal,
+                                 const std::vector<std::string>& keys) {
+  ASSIGN_OR_RETURN(const PoolClient pool, PoolClient::Make(context.pharos, {}, false));
+  json own = {{"data_dir", context.data_dir}, {"retry_join", json::array()}};
+  for (const SocketAddress& server : pool.servers()) own["retry_join"].push_back(server.ToString());
+  for (const char* key : {"start_join", "start_join_wan", "retry_join_wan", "pid_file", "encrypt"})
+    own[key] = nullptr;
+  if (!keys.empty()) own["encrypt"] = keys[0];                      // It may have been rotated.
+  if (!journal.pharos().unit().empty()) own["log_file"] = nullptr;  // The unit may not write there.
+  return own;
+}
+
+}  // namespace
+
+absl::StatusOr<Journal> PlanTakeover(const TakeoverContext& context) {
+  ASSIGN_OR_RETURN(const LocalConsul consul, FindLocalConsul(context.node));
+  const Config& old = consul.loaded.config;
+  RETURN_IF_ERROR(CheckCluster(context.consul, old, false));
+  RETURN_IF_ERROR(CheckCluster(context.pharos, old, true));
+  RETURN_IF_ERROR(CheckDirectory(context.data_dir));
+  RETURN_IF_ERROR(CheckImport(context.pharos, "Pharos"));
+  RETURN_IF_ERROR(CheckImport(context.consul, "Consul"));
+
+  Journal journal;
+  journal.set_node(old.node_name);
+  journal.set_data_dir(context.data_dir);
+  *journal.mutable_consul() = consul.process;
+  ASSIGN_OR_RETURN(*journal.mutable_pharos(),
+                   PlanPharosProcess(consul.process, context.config_dir, context.data_dir));
+  ASSIGN_OR_RETURN(const std::vector<std::string> keys, ReadGossipKeys(old));
+  ASSIGN_OR_RETURN(const PoolClient pool,
+                   PoolClient::Make(context.consul, keys, old.gossip.verify_outgoing));
+  ASSIGN_OR_RETURN(const std::optional<gossip::NodeState> member, pool.FindMember(old.node_name));
+  ASSIGN_OR_RETURN(const CatalogNode entry, ReadCatalogNode(context.consul, old.node_name));
+  if (!member || entry.id().empty() || !entry.IsReportedBy(entry.id()) ||
+      TextField(entry.node, "Address") != old.advertise_addr.ToString()) {
+    return absl::FailedPreconditionError(
+        absl::StrFormat("%s at %s is not a healthy member of the cluster in -from", old.node_name,
+                        old.advertise_addr.ToString()));
+  }
+  journal.set_node_id(entry.id());
+  journal.set_member(gossip::EncodePushPull({.nodes = {*member}}));
+  RETURN_IF_ERROR(WaitFor(std::min(context.timeout, absl::Seconds(10)), [&] {
+    return CheckCopy(context.pharos, context.consul, old.node_name);
+  }));
+
+  ASSIGN_OR_RETURN(const json own, OwnSettings(context, journal, keys));
+  ConfigFiles files;
+  AgentState state;
+  {
+    const ActAsAgent acting(consul.process);
+    ASSIGN_OR_RETURN(files, PlanConfigFiles(consul.loaded, own, context.config_dir));
+    ASSIGN_OR_RETURN(state, ReadConsulState(old));
+  }
+  journal.mutable_files()->insert(files.begin(), files.end());
+  const absl::StatusOr<LoadedConfig> next =
+      TryConfigFiles(files, context.config_dir, journal.pharos());
+  RETURN_IF_ERROR(Because("Pharos could not start", next.status()));
+  RETURN_IF_ERROR(CheckIsSameNode(old, next->config, journal));
+  RETURN_IF_ERROR(CheckPharosServers(context.pharos, next->config, journal.pharos()));
+  RETURN_IF_ERROR(CheckTokens(context.pharos, next->config, state));
+  const AgentState all = WithConfigured(state, next->config);
+  RETURN_IF_ERROR(CheckScripts(all, journal.pharos()));
+
+  context.Say(absl::StrFormat(
+      "Node %s: %d services and %d checks, of which %d and %d were registered through the API; %d "
+      "in maintenance; %d stored tokens.",
+      old.node_name, all.services.size(), all.checks.size(), state.services.size(),
+      state.checks.size(), state.maintenance.size(), state.tokens.size()));
+  for (const auto& [path, text] : files) context.Say("Configuration: " + path);
+  for (const std::string& warning : consul.loaded.warnings) context.Say("Warning: " + warning);
+  if (!next->no_effect_keys.empty())
+    context.Say("Without effect in Pharos: " + absl::StrJoin(next->no_effect_keys, ", "));
+  Losses losses;
+  AddLostRegistrations(entry, all, losses);
+  RETURN_IF_ERROR(AddSessions(context.consul, old.node_name, losses));
+  for (const std::string& unit : UnitsBoundTo(consul.process)) losses.push_back("the unit " + unit);
+  RETURN_IF_ERROR(Confirm(context, losses));
+  return journal;
+}
+
+absl::Status CheckUndo(const TakeoverContext& context, const Journal& journal) {
+  const std::string& program = journal.consul().program();
+  if (access(program.c_str(), X_OK) != 0) return FileError("run", program, errno);
+  const absl::StatusOr<LoadedConfig> consul = LoadAgentConfig(journal.consul());
+  RETURN_IF_ERROR(Because("cannot read Consul's configuration", consul.status()));
+  RETURN_IF_ERROR(CheckCluster(context.consul, consul->config, false));
+  ASSIGN_OR_RETURN(const std::vector<std::string> keys, ReadGossipKeys(consul->config));
+  ASSIGN_OR_RETURN(const PoolClient pool,
+                   PoolClient::Make(context.consul, keys, consul->config.gossip.verify_outgoing));
+  RETURN_IF_ERROR(Because("Consul could not join", pool.FindMember(journal.node()).status()));
+  context.Warn(CheckImport(context.pharos, "Pharos"));
+
+  Losses losses;
+  Config config = consul->config;
+  config.data_dir = journal.data_dir();
+  const absl::StatusOr<AgentState> state = [&] {
+    const ActAsAgent acting(journal.pharos());
+    return ReadPharosState(config);
+  }();
+  if (state.ok()) {
+    ASSIGN_OR_RETURN(const CatalogNode copy, ReadCatalogNode(context.consul, journal.node()));
+    AddLostRegistrations(ReadCatalogNode(context.pharos, journal.node()).value_or(copy),
+                         WithConfigured(*state, config), losses);
+  } else {
+    losses.push_back("the changes since the move, as " + std::string(state.status().message()));
+  }
+  if (const absl::Status read = AddSessions(context.pharos, journal.node(), losses); !read.ok())
+    losses.push_back("any sessions, which cannot be listed: " + std::string(read.message()));
+  for (const std::string& unit : UnitsBoundTo(journal.pharos()))
+    losses.push_back("the unit " + unit);
+  return Confirm(context, losses);
+}
+
+}  // namespace pharos::agent

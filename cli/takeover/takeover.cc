@@ -1,0 +1,180 @@
+// `pharos takeover`: moves this node from Consul to Pharos, or back.
+
+#include <fcntl.h>
+#include <signal.h>
+#include <sys/file.h>
+#include <sys/stat.h>
+#include <sys/wait.h>
+#include <unistd.h>
+
+#include <cerrno>
+#include <filesystem>
+#include <string>
+#include <utility>
+
+#include "absl/strings/str_format.h"
+#include "base/file.h"
+#include "base/go_duration.h"
+#include "base/socket.h"
+#include "base/status_macros.h"
+#include "cli/client/api_command.h"
+#include "cli/client/child_command.h"
+#include "cli/import/source_options.h"
+#include "cli/takeover/agent_process.h"
+#include "cli/takeover/journal_file.h"
+#include "cli/takeover/move.h"
+#include "cli/takeover/preflight.h"
+
+namespace pharos::agent {
+namespace {
+
+std::string AbsolutePath(std::string_view path) {
+  std::error_code error;
+  std::string text = std::filesystem::absolute(path, error).lexically_normal();
+  if (text.size() > 1 && text.ends_with('/')) text.pop_back();
+  return text;
+}
+
+// The work is done by a child of the command. From this call on, it goes on if the command is
+// killed or loses its terminal, as a node without an agent would soon leave DNS.
+absl::Status Detach(pid_t command) {
+  if (getppid() != command) return absl::CancelledError("interrupted; nothing was changed");
+  setsid();
+  signal(SIGPIPE, SIG_IGN);
+  return absl::OkStatus();
+}
+
+// Holds off other moves with the same directory, which is created for the agent's group to read.
+absl::StatusOr<Socket> LockConfigDir(const TakeoverContext& context) {
+  const std::string& path = context.config_dir;
+  std::error_code error;
+  std::filesystem::create_directories(path, error);
+  Socket folder(open(path.c_str(), O_RDONLY | O_DIRECTORY | O_CLOEXEC));
+  if (folder.fd() < 0) return FileError("open", path, error ? error.value() : errno);
+  if (flock(folder.fd(), LOCK_EX | LOCK_NB) == 0) return folder;
+  context.Say("Waiting for the move that is under way.");
+  if (flock(folder.fd(), LOCK_EX) != 0) return FileError("lock", path, errno);
+  return folder;
+}
+
+absl::StatusOr<int> Undo(const TakeoverContext& context, Journal journal, bool is_dry,
+                         pid_t command) {
+  if (!journal.goes_back()) RETURN_IF_ERROR(CheckUndo(context, journal));
+  if (is_dry) {
+    context.Say("Dry run: " + journal.node() + " can go back to Consul.");
+    return kExitOk;
+  }
+  RETURN_IF_ERROR(Detach(command));
+  const absl::StatusOr<bool> is_same = MoveToConsul(context, journal);
+  RETURN_IF_ERROR(
+      Because("the node has not gone back completely; repeat the command", is_same.status()));
+  context.Say(journal.node() + " runs Consul again.");
+  return *is_same ? kExitOk : kExitError;
+}
+
+absl::StatusOr<int> Takeover(const TakeoverContext& context, const ParsedFlags& parsed,
+                             pid_t command) {
+  const bool is_dry = parsed.Has("dry-run");
+  Socket lock;
+  if (!is_dry) {
+    ASSIGN_OR_RETURN(lock, LockConfigDir(context));
+  }
+  absl::StatusOr<Journal> journal = LoadJournal(context.config_dir);
+  if (!absl::IsNotFound(journal.status())) RETURN_IF_ERROR(journal.status());
+  if (journal.ok() && !context.node.empty() && context.node != journal->node()) {
+    return absl::InvalidArgumentError(absl::StrFormat("-node is \"%s\", but %s belongs to %s",
+                                                      context.node, context.config_dir,
+                                                      journal->node()));
+  }
+  if (parsed.Has("undo")) {
+    if (journal.ok()) return Undo(context, *std::move(journal), is_dry, command);
+    context.Say("Nothing to undo: no move is recorded in " + context.config_dir + ".");
+    return kExitOk;
+  }
+  if (journal.ok() && journal->is_finished() && !journal->goes_back()) {
+    if (!IsAgentRunning(journal->pharos()))
+      return absl::UnavailableError(journal->node() + " has moved, but Pharos is not running");
+    context.Say(journal->node() + " runs Pharos.");
+    return kExitOk;
+  }
+  if (journal.ok() && is_dry) {
+    context.Say("Dry run: a move of " + journal->node() + " has begun, and would be finished.");
+    return kExitOk;
+  }
+  if (journal.ok() && journal->goes_back()) {
+    return absl::FailedPreconditionError(
+        journal->node() + " is on its way back to Consul; finish that with -undo first");
+  }
+  if (!journal.ok()) {
+    ASSIGN_OR_RETURN(journal, PlanTakeover(context));
+  }
+  if (is_dry) {
+    context.Say("Dry run: " + journal->node() + " can move.");
+    return kExitOk;
+  }
+  RETURN_IF_ERROR(Detach(command));
+  RETURN_IF_ERROR(SaveJournal(context.config_dir, *journal));
+  const absl::Status moved = MoveToPharos(context, *journal);
+  if (moved.ok()) {
+    context.Say(journal->node() + " runs Pharos. Both clusters give the same answers as before.");
+    return kExitOk;
+  }
+  context.streams.err << "The move has failed: " << moved.message() << "\n";
+  RETURN_IF_ERROR(Because("Consul is not back completely; repeat the command with -undo",
+                          MoveToConsul(context, *journal).status()));
+  return absl::AbortedError(journal->node() + " has not moved, and runs Consul again");
+}
+
+ApiClient ClusterClient(ApiOptions options) {
+  options.timeout = absl::Seconds(10);
+  options.stale = false;
+  return ApiClient(std::move(options));
+}
+
+absl::StatusOr<int> StartTakeover(const ApiOptions& to, const ParsedFlags& parsed,
+                                  const Streams& streams) {
+  ASSIGN_OR_RETURN(const ApiOptions from, ReadSourceOptions(parsed));
+  const absl::StatusOr<absl::Duration> timeout = ParseGoDuration(parsed.Last("timeout", "1m"));
+  RETURN_IF_ERROR(Because("-timeout", timeout.status()));
+  const pid_t command = getpid(), worker = fork();
+  if (worker != 0) {
+    int status = 0;
+    if (worker < 0 || waitpid(worker, &status, 0) < 0) return FileError("start", "the move", errno);
+    return ExitStatusOf(status);
+  }
+  const ApiClient consul = ClusterClient(from), pharos = ClusterClient(to);
+  return Takeover({.consul = consul,
+                   .pharos = pharos,
+                   .streams = streams,
+                   .config_dir = AbsolutePath(parsed.Last("config-dir", "/etc/pharos.d")),
+                   .data_dir = AbsolutePath(parsed.Last("data-dir", "/var/lib/pharos")),
+                   .node = std::string(parsed.Last("node")),
+                   .timeout = *timeout,
+                   .forces = parsed.Has("force")},
+                  parsed, command);
+}
+
+}  // namespace
+
+int RunTakeover(Arguments arguments, const Streams& streams) {
+  return RunApiCommand(
+      "Usage: pharos takeover -from=CONSUL_SERVER -http-addr=PHAROS_SERVER [options]\n\n"
+      "  Replaces this machine's Consul client agent by Pharos, with its configuration,\n"
+      "  registrations, health and tokens. The node stays in the DNS of both clusters.\n"
+      "  If the answers differ afterwards, Consul is put back. Both imports must be\n"
+      "  running. After an interruption, repeat the command.",
+      WithSourceFlags(
+          {{"config-dir", "path", "Configuration directory of Pharos. Default: /etc/pharos.d."},
+           {"data-dir", "path", "Empty data directory for Pharos. Default: /var/lib/pharos."},
+           {"dry-run", "", "Change nothing; check whether the node can move."},
+           {"force", "", "Go on although sessions, locks or registrations would end."},
+           {"node", "name", "The Consul agent to replace, if this machine has several."},
+           {"timeout", "duration", "How long to wait for a cluster at each step. Default: 1m."},
+           {"undo", "", "Go back to Consul, with what has been registered since."}}),
+      "Error", arguments, streams,
+      [&streams](const ApiClient& client, const ParsedFlags& parsed, std::ostream&) {
+        return StartTakeover(client.options(), parsed, streams);
+      });
+}
+
+}  // namespace pharos::agent

@@ -1,0 +1,35 @@
+// What all parts of `pharos takeover` share.
+#pragma once
+
+#include <string>
+
+#include "absl/time/time.h"
+#include "cli/client/api_client.h"
+#include "cli/client/command.h"
+#include "proto/takeover.pb.h"
+
+namespace pharos::agent {
+
+using takeover::v1::Journal;
+
+struct TakeoverContext {
+  const ApiClient &consul, &pharos;  // Agents on other nodes.
+  const Streams& streams;
+  std::string config_dir, data_dir;  // Of Pharos; absolute.
+  std::string node;                  // Empty: the only Consul agent of this machine.
+  absl::Duration timeout;            // Of each wait for a cluster.
+  bool forces = false;
+
+  void Say(const std::string& line) const { streams.out << line << "\n" << std::flush; }
+  void Warn(const absl::Status& status) const {
+    if (!status.ok()) streams.err << "Warning: " << status.message() << "\n";
+  }
+};
+
+// `status` with `what` before its message.
+inline absl::Status Because(const std::string& what, const absl::Status& status) {
+  return status.ok() ? status
+                     : absl::Status(status.code(), what + ": " + std::string(status.message()));
+}
+
+}  // namespace pharos::agent
