@@ -15,6 +15,7 @@
 #include "agent/node_id.h"
 #include "base/file.h"
 #include "base/status_macros.h"
+#include "base/text.h"
 #include "base/url.h"
 #include "cli/client/api_command.h"
 #include "cli/import/agent_copy.h"
@@ -236,7 +237,8 @@ absl::Status Move::WaitForConsulChecks() const {
         const ActAsAgent acting(consul_.process);
         ASSIGN_OR_RETURN(const json checks, local.GetJson("agent/checks"));
         for (const std::string& id : healthy) {
-          if (TextField(FieldOf(checks, id), "Status") == "critical")
+          // Until it has reached a server, ACLs hide all checks.
+      if (!IsOneOf(TextField(FieldOf(checks, id), "Status"), {"passing", "warning"}))
             return absl::UnavailableError(
                 absl::StrFormat("the check %s does not pass in Consul", id));
         }
