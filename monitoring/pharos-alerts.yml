@@ -90,6 +90,14 @@ groups:
           summary: "The state of {{ $labels.datacenter }} is at {{ humanizePercentage $value }} of its limit, where registrations fail."
           runbook_url: docs/guides/troubleshooting.md#state-nearly-full
 
+      # The servers have waited 20 seconds for the import already.
+      - alert: PharosImportStopped
+        expr: max by (job, datacenter, fault) (pharos_import_faults) > 0
+        labels: { severity: warning }
+        annotations:
+          summary: "Data that pharos import copies to or from {{ $labels.datacenter }} is out of date: {{ $labels.fault }}."
+          runbook_url: docs/guides/troubleshooting.md#import-stopped
+
   - name: pharos-agents
     rules:
       - alert: PharosCatalogStale

@@ -1,6 +1,9 @@
 #include "agent/metrics/key_metrics.h"
 
+#include <algorithm>
+
 #include "cluster/catalog/key_access.h"
+#include "kv/import_faults.h"
 
 namespace pharos::agent {
 
@@ -38,6 +41,14 @@ void CollectKeys(const cluster::CatalogAccess& catalog, Families& families) {
   families.Counter("pharos_kv_expired_sessions_total",
                    "Sessions that this server ended because their TTL ran out.",
                    catalog.counters().expired_sessions);
+  const Published<registry::Snapshot>::ReadGuard snapshot(catalog.published());
+  const std::vector<kv::ImportFault> faults = kv::FindImportFaults(*store, *snapshot);
+  for (const std::string_view name :
+       {kv::kImportStale, kv::kReverseImportStale, kv::kImportStopped}) {
+    families.Gauge(
+        "pharos_import_faults", "1 while `pharos doctor` has this finding about an import.",
+        std::ranges::count(faults, name, &kv::ImportFault::name), {{"fault", std::string(name)}});
+  }
 }
 
 }  // namespace pharos::agent

@@ -40,6 +40,7 @@
 #include "cli/client/api_command.h"
 #include "cli/doctor/diagnosis.h"
 #include "cli/doctor/file_access.h"
+#include "cli/doctor/import_findings.h"
 #include "cli/doctor/port_holder.h"
 #include "cli/doctor/primaries.h"
 #include "cli/doctor/recursor_lacks.h"
@@ -525,6 +526,7 @@ Evidence Look(const ApiClient& client, const ParsedFlags& parsed) {
     LookAtDns(self, seen);
     LookAtFiles(seen);
     LookAtSecurity(client, self, seen);
+    std::ranges::move(FindImportFindings(client, self), std::back_inserter(seen.probed));
   }
   // The unit runs with the package's configuration, and no other.
   if (RequestedFiles(parsed).paths[0] == kConfigPath) LookAtService(seen);

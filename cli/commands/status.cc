@@ -17,9 +17,11 @@
 #include "base/status_macros.h"
 #include "cli/client/api_command.h"
 #include "cli/doctor/diagnosis.h"
+#include "cli/doctor/import_findings.h"
 #include "cli/doctor/primaries.h"
 #include "cli/doctor/recursor_lacks.h"
 #include "cluster/raft/troubles.h"
+#include "kv/import_faults.h"
 #include "registry/check_output.h"
 
 namespace pharos::agent {
@@ -187,6 +189,14 @@ absl::StatusOr<int> ShowStatus(const ApiClient& client, const ParsedFlags&, std:
   ShowTroubles(self, out, reasons);
   if (const std::string primaries = DescribeOtherPrimaries(client, self); !primaries.empty()) {
     out << FormatProse({{"Warning:", primaries}});
+  }
+  for (const Finding& finding : FindImportFindings(client, self)) {
+    // Only this one makes answers wrong here.
+    if (finding.name == kv::kImportStale) {
+      reasons.push_back(finding.what);
+    } else {
+      out << FormatProse({{"Warning:", finding.what}});
+    }
   }
   // A client agent that reaches no server would wait for one.
   const json raft =

@@ -68,7 +68,7 @@ struct Evidence {
   std::string refusal;           // It answers, but tells this token nothing.
   std::string dns_token_error;   // Why its token lets DNS answer no service; empty: it does.
   std::string permission_error;  // What ACLs keep out of the catalog.
-  std::vector<Finding> probed;   // By cli/doctor/security_probes.h.
+  std::vector<Finding> probed;   // By security_probes.h and import_findings.h.
   int64_t open_files = 0, open_files_max = 0;
   bool in_pool = false;        // It has a gossip pool.
   std::string join_error;      // Why nobody was joined.

@@ -5,6 +5,7 @@
 #include <iterator>
 #include <set>
 #include <string_view>
+#include <utility>
 #include <vector>
 
 #include "absl/strings/ascii.h"
@@ -16,8 +17,10 @@
 #include "absl/strings/strip.h"
 #include "base/status_macros.h"
 #include "base/text.h"
+#include "base/times.h"
 #include "cli/client/dns_client.h"
 #include "cli/import/import_json.h"
+#include "cli/import/import_kind.h"
 #include "net/host_lookup.h"
 #include "net/http/url.h"
 
@@ -112,6 +115,49 @@ class ServiceResolver {
   const char* option_ = "";
 };
 
+// How the two answers to one query differ.
+struct AnswerDifference {
+  std::string service;
+  const char* type;
+  std::string line = {};
+  // Each record that only one side has, and each failure, with the side.
+  std::set<std::pair<bool, std::string>> parts = {};
+
+  // With `narrows`, only parts that differed before count. So a service whose instances change all
+  // the time agrees once each of its records has agreed.
+  void Update(const ServiceAnswer& a, const ServiceAnswer& b, bool narrows) {
+    std::set<std::pair<bool, std::string>> now;
+    for (const bool is_source : {true, false}) {
+      const ServiceAnswer &own = is_source ? a : b, &other = is_source ? b : a;
+      if (own.has_failed) now.emplace(is_source, "");
+      for (const std::string& record : own.records) {
+        if (!other.records.contains(record)) now.emplace(is_source, record);
+      }
+    }
+    if (narrows) std::erase_if(now, [this](const auto& part) { return !parts.contains(part); });
+    parts = std::move(now);
+    line = absl::StrFormat(
+        "Difference in DNS for service \"%s\", type %s: the source %s; the target %s\n",
+        absl::Utf8SafeCEscape(service), type, a.Describe(b), b.Describe(a));
+  }
+};
+
+// Removes the differences that end while an import has time to copy them.
+absl::Status AwaitAgreement(const ServiceResolver& source, const ServiceResolver& target,
+                            std::vector<AnswerDifference>& differences) {
+  const MonotonicTime deadline = MonotonicTime::Now() + kVerifyPatience;
+  while (!differences.empty() && MonotonicTime::Now() < deadline) {
+    absl::SleepFor(kImportInterval);
+    for (AnswerDifference& each : differences) {
+      ASSIGN_OR_RETURN(const ServiceAnswer a, source.Ask(each.service, each.type));
+      ASSIGN_OR_RETURN(const ServiceAnswer b, target.Ask(each.service, each.type));
+      each.Update(a, b, true);
+    }
+    std::erase_if(differences, [](const AnswerDifference& each) { return each.parts.empty(); });
+  }
+  return absl::OkStatus();
+}
+
 }  // namespace
 
 absl::StatusOr<size_t> CompareDns(const DnsSide& source, const DnsSide& target, std::ostream& out) {
@@ -124,7 +170,8 @@ absl::StatusOr<size_t> CompareDns(const DnsSide& source, const DnsSide& target, 
     for (const auto& [name, tags] : listed.items()) services.insert(absl::AsciiStrToLower(name));
   }
   services.erase("consul");  // Each cluster's own servers.
-  size_t same = 0, different = 0, empty = 0;
+  size_t compared = 0, empty = 0;
+  std::vector<AnswerDifference> differences;
   for (const std::string& service : services) {
     const std::string name = absl::Utf8SafeCEscape(service);
     if (!MakeLookupQuery(service + ".service.consul", "A", 0).ok()) {
@@ -142,18 +189,23 @@ absl::StatusOr<size_t> CompareDns(const DnsSide& source, const DnsSide& target, 
             "subsets\n",
             type, name);
       } else if (a.records != b.records || a.has_failed || b.has_failed) {
-        out << absl::StrFormat(
-            "Difference in DNS for service \"%s\", type %s: the source %s; the target %s\n", name,
-            type, a.Describe(b), b.Describe(a));
+        differences.push_back({.service = service, .type = type});
+        differences.back().Update(a, b, false);
         is_same = false;
       }
     }
-    ++(is_same ? same : different);
+    ++compared;
     if (is_same && is_empty) ++empty;
   }
-  out << absl::StrFormat("services in DNS: %d equal (%d without records), %d different\n", same,
-                         empty, different);
-  return different;
+  RETURN_IF_ERROR(AwaitAgreement(in_source, in_target, differences));
+  std::set<std::string> different;
+  for (const AnswerDifference& each : differences) {
+    out << each.line;
+    different.insert(each.service);
+  }
+  out << absl::StrFormat("services in DNS: %d equal (%d without records), %d different\n",
+                         compared - different.size(), empty, different.size());
+  return different.size();
 }
 
 }  // namespace pharos::agent

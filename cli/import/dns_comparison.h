@@ -14,8 +14,8 @@ struct DnsSide {
   const char* option;   // That gives the address, for errors.
 };
 
-// Prints each difference and a summary, and returns the number of services that differ. It is an
-// error if a side cannot be asked.
+// Prints each difference that lasts, and a summary, and returns the number of services that differ.
+// It is an error if a side cannot be asked.
 absl::StatusOr<size_t> CompareDns(const DnsSide& source, const DnsSide& target, std::ostream& out);
 
 }  // namespace pharos::agent

@@ -1,6 +1,7 @@
 // `pharos import`: copies data from a running Consul cluster, or back to one.
 
 #include <algorithm>
+#include <functional>
 #include <set>
 #include <string>
 #include <utility>
@@ -48,8 +49,10 @@ absl::StatusOr<CopyOptions> ReadCopyOptions(const ParsedFlags& parsed) {
       .mode = parsed.Has("verify")    ? ImportMode::kVerify
               : parsed.Has("dry-run") ? ImportMode::kDryRun
                                       : ImportMode::kCopy,
+      .follows = parsed.Has("follow"),
       .overwrites = parsed.Has("overwrite"),
       .prunes = parsed.Has("prune"),
+      .forces = parsed.Has("force"),
       .has_whole_scope = parsed.Last("prefix").empty() && parsed.Last("exclude").empty()};
 }
 
@@ -140,8 +143,9 @@ void ListNotImported(const ApiClient& source, std::ostream& out) {
       out << "Not copied: " << what << ": unknown, as they cannot be read\n";
     } else if (reply->status == 200) {  // Otherwise that cluster lacks the feature.
       const nlohmann::json list = nlohmann::json::parse(reply->body, nullptr, false);
-      if (list.is_array() && !list.empty())
-        out << "Not copied: " << what << ": " << list.size() << "\n";
+      if (!list.is_array()) continue;
+      const auto count = std::count_if(list.begin(), list.end(), std::not_fn(IsImportSession));
+      if (count > 0) out << "Not copied: " << what << ": " << count << "\n";
     }
   }
 }
@@ -174,28 +178,24 @@ absl::StatusOr<int> Import(ApiOptions to, const ParsedFlags& parsed, const Strea
   from.reuses_connection = to.reuses_connection = true;
   to.stale = false;
   const ApiClient source(std::move(from)), target(std::move(to));
-  ImportContext context{.source = source, .target = target, .follows = parsed.Has("follow")};
+  const bool verifies = options.mode == ImportMode::kVerify;
+  ImportContext context{.source = source, .target = target, .follows = options.follows || verifies};
   RETURN_IF_ERROR(ReadKeyScope(parsed, context, streams.err));
   ASSIGN_OR_RETURN(const std::set<std::string> groups, ReadImportGroups(parsed, context));
   if (options.mode == ImportMode::kDryRun) ReadTargetLimits(context, streams.err);
-  ImportKinds kinds;
-  if (groups.contains("acl")) AddAclKinds(context, kinds);
-  if (groups.contains("services")) AddNodeKind(context, kinds);
-  if (groups.contains("queries")) AddQueryKind(context, kinds);
-  if (groups.contains("keys")) AddKeyKind(context, kinds);
-  const ImportKind* const keys = groups.contains("keys") ? kinds.back().get() : nullptr;
-  Importer importer(context, options, parsed.Has("force"), streams);
-  RETURN_IF_ERROR(importer.Start(std::move(kinds), keys != nullptr));
+  Importer importer(context, groups, options, streams);
+  RETURN_IF_ERROR(importer.Start());
   streams.out << "Reading both clusters.\n" << std::flush;
   RETURN_IF_ERROR(importer.Round());
+  if (verifies) RETURN_IF_ERROR(importer.FinishVerifying());
   ListNotImported(source, streams.out);
-  if (keys != nullptr && keys->source().empty() && !context.key_prefix.empty()) {
+  if (importer.has_found_no_key() && !context.key_prefix.empty()) {
     const std::string nothing =
         absl::StrFormat("the source has no key that begins with \"%s\"", context.key_prefix);
-    if (options.mode == ImportMode::kVerify) return absl::NotFoundError(nothing);
+    if (verifies) return absl::NotFoundError(nothing);
     streams.err << "Warning: " << nothing << "\n";
   }
-  if (options.mode == ImportMode::kVerify) {
+  if (verifies) {
     return FinishVerifying(importer.problems(), context, groups.contains("services"), parsed,
                            streams.out);
   }
@@ -205,7 +205,7 @@ absl::StatusOr<int> Import(ApiOptions to, const ParsedFlags& parsed, const Strea
                    "-overwrite replaces them with the source's.\n";
   }
   if (options.mode == ImportMode::kDryRun) streams.out << "Dry run: nothing was written.\n";
-  if (context.follows) return importer.Follow();
+  if (options.follows) return importer.Follow();
   return importer.problems() > 0 ? kExitError : kExitOk;
 }
 

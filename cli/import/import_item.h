@@ -23,6 +23,8 @@ struct ImportItem {
   bool is_lost = false;           // With `skip`: it is lasting data, unlike a lock.
   // The copy of a node that runs an agent. It follows the agent, and is restored if it is removed.
   bool is_mirror = false;
+  bool may_be_held =
+      false;  // A key that a session holds, or the one that lists a semaphore's holders.
   bool is_default = false;  // Nobody has written it, so it may be replaced.
 };
 using ImportItems = std::map<std::string, ImportItem, std::less<>>;  // By ID.

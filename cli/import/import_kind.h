@@ -18,10 +18,15 @@
 
 namespace pharos::agent {
 
+// Between the rounds of an import.
+inline constexpr absl::Duration kImportInterval = absl::Milliseconds(500);
+// How long -verify waits for another import to copy what differs.
+inline constexpr absl::Duration kVerifyPatience = absl::Seconds(10);
+
 // What all kinds share. It outlives them.
 struct ImportContext {
   const ApiClient &source, &target;
-  bool follows = false;
+  bool follows = false;  // The source is read again and again: with -follow, and with -verify.
   std::string key_prefix = {};
   std::vector<std::string> excluded_prefixes = {};
   bool takes_agent_nodes = false, takes_external_nodes = true;
@@ -30,6 +35,8 @@ struct ImportContext {
   std::map<std::string, std::string> copies = {};
   // Auth methods for which the target has binding rules of its own.
   std::set<std::string> owners_in_use = {};
+  // Those of -only's kinds that -follow no longer copies.
+  std::set<std::string> stopped_groups = {};
   // For a dry run; absent if unknown.
   std::optional<uint64_t> value_bytes_max = {};
   bool is_target_pharos = false;
@@ -89,6 +96,8 @@ class ImportKind {
   virtual bool MayBeHalfWritten(const ImportPair&) const { return false; }
   // The ID of the item whose deletion also deletes this one; empty if there is none.
   virtual std::string OwnerOf(const ImportItem&) const { return ""; }
+  // The IDs of the locks that both clusters have granted.
+  virtual absl::StatusOr<ImportIds> FindSharedLocks() { return ImportIds(); }
   // For a dry run: why the target would refuse to write pair.wanted.
   virtual absl::Status Check(const ImportPair& pair) const = 0;
 

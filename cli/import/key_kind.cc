@@ -1,8 +1,10 @@
 // Keys, for `pharos import`.
 
+#include <algorithm>
 #include <span>
 #include <string_view>
 
+#include "absl/strings/match.h"
 #include "absl/strings/str_cat.h"
 #include "absl/strings/str_format.h"
 #include "base/boot_time.h"
@@ -13,6 +15,36 @@
 
 namespace pharos::agent {
 namespace {
+
+// The key, or with `recurses` all that begin with it. None if the token may not read it.
+absl::StatusOr<std::vector<KeyEntry>> ReadAnyKey(const ApiClient& client, const std::string& key,
+                                                 bool recurses = false) {
+  if (!FitsInUrl(key)) {
+    const KeyOperation read[] = {{"get-tree", key}};
+    ASSIGN_OR_RETURN(std::vector<KeyEntry> found, RunTransaction(client, read));
+    if (!recurses) std::erase_if(found, [&key](const KeyEntry& each) { return each.key != key; });
+    return found;
+  }
+  QueryPairs query = {{"consistent", ""}};
+  if (recurses) query.emplace_back("recurse", "");
+  absl::StatusOr<KeyList> list = ReadKeys(client, key, query);
+  // Writing it then fails, which is reported for this key alone.
+  if (absl::IsPermissionDenied(list.status())) return std::vector<KeyEntry>();
+  RETURN_IF_ERROR(list.status());
+  return std::move(list->entries);
+}
+
+absl::StatusOr<bool> IsHeldIn(const ApiClient& client, const std::string& key) {
+  ASSIGN_OR_RETURN(const std::vector<KeyEntry> found, ReadAnyKey(client, key));
+  if (found.empty() || !MakeKeyItem(found[0]).may_be_held) return false;
+  if (!found[0].session.empty()) return true;
+  // A semaphore still lists holders that have died. One that lives holds a key beside it.
+  ASSIGN_OR_RETURN(const std::vector<KeyEntry> contenders,
+                   ReadAnyKey(client, key.substr(0, key.size() - kSemaphoreKey.size()), true));
+  return std::ranges::any_of(contenders, [&found](const KeyEntry& each) {
+    return !each.session.empty() && absl::StrContains(found[0].value, each.session);
+  });
+}
 
 class KeyKind : public ImportKind {
  public:
@@ -31,6 +63,19 @@ class KeyKind : public ImportKind {
       RETURN_IF_ERROR(
           source_.Update(now - read_at_ > kPauseMax ? 0 : index_, has_read_ ? &changed : nullptr));
     }
+    if (!has_read_) {
+      for (const auto& [key, item] : source()) {
+        if (item.may_be_held) locks_.insert(key);
+      }
+    }
+    for (const std::string& key : changed) {
+      const auto found = source().find(key);
+      if (found != source().end() && found->second.may_be_held) {
+        locks_.insert(key);
+      } else {
+        locks_.erase(key);
+      }
+    }
     index_ = context_.key_index;
     read_at_ = now;
     has_read_ = true;
@@ -48,19 +93,21 @@ class KeyKind : public ImportKind {
   }
 
   absl::StatusOr<std::optional<ImportItem>> ReadOne(const std::string& key) override {
-    const KeyOperation read[] = {{"get-tree", key}};
-    std::vector<KeyEntry> found;
-    if (FitsInUrl(key)) {
-      absl::StatusOr<KeyList> list = ReadKeys(context_.target, key, {{"consistent", ""}});
-      // Writing it then fails, which is reported for this key alone.
-      if (absl::IsPermissionDenied(list.status())) return std::nullopt;
-      RETURN_IF_ERROR(list.status());
-      found = std::move(list->entries);
-    } else {
-      ASSIGN_OR_RETURN(found, RunTransaction(context_.target, read));
-    }
+    ASSIGN_OR_RETURN(const std::vector<KeyEntry> found, ReadAnyKey(context_.target, key));
     return found.empty() || found[0].key != key ? std::nullopt
                                                 : std::optional(MakeKeyItem(found[0]));
+  }
+
+  absl::StatusOr<ImportIds> FindSharedLocks() override {
+    ImportIds shared;
+    for (const std::string& key : locks_) {
+      ASSIGN_OR_RETURN(const bool in_target, IsHeldIn(context_.target, key));
+      if (!in_target) continue;
+      // Its holder may just have moved.
+      ASSIGN_OR_RETURN(const bool in_source, IsHeldIn(context_.source, key));
+      if (in_source) shared.insert(key);
+    }
+    return shared;
   }
 
   absl::Status Check(const ImportPair& pair) const override {
@@ -111,6 +158,7 @@ class KeyKind : public ImportKind {
 
   const ImportContext& context_;
   KeyTree source_;
+  ImportIds locks_;  // The keys that may be held in the source.
   bool has_read_ = false;
   uint64_t index_ = 0;
   absl::Duration read_at_;  // Since boot.

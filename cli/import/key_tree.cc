@@ -47,6 +47,8 @@ ImportItem MakeKeyItem(const KeyEntry& entry) {
   if (IsLockKey(entry)) {
     item.skip =
         entry.session.empty() ? "it belongs to a lock or a semaphore" : "a session holds it";
+    item.may_be_held =
+        !entry.session.empty() || (entry.key.ends_with(kSemaphoreKey) && !entry.value.empty());
   }
   return item;
 }

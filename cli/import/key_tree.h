@@ -18,6 +18,9 @@
 
 namespace pharos::agent {
 
+// After a semaphore's prefix, the key whose value lists the sessions that hold it.
+inline constexpr std::string_view kSemaphoreKey = ".lock";
+
 // False if Consul refuses the key or prefix in a URL, or if it or a proxy would clean the path.
 bool FitsInUrl(std::string_view key);
 

@@ -15,6 +15,9 @@
 namespace pharos::agent {
 namespace {
 
+constexpr uint64_t kPartialWriteDigest = 1;  // It matches no item.
+constexpr char kSharedLock[] = "the lock is held in both clusters";
+
 const ImportItem* FindItem(const ImportItems& items, const std::string& id) {
   const auto found = items.find(id);
   return found == items.end() ? nullptr : &found->second;
@@ -39,12 +42,23 @@ const char* WhyConflict(const ImportPair& pair, const ImportRecord* record) {
   return "it was changed in the target";
 }
 
+// The copies of agents' nodes hold no data, and all go as the nodes move.
+bool HoldsData(const ImportItem* item) {
+  return item != nullptr && !item->is_mirror && item->skip == nullptr;
+}
+
+std::string GroupOf(const ImportKind::Traits& traits) {
+  if (traits.is_acl) return "acl";
+  return traits.plural == "nodes" ? "services" : traits.plural;
+}
+
 }  // namespace
 
 KindCopier::KindCopier(std::unique_ptr<ImportKind> kind, const std::string& folder,
                        ImportContext& context, const CopyOptions& options, const Streams& streams)
     : kind_(std::move(kind)),
       traits_(kind_->traits()),
+      group_(GroupOf(traits_)),
       context_(context),
       options_(options),
       streams_(streams),
@@ -55,6 +69,11 @@ KindCopier::KindCopier(std::unique_ptr<ImportKind> kind, const std::string& fold
 
 // Reading ----------------------------------------------------------------------------------------
 
+bool KindCopier::IsStopped() const {
+  const bool has_mirrors = group_ == "services" && context_.takes_agent_nodes;
+  return context_.stopped_groups.contains(has_mirrors ? "agents" : group_);
+}
+
 absl::StatusOr<bool> KindCopier::Read() {
   const auto in = [this](const char* side, const absl::Status& status) {
     return absl::UnavailableError(absl::StrFormat(
@@ -62,6 +81,15 @@ absl::StatusOr<bool> KindCopier::Read() {
   };
   has_work_ = false;
   if (const absl::Status read = kind_->ReadSource(changed_); !read.ok()) return in("source", read);
+  // The source of a stopped kind is still read, for its locks.
+  if (IsStopped()) {
+    changed_.clear();
+    return false;
+  }
+  if (options_.mode == CopyOptions::Mode::kVerify && !is_first_) {
+    if (!traits_.is_read_in_full) changed_.clear();
+    for (const auto& [id, difference] : differences_) changed_.insert(id);
+  }
   if (MonotonicTime::Now() >= next_retry_) changed_.merge(failed_);
   if (!is_first_ && changed_.empty()) return false;
   absl::StatusOr<ImportItems> target = kind_->ReadTarget(is_first_ ? nullptr : &changed_);
@@ -141,19 +169,15 @@ ImportAction KindCopier::Decide(const ImportPair& pair) const {
   return pair.wanted == nullptr ? ImportAction::kDelete : ImportAction::kWrite;
 }
 
-std::string KindCopier::WhyNotWritten() const {
-  if (!has_work_) return "";
-  // The copies of agents' nodes hold no data, and all go as the nodes move.
-  const auto counts = [](const ImportItem& item) {
-    return !item.is_mirror && item.skip == nullptr;
-  };
+KindCopier::Objection KindCopier::FindObjection() const {
+  if (!has_work_) return {};
   size_t deleted = 0, absent = 0;
   std::string why;
   ForEachPair([&](const ImportPair& pair) {
     const ImportAction action = Decide(pair);
-    if (action == ImportAction::kDelete && counts(*pair.existing)) ++deleted;
+    if (action == ImportAction::kDelete && HoldsData(pair.existing)) ++deleted;
     if (pair.wanted == nullptr) return;
-    if (pair.existing == nullptr && counts(*pair.wanted)) ++absent;
+    if (pair.existing == nullptr && HoldsData(pair.wanted)) ++absent;
     // The index of the whole source rises again with its first write after a restore.
     const ImportRecord* const record = journal_.Find(pair.record_key);
     if (action == ImportAction::kWrite && record != nullptr &&
@@ -164,21 +188,36 @@ std::string KindCopier::WhyNotWritten() const {
           Describe(pair), record->source_index, pair.wanted->index);
     }
   });
-  if (!why.empty() || !IsMassDeletion(deleted, deleted)) return why;
+  if (!why.empty()) return {.why = why, .shows_restore = true};
+  if (!IsMassDeletion(deleted, deleted)) return {};
   size_t maintained = deleted;
-  for (const auto& [id, item] : kind_->source()) maintained += counts(item) ? 1 : 0;
+  for (const auto& [id, item] : kind_->source()) maintained += HoldsData(&item) ? 1 : 0;
   maintained -= absent;
-  if (!IsMassDeletion(deleted, maintained)) return "";
-  return absl::StrFormat(
-      "%d of %d %s would be deleted from the target, as the source does not have them", deleted,
-      maintained, traits_.plural);
+  if (!IsMassDeletion(deleted, maintained)) return {};
+  return {.why = absl::StrFormat(
+              "%d of %d %s would be deleted from the target, as the source does not have them",
+              deleted, maintained, traits_.plural)};
+}
+
+bool KindCopier::MayUndoChanges() const {
+  if (!has_work_) return false;
+  // ACL objects can be compared only once those that they link to have been written.
+  bool changes = traits_.is_acl;
+  ForEachPair([&](const ImportPair& pair) {
+    const ImportAction action = Decide(pair);
+    changes = changes || ((action == ImportAction::kWrite || action == ImportAction::kDelete) &&
+                          (HoldsData(pair.wanted) || HoldsData(pair.existing)));
+  });
+  return changes;
 }
 
 // Planning ---------------------------------------------------------------------------------------
 
 absl::Status KindCopier::Write() {
-  if (!has_work_) return absl::OkStatus();
-  counts_ = {};
+  if (!has_work_ || IsStopped()) return absl::OkStatus();
+  const bool verifies = options_.mode == CopyOptions::Mode::kVerify;
+  if (!verifies) counts_ = {};
+  earlier_differences_ = std::exchange(differences_, {});
   changes_.clear();
   translated_.clear();
   ForEachPair([this](ImportPair pair) { Plan(std::move(pair)); });
@@ -193,7 +232,7 @@ absl::Status KindCopier::Write() {
   RETURN_IF_ERROR(WriteChanges());
   RETURN_IF_ERROR(journal_.Save());
   RETURN_IF_ERROR(journal_.Compact());
-  PrintCounts();
+  if (!verifies) PrintCounts();
   is_first_ = false;
   changed_.clear();
   if (counts_.failed + counts_.conflicts > 0)
@@ -208,12 +247,17 @@ absl::Status KindCopier::Write() {
 }
 
 void KindCopier::Plan(ImportPair pair) {
+  failed_.erase(pair.id);
+  const auto is_mirror = [](const ImportItem* item) { return item == nullptr || item->is_mirror; };
+  if (context_.stopped_groups.contains(group_) &&
+      !(is_mirror(pair.wanted) && is_mirror(pair.existing))) {
+    return;
+  }
   if (pair.wanted != nullptr) {
     if (std::optional<ImportItem> item = kind_->Translate(*pair.wanted)) {
       pair.wanted = &translated_.emplace_back(*std::move(item));
     }
   }
-  failed_.erase(pair.id);
   const ImportAction action = Decide(pair);
   const ImportRecord* const record = journal_.Find(pair.record_key);
   if (traits_.is_linked_to) {
@@ -249,6 +293,9 @@ void KindCopier::Plan(ImportPair pair) {
 }
 
 void KindCopier::Verify(const ImportPair& pair, ImportAction action) {
+  const std::string& id = pair.id.empty() ? pair.target_id : pair.id;
+  const auto earlier = earlier_differences_.find(id);
+  if (!is_first_ && earlier == earlier_differences_.end()) return;
   std::string difference;
   if (action == ImportAction::kSkip) {
     if (pair.wanted == nullptr) return;
@@ -256,14 +303,35 @@ void KindCopier::Verify(const ImportPair& pair, ImportAction action) {
     difference = absl::StrCat("it cannot be copied, as ", pair.wanted->skip);
   } else if (action == ImportAction::kOnlyInTarget && traits_.is_acl) {
     return Note(streams_.out, "Only in the target, and not compared: " + Describe(pair));
-  } else if (pair.wanted == nullptr || pair.existing == nullptr) {
+  } else if ((pair.wanted == nullptr) != (pair.existing == nullptr)) {
     difference = pair.wanted == nullptr ? "only the target has it" : "only the source has it";
-  } else if (pair.wanted->digest != pair.existing->digest) {
+  } else if (pair.wanted != nullptr && pair.wanted->digest != pair.existing->digest) {
     difference = "the clusters have different ones";
   }
-  ++(difference.empty() ? counts_.same : counts_.different);
-  if (!difference.empty())
-    Note(streams_.out, "Difference in " + Describe(pair) + ": " + difference);
+  const ImportRecord* const found = journal_.Find(pair.record_key);
+  const ImportRecord record = found == nullptr ? ImportRecord() : *found;
+  // An item that changes all the time is never equal. It is in step if an import has meanwhile
+  // written the target's version of it.
+  const bool is_in_step = !is_first_ && action == ImportAction::kWrite && record.version != 0 &&
+                          record.digest != earlier->second.record.digest &&
+                          record.digest != kPartialWriteDigest && pair.existing != nullptr &&
+                          record.version == pair.existing->version;
+  if (difference.empty() || is_in_step) {
+    ++counts_.same;
+  } else {
+    differences_[id] = {"Difference in " + Describe(pair) + ": " + difference,
+                        is_first_ ? record : earlier->second.record};
+  }
+}
+
+void KindCopier::PrintDifferences() {
+  for (const auto& [id, difference] : differences_) streams_.out << difference.line << "\n";
+  for (const std::string& id : shared_locks_) {
+    streams_.out << "Difference in " << Describe({.id = id, .target_id = id}) << ": " << kSharedLock
+                 << "\n";
+  }
+  counts_.different = differences_.size() + shared_locks_.size();
+  PrintCounts();
 }
 
 void KindCopier::Remember(const ImportPair& pair, const ImportRecord& record) {
@@ -391,7 +459,7 @@ absl::Status KindCopier::WriteAlone(const ImportPair& pair) {
     record.pending_digest = 0;
     record.source_index = pair.wanted == nullptr ? 0 : pair.wanted->index;
   } else if (record.version != version) {
-    record.digest = 1;  // Of a partial write, which matches no item.
+    record.digest = kPartialWriteDigest;
   }
   const bool is_gone =
       pair.wanted == nullptr ? written.ok() : record.version == 0 && record.pending_digest == 0;
@@ -434,6 +502,36 @@ absl::Status KindCopier::Report(const ImportPair& pair, const absl::Status& outc
 absl::Status KindCopier::ReportRace(const ImportPair& pair) {
   failed_.insert(pair.id);  // The next attempt finds out whether another import has done it.
   ReportConflict(pair, "it was changed in the target during the import");
+  return absl::OkStatus();
+}
+
+absl::Status KindCopier::ReportSharedLocks() {
+  constexpr absl::Duration kPauseMin = absl::Seconds(2);
+  constexpr int kPauseFactor = 10;  // With many locks, copying still gets most of the time.
+  const MonotonicTime began = MonotonicTime::Now();
+  if (began < next_lock_check_) return absl::OkStatus();
+  absl::StatusOr<ImportIds> locks = kind_->FindSharedLocks();
+  if (!locks.ok()) {
+    return absl::UnavailableError("cannot compare the locks: " +
+                                  std::string(locks.status().message()));
+  }
+  const MonotonicTime now = MonotonicTime::Now();
+  next_lock_check_ = now + std::max(kPauseMin, kPauseFactor * (now - began));
+  if (options_.mode == CopyOptions::Mode::kVerify) {
+    shared_locks_.merge(*locks);
+    return absl::OkStatus();
+  }
+  for (const std::string& id : *locks) {
+    if (shared_locks_.erase(id) > 0) continue;
+    streams_.err << "Warning: " << Describe({.id = id, .target_id = id}) << ": " << kSharedLock
+                 << ". Programs that share it must use the same cluster.\n";
+  }
+  for (const std::string& id : shared_locks_) {
+    streams_.out << "No longer held in both clusters: " << Describe({.id = id, .target_id = id})
+                 << "\n"
+                 << std::flush;
+  }
+  shared_locks_ = *std::move(locks);
   return absl::OkStatus();
 }
 

@@ -6,6 +6,7 @@
 #include <cstdint>
 #include <deque>
 #include <functional>
+#include <map>
 #include <memory>
 #include <set>
 #include <span>
@@ -25,8 +26,9 @@ inline constexpr absl::Duration kImportRetryInterval = absl::Seconds(5);
 struct CopyOptions {
   enum class Mode : uint8_t { kCopy, kDryRun, kVerify };
   Mode mode = Mode::kCopy;
-  bool overwrites = false, prunes = false;
-  bool has_whole_scope = true;  // No option leaves out some items of a kind.
+  bool follows = false, overwrites = false;
+  bool prunes = false, forces = false;  // Only in the first round.
+  bool has_whole_scope = true;          // No option leaves out some items of a kind.
 };
 
 class KindCopier {
@@ -37,11 +39,27 @@ class KindCopier {
 
   // Returns whether Write has anything to look at.
   absl::StatusOr<bool> Read();
-  // Why this round should not be written; empty if it may be.
-  std::string WhyNotWritten() const;
+  struct Objection {
+    std::string why;  // Why this round should not be written; empty if it may be.
+    bool shows_restore = false;
+  };
+  Objection FindObjection() const;
+  // For the round after a restore: whether writing it may bring back an older state.
+  bool MayUndoChanges() const;
   // An error ends the round, and the next repeats it. Items that fail are only reported.
   absl::Status Write();
 
+  // Prints the locks that have come to be held in both clusters. It looks only now and then.
+  absl::Status ReportSharedLocks();
+
+  // With kVerify: whether any difference of the first round is left. Later rounds look only at
+  // those.
+  bool differs() const { return !differences_.empty(); }
+  void PrintDifferences();
+
+  // As -only names it; "services" for all nodes.
+  const std::string& group() const { return group_; }
+  bool is_source_empty() const { return kind_->source().empty(); }
   // Of the last round. Problems are conflicts, failures, and with kVerify differences.
   size_t conflicts() const { return counts_.conflicts; }
   size_t problems() const { return counts_.conflicts + counts_.failed + counts_.different; }
@@ -52,6 +70,13 @@ class KindCopier {
     size_t same = 0, different = 0, notes = 0, important_notes = 0;
   };
 
+  struct Difference {
+    std::string line;
+    ImportRecord record;  // When it was found.
+  };
+
+  // Copies of agents' nodes go on when only the external nodes have stopped.
+  bool IsStopped() const;
   void ForEachPair(const std::function<void(ImportPair)>& visit) const;
   void ForEachPairByName(const std::function<void(ImportPair)>& visit) const;
   void FindOwnersInUse();
@@ -78,6 +103,7 @@ class KindCopier {
 
   const std::unique_ptr<ImportKind> kind_;
   const ImportKind::Traits& traits_;
+  const std::string group_;
   ImportContext& context_;
   const CopyOptions& options_;
   const Streams& streams_;
@@ -86,6 +112,10 @@ class KindCopier {
   ImportIds changed_, failed_;
   MonotonicTime next_retry_;
   std::set<uint64_t> said_;  // Digests of the important notes.
+  ImportIds shared_locks_;
+  MonotonicTime next_lock_check_;
+  // By the source's ID, or else the target's.
+  std::map<std::string, Difference> differences_, earlier_differences_;
   // Of this round.
   bool has_work_ = false;
   ImportItems target_;

@@ -83,21 +83,19 @@ bool SourceRecord::IsSameCluster(const SourceState& state) const {
          HaveCommonServer(state.servers, state_.servers);
 }
 
-std::string SourceRecord::WhyNotContinued(const SourceState& state) const {
-  if (!IsSameCluster(state)) {
-    return "the source has none of the servers that it had, so it is a new cluster or has lost its "
-           "data";
-  }
+std::map<std::string, std::string> SourceRecord::FallenIndexes(const SourceState& state) const {
   const std::tuple<const char*, uint64_t, uint64_t> indexes[] = {
       {"keys", state_.key_index, state.key_index}, {"nodes", state_.node_index, state.node_index}};
+  std::map<std::string, std::string> fallen;
   for (const auto& [kind, before, now] : indexes) {
+    if (!stopped_.empty()) fallen[kind] = stopped_;
     if (now >= before) continue;
-    return absl::StrFormat(
+    fallen[kind] = absl::StrFormat(
         "the index of the source's %s has fallen from %d to %d, so it has lost data or was "
         "restored from a snapshot",
         kind, before, now);
   }
-  return stopped_;
+  return fallen;
 }
 
 void SourceRecord::Update(const SourceState& state) {

@@ -7,6 +7,7 @@
 #pragma once
 
 #include <cstdint>
+#include <map>
 #include <set>
 #include <string>
 #include <utility>
@@ -33,15 +34,14 @@ class SourceRecord {
   static absl::StatusOr<SourceRecord> Find(const ApiClient& target, std::string address,
                                            const std::set<std::string>& servers);
 
-  // Empty if nothing can be stored.
+  // Both are empty if nothing can be stored.
+  const std::string& id() const { return id_; }
   std::string folder() const;
   // Whether `state` has the recorded cluster's servers, as far as both are known.
   bool IsSameCluster(const SourceState& state) const;
-  // Why the source cannot be a later state of the recorded one; empty if it can.
-  std::string WhyNotContinued(const SourceState& state) const;
+  // Those of "keys" and "nodes" whose index is lower than the recorded one, each with a message.
+  std::map<std::string, std::string> FallenIndexes(const SourceState& state) const;
   void Update(const SourceState& state);
-  // Until the next Update, WhyNotContinued says this. A source's index rises again with time.
-  void Stop(std::string why) { stopped_ = std::move(why); }
   absl::Status Save() const;
   // From now on, nothing is stored.
   void KeepInMemory() { id_.clear(); }
@@ -51,7 +51,8 @@ class SourceRecord {
       : target_(target), address_(std::move(address)) {}
 
   const ApiClient& target_;
-  std::string address_, id_, stopped_;
+  std::string address_, id_;
+  std::string stopped_;  // Where version 0.3.0 has recorded that an index has fallen.
   SourceState state_;
 };
 

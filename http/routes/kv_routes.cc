@@ -17,6 +17,7 @@
 #include "http/json/session_body.h"
 #include "http/routes/routes.h"
 #include "http/server/errors.h"
+#include "kv/import_faults.h"
 #include "kv/operations.h"
 
 namespace pharos::http {
@@ -220,9 +221,26 @@ void RaiseKeyIndex(Api& api, const std::shared_ptr<Exchange>& exchange, const st
   });
 }
 
+// It needs no permission, so that `pharos status` sees it with any token.
+void GetImportFaults(Api& api, const std::shared_ptr<Exchange>& exchange, const std::string&) {
+  const auto respond = [&api, empty = api.MakeJson(exchange->request())](const kv::Store& store,
+                                                                         const Access&) {
+    const Published<registry::Snapshot>::ReadGuard catalog(api.context().catalog.published());
+    JsonWriter json = empty;
+    json.BeginObject();
+    for (const kv::ImportFault& fault : kv::FindImportFaults(store, *catalog)) {
+      json.Field(fault.name, fault.text);
+    }
+    json.EndObject();
+    return JsonResponse(json.Take());
+  };
+  AnswerKeyRead(api, exchange, {KeyReading::Kind::kPrefix, kv::kImportStopsFolder, respond});
+}
+
 }  // namespace
 
 void AddKvRoutes(Api& api) {
+  AddKeyRoute(api, Method::kGet, "/v1/operator/import", GetImportFaults);
   AddKeyRoute(api, Method::kPut, "/v1/operator/kv-index", RaiseKeyIndex);
   AddKeyRoute(api, Method::kGet, "/v1/kv/", GetKeys);
   AddKeyRoute(api, Method::kPut, "/v1/kv/", WriteKeys);

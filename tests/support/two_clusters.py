@@ -57,6 +57,9 @@ class TwoClusters(unittest.TestCase):
     def value(self, key):
         return call(self.target, "GET", f"kv/{key}?raw", token=MANAGER)[1]
 
+    def faults(self):
+        return must(self.target, "GET", "operator/import")
+
     def follow(self, *words):
         """The process, once its first round is done. `said()` is its output."""
         log = self.token_file.with_name(f"import-{random.random()}")

@@ -1,5 +1,6 @@
 """`pharos import` destroys nothing, whatever happens to the source or the target."""
 import shutil
+import signal
 import subprocess
 
 from tests import support
@@ -33,27 +34,61 @@ class Safety(TwoClusters):
 
     def test_it_stops_before_it_deletes_much(self):
         self.write(self.source, {f"many/{i}": "x" for i in range(30)})
-        follower = self.follow()
+        follower, only_keys = self.follow(), self.follow("-only=keys")
         must(self.source, "DELETE", "kv/many/?recurse")
-        self.assertEqual(follower.wait(30), 1)
-        self.assertRegex(follower.said(), "(?s)30 of 32 keys would be deleted.*-force")
+        self.assertEqual(only_keys.wait(60), 1)
+        self.assertRegex(only_keys.said(), "(?s)30 of 32 keys would be deleted.*-force")
+        until(lambda: "Stopped for keys, because 30 of 32" in follower.said(), follower.said)
+        self.write(self.source, {"later": "x"})
+        must(self.source, "PUT", "catalog/deregister", {"Node": "db"})
+        until(lambda: not self.target.addresses("sql.service.consul"), "the other kinds go on")
+        self.assertEqual(self.faults(), {"import-stopped": "the import has stopped for keys"})
         self.assertIn('Would delete key "many/7"', self.copy("-dry-run", status=1))
         self.copy(status=1)
-        self.assertEqual(len(self.keys(self.target, "many/")), 30)
+        self.assertEqual((len(self.keys(self.target, "many/")), self.value("later")), (30, ""))
         self.copy("-force")
-        self.assertEqual(self.keys(self.target, "many/"), {})
+        self.assertEqual((self.keys(self.target, "many/"), self.faults()), ({}, {}))
+        self.write(self.source, {"later": "again"})
+        until(lambda: self.value("later") == "again", follower.said, 60)
+
+    def test_agents_go_on_when_external_nodes_stop(self):
+        nodes = [{"Node": f"n{i}", "Address": "10.0.0.6"} for i in range(12)]
+        must(self.source, "PUT", "txn", [{"Node": {"Verb": "set", "Node": node}} for node in nodes])
+        follower = self.follow("-agent-nodes")
+        must(self.source, "PUT", "txn", [{"Node": {"Verb": "delete", "Node": node}} for node in nodes])
+        until(lambda: "Stopped for services," in follower.said(), follower.said)
+        must(self.source, "PUT", "agent/service/register", {"Name": "web", "Address": "10.0.0.8"})
+        until(lambda: self.target.addresses("web.service.consul"), "the agent's service arrives", 60)
+        self.assertEqual(len(must(self.target, "GET", "catalog/nodes")), 15)
 
     def test_it_stops_when_the_source_is_restored(self):
+        # A node that changed after the snapshot would stop the nodes too.
+        must(self.source, "PUT", "agent/service/register", {"Name": "early"})
+        until(lambda: self.source.addresses("early.service.consul"), "the agent has synced its node")
         self.snapshot("save")
         must(self.source, "PUT", "kv/app/a", 2)
-        follower = self.follow()
+        must(self.source, "POST", "query", {"Name": "newer", "Service": {"Service": "sql"}})
+        secured.revoke(self.source, self.secret)
+        follower = self.follow("-agent-nodes")
+        # So that it sees the whole restore at once.
+        follower.send_signal(signal.SIGSTOP)
         self.snapshot("restore")
-        self.assertEqual(follower.wait(30), 1)
+        follower.send_signal(signal.SIGCONT)
+        stopped = "the import has stopped for acl, keys, queries"
+        until(lambda: self.faults().get("import-stopped") == stopped, follower.said, 60)
         must(self.source, "PUT", "kv/later", 1)
+        must(self.source, "PUT", "agent/service/register", {"Name": "web", "Address": "10.0.0.8"})
+        until(lambda: self.target.addresses("web.service.consul"), "the agent's service arrives", 60)
+        follower.kill()
+        follower = self.follow("-agent-nodes")
+        self.assertEqual(self.faults()["import-stopped"], stopped)
+        follower.kill()
         self.assertIn("has fallen", self.copy(status=1))
-        self.assertEqual(self.value("app/a"), "2")
-        self.copy("-force")
-        self.copy("-verify")
+        self.assertEqual((self.value("app/a"), self.value("later"), len(must(self.target, "GET", "query"))), ("2", "", 2))
+        self.assertEqual(call(self.target, "GET", "acl/token/self", token=self.secret)[0], 403)
+        self.copy("-force", "-agent-nodes")
+        self.assertNotIn("import-stopped", self.faults())
+        self.copy("-verify", "-agent-nodes")
 
     def test_it_stops_when_the_source_was_restored_and_is_busy_again(self):
         self.snapshot("save")

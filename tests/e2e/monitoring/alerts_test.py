@@ -166,6 +166,9 @@ class Alerts(unittest.TestCase):
 
     def break_all_but_quorum(self):
         self.recursor.stop()
+        # Nothing refreshes this copy of the idle server's node.
+        status, said = self.small.cli("import", f"-from={self.idle.address}:{self.idle.ports['http']}", "-only=agents")
+        self.assertEqual(status, 0, said)
         disks.fill(self.disk)
         # More than fits into the last block of a file.
         self.assertEqual(self.small.ask("PUT", "catalog/register", {"Node": "large", "Address": "192.0.2.1", "Service": {
@@ -186,7 +189,7 @@ class Alerts(unittest.TestCase):
                 ("NoFailureTolerance", "critical", "dc1"), ("ServerUnhealthy", "warning", "dc1"),
                 ("RecursorDown", "warning", self.busy), ("ServfailRatioHigh", "critical", self.busy),
                 ("QueriesDropped", "warning", self.busy), ("DiskFailing", "warning", self.busy),
-                ("StateNearlyFull", "warning", "dc2"), ("StateNearlyFull", "critical", "dc2"),
+                ("StateNearlyFull", "warning", "dc2"), ("StateNearlyFull", "critical", "dc2"), ("ImportStopped", "warning", "dc2"),
                 ("MetricsMissing", "warning", self.small), ("ZoneNotPublished", "warning", self.small),
                 ("NotSynced", "warning", self.client), ("CannotSign", "critical", self.client),
                 ("CredentialExpiring", "warning", self.servers[0]), ("CredentialExpiring", "critical", self.servers[0])])
