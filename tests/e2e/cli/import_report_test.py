@@ -45,7 +45,7 @@ class Reports(TwoClusters):
 
     def test_locks_that_are_held_in_both_clusters(self):
         def hold(agent, key):
-            session = must(agent, "PUT", "session/create")["ID"]
+            session = must(agent, "PUT", "session/create", {"Behavior": "delete"})["ID"]
             self.assertTrue(must(agent, "PUT", f"kv/{key or 'pool/' + session}?acquire={session}"))
             if not key:
                 must(agent, "PUT", "kv/pool/.lock", {"Limit": 2, "Holders": {session: True}})
