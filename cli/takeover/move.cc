@@ -118,6 +118,7 @@ class Move {
     return ReadCatalogNode(side.cluster, node_);
   }
   static absl::Status Load(Side& side);
+  absl::Status SetDirection(bool goes_back);
   absl::Status MakeDataDir() const;
   absl::Status NoteNames(const Side& old);
   // Without a record in the pool, it uses `otherwise`.
@@ -144,6 +145,15 @@ absl::Status Move::Load(Side& side) {
   absl::StatusOr<LoadedConfig> loaded = LoadAgentConfig(side.process);
   if (loaded.ok()) side.config = std::move(loaded->config);
   return Because("cannot read the configuration of " + side.name, loaded.status());
+}
+
+absl::Status Move::SetDirection(bool goes_back) {
+  if (journal_.goes_back() == goes_back) return absl::OkStatus();
+  journal_.set_goes_back(goes_back);
+  // If the other agent has not got the state yet, this one's files are still current.
+  journal_.set_is_copied(!journal_.is_copied());
+  journal_.set_is_finished(false);
+  return Save();
 }
 
 absl::Status Move::MakeDataDir() const {
@@ -292,6 +302,7 @@ absl::Status Move::Release(const Side& old, const Side& next) const {
 }
 
 absl::Status Move::ToPharos() {
+  RETURN_IF_ERROR(SetDirection(false));
   RETURN_IF_ERROR(Load(consul_));
   if (!journal_.is_copied()) {
     RETURN_IF_ERROR(WriteConfigFiles(files_, context_.config_dir, pharos_.process));
@@ -340,13 +351,7 @@ absl::StatusOr<bool> Move::ToConsul() {
   RETURN_IF_ERROR(Load(consul_));
   if (!Load(pharos_).ok()) pharos_.config = consul_.config;
   pharos_.config.data_dir = journal_.data_dir();
-  if (!journal_.goes_back()) {
-    journal_.set_goes_back(true);
-    journal_.set_is_copied(
-        !journal_.is_copied());  // If Pharos has not run, Consul's files are current.
-    journal_.set_is_finished(false);
-    RETURN_IF_ERROR(Save());
-  }
+  RETURN_IF_ERROR(SetDirection(true));
   if (journal_.is_finished()) {
     RETURN_IF_ERROR(RemovePharosFiles());
     return true;

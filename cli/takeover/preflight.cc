@@ -233,9 +233,11 @@ void AddLostRegistrations(const CatalogNode& entry, const AgentState& all, Losse
 absl::Status AddSessions(const ApiClient& cluster, const std::string& node, Losses& losses) {
   ASSIGN_OR_RETURN(const json sessions, ReadList(cluster, "session/node/" + EncodePathPart(node)));
   if (sessions.empty()) return absl::OkStatus();
-  ASSIGN_OR_RETURN(const ApiReply reply, cluster.GetOrMissing("kv/", {{"recurse", ""}}));
+  const absl::StatusOr<ApiReply> reply = cluster.GetOrMissing("kv/", {{"recurse", ""}});
+  if (!reply.ok())
+    losses.push_back("any locks, which cannot be listed: " + std::string(reply.status().message()));
   std::map<std::string, std::string> locks;
-  if (const json keys = json::parse(reply.body, nullptr, false); keys.is_array()) {
+  if (const json keys = json::parse(reply.ok() ? reply->body : "", nullptr, false); keys.is_array()) {
     for (const json& key : keys) {
       if (const std::string session = TextField(key, "Session"); !session.empty())
         locks[session] += ", and its lock on " + TextField(key, "Key");

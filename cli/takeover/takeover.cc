@@ -66,6 +66,11 @@ absl::StatusOr<int> Undo(const TakeoverContext& context, Journal journal, bool i
   }
   RETURN_IF_ERROR(Detach(command));
   const absl::StatusOr<bool> is_same = MoveToConsul(context, journal);
+  if (!is_same.ok() && !IsAgentRunning(journal.consul())) {
+    context.streams.err << "Going back has failed: " << is_same.status().message() << "\n";
+    RETURN_IF_ERROR(Because("neither agent works", MoveToPharos(context, journal)));
+    return absl::AbortedError(journal.node() + " has not gone back, and runs Pharos again");
+  }
   RETURN_IF_ERROR(
       Because("the node has not gone back completely; repeat the command", is_same.status()));
   context.Say(journal.node() + " runs Consul again.");
@@ -101,7 +106,7 @@ absl::StatusOr<int> Takeover(const TakeoverContext& context, const ParsedFlags& 
     context.Say("Dry run: a move of " + journal->node() + " has begun, and would be finished.");
     return kExitOk;
   }
-  if (journal.ok() && journal->goes_back()) {
+  if (journal.ok() && journal->goes_back() && IsAgentRunning(journal->consul())) {
     return absl::FailedPreconditionError(
         journal->node() + " is on its way back to Consul; finish that with -undo first");
   }

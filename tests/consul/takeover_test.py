@@ -102,6 +102,14 @@ class Takeover(unittest.TestCase):
         self.assertEqual([each.name for each in self.node.etc.iterdir()], ["own.hcl"])
         self.assertEqual(list((self.node.folder / "pharos").iterdir()), [])
 
+    def test_pharos_is_put_back_if_consul_does_not_start(self):
+        self.start_node()
+        self.takeover()
+        self.enterContext(socket.create_server((self.node.address, 8502)))
+        self.node.configure(ports={"grpc": 8502})
+        self.assertRegex(self.takeover("-undo", status=1), r"(?s)Consul has stopped.*8502.*runs Pharos again")
+        self.assert_runs("pharos")
+
     def kill_after(self, text, *words):
         """Kills the command and its worker as soon as it has printed the text."""
         with subprocess.Popen(self.command(*words), stdout=subprocess.PIPE, text=True) as command:
