@@ -166,7 +166,7 @@ class EveryWayIn(unittest.TestCase):
         self.assertEqual(silent, {
             "/v1/acl/token/self", "/v1/agent/members", "/v1/catalog/connect/",
             "/v1/catalog/gateway-services/", "/v1/coordinate/node/", "/v1/coordinate/nodes",
-            "/v1/health/connect/", "/v1/health/ingress/", "/v1/peerings"})
+            "/v1/health/connect/", "/v1/health/ingress/", "/v1/operator/import", "/v1/peerings"})
 
 
 # Fields by name, in whatever message of a request.
