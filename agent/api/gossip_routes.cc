@@ -50,6 +50,7 @@ gossip::Tags ShownTags(const Member& member) {
   role->second = server != tags.end() && server->second == "1" ? "consul" : "node";
   if (server != tags.end()) tags.erase(server);
   tags.erase(cluster::kClusterIdTag);
+  tags[cluster::kSegmentTag] = "";
   return tags;
 }
 

@@ -34,14 +34,14 @@ constexpr absl::Duration kFloodAgainFirst = absl::Milliseconds(250);
 // For so long, those who are to be joined may know of datacenters that were not heard of.
 constexpr absl::Duration kWanJoinMax = absl::Minutes(10);
 
-// As Consul's agents have them, but for the role.
+// As Consul's agents have them, but for the role and the segment.
 Tags MakeTags(const Config& config, const std::string& node_id) {
   Tags tags = {{cluster::kRoleTag, cluster::kRole},
                {"acls", config.acl.enabled ? "1" : "0"},
                {"build", std::string(kVersion) + ":"},
                {"dc", config.datacenter},
                {"id", node_id},
-               {"segment", ""},
+               {cluster::kSegmentTag, cluster::kSegment},
                {"vsn", "2"},
                {"vsn_max", "3"},
                {"vsn_min", "2"}};
@@ -56,6 +56,14 @@ Tags MakeTags(const Config& config, const std::string& node_id) {
   return tags;
 }
 
+gossip::Software SoftwareOf(const Tags& tags) {
+  const auto role = tags.find(cluster::kRoleTag);
+  if (role == tags.end()) return gossip::Software::kOther;
+  if (role->second == cluster::kRole) return gossip::Software::kPharos;
+  return role->second == "consul" || role->second == "node" ? gossip::Software::kConsul
+                                                            : gossip::Software::kOther;
+}
+
 PoolOptions MakeOptions(const Config& config, const PoolConfig& pool, const std::string& name,
                         const std::string& file) {
   PoolOptions options;
@@ -63,6 +71,11 @@ PoolOptions MakeOptions(const Config& config, const PoolConfig& pool, const std:
       absl::StrCat(config.server ? "agent.server.serf." : "agent.client.serf.", name);
   options.serf.profile = pool.profile;
   options.serf.reconnect_timeout = pool.reconnect_timeout;
+  options.serf.software_of = SoftwareOf;
+  options.serf.reads_envelopes = [](const Tags& tags) {
+    const auto segment = tags.find(cluster::kSegmentTag);
+    return segment != tags.end() && segment->second == cluster::kSegment;
+  };
   options.allowed = pool.allowed;
   options.encrypt_key = config.gossip.encrypt;
   options.verify_incoming = config.gossip.verify_incoming;
@@ -120,9 +133,7 @@ PoolOptions MakeLanOptions(const Config& config, const std::string& node_id) {
                                                                    const Tags& tags) {
     // Agents say where they are; members of other programs that do not may be in the pool.
     const auto dc = tags.find("dc");
-    const auto role = tags.find(cluster::kRoleTag);
-    const bool agent = role != tags.end() && (role->second == cluster::kRole ||
-                                              role->second == "consul" || role->second == "node");
+    const bool agent = SoftwareOf(tags) == gossip::Software::kPharos;
     if (!agent || (dc != tags.end() && dc->second == datacenter)) return std::string();
     return absl::StrCat("it belongs to datacenter \"", dc == tags.end() ? "" : dc->second,
                         "\"; expected \"", datacenter, "\"");

@@ -27,6 +27,8 @@ enum class MessageType : uint8_t {
   kNack = 11,
   kCrc = 12,
   kError = 13,
+  // Not memberlist's, which discards it: one message, or a compound one, follows this byte.
+  kEnvelope = 200,
   kLabel = 244,
 };
 

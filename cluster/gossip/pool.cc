@@ -237,7 +237,10 @@ void Pool::ReadPacket(const SocketAddress& from, Octets datagram, MonotonicTime 
   }
   const absl::StatusOr<std::string> packet = OpenPacket(datagram, security_);
   if (!packet.ok()) return LogRefused("packet", from, packet.status());
-  serf_->Receive(from, AsOctets(*packet), now);
+  if (serf_->Receive(from, AsOctets(*packet), now)) return;
+  LogRefused("packet", from,
+             absl::PermissionDeniedError("the sender is not a known member of this pool; it may be "
+                                         "a Consul agent that knew this address"));
 }
 
 void Pool::SendPacket(const gossip::SendPacket& packet) {

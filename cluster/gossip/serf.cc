@@ -14,6 +14,9 @@ constexpr absl::Duration kFlap = absl::Seconds(60);
 constexpr absl::Duration kConflictsEvery = absl::Minutes(1);
 constexpr size_t kConflictsMax = 1024;
 constexpr size_t kUserMessageOctets = kCompoundPartOctets + 1;  // With the octet of type.
+constexpr std::string_view kIsConsul =
+    "it is a Consul agent, and Consul and Pharos cannot share a gossip pool";
+
 SerfType SerfTypeOf(Octets message) { return static_cast<SerfType>(message[0]); }
 
 bool IsGone(const Member& member) {
@@ -63,8 +66,8 @@ Serf::Serf(SerfOptions options, uint64_t seed, MonotonicTime now)
 
 // Inputs.
 
-void Serf::Receive(const SocketAddress& from, Octets packet, MonotonicTime now) {
-  swim_->Receive(from, packet, now);
+bool Serf::Receive(const SocketAddress& from, Octets packet, MonotonicTime now) {
+  return swim_->Receive(from, packet, now);
 }
 
 absl::StatusOr<std::string> Serf::ReceiveStream(Octets message, MonotonicTime now) {
@@ -121,8 +124,36 @@ void Serf::Emit(MemberEvent::Kind kind, const Member& member) {
 // What membership tells.
 
 std::string Serf::WhyOfOtherPool(const Alive& claim) const {
+  const Tags tags = ParseTags(claim.meta);
+  if (options_.software_of && options_.software_of(tags) == Software::kConsul) {
+    return std::string(kIsConsul);
+  }
   if (!options_.why_of_other_pool) return {};
-  return options_.why_of_other_pool(claim.node, claim.port, ParseTags(claim.meta));
+  return options_.why_of_other_pool(claim.node, claim.port, tags);
+}
+
+std::string Serf::WhyForeign(std::span<const NodeState> nodes) {
+  if (!options_.software_of) return {};
+  const NodeState* consul = nullptr;
+  for (const NodeState& node : nodes) {
+    const Software software = options_.software_of(ParseTags(node.meta));
+    // Earlier versions admitted Consul's agents, and their pools must remain open to this one.
+    if (software == Software::kPharos &&
+        static_cast<NodeStatus>(node.state) == NodeStatus::kAlive) {
+      return {};
+    }
+    // This node's former self would be a confusing example.
+    if (software == Software::kConsul && (consul == nullptr || consul->name == options_.name)) {
+      consul = &node;
+    }
+  }
+  if (consul == nullptr) return {};
+  const SocketAddress address{ParseAddress(consul->address).value_or(IpAddress()), consul->port};
+  return absl::StrFormat("member %s at %s: %s", consul->name, address.ToString(), kIsConsul);
+}
+
+bool Serf::ReadsEnvelopes(const std::string& meta) {
+  return options_.reads_envelopes && options_.reads_envelopes(ParseTags(meta));
 }
 
 std::string Serf::WhyNotAdmitted(const Alive& claim) {

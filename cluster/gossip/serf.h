@@ -76,6 +76,8 @@ struct KeyOutcome {
   absl::Status status() const;
 };
 
+enum class Software : uint8_t { kOther, kPharos, kConsul };
+
 struct SerfOptions {
   std::string name = {};
   SocketAddress address = {};
@@ -95,6 +97,11 @@ struct SerfOptions {
   // pools that were once mixed up can still be joined.
   std::function<std::string(const std::string& name, uint16_t port, const Tags& tags)>
       why_of_other_pool = {};
+  // What a member runs. Consul's agents are never admitted. A state that lists one, and no living
+  // Pharos agent, is that of Consul's pool.
+  std::function<Software(const Tags& tags)> software_of = {};
+  // See SwimDelegate::ReadsEnvelopes.
+  std::function<bool(const Tags& tags)> reads_envelopes = {};
   // One name and one id (by tag) at a new address is the node moved; one id with two names is two
   // nodes.
   std::string id_tag = "id";
@@ -138,7 +145,7 @@ class Serf final : public SwimDelegate {
   Serf(SerfOptions options, uint64_t seed, MonotonicTime now);
 
   // Inputs of the network and of time, as those of Swim.
-  void Receive(const SocketAddress& from, Octets packet, MonotonicTime now);
+  bool Receive(const SocketAddress& from, Octets packet, MonotonicTime now);
   absl::StatusOr<std::string> ReceiveStream(Octets message, MonotonicTime now);
   void OnStreamAnswer(uint64_t dial, const absl::StatusOr<std::string>& answer, MonotonicTime now);
   void Tick(MonotonicTime now);
@@ -212,6 +219,8 @@ class Serf final : public SwimDelegate {
   // Of SwimDelegate.
   std::string WhyNotAdmitted(const Alive& claim) override;
   std::string WhyNotMerged(std::span<const NodeState> nodes) override;
+  std::string WhyForeign(std::span<const NodeState> nodes) override;
+  bool ReadsEnvelopes(const std::string& meta) override;
   bool IsSameNode(const SwimNode& known, const Alive& claim) override;
   void OnJoin(const SwimNode& node, MonotonicTime now) override;
   void OnUpdate(const SwimNode& node, MonotonicTime now) override;

@@ -27,6 +27,7 @@ class Net {
     std::vector<std::string> said, notes;
     bool lost_name = false;
     bool saves_keys = true;
+    bool is_behind_nat = false;
   };
 
   explicit Net(size_t nodes, bool keys = false) : keys_(keys) {
@@ -65,6 +66,12 @@ class Net {
     Flush(node);
   }
   void Kill(size_t node) { nodes_[node]->serf.reset(); }
+  // Kills the node, and starts another at its address.
+  void Replace(size_t node, SerfOptions options) {
+    options.address = AddressOf(node);
+    nodes_[node]->serf = std::make_unique<Serf>(std::move(options), node + 100, now);
+    Flush(node);
+  }
   void Run(absl::Duration duration) {
     const MonotonicTime end = now + duration;
     for (; now < end; now += absl::Milliseconds(20)) {
@@ -108,7 +115,9 @@ class Net {
       const auto [from, to, message] = waiting_.front();
       waiting_.pop_front();
       if (nodes_[to]->serf != nullptr) {
-        nodes_[to]->serf->Receive(AddressOf(from), AsOctets(message), now);
+        SocketAddress source = AddressOf(from);
+        if (nodes_[from]->is_behind_nat) source.port = 40000;
+        nodes_[to]->serf->Receive(source, AsOctets(message), now);
         Flush(to);
       }
       delivering_ = false;
@@ -413,6 +422,135 @@ TEST(Serf, WhoIsNotAdmittedIsNotJoined) {
   net.Join(strict, 0);
   net.Run(absl::Seconds(1));
   EXPECT_EQ(net.serf(strict).members().size(), 1u);
+}
+
+SerfOptions OlderPharos(const std::string& name) {
+  return {.name = name, .tags = {{"role", "pharos"}, {"segment", ""}}};
+}
+
+SerfOptions CurrentPharos(const std::string& name) {
+  return {.name = name,
+          .tags = {{"role", "pharos"}, {"segment", "pharos"}},
+          .software_of =
+              [](const Tags& tags) {
+                if (tags.at("role") == "pharos") return Software::kPharos;
+                return tags.at("role") == "node" ? Software::kConsul : Software::kOther;
+              },
+          .reads_envelopes = [](const Tags& tags) { return tags.at("segment") == "pharos"; }};
+}
+
+SerfOptions ConsulAgent(const std::string& name) {
+  return {.name = name,
+          .tags = {{"role", "node"}, {"segment", ""}},
+          .why_not_admitted = [](const std::string&, const Tags& tags) {
+            return tags.at("segment").empty() ? "" : "wrong segment";
+          }};
+}
+
+std::vector<std::string> MemberNames(const Serf& serf) {
+  std::vector<std::string> names;
+  for (const auto& [name, member] : serf.members()) names.push_back(name);
+  return names;
+}
+
+TEST(Serf, AConsulAgentThatPushesFirstGetsNoState) {
+  Net net(0);
+  net.Add(CurrentPharos("ours"));
+  SerfOptions consul = ConsulAgent("theirs");
+  consul.why_not_admitted = {};
+  net.Add(consul);
+  SerfOptions moved = ConsulAgent("moved");
+  moved.tags["role"] = "moved";
+  net.Join(net.Add(moved), 1);
+  net.Join(1, 0);
+  net.Run(absl::Seconds(5));
+  EXPECT_THAT(MemberNames(net.serf(0)), ElementsAre("ours"));
+  EXPECT_THAT(MemberNames(net.serf(1)), ElementsAre("moved", "theirs"));
+  EXPECT_THAT(net.node(0).notes,
+              ElementsAre(testing::HasSubstr("theirs at 10.0.0.1:7946: it is a Consul agent")));
+}
+
+TEST(Serf, ANamesakeInAnotherPoolIsNotTakenForTheMember) {
+  for (const auto& [from, to] :
+       {std::pair(&ConsulAgent, &CurrentPharos), std::pair(&CurrentPharos, &ConsulAgent)}) {
+    Net net(0);
+    net.Add(from("old"));
+    net.Join(net.Add(from("web")), 0);
+    net.Add(to("new"));
+    net.Run(absl::Seconds(3));
+    net.Replace(1, to("web"));
+    net.Join(1, 2);
+    ASSERT_TRUE(net.serf(0).FireEvent("deploy", "", false, net.now).ok());
+    ASSERT_TRUE(net.serf(0).StartQuery({.name = "load"}, net.now).ok());
+    net.Run(absl::Minutes(3));
+    EXPECT_EQ(net.Status(0, "web"), MemberStatus::kFailed);
+    EXPECT_EQ(net.serf(0).counters().flaps, 0u);
+    EXPECT_THAT(MemberNames(net.serf(0)), ElementsAre("old", "web"));
+    EXPECT_THAT(net.Said(2), ElementsAre("join new", "join web"));
+    EXPECT_EQ(net.serf(1).swim().counters().refuted, 0u);
+    EXPECT_EQ(net.serf(1).counters().events_received + net.serf(1).counters().queries_received, 0u);
+  }
+}
+
+TEST(Serf, MembersWithAndWithoutEnvelopesShareAPool) {
+  Net net(0);
+  net.Add(CurrentPharos("a"));
+  net.Join(net.Add(OlderPharos("b")), 0);
+  net.Join(net.Add(CurrentPharos("c")), 1);
+  const size_t hidden = net.Add(OlderPharos("d"));
+  net.node(hidden).is_behind_nat = true;
+  net.Join(hidden, 1);
+  // An upgrade and a downgrade.
+  for (const SerfOptions& next : {CurrentPharos("b"), OlderPharos("b")}) {
+    net.Run(absl::Seconds(20));
+    net.Replace(1, next);
+    net.Join(1, hidden);
+  }
+  net.Run(absl::Seconds(20));
+  ASSERT_TRUE(net.serf(hidden).FireEvent("deploy", "", false, net.now).ok());
+  net.Run(absl::Seconds(1));
+  for (size_t i = 0; i < 4; ++i) {
+    EXPECT_EQ(net.serf(i).alive_count(), 4u) << i;
+    EXPECT_EQ(net.serf(i).counters().failures, 0u) << i;
+    EXPECT_EQ(net.serf(i).counters().events_received, 1u) << i;
+  }
+}
+
+TEST(Serf, AnEmptyNodeAtItsOldAddressRejoinsOlderMembers) {
+  Net net(0);
+  net.Add(OlderPharos("a"));
+  net.Join(net.Add(OlderPharos("b")), 0);
+  net.Run(absl::Seconds(3));
+  net.Replace(1, CurrentPharos("b"));
+  net.Run(absl::Seconds(20));
+  EXPECT_EQ(net.Status(1, "a"), MemberStatus::kAlive);
+  EXPECT_EQ(net.serf(0).counters().failures, 0u);
+}
+
+TEST(Serf, APoolThatHasMergedWithConsulIsJoinedWithoutItsAgents) {
+  Net net(0);
+  net.Add(OlderPharos("older"));
+  net.Join(net.Add(ConsulAgent("theirs")), 0);
+  net.Join(net.Add(CurrentPharos("current")), 0);
+  net.Run(absl::Minutes(1));
+  EXPECT_THAT(MemberNames(net.serf(2)), ElementsAre("current", "older"));
+  EXPECT_THAT(MemberNames(net.serf(1)), ElementsAre("older", "theirs"));
+}
+
+TEST(Serf, AMemberIsToldToHaveMovedByAPushPullInItsName) {
+  Net net(0);
+  net.Add(CurrentPharos("a"));
+  net.Join(net.Add(CurrentPharos("web")), 0);
+  net.Kill(1);
+  const NodeState moved{.name = "web",
+                        .address = PackAddress(Net::AddressOf(1).ip),
+                        .port = Net::AddressOf(1).port,
+                        .meta = PackTags({{"role", "moved"}, {"segment", "pharos"}}),
+                        .incarnation = 2,
+                        .versions = Versions().Pack()};
+  ASSERT_TRUE(
+      net.serf(0).ReceiveStream(AsOctets(EncodePushPull({.nodes = {moved}})), net.now).ok());
+  EXPECT_EQ(net.serf(0).members().at("web").Tag("role"), "moved");
 }
 
 TEST(Serf, AnIdIsOneNode) {

@@ -30,6 +30,7 @@ Swim::Swim(SwimOptions options, SwimDelegate& delegate, uint64_t seed, Monotonic
       delegate_(delegate),
       started_(now),
       random_(seed),
+      uses_envelopes_(delegate.ReadsEnvelopes(options_.meta)),
       broadcasts_(options_.profile.retransmit_multiplier, kBroadcastsMax) {
   const Profile& profile = options_.profile;
   next_probe_ = now + RandomPart(profile.probe_interval);
@@ -46,11 +47,22 @@ Swim::Swim(SwimOptions options, SwimDelegate& delegate, uint64_t seed, Monotonic
 
 // Packets in.
 
-void Swim::Receive(const SocketAddress& from, Octets packet, MonotonicTime now) {
+bool Swim::Receive(const SocketAddress& from, Octets packet, MonotonicTime now) {
   NoticeStall(now);
-  const bool good =
-      ForEachMessage(packet, [&](Octets message) { ReceiveMessage(from, message, now); });
+  const auto receive = [&](Octets message) { ReceiveMessage(from, message, now); };
+  const bool is_plain = IsPlain(from);
+  std::vector<std::string> from_stranger;
+  const bool good = ForEachMessage(packet, [&](Octets message) {
+    if (uses_envelopes_ && TypeOf(message) == MessageType::kEnvelope) {
+      if (!ForEachMessage(message.subspan(1), receive)) ++counters_.messages_malformed;
+    } else if (is_plain) {
+      receive(message);
+    } else {
+      from_stranger.emplace_back(AsText(message));
+    }
+  });
   if (!good) ++counters_.messages_malformed;
+  return from_stranger.empty() || ReceiveFromStranger(from, from_stranger, now);
 }
 
 template <typename T>
@@ -206,9 +218,10 @@ void Swim::Send(const SocketAddress& to, std::vector<std::string> messages, bool
   for (size_t begin = 0; begin < messages.size(); begin += kCompoundPartsMax) {
     const std::span<const std::string> part = std::span<const std::string>(messages).subspan(
         begin, std::min(kCompoundPartsMax, messages.size() - begin));
-    outputs_.packets.push_back({.to = to,
-                                .message = part.size() == 1 ? part[0] : MakeCompound(part),
-                                .with_crc = with_crc});
+    outputs_.packets.push_back(
+        {.to = to,
+         .message = Envelop(to, part.size() == 1 ? part[0] : MakeCompound(part)),
+         .with_crc = with_crc});
   }
 }
 
@@ -311,11 +324,15 @@ void Swim::HandleAlive(const Alive& claim, MonotonicTime now, bool own) {
   broadcasts_.Add(node->name, EncodeMessage(MessageType::kAlive, claim));
   const bool was_up = IsUp(*node);
   const bool changed = moved || node->meta != claim.meta;
+  UnindexPlain(*node);
+  if (moved) node->source.reset();
   node->incarnation = claim.incarnation;
   node->meta = claim.meta;
   node->address = address;
   node->address_octets = claim.address;
   node->versions = *versions;
+  node->reads_envelopes = delegate_.ReadsEnvelopes(claim.meta);
+  IndexPlain(*node);
   SetStatus(*node, NodeStatus::kAlive, now);
   if (!was_up) {
     delegate_.OnJoin(*node, now);
@@ -399,7 +416,10 @@ void Swim::AskFormerPlace(const Alive& claim, const SocketAddress& address, Mono
     former_place_->claim = claim;
     return;
   }
-  former_place_ = FormerPlace{.claim = claim, .address = address, .deadline = now};
+  former_place_ = FormerPlace{.claim = claim,
+                              .address = address,
+                              .deadline = now,
+                              .is_plain = !delegate_.ReadsEnvelopes(claim.meta)};
   PingFormerPlace(now);
 }
 
@@ -544,6 +564,7 @@ void Swim::ForgetTheDead(MonotonicTime now) {
       continue;
     }
     --not_alive_count_;
+    UnindexPlain(*node);
     const std::string name = node->name;
     nodes_.erase(name);
     delegate_.OnForgotten(name);

@@ -41,6 +41,9 @@ struct SwimNode {
   SocketAddress address;
   std::string meta;
   Versions versions;
+  bool reads_envelopes = false;
+  // If it does not: where its last ping came from, which differs from `address` behind NAT.
+  std::optional<SocketAddress> source;
   uint32_t incarnation = 0;
   NodeStatus status = NodeStatus::kDead;
   MonotonicTime status_since;
@@ -61,6 +64,11 @@ class SwimDelegate {
   virtual std::string WhyNotAdmitted(const Alive& claim) = 0;
   // The same of a whole push/pull that joins.
   virtual std::string WhyNotMerged(std::span<const NodeState> nodes) = 0;
+  // Why the sender of any push/pull is in a pool that must stay apart from this one; empty if it is
+  // not. Nothing of its state is used, and it is not sent ours.
+  virtual std::string WhyForeign(std::span<const NodeState>) { return {}; }
+  // Whether a node with this metadata sends and reads MessageType::kEnvelope (swim_envelopes.cc).
+  virtual bool ReadsEnvelopes(const std::string& /*meta*/) { return false; }
   // Whether a claim with another address is of the very node that is known by the name.
   virtual bool IsSameNode(const SwimNode& known, const Alive& claim) = 0;
 
@@ -155,8 +163,9 @@ class Swim {
 
   // Inputs.
 
-  // A packet without its layers of label and encryption.
-  void Receive(const SocketAddress& from, Octets packet, MonotonicTime now);
+  // A packet without its layers of label and encryption. False if it was refused, as its sender is
+  // not known to be in this pool.
+  bool Receive(const SocketAddress& from, Octets packet, MonotonicTime now);
   // The message of a stream that another node opened. Returns what to answer; empty for nothing, an
   // error for what the other side is to be told.
   absl::StatusOr<std::string> ReceiveStream(Octets message, MonotonicTime now);
@@ -250,6 +259,17 @@ class Swim {
   void Send(const SocketAddress& to, std::vector<std::string> messages, bool with_crc);
   std::vector<std::string> TakeBroadcasts(size_t octets);
 
+  // Envelopes. A plain node is one that does not read them.
+  bool IsPlain(const SocketAddress& address) const;
+  std::string Envelop(const SocketAddress& to, std::string message) const;
+  void IndexPlain(const SwimNode& node);
+  void UnindexPlain(const SwimNode& node);
+  // The node of this pool that a ping without an envelope names as its source; null if none.
+  SwimNode* FindSender(const Ping& ping);
+  // The messages of a packet without an envelope, from an address that is not a plain node's.
+  bool ReceiveFromStranger(const SocketAddress& from, const std::vector<std::string>& messages,
+                           MonotonicTime now);
+
   // States of nodes.
   void HandleAlive(const Alive& claim, MonotonicTime now, bool own = false);
   void HandleSuspect(const Suspect& suspect, MonotonicTime now);
@@ -305,7 +325,9 @@ class Swim {
   // By name; the keys are the nodes' own names.
   absl::flat_hash_map<absl::string_view, std::unique_ptr<SwimNode>> nodes_;
   SwimNode* self_ = nullptr;
-  std::vector<SwimNode*> probe_order_;  // All nodes, in random order.
+  const bool uses_envelopes_;
+  absl::flat_hash_map<SocketAddress, const SwimNode*> plain_;  // By `address` and by `source`.
+  std::vector<SwimNode*> probe_order_;                         // All nodes, in random order.
   size_t next_to_probe_ = 0;
   SuspectQueue suspects_;
   size_t not_alive_count_ = 0;  // Dead and left ones.
@@ -320,6 +342,7 @@ class Swim {
     SocketAddress address;
     std::set<uint32_t> sequences = {};  // Of the pings there.
     MonotonicTime deadline;
+    bool is_plain = false;
     bool taken = false;  // Somebody answered: this node is a copy of that one.
   };
   std::optional<FormerPlace> former_place_;

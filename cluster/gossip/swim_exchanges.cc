@@ -14,6 +14,10 @@ uint64_t Swim::AddDial(DialKind kind, const SocketAddress& to, std::string reque
   const uint64_t id = next_dial_++;
   dials_[id] = kind;
   if (kind == DialKind::kExchange || kind == DialKind::kJoin) ++counters_.exchanges_out;
+  // It is not known who will answer a join.
+  if (kind == DialKind::kPing || kind == DialKind::kExchange) {
+    request = Envelop(to, std::move(request));
+  }
   outputs_.dials.push_back({.id = id, .to = to, .request = std::move(request), .timeout = timeout});
   return id;
 }
@@ -62,6 +66,9 @@ std::string Swim::EncodeState(bool join) {
 
 absl::StatusOr<std::string> Swim::ReceiveStream(Octets message, MonotonicTime now) {
   NoticeStall(now);
+  const bool has_envelope =
+      uses_envelopes_ && message.size() > 1 && TypeOf(message) == MessageType::kEnvelope;
+  if (has_envelope) message = message.subspan(1);
   switch (TypeOf(message)) {
     case MessageType::kPing: {
       const auto ping = Decode<Ping>(message);
@@ -69,6 +76,11 @@ absl::StatusOr<std::string> Swim::ReceiveStream(Octets message, MonotonicTime no
       if (!ping->node.empty() && ping->node != options_.name) {
         return absl::NotFoundError(absl::StrFormat(
             "the ping is for \"%s\", but this node is \"%s\"", ping->node, options_.name));
+      }
+      if (uses_envelopes_ && !has_envelope && !ping->source_node.empty() &&
+          FindSender(*ping) == nullptr) {
+        return absl::PermissionDeniedError(absl::StrFormat(
+            "the ping is from \"%s\", which is not a member of this pool", ping->source_node));
       }
       return EncodeMessage(MessageType::kAck, Ack{.sequence = ping->sequence, .payload = {}});
     }
@@ -89,6 +101,11 @@ absl::StatusOr<std::string> Swim::ReceiveStream(Octets message, MonotonicTime no
         return absl::InvalidArgumentError("malformed push/pull");
       }
       ++counters_.exchanges_in;
+      if (const std::string why = delegate_.WhyForeign(state->nodes); !why.empty()) {
+        ++counters_.exchanges_refused;
+        AddNote(LogLevel::kWarn, "Refused to exchange state with another pool: " + why);
+        return EncodeMessage(MessageType::kError, StreamError{.error = why});
+      }
       std::string answer = EncodeState(state->join);
       if (const absl::Status merged = Merge(*state, now); !merged.ok()) {
         ++counters_.exchanges_refused;
@@ -131,7 +148,8 @@ void Swim::OnStreamAnswer(uint64_t dial, const absl::StatusOr<std::string>& answ
     } else if (const std::optional<PushPull> state = TypeOf(message) == MessageType::kPushPull
                                                          ? DecodePushPull(message)
                                                          : std::nullopt) {
-      status = Merge(*state, now);
+      const std::string why = delegate_.WhyForeign(state->nodes);
+      status = why.empty() ? Merge(*state, now) : absl::FailedPreconditionError(why);
     } else {
       ++counters_.messages_malformed;
       status = absl::InvalidArgumentError("malformed response");

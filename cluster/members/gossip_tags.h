@@ -6,6 +6,10 @@ namespace pharos::cluster {
 // Not Consul's `consul` or `node`: its servers would take us for one of theirs and send us calls.
 inline constexpr const char* kRoleTag = "role";
 inline constexpr const char* kRole = "pharos";
+// Since 0.4.0. Consul's agents refuse a member of another network segment. The value also says that
+// the agent reads envelopes (cluster/gossip/swim_envelopes.cc).
+inline constexpr const char* kSegmentTag = "segment";
+inline constexpr const char* kSegment = "pharos";
 // `1` on servers; what else they have is as Consul's servers have it (`port`, `bootstrap`, `expect`
 // ...).
 inline constexpr const char* kServerTag = "server";
