@@ -51,7 +51,7 @@ void AdminService::FillMembers(const http::Access& access,
     member.set_health(ToMessage(check->status));
     member.set_server(
         std::any_of(node.services.begin(), node.services.end(),
-                    [](const auto& service) { return service->name == kServerService; }));
+                    [](const auto& service) { return service->id == kServerService; }));
   });
   std::sort(response.mutable_members()->begin(), response.mutable_members()->end(),
             [](const auto& a, const auto& b) { return a.name() < b.name(); });

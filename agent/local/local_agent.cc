@@ -26,6 +26,7 @@
 #include "config/sidecar.h"
 #include "registry/make_records.h"
 #include "registry/records.h"
+#include "registry/server_service.h"
 #include "rpc/validate.h"
 
 namespace pharos::agent {
@@ -195,8 +196,14 @@ void LocalAgent::Open(bool goes_on) {
   leases_->Restore();
   subscription_ = catalog_.Subscribe([this, name = registry::LowerCase(node_name())](
                                          const registry::Changes& changes) {
-    if (changes.replaced)
-      LoopMailbox::Post(mailbox_, [this] { sync_->SyncIn(absl::ZeroDuration()); });
+    if (changes.replaced ||
+        std::ranges::count(changes.service_names, registry::kServerService) > 0) {
+      LoopMailbox::Post(mailbox_, [this, replaced = changes.replaced] {
+        const bool is_misnamed = NameServerService(
+            *Published<registry::Snapshot>::ReadGuard(catalog_.published()), node_);
+        if (replaced || is_misnamed) sync_->SyncIn(absl::ZeroDuration());
+      });
+    }
     // What access control has kept out, it may let in now.
     if (changes.acl || std::ranges::find(changes.node_names, name) != changes.node_names.end()) {
       LoopMailbox::Post(mailbox_, [this] { sync_->Wake(); });
@@ -252,6 +259,7 @@ void LocalAgent::Reload(const Config& config) {
     registry_->TakeDefinitions(config);
     using Catalog = Published<registry::Snapshot>;
     const Catalog::Pin snapshot{Catalog::ReadGuard(catalog_.published())};
+    NameServerService(*snapshot, node_);
     const registry::NodeEntry* const entry = FindOwnNode(*snapshot, node_);
     // Tags that may be overridden do not return to those of the files.
     for (const ServiceDefinition& service : config.services) {

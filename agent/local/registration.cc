@@ -14,11 +14,11 @@
 #include "registry/command.h"
 #include "registry/make_records.h"
 #include "registry/records.h"
+#include "registry/server_service.h"
 
 namespace pharos::agent {
 namespace {
 
-constexpr const char* kServerService = "consul";
 // Of the gossip and Raft protocols that other servers and tools ask for.
 constexpr std::pair<std::string_view, std::string_view> kServerMeta[] = {
     {"non_voter", "false"},     {"raft_version", "3"},      {"serf_protocol_current", "2"},
@@ -94,8 +94,9 @@ catalog::v1::Register MakeNodeRegistration(const Config& config, const std::stri
   SetLocality(config.locality, *node.mutable_locality());
   if (config.server) {
     catalog::v1::Service& server = *change.add_services();
-    server.set_id(kServerService);
-    server.set_name(kServerService);
+    server.set_id(registry::kServerService);
+    server.set_name(registry::kServerService);
+    (*server.mutable_meta())[registry::kYieldsNameMeta] = "true";
     server.set_port(static_cast<uint32_t>(std::max(config.ports.server, 0)));
     for (const auto& [key, value] : kServerMeta) {
       (*server.mutable_meta())[std::string(key)] = value;
@@ -159,6 +160,14 @@ absl::Status ValidateRegistration(const Config& config) {
 const registry::NodeEntry* FindOwnNode(const registry::Snapshot& catalog,
                                        const catalog::v1::Register& node) {
   return catalog.FindNode(registry::LowerCase(node.node().name()));
+}
+
+bool NameServerService(const registry::Snapshot& catalog, catalog::v1::Register& node) {
+  if (node.services().empty()) return false;
+  catalog::v1::Service& server = *node.mutable_services(0);
+  server.set_name(registry::ServerServiceName(catalog));
+  const registry::Service* const there = acl::FindService(FindOwnNode(catalog, node), server.id());
+  return there != nullptr && there->name != server.name();
 }
 
 std::set<RecordKey> ListRecords(const catalog::v1::Register& node, const LocalState& state,

@@ -38,6 +38,10 @@ absl::Status ValidateCheck(const catalog::v1::Node& node, const CheckDefinition&
 const registry::NodeEntry* FindOwnNode(const registry::Snapshot& catalog,
                                        const catalog::v1::Register& node);
 
+// Gives a server's service in `node` the name that it must have in this catalog
+// (registry/server_service.h). Returns whether the catalog has it under another.
+bool NameServerService(const registry::Snapshot& catalog, catalog::v1::Register& node);
+
 // One of the services, or of the checks, of `node`; null if none has the key's ID.
 template <typename Record>
 const Record* FindBuiltin(const google::protobuf::RepeatedPtrField<Record>& records,

@@ -18,8 +18,10 @@
 #include "base/text.h"
 #include "cli/client/dns_client.h"
 #include "cli/import/import_json.h"
+#include "cli/import/server_copies.h"
 #include "net/host_lookup.h"
 #include "net/http/url.h"
+#include "registry/server_service.h"
 
 namespace pharos::agent {
 namespace {
@@ -123,7 +125,10 @@ absl::StatusOr<size_t> CompareDns(const DnsSide& source, const DnsSide& target, 
                      ReadWhole(side->client, "catalog/services", nlohmann::json::value_t::object));
     for (const auto& [name, tags] : listed.items()) services.insert(absl::AsciiStrToLower(name));
   }
-  services.erase("consul");  // Each cluster's own servers.
+  // Each cluster's own servers differ.
+  ASSIGN_OR_RETURN(const bool has_server_copies, HasServerCopies(target.client));
+  services.erase(registry::kServerServiceAside);
+  if (!has_server_copies) services.erase(registry::kServerService);
   size_t same = 0, different = 0, empty = 0;
   for (const std::string& service : services) {
     const std::string name = absl::Utf8SafeCEscape(service);

@@ -14,6 +14,7 @@
 #include "cli/import/dns_comparison.h"
 #include "cli/import/import_json.h"
 #include "cli/import/importer.h"
+#include "cli/import/server_copies.h"
 
 namespace pharos::agent {
 namespace {
@@ -186,6 +187,8 @@ absl::StatusOr<int> Import(ApiOptions to, const ParsedFlags& parsed, const Strea
   const ImportKind* const keys = groups.contains("keys") ? kinds.back().get() : nullptr;
   Importer importer(context, options, parsed.Has("force"), streams);
   RETURN_IF_ERROR(importer.Start(std::move(kinds), keys != nullptr));
+  if (groups.contains("services"))
+    RETURN_IF_ERROR(PlanServerCopies(parsed.Has("agent-nodes"), context, streams.out));
   streams.out << "Reading both clusters.\n" << std::flush;
   RETURN_IF_ERROR(importer.Round());
   ListNotImported(source, streams.out);

@@ -25,7 +25,8 @@ struct ImportContext {
   std::string key_prefix = {};
   std::vector<std::string> excluded_prefixes = {};
   bool takes_agent_nodes = false, takes_external_nodes = true;
-  uint64_t key_index = 0;  // Of the source's last change to any key, before this round reads.
+  bool copies_servers = false;  // With those nodes, the service `consul`.
+  uint64_t key_index = 0;       // Of the source's last change to any key, before this round reads.
   // From the source's ID of a policy, role or auth method to the ID of its copy.
   std::map<std::string, std::string> copies = {};
   // Auth methods for which the target has binding rules of its own.

@@ -7,6 +7,7 @@
 #include "cli/import/list_watch.h"
 #include "http/json/catalog_write.h"
 #include "registry/catalog.h"
+#include "registry/server_service.h"
 
 namespace pharos::agent {
 namespace {
@@ -16,8 +17,6 @@ using nlohmann::json;
 constexpr char kAgentCheck[] = "serfHealth";
 // Under its own ID, the leader would remove the node, as gossip does not know it.
 constexpr char kCopiedAgentCheck[] = "imported-serfHealth";
-// The other cluster's servers are not this one's.
-constexpr char kServersService[] = "consul";
 
 std::string NodeIdOf(const json& record) {
   return absl::AsciiStrToLower(TextField(record, "Node"));
@@ -35,10 +34,43 @@ struct NodeParts {
   json listed, services, checks;  // The last two are objects, by ID.
 
   void AddService(const json& service) {
-    if (TextField(service, "Service") == kServersService) return;
     services[TextField(service, "ID")] = WithoutUnset(service);
   }
   void AddCheck(const json& check) { checks[TextField(check, "CheckID")] = PickCheck(check); }
+
+  // Removes the instances of `consul`, and that of a server which has given up that name.
+  void RemoveServers(bool keeps_name) {
+    std::vector<std::string> ids;
+    for (const auto& [id, service] : services.items()) {
+      const std::string name = TextField(service, "Service");
+      if ((name == registry::kServerService && !keeps_name) ||
+          (name == registry::kServerServiceAside && id == registry::kServerService)) {
+        ids.push_back(id);
+      }
+    }
+    for (const std::string& id : ids) {
+      services.erase(id);
+      for (auto check = checks.begin(); check != checks.end();) {
+        check = TextField(*check, "ServiceID") == id ? checks.erase(check) : std::next(check);
+      }
+    }
+    if (services.empty()) services = json();
+    if (checks.empty()) checks = json();
+  }
+
+  // Its ID tells the target's servers to give up the name.
+  void MarkServerAsCopy() {
+    json server = FieldOf(services, registry::kServerService);
+    if (TextField(server, "Service") != registry::kServerService) return;
+    server["ID"] = registry::kCopiedServerId;
+    services.erase(registry::kServerService);
+    services[registry::kCopiedServerId] = std::move(server);
+    for (json& check : checks) {
+      if (TextField(check, "ServiceID") == registry::kServerService) {
+        check["ServiceID"] = registry::kCopiedServerId;
+      }
+    }
+  }
 };
 
 // The content has the node's fields, and its Services and Checks by ID. Nullopt for a node of the
@@ -63,6 +95,8 @@ std::optional<ImportItem> MakeNodeItem(NodeParts parts, bool is_source,
   } else if (!context.takes_external_nodes) {
     item.skip = "it is an external node";
   }
+  parts.RemoveServers(item.is_mirror && context.copies_servers);
+  parts.MarkServerAsCopy();
   // Without its ID, which would keep an agent from taking the name over.
   json node = Pick(parts.listed, {"Node", "Address", "TaggedAddresses"});
   if (!FieldOf(parts.listed, "Meta").empty()) node["NodeMeta"] = parts.listed["Meta"];
@@ -168,7 +202,6 @@ class CatalogCopy {
                      ReadWhole(client_, "catalog/services", json::value_t::object));
     std::set<std::string> names;
     for (const auto& [name, tags] : listed.items()) names.insert(absl::AsciiStrToLower(name));
-    names.erase(kServersService);
     std::erase_if(services_, [&names](const auto& each) { return !names.contains(each.first); });
     for (const std::string& name : names) {
       Service& service = services_[name];

@@ -8,6 +8,7 @@
 #include "absl/strings/str_format.h"
 #include "base/check.h"
 #include "cluster/raft/peer_status.h"
+#include "cluster/raft/server_names.h"
 
 namespace pharos::cluster {
 namespace {
@@ -52,6 +53,11 @@ bool FreesSpace(const Proposal& proposal) {
   return request.has_end_sessions() ||
          (request.has_transaction() &&
           std::ranges::all_of(request.transaction().operations(), deletes));
+}
+
+void RenameServers(const StateMachine& state, ProposalBatch& batch) {
+  const Published<registry::Snapshot>::ReadGuard snapshot(state.published());
+  for (Proposal& proposal : batch) AddServerRenames(*snapshot, proposal.command);
 }
 
 }  // namespace
@@ -137,9 +143,15 @@ void LeaderWrites::Pump() {
   while (!parts_.waiting.empty() && node_.engine.is_leader() && !node_.engine.transferring() &&
          inflight_.size() < WaitingProposals::kInflightMax) {
     ProposalBatch batch = parts_.waiting.TakeBatch();
+    // RenameServers needs the changes of earlier leaders, which after a restart are the whole log.
+    if (!node_.is_ready_leader() &&
+        std::ranges::any_of(batch, MayAffectServerName, &Proposal::command)) {
+      return parts_.waiting.PutBack(std::move(batch));
+    }
     AnswerRenewals(batch);
     RefuseTooNew(node_.state, parts_.servers, std::nullopt, batch);
     RefuseGrowth(batch);
+    RenameServers(node_.state, batch);
     if (!batch.empty()) ProposeBatch(std::move(batch));
   }
 }

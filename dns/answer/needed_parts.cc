@@ -3,6 +3,7 @@
 #include <algorithm>
 
 #include "registry/records.h"
+#include "registry/server_service.h"
 
 namespace pharos::dns {
 
@@ -26,7 +27,8 @@ registry::Topic PartOf(const AnswerContext& context, const NameQuestion& questio
       return context.query_snapshot == nullptr ? registry::Topic::Queries() : registry::Topic();
     case NameForm::kApex:
     case NameForm::kNameServer:
-      return registry::Topic::Service("consul");  // The servers.
+      // First `consul`, which may show that the servers have another name.
+      return registry::Topic::Service(registry::ServerServiceName(context.snapshot));
     default:
       return {};
   }

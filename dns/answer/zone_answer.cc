@@ -18,6 +18,7 @@
 #include "dns/answer/soa_record.h"
 #include "dns/answer/srv_records.h"
 #include "registry/records.h"
+#include "registry/server_service.h"
 
 namespace pharos::dns {
 namespace {
@@ -25,8 +26,13 @@ namespace {
 // Consul's choice, of however many there are; and more than anybody runs, so that all are told.
 constexpr size_t kNameServersMax = 3;
 constexpr size_t kStandardNameServersMax = 13;
-// The service that every server registers itself as.
-constexpr std::string_view kServerService = "consul";
+
+// This cluster's servers; if the DNS token hides them, the copied ones, which serve the same zone.
+const registry::ServiceEntry* FindZoneServers(const registry::Snapshot& snapshot) {
+  const registry::ServiceEntry* const own =
+      snapshot.FindService(registry::ServerServiceName(snapshot));
+  return own != nullptr ? own : snapshot.FindService(registry::kServerService);
+}
 
 // Letters, digits and hyphens only: what may stand in the name of an NS record's target.
 bool IsHostLabel(std::string_view text) {
@@ -87,7 +93,7 @@ Handled AnswerSignerAddress(PendingReply& reply) {
 // Up to three servers (or more, see above), at random; their addresses go to additional.
 void AddNameServers(PendingReply& reply, Section section) {
   if (reply.config.dnssec != nullptr) return AddSignerAsNameServer(reply, section);
-  const registry::ServiceEntry* servers = reply.snapshot.FindService(kServerService);
+  const registry::ServiceEntry* servers = FindZoneServers(reply.snapshot);
   if (servers == nullptr) return;
   const registry::Selection& everyone = servers->all.everyone;
   std::vector<uint32_t> healthy(everyone.Count(IncludeFor(reply.config, servers->all)));
@@ -188,7 +194,7 @@ Handled AnswerApex(PendingReply& reply) {
 // The SOA's MNAME resolves to the servers, so that tools which ask it find somebody there.
 Handled AnswerNameServer(PendingReply& reply) {
   if (reply.config.dnssec != nullptr) return AnswerSignerAddress(reply);
-  const registry::ServiceEntry* servers = reply.snapshot.FindService(kServerService);
+  const registry::ServiceEntry* servers = FindZoneServers(reply.snapshot);
   if (servers == nullptr) return reply.Negative(Rcode::kNoError);
   return AnswerServiceAddresses(reply, {.instances = registry::InstanceList(servers->instances),
                                         .records = &servers->all,

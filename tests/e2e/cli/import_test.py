@@ -39,7 +39,7 @@ class Import(TwoClusters):
         follower = self.enterContext(subprocess.Popen(self.command("-follow", "-agent-nodes"), stdout=subprocess.DEVNULL))
         self.addCleanup(follower.kill)
         until(lambda: self.value("app/large") and self.target.addresses("web.service.consul"), "the first copy is done")
-        self.assertEqual(self.target.addresses("consul.service.consul"), ["127.0.0.3"])
+        until(lambda: self.target.addresses("consul.service.consul") == ["127.0.0.2"], "the name leads to the source's server")
         must(self.target, "PUT", "catalog/deregister", {"Node": "old"})
         until(lambda: self.target.addresses("web.service.consul"), "the copy of an agent's node is restored")
         must(self.target, "PUT", "kv/app/a", "newer")
