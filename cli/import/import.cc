@@ -16,6 +16,7 @@
 #include "cli/import/import_json.h"
 #include "cli/import/importer.h"
 #include "cli/import/source_options.h"
+#include "cli/import/server_copies.h"
 
 namespace pharos::agent {
 namespace {
@@ -170,6 +171,8 @@ absl::StatusOr<int> Import(ApiOptions to, const ParsedFlags& parsed, const Strea
   if (options.mode == ImportMode::kDryRun) ReadTargetLimits(context, streams.err);
   Importer importer(context, groups, options, streams);
   RETURN_IF_ERROR(importer.Start());
+  if (groups.contains("services"))
+    RETURN_IF_ERROR(PlanServerCopies(parsed.Has("agent-nodes"), context, streams.out));
   streams.out << "Reading both clusters.\n" << std::flush;
   RETURN_IF_ERROR(importer.Round());
   if (verifies) RETURN_IF_ERROR(importer.FinishVerifying());
