@@ -15,8 +15,8 @@
 #include "cli/import/dns_comparison.h"
 #include "cli/import/import_json.h"
 #include "cli/import/importer.h"
-#include "cli/import/source_options.h"
 #include "cli/import/server_copies.h"
+#include "cli/import/source_options.h"
 
 namespace pharos::agent {
 namespace {

@@ -15,7 +15,6 @@ namespace {
 
 using nlohmann::json;
 
-
 std::string NodeIdOf(const json& record) {
   return absl::AsciiStrToLower(TextField(record, "Node"));
 }

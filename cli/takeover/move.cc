@@ -248,7 +248,7 @@ absl::Status Move::WaitForConsulChecks() const {
         ASSIGN_OR_RETURN(const json checks, local.GetJson("agent/checks"));
         for (const std::string& id : healthy) {
           // Until it has reached a server, ACLs hide all checks.
-      if (!IsOneOf(TextField(FieldOf(checks, id), "Status"), {"passing", "warning"}))
+          if (!IsOneOf(TextField(FieldOf(checks, id), "Status"), {"passing", "warning"}))
             return absl::UnavailableError(
                 absl::StrFormat("the check %s does not pass in Consul", id));
         }

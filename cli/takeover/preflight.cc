@@ -237,7 +237,8 @@ absl::Status AddSessions(const ApiClient& cluster, const std::string& node, Loss
   if (!reply.ok())
     losses.push_back("any locks, which cannot be listed: " + std::string(reply.status().message()));
   std::map<std::string, std::string> locks;
-  if (const json keys = json::parse(reply.ok() ? reply->body : "", nullptr, false); keys.is_array()) {
+  if (const json keys = json::parse(reply.ok() ? reply->body : "", nullptr, false);
+      keys.is_array()) {
     for (const json& key : keys) {
       if (const std::string session = TextField(key, "Session"); !session.empty())
         locks[session] += ", and its lock on " + TextField(key, "Key");

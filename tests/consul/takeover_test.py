@@ -16,7 +16,7 @@ from tests.support.secured import must
 
 OLD, NEW = "127.0.0.2", "127.0.0.3"
 # A repeated move must not race with the detection of a failure.
-PATIENT = {"gossip_lan": {"suspicion_mult": 120}}
+PATIENT = {"gossip_lan": {"suspicion_mult": 100}}
 CLUSTERS = [f"-from={OLD}:8500", f"-http-addr={NEW}:8500"]
 
 
