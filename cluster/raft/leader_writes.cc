@@ -1,6 +1,7 @@
 #include "cluster/raft/leader_writes.h"
 
 #include <algorithm>
+#include <iterator>
 #include <memory>
 #include <string>
 #include <utility>
@@ -53,11 +54,6 @@ bool FreesSpace(const Proposal& proposal) {
   return request.has_end_sessions() ||
          (request.has_transaction() &&
           std::ranges::all_of(request.transaction().operations(), deletes));
-}
-
-void RenameServers(const StateMachine& state, ProposalBatch& batch) {
-  const Published<registry::Snapshot>::ReadGuard snapshot(state.published());
-  for (Proposal& proposal : batch) AddServerRenames(*snapshot, proposal.command);
 }
 
 }  // namespace
@@ -143,17 +139,38 @@ void LeaderWrites::Pump() {
   while (!parts_.waiting.empty() && node_.engine.is_leader() && !node_.engine.transferring() &&
          inflight_.size() < WaitingProposals::kInflightMax) {
     ProposalBatch batch = parts_.waiting.TakeBatch();
-    // RenameServers needs the changes of earlier leaders, which after a restart are the whole log.
-    if (!node_.is_ready_leader() &&
-        std::ranges::any_of(batch, MayAffectServerName, &Proposal::command)) {
-      return parts_.waiting.PutBack(std::move(batch));
-    }
+    const bool holds = HoldServerChanges(batch);
     AnswerRenewals(batch);
     RefuseTooNew(node_.state, parts_.servers, std::nullopt, batch);
     RefuseGrowth(batch);
-    RenameServers(node_.state, batch);
+    for (Proposal& proposal : batch) {
+      AddServerRenames(*Published<registry::Snapshot>::ReadGuard(node_.state.published()),
+                       proposal.command);
+    }
     if (!batch.empty()) ProposeBatch(std::move(batch));
+    if (holds) return;
   }
+}
+
+// A change that affects the servers' name is completed from the catalog. So it waits until the one
+// before it is applied, and after an election until the whole log is.
+bool LeaderWrites::HoldServerChanges(ProposalBatch& batch) {
+  const Published<registry::Snapshot>::ReadGuard snapshot(node_.state.published());
+  const auto affects = [&snapshot](const Proposal& proposal) {
+    return AffectsServerName(*snapshot, proposal.command);
+  };
+  auto held = std::ranges::find_if(batch, affects);
+  if (held == batch.end()) return false;
+  if (node_.is_ready_leader() && std::ranges::none_of(inflight_, [&affects](const auto& sent) {
+        return std::ranges::any_of(sent.second, affects);
+      })) {
+    held = std::find_if(std::next(held), batch.end(), affects);
+    if (held == batch.end()) return false;
+  }
+  parts_.waiting.PutBack(
+      ProposalBatch(std::make_move_iterator(held), std::make_move_iterator(batch.end())));
+  batch.erase(held, batch.end());
+  return true;
 }
 
 // A renewal is not logged. Only a leader that a majority has just confirmed may promise that a

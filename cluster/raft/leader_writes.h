@@ -47,6 +47,8 @@ class LeaderWrites {
   void Close();
 
  private:
+  // Returns whether it has put the end of the batch back.
+  bool HoldServerChanges(ProposalBatch& batch);
   void AnswerRenewals(ProposalBatch& batch);
   void RefuseGrowth(ProposalBatch& batch);
   void ProposeBatch(ProposalBatch batch);

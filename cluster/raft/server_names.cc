@@ -58,16 +58,28 @@ bool HasCopiesAfter(const registry::Snapshot& catalog, const std::vector<Command
 
 }  // namespace
 
-bool MayAffectServerName(const Command& command) {
-  return command.has_deregister() ||
-         std::ranges::any_of(command.batch().commands(), MayAffectServerName) ||
-         std::ranges::any_of(command.register_().services(), [](const auto& service) {
-           return service.id() == kServerService || service.id() == kCopiedServerId;
-         });
+bool AffectsServerName(const registry::Snapshot& catalog, const Command& command) {
+  const auto is_server = [](const std::string& id) {
+    return absl::EqualsIgnoreCase(id, kServerService) ||
+           absl::EqualsIgnoreCase(id, kCopiedServerId);
+  };
+  if (!command.has_deregister()) {
+    return std::ranges::any_of(command.register_().services(),
+                               [&](const auto& service) { return is_server(service.id()); }) ||
+           std::ranges::any_of(command.batch().commands(), [&](const Command& single) {
+             return AffectsServerName(catalog, single);
+           });
+  }
+  const catalog::v1::Deregister& removal = command.deregister();
+  if (!removal.service_id().empty()) return is_server(removal.service_id());
+  const registry::NodeEntry* const entry = catalog.FindNode(registry::LowerCase(removal.node()));
+  return removal.check_id().empty() && entry != nullptr &&
+         (entry->FindService(kServerService) != nullptr ||
+          entry->FindService(kCopiedServerId) != nullptr);
 }
 
 void AddServerRenames(const registry::Snapshot& catalog, Command& command) {
-  if (!MayAffectServerName(command)) return;
+  if (!AffectsServerName(catalog, command)) return;
   const std::vector<Command*> singles = SingleCommandsOf(command);
   const bool has_copies = HasCopiesAfter(catalog, singles);
   const char* const name = has_copies ? kServerServiceAside : kServerService;

@@ -8,11 +8,11 @@
 
 namespace pharos::cluster {
 
-// False if AddServerRenames leaves the command as it is, whatever the catalog has.
-bool MayAffectServerName(const catalog::v1::Command& command);
+// Whether the command registers or removes the instance of a server, or a copy.
+bool AffectsServerName(const registry::Snapshot& catalog, const catalog::v1::Command& command);
 
-// For the leader. It adds only commands that every version knows. Changes that are in flight are
-// not in `catalog`; if one of them makes the result wrong, each server corrects its own instance.
+// For the leader, with a catalog that has all earlier commands that affect the name. It adds only
+// commands that every version knows.
 void AddServerRenames(const registry::Snapshot& catalog, catalog::v1::Command& command);
 
 }  // namespace pharos::cluster

@@ -1,4 +1,5 @@
 """Where `consul.service.consul` leads while two clusters run side by side."""
+import concurrent.futures
 import subprocess
 
 from tests import support
@@ -55,6 +56,21 @@ class ServersName(TwoClusters):
         for agent in agents:
             until(lambda agent=agent: agent.addresses(NAME) == [NEW], f"{agent.name} names its own server")
             self.assertEqual(agent.addresses("ns.consul"), [NEW])
+
+    def test_it_is_not_empty_after_the_copies_are_removed_at_the_same_time(self):
+        copies = [f"copy-{i}" for i in range(8)]
+        for name in copies:
+            must(self.target, "PUT", "catalog/register", {"Node": name, "Address": "192.0.2.1",
+                                                          "Service": {"ID": "imported-consul", "Service": "consul"}})
+        self.assertEqual(nodes(self.target, "consul"), copies)
+
+        def remove(name):
+            must(self.target, "PUT", "catalog/deregister", {"Node": name})
+            return nodes(self.target, "consul")
+
+        with concurrent.futures.ThreadPoolExecutor(len(copies)) as pool:
+            self.assertNotIn([], list(pool.map(remove, copies)))
+        self.assertEqual(nodes(self.target, "consul"), ["new"])
 
     def test_it_is_not_copied_to_servers_that_would_share_it(self):
         must(self.target, "PUT", "catalog/register", {"Node": "older", "Address": "192.0.2.1", "Service": {
