@@ -299,7 +299,9 @@ void CheckRunner::ReadAliases() {
     const auto found = checks_.find(id);
     if (found == checks_.end() || found->second->type != CheckType::kAlias) continue;
     Check& check = *found->second;
-    AliasResult now = alias_state_(check.definition);
+    std::optional<AliasResult> known = alias_state_(check.definition);
+    if (!known) continue;
+    AliasResult& now = *known;
     // Aliases of each other would quote each other without end.
     now.output.resize(std::min(now.output.size(), check.output_octets_max));
     const std::string output = options_.discard_output ? "" : ToUtf8(now.output);

@@ -55,7 +55,8 @@ struct RunnerCounts {
 class CheckRunner {
  public:
   using Report = std::function<void(CheckReport)>;
-  using AliasState = std::function<AliasResult(const CheckDefinition&)>;
+  // nullopt: it cannot be told yet, so the check keeps its status.
+  using AliasState = std::function<std::optional<AliasResult>(const CheckDefinition&)>;
 
   // `report` is called after each completed run, each UpdateTtl and each TTL that passed, with the
   // status after the definition's thresholds (thresholds.h): while they hold a result back, with

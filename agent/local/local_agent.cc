@@ -161,7 +161,10 @@ void LocalAgent::Open(bool goes_on) {
   reports_ = std::make_unique<CheckReports>(*loop_, clock_, state_, [this] { sync_->Wake(); });
   runner_ = std::make_unique<CheckRunner>(
       *loop_, clock_, runner_options_,
-      [this](CheckReport report) { reports_->OnReport(std::move(report)); },
+      [this](CheckReport report) {
+        registry_->ForgetCarriedResult(report.id);
+        reports_->OnReport(std::move(report));
+      },
       [this](const CheckDefinition& definition) { return ReadAlias(definition); });
   registry_ = std::make_unique<LocalRegistry>(LocalRegistry::Parts{
       .state = state_,
@@ -582,12 +585,19 @@ void LocalAgent::ChangeHeld(std::vector<Held> set, const std::vector<std::string
   });
 }
 
-AliasResult LocalAgent::ReadAlias(const CheckDefinition& definition) const {
+std::optional<AliasResult> LocalAgent::ReadAlias(const CheckDefinition& definition) const {
   const std::string node =
       registry::LowerCase(definition.alias_node.empty() ? node_name() : definition.alias_node);
-  if (is_on_demand_ && node != registry::LowerCase(node_name())) return {};
+  const bool is_own = node == registry::LowerCase(node_name());
+  if (is_on_demand_ && !is_own) return AliasResult();
   const Published<registry::Snapshot>::ReadGuard snapshot(catalog_.published());
-  return JudgeAlias(definition, snapshot->FindNode(node));
+  const registry::NodeEntry* const entry = snapshot->FindNode(node);
+  const std::string& service = definition.alias_service;
+  const bool is_on_its_way =
+      is_own ? state_.FindService(service) != nullptr && acl::FindService(entry, service) == nullptr
+             : entry == nullptr && catalog_.knowledge() == cluster::Knowledge::kNothing;
+  if (is_on_its_way) return std::nullopt;
+  return JudgeAlias(definition, entry);
 }
 
 void LocalAgent::DeregisterLongCritical() {

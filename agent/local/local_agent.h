@@ -163,7 +163,7 @@ class LocalAgent {
   // A check of this node as the catalog has it.
   std::optional<registry::HealthCheck> FindInCatalog(const std::string& check_id) const;
   bool IsOfLease(const std::string& check_id) const;
-  AliasResult ReadAlias(const CheckDefinition& definition) const;
+  std::optional<AliasResult> ReadAlias(const CheckDefinition& definition) const;
   void DeregisterLongCritical();
   void OnServiceChanged(const std::string& id);
   void AdoptTags(const registry::Service& there);

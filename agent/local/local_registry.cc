@@ -14,6 +14,10 @@
 namespace pharos::agent {
 namespace {
 
+// Until the first run of a check whose result was carried over from Consul. The check may depend on
+// this agent's DNS or API, which open after it has been added.
+constexpr absl::Duration kCarriedCheckDelay = absl::Seconds(3);
+
 // The addresses of a service as each family's tagged ones, unless they were given.
 void FillTaggedAddresses(ServiceDefinition& service) {
   const std::optional<IpAddress> ip = IpAddress::Parse(service.address);
@@ -123,8 +127,7 @@ void LocalRegistry::AddCheck(const CheckDefinition& definition, Source source) {
       ttl_deadline = parts_.clock.FromDate(kept->deadline);
     }
   } else if (const std::optional<KeptTtl> carried = parts_.store.LoadTtl(id)) {
-    // From `pharos takeover`. It counts once, until the check has run.
-    parts_.store.Remove(Kept::kTtl, id);
+    carried_.insert(id);  // By `pharos takeover`.
     if (carried->deadline > parts_.clock.Now()) {
       check.status = carried->status;
       check.output = carried->output;
@@ -158,9 +161,14 @@ void LocalRegistry::RemoveCheck(const std::string& id) {
   if (found->second.type == "alias") --alias_checks_;
   RemoveCheckFile(parts_.store, found->second);
   if (found->second.type == "ttl") parts_.store.Remove(Kept::kTtl, id);
+  ForgetCarriedResult(id);
   parts_.runner.Remove(id);
   state_.changed_outputs.erase(id);
   state_.EraseCheck(id);
+}
+
+void LocalRegistry::ForgetCarriedResult(const std::string& check_id) {
+  if (carried_.erase(check_id) > 0) parts_.store.Remove(Kept::kTtl, check_id);
 }
 
 void LocalRegistry::RemoveService(const std::string& id) {

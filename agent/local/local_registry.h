@@ -6,6 +6,7 @@
 #include <atomic>
 #include <functional>
 #include <optional>
+#include <set>
 #include <string>
 #include <utility>
 #include <vector>
@@ -15,10 +16,6 @@
 #include "config/config.h"
 
 namespace pharos::agent {
-
-// Until the first run of a check whose result was carried over from Consul. The check may depend on
-// this agent's DNS or API, which open after it has been added.
-inline constexpr absl::Duration kCarriedCheckDelay = absl::Seconds(3);
 
 class LocalRegistry {
  public:
@@ -54,6 +51,8 @@ class LocalRegistry {
   void RemoveService(const std::string& id);
   void RemoveCheck(const std::string& id);
   void TakeFromLease(const std::string& id);
+  // Once the check has run. `pharos takeover` waits for this.
+  void ForgetCarriedResult(const std::string& check_id);
 
   // The checks that go when a service is registered anew: those that are not named, if `all`, and
   // those that had to have other IDs before.
@@ -70,6 +69,7 @@ class LocalRegistry {
   // Those of the files that stand outside of a service; one whose service is not there waits.
   std::vector<CheckDefinition> file_checks_;
   std::atomic<int> alias_checks_ = 0;
+  std::set<std::string> carried_;  // Checks that still have the result that Consul gave them.
 };
 
 }  // namespace pharos::agent

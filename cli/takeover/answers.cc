@@ -67,8 +67,9 @@ absl::Status CompareInstances(const Journal& journal, const AgentState& all,
     for (const nlohmann::json& check : entry.checks) {
       const std::string service = TextField(check, "ServiceID");
       if (TextField(check, "Status") == "critical" && (service.empty() || service == id)) {
-        why = absl::StrFormat("the check %s says: %s", TextField(check, "CheckID"),
-                              TextField(check, "Output").substr(0, 300));
+        why =
+            absl::StrFormat("the check %s is critical, with the output \"%s\"",
+                            TextField(check, "CheckID"), TextField(check, "Output").substr(0, 300));
       }
     }
     return absl::UnavailableError(absl::StrFormat("the instance %s was healthy, but %s", id, why));

@@ -154,8 +154,8 @@ absl::StatusOr<AgentState> ReadConsulState(const Config& config) {
                                                               const std::string& path,
                                                               const std::string& text) {
     const absl::Status parsed = ParseConsulFile(folder, text, state);
-    // Results are written without fsync, and the catalog has them too.
-    if (parsed.ok() || folder == "checks/state") return absl::OkStatus();
+    // Like Consul, skip what a crash has left. The catalog shows whether anything is lost with it.
+    if (parsed.ok() || folder == "checks/state" || !json::accept(text)) return absl::OkStatus();
     return absl::DataLossError(absl::StrFormat(
         "cannot carry over %s: %s. Register it again, or remove the file", path, parsed.message()));
   }));

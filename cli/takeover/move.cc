@@ -7,11 +7,11 @@
 #include <filesystem>
 #include <functional>
 #include <optional>
+#include <set>
 #include <utility>
 
 #include "absl/strings/str_cat.h"
 #include "absl/strings/str_format.h"
-#include "agent/local/local_registry.h"
 #include "agent/node_id.h"
 #include "base/file.h"
 #include "base/status_macros.h"
@@ -58,7 +58,8 @@ void CompleteResults(const CatalogNode& entry, const Config& config, AgentState&
   for (const json& check : entry.checks) {
     const std::string id = TextField(check, "CheckID");
     const auto status = registry::ParseHealth(TextField(check, "Status"));
-    if (status && id != kAgentCheck && id != kCopiedAgentCheck) {
+    if (status && id != kAgentCheck && id != kCopiedAgentCheck &&
+        TextField(check, "Type") != "maintenance") {
       state.results[id] = {.status = *status,
                            .output = TextField(check, "Output"),
                            .deadline = now + absl::Minutes(5)};
@@ -89,8 +90,10 @@ ApiClient LocalApi(const Config& config, const std::string& token) {
       (has_http ? "http://" : "https://") + SocketAddress{address.ip, port}.ToString();
   options.unix_path = address.unix_path;
   options.token = token;
-  options.client_cert = config.tls.cert_file;
-  options.client_key = config.tls.key_file;
+  if (!config.tls.issued) {  // Consul keeps such a certificate to itself.
+    options.client_cert = config.tls.cert_file;
+    options.client_key = config.tls.key_file;
+  }
   options.verify_tls = false;  // The certificate need not name this machine's addresses.
   options.timeout = absl::Seconds(5);
   return ApiClient(std::move(options));
@@ -232,10 +235,12 @@ absl::Status Move::WaitForConsulChecks() const {
   ASSIGN_OR_RETURN(const CatalogNode entry, Read(consul_));
   ASSIGN_OR_RETURN(const AgentState state, consul_.ReadState());
   std::vector<std::string> healthy;
+  std::set<std::string> ttls;
   absl::Duration longest;
   for (const auto& [id, check] : WithConfigured(state, consul_.config).checks) {
     if (entry.StatusOf(id).empty() || entry.StatusOf(id) == "critical") continue;
     healthy.push_back(id);
+    if (check.ttl > absl::ZeroDuration()) ttls.insert(id);
     longest = std::max(longest, check.interval * std::max(check.success_before_passing, 1));
   }
   const ApiClient local = LocalApi(consul_.config, context_.consul.options().token);
@@ -246,6 +251,15 @@ absl::Status Move::WaitForConsulChecks() const {
       WaitWhileRunning(consul_, longest + context_.timeout, [&]() -> absl::Status {
         const ActAsAgent acting(consul_.process);
         ASSIGN_OR_RETURN(const json checks, local.GetJson("agent/checks"));
+        // Consul does not read the stored result of a TTL check in a service's file.
+        for (const auto& [id, check] : checks.items()) {
+          if (!ttls.contains(id)) continue;
+          if (TextField(check, "Status") == "critical" && TextField(check, "Output").empty()) {
+            RETURN_IF_ERROR(local.Put("agent/check/update/" + EncodePathPart(id), {},
+                                      json({{"Status", entry.StatusOf(id)}}).dump()));
+          }
+          ttls.erase(id);
+        }
         for (const std::string& id : healthy) {
           // Until it has reached a server, ACLs hide all checks.
           if (!IsOneOf(TextField(FieldOf(checks, id), "Status"), {"passing", "warning"}))
@@ -260,21 +274,32 @@ absl::Status Move::WaitForConsulChecks() const {
 }
 
 absl::Status Move::Confirm(const Side& next) const {
-  const absl::Duration steady = kCarriedCheckDelay + absl::Seconds(2);
-  MonotonicTime same_since = MonotonicTime::Now();
-  const absl::Status status = WaitWhileRunning(next, 4 * steady, [&]() -> absl::Status {
-    const MonotonicTime before = std::exchange(same_since, MonotonicTime::InfiniteFuture());
+  constexpr absl::Duration kSettling = absl::Seconds(2);  // For a change to reach the catalog.
+  MonotonicTime same_since = MonotonicTime::InfiniteFuture(), differs_since = same_since;
+  const auto has_lasted = [&](MonotonicTime& since, bool holds) {
+    since = holds ? std::min(since, MonotonicTime::Now()) : MonotonicTime::InfiniteFuture();
+    return holds && MonotonicTime::Now() - since >= kSettling;
+  };
+  const absl::Status status = WaitWhileRunning(next, context_.timeout, [&]() -> absl::Status {
     ASSIGN_OR_RETURN(const AgentState state, next.ReadState());
     ASSIGN_OR_RETURN(const CatalogNode entry, Read(next));
     const AgentState all = WithConfigured(state, next.config);
-    RETURN_IF_ERROR(CompareInstances(journal_, all, entry));
-    RETURN_IF_ERROR(CompareNames(journal_, all, next.config));
-    same_since = std::min(before, MonotonicTime::Now());
-    return MonotonicTime::Now() - same_since >= steady
-               ? absl::OkStatus()
-               : absl::UnavailableError("the answers keep changing");
+    absl::Status same = CompareInstances(journal_, all, entry);
+    if (has_lasted(differs_since, !same.ok())) return absl::FailedPreconditionError(same.message());
+    if (same.ok()) same = CompareNames(journal_, all, next.config);
+    for (const auto& [id, check] : all.checks) {
+      // Pharos removes a carried result when the check has run.
+      if (same.ok() && check.interval > absl::ZeroDuration() && state.results.contains(id))
+        same = absl::DeadlineExceededError("the check " + id + " has no result yet");
+    }
+    if (has_lasted(same_since, same.ok())) return absl::OkStatus();
+    return same.ok() ? absl::DeadlineExceededError("the answers were the same only at the end")
+                     : same;
   });
-  return Because("the answers of " + next.name + " differ", status);
+  if (!absl::IsDeadlineExceeded(status))
+    return Because("the answers of " + next.name + " differ", status);
+  context_.Warn(status);
+  return absl::OkStatus();
 }
 
 // Leaves the node's entry in the old cluster to the import, and its sessions to nobody.
@@ -366,6 +391,9 @@ absl::StatusOr<bool> Move::ToConsul() {
   }
   RETURN_IF_ERROR(KillAgent(pharos_.process));
   context_.Warn(Withdraw(pharos_));
+  // At once, as a check that has failed under Pharos would otherwise deny its name for a minute.
+  if (Read(consul_).value_or(CatalogNode()).StatusOf(kAgentCheck) == "passing")
+    HandToImport(context_.pharos, node_).IgnoreError();  // Release tries again.
   if (!IsAgentRunning(consul_.process)) {
     context_.Warn(CopyState(pharos_, consul_, [this](AgentState state) {
       const AgentState all = WithConfigured(state, consul_.config);

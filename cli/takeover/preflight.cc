@@ -5,6 +5,7 @@
 
 #include <cerrno>
 #include <filesystem>
+#include <functional>
 #include <map>
 #include <set>
 #include <utility>
@@ -212,22 +213,62 @@ absl::Status CheckScripts(const AgentState& all, const AgentProcess& pharos) {
 
 using Losses = std::vector<std::string>;
 
-// What the agent has reported, but the next one would not have.
-void AddLostRegistrations(const CatalogNode& entry, const AgentState& all, Losses& losses) {
+// How the files differ from what the agent has reported.
+struct Mismatches {
+  std::set<std::string> missing, changed;
+};
+
+Mismatches FindMismatches(const CatalogNode& entry, const AgentState& all) {
+  Mismatches found;
   for (const auto& [id, service] : entry.services.items()) {
-    if (!all.services.contains(id)) losses.push_back("service " + id + ", which no file has");
-  }
-  for (const json& check : entry.checks) {
-    const std::string id = TextField(check, "CheckID");
-    const auto service = all.services.find(TextField(check, "ServiceID"));
-    // A sidecar gets default checks.
-    const bool has_owner = service == all.services.end() ? TextField(check, "ServiceID").empty()
-                                                         : !service->second.is_sidecar;
-    if (has_owner && id != kAgentCheck && id != kCopiedAgentCheck && !all.checks.contains(id) &&
-        TextField(check, "Type") != "maintenance") {
-      losses.push_back("check " + id + ", which no file has");
+    const auto stored = all.services.find(id);
+    if (stored == all.services.end()) {
+      found.missing.insert("service " + id);
+      continue;
+    }
+    const ServiceDefinition& own = stored->second;
+    const json tags = FieldOf(service, "Tags").empty() ? json::array() : service["Tags"];
+    // A sidecar gets a port and checks by default.
+    if (!own.is_sidecar && (TextField(service, "Service") != own.name ||
+                            TextField(service, "Address") != own.address ||
+                            std::cmp_not_equal(NumberField(service, "Port"), own.port) ||
+                            (tags != json(own.tags) && !own.enable_tag_override))) {
+      found.changed.insert("service " + id);
     }
   }
+  const auto is_compared = [&](const std::string& service_id) {
+    return service_id.empty() ||
+           (entry.services.contains(service_id) && all.services.contains(service_id) &&
+            !all.services.at(service_id).is_sidecar);
+  };
+  for (const json& check : entry.checks) {
+    const std::string id = TextField(check, "CheckID");
+    if (is_compared(TextField(check, "ServiceID")) && id != kAgentCheck &&
+        id != kCopiedAgentCheck && !all.checks.contains(id) &&
+        !id.starts_with("_service_maintenance:") && id != "_node_maintenance") {
+      found.missing.insert("check " + id);
+    }
+  }
+  for (const auto& [id, check] : all.checks) {
+    if (is_compared(check.service_id) && entry.StatusOf(id).empty())
+      found.changed.insert("check " + id);
+  }
+  return found;
+}
+
+// Programs may be registering meanwhile, so a mismatch counts only if it is still there later.
+absl::StatusOr<Mismatches> FindLastingMismatches(
+    const std::function<absl::StatusOr<Mismatches>()>& find) {
+  ASSIGN_OR_RETURN(Mismatches lasting, find());
+  for (int i = 0; i < 6 && !(lasting.missing.empty() && lasting.changed.empty()); ++i) {
+    absl::SleepFor(absl::Milliseconds(500));
+    ASSIGN_OR_RETURN(const Mismatches now, find());
+    std::erase_if(lasting.missing,
+                  [&](const std::string& each) { return !now.missing.contains(each); });
+    std::erase_if(lasting.changed,
+                  [&](const std::string& each) { return !now.changed.contains(each); });
+  }
+  return lasting;
 }
 
 absl::Status AddSessions(const ApiClient& cluster, const std::string& node, Losses& losses) {
@@ -292,13 +333,18 @@ absl::StatusOr<Journal> PlanTakeover(const TakeoverContext& context) {
   ASSIGN_OR_RETURN(const std::vector<std::string> keys, ReadGossipKeys(old));
   ASSIGN_OR_RETURN(const PoolClient pool,
                    PoolClient::Make(context.consul, keys, old.gossip.verify_outgoing));
-  ASSIGN_OR_RETURN(const std::optional<gossip::NodeState> member, pool.FindMember(old.node_name));
+  const auto found = pool.FindMember(old.node_name);
+  RETURN_IF_ERROR(Because(
+      "cannot reach Consul's pool. With disable_keyring_file, `encrypt` must be the current key",
+      found.status()));
+  const std::optional<gossip::NodeState>& member = *found;
   ASSIGN_OR_RETURN(const CatalogNode entry, ReadCatalogNode(context.consul, old.node_name));
   if (!member || entry.id().empty() || !entry.IsReportedBy(entry.id()) ||
       TextField(entry.node, "Address") != old.advertise_addr.ToString()) {
     return absl::FailedPreconditionError(
-        absl::StrFormat("%s at %s is not a healthy member of the cluster in -from", old.node_name,
-                        old.advertise_addr.ToString()));
+        absl::StrFormat("%s at %s is not a healthy member of the cluster in -from. Consul's files "
+                        "must have the name and address that it runs with",
+                        old.node_name, old.advertise_addr.ToString()));
   }
   journal.set_node_id(entry.id());
   journal.set_member(gossip::EncodePushPull({.nodes = {*member}}));
@@ -333,8 +379,21 @@ absl::StatusOr<Journal> PlanTakeover(const TakeoverContext& context) {
   for (const std::string& warning : consul.loaded.warnings) context.Say("Warning: " + warning);
   if (!next->no_effect_keys.empty())
     context.Say("Without effect in Pharos: " + absl::StrJoin(next->no_effect_keys, ", "));
+  ASSIGN_OR_RETURN(
+      const Mismatches mismatches, FindLastingMismatches([&]() -> absl::StatusOr<Mismatches> {
+        ASSIGN_OR_RETURN(const CatalogNode now, ReadCatalogNode(context.consul, old.node_name));
+        const ActAsAgent acting(consul.process);
+        ASSIGN_OR_RETURN(const AgentState stored, ReadConsulState(old));
+        return FindMismatches(now, WithConfigured(stored, next->config));
+      }));
+  if (!mismatches.changed.empty()) {
+    return absl::FailedPreconditionError(
+        absl::StrFormat("the files and Consul's catalog differ in the %s. If a file was edited, "
+                        "run `consul reload` first",
+                        absl::StrJoin(mismatches.changed, ", the ")));
+  }
   Losses losses;
-  AddLostRegistrations(entry, all, losses);
+  for (const std::string& each : mismatches.missing) losses.push_back(each + ", which no file has");
   RETURN_IF_ERROR(AddSessions(context.consul, old.node_name, losses));
   for (const std::string& unit : UnitsBoundTo(consul.process)) losses.push_back("the unit " + unit);
   RETURN_IF_ERROR(Confirm(context, losses));
@@ -356,16 +415,25 @@ absl::Status CheckUndo(const TakeoverContext& context, const Journal& journal) {
   Losses losses;
   Config config = consul->config;
   config.data_dir = journal.data_dir();
-  const absl::StatusOr<AgentState> state = [&] {
-    const ActAsAgent acting(journal.pharos());
-    return ReadPharosState(config);
-  }();
-  if (state.ok()) {
-    ASSIGN_OR_RETURN(const CatalogNode copy, ReadCatalogNode(context.consul, journal.node()));
-    AddLostRegistrations(ReadCatalogNode(context.pharos, journal.node()).value_or(copy),
-                         WithConfigured(*state, config), losses);
+  const absl::StatusOr<Mismatches> mismatches =
+      FindLastingMismatches([&]() -> absl::StatusOr<Mismatches> {
+        // The import's copy stands in for a cluster that is down.
+        absl::StatusOr<CatalogNode> entry = ReadCatalogNode(context.pharos, journal.node());
+        if (!entry.ok()) entry = ReadCatalogNode(context.consul, journal.node());
+        RETURN_IF_ERROR(entry.status());
+        const ActAsAgent acting(journal.pharos());
+        ASSIGN_OR_RETURN(const AgentState stored, ReadPharosState(config));
+        return FindMismatches(*entry, WithConfigured(stored, config));
+      });
+  if (mismatches.ok()) {
+    for (const std::string& each : mismatches->missing)
+      losses.push_back(each + ", which Consul's files lack");
+    for (const std::string& each : mismatches->changed)
+      losses.push_back("the current state of the " + each +
+                       ", which Consul's files have otherwise");
   } else {
-    losses.push_back("the changes since the move, as " + std::string(state.status().message()));
+    losses.push_back("the changes since the move, as " +
+                     std::string(mismatches.status().message()));
   }
   if (const absl::Status read = AddSessions(context.pharos, journal.node(), losses); !read.ok())
     losses.push_back("any sessions, which cannot be listed: " + std::string(read.message()));

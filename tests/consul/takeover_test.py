@@ -34,9 +34,9 @@ class Takeover(unittest.TestCase):
         cls.enterClassContext(following(["import", f"-from={NEW}:8500", f"-http-addr={OLD}:8500", "-only=agents", "-follow"],
                                         cls.cluster.folder, "back"))
 
-    def start_node(self):
+    def start_node(self, **config):
         number = next(self.numbers)
-        self.node = self.cluster.start(f"node-{number}", f"127.0.0.{number}", kind=Consul, retry_join=[OLD], **PATIENT)
+        self.node = self.cluster.start(f"node-{number}", f"127.0.0.{number}", kind=Consul, retry_join=[OLD], **PATIENT, **config)
         self.addCleanup(self.node.close)
         self.enterContext(socket.create_server((self.node.address, 5432), backlog=1000))
         self.service = f"db-{number}"
@@ -69,10 +69,12 @@ class Takeover(unittest.TestCase):
             self.assertIn(error, self.takeover(status=1))
         (self.node.etc / "own.hcl").unlink()
         [stored] = (self.node.folder / "data/services").iterdir()
-        stored.write_text("{")
+        stored.write_text('{"Service": {"Service": "a", "New": 1}}')
         self.assertIn(f"cannot carry over {stored}", self.takeover(status=1))
-        stored.unlink()
+        stored.write_text("\0\0")
         self.assertIn(f"Would end: service {self.service}", self.takeover(status=1))
+        self.node.write("conf.d/check.json", {"check": {"name": "new", "ttl": "1h"}})
+        self.assertIn("run `consul reload` first", self.takeover("-force", status=1))
         self.assertTrue(self.node.running)
         self.assertEqual(list(self.node.etc.iterdir()), [])
 
@@ -101,6 +103,18 @@ class Takeover(unittest.TestCase):
         self.assert_runs("consul")
         self.assertEqual([each.name for each in self.node.etc.iterdir()], ["own.hcl"])
         self.assertEqual(list((self.node.folder / "pharos").iterdir()), [])
+
+    def test_consul_is_put_back_if_a_slow_check_fails_under_pharos(self):
+        script = "sleep 3; ! grep -q pharos /proc/$PPID/comm || exit 2"
+        self.start_node(enable_local_script_checks=True, services=[
+            {"name": "picky", "check": {"args": ["sh", "-c", script], "interval": "1s", "status": "passing"}},
+            {"name": "beating", "check": {"ttl": "1h"}}])
+        must(self.node, "PUT", "agent/check/pass/service:beating", token="")
+        with Denials([self.old, self.new], ["beating.service.consul"]) as denials:
+            output = self.takeover(status=1)
+        self.assertRegex(output, r"(?s)the instance picky was healthy.*runs Consul again")
+        self.assertEqual(denials.found, [])
+        self.assertEqual(self.denials.found, [])
 
     def test_pharos_is_put_back_if_consul_does_not_start(self):
         self.start_node()
