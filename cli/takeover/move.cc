@@ -222,8 +222,14 @@ absl::Status Move::WaitForReport(const Side& side) const {
   const absl::Status status =
       WaitWhileRunning(side, context_.timeout + more, [&]() -> absl::Status {
         ASSIGN_OR_RETURN(const CatalogNode entry, Read(side));
-        if (entry.IsReportedBy(journal_.node_id())) return absl::OkStatus();
-        return absl::DeadlineExceededError(side.name + " has not registered the node");
+        if (!entry.IsReportedBy(journal_.node_id()))
+          return absl::DeadlineExceededError(side.name + " has not registered the node");
+        ASSIGN_OR_RETURN(const json members, ReadList(side.cluster, "agent/members"));
+        for (const json& member : members) {
+          if (TextField(member, "Name") == node_ && FieldOf(member, "Status") == kAlive)
+            return absl::OkStatus();
+        }
+        return absl::DeadlineExceededError(side.name + " has not joined the gossip pool");
       });
   if (!absl::IsDeadlineExceeded(status)) return status;
   return absl::DeadlineExceededError(

@@ -18,6 +18,7 @@
 #include "absl/strings/str_join.h"
 #include "agent/role/cluster_setup.h"
 #include "base/file.h"
+#include "base/socket.h"
 #include "base/status_macros.h"
 #include "base/url.h"
 #include "cli/doctor/security_probes.h"
@@ -300,6 +301,19 @@ absl::Status Confirm(const TakeoverContext& context, const Losses& losses) {
       "the move would end what is listed above. Stop or move those programs first, or add -force");
 }
 
+// Going back kills the process that the move has started, and empties its data directory.
+absl::Status CheckIsStillClient(const Journal& journal, const Config& consul) {
+  if (Exists(journal.data_dir() + "/raft")) {
+    return absl::FailedPreconditionError(absl::StrFormat(
+        "%s has the data of a server; only client agents go back", journal.data_dir()));
+  }
+  if (IsAgentRunning(journal.pharos()) || IsAgentRunning(journal.consul())) return absl::OkStatus();
+  return Because(
+      "if an agent was started in another way, end it with SIGKILL and repeat this at once",
+      CheckAddressIsFree(Transport::kUdp,
+                         {consul.gossip.lan.bind, static_cast<uint16_t>(consul.ports.serf_lan)}));
+}
+
 // Settings that cannot stay as they are; null removes one.
 absl::StatusOr<json> OwnSettings(const TakeoverContext& context, const Journal& journal,
                                  const std::vector<std::string>& keys) {
@@ -405,6 +419,7 @@ absl::Status CheckUndo(const TakeoverContext& context, const Journal& journal) {
   if (access(program.c_str(), X_OK) != 0) return FileError("run", program, errno);
   const absl::StatusOr<LoadedConfig> consul = LoadAgentConfig(journal.consul());
   RETURN_IF_ERROR(Because("cannot read Consul's configuration", consul.status()));
+  RETURN_IF_ERROR(CheckIsStillClient(journal, consul->config));
   RETURN_IF_ERROR(CheckCluster(context.consul, consul->config, false));
   ASSIGN_OR_RETURN(const std::vector<std::string> keys, ReadGossipKeys(consul->config));
   ASSIGN_OR_RETURN(const PoolClient pool,

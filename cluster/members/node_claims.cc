@@ -171,7 +171,10 @@ absl::Status NodeClaims::AdmitRegistration(const registry::Snapshot& catalog,
   // registered it since, before gossip has told this server.
   const bool is_confirmed =
       entry != nullptr && entry->node->id == node.id() && RegistersAlive(*entry);
-  if (has_pool_ && !holder && !is_confirmed) {
+  // An import's copy of this machine is in DNS already, and must stay while its agent joins.
+  const bool is_taken_over = entry != nullptr && FindSerfHealth(*entry) == nullptr &&
+                             entry->node->address.str() == node.address();
+  if (has_pool_ && !holder && !is_confirmed && !is_taken_over) {
     for (catalog::v1::HealthCheck& check : *change.mutable_checks()) {
       if (check.id() != kSerfHealth || check.output() != kAliveOutput) continue;
       check.set_status(catalog::v1::HEALTH_STATUS_CRITICAL);

@@ -193,5 +193,12 @@ TEST_F(NodeClaimsTest, WithoutAPoolIdsAloneCount) {
   EXPECT_TRUE(claims_.Lives("anybody", "at all"));
 }
 
+TEST_F(NodeClaimsTest, ACopyStaysHealthyWhenItsAgentRegistersBeforeGossipTellsOfIt) {
+  Tell(MemberEvent::Kind::kJoin, {"server", kTwo, "10.0.0.2"});
+  ASSERT_TRUE(Apply(Registration({"app", "", "10.0.0.1"}, "web")).ok());
+  ASSERT_TRUE(Apply(WithSerfHealth(Registration({"app", kOne, "10.0.0.1"}))).ok());
+  EXPECT_EQ(HealthOf("app"), registry::Health::kPassing);
+}
+
 }  // namespace
 }  // namespace pharos::cluster

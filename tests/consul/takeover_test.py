@@ -119,6 +119,9 @@ class Takeover(unittest.TestCase):
     def test_pharos_is_put_back_if_consul_does_not_start(self):
         self.start_node()
         self.takeover()
+        (self.node.folder / "pharos/raft").mkdir()
+        self.assertIn("only client agents go back", self.takeover("-undo", "-force", status=1))
+        (self.node.folder / "pharos/raft").rmdir()
         self.enterContext(socket.create_server((self.node.address, 8502)))
         self.node.configure(ports={"grpc": 8502})
         self.assertRegex(self.takeover("-undo", status=1), r"(?s)Consul has stopped.*8502.*runs Pharos again")
