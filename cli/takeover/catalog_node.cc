@@ -14,7 +14,7 @@ namespace {
 using nlohmann::json;
 
 absl::Status RegisterAs(const ApiClient& cluster, const json& node, const std::string& id,
-                        json more = json::object()) {
+                        const json& more = json::object()) {
   json body = Pick(node, {"Node", "Address", "TaggedAddresses"});
   body["ID"] = id;
   body["NodeMeta"] = FieldOf(node, "Meta");

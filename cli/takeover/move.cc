@@ -135,6 +135,7 @@ class Move {
   absl::Status WaitForConsulChecks() const;
   absl::Status Confirm(const Side& next) const;
   absl::Status Release(const Side& old, const Side& next) const;
+  absl::Status RestoreDeniedNames() const;
   absl::Status RemovePharosFiles() const;
 
   const TakeoverContext& context_;
@@ -219,18 +220,17 @@ absl::Status Move::WaitWhileRunning(const Side& side, absl::Duration limit,
 absl::Status Move::WaitForReport(const Side& side) const {
   // Consul retries a report after up to 30 seconds, and longer in a large cluster.
   const absl::Duration more = &side == &consul_ ? absl::Minutes(2) : absl::ZeroDuration();
-  const absl::Status status =
-      WaitWhileRunning(side, context_.timeout + more, [&]() -> absl::Status {
-        ASSIGN_OR_RETURN(const CatalogNode entry, Read(side));
-        if (!entry.IsReportedBy(journal_.node_id()))
-          return absl::DeadlineExceededError(side.name + " has not registered the node");
-        ASSIGN_OR_RETURN(const json members, ReadList(side.cluster, "agent/members"));
-        for (const json& member : members) {
-          if (TextField(member, "Name") == node_ && FieldOf(member, "Status") == kAlive)
-            return absl::OkStatus();
-        }
-        return absl::DeadlineExceededError(side.name + " has not joined the gossip pool");
-      });
+  absl::Status status = WaitWhileRunning(side, context_.timeout + more, [&]() -> absl::Status {
+    ASSIGN_OR_RETURN(const CatalogNode entry, Read(side));
+    if (!entry.IsReportedBy(journal_.node_id()))
+      return absl::DeadlineExceededError(side.name + " has not registered the node");
+    ASSIGN_OR_RETURN(const json members, ReadList(side.cluster, "agent/members"));
+    for (const json& member : members) {
+      if (TextField(member, "Name") == node_ && FieldOf(member, "Status") == kAlive)
+        return absl::OkStatus();
+    }
+    return absl::DeadlineExceededError(side.name + " has not joined the gossip pool");
+  });
   if (!absl::IsDeadlineExceeded(status)) return status;
   return absl::DeadlineExceededError(
       absl::StrCat(status.message(), ":\n", LastOutputOf(side.process)));
@@ -253,7 +253,7 @@ absl::Status Move::WaitForConsulChecks() const {
   if (longest > absl::ZeroDuration())
     context_.Say("Waiting for Consul to run its checks, which can take " +
                  absl::FormatDuration(longest) + ".");
-  const absl::Status status =
+  absl::Status status =
       WaitWhileRunning(consul_, longest + context_.timeout, [&]() -> absl::Status {
         const ActAsAgent acting(consul_.process);
         ASSIGN_OR_RETURN(const json checks, local.GetJson("agent/checks"));
@@ -361,6 +361,21 @@ absl::Status Move::ToPharos() {
   return Save();
 }
 
+// A check that has failed under Pharos would deny its name there until Consul has reported. So the
+// import gets the node at once, if Consul's entry is not itself a copy.
+absl::Status Move::RestoreDeniedNames() const {
+  if (journal_.instances().empty()) return absl::OkStatus();
+  ASSIGN_OR_RETURN(const CatalogNode entry, Read(pharos_));
+  ASSIGN_OR_RETURN(const CatalogNode original, Read(consul_));
+  const bool is_denied = std::ranges::any_of(entry.Instances(), [this](const auto& each) {
+    const auto before = journal_.instances().find(each.first);
+    return !each.second.is_healthy() && before != journal_.instances().end() &&
+           before->second.is_healthy();
+  });
+  if (!is_denied || original.StatusOf(kAgentCheck) != "passing") return absl::OkStatus();
+  return HandToImport(context_.pharos, node_);
+}
+
 absl::Status Move::RemovePharosFiles() const {
   RETURN_IF_ERROR(RemoveConfigFiles(files_));
   {
@@ -397,9 +412,7 @@ absl::StatusOr<bool> Move::ToConsul() {
   }
   RETURN_IF_ERROR(KillAgent(pharos_.process));
   context_.Warn(Withdraw(pharos_));
-  // At once, as a check that has failed under Pharos would otherwise deny its name for a minute.
-  if (Read(consul_).value_or(CatalogNode()).StatusOf(kAgentCheck) == "passing")
-    HandToImport(context_.pharos, node_).IgnoreError();  // Release tries again.
+  context_.Warn(RestoreDeniedNames());
   if (!IsAgentRunning(consul_.process)) {
     context_.Warn(CopyState(pharos_, consul_, [this](AgentState state) {
       const AgentState all = WithConfigured(state, consul_.config);

@@ -112,6 +112,29 @@ absl::StatusOr<std::optional<gossip::NodeState>> PoolClient::FindMember(
   return newest;
 }
 
+// A server replies before it merges what it was sent, so a later message could overtake this one.
+absl::StatusOr<gossip::PushPull> PoolClient::TellServers(const gossip::PushPull& news) const {
+  const gossip::NodeState& member = news.nodes[0];
+  constexpr auto kIsAlive = static_cast<uint8_t>(gossip::NodeStatus::kAlive);
+  gossip::PushPull state;
+  for (const SocketAddress& server : servers_) {
+    RETURN_IF_ERROR(Exchange(server, news).status());
+    RETURN_IF_ERROR(WaitFor(kExchangeTimeout, [&]() -> absl::Status {
+      ASSIGN_OR_RETURN(state, Exchange(server, {}));
+      const auto known = std::ranges::find(state.nodes, member.name, &gossip::NodeState::name);
+      const bool is_merged =
+          known == state.nodes.end() ? member.state != kIsAlive
+          : member.state == kIsAlive
+              ? known->incarnation >= member.incarnation && known->meta == member.meta
+              : known->state != kIsAlive;
+      if (is_merged) return absl::OkStatus();
+      return absl::UnavailableError(absl::StrFormat("the server at %s still takes %s for an agent",
+                                                    server.ToString(), member.name));
+    }));
+  }
+  return state;
+}
+
 absl::Status PoolClient::Withdraw(gossip::NodeState member) const {
   gossip::Tags tags = gossip::ParseTags(member.meta);
   tags[cluster::kRoleTag] = "moved";
@@ -119,18 +142,7 @@ absl::Status PoolClient::Withdraw(gossip::NodeState member) const {
   // The agent's last refutations may still be on their way to the servers.
   member.incarnation += 16;
   member.state = static_cast<uint8_t>(gossip::NodeStatus::kAlive);
-  gossip::PushPull state;
-  for (const SocketAddress& server : servers_) {
-    // A server replies before it merges what it was sent.
-    RETURN_IF_ERROR(WaitFor(kExchangeTimeout, [&]() -> absl::Status {
-      ASSIGN_OR_RETURN(state, Exchange(server, {.nodes = {member}}));
-      for (const gossip::NodeState& node : state.nodes) {
-        if (node.name == member.name && node.meta == member.meta) return absl::OkStatus();
-      }
-      return absl::UnavailableError(absl::StrFormat("the server at %s still takes %s for an agent",
-                                                    server.ToString(), member.name));
-    }));
-  }
+  ASSIGN_OR_RETURN(const gossip::PushPull state, TellServers({.nodes = {member}}));
   member.state = static_cast<uint8_t>(gossip::NodeStatus::kLeft);
   // Without Serf's part, the member would count as failed, and the others would keep dialing it.
   gossip::SerfState left{.left_members = {member.name}};
@@ -139,11 +151,9 @@ absl::Status PoolClient::Withdraw(gossip::NodeState member) const {
         gossip::DecodeRecord<gossip::SerfState>(AsOctets(state.user_state).subspan(1));
     left.status_times.emplace_back(member.name, serf ? serf->time : 0);
   }
-  const gossip::PushPull departure{.nodes = {member},
-                                   .user_state = EncodeMessage(gossip::SerfType::kPushPull, left)};
-  for (const SocketAddress& server : servers_)
-    RETURN_IF_ERROR(Exchange(server, departure).status());
-  return absl::OkStatus();
+  return TellServers(
+             {.nodes = {member}, .user_state = EncodeMessage(gossip::SerfType::kPushPull, left)})
+      .status();
 }
 
 }  // namespace pharos::agent

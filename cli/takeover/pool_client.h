@@ -34,6 +34,8 @@ class PoolClient {
  private:
   absl::StatusOr<gossip::PushPull> Exchange(const SocketAddress& server,
                                             const gossip::PushPull& sent) const;
+  // Waits until each has merged the one node in `news`. Returns the state of the last.
+  absl::StatusOr<gossip::PushPull> TellServers(const gossip::PushPull& news) const;
 
   std::vector<SocketAddress> servers_;
   gossip::Keyring keyring_;

@@ -55,7 +55,7 @@ class Takeover(unittest.TestCase):
 
     def assert_runs(self, program):
         self.assertEqual(list(self.node.pids()), [program])
-        self.assertEqual(self.denials.found, [])
+        self.assertEqual(self.denials.found, [], self.old.log(40))
 
     def test_it_refuses_a_move_that_cannot_succeed(self):
         self.start_node()
@@ -114,7 +114,7 @@ class Takeover(unittest.TestCase):
             output = self.takeover(status=1)
         self.assertRegex(output, r"(?s)the instance picky was healthy.*runs Consul again")
         self.assertEqual(denials.found, [])
-        self.assertEqual(self.denials.found, [])
+        self.assertEqual(self.denials.found, [], self.old.log(40))
 
     def test_pharos_is_put_back_if_consul_does_not_start(self):
         self.start_node()

@@ -9,14 +9,15 @@
 #include "http/json/check_body.h"
 
 extern "C" int LLVMFuzzerTestOneInput(const uint8_t* data, size_t size) {
-  using namespace pharos::agent;
-  for (const char* folder : kConsulFolders) {
-    AgentState state;
-    if (!ParseConsulFile(folder, {reinterpret_cast<const char*>(data), size}, state).ok()) continue;
+  namespace agent = pharos::agent;
+  for (const char* folder : agent::kConsulFolders) {
+    agent::AgentState state;
+    if (!agent::ParseConsulFile(folder, {reinterpret_cast<const char*>(data), size}, state).ok())
+      continue;
     for (const auto& [id, service] : state.services)
-      CHECK(ParseServiceBody(RegistrationBody(service), true).ok());
+      CHECK(agent::ParseServiceBody(agent::RegistrationBody(service), true).ok());
     for (const auto& [id, check] : state.checks)
-      CHECK(ParseCheckBody(pharos::http::CheckDefinitionJson(check), true).ok());
+      CHECK(agent::ParseCheckBody(pharos::http::CheckDefinitionJson(check), true).ok());
   }
   return 0;
 }
