@@ -96,6 +96,12 @@ absl::Status HandToImport(const ApiClient& cluster, const std::string& name) {
   return RegisterAs(cluster, entry.node, "", {{"NodeMeta", {{kHandedOverKey, "true"}}}});
 }
 
+absl::Status RestoreNodeId(const ApiClient& cluster, const CatalogNode& entry,
+                           const std::string& id) {
+  if (!entry.id().empty() || entry.StatusOf(kAgentCheck).empty()) return absl::OkStatus();
+  return RegisterAs(cluster, entry.node, id);
+}
+
 absl::Status BlockReports(const ApiClient& consul, const std::string& name, const std::string& id) {
   ASSIGN_OR_RETURN(const CatalogNode entry, ReadCatalogNode(consul, name));
   if (entry.node.is_null()) return absl::OkStatus();

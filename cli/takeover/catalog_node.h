@@ -34,6 +34,11 @@ absl::StatusOr<CatalogNode> ReadCatalogNode(const ApiClient& cluster, const std:
 // Turns the node of an agent that has gone into a copy, which the import then keeps up to date.
 absl::Status HandToImport(const ApiClient& cluster, const std::string& name);
 
+// An import's last write may land after the agent has registered. It removes the node's ID, and
+// the agent then does not correct the entry for a minute. This gives the ID back.
+absl::Status RestoreNodeId(const ApiClient& cluster, const CatalogNode& entry,
+                           const std::string& id);
+
 // Consul starts with all checks critical, and reports that at once. It cannot while a live node
 // with another ID has the name, so these give the node such an ID, and take it away again.
 absl::Status BlockReports(const ApiClient& consul, const std::string& name, const std::string& id);

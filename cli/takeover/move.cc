@@ -222,6 +222,7 @@ absl::Status Move::WaitForReport(const Side& side) const {
   const absl::Duration more = &side == &consul_ ? absl::Minutes(2) : absl::ZeroDuration();
   absl::Status status = WaitWhileRunning(side, context_.timeout + more, [&]() -> absl::Status {
     ASSIGN_OR_RETURN(const CatalogNode entry, Read(side));
+    if (&side == &pharos_) RETURN_IF_ERROR(RestoreNodeId(side.cluster, entry, journal_.node_id()));
     if (!entry.IsReportedBy(journal_.node_id()))
       return absl::DeadlineExceededError(side.name + " has not registered the node");
     ASSIGN_OR_RETURN(const json members, ReadList(side.cluster, "agent/members"));

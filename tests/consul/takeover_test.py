@@ -139,7 +139,11 @@ class Takeover(unittest.TestCase):
         self.start_node()
         self.kill_after("Replacing")
         self.kill_after("Comparing")
-        self.takeover()
+        until(lambda: "serfHealth" in [each["CheckID"] for each in self.new.get(f"health/node/{self.node.name}")], "Pharos has joined")
+        # As an import writes whose request was already on its way.
+        must(self.new, "PUT", "catalog/register", {"Node": self.node.name, "Address": self.node.address, "Check": {
+            "CheckID": "imported-serfHealth", "Name": "Serf Health Status", "Status": "passing"}}, "")
+        self.takeover("-timeout=45s")  # Less than the agent's full sync.
         self.assert_runs("pharos")
         self.kill_after("Replacing", "-undo")
         self.kill_after("Waiting", "-undo")
