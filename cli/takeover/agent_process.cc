@@ -293,6 +293,10 @@ std::vector<std::string> UnitsBoundTo(const AgentProcess& agent) {
 
 bool IsAgentRunning(const AgentProcess& agent) { return PidOf(agent) != 0; }
 
+void ReloadAgent(const AgentProcess& agent) {
+  if (const pid_t pid = PidOf(agent); pid != 0) kill(pid, SIGHUP);
+}
+
 absl::Status KillAgent(const AgentProcess& agent) {
   if (!agent.unit().empty()) RETURN_IF_ERROR(BlockUnit(agent));
   const pid_t pid = PidOf(agent);

@@ -45,6 +45,10 @@ std::vector<std::string> UnitsBoundTo(const AgentProcess& agent);
 
 bool IsAgentRunning(const AgentProcess& agent);
 
+// Also makes it compare its registrations with the catalog. It must have installed its signal
+// handlers.
+void ReloadAgent(const AgentProcess& agent);
+
 // Each of these can be repeated.
 
 // Ends it without letting it leave its cluster, and keeps systemd from starting it again. Units

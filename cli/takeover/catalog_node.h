@@ -34,8 +34,7 @@ absl::StatusOr<CatalogNode> ReadCatalogNode(const ApiClient& cluster, const std:
 // Turns the node of an agent that has gone into a copy, which the import then keeps up to date.
 absl::Status HandToImport(const ApiClient& cluster, const std::string& name);
 
-// An import's last write may land after the agent has registered. It removes the node's ID, and
-// the agent then does not correct the entry for a minute. This gives the ID back.
+// Gives the ID back to the node of a live agent, if an import has removed it.
 absl::Status RestoreNodeId(const ApiClient& cluster, const CatalogNode& entry,
                            const std::string& id);
 

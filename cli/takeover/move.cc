@@ -218,11 +218,20 @@ absl::Status Move::WaitWhileRunning(const Side& side, absl::Duration limit,
 }
 
 absl::Status Move::WaitForReport(const Side& side) const {
+  constexpr absl::Duration kRepairInterval = absl::Seconds(5);
+  MonotonicTime next_repair = MonotonicTime::Now() + kRepairInterval;
   // Consul retries a report after up to 30 seconds, and longer in a large cluster.
   const absl::Duration more = &side == &consul_ ? absl::Minutes(2) : absl::ZeroDuration();
   absl::Status status = WaitWhileRunning(side, context_.timeout + more, [&]() -> absl::Status {
     ASSIGN_OR_RETURN(const CatalogNode entry, Read(side));
-    if (&side == &pharos_) RETURN_IF_ERROR(RestoreNodeId(side.cluster, entry, journal_.node_id()));
+    // An import's last write may land after the agent's first, which would correct it only after a
+    // minute.
+    if (&side == &pharos_ && !entry.StatusOf(kAgentCheck).empty() &&
+        MonotonicTime::Now() >= next_repair) {
+      RETURN_IF_ERROR(RestoreNodeId(side.cluster, entry, journal_.node_id()));
+      ReloadAgent(side.process);
+      next_repair = MonotonicTime::Now() + kRepairInterval;
+    }
     if (!entry.IsReportedBy(journal_.node_id()))
       return absl::DeadlineExceededError(side.name + " has not registered the node");
     ASSIGN_OR_RETURN(const json members, ReadList(side.cluster, "agent/members"));

@@ -83,7 +83,7 @@ class Takeover(unittest.TestCase):
         session = must(self.node, "PUT", "session/create", {"Name": "job", "Checks": [], "NodeChecks": []}, "")["ID"]
         self.assertTrue(must(self.node, "PUT", f"kv/job/leader?acquire={session}", "me", ""))
         self.assertIn(f"Would end: session {session} (job), and its lock on job/leader", self.takeover(status=1))
-        must(self.node, "PUT", "agent/check/register", {"Name": "beat", "TTL": "1h"}, "")
+        must(self.node, "PUT", "agent/check/register", {"Name": "beat", "TTL": "1h", "Status": "passing"}, "")
         must(self.node, "PUT", "agent/check/pass/beat", token="")
         [state] = (self.node.folder / "data/checks/state").iterdir()
         expires = json.loads(state.read_text())["Expires"]
