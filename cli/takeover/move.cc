@@ -44,10 +44,6 @@ struct Side {
     const ActAsAgent acting(process);
     return read_state(config);
   }
-  absl::StatusOr<PoolClient> Pool() const {
-    ASSIGN_OR_RETURN(const std::vector<std::string> keys, ReadGossipKeys(config));
-    return PoolClient::Make(cluster, keys, config.gossip.verify_outgoing);
-  }
 };
 
 // Gives each check a last result. `entry` has those that the agent keeps only in memory.
@@ -180,7 +176,7 @@ absl::Status Move::NoteNames(const Side& old) {
 
 absl::Status Move::Withdraw(const Side& side, std::optional<gossip::NodeState> otherwise) const {
   const absl::Status status = [&]() -> absl::Status {
-    ASSIGN_OR_RETURN(const PoolClient pool, side.Pool());
+    ASSIGN_OR_RETURN(const PoolClient pool, PoolClient::For(side.cluster, side.config));
     ASSIGN_OR_RETURN(std::optional<gossip::NodeState> member, pool.FindMember(node_));
     if (!member) member = std::move(otherwise);
     return member ? pool.Withdraw(*std::move(member)) : absl::OkStatus();

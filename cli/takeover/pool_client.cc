@@ -86,6 +86,11 @@ absl::StatusOr<PoolClient> PoolClient::Make(const ApiClient& cluster,
   return pool;
 }
 
+absl::StatusOr<PoolClient> PoolClient::For(const ApiClient& cluster, const Config& config) {
+  ASSIGN_OR_RETURN(const std::vector<std::string> keys, ReadGossipKeys(config));
+  return Make(cluster, keys, config.gossip.verify_outgoing);
+}
+
 absl::StatusOr<gossip::PushPull> PoolClient::Exchange(const SocketAddress& server,
                                                       const gossip::PushPull& sent) const {
   const absl::StatusOr<std::string> reply =

@@ -21,6 +21,9 @@ class PoolClient {
   static absl::StatusOr<PoolClient> Make(const ApiClient& cluster,
                                          const std::vector<std::string>& keys, bool encrypts);
 
+  // The same with the keys of the agent that has this configuration.
+  static absl::StatusOr<PoolClient> For(const ApiClient& cluster, const Config& config);
+
   const std::vector<SocketAddress>& servers() const { return servers_; }
 
   // Asks every server, and returns the newest record; nullopt if none has one.

@@ -16,6 +16,7 @@
 #include "absl/strings/match.h"
 #include "absl/strings/str_format.h"
 #include "absl/strings/str_join.h"
+#include "agent/local/state.h"
 #include "agent/role/cluster_setup.h"
 #include "base/file.h"
 #include "base/socket.h"
@@ -137,9 +138,7 @@ absl::Status CheckIsSameNode(const Config& consul, const Config& pharos, const J
 
 absl::Status CheckPharosServers(const ApiClient& cluster, const Config& config,
                                 const AgentProcess& pharos) {
-  ASSIGN_OR_RETURN(const std::vector<std::string> keys, ReadGossipKeys(config));
-  ASSIGN_OR_RETURN(const PoolClient pool,
-                   PoolClient::Make(cluster, keys, config.gossip.verify_outgoing));
+  ASSIGN_OR_RETURN(const PoolClient pool, PoolClient::For(cluster, config));
   RETURN_IF_ERROR(
       Because("Pharos could not join. If its cluster has another gossip key, set "
               "`encrypt` in a file in -config-dir",
@@ -246,7 +245,7 @@ Mismatches FindMismatches(const CatalogNode& entry, const AgentState& all) {
     const std::string id = TextField(check, "CheckID");
     if (is_compared(TextField(check, "ServiceID")) && id != kAgentCheck &&
         id != kCopiedAgentCheck && !all.checks.contains(id) &&
-        !id.starts_with("_service_maintenance:") && id != "_node_maintenance") {
+        id != MaintenanceCheckId(TextField(check, "ServiceID"))) {
       found.missing.insert("check " + id);
     }
   }
@@ -421,9 +420,7 @@ absl::Status CheckUndo(const TakeoverContext& context, const Journal& journal) {
   RETURN_IF_ERROR(Because("cannot read Consul's configuration", consul.status()));
   RETURN_IF_ERROR(CheckIsStillClient(journal, consul->config));
   RETURN_IF_ERROR(CheckCluster(context.consul, consul->config, false));
-  ASSIGN_OR_RETURN(const std::vector<std::string> keys, ReadGossipKeys(consul->config));
-  ASSIGN_OR_RETURN(const PoolClient pool,
-                   PoolClient::Make(context.consul, keys, consul->config.gossip.verify_outgoing));
+  ASSIGN_OR_RETURN(const PoolClient pool, PoolClient::For(context.consul, consul->config));
   RETURN_IF_ERROR(Because("Consul could not join", pool.FindMember(journal.node()).status()));
   context.Warn(CheckImport(context.pharos, "Pharos"));
 

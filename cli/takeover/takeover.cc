@@ -44,7 +44,7 @@ absl::Status Detach(pid_t command) {
   return absl::OkStatus();
 }
 
-// Holds off other moves with the same directory, which is created for the agent's group to read.
+// Creates the directory if it is missing, and holds off other moves that use it.
 absl::StatusOr<Socket> LockConfigDir(const TakeoverContext& context) {
   const std::string& path = context.config_dir;
   std::error_code error;
@@ -52,7 +52,7 @@ absl::StatusOr<Socket> LockConfigDir(const TakeoverContext& context) {
   Socket folder(open(path.c_str(), O_RDONLY | O_DIRECTORY | O_CLOEXEC));
   if (folder.fd() < 0) return FileError("open", path, error ? error.value() : errno);
   if (flock(folder.fd(), LOCK_EX | LOCK_NB) == 0) return folder;
-  context.Say("Waiting for the move that is under way.");
+  context.Say("Waiting for another move to finish.");
   if (flock(folder.fd(), LOCK_EX) != 0) return FileError("lock", path, errno);
   return folder;
 }
