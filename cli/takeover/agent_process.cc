@@ -178,9 +178,9 @@ absl::Status StartDetached(const AgentProcess& agent) {
   const std::vector<char*> environment = PointersTo(agent.environment());
   const User& user = agent.user();
   const std::string output = agent.output().empty() ? "/dev/null" : agent.output();
-  // A file that a shell of root has opened for the agent.
-  Socket log(open(output.c_str(), O_WRONLY | O_APPEND | O_NOFOLLOW | O_CLOEXEC));
-  if (log.fd() < 0) {
+  Socket log;
+  {
+    // Never as root: the agent's user has chosen the path.
     const ActAsAgent acting(agent);
     log = Socket(open(output.c_str(), O_WRONLY | O_APPEND | O_CREAT | O_CLOEXEC, 0640));
     if (log.fd() < 0) return FileError("open", output, errno);
@@ -244,7 +244,10 @@ std::vector<AgentProcess> FindConsulAgents() {
       agent.add_environment(variable);
     std::error_code error;
     const std::string output = ReadProcLink(pid, "fd/1");
-    if (fs::is_regular_file(output, error)) agent.set_output(output);
+    const ActAsAgent acting(agent);
+    if (fs::is_regular_file(output, error) &&
+        faccessat(AT_FDCWD, output.c_str(), W_OK, AT_EACCESS) == 0)
+      agent.set_output(output);
   }
   return agents;
 }
