@@ -27,8 +27,6 @@ from tests.support import namespace, until, wire
 CONSTANT, LINEAR = 2.0, 13.0
 # A zone version copies one bucket of an RRset, which grows until the RRset fills a DNS message.
 BUCKET = 3.0
-# The lower count is taken: a timer that fires during a round only adds to it.
-ROUNDS = 2
 Body = dict[str, object]
 
 
@@ -159,6 +157,7 @@ class Row:
     thread: str = ""  # Empty: all are counted.
     times: int = 3
     limit: float = CONSTANT
+    rounds: int = 2  # The lowest count is taken: a timer that fires during a round only adds to it.
 
 
 def lookup(name: str, qtype: str = "A", rcode: int = wire.NOERROR) -> Row:
@@ -175,15 +174,20 @@ def read(path: str, limit: float) -> Row:
     return Row(step, times=1, limit=limit)
 
 
+def change(step: Callable[[Agent], object], thread: str = "") -> Row:
+    """The timers of all threads together cost as much as a change, so that needs many short rounds."""
+    return Row(step, thread) if thread else Row(step, times=1, rounds=6)
+
+
 def changes(suffix: str, thread: str = "") -> dict[str, Row]:
-    return {f"change, {shape}{suffix}": Row(functools.partial(Agent.change, shape=shape), thread) for shape in SHAPES}
+    return {f"change, {shape}{suffix}": change(functools.partial(Agent.change, shape=shape), thread) for shape in SHAPES}
 
 
 # Each configuration, and the rows that are measured with it.
 MODES: list[tuple[Callable[[Agent], None], dict[str, Row]]] = [
     (lambda _: None, {
         **changes(""),
-        "change, agent API": Row(Agent.change_local),
+        "change, agent API": change(Agent.change_local),
         "lookup, A": lookup("own-tags.service"),
         "lookup, SRV": lookup("one-node.service", "SRV"),
         "lookup, own tag": lookup("pod-8.eu.own-tags.service"),
@@ -213,7 +217,7 @@ def count(agent: Agent, row: Row) -> int:
     # callgrind translates code when it first runs, which is slow enough to make timers fire.
     row.step(agent)
     counts = []
-    for _ in range(ROUNDS):
+    for _ in range(row.rounds):
         agent.counted.zero()
         for _ in range(row.times):
             row.step(agent)

@@ -25,6 +25,9 @@ namespace {
 
 constexpr int kServices = 1000;
 constexpr int kInstances = 3;
+// An early hit reports a cached answer as popular to the resolver's thread. What that costs depends
+// on how the threads are scheduled, so these hits are not counted.
+constexpr size_t kWarmUpHits = 8;
 
 struct Kind {
   std::string_view name, pattern;
@@ -84,9 +87,9 @@ std::vector<uint8_t> MakeRequest(const Kind& kind, int i) {
   return request;
 }
 
-// Not inlined: callgrind finds it by its name.
-__attribute__((noinline)) size_t Measured(QueryHandler& handler, std::span<const Octets> requests,
-                                          const ReplyPath& path, MutableOctets reply) {
+__attribute__((always_inline)) inline size_t Handle(QueryHandler& handler,
+                                                    std::span<const Octets> requests,
+                                                    const ReplyPath& path, MutableOctets reply) {
   size_t octets = 0;
   handler.BeginBatch();
   handler.LookAhead(requests);
@@ -95,6 +98,12 @@ __attribute__((noinline)) size_t Measured(QueryHandler& handler, std::span<const
   }
   handler.EndBatch();
   return octets;
+}
+
+// Not inlined: callgrind finds it by its name.
+__attribute__((noinline)) size_t Measured(QueryHandler& handler, std::span<const Octets> requests,
+                                          const ReplyPath& path, MutableOctets reply) {
+  return Handle(handler, requests, path, reply);
 }
 
 int Run(const Kind& kind, size_t batch, int rounds, bool with_acl) {
@@ -126,6 +135,10 @@ int Run(const Kind& kind, size_t batch, int rounds, bool with_acl) {
   std::vector<Octets> views(batch);
   size_t next = 0;
   size_t octets = 0;
+  for (; kind.name == "cached" && next < kWarmUpHits * requests.size(); ++next) {
+    const Octets request = requests[next % requests.size()];
+    Handle(worker, std::span(&request, 1), path, reply);
+  }
   for (int round = 0; round < rounds; ++round) {
     for (Octets& view : views) view = requests[next++ % requests.size()];
     octets += Measured(worker, views, path, reply);
