@@ -134,7 +134,7 @@ agent_lib = static_library('agent',
   include_directories: source_root,
   dependencies: agent_needs)
 
-agent = declare_dependency(link_with: [cli_lib, sync_lib, takeover_lib, agent_lib],
+agent = declare_dependency(link_with: [cli_lib, chart_lib, sync_lib, takeover_lib, agent_lib],
   dependencies: [base, dnssec_proto, login, dns, cluster, http, rpc, config])
 
 executable('pharos', cli_main,

@@ -93,6 +93,18 @@ sync_lib = static_library('sync',
   include_directories: source_root,
   dependencies: agent_needs)
 
+chart_lib = static_library('chart',
+  'chart/chart.cc',
+  'chart/kubernetes_api.cc',
+  'chart/scale_down.cc',
+  'chart/secrets.cc',
+  'chart/setup_step.cc',
+  'chart/stop_steps.cc',
+  'chart/tokens.cc',
+  override_options: one_unit,
+  include_directories: source_root,
+  dependencies: agent_needs)
+
 takeover_lib = static_library('takeover',
   'takeover/agent_process.cc',
   'takeover/agent_state.cc',
@@ -114,6 +126,8 @@ cli_main = files('main.cc', 'image_entry.cc', 'process_one.cc') + (one_file ? fi
 sync_tests = files('sync/mapping_test.cc', 'sync/objects_test.cc')
 
 cli_tests = files(
+  'chart/scale_down_test.cc',
+  'chart/secrets_test.cc',
   'client/command_test.cc',
   'client/flags_test.cc',
   'client/key_export_test.cc',

@@ -1,8 +1,19 @@
-# docs/guides/kubernetes.md describes installation. Every `config` takes the keys of docs/reference/configuration.md.
+# docs/reference/helm-chart.md describes the chart. Every `config` takes the keys of docs/reference/configuration.md.
+
+# The prefix of all names, written RELEASE below. Default: the release's name. Set it for a subchart whose names would
+# collide with others, and never change it.
+fullnameOverride: ""
+
 image:
   repository: pharos
-  tag: ""  # Default: the chart's appVersion.
+  tag: ""  # Default: the chart's appVersion. The chart needs 0.4.0 or later.
+  digest: ""  # sha256:...
+  pullPolicy: ""
   pullSecrets: []
+
+# For all objects and pods.
+commonLabels: {}
+commonAnnotations: {}
 
 # Certificates name the datacenter and domain, so choose them before installing.
 datacenter: dc1
@@ -15,48 +26,86 @@ externalServers: []
 createNamespace: false
 
 secrets:
-  # With false, you provide the Secrets of templates/secrets.yaml. Tools that use `helm template` need false, because
-  # they cannot read the existing Secrets and would generate new ones each time.
-  create: true
+  create: true  # A Job creates the Secrets in the cluster. With false, you provide them.
 
 acl:
   defaultPolicy: deny
+
+metrics:
+  # Adds the prometheus.io annotations, and the Secret RELEASE-metrics with a token that may read the metrics.
+  enabled: false
+  podMonitor:  # For the Prometheus Operator. Uses that token.
+    enabled: false
+    labels: {}
+    interval: 15s
 
 server:
   replicas: 3
   storage: 1Gi
   storageClass: ""
   antiAffinity: required  # With `preferred`, servers may share a node.
+  config: {}
   resources:
     requests: {cpu: 100m, memory: 256Mi}
     limits: {memory: 1Gi}
+  service:  # RELEASE-api.
+    type: ClusterIP
+    annotations: {}
+    labels: {}
+    spec: {}  # Other fields, such as loadBalancerSourceRanges or ipFamilyPolicy.
+
+  # `agent`, `sync` and `jobs` also take the rest of these.
+  annotations: {}  # Of the StatefulSet.
+  labels: {}
+  podAnnotations: {}
+  podLabels: {}
+  # Each key replaces the chart's, and null removes it. Pods run as user and group 10001, without privileges.
+  podSecurityContext: {}
+  securityContext: {}
   nodeSelector: {}
   tolerations: []
+  affinity: {}
+  topologySpreadConstraints: []
   priorityClassName: ""
-  config: {}
+  extraEnv: []
+  extraInitContainers: []
+  extraContainers: []
+  extraVolumes: []
+  extraVolumeMounts: []
 
 # Agents need the Pod Security level `privileged`: they store registrations in a directory of the node, which the kubelet
 # creates for user 0, and so run as that user, without capabilities. Without agents, the servers answer DNS queries.
 agent:
   enabled: true
   dataPath: /var/lib/pharos-agents  # Each release has a subdirectory.
-  # Listen on the node's address. Needed for external servers that cannot reach pod addresses.
+  # Listen on the node's address. Needed for external servers that cannot reach pod addresses. A second such release
+  # needs other `ports` in its `config`.
   hostNetwork: false
+  nodeNamePrefix: ""  # For clusters that share servers and have nodes of the same name.
+  updateStrategy: {}
+  config: {}
   resources:
     requests: {cpu: 50m, memory: 64Mi}
     limits: {memory: 512Mi}
-  nodeSelector: {}
+  service:  # RELEASE-agent.
+    type: ClusterIP
+    annotations: {}
+    labels: {}
+    spec: {}
   tolerations:
     - operator: Exists
-  priorityClassName: ""
-  config: {}
 
 dns:
-  clusterIP: ""  # Default: the address of the Service `kubernetes`, with 53 in place of its final 1.
+  clusterIP: ""  # Default: Kubernetes chooses one, which lasts until the release is uninstalled.
+  service:  # RELEASE-dns.
+    type: ClusterIP
+    annotations: {}
+    labels: {}
+    spec: {}
   # These resolve the host names that services have as their address.
   recursors: ["file:/etc/resolv.conf"]
   # The ConfigMap that receives the stub domain. k3s and AKS load {name: coredns-custom, namespace: kube-system,
-  # key: pharos.server} by themselves.
+  # key: pharos.server} by themselves. Its other keys stay, unless `clusterIP` is set, with which the release owns it.
   coredns:
     name: ""  # Default: RELEASE-coredns.
     namespace: ""  # Default: the release's.
@@ -67,11 +116,17 @@ sync:
   enabled: false
   replicas: 2
   nodeName: k8s-sync  # Must differ between Kubernetes clusters that share servers.
+  namespaces: []  # Syncs only these, with a Role in each instead of a ClusterRole.
   ingress: false
+  # Makes `helm uninstall` deregister what was synced. Not for `helm template`.
+  purgeOnUninstall: false
   args: []
   resources:
     requests: {cpu: 50m, memory: 64Mi}
     limits: {memory: 256Mi}
-  nodeSelector: {}
-  tolerations: []
-  priorityClassName: ""
+
+# The Jobs. They have the servers' nodeSelector, tolerations, priorityClassName and security contexts unless these are set.
+jobs:
+  resources:
+    requests: {cpu: 10m, memory: 32Mi}
+    limits: {memory: 128Mi}

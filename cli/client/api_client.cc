@@ -174,6 +174,7 @@ absl::StatusOr<ApiReply> ApiClient::Perform(const std::string& path, const Query
   request.timeout = options_.timeout;
   request.reuses_connection = options_.reuses_connection;
   request.tls_skip_verify = !options_.verify_tls;
+  request.ca_pem = options_.ca_pem;
   request.tls_server_name = options_.tls_server_name;
   request.reply_bytes_max = SIZE_MAX;  // A command may ask for the whole store.
   if (!options_.token.empty()) request.headers = {"X-Consul-Token: " + options_.token};

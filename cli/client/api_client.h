@@ -32,6 +32,7 @@ struct ApiOptions {
   std::string unix_path;                           // Empty: over TCP.
   std::string token, user_and_password;
   std::string ca_file, ca_path, client_cert, client_key, tls_server_name;
+  std::string ca_pem;  // If set, these are the only trusted CAs, and no client certificate is sent.
   bool verify_tls = true;
   std::string datacenter;
   bool stale = false;

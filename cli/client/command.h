@@ -60,6 +60,7 @@ int RunAclTemplates(Arguments arguments, const Streams& streams);
 int RunAgent(Arguments arguments, const Streams& streams);
 int RunCache(Arguments arguments, const Streams& streams);
 int RunCatalog(Arguments arguments, const Streams& streams);
+int RunChart(Arguments arguments, const Streams& streams);
 int RunForceLeave(Arguments arguments, const Streams& streams);
 int RunEvent(Arguments arguments, const Streams& streams);
 int RunExplain(Arguments arguments, const Streams& streams);

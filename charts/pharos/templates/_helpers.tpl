@@ -1,126 +1,189 @@
-{{/* These three take (list $ COMPONENT). */}}
+{{/*
+Unless they say otherwise, helpers take (list $ COMPONENT). `helm upgrade --reuse-values` brings the defaults of the former
+chart, so any key that 0.3.0 did not have may be missing.
+*/}}
+
+{{/* Takes $. */}}
+{{- define "pharos.name" -}}
+{{ .Values.fullnameOverride | default .Release.Name }}
+{{- end }}
+
 {{- define "pharos.selector" -}}
 app.kubernetes.io/name: pharos
-app.kubernetes.io/instance: {{ (first .).Release.Name | quote }}
+app.kubernetes.io/instance: {{ include "pharos.name" (first .) | quote }}
 app.kubernetes.io/component: {{ last . }}
 {{- end }}
 
-{{- define "pharos.metadata" -}}
-name: {{ (first .).Release.Name }}-{{ last . }}
-namespace: {{ (first .).Release.Namespace | quote }}
-labels:
-  {{- include "pharos.selector" . | nindent 2 }}
+{{/* Takes a list of maps, of which the later win. Labels and annotations must be strings, also after --set. */}}
+{{- define "pharos.text" -}}
+{{- $all := dict }}
+{{- range . }}
+{{- range $key, $value := . }}
+{{- if not (kindIs "invalid" $value) }}
+{{- $_ := set $all $key (ternary $value (toJson $value) (kindIs "string" $value)) }}
+{{- end }}
+{{- end }}
+{{- end }}
+{{- toYaml $all }}
 {{- end }}
 
-{{- define "pharos.pod" -}}
+{{/* Takes (list $ COMPONENT LABELS ANNOTATIONS), with a list of maps for each of the last two. */}}
+{{- define "pharos.labelsAndAnnotations" -}}
 {{- $values := (first .).Values -}}
-{{- $user := ternary 0 10001 (eq (last .) "agent") -}}
-enableServiceLinks: false
-automountServiceAccountToken: {{ eq (last .) "sync" }}
-securityContext:
-  runAsNonRoot: {{ ne $user 0 }}
-  runAsUser: {{ $user }}
-  runAsGroup: 10001
-  fsGroup: 10001
-  fsGroupChangePolicy: OnRootMismatch
-  seccompProfile: {type: RuntimeDefault}
-{{- with $values.image.pullSecrets }}
-imagePullSecrets:
+{{- $own := include "pharos.selector" (slice . 0 2) | fromYaml -}}
+labels:
+  {{- include "pharos.text" (concat (list $values.commonLabels) (index . 2) (list $own)) | nindent 2 }}
+{{- with include "pharos.text" (prepend (index . 3) $values.commonAnnotations) | fromYaml }}
+annotations:
   {{- toYaml . | nindent 2 }}
 {{- end }}
-{{- range $key, $value := pick (get $values (last .)) "nodeSelector" "tolerations" "priorityClassName" }}
-{{- if $value }}
-{{ toYaml (dict $key $value) }}
-{{- end }}
-{{- end }}
 {{- end }}
 
-{{- define "pharos.container" -}}
-image: {{ .Values.image.repository }}:{{ .Values.image.tag | default .Chart.AppVersion }}
-securityContext:
-  readOnlyRootFilesystem: true
-  allowPrivilegeEscalation: false
-  capabilities: {drop: [ALL]}
-{{- end }}
-
-{{/* What the containers of servers and agents share. Takes (list $ COMPONENT). */}}
-{{- define "pharos.agentContainer" -}}
-{{ include "pharos.container" (first .) }}
-args:
-  - agent
-  - -config-dir=/etc/pharos-secure.d
-  - -config-dir=/etc/pharos.d
-  - -node=$(NODE)
-  - -bind=$(POD_IP)
-  - -client=$(POD_IP) 127.0.0.1
-env:
-  - name: NODE
-    valueFrom:
-      fieldRef: {fieldPath: {{ ternary "metadata.name" "spec.nodeName" (eq (last .) "server") }}}
-  - name: POD_IP
-    valueFrom:
-      fieldRef: {fieldPath: status.podIP}
-resources:
-  {{- toYaml (get (first .).Values (last .)).resources | nindent 2 }}
-lifecycle:
-  # Keep answering until the Services have dropped this pod.
-  preStop:
-    sleep: {seconds: 3}
-volumeMounts:
-  - {name: data, mountPath: /data}
-  - {name: config, mountPath: /etc/pharos.d}
-  - {name: secure, mountPath: /etc/pharos-secure.d}
-  - {name: tls, mountPath: /tls}
-{{- end }}
-
-{{- define "pharos.agentVolumes" -}}
-{{- $name := printf "%s-%s" (first .).Release.Name (last .) -}}
-- name: config
-  configMap: {name: {{ $name }}}
-- name: secure
-  secret:
-    secretName: {{ $name }}
-    defaultMode: 288  # 0440
-    items: [{key: secure.json, path: secure.json}]
-- name: tls
-  secret: {secretName: {{ $name }}, defaultMode: 288}
-{{- end }}
-
-{{/* Agents do not leave on SIGTERM, which would remove their services during each update. */}}
-{{- define "pharos.commonConfig" -}}
-data_dir: /data
-datacenter: {{ .Values.datacenter | quote }}
-domain: {{ .Values.domain | quote }}
-recursors: {{ toJson .Values.dns.recursors }}
-retry_join: {{ .Values.externalServers | default (list (printf "%s-server.%s.svc" .Release.Name .Release.Namespace)) | toJson }}
-retry_interval: 5s
-leave_on_terminate: false
-{{- end }}
-
-{{- define "pharos.serverConfig" -}}
-{{- $replicas := int .Values.server.replicas -}}
-{{- $own := dict "server" true "bootstrap_expect" $replicas "autopilot" (dict "min_quorum" (min 3 $replicas)) -}}
-{{ mergeOverwrite (include "pharos.commonConfig" . | fromYaml) $own .Values.server.config | toPrettyJson }}
-{{- end }}
-
-{{/* A keyring file would outlive the release on the node, and override the key of the next installation. */}}
-{{- define "pharos.agentConfig" -}}
-{{- $own := dict "ports" (dict "grpc" 8502) "disable_keyring_file" true -}}
-{{ mergeOverwrite (include "pharos.commonConfig" . | fromYaml) $own .Values.agent.config | toPrettyJson }}
-{{- end }}
-
-{{/* Fixed, because CoreDNS forwards only to addresses. */}}
-{{- define "pharos.dnsAddress" -}}
-{{- if .Values.dns.clusterIP -}}
-{{ .Values.dns.clusterIP }}
-{{- else -}}
-{{ lookup "v1" "Service" "default" "kubernetes" | dig "spec" "clusterIP" "10.96.0.1" | trimSuffix "1" }}53
+{{/* Takes (list $ COMPONENT), and optionally maps that may have a `name`, a `namespace`, `labels` and `annotations`. */}}
+{{- define "pharos.metadata" -}}
+{{- $own := dict "name" (print (include "pharos.name" (first .)) "-" (index . 1)) "namespace" (first .).Release.Namespace }}
+{{- $labels := list }}
+{{- $annotations := list }}
+{{- range rest (rest .) | compact }}
+{{- $own = dict "name" (.name | default $own.name) "namespace" (.namespace | default $own.namespace) }}
+{{- $labels = append $labels .labels }}
+{{- $annotations = append $annotations .annotations }}
 {{- end -}}
+name: {{ quote $own.name }}
+namespace: {{ quote $own.namespace }}
+{{ include "pharos.labelsAndAnnotations" (list (first .) (index . 1) $labels $annotations) }}
 {{- end }}
 
-{{/* The certificate is verified against the name that every server has. */}}
+{{/* Takes (list DEFAULTS GIVEN). */}}
+{{- define "pharos.securityContext" -}}
+{{- $all := first . }}
+{{- range $key, $value := last . }}
+{{- $_ := set $all $key $value }}
+{{- if kindIs "invalid" $value }}
+{{- $_ := unset $all $key }}
+{{- end }}
+{{- end }}
+{{- toYaml $all }}
+{{- end }}
+
+{{/*
+A pod template. Takes (dict "top" $ "component" NAME "values" MAP "pod" YAML), where the
+YAML has the template's own `annotations` and `spec`. Its containers get the image, and what the values add.
+*/}}
+{{- define "pharos.pod" -}}
+{{- $top := .top }}
+{{- $values := .values }}
+{{- $own := fromYaml .pod }}
+{{- with $own.Error }}{{ fail . }}{{ end }}
+{{- $spec := $own.spec }}
+{{- $image := $top.Values.image }}
+{{- $locked := dict "readOnlyRootFilesystem" true "allowPrivilegeEscalation" false "capabilities" (dict "drop" (list "ALL")) }}
+{{- range concat $spec.containers ($spec.initContainers | default list) }}
+{{- $_ := set . "image" (printf "%s:%s" $image.repository ($image.tag | default $top.Chart.AppVersion)) }}
+{{- if $image.digest }}{{ $_ := set . "image" (print .image "@" $image.digest) }}{{ end }}
+{{- if $image.pullPolicy }}{{ $_ := set . "imagePullPolicy" $image.pullPolicy }}{{ end }}
+{{- $_ := set . "securityContext" (include "pharos.securityContext" (list $locked $values.securityContext) | fromYaml) }}
+{{- $_ := set . "resources" ($values.resources | default dict) }}
+{{- include "pharos.extend" (list . "env" $values.extraEnv) }}
+{{- include "pharos.extend" (list . "volumeMounts" $values.extraVolumeMounts) }}
+{{- end }}
+{{- include "pharos.extend" (list $spec "initContainers" $values.extraInitContainers) }}
+{{- include "pharos.extend" (list $spec "containers" $values.extraContainers) }}
+{{- include "pharos.extend" (list $spec "volumes" $values.extraVolumes) }}
+{{- include "pharos.extend" (list $spec "imagePullSecrets" $image.pullSecrets) }}
+{{- range $key, $value := pick $values "nodeSelector" "tolerations" "priorityClassName" "topologySpreadConstraints" }}
+{{- if $value }}{{ $_ := set $spec $key $value }}{{ end }}
+{{- end }}
+{{- with $values.affinity }}{{ $_ := set $spec "affinity" (mergeOverwrite ($spec.affinity | default dict) .) }}{{ end }}
+{{- $user := ternary 0 10001 (eq .component "agent") }}
+{{- $identity := dict "runAsNonRoot" (ne $user 0) "runAsUser" $user "runAsGroup" 10001 "fsGroup" 10001
+  "fsGroupChangePolicy" "OnRootMismatch" "seccompProfile" (dict "type" "RuntimeDefault") }}
+{{- $_ := set $spec "securityContext" (include "pharos.securityContext" (list $identity $values.podSecurityContext) | fromYaml) }}
+{{- $_ := set $spec "enableServiceLinks" false }}
+{{- $_ := set $spec "automountServiceAccountToken" (hasKey $spec "serviceAccountName") -}}
+metadata:
+  {{- include "pharos.labelsAndAnnotations" (list $top .component (list $values.podLabels) (list $own.annotations $values.podAnnotations)) | nindent 2 }}
+spec:
+  {{- toYaml $spec | nindent 2 }}
+{{- end }}
+
+{{/* Takes (list MAP KEY ITEMS), and appends the items to that list of the map. */}}
+{{- define "pharos.extend" -}}
+{{- if last . }}
+{{- $_ := set (first .) (index . 1) (concat (get (first .) (index . 1) | default list) (last .)) }}
+{{- end }}
+{{- end }}
+
+{{/* Takes (list $ COMPONENT VALUES SPEC). */}}
+{{- define "pharos.service" -}}
+{{- $values := index . 2 | default dict -}}
+apiVersion: v1
+kind: Service
+metadata:
+  {{- include "pharos.metadata" (list (first .) (index . 1) $values) | nindent 2 }}
+spec:
+  {{- mergeOverwrite (last .) (pick $values "type") ($values.spec | default dict) | toYaml | nindent 2 }}
+{{- end }}
+
+{{/*
+A Role and its binding. Takes (dict "top" $ "component" NAME "account" NAME "rules" LIST), and optionally "metadata" as
+for pharos.metadata. A rule is (list GROUP RESOURCES VERBS NAME...). With "cluster", it is a ClusterRole.
+*/}}
+{{- define "pharos.role" -}}
+{{- $kind := ternary "ClusterRole" "Role" (hasKey . "cluster") }}
+{{- $metadata := include "pharos.metadata" (list .top .component .metadata) | fromYaml }}
+{{- if ne $metadata.namespace .top.Release.Namespace | or .cluster }}
+{{- /* Releases in other namespaces may have the same name. */}}
+{{- $_ := set $metadata "name" (print .top.Release.Namespace ":" $metadata.name) }}
+{{- end }}
+{{- if .cluster }}{{ $_ := unset $metadata "namespace" }}{{ end }}
+---
+apiVersion: rbac.authorization.k8s.io/v1
+kind: {{ $kind }}
+metadata:
+  {{- toYaml $metadata | nindent 2 }}
+rules:
+  {{- range .rules }}
+  - apiGroups: [{{ first . | quote }}]
+    resources: [{{ index . 1 }}]
+    verbs: [{{ index . 2 }}]
+    {{- with rest (rest (rest .)) }}
+    resourceNames: {{ toJson . }}
+    {{- end }}
+  {{- end }}
+---
+apiVersion: rbac.authorization.k8s.io/v1
+kind: {{ $kind }}Binding
+metadata:
+  {{- toYaml $metadata | nindent 2 }}
+roleRef: {apiGroup: rbac.authorization.k8s.io, kind: {{ $kind }}, name: {{ quote $metadata.name }}}
+subjects:
+  - {kind: ServiceAccount, name: {{ quote .account }}, namespace: {{ quote .top.Release.Namespace }}}
+{{- end }}
+
+{{/* Takes $. The certificate is verified against the name that every server has. */}}
 {{- define "pharos.serverFlags" -}}
-- -http-addr=https://{{ .Release.Name }}-api.{{ .Release.Namespace }}.svc:8501
-- -ca-file=/secrets/ca.pem
+- -http-addr=https://{{ include "pharos.name" . }}-api.{{ .Release.Namespace }}.svc:8501
 - -tls-server-name=server.{{ .Values.datacenter }}.{{ .Values.domain }}
+{{- end }}
+
+{{/* Takes $. */}}
+{{- define "pharos.releaseFlags" -}}
+- -name={{ include "pharos.name" . }}
+- -namespace={{ .Release.Namespace }}
+{{- end }}
+
+{{/* Takes (list $ ADDRESS). CoreDNS forwards only to addresses. */}}
+{{- define "pharos.stubDomain" -}}
+{{ (first .).Values.domain }}:53 {
+    errors
+    forward . {{ last . }} {
+        max_fails 0
+    }
+}
+{{ end }}
+
+{{/* Takes $. Returns `true` or nothing. */}}
+{{- define "pharos.hasMetrics" -}}
+{{- with .Values.metrics }}{{ if or .enabled (.podMonitor).enabled }}true{{ end }}{{ end }}
 {{- end }}

@@ -1,28 +1,20 @@
-{{- $address := include "pharos.dnsAddress" . }}
-apiVersion: v1
-kind: Service
-metadata:
-  {{- include "pharos.metadata" (list . "dns") | nindent 2 }}
-spec:
-  # Must be in the cluster's service range, and match the stub domain.
-  clusterIP: {{ quote $address }}
-  selector:
-    {{- include "pharos.selector" (list . (ternary "agent" "server" .Values.agent.enabled)) | nindent 4 }}
-  ports:
-    - {name: dns, port: 53, targetPort: 8600, protocol: UDP}
-    - {name: dns-tcp, port: 53, targetPort: 8600, protocol: TCP}
+{{- $dns := .Values.dns }}
+{{- $answering := list . (ternary "agent" "server" .Values.agent.enabled) }}
+{{- $port := (include "pharos.ports" $answering | fromYaml).dns }}
+{{- $spec := dict "selector" (include "pharos.selector" $answering | fromYaml) "ports" (list
+  (dict "name" "dns" "port" 53 "targetPort" $port "protocol" "UDP") (dict "name" "dns-tcp" "port" 53 "targetPort" $port "protocol" "TCP")) }}
+{{- with $dns.clusterIP }}{{ $_ := set $spec "clusterIP" . }}{{ end }}
+{{ include "pharos.service" (list . "dns" $dns.service $spec) }}
+{{- if or $dns.clusterIP (not $dns.coredns.name) }}
 ---
-# The stub domain, to be added to the configuration of the cluster's CoreDNS.
+# The stub domain for the cluster's CoreDNS. If Kubernetes chooses the address, the setup Job writes it.
 apiVersion: v1
 kind: ConfigMap
 metadata:
-  name: {{ .Values.dns.coredns.name | default (print .Release.Name "-coredns") }}
-  namespace: {{ .Values.dns.coredns.namespace | default .Release.Namespace | quote }}
+  {{- include "pharos.metadata" (list . "coredns" $dns.coredns) | nindent 2 }}
+{{- with $dns.clusterIP }}
 data:
-  {{ .Values.dns.coredns.key }}: |
-    {{ .Values.domain }}:53 {
-        errors
-        forward . {{ $address }} {
-            max_fails 0
-        }
-    }
+  {{ $dns.coredns.key }}: |
+    {{- include "pharos.stubDomain" (list $ .) | trim | nindent 4 }}
+{{- end }}
+{{- end }}

@@ -1,41 +1,60 @@
+{{- define "pharos.serverPod" -}}
+{{- $server := list . "server" }}
+{{- $name := include "pharos.name" . -}}
+annotations:
+  {{- include "pharos.agentAnnotations" $server | nindent 2 }}
+spec:
+  serviceAccountName: {{ $name }}-server
+  terminationGracePeriodSeconds: 120
+  {{- $pods := dict "matchLabels" (include "pharos.selector" $server | fromYaml) }}
+  {{- $node := dict "topologyKey" "kubernetes.io/hostname" "labelSelector" $pods }}
+  {{- $preferred := list (dict "weight" 50 "podAffinityTerm" (dict "topologyKey" "topology.kubernetes.io/zone" "labelSelector" $pods)) }}
+  affinity:
+    podAntiAffinity:
+      {{- if eq .Values.server.antiAffinity "required" }}
+      requiredDuringSchedulingIgnoredDuringExecution:
+        {{- toYaml (list $node) | nindent 8 }}
+      {{- else }}
+      {{- $preferred = append $preferred (dict "weight" 100 "podAffinityTerm" $node) }}
+      {{- end }}
+      preferredDuringSchedulingIgnoredDuringExecution:
+        {{- toYaml $preferred | nindent 8 }}
+  containers:
+    - {{ include "pharos.agentContainer" $server | indent 6 | trim }}
+        - {name: management, mountPath: /management}
+      lifecycle:
+        preStop:
+          exec:
+            command:
+              - /usr/bin/pharos
+              - chart
+              - stop-server
+              - -http-addr=127.0.0.1:{{ (include "pharos.ports" $server | fromYaml).http }}
+              - -token-file=/management/token
+              {{- include "pharos.releaseFlags" . | nindent 14 }}
+  volumes:
+    {{- include "pharos.agentVolumes" $server | nindent 4 }}
+    - name: management
+      secret:
+        secretName: {{ $name }}-root
+        optional: true
+        defaultMode: 288
+        items: [{key: management-token, path: token}]
+{{- end }}
+
 {{- if not .Values.externalServers }}
 {{- $server := list . "server" }}
-{{- /* Servers whose pods are deleted stay voters, and the rolling update that follows would lose the quorum. */}}
-{{- $running := lookup "apps/v1" "StatefulSet" .Release.Namespace (print .Release.Name "-server") | dig "spec" "replicas" 0 | int }}
-{{- if lt (int .Values.server.replicas) $running }}
-{{- fail (printf "server.replicas is %v; expected at least %d. To remove servers, see docs/guides/kubernetes.md" .Values.server.replicas $running) }}
-{{- end }}
-apiVersion: v1
-kind: ConfigMap
-metadata:
-  {{- include "pharos.metadata" $server | nindent 2 }}
-data:
-  server.json: |
-    {{- include "pharos.serverConfig" . | nindent 4 }}
+{{- $name := print (include "pharos.name" .) "-server" }}
+{{- $selector := include "pharos.selector" $server | fromYaml }}
+{{- $ports := include "pharos.ports" $server | fromYaml }}
+{{ include "pharos.configMap" $server }}
 ---
-apiVersion: v1
-kind: Service
-metadata:
-  {{- include "pharos.metadata" $server | nindent 2 }}
-spec:
-  clusterIP: None
-  # Servers must find each other before they are ready, because readiness requires a leader.
-  publishNotReadyAddresses: true
-  selector:
-    {{- include "pharos.selector" $server | nindent 4 }}
-  ports:
-    - {name: server, port: 8300}
+# Servers must find each other before they are ready, because readiness requires a leader.
+{{ include "pharos.service" (list . "server" dict (dict "clusterIP" "None" "publishNotReadyAddresses" true "selector" $selector
+  "ports" (list (dict "name" "server" "port" $ports.server)))) }}
 ---
-apiVersion: v1
-kind: Service
-metadata:
-  {{- include "pharos.metadata" (list . "api") | nindent 2 }}
-spec:
-  selector:
-    {{- include "pharos.selector" $server | nindent 4 }}
-  ports:
-    - {name: https, port: 8501}
-    - {name: grpc-tls, port: 8503}
+{{ include "pharos.service" (list . "api" .Values.server.service (dict "selector" $selector "ports" (list
+  (dict "name" "https" "port" 8501 "targetPort" $ports.https) (dict "name" "grpc-tls" "port" 8503 "targetPort" $ports.grpc_tls)))) }}
 ---
 apiVersion: policy/v1
 kind: PodDisruptionBudget
@@ -45,49 +64,28 @@ spec:
   maxUnavailable: 1
   selector:
     matchLabels:
-      {{- include "pharos.selector" $server | nindent 6 }}
+      {{- toYaml $selector | nindent 6 }}
+---
+# A server that is stopped reads the StatefulSet, to learn whether it must leave the cluster.
+apiVersion: v1
+kind: ServiceAccount
+metadata:
+  {{- include "pharos.metadata" $server | nindent 2 }}
+{{- include "pharos.role" (dict "top" . "component" "server" "account" $name "rules" (list (list "apps" "statefulsets" "get" $name))) }}
 ---
 apiVersion: apps/v1
 kind: StatefulSet
 metadata:
-  {{- include "pharos.metadata" $server | nindent 2 }}
+  {{- include "pharos.metadata" (append $server .Values.server) | nindent 2 }}
 spec:
-  serviceName: {{ .Release.Name }}-server
+  serviceName: {{ $name }}
   replicas: {{ .Values.server.replicas }}
   podManagementPolicy: Parallel
   selector:
     matchLabels:
-      {{- include "pharos.selector" $server | nindent 6 }}
+      {{- toYaml $selector | nindent 6 }}
   template:
-    metadata:
-      labels:
-        {{- include "pharos.selector" $server | nindent 8 }}
-      annotations:
-        checksum/config: {{ print (include "pharos.serverConfig" .) .Values.acl.defaultPolicy | sha256sum }}
-    spec:
-      {{- include "pharos.pod" $server | nindent 6 }}
-      {{- $pods := dict "matchLabels" (include "pharos.selector" $server | fromYaml) }}
-      {{- $node := dict "topologyKey" "kubernetes.io/hostname" "labelSelector" $pods }}
-      {{- $preferred := list (dict "weight" 50 "podAffinityTerm" (dict "topologyKey" "topology.kubernetes.io/zone" "labelSelector" $pods)) }}
-      affinity:
-        podAntiAffinity:
-          {{- if eq .Values.server.antiAffinity "required" }}
-          requiredDuringSchedulingIgnoredDuringExecution:
-            {{- toYaml (list $node) | nindent 12 }}
-          {{- else }}
-          {{- $preferred = append $preferred (dict "weight" 100 "podAffinityTerm" $node) }}
-          {{- end }}
-          preferredDuringSchedulingIgnoredDuringExecution:
-            {{- toYaml $preferred | nindent 12 }}
-      containers:
-        - name: pharos
-          {{- include "pharos.agentContainer" $server | nindent 10 }}
-          readinessProbe:
-            httpGet: {path: /v1/status/ready, port: 8500}
-            periodSeconds: 5
-            timeoutSeconds: 5
-      volumes:
-        {{- include "pharos.agentVolumes" $server | nindent 8 }}
+    {{- include "pharos.pod" (dict "top" . "component" "server" "values" .Values.server "pod" (include "pharos.serverPod" .)) | nindent 4 }}
   volumeClaimTemplates:
     - metadata:
         name: data

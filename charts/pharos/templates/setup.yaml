@@ -1,0 +1,101 @@
+{{/* Takes $. Returns the values of the Jobs' pods. */}}
+{{- define "pharos.jobValues" -}}
+{{- $values := pick .Values.server "nodeSelector" "tolerations" "priorityClassName" "podSecurityContext" "securityContext" }}
+{{- range $key, $value := .Values.jobs }}{{ $_ := set $values $key $value }}{{ end }}
+{{- toYaml $values }}
+{{- end }}
+
+{{- define "pharos.setupPod" -}}
+{{- $top := first . }}
+{{- $values := $top.Values -}}
+spec:
+  restartPolicy: Never
+  serviceAccountName: {{ include "pharos.name" $top }}-{{ last . }}
+  containers:
+    - name: setup
+      terminationMessagePolicy: FallbackToLogsOnError
+      args:
+        - chart
+        - setup
+        {{- include "pharos.releaseFlags" $top | nindent 8 }}
+        {{- if eq (last .) "upgrade" }}
+        - -wait=10s
+        {{- end }}
+        {{- if $values.secrets.create }}
+        - -create-secrets={{ $values.datacenter }}.{{ $values.domain }}
+        - -default-policy={{ $values.acl.defaultPolicy }}
+        {{- end }}
+        {{- if not $values.dns.clusterIP }}
+        {{- $stub := include "pharos.metadata" (list $top "coredns" $values.dns.coredns) | fromYaml }}
+        - -stub={{ $stub.namespace }}/{{ $stub.name }}/{{ $values.dns.coredns.key }}
+        - {{ print "-stub-text=" (include "pharos.stubDomain" (list $top "ADDRESS")) | quote }}
+        {{- end }}
+        {{- if not $values.externalServers }}
+        {{- include "pharos.serverFlags" $top | nindent 8 }}
+        - '-rules=agent=node_prefix "" { policy = "write" } service_prefix "" { policy = "read" }'
+        - '-rules=dns=node_prefix "" { policy = "read" } service_prefix "" { policy = "read" } query_prefix "" { policy = "read" }'
+        {{- if $values.sync.enabled }}
+        - {{ printf `-rules=sync=node %[1]q { policy = "write" } service_prefix "" { policy = "write" } key_prefix "pharos/sync/%[1]s/" { policy = "write" } session %[1]q { policy = "write" }` $values.sync.nodeName | quote }}
+        {{- end }}
+        {{- if include "pharos.hasMetrics" $top }}
+        - '-rules=metrics=agent_prefix "" { policy = "read" }'
+        {{- end }}
+        {{- end }}
+{{- end }}
+
+{{- /* The same step runs in two Jobs. Decision 54 gives the reasons. */}}
+{{- if not (and .Values.externalServers .Values.dns.clusterIP) }}
+{{- $name := include "pharos.name" . }}
+{{- $values := include "pharos.jobValues" . | fromYaml }}
+{{- $hook := dict "helm.sh/hook" "pre-upgrade" "helm.sh/hook-weight" "-1" "helm.sh/hook-delete-policy" "before-hook-creation,hook-succeeded" }}
+{{- range $component, $annotations := dict "setup" dict "upgrade" $hook }}
+{{- $metadata := dict "annotations" $annotations }}
+{{- $role := dict "top" $ "component" $component "account" (print $name "-" $component) }}
+{{- $rules := list (list "" "services" "get" (print $name "-dns")) }}
+{{- if $.Values.secrets.create }}
+{{- $secrets := list "" "secrets" "get, update" }}
+{{- range list "root" "server" "agent" "sync" "metrics" }}{{ $secrets = append $secrets (print $name "-" .) }}{{ end }}
+{{- $rules = concat $rules (list $secrets (list "" "secrets" "create") (list "apps" "statefulsets" "get" (print $name "-server"))) }}
+{{- else if not $.Values.externalServers }}
+{{- $rules = append $rules (list "" "secrets" "get" (print $name "-root")) }}
+{{- end }}
+---
+apiVersion: v1
+kind: ServiceAccount
+metadata:
+  {{- include "pharos.metadata" (list $ $component $metadata) | nindent 2 }}
+{{- if not $.Values.dns.clusterIP }}
+{{- $stub := include "pharos.metadata" (list $ "coredns" $.Values.dns.coredns) | fromYaml }}
+{{- $stubRules := list (list "" "configmaps" "get, update" $stub.name) }}
+{{- if $.Values.dns.coredns.name }}{{ $stubRules = append $stubRules (list "" "configmaps" "create") }}{{ end }}
+{{- if eq $stub.namespace $.Release.Namespace }}
+{{- $rules = concat $rules $stubRules }}
+{{- else }}
+{{- include "pharos.role" (merge (dict "rules" $stubRules "metadata" (dict "namespace" $stub.namespace "annotations" $annotations)) $role) }}
+{{- end }}
+{{- end }}
+{{- include "pharos.role" (merge (dict "rules" $rules "metadata" $metadata) $role) }}
+---
+{{- $pod := include "pharos.pod" (dict "top" $ "component" $component "values" $values "pod" (include "pharos.setupPod" (list $ $component))) }}
+{{- /* A Job runs once and cannot be changed, so each revision and each set of values has its own. */}}
+{{- $job := dict "name" (printf "%s-%s-%s" $name $component (list $pod $.Values $.Release.Revision | toJson | sha256sum | trunc 8)) }}
+{{- if $annotations }}
+{{- $_ := set $job "annotations" (dict "helm.sh/hook-weight" "0" "helm.sh/hook-output-log-policy" "hook-failed") }}
+{{- end }}
+apiVersion: batch/v1
+kind: Job
+metadata:
+  {{- include "pharos.metadata" (list $ $component $values $metadata $job) | nindent 2 }}
+spec:
+  {{- if $annotations }}
+  # Once it is gone, `kubectl apply` runs it again.
+  ttlSecondsAfterFinished: 10
+  {{- end }}
+  # The step waits for whatever may still come. It fails only if it refuses, or if the image is too old.
+  podFailurePolicy:
+    rules:
+      - {action: FailJob, onExitCodes: {containerName: setup, operator: In, values: [1, 127]}}
+  template:
+    {{- $pod | nindent 4 }}
+{{- end }}
+{{- end }}
