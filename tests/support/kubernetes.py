@@ -1,9 +1,10 @@
 """A real Kubernetes control plane: etcd, an API server with RBAC, and the controllers that a test names.
 
-It has no kubelet, so a test creates Nodes and sets the status of Pods itself. `scripts/setup kubernetes` installs the
-programs; PHAROS_KUBERNETES names another folder that has them.
+It has no kubelet, so a test creates Nodes and sets the status of Pods itself, or uses kubernetes_cluster.py.
+`scripts/setup kubernetes` installs the programs; PHAROS_KUBERNETES names another folder that has them.
 """
 import contextlib
+import ipaddress
 import json
 import os
 import pathlib
@@ -32,19 +33,25 @@ class ControlPlane:
     """`with ControlPlane() as plane` runs one on free ports of `address` until the end of the block.
 
     `controllers` are names for kube-controller-manager's --controllers, and "scheduler". `flags` go to the API server.
-    Requests are the administrator's, and their paths begin with /api or /apis.
+    `services` is the range of Service addresses. Requests are the administrator's, and their paths begin with /api or /apis.
     """
 
-    def __init__(self, controllers=(), flags=(), address="127.0.0.1"):
+    parent_folder = None
+    controller_flags = ()
+    endpoint_reconciler = "none"  # The others refuse a loopback address.
+
+    def __init__(self, controllers=(), flags=(), address="127.0.0.1", services="10.96.0.0/16"):
         self.controllers, self.flags, self.address = list(controllers), list(flags), address
+        self.services = ipaddress.ip_network(services)
         self.port, self._etcd_port, self._peer_port = free_ports(3)
-        self.url = f"https://{address}:{self.port}"
+        self.url = f"https://[{address}]:{self.port}" if ":" in address else f"https://{address}:{self.port}"
         self.admin_token = secrets.token_hex(16)
         self._processes = {}
 
     def __enter__(self):
         with contextlib.ExitStack() as cleanups:
-            self.folder = pathlib.Path(cleanups.enter_context(tempfile.TemporaryDirectory(prefix="pharos-kubernetes-")))
+            folder = tempfile.TemporaryDirectory(prefix="pharos-kubernetes-", dir=self.parent_folder)
+            self.folder = pathlib.Path(cleanups.enter_context(folder))
             cleanups.callback(lambda: [self._kill(name) for name in reversed(list(self._processes))])
             self._write_credentials()
             self._start("etcd", "--data-dir=etcd", "--unsafe-no-fsync", f"--listen-peer-urls=http://127.0.0.1:{self._peer_port}",
@@ -59,8 +66,9 @@ class ControlPlane:
 
     def _write_credentials(self):
         self.ca_file = self.folder / "server.crt"
+        names = f"IP:{self.address},IP:127.0.0.1,IP:{self.services[1]},DNS:kubernetes.default.svc"
         subprocess.run(["openssl", "req", "-x509", "-newkey", "ec", "-pkeyopt", "ec_paramgen_curve:prime256v1", "-nodes",
-                        "-subj", "/CN=kubernetes", "-addext", f"subjectAltName=IP:{self.address},IP:127.0.0.1",
+                        "-subj", "/CN=kubernetes", "-addext", f"subjectAltName={names}",
                         "-keyout", "server.key", "-out", self.ca_file], cwd=self.folder, check=True, capture_output=True)
         (self.folder / "tokens.csv").write_text(f"{self.admin_token},admin,admin,system:masters\n")
         self.kubeconfig = self.write_kubeconfig(self.admin_token)
@@ -99,8 +107,9 @@ class ControlPlane:
     def start_api_server(self):
         """Returns when it is ready. It has the objects that it had before stop_api_server()."""
         self._start("kube-apiserver", f"--etcd-servers=http://127.0.0.1:{self._etcd_port}", f"--secure-port={self.port}",
-                    f"--bind-address={self.address}", f"--advertise-address={self.address}", "--endpoint-reconciler-type=none",
-                    "--service-cluster-ip-range=10.96.0.0/16", "--authorization-mode=RBAC", "--token-auth-file=tokens.csv",
+                    f"--bind-address={self.address}", f"--advertise-address={self.address}",
+                    f"--endpoint-reconciler-type={self.endpoint_reconciler}", f"--service-cluster-ip-range={self.services}",
+                    "--authorization-mode=RBAC", "--token-auth-file=tokens.csv",
                     "--tls-cert-file=server.crt", "--tls-private-key-file=server.key",
                     "--service-account-key-file=server.crt", "--service-account-signing-key-file=server.key",
                     "--service-account-issuer=https://kubernetes.default.svc.cluster.local", *self.flags)
@@ -115,7 +124,8 @@ class ControlPlane:
         if "scheduler" in self.controllers:
             self._start("kube-scheduler", *common)
         if names := [name for name in self.controllers if name != "scheduler"]:
-            self._start("kube-controller-manager", *common, "--root-ca-file=server.crt",
+            self._start("kube-controller-manager", *common, "--root-ca-file=server.crt", *self.controller_flags,
+                        f"--flex-volume-plugin-dir={self.folder}/volume-plugins",
                         "--controllers=" + ",".join(["serviceaccount", *names]))
             until(lambda: self.get("/api/v1/namespaces/default/serviceaccounts/default"),
                   lambda: f"the controllers run\n{self.logs()}", SECONDS, pause=0.2)
