@@ -20,8 +20,8 @@ PROGRAMS = ["agent/pharos", "bench/catalog_agent/catalog_agent", "bench/follower
 RELEASE = ["agent/pharos", "bench/catalog_agent/catalog_agent", "bench/instructions/instructions", "bench/instructions/startup",
            "tests/sim/sim"]
 # Tests start in this order once their builds are done: those that wait longest for a build come first.
-STAGES = ["races", "system", "sanitized", "instructions", "unit", "everything", "chaos", "failures", "kubernetes", "consul",
-          "e2e", "conformance", "static", "lint", "analyze", "asan", "tsan", "fuzz"]
+STAGES = ["races", "system", "sanitized", "instructions", "unit", "everything", "chaos", "failures", "kubernetes", "kubelets",
+          "consul", "e2e", "conformance", "static", "lint", "analyze", "asan", "tsan", "fuzz"]
 DEFAULT_STAGES = ["unit", "conformance", "e2e"]
 
 
@@ -198,9 +198,18 @@ class Plan:
                        [self.release], slots=1)
         return self.agent_files("system", [roots, browser, packages, self.real_consul], slots=2, env={"PACKAGES": str(PACKAGES)})
 
+    @functools.cached_property
+    def control_plane(self):
+        return Job("setup", "setup/kubernetes", ["scripts/setup", "kubernetes"], [self.tools], slots=1)
+
     def kubernetes(self):
-        control_plane = Job("setup", "setup/kubernetes", ["scripts/setup", "kubernetes"], [self.tools], slots=1)
-        return self.agent_files("kubernetes", [control_plane], slots=2)
+        return self.agent_files("kubernetes", [self.control_plane], slots=2)
+
+    def kubelets(self):
+        runtime = Job("setup", "setup/kubelets", ["scripts/setup", "kubelets"], [self.control_plane], slots=1)
+        # The sync of any other build connects only to loopback.
+        return self.files("kubelets", [runtime, self.release], slots=4, seconds=5400,
+                          env={"PHAROS": str(ROOT / "build-release/agent/pharos")})
 
     @functools.cached_property
     def real_consul(self):
