@@ -8,7 +8,7 @@ import shlex
 import subprocess
 import sys
 
-from tests.kubelets.base import add_images, add_old_release
+from tests.kubelets.base import WITH_THE_TEST, add_images, add_old_release
 from tests.support import namespace
 from tests.support.kubernetes_cluster import KubernetesCluster
 
@@ -26,7 +26,7 @@ def main():
                          f'PATH={shlex.quote(cluster.environment["PATH"])} "$@"\n')
         enter.chmod(0o755)
         print(f"The cluster is ready. From another terminal: nsenter -t {os.getpid()} -n -m {enter} COMMAND...", flush=True)
-        return subprocess.run(["setpriv", "--pdeathsig=KILL", enter, *(sys.argv[2:] or ["bash"])], check=False).returncode
+        return subprocess.run([*WITH_THE_TEST, enter, *(sys.argv[2:] or ["bash"])], check=False).returncode
 
 
 sys.exit(main())

@@ -17,6 +17,8 @@ GUIDE = Guide("kubernetes")
 SECONDS = 400
 OLD_COMMIT = "f0c3893e"  # 0.3.0
 REGISTRY_IMAGE = "registry.example/pharos"
+# The prefix for a program that must not outlive a test that is killed.
+WITH_THE_TEST = ["setpriv", "--pdeathsig=KILL"]
 # What register() puts into DNS.
 ADDRESSES = {"web.service.consul": ["192.0.2.1", "192.0.2.2", "192.0.2.3"], "db.service.consul": [EXTERNAL_ADDRESS]}
 

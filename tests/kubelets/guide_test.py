@@ -6,7 +6,7 @@ import re
 import shutil
 import ssl
 
-from tests.kubelets.base import REGISTRY_IMAGE, SECONDS, ChartTest, main, until
+from tests.kubelets.base import REGISTRY_IMAGE, SECONDS, WITH_THE_TEST, ChartTest, main, until
 from tests.support import Agent, http_client, secured
 
 PHAROS = "/api/v1/namespaces/pharos"
@@ -108,7 +108,7 @@ class Procedures(ChartTest):
         server = self.enterContext(Agent({
             **shared, **authority.issue(secured.SERVER_NAME), "bind_addr": self.cluster.address,
             "ports": {"serf_lan": 8301, "server": 8300},
-            "acl": secured.deny(initial_management=manager, agent=manager, dns=manager)}, mode="server"))
+            "acl": secured.deny(initial_management=manager, agent=manager, dns=manager)}, mode="server", prefix=WITH_THE_TEST))
         token = until(lambda: secured.make_token(server, secured.READS + secured.writes("node_prefix", "node-")), "a token")
         issued = authority.issue("client.dc1.consul")
         shutil.copy(issued["cert_file"], folder / "cert.pem")

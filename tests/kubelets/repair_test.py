@@ -1,5 +1,5 @@
 """With `helm template | kubectl apply`, deploying again repairs a release, and releases do not disturb each other."""
-from tests.kubelets.base import ADDRESSES, ChartTest, Release, main, until
+from tests.kubelets.base import ADDRESSES, WITH_THE_TEST, ChartTest, Release, main, until
 from tests.support import Agent, http_client, secured
 from tests.support.prober import Prober
 
@@ -31,7 +31,7 @@ class Repairs(Installed):
     def test_a_snapshot_of_another_installation_is_restored(self):
         secrets = self.install()
         self.step("restore")
-        with Agent({"acl": secured.deny(initial_management=secured.MANAGER)}, mode="server") as other:
+        with Agent({"acl": secured.deny(initial_management=secured.MANAGER)}, mode="server", prefix=WITH_THE_TEST) as other:
             headers = http_client.token_header(secured.MANAGER)
             until(lambda: other.http.ask("PUT", "kv/restored", "yes", headers).status == 200, "the other installation stores a key")
             snapshot = other.http.must("snapshot", headers=headers).body
