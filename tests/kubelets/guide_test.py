@@ -77,9 +77,10 @@ class Procedures(ChartTest):
         self.release.kubectl("delete pods --all --force")
 
     def reinstall(self):
+        secrets = self.release.secrets()
         self.follow("Uninstall")
         until(lambda: not self.cluster.get(f"{PHAROS}/pods")["items"], "all pods are gone")
-        self.assertEqual(list(self.release.secrets()), ["pharos-root"])
+        self.assertEqual(self.release.secrets(), secrets)
         self.assertEqual(self.cluster.get(f"{PHAROS}/services")["items"], [])
         self.deploy()
         self.add_stub_domain()
@@ -90,6 +91,25 @@ class Procedures(ChartTest):
             "metadata": {"name": "orders"}, "spec": {"externalIPs": ["192.0.2.80"], "ports": [{"port": 80}]}})
         until(lambda: self.cluster.resolve("orders-default.service.consul", "A") == ["192.0.2.80"], "the Service resolves")
         until(lambda: self.release.ready("sync"), "the sync is ready")
+
+    def test_volumes_are_replaced_and_grown(self):
+        def claims():
+            return {each["metadata"]["name"]: each["spec"] for each in self.cluster.get(f"{PHAROS}/persistentvolumeclaims")["items"]}
+        self.follow("Install", IMAGE=REGISTRY_IMAGE)
+        self.reload_coredns()
+        self.release.wait_for_rollout()
+        self.release.register()
+        created, lost = self.release.expect_registrations(), claims()["data-pharos-server-1"]["volumeName"]
+        self.follow("Replace a volume")
+        self.release.wait_for_rollout()
+        self.release.expect_voters(3)
+        self.assertNotEqual(claims()["data-pharos-server-1"]["volumeName"], lost)
+        containers = self.release.containers()
+        self.follow("Grow the volumes")
+        self.release.wait_for_rollout()
+        self.assertEqual([each["resources"]["requests"]["storage"] for each in claims().values()], ["2Gi"] * 3)
+        self.assertEqual(self.release.containers(), containers)
+        self.assertEqual(self.release.expect_registrations(), created)
 
     def test_the_example_starts_and_only_its_agents_need_more_than_restricted(self):
         self.assertNotIn("Warning", self.shell.run("kubectl apply --validate=strict -f examples/kubernetes/pharos.yaml"))
