@@ -6,8 +6,8 @@
 #include "absl/strings/str_format.h"
 #include "base/log.h"
 #include "base/status_macros.h"
-#include "base/text.h"
 #include "base/url.h"
+#include "base/utf8.h"
 #include "net/discover/kubeconfig.h"
 #include "net/discover/request.h"
 
