@@ -87,6 +87,7 @@ sync_lib = static_library('sync',
   'sync/mirror.cc',
   'sync/object_store.cc',
   'sync/objects.cc',
+  'sync/ownership.cc',
   'sync/sync.cc',
   'sync/syncer.cc',
   override_options: one_unit,
@@ -111,7 +112,7 @@ takeover_lib = static_library('takeover',
 
 cli_main = files('main.cc', 'image_entry.cc', 'process_one.cc') + (one_file ? files('../base/static_names.cc') : [])
 
-sync_tests = files('sync/mapping_test.cc', 'sync/objects_test.cc')
+sync_tests = files('sync/mapping_test.cc', 'sync/objects_test.cc', 'sync/ownership_test.cc')
 
 cli_tests = files(
   'client/command_test.cc',

@@ -13,7 +13,6 @@
 namespace pharos::agent::k8s {
 namespace {
 
-constexpr char kClusterKey[] = "external-k8s-cluster";
 constexpr size_t kBatchOperationsMax = 127;  // And the fence.
 
 absl::StatusOr<ApiReply> ReadOfNode(const ApiClient& client, const char* route,
@@ -47,7 +46,11 @@ absl::StatusOr<Json> ReadSyncNode(const ApiClient& client, const std::string& no
   ASSIGN_OR_RETURN(const ApiReply services,
                    ReadOfNode(client, "catalog/node-services/", node, "ID == \"\""));
   try {
-    if (Json::parse(checks.body).empty()) return Json(Json::parse(services.body).at("Node"));
+    if (Json::parse(checks.body).empty()) {
+      Json record = Json::parse(services.body).at("Node");
+      ReadOwner(Field(record, "Meta"));  // So that callers need not expect an exception.
+      return record;
+    }
   } catch (const Json::exception& error) {
     return absl::DataLossError(absl::StrCat("malformed response from the agent: ", error.what()));
   }
@@ -55,25 +58,11 @@ absl::StatusOr<Json> ReadSyncNode(const ApiClient& client, const std::string& no
       "-consul-node-name is \"%s\", the node of an agent; expected a node without one", node));
 }
 
-absl::Status ClaimNode(const ApiClient& client, const std::string& node,
-                       const std::string& cluster_id) {
-  ASSIGN_OR_RETURN(const Json before, ReadSyncNode(client, node));
+absl::Status WriteSyncNode(const ApiClient& client, const std::string& node, const Json& before,
+                           const Owner& owner) {
   Json after = before.is_null() ? Json{{"Node", node}, {"Address", "127.0.0.1"}} : before;
-  try {
-    const std::string owner = Text(Field(before, "Meta"), kClusterKey);
-    if (!owner.empty() && owner != cluster_id) {
-      return absl::Status(
-          cluster_id.empty() ? absl::StatusCode::kUnavailable : absl::StatusCode::kAlreadyExists,
-          absl::StrFormat("the node \"%s\" belongs to another Kubernetes cluster (%s; this one is "
-                          "%s); give each cluster its own -consul-node-name, or take the node over "
-                          "with -cluster-id=%s",
-                          node, owner, cluster_id.empty() ? "unknown" : cluster_id, owner));
-    }
-    after["Meta"][kSourceKey] = kSourceValue;
-    if (!cluster_id.empty()) after["Meta"][kClusterKey] = cluster_id;
-  } catch (const Json::exception& error) {
-    return absl::DataLossError(absl::StrCat("malformed response from the agent: ", error.what()));
-  }
+  after["Meta"][kSourceKey] = kSourceValue;
+  WriteOwner(owner, after["Meta"]);
   if (after == before) return absl::OkStatus();
   Json operations;
   operations[0]["Node"] = {{"Verb", "cas"}, {"Node", std::move(after)}};
@@ -82,6 +71,14 @@ absl::Status ClaimNode(const ApiClient& client, const std::string& node,
   if (status.ok()) return status;
   return {status.code(),
           absl::StrFormat("registering the node \"%s\": %s", node, status.message())};
+}
+
+absl::StatusOr<NodeContents> ReadNodeContents(const ApiClient& client, const std::string& node) {
+  ASSIGN_OR_RETURN(const ApiReply services, ReadOfNode(client, "catalog/node-services/", node));
+  ASSIGN_OR_RETURN(const ApiReply checks, ReadOfNode(client, "health/node/", node));
+  ASSIGN_OR_RETURN(NodeContents contents, ParseNodeContents(services.body, checks.body));
+  if (services.is_filtered()) contents.has_foreign = true;
+  return contents;
 }
 
 void CatalogWriter::Messages::Set(const std::string& key, const std::string& message) {
@@ -96,16 +93,13 @@ void CatalogWriter::Messages::Reset(const std::string& key) {
 }
 
 absl::Status CatalogWriter::Read() {
-  ASSIGN_OR_RETURN(const ApiReply services, ReadOfNode(client_, "catalog/node-services/", node_));
-  ASSIGN_OR_RETURN(const ApiReply checks, ReadOfNode(client_, "health/node/", node_));
-  ASSIGN_OR_RETURN(NodeContents contents, ParseNodeContents(services.body, checks.body));
+  ASSIGN_OR_RETURN(NodeContents contents, ReadNodeContents(client_, node_));
   if (is_known_ && contents.services != contents_.services) {
     ++counters_.repairs;
     PHAROS_LOG(kWarn, "sync", "Another writer has changed the instances, repairing: node=%s",
                node_);
   }
   contents_ = std::move(contents);
-  if (services.is_filtered()) contents_.has_foreign = true;
   instance_count_ = 0;
   for (const auto& [key, records] : contents_.services) instance_count_ += records.size();
   return absl::OkStatus();
@@ -126,12 +120,15 @@ absl::Status CatalogWriter::Update(const std::set<std::string>& keys, const Sour
   for (const std::string& key : keys) {
     failures_.Reset(key);
     warnings_.Reset(key);
+    excluded_.erase(key);
     const absl::StatusOr<Registration> wanted = source(key);
     if (!wanted.ok()) {
       failures_.Set(key, std::string(wanted.status().message()));
       continue;
     }
     warnings_.Set(key, wanted->warning);
+    failures_.Set(key, wanted->refusal);
+    if (!wanted->refusal.empty()) excluded_.insert(key);
     const auto found = contents_.services.find(key);
     for (Change& change :
          Difference(*wanted, found == contents_.services.end() ? none : found->second)) {
@@ -144,7 +141,7 @@ absl::Status CatalogWriter::Update(const std::set<std::string>& keys, const Sour
   }
   // An instance of consul-k8s may belong to any Service, so it stays until all are registered.
   if (keys.contains("")) RETURN_IF_ERROR(Flush());
-  const bool is_complete = failures().empty();
+  const bool is_complete = failures().size() == excluded_.size();
   for (auto& [key, change] : removals) {
     if (!key.empty() || is_complete) RETURN_IF_ERROR(Add(key, std::move(change), {}));
   }

@@ -12,16 +12,19 @@
 #include "absl/status/statusor.h"
 #include "cli/client/api_client.h"
 #include "cli/sync/difference.h"
+#include "cli/sync/ownership.h"
 
 namespace pharos::agent::k8s {
 
 // The node's record, or null if there is none. AlreadyExists if it is an agent's node.
 absl::StatusOr<nlohmann::json> ReadSyncNode(const ApiClient& client, const std::string& node);
 
-// Creates the node, or marks it as this cluster's. AlreadyExists if it belongs to an agent or to
-// another cluster. `cluster_id` is empty if it is unknown.
-absl::Status ClaimNode(const ApiClient& client, const std::string& node,
-                       const std::string& cluster_id);
+// Creates the node if `before`, the result of ReadSyncNode, is null, and stores its owner. Fails if
+// the node has changed since.
+absl::Status WriteSyncNode(const ApiClient& client, const std::string& node,
+                           const nlohmann::json& before, const Owner& owner);
+
+absl::StatusOr<NodeContents> ReadNodeContents(const ApiClient& client, const std::string& node);
 
 class CatalogWriter {
  public:
@@ -70,7 +73,8 @@ class CatalogWriter {
   const std::string node_, fence_;
   Counters& counters_;
   NodeContents contents_;
-  bool is_known_ = false;  // Whether `contents_` should equal the catalog.
+  std::set<std::string> excluded_;  // The failures that must not have instances.
+  bool is_known_ = false;           // Whether `contents_` should equal the catalog.
   size_t instance_count_ = 0;
   std::vector<Write> batch_;
   size_t batch_operations_ = 0, batch_bytes_ = 0;

@@ -2,7 +2,10 @@
 
 #include <pthread.h>
 
+#include <algorithm>
+
 #include "base/status_macros.h"
+#include "base/url.h"
 #include "cli/client/key_lock.h"
 #include "cli/sync/json_fields.h"
 #include "cli/sync/waiting.h"
@@ -12,6 +15,7 @@ namespace {
 
 // The shortest that servers accept by default. A session ends after twice this time.
 constexpr absl::Duration kSessionTtl = absl::Seconds(10), kSessionRenewal = absl::Seconds(2);
+constexpr char kSessionName[] = "pharos sync kubernetes";
 
 }  // namespace
 
@@ -19,7 +23,7 @@ absl::Status Election::Enter(const ApiClient& client) {
   RETURN_IF_ERROR(Resign(client));
   // Every write is fenced, so the lock needs no delay.
   ASSIGN_OR_RETURN(const Json created, client.SendJson("PUT", "session/create",
-                                                       {{"Name", "pharos sync kubernetes"},
+                                                       {{"Name", kSessionName},
                                                         {"Node", node_},
                                                         {"NodeChecks", Json::array()},
                                                         {"TTL", absl::FormatDuration(kSessionTtl)},
@@ -59,6 +63,22 @@ absl::Status Election::Resign(const ApiClient& client) {
   if (!session_.empty()) RETURN_IF_ERROR(client.Put("session/destroy/" + session_));
   session_.clear();
   return absl::OkStatus();
+}
+
+absl::StatusOr<bool> Election::IsTaken(const ApiClient& client) const {
+  ASSIGN_OR_RETURN(const KeyList state, KeyLock(prefix(), 1, session_).Read(client, 0));
+  return std::ranges::any_of(state.entries, [this](const KeyEntry& entry) {
+    return !entry.session.empty() && entry.session != session_;
+  });
+}
+
+absl::StatusOr<bool> Election::HasRivals(const ApiClient& client) const {
+  ASSIGN_OR_RETURN(const Json sessions,
+                   client.GetJson("session/node/" + EncodePathPart(node_), {{"consistent", ""}}));
+  return std::ranges::any_of(sessions, [this](const Json& each) {
+    return each.contains("ID") && each["ID"] != session_ && each.contains("Name") &&
+           each["Name"] == kSessionName;
+  });
 }
 
 absl::Status Election::status() const {

@@ -21,6 +21,11 @@ class Election {
   // Destroys the session, if there is one. Can be repeated after an error.
   absl::Status Resign(const ApiClient& client);
 
+  // Whether another process has the lock.
+  absl::StatusOr<bool> IsTaken(const ApiClient& client) const;
+  // Whether another process has the lock or is standing by for it.
+  absl::StatusOr<bool> HasRivals(const ApiClient& client) const;
+
   // Of the last renewal; Aborted if the session has ended. From any thread.
   absl::Status status() const;
   // An operation that makes a transaction fail unless this process has the lock.

@@ -23,6 +23,11 @@ struct MappingOptions {
   std::set<std::string> allowed = {"*"}, denied = {"kube-system", "kube-public"};
   std::string prefix, tag = "k8s";
   NodeAddress node_address = NodeAddress::kExternalFirst;
+
+  // Whether a namespace, or that of a Service's key, is synced.
+  bool Allows(const std::string& key) const;
+  // Differs if any option does, and is the same in every version.
+  std::string Fingerprint() const;
 };
 
 enum class Readiness : uint8_t { kNoCheck, kPassing, kCritical, kOther };
@@ -44,6 +49,7 @@ struct Registration {
 
   std::map<std::string, Instance> instances;  // By ID: `NAMESPACE.NAME.HASH`.
   std::string warning;                        // The last setting that was ignored, and why.
+  std::string refusal;                        // Why it must not have instances.
 };
 
 // No instances if the Service is absent or not synced. An error if its instances are unknown, so

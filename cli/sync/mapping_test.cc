@@ -7,6 +7,8 @@
 #include <vector>
 
 #include "absl/strings/str_cat.h"
+#include "absl/strings/str_format.h"
+#include "base/text.h"
 #include "cli/sync/difference.h"
 #include "cli/sync/json_fields.h"
 
@@ -61,6 +63,20 @@ class Mapping : public ::testing::Test {
         "endpoints": [{"addresses": ["10.0.0.1"], "nodeName": "n1", "zone": "z1",
                        "targetRef": {"kind": "Pod", "name": "p1"}}]})",
         patch);
+  }
+
+  void PutNode(const std::string& name, const std::vector<std::string>& internal_ips,
+               const char* patch = "{}") {
+    Json node;
+    for (const std::string& address : internal_ips) {
+      node["status"]["addresses"].push_back({{"type", "InternalIP"}, {"address", address}});
+    }
+    Put(Kind::kNode, name, node.dump().c_str(), patch);
+  }
+
+  // The ID that 0.3.0 gave to an instance.
+  static std::string OldId(const std::string& identity) {
+    return absl::StrFormat("shop.orders.%016x", StableHash("orders-shop " + identity));
   }
 
   Registration Map(const std::string& key = "shop.orders") {
@@ -124,6 +140,45 @@ TEST_F(Mapping, UnitesSlicesWithDifferentPortsAndRemovesDuplicates) {
   EXPECT_THAT(Instances(), UnorderedElementsAre("10.0.0.1:8080 passing", "10.0.0.3:0 passing"));
 }
 
+TEST_F(Mapping, RegistersEachPortOfAnAddressAndKeepsUnambiguousIds) {
+  PutSlice();
+  PutSlice("b", R"({"endpoints": [{"addresses": ["10.0.0.2"]}]})");
+  EXPECT_TRUE(Map().instances.contains(OldId("10.0.0.1")));
+  PutSlice("c", R"({"ports": [{"name": "http", "port": 8081}],
+                    "endpoints": [{"addresses": ["10.0.0.1"], "conditions": {"ready": false}}]})");
+  EXPECT_THAT(Instances(), UnorderedElementsAre("10.0.0.1:8080 passing", "10.0.0.1:8081 critical",
+                                                "10.0.0.2:8080 passing"));
+  EXPECT_TRUE(Map().instances.contains(OldId("10.0.0.2")));
+}
+
+TEST_F(Mapping, NeverSubstitutesAnotherPort) {
+  PutNode("n1", {"192.0.2.1"});
+  for (const char* ports : {R"({"ports": [{"name": "grpc", "port": 9090}]})", R"({"ports": []})"}) {
+    PutSlice("a", ports);
+    for (const char* type : {R"({"spec": {"type": "NodePort"}})", "{}"}) {
+      PutService(type);
+      EXPECT_THAT(Instances(), IsEmpty()) << ports << type;
+      EXPECT_THAT(Map().warning, HasSubstr("lack its port \"http\""));
+    }
+    Annotate({{"service-address", "cluster-ip"}});
+    EXPECT_THAT(Instances(), ElementsAre("10.96.0.9:80 critical"));
+  }
+  PutService(R"({"spec": {"clusterIP": "None", "ports": null}})");
+  EXPECT_THAT(Instances(), ElementsAre("10.0.0.1:0 passing"));
+  PutService();
+  PutSlice("a", R"({"ports": [{"name": "http"}, {"name": "grpc", "port": 9090}]})");
+  EXPECT_THAT(Instances(), ElementsAre("10.0.0.1:0 passing"));
+}
+
+TEST_F(Mapping, UnitesThePortsOfAnEndpointInSeveralSlices) {
+  PutSlice("a", R"({"ports": [{"name": "grpc", "port": 9090}]})");
+  PutSlice("b", R"({"ports": [{"name": "http", "port": 8080}]})");
+  ASSERT_THAT(Instances(), ElementsAre("10.0.0.1:8080 passing"));
+  EXPECT_THAT(Map().instances.begin()->second.named_ports,
+              ElementsAre(Port{"http", 8080}, Port{"grpc", 9090}));
+  EXPECT_EQ(Map().warning, "");
+}
+
 TEST_F(Mapping, AcceptsASliceBeforeItsServiceAndFollowsItsLabel) {
   store_.Erase(Kind::kService, "shop.orders");
   PutSlice();
@@ -160,6 +215,62 @@ TEST_F(Mapping, PutsNodePortsAtTheNodesFirstAddress) {
   EXPECT_THAT(Instances(), ElementsAre("e1:30080 passing"));
 }
 
+TEST_F(Mapping, PutsNodePortsAtAddressesOfTheServicesFamilies) {
+  Put(Kind::kNode, "n1",
+      R"({"status": {"addresses": [{"type": "ExternalIP", "address": "2001:db8::1"},
+      {"type": "InternalIP", "address": "fd00::9"}, {"type": "InternalIP", "address": "192.0.2.1"}]}})",
+      "{}");
+  PutSlice();
+  PutSlice("b", R"({"endpoints": [
+      {"addresses": ["fd00::1"], "nodeName": "n1", "targetRef": {"name": "p1"}}]})");
+  PutService(R"({"spec": {"type": "NodePort", "ipFamilies": ["IPv4"]}})");
+  EXPECT_THAT(Instances(), ElementsAre("192.0.2.1:30080 passing"));
+  PutService(R"({"spec": {"type": "NodePort", "ipFamilies": ["IPv6"]}})");
+  EXPECT_THAT(Instances(), ElementsAre("2001:db8::1:30080 passing"));
+  PutService(R"({"spec": {"type": "NodePort", "ipFamilies": ["IPv4", "IPv6"]}})");
+  EXPECT_THAT(Instances(),
+              UnorderedElementsAre("192.0.2.1:30080 passing", "2001:db8::1:30080 passing"));
+  EXPECT_EQ(Map().instances.at(OldId("p1")).address, "192.0.2.1");
+  options_.node_address = NodeAddress::kExternalOnly;
+  EXPECT_THAT(Instances(), ElementsAre("2001:db8::1:30080 passing"));
+  EXPECT_THAT(Map().warning, HasSubstr("no address"));
+}
+
+TEST_F(Mapping, PutsNodePortsOfEndpointsWithoutANodeAtEveryNode) {
+  PutNode("n1", {"fd00::9", "192.0.2.1"});
+  PutNode("n2", {"192.0.2.2"},
+          R"({"status": {"conditions": [{"type": "Ready", "status": "Unknown"}]}})");
+  PutService(R"({"spec": {"type": "NodePort", "ipFamilies": ["IPv4"]}})");
+  PutSlice("a", R"({"endpoints": [{"addresses": ["10.0.0.1"]},
+                                  {"addresses": ["10.0.0.2"], "conditions": {"ready": false}}]})");
+  EXPECT_THAT(Instances(),
+              UnorderedElementsAre("192.0.2.1:30080 passing", "192.0.2.2:30080 critical"));
+  PutSlice("a", R"({"endpoints": [{"addresses": ["10.0.0.2"], "conditions": {"ready": false}}]})");
+  EXPECT_THAT(Instances(),
+              UnorderedElementsAre("192.0.2.1:30080 critical", "192.0.2.2:30080 critical"));
+  PutService(R"({"spec": {"type": "NodePort", "externalTrafficPolicy": "Local"}})");
+  EXPECT_THAT(Instances(), IsEmpty());
+}
+
+TEST_F(Mapping, KnowsEachNamespaceApart) {
+  PutSlice();
+  store_.Invalidate();
+  store_.TakeChanged();
+  for (const Kind kind : {Kind::kService, Kind::kSlice}) {
+    ASSERT_TRUE(store_.Replace(kind, {}, "sho").ok());
+  }
+  EXPECT_NE(store_.FindService("shop.orders"), nullptr);
+  EXPECT_FALSE(store_.has_changed());
+  EXPECT_TRUE(MapService(store_, "sho.absent", options_).ok());
+  EXPECT_FALSE(MapService(store_, "shop.orders", options_).ok());
+  options_.allowed = {"sho"};
+  EXPECT_THAT(Instances(), IsEmpty());
+  store_.Invalidate(Kind::kSlice, "sho");
+  EXPECT_FALSE(MapService(store_, "sho.absent", options_).ok());
+  ASSERT_TRUE(store_.Replace(Kind::kIngress, {}, "shop").ok());
+  EXPECT_THAT(store_.TakeChanged(), ElementsAre("shop.orders"));
+}
+
 TEST_F(Mapping, IsUnknownUntilTheListsThatItNeedsAreComplete) {
   store_.Invalidate();
   for (const Kind kind : {Kind::kService, Kind::kSlice}) {
@@ -183,7 +294,7 @@ TEST_F(Mapping, UsesExternalAndLoadBalancerAddresses) {
   EXPECT_EQ(Map().weight, 1);
   PutService(R"({"spec": {"type": "NodePort", "externalIPs": ["192.0.2.2"]}})");
   EXPECT_THAT(Instances(), ElementsAre("192.0.2.2:80"));
-  PutService(R"({"spec": {"type": "ExternalName"}})");
+  PutService(R"({"spec": {"type": "ExternalName", "externalIPs": ["192.0.2.2"]}})");
   EXPECT_THAT(Instances(), IsEmpty());
 }
 
@@ -192,6 +303,9 @@ TEST_F(Mapping, OffersTheClusterIpAndIngresses) {
   EXPECT_THAT(Instances(), ElementsAre("10.96.0.9:80 critical"));
   PutSlice();
   EXPECT_THAT(Instances(), ElementsAre("10.96.0.9:80 passing"));
+  Annotate({{"service-address", "cluster-ip"}},
+           R"({"spec": {"clusterIPs": ["10.96.0.9", "fd00::9"]}})");
+  EXPECT_THAT(Instances(), UnorderedElementsAre("10.96.0.9:80 passing", "fd00::9:80 passing"));
   PutService();
   Put(Kind::kIngress, "front", R"({"spec": {"tls": [{"hosts": ["shop.test"]}], "rules": [
       {"host": "shop.test", "http": {"paths": [{"path": "/", "backend": {"service": {"name": "orders"}}}]}},
@@ -201,6 +315,51 @@ TEST_F(Mapping, OffersTheClusterIpAndIngresses) {
   EXPECT_THAT(Instances(), ElementsAre("shop.test:443 passing"));
   options_.uses_ingress_balancer = true;
   EXPECT_THAT(Instances(), ElementsAre("192.0.2.3:443 passing"));
+}
+
+TEST_F(Mapping, FindsTheRootPathAndTlsOfAnIngress) {
+  const auto rule = [](const char* host, const char* path, const char* service = "orders") {
+    return absl::StrFormat(R"("rules": [{"host": "%s", "http": {"paths": [
+        {"path": "%s", "backend": {"service": {"name": "%s"}}}]}}])",
+                           host, path, service);
+  };
+  const std::string wildcard = R"(, "tls": [{"hosts": ["*.shop.test"]}])";
+  const std::string fallback = R"("defaultBackend": {"service": {"name": "orders"}})";
+  const std::pair<std::string, std::string> kRows[] = {
+      {rule("a.shop.test", "/") + wildcard, "a.shop.test:443"},
+      {rule("a.b.shop.test", "/") + wildcard, "a.b.shop.test:80"},
+      {rule("shop.test", "/") + wildcard, "shop.test:80"},
+      {rule("*.shop.test", "/") + wildcard, "192.0.2.3:443"},
+      {rule("shop.test", "/") + R"(, "tls": [{"secretName": "any"}])", "shop.test:443"},
+      {rule("shop.test", "/*"), "shop.test:80"},
+      {rule("shop.test", "/x/*"), "10.0.0.1:8080"},
+      {fallback, "192.0.2.3:80"},
+      {fallback + "," + rule("shop.test", "/x", "other"), "shop.test:80"},
+      {fallback + "," + rule("shop.test", "/", "other"), "192.0.2.3:80"},
+      {fallback + "," + rule("", "/", "other"), "10.0.0.1:8080"},
+  };
+  options_.uses_ingress = true;
+  PutSlice();
+  for (const auto& [spec, want] : kRows) {
+    Put(Kind::kIngress, "front",
+        R"({"status": {"loadBalancer": {"ingress": [{"ip": "192.0.2.3"}]}}})",
+        R"({"spec": {)" + spec + "}}");
+    EXPECT_THAT(Instances(), ElementsAre(want + " passing")) << spec;
+  }
+}
+
+TEST_F(Mapping, NeverTakesTheServersName) {
+  PutSlice();
+  for (const char* name : {"consul", "Consul", " consul ", "pharos-server"}) {
+    Annotate({{"service-name", name}});
+    EXPECT_THAT(Instances(), IsEmpty()) << name;
+    EXPECT_THAT(Map().refusal, HasSubstr("belongs to the servers"));
+  }
+  Put(Kind::kService, "sul", R"({"spec": {"externalIPs": ["192.0.2.2"]}})", "{}");
+  options_.prefix = "con";
+  EXPECT_EQ(Map("shop.sul").instances.size(), 1U);
+  options_.adds_namespace = false;
+  EXPECT_THAT(Map("shop.sul").instances, IsEmpty());
 }
 
 TEST_F(Mapping, ReadsAnnotations) {

@@ -22,6 +22,9 @@ namespace {
 constexpr int kObjectsPerPage = 100, kListPagesMax = 100'000;
 // A dead connection is noticed only when the server fails to end the watch.
 constexpr absl::Duration kWatchDuration = absl::Seconds(30), kWatchGrace = absl::Seconds(5);
+// A sync with only Roles is never allowed to list nodes, so after some attempts it asks rarely.
+constexpr int kForbiddenNodeListsMax = 8;
+constexpr absl::Duration kForbiddenNodesPause = absl::Minutes(1);
 
 struct Resource {
   const char *group, *name;
@@ -35,11 +38,22 @@ Resource ResourceOf(Kind kind) {
   return kResources[static_cast<size_t>(kind)];
 }
 
+std::string PathOf(Kind kind, const std::string& space) {
+  return absl::StrCat(ResourceOf(kind).group, space.empty() ? "" : "namespaces/" + space + "/",
+                      ResourceOf(kind).name);
+}
+
+std::string NameOf(Kind kind, const std::string& space) {
+  return absl::StrCat(ResourceOf(kind).name, space.empty() ? "" : " of the namespace ", space);
+}
+
 // Reads the credentials each time, as they rotate.
-absl::StatusOr<net::HttpRequest> RequestFor(Kind kind, const std::string& kubeconfig,
+absl::StatusOr<net::HttpRequest> RequestFor(const std::string& path, const std::string& kubeconfig,
                                             const net::StillWanted& wanted) {
-  ASSIGN_OR_RETURN(net::HttpRequest request, net::FindKubernetesServer(kubeconfig, wanted));
-  absl::StrAppend(&request.url, ResourceOf(kind).group, ResourceOf(kind).name);
+  absl::StatusOr<net::HttpRequest> request = net::FindKubernetesServer(kubeconfig, wanted);
+  // PermissionDenied is reserved for the server's answer.
+  if (!request.ok()) return absl::UnauthenticatedError(request.status().message());
+  request->url += path;
   return request;
 }
 
@@ -49,7 +63,9 @@ absl::StatusOr<std::string> BodyOf(absl::StatusOr<net::HttpReply> sent) {
   const Json body = Json::parse(reply.body, nullptr, false);
   const bool has_message = body.contains("message") && body["message"].is_string();
   absl::StatusCode code = absl::StatusCode::kInternal;
-  if (reply.code == 401 || reply.code == 403) code = absl::StatusCode::kPermissionDenied;
+  if (reply.code == 401) code = absl::StatusCode::kUnauthenticated;
+  if (reply.code == 403) code = absl::StatusCode::kPermissionDenied;
+  if (reply.code == 404) code = absl::StatusCode::kNotFound;
   if (reply.code == 410) code = absl::StatusCode::kOutOfRange;
   return absl::Status(
       code, absl::StrFormat("status %d: %s", reply.code,
@@ -73,26 +89,58 @@ absl::Status CheckNotRestored(Kind kind, net::HttpRequest request, const std::st
 
 }  // namespace
 
+absl::StatusOr<std::string> ReadClusterUid(net::HttpRequest server,
+                                           const std::function<bool()>& wanted) {
+  server.url += PathOf(Kind::kService, "default") + "?fieldSelector=metadata.name%3Dkubernetes";
+  const absl::StatusOr<std::string> body = BodyOf(net::SendWithRetries(server, wanted));
+  if (absl::IsPermissionDenied(body.status()) || absl::IsNotFound(body.status())) return "";
+  RETURN_IF_ERROR(body.status());
+  ASSIGN_OR_RETURN(const ListPage page, ParseListPage(Kind::kService, *body));
+  for (const Object& object : page.objects) {
+    if (object.key == "default.kubernetes") return std::get<Service>(object.value).uid;
+  }
+  return "";
+}
+
 Mirror::Mirror(std::string kubeconfig, MappingOptions options)
     : kubeconfig_(std::move(kubeconfig)), options_(std::move(options)) {
-  if (options_.uses_ingress) kinds_.push_back(Kind::kIngress);
+  const auto add = [this](const std::string& space) {
+    ++space_count_;
+    feeds_.push_back({Kind::kService, space});
+    feeds_.push_back({Kind::kSlice, space});
+    if (options_.uses_ingress) feeds_.push_back({Kind::kIngress, space});
+  };
+  if (options_.allowed.contains("*")) {
+    add("");
+  } else {
+    for (const std::string& space : options_.allowed) {
+      if (!space.empty() && options_.Allows(space)) add(space);
+    }
+  }
   Refresh();
-  for (const Kind kind : kinds_) {
-    threads_.emplace_back([this, kind](const std::stop_token& stop) { Follow(kind, stop); });
+  for (const Feed& feed : feeds_) {
+    threads_.emplace_back([this, &feed](const std::stop_token& stop) { Follow(feed, stop); });
   }
 }
 
-void Mirror::Follow(Kind kind, const std::stop_token& stop) {
+// Otherwise each thread would be told only when the one before has ended.
+Mirror::~Mirror() {
+  for (std::jthread& thread : threads_) thread.request_stop();
+}
+
+void Mirror::Follow(const Feed& feed, const std::stop_token& stop) {
   pthread_setname_np(pthread_self(), "sync-watch");
+  const std::string name = NameOf(feed.kind, feed.space);
   Backoff backoff;
+  int forbidden_node_lists = 0;
   while (!stop.stop_requested()) {
     const uint64_t refreshes = refreshes_;
     const Wanted wanted = [&] { return !stop.stop_requested() && refreshes == refreshes_; };
-    absl::StatusOr<std::string> version = List(kind, wanted);
+    absl::StatusOr<std::string> version = List(feed, wanted);
     absl::Status status = version.status();
     while (status.ok() && wanted()) {
       const absl::Duration start = SinceBoot();
-      status = Watch(kind, wanted, *version);
+      status = Watch(feed, wanted, *version);
       if (!status.ok()) break;
       if (SinceBoot() - start < absl::Seconds(1)) backoff.Wait(stop);
       const MutexLock lock(mutex_);
@@ -102,20 +150,27 @@ void Mirror::Follow(Kind kind, const std::stop_token& stop) {
     {
       const MutexLock lock(mutex_);
       if (!wanted()) continue;
-      SetStatus(kind, status);
+      SetStatus(feed, status);
     }
+    const bool lacks_nodes = feed.kind == Kind::kNode && absl::IsPermissionDenied(status);
+    forbidden_node_lists = lacks_nodes ? forbidden_node_lists + 1 : 0;
     if (absl::IsOutOfRange(status)) {
-      PHAROS_LOG(kInfo, "sync", "Listing %s again: reason=%s", ResourceOf(kind).name,
-                 status.message());
-    } else {
-      backoff.Log(absl::StrCat("Reading ", ResourceOf(kind).name), status);
+      PHAROS_LOG(kInfo, "sync", "Listing %s again: reason=%s", name, status.message());
+    } else if (!lacks_nodes) {
+      backoff.Log("Reading " + name, status);
+    } else if (forbidden_node_lists == 1) {
+      PHAROS_LOG(kInfo, "sync", "Not allowed to list nodes, so NodePort Services are not synced");
+    } else if (forbidden_node_lists > kForbiddenNodeListsMax) {
+      Pause(stop, kForbiddenNodesPause);
     }
     backoff.Wait(stop);
   }
 }
 
-absl::StatusOr<std::string> Mirror::List(Kind kind, const Wanted& wanted) {
-  ASSIGN_OR_RETURN(net::HttpRequest request, RequestFor(kind, kubeconfig_, wanted));
+absl::StatusOr<std::string> Mirror::List(const Feed& feed, const Wanted& wanted) {
+  const Kind kind = feed.kind;
+  ASSIGN_OR_RETURN(net::HttpRequest request,
+                   RequestFor(PathOf(kind, feed.space), kubeconfig_, wanted));
   const std::string first = absl::StrCat(request.url, "?limit=", kObjectsPerPage);
   request.url = first;
   std::vector<Object> objects;
@@ -134,18 +189,20 @@ absl::StatusOr<std::string> Mirror::List(Kind kind, const Wanted& wanted) {
     }
     const MutexLock lock(mutex_);
     if (!wanted()) return absl::CancelledError("canceled");
-    PHAROS_LOG(kDebug, "sync", "Listed %s: count=%d", ResourceOf(kind).name, objects.size());
-    RETURN_IF_ERROR(store_.Replace(kind, std::move(objects)));
+    PHAROS_LOG(kDebug, "sync", "Listed %s: count=%d", NameOf(kind, feed.space), objects.size());
+    RETURN_IF_ERROR(store_.Replace(kind, std::move(objects), feed.space));
     ++totals_.lists;
-    SetStatus(kind, absl::OkStatus());
+    SetStatus(feed, absl::OkStatus());
     NoteChange();
     return std::move(page.version);
   }
   return absl::ResourceExhaustedError(absl::StrFormat("more than %d pages", kListPagesMax));
 }
 
-absl::Status Mirror::Watch(Kind kind, const Wanted& wanted, std::string& version) {
-  ASSIGN_OR_RETURN(net::HttpRequest request, RequestFor(kind, kubeconfig_, wanted));
+absl::Status Mirror::Watch(const Feed& feed, const Wanted& wanted, std::string& version) {
+  const Kind kind = feed.kind;
+  ASSIGN_OR_RETURN(net::HttpRequest request,
+                   RequestFor(PathOf(kind, feed.space), kubeconfig_, wanted));
   net::HttpRequest probe = request;
   absl::StrAppendFormat(&request.url,
                         "?watch=1&resourceVersion=%s&allowWatchBookmarks=true&timeoutSeconds=%d",
@@ -184,19 +241,19 @@ absl::Status Mirror::Apply(WatchEvent event) {
 }
 
 void Mirror::NoteChange() {
-  if (totals_.cluster_id.empty()) {
-    const Service* const api = store_.FindService("default.kubernetes");
-    if (api != nullptr) totals_.cluster_id = api->uid;
-  }
   if (!tracks_changes_) store_.TakeChanged();
   changed_.notify_all();
 }
 
-void Mirror::SetStatus(Kind kind, const absl::Status& status) {
-  Feed& feed = feeds_[static_cast<size_t>(kind)];
-  if (feed.status.ok()) feed.stale_since = SinceBoot();
-  feed.status = status;
-  feed.is_pending = false;
+void Mirror::SetStatus(const Feed& feed, const absl::Status& status) {
+  if (status.ok()) {
+    faults_.erase(feed);
+  } else {
+    Fault& fault = faults_.try_emplace(feed, Fault{status, SinceBoot()}).first->second;
+    fault.status = status;
+    fault.is_pending = false;
+  }
+  if (absl::IsPermissionDenied(status)) store_.Invalidate(feed.kind, feed.space);
   changed_.notify_all();
 }
 
@@ -204,23 +261,30 @@ void Mirror::Refresh() {
   const MutexLock lock(mutex_);
   ++refreshes_;
   store_.Invalidate();
-  for (const Kind kind : kinds_) {
-    SetStatus(kind, absl::UnavailableError("not listed yet"));
-    feeds_[static_cast<size_t>(kind)].is_pending = true;
+  for (const Feed& feed : feeds_) {
+    // What is forbidden holds nothing up.
+    if (faults_.contains(feed) && absl::IsPermissionDenied(faults_[feed].status)) continue;
+    SetStatus(feed, absl::UnavailableError("not listed yet"));
+    faults_[feed].is_pending = true;
   }
 }
 
 Mirror::State Mirror::CurrentState() const {
   State state = totals_;
   state.bytes = store_.bytes();
-  for (const Kind kind : kinds_) {
-    const Feed& feed = feeds_[static_cast<size_t>(kind)];
-    // Without permission to list nodes, only NodePort Services fail.
-    const bool is_optional = kind == Kind::kNode && !feed.is_pending && !store_.is_listed(kind);
-    if (feed.status.ok() || is_optional) continue;
+  const auto is_forbidden = [](const Feed& feed, const Fault& fault) {
+    return feed.kind != Kind::kNode && absl::IsPermissionDenied(fault.status);
+  };
+  for (const auto& [feed, fault] : faults_) {
+    if (is_forbidden(feed, fault)) state.forbidden.emplace(feed.space, fault.status.message());
+  }
+  for (const auto& [feed, fault] : faults_) {
+    // Without the nodes, only NodePort Services fail.
+    if (feed.kind == Kind::kNode && !fault.is_pending && !store_.is_listed(feed.kind)) continue;
+    if (is_forbidden(feed, fault) && state.forbidden.size() < space_count_) continue;
     state.status.Update(absl::UnavailableError(
-        absl::StrCat("Kubernetes ", ResourceOf(kind).name, ": ", feed.status.message())));
-    state.stale_for = std::max(state.stale_for, SinceBoot() - feed.stale_since);
+        absl::StrCat("Kubernetes ", NameOf(feed.kind, feed.space), ": ", fault.status.message())));
+    state.stale_for = std::max(state.stale_for, SinceBoot() - fault.since);
   }
   return state;
 }
@@ -259,6 +323,9 @@ void Mirror::IgnoreChanges() {
 
 absl::StatusOr<Registration> Mirror::Map(const std::string& key) const {
   const MutexLock lock(mutex_);
+  if (key.empty() && !CurrentState().forbidden.empty()) {
+    return absl::UnavailableError("instances of consul-k8s may be in a forbidden namespace");
+  }
   return MapService(store_, key, options_);
 }
 

@@ -19,12 +19,13 @@ absl::Status ObjectStore::Put(Object object) {
   return absl::OkStatus();
 }
 
-absl::Status ObjectStore::Replace(Kind kind, std::vector<Object> objects) {
+absl::Status ObjectStore::Replace(Kind kind, std::vector<Object> objects,
+                                  const std::string& space) {
   size_t bytes = bytes_;
   std::set<std::string> gone;
-  for (const auto& [key, old] : table(kind).objects) {
-    bytes -= old.bytes;
-    gone.insert(key);
+  for (const Object* const old : Within(kind, space)) {
+    bytes -= old->bytes;
+    gone.insert(old->key);
   }
   for (const Object& object : objects) {
     bytes += object.bytes;
@@ -33,7 +34,12 @@ absl::Status ObjectStore::Replace(Kind kind, std::vector<Object> objects) {
   RETURN_IF_ERROR(CheckStoreBytes(bytes, bytes_max_));
   for (const std::string& key : gone) Erase(kind, key);
   for (Object& object : objects) Store(std::move(object));
-  if (!std::exchange(table(kind).is_listed, true) && kind == Kind::kNode) nodes_changed_ = true;
+  if (!listed_.emplace(kind, space).second) return absl::OkStatus();
+  if (kind == Kind::kNode) {
+    nodes_changed_ = true;
+  } else {
+    for (const Object* const each : Within(Kind::kService, space)) changed_.insert(each->key);
+  }
   return absl::OkStatus();
 }
 
@@ -42,7 +48,7 @@ void ObjectStore::Store(Object object) {
   const std::string key = object.key;
   if (const Object* const old = Find(kind, key); old != nullptr && *old == object) return;
   Erase(kind, key);
-  const Object& stored = table(kind).objects[key] = std::move(object);
+  const Object& stored = table(kind)[key] = std::move(object);
   bytes_ += stored.bytes;
   for (const std::string& service : stored.services) {
     related_[service][{kind, key}] = &stored;
@@ -52,7 +58,7 @@ void ObjectStore::Store(Object object) {
 }
 
 void ObjectStore::Erase(Kind kind, const std::string& key) {
-  const auto erased = table(kind).objects.extract(key);
+  const auto erased = table(kind).extract(key);
   if (erased.empty()) return;
   bytes_ -= erased.mapped().bytes;
   for (const std::string& service : erased.mapped().services) {
@@ -63,12 +69,19 @@ void ObjectStore::Erase(Kind kind, const std::string& key) {
   if (kind == Kind::kNode) nodes_changed_ = true;
 }
 
-void ObjectStore::Invalidate() {
-  for (Table& each : tables_) each.is_listed = false;
+std::vector<const Object*> ObjectStore::Within(Kind kind, const std::string& space) const {
+  const Table& objects = tables_[static_cast<size_t>(kind)];
+  const std::string prefix = space.empty() ? "" : space + ".";
+  std::vector<const Object*> found;
+  for (auto at = objects.lower_bound(prefix); at != objects.end(); ++at) {
+    if (!at->first.starts_with(prefix)) break;
+    found.push_back(&at->second);
+  }
+  return found;
 }
 
 const Object* ObjectStore::Find(Kind kind, const std::string& key) const {
-  const auto& objects = tables_[static_cast<size_t>(kind)].objects;
+  const Table& objects = tables_[static_cast<size_t>(kind)];
   const auto found = objects.find(key);
   return found == objects.end() ? nullptr : &found->second;
 }
@@ -83,17 +96,21 @@ const Node* ObjectStore::FindNode(const std::string& name) const {
   return object == nullptr ? nullptr : std::get_if<Node>(&object->value);
 }
 
+std::vector<std::string> ObjectStore::NodeNames() const {
+  std::vector<std::string> names;
+  for (const Object* const node : Within(Kind::kNode)) names.push_back(node->key);
+  return names;
+}
+
 std::set<std::string> ObjectStore::ServiceKeys() const {
   std::set<std::string> keys;
-  for (const auto& [key, object] : tables_[static_cast<size_t>(Kind::kService)].objects) {
-    keys.insert(key);
-  }
+  for (const Object* const service : Within(Kind::kService)) keys.insert(service->key);
   return keys;
 }
 
 std::set<std::string> ObjectStore::TakeChanged() {
   if (std::exchange(nodes_changed_, false)) {
-    for (const auto& [key, object] : table(Kind::kService).objects) {
+    for (const auto& [key, object] : table(Kind::kService)) {
       if (std::get<Service>(object.value).type == "NodePort") changed_.insert(key);
     }
   }

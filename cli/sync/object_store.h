@@ -22,18 +22,24 @@ class ObjectStore {
  public:
   explicit ObjectStore(size_t bytes_max = kStoreBytesMax) : bytes_max_(bytes_max) {}
 
-  // Both change nothing if the result would exceed the limit. Replace takes a complete list.
+  // Both change nothing if the result would exceed the limit. Replace takes the complete list of
+  // one namespace, or of the cluster if `space` is empty.
   absl::Status Put(Object object);
-  absl::Status Replace(Kind kind, std::vector<Object> objects);
+  absl::Status Replace(Kind kind, std::vector<Object> objects, const std::string& space = "");
   void Erase(Kind kind, const std::string& key);
 
-  // Whether a list has been stored since the last Invalidate. If not, absence means nothing.
-  bool is_listed(Kind kind) const { return tables_[static_cast<size_t>(kind)].is_listed; }
-  void Invalidate();
+  // Whether a list that covers `space` has been stored since it was last invalidated. If not,
+  // absence means nothing.
+  bool is_listed(Kind kind, const std::string& space = "") const {
+    return listed_.contains({kind, ""}) || listed_.contains({kind, space});
+  }
+  void Invalidate() { listed_.clear(); }
+  void Invalidate(Kind kind, const std::string& space) { listed_.erase({kind, space}); }
 
   // Results are valid until the next change.
   const Service* FindService(const std::string& key) const;
   const Node* FindNode(const std::string& name) const;
+  std::vector<std::string> NodeNames() const;
   // The slices or Ingresses of a Service, ordered by name.
   template <typename T>
   std::vector<const T*> Related(const std::string& service) const {
@@ -53,17 +59,17 @@ class ObjectStore {
   size_t bytes() const { return bytes_; }
 
  private:
-  struct Table {
-    std::map<std::string, Object> objects;
-    bool is_listed = false;
-  };
+  using Table = std::map<std::string, Object>;
   Table& table(Kind kind) { return tables_[static_cast<size_t>(kind)]; }
+  // The objects of a namespace, or all if `space` is empty.
+  std::vector<const Object*> Within(Kind kind, const std::string& space = "") const;
   const Object* Find(Kind kind, const std::string& key) const;
   void Store(Object object);
 
   size_t bytes_max_, bytes_ = 0;
   std::array<Table, kKindCount> tables_;
   std::map<std::string, std::map<std::pair<Kind, std::string>, const Object*>> related_;
+  std::set<std::pair<Kind, std::string>> listed_;
   std::set<std::string> changed_;
   bool nodes_changed_ = false;
 };

@@ -17,6 +17,24 @@ constexpr std::string_view kAnnotationPrefix = "consul.hashicorp.com/";
 constexpr int kJsonDepthMax = 100, kStatusGone = 410;
 constexpr size_t kShownErrorBytes = 300;
 
+// Some controllers take a pattern or a regular expression.
+bool IsRootPath(const std::string& path) {
+  return path.size() <= 1 || path == "/*" || path == "/.*" || path == "/(.*)";
+}
+
+// A wildcard stands for one label. An entry without hosts has the controller's wildcard.
+bool HasTls(const Json& spec, const std::string& host) {
+  const size_t dot = host.find('.');
+  const std::string wildcard = dot == std::string::npos ? host : "*" + host.substr(dot);
+  return std::ranges::any_of(Items(spec, "tls"), [&](const Json& tls) {
+    const Json::array_t& hosts = Items(tls, "hosts");
+    return hosts.empty() || std::ranges::any_of(hosts, [&](const Json& each) {
+             const auto& name = each.get_ref<const std::string&>();
+             return name == host || name == wildcard;
+           });
+  });
+}
+
 // Reads one object, and adds up the memory of what it keeps.
 class ObjectParser {
  public:
@@ -62,7 +80,17 @@ class ObjectParser {
     Service service;
     service.uid = Keep(Text(metadata, "uid"));
     service.type = Keep(Text(spec, "type"));
-    service.cluster_ip = Keep(Text(spec, "clusterIP"));
+    for (const Json& address : Items(spec, "clusterIPs")) {
+      service.cluster_ips.push_back(Keep(address.get<std::string>()));
+    }
+    if (service.cluster_ips.empty()) service.cluster_ips = {Keep(Text(spec, "clusterIP"))};
+    if (service.cluster_ips[0].empty() || service.cluster_ips[0] == "None") {
+      service.cluster_ips.clear();
+    }
+    for (const Json& family : Items(spec, "ipFamilies")) {
+      service.families.push_back(family == "IPv6" ? Family::kIpv6 : Family::kIpv4);
+    }
+    service.is_local = Text(spec, "externalTrafficPolicy") == "Local";
     for (const auto& [name, value] : Members(metadata, "annotations")) {
       if (!name.starts_with(kAnnotationPrefix)) continue;
       service.annotations[Keep(name.substr(kAnnotationPrefix.size()))] =
@@ -103,29 +131,38 @@ class ObjectParser {
     for (const Json& each : Items(Field(given, "status"), "addresses")) {
       const std::string type = Text(each, "type");
       if (type != "InternalIP" && type != "ExternalIP") continue;
-      std::string& first = type == "InternalIP" ? node.internal_ip : node.external_ip;
-      if (first.empty()) first = Keep(Text(each, "address"));
+      const std::string address = Keep(Text(each, "address"));
+      auto& first = type == "InternalIP" ? node.internal_ips : node.external_ips;
+      if (!address.empty()) first.try_emplace(FamilyOf(address), address);
+    }
+    for (const Json& each : Items(Field(given, "status"), "conditions")) {
+      if (Text(each, "type") == "Ready") node.is_ready = Text(each, "status") == "True";
     }
     return node;
   }
 
   Ingress ReadIngress(const Json& given) {
     const Json& spec = Field(given, "spec");
-    std::set<std::string> tls_hosts;
-    for (const Json& tls : Items(spec, "tls")) {
-      for (const Json& host : Items(tls, "hosts")) tls_hosts.insert(host.get<std::string>());
-    }
     Ingress ingress;
+    const auto add = [&](const std::string& host, const Json& backend) {
+      const std::string service = Text(Field(backend, "service"), "name");
+      if (service.empty()) return;
+      object_.services.push_back(Keep(key_prefix_ + service));
+      ingress.routes.push_back({Keep(key_prefix_ + service), Keep(host), HasTls(spec, host)});
+    };
+    std::set<std::string> unmatched, matched;  // Hosts, by whether a rule has their root path.
     for (const Json& rule : Items(spec, "rules")) {
       const std::string host = Text(rule, "host");
+      unmatched.insert(host);
       for (const Json& path : Items(Field(rule, "http"), "paths")) {
-        const std::string service = Text(Field(Field(path, "backend"), "service"), "name");
-        if (service.empty() || Text(path, "path").size() > 1) continue;
-        object_.services.push_back(Keep(key_prefix_ + service));
-        ingress.routes.push_back(
-            {Keep(key_prefix_ + service), Keep(host), tls_hosts.contains(host)});
+        if (!IsRootPath(Text(path, "path"))) continue;
+        matched.insert(host);
+        add(host, Field(path, "backend"));
       }
     }
+    for (const std::string& host : matched) unmatched.erase(host);
+    if (unmatched.empty() && !matched.contains("")) unmatched.insert("");
+    for (const std::string& host : unmatched) add(host, Field(spec, "defaultBackend"));
     ingress.balancer_addresses = ReadBalancer(given);
     return ingress;
   }

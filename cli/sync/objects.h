@@ -18,6 +18,12 @@ namespace pharos::agent::k8s {
 enum class Kind : uint8_t { kService, kSlice, kNode, kIngress };
 inline constexpr size_t kKindCount = 4;
 
+enum class Family : uint8_t { kIpv4, kIpv6 };
+
+inline Family FamilyOf(std::string_view address) {
+  return address.find(':') == std::string_view::npos ? Family::kIpv4 : Family::kIpv6;
+}
+
 struct Port {
   std::string name;
   int port = 0, node_port = 0;  // 0: absent.
@@ -25,7 +31,10 @@ struct Port {
 };
 
 struct Service {
-  std::string uid, type, cluster_ip;
+  std::string uid, type;
+  std::vector<std::string> cluster_ips;  // None if it is headless.
+  std::vector<Family> families;          // The primary one is first. None: not stated.
+  bool is_local = false;                 // Only nodes with an endpoint serve its node ports.
   std::map<std::string, std::string> annotations;  // Only ours, without `consul.hashicorp.com/`.
   std::vector<Port> ports;
   std::vector<std::string> external_ips, balancer_addresses;
@@ -45,12 +54,13 @@ struct Slice {
 };
 
 struct Node {
-  std::string internal_ip, external_ip;  // The first of each.
+  std::map<Family, std::string> internal_ips, external_ips;  // The first of each family.
+  bool is_ready = true;
   bool operator==(const Node&) const = default;
 };
 
 struct Ingress {
-  // A rule for the path `/`.
+  // Where the path `/` of a host leads. Without a host, that of the Ingress's own addresses.
   struct Route {
     std::string service, host;  // `service` is a key.
     bool has_tls = false;

@@ -10,6 +10,7 @@
 
 #include "absl/strings/str_format.h"
 #include "base/log.h"
+#include "base/socket.h"
 #include "base/status_macros.h"
 #include "base/text.h"
 #include "cli/client/api_command.h"
@@ -110,7 +111,7 @@ class StatusHandler : public http::ThreadHandler {
       return http::TextResponse(404, "expected /health/ready or /metrics\n");
     }
     const absl::Status health = syncer_.Health();
-    return health.ok() ? http::TextResponse(200, "ready\n")
+    return health.ok() ? http::TextResponse(200, "ready\n" + syncer_.Problems())
                        : http::TextResponse(503, std::string(health.message()) + "\n");
   }
 
@@ -122,11 +123,17 @@ absl::StatusOr<std::unique_ptr<http::Server>> Listen(const ParsedFlags& parsed,
                                                      const Syncer& syncer) {
   std::string given(parsed.Last("listen"));
   if (given.empty()) return std::unique_ptr<http::Server>();
-  if (given.starts_with(':')) given = "0.0.0.0" + given;
+  const bool is_any = given.starts_with(':');
+  if (is_any) given = "0.0.0.0" + given;
   const absl::StatusOr<SocketAddress> address = ParseSocketAddress(given, 8080);
   if (!address.ok()) return BadFlag(parsed, "listen", "an IP address and port, or :PORT");
   http::ServerOptions options;
   options.listen.emplace_back().address = *address;
+  // The kernel may lack IPv6.
+  const IpAddress any_v6 = IpAddress::V6({});
+  if (is_any && OpenListeningSocket(Transport::kTcp, {.ip = any_v6}, false).ok()) {
+    options.listen.emplace_back().address = {.ip = any_v6, .port = address->port};
+  }
   options.threads = 1;
   options.connections_max = 64;
   options.head_octets_max = options.body_octets_max = size_t{16} << 10;
@@ -170,8 +177,13 @@ absl::StatusOr<int> SyncKubernetes(const ApiClient& client, const ParsedFlags& p
                                    std::ostream& out) {
   ASSIGN_OR_RETURN(SyncOptions options, ReadSyncOptions(parsed));
   if (parsed.Has("purge")) {
-    ASSIGN_OR_RETURN(const uint64_t count, Purge(client, options.node));
-    out << "Deregistered instances: " << count << "\n";
+    const absl::StatusOr<uint64_t> count = Purge(client, options);
+    if (absl::IsAlreadyExists(count.status())) {
+      out << "Nothing to remove: " << count.status().message() << "\n";
+    } else {
+      RETURN_IF_ERROR(count.status());
+    }
+    out << "Deregistered instances: " << count.value_or(0) << "\n";
     return kExitOk;
   }
   const absl::Status status = SyncUntilSignal(std::move(options), parsed);
@@ -190,7 +202,7 @@ int RunSync(Arguments arguments, const Streams& streams) {
       "  current until it is stopped. Several replicas elect one writer.",
       {{"add-k8s-namespace-suffix", "", "Name services NAME-NAMESPACE. Default: true."},
        {"allow-k8s-namespace", "name", "A namespace to sync. Can be repeated. Default: *."},
-       {"cluster-id", "text", "Identifies the cluster that owns the node. Default: detected."},
+       {"cluster-id", "text", "Identifies the node's owner, to take it over. Default: detected."},
        {"consul-k8s-tag", "tag", "Tag of all instances. Default: k8s."},
        {"consul-node-name", "name", "Node of all instances. Default: k8s-sync."},
        {"consul-service-prefix", "text", "Prefix of service names."},
@@ -204,7 +216,7 @@ int RunSync(Arguments arguments, const Streams& streams) {
        {"log-json", "", "Write the log as JSON."},
        {"log-level", "level", "trace, debug, info, warn or error. Default: info."},
        {"node-port-sync-type", "type", "ExternalFirst (default), ExternalOnly or InternalOnly."},
-       {"purge", "", "Deregister everything that was synced, and exit."},
+       {"purge", "", "Wait for this sync to stop, deregister what it wrote, and exit."},
        {"sync-clusterip-services", "", "Sync ClusterIP Services. Default: true."},
        {"sync-lb-services-endpoints", "", "Register the endpoints of LoadBalancer Services."},
        {"to-consul", "", "Must be true, the default."},

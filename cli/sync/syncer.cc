@@ -7,6 +7,8 @@
 #include "absl/strings/str_format.h"
 #include "base/status_macros.h"
 #include "cli/sync/json_fields.h"
+#include "net/discover/kubeconfig.h"
+#include "net/discover/request.h"
 
 namespace pharos::agent::k8s {
 namespace {
@@ -15,8 +17,10 @@ constexpr absl::Duration kAgentTimeout = absl::Seconds(30), kResignTimeout = abs
 constexpr absl::Duration kSyncPoll = absl::Milliseconds(500);
 // Then the writer resigns, in case a standby can reach Kubernetes.
 constexpr absl::Duration kWriterStaleMax = absl::Seconds(30);
-// Long enough for the session of a killed sync to expire.
-constexpr absl::Duration kPurgeWait = absl::Seconds(25);
+// Long enough for a pod's grace period, and then for the session of a killed sync to expire.
+constexpr absl::Duration kPurgeWait = absl::Minutes(1);
+// A writer of 0.3.0 does not say what it syncs. A rolling upgrade stops it sooner than this.
+constexpr absl::Duration kUnknownWriterMax = absl::Minutes(5);
 
 ApiClient Connect(ApiOptions options, absl::Duration timeout, const std::stop_token& stop = {}) {
   options.stale = false;
@@ -24,6 +28,130 @@ ApiClient Connect(ApiOptions options, absl::Duration timeout, const std::stop_to
   options.reuses_connection = true;
   options.is_cancelled = [stop] { return stop.stop_requested(); };
   return ApiClient(std::move(options));
+}
+
+bool IsInPod() { return !net::Environment("KUBERNETES_SERVICE_HOST").empty(); }
+
+absl::StatusOr<Claimant> Identify(const SyncOptions& options, const net::StillWanted& wanted) {
+  ASSIGN_OR_RETURN(const net::HttpRequest server,
+                   net::FindKubernetesServer(options.kubeconfig, wanted));
+  Claimant claimant;
+  claimant.self = AccountOf(server);
+  claimant.self.options = options.mapping.Fingerprint();
+  claimant.cluster_id = options.cluster_id;
+  claimant.is_in_pod = IsInPod();
+  if (!options.cluster_id.empty()) return claimant;
+  const absl::StatusOr<std::string> uid = ReadClusterUid(server, wanted);
+  if (!uid.ok()) {
+    return absl::UnavailableError(
+        absl::StrFormat("identifying the Kubernetes cluster, as -cluster-id is not set: %s",
+                        uid.status().message()));
+  }
+  claimant.self.cluster = *uid;
+  return claimant;
+}
+
+// Without a `mirror`, no instance counts as identical.
+absl::StatusOr<Overlap> CountOverlap(const ApiClient& client, const SyncOptions& options,
+                                     const Mirror* mirror) {
+  ASSIGN_OR_RETURN(const NodeContents contents, ReadNodeContents(client, options.node));
+  Overlap overlap;
+  for (const auto& [key, records] : contents.services) {
+    if (key.empty()) continue;
+    overlap.total += records.size();
+    if (!options.mapping.Allows(key)) continue;
+    overlap.allowed += records.size();
+    if (mirror == nullptr) continue;
+    overlap.identical += records.size();
+    for (const Change& change : Difference(mirror->Map(key).value_or(Registration()), records)) {
+      const bool is_same =
+          change.after && change.before && change.after->fingerprint == change.before->fingerprint;
+      if (change.before && !is_same) --overlap.identical;
+    }
+  }
+  return overlap;
+}
+
+// Without Kubernetes credentials and -cluster-id, the node's name alone says what to purge.
+absl::StatusOr<std::optional<Claimant>> IdentifyForPurge(const ApiClient& client,
+                                                         const SyncOptions& options) {
+  const net::StillWanted always = [] { return true; };
+  const bool has_no_cluster = options.kubeconfig.empty() &&
+                              net::Environment("KUBECONFIG").empty() && !IsInPod() &&
+                              !net::FindKubernetesServer("", always).ok();
+  if (has_no_cluster && options.cluster_id.empty()) return std::nullopt;
+  Claimant claimant;
+  claimant.self.options = options.mapping.Fingerprint();
+  claimant.cluster_id = options.cluster_id;
+  if (!has_no_cluster) {
+    ASSIGN_OR_RETURN(claimant, Identify(options, always));
+  }
+  claimant.read_overlap = [&client, &options] { return CountOverlap(client, options, nullptr); };
+  return claimant;
+}
+
+absl::Status CheckMayPurge(const SyncOptions& options, const Owner& stored, Claimant claimant,
+                           bool is_running) {
+  const bool allows_all = options.mapping.allowed.contains("*");
+  // An operator need not repeat the options, or have the account, of a sync of the same cluster.
+  if (allows_all && claimant.self.account_name.empty()) claimant.self.options = stored.options;
+  // Other namespaces are not this sync's to purge, even while theirs is stopped.
+  RETURN_IF_ERROR(DecideOwner(options.node, stored, claimant, is_running || !allows_all).status());
+  const bool is_other_release = !claimant.self.account_name.empty() &&
+                                !stored.account_name.empty() &&
+                                claimant.self.account_name != stored.account_name;
+  if (!is_running || !is_other_release) return absl::OkStatus();
+  return absl::AlreadyExistsError(
+      absl::StrFormat("the node \"%s\" is in use by %s", options.node, stored.account_name));
+}
+
+// A node that the token may not read looks absent, but a write is refused.
+absl::Status CheckMayWriteNode(const ApiClient& client, const std::string& node) {
+  Json operations;
+  operations[0]["Node"] = {{"Verb", "delete-cas"}, {"Node", {{"Node", node}}}};
+  ASSIGN_OR_RETURN(const ApiReply reply, client.Ask("PUT", "txn", {}, operations.dump()));
+  if (reply.status != 403 && reply.body.find("Permission denied") == std::string::npos) {
+    return absl::OkStatus();
+  }
+  return absl::PermissionDeniedError(absl::StrFormat("the token lacks node:write on \"%s\"", node));
+}
+
+// Returns the node's record once it has the lock, or null if there is no such node.
+absl::StatusOr<Json> LockForPurge(const ApiClient& client, const SyncOptions& options,
+                                  Election& election) {
+  absl::StatusOr<Json> first = ReadSyncNode(client, options.node);
+  // An agent's node is a mistake in the flags.
+  if (absl::IsAlreadyExists(first.status())) {
+    return absl::InvalidArgumentError(first.status().message());
+  }
+  ASSIGN_OR_RETURN(Json record, std::move(first));
+  if (record.is_null()) return record;
+  ASSIGN_OR_RETURN(const std::optional<Claimant> claimant, IdentifyForPurge(client, options));
+  const absl::Duration deadline = SinceBoot() + kPurgeWait;
+  for (bool has_won = false; !record.is_null();) {
+    ASSIGN_OR_RETURN(const bool is_taken, election.IsTaken(client));
+    if (claimant) {
+      RETURN_IF_ERROR(
+          CheckMayPurge(options, ReadOwner(Field(record, "Meta")), *claimant, is_taken));
+    }
+    if (has_won) break;
+    // A standby would register everything again.
+    ASSIGN_OR_RETURN(const bool has_rivals, election.HasRivals(client));
+    if (!has_rivals && !is_taken) {
+      RETURN_IF_ERROR(election.Enter(client));
+      ASSIGN_OR_RETURN(has_won, election.TryToWin(client));
+    }
+    if (!has_won && SinceBoot() > deadline) {
+      return absl::FailedPreconditionError(
+          absl::StrFormat("a sync is writing to the node \"%s\"; stop it first", options.node));
+    }
+    if (!has_won) {
+      RETURN_IF_ERROR(election.Resign(client));
+      Pause({}, kSyncPoll);
+    }
+    ASSIGN_OR_RETURN(record, ReadSyncNode(client, options.node));
+  }
+  return record;
 }
 
 }  // namespace
@@ -52,23 +180,48 @@ absl::Status Syncer::Run(const std::stop_token& stop) {
   return absl::IsAlreadyExists(status) ? status : absl::OkStatus();
 }
 
-absl::Status Syncer::Claim(const ApiClient& client) const {
-  return ClaimNode(client, options_.node,
-                   options_.cluster_id.empty() ? mirror_.state().cluster_id : options_.cluster_id);
+absl::StatusOr<Overlap> Syncer::ReadOverlap(const ApiClient& client) {
+  if (!overlap_) {
+    ASSIGN_OR_RETURN(overlap_, CountOverlap(client, options_, &mirror_));
+  }
+  return *overlap_;
+}
+
+absl::StatusOr<Owner> Syncer::Claim(const ApiClient& client) {
+  if (!claimant_) {
+    const auto wanted = [&client] { return !client.options().is_cancelled(); };
+    ASSIGN_OR_RETURN(claimant_, Identify(options_, wanted));
+  }
+  Claimant claimant = *claimant_;
+  claimant.read_overlap = [&] { return ReadOverlap(client); };
+  // In this order, as a writer stores its owner before it takes the lock.
+  ASSIGN_OR_RETURN(const bool is_taken, election_.IsTaken(client));
+  ASSIGN_OR_RETURN(const Json record, ReadSyncNode(client, options_.node));
+  Owner stored = ReadOwner(Field(record, "Meta"));
+  ASSIGN_OR_RETURN(const Owner owner, DecideOwner(options_.node, stored, claimant, is_taken));
+  if (is_taken) return stored;
+  RETURN_IF_ERROR(WriteSyncNode(client, options_.node, record, owner));
+  overlap_.reset();
+  return stored;
 }
 
 absl::Status Syncer::RunElection(const std::stop_token& stop) {
   ASSIGN_OR_RETURN(ApiOptions api, options_.read_api_options());
   const ApiClient client = Connect(std::move(api), kAgentTimeout, stop);
-  RETURN_IF_ERROR(Claim(client));
+  RETURN_IF_ERROR(Claim(client).status());
   RETURN_IF_ERROR(election_.Enter(client));
+  const absl::Duration entered = SinceBoot();
   for (bool is_first = true;; is_first = false) {
     ASSIGN_OR_RETURN(const bool has_won, election_.TryToWin(client));
     if (has_won) break;
     if (is_first)
       PHAROS_LOG(kInfo, "sync", "Standing by for another writer: node=%s", options_.node);
     has_fresh_lists_ = false;
-    Report(absl::OkStatus());
+    ASSIGN_OR_RETURN(const Owner writer, Claim(client));
+    const bool is_stuck = writer.options.empty() && SinceBoot() - entered > kUnknownWriterMax;
+    Report(is_stuck ? absl::UnavailableError("a sync of 0.3.0 has the lock; upgrade it, or give "
+                                             "each sync its own -consul-node-name")
+                    : absl::OkStatus());
     if (!Pause(stop, absl::Milliseconds(100))) return absl::OkStatus();
   }
   PHAROS_LOG(kInfo, "sync", "Elected as the writer: node=%s", options_.node);
@@ -94,7 +247,7 @@ absl::Status Syncer::Lead(const ApiClient& client, const std::stop_token& stop) 
     }
     absl::Status status;
     if (state.status.ok() && (!is_in_sync || SinceBoot() >= reconcile_at)) {
-      status = Claim(client);
+      status = Claim(client).status();
       if (status.ok()) status = writer.Reconcile(mirror_.TrackChanges(), source);
       reconcile_at = SinceBoot() + options_.reconcile_interval;
       if (status.ok() && !is_in_sync) {
@@ -129,8 +282,7 @@ void Syncer::Report(absl::Status status, const CatalogWriter* writer) {
     progress.failed_services = writer->failures().size();
     if (progress.failed_services > 0) {
       const auto& [key, reason] = *writer->failures().begin();
-      progress.status.Update(
-          absl::UnavailableError(absl::StrFormat("the Service %s is not synced: %s", key, reason)));
+      progress.first_failure = absl::StrFormat("the Service %s is not synced: %s\n", key, reason);
     }
   }
   const MutexLock lock(mutex_);
@@ -146,6 +298,14 @@ absl::Status Syncer::Health() const {
   RETURN_IF_ERROR(mirror_.state().status);
   RETURN_IF_ERROR(progress().status);
   return election_.status();
+}
+
+std::string Syncer::Problems() const {
+  std::string text;
+  for (const auto& [space, reason] : mirror_.state().forbidden) {
+    absl::StrAppendFormat(&text, "the namespace %s is not synced: %s\n", space, reason);
+  }
+  return text + progress().first_failure;
 }
 
 std::string Syncer::Metrics() const {
@@ -164,6 +324,7 @@ std::string Syncer::Metrics() const {
       "Time since a list or watch failed; 0 if all work.");
   add("instances", now.instances, "Registered instances.");
   add("failed_services", now.failed_services, "Services that could not be synced.");
+  add("forbidden_namespaces", state.forbidden.size(), "Namespaces that it may not read.");
   add("objects_bytes", state.bytes, "Size of the stored Kubernetes objects.");
   add("lists_total", state.lists, "Completed lists.");
   add("resumed_watches_total", state.resumed_watches, "Watches resumed without a list.");
@@ -174,28 +335,15 @@ std::string Syncer::Metrics() const {
   return text;
 }
 
-absl::StatusOr<uint64_t> Purge(const ApiClient& given, const std::string& node) {
+absl::StatusOr<uint64_t> Purge(const ApiClient& given, const SyncOptions& options) {
   const ApiClient client = Connect(given.options(), kAgentTimeout);
-  ASSIGN_OR_RETURN(const Json record, ReadSyncNode(client, node));
+  const std::string& node = options.node;
   Election election(node);
-  if (record.is_null()) {
-    // A node that the token may not read looks absent, but a write is refused.
-    Json operations;
-    operations[0]["Node"] = {{"Verb", "delete-cas"}, {"Node", {{"Node", node}}}};
-    ASSIGN_OR_RETURN(const ApiReply reply, client.Ask("PUT", "txn", {}, operations.dump()));
-    if (reply.status != 403 && reply.body.find("Permission denied") == std::string::npos) return 0;
-    return absl::PermissionDeniedError(
-        absl::StrFormat("the token lacks node:write on \"%s\"", node));
-  }
-  RETURN_IF_ERROR(election.Enter(client));
   const absl::Cleanup resign = [&] { election.Resign(client).IgnoreError(); };
-  for (const absl::Duration deadline = SinceBoot() + kPurgeWait;; Pause({}, kSyncPoll)) {
-    ASSIGN_OR_RETURN(const bool has_won, election.TryToWin(client));
-    if (has_won) break;
-    if (SinceBoot() > deadline) {
-      return absl::FailedPreconditionError(
-          absl::StrFormat("a sync is writing to the node \"%s\"; stop it first", node));
-    }
+  ASSIGN_OR_RETURN(const Json record, LockForPurge(client, options, election));
+  if (record.is_null()) {
+    RETURN_IF_ERROR(CheckMayWriteNode(client, node));
+    return 0;
   }
   CatalogWriter::Counters counters;
   CatalogWriter writer(client, node, election.Fence(), counters);

@@ -1,4 +1,5 @@
 """`pharos sync kubernetes` against a real API server. The rules of the mapping are tested in cli/sync."""
+import re
 import signal
 import socket
 import subprocess
@@ -8,7 +9,7 @@ import unittest
 from tests import support
 from tests.support import Agent, Cluster, secured, wire
 from tests.support.kubernetes import ControlPlane
-from tests.support.kubernetes_sync import SECONDS, Sync, endpoint_slice, endpoints, service, services, slices
+from tests.support.kubernetes_sync import SECONDS, Sync, endpoint_slice, endpoints, environment, service, services, slices
 
 RBAC = "/apis/rbac.authorization.k8s.io/v1"
 
@@ -19,7 +20,7 @@ def until(condition, what):
 
 def run(*words):
     done = subprocess.run([support.PHAROS, "sync", "kubernetes", *words], stdout=subprocess.PIPE, stderr=subprocess.STDOUT,
-                          text=True, timeout=SECONDS, check=False)
+                          text=True, timeout=SECONDS, check=False, env=environment())
     return done.returncode, done.stdout
 
 
@@ -50,15 +51,41 @@ class Syncing(unittest.TestCase):
         until(lambda: cls.plane.ask("GET", "/api/v1/services", token=token).status == 200, "the role applies")
         return cls.plane.write_kubeconfig(token)
 
+    def account_with_role(self, name, *namespaces):
+        self.plane.create(f"/api/v1/namespaces/{self.name}/serviceaccounts", {"metadata": {"name": name}})
+        for namespace in namespaces:
+            self.grant(name, namespace)
+        return self.plane.write_kubeconfig(self.plane.token(self.name, name))
+
+    def grant(self, name, namespace):
+        metadata = {"metadata": {"name": name}}
+        self.plane.create(f"{RBAC}/namespaces/{namespace}/roles", {**metadata, "rules": [
+            {"apiGroups": ["", "discovery.k8s.io"], "resources": ["services", "endpointslices"], "verbs": ["list", "watch"]}]})
+        self.plane.create(f"{RBAC}/namespaces/{namespace}/rolebindings", {
+            **metadata, "roleRef": {"kind": "Role", "name": name},
+            "subjects": [{"kind": "ServiceAccount", "namespace": self.name, "name": name}]})
+
+    def second_namespace(self):
+        """Has the Service `posts` at 10.0.9.1."""
+        name = f"blog{self.count}"
+        self.plane.create("/api/v1/namespaces", {"metadata": {"name": name}})
+        self.plane.create(slices(name), endpoint_slice("posts", "posts", ["10.0.9.1"]))
+        self.plane.create(services(name), service("posts"))
+        return name
+
     def setUp(self):
         type(self).count += 1
         self.name = f"shop{self.count}"
         self.plane.create("/api/v1/namespaces", {"metadata": {"name": self.name}})
         self.address, self.token = f"127.0.0.1:{self.agent.ports['http']}", ""
 
-    def sync(self, *flags, kubeconfig=None):
-        return self.enterContext(Sync(kubeconfig or self.kubeconfig, self.address, f"-allow-k8s-namespace={self.name}",
-                                      f"-consul-node-name={self.name}", *flags))
+    def sync(self, *flags, kubeconfig=None, namespace=None, **more):
+        return self.enterContext(Sync(kubeconfig or self.kubeconfig, self.address, f"-allow-k8s-namespace={namespace or self.name}",
+                                      f"-consul-node-name={self.name}", *flags, **more))
+
+    def refusal(self, sync):
+        self.assertEqual(sync.process.wait(SECONDS), 1)
+        return sync.log()
 
     def add(self, name, *addresses, annotations=None, **spec):
         self.plane.create(slices(self.name), endpoint_slice(name, name, addresses))
@@ -74,6 +101,9 @@ class Syncing(unittest.TestCase):
     def instances(self):
         """With their indexes, so that any write shows."""
         return {each["ID"]: each for each in self.agent.get(f"catalog/node-services/{self.name}", self.token)["Services"] or []}
+
+    def addresses(self):
+        return sorted(each["Address"] for each in self.instances().values())
 
     def register(self, name, **more):
         secured.must(self.agent, "PUT", "catalog/register", {
@@ -205,9 +235,7 @@ class Syncing(unittest.TestCase):
 
         for flag, said in (("-cluster-id=other", "belongs to another Kubernetes cluster"),
                            (f"-consul-node-name={self.agent.name}", "the node of an agent")):
-            refused = self.sync(flag)
-            self.assertEqual(refused.process.wait(SECONDS), 1)
-            self.assertIn(said, refused.log())
+            self.assertIn(said, self.refusal(self.sync(flag)))
         sync.stop()
         purge = ["-purge", f"-http-addr={self.address}", f"-consul-node-name={self.name}"]
         self.assertEqual(run(*purge), (0, "Deregistered instances: 1\n"))
@@ -223,15 +251,93 @@ class Syncing(unittest.TestCase):
         self.sync().wait_ready().stop()
         before = self.instances()
         self.add("invalid", "10.0.0.2", annotations={"service-name": "x" * 5000})
+        self.add("servers", "10.0.0.4", annotations={"service-name": "consul"})
         self.add("orders", "10.0.0.3")
         sync = self.sync(kubeconfig=self.account("no-nodes", "services"))
         self.expect("orders", "10.0.0.3")
-        until(lambda: sync.metric("failed_services") == 2, "it counts both")
-        self.assertEqual(sync.health().status, 503)
+        until(lambda: sync.metric("failed_services") == 3, "it counts them")
+        self.assertEqual(sync.health().status, 200)
+        self.assertIn("invalid is not synced", sync.health().text)
+        self.assertNotIn("10.0.0.4", self.addresses())
         self.assertLessEqual(set(before), set(self.instances()))
-        for name in ("outside", "invalid"):
+        for name in ("outside", "invalid", "servers"):
             self.plane.delete(f"{services(self.name)}/{name}")
-        self.assertEqual(sync.wait_ready().metric("instances"), 1)
+        until(lambda: (sync.metric("failed_services"), sync.metric("instances")) == (0, 1), "only the valid one is left")
+
+    def test_works_with_roles_and_keeps_what_it_may_not_see(self):
+        blog = self.second_namespace()
+        self.add("orders", "10.0.0.1")
+        kubeconfig = self.account_with_role("sync", self.name)
+        flags = [f"-allow-k8s-namespace={blog}", "-allow-k8s-namespace=missing"]
+        sync = self.sync(*flags, kubeconfig=kubeconfig).wait_ready()
+        self.expect("orders", "10.0.0.1")
+        self.assertEqual(sync.metric("forbidden_namespaces"), 2)
+        self.assertIn(f"the namespace {blog} is not synced", sync.health().text)
+        self.grant("sync", blog)
+        until(lambda: self.addresses() == ["10.0.0.1", "10.0.9.1"], "it follows the new Role")
+        sync.stop()
+
+        self.plane.delete(f"{RBAC}/namespaces/{blog}/rolebindings/sync")
+        token = self.plane.token(self.name, "sync")
+        until(lambda: self.plane.ask("GET", services(blog), token=token).status == 403, "the Role is gone")
+        self.set_endpoints("orders", "10.0.0.2")
+        sync = self.sync(*flags, kubeconfig=kubeconfig).wait_ready()
+        self.assertEqual(self.addresses(), ["10.0.0.2", "10.0.9.1"])
+
+        # A rolling update that drops the namespace.
+        successor = self.sync(kubeconfig=kubeconfig, in_pod=True).wait_ready(writer=False)
+        sync.stop()
+        successor.wait_ready()
+        self.assertEqual(self.addresses(), ["10.0.0.2"])
+
+    def test_a_second_release_is_refused_until_it_takes_the_node_over(self):
+        blog = self.second_namespace()
+        self.add("orders", "10.0.0.1")
+        ours, theirs = self.account_with_role("first", self.name, blog), self.account_with_role("second", blog)
+        first = self.sync(kubeconfig=ours).wait_ready()
+        before = self.instances()
+        self.assertIn("-consul-node-name", self.refusal(self.sync(kubeconfig=ours, namespace=blog)))
+        first.stop()
+        second = self.sync(kubeconfig=theirs, namespace=blog, in_pod=True)
+        take_over = re.findall(r"-cluster-id=[\w-]+", self.refusal(second))[0]
+        status, output = run(*second.command[3:], "-purge")
+        self.assertEqual(status, 0)
+        self.assertIn("Nothing to remove", output)
+        self.assertEqual(self.instances(), before)
+        self.sync(take_over, kubeconfig=theirs, namespace=blog).wait_ready()
+        self.assertEqual(self.addresses(), ["10.0.9.1"])
+
+    def test_adopts_a_node_that_names_only_its_cluster(self):
+        """As 0.3.0 left it. With a Role, only the instances show that the cluster is the same."""
+        self.add("orders", "10.0.0.1")
+        self.sync().wait_ready().stop()
+        before, node = self.instances(), self.agent.get(f"catalog/node/{self.name}")["Node"]
+        secured.must(self.agent, "PUT", "catalog/register", {"Node": self.name, "Address": node["Address"], "NodeMeta": {
+            key: node["Meta"][key] for key in ("external-source", "external-k8s-cluster")}}, token="")
+        kubeconfig = self.account_with_role("sync", self.name)
+        self.set_endpoints("orders", "10.0.0.2")
+        self.assertIn(f"-cluster-id={node['Meta']['external-k8s-cluster']}", self.refusal(self.sync(kubeconfig=kubeconfig)))
+        self.set_endpoints("orders", "10.0.0.1")
+        self.sync(kubeconfig=kubeconfig).wait_ready()
+        self.assertEqual(self.instances(), before)
+
+    def test_a_purge_waits_for_the_writer_and_its_standby(self):
+        self.add("orders", "10.0.0.1")
+        first = self.sync().wait_ready()
+        second = self.sync().wait_ready(writer=False)
+        with subprocess.Popen([*first.command, "-purge"], stdout=subprocess.PIPE, text=True, env=environment()) as purge:
+            first.stop()
+            self.add("later", "10.0.0.2")
+            self.expect("later", "10.0.0.2")
+            second.stop()
+            self.assertEqual(purge.communicate(timeout=SECONDS)[0], "Deregistered instances: 2\n")
+        self.assertEqual(purge.returncode, 0)
+        self.assertIsNone(self.agent.get(f"catalog/node/{self.name}"))
+        self.assertEqual(self.agent.http.get(f"/v1/kv/pharos/sync/{self.name}/?keys").status, 404)
+
+    def test_a_port_alone_listens_on_both_families(self):
+        sync = self.sync(host="").wait_ready()
+        socket.create_connection(("::1", sync.port), SECONDS).close()
 
     def test_works_with_acls_and_tls_through_a_client_agent_that_is_killed(self):
         folder = self.plane.folder

@@ -15,6 +15,12 @@ from tests.support.waiting import until
 SECONDS = 120
 
 
+def environment(in_pod=False):
+    """Without the Kubernetes credentials of whoever runs the tests."""
+    kept = {name: value for name, value in os.environ.items() if not name.startswith("KUBE")}
+    return {**kept, "HOME": "/nonexistent", **({"KUBERNETES_SERVICE_HOST": "127.0.0.1"} if in_pod else {})}
+
+
 def services(namespace):
     return f"/api/v1/namespaces/{namespace}/services"
 
@@ -41,15 +47,17 @@ def endpoint_slice(name, of, addresses):
 class Sync:
     """`with Sync(...)` runs one until the end of the block. It must then exit with status 0, unless it was ended before."""
 
-    def __init__(self, kubeconfig, http_address, *flags):
-        self.http = http_client.Client(port := free_ports(1)[0], timeout=SECONDS)
+    def __init__(self, kubeconfig, http_address, *flags, in_pod=False, host="127.0.0.1"):
+        self.port, self.environment = free_ports(1)[0], environment(in_pod)
+        self.http = http_client.Client(self.port, timeout=SECONDS)
         self.command = [PHAROS, "sync", "kubernetes", f"-kubeconfig={kubeconfig}", f"-http-addr={http_address}",
-                        f"-listen=127.0.0.1:{port}", *flags]
+                        f"-listen={host}:{self.port}", *flags]
 
     def __enter__(self):
         descriptor, name = tempfile.mkstemp(prefix="pharos-sync-")
         self._log = pathlib.Path(name)
-        self.process = subprocess.Popen(self.command, stdin=subprocess.DEVNULL, stdout=descriptor, stderr=descriptor)
+        self.process = subprocess.Popen(self.command, stdin=subprocess.DEVNULL, stdout=descriptor, stderr=descriptor,
+                                        env=self.environment)
         os.close(descriptor)
         return self
 
