@@ -353,6 +353,8 @@ absl::StatusOr<uint64_t> Purge(const ApiClient& given, const SyncOptions& option
                          record["Meta"][kSourceKey] == kSourceValue;
   if (is_marked && !writer.has_foreign()) {
     RETURN_IF_ERROR(client.SendJson("PUT", "catalog/deregister", {{"Node", node}}).status());
+  } else if (is_marked) {
+    RETURN_IF_ERROR(WriteSyncNode(client, node, record, Owner()));  // For any successor.
   }
   return counters.changes;
 }

@@ -240,6 +240,7 @@ class Syncing(unittest.TestCase):
         purge = ["-purge", f"-http-addr={self.address}", f"-consul-node-name={self.name}"]
         self.assertEqual(run(*purge), (0, "Deregistered instances: 1\n"))
         self.assertEqual(list(self.instances()), ["foreign"])
+        self.sync("-cluster-id=other", "-k8s-default-sync=false").wait_ready().stop()
         secured.must(self.agent, "PUT", "catalog/deregister", {"Node": self.name, "ServiceID": "foreign"}, token="")
         for _ in range(2):
             self.assertEqual(run(*purge), (0, "Deregistered instances: 0\n"))
