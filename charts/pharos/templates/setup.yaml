@@ -19,7 +19,8 @@ spec:
         - setup
         {{- include "pharos.releaseFlags" $top | nindent 8 }}
         {{- if eq (last .) "upgrade" }}
-        - -wait=10s
+        {{- /* Long enough for servers with new volumes to elect a leader, and well within Helm's timeout. */}}
+        - -wait=90s
         {{- end }}
         {{- if $values.secrets.create }}
         - -create-secrets={{ $values.datacenter }}.{{ $values.domain }}
