@@ -144,7 +144,7 @@ int Run(const Kind& kind, size_t batch, int rounds, bool with_acl) {
     octets += Measured(worker, views, path, reply);
   }
   CHECK(worker.counters().fast_path.value() == next);
-  std::cout << octets << " octets\n";
+  std::cout << octets << " bytes\n";
   return octets > 0 ? 0 : 1;
 }
 

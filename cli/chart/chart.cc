@@ -54,7 +54,6 @@ absl::Status RunSetupStep(const Release& release, const ParsedFlags& parsed, Api
   options.secrets = {.zone = std::string(parsed.Last("create-secrets")),
                      .default_policy = std::string(parsed.Last("default-policy", "deny")),
                      .has_metrics = options.rules.contains("metrics")};
-  options.creates_secrets = !options.secrets.zone.empty();
   if (const std::string stub(parsed.Last("stub")); !stub.empty()) {
     const std::vector<std::string> parts = absl::StrSplit(stub, '/');
     if (parts.size() != 3) return BadChartFlag(parsed, "stub", "NAMESPACE/CONFIGMAP/KEY");

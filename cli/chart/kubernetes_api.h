@@ -1,12 +1,12 @@
 // Reads and changes single Kubernetes objects. Blocks.
 #pragma once
 
-#include <functional>
 #include <nlohmann/json.hpp>
 #include <string>
 
 #include "absl/status/status.h"
 #include "absl/status/statusor.h"
+#include "cli/chart/release.h"
 
 namespace pharos::agent::chart {
 
@@ -15,6 +15,10 @@ struct ObjectName {
   std::string resource;  // Such as `secrets`.
   std::string kubernetes_namespace, name;
 };
+
+inline ObjectName StatefulSetOf(const Release& release) {
+  return {"apis/apps/v1", "statefulsets", release.kubernetes_namespace, release.NameOf("server")};
+}
 
 // Null if the object does not exist. PermissionDenied for 401 and 403.
 absl::StatusOr<nlohmann::json> ReadObject(const ObjectName& name);

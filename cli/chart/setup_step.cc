@@ -41,9 +41,7 @@ absl::Status WriteSecret(const Release& release, const std::string& component, c
 
 // New credentials would cut each pod that restarts off from those that run.
 absl::Status CheckNoServerRuns(const Release& release) {
-  ASSIGN_OR_RETURN(json servers,
-                   ReadObject({"apis/apps/v1", "statefulsets", release.kubernetes_namespace,
-                               release.NameOf("server")}));
+  ASSIGN_OR_RETURN(json servers, ReadObject(StatefulSetOf(release)));
   if (servers["status"]["readyReplicas"].is_null()) return absl::OkStatus();
   return absl::FailedPreconditionError(absl::StrFormat(
       "the Secret %s is missing while the servers run; restore it from a backup, or uninstall "
@@ -98,7 +96,7 @@ absl::Status EnsureTokensOfRoot(const SetupOptions& options, ApiOptions servers)
 
 absl::Status SetUpRelease(const SetupOptions& options, ApiOptions servers) {
   servers.timeout = absl::Seconds(10);
-  if (options.creates_secrets) {
+  if (!options.secrets.zone.empty()) {
     RETURN_IF_ERROR(Retry(absl::InfiniteDuration(), [&] { return EnsureSecrets(options); }));
   }
   // Neither waits for the other.

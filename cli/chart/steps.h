@@ -15,8 +15,7 @@ namespace pharos::agent::chart {
 
 struct SetupOptions {
   Release release;
-  bool creates_secrets = false;
-  SecretOptions secrets;
+  SecretOptions secrets;                     // Without a zone, the user provides the Secrets.
   std::map<std::string, std::string> rules;  // Of each token. Empty: the servers are not ours.
   // Where the stub domain goes, unless the name is empty. `stub_text` has the word ADDRESS.
   std::string stub_namespace, stub_name, stub_key, stub_text;

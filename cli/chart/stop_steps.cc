@@ -21,8 +21,7 @@ constexpr absl::Duration kScaleDownPatience = absl::Seconds(75);
 
 // Zero if the StatefulSet is being deleted. Its Role may be gone before it.
 absl::StatusOr<int> ReadReplicas(const Release& release) {
-  absl::StatusOr<json> found = ReadObject(
-      {"apis/apps/v1", "statefulsets", release.kubernetes_namespace, release.NameOf("server")});
+  absl::StatusOr<json> found = ReadObject(StatefulSetOf(release));
   if (absl::IsPermissionDenied(found.status())) return 0;
   RETURN_IF_ERROR(found.status());
   if (found->is_null() || (*found)["metadata"].contains("deletionTimestamp")) return 0;
