@@ -113,7 +113,10 @@ absl::Status SetUpRelease(const SetupOptions& options, ApiOptions servers) {
   if (status.ok()) {
     PHAROS_LOG(kInfo, "chart", "The release is set up");
   } else {
-    PHAROS_LOG(kWarn, "chart", "Not finished, and left to the setup Job: %s", status.message());
+    PHAROS_LOG(kWarn, "chart",
+               "Not finished: %s. The setup Job continues if the revision or the values are new; "
+               "otherwise apply the manifest again",
+               status.message());
   }
   return absl::OkStatus();
 }

@@ -19,10 +19,15 @@ constexpr absl::Duration kDrainTime = absl::Seconds(3);
 constexpr absl::Duration kKubernetesPatience = absl::Seconds(20);
 constexpr absl::Duration kScaleDownPatience = absl::Seconds(75);
 
-// Zero if the StatefulSet is being deleted. Its Role may be gone before it.
+// Zero if the StatefulSet is being deleted. A refusal is not retried, because it is usual when a
+// release is uninstalled.
 absl::StatusOr<int> ReadReplicas(const Release& release) {
   absl::StatusOr<json> found = ReadObject(StatefulSetOf(release));
-  if (absl::IsPermissionDenied(found.status())) return 0;
+  if (absl::IsPermissionDenied(found.status())) {
+    return absl::FailedPreconditionError(absl::StrFormat(
+        "stopping without leaving the cluster, as the number of servers is unknown: %s",
+        found.status().message()));
+  }
   RETURN_IF_ERROR(found.status());
   if (found->is_null() || (*found)["metadata"].contains("deletionTimestamp")) return 0;
   return (*found)["spec"].value("replicas", 0);

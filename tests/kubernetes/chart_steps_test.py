@@ -144,6 +144,13 @@ class Steps(unittest.TestCase):
         words = [word for word in spec["containers"][0]["lifecycle"]["preStop"]["exec"]["command"][1:] if "-token-file" not in word]
         return self.start(spec, [*words, f"-http-addr={server.address}:8500"], NODE=server.name, PHAROS_HTTP_TOKEN=self.token)
 
+    def test_a_server_that_may_not_read_its_statefulset_says_so(self):
+        self.apply("server.replicas=1")
+        job, server = self.start_job("setup"), self.start_server(0, expect=1)
+        self.finish(job)
+        self.plane.delete(self.path("rolebindings/pharos-server", "apis/rbac.authorization.k8s.io/v1"))
+        self.assertIn("the number of servers is unknown", self.finish(self.start_stop_hook(server), 1))
+
     def test_servers_leave_only_when_they_are_scaled_away(self):
         self.apply("server.replicas=3")
         job = self.start_job("setup")
