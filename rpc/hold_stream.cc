@@ -7,6 +7,7 @@
 #include "base/status_macros.h"
 #include "registry/records.h"
 #include "rpc/errors.h"
+#include "rpc/holder_address.h"
 #include "rpc/token_verifier.h"
 #include "rpc/validate.h"
 
@@ -88,7 +89,7 @@ void HoldStream::Take() {
         opens ? "open was sent twice; expected it only as the first message"
               : "expected open as the first message"));
   }
-  if (const absl::Status valid = Validate(request_); !valid.ok()) {
+  if (const absl::Status valid = Prepare(); !valid.ok()) {
     ++context_.counters.invalid;
     if (opens) return End(valid);
     return Respond(valid);
@@ -97,6 +98,15 @@ void HoldStream::Take() {
   if (const absl::Status known = RefreshAccess(); !known.ok()) return End(known);
   if (request_.has_release()) return Release();
   Change();
+}
+
+absl::Status HoldStream::Prepare() {
+  RETURN_IF_ERROR(Validate(request_));
+  const std::optional<IpAddress> holder = HolderAddressOf(request_.open());
+  if (holder && !context_.registrar.IsLocalAddress(*holder)) holder_address_ = holder->ToString();
+  if (holder_address_.empty()) return absl::OkStatus();
+  ApplyHolderAddress(holder_address_, held_, request_);
+  return Validate(request_);  // An ID may have become too long.
 }
 
 void HoldStream::VerifyAndOpen() {
@@ -131,13 +141,21 @@ void HoldStream::Open() {
   for (const discovery::v1::InstanceSpec& instance : request_.open().instances()) {
     held_[registry::LowerCase(IdOf(instance))] = instance.service();
   }
+  Registrar::Holder holder;
+  holder.taken = [weak = weak_from_this()](const absl::Status& why) {
+    if (const auto self = weak.lock()) {
+      self->Post([why](HoldStream& stream) { stream.OnTaken(why); });
+    }
+  };
+  if (request_.open().has_maintenance()) {
+    holder.on_maintenance = [weak = weak_from_this()](discovery::v1::MaintenanceState state) {
+      if (const auto self = weak.lock()) {
+        self->Post([state = std::move(state)](HoldStream& stream) { stream.OnMaintenance(state); });
+      }
+    };
+  }
   context_.registrar.Open(
-      access_, std::move(*request_.mutable_open()),
-      [weak = weak_from_this()](const absl::Status& why) {
-        if (const auto self = weak.lock()) {
-          self->Post([why](HoldStream& stream) { stream.OnTaken(why); });
-        }
-      },
+      access_, std::move(*request_.mutable_open()), std::move(holder),
       [self = shared_from_this()](const absl::StatusOr<Registrar::Opened>& opened) {
         self->Post([opened](HoldStream& stream) { stream.OnOpened(opened); });
       });
@@ -154,6 +172,7 @@ void HoldStream::OnOpened(const absl::StatusOr<Registrar::Opened>& opened) {
   response_.Clear();
   response_.set_request_number(request_number_);
   *response_.mutable_opened() = opened->response;
+  if (!holder_address_.empty()) response_.mutable_opened()->set_node_address(holder_address_);
   Write();
 }
 
@@ -189,6 +208,11 @@ void HoldStream::OnTaken(const absl::Status& why) {
   End(why);
 }
 
+void HoldStream::OnMaintenance(const discovery::v1::MaintenanceState& state) {
+  maintenance_due_ = state;
+  WriteNext();
+}
+
 void HoldStream::Respond(const absl::StatusOr<uint64_t>& outcome) {
   if (finished_) return;
   response_.Clear();
@@ -216,7 +240,14 @@ void HoldStream::WriteNext() {
     writing_ = Writing::kResponse;
     return StartWrite(&response_);
   }
-  if (!reports_state_ || !session_) return;
+  if (!session_) return;
+  if (maintenance_due_) {
+    *maintenance_report_.mutable_maintenance() = *std::move(maintenance_due_);
+    maintenance_due_.reset();
+    writing_ = Writing::kReport;
+    return StartWrite(&maintenance_report_);
+  }
+  if (!reports_state_) return;
   discovery::v1::AgentState state = context_.contact.ForHolders();
   if (!Differ(state, report_.agent_state())) return;
   *report_.mutable_agent_state() = std::move(state);

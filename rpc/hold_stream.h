@@ -48,6 +48,8 @@ class HoldStream final
   void Post(Step step);
 
   void Take();
+  // Validates `request_`, and sets the defaults of a holder on another host.
+  absl::Status Prepare();
   void VerifyAndOpen();
   absl::Status RefreshAccess() const;
   void Open();
@@ -57,6 +59,7 @@ class HoldStream final
   void Release();
   void OnOpened(const absl::StatusOr<Registrar::Opened>& opened);
   void OnTaken(const absl::Status& why);
+  void OnMaintenance(const discovery::v1::MaintenanceState& state);
   void Respond(const absl::StatusOr<uint64_t>& outcome);
   // Sends `response_`, after a report that may be in flight.
   void Write();
@@ -71,7 +74,10 @@ class HoldStream final
   std::shared_ptr<HoldStream> self_;
   discovery::v1::HoldRequest request_;
   discovery::v1::HoldResponse response_;
-  discovery::v1::HoldResponse report_;  // The last state that was sent.
+  discovery::v1::HoldResponse report_;                              // The last state that was sent.
+  discovery::v1::HoldResponse maintenance_report_;                  // Likewise.
+  std::optional<discovery::v1::MaintenanceState> maintenance_due_;  // The newest, until it is sent.
+  std::string holder_address_;  // Empty unless the holder is on another host.
   std::optional<Registrar::Session> session_;
   std::map<std::string, std::string> held_;  // The service of each id, which is in lower case.
   bool released_ = false;

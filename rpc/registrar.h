@@ -10,6 +10,7 @@
 
 #include "absl/status/status.h"
 #include "absl/status/statusor.h"
+#include "base/ip_address.h"
 #include "http/server/access.h"
 #include "proto/discovery.pb.h"
 
@@ -41,9 +42,16 @@ class Registrar {
   using OpenDone = std::function<void(const absl::StatusOr<Opened>&)>;
   // The stream has lost its lease to another, or to the agent; Close need not be called any more.
   using Taken = std::function<void(const absl::Status&)>;
+  // How the registrar reaches a stream.
+  struct Holder {
+    Taken taken;
+    // Called for each change, also before `OpenDone`. Null if the holder has not asked.
+    std::function<void(discovery::v1::MaintenanceState)> on_maintenance;
+  };
 
   // Begins or resumes a lease.
-  virtual void Open(Caller caller, discovery::v1::HoldOpen request, Taken taken, OpenDone done) = 0;
+  virtual void Open(Caller caller, discovery::v1::HoldOpen request, Holder holder,
+                    OpenDone done) = 0;
   // register, deregister or health of an open session, in the order called. Aborted when the
   // session is over.
   virtual void Change(Caller caller, Session session, discovery::v1::HoldRequest request,
@@ -55,6 +63,8 @@ class Registrar {
 
   // Why DNS excludes every instance of this agent's node; empty if it does not. Answers at once.
   virtual std::string NodeFault(const registry::Snapshot& catalog) const = 0;
+  // Whether the address is one of the agent's host. Answers at once; for one thread only.
+  virtual bool IsLocalAddress(const IpAddress& address) = 0;
 };
 
 }  // namespace pharos::rpc

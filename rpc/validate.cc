@@ -152,6 +152,15 @@ absl::Status CheckOpen(const discovery::v1::HoldOpen& open) {
   fields.CheckLength("lease_id", open.lease_id(), kRequestIdOctetsMax);
   CheckMs(fields, "ttl_ms", open.ttl_ms(), kMsMin);
   CheckMs(fields, "grace_ms", open.grace_ms(), 1);
+  fields.Check(open.holder_address().empty() || HolderAddressOf(open), "holder_address",
+               open.holder_address(), "an IP address other than 0.0.0.0 and ::");
+  const auto& carried = open.maintenance().instances();
+  fields.Check(carried.size() <= kInstancesPerLeaseMax, "maintenance.instances",
+               absl::StrFormat("%d instances", carried.size()),
+               absl::StrFormat("at most %d", kInstancesPerLeaseMax));
+  for (const discovery::v1::InstanceMaintenance& instance : carried) {
+    CheckName(fields, "maintenance.instances.id", instance.id(), true);
+  }
   std::set<std::string> ids;
   for (int i = 0; i < open.instances_size() && problems.empty(); ++i) {
     const InstanceSpec& instance = open.instances(i);
@@ -164,6 +173,12 @@ absl::Status CheckOpen(const discovery::v1::HoldOpen& open) {
 }
 
 }  // namespace
+
+std::optional<IpAddress> HolderAddressOf(const discovery::v1::HoldOpen& open) {
+  const std::string& text = open.holder_address();
+  const std::optional<IpAddress> ip = IpAddress::Parse(text.substr(0, text.find('%')));
+  return ip && !ip->IsUnspecified() ? ip : std::nullopt;
+}
 
 const std::string& IdOf(const InstanceSpec& instance) {
   return instance.id().empty() ? instance.service() : instance.id();

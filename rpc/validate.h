@@ -6,8 +6,10 @@
 
 #include <cstddef>
 #include <cstdint>
+#include <optional>
 
 #include "absl/status/status.h"
+#include "base/ip_address.h"
 #include "proto/discovery.pb.h"
 
 namespace pharos::rpc {
@@ -26,6 +28,9 @@ absl::Status Validate(const discovery::v1::DeregisterRequest& request);
 absl::Status Validate(const discovery::v1::UpdateHealthRequest& request);
 absl::Status Validate(const discovery::v1::HoldRequest& request);
 absl::Status Validate(const discovery::v1::Selector& selector);
+
+// Without an IPv6 zone. Null if it is missing or invalid.
+std::optional<IpAddress> HolderAddressOf(const discovery::v1::HoldOpen& open);
 
 // The id that an instance goes by: its own, or its service's name.
 const std::string& IdOf(const discovery::v1::InstanceSpec& instance);

@@ -1,5 +1,6 @@
 #include "agent/local/grpc_registrar.h"
 
+#include <algorithm>
 #include <utility>
 #include <vector>
 
@@ -108,12 +109,12 @@ void GrpcRegistrar::UpdateHealth(Caller caller, discovery::v1::UpdateHealthReque
   });
 }
 
-void GrpcRegistrar::Open(Caller caller, discovery::v1::HoldOpen request, Taken taken,
+void GrpcRegistrar::Open(Caller caller, discovery::v1::HoldOpen request, Holder holder,
                          OpenDone done) {
   LoopMailbox::Post(mailbox_, [this, caller = std::move(caller), request = std::move(request),
-                               taken = std::move(taken), done = std::move(done)] {
+                               holder = std::move(holder), done = std::move(done)] {
     if (const absl::Status may = Admit(*caller, request); !may.ok()) return done(may);
-    local_.leases().Open(request, taken, done);
+    local_.leases().Open(request, holder, done);
   });
 }
 
@@ -142,6 +143,16 @@ void GrpcRegistrar::Lost(Session session) {
 
 std::string GrpcRegistrar::NodeFault(const registry::Snapshot& catalog) const {
   return WhyNotInStanding(catalog, node_);
+}
+
+bool GrpcRegistrar::IsLocalAddress(const IpAddress& address) {
+  if (address.IsLoopback() || address == IpAddress::Parse(node_.address())) return true;
+  if (const MonotonicTime now = MonotonicTime::Now(); now >= interfaces_expire_) {
+    interfaces_expire_ = now + absl::Seconds(1);
+    // Without a list, the holder's own address is used, which is right on any host.
+    interfaces_ = ReadInterfaceAddresses().value_or(interfaces_);
+  }
+  return std::ranges::count(interfaces_, address, &InterfaceAddress::address) > 0;
 }
 
 void GrpcRegistrar::Once(const std::string& key, const std::function<void(Done)>& work, Done done) {

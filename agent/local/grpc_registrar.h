@@ -10,6 +10,8 @@
 
 #include "absl/container/flat_hash_map.h"
 #include "agent/local/local_agent.h"
+#include "base/times.h"
+#include "config/interface_list.h"
 #include "rpc/registrar.h"
 
 namespace pharos::agent {
@@ -29,12 +31,13 @@ class GrpcRegistrar final : public rpc::Registrar {
   void Register(Caller caller, discovery::v1::RegisterRequest request, Done done) override;
   void Deregister(Caller caller, discovery::v1::DeregisterRequest request, Done done) override;
   void UpdateHealth(Caller caller, discovery::v1::UpdateHealthRequest request, Done done) override;
-  void Open(Caller caller, discovery::v1::HoldOpen request, Taken taken, OpenDone done) override;
+  void Open(Caller caller, discovery::v1::HoldOpen request, Holder holder, OpenDone done) override;
   void Change(Caller caller, Session session, discovery::v1::HoldRequest request,
               Done done) override;
   void Release(Session session, Done done) override;
   void Lost(Session session) override;
   std::string NodeFault(const registry::Snapshot& catalog) const override;
+  bool IsLocalAddress(const IpAddress& address) override;
 
  private:
   // A request by its method and request id, and who else waits for its answer.
@@ -60,6 +63,9 @@ class GrpcRegistrar final : public rpc::Registrar {
   LocalAgent& local_;
   const std::shared_ptr<LoopMailbox> mailbox_;
   catalog::v1::Node node_;  // A copy for other threads; its name and ID never change.
+  // For IsLocalAddress. Thousands of holders may connect at once, so the list is cached.
+  InterfaceList interfaces_;
+  MonotonicTime interfaces_expire_ = MonotonicTime::InfinitePast();
   absl::flat_hash_map<std::string, Answer> answers_;
   std::deque<std::string> answered_;  // Keys, oldest first.
 };

@@ -6,6 +6,7 @@
 #include <algorithm>
 #include <nlohmann/json.hpp>
 
+#include "absl/container/flat_hash_set.h"
 #include "absl/strings/str_format.h"
 #include "base/log.h"
 #include "cluster/raft/state_full.h"
@@ -59,10 +60,15 @@ bool SameSpec(const InstanceSpec& a, InstanceSpec b) {
          x.weight_warning == y.weight_warning && x.locality == y.locality;
 }
 
+registry::Health HealthOf(const InstanceSpec& instance) {
+  return rpc::FromMessage(instance.health());
+}
+
 LocalAgent::Held MakeHeld(const InstanceSpec& instance, std::string output) {
   return {.service = MakeDefinition(instance),
-          .health = rpc::FromMessage(instance.health()),
-          .output = std::move(output)};
+          .health = HealthOf(instance),
+          .output = std::move(output),
+          .maintenance = std::nullopt};
 }
 
 std::string StoredOutput(const nlohmann::json& lease, const std::string& key) {
@@ -100,7 +106,7 @@ Leases::Leases(LocalAgent& agent, Store& store, Loop& loop, uint64_t seed)
 
 void Leases::Restore() {
   const size_t before = leases_.size();
-  std::vector<LocalAgent::Held> held;
+  std::set<std::string> restored;
   for (const KeptRegistration& kept : store_.Load(Kept::kLease)) {
     if (leases_.contains(kept.id)) continue;
     HoldRequest request;
@@ -120,19 +126,25 @@ void Leases::Restore() {
     lease.grace_ms = open.grace_ms();
     for (const InstanceSpec& instance : open.instances()) {
       const std::string key = Key(rpc::IdOf(instance));
-      const bool free =
-          !owners_.contains(key) && agent_.state().FindService(rpc::IdOf(instance)) == nullptr;
+      const Holding* const shared = Best(key);
+      const bool free = shared != nullptr
+                            ? SameSpec(shared->instance, instance)
+                            : agent_.state().FindService(rpc::IdOf(instance)) == nullptr;
       if (!free) continue;
-      owners_[key] = &lease;
-      Put(lease, key, instance);
-      held.push_back(MakeHeld(instance, StoredOutput(body, key)));
+      Put(lease, key, {instance, StoredOutput(body, key)});
+      restored.insert(key);
     }
     expiries_.Set(lease.id, absl::Milliseconds(lease.ttl_ms));
   }
   if (leases_.size() == before) return;
   PHAROS_LOG(kInfo, "agent", "Waiting for lease holders to reconnect: leases=%d instances=%d",
-             leases_.size() - before, held.size());
-  agent_.ChangeHeld(std::move(held), {}, [](const absl::StatusOr<uint64_t>&) {});
+             leases_.size() - before, restored.size());
+  Changes changes;
+  for (const std::string& key : restored) {
+    const Holding& best = *Best(key);
+    changes.set.push_back(MakeHeld(best.instance, best.output));
+  }
+  Apply(std::move(changes), nullptr);
 }
 
 Leases::Lease* Leases::FindSession(Registrar::Session session) {
@@ -146,11 +158,28 @@ Leases::Lease& Leases::NewLease() {
   return *(leases_[lease->id] = std::move(lease));
 }
 
+std::vector<Leases::Lease*> Leases::OwnersOf(const std::string& key) const {
+  const auto found = owners_.find(key);
+  return found == owners_.end() ? std::vector<Lease*>() : found->second;
+}
+
+const Leases::Holding* Leases::Best(const std::string& key) const {
+  const auto found = owners_.find(key);
+  if (found == owners_.end()) return nullptr;
+  const Holding* best = nullptr;
+  for (const Lease* lease : found->second) {
+    const Holding& holding = lease->instances.at(key);
+    if (best == nullptr || HealthOf(holding.instance) < HealthOf(best->instance)) best = &holding;
+    if (HealthOf(best->instance) == registry::Health::kPassing) break;
+  }
+  return best;
+}
+
 absl::Status Leases::CheckRoom(size_t more) const {
-  if (owners_.size() + more <= kInstancesMax) return absl::OkStatus();
+  if (holdings_ + more <= kInstancesMax) return absl::OkStatus();
   return rpc::WithRetry(absl::ResourceExhaustedError(absl::StrFormat(
                             "this agent holds %d instances (limit %d); register with another agent",
-                            owners_.size(), kInstancesMax)),
+                            holdings_, kInstancesMax)),
                         kRetryDelay);
 }
 
@@ -174,32 +203,109 @@ absl::Status Leases::CheckSize(const Lease& lease, const InstanceSpec& instance,
 }
 
 void Leases::Drop(Lease& lease, const std::string& key) {
-  const auto found = lease.instances.find(key);
-  if (found == lease.instances.end()) return;
-  lease.octets -= OctetsOf(found->second);
-  lease.instances.erase(found);
+  const auto dropped = lease.instances.extract(key);
+  if (dropped.empty()) return;
+  lease.octets -= OctetsOf(dropped.mapped().instance);
+  lease.maintenance.Remove(dropped.mapped().instance);
+  --holdings_;
+  const auto owners = owners_.find(dropped.key());
+  std::erase(owners->second, &lease);
+  if (owners->second.empty()) owners_.erase(owners);
 }
 
-void Leases::Put(Lease& lease, const std::string& key, InstanceSpec instance) {
-  lease.octets += OctetsOf(instance);
+void Leases::Put(Lease& lease, const std::string& key, Holding holding) {
+  lease.octets += OctetsOf(holding.instance);
   const auto [at, is_new] = lease.instances.try_emplace(key);
-  if (!is_new) lease.octets -= OctetsOf(at->second);
-  at->second = std::move(instance);
+  if (is_new) {
+    owners_[key].push_back(&lease);
+    ++holdings_;
+  } else {
+    lease.octets -= OctetsOf(at->second.instance);
+  }
+  at->second = std::move(holding);
 }
 
-absl::Status Leases::Claim(const InstanceSpec& instance, const Lease* lease) {
+absl::Status Leases::Claim(const InstanceSpec& instance, const Lease* lease) const {
   const std::string& id = rpc::IdOf(instance);
-  const auto owner = owners_.find(Key(id));
-  if (owner == owners_.end()) {
+  const Holding* const held = Best(Key(id));
+  if (held == nullptr) {
     if (!agent_.state().service_spellings.contains(Key(id))) return absl::OkStatus();
     return InUse(id, "a configuration file or an API request");
   }
-  if (owner->second == lease) return absl::OkStatus();
   // Whose holder is away has no say: a restarted process takes its place.
-  return owner->second->session == 0 ? absl::OkStatus() : InUse(id, "another lease holder");
+  const auto objects = [lease](const Lease* other) {
+    return other != lease && other->session != 0;
+  };
+  if (SameSpec(held->instance, instance) || std::ranges::none_of(OwnersOf(Key(id)), objects)) {
+    return absl::OkStatus();
+  }
+  return InUse(id, "another lease holder, which describes it differently");
 }
 
-void Leases::Open(HoldOpen request, Registrar::Taken taken, Registrar::OpenDone done) {
+bool Leases::Hold(Lease& lease, InstanceSpec instance, Changes& changes) {
+  const std::string key = Key(rpc::IdOf(instance));
+  const auto known = lease.instances.find(key);
+  const bool is_new = known == lease.instances.end();
+  Holding holding;
+  bool is_same = false, has_same_health = false;
+  if (!is_new) {
+    const Holding& before = known->second;
+    if (instance.health() == discovery::v1::HEALTH_UNSPECIFIED) {
+      instance.set_health(before.instance.health());
+    }
+    is_same = SameSpec(before.instance, instance);
+    has_same_health = HealthOf(before.instance) == HealthOf(instance);
+    if (has_same_health) holding.output = before.output;
+  }
+  // In another spelling it is another one to this agent.
+  if (const Holding* const held = Best(key);
+      held != nullptr && rpc::IdOf(held->instance) != rpc::IdOf(instance)) {
+    changes.removed.push_back(rpc::IdOf(held->instance));
+  }
+  bool is_shared = false;
+  for (Lease* other : OwnersOf(key)) {
+    if (other == &lease) continue;
+    if (other->session != 0) {
+      is_shared = true;
+    } else if (!is_same) {
+      Drop(*other, key);
+      KeepChange(*other);
+    }
+  }
+  std::optional<std::string> maintenance = lease.maintenance.Take(instance);
+  // The holders that are here already would know if it had ended.
+  if (is_shared && maintenance == "") maintenance.reset();
+  holding.instance = std::move(instance);
+  Put(lease, key, std::move(holding));
+  const bool has_changed = !is_same || !has_same_health;
+  if (has_changed || maintenance) {
+    const Holding& best = *Best(key);
+    changes.set.push_back(MakeHeld(best.instance, best.output));
+    changes.set.back().maintenance = std::move(maintenance);
+  }
+  return has_changed;
+}
+
+void Leases::Unhold(Lease& lease, const std::string& key, Changes& changes) {
+  const Holding& holding = lease.instances.at(key);
+  const std::string id = rpc::IdOf(holding.instance);
+  const bool was_best = Best(key) == &holding;
+  Drop(lease, key);
+  if (const Holding* const best = Best(key); best == nullptr) {
+    changes.removed.push_back(id);
+  } else if (was_best) {
+    changes.set.push_back(MakeHeld(best->instance, best->output));
+  }
+}
+
+void Leases::Apply(Changes changes, Registrar::Done done) {
+  // Another of the changes has dropped its last lease.
+  std::erase_if(changes.set, [this](const auto& held) { return !Holds(held.service.id); });
+  if (done == nullptr) done = [](const absl::StatusOr<uint64_t>&) {};
+  agent_.ChangeHeld(std::move(changes.set), changes.removed, std::move(done));
+}
+
+void Leases::Open(HoldOpen request, Registrar::Holder holder, Registrar::OpenDone done) {
   const auto found = leases_.find(request.lease_id());
   Lease* lease = found == leases_.end() ? nullptr : found->second.get();
   const bool resumed = lease != nullptr;
@@ -207,7 +313,11 @@ void Leases::Open(HoldOpen request, Registrar::Taken taken, Registrar::OpenDone 
   size_t more = 0;
   for (const InstanceSpec& instance : request.instances()) {
     claimed.Update(Claim(instance, lease));
-    if (!owners_.contains(Key(rpc::IdOf(instance)))) ++more;
+    const std::vector<Lease*> owners = OwnersOf(Key(rpc::IdOf(instance)));
+    const auto makes_room = [lease](const Lease* owner) {
+      return owner == lease || owner->session == 0;
+    };
+    if (std::ranges::none_of(owners, makes_room)) ++more;
   }
   if (claimed.ok()) claimed = CheckRoom(more);
   if (claimed.ok() && !resumed && leases_.size() >= kLeasesMax) {
@@ -222,53 +332,29 @@ void Leases::Open(HoldOpen request, Registrar::Taken taken, Registrar::OpenDone 
   if (!resumed) lease = &NewLease();
   if (lease->session != 0) {
     sessions_.erase(lease->session);
-    lease->taken(rpc::WithReason(absl::AbortedError("another stream has resumed this lease"),
-                                 "LEASE_TAKEN"));
+    lease->holder.taken(rpc::WithReason(absl::AbortedError("another stream has resumed this lease"),
+                                        "LEASE_TAKEN"));
   }
   expiries_.Take(lease->id);
   lease->session = ++last_session_;
   sessions_[lease->session] = lease;
-  lease->taken = std::move(taken);
+  lease->holder = std::move(holder);
+  lease->maintenance = CarriedMaintenance(request, resumed);
   const uint32_t ttl_ms = request.ttl_ms() == 0 ? rpc::kLeaseTtlDefaultMs : request.ttl_ms();
-  const bool same_times = lease->ttl_ms == ttl_ms && lease->grace_ms == request.grace_ms();
+  bool has_changed = lease->ttl_ms != ttl_ms || lease->grace_ms != request.grace_ms();
   lease->ttl_ms = ttl_ms;
   lease->grace_ms = request.grace_ms();
 
-  std::vector<std::string> removed;
-  std::map<std::string, InstanceSpec> before;
-  before.swap(lease->instances);
-  lease->octets = 0;
-  std::vector<LocalAgent::Held> set;
+  Changes changes;
+  std::set<std::string> unnamed;
+  for (const auto& [key, holding] : lease->instances) unnamed.insert(key);
   for (InstanceSpec& instance : *request.mutable_instances()) {
-    const std::string key = Key(rpc::IdOf(instance));
-    const auto known = before.find(key);
-    bool changed = true;
-    std::string known_output;
-    if (known != before.end()) {
-      changed = !SameSpec(known->second, instance);
-      if (instance.health() == discovery::v1::HEALTH_UNSPECIFIED) {
-        instance.set_health(known->second.health());
-      }
-      changed |= instance.health() != known->second.health();
-      // In another spelling it is another one to this agent.
-      if (rpc::IdOf(known->second) != rpc::IdOf(instance)) {
-        removed.push_back(rpc::IdOf(known->second));
-      }
-      known_output = OutputOf(instance);
-      before.erase(known);
-    } else {
-      TakeOver(instance, removed);
-    }
-    if (changed) set.push_back(MakeHeld(instance, known_output));
-    owners_[key] = lease;
-    Put(*lease, key, std::move(instance));
+    unnamed.erase(Key(rpc::IdOf(instance)));
+    has_changed |= Hold(*lease, std::move(instance), changes);
   }
-  for (const auto& [key, instance] : before) {
-    owners_.erase(key);
-    removed.push_back(rpc::IdOf(instance));
-  }
+  for (const std::string& key : unnamed) Unhold(*lease, key, changes);
   // After a restart of the agent many come back at once, and most of them as they were.
-  if (!resumed || !same_times || !set.empty() || !removed.empty()) Keep(*lease);
+  if (has_changed || !unnamed.empty()) Keep(*lease);
 
   Registrar::Opened opened;
   opened.session = lease->session;
@@ -283,14 +369,19 @@ void Leases::Open(HoldOpen request, Registrar::Taken taken, Registrar::OpenDone 
     if (!index.ok() && !(opened.response.resumed() && cluster::IsStateFull(index.status()))) {
       // The catalog would not have it, so there is nothing to hold.
       if (const Lease* refused = FindSession(opened.session)) {
-        agent_.ChangeHeld({}, Erase(refused->id), [](const absl::StatusOr<uint64_t>&) {});
+        Changes undone;
+        Erase(refused->id, undone);
+        Apply(std::move(undone), nullptr);
       }
       return done(index.status());
     }
     opened.response.set_index(index.value_or(agent_.catalog_index()));
     done(opened);
   };
-  agent_.ChangeHeld(std::move(set), removed, std::move(answer));
+  Apply(std::move(changes), std::move(answer));
+  if (Lease* const open = FindSession(opened.session)) {
+    ReportMaintenance(*open, request.maintenance().instances_size() > 0);
+  }
 }
 
 void Leases::Change(Registrar::Session session, const HoldRequest& request, Registrar::Done done) {
@@ -315,70 +406,67 @@ void Leases::Register(Lease& lease, InstanceSpec instance, Registrar::Done done)
   absl::Status claimed = Claim(instance, &lease);
   const bool is_new = known == lease.instances.end();
   if (claimed.ok() && is_new) claimed = CheckRoom(1);
-  if (claimed.ok()) claimed = CheckSize(lease, instance, is_new ? nullptr : &known->second);
+  if (claimed.ok())
+    claimed = CheckSize(lease, instance, is_new ? nullptr : &known->second.instance);
   if (!claimed.ok()) {
     if (absl::IsResourceExhausted(claimed)) ++refused_;
     return done(claimed);
   }
-  std::vector<std::string> removed;
-  if (is_new) {
-    TakeOver(instance, removed);
-  } else {
-    if (instance.health() == discovery::v1::HEALTH_UNSPECIFIED) {
-      instance.set_health(known->second.health());
-    }
-    if (rpc::IdOf(known->second) != id) removed.push_back(rpc::IdOf(known->second));
-  }
-  owners_[key] = &lease;
-  LocalAgent::Held held = MakeHeld(instance, is_new ? "" : OutputOf(instance));
-  Put(lease, key, std::move(instance));
+  Changes changes;
+  Hold(lease, std::move(instance), changes);
+  // Also if it is as before: the response says that the catalog has it.
+  if (changes.set.empty()) changes.set.push_back(MakeHeld(Best(key)->instance, Best(key)->output));
   KeepChange(lease);
-  agent_.ChangeHeld({std::move(held)}, removed,
-                    [this, id, is_new, session = lease.session,
-                     done = std::move(done)](const absl::StatusOr<uint64_t>& index) {
-                      if (!cluster::IsStateFull(index.status())) {
-                        if (!index.ok()) Forget(Key(id));
-                      } else if (Lease* const holder = FindSession(session);
-                                 holder != nullptr && is_new) {
-                        Deregister(*holder, id, [](const absl::StatusOr<uint64_t>&) {});
-                      }
-                      done(index);
-                    });
+  Apply(std::move(changes), [this, id, is_new, session = lease.session,
+                             done = std::move(done)](const absl::StatusOr<uint64_t>& index) {
+    if (!cluster::IsStateFull(index.status())) {
+      if (!index.ok()) Forget(Key(id));
+    } else if (Lease* const holder = FindSession(session); holder != nullptr && is_new) {
+      Deregister(*holder, id, [](const absl::StatusOr<uint64_t>&) {});
+    }
+    done(index);
+  });
 }
 
 void Leases::Deregister(Lease& lease, const std::string& id, Registrar::Done done) {
-  const auto found = lease.instances.find(Key(id));
-  if (found == lease.instances.end()) return done(NotHeld(id));
-  const std::string its_id = rpc::IdOf(found->second);
-  const std::string key = found->first;
-  owners_.erase(key);
-  Drop(lease, key);
+  if (!lease.instances.contains(Key(id))) return done(NotHeld(id));
+  Changes changes;
+  Unhold(lease, Key(id), changes);
   KeepChange(lease);
-  agent_.ChangeHeld({}, {its_id}, std::move(done));
+  Apply(std::move(changes), std::move(done));
 }
 
 void Leases::Report(Lease& lease, const discovery::v1::HoldHealth& report, Registrar::Done done) {
-  const auto found = lease.instances.find(Key(report.id()));
+  const std::string key = Key(report.id());
+  const auto found = lease.instances.find(key);
   if (found == lease.instances.end()) return done(NotHeld(report.id()));
-  InstanceSpec changed = found->second;
-  changed.set_health(report.health());
-  Put(lease, found->first, std::move(changed));
+  Holding changed = {found->second.instance, agent_.LimitHeldOutput(report.output())};
+  changed.instance.set_health(report.health());
+  Put(lease, key, std::move(changed));
+  std::vector<Lease*>& owners = owners_.at(key);
+  std::iter_swap(owners.begin(), std::ranges::find(owners, &lease));
   KeepLater(lease);
-  agent_.ReportHeld(MakeHeld(found->second, report.output()), std::move(done));
+  const Holding& best = *Best(key);
+  agent_.ReportHeld(MakeHeld(best.instance, best.output), std::move(done));
 }
 
 void Leases::Release(Registrar::Session session, Registrar::Done done) {
   Lease* lease = FindSession(session);
   if (lease == nullptr) return done(SessionOver());
-  agent_.ChangeHeld({}, Erase(lease->id), std::move(done));
+  Changes changes;
+  Erase(lease->id, changes);
+  Apply(std::move(changes), std::move(done));
+}
+
+void Leases::Disconnect(Lease& lease) {
+  sessions_.erase(std::exchange(lease.session, 0));
+  lease.holder = {};
 }
 
 void Leases::Lost(Registrar::Session session) {
   Lease* lease = FindSession(session);
   if (lease == nullptr) return;
-  sessions_.erase(session);
-  lease->session = 0;
-  lease->taken = nullptr;
+  Disconnect(*lease);
   if (lease->grace_ms == 0) return Expire({{lease->id, {}}});
   expiries_.Set(lease->id, absl::Milliseconds(lease->grace_ms));
 }
@@ -387,15 +475,15 @@ std::vector<std::string> Leases::HeldBy(const std::string& lease_id) const {
   std::vector<std::string> ids;
   const auto found = leases_.find(lease_id);
   if (found == leases_.end()) return ids;
-  for (const auto& [key, instance] : found->second->instances) ids.push_back(rpc::IdOf(instance));
+  for (const auto& [key, held] : found->second->instances) ids.push_back(rpc::IdOf(held.instance));
   return ids;
 }
 
 bool Leases::Holds(const std::string& id) const { return owners_.contains(Key(id)); }
 
 absl::Status Leases::CheckFree(const std::string& id) const {
-  const auto owner = owners_.find(Key(id));
-  if (owner == owners_.end() || owner->second->session == 0) return absl::OkStatus();
+  const auto is_away = [](const Lease* lease) { return lease->session == 0; };
+  if (std::ranges::all_of(OwnersOf(Key(id)), is_away)) return absl::OkStatus();
   return rpc::WithReason(
       absl::AlreadyExistsError(absl::StrFormat(
           "instance \"%s\" is held by a gRPC client (Hold) and is removed when that client "
@@ -405,55 +493,60 @@ absl::Status Leases::CheckFree(const std::string& id) const {
 }
 
 void Leases::OnTaken(const std::string& id) {
-  const auto owner = owners_.find(Key(id));
-  if (owner == owners_.end()) return;
-  Lease& lease = *owner->second;
+  const std::vector<Lease*> owners = OwnersOf(Key(id));
   Forget(Key(id));
-  if (lease.session == 0) return;
-  sessions_.erase(lease.session);
-  lease.session = 0;
-  const Registrar::Taken taken = std::exchange(lease.taken, nullptr);
-  expiries_.Set(lease.id, std::max(absl::Milliseconds(lease.grace_ms), kReturnDelay));
-  taken(InUse(id, "an agent configuration file"));
-}
-
-void Leases::Forget(const std::string& lower_id) {
-  const auto owner = owners_.find(lower_id);
-  if (owner == owners_.end()) return;
-  Lease& lease = *owner->second;
-  owners_.erase(owner);
-  Drop(lease, lower_id);
-  KeepChange(lease);
-}
-
-void Leases::TakeOver(const InstanceSpec& instance, std::vector<std::string>& removed) {
-  const std::string key = Key(rpc::IdOf(instance));
-  const auto owner = owners_.find(key);
-  if (owner == owners_.end()) return;
-  const std::string& old_id = rpc::IdOf(owner->second->instances.at(key));
-  if (old_id != rpc::IdOf(instance)) removed.push_back(old_id);
-  Forget(key);
-}
-
-std::string Leases::OutputOf(const InstanceSpec& instance) const {
-  const LocalCheck* const check = agent_.state().FindCheckLike(LeaseCheckId(rpc::IdOf(instance)));
-  const bool applies = check != nullptr && check->status == rpc::FromMessage(instance.health());
-  return applies ? check->output : "";
-}
-
-std::vector<std::string> Leases::Erase(const std::string& lease_id) {
-  Lease& lease = *leases_.find(lease_id)->second;
-  std::vector<std::string> ids;
-  for (const auto& [key, instance] : lease.instances) {
-    owners_.erase(key);
-    ids.push_back(rpc::IdOf(instance));
+  for (Lease* lease : owners) {
+    if (lease->session == 0) continue;
+    const Registrar::Taken taken = lease->holder.taken;
+    Disconnect(*lease);
+    expiries_.Set(lease->id, std::max(absl::Milliseconds(lease->grace_ms), kReturnDelay));
+    taken(InUse(id, "an agent configuration file"));
   }
-  if (lease.session != 0) sessions_.erase(lease.session);
-  expiries_.Take(lease.id);
-  unkept_.erase(lease_id);
-  store_.Remove(Kept::kLease, lease_id);
-  leases_.erase(lease_id);
-  return ids;
+}
+
+void Leases::OnMaintenance(const std::vector<std::string>& ids) {
+  absl::flat_hash_set<Lease*> changed;
+  for (const std::string& id : ids) {
+    if (id.empty()) {
+      for (const auto& [session, lease] : sessions_) ReportMaintenance(*lease, false);
+    }
+    const std::string key = Key(id);
+    for (Lease* lease : OwnersOf(key)) {
+      if (lease->holder.on_maintenance != nullptr &&
+          lease->maintenance.Update(lease->instances.at(key).instance, agent_.state())) {
+        changed.insert(lease);
+      }
+    }
+  }
+  for (Lease* lease : changed)
+    lease->holder.on_maintenance(lease->maintenance.ToMessage(lease->id));
+}
+
+void Leases::ReportMaintenance(Lease& lease, bool always) {
+  if (lease.holder.on_maintenance == nullptr) return;
+  bool has_changed = false;
+  for (const auto& [key, held] : lease.instances) {
+    has_changed |= lease.maintenance.Update(held.instance, agent_.state());
+  }
+  if (has_changed || always) lease.holder.on_maintenance(lease.maintenance.ToMessage(lease.id));
+}
+
+void Leases::Forget(const std::string& key) {
+  for (Lease* lease : OwnersOf(key)) {
+    Drop(*lease, key);
+    KeepChange(*lease);
+  }
+}
+
+void Leases::Erase(const std::string& lease_id, Changes& changes) {
+  const std::unique_ptr<Lease> lease = std::move(leases_.extract(lease_id).mapped());
+  while (!lease->instances.empty()) {
+    Unhold(*lease, std::string(lease->instances.begin()->first), changes);
+  }
+  sessions_.erase(lease->session);
+  expiries_.Take(lease->id);
+  unkept_.erase(lease->id);
+  store_.Remove(Kept::kLease, lease->id);
 }
 
 void Leases::Keep(Lease& lease) {
@@ -462,9 +555,9 @@ void Leases::Keep(Lease& lease) {
   kept.set_ttl_ms(lease.ttl_ms);
   kept.set_grace_ms(lease.grace_ms);
   nlohmann::json outputs;
-  for (const auto& [key, instance] : lease.instances) {
-    *kept.add_instances() = instance;
-    if (std::string output = OutputOf(instance); !output.empty()) outputs[key] = std::move(output);
+  for (const auto& [key, held] : lease.instances) {
+    *kept.add_instances() = held.instance;
+    if (!held.output.empty()) outputs[key] = held.output;
   }
   std::string body;
   const bool encoded = google::protobuf::util::MessageToJsonString(kept, &body).ok();
@@ -499,17 +592,14 @@ void Leases::Flush() {
 }
 
 void Leases::Expire(const DeadlineTimer<std::string>::Items& due) {
-  std::vector<std::string> removed;
-  for (const auto& [id, nothing] : due) {
-    for (std::string& instance : Erase(id)) {
-      PHAROS_LOG(kInfo, "agent",
-                 "Deregistered a service whose lease holder disconnected: service=%s", instance);
-      removed.push_back(std::move(instance));
-    }
-    ++expired_;
+  Changes changes;
+  for (const auto& [id, nothing] : due) Erase(id, changes);
+  expired_ += due.size();
+  for (const std::string& id : changes.removed) {
+    PHAROS_LOG(kInfo, "agent", "Deregistered a service whose lease holder disconnected: service=%s",
+               id);
   }
-  if (removed.empty()) return;
-  agent_.ChangeHeld({}, removed, [](const absl::StatusOr<uint64_t>&) {});
+  if (!changes.set.empty() || !changes.removed.empty()) Apply(std::move(changes), nullptr);
 }
 
 LeaseCounts Leases::counts() const {

@@ -1,11 +1,13 @@
 // What holders hold by gRPC (proto/discovery.proto, Registration.Hold): instances that are there
 // for as long as somebody holds them. A lease outlives its stream by its grace, and the agent by
-// its ttl, by a clock that nobody sets.
+// its ttl, by a clock that nobody sets. Several leases can hold one instance, if they describe it
+// in the same way.
 #pragma once
 
 #include <cstdint>
 #include <map>
 #include <memory>
+#include <optional>
 #include <set>
 #include <string>
 #include <utility>
@@ -14,6 +16,7 @@
 #include "absl/container/flat_hash_map.h"
 #include "absl/status/statusor.h"
 #include "absl/time/time.h"
+#include "agent/local/carried_maintenance.h"
 #include "agent/local/local_agent.h"
 #include "agent/local/store.h"
 #include "base/deadline_timer.h"
@@ -40,7 +43,7 @@ class Leases {
  public:
   // Of this agent.
   static constexpr size_t kLeasesMax = 65'536;
-  static constexpr size_t kInstancesMax = 65'536;
+  static constexpr size_t kInstancesMax = 65'536;  // A shared one counts for each of its leases.
   // For how long a report of health, and any change of a large lease, may be known to this process
   // only.
   static constexpr absl::Duration kKeepDelay = absl::Seconds(1);
@@ -57,7 +60,7 @@ class Leases {
   void Flush();
 
   // As rpc::Registrar has them.
-  void Open(discovery::v1::HoldOpen request, rpc::Registrar::Taken taken,
+  void Open(discovery::v1::HoldOpen request, rpc::Registrar::Holder holder,
             rpc::Registrar::OpenDone done);
   void Change(rpc::Registrar::Session session, const discovery::v1::HoldRequest& request,
               rpc::Registrar::Done done);
@@ -74,44 +77,65 @@ class Leases {
   // Something else has taken the place of what is held: a request while the holder was away, or a
   // file, of which the holder is told by the end of its stream.
   void OnTaken(const std::string& id);
+  // Tells holders if the maintenance of these instances has changed. An empty ID is the node.
+  void OnMaintenance(const std::vector<std::string>& ids);
 
   LeaseCounts counts() const;
 
  private:
+  // One lease's view of an instance.
+  struct Holding {
+    discovery::v1::InstanceSpec instance;  // With the health that this holder has reported.
+    std::string output;
+  };
+
   struct Lease {
     std::string id;
     uint32_t ttl_ms = 0;
     uint32_t grace_ms = 0;
-    // By id in lower case, each with its present health.
-    std::map<std::string, discovery::v1::InstanceSpec> instances;
+    std::map<std::string, Holding> instances;  // By id in lower case.
     size_t octets = 0;                    // Of these, as a message that names all of them has it.
     rpc::Registrar::Session session = 0;  // 0: its holder is away.
-    rpc::Registrar::Taken taken;
-    bool unkept = false;  // What is on disk lacks a report.
+    rpc::Registrar::Holder holder;
+    CarriedMaintenance maintenance;
+  };
+
+  // The arguments of LocalAgent::ChangeHeld.
+  struct Changes {
+    std::vector<LocalAgent::Held> set;
+    std::vector<std::string> removed;
   };
 
   Lease* FindSession(rpc::Registrar::Session session);
   Lease& NewLease();
-  // Whether the lease may hold the instance; takes it from a lease whose holder is away.
-  absl::Status Claim(const discovery::v1::InstanceSpec& instance, const Lease* lease);
+  // The leases that hold an instance. The one with the latest report of health is first.
+  std::vector<Lease*> OwnersOf(const std::string& key) const;
+  // The holding with the best health, which is the one in the catalog. Null if there is none.
+  const Holding* Best(const std::string& key) const;
+  // Whether the lease may hold the instance.
+  absl::Status Claim(const discovery::v1::InstanceSpec& instance, const Lease* lease) const;
   absl::Status CheckRoom(size_t more) const;
   // Whether the lease may have the instance as well, or in the place of `known`.
   absl::Status CheckSize(const Lease& lease, const discovery::v1::InstanceSpec& instance,
                          const discovery::v1::InstanceSpec* known) const;
-  static void Put(Lease& lease, const std::string& key, discovery::v1::InstanceSpec instance);
-  static void Drop(Lease& lease, const std::string& key);
+  // Only these two change what a lease holds.
+  void Put(Lease& lease, const std::string& key, Holding holding);
+  void Drop(Lease& lease, const std::string& key);
+  // Adds or replaces an instance that Claim has allowed. Returns whether the lease has changed.
+  bool Hold(Lease& lease, discovery::v1::InstanceSpec instance, Changes& changes);
+  // Drops an instance, which stays registered if another lease holds it.
+  void Unhold(Lease& lease, const std::string& key, Changes& changes);
+  void Apply(Changes changes, rpc::Registrar::Done done);
   void Register(Lease& lease, discovery::v1::InstanceSpec instance, rpc::Registrar::Done done);
   void Deregister(Lease& lease, const std::string& id, rpc::Registrar::Done done);
   void Report(Lease& lease, const discovery::v1::HoldHealth& report, rpc::Registrar::Done done);
-  // Takes an instance out of whichever lease has it.
-  void Forget(const std::string& lower_id);
-  // The same for an instance that replaces one of another lease. Adds the old ID to `removed` if it
-  // is spelled differently.
-  void TakeOver(const discovery::v1::InstanceSpec& instance, std::vector<std::string>& removed);
-  // The output of the last health report, unless the instance's health differs from that report's.
-  std::string OutputOf(const discovery::v1::InstanceSpec& instance) const;
-  // Ends the lease and returns the ids of what it held.
-  std::vector<std::string> Erase(const std::string& lease_id);
+  // Takes an instance out of all leases that have it.
+  void Forget(const std::string& key);
+  // Ends the lease.
+  void Erase(const std::string& lease_id, Changes& changes);
+  void Disconnect(Lease& lease);
+  // Sends the lease's maintenance to its holder: `always`, or if that of an instance has changed.
+  void ReportMaintenance(Lease& lease, bool always);
   void Keep(Lease& lease);
   void KeepChange(Lease& lease);
   void KeepLater(Lease& lease);
@@ -124,8 +148,10 @@ class Leases {
   LoopTimer keep_timer_;
   absl::flat_hash_map<std::string, std::unique_ptr<Lease>> leases_;
   absl::flat_hash_map<rpc::Registrar::Session, Lease*> sessions_;
-  absl::flat_hash_map<std::string, Lease*> owners_;  // By the instance's id in lower case.
-  std::set<std::string> unkept_;                     // Ids of leases.
+  // By the instance's id in lower case; see OwnersOf.
+  absl::flat_hash_map<std::string, std::vector<Lease*>> owners_;
+  size_t holdings_ = 0;           // Of all leases.
+  std::set<std::string> unkept_;  // Ids of leases.
   rpc::Registrar::Session last_session_ = 0;
   uint64_t expired_ = 0, refused_ = 0;
 };

@@ -26,6 +26,7 @@ namespace {
 using discovery::v1::HoldOpen;
 using discovery::v1::HoldRequest;
 using discovery::v1::InstanceSpec;
+using discovery::v1::MaintenanceState;
 using rpc::Registrar;
 using testing::ElementsAre;
 using testing::IsEmpty;
@@ -101,10 +102,42 @@ class LeasesTest : public testing::Test {
     open.set_grace_ms(grace_ms);
     open.set_ttl_ms(ttl_ms);
     for (const InstanceSpec& instance : instances) *open.add_instances() = instance;
+    return OpenWith(open);
+  }
+  absl::StatusOr<Registrar::Opened> OpenWith(const HoldOpen& open) {
+    Registrar::Holder holder;
+    holder.taken = [this](const absl::Status& why) { taken_ = why; };
+    if (open.has_maintenance()) {
+      holder.on_maintenance = [this](MaintenanceState state) { reported_ = std::move(state); };
+    }
     return Do<Registrar::Opened>([&](Leases& leases, Registrar::OpenDone done) {
-      leases.Open(
-          open, [this](const absl::Status& why) { taken_ = why; }, std::move(done));
+      leases.Open(open, holder, std::move(done));
     });
+  }
+  // As a library does it: with what the previous agent has reported.
+  Registrar::Opened Arrive(const InstanceSpec& instance, const MaintenanceState& carried,
+                           bool fallback, const std::string& lease_id = "") {
+    HoldOpen open;
+    *open.add_instances() = instance;
+    *open.mutable_maintenance() = carried;
+    open.set_fallback(fallback);
+    open.set_lease_id(lease_id);
+    return OpenWith(open).value();
+  }
+  MaintenanceState Reported() {
+    MaintenanceState state;
+    agent_->loop().PostAndWait([&] { state = reported_; });
+    return state;
+  }
+  void SetMaintenance(const std::string& id, bool enable) {
+    EXPECT_TRUE(ByHttp([&](LocalAgent& agent, LocalAgent::Done done) {
+                  agent.SetMaintenance(id, enable, "disk", std::move(done));
+                }).ok());
+  }
+  void Release(Registrar::Session session) {
+    EXPECT_TRUE(Do<uint64_t>([&](Leases& leases, Registrar::Done done) {
+                  leases.Release(session, std::move(done));
+                }).ok());
   }
   absl::StatusOr<uint64_t> Register(Registrar::Session session, const InstanceSpec& instance) {
     HoldRequest request;
@@ -205,6 +238,7 @@ class LeasesTest : public testing::Test {
   cluster::ServerCatalog catalog_;
   Config config_;
   absl::Status taken_;
+  MaintenanceState reported_;
   std::unique_ptr<LocalAgent> agent_;
 };
 
@@ -259,13 +293,130 @@ TEST_F(LeasesTest, LetsNobodyTakeWhatIsHeld) {
   EXPECT_TRUE(absl::IsAlreadyExists(Open({Spec("c"), Spec("A")}).status()));
   EXPECT_THAT(Found(), ElementsAre("a:80=passing", "b:80=passing")) << "all or nothing";
   const auto two = Open({Spec("c")});
-  EXPECT_TRUE(absl::IsAlreadyExists(Register(two->session, Spec("a")).status()));
+  EXPECT_TRUE(absl::IsAlreadyExists(Register(two->session, Spec("a", 81)).status()));
   Lose(one->session);
   EXPECT_TRUE(Register(two->session, Spec("a", 99)).ok()) << "its holder is away";
   EXPECT_THAT(Found(), ElementsAre("a:99=passing", "b:80=passing", "c:80=passing"));
   const auto back = Open({Spec("b")}, one->response.lease_id());
   EXPECT_TRUE(back->response.resumed());
   EXPECT_THAT(Found(), ElementsAre("a:99=passing", "b:80=passing", "c:80=passing"));
+}
+
+TEST_F(LeasesTest, ASharedInstanceStaysUntilItsLastHolderHasGone) {
+  const auto one = Open({Spec("a")}), two = Open({Spec("a")}), three = Open({Spec("b")});
+  ASSERT_TRUE(Register(three->session, Spec("a")).ok());
+  EXPECT_EQ(Counts().instances, 2U);
+  EXPECT_TRUE(absl::IsAlreadyExists(Register(one->session, Spec("a", 81)).status()));
+  Lose(one->session);
+  HoldRequest gone;
+  gone.mutable_deregister()->set_id("a");
+  ASSERT_TRUE(Change(three->session, gone).ok());
+  EXPECT_THAT(Found(), ElementsAre("a:80=passing", "b:80=passing"));
+  EXPECT_TRUE(absl::IsAlreadyExists(DeregisterByHttp("a")));
+  EXPECT_TRUE(Register(two->session, Spec("a", 81)).ok()) << "the last holder may change it";
+  Release(two->session);
+  EXPECT_THAT(Found(), ElementsAre("b:80=passing"));
+}
+
+TEST_F(LeasesTest, ASharedInstanceHasTheBestHealthOfItsHolders) {
+  const auto one = Open({Spec("a")}), two = Open({Spec("a")});
+  ASSERT_TRUE(Report(one->session, "a", discovery::v1::HEALTH_CRITICAL).ok());
+  EXPECT_THAT(Found(), ElementsAre("a:80=passing"));
+  ASSERT_TRUE(Report(two->session, "a", discovery::v1::HEALTH_WARNING).ok());
+  EXPECT_THAT(Found(), ElementsAre("a:80=warning"));
+  Lose(two->session);
+  EXPECT_THAT(Found(), ElementsAre("a:80=critical"));
+}
+
+TEST_F(LeasesTest, AllHoldersOfASharedInstanceSurviveARestart) {
+  const auto one = Open({Spec("a")}), two = Open({Spec("a")});
+  ASSERT_TRUE(Report(one->session, "a", discovery::v1::HEALTH_CRITICAL).ok());
+  Start();
+  EXPECT_THAT(Found(), ElementsAre("a:80=passing"));
+  Release(Open({Spec("a")}, one->response.lease_id())->session);
+  EXPECT_THAT(Found(), ElementsAre("a:80=passing")) << "the other holder has time to return";
+  Release(Open({Spec("a")})->session);
+  EXPECT_THAT(Found(), IsEmpty()) << "a new holder replaces those that are away";
+}
+
+TEST_F(LeasesTest, SharedLeasesThatExpireTogetherLeaveNothing) {
+  for (int i = 0; i < 5; ++i) ASSERT_TRUE(Open({Spec("a")}, "", 0, 1000).ok());
+  Start();
+  WaitForLeases(0);
+  EXPECT_THAT(Found(), IsEmpty());
+}
+
+TEST_F(LeasesTest, AFileTakesASharedInstanceFromAllHolders) {
+  ASSERT_TRUE(Open({Spec("a")}).ok() && Open({Spec("a")}).ok());
+  ServiceDefinition& defined = config_.services.emplace_back();
+  defined.id = "a";
+  defined.name = "web";
+  agent_->Reload(config_);
+  EXPECT_EQ(Counts().orphans, 2U);
+  WaitForLeases(0);
+  EXPECT_THAT(Found(), ElementsAre("a:0=passing"));
+}
+
+// One agent plays both parts below, as the instance has another ID at a fallback agent.
+InstanceSpec AtFallback() {
+  InstanceSpec spec = Spec("web@10.0.0.9");
+  spec.set_address("10.0.0.9");
+  return spec;
+}
+
+TEST_F(LeasesTest, MaintenanceAndItsEndFollowAnInstance) {
+  const auto first = Arrive(Spec(""), {}, false);
+  SetMaintenance("web", true);
+  Lose(first.session);
+  const auto second = Arrive(AtFallback(), Reported(), true);
+  EXPECT_THAT(Found(), ElementsAre("web@10.0.0.9:80=critical"));
+  SetMaintenance("web@10.0.0.9", false);
+  Lose(second.session);
+  const auto restarted = Arrive(Spec(""), {}, false);
+  EXPECT_THAT(Found(), ElementsAre("web:80=critical")) << "a new process knows nothing";
+  Lose(restarted.session);
+  MaintenanceState ended;
+  ended.add_instances()->set_id("web");
+  Arrive(Spec(""), ended, false);
+  EXPECT_THAT(Found(), ElementsAre("web:80=passing"));
+}
+
+TEST_F(LeasesTest, OnlyThePreferredAgentsNodeMaintenanceFollows) {
+  const auto first = Arrive(Spec(""), {}, false);
+  SetMaintenance("", true);
+  Lose(first.session);
+  SetMaintenance("", false);
+  const auto second = Arrive(AtFallback(), Reported(), true);
+  EXPECT_THAT(Found(), ElementsAre("web@10.0.0.9:80=critical"));
+  Lose(second.session);
+  const auto back = Arrive(Spec(""), Reported(), false);
+  EXPECT_THAT(Found(), ElementsAre("web:80=passing"));
+  Lose(back.session);
+  Arrive(AtFallback(), Reported(), true);
+  EXPECT_THAT(Found(), ElementsAre("web@10.0.0.9:80=passing")) << "the fallback agent forgets it";
+  SetMaintenance("", true);
+  EXPECT_EQ(Reported().instances(0).reason(), "");
+}
+
+TEST_F(LeasesTest, AHoldersOldReportDoesNotUndoTheOperatorsChange) {
+  const auto first = Arrive(Spec("a"), {}, false);
+  SetMaintenance("a", true);
+  const MaintenanceState old = Reported();
+  Start();
+  SetMaintenance("a", false);
+  Arrive(Spec("a"), old, false, first.response.lease_id());
+  EXPECT_THAT(Found(), ElementsAre("a:80=passing"));
+  EXPECT_EQ(Reported().instances(0).reason(), "");
+}
+
+TEST_F(LeasesTest, MaintenanceWaitsForAnInstanceThatIsRegisteredLater) {
+  MaintenanceState carried;
+  carried.add_instances()->set_id("b");
+  carried.mutable_instances(0)->set_reason("disk");
+  const auto opened = Arrive(Spec("a"), carried, true);
+  EXPECT_EQ(Reported().instances_size(), 1);
+  ASSERT_TRUE(Register(opened.session, Spec("B")).ok());
+  EXPECT_THAT(Found(), ElementsAre("a:80=passing", "B:80=critical"));
 }
 
 TEST_F(LeasesTest, LetsRequestsTakeOnlyWhatNobodyHolds) {

@@ -460,7 +460,9 @@ void LocalAgent::DeregisterCheck(const std::string& id, Done done) {
   if (IsOfLease(id)) return done(HeldCheck(id));
   store_.BeginRequest();
   StoreServiceWithout(store_, state_, found->second);
+  const CheckDefinition removed = found->second.definition;
   registry_->RemoveCheck(id);
+  if (id == MaintenanceCheckId(removed.service_id)) leases_->OnMaintenance({removed.service_id});
   sync_->Push(AfterStoring(CheckText(id), std::move(done)));
 }
 
@@ -489,8 +491,11 @@ absl::Duration LocalAgent::ReportWait(absl::Duration ttl) const {
   return catalog_.has_leader() ? ttl / 4 : std::min(ttl / 4, kReportWaitWithoutLeader);
 }
 
+std::string LocalAgent::LimitHeldOutput(std::string_view output) const {
+  return ToUtf8(output, std::max(runner_options_.output_octets_max, kHeldOutputBytes));
+}
+
 void LocalAgent::ReportHeld(Held held, Indexed done) {
-  held.output = ToUtf8(held.output, std::max(runner_options_.output_octets_max, kHeldOutputBytes));
   const LocalCheck* const check = state_.FindCheckLike(LeaseCheckId(held.service.id));
   if (check != nullptr && check->status == held.health && check->output == held.output) {
     return done(catalog_index());
@@ -536,6 +541,7 @@ void LocalAgent::SetMaintenance(const std::string& service_id, bool enable,
   }
   if (!enable) {
     registry_->RemoveCheck(id);
+    leases_->OnMaintenance({service_id});
     PHAROS_LOG(kInfo, "agent", "Left maintenance mode: %s", id);
     return sync_->Push(AfterStoring(what, std::move(done)));
   }
@@ -544,6 +550,7 @@ void LocalAgent::SetMaintenance(const std::string& service_id, bool enable,
     return done(valid);
   }
   maintenance_.Enter(service_id, reason);
+  leases_->OnMaintenance({service_id});
   PHAROS_LOG(kInfo, "agent", "Entered maintenance mode: %s", id);
   sync_->Push(AfterStoring(what, std::move(done)));
 }
@@ -574,8 +581,10 @@ void LocalAgent::ChangeHeld(std::vector<Held> set, const std::vector<std::string
     if (const LocalCheck* maintenance = maintenance_.Resume(id)) {
       PHAROS_LOG(kInfo, "agent", "Still in maintenance mode: %s", maintenance->definition.id);
     }
+    if (held.maintenance) CarryMaintenance(id, *held.maintenance);
     ids.push_back(id);
   }
+  leases_->OnMaintenance(ids);
   sync_->Push([this, ids = std::move(ids), done = std::move(done)](const absl::Status& status) {
     if (status.ok()) return ids.empty() ? WhenInStep(done) : WhenServed(ids.back(), done);
     if (absl::IsInvalidArgument(status)) {
@@ -583,6 +592,23 @@ void LocalAgent::ChangeHeld(std::vector<Held> set, const std::vector<std::string
     }
     done(status);
   });
+}
+
+void LocalAgent::CarryMaintenance(const std::string& service_id, const std::string& reason) {
+  const std::string id = MaintenanceCheckId(service_id);
+  const bool enable = !reason.empty();
+  if (enable == state_.checks.contains(id)) return;
+  if (!enable) {
+    registry_->RemoveCheck(id);
+  } else if (ValidateCheck(node_.node(), MakeMaintenanceCheck(service_id, reason).definition)
+                 .ok()) {
+    maintenance_.Enter(service_id, reason);
+  } else {
+    PHAROS_LOG(kWarn, "agent", "Cannot enter maintenance mode, as the ID is too long: %s", id);
+    return;
+  }
+  PHAROS_LOG(kInfo, "agent", "%s maintenance mode, as at the instance's previous agent: %s",
+             enable ? "Entered" : "Left", id);
 }
 
 std::optional<AliasResult> LocalAgent::ReadAlias(const CheckDefinition& definition) const {

@@ -5,6 +5,7 @@
 #include <functional>
 #include <map>
 #include <memory>
+#include <optional>
 #include <string>
 #include <string_view>
 #include <utility>
@@ -124,7 +125,11 @@ class LocalAgent {
     ServiceDefinition service;  // Without checks.
     registry::Health health = registry::Health::kPassing;
     std::string output;
+    // The reason to enter maintenance mode, or an empty string to leave it.
+    std::optional<std::string> maintenance;
   };
+  // The output of a holder's report, as it is stored.
+  std::string LimitHeldOutput(std::string_view output) const;
   // Sets and removes such instances. After InvalidArgument, none of `set` is registered. If the
   // servers' state is full, `done` gets that error, but the agent keeps the change and retries it.
   void ChangeHeld(std::vector<Held> set, const std::vector<std::string>& removed, Indexed done);
@@ -164,6 +169,8 @@ class LocalAgent {
   std::optional<registry::HealthCheck> FindInCatalog(const std::string& check_id) const;
   bool IsOfLease(const std::string& check_id) const;
   std::optional<AliasResult> ReadAlias(const CheckDefinition& definition) const;
+  // Makes the change in `Held::maintenance`.
+  void CarryMaintenance(const std::string& service_id, const std::string& reason);
   void DeregisterLongCritical();
   void OnServiceChanged(const std::string& id);
   void AdoptTags(const registry::Service& there);

@@ -1,0 +1,87 @@
+#include "agent/local/carried_maintenance.h"
+
+#include <string_view>
+#include <utility>
+
+#include "base/utf8.h"
+#include "registry/records.h"
+#include "rpc/holder_address.h"
+#include "rpc/validate.h"
+
+namespace pharos::agent {
+namespace {
+
+// At a fallback agent, the maintenance of the preferred agent's node is that of the instance. The
+// prefix is stored with the reason, so it is recognized after a restart and by other holders.
+constexpr std::string_view kNodePrefix = "Its node is in maintenance: ";
+
+// The same at every agent.
+std::string PortableId(const discovery::v1::InstanceSpec& instance) {
+  const std::string& id = rpc::IdOf(instance);
+  const bool is_default = id == rpc::IdAtAddress(instance.service(), instance.address());
+  return registry::LowerCase(is_default ? instance.service() : id);
+}
+
+std::string ReasonOf(const LocalState& state, const std::string& service_id) {
+  const auto check = state.checks.find(MaintenanceCheckId(service_id));
+  return check == state.checks.end() ? "" : check->second.definition.notes;
+}
+
+}  // namespace
+
+CarriedMaintenance::CarriedMaintenance(const discovery::v1::HoldOpen& open, bool resumed)
+    : is_fallback_(open.fallback()) {
+  // This agent's own report is older than its state.
+  const bool is_own = resumed && open.maintenance().lease_id() == open.lease_id();
+  for (const discovery::v1::InstanceMaintenance& instance : open.maintenance().instances()) {
+    reasons_[instance.id()] = ToUtf8(instance.reason(), kReasonBytesMax);
+    if (!is_own) not_taken_.insert(instance.id());
+  }
+}
+
+std::optional<std::string> CarriedMaintenance::Take(const discovery::v1::InstanceSpec& instance) {
+  const std::string id = PortableId(instance);
+  if (not_taken_.erase(id) == 0) return std::nullopt;
+  const std::string& reason = reasons_.at(id);
+  if (!is_fallback_ && reason.starts_with(kNodePrefix)) return std::nullopt;
+  return reason;
+}
+
+bool CarriedMaintenance::Update(const discovery::v1::InstanceSpec& instance,
+                                const LocalState& state) {
+  std::string reason = ReasonOf(state, rpc::IdOf(instance));
+  // A fallback agent's node is not the instance's.
+  if (const std::string of_node = ReasonOf(state, "");
+      reason.empty() && !of_node.empty() && !is_fallback_) {
+    reason = std::string(kNodePrefix) + of_node;
+  }
+  reason = ToUtf8(reason, kReasonBytesMax);
+  const std::string id = PortableId(instance);
+  const auto known = reasons_.find(id);
+  if (known == reasons_.end() ? reason.empty() : known->second == reason) return false;
+  // Makes room by dropping what was brought for an instance that has not been registered.
+  if (known == reasons_.end() && reasons_.size() >= rpc::kInstancesPerLeaseMax) {
+    if (not_taken_.empty()) return false;
+    reasons_.erase(not_taken_.extract(not_taken_.begin()).value());
+  }
+  reasons_[id] = std::move(reason);
+  return true;
+}
+
+void CarriedMaintenance::Remove(const discovery::v1::InstanceSpec& instance) {
+  reasons_.erase(PortableId(instance));
+  not_taken_.erase(PortableId(instance));
+}
+
+discovery::v1::MaintenanceState CarriedMaintenance::ToMessage(const std::string& lease_id) const {
+  discovery::v1::MaintenanceState message;
+  message.set_lease_id(lease_id);
+  for (const auto& [id, reason] : reasons_) {
+    discovery::v1::InstanceMaintenance& instance = *message.add_instances();
+    instance.set_id(id);
+    instance.set_reason(reason);
+  }
+  return message;
+}
+
+}  // namespace pharos::agent

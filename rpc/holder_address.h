@@ -1,0 +1,21 @@
+// The default address and ID of instances whose holder is not on the agent's host
+// (HoldOpen.holder_address). No I/O.
+#pragma once
+
+#include <map>
+#include <string>
+
+#include "proto/discovery.pb.h"
+
+namespace pharos::rpc {
+
+// `SERVICE@ADDRESS`, so that programs on several hosts can use one agent.
+std::string IdAtAddress(const std::string& service, const std::string& address);
+
+// Sets the defaults in a request, and replaces the holder's IDs by the agent's. The keys of `held`
+// are the agent's IDs of what the stream holds, in lower case. An instance that is held keeps its
+// ID when its address changes.
+void ApplyHolderAddress(const std::string& address, const std::map<std::string, std::string>& held,
+                        discovery::v1::HoldRequest& request);
+
+}  // namespace pharos::rpc
