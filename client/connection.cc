@@ -77,6 +77,19 @@ std::string AddressTowards(const addrinfo& there) {
   return known ? text.data() : "";
 }
 
+std::string AddressTowards(const std::string& host, const std::string& port) {
+  addrinfo hints{};
+  hints.ai_socktype = SOCK_DGRAM;
+  addrinfo* found = nullptr;
+  if (host.empty() || getaddrinfo(host.c_str(), port.c_str(), &hints, &found) != 0) return "";
+  std::string own;
+  for (const addrinfo* each = found; each != nullptr && own.empty(); each = each->ai_next) {
+    own = AddressTowards(*each);
+  }
+  freeaddrinfo(found);
+  return own;
+}
+
 // grpc.health.v1.Health.Check. Programs often link their own classes for it, and a second set would
 // conflict with them.
 bool CheckHealth(const std::shared_ptr<grpc::Channel>& channel, grpc::ClientContext& context,
@@ -282,15 +295,12 @@ void Connection::Monitor() {
 
 std::string Connection::OwnAddress() const {
   const auto [host, port] = Split(settings_.target(at()));
-  addrinfo hints{};
-  hints.ai_socktype = SOCK_DGRAM;
-  addrinfo* found = nullptr;
-  if (host.empty() || getaddrinfo(host.c_str(), port.c_str(), &hints, &found) != 0) return "";
-  std::string own;
-  for (const addrinfo* each = found; each != nullptr && own.empty(); each = each->ai_next) {
-    own = AddressTowards(*each);
+  std::string own = AddressTowards(host, port);
+  if (!own.empty() && !own.starts_with("127.") && own != "::1") return own;
+  // Documentation addresses (RFC 5737, RFC 3849) select the default route.
+  for (const char* elsewhere : {"192.0.2.1", "2001:db8::1"}) {
+    if (std::string other = AddressTowards(elsewhere, "9"); !other.empty()) return other;
   }
-  freeaddrinfo(found);
   return own;
 }
 

@@ -94,8 +94,8 @@ class Connection {
   // The agent in use; the first is the one of this machine.
   size_t at() const;
   size_t size() const { return settings_.size(); }
-  // The address of this machine that the agent in use sees; empty where that is not known. May wait
-  // for a name to be looked up.
+  // This machine's address on the route to the agent in use, or on the default route if that agent
+  // is at a loopback address or a Unix socket. Empty if there is none. May wait for a DNS lookup.
   std::string OwnAddress() const;
 
  private:

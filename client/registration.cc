@@ -319,6 +319,10 @@ class Registration::Impl {
       if (cut_off_) unreported_.push_back(state);
       return;
     }
+    if (response.has_maintenance()) {
+      maintenance_ = response.maintenance();
+      return;
+    }
     const v1::HoldRequest& request = stream_->request_;
     if (response.has_opened()) {
       lease_ids_[connection_.at()] = response.opened().lease_id();
@@ -414,6 +418,8 @@ class Registration::Impl {
     open.set_ttl_ms(static_cast<uint32_t>(options_.ttl.count()));
     open.set_grace_ms(static_cast<uint32_t>(grace.count()));
     open.set_report_agent_state(true);
+    open.set_fallback(agent != 0);
+    *open.mutable_maintenance() = maintenance_;
     held_.clear();
     missing_.clear();
     queued_.clear();
@@ -444,14 +450,15 @@ class Registration::Impl {
   grpc::Status Hold(const std::shared_ptr<grpc::Channel>& channel, grpc::ClientContext& context) {
     // As the agent of this machine has it, else as the way to the other one shows it.
     const bool at_home = connection_.at() == 0;
-    const std::string seen = at_home ? "" : connection_.OwnAddress();
+    const std::string seen = connection_.OwnAddress();
     const auto stub = v1::Registration::NewStub(channel);
     Stream stream(*this);
     MutexLock lock(mutex_);
-    own_address_ = at_home || home_address_.empty() ? seen : home_address_;
+    own_address_ = at_home ? "" : home_address_.empty() ? seen : home_address_;
     stream_ = &stream;
     cut_off_ = false;
     *stream.request_.mutable_open() = MakeOpen();
+    if (at_home) stream.request_.mutable_open()->set_holder_address(seen);
     stub->async()->Hold(&context, &stream);
     writing_ = true;
     stream.StartWrite(&stream.request_);
@@ -530,7 +537,8 @@ class Registration::Impl {
   std::vector<std::string> lease_ids_ ABSL_GUARDED_BY(mutex_);  // At each agent.
   // What the first agent's instances without an address have.
   std::string home_address_ ABSL_GUARDED_BY(mutex_);
-  bool was_held_ ABSL_GUARDED_BY(mutex_) = false;  // Any agent has opened a lease.
+  v1::MaintenanceState maintenance_ ABSL_GUARDED_BY(mutex_);  // The last report of any agent.
+  bool was_held_ ABSL_GUARDED_BY(mutex_) = false;             // Any agent has opened a lease.
   bool stopping_ ABSL_GUARDED_BY(mutex_) = false;
   grpc::Status final_ ABSL_GUARDED_BY(mutex_), refused_ ABSL_GUARDED_BY(mutex_);
   std::vector<grpc::Status> unreported_ ABSL_GUARDED_BY(mutex_);  // For Agents::on_error.

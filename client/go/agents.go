@@ -223,16 +223,26 @@ func (a Agents) call(ctx context.Context, address string, use func(context.Conte
 	return use(ctx, conn)
 }
 
-// localAddress returns this machine's address on the route to an agent, if any. Nothing is sent.
+// localAddress returns this machine's address on the route to an agent, or on the default route if
+// the agent is at a loopback address or a Unix socket. It is empty if there is none.
 func localAddress(ctx context.Context, address string) string {
-	to, err := parseAddress(address)
-	if err != nil || to.network != "tcp" {
-		return ""
+	// Documentation addresses (RFC 5737, RFC 3849) select the default route.
+	targets := []string{"192.0.2.1:9", "[2001:db8::1]:9"}
+	if to, err := parseAddress(address); err == nil && to.network == "tcp" {
+		targets = append([]string{to.address}, targets...)
 	}
-	probe, err := new(net.Dialer).DialContext(ctx, "udp", to.address)
-	if err != nil {
-		return ""
+	loopback := ""
+	for _, target := range targets {
+		probe, err := new(net.Dialer).DialContext(ctx, "udp", target) // Nothing is sent.
+		if err != nil {
+			continue
+		}
+		own := probe.LocalAddr().(*net.UDPAddr).IP
+		probe.Close()
+		if !own.IsLoopback() {
+			return own.String()
+		}
+		loopback = own.String()
 	}
-	defer probe.Close()
-	return probe.LocalAddr().(*net.UDPAddr).IP.String()
+	return loopback
 }

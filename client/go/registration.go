@@ -39,6 +39,7 @@ type Registration struct {
 	leaseIDs    map[int]string // By agent.
 	oneByOne    map[int]bool   // Agents that refused the instances as a whole.
 	homeAddress string
+	maintenance *pb.MaintenanceState // The last report of any agent.
 	requests    chan *pb.HoldRequest // Nil unless the lease is open.
 	refused     error
 }
@@ -46,7 +47,8 @@ type Registration struct {
 // Register starts to register the instances, and returns at once.
 func Register(options RegistrationOptions, instances ...InstanceSpec) *Registration {
 	r := &Registration{options: options, leaseIDs: map[int]string{}, oneByOne: map[int]bool{},
-		lease: lease{wanted: map[string]entry{}, accepted: map[string]*pb.InstanceSpec{}}}
+		maintenance: &pb.MaintenanceState{},
+		lease:       lease{wanted: map[string]entry{}, accepted: map[string]*pb.InstanceSpec{}}}
 	for _, instance := range instances {
 		spec := instance.message()
 		r.lease.put(instance.key(), entry{spec: spec, health: instance.Health})
@@ -169,7 +171,10 @@ func (r *Registration) openRequest(ctx context.Context, agent int) *pb.HoldReque
 		}
 	}
 	open := &pb.HoldOpen{TtlMs: uint32(r.options.TTL.Milliseconds()), GraceMs: uint32(grace.Milliseconds()),
-		ReportAgentState: true}
+		ReportAgentState: true, Maintenance: r.maintenance, Fallback: agent != 0}
+	if agent == 0 {
+		open.HolderAddress = localAddress(ctx, r.agents.Addresses[agent])
+	}
 	if !r.oneByOne[agent] {
 		open.LeaseId = r.leaseIDs[agent]
 	}
@@ -202,6 +207,8 @@ func (r *Registration) follow(ctx context.Context, s *stream, conn *grpc.ClientC
 		switch kind := response.Response.(type) {
 		case *pb.HoldResponse_AgentState:
 			r.setAgentState(s, kind.AgentState)
+		case *pb.HoldResponse_Maintenance:
+			r.maintenance = kind.Maintenance
 		case *pb.HoldResponse_Opened:
 			r.leaseIDs[s.agent], r.oneByOne[s.agent] = kind.Opened.LeaseId, false
 			if s.agent == 0 {

@@ -71,15 +71,13 @@ function endpointOf(agents, address) {
   };
 }
 
-/** This machine's address on the route to an agent; empty if there is none. Nothing is sent. @param {string} address */
-async function localAddress(address) {
+/** This machine's address on the route to a host; empty if there is none. Nothing is sent. @param {string} host */
+async function addressTowards(host) {
   let probe;
   try {
-    const { host, port } = parse(address);
-    if (!host) return '';
     const remote = await dns.lookup(host);
     probe = dgram.createSocket(remote.family === 6 ? 'udp6' : 'udp4');
-    probe.connect(port, remote.address);
+    probe.connect(9, remote.address);
     await once(probe, 'connect');
     return probe.address().address;
   } catch {
@@ -87,6 +85,15 @@ async function localAddress(address) {
   } finally {
     probe?.close();
   }
+}
+
+/** The same for an agent, or for the default route if it is at a loopback address or a Unix socket. @param {string} address */
+async function localAddress(address) {
+  const { host } = parse(address);
+  const own = host && await addressTowards(host);
+  if (own && !own.startsWith('127.') && own !== '::1') return own;
+  // Documentation addresses (RFC 5737, RFC 3849) select the default route.
+  return await addressTowards('192.0.2.1') || await addressTowards('2001:db8::1') || own;
 }
 
 /** @param {Agents} agents */

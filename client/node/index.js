@@ -1,5 +1,11 @@
 // index.d.ts documents the interface.
 'use strict';
+try {
+  require('node:os');
+} catch (cause) {
+  throw new Error('pharos-client needs require(), which this bundle lacks. Run esbuild with --platform=node, and with ' +
+    '--format=cjs or --external:pharos-client', { cause });
+}
 const { xdsBootstrap } = require('./agents');
 const { PharosError } = require('./error');
 const { Registration } = require('./registration');

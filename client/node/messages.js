@@ -1,9 +1,8 @@
-// The methods of proto/discovery.proto, which is part of the package.
+// The methods of proto/discovery.proto. They come from a module and not from a file, so that a bundler includes them.
 'use strict';
-const path = require('node:path');
 const loader = require('@grpc/proto-loader');
 
-const definition = loader.loadSync(path.join(__dirname, '../../proto/discovery.proto'), { longs: String, defaults: true });
+const definition = loader.fromJSON(require('./discovery.json'), { longs: String, defaults: true });
 
 /** @param {string} service @param {string} name @returns {loader.MethodDefinition<any, any>} */
 function method(service, name) {

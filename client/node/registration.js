@@ -52,6 +52,8 @@ class Registration {
   /** Agents that refused the instances as a whole. @type {Set<number>} */
   #oneByOne = new Set();
   #homeAddress = '';
+  /** The last report of any agent. */
+  #maintenance = {};
   /** Set while the lease is open. @type {Stream | null} */
   #stream = null;
 
@@ -120,18 +122,25 @@ class Registration {
 
   /** @param {Stream} stream */
   async #openRequest({ agent }) {
-    const address = agent === 0 ? '' : this.#homeAddress || await localAddress(this.#failover.addresses[agent]);
+    const fallback = agent !== 0;
+    const own = (fallback && this.#homeAddress) || await localAddress(this.#failover.addresses[agent]);
     const empty = this.#oneByOne.has(agent);
     return { open: {
       leaseId: empty ? '' : this.#leaseIds.get(agent), ttlMs: this.#options.ttlMs,
-      graceMs: Math.max(this.#options.graceMs ?? 0, agent === 0 ? 0 : REMOTE_GRACE_MIN_MS),
-      instances: this.#lease.open(address, empty), reportAgentState: true,
+      graceMs: Math.max(this.#options.graceMs ?? 0, fallback ? REMOTE_GRACE_MIN_MS : 0),
+      instances: this.#lease.open(fallback ? own : '', empty), holderAddress: fallback ? '' : own,
+      reportAgentState: true, maintenance: this.#maintenance, fallback,
     } };
   }
 
-  /** @param {Stream} stream @param {{opened?: {leaseId: string, nodeAddress: string}, error?: {code: number, message: string}}} response */
-  #receive(stream, { opened, error }) {
-    if (opened) {
+  /**
+   * @param {Stream} stream
+   * @param {{opened?: {leaseId: string, nodeAddress: string}, error?: {code: number, message: string}, maintenance?: object}} response
+   */
+  #receive(stream, { opened, error, maintenance }) {
+    if (maintenance) {
+      this.#maintenance = maintenance;
+    } else if (opened) {
       this.#leaseIds.set(stream.agent, opened.leaseId);
       this.#oneByOne.delete(stream.agent);
       if (stream.agent === 0) this.#homeAddress = opened.nodeAddress;

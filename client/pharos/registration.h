@@ -32,10 +32,10 @@ struct RegistrationOptions {
 // Any thread may call. One thread of its own keeps the stream; what is asked for is done in its
 // time, in order, and again after a reconnect, so that the agent comes to know the newest state.
 //
-// Instances without an address are on this machine, whichever agent has them: while the first agent
-// is away, they are registered at another one with the address that they had. Those without an ID
-// are `SERVICE@ADDRESS` there, as that machine may run the same service. The methods below still
-// take the service's name.
+// Instances without an address are on this machine, whichever agent has them. At an agent on
+// another machine, those without an ID are `SERVICE@ADDRESS`, as that machine may run the same
+// service. The methods below still take the service's name. Processes that register the same
+// instance share it.
 //
 // An instance that the agent no longer accepts, for example after a change of policy, is reported
 // and retried. The others stay registered.

@@ -29,7 +29,7 @@ class Orders final : public example::Orders::Service {
 };
 
 // How long callers have to hear that this instance goes, before it takes no more calls.
-constexpr std::chrono::milliseconds kHearing(300);
+constexpr std::chrono::milliseconds kDrainTime(300);
 
 }  // namespace
 
@@ -69,8 +69,8 @@ int main(int argc, char** argv) {
     std::cout << "orders " << id << " registered at 127.0.0.1:" << port << '\n' << std::flush;
     int signal = 0;
     sigwait(&ending, &signal);
-  }  // Here it is withdrawn; nobody who asks now is sent here.
-  std::this_thread::sleep_for(kHearing);
+  }  // The registration's destructor leaves DNS.
+  std::this_thread::sleep_for(kDrainTime);
   server->Shutdown(std::chrono::system_clock::now() + std::chrono::seconds(5));
   return 0;
 }

@@ -1,4 +1,5 @@
 """Where the agents are and how to authenticate, from options and environment variables."""
+import contextlib
 import dataclasses
 import json
 import os
@@ -109,13 +110,23 @@ def open_channel(agents: Agents, address: str) -> grpc.Channel:
     return grpc.insecure_channel(target, list(options.items()))
 
 
-def local_address(address: str) -> str:
-    """This machine's address on the route to an agent; empty if there is none. Nothing is sent."""
-    host, _, port = _parse(address)[0].rpartition(":")
+def _address_towards(host: str) -> str:
+    """This machine's address on the route to a host; empty if there is none. Nothing is sent."""
     try:
-        family, kind, _, _, remote = socket.getaddrinfo(host.strip("[]"), port, type=socket.SOCK_DGRAM)[0]
-        with socket.socket(family, kind) as probe:
-            probe.connect(remote)
-            return str(probe.getsockname()[0])
+        routes = socket.getaddrinfo(host, 9, type=socket.SOCK_DGRAM)
     except (OSError, UnicodeError):
         return ""
+    for family, kind, _, _, remote in routes:
+        with contextlib.suppress(OSError), socket.socket(family, kind) as probe:
+            probe.connect(remote)
+            return str(probe.getsockname()[0])
+    return ""
+
+
+def local_address(address: str) -> str:
+    """This machine's address on the route to an agent; on the default route, if it is at a loopback address or a socket."""
+    own = "" if address.startswith("unix:") else _address_towards(_parse(address)[0].rpartition(":")[0].strip("[]"))
+    if own and not own.startswith("127.") and own != "::1":
+        return own
+    # Documentation addresses (RFC 5737, RFC 3849) select the default route.
+    return _address_towards("192.0.2.1") or _address_towards("2001:db8::1") or own

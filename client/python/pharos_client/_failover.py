@@ -13,7 +13,7 @@ from typing import Any, TypeVar
 
 import grpc
 
-from . import _agents
+from . import _agents, _process
 from ._messages import PACKAGE, Message
 from ._types import Error
 
@@ -46,7 +46,8 @@ class Stream:
 
 def check_callback(name: str, callback: object) -> None:
     if callback is not None and (not callable(callback) or inspect.iscoroutinefunction(callback)):
-        raise TypeError(f"{name} is {callback!r}; expected a function that is not async")
+        raise TypeError(f"{name} is {callback!r}; expected a function that is not async. With asyncio, pass one that "
+                        "calls loop.call_soon_threadsafe()")
 
 
 class Failover(abc.ABC):
@@ -59,8 +60,9 @@ class Failover(abc.ABC):
         self._addresses = _agents.addresses(self._agents)
         self._on_error = on_error or (lambda error: LOG.warning("%s: %s", self._service, error))
         self._pid = os.getpid()
+        self._has_gevent = _process.uses_gevent()
         self._closing = threading.Event()
-        self._thread = threading.Thread(target=self._run, name="pharos", daemon=True)
+        self._thread = threading.Thread(target=self._run_and_leave, name="pharos", daemon=True)
         self._avoid_until = [0.0] * len(self._addresses)
         self._reported: dict[int, object] = {}  # The last failure of each agent.
         self._changed = threading.Condition()  # Guards what follows, and the state of subclasses.
@@ -108,13 +110,15 @@ class Failover(abc.ABC):
         self.close()
 
     def _start(self) -> None:
+        _process.enter(self)
         self._thread.start()
         atexit.register(self.close)
 
     def _lock(self) -> threading.Condition:
         """For public methods. A forked child has the state, but not the thread that updates it."""
         if os.getpid() != self._pid:
-            raise Error(Code.FAILED_PRECONDITION, "this process was forked; create the object after the fork")
+            raise Error(Code.FAILED_PRECONDITION, "this process was forked; create the object after the fork, and none "
+                        "before it (Gunicorn: without --preload; uWSGI: with --lazy-apps)")
         return self._changed
 
     def _status(self) -> Error | None:
@@ -150,6 +154,14 @@ class Failover(abc.ABC):
             stream.established, self._error = True, None
             self._reported.pop(stream.agent, None)
         self._changed.notify_all()
+
+    def _run_and_leave(self) -> None:
+        try:
+            self._run()
+        finally:
+            with self._changed:
+                self._stream.call = None  # gRPC stops its threads with its last object, and a fork is safe again.
+            _process.leave(self)
 
     def _run(self) -> None:
         agent, backoff = 0, BACKOFF_MIN
@@ -188,6 +200,7 @@ class Failover(abc.ABC):
     def _follow(self, stream: Stream) -> Error:
         """Runs a stream, and returns why it ended."""
         try:
+            _process.check_threads(self._has_gevent)
             with _agents.open_channel(self._agents, self._addresses[stream.agent]) as channel:
                 call = self._start_call(stream, channel, _agents.metadata(self._agents))
                 with self._changed:
@@ -204,6 +217,7 @@ class Failover(abc.ABC):
         except Error as error:
             return error
         except grpc.RpcError as error:
+            error.__traceback__ = None  # It is the call itself, which this cycle would keep alive.
             if stream.move_to is not None:
                 return Error(Code.UNAVAILABLE, f"moving to {self._addresses[stream.move_to]}")
             if stream.timed_out:

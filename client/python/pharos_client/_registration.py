@@ -47,6 +47,7 @@ class Registration(Failover):
         self._lease_ids: dict[int, str] = {}  # By agent.
         self._one_by_one: set[int] = set()  # Agents that refused the instances as a whole.
         self._home_address = ""
+        self._maintenance: Message = {}  # The last report of any agent.
         self._requests: queue.SimpleQueue[Message | None] = queue.SimpleQueue()
         self._open = False
         self._refused: Error | None = None
@@ -93,20 +94,24 @@ class Registration(Failover):
         self._changed.notify_all()
 
     def _start_call(self, stream: Stream, channel: grpc.Channel, metadata: _agents.Metadata) -> Any:
-        remote = stream.agent != 0
-        address = (self._home_address or _agents.local_address(self._addresses[stream.agent])) if remote else ""
+        fallback = stream.agent != 0
+        own = (self._home_address if fallback else "") or _agents.local_address(self._addresses[stream.agent])
         with self._changed:
             empty = stream.agent in self._one_by_one
             self._requests = queue.SimpleQueue()
             self._requests.put(_messages.HoldRequest(open={
                 "lease_id": "" if empty else self._lease_ids.get(stream.agent, ""), "ttl_ms": round(1000 * self._ttl),
-                "grace_ms": round(1000 * max(self._grace, REMOTE_GRACE_MIN if remote else 0)),
-                "instances": self._lease.open(address, empty), "report_agent_state": True}))
+                "grace_ms": round(1000 * max(self._grace, REMOTE_GRACE_MIN if fallback else 0)),
+                "instances": self._lease.open(own if fallback else "", empty), "holder_address": "" if fallback else own,
+                "report_agent_state": True, "maintenance": self._maintenance, "fallback": fallback}))
         hold = channel.stream_stream(f"/{self._service}/Hold", _messages.HoldRequest.SerializeToString,
                                      _messages.HoldResponse.FromString)
         return hold(iter(self._requests.get, None), metadata=metadata)
 
     def _receive(self, stream: Stream, response: Message) -> None:
+        if response.HasField("maintenance"):
+            self._maintenance = response.maintenance
+            return
         error = None
         if response.HasField("error"):
             error = Error(next((code for code in Code if code.value[0] == response.error.code), Code.UNKNOWN),

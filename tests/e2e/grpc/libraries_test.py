@@ -183,6 +183,57 @@ class Scenarios(unittest.TestCase):
         self.eventually_registered("killed-NAME", *at_home)
         programs.eventually_list(f"{CLIENT_IP}:81", f"{SERVER_IP}:80")
 
+    def test_identical_registrations_share_an_instance_and_others_conflict(self):
+        first, second, other = self.start(LOCAL), self.start(LOCAL), self.start(LOCAL)
+        for programs in first, second:
+            programs.run("register shared-NAME 80", WAIT)
+        other.run("register shared-NAME 81")
+        other.eventually("error", "6 ", "differently")
+        first.run("health shared-NAME critical", WAIT, "close")
+        self.eventually_registered("shared-NAME", ("local", CLIENT_IP, 80))
+        second.run("close")
+        self.eventually_registered("shared-NAME", ("local", CLIENT_IP, 81))
+
+    def maintenance(self, service, node):
+        """The reasons for which the instances at a node are in maintenance, once all languages agree."""
+        found = {tuple(tuple(check["Notes"] for check in each["Checks"] if check["CheckID"].startswith("_service_maint"))
+                       for each in secured.must(self.server, "GET", f"health/service/{service}-{language}")
+                       if each["Node"]["Node"] == node) for language in libraries.DRIVERS}
+        assert len(found) == 1, found
+        return found.pop()
+
+    def set_maintenance(self, agent, instance, query):
+        for language in libraries.DRIVERS:
+            secured.must(agent, "PUT", f"agent/service/maintenance/{instance.replace('NAME', language)}?{query}")
+
+    def test_maintenance_and_its_end_follow_an_instance(self):
+        programs = self.start(LOCAL, REMOTE)
+        programs.run("register repaired-NAME 80", WAIT)
+        self.set_maintenance(self.local, "repaired-NAME", "enable=true&reason=disk")
+        programs.run("health repaired-NAME warning", WAIT)  # Its response follows the agent's report.
+        self.local.kill()
+        until(lambda: self.maintenance("repaired", "server") == (("disk",),), "they have moved", SECONDS, pause=0.2)
+        self.expect_in_dns("repaired-NAME")
+        self.set_maintenance(self.server, f"repaired-NAME@{CLIENT_IP}", "enable=false")
+        self.expect_in_dns("repaired-NAME", CLIENT_IP)
+        programs.run("health repaired-NAME passing", WAIT)
+        self.local.start()
+        self.eventually_registered("repaired-NAME", ("local", CLIENT_IP, 80))
+
+    def test_a_nodes_maintenance_follows_its_instances_until_they_return(self):
+        programs = self.start(LOCAL, REMOTE)
+        programs.run("register upgraded-NAME 80", WAIT)
+        secured.must(self.local, "PUT", "agent/maintenance?enable=true&reason=upgrade")
+        programs.run("health upgraded-NAME warning", WAIT)
+        self.local.kill()
+        until(lambda: self.maintenance("upgraded", "server") == (("Its node is in maintenance: upgrade",),), "they have moved",
+              SECONDS, pause=0.2)
+        self.local.start()
+        until(lambda: self.maintenance("upgraded", "server") == (), "they have returned", SECONDS, pause=0.2)
+        self.expect_in_dns("upgraded-NAME")
+        secured.must(self.local, "PUT", "agent/maintenance?enable=false")
+        self.eventually_registered("upgraded-NAME", ("local", CLIENT_IP, 80))
+
     def test_an_agent_that_drops_packets_is_skipped_and_does_not_delay_the_exit(self):
         shell("nft add table inet drops ; add chain inet drops input { type filter hook input priority 0 ; }")
         shell("nft add rule inet drops input tcp dport 8999 drop")

@@ -1,0 +1,16 @@
+import http.server
+import signal
+import threading
+import time
+
+from pharos_client import InstanceSpec, Registration
+
+stop = threading.Event()
+signal.signal(signal.SIGTERM, lambda number, frame: stop.set())
+server = http.server.ThreadingHTTPServer(("", 8080), http.server.BaseHTTPRequestHandler)
+threading.Thread(target=server.serve_forever).start()
+
+with Registration(InstanceSpec("orders", port=8080)):
+    stop.wait()
+time.sleep(1)
+server.shutdown()

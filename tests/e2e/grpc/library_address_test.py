@@ -1,0 +1,81 @@
+"""Every library registers the address of its program, wherever the agent is."""
+import tempfile
+import unittest
+
+from tests.support import namespace
+
+namespace.enter()
+from tests import support
+from tests.support import Agent, libraries, until, veth
+
+WAIT = "wait 90000"
+NODE_ADDRESS = "198.51.100.7"  # No interface has it, as behind NAT.
+
+
+class Addresses(unittest.TestCase):
+    @classmethod
+    def setUpClass(cls):
+        libraries.prepare()
+        cls.hosts = [cls.enterClassContext(veth.Network()) for _ in range(2)]
+        for number, host in enumerate(cls.hosts):
+            host.connect(f"host{number}", number)
+            host.sh(f"ip route add default via {veth.server_address(number)}")
+        veth.sh(f"ip route add default via {veth.client_address(0)}")
+        cls.socket = f"unix://{cls.enterClassContext(tempfile.TemporaryDirectory())}/grpc.sock"
+        cls.agent = cls.enterClassContext(Agent({
+            "advertise_addr": NODE_ADDRESS, "ports": {"grpc": 8502}, "addresses": {
+                "grpc": f"127.0.0.1 {cls.socket} {veth.server_address(0)} {veth.server_address(1)} {veth.server_address(0, 6)}"}}))
+
+    def register(self, service, agents, host=None):
+        if host is not None:
+            with self.hosts[host].inside():
+                return self.register(service, agents)
+        drivers = [self.enterContext(libraries.Driver(language, CONSUL_GRPC_ADDR=agents)) for language in libraries.DRIVERS]
+        self.command(drivers, f"register {service}-NAME 80", WAIT)
+        return drivers
+
+    def command(self, drivers, *commands):
+        for command in commands:
+            self.assertEqual([driver(command) for driver in drivers], ["OK"] * len(drivers), command)
+
+    def expect(self, service, *instances):
+        """An instance is its ID after the service's name, and its address."""
+        for language in libraries.DRIVERS:
+            name = f"{service}-{language}"
+            found = [(each["Service"]["ID"].removeprefix(name), each["Service"]["Address"] or each["Node"]["Address"])
+                     for each in self.agent.get(f"health/service/{name}?passing")]
+            self.assertEqual(sorted(found), sorted(instances), name)
+
+    def test_a_local_program_has_its_nodes_address(self):
+        for agent in "127.0.0.1:8502", self.socket, f"{veth.server_address(1)}:8502":
+            self.register("local", agent)
+        self.expect("local", ("", NODE_ADDRESS))
+
+    def test_programs_on_two_other_hosts_have_their_own(self):
+        first, second = (self.register("remote", f"{veth.server_address(host)}:8502", host) for host in (0, 1))
+        instances = [(f"@{address}", address) for address in map(veth.client_address, (0, 1))]
+        self.expect("remote", *instances)
+        self.command(first, "set remote-NAME 81", WAIT)
+        self.expect("remote", *instances)
+        self.command(first, "health remote-NAME critical", WAIT)
+        self.expect("remote", instances[1])
+        self.command(second, "remove remote-NAME", WAIT)
+        self.expect("remote")
+
+    def test_ipv6(self):
+        self.register("six", f"[{veth.server_address(0, 6)}]:8502", 0)
+        self.expect("six", (f"@{veth.client_address(0, 6)}", veth.client_address(0, 6)))
+
+    def test_a_container_with_the_agents_socket_has_its_own(self):
+        self.register("boxed", self.socket, 1)
+        self.expect("boxed", (f"@{veth.client_address(1)}", veth.client_address(1)))
+
+    def test_a_fallback_agent_gets_the_same_address_and_id(self):
+        with Agent({"ports": {"grpc": 8503}, "addresses": {"grpc": veth.server_address(0)}}) as first:
+            self.register("moved", f"{veth.server_address(0)}:8503,{veth.server_address(1)}:8502", 0)
+            self.assertEqual(first.addresses("moved-go.service.consul"), [veth.client_address(0)])
+        until(lambda: self.expect("moved", (f"@{veth.client_address(0)}", veth.client_address(0))) or True, "they have moved", 90)
+
+
+if __name__ == "__main__":
+    support.main()
