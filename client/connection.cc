@@ -10,6 +10,7 @@
 
 #include <algorithm>
 #include <array>
+#include <future>
 #include <string_view>
 
 #include "wire_format.h"
@@ -77,8 +78,9 @@ std::string AddressTowards(const addrinfo& there) {
   return known ? text.data() : "";
 }
 
-std::string AddressTowards(const std::string& host, const std::string& port) {
+std::string AddressTowards(const std::string& host, const std::string& port, int flags) {
   addrinfo hints{};
+  hints.ai_flags = flags;
   hints.ai_socktype = SOCK_DGRAM;
   addrinfo* found = nullptr;
   if (host.empty() || getaddrinfo(host.c_str(), port.c_str(), &hints, &found) != 0) return "";
@@ -295,11 +297,20 @@ void Connection::Monitor() {
 
 std::string Connection::OwnAddress() const {
   const auto [host, port] = Split(settings_.target(at()));
-  std::string own = AddressTowards(host, port);
+  std::string own = AddressTowards(host, port, AI_NUMERICHOST);
+  if (own.empty() && !host.empty()) {
+    // A silent resolver must not delay the move to another agent.
+    std::packaged_task<std::string()> lookup(
+        [host = host, port = port] { return AddressTowards(host, port, 0); });
+    std::future<std::string> found = lookup.get_future();
+    StartThread(std::move(lookup)).detach();
+    if (found.wait_for(kProbeTimeout) == std::future_status::ready) own = found.get();
+  }
   if (!own.empty() && !own.starts_with("127.") && own != "::1") return own;
   // Documentation addresses (RFC 5737, RFC 3849) select the default route.
   for (const char* elsewhere : {"192.0.2.1", "2001:db8::1"}) {
-    if (std::string other = AddressTowards(elsewhere, "9"); !other.empty()) return other;
+    std::string other = AddressTowards(elsewhere, "9", AI_NUMERICHOST);
+    if (!other.empty()) return other;
   }
   return own;
 }

@@ -15,8 +15,8 @@ namespace pharos::rpc {
 
 using discovery::v1::HoldRequest;
 
-HoldStream* HoldStream::Start(const Context& context, std::string token) {
-  const auto stream = std::make_shared<HoldStream>(context, std::move(token));
+HoldStream* HoldStream::Start(const Context& context, std::string token, std::string peer) {
+  const auto stream = std::make_shared<HoldStream>(context, std::move(token), std::move(peer));
   stream->self_ = stream;
   stream->Post([](HoldStream& self) {
     self.context_.streams.Add(&self);
@@ -33,9 +33,10 @@ HoldStream* HoldStream::Start(const Context& context, std::string token) {
   return stream.get();
 }
 
-HoldStream::HoldStream(const Context& context, std::string token)
+HoldStream::HoldStream(const Context& context, std::string token, std::string peer)
     : context_(context),
       token_(std::move(token)),
+      peer_(std::move(peer)),
       count_(context.counters, context.counters.hold_streams) {}
 
 // Steps come in the order posted, and none after the loop has ended.
@@ -142,6 +143,9 @@ void HoldStream::Open() {
     held_[registry::LowerCase(IdOf(instance))] = instance.service();
   }
   Registrar::Holder holder;
+  if (const auto ip = PeerAddress(peer_); ip && !context_.registrar.IsLocalAddress(*ip)) {
+    holder.host = ip->ToString();
+  }
   holder.taken = [weak = weak_from_this()](const absl::Status& why) {
     if (const auto self = weak.lock()) {
       self->Post([why](HoldStream& stream) { stream.OnTaken(why); });

@@ -24,10 +24,10 @@ class HoldStream final
       public std::enable_shared_from_this<HoldStream> {
  public:
   // Begins to read. What is returned belongs to gRPC until it is done.
-  // `token` is the holder's; the stream ends if it is not valid.
-  static HoldStream* Start(const Context& context, std::string token);
+  // `token` is the holder's; the stream ends if it is not valid. `peer` is as gRPC names it.
+  static HoldStream* Start(const Context& context, std::string token, std::string peer);
 
-  HoldStream(const Context& context, std::string token);
+  HoldStream(const Context& context, std::string token, std::string peer);
 
   // gRPC's threads.
   void OnReadDone(bool ok) override;
@@ -68,7 +68,7 @@ class HoldStream final
   void End(const absl::Status& status);
 
   const Context& context_;
-  const std::string token_;
+  const std::string token_, peer_;
   SharedAccess access_;  // Null until the token is verified.
   StreamCount count_;
   std::shared_ptr<HoldStream> self_;

@@ -47,6 +47,12 @@ TEST(HolderAddress, AnInstanceKeepsItsIdWhenItsAddressChanges) {
                 R"(register { instance { service: "a" id: "a" address: "10.0.0.9" } })");
 }
 
+TEST(HolderAddress, OfAPeer) {
+  EXPECT_EQ(PeerAddress("ipv4:10.0.0.9:4711"), IpAddress::Parse("10.0.0.9"));
+  EXPECT_EQ(PeerAddress("ipv6:%5Bfd00::9%5D:4711"), IpAddress::Parse("fd00::9"));
+  EXPECT_EQ(PeerAddress("unix:/run/pharos.sock"), std::nullopt);
+}
+
 TEST(HolderAddress, MustBeAnIpAddress) {
   EXPECT_TRUE(Validate(ParseHoldRequest(R"(open { holder_address: "fe80::1%eth0" })")).ok());
   EXPECT_FALSE(Validate(ParseHoldRequest(R"(open { holder_address: "0.0.0.0" })")).ok());

@@ -44,6 +44,8 @@ class Registrar {
   using Taken = std::function<void(const absl::Status&)>;
   // How the registrar reaches a stream.
   struct Holder {
+    // The IP address that it connects from; empty on the agent's host.
+    std::string host;
     Taken taken;
     // Called for each change, also before `OpenDone`. Null if the holder has not asked.
     std::function<void(discovery::v1::MaintenanceState)> on_maintenance;

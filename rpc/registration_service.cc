@@ -49,7 +49,7 @@ template <typename Request, typename Response>
 
 ::grpc::ServerBidiReactor<discovery::v1::HoldRequest, discovery::v1::HoldResponse>*
 RegistrationService::Hold(::grpc::CallbackServerContext* call) {
-  return HoldStream::Start(context_, TokenOf(*call));
+  return HoldStream::Start(context_, TokenOf(*call), call->peer());
 }
 
 }  // namespace pharos::rpc

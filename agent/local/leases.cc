@@ -225,7 +225,8 @@ void Leases::Put(Lease& lease, const std::string& key, Holding holding) {
   at->second = std::move(holding);
 }
 
-absl::Status Leases::Claim(const InstanceSpec& instance, const Lease* lease) const {
+absl::Status Leases::Claim(const InstanceSpec& instance, const Lease* lease,
+                           const std::string& host) const {
   const std::string& id = rpc::IdOf(instance);
   const Holding* const held = Best(Key(id));
   if (held == nullptr) {
@@ -233,13 +234,16 @@ absl::Status Leases::Claim(const InstanceSpec& instance, const Lease* lease) con
     return InUse(id, "a configuration file or an API request");
   }
   // Whose holder is away has no say: a restarted process takes its place.
-  const auto objects = [lease](const Lease* other) {
-    return other != lease && other->session != 0;
-  };
-  if (SameSpec(held->instance, instance) || std::ranges::none_of(OwnersOf(Key(id)), objects)) {
-    return absl::OkStatus();
+  const bool is_same = SameSpec(held->instance, instance);
+  for (const Lease* other : owners_.at(Key(id))) {
+    if (other == lease || other->session == 0) continue;
+    if (!is_same) return InUse(id, "another lease holder, which describes it differently");
+    // Without an address, programs on two hosts only seem to describe the same instance.
+    if (instance.address().empty() && other->holder.host != host) {
+      return InUse(id, "a lease holder on another host");
+    }
   }
-  return InUse(id, "another lease holder, which describes it differently");
+  return absl::OkStatus();
 }
 
 bool Leases::Hold(Lease& lease, InstanceSpec instance, Changes& changes) {
@@ -312,7 +316,7 @@ void Leases::Open(HoldOpen request, Registrar::Holder holder, Registrar::OpenDon
   absl::Status claimed = absl::OkStatus();
   size_t more = 0;
   for (const InstanceSpec& instance : request.instances()) {
-    claimed.Update(Claim(instance, lease));
+    claimed.Update(Claim(instance, lease, holder.host));
     const std::vector<Lease*> owners = OwnersOf(Key(rpc::IdOf(instance)));
     const auto makes_room = [lease](const Lease* owner) {
       return owner == lease || owner->session == 0;
@@ -403,7 +407,7 @@ void Leases::Register(Lease& lease, InstanceSpec instance, Registrar::Done done)
   const std::string id = rpc::IdOf(instance);
   const std::string key = Key(id);
   const auto known = lease.instances.find(key);
-  absl::Status claimed = Claim(instance, &lease);
+  absl::Status claimed = Claim(instance, &lease, lease.holder.host);
   const bool is_new = known == lease.instances.end();
   if (claimed.ok() && is_new) claimed = CheckRoom(1);
   if (claimed.ok())

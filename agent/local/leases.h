@@ -112,8 +112,9 @@ class Leases {
   std::vector<Lease*> OwnersOf(const std::string& key) const;
   // The holding with the best health, which is the one in the catalog. Null if there is none.
   const Holding* Best(const std::string& key) const;
-  // Whether the lease may hold the instance.
-  absl::Status Claim(const discovery::v1::InstanceSpec& instance, const Lease* lease) const;
+  // Whether the lease may hold the instance. `host` is that of its holder.
+  absl::Status Claim(const discovery::v1::InstanceSpec& instance, const Lease* lease,
+                     const std::string& host) const;
   absl::Status CheckRoom(size_t more) const;
   // Whether the lease may have the instance as well, or in the place of `known`.
   absl::Status CheckSize(const Lease& lease, const discovery::v1::InstanceSpec& instance,

@@ -104,8 +104,9 @@ class LeasesTest : public testing::Test {
     for (const InstanceSpec& instance : instances) *open.add_instances() = instance;
     return OpenWith(open);
   }
-  absl::StatusOr<Registrar::Opened> OpenWith(const HoldOpen& open) {
+  absl::StatusOr<Registrar::Opened> OpenWith(const HoldOpen& open, const std::string& host = "") {
     Registrar::Holder holder;
+    holder.host = host;
     holder.taken = [this](const absl::Status& why) { taken_ = why; };
     if (open.has_maintenance()) {
       holder.on_maintenance = [this](MaintenanceState state) { reported_ = std::move(state); };
@@ -316,6 +317,16 @@ TEST_F(LeasesTest, ASharedInstanceStaysUntilItsLastHolderHasGone) {
   EXPECT_TRUE(Register(two->session, Spec("a", 81)).ok()) << "the last holder may change it";
   Release(two->session);
   EXPECT_THAT(Found(), ElementsAre("b:80=passing"));
+}
+
+TEST_F(LeasesTest, HoldersOnTwoHostsShareOnlyAnInstanceWithAnAddress) {
+  HoldOpen open;
+  *open.add_instances() = Spec("a");
+  ASSERT_TRUE(OpenWith(open, "10.0.0.8").ok() && OpenWith(open, "10.0.0.8").ok());
+  EXPECT_TRUE(absl::IsAlreadyExists(OpenWith(open, "10.0.0.9").status()));
+  *open.mutable_instances(0) = Spec("b");
+  open.mutable_instances(0)->set_address("192.0.2.1");
+  EXPECT_TRUE(OpenWith(open, "10.0.0.8").ok() && OpenWith(open, "10.0.0.9").ok());
 }
 
 TEST_F(LeasesTest, ASharedInstanceHasTheBestHealthOfItsHolders) {

@@ -6,9 +6,12 @@ const { once } = require('node:events');
 const fs = require('node:fs');
 const net = require('node:net');
 const os = require('node:os');
+const { setTimeout: delay } = require('node:timers/promises');
 const { PharosError, status } = require('./error');
 
 /** @import { Agents } from 'pharos-client' */
+
+const LOOKUP_TIMEOUT_MS = 2000; // A silent resolver must not delay the move to another agent.
 
 /** @param {string} message */
 const misconfigured = (message) => new PharosError(status.FAILED_PRECONDITION, message);
@@ -75,7 +78,8 @@ function endpointOf(agents, address) {
 async function addressTowards(host) {
   let probe;
   try {
-    const remote = await dns.lookup(host);
+    const remote = await Promise.race([dns.lookup(host), delay(LOOKUP_TIMEOUT_MS, null, { ref: false })]);
+    if (!remote) return '';
     probe = dgram.createSocket(remote.family === 6 ? 'udp6' : 'udp4');
     probe.connect(9, remote.address);
     await once(probe, 'connect');

@@ -3,8 +3,8 @@
 try {
   require('node:os');
 } catch (cause) {
-  throw new Error('pharos-client needs require(), which this bundle lacks. Run esbuild with --platform=node, and with ' +
-    '--format=cjs or --external:pharos-client', { cause });
+  throw new Error('pharos-client needs require(), which this bundle lacks. Run esbuild with --platform=node, and either ' +
+    '--format=cjs or --banner:js="import{createRequire}from\'module\';const require=createRequire(import.meta.url);"', { cause });
 }
 const { xdsBootstrap } = require('./agents');
 const { PharosError } = require('./error');

@@ -6,7 +6,8 @@ import time
 from pharos_client import InstanceSpec, Registration
 
 stop = threading.Event()
-signal.signal(signal.SIGTERM, lambda number, frame: stop.set())
+for each in signal.SIGINT, signal.SIGTERM:
+    signal.signal(each, lambda number, frame: stop.set())
 server = http.server.ThreadingHTTPServer(("", 8080), http.server.BaseHTTPRequestHandler)
 threading.Thread(target=server.serve_forever).start()
 

@@ -6,13 +6,16 @@ import os
 import pathlib
 import re
 import socket
+import threading
 from collections.abc import Sequence
+from typing import Any
 
 import grpc
 
 from ._types import Error
 
 Metadata = list[tuple[str, str]]
+LOOKUP_TIMEOUT = 2.0  # In seconds. A silent resolver must not delay the move to another agent.
 
 
 @dataclasses.dataclass(frozen=True)
@@ -110,13 +113,23 @@ def open_channel(agents: Agents, address: str) -> grpc.Channel:
     return grpc.insecure_channel(target, list(options.items()))
 
 
+def _resolve(host: str) -> list[tuple[Any, ...]]:
+    found: list[tuple[Any, ...]] = []
+
+    def look_up(flags: int) -> None:
+        with contextlib.suppress(OSError, UnicodeError):
+            found.extend(socket.getaddrinfo(host, 9, type=socket.SOCK_DGRAM, flags=flags))
+    look_up(socket.AI_NUMERICHOST)
+    if not found:
+        thread = threading.Thread(target=look_up, args=(0,), name="pharos-lookup", daemon=True)
+        thread.start()
+        thread.join(LOOKUP_TIMEOUT)
+    return found
+
+
 def _address_towards(host: str) -> str:
     """This machine's address on the route to a host; empty if there is none. Nothing is sent."""
-    try:
-        routes = socket.getaddrinfo(host, 9, type=socket.SOCK_DGRAM)
-    except (OSError, UnicodeError):
-        return ""
-    for family, kind, _, _, remote in routes:
+    for family, kind, _, _, remote in _resolve(host):
         with contextlib.suppress(OSError), socket.socket(family, kind) as probe:
             probe.connect(remote)
             return str(probe.getsockname()[0])

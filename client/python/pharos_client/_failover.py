@@ -118,7 +118,7 @@ class Failover(abc.ABC):
         """For public methods. A forked child has the state, but not the thread that updates it."""
         if os.getpid() != self._pid:
             raise Error(Code.FAILED_PRECONDITION, "this process was forked; create the object after the fork, and none "
-                        "before it (Gunicorn: without --preload; uWSGI: with --lazy-apps)")
+                        "before it (Gunicorn: without --preload)")
         return self._changed
 
     def _status(self) -> Error | None:

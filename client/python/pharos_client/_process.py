@@ -1,10 +1,13 @@
 """Prepares gRPC for the process that it runs in, or says why it cannot work there. Otherwise it would hang or abort."""
 import contextlib
+import ctypes
 import functools
 import os
 import pathlib
+import queue
 import sys
 import time
+from typing import Any
 
 import grpc
 
@@ -30,6 +33,10 @@ def uses_gevent() -> bool:
 def _init_gevent(pid: int) -> None:
     from grpc.experimental import gevent  # Changes all of gRPC, so it is loaded only on demand.
     gevent.init_gevent()
+    # In a forked child, a static destructor of gRPC would now wait for a thread of the parent. Python has finished by then.
+    libc = ctypes.CDLL(None)
+    if hasattr(libc, "on_exit"):
+        os.register_at_fork(after_in_child=lambda: libc.on_exit(libc._exit, None))
 
 
 def _check_fork() -> None:
@@ -37,14 +44,28 @@ def _check_fork() -> None:
     if not is_allowed and any(pid != os.getpid() for pid in list(_running.values())):
         raise _unusable(
             "this process was forked while its parent had a Registration or Watcher open, and gRPC does not survive a "
-            "fork. Create them all in the workers (Gunicorn: without --preload; uWSGI: with --lazy-apps), or start "
-            "processes with multiprocessing's spawn method")
+            "fork. Create them all in the workers (Gunicorn: without --preload, and in no hook of the master), or "
+            "start processes with multiprocessing's spawn method")
+
+
+def _check_uwsgi() -> None:
+    """uWSGI forks without telling Python, so a worker can deadlock on a thread that its parent had."""
+    uwsgi = sys.modules.get("uwsgi")
+    if not uwsgi or not hasattr(uwsgi, "worker_id"):
+        return
+    will_fork = os.getpid() == uwsgi.masterpid() or not uwsgi.masterpid() and uwsgi.numproc > 1
+    if not uwsgi.has_threads or uwsgi.worker_id() == 0 and will_fork:
+        raise _unusable("this library's threads must run in uWSGI's workers; start it with --enable-threads and --lazy-apps")
+
+
+def new_queue() -> "queue.SimpleQueue[Any]":
+    """gevent's queue does not work between real threads, which remain after patch_all(thread=False)."""
+    monkey = sys.modules.get("gevent.monkey")
+    return monkey.get_original("queue", "SimpleQueue")() if monkey and not uses_gevent() else queue.SimpleQueue()
 
 
 def check_threads(had_gevent: bool) -> None:
     """`had_gevent` is whether gevent was in use when the caller's thread was created."""
-    if not getattr(sys.modules.get("uwsgi"), "has_threads", True):
-        raise _unusable("uWSGI does not run Python's threads; start it with --enable-threads")
     patcher = sys.modules.get("eventlet.patcher")
     if patcher and patcher.is_monkey_patched("thread"):
         raise _unusable("gRPC does not work with eventlet; use gevent or threads (Gunicorn: -k gevent or -k gthread)")
@@ -56,6 +77,7 @@ def check_threads(had_gevent: bool) -> None:
 def enter(user: object) -> None:
     """Raises Error if gRPC cannot work here. Otherwise call leave() when the user has closed its channels."""
     _check_fork()
+    _check_uwsgi()
     check_threads(uses_gevent())
     if uses_gevent():
         _init_gevent(os.getpid())

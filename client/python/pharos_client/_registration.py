@@ -6,7 +6,7 @@ from typing import Any
 
 import grpc
 
-from . import _agents, _messages
+from . import _agents, _messages, _process
 from ._failover import Code, Failover, Stream
 from ._lease import Entry, Lease
 from ._messages import Message
@@ -48,7 +48,7 @@ class Registration(Failover):
         self._one_by_one: set[int] = set()  # Agents that refused the instances as a whole.
         self._home_address = ""
         self._maintenance: Message = {}  # The last report of any agent.
-        self._requests: queue.SimpleQueue[Message | None] = queue.SimpleQueue()
+        self._requests: queue.SimpleQueue[Message | None] = _process.new_queue()
         self._open = False
         self._refused: Error | None = None
         self._start()
@@ -98,7 +98,7 @@ class Registration(Failover):
         own = (self._home_address if fallback else "") or _agents.local_address(self._addresses[stream.agent])
         with self._changed:
             empty = stream.agent in self._one_by_one
-            self._requests = queue.SimpleQueue()
+            self._requests = _process.new_queue()
             self._requests.put(_messages.HoldRequest(open={
                 "lease_id": "" if empty else self._lease_ids.get(stream.agent, ""), "ttl_ms": round(1000 * self._ttl),
                 "grace_ms": round(1000 * max(self._grace, REMOTE_GRACE_MIN if fallback else 0)),

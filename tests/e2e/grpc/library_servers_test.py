@@ -2,6 +2,7 @@
 import contextlib
 import os
 import pathlib
+import re
 import signal
 import socket
 import subprocess
@@ -183,17 +184,15 @@ class Servers(unittest.TestCase):
     def test_uwsgi_without_threads_is_refused(self):
         self.expect_error("start it with --enable-threads", *uwsgi("--lazy-apps"))
 
-    def test_uwsgis_master_registers_again_and_its_workers_are_told_why_they_cannot_watch(self):
-        self.start(*uwsgi("--enable-threads"))
-        self.eventually(self.instance)
-        self.assertRaises(OSError, get)
-        self.eventually(lambda: "with --lazy-apps" in self.log())
-        self.agent.stop()
-        self.agent.start()
-        self.eventually(self.instance)
+    def test_uwsgi_is_refused_before_its_fork(self):
+        self.expect_error("and --lazy-apps", *uwsgi("--enable-threads"))
 
-    def python(self, script):
-        (self.folder / "script.py").write_text("import os\nfrom pharos_client import *\n" + script)
+    def test_uwsgi_with_one_process_does_not_fork(self):
+        self.start(*(word for word in uwsgi("--enable-threads") if word not in ("--master", "--processes=2")))
+        self.eventually(lambda: self.instance() and get())
+
+    def python(self, script, first=""):
+        (self.folder / "script.py").write_text(first + "\nimport os\nfrom pharos_client import *\n" + script)
         self.assertEqual(self.start(PYTHON, "-u", "script.py").wait(SECONDS), 0, self.log())
         return self.log()
 
@@ -204,7 +203,7 @@ async def main():
     loop, lists = asyncio.get_running_loop(), asyncio.Queue()
     with Watcher("orders", lambda instances: loop.call_soon_threadsafe(lists.put_nowait, instances)):
         with Registration(InstanceSpec("orders", port=8080)) as registration:
-            await asyncio.to_thread(registration.wait)
+            await asyncio.to_thread(registration.wait, 100)
             while not (instances := await lists.get()):
                 pass
             print("ports", [each.port for each in instances])
@@ -227,6 +226,25 @@ with Registration(InstanceSpec("orders", port=8080)) as registration:
 watch_in_child()
 """)
         self.assertRegex(output, r"(?s)FAILED_PRECONDITION: this process was forked.*spawn.*found \[\]")
+
+    def test_gevent_without_its_threads(self):
+        self.assertIn("held True", self.python("""
+registration = Registration(InstanceSpec("orders", port=8080))
+registration.wait()
+print("held", registration.held)
+""", first="from gevent import monkey; monkey.patch_all(thread=False)"))
+
+    def test_a_child_that_is_forked_under_gevent_exits(self):
+        self.assertIn("held True", self.python("""
+registration = Registration(InstanceSpec("orders", port=8080))
+registration.wait()
+if (child := os.fork()) == 0:
+    raise SystemExit(3)
+assert os.waitpid(child, 0)[1] == 3 << 8
+registration.set_health("orders", Health.WARNING)
+registration.wait()
+print("held", registration.held)
+""", first="from gevent import monkey; monkey.patch_all()"))
 
     def test_a_spawned_child_shares_its_parents_instance(self):
         self.assertIn("held True", self.python("""
@@ -259,6 +277,10 @@ if __name__ == "__main__":
     def test_an_es_module_bundle_says_what_to_change(self):
         out = self.bundle("--format=esm", "--out-extension:.js=.mjs", str(EXAMPLES / "grpc-node/register.mjs"))
         self.expect_error("Error: pharos-client needs require()", "node", str(out / "register.mjs"))
+        banner = re.search(r'^Error: .*--banner:js="(.*)"', self.log(), re.MULTILINE)[1]
+        out = self.bundle("--format=esm", "--out-extension:.js=.mjs", f"--banner:js={banner}", str(EXAMPLES / "grpc-node/register.mjs"))
+        self.start("node", str(out / "register.mjs"))
+        self.eventually(self.instance)
 
     def expect_to_leave_dns_first(self, server):
         self.eventually(lambda: self.instance() and accepts())
