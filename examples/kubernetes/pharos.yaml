@@ -348,7 +348,7 @@ spec:
           valueFrom:
             fieldRef:
               fieldPath: status.podIP
-        image: pharos:0.3.0
+        image: pharos:0.4.0
         lifecycle:
           preStop:
             sleep:
@@ -480,7 +480,7 @@ spec:
           valueFrom:
             fieldRef:
               fieldPath: status.podIP
-        image: pharos:0.3.0
+        image: pharos:0.4.0
         lifecycle:
           preStop:
             exec:
@@ -572,7 +572,7 @@ spec:
 apiVersion: batch/v1
 kind: Job
 metadata:
-  name: "pharos-setup-ba58ee01"
+  name: "pharos-setup-9ab983d8"
   namespace: "pharos"
   labels:
     app.kubernetes.io/component: setup
@@ -613,7 +613,7 @@ spec:
           "read" }
         - -rules=dns=node_prefix "" { policy = "read" } service_prefix "" { policy = "read"
           } query_prefix "" { policy = "read" }
-        image: pharos:0.3.0
+        image: pharos:0.4.0
         name: setup
         resources:
           limits:
@@ -712,7 +712,7 @@ subjects:
 apiVersion: batch/v1
 kind: Job
 metadata:
-  name: "pharos-upgrade-5274d17a"
+  name: "pharos-upgrade-60b9033f"
   namespace: "pharos"
   labels:
     app.kubernetes.io/component: upgrade
@@ -761,7 +761,7 @@ spec:
           "read" }
         - -rules=dns=node_prefix "" { policy = "read" } service_prefix "" { policy = "read"
           } query_prefix "" { policy = "read" }
-        image: pharos:0.3.0
+        image: pharos:0.4.0
         name: setup
         resources:
           limits:
