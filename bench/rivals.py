@@ -145,7 +145,7 @@ def agent(build: pathlib.Path, pin: Sequence[str], catalog: Catalog, threads: in
 
 def agent_in_huge_pages(build: pathlib.Path, pin: Sequence[str],
                         catalog: Catalog) -> Server:
-    """The agent as docs/guides/tuning.md has it for large catalogs."""
+    """The agent as docs/reference/tuning.md has it for large catalogs."""
     return agent(build, pin, catalog, environment={"GLIBC_TUNABLES": HUGE_PAGES})
 
 

@@ -1,11 +1,12 @@
-"""nginx in front of an agent, as docs/guides/web-interface.md sets it up."""
+"""nginx in front of an agent, as docs/reference/web-interface.md sets it up."""
 import contextlib
 import os
 import subprocess
 
 from tests.support.guide import Guide
+from tests.support.paths import ROOT
 
-LOCATION = Guide("web-interface").block("location", "nginx")
+LOCATION = Guide("web-interface", (ROOT / "docs/reference/web-interface.md").read_text()).block("location", "nginx")
 
 
 @contextlib.contextmanager

@@ -1,4 +1,4 @@
-"""The web interface as people have it, in Chromium (tests/system/ui/served.mjs): behind nginx as docs/guides/web-interface.md
+"""The web interface as people have it, in Chromium (tests/system/ui/served.mjs): behind nginx as docs/reference/web-interface.md
 sets it up, over HTTPS, at an agent that is no server, for another datacenter, and without a leader."""
 import json
 import os

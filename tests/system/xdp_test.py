@@ -1,11 +1,11 @@
-"""The commands of docs/guides/af-xdp.md and kernel-cache.md, on a machine with systemd and the package."""
+"""The commands of docs/reference/af-xdp.md and docs/guides/kernel-cache.md, on a machine with systemd and the package."""
 import re
 import unittest
 
 from tests import support
 from tests.support import guide, machine, namespace, until, veth
 
-GUIDE = (support.ROOT / "docs/guides/af-xdp.md").read_text()
+GUIDE = (support.ROOT / "docs/reference/af-xdp.md").read_text()
 CHECK = 'enable_local_script_checks = true\ncheck { name = "c" interval = "1s" args = ["grep", "^Cap[AE]", "/proc/self/status"] }\n'
 
 

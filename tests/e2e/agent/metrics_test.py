@@ -35,6 +35,18 @@ def parse(text):
     return families
 
 
+def documented():
+    """The name and type of each metric in the manual. Only Consul's names have a column for the type."""
+    for names, second in re.findall(r"^\| (`[a-zA-Z_]+[`{][^|]*) \| ([^|]*) \|", DOCUMENT.read_text(), re.MULTILINE):
+        for name in re.findall(r"`(\w+)", names):
+            if name.startswith("consul_"):
+                yield name, second
+            elif name.endswith("_total"):
+                yield name, "counter"
+            else:
+                yield name, "histogram" if second.startswith("Histogram") else "gauge"
+
+
 METRICS = "/v1/agent/metrics?format=prometheus"
 
 
@@ -63,8 +75,7 @@ class Metrics(support.AgentTest):
         return self.read()[family][1].get((sample or family, labels), 0)
 
     def test_document_has_every_metric_and_no_other(self):
-        rows = re.findall(r"^\| `([a-zA-Z_]+)` \| (\w+) \|", DOCUMENT.read_text(), re.MULTILINE)
-        self.assertEqual(sorted(rows), sorted({
+        self.assertEqual(sorted(documented()), sorted({
             (name, kind) for shown in (self.read(), self.read_client(), self.read_expiry())
             for name, (kind, _) in shown.items()}))
 
