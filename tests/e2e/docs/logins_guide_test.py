@@ -1,4 +1,4 @@
-"""The procedures of docs/guides/logins.md. Stand-ins play Nomad, the CI system and Kubernetes."""
+"""The procedures of docs/reference/logins.md. Stand-ins play Nomad, the CI system and Kubernetes."""
 import json
 import shlex
 import unittest
@@ -10,7 +10,7 @@ from tests.support.issuers import Key, Provider
 from tests.support.secured import MANAGER, SERVER_IP, call, must
 from tests.support.shell import AgentShell
 
-GUIDE = Guide("logins")
+GUIDE = Guide("logins", (support.ROOT / "docs/reference/logins.md").read_text())
 
 # The essence of what `nomad setup consul` of Nomad 1.11 writes. JWKS_URL stands for its option.
 NOMAD_SETUP = [
