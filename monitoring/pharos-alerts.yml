@@ -57,7 +57,7 @@ groups:
           summary: "{{ $labels.datacenter }} loses quorum if one more server fails."
           runbook_url: docs/guides/troubleshooting.md#no-failure-tolerance
 
-      # The leader also knows servers that have left service discovery, or that run as clients because of their disks.
+      # The leader also knows servers that have left service discovery, or that cannot use their disks.
       - alert: PharosServerUnhealthy
         expr: max by (job, datacenter) (consul_autopilot_healthy and pharos_raft_has_leader == 1) == 0
         for: 10m

@@ -18,6 +18,16 @@ die() {
   exit 2
 }
 
+# Chooses what to build for; without an argument, this machine. For a cross build it sets the suffix of its folders,
+# the prefix of its tools, and the Debian root with its libraries. All three are empty otherwise.
+# shellcheck disable=SC2034
+choose_architecture() {
+  architecture=${1:-$(dpkg --print-architecture)} cross='' tools='' sysroot=''
+  [ "$architecture" != "$(dpkg --print-architecture)" ] || return 0
+  [ "$architecture" = arm64 ] || die "the architecture is \"$architecture\"; expected arm64 or that of this machine"
+  cross=-arm64 tools=aarch64-linux-gnu- sysroot=$PWD/build-packages/arm64
+}
+
 # `ccache COMPILER` where ccache is installed, else COMPILER.
 cached() { if command -v ccache >/dev/null; then echo "ccache $1"; else echo "$1"; fi; }
 

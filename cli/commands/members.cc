@@ -134,8 +134,8 @@ int RunReload(Arguments arguments, const Streams& streams) {
   return RunApiCommand(
       "Usage: pharos reload [options]\n\n  Reloads the agent's configuration files.",
       {{"restart", "",
-        "Restart the agent in place to apply all settings and any upgraded binary. DNS queries are "
-        "queued during the restart."},
+        "Restart the agent in place to apply all settings and any upgraded binary. DNS keeps "
+        "answering during the restart."},
        {"wait", "",
         "With -restart, wait until the agent is back and has caught up with the leader."},
        kWaitTimeoutFlag},

@@ -111,7 +111,7 @@ export function Deregister({ row, own, dc, member, onClose }: { row: InstanceRow
   }
   return (
     <Dialog title={`Deregister ${row.ID} on ${row.Node}`} onClose={onClose}>
-      <p>Only the agent on {row.Node} can deregister this instance. If you remove it from the catalog only, that agent restores it after a minute, when it next syncs with the servers.</p>
+      <p>Only the agent on {row.Node} can deregister this instance. If you remove it from the catalog only, that agent restores it, usually within seconds.</p>
       <p>Run this on {row.Node}:</p><Command text={command} />
       <p>The instance also returns if the service registers again or is defined in that agent's configuration files. To exclude it from DNS temporarily, use maintenance mode.</p>
       <div class="actions"><Button data-first onClick={onClose}>Close</Button></div>
