@@ -33,6 +33,7 @@ struct CacheWork {
   struct CacheNetwork client;
   __u64 now_ns;
   __u64 position;
+  __u64 epoch;  // Of the entry.
   __u32 key;
   __u32 reply_bytes;
   __u32 unused_bytes;  // Of `frame`, before the IP header.
@@ -61,6 +62,11 @@ static __always_inline void CountInCache(struct CacheWork* work, __u32 counter) 
   __u64* count = bpf_map_lookup_elem(&cache_counters, &work->key);
   if (count) ++*count;
 }
+
+// The time, and a barrier between the loads before and after it: the kernel reads this clock under
+// a sequence lock, which has an smp_rmb. BPF has no barrier instruction, and arm64 compiles the
+// atomic operations that imply one only since Linux 5.18.
+static __always_inline __u64 NowWithLoadBarrier(void) { return bpf_ktime_get_coarse_ns(); }
 
 static __always_inline int IsCacheLeased(const struct CacheShared* shared, struct CacheWork* work) {
   work->now_ns = bpf_ktime_get_coarse_ns();
@@ -128,7 +134,8 @@ static __always_inline int IsEntryOf(const struct CacheHead* entry,
   return difference == 0;
 }
 
-// Sets `work->position`, to 0 if no way has the query's tag.
+// Sets `work->position`, to 0 if no way has the query's tag. The entry's address is computed from
+// the way, which orders their loads.
 static __always_inline void FindPosition(const struct CacheShared* shared, struct CacheWork* work) {
   work->position = 0;
   work->key = (work->asked.hash >> 16) & shared->bucket_mask;
@@ -280,10 +287,14 @@ static __always_inline int AnswerFromCache(struct CacheShared* shared, struct Ca
     CountInCache(work, kCacheNoRecursion);
     return 0;
   }
+  work->epoch = entry->epoch;
   WriteReply(shared, entry, work);
-  // This CPU may have been stopped for so long that the agent has overwritten the entry.
-  asm volatile("" ::: "memory");
-  if (RELOAD(work->position) < RELOAD(shared->oldest_position)) return 0;
+  // Meanwhile the agent may have overwritten the entry, or reset the versions for a new epoch.
+  NowWithLoadBarrier();
+  if (RELOAD(work->position) < RELOAD(shared->oldest_position) ||
+      RELOAD(work->epoch) != RELOAD(shared->epoch)) {
+    return 0;
+  }
   ReportHit(shared, entry, work);
   return 1;
 miss:

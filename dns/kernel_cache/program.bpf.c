@@ -155,9 +155,9 @@ static __always_inline int IsPortCovered(const struct Client* client, __be16 por
   return bpf_ntohs(port) >= client->first_port && bpf_ntohs(port) <= client->last_port;
 }
 
+// `packet->client` has its epoch and its expiry.
 static __always_inline void AdmitClient(const struct CacheShared* shared, struct Packet* packet) {
   struct Client* const client = &packet->client;
-  client->epoch = RELOAD(shared->clients_epoch);  // The agent raises it after changing the rest.
   if (!RELOAD(shared->admits_clients)) return;
   const struct CacheLink* link = bpf_map_lookup_elem(&links, &packet->key.link_index);
   if (!link) return;
@@ -167,7 +167,6 @@ static __always_inline void AdmitClient(const struct CacheShared* shared, struct
   if (!IsPortCovered(client, packet->udp.dest)) return;
   for (int i = 0; i < kMacWords; ++i) client->macs[i] = packet->macs[i];
   client->hop_limit = packet->hop_limit;
-  client->expires_ns = bpf_ktime_get_coarse_ns() + kCacheClientSeconds * 1000000000ULL;
   client->suspended_until_ns = 0;
   struct Flow* flow = FindFlow(packet);
   if (!flow) return;
@@ -188,6 +187,9 @@ static __always_inline int LearnClient(struct __sk_buff* skb, const struct Cache
   packet->cookie = bpf_get_socket_cookie(skb);
   const struct CacheSocket* own = bpf_map_lookup_elem(&own_sockets, &packet->cookie);
   if (!own) return 0;
+  // Before all that admits a client, as the agent raises the epoch after changing that.
+  packet->client.epoch = RELOAD(shared->clients_epoch);
+  packet->client.expires_ns = NowWithLoadBarrier() + kCacheClientSeconds * 1000000000ULL;
   struct BpfFlow* const flow = &packet->key.flow;
   for (int i = 0; i < 4; ++i) {
     const __u32 source = ((const __u32*)flow->address)[i];

@@ -98,8 +98,9 @@ absl::Status KernelProgram::SetLinks(const std::map<uint32_t, CacheLink>& links,
     if (!stays) bpf_map_delete_elem(map, &old.first);
     return !stays;
   });
-  if (removed > 0) table_->ForgetClients();
-  if (is_balancing_changed) RETURN_IF_ERROR(SetBalanced(balanced));
+  const absl::Status status = is_balancing_changed ? SetBalanced(balanced) : absl::OkStatus();
+  if (removed > 0 || is_balancing_changed) table_->ForgetClients();
+  RETURN_IF_ERROR(status);
   for (const auto& [index, link] : links) {
     if (links_.contains(index)) continue;
     RETURN_IF_ERROR(UpdateBpfMap(map, &index, &link));

@@ -83,10 +83,12 @@ uint8_t* KernelTable::Allocate(size_t bytes) {
   const uint64_t chunks = bytes / kCacheChunkBytes;
   const uint64_t segment = (position_ + chunks - 1) / kChunksPerSegment;
   position_ = std::max(position_, segment * kChunksPerSegment);
-  // A segment is given up a whole segment before it is overwritten. So a program that still finds
-  // its position valid after reading has read it whole, also on a processor that reorders loads.
+  // A segment is given up before it is overwritten. So a program that still finds its position
+  // valid after reading has read the entry whole.
   if (segment + 2 > segments_.size()) {
     Atomic(shared_.oldest_position).store((segment + 2 - segments_.size()) * kChunksPerSegment);
+    // Even a seq_cst store may be overtaken by the plain stores that follow it.
+    std::atomic_thread_fence(std::memory_order_release);
   }
   const uint64_t offset = position_ % kChunksPerSegment * kCacheChunkBytes;
   position_ += chunks;
