@@ -85,7 +85,7 @@ class Signal {
 
   // Calls the listeners one after the other, in the order in which they came.
   void Emit(Args... args) const {
-    if (!has_listeners()) return;
+    // Even without listeners: one that is being added is called, or its owner sees the change.
     const MutexLock lock(state_->mutex);
     for (const auto& [number, listener] : state_->listeners) listener(args...);
   }

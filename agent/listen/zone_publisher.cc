@@ -54,7 +54,7 @@ class ZonePublisher::OnLoop {
     loop_.PostAndWait([&] { Start(answers); });
     subscription_ =
         sources_.catalog.Subscribe([this, mailbox = mailbox_](const registry::Changes&) {
-          if (changed_.exchange(true, std::memory_order_relaxed)) return;
+          if (changed_.exchange(true)) return;
           LoopMailbox::Post(mailbox, [this] { Schedule(); });
         });
   }
@@ -139,7 +139,7 @@ class ZonePublisher::OnLoop {
 
   void MakeVersion(bool is_whole) {
     const MonotonicTime now = sources_.clock.Monotonic();
-    changed_.store(false, std::memory_order_relaxed);
+    changed_.exchange(false);  // Unlike a store, it acquires the changes that found the flag set.
     using Catalog = Published<registry::Snapshot>;
     const auto pin =
         std::make_shared<Catalog::Pin>(Catalog::ReadGuard(sources_.catalog.published()));

@@ -30,11 +30,11 @@ void AgentDesk::Tell(peer::v1::Pulse pulse) {
   {
     const MutexLock lock(mutex_);
     if (remote_ != nullptr) {
+      pulse.set_complete(remote_->is_complete());
       for (const std::string& name : remote_->paths().Datacenters()) {
         // Names come from gossip. One that is not UTF-8 would make the message unreadable.
         if (IsUtf8(name)) pulse.add_datacenters(name);
       }
-      pulse.set_complete(remote_->is_complete());
     }
   }
   stream_.SetPulse(pulse);
@@ -45,7 +45,7 @@ void AgentDesk::Wake() {
   // However much is published before it gets its turn, it is told once.
   if (wake_posted_.exchange(true)) return;
   loop_.Post([this] {
-    wake_posted_ = false;
+    wake_posted_.exchange(false);  // Unlike a store, it acquires what found the flag set.
     WakeFollowers();
   });
 }

@@ -90,8 +90,8 @@ class ReplicaCatalog : public CatalogAccess, public PathFinder {
   }
   Subscription OnCaughtUp(std::function<void()> listener) override;
   const Published<registry::Snapshot>& published() const override { return follower_.published(); }
-  Knowledge knowledge() const override { return knowledge_.load(std::memory_order_relaxed); }
-  bool has_leader() const override { return has_leader_.load(std::memory_order_relaxed); }
+  Knowledge knowledge() const override { return knowledge_.load(std::memory_order_acquire); }
+  bool has_leader() const override { return has_leader_.load(std::memory_order_acquire); }
   bool is_leader() const override { return false; }
   absl::Duration last_contact() const override {
     return std::max(MonotonicTime::Now() - currency_.last_contact(), absl::ZeroDuration());

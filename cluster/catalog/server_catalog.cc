@@ -420,8 +420,8 @@ void ServerCatalog::Settle() {
   node_->Settle();
   if (own_changes_.has_waiting()) ApplyOwnChanges();
   const bool leads = node_->engine().is_leader();
-  is_leader_.store(leads, std::memory_order_relaxed);
-  has_leader_.store(node_->engine().leader() != 0, std::memory_order_relaxed);
+  is_leader_.store(leads, std::memory_order_release);
+  has_leader_.store(node_->engine().leader() != 0, std::memory_order_release);
   lease_end_.store(node_->reads().lease_end());
   is_blocked_.store(node_->lag().is_blocked() || !node_->engine().is_storing(),
                     std::memory_order_relaxed);

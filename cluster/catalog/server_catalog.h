@@ -65,8 +65,8 @@ class ServerCatalog : public CatalogAccess, private RaftNodeHost {
   const registry::SharedFreshness& freshness() const { return freshness_.freshness(); }
   Knowledge knowledge() const override;
   const Published<registry::Snapshot>& published() const override { return *published_; }
-  bool has_leader() const override { return has_leader_.load(std::memory_order_relaxed); }
-  bool is_leader() const override { return is_leader_.load(std::memory_order_relaxed); }
+  bool has_leader() const override { return has_leader_.load(std::memory_order_acquire); }
+  bool is_leader() const override { return is_leader_.load(std::memory_order_acquire); }
   absl::Duration last_contact() const override;
   void WithStatus(View view, std::function<void(ConsensusStatus)> done) override;
   ConsensusStatus status() override;

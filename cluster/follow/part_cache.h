@@ -83,8 +83,8 @@ class PartCache {
   // Any thread, as all below.
   const Published<registry::RemoteCatalogs>& published() const { return published_; }
   const PartCacheCounters& counters() const { return counters_; }
-  // Whether all datacenters that there are have been heard of.
-  bool is_complete() const { return complete_.load(std::memory_order_relaxed); }
+  // Whether all datacenters that there are have been heard of. Ask before listing them.
+  bool is_complete() const { return complete_.load(std::memory_order_acquire); }
   int64_t now_ns() const { return clock_.Monotonic().nanos(); }
   PathFinder& paths() { return paths_; }
 

@@ -29,9 +29,9 @@ bool ForwardsToParent(PendingReply& reply) {
 }
 
 Handled AnswerFromWhole(PendingReply& reply, const registry::Snapshot& whole,
-                        const acl::Authorizer& viewer) {
+                        registry::Freshness freshness, const acl::Authorizer& viewer) {
   AnswerContext there = WithSnapshot(reply.context, whole);
-  there.freshness = reply.context.rights->freshness.load(std::memory_order_relaxed);
+  there.freshness = freshness;
   there.rights = nullptr;
   there.viewer = &viewer;
   // What else the answer leads to is what questions see of it.
@@ -44,14 +44,17 @@ Handled AnswerFromWhole(PendingReply& reply, const registry::Snapshot& whole,
 std::optional<Handled> AnswerByRights(PendingReply& reply) {
   const QuestionRights& rights = *reply.context.rights;
   if (reply.question.form == NameForm::kPreparedQuery && reply.KnowsDatacenter()) {
+    // Before the snapshot, which is then at least that fresh.
+    const registry::Freshness freshness = rights.freshness.load();
     const Published<registry::Snapshot>::ReadGuard whole(rights.whole);
     const auto resolved = ResolveQueryName(*whole, reply.question.name);
     // That there is no such query may be known to all.
-    if (!resolved.ok()) return AnswerFromWhole(reply, *whole, *acl::Authorizer::Nothing());
+    if (!resolved.ok())
+      return AnswerFromWhole(reply, *whole, freshness, *acl::Authorizer::Nothing());
     if (const std::string digest = acl::TokenDigestOf(resolved->definition()); !digest.empty()) {
       const acl::AccessControl::Result viewer =
           rights.access.ResolveByDigest(*whole, digest, rights.clock.Now());
-      if (viewer.ok()) return AnswerFromWhole(reply, *whole, **viewer);
+      if (viewer.ok()) return AnswerFromWhole(reply, *whole, freshness, **viewer);
       if (absl::IsUnavailable(viewer.status())) {
         return reply.Refuse(Rcode::kServFail,
                             {InfoCode::kNotReady, "the agent lacks the current ACL tokens"});
@@ -66,7 +69,7 @@ std::optional<Handled> AnswerByRights(PendingReply& reply) {
   if (reply.question.form == NameForm::kApex && reply.query.qtype != RrType::kNs)
     return AnswerApex(reply);
   // The token may be in what has not arrived yet.
-  const registry::Freshness known = rights.freshness.load(std::memory_order_relaxed);
+  const registry::Freshness known = rights.freshness.load();
   if (known == registry::Freshness::kAbsent || known == registry::Freshness::kCatchingUp) {
     return std::nullopt;
   }

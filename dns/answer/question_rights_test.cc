@@ -4,6 +4,7 @@
 #include <google/protobuf/text_format.h>
 #include <gtest/gtest.h>
 
+#include <functional>
 #include <memory>
 #include <optional>
 #include <string>
@@ -91,6 +92,15 @@ constexpr char kRightsCatalog[] = R"pb(
   }
 )pb";
 
+// Lets something happen in the middle of an answer.
+struct InterruptingClock : RealClock {
+  WallTime Now() const override {
+    if (on_read) on_read();
+    return RealClock::Now();
+  }
+  std::function<void()> on_read;
+};
+
 class QuestionRightsTest : public testing::Test {
  protected:
   QuestionRightsTest() {
@@ -144,7 +154,7 @@ class QuestionRightsTest : public testing::Test {
     return options;
   }
 
-  const RealClock clock_;
+  InterruptingClock clock_;
   acl::AccessControl access_{Denying()};
   std::string last_reply_;
   registry::SharedFreshness fresh_{registry::Freshness::kFresh};
@@ -161,6 +171,13 @@ TEST_F(QuestionRightsTest, APreparedQueryFindsWhatItsOwnTokenSees) {
     EXPECT_EQ(Ask("lost.query.consul"), "SERVFAIL") << has_token;
     EXPECT_EQ(Ask("nobody.query.consul"), "NXDOMAIN") << has_token;
   }
+}
+
+TEST_F(QuestionRightsTest, ASnapshotDoesNotGetTheFreshnessOfALaterOne) {
+  fresh_.Set(registry::Freshness::kExpired);
+  clock_.on_read = [this] { fresh_.Set(registry::Freshness::kFresh); };
+  EXPECT_EQ(Ask("own.query.consul"), "SERVFAIL");
+  EXPECT_EQ(Ask("own.query.consul"), "NOERROR 10.0.0.1");
 }
 
 TEST_F(QuestionRightsTest, WithoutATokenNothingIsToldButThatTheZoneIsThere) {

@@ -293,6 +293,8 @@ std::shared_ptr<FailOver> MakeFailOver(Api& api, const std::string& name_or_id, 
   const auto& rules = job->selection.failover();
   if (rules.nearest_n() == 0 && rules.datacenters_size() == 0) return nullptr;
   if (!registry::SelectInstances(*snapshot, job->selection).empty()) return nullptr;
+  const bool is_complete =
+      api.context().remote->is_complete();  // Before the list that it is about.
   const std::vector<std::string> known = api.context().remote->paths().Datacenters();
   const std::string& own = api.context().defaults.datacenter;
   for (const std::string& name : known) {
@@ -310,7 +312,7 @@ std::shared_ptr<FailOver> MakeFailOver(Api& api, const std::string& name_or_id, 
     if (name != own && has(known, name) && !has(job->order, name)) job->order.push_back(name);
     lacks_some = lacks_some || (name != own && !has(known, name));
   }
-  if (lacks_some && !api.context().remote->is_complete()) {
+  if (lacks_some && !is_complete) {
     job->doubt = NoInstancesKnown("not all datacenters are known yet");
   }
   const std::string service = registry::LowerCase(job->selection.service());
