@@ -89,7 +89,8 @@ class Sender {
   }
 
  private:
-  alignas(4096) std::array<uint8_t, kBurst * sizeof(Record)> frames_{};
+  // The kernel wants them at the start of a page, which has up to 64 KiB.
+  alignas(65536) std::array<uint8_t, kBurst * sizeof(Record)> frames_{};
   xsk_socket* socket_ = nullptr;
   xsk_ring_prod fill_{}, transmit_{};
   xsk_ring_cons done_{};
