@@ -34,6 +34,11 @@ if cpp.get_id() == 'gcc'
   # Without this, GCC inlines no exported function in position-independent code. Clang does.
   add_project_arguments('-fno-semantic-interposition', language: 'cpp')
 endif
+if host_machine.cpu_family() == 'aarch64'
+  # Floating point gives the results of x86-64, and the program loads on kernels with 16 or 64 KiB pages.
+  add_project_arguments('-ffp-contract=off', '-mbranch-protection=standard', language: ['c', 'cpp'])
+  add_project_link_arguments('-Wl,-z,max-page-size=65536', language: ['c', 'cpp'])
+endif
 source_root = include_directories('.')
 
 # The release is one static file (docs/decisions/0034-one-static-file.md).

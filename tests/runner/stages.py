@@ -5,6 +5,7 @@ import pathlib
 import subprocess
 import sys
 
+from tests.arm64 import emulated
 from tests.failures import cells
 from tests.runner.scheduler import Job
 
@@ -21,7 +22,7 @@ RELEASE = ["agent/pharos", "bench/catalog_agent/catalog_agent", "bench/instructi
            "tests/sim/sim"]
 # Tests start in this order once their builds are done: those that wait longest for a build come first.
 STAGES = ["races", "system", "sanitized", "instructions", "unit", "everything", "chaos", "failures", "kubernetes", "kubelets",
-          "consul", "e2e", "conformance", "static", "lint", "analyze", "asan", "tsan", "fuzz"]
+          "consul", "e2e", "conformance", "static", "lint", "analyze", "asan", "tsan", "fuzz", "arm64", "soak"]
 DEFAULT_STAGES = ["unit", "conformance", "e2e"]
 
 
@@ -217,6 +218,20 @@ class Plan:
 
     def consul(self):
         return self.agent_files("consul", [self.real_consul])
+
+    def arm64(self):
+        if os.uname().machine == "aarch64":
+            return [Job("arm64", "arm64", ["printf", r"skipped: a cluster of both architectures: needs x86-64\n0 passed, 0 failed\n"],
+                        slots=1, counts=True)]
+        built = self.build("arm64", "-r", "-a", "arm64", "meson-test-prereq", *emulated.PROGRAMS, needs=[self.release])
+        scripts = Job("setup", "setup/emulated", [*PYTHON, "tests.arm64.emulated"], [built], slots=1)
+        return [Job("arm64", "arm64/unit", ["scripts/count-tests", emulated.BUILD.name], [built], 3, True),
+                *self.files("arm64", [scripts], "conformance", slots=2, env={"PHAROS_BUILD": str(emulated.FOLDER)}),
+                *self.files("arm64", [scripts], slots=4, env={"PHAROS": str(ROOT / "build-release/agent/pharos")})]
+
+    def soak(self):
+        return self.files("soak", [self.release], seconds=60 * int(os.environ.get("PHAROS_SOAK_MINUTES", "35")) + 1200,
+                          env={"PHAROS": str(ROOT / "build-release/agent/pharos")})
 
     def sanitized_unit_tests(self, stage, sanitizers, agent):
         built = self.build(f"{stage}-tests", "-s", sanitizers, "meson-test-prereq", needs=[agent])
