@@ -44,6 +44,7 @@ absl::StatusOr<std::unique_ptr<LogFile>> LogFile::Open(const LogFileOptions& opt
   std::unique_ptr<LogFile> file(new LogFile(options, clock));
   std::string& path = file->options_.path;
   if (path.ends_with('/')) path += kFileName;
+  file->RemoveOld();  // First, because they may have filled the disk.
   RETURN_IF_ERROR(file->OpenFile());
   return file;
 }

@@ -96,6 +96,21 @@ TEST_F(LogFileTest, KeepsAsManyAsItMay) {
   EXPECT_EQ(Files(), (FilesAre{{"agent.log", "5\n"}, {"agent-notes.log", "somebody else's"}}));
 }
 
+TEST_F(LogFileTest, RemovesSurplusFilesWhenItIsOpened) {
+  options_.path = folder_.string() + "/";
+  options_.octets_max = 1;
+  Open();
+  for (const char* line : {"1\n", "2\n", "3\n", "4\n"}) Write(line);
+  Open();
+  EXPECT_EQ(Files().size(), 4U);
+  options_.kept_max = 1;
+  Open();
+  EXPECT_EQ(Files(), (FilesAre{{"pharos.log", "4\n"}, {"pharos-1000000003000000000.log", "3\n"}}));
+  options_.kept_max = -1;
+  Open();
+  EXPECT_EQ(Files(), (FilesAre{{"pharos.log", "4\n"}}));
+}
+
 TEST_F(LogFileTest, NamesAFileInAFolder) {
   options_.path = folder_.string() + "/";
   Open();
