@@ -34,8 +34,7 @@ class Adder {
   }
   void Gauge(const std::string& name, const std::string& help, double value,
              const Labels& labels = {}) {
-    const std::string full = options_.host_name.empty() ? name : options_.host_name + "." + name;
-    families_.Gauge(Declare(full, help, MetricType::Gauge), help, value, labels);
+    families_.Gauge(Declare(name, help, MetricType::Gauge), help, value, labels);
   }
   void Summary(const std::string& name, const std::string& help, const Durations& durations,
                double events, const Labels& labels = {}) {
@@ -50,10 +49,13 @@ class Adder {
 
  private:
   std::string Declare(const std::string& name, const std::string& help, MetricType type) {
-    const std::string dotted = options_.prefix + "." + name;
+    const std::string without_host = options_.prefix + "." + name;
+    const bool has_host = type == MetricType::Gauge && !options_.host_name.empty();
+    const std::string dotted =
+        has_host ? options_.prefix + "." + options_.host_name + "." + name : without_host;
     std::string full =
         absl::StrReplaceAll(dotted, {{".", "_"}, {"-", "_"}, {" ", "_"}, {"=", "_"}, {"/", "_"}});
-    families_.Declare(full, dotted, help, type);
+    families_.Declare(full, dotted, help, type, without_host);
     return full;
   }
 

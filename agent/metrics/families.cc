@@ -198,7 +198,7 @@ double Durations::Quantile(double share) const {
 }
 
 void Families::Declare(const std::string& name, const std::string& dotted, const std::string& help,
-                       MetricType type) {
+                       MetricType type, const std::string& without_host) {
   const auto [found, added] = by_name_.try_emplace(name, families_.size());
   if (!added) return;
   Family& family = families_.emplace_back();
@@ -206,6 +206,7 @@ void Families::Declare(const std::string& name, const std::string& dotted, const
   family.metrics.help = help;
   family.metrics.type = type;
   family.dotted = dotted;
+  family.without_host = without_host.empty() ? dotted : without_host;
   family.shown = shows_ == nullptr || shows_(dotted);
 }
 

@@ -46,9 +46,10 @@ class Families {
   explicit Families(Shows shows = nullptr) : shows_(std::move(shows)) {}
 
   // Makes the family `name`, if it is not there: in JSON its name is `dotted`. What is not declared
-  // is made with its first value, and has dots for its underscores.
+  // is made with its first value, and has dots for its underscores. `without_host` is `dotted`
+  // without the host name, if it has one.
   void Declare(const std::string& name, const std::string& dotted, const std::string& help,
-               prometheus::MetricType type);
+               prometheus::MetricType type, const std::string& without_host = "");
   // Each adds one value to the family `name`; `help` says what it is. Values of the same name and
   // labels add up, as each thread has its own.
   void Counter(const std::string& name, const std::string& help, double value,
@@ -69,7 +70,7 @@ class Families {
   };
   struct Family {
     prometheus::MetricFamily metrics;
-    std::string dotted;
+    std::string dotted, without_host;
     bool shown = true;
     std::vector<Timing> timings;  // As metrics.metric; of histograms and summaries.
     std::map<Labels, size_t> by_labels;

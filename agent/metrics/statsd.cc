@@ -115,9 +115,11 @@ std::vector<std::string> StatsdDatagrams(const Families& before, const Families&
   std::vector<std::string> datagrams;
   for (const Families::Family& family : now.all()) {
     if (!family.shown) continue;
+    // A DogStatsD collector adds the host as a tag.
+    const std::string& name = target.has_tags ? family.without_host : family.dotted;
     for (const auto& [labels, i] : family.by_labels) {
       for (const StatsdValue& value : StatsdValues(family, i, labels, before)) {
-        const std::string line = StatsdLine(family.dotted, labels, value, target);
+        const std::string line = StatsdLine(name, labels, value, target);
         if (datagrams.empty() || datagrams.back().size() + line.size() > bytes_max) {
           datagrams.emplace_back();
         }

@@ -119,6 +119,18 @@ class CurrentClients(unittest.TestCase):
         collector.settimeout(30)
         until(lambda: b"consul.state.nodes:" in collector.recv(8192), "a gauge", 60)
 
+    def test_the_host_name_is_in_gauges_for_statsd_but_not_for_dogstatsd(self):
+        plain, dog = (self.enterContext(socket.socket(type=socket.SOCK_DGRAM)) for _ in range(2))
+        for collector in plain, dog:
+            collector.bind(("127.0.0.1", 0))
+            collector.settimeout(30)
+        self.enterContext(support.Agent({"telemetry": {
+            "disable_hostname": False, "metrics_prefix": "mesh", "statsd_address": "%s:%d" % plain.getsockname(),
+            "dogstatsd_addr": "%s:%d" % dog.getsockname()}}))
+        for collector, line in ((plain, f"mesh.{socket.gethostname()}.state.nodes.dc1:1|g"),
+                                (dog, "mesh.state.nodes:1|g|#datacenter:dc1")):
+            until(lambda: line in collector.recv(2000).decode().splitlines(), line, 60)
+
     def test_metrics_are_pushed(self):
         for port, line in (8125, "consul.state.nodes.dc1:1|g"), (8126, "consul.state.nodes:1|g|#env:test,datacenter:dc1"):
             until(lambda: line in self.collectors[port].recv(2000).decode().splitlines(), line, 60)
