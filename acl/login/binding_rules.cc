@@ -5,9 +5,9 @@
 #include <span>
 
 #include "absl/strings/ascii.h"
-#include "absl/strings/match.h"
 #include "absl/strings/str_format.h"
 #include "absl/strings/str_join.h"
+#include "acl/names.h"
 #include "base/filter/parse.h"
 #include "base/status_macros.h"
 #include "base/utf8.h"
@@ -78,15 +78,6 @@ absl::StatusOr<std::string> Interpolate(const std::string& pattern, const LoginI
   }
 }
 
-// Variables are replaced in lower case, and Consul finds roles and policies in any case.
-template <typename Record>
-const Record* FindIgnoringCase(const std::vector<const Record*>& all, const std::string& name) {
-  const auto found = std::ranges::find_if(all, [&name](const Record* each) {
-    return absl::EqualsIgnoreCase(each->definition.name(), name);
-  });
-  return found == all.end() ? nullptr : *found;
-}
-
 absl::Status AddBinding(const State& state, const v1::BindingRule& rule,
                         const LoginIdentity& identity, const std::string& datacenter,
                         v1::Grants& grants) {
@@ -107,13 +98,11 @@ absl::Status AddBinding(const State& state, const v1::BindingRule& rule,
     node.set_datacenter(datacenter);
   } else if (type == "role") {
     is_valid = IsRoleName(name);
-    const RoleRecord* role = state.FindRoleByName(name);
-    if (role == nullptr) role = FindIgnoringCase(state.Roles(), name);
+    const RoleRecord* role = FindRoleInAnyCase(state, name);
     if (role != nullptr) grants.add_roles(role->definition.id());
   } else if (type == "policy") {
     is_valid = IsPolicyName(name);
-    const PolicyRecord* policy = state.FindPolicyByName(name);
-    if (policy == nullptr) policy = FindIgnoringCase(state.Policies(), name);
+    const PolicyRecord* policy = FindPolicyInAnyCase(state, name);
     if (policy != nullptr) grants.add_policies(policy->definition.id());
   } else {
     return absl::InvalidArgumentError(absl::StrFormat(

@@ -6,6 +6,7 @@
 
 #include "absl/strings/ascii.h"
 #include "absl/strings/str_format.h"
+#include "acl/names.h"
 #include "agent/api/acl_body.h"
 #include "http/api/forward.h"
 #include "http/api/read_response.h"
@@ -70,8 +71,22 @@ void AclRouter::Read(const char* path, http::Right right, Write write) {
 
 void AclRouter::Propose(const Shared& exchange, acl::v1::Change change, std::string argument,
                         Write write) {
-  ProposeBy(exchange->access()->author(), exchange, std::move(change), std::move(argument),
-            std::move(write));
+  if (!acl::HasNamesToLookUp(change)) {
+    return ProposeBy(exchange->access()->author(), exchange, std::move(change), std::move(argument),
+                     std::move(write));
+  }
+  // A follower must first have what was just created through another server.
+  api_.WhenReadable(
+      exchange, http::ReadOptions(), {},
+      [this, exchange, change = std::move(change), argument = std::move(argument),
+       write = std::move(write)]() mutable {
+        const absl::Status named = acl::UseStoredNames(
+            Published<registry::Snapshot>::ReadGuard(api_.context().catalog.published())->acl(),
+            change);
+        if (!named.ok()) return exchange->Respond(http::ErrorResponse(named));
+        ProposeBy(exchange->access()->author(), exchange, std::move(change), std::move(argument),
+                  std::move(write));
+      });
 }
 
 void AclRouter::ProposeUnchecked(const Shared& exchange, acl::v1::Change change,

@@ -11,6 +11,7 @@
 #include "absl/strings/numbers.h"
 #include "absl/strings/str_cat.h"
 #include "absl/strings/str_format.h"
+#include "acl/names.h"
 #include "acl/replication.h"
 #include "agent/api/acl_body.h"
 #include "agent/api/acl_router.h"
@@ -94,7 +95,7 @@ void AddPolicyRoutes(const std::shared_ptr<Routes>& routes) {
       [](const acl::State& state, const Exchange&, const std::string& name, JsonWriter& json) {
         // Consul's Go client escapes a slash in the name twice.
         const std::string plain = http::PercentDecode(name, false).value_or(name);
-        return WriteOnePolicy(state.FindPolicyByName(plain), json);
+        return WriteOnePolicy(acl::FindPolicyInAnyCase(state, plain), json);
       });
   routes->Change(Method::kPut, "/v1/acl/policy", http::kWriteAcl,
                  [routes](const Shared& exchange, const std::string&) {
@@ -162,7 +163,7 @@ void AddRoleRoutes(const std::shared_ptr<Routes>& routes) {
   routes->Read(
       "/v1/acl/role/name/", http::kReadAcl,
       [](const acl::State& state, const Exchange&, const std::string& name, JsonWriter& json) {
-        return WriteOneRole(state, state.FindRoleByName(name), json);
+        return WriteOneRole(state, acl::FindRoleInAnyCase(state, name), json);
       });
   routes->Change(Method::kPut, "/v1/acl/role", http::kWriteAcl,
                  [routes](const Shared& exchange, const std::string&) {
@@ -221,7 +222,8 @@ absl::Status WriteTokens(const acl::State& state, const Exchange& exchange, cons
   const std::string role(request.Parameter("role").value_or(""));
   const std::string service(request.Parameter("servicename").value_or(""));
   const Secret secret = SecretFor(*exchange.access());
-  const std::string_view method = request.Parameter("authmethod").value_or("");
+  const std::string method =
+      acl::StoredMethodName(state, std::string(request.Parameter("authmethod").value_or("")));
   json.BeginArray();
   for (const acl::TokenRecord* token : state.Tokens()) {
     const acl::v1::Grants& grants = token->definition.grants();

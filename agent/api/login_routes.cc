@@ -9,6 +9,7 @@
 #include "absl/strings/str_format.h"
 #include "acl/login/binding_rules.h"
 #include "acl/login/verifiers.h"
+#include "acl/names.h"
 #include "agent/api/acl_router.h"
 #include "agent/api/login_body.h"
 #include "base/log.h"
@@ -20,14 +21,7 @@
 namespace pharos::agent {
 namespace {
 
-// As in Consul, auth methods are found in any case. Returns `name` if there is none.
-std::string StoredMethodName(const acl::State& state, const std::string& name) {
-  if (state.FindAuthMethod(name) != nullptr) return name;
-  for (const acl::AuthMethodRecord* method : state.AuthMethods()) {
-    if (absl::EqualsIgnoreCase(method->definition.name(), name)) return method->definition.name();
-  }
-  return name;
-}
+using acl::StoredMethodName;
 
 absl::Status WriteMethodByName(const acl::State& state, const http::Exchange& exchange,
                                const std::string& name, JsonWriter& json) {
@@ -93,6 +87,9 @@ class LoginHandlers {
       if (before == nullptr) return absl::NotFoundError("Requested auth method does not exist");
       method.set_name(before->definition.name());
       if (method.type().empty()) method.set_type(before->definition.type());
+    } else {
+      const Guard snapshot(api_.context().catalog.published());
+      method.set_name(StoredMethodName(snapshot->acl(), method.name()));
     }
     if (method.token_locality() == "global" && agent_.acl_replication != nullptr) {
       return absl::InvalidArgumentError(

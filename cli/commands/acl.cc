@@ -8,6 +8,7 @@
 #include <utility>
 
 #include "absl/strings/ascii.h"
+#include "absl/strings/match.h"
 #include "absl/strings/str_format.h"
 #include "absl/strings/str_join.h"
 #include "absl/strings/str_split.h"
@@ -37,6 +38,22 @@ std::string PathOf(const AclKind& kind, const std::string& id = "") {
   return absl::StrFormat("acl/%s%s%s", kind.word, id.empty() ? "" : "/", id);
 }
 
+// Empty if there is none. Earlier versions could store names that differ only in case.
+absl::StatusOr<std::string> FindIdInAnyCase(const json& all, const AclKind& kind,
+                                            const std::string& name) {
+  std::string found;
+  for (const json& each : all) {
+    if (!absl::EqualsIgnoreCase(each.value("Name", ""), name)) continue;
+    if (!found.empty()) {
+      return absl::InvalidArgumentError(absl::StrFormat(
+          "more than one %s is named \"%s\" in another letter case; expected the exact name",
+          kind.word, name));
+    }
+    found = each.value(kind.id_name, "");
+  }
+  return found;
+}
+
 // The whole id that a beginning of it, or a name, stands for.
 absl::StatusOr<std::string> FindId(const ApiClient& client, const AclKind& kind,
                                    const std::string& id, const std::string& name) {
@@ -57,6 +74,9 @@ absl::StatusOr<std::string> FindId(const ApiClient& client, const AclKind& kind,
           absl::StrFormat("more than one %s has an ID starting with \"%s\"", kind.word, id));
     }
     found = its;
+  }
+  if (found.empty() && id.empty()) {
+    ASSIGN_OR_RETURN(found, FindIdInAnyCase(all, kind, name));
   }
   if (found.empty()) {
     return absl::NotFoundError(
