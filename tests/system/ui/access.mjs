@@ -73,6 +73,43 @@ async function look(tab, name) {
 
 const tab = await newTab();
 
+await test('no text of the header wraps, overlaps another or leaves the window', async () => {
+  const other = await newTab();
+  // Names as long as those of cloud machines.
+  const lengthen = () => {
+    document.querySelector('.live .agent').textContent = 'ip-10-120-130-140.eu-central-1.compute.internal,';
+    document.querySelector('.bar option').textContent = 'production-eu-central-1';
+  };
+  const faults = () => {
+    const parts = [...document.querySelectorAll('.bar > :not(nav), .bar nav a')].filter((part) => part.checkVisibility());
+    return parts.flatMap((part, i) => {
+      const box = part.getBoundingClientRect(), range = document.createRange();
+      range.selectNodeContents(part);
+      const meets = (next) => box.right > next.left + 1 && next.right > box.left + 1 && box.bottom > next.top + 1 && next.bottom > box.top + 1;
+      return Object.entries({
+        wraps: part.matches('a, button') && range.getClientRects().length > 1,
+        overlaps: parts.slice(i + 1).some((next) => meets(next.getBoundingClientRect())),
+        'is outside': box.left < 0 || box.right > innerWidth,
+        'is too narrow': part.matches('.find') && box.width < 100,
+      }).filter(([, is]) => is).map(([what]) => `${part.className || part.textContent} ${what} at ${innerWidth}`);
+    });
+  };
+  const found = [];
+  for (const control of ['Log in', 'Log out']) {
+    await (control === 'Log in' ? open(other, 'dc1/services') : logIn(other, manager));
+    await other.getByRole('banner').getByText(control).waitFor();
+    for (const names of ['short', 'long']) {
+      if (names === 'long') await other.evaluate(lengthen);
+      for (const width of [320, 360, 390, 441, 700, 701, 760, 1000, 1001, 1100, 1101, 1200, 1280, 1920, 1440]) {
+        await other.setViewportSize({ width, height: 900 });
+        found.push(...(await other.evaluate(faults)).map((fault) => `${control}, ${names} names: ${fault}`));
+      }
+    }
+  }
+  await other.context().close();
+  assert.deepEqual(found, []);
+});
+
 await test('who has no token is led to the log-in, and sees nothing until then', async () => {
   await open(tab, 'dc1/services');
   await tab.getByRole('heading', { name: 'Log in to dc1' }).waitFor();
