@@ -2,6 +2,7 @@
 // have the options, files and messages of Consul's; `tls create` does what a cluster needs at once.
 
 #include <filesystem>
+#include <map>
 #include <string>
 #include <utility>
 #include <vector>
@@ -102,8 +103,10 @@ struct Holder {
   std::string datacenter, domain, node;
 };
 
-absl::Status SaveCertificate(const CertificateAndKey& authority, const Holder& holder,
-                             CertificateOptions options, std::ostream& out) {
+// Returns the name of the files, without `.pem` and `-key.pem`.
+absl::StatusOr<std::string> SaveCertificate(const CertificateAndKey& authority,
+                                            const Holder& holder, CertificateOptions options,
+                                            std::ostream& out) {
   options.common_name = absl::StrCat(holder.kind, ".", holder.datacenter, ".", holder.domain);
   if (!holder.node.empty()) {
     options.dns_names.push_back(absl::StrCat(holder.node, ".", options.common_name));
@@ -114,9 +117,11 @@ absl::Status SaveCertificate(const CertificateAndKey& authority, const Holder& h
   if (options.serves) options.ip_addresses.emplace_back("127.0.0.1");
   ASSIGN_OR_RETURN(const CertificateAndKey pem, CreateCertificate(authority, options));
   for (int number = 0; number < kFilesMax; ++number) {
-    const std::string name =
+    std::string name =
         absl::StrFormat("%s-%s-%s-%d", holder.datacenter, holder.kind, holder.domain, number);
-    if (!IsTaken(name + ".pem") && !IsTaken(name + "-key.pem")) return SaveKeyFile(name, pem, out);
+    if (IsTaken(name + ".pem") || IsTaken(name + "-key.pem")) continue;
+    RETURN_IF_ERROR(SaveKeyFile(name, pem, out));
+    return name;
   }
   return absl::ResourceExhaustedError(
       "cannot name the certificate file: all sequence numbers are in use");
@@ -197,7 +202,7 @@ absl::Status DoCertificate(const ParsedFlags& parsed, const Streams& streams) {
   ASSIGN_OR_RETURN(const CertificateAndKey authority, ReadAuthority(ca, key));
   if (holder.kind == "server") streams.err << kWarning;
   streams.out << "==> Using " << ca << " and " << key << "\n";
-  return SaveCertificate(authority, holder, std::move(options), streams.out);
+  return SaveCertificate(authority, holder, std::move(options), streams.out).status();
 }
 
 Runner CertCreateCommand() {
@@ -220,27 +225,50 @@ Runner CertCreateCommand() {
       DoCertificate);
 }
 
-// What the agents' configuration says of these files once they are in /etc/pharos.d.
-std::string Advice(const Holder& holder) {
-  return absl::StrFormat(
-      "\n"
-      "Copy to /etc/pharos.d on each server: %1$s.pem and one pair of %2$s-server-%3$s-*.pem\n"
-      "Copy to /etc/pharos.d on each client: %1$s.pem and one pair of %2$s-client-%3$s-*.pem\n"
-      "Keep %1$s-key.pem somewhere safe: anyone who has it can issue certificates.\n"
-      "\n"
-      "/etc/pharos.d/tls.hcl for a server (on clients, use the client files):\n"
-      "\n"
-      "tls {\n"
-      "  defaults {\n"
-      "    ca_file         = \"/etc/pharos.d/%1$s.pem\"\n"
-      "    cert_file       = \"/etc/pharos.d/%2$s-server-%3$s-0.pem\"\n"
-      "    key_file        = \"/etc/pharos.d/%2$s-server-%3$s-0-key.pem\"\n"
-      "    verify_incoming = true\n"
-      "    verify_outgoing = true\n"
-      "  }\n"
-      "  internal_rpc { verify_server_hostname = true }\n"
-      "}\n",
-      AuthorityName(holder.domain), holder.datacenter, holder.domain);
+// Where the files belong, and the configuration that names them there, as in the guide
+// docs/guides/first-cluster.md. `server` and `client` name the first new certificate of each kind,
+// or are empty.
+std::string Advice(const Holder& holder, const std::string& server, const std::string& client) {
+  const std::string authority = AuthorityName(holder.domain);
+  std::string text = absl::StrFormat(
+      "\nKeep %s-key.pem somewhere safe: anyone who has it can issue certificates.\n", authority);
+  if (server.empty() && client.empty()) return text;
+  for (const auto& [kind, name] : {std::pair("server", server), std::pair("client", client)}) {
+    if (name.empty()) continue;
+    absl::StrAppendFormat(&text,
+                          "\n"
+                          "Copy the CA and one certificate with its key to each %1$s, such as:\n"
+                          "  %2$s.pem to /etc/pharos.d/ca.pem\n"
+                          "  %3$s.pem to /etc/pharos.d/%1$s.pem\n"
+                          "  %3$s-key.pem to /etc/pharos.d/%1$s-key.pem\n",
+                          kind, authority, name);
+  }
+  const char* const kind = server.empty() ? "client" : "server";
+  absl::StrAppendFormat(
+      &text,
+      "\nLet the agent's user read them (chmod 640), and add this to each %s's "
+      "configuration%s:\n\n",
+      kind,
+      server.empty() || client.empty() ? "" : "\n(on clients, with client.pem and client-key.pem)");
+  // Agents expect both in a server's certificate.
+  if (holder.datacenter != "dc1")
+    absl::StrAppend(&text, "datacenter = \"", holder.datacenter, "\"\n");
+  if (holder.domain != "consul") absl::StrAppend(&text, "domain = \"", holder.domain, "\"\n");
+  absl::StrAppendFormat(&text,
+                        "tls {\n"
+                        "  defaults {\n"
+                        "    ca_file         = \"/etc/pharos.d/ca.pem\"\n"
+                        "    cert_file       = \"/etc/pharos.d/%1$s.pem\"\n"
+                        "    key_file        = \"/etc/pharos.d/%1$s-key.pem\"\n"
+                        "    verify_outgoing = true\n"
+                        "  }\n"
+                        "  internal_rpc {\n"
+                        "    verify_incoming        = true\n"
+                        "    verify_server_hostname = true\n"
+                        "  }\n"
+                        "}\n",
+                        kind);
+  return text;
 }
 
 absl::Status DoAll(const ParsedFlags& parsed, const Streams& streams) {
@@ -264,14 +292,17 @@ absl::Status DoAll(const ParsedFlags& parsed, const Streams& streams) {
   }
   ASSIGN_OR_RETURN(const CertificateAndKey authority,
                    ReadAuthority(name + ".pem", name + "-key.pem"));
+  std::map<std::string, std::string> first_of_kind;
   for (const auto& [kind, count] :
        {std::pair("server", servers), std::pair("client", agents), std::pair("cli", 1)}) {
     holder.kind = kind;
     for (int i = 0; i < count; ++i) {
-      RETURN_IF_ERROR(SaveCertificate(authority, holder, options, streams.out));
+      ASSIGN_OR_RETURN(const std::string saved,
+                       SaveCertificate(authority, holder, options, streams.out));
+      first_of_kind.try_emplace(kind, saved);
     }
   }
-  streams.out << Advice(holder);
+  streams.out << Advice(holder, first_of_kind["server"], first_of_kind["client"]);
   return absl::OkStatus();
 }
 
@@ -280,7 +311,7 @@ Runner CreateCommand() {
       "Usage: pharos tls create [options]\n\n"
       "  Creates everything a cluster needs for TLS in the current directory: a CA\n"
       "  (unless one exists) and certificates for servers, client agents and the CLI.\n"
-      "  Then prints where to install them.",
+      "  Then prints where to install them, and the configuration that uses them.",
       {{"agents", "count", "Number of client agent certificates. Default: 1."},
        {"days", "int", "Validity of the certificates in days. Default: 365."},
        kDatacenter,
