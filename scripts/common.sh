@@ -12,6 +12,7 @@ if [ "$debian" = trixie ]; then llvm=19; else llvm=14; fi
 
 # Prints the comment at the head of the calling script.
 usage() { sed -n '2,/^[^#]/s/^# \{0,1\}//p' "scripts/$(basename "$0")"; }
+case "${1:-}" in -h | --help) usage && exit 0 ;; esac
 
 die() {
   echo "${0##*/}: $*" >&2

@@ -11,7 +11,8 @@ from concurrent.futures import ThreadPoolExecutor
 
 from tests import support
 
-RUNS = int(os.environ.get("PHAROS_SIM_RUNS", "800"))
+DEFAULT_RUNS = 800
+RUNS = int(os.environ.get("PHAROS_SIM_RUNS", DEFAULT_RUNS))
 BATCH = 25
 # A server that crashes waits for a grace period, so that a run takes longer than its CPU time.
 PROCESSES = 8
