@@ -352,8 +352,8 @@ absl::Status AgentRun::Run(bool& left) {
 // `left`: whether the agent ended because it was told to leave its cluster.
 absl::Status Run(const ParsedFlags& parsed, bool& left) {
   ServiceManager manager = ServiceManager::FromEnvironment();
-  // The Raft log is written by libuv's pool of threads; others may keep some of them waiting.
-  // Before libuv is first used.
+  // Cloud discovery and checks of the resolver's files block threads of libuv's pool, which reads
+  // its size when it is first used.
   setenv("UV_THREADPOOL_SIZE", "8", 0);
   GiveLargeBlocksBack();
   const sigset_t taken = BlockSignals();
