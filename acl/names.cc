@@ -5,7 +5,6 @@
 #include <vector>
 
 #include "absl/strings/match.h"
-#include "absl/strings/str_format.h"
 
 namespace pharos::acl {
 namespace {
@@ -36,18 +35,6 @@ void RespellLinks(const State& state, v1::Grants& grants) {
   RespellLinks(state, *grants.mutable_roles(), FindRoleInAnyCase);
 }
 
-// An exact namesake is the record itself, or is refused when the change is applied.
-template <typename Definition>
-absl::Status CheckNameIsFree(const char* kind, const Definition& wanted,
-                             const Record<Definition>* namesake) {
-  if (namesake == nullptr || namesake->definition.name() == wanted.name() ||
-      namesake->definition.id() == wanted.id()) {
-    return absl::OkStatus();
-  }
-  return absl::InvalidArgumentError(absl::StrFormat(
-      "Invalid %1$s: A %1$s with Name \"%2$s\" already exists", kind, wanted.name()));
-}
-
 }  // namespace
 
 const PolicyRecord* FindPolicyInAnyCase(const State& state, const std::string& name) {
@@ -67,26 +54,18 @@ std::string StoredMethodName(const State& state, const std::string& name) {
 }
 
 bool HasNamesToLookUp(const v1::Change& change) {
-  const v1::Grants& grants = change.set_token().token().grants();
-  return change.has_set_policy() || change.has_set_role() ||
-         std::ranges::any_of(grants.policies(), IsLinkByName) ||
+  const v1::Grants& grants = change.has_set_role() ? change.set_role().role().grants()
+                                                   : change.set_token().token().grants();
+  return std::ranges::any_of(grants.policies(), IsLinkByName) ||
          std::ranges::any_of(grants.roles(), IsLinkByName);
 }
 
-absl::Status UseStoredNames(const State& state, v1::Change& change) {
-  if (change.has_set_policy()) {
-    const v1::Policy& policy = change.set_policy().policy();
-    return CheckNameIsFree("Policy", policy, FindPolicyInAnyCase(state, policy.name()));
-  }
+void UseStoredNames(const State& state, v1::Change& change) {
   if (change.has_set_role()) {
-    v1::Role& role = *change.mutable_set_role()->mutable_role();
-    RespellLinks(state, *role.mutable_grants());
-    return CheckNameIsFree("Role", role, FindRoleInAnyCase(state, role.name()));
-  }
-  if (change.has_set_token()) {
+    RespellLinks(state, *change.mutable_set_role()->mutable_role()->mutable_grants());
+  } else if (change.has_set_token()) {
     RespellLinks(state, *change.mutable_set_token()->mutable_token()->mutable_grants());
   }
-  return absl::OkStatus();
 }
 
 }  // namespace pharos::acl

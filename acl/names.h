@@ -7,7 +7,6 @@
 
 #include <string>
 
-#include "absl/status/status.h"
 #include "registry/acl_state.h"
 
 namespace pharos::acl {
@@ -20,8 +19,7 @@ std::string StoredMethodName(const State& state, const std::string& name);
 
 // Whether UseStoredNames has anything to look up.
 bool HasNamesToLookUp(const v1::Change& change);
-// Gives links by name the stored spelling. InvalidArgument if a policy or role takes a name that
-// another one has in any case.
-absl::Status UseStoredNames(const State& state, v1::Change& change);
+// Gives links by name the stored spelling.
+void UseStoredNames(const State& state, v1::Change& change);
 
 }  // namespace pharos::acl

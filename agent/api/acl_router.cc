@@ -80,10 +80,9 @@ void AclRouter::Propose(const Shared& exchange, acl::v1::Change change, std::str
       exchange, http::ReadOptions(), {},
       [this, exchange, change = std::move(change), argument = std::move(argument),
        write = std::move(write)]() mutable {
-        const absl::Status named = acl::UseStoredNames(
+        acl::UseStoredNames(
             Published<registry::Snapshot>::ReadGuard(api_.context().catalog.published())->acl(),
             change);
-        if (!named.ok()) return exchange->Respond(http::ErrorResponse(named));
         ProposeBy(exchange->access()->author(), exchange, std::move(change), std::move(argument),
                   std::move(write));
       });

@@ -87,9 +87,6 @@ class LoginHandlers {
       if (before == nullptr) return absl::NotFoundError("Requested auth method does not exist");
       method.set_name(before->definition.name());
       if (method.type().empty()) method.set_type(before->definition.type());
-    } else {
-      const Guard snapshot(api_.context().catalog.published());
-      method.set_name(StoredMethodName(snapshot->acl(), method.name()));
     }
     if (method.token_locality() == "global" && agent_.acl_replication != nullptr) {
       return absl::InvalidArgumentError(

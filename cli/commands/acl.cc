@@ -38,7 +38,7 @@ std::string PathOf(const AclKind& kind, const std::string& id = "") {
   return absl::StrFormat("acl/%s%s%s", kind.word, id.empty() ? "" : "/", id);
 }
 
-// Empty if there is none. Earlier versions could store names that differ only in case.
+// Empty if there is none. Names may differ only in case.
 absl::StatusOr<std::string> FindIdInAnyCase(const json& all, const AclKind& kind,
                                             const std::string& name) {
   std::string found;

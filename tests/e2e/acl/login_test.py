@@ -120,8 +120,6 @@ class Logins(unittest.TestCase):
         must(self.client, "PUT", "acl/auth-method/builds", must(self.client, "GET", "acl/auth-method/BUILDS"))
         self.assertEqual(len(must(self.client, "GET", "acl/binding-rules?authmethod=builds")), 1)
         self.assertEqual(len(must(self.client, "GET", "acl/tokens?authmethod=BUILDS")), 1)
-        self.method(rules=(), Name="builds", Description="replaced")
-        self.assertEqual(must(self.client, "GET", f"acl/auth-method/{method}")["Description"], "replaced")
         must(self.client, "DELETE", "acl/auth-method/builds")
         self.assertEqual(call(self.client, "GET", f"acl/auth-method/{method}", token=MANAGER)[0], 404)
 

@@ -31,14 +31,10 @@ class Names(unittest.TestCase):
         must(self.server, "PUT", "acl/token", {"Policies": [{"Name": "Global-Management"}, {"Name": "Builtin/Global-Read-Only"}]})
         self.assertEqual(call(self.server, "PUT", "acl/token", {"Policies": [{"Name": "None"}]}, MANAGER)[0], 400)
 
-    def test_a_name_is_taken_in_any_case_but_its_holder_may_respell_it(self):
+    def test_names_that_differ_only_in_case_stay_apart(self):
         for path in "acl/policy", "acl/role":
-            first, second = (must(self.server, "PUT", path, {"Name": name})["ID"] for name in ("Taken", "other"))
-            for where in path, f"{path}/{second}":
-                status, text, _ = call(self.server, "PUT", where, {"Name": "taken"}, MANAGER)
-                self.assertEqual(status, 400)
-                self.assertIn('"taken" already exists', text)
-            self.assertEqual(must(self.server, "PUT", f"{path}/{first}", {"Name": "TAKEN"})["Name"], "TAKEN")
+            for made in [must(self.server, "PUT", path, {"Name": name}) for name in ("Twin", "twin")]:
+                self.assertEqual(must(self.server, "GET", f"{path}/name/{made['Name']}"), made)
 
     def test_the_command_line(self):
         shell = AgentShell(self.server, MANAGER)
