@@ -13,7 +13,8 @@ endif
 if get_option('ui')
   ui_files = custom_target('ui_files',
     input: meson.project_source_root() / 'ui/build.mjs', output: 'ui_files.cc', depfile: 'ui_files.d',
-    command: [find_program('node'), '@INPUT@', '@OUTPUT@', '@DEPFILE@'])
+    # Another build, or ui/lint, may be replacing ui/node_modules.
+    command: [find_program('flock'), meson.project_source_root() / 'ui', find_program('node'), '@INPUT@', '@OUTPUT@', '@DEPFILE@'])
 else
   ui_files = files('ui/no_files.cc')
 endif

@@ -155,7 +155,8 @@ TEST_F(Tls, MakesAllThatAClusterNeedsInOneStep) {
     EXPECT_TRUE(std::filesystem::exists(std::string(name) + ".pem")) << name;
     EXPECT_TRUE(std::filesystem::exists(std::string(name) + "-key.pem")) << name;
   }
-  EXPECT_THAT(out_, HasSubstr("cert_file       = \"/etc/pharos.d/east-server-consul-0.pem\""));
+  EXPECT_THAT(out_, HasSubstr("east-server-consul-0.pem to /etc/pharos.d/server.pem"));
+  EXPECT_THAT(out_, HasSubstr("cert_file       = \"/etc/pharos.d/server.pem\""));
   // Later ones are of the same authority.
   ASSERT_EQ(Run({"create", "-dc", "east", "-servers=0", "-agents=1"}), 0) << err_;
   EXPECT_EQ(Verify("consul-agent-ca.pem", "east-client-consul-1.pem", X509_PURPOSE_SSL_SERVER),

@@ -2,7 +2,7 @@
 'use strict';
 const loader = require('@grpc/proto-loader');
 
-const definition = loader.fromJSON(require('./discovery.json'), { longs: String, defaults: true });
+const definition = loader.fromJSON(/** @type {object} */ (require('./discovery.json')), { longs: String, defaults: true });
 
 /** @param {string} service @param {string} name @returns {loader.MethodDefinition<any, any>} */
 function method(service, name) {

@@ -534,6 +534,7 @@ spec:
         runAsUser: 10001
         seccompProfile:
           type: RuntimeDefault
+      serviceAccount: pharos-server
       serviceAccountName: pharos-server
       terminationGracePeriodSeconds: 120
       volumes:

@@ -5,6 +5,8 @@ annotations:
   {{- include "pharos.agentAnnotations" $server | nindent 2 }}
 spec:
   serviceAccountName: {{ $name }}-server
+  {{- /* Kubernetes keeps this alias in step. Unless the chart owns it too, a rollback to 0.3.0 leaves the name behind. */}}
+  serviceAccount: {{ $name }}-server
   terminationGracePeriodSeconds: 120
   {{- $pods := dict "matchLabels" (include "pharos.selector" $server | fromYaml) }}
   {{- $node := dict "topologyKey" "kubernetes.io/hostname" "labelSelector" $pods }}
