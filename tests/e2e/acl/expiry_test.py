@@ -14,8 +14,11 @@ LIFETIME_S = 61  # Just above the least that a token can have.
 
 
 def gauge(agent, name):
-    text = agent.ask("GET", "agent/metrics?format=prometheus", token=MANAGER).text
-    return float(re.search(rf"^{re.escape(name)} (\S+)$", text, re.MULTILINE)[1])
+    def sample():
+        text = agent.ask("GET", "agent/metrics?format=prometheus", token=MANAGER).text
+        return re.search(rf"^{re.escape(name)} (\S+)$", text, re.MULTILINE)
+    # An agent answers a moment before all its metrics are listed.
+    return float(until(sample, f"the metric {name}")[1])
 
 
 def status(agent):
