@@ -10,16 +10,12 @@ namespace.enter()
 from tests import support
 from tests.arm64 import emulated
 from tests.support import Cluster, secured, until
-from tests.support.secured import MANAGER
+from tests.support.secured import MANAGER, retried
 
 ARM = emulated.FOLDER / "agent/pharos"
 ADDRESSES = [f"127.0.0.{number}" for number in (2, 3, 4)]
 SECONDS = 240
 TEXT = "é\u00ff\U0001f6a8"  # Its bytes are negative where char is signed.
-
-
-def must(agent, method, path, body=None, token=MANAGER):
-    return until(lambda: [secured.must(agent, method, path, body, token)], f"{method} {path} at {agent.name}", SECONDS, pause=0.5)[0]
 
 
 class BothArchitectures(unittest.TestCase):
@@ -41,9 +37,9 @@ class BothArchitectures(unittest.TestCase):
     def write(self, server, count):
         for _ in range(count):
             self.names.append(name := f"web-{len(self.names)}")
-            must(server, "PUT", "catalog/register", {"Node": "outside", "Address": "192.0.2.1", "Service": {
+            retried(server, "PUT", "catalog/register", {"Node": "outside", "Address": "192.0.2.1", "Service": {
                 "Service": name, "Tags": [TEXT, "z"], "Meta": {"text": TEXT}, "Port": 65535}})
-            must(server, "PUT", f"kv/%C3%BF/{name}", TEXT)
+            retried(server, "PUT", f"kv/%C3%BF/{name}", TEXT)
 
     def expect_the_same_everywhere(self):
         def state(server):
@@ -59,12 +55,12 @@ class BothArchitectures(unittest.TestCase):
         return index
 
     def lead(self, server):
-        peer, = (each for each in must(server, "GET", "operator/raft/configuration")["Servers"] if each["Node"] == server.name)
+        peer, = (each for each in retried(server, "GET", "operator/raft/configuration")["Servers"] if each["Node"] == server.name)
         until(lambda: server.leader() == peer["Address"] or not secured.must(
             server, "PUT", f"operator/raft/transfer-leader?id={peer['ID']}"), f"{server.name} leads", SECONDS, pause=1)
 
     def test_they_exchange_snapshots_and_data_directories(self):
-        self.assertEqual([must(server, "GET", "agent/self")["Stats"]["runtime"]["arch"] for server in self.servers],
+        self.assertEqual([retried(server, "GET", "agent/self")["Stats"]["runtime"]["arch"] for server in self.servers],
                          ["amd64", "arm64", "arm64"])
         # Each falls behind the other architecture's log, and needs its snapshot.
         for leader, behind in (self.x86, self.late), (self.arm, self.x86):
@@ -97,7 +93,7 @@ class BothArchitectures(unittest.TestCase):
 
 
 def verified_index(server):
-    return float(re.search(r"^pharos_raft_verified_index (\S+)", must(server, "GET", "agent/metrics?format=prometheus"), re.MULTILINE)[1])
+    return float(re.search(r"^pharos_raft_verified_index (\S+)", retried(server, "GET", "agent/metrics?format=prometheus"), re.MULTILINE)[1])
 
 
 if __name__ == "__main__":

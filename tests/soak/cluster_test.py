@@ -18,9 +18,9 @@ from tests.support import namespace
 namespace.enter()
 from tests import support
 from tests.soak import load
-from tests.soak.load import HANG_S, must
+from tests.soak.load import HANG_S
 from tests.support import Cluster, secured, until, upstream
-from tests.support.secured import MANAGER
+from tests.support.secured import MANAGER, retried
 
 MINUTES = int(os.environ.get("PHAROS_SOAK_MINUTES", "35"))
 WARM_UP_S, ROUND_S = 20 * 60, 10
@@ -72,7 +72,7 @@ class Soak(unittest.TestCase):
 
     def wait_until_serving(self):
         for agent in self.agents:
-            must(agent, "GET", "catalog/nodes?consistent")
+            retried(agent, "GET", "catalog/nodes?consistent")
             until(lambda: agent.dig("steady.service.consul", "A", "+dnssec").rdata(type="RRSIG"),
                   f"{agent.name} signs", HANG_S, pause=0.2)
 
@@ -81,7 +81,7 @@ class Soak(unittest.TestCase):
         agent.configure(tls=self.new_certificate(agent))
         for agent in self.agents:
             agent.configure(services=[{"name": f"file-{number % 12}", "token": MANAGER}])
-            must(agent, "PUT", "agent/reload")
+            retried(agent, "PUT", "agent/reload")
         agent, step = self.restarted[number // 12 % 2], number % 12
         if step == 2:
             agent.kill()
@@ -94,7 +94,7 @@ class Soak(unittest.TestCase):
             agent.signal(signal.SIGUSR2)
             until(lambda: agent.log().count("agent running!") > starts, f"{agent.name} has restarted", HANG_S, pause=0.2)
         elif step == 11:
-            must(self.agents[0], "PUT", "operator/raft/transfer-leader")
+            retried(self.agents[0], "PUT", "operator/raft/transfer-leader")
 
     def test_memory_descriptors_threads_and_disk_use_stay_level(self):
         users = load.Load(self.authority.issue("user"))

@@ -7,7 +7,7 @@ import subprocess
 
 from tests.support import libraries, secured, until, wire
 from tests.support.grpc_client import DEBIAN_PYTHON
-from tests.support.secured import MANAGER
+from tests.support.secured import MANAGER, retried
 
 HANG_S = 120
 DOT_PORT, HTTPS_PORT, GRPC_PORT = 8853, 8501, 8503
@@ -27,11 +27,6 @@ for name, address in zip(sys.argv[1::2], sys.argv[2::2]):
     Watcher(name, agents=Agents(address)).wait()
 os._exit(0)
 """
-
-
-def must(agent, method, path, body=None):
-    """Repeats the request, which fails during an election."""
-    return until(lambda: [secured.must(agent, method, path, body)], f"{method} {path} at {agent.name}", HANG_S, pause=0.2)[0]
 
 
 def _queries(name):
@@ -59,7 +54,7 @@ class Load:
 
     def fill_signature_cache(self, agent):
         def size():
-            return int(re.search(r"^pharos_dnssec_cache_bytes (\d+)", must(agent, "GET", "agent/metrics?format=prometheus"), re.M)[1])
+            return int(re.search(r"^pharos_dnssec_cache_bytes (\d+)", retried(agent, "GET", "agent/metrics?format=prometheus"), re.M)[1])
         before = -1 << 20
         while (now := size()) > before + 10_000:
             before = now
@@ -81,24 +76,24 @@ class Load:
     def _change_services(self, agent):
         names = [self._service_name() for _ in range(SERVICES)]
         for name in names:
-            must(agent, "PUT", "agent/service/register", {"Name": name, "Tags": [name], "Meta": {self._name(): name, **META}, "Checks": [
+            retried(agent, "PUT", "agent/service/register", {"Name": name, "Tags": [name], "Meta": {self._name(): name, **META}, "Checks": [
                 {"TCP": f"{agent.address}:{HTTPS_PORT + 1000}", "Interval": "1s"}, {"TTL": "1m", "Status": "passing"}]})
         for name in names:
             for _ in range(3):
-                must(agent, "GET", f"health/service/{name}?stale&filter=Service.ID!=%22{self._name()}{PADDING}%22")
+                retried(agent, "GET", f"health/service/{name}?stale&filter=Service.ID!=%22{self._name()}{PADDING}%22")
             until(lambda: secured.call(agent, "PUT", f"agent/service/deregister/{name}", token=MANAGER)[0] in (200, 404),
                   f"{name} is deregistered", HANG_S)
 
     def _change_keys(self, agent):
-        session = must(agent, "PUT", "session/create", {"TTL": "60s", "Behavior": "delete", "LockDelay": "1ms", "Checks": []})["ID"]
+        session = retried(agent, "PUT", "session/create", {"TTL": "60s", "Behavior": "delete", "LockDelay": "1ms", "Checks": []})["ID"]
         for _ in range(KEYS):
-            must(agent, "PUT", f"kv/soak/{self._name()}?acquire={session}", os.urandom(1000).hex())
-        must(agent, "PUT", f"session/destroy/{session}")
+            retried(agent, "PUT", f"kv/soak/{self._name()}?acquire={session}", os.urandom(1000).hex())
+        retried(agent, "PUT", f"session/destroy/{session}")
 
     def _use_token(self, agent):
-        token = must(agent, "PUT", "acl/token", {"ServiceIdentities": [{"ServiceName": self._name()}]})
+        token = retried(agent, "PUT", "acl/token", {"ServiceIdentities": [{"ServiceName": self._name()}]})
         secured.call(agent, "GET", "catalog/services", token=token["SecretID"])
-        must(agent, "DELETE", f"acl/token/{token['AccessorID']}")
+        retried(agent, "DELETE", f"acl/token/{token['AccessorID']}")
 
     def _look_up(self, agent):
         with wire.udp(agent.dns_port, agent.address) as client:

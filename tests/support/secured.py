@@ -49,6 +49,11 @@ def must(agent, method, path, body=None, token=MANAGER):
     return answer
 
 
+def retried(agent, method, path, body=None):
+    """As must(), but repeats the request, which fails during an election."""
+    return until(lambda: [must(agent, method, path, body)], f"{method} {path} at {agent.name}", 120, pause=0.2)[0]
+
+
 def make_token(server, rules, *known_at):
     """The secret of a token with a policy of its own, once the other agents know it."""
     policy = must(server, "PUT", "acl/policy", {"Name": uuid.uuid4().hex, "Rules": rules})

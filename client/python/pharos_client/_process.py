@@ -9,19 +9,13 @@ import sys
 import time
 from typing import Any
 
-import grpc
-
-from ._types import Error
+from ._agents import _misconfigured
 
 GRPC_THREADS = ("default-executo", "event_engine", "grpc_global_tim", "lifeguard")
 SHUTDOWN_TIMEOUT = 2.0  # In seconds. The threads stay if the program uses gRPC for something else.
 
 _running: dict[object, int] = {}  # The process ID of each object whose thread has not ended.
 _shutdown_deadline = 0.0
-
-
-def _unusable(message: str) -> Error:
-    return Error(grpc.StatusCode.FAILED_PRECONDITION, message)
 
 
 def uses_gevent() -> bool:
@@ -42,7 +36,7 @@ def _init_gevent(pid: int) -> None:
 def _check_fork() -> None:
     is_allowed = os.environ.get("GRPC_ENABLE_FORK_SUPPORT", "").lower() in ("1", "true", "yes")
     if not is_allowed and any(pid != os.getpid() for pid in list(_running.values())):
-        raise _unusable(
+        raise _misconfigured(
             "this process was forked while its parent had a Registration or Watcher open, and gRPC does not survive a "
             "fork. Create them all in the workers (Gunicorn: without --preload, and in no hook of the master), or "
             "start processes with multiprocessing's spawn method")
@@ -55,7 +49,7 @@ def _check_uwsgi() -> None:
         return
     will_fork = os.getpid() == uwsgi.masterpid() or not uwsgi.masterpid() and uwsgi.numproc > 1
     if not uwsgi.has_threads or uwsgi.worker_id() == 0 and will_fork:
-        raise _unusable("this library's threads must run in uWSGI's workers; start it with --enable-threads and --lazy-apps")
+        raise _misconfigured("this library's threads must run in uWSGI's workers; start it with --enable-threads and --lazy-apps")
 
 
 def new_queue() -> "queue.SimpleQueue[Any]":
@@ -68,10 +62,10 @@ def check_threads(had_gevent: bool) -> None:
     """`had_gevent` is whether gevent was in use when the caller's thread was created."""
     patcher = sys.modules.get("eventlet.patcher")
     if patcher and patcher.is_monkey_patched("thread"):
-        raise _unusable("gRPC does not work with eventlet; use gevent or threads (Gunicorn: -k gevent or -k gthread)")
+        raise _misconfigured("gRPC does not work with eventlet; use gevent or threads (Gunicorn: -k gevent or -k gthread)")
     if uses_gevent() and not had_gevent:
-        raise _unusable("gevent patched this process after the object was created; create it after monkey.patch_all() "
-                        "(Gunicorn: in the application or in post_worker_init)")
+        raise _misconfigured("gevent patched this process after the object was created; create it after monkey.patch_all() "
+                             "(Gunicorn: in the application or in post_worker_init)")
 
 
 def enter(user: object) -> None:
