@@ -3,21 +3,23 @@
 #include <gmock/gmock.h>
 #include <filesystem>
 #include <optional>
+#include "base/random.h"
 #include "base/testing/manual_clock.h"
 
 namespace pharos::agent {
 namespace {
 
+// Each test has its own, because the writes of the previous test may still be queued.
+std::string MakeDirectory() {
+  std::string directory = testing::TempDir() + NewUuid();
+  std::filesystem::create_directories(directory);
+  return directory;
+}
+
 class MaintenanceTest : public testing::Test {
  protected:
-  MaintenanceTest() {
-    std::filesystem::remove_all(directory_);
-    std::filesystem::create_directories(directory_);
-  }
-
-  const std::string directory_ = testing::TempDir() + "/maintenance_test";
   LocalState state_;
-  Store store_{directory_};
+  Store store_{MakeDirectory()};
   ManualClock clock_;
   Maintenance maintenance_{state_, store_, clock_};
 };
