@@ -121,11 +121,11 @@ class Registration::Impl {
     {
       const MutexLock lock(mutex_);
       stopping_ = true;
-      if (open_) {
-        SendNext();
-        changed_.wait_for(mutex_, options_.release_timeout,
-                          [this]() ABSL_EXCLUSIVE_LOCKS_REQUIRED(mutex_) { return !open_; });
-      }
+      // DNS has the instances before the response to `open` arrives; the release then follows it.
+      SendNext();
+      changed_.wait_for(mutex_, options_.release_timeout,
+                        [this]()
+                            ABSL_EXCLUSIVE_LOCKS_REQUIRED(mutex_) { return stream_ == nullptr; });
     }
     connection_.Stop();
     thread_.join();

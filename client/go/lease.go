@@ -48,7 +48,7 @@ func (l *lease) retryMissing() { l.postponed = map[string]bool{} }
 
 // open starts over for a new stream, and returns the instances for its first message.
 func (l *lease) open(address string, empty bool) (specs []*pb.InstanceSpec) {
-	l.address, l.inFlight = address, false
+	l.address, l.inFlight = address, true
 	l.held, l.missing, l.postponed = map[string]entry{}, map[string]error{}, map[string]bool{}
 	if empty {
 		return nil

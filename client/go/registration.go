@@ -40,7 +40,7 @@ type Registration struct {
 	oneByOne    map[int]bool   // Agents that refused the instances as a whole.
 	homeAddress string
 	maintenance *pb.MaintenanceState // The last report of any agent.
-	requests    chan *pb.HoldRequest // Nil unless the lease is open.
+	requests    chan *pb.HoldRequest // Nil unless there is a stream.
 	refused     error
 }
 
@@ -189,6 +189,8 @@ func (r *Registration) follow(ctx context.Context, s *stream, conn *grpc.ClientC
 	}
 	requests := make(chan *pb.HoldRequest, 2) // The request in flight, and the release.
 	requests <- r.openRequest(ctx, s.agent)
+	// DNS has the instances before the response arrives, so Close must release them from now on.
+	r.update(func() { r.requests = requests })
 	go func() {
 		for {
 			select {
@@ -215,7 +217,7 @@ func (r *Registration) follow(ctx context.Context, s *stream, conn *grpc.ClientC
 				r.homeAddress = kind.Opened.NodeAddress
 			}
 			r.change(func() {
-				r.requests = requests
+				r.lease.inFlight = false
 				r.establish(s)
 			})
 		case *pb.HoldResponse_Done:

@@ -7,6 +7,7 @@ const { startCall } = require('./call');
 const { PharosError, status } = require('./error');
 const { HEALTH_CHECK } = require('./messages');
 
+const CLOSE_TIMEOUT_MS = 1000;
 const BACKOFF_MIN_MS = 50, BACKOFF_MAX_MS = 1000;
 const PROBE_INTERVAL_MS = 1000, PROBE_TIMEOUT_MS = 2000;
 const RESPONSE_TIMEOUT_MS = 20000; // For the first response of a stream.
@@ -80,8 +81,11 @@ class Failover {
     return this.#closer.signal.aborted;
   }
 
-  /** @param {number} lingerMs How long the stream may take to end by itself. */
-  async close(lingerMs) {
+  /** @param {object} [lastRequest] After it, the agent gets time to end the stream. */
+  async close(lastRequest) {
+    const { send, controller } = this.#stream;
+    const lingerMs = lastRequest && send && !controller.signal.aborted ? CLOSE_TIMEOUT_MS : 0;
+    if (lastRequest && lingerMs && !this.closing) send?.(lastRequest);
     this.#closer.abort();
     this.#final = new PharosError(status.CANCELLED, 'closed');
     this.changed();

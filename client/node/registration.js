@@ -10,7 +10,6 @@ const { checkKeys, checkOptions } = require('./options');
 /** @import { Health, InstanceSpec, RegistrationOptions } from 'pharos-client' */
 /** @import { Stream } from './failover' */
 
-const RELEASE_TIMEOUT_MS = 1000;
 const REMOTE_GRACE_MIN_MS = 1000; // Keeps the instances in DNS while they move back to the first agent.
 // An agent would end the stream on a larger message.
 const SPEC_BYTES_MAX = 4 << 20, OUTPUT_LENGTH_MAX = 1 << 20;
@@ -110,8 +109,8 @@ class Registration {
   }
 
   close() {
-    if (!this.#failover.closing) this.#stream?.send?.({ release: {} });
-    return this.#failover.close(this.#stream ? RELEASE_TIMEOUT_MS : 0);
+    // DNS has the instances before the response to `open` arrives, so the lease need not be open yet.
+    return this.#failover.close({ release: {} });
   }
 
   #sendNext() {

@@ -72,7 +72,7 @@ class Watcher {
   }
 
   close() {
-    return this.#failover.close(0);
+    return this.#failover.close();
   }
 
   /** @param {import('./failover').Stream} stream @param {Response} response */

@@ -148,7 +148,8 @@ class Registration(Failover):
 
     def _release(self) -> None:
         with self._changed:
-            was_open, self._open = self._open, False
+            # DNS has the instances before the response to `open` arrives.
+            self._open, has_stream = False, self._stream.call is not None and not self._stream.ended.is_set()
             self._requests.put(_messages.HoldRequest(release={}))
-        if was_open and threading.current_thread() is not self._thread:
+        if has_stream and threading.current_thread() is not self._thread:
             self._thread.join(RELEASE_TIMEOUT)
