@@ -118,8 +118,11 @@ absl::Status Agent::StartParts(HandedSockets* sockets, const Opened& opened) {
         const cluster::CatalogAccess& own = role_->catalog();
         if (!own.has_leader() || (creates_token && state.index() == 0)) return false;
         if (role_->is_on_demand()) return state.index() != 0;
+        // The agent may have caught up after the caller took `state`.
         return own.knowledge() == cluster::Knowledge::kAll &&
-               (acl_replication_ == nullptr || acl_replication_->status().index != 0);
+               (acl_replication_ == nullptr || acl_replication_->status().index != 0) &&
+               state.index() >=
+                   Published<registry::Snapshot>::ReadGuard(own.published())->acl().index();
       });
   stops_.Add(Subscription([this, while_starting_or_stopping] {
     access_->SetCompletenessTest(while_starting_or_stopping);

@@ -269,6 +269,7 @@ void PartCache::OnResponse(uint64_t number, const std::string& datacenter,
   part.since_ms = part.stale ? NowMs() : 0;
   part.heard_ms = NowMs();
   Take(datacenter, topic, of, part, response);
+  if (begins) Publish();  // Readers see a part's freshness at once, so its data has to come first.
   SetFreshness(datacenter, of);
   Publish();
   for (const Waiter& waiter : std::exchange(part.waiters, {})) waiter.done(absl::OkStatus());

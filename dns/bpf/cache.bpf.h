@@ -183,12 +183,15 @@ static __always_inline void ReportMiss(struct CacheShared* shared, struct CacheW
          wakes ? BPF_RB_FORCE_WAKEUP : BPF_RB_NO_WAKEUP);
 }
 
-static __always_inline void ReportHit(struct CacheShared* shared, struct CacheHead* entry,
-                                      struct CacheWork* work) {
-  const __u8 hits_left = RELOAD(entry->hits_to_report);
+static __always_inline void ReportHit(struct CacheShared* shared, struct CacheSegment* segment,
+                                      const struct CacheHead* entry, struct CacheWork* work) {
+  __u8* const reported = &segment->hits_reported[Masked(RELOAD(work->position),
+                                                        kCacheSegmentBytes / kCacheChunkBytes - 1)];
+  const __u8 wanted = RELOAD(entry->hits_to_report);
+  const int is_wanted = wanted > 0 && *reported < wanted;
   const int is_sampled = RELOAD(shared->samples_left) > 0;
-  if (hits_left == 0 && !is_sampled) return;
-  if (hits_left > 0) entry->hits_to_report = hits_left - 1;
+  if (!is_wanted && !is_sampled) return;
+  if (is_wanted) ++*reported;
   if (is_sampled) --shared->samples_left;
   work->asked.rcode = ((const __u8*)work->frame.reply)[3] & 0x0f;
   Report(work, is_sampled ? kCacheSampledHit : kCacheHit, BPF_RB_NO_WAKEUP);
@@ -276,7 +279,7 @@ static __always_inline int AnswerFromCache(struct CacheShared* shared, struct Ca
   struct CacheSegment* segment = bpf_map_lookup_elem(&cache_segments, &work->key);
   if (!segment) return 0;
   const __u64 offset = RELOAD(work->position) * kCacheChunkBytes;
-  struct CacheHead* entry =
+  const struct CacheHead* entry =
       (void*)(segment->bytes + Masked(offset, kCacheSegmentBytes - kCacheChunkBytes));
   if (!IsEntryOf(entry, &work->asked) || !IsCurrent(shared, entry, work->now_ns)) goto miss;
   if (RELOAD(entry->reply_bytes) == 0) {
@@ -295,7 +298,7 @@ static __always_inline int AnswerFromCache(struct CacheShared* shared, struct Ca
       RELOAD(work->epoch) != RELOAD(shared->epoch)) {
     return 0;
   }
-  ReportHit(shared, entry, work);
+  ReportHit(shared, segment, entry, work);
   return 1;
 miss:
   ReportMiss(shared, work);

@@ -54,7 +54,10 @@ struct CacheBucket {
 };
 
 struct CacheSegment {
-  __u8 bytes[kCacheSegmentBytes + kCacheSegmentSlack];
+  __u8 bytes[kCacheSegmentBytes];
+  // The program counts these up, by the first chunk of an entry. It never writes into an entry,
+  // which the agent may have replaced by then.
+  __u8 hits_reported[kCacheSegmentSlack];
 };
 
 // Followed by the query with ID 0, the variants of the reply, and the pool of addresses. Offsets
@@ -77,7 +80,7 @@ struct CacheHead {
   __u8 counter;
   __u8 ttl_count;
   __u8 is_external;
-  __u8 hits_to_report;  // The program counts it down.
+  __u8 hits_to_report;
   __u8 padding[13];
   __u16 ttl_at[kCacheTtlsMax];
 };

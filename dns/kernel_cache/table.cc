@@ -90,9 +90,11 @@ uint8_t* KernelTable::Allocate(size_t bytes) {
     // Even a seq_cst store may be overtaken by the plain stores that follow it.
     std::atomic_thread_fence(std::memory_order_release);
   }
-  const uint64_t offset = position_ % kChunksPerSegment * kCacheChunkBytes;
+  CacheSegment& memory = segments_[segment % segments_.size()];
+  const uint64_t chunk = position_ % kChunksPerSegment;
   position_ += chunks;
-  return segments_[segment % segments_.size()].bytes + offset;
+  memory.hits_reported[chunk] = 0;
+  return memory.bytes + chunk * kCacheChunkBytes;
 }
 
 // The program takes the first way with the tag. Otherwise the oldest is replaced.
