@@ -13,7 +13,9 @@ void ServiceQueryCounts::Add(AskedIn asked_in, const std::string& service,
   Key key{asked_in, service, absl::StrJoin(tags, ",")};
   auto counts = counts_.find(key);
   if (counts == counts_.end()) {
-    if (counts_.size() >= kCountedMax) key = {asked_in, std::string(kOthers), ""};
+    if (counts_.size() >= kCountedMax || key.service.size() + key.tags.size() > kKeyBytesMax) {
+      key = {asked_in, std::string(kOthers), ""};
+    }
     counts = counts_.try_emplace(std::move(key)).first;
   }
   ++counts->second.asked;

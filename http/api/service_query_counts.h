@@ -19,6 +19,7 @@ class ServiceQueryCounts {
   // Services, and sets of tags of them, that are counted each by itself: names come from clients,
   // so what is beyond counts as the service kOthers.
   static constexpr size_t kCountedMax = 1000;
+  static constexpr size_t kKeyBytesMax = 1024;  // Of a name with its tags.
   static constexpr std::string_view kOthers = "*";
 
   struct Key {

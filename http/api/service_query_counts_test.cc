@@ -33,5 +33,15 @@ TEST(ServiceQueryCounts, PutsWhatIsBeyondItsBoundTogether) {
   EXPECT_EQ(Asked(counts, "service-0"), 2U) << "those that are counted stay so";
 }
 
+TEST(ServiceQueryCounts, KeepsNoLongNamesOrTags) {
+  ServiceQueryCounts counts;
+  const std::string longest(ServiceQueryCounts::kKeyBytesMax, 'x');
+  counts.Add(AskedIn::kHealth, longest, {}, false);
+  counts.Add(AskedIn::kHealth, longest + "x", {}, false);
+  counts.Add(AskedIn::kHealth, "web", {longest}, false);
+  EXPECT_EQ(Asked(counts, longest), 1U);
+  EXPECT_EQ(Asked(counts, "*"), 2U);
+}
+
 }  // namespace
 }  // namespace pharos::http
