@@ -4,7 +4,8 @@
 FROM docker.io/library/debian:bookworm-slim AS files
 COPY packages/pharos_*.deb scripts/image-root /
 # The slim image would drop the notices.
-RUN rm -f /etc/dpkg/dpkg.cfg.d/docker && apt-get update && apt-get install -y --no-install-recommends ca-certificates /pharos_*.deb \
+RUN rm -f /etc/dpkg/dpkg.cfg.d/docker && apt-get update \
+ && apt-get install -y --no-install-recommends ca-certificates /pharos_*_"$(dpkg --print-architecture)".deb \
  && /image-root /usr/bin/pharos /image \
  && install -D -m 644 /usr/share/doc/pharos/THIRD-PARTY-NOTICES /image/THIRD-PARTY-NOTICES
 

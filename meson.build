@@ -53,6 +53,8 @@ endif
 # A library or test program is compiled as one unit, because most of the time goes into headers and into templates
 # that its files share. A name in an anonymous namespace must therefore be unique within it.
 one_unit = ['unity=on', 'unity_size=1000']
+# Tests of the release link its libraries. Optimizing their own code would only slow the build.
+test_unit = one_unit + ['optimization=0']
 
 # The unoptimized build still optimizes the path of most queries, as its speed is what people try first.
 query_path = []

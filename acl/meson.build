@@ -27,6 +27,6 @@ acl_test = executable('acl_test',
   'authorizer_test.cc',
   'names_test.cc',
   'replication_test.cc',
-  override_options: one_unit,
+  override_options: test_unit,
   dependencies: [login, json, gtest, gmock])
 test('acl', acl_test, protocol: 'gtest')

@@ -181,9 +181,9 @@ agent_test = executable('agent_test',
   'pool/key_repair_test.cc',
   'tokens/acl_source_test.cc',
   cli_tests,
-  override_options: one_unit,
+  override_options: test_unit,
   dependencies: [agent, proto, grpc, nghttp2, openssl, gtest, gmock, json])
 test('agent', agent_test, protocol: 'gtest')
 
-sync_test = executable('sync_test', sync_tests, override_options: one_unit, dependencies: [agent, gtest, gmock, json])
+sync_test = executable('sync_test', sync_tests, override_options: test_unit, dependencies: [agent, gtest, gmock, json])
 test('sync', sync_test, protocol: 'gtest')

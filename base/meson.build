@@ -91,6 +91,6 @@ base_test = executable('base_test',
   'deadline_queue_test.cc',
   'text_test.cc',
   'child_process_test.cc',
-  override_options: one_unit,
+  override_options: test_unit,
   dependencies: [base, gtest, gmock])
 test('base', base_test, protocol: 'gtest')

@@ -9,6 +9,7 @@ client_lib = static_library('pharos-client',
   'watcher.cc',
   proto_headers,
   link_whole: discovery_proto_lib,
+  pic: true,
   override_options: one_unit,
   include_directories: source_root,
   # As in rpc: gRPC's generated classes hide methods by design.

@@ -154,6 +154,6 @@ cluster_test = executable('cluster_test',
   'raft/follower_progress_test.cc',
   'raft/pending_requests_test.cc',
   'raft/waiting_proposals_test.cc',
-  override_options: one_unit,
+  override_options: test_unit,
   dependencies: [cluster, gtest, gmock])
 test('cluster', cluster_test, protocol: 'gtest')

@@ -58,6 +58,6 @@ config_test = executable('config_test',
   'watch_test.cc',
   cpp_args: '-DPHAROS_CONFIGURATION_DOCUMENT="@0@/docs/reference/configuration.md"'.format(
     meson.project_source_root()),
-  override_options: one_unit,
+  override_options: test_unit,
   dependencies: [config, json, gtest, gmock])
 test('config', config_test, protocol: 'gtest')

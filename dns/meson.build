@@ -214,7 +214,7 @@ dns_test = executable('dns_test',
   'xdp/endpoints_test.cc',
   'xdp/frame_test.cc',
   'xdp/problems_test.cc',
-  override_options: one_unit,
+  override_options: test_unit,
   dependencies: [dns, xdp, ldns, gtest, gmock])
 test('dns', dns_test, protocol: 'gtest')
 
@@ -223,7 +223,7 @@ forwarder_test = executable('forwarder_test',
   'forward/forwarder_test.cc',
   'forward/forwarder_upstreams_test.cc',
   'testing/upstream_test_message.cc',
-  override_options: one_unit,
+  override_options: test_unit,
   dependencies: [dns, ldns, gtest, gmock])
 test('forwarder', forwarder_test, protocol: 'gtest', timeout: 180)
 
@@ -234,7 +234,7 @@ dns_transfer_test = executable('dns_transfer_test',
   'transfer/zone_updater_test.cc',
   'transfer/zone_version_test.cc',
   'transfer/secondaries_test.cc',
-  override_options: one_unit,
+  override_options: test_unit,
   dependencies: [dns, ldns, gtest, gmock])
 test('dns_transfer', dns_transfer_test, protocol: 'gtest')
 
@@ -245,6 +245,6 @@ dnssec_test = executable('dnssec_test',
   'testing/answer_test_world.cc',
   'testing/judge.cc',
   'testing/validator.cc',
-  override_options: one_unit,
+  override_options: test_unit,
   dependencies: [dns, ldns, gtest, gmock])
 test('dnssec', dnssec_test, protocol: 'gtest')

@@ -126,8 +126,9 @@ TEST_F(SignedAnswersTest, EveryFormOfNameValidates) {
       for (const uint16_t type : {1, 2, 5, 6, 15, 16, 28, 33, 43, 46, 47, 48, 65, 255}) {
         const std::string zone = type % 2 == 0 ? "sd.example." : "ConSul.";
         EXPECT_NE(AskSigned(name + zone, RrType{type}, variant == 0 ? 1232 : 512).rcode, 2);
-        if (type == 1 || type == 33)
+        if (type == 1 || type == 33) {
           EXPECT_NE(AskSigned(name + zone, RrType{type}, 512, Transport::kTcp).rcode, 2);
+        }
       }
     }
   }

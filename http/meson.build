@@ -107,7 +107,7 @@ doh = declare_dependency(link_with: doh_lib, dependencies: [http, nghttp2])
 doh_test = executable('doh_test',
   'doh/doh_framing_test.cc',
   'doh/doh_message_test.cc',
-  override_options: one_unit,
+  override_options: test_unit,
   dependencies: [doh, gtest, gmock])
 test('doh', doh_test, protocol: 'gtest')
 
@@ -133,6 +133,6 @@ http_test = executable('http_test',
   'ui/pages_test.cc',
   'ui/rows_test.cc',
   'ui/words_test.cc',
-  override_options: one_unit,
+  override_options: test_unit,
   dependencies: [http, gtest, gmock, json, openssl, zlib])
 test('http', http_test, protocol: 'gtest')

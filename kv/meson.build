@@ -15,6 +15,6 @@ kv = declare_dependency(link_with: kv_lib, dependencies: [base, proto, registry]
 kv_test = executable('kv_test',
   'timers_test.cc',
   'writer_test.cc',
-  override_options: one_unit,
+  override_options: test_unit,
   dependencies: [kv, gtest, gmock])
 test('kv', kv_test, protocol: 'gtest')

@@ -75,6 +75,6 @@ net_test = executable('net_test',
   'tls/certificate_authority_test.cc',
   'tls/session_tickets_test.cc',
   'tls/tls_context_test.cc',
-  override_options: one_unit,
+  override_options: test_unit,
   dependencies: [discover, net_grpc, gtest, gmock])
 test('net', net_test, protocol: 'gtest')

@@ -33,7 +33,7 @@ endforeach
 # Generated code is not ours to warn about.
 generated = ['warning_level=0', 'werror=false']
 # Apart, for clients that link no more than this.
-discovery_proto_lib = static_library('discovery_proto', protos[7], dependencies: [grpc, protobuf],
+discovery_proto_lib = static_library('discovery_proto', protos[7], dependencies: [grpc, protobuf], pic: true,
   include_directories: source_root, override_options: generated)
 join_generated = [find_program('../scripts/join-generated'), '@INPUT@']
 joined = custom_target('joined_pb',

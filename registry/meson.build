@@ -45,6 +45,6 @@ registry_test = executable('registry_test',
   'serial_test.cc',
   'service_update_test.cc',
   'topic_test.cc',
-  override_options: one_unit,
+  override_options: test_unit,
   dependencies: [registry, gtest, gmock])
 test('registry', registry_test, protocol: 'gtest')

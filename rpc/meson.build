@@ -38,7 +38,7 @@ rpc_test = executable('rpc_test',
   'validate_test.cc',
   'view_test.cc',
   'xds_session_test.cc',
-  override_options: one_unit,
+  override_options: test_unit,
   dependencies: [rpc, gtest, gmock])
 # One service of 66,000 instances takes most of a minute without optimisation.
 test('rpc', rpc_test, protocol: 'gtest', timeout: 120)

@@ -12,6 +12,6 @@ load_test = executable('load_test',
   'load_test.cc',
   'replay_test.cc',
   link_with: load_lib,
-  override_options: one_unit,
+  override_options: test_unit,
   dependencies: [base, dns, gtest, gmock])
 test('load', load_test, protocol: 'gtest')

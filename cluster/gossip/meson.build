@@ -46,6 +46,6 @@ gossip_test = executable('gossip_test',
   'vectors_test.cc',
   gossip_sim_sources,
   cpp_args: '-DTESTDATA_FOLDER="@0@"'.format(meson.current_source_dir() / 'testdata'),
-  override_options: one_unit,
+  override_options: test_unit,
   dependencies: [gossip, json, gtest, gmock])
 test('gossip', gossip_test, protocol: 'gtest', timeout: 120)

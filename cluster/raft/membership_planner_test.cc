@@ -189,7 +189,8 @@ TEST_F(MembershipPlannerTest, KeepsDeadVotersWhenToldTo) {
   Kill(4);
   input_.options.min_quorum = 4;
   EXPECT_EQ(RunPlanner(), Steps());
-  input_.options = {.cleanup_dead_servers = false};
+  input_.options = {};
+  input_.options.cleanup_dead_servers = false;
   EXPECT_EQ(RunPlanner(), Steps());
 }
 

@@ -57,7 +57,7 @@ foreach name, library : fuzz_targets
     executable(name + '_fuzz', sources, dependencies: needed,
       link_args: '-fsanitize=fuzzer')
   else
-    replay = executable(name + '_replay', sources, link_whole: replay_main, override_options: one_unit,
+    replay = executable(name + '_replay', sources, link_whole: replay_main, override_options: test_unit,
       dependencies: needed)
     test('replay_' + name, replay, args: meson.current_source_dir() / 'corpus' / name)
   endif
