@@ -44,11 +44,14 @@ TEST(WaitsFor, KeepsAServerWhileAnotherIsGone) {
 
 TEST(SecureSettings, RefuseInTheLastStepAlone) {
   const NodeSecrets secrets = {.node = "a",
+                               .datacenter = "",
+                               .datacenters = {},
                                .gossip_key = "key",
                                .tls = true,
                                .agent_token = "agent",
                                .default_token = "questions",
-                               .recovery_token = "recovery"};
+                               .recovery_token = "recovery",
+                               .replication_token = ""};
   for (int step = 1; step <= kSecureSteps; ++step) {
     const json settings = json::parse(SecureSettings(secrets, "/etc/x", step));
     EXPECT_EQ(settings["node_meta"][kSecureMeta], std::to_string(step));
@@ -71,11 +74,14 @@ TEST(SecureSettings, LeaveAloneWhatWasThere) {
 
 TEST(NodeSecrets, AreReadAsTheyWereWritten) {
   const NodeSecrets secrets = {.node = "a\"b",
+                               .datacenter = "",
+                               .datacenters = {},
                                .gossip_key = "",
                                .tls = true,
                                .agent_token = "t",
                                .default_token = "",
-                               .recovery_token = ""};
+                               .recovery_token = "",
+                               .replication_token = ""};
   const auto read = ReadNodeSecrets(WriteNodeSecrets(secrets));
   ASSERT_TRUE(read.ok());
   EXPECT_EQ(read->node, "a\"b");
