@@ -31,32 +31,30 @@ bool Timers::Renew(const v1::Session& session, MonotonicTime now) {
   return true;
 }
 
-std::optional<v1::Upkeep> Timers::TakeDue(const Store& store, MonotonicTime now) {
+std::optional<v1::Upkeep> Timers::TakeDue(MonotonicTime now) {
   v1::Upkeep upkeep;
   for (const auto& due : expiries_.TakeDue(now, kBatchMax)) upkeep.add_expired_sessions(due.first);
   for (const auto& due : delays_.TakeDue(now, kBatchMax)) upkeep.add_ended_lock_delays(due.first);
-  upkeep.set_reap_index(TakeReapIndex(store, now));
   if (upkeep.ByteSizeLong() == 0) return std::nullopt;
   return upkeep;
 }
 
-uint64_t Timers::TakeReapIndex(const Store& store, MonotonicTime now) {
+void TombstoneTimer::Advance(const Store& store, MonotonicTime now) {
   const size_t count = store.tombstones.size() + store.tree_tombstones.size();
   if (count == 0) {
     index_at_.clear();
-    return 0;
+    due_index_ = 0;
+    return;
   }
-  if (index_at_.empty() || now >= index_at_.back().first + kReapStep) {
+  if (index_at_.empty() || now >= index_at_.back().first + kStep) {
     index_at_.emplace_back(now, store.keys_index);
   }
   const size_t bytes =
       count * sizeof(Entry) + store.tombstones.bytes() + store.tree_tombstones.bytes();
-  const absl::Duration life = bytes > kTombstoneBytesMax ? kReapStep : kTombstoneLife;
-  uint64_t index = 0;
+  const absl::Duration life = bytes > kBytesMax ? kStep : kLife;
   for (; !index_at_.empty() && now >= index_at_.front().first + life; index_at_.pop_front()) {
-    index = index_at_.front().second;
+    due_index_ = index_at_.front().second;
   }
-  return index;
 }
 
 }  // namespace pharos::kv

@@ -277,15 +277,19 @@ TEST(RaftNode, KeysAreRefusedUntilEveryServerCanReadThem) {
   EXPECT_TRUE(write_when(kLogVersion).ok());
 }
 
-TEST(RaftNode, AFormerLeadersUncommittedExpiryDoesNotEndARenewedSession) {
-  const std::string id = "00000000-0000-4000-8000-000000000001";
-  Trio trio;
-  const uint64_t first = trio.leader();
+void AnnounceCurrentLogVersion(Trio& trio) {
   for (uint64_t server = 1; server <= 3; ++server) {
     peer::v1::Server upgraded = trio.node(server).self();
     upgraded.set_log_version(kLogVersion);
     for (uint64_t told = 1; told <= 3; ++told) trio.node(told).Learn(upgraded, true);
   }
+}
+
+TEST(RaftNode, AFormerLeadersUncommittedExpiryDoesNotEndARenewedSession) {
+  const std::string id = "00000000-0000-4000-8000-000000000001";
+  Trio trio;
+  const uint64_t first = trio.leader();
+  AnnounceCurrentLogVersion(trio);
   const auto beat_until = [&trio](const std::function<bool()>& holds) {
     for (int i = 0; i < 100 && !holds(); ++i) {
       if (trio.leader() != 0) trio.node(trio.leader()).RunKeyTimers(0);
@@ -332,6 +336,38 @@ TEST(RaftNode, AFormerLeadersUncommittedExpiryDoesNotEndARenewedSession) {
            trio.node(trio.leader()).engine().term() > term;
   });
   EXPECT_NE(trio.node(trio.leader()).state_machine().keys().FindSession(id), nullptr);
+}
+
+TEST(RaftNode, AnElectionDoesNotProlongTombstones) {
+  Trio trio;
+  AnnounceCurrentLogVersion(trio);
+  const auto run_for = [&trio](absl::Duration time) {
+    for (; time > absl::ZeroDuration(); time -= absl::Milliseconds(kHeartbeatMs)) {
+      for (uint64_t server = 1; server <= 3; ++server) trio.node(server).RunKeyTimers(0);
+      trio.Beat();
+    }
+  };
+  const auto count = [&trio] {
+    return trio.node(trio.leader()).state_machine().keys().tombstones.size();
+  };
+  run_for(absl::Seconds(1));
+  std::optional<absl::StatusOr<uint64_t>> outcome;
+  Proposal proposal = Change(outcome);
+  proposal.keys = std::make_shared<KeyCall>();
+  for (const auto verb : {kv::v1::Operation::VERB_SET, kv::v1::Operation::VERB_DELETE}) {
+    kv::v1::Operation& operation = *proposal.keys->request.mutable_transaction()->add_operations();
+    operation.set_verb(verb);
+    operation.set_key("a");
+  }
+  trio.node(trio.leader()).Propose(std::move(proposal));
+
+  run_for(kv::TombstoneTimer::kLife - absl::Minutes(1));
+  ASSERT_EQ(count(), 1U);
+  trio.TakeDown(trio.leader(), Trio::Down::kSwallows);
+  run_for(absl::Seconds(30));
+  ASSERT_EQ(count(), 1U);
+  run_for(absl::Minutes(1));
+  EXPECT_EQ(count(), 0U);
 }
 
 TEST(RaftNode, AForwardedCommandOfAnUnknownKindStaysOutOfTheLog) {

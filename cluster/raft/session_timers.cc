@@ -21,10 +21,14 @@ kv::Timers& SessionTimers::Running() {
 }
 
 void SessionTimers::ProposeDue(int64_t now_unix_ms) {
+  tombstones_.Advance(node_.state.keys(), node_.Now());
   if (!node_.is_ready_leader()) return timers_.reset();
   kv::Timers& timers = Running();
   if (is_proposing_ || is_outcome_unknown() || node_.engine.transferring()) return;
-  std::optional<kv::v1::Upkeep> due = timers.TakeDue(node_.state.keys(), node_.Now());
+  std::optional<kv::v1::Upkeep> due = timers.TakeDue(node_.Now());
+  if (const uint64_t index = tombstones_.TakeDue(); index > 0) {
+    (due ? *due : due.emplace()).set_reap_index(index);
+  }
   if (!due && !node_.state.keys().sessions.empty() && !HasAppliedOwnEntry()) due.emplace();
   if (!due) return;
   log::v1::Entry entry;
@@ -46,7 +50,10 @@ void SessionTimers::ProposeDue(int64_t now_unix_ms) {
 
 void SessionTimers::OnApplied(bool was_restore) {
   const kv::TimerEvents events = node_.state.TakeTimerEvents();
-  if (was_restore) timers_.reset();
+  if (was_restore) {
+    timers_.reset();
+    tombstones_ = {};
+  }
   if (timers_) timers_->Follow(events, node_.Now());
 }
 

@@ -41,6 +41,7 @@ class SessionTimers {
 
   NodeContext& node_;
   std::optional<kv::Timers> timers_;
+  kv::TombstoneTimer tombstones_;
   uint64_t term_ = 0;
   MonotonicTime last_used_;
   bool is_proposing_ = false;
