@@ -59,7 +59,8 @@ class Soak(unittest.TestCase):
                 name, address, **role, retry_join=SERVERS, encrypt=key, performance={"raft_multiplier": 5}, gossip_lan={"profile": "lan"},
                 acl=secured.deny(**dict.fromkeys(["agent", "dns", *(["initial_management"] if role is server else [])], MANAGER)),
                 ports={**support.PORTS, "https": load.HTTPS_PORT, "grpc": -1, "grpc_tls": load.GRPC_PORT, "dns_tls": load.DOT_PORT},
-                recursors=[self.recursor.address], dns_config={**upstream.PATIENT, "cache_bytes": MIB, "dnssec": {"enabled": True}})
+                recursors=[self.recursor.address],
+                dns_config={**upstream.PATIENT, "threads": load.DNS_THREADS, "cache_bytes": MIB, "dnssec": {"enabled": True}})
             agent.start(tls=self.new_certificate(agent))
         self.agents = self.cluster.agents
         self.restarted = [agent for agent in self.agents if agent.name.startswith("restarted")]

@@ -1,6 +1,5 @@
 """One round of what users do to a cluster. Most names never repeat, so whatever remembers them has to forget them again."""
 import os
-import re
 import socket
 import ssl
 import subprocess
@@ -16,6 +15,8 @@ LOOKUPS, SERVICES, KEYS = 200, 10, 10  # For each agent and round.
 SERVICE_NAMES = 600
 # Large changes and requests fill the followers' 32 MiB of changes and the response cache within a quarter of an hour.
 META, PADDING = {f"key{number}": "x" * 500 for number in range(24)}, "x" * 8000
+DNS_THREADS = 2
+SIGNED_NAMES = 32_000 * DNS_THREADS  # Each thread caches the signatures of 28,000 missing names.
 DNSSEC_OK = 0x8000
 # Ends without a release, as a program that crashes.
 HOLDER = """
@@ -53,16 +54,13 @@ class Load:
         return f"{kind}-{self._services % SERVICE_NAMES}"
 
     def fill_signature_cache(self, agent):
-        def size():
-            return int(re.search(r"^pharos_dnssec_cache_bytes (\d+)", retried(agent, "GET", "agent/metrics?format=prometheus"), re.M)[1])
-        before = -1 << 20
-        while (now := size()) > before + 10_000:
-            before = now
-            for _ in range(40):  # From several ports, to reach every thread.
-                with wire.udp(agent.dns_port, agent.address) as client:
-                    for _ in range(100):
-                        client.send(wire.query(f"{self._name()}.service.consul", edns=wire.opt(flags=DNSSEC_OK)))
-                        client.recv(65535)
+        """Counts names, because the cache's size rises only in a few large steps."""
+        signed = 0
+        while signed < SIGNED_NAMES:
+            with wire.udp(agent.dns_port, agent.address) as client:  # From many ports, to reach every thread.
+                for _ in range(50):
+                    client.send(wire.query(f"{self._name()}.service.consul", edns=wire.opt(flags=DNSSEC_OK)))
+                signed += sum(wire.rcode(client.recv(65535)) != wire.SERVFAIL for _ in range(50))
 
     def run(self, agents):
         for agent in agents:
