@@ -45,8 +45,9 @@ class FailureCaching(unittest.TestCase):
                 self.assertEqual(self.ask(), "SERVFAIL")
                 asked = len(self.server.received(WWW))
                 self.assertGreaterEqual(asked, 1)
+                # On a busy machine, five starts of dig can outlast the remembered failure.
                 for _ in range(5):
-                    self.assertEqual(self.ask(), "SERVFAIL")
+                    self.assertEqual(wire.rcode(wire.ask(self.agent.dns_port, wire.query(WWW, edns=wire.opt()))), wire.SERVFAIL)
                 # The three transmissions of the first query may outlast its client.
                 self.assertLessEqual(len(self.server.received(WWW)), 3 if fail is silent else asked)
 
