@@ -27,7 +27,8 @@ WARM_UP_S, ROUND_S = 20 * 60, 10
 HISTORY_CHANGES = 10_000  # The catalog's history has to be full too.
 SERVERS = [f"127.0.0.{number}" for number in (2, 3, 4)]
 MIB = 1 << 20
-# How much each may grow, as a factor and an amount. The log on disk grows and shrinks by a segment.
+# How much each may grow, as a factor and an amount. The log on disk grows and shrinks by a segment. Two caches take this load
+# hours to fill, at about 1 MiB an hour: the metric labels of 1,000 service names, and the rules of 4,096 tokens.
 ALLOWED = {"memory": (1.05, MIB), "descriptors": (1, 3), "threads": (1, 2), "disk": (1.05, 2 * MIB)}
 
 
@@ -122,7 +123,9 @@ class Soak(unittest.TestCase):
         self.assertGreaterEqual(third, 12, "too few rounds after the caches were full; raise PHAROS_SOAK_MINUTES")
         grown = []
         for name, what in samples[0]:
-            first, last = (statistics.median(sample[name, what] for sample in part) for part in (samples[:third], samples[-third:]))
+            # A restarted agent's memory follows its caches, which start empty each time. So it is compared at that point.
+            typical = min if what == "memory" and name.startswith("restarted") else statistics.median
+            first, last = (typical(sample[name, what] for sample in part) for part in (samples[:third], samples[-third:]))
             factor, amount = ALLOWED[what]
             print(line := f"{name}, {what}: {first:,.0f} in the first third, {last:,.0f} in the last")
             if last > first * factor + amount:
