@@ -37,7 +37,16 @@ TEST(Spawn, OnlyAUsersCommandInheritsDescriptors) {
 
 TEST(Spawn, ReportsAMissingProgram) {
   pid_t child = 0;
-  EXPECT_EQ(Spawn({"/nonexistent/program"}, {}, child), ENOENT);
+  const int error = Spawn({"/nonexistent/program"}, {}, child);
+  if (getenv("MESON_EXE_WRAPPER") == nullptr) {
+    EXPECT_EQ(error, ENOENT);
+    return;
+  }
+  // QEMU runs vfork as fork, so only the child's exit status tells.
+  int status = 0;
+  ASSERT_EQ(error, 0);
+  ASSERT_EQ(waitpid(child, &status, 0), child);
+  EXPECT_EQ(WEXITSTATUS(status), 127);
 }
 
 }  // namespace

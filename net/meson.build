@@ -46,7 +46,7 @@ net_grpc = declare_dependency(link_with: net_grpc_lib,
 
 # Apart, as a build for tests must not reach what it looks for: net/discover/request.h.
 for_use = get_option('buildtype') in ['release', 'plain', 'minsize']
-discover_lib = static_library('discover',
+discover_sources = files(
   'discover/aws.cc',
   'discover/aws_credentials.cc',
   'discover/aws_metadata.cc',
@@ -55,11 +55,16 @@ discover_lib = static_library('discover',
   'discover/discover.cc',
   'discover/kubeconfig.cc',
   'discover/kubernetes.cc',
-  'discover/request.cc',
-  override_options: one_unit,
-  include_directories: source_root,
-  cpp_args: '-DPHAROS_LOOPBACK_ONLY=' + (for_use ? '0' : '1'),
-  dependencies: [net_http, json, pugixml, yaml])
+  'discover/request.cc')
+discover_options = {'override_options': one_unit, 'include_directories': source_root,
+                    'dependencies': [net_http, json, pugixml, yaml]}
+discover_lib = static_library('discover', discover_sources,
+  cpp_args: '-DPHAROS_LOOPBACK_ONLY=' + (for_use ? '0' : '1'), kwargs: discover_options)
+discover_for_tests = discover_lib
+if for_use
+  discover_for_tests = static_library('discover_for_tests', discover_sources, build_by_default: false,
+    cpp_args: '-DPHAROS_LOOPBACK_ONLY=1', kwargs: discover_options)
+endif
 discover = declare_dependency(link_with: discover_lib, dependencies: [net_http])
 
 net_test = executable('net_test',
@@ -76,5 +81,6 @@ net_test = executable('net_test',
   'tls/session_tickets_test.cc',
   'tls/tls_context_test.cc',
   override_options: test_unit,
-  dependencies: [discover, net_grpc, gtest, gmock])
+  link_with: discover_for_tests,
+  dependencies: [net_http, net_grpc, gtest, gmock])
 test('net', net_test, protocol: 'gtest')

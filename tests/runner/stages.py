@@ -225,7 +225,7 @@ class Plan:
                         slots=1, counts=True)]
         built = self.build("arm64", "-r", "-a", "arm64", "meson-test-prereq", *emulated.PROGRAMS, needs=[self.release])
         scripts = Job("setup", "setup/emulated", [*PYTHON, "tests.arm64.emulated"], [built], slots=1)
-        return [Job("arm64", "arm64/unit", ["scripts/count-tests", emulated.BUILD.name], [built], 3, True),
+        return [Job("arm64", "arm64/unit", [*own_network(), "scripts/count-tests", emulated.BUILD.name], [built], 3, True),
                 *self.files("arm64", [scripts], "conformance", slots=2, env={"PHAROS_BUILD": str(emulated.FOLDER)}),
                 *self.files("arm64", [scripts], slots=4, env={"PHAROS": str(ROOT / "build-release/agent/pharos")})]
 
