@@ -28,7 +28,7 @@ HISTORY_CHANGES = 10_000  # The catalog's history has to be full too.
 SERVERS = [f"127.0.0.{number}" for number in (2, 3, 4)]
 MIB = 1 << 20
 # How much each may grow, as a factor and an amount. The log on disk grows and shrinks by a segment. Two caches take this load
-# hours to fill, at about 1 MiB an hour: the metric labels of 1,000 service names, and the rules of 4,096 tokens.
+# hours to fill, at a few MiB an hour: the metric labels of 1,000 service names, and the rules of 4,096 tokens.
 ALLOWED = {"memory": (1.05, MIB), "descriptors": (1, 3), "threads": (1, 2), "disk": (1.05, 2 * MIB)}
 
 
