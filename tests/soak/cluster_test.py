@@ -27,8 +27,7 @@ WARM_UP_S, ROUND_S = 20 * 60, 10
 HISTORY_CHANGES = 10_000  # The catalog's history has to be full too.
 SERVERS = [f"127.0.0.{number}" for number in (2, 3, 4)]
 MIB = 1 << 20
-# How much each may grow, as a factor and an amount. The log on disk grows and shrinks by a segment. Two caches take this load
-# hours to fill, at a few MiB an hour: the metric labels of 1,000 service names, and the rules of 4,096 tokens.
+# How much each may grow, as a factor and an amount. The log on disk grows and shrinks by a segment.
 ALLOWED = {"memory": (1.05, MIB), "descriptors": (1, 3), "threads": (1, 2), "disk": (1.05, 2 * MIB)}
 
 
@@ -103,6 +102,7 @@ class Soak(unittest.TestCase):
         self.wait_until_serving()
         for agent in set(self.agents) - set(self.restarted):
             users.fill_signature_cache(agent)
+            users.fill_metric_labels(agent)
         began, samples = time.monotonic(), []
         for number in itertools.count():
             round_began = time.monotonic()

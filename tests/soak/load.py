@@ -17,6 +17,7 @@ SERVICE_NAMES = 600
 META, PADDING = {f"key{number}": "x" * 500 for number in range(24)}, "x" * 8000
 DNS_THREADS = 2
 SIGNED_NAMES = 32_000 * DNS_THREADS  # Each thread caches the signatures of 28,000 missing names.
+LABELLED_NAMES = 3000  # Each of the two HTTP threads has metrics for 1,000 service names.
 DNSSEC_OK = 0x8000
 # Ends without a release, as a program that crashes.
 HOLDER = """
@@ -61,6 +62,10 @@ class Load:
                 for _ in range(50):
                     client.send(wire.query(f"{self._name()}.service.consul", edns=wire.opt(flags=DNSSEC_OK)))
                 signed += sum(wire.rcode(client.recv(65535)) != wire.SERVFAIL for _ in range(50))
+
+    def fill_metric_labels(self, agent):
+        for _ in range(LABELLED_NAMES):
+            retried(agent, "GET", f"health/service/{self._name()}?stale")
 
     def run(self, agents):
         for agent in agents:
