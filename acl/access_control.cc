@@ -2,6 +2,7 @@
 
 #include <openssl/crypto.h>
 
+#include <bit>
 #include <utility>
 
 #include "absl/strings/str_cat.h"
@@ -138,6 +139,12 @@ AccessControl::Result AccessControl::ResolveDigest(const State& state, const std
   if (before != known_.end() && before->second.authorizer->IsLike(*known.authorizer)) {
     // Whoever holds it sees that nothing has changed for them.
     known.authorizer = before->second.authorizer;
+  }
+  // Deleted tokens are dropped each time the table has doubled.
+  if (before == known_.end() && std::has_single_bit(known_.size())) {
+    absl::erase_if(known_, [&state](const auto& entry) {
+      return entry.second.token_index != 0 && state.FindTokenByDigest(entry.first.first) == nullptr;
+    });
   }
   if (known_.size() >= kKnownMax) known_.clear();
   return known_.insert_or_assign(key, std::move(known)).first->second.authorizer;

@@ -92,6 +92,23 @@ TEST_F(AccessControlTest, ShowsWhoeverHoldsAnAnswerWhetherItIsStillRight) {
   EXPECT_FALSE(after->IsLike(*before));
 }
 
+TEST_F(AccessControlTest, FreesTheRulesOfDeletedTokens) {
+  AddToken("stays");
+  const AccessControl access(Denying());
+  const auto stays = *access.Resolve(*Take(), "stays", kNow);
+  std::vector<std::weak_ptr<const Authorizer>> deleted;
+  for (int i = 0; i < 100; ++i) {
+    const std::string secret = std::to_string(i);
+    AddToken(secret);
+    deleted.push_back(*access.Resolve(*Take(), secret, kNow));
+    Command command;
+    command.mutable_acl()->mutable_delete_token()->set_id("id of " + secret);
+    ASSERT_TRUE(catalog_.Apply(++index_, command).ok());
+  }
+  EXPECT_EQ(std::ranges::count_if(deleted, [](const auto& each) { return !each.expired(); }), 1);
+  EXPECT_EQ(*access.Resolve(*Take(), "stays", kNow), stays);
+}
+
 TEST_F(AccessControlTest, TakesAnyTokenWhileItIsOff) {
   const AccessControl access({});
   EXPECT_TRUE((*access.Resolve(*Take(), "unknown", kNow))->everything());
