@@ -11,6 +11,6 @@ if __name__ == "__main__":
     for program in PROGRAMS:
         script = FOLDER / program
         script.parent.mkdir(parents=True, exist_ok=True)
-        command = ["qemu-aarch64-static", "-L", str(ROOT / "build-packages/arm64"), str(BUILD / program)]
+        command = ["qemu-aarch64-static", "-cpu", "cortex-a53", "-L", str(ROOT / "build-packages/arm64"), str(BUILD / program)]
         script.write_text(f'#!/bin/sh\nexec {shlex.join(command)} "$@"\n')
         script.chmod(0o755)
