@@ -10,6 +10,7 @@
 
 #include "absl/strings/str_cat.h"
 #include "agent/checks/testing/test_runner.h"
+#include "base/testing/emulator.h"
 
 namespace pharos::agent {
 namespace {
@@ -83,6 +84,7 @@ TEST(ScriptCheck, TakesItsStatusFromTheExitCode) {
 }
 
 TEST(ScriptCheck, SaysWhyItCouldNotBeStarted) {
+  if (IsInEmulator()) GTEST_SKIP() << "QEMU hides the errors of posix_spawn";
   TestRunner runner;
   CheckDefinition check;
   check.args = {"/no/such/program"};
@@ -203,6 +205,7 @@ TEST(OsServiceCheck, IsWhatSystemdSaysOfTheUnit) {
   const CheckReport report = runner.RunOnce(check);
   setenv("PATH", path.c_str(), 1);
   EXPECT_EQ(report.status, Health::kWarning);
+  if (IsInEmulator()) GTEST_SKIP() << "QEMU hides the errors of posix_spawn";
   EXPECT_THAT(report.output, HasSubstr("cannot run \"systemctl\""));
 }
 

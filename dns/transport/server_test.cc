@@ -10,6 +10,7 @@
 
 #include "absl/time/clock.h"
 #include "base/check.h"
+#include "base/testing/emulator.h"
 
 namespace pharos::dns {
 namespace {
@@ -139,6 +140,7 @@ TEST(Server, AnswersEveryDatagramOfABurstAndIgnoresTooShortOnes) {
 
 // The thread is kept from its socket until the socket's queue is full.
 TEST(Server, CountsWhatTheKernelDropped) {
+  if (IsInEmulator()) GTEST_SKIP() << "QEMU truncates SO_MEMINFO";
   const TestServer test;
   Client udp(test.address(), SOCK_DGRAM);
   constexpr uint64_t kMany = 20'000;
@@ -161,6 +163,7 @@ TEST(Server, CountsWhatTheKernelDropped) {
 // A first flood makes the listener ask for times of arrival. What comes then while the thread is
 // kept away for longer than clients have patience is shed, and what comes later is answered.
 TEST(Server, ShedsWhatHasWaitedTooLongUnderOverload) {
+  if (IsInEmulator()) GTEST_SKIP() << "QEMU lacks SO_TIMESTAMPNS";
   const TestServer test;
   Client udp(test.address(), SOCK_DGRAM);
   const auto flood = [&](absl::Duration away) {
