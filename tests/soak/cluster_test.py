@@ -120,7 +120,8 @@ class Soak(unittest.TestCase):
 
     def expect_level(self, samples):
         third = len(samples) // 3
-        self.assertGreaterEqual(third, 12, "too few rounds after the caches were full; raise PHAROS_SOAK_MINUTES")
+        # Each third must include the restarts of both agents.
+        self.assertGreaterEqual(third, 24, "too few rounds after the caches were full; raise PHAROS_SOAK_MINUTES")
         grown = []
         for name, what in samples[0]:
             # A restarted agent's memory follows its caches, which start empty each time. So it is compared at that point.
