@@ -1,7 +1,6 @@
 """Servers for x86-64 and arm64 form one secured cluster, and read each other's snapshots and data directories."""
 import base64
 import os
-import re
 import unittest
 
 from tests.support import namespace
@@ -88,12 +87,8 @@ class BothArchitectures(unittest.TestCase):
         self.write(self.x86, 1)
         index = self.expect_the_same_everywhere()
         for server in self.servers:
-            until(lambda: verified_index(server) >= index, f"{server.name} has compared its checksum", SECONDS, pause=1)
+            until(lambda: server.metric("pharos_raft_verified_index", MANAGER) >= index, f"{server.name} has compared its checksum", SECONDS, pause=1)
             self.assertNotIn("diverge", server.log().lower())
-
-
-def verified_index(server):
-    return float(re.search(r"^pharos_raft_verified_index (\S+)", retried(server, "GET", "agent/metrics?format=prometheus"), re.MULTILINE)[1])
 
 
 if __name__ == "__main__":

@@ -273,10 +273,10 @@ class Agent:
     def raft_address(self):
         return f"{self.settings['bind_addr']}:{self.ports['server']}"
 
-    def metric(self, name):
+    def metric(self, name, token=""):
         """The value of the sample with that name, and labels if any."""
         def sample():
-            text = self.ask("GET", "agent/metrics?format=prometheus").text
+            text = self.ask("GET", "agent/metrics?format=prometheus", token=token).text
             return re.search(rf"^{re.escape(name)} (\S+)$", text, re.MULTILINE)
         # DNS answers a moment before its metrics are listed.
         return float(until(sample, f"the metric {name}", READY_SECONDS, strict=True)[1])

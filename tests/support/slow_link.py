@@ -1,7 +1,23 @@
 """A link that takes its time: what is sent to one address comes out at another, half a round trip
-later. Run as `python3 -m tests.support.slow_link FROM TO SECONDS`, each of the first two as HOST:PORT."""
+later."""
 import asyncio
+import contextlib
+import subprocess
 import sys
+
+from tests import support
+
+
+@contextlib.contextmanager
+def running(source, target, round_trip):
+    """Runs a link in its own process, and enters once it listens. Addresses are HOST:PORT, and the round trip is in seconds."""
+    with subprocess.Popen([sys.executable, "-m", __name__, source, target, str(round_trip)], cwd=support.ROOT,
+                          stdout=subprocess.PIPE) as link:
+        try:
+            assert link.stdout.readline(), f"the link cannot listen on {source}"
+            yield
+        finally:
+            link.kill()
 
 
 async def carry(reader, writer, delay):
@@ -49,6 +65,7 @@ async def main(source, target, round_trip):
 
     host_here, port_here = source.rsplit(":", 1)
     async with await asyncio.start_server(connect, host_here, int(port_here)) as server:
+        print("listening", flush=True)
         await server.serve_forever()
 
 

@@ -1,6 +1,5 @@
 """Certificates, CAs and tokens announce their end in a gauge, the log, `status` and `doctor`."""
 import json
-import re
 import subprocess
 import time
 import unittest
@@ -11,14 +10,6 @@ from tests.support.secured import CLIENT_IP, MANAGER, SERVER_IP, SERVER_NAME, VE
 
 DAY_S = 86400
 LIFETIME_S = 61  # Just above the least that a token can have.
-
-
-def gauge(agent, name):
-    def sample():
-        text = agent.ask("GET", "agent/metrics?format=prometheus", token=MANAGER).text
-        return re.search(rf"^{re.escape(name)} (\S+)$", text, re.MULTILINE)
-    # An agent answers a moment before all its metrics are listed.
-    return float(until(sample, f"the metric {name}")[1])
 
 
 def status(agent):
@@ -42,7 +33,7 @@ class Expiry(unittest.TestCase):
         until(lambda: status(server)[0] == 0, "the server is healthy", pause=0.2)
         for name in ('pharos_tls_certificate_expiry_seconds{key="tls.internal_rpc.cert_file"}',
                      'pharos_tls_ca_expiry_seconds{key="tls.internal_rpc.ca_file"}'):
-            self.assertAlmostEqual(gauge(server, name), 90 * DAY_S, delta=3600)
+            self.assertAlmostEqual(server.metric(name, MANAGER), 90 * DAY_S, delta=3600)
         self.assertRegex(server.ask("GET", "agent/metrics?format=prometheus", token=MANAGER).text,
                          r"(?m)^consul_\w*agent_tls_cert_expiry \d")
 
@@ -54,7 +45,7 @@ class Expiry(unittest.TestCase):
         until(lambda: status(server)[0] == 1, "the server is unhealthy", pause=0.2)
         self.assertRegex(status(server)[1], r"NOT healthy: .*the CA in \S+ca.pem .*expired on")
         self.assertTrue(doctor(server)["certificate"])
-        self.assertLess(gauge(server, 'pharos_tls_ca_expiry_seconds{key="tls.internal_rpc.ca_file"}'), 0)
+        self.assertLess(server.metric('pharos_tls_ca_expiry_seconds{key="tls.internal_rpc.ca_file"}', MANAGER), 0)
         server.wait_for_log("Not valid: the CA")
         self.ca.pem.write_text(valid)
         until(lambda: status(server)[0] == 0, "the server is healthy again", pause=0.2)
@@ -65,7 +56,7 @@ class Expiry(unittest.TestCase):
         until(lambda: status(client)[0] == 0, "the client is healthy", pause=0.2)
         token = must(server, "PUT", "acl/token", {"Policies": [{"Name": "global-management"}], "ExpirationTTL": f"{LIFETIME_S}s"})
         must(client, "PUT", "agent/token/agent", {"Token": token["SecretID"]})
-        left = until(lambda: gauge(client, 'pharos_acl_token_expiry_seconds{key="acl.tokens.agent"}'), "the gauge")
+        left = until(lambda: client.metric('pharos_acl_token_expiry_seconds{key="acl.tokens.agent"}', MANAGER), "the gauge")
         self.assertLessEqual(left, LIFETIME_S)
         until(lambda: "Not valid: the token acl.tokens.agent: it expired" in client.log(), "the expiry", LIFETIME_S + 30, pause=0.5)
         client.wait_for_log("Expires soon: the token acl.tokens.agent")
@@ -79,7 +70,7 @@ class Expiry(unittest.TestCase):
         until(lambda: status(server)[0] == 0, "the server is healthy", pause=0.2)
         secured.set_reviewer(server, self.ca, {"exp": int(time.time()) + 3600})
         until(lambda: 'Expires soon: the reviewer token of auth method "k8s"' in server.log(), "the warning")
-        self.assertAlmostEqual(gauge(server, 'pharos_acl_reviewer_token_expiry_seconds{method="k8s"}'), 3600, delta=300)
+        self.assertAlmostEqual(server.metric('pharos_acl_reviewer_token_expiry_seconds{method="k8s"}', MANAGER), 3600, delta=300)
         self.assertEqual((status(server)[0], doctor(server)["reviewer-token"]), (0, False))
         secured.set_reviewer(server, self.ca, {"exp": int(time.time()) - 1})
         until(lambda: status(server)[0] == 1, "the server is unhealthy", pause=0.2)

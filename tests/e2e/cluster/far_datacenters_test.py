@@ -2,12 +2,11 @@
 import signal
 import socket
 import subprocess
-import sys
 import time
 import unittest
 
 from tests import support
-from tests.support import SERVER, Cluster, namespace, until
+from tests.support import SERVER, Cluster, namespace, slow_link, until
 
 CUT_OFF_USER = 4242
 
@@ -36,10 +35,7 @@ class Datacenters(unittest.TestCase):
     def test_a_second_away(self):
         """Gossip has a way of its own here; what servers tell each other takes a second, there and
         back."""
-        link = subprocess.Popen([sys.executable, "-m", "tests.support.slow_link", "127.0.1.9:8300",
-                                 "127.0.1.2:8300", "1"])
-        self.addCleanup(link.wait)
-        self.addCleanup(link.kill)
+        self.enterContext(slow_link.running("127.0.1.9:8300", "127.0.1.2:8300", 1))
         far = self.server("far", "127.0.1.2", serf_wan="127.0.1.9",
                           advertise_addr_wan="127.0.1.9")
         until(lambda: far.get("status/leader"), "the far server leads")

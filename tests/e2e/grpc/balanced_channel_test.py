@@ -2,9 +2,6 @@
 import collections
 import concurrent.futures
 import os
-import socket
-import subprocess
-import sys
 import tempfile
 import uuid
 
@@ -13,7 +10,7 @@ from tests.support import grpc_client, namespace, until
 grpc_client.use_debian_python()
 namespace.enter()
 from tests import support
-from tests.support import secured
+from tests.support import secured, slow_link
 from tests.support.libraries import Driver
 
 import grpc
@@ -120,10 +117,7 @@ class Balancing(support.AgentTest):
 
     def test_no_call_fails_on_a_slow_link(self):
         for port, name in enumerate("ab", 7001):
-            link = self.enterContext(subprocess.Popen([sys.executable, "-m", "tests.support.slow_link", f"127.0.0.1:{port}",
-                                                       f"127.0.0.1:{self.serve(name).port}", "0.1"], cwd=support.ROOT))
-            self.addCleanup(link.kill)
-            until(lambda: socket.create_connection(("127.0.0.1", port)).close() is None, "the link listens", 60)
+            self.enterContext(slow_link.running(f"127.0.0.1:{port}", f"127.0.0.1:{self.serve(name).port}", 0.1))
             self.register(name, port)
             if name == "a":
                 self.balance()

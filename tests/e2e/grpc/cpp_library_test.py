@@ -1,8 +1,6 @@
 """The C++ client library's settings, and what it does when an agent refuses something."""
 import pathlib
 import signal
-import subprocess
-import sys
 import tempfile
 import unittest
 
@@ -10,7 +8,7 @@ from tests.support import namespace, until
 
 namespace.enter()
 from tests import support
-from tests.support import Agent, secured
+from tests.support import Agent, secured, slow_link
 from tests.support.libraries import Driver
 from tests.support.secured import MANAGER, writes
 
@@ -157,12 +155,8 @@ class Refusals(unittest.TestCase):
             agent.register("web", "192.0.2.1")
             program("watch web")
             for _ in range(2):
-                with subprocess.Popen([sys.executable, "-m", "tests.support.slow_link", "127.0.0.1:7001", address_of(agent), "0"],
-                                      cwd=support.ROOT) as link:
-                    try:
-                        until(lambda: program("watch-error") == "OK", "the list is current", 60)
-                    finally:
-                        link.kill()
+                with slow_link.running("127.0.0.1:7001", address_of(agent), 0):
+                    until(lambda: program("watch-error") == "OK", "the list is current", 60)
                 until(lambda: program("watch-error").startswith("14 "), "the list is stale", 60)
                 self.assertEqual(program("instances"), "192.0.2.1:80")
 

@@ -2,10 +2,8 @@
 import contextlib
 import itertools
 import json
-import re
 import socket
 import subprocess
-import sys
 import time
 import unittest
 
@@ -13,7 +11,7 @@ from tests.support import namespace
 
 namespace.enter()
 from tests import support
-from tests.support import Cluster, libraries, secured, until
+from tests.support import Cluster, libraries, secured, slow_link, until
 from tests.support.grpc_client import DEBIAN_PYTHON
 from tests.support.guide import Guide
 from tests.support.secured import CLIENT_IP, MANAGER, READS, SERVER_IP
@@ -131,20 +129,14 @@ class Scenarios(unittest.TestCase):
         self.eventually_registered("second-NAME")
 
     def test_a_program_that_closes_before_the_first_response_releases_its_lease(self):
-        link = self.enterContext(subprocess.Popen([sys.executable, "-m", "tests.support.slow_link", "127.0.0.1:7001", REMOTE, "0.4"],
-                                                  cwd=support.ROOT))
-        self.addCleanup(link.kill)
-        until(lambda: socket.create_connection(("127.0.0.1", 7001)).close() is None, "the link listens", SECONDS)
-
-        def count_expired():
-            return re.findall(r"^pharos_leases_expired_total (\d+)", secured.must(self.server, "GET", "agent/metrics?format=prometheus"), re.M)[0]
-        expired = count_expired()
+        self.enterContext(slow_link.running("127.0.0.1:7001", REMOTE, 0.4))
+        expired = self.server.metric("pharos_leases_expired_total", MANAGER)
         for driver in self.start("127.0.0.1:7001").drivers:
             driver("register early-NAME 80")
             until(lambda: self.instances(f"early-{driver.language}"), f"{driver.language} is registered", SECONDS, pause=0.001)
             driver("close")
         self.eventually_registered("early-NAME")
-        self.assertEqual(count_expired(), expired)
+        self.assertEqual(self.server.metric("pharos_leases_expired_total", MANAGER), expired)
 
     def test_a_denied_program_is_told_why_and_a_token_lets_it_in(self):
         programs = self.start(REMOTE, DOWN, CONSUL_HTTP_TOKEN=secured.make_token(self.server, READS))
