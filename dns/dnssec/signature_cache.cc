@@ -10,7 +10,10 @@ SignatureCache::SignatureCache(size_t bytes_max)
     : generation_size_(std::bit_floor(bytes_max / 2 / kSlotBytes) / 8 * 7 - 1) {}
 
 const Signature& SignatureCache::Put(const RrsetHash& rrset, const Signature& signature) {
-  if (new_.size() >= generation_size_) old_ = std::exchange(new_, {});
+  if (new_.size() >= generation_size_) {
+    old_ = std::exchange(new_, {});
+    new_.reserve(generation_size_);  // Otherwise each generation would grow and rehash again.
+  }
   return new_.insert_or_assign(rrset, signature).first->second;
 }
 

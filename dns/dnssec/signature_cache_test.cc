@@ -37,5 +37,16 @@ TEST(SignatureCache, StaysWithinItsLimitAndKeepsWhatIsUsed) {
   EXPECT_EQ(cache.Find(HashOfAddresses({1})), nullptr);
 }
 
+TEST(SignatureCache, KeepsItsSizeOnceItIsFull) {
+  SignatureCache cache(100'000);
+  uint32_t address = 0;
+  while (address < 1'000) cache.Put(HashOfAddresses({address++}), {});
+  const size_t full = cache.bytes();
+  while (address < 10'000) {
+    cache.Put(HashOfAddresses({address++}), {});
+    ASSERT_EQ(cache.bytes(), full);
+  }
+}
+
 }  // namespace
 }  // namespace pharos::dns
