@@ -140,7 +140,8 @@ class AbandonedRestore(unittest.TestCase):
                 self.assertEqual(server.ask("GET", "kv/marker?raw&stale").text, "kept")
             follower = next(server for server in others if server is not cluster.wait_leader())
             self.assertEqual(follower.cli("snapshot", "restore", file)[0], 0)
-            until(lambda: follower.ask("GET", "kv/marker?stale").status == 404, "a later restore takes effect")
+            for server in others:
+                until(lambda: server.ask("GET", "kv/marker?stale").status == 404, "a later restore takes effect", 120)
 
 
 if __name__ == "__main__":
