@@ -86,8 +86,8 @@ class SetupSecure(unittest.TestCase):
         self.cluster = Cluster()
         self.cluster.__enter__()
         self.addCleanup(self.cluster.__exit__)
-        # What the service's check finds.
-        web = socket.create_server(("127.0.0.10", 80))
+        # What the service's check finds. Nothing accepts its connections, so each one stays in the backlog.
+        web = socket.create_server(("127.0.0.10", 80), backlog=4096)
         self.addCleanup(web.close)
         join = [f"127.0.0.{i}" for i in (2, 3, 4)]
         self.nodes = []
