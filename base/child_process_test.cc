@@ -38,9 +38,17 @@ TEST(Spawn, OnlyAUsersCommandInheritsDescriptors) {
 }
 
 TEST(Spawn, ReportsAMissingProgram) {
-  if (IsInEmulator()) GTEST_SKIP() << "QEMU hides the errors of posix_spawn";
   pid_t child = 0;
-  EXPECT_EQ(Spawn({"/nonexistent/program"}, {}, child), ENOENT);
+  const int error = Spawn({"/nonexistent/program"}, {}, child);
+  if (!IsInEmulator()) {
+    EXPECT_EQ(error, ENOENT);
+    return;
+  }
+  // QEMU runs vfork as fork, so only the child's exit status tells.
+  int status = 0;
+  ASSERT_EQ(error, 0);
+  ASSERT_EQ(waitpid(child, &status, 0), child);
+  EXPECT_EQ(WEXITSTATUS(status), 127);
 }
 
 }  // namespace
