@@ -1,6 +1,5 @@
 """Large services, crowded nodes and many followers, in real agents."""
 import json
-import re
 import subprocess
 import unittest
 
@@ -15,10 +14,6 @@ def register(server, number, name="web", node=None, status="passing", **service)
         "Service": {"ID": f"i{number}", "Service": name, "Address": f"10.0.{number >> 8}.{number & 255}",
                     "Tags": [f"pod-{number}"], **service},
         "Check": {"CheckID": f"c{number}", "Name": "alive", "ServiceID": f"i{number}", "Status": status}})
-
-
-def metric(agent, name):
-    return float(re.search(rf"^{name} (\S+)$", must(agent, "GET", "agent/metrics?format=prometheus"), re.MULTILINE)[1])
 
 
 class LargeCatalog(unittest.TestCase):
@@ -74,10 +69,10 @@ class LargeCatalog(unittest.TestCase):
         self.assertEqual(read("health/service/web?tag=none", first), ([], True))
         seen = read("health/service/web?passing", first)
         self.assertEqual((len(seen[0]), seen[1]), (11, True))
-        encoded = metric(server, "pharos_http_encoded_total")
+        encoded = server.metric("pharos_http_encoded_total", MANAGER)
         for _ in range(20):
             self.assertEqual(read("health/service/web?passing", second), seen)
-        self.assertLess(metric(server, "pharos_http_encoded_total") - encoded, 8, "once for each thread at most")
+        self.assertLess(server.metric("pharos_http_encoded_total", MANAGER) - encoded, 8, "once for each thread at most")
         register(server, 1, status="critical")
         self.assertEqual(read("health/service/web?passing", second)[0], seen[0][1:])
         self.assertEqual([check["CheckID"] for check in must(server, "GET", "health/state/critical")], ["c1"])
@@ -118,7 +113,7 @@ class LargeCatalog(unittest.TestCase):
         client.start()
         until(lambda: len(client.addresses("pod-4.web.service.consul")) == 1, "the client catches up")
         until(server.leader, "the server serves HTTP")
-        self.assertEqual(metric(server, "pharos_stream_resumed_total"), 1)
+        self.assertEqual(server.metric("pharos_stream_resumed_total", MANAGER), 1)
 
     def test_every_change_reaches_followers_that_get_messages_at_intervals(self):
         secured.start_server(self.cluster, acl={}, limits={"rpc_max_conns_per_client": 0})

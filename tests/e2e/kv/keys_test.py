@@ -4,7 +4,6 @@ import contextlib
 import json
 import os
 import pathlib
-import re
 import signal
 import subprocess
 import tempfile
@@ -115,7 +114,7 @@ class Keys(unittest.TestCase):
 
     def test_a_closed_connection_ends_its_wait_on_the_server(self):
         def waiting():
-            return int(re.search(r"^pharos_kv_blocking_queries (\d+)", must(self.server, "GET", "agent/metrics?format=prometheus"), re.M)[1])
+            return self.server.metric("pharos_kv_blocking_queries", MANAGER)
 
         must(self.client, "PUT", "kv/awaited", 1)
         index = must(self.client, "GET", "kv/awaited")[0]["ModifyIndex"]
