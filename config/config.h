@@ -131,7 +131,7 @@ struct DnsConfig {
   bool require_cookie = false;
   std::vector<dns::CookieSecret> cookie_secrets;  // The first makes cookies, all are accepted.
   int tcp_connections_per_client_max = 256;       // 0: no limit but the one above.
-  int forwards_per_client_max = 256;              // Of each thread.
+  int forwards_per_client_max = 12288;            // Of each thread.
   TlsSettings tls;                                // Of ports.dns_tls and ports.dns_https.
   bool verify_incoming = false;                   // Their clients need a certificate of ours.
   std::vector<Cidr> trusted_proxies;              // Whose X-Forwarded-For header names the client.

@@ -3,6 +3,7 @@
 #include <utility>
 
 #include "absl/container/inlined_vector.h"
+#include "base/log.h"
 #include "dns/answer/alias.h"
 #include "dns/answer/handler.h"
 #include "dns/answer/reverse_name.h"
@@ -61,7 +62,8 @@ struct PendingQueries::Waiting {
   bool can_relay = false;
   bool is_unsigned = false;  // It waits only for a signature, and not within its client's limit.
   absl::Time asked;
-  uint64_t number = 0;  // In waiting_.
+  uint64_t number = 0;                  // In waiting_.
+  std::list<uint64_t>::iterator place;  // In by_client_.
   // While Add is still running, where its reply goes.
   bool at_once = true;
   MutableOctets reply_at_once;
@@ -83,12 +85,12 @@ PendingQueries::~PendingQueries() = default;
 std::optional<size_t> PendingQueries::Add(const Query& query, const Handled& handled,
                                           const Random& random_before, const ReplyPath& path,
                                           MutableOctets reply) {
-  // In an outage, uncached names take every place. Cached ones must not fail because of that.
+  // A flood of uncached names can outrun the resolver. Cached ones must not fail because of that.
   std::vector<ExternalAnswer> cached;
-  if (Counter* const refusals = LimitReached(path.client.ip)) {
+  if (questions_ >= kQuestionsMax) {
     cached = FindCached(query, handled);
     if (cached.empty()) {
-      refusals->Add();
+      counters_.refused_at_bound.Add();
       return Refuse({path, query, AnswerSource::kBound}, reply);
     }
   }
@@ -182,13 +184,6 @@ void PendingQueries::AnswerRelayed(const Relayed& reply) {
   waiting->path.listener->Send(waiting->path, reply.message);
 }
 
-Counter* PendingQueries::LimitReached(const IpAddress& client) {
-  if (waiting_.size() >= per_client_max_ && clients_waiting_.Of(client) >= per_client_max_) {
-    return &counters_.refused_at_client_bound;
-  }
-  return questions_ < kQuestionsMax ? nullptr : &counters_.refused_at_bound;
-}
-
 std::vector<ExternalAnswer> PendingQueries::FindCached(const Query& query, const Handled& handled) {
   std::vector<ExternalAnswer> cached;
   if (handled.outcome == Outcome::kForward) {
@@ -208,13 +203,19 @@ std::vector<ExternalAnswer> PendingQueries::FindCached(const Query& query, const
   return cached;
 }
 
-void PendingQueries::ShedOldest() {
+void PendingQueries::Shed(uint64_t number, Counter& counter) {
   // A TCP client that gets its SERVFAIL may have its next query handled before Send returns; were
   // that to shed in turn, there would be no end to it. So it may take one place too many.
   if (std::exchange(shedding_, true)) return;
-  const std::shared_ptr<Waiting> oldest = waiting_.at(oldest_number_);
+  const std::shared_ptr<Waiting> oldest = waiting_.at(number);
   EndWaiting(*oldest);
-  counters_.shed.Add();
+  if (counter.value() % kWaitingMax == 0) {
+    PHAROS_LOG(kWarn, "agent.dns",
+               "Too many queries are waiting, giving up on the oldest: client=%s limit=%s",
+               oldest->path.client.ip.ToString(),
+               &counter == &counters_.shed ? "total" : "dns_config.forwards_per_client_max");
+  }
+  counter.Add();
   const MutableOctets reply(shed_reply_);
   std::vector<ExternalAnswer> cached;
   if (oldest->forwarded) cached = FindCached(oldest->query, {.outcome = Outcome::kForward});
@@ -256,8 +257,9 @@ void PendingQueries::OnForwarded(const std::shared_ptr<Waiting>& waiting,
     }
     waiting->chain = std::make_unique<UpstreamAnswer>(answer);
   } else if (answer.rcode == Rcode::kNoError || answer.rcode == Rcode::kNxDomain ||
-             waiting->chain->rcode == Rcode::kNxDomain || !waiting->chain->authority.empty()) {
-    // A failure replaces only a denial, which came from a server that does not know the target.
+             waiting->chain->rcode == Rcode::kNxDomain || !waiting->chain->authority.empty() ||
+             sources_.config().forward_zones.Find(waiting->chain_end) != nullptr) {
+    // A failure replaces only the word of a server that does not know the target.
     JoinAnswers(answer, *waiting->chain);
   }
   FollowAliases(waiting);
@@ -305,13 +307,23 @@ std::optional<size_t> PendingQueries::Leave(Waiting& waiting) {
     return waiting.reply_octets;
   }
   waiting.at_once = false;
-  clients_waiting_.Add(waiting.path.client.ip);
-  if (waiting_.size() > kWaitingMax) ShedOldest();
+  std::list<uint64_t>& of_client = by_client_[waiting.path.client.ip];
+  waiting.place = of_client.insert(of_client.end(), waiting.number);
+  // All programs of a node share an address, so the newest query must not be the one to fail.
+  if (of_client.size() > per_client_max_) {
+    Shed(of_client.front(), counters_.refused_at_client_bound);
+  } else if (waiting_.size() > kWaitingMax) {
+    Shed(oldest_number_, counters_.shed);
+  }
   return std::nullopt;
 }
 
 void PendingQueries::EndWaiting(const Waiting& waiting) {
-  if (!waiting.at_once && !waiting.is_unsigned) clients_waiting_.Remove(waiting.path.client.ip);
+  if (!waiting.at_once && !waiting.is_unsigned) {
+    const auto of_client = by_client_.find(waiting.path.client.ip);
+    of_client->second.erase(waiting.place);
+    if (of_client->second.empty()) by_client_.erase(of_client);
+  }
   waiting_.erase(waiting.number);
   if (waiting.number != oldest_number_) return;
   while (++oldest_number_ < next_number_ && !waiting_.contains(oldest_number_)) {
@@ -348,9 +360,10 @@ size_t PendingQueries::WriteForwarded(const Waiting& waiting, const UpstreamAnsw
     }
     if (const size_t octets = AnswerAboveOurs(waiting, target); octets > 0) return octets;
   }
+  // A new answer keeps its order, which the upstream may have weighted.
+  const uint32_t turn = answer.cached ? static_cast<uint32_t>(sources_.random().Next()) : 0;
   return WriteForwardedReply(waiting.query, answer, octets_max, target,
-                             sources_.config().compression,
-                             static_cast<uint32_t>(sources_.random().Next()));
+                             sources_.config().compression, turn);
 }
 
 size_t PendingQueries::AnswerAboveOurs(const Waiting& waiting, MutableOctets target) {
@@ -391,13 +404,14 @@ void PendingQueries::ResolveNext(const std::shared_ptr<Waiting>& waiting,
   for (const UpstreamQuestion& question : needed) {
     ++questions_;
     // The host name itself is an answer that many can do with.
-    resolver_.ResolveIfUp(question, sources_.Monotonic(),
-                          [this, number = waiting->number, question](const UpstreamAnswer& answer) {
-                            const std::shared_ptr<Waiting> found = TakeCallback(number);
-                            if (found == nullptr) return;
-                            found->external.push_back({question, answer});
-                            OnResolved(found);
-                          });
+    resolver_.ResolveOptional(
+        question, sources_.Monotonic(),
+        [this, number = waiting->number, question](const UpstreamAnswer& answer) {
+          const std::shared_ptr<Waiting> found = TakeCallback(number);
+          if (found == nullptr) return;
+          found->external.push_back({question, answer});
+          OnResolved(found);
+        });
   }
   OnResolved(waiting);
 }

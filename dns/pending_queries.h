@@ -4,6 +4,7 @@
 
 #include <cstdint>
 #include <deque>
+#include <list>
 #include <memory>
 #include <optional>
 #include <vector>
@@ -15,7 +16,6 @@
 #include "dns/forward/resolver.h"
 #include "dns/reply_finisher.h"
 #include "dns/signed_answers.h"
-#include "dns/transport/client_counts.h"
 #include "dns/transport/listener.h"
 #include "dns/worker_counters.h"
 
@@ -27,11 +27,11 @@ class PendingQueries {
   static constexpr int kPartRoundsMax = 8;
   // Answers that wait for recursors at one time. One more takes the place of that which has waited
   // longest, whose client has most likely given up: it gets a stale answer or SERVFAIL.
-  static constexpr size_t kWaitingMax = 8192;
+  static constexpr size_t kWaitingMax = 16384;
   // Questions under way, also for answers that were given up; a query beyond cannot wait.
   static constexpr size_t kQuestionsMax = 4 * kWaitingMax;
   // Answers that wait for a signature, and how many are signed in a turn of the loop.
-  static constexpr size_t kUnsignedMax = kWaitingMax / 2, kSignedPerTurn = 4;
+  static constexpr size_t kUnsignedMax = kWaitingMax / 4, kSignedPerTurn = 4;
   // How often one answer may turn out to need further host names.
   static constexpr int kResolveRoundsMax = 3;
 
@@ -40,7 +40,7 @@ class PendingQueries {
                  SignedAnswers& signed_answers, WorkerCounters& counters);
   ~PendingQueries();
 
-  // How many of one client's queries may wait; one more gets a cached answer or SERVFAIL at once.
+  // How many of one client's queries may wait; one more takes the place of its oldest.
   void SetClientLimit(size_t queries_max) { per_client_max_ = queries_max; }
 
   // In a batch: continues a query that HandleQuery left with kForward, kResolve or kNeedsPart.
@@ -80,11 +80,10 @@ class PendingQueries {
   std::shared_ptr<Waiting> BeginWaiting(const Query& query, const Random& random_before,
                                         const ReplyPath& path, MutableOctets reply);
   void SignNext();
-  // The counter of the limit that keeps the client from waiting; null if it may wait.
-  Counter* LimitReached(const IpAddress& client);
   // All that the query needs from the recursors, fresh or stale. Empty unless all is cached.
   std::vector<ExternalAnswer> FindCached(const Query& query, const Handled& handled);
-  void ShedOldest();
+  // Gives a query what the cache has, or SERVFAIL, and counts that.
+  void Shed(uint64_t number, Counter& counter);
   void AskFor(const std::shared_ptr<Waiting>& waiting, const UpstreamQuestion& question);
   void OnForwarded(const std::shared_ptr<Waiting>& waiting, const UpstreamAnswer& answer);
   // Goes on from an alias that leads to names the recursors do not know, as far as that leads.
@@ -124,8 +123,8 @@ class PendingQueries {
   absl::flat_hash_map<uint64_t, std::shared_ptr<Waiting>> waiting_;
   uint64_t next_number_ = 0;
   uint64_t oldest_number_ = 0;  // Of those in waiting_; next_number_ if there is none.
-  ClientCounts clients_waiting_;
-  size_t questions_ = 0;  // Under way at the resolver.
+  absl::flat_hash_map<IpAddress, std::list<uint64_t>> by_client_;  // Numbers, oldest first.
+  size_t questions_ = 0;                                           // Under way at the resolver.
   bool shedding_ = false;
   std::deque<std::shared_ptr<Waiting>> unsigned_;
   UvHandle<uv_idle_t> signing_;  // Runs while there are any.

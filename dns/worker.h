@@ -31,8 +31,8 @@ namespace pharos::dns {
 // What guards a worker against abuse.
 struct WorkerOptions {
   RateLimitOptions rate_limit = {};
-  // Answers to one client address that wait for recursors; a query beyond gets SERVFAIL at once.
-  size_t forwards_per_client_max = 256;
+  // Answers to one client address that wait for recursors; one more replaces its oldest.
+  size_t forwards_per_client_max = 12288;
   bool pads_replies = false;  // On encrypted transports.
 };
 

@@ -27,7 +27,7 @@ struct WorkerCounters {
   Counter rebindings;               // Answers of recursors withheld (dns/rebind.h).
   Counter shed;                     // SERVFAIL to who waited longest, as too many were waiting.
   Counter refused_at_bound;         // SERVFAIL at once, as too many questions were under way.
-  Counter refused_at_client_bound;  // SERVFAIL at once, as too many of that client were waiting.
+  Counter refused_at_client_bound;  // Given up, as too many of that client were waiting.
   Counter replies_by_rcode[6];      // NOERROR to REFUSED; others are not counted here.
   Counter queries_by_type[kCountedTypes.size() + 1];  // The last: all other types.
   Counter remote;                 // Queries that waited for a part of another datacenter.

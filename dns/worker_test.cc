@@ -129,27 +129,29 @@ class WorkerTest : public testing::Test {
   std::vector<uint8_t> reply_ = std::vector<uint8_t>(kMessageOctetsMax);
 };
 
-TEST_F(WorkerTest, AClientWithTooManyAnswersUnderWayGetsServFailAtOnce) {
+TEST_F(WorkerTest, AClientAtItsLimitLosesItsOldestQuery) {
   worker_->SetOptions({.rate_limit = {}, .forwards_per_client_max = 2});
   EXPECT_TRUE(Ask("a.example.").empty());
   EXPECT_TRUE(Ask("b.example.").empty());
-  const Octets refused = Ask("c.example.");
-  ASSERT_FALSE(refused.empty());
-  EXPECT_EQ(RcodeOf(refused), Rcode::kServFail);
+  EXPECT_TRUE(Ask("c.example.").empty());
+  ASSERT_EQ(listener_.sent.size(), 1u);
+  EXPECT_EQ(listener_.sent[0].client.port, 1);
+  EXPECT_EQ(listener_.sent[0].rcode, Rcode::kServFail);
   EXPECT_EQ(worker_->counters().refused_at_client_bound.value(), 1u);
 
   EXPECT_TRUE(Ask("c.example.", "192.0.2.2").empty()) << "another client is not its neighbour";
   EXPECT_FALSE(Ask("nosuch.service.consul.").empty()) << "names of ours wait for nobody";
 
   resolver_->AnswerAll();
-  ASSERT_EQ(listener_.sent.size(), 3u);
-  EXPECT_TRUE(Ask("d.example.").empty()) << "its answers have come, so it may ask again";
+  ASSERT_EQ(listener_.sent.size(), 4u);
+  EXPECT_TRUE(Ask("d.example.").empty());
+  EXPECT_EQ(worker_->counters().refused_at_client_bound.value(), 1u) << "its places are free again";
 }
 
 TEST_F(WorkerTest, AClientAtItsLimitStillGetsCachedAnswers) {
   worker_->SetOptions({.rate_limit = {}, .forwards_per_client_max = 1});
-  resolver_->cached_name = *Name::FromText("cached.example.");
   EXPECT_TRUE(Ask("a.example.").empty());
+  resolver_->at_once = true;
   const Octets reply = Ask("cached.example.");
   ASSERT_FALSE(reply.empty());
   EXPECT_EQ(RcodeOf(reply), Rcode::kNxDomain);
@@ -210,11 +212,12 @@ TEST_F(WorkerTest, EveryReplyToASignedQueryIsSigned) {
   EXPECT_TRUE(is_signed(slipped)) << "truncated by the rate limit";
   EXPECT_TRUE(is_signed(ask("a.example.", "198.51.100.1"))) << "recursion refused";
   EXPECT_TRUE(ask("a.example.").empty());
-  const TsigContext waiting = client;
-  EXPECT_TRUE(is_signed(ask("b.example."))) << "too many are waiting";
+  const TsigContext oldest = client;
+  EXPECT_TRUE(ask("b.example.").empty());
   resolver_->AnswerAll();
-  ASSERT_EQ(listener_.sent.size(), 1u);
-  EXPECT_TRUE(verifies(waiting, listener_.sent[0].message)) << "from a recursor";
+  ASSERT_EQ(listener_.sent.size(), 2u);
+  EXPECT_TRUE(verifies(oldest, listener_.sent[0].message)) << "too many are waiting";
+  EXPECT_TRUE(is_signed(listener_.sent[1].message)) << "from a recursor";
   resolver_->at_once = true;
   EXPECT_TRUE(is_signed(ask("a.example."))) << "from the cache";
 }
@@ -255,6 +258,8 @@ TEST_F(WorkerTest, TooManyQuestionsUnderWayAreRefusedAtOnce) {
   for (size_t i = 0; i < PendingQueries::kQuestionsMax; ++i) ASSERT_TRUE(Ask("a.example.").empty());
   EXPECT_EQ(RcodeOf(Ask("a.example.")), Rcode::kServFail);
   EXPECT_EQ(worker_->counters().refused_at_bound.value(), 1u);
+  resolver_->cached_name = *Name::FromText("cached.example.");
+  EXPECT_EQ(RcodeOf(Ask("cached.example.")), Rcode::kNxDomain);
 }
 
 TEST_F(WorkerTest, LimitsRepliesByUdpAndNeverByTcp) {
@@ -307,7 +312,8 @@ TEST_F(WorkerTest, TellsObserversWhereEachAnswerCameFrom) {
   worker_->SetObservers(std::move(observers));
   const size_t zone = Ask("nosuch.service.consul.").size();
   EXPECT_TRUE(Ask("a.example.").empty());
-  const size_t bound = Ask("b.example.").size();
+  EXPECT_TRUE(Ask("b.example.").empty());
+  const size_t bound = listener_.sent.at(0).message.size();
   EXPECT_TRUE(Ask("b.example.").empty()) << "a second error in this second";
   resolver_->AnswerAll();
   resolver_->at_once = true;

@@ -10,13 +10,12 @@ namespace {
 
 // What the DNS threads found in the cache, together.
 struct Uses {
-  uint64_t hits = 0, misses = 0, stale = 0, failures = 0;
+  uint64_t hits = 0, misses = 0, stale = 0;
 
   void Add(const dns::CacheCounters& counters) {
     hits += counters.hits.value();
     misses += counters.misses.value();
     stale += counters.stale.value();
-    failures += counters.failures.value();
   }
 };
 
@@ -28,7 +27,7 @@ void WriteCache(const Uses& uses, dns::UvResolver& resolver, JsonWriter& json) {
   json.UintField("Hits", uses.hits);
   json.UintField("Misses", uses.misses);
   json.UintField("Stale", uses.stale + counters.stale.value());
-  json.UintField("Failures", uses.failures);
+  json.UintField("Failures", resolver.counters().cached_failures.value());
   json.UintField("Prefetches", resolver.counters().renewed.value());
   json.UintField("Evictions", counters.evictions.value());
   json.UintField("Flushed", counters.flushed.value());
@@ -100,6 +99,7 @@ size_t DnsCache::Flush(const std::optional<dns::Name>& domain) {
   const MutexLock lock(mutex_);
   if (dns_ == nullptr) return 0;
   resolver_->Run([&](dns::UvResolver& resolver) {
+    resolver.ForgetFailures();
     flushed = domain ? resolver.cache().Flush(*domain) : resolver.cache().Flush();
   });
   return flushed;

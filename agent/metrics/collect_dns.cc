@@ -197,8 +197,6 @@ void CollectCacheUse(const dns::CacheCounters& cache, Families& families) {
                    cache.misses.value());
   families.Counter("pharos_cache_stale_total",
                    "Expired answers served because no recursor responded.", cache.stale.value());
-  families.Counter("pharos_cache_failures_total", "Queries answered with a cached failure.",
-                   cache.failures.value());
 }
 
 void CollectForwarder(const dns::ForwarderCounters& forwarder, const dns::CacheCounters& cache,
@@ -229,6 +227,8 @@ void CollectForwarder(const dns::ForwarderCounters& forwarder, const dns::CacheC
                    forwarder.unanswered.value());
   families.Gauge("pharos_forwarder_in_flight", "Queries in flight to recursors.",
                  forwarder.in_flight.value());
+  families.Counter("pharos_cache_failures_total", "Queries answered with a cached failure.",
+                   forwarder.cached_failures.value());
   families.Counter("pharos_cache_evictions_total",
                    "Entries evicted because the DNS cache was full.", cache.evictions.value());
   families.Counter("pharos_cache_stale_total",

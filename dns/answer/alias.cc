@@ -69,6 +69,7 @@ void JoinAnswers(const UpstreamAnswer& rest, UpstreamAnswer& chain) {
   chain.rcode = rest.rcode;
   chain.authentic_data = chain.authentic_data && rest.authentic_data;
   chain.authoritative = false;
+  chain.cached = rest.cached;
   chain.stale = chain.stale || rest.stale;
   chain.truncated = chain.truncated || rest.truncated;
   if (rest.extended_error) {

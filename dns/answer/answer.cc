@@ -135,8 +135,13 @@ Handled AnswerZone(PendingReply& reply) {
       return AnswerSpelledAddress(reply);
     default:
       if (reply.question.name.empty()) return reply.Negative(Rcode::kNxDomain);
-      return reply.IsOtherDatacenter(reply.question.name) ? reply.Negative(Rcode::kNoError)
-                                                          : DenyDatacenter(reply);
+      if (reply.IsOtherDatacenter(reply.question.name)) return reply.Negative(Rcode::kNoError);
+      // No datacenter has an address. Such queries come from a search list, which musl would
+      // abandon at SERVFAIL.
+      if (reply.query.qtype == RrType::kA || reply.query.qtype == RrType::kAaaa) {
+        return reply.Negative(Rcode::kNxDomain);
+      }
+      return DenyDatacenter(reply);
   }
 }
 

@@ -198,7 +198,8 @@ std::optional<Octets> ChainFollower::FollowInstances(const Candidates& candidate
 }
 
 // A name that is not ours: what the recursors said of it, or a question for them. What they say of
-// names of ours is left out: if that is where the chain leads, the name is returned.
+// names of ours is left out: if that is where the chain leads, the name is returned. So is the
+// target of an alias that other servers must be asked about.
 std::optional<Name> ChainFollower::FollowOutside(const Name& target, uint16_t target_offset,
                                                  RrType type, Section section,
                                                  std::optional<uint32_t> ttl_s) {
@@ -233,6 +234,7 @@ std::optional<Name> ChainFollower::FollowOutside(const Name& target, uint16_t ta
     }
     records.push_back(&record);
   }
+  if (!back) back = FindOpenAlias(reply_.config, question, answer);
   // Who takes the first address is to be led to each of them.
   const auto addresses = std::ranges::find_if(records, [](const Record* record) {
     return record->type == RrType::kA || record->type == RrType::kAaaa;

@@ -372,8 +372,10 @@ TEST_F(Parts, StaleDataOfAnotherDatacenterIsServedButDeniesNothing) {
 TEST_F(Parts, ADatacenterIsNotDeniedWhileTheListIsIncomplete) {
   catalogs_.complete = false;
   for (const char* name : {"dc3.consul.", "dc3.dc.consul.", "service.dc3.consul."}) {
-    EXPECT_THAT(Ask(name).Status(), StartsWith("SERVFAIL")) << name;
+    EXPECT_THAT(Ask(name, RrType::kNs).Status(), StartsWith("SERVFAIL")) << name;
   }
+  EXPECT_THAT(Ask("service.dc3.consul.").Status(), StartsWith("SERVFAIL"));
+  EXPECT_THAT(Ask("wiki.consul.").Status(), StartsWith("NXDOMAIN")) << "from a search list";
 }
 
 TEST_F(Parts, AnAliasIntoAnUnreachableDatacenterFails) {

@@ -3,6 +3,8 @@
 #include <algorithm>
 #include <vector>
 
+#include "dns/forward/upstream_message.h"
+
 namespace pharos::dns {
 namespace {
 
@@ -21,6 +23,11 @@ std::optional<Name> FindEnd(Name name, RrType type, const std::vector<Record>& r
   return std::nullopt;  // A circle.
 }
 
+bool FollowsAliases(const UpstreamQuestion& question) {
+  return question.recursion_desired && question.qtype != RrType::kCname &&
+         question.qtype != RrType::kAny;
+}
+
 }  // namespace
 
 std::optional<AliasEnd> FindAliasEnd(const UpstreamQuestion& question,
@@ -28,11 +35,23 @@ std::optional<AliasEnd> FindAliasEnd(const UpstreamQuestion& question,
   // Nearly all answers end here.
   if (answer.answer.empty() || answer.answer.back().type == question.qtype) return std::nullopt;
   const bool says_so = answer.rcode == Rcode::kNoError || answer.rcode == Rcode::kNxDomain;
-  const bool asks_for_alias = question.qtype == RrType::kCname || question.qtype == RrType::kAny;
-  if (!says_so || asks_for_alias || !question.recursion_desired) return std::nullopt;
+  if (!says_so || !FollowsAliases(question)) return std::nullopt;
   const std::optional<Name> end = FindEnd(question.qname, question.qtype, answer.answer);
   if (!end || *end == question.qname) return std::nullopt;
-  return AliasEnd{*end, answer.rcode == Rcode::kNxDomain || !answer.authority.empty()};
+  // An authoritative server may add its NS records, which say nothing about the target.
+  const bool has_soa = std::ranges::count(answer.authority, RrType::kSoa, &Record::type) > 0;
+  return AliasEnd{*end, answer.rcode == Rcode::kNxDomain || has_soa};
+}
+
+void CutAlias(const UpstreamQuestion& question, UpstreamAnswer& answer,
+              absl::FunctionRef<bool(const Name& target)> is_elsewhere) {
+  if (answer.answer.size() < 2 || !FollowsAliases(question)) return;
+  // KeepChain has put each alias before its target.
+  const auto rest = std::ranges::find_if(answer.answer, [&](const Record& record) {
+    return RrsetType(record) != kTypeDname && record.owner != question.qname &&
+           is_elsewhere(record.owner);
+  });
+  answer.answer.erase(rest, answer.answer.end());
 }
 
 }  // namespace pharos::dns

@@ -3,6 +3,7 @@
 
 #include <optional>
 
+#include "absl/functional/function_ref.h"
 #include "dns/forward/resolver.h"
 #include "dns/wire/name.h"
 
@@ -17,5 +18,10 @@ struct AliasEnd {
 // nullopt: the answer has no such chain, or the client follows aliases itself.
 std::optional<AliasEnd> FindAliasEnd(const UpstreamQuestion& question,
                                      const UpstreamAnswer& answer);
+
+// Drops what the answer says from the first CNAME target on for which `is_elsewhere` is true, so
+// that the target's own servers are asked about it.
+void CutAlias(const UpstreamQuestion& question, UpstreamAnswer& answer,
+              absl::FunctionRef<bool(const Name& target)> is_elsewhere);
 
 }  // namespace pharos::dns

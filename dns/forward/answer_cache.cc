@@ -54,11 +54,9 @@ AnswerCache::AnswerCache(size_t octets_max)
       table_(std::make_unique<Place[]>(table_mask_ + 1)) {}
 
 AnswerCache::~AnswerCache() {
-  for (List* list : {&answers_, &failures_}) {
-    while (list->oldest != nullptr) {
-      const CacheEntry::Owned owned(list->oldest);
-      list->oldest = owned->newer;
-    }
+  while (answers_.oldest != nullptr) {
+    const CacheEntry::Owned owned(answers_.oldest);
+    answers_.oldest = owned->newer;
   }
 }
 
@@ -67,50 +65,24 @@ void AnswerCache::List::PushNewest(CacheEntry* entry) {
   entry->newer = nullptr;
   (newest != nullptr ? newest->newer : oldest) = entry;
   newest = entry;
-  ++size;
 }
 
 void AnswerCache::List::Remove(CacheEntry* entry) {
   (entry->older != nullptr ? entry->older->newer : oldest) = entry->newer;
   (entry->newer != nullptr ? entry->newer->older : newest) = entry->older;
-  --size;
 }
 
 CacheEntry* AnswerCache::Lookup(const UpstreamQuestion& question) const {
   return Lookup(CacheKey::Of(question, question.qname.Lower()));
 }
 
-bool AnswerCache::HasFailed(const CacheEntry& entry, MonotonicTime now) const {
-  const int64_t until_ns = entry.failed_until_ns.load(std::memory_order_relaxed);
-  return now.nanos() < until_ns && entry.failed_in_outage.load(std::memory_order_relaxed) ==
-                                       outage_.load(std::memory_order_relaxed);
-}
-
-void AnswerCache::NoteFailed(CacheEntry& entry, MonotonicTime until) const {
-  entry.failed_in_outage.store(outage_.load(std::memory_order_relaxed), std::memory_order_relaxed);
-  entry.failed_until_ns.store(until.nanos(), std::memory_order_relaxed);
-}
-
 CacheResult AnswerCache::Find(const UpstreamQuestion& question, MonotonicTime now,
                               UpstreamAnswer& answer, CacheCounters& counters) const {
   const RcuGuard guard;
   CacheEntry* const entry = Lookup(question);
-  const bool fresh = entry != nullptr && now < entry->expires && IsOfUse(*entry);
-  if (!fresh && (entry == nullptr || !HasFailed(*entry, now))) {
+  if (entry == nullptr || now >= entry->expires) {
     counters.misses.Add();
     return CacheResult::kMiss;
-  }
-  if (!fresh) {
-    NoteUsed(*entry);
-    if (!GiveStale(*entry, question, now, answer, counters)) {
-      counters.failures.Add();
-      entry->Decode(question, absl::ZeroDuration(), 0, 0, answer);
-      answer.rcode = Rcode::kServFail;
-      if (!answer.extended_error) {
-        answer.extended_error = {InfoCode::kCachedError, "cached recursor failure"};
-      }
-    }
-    return CacheResult::kFailed;
   }
   counters.hits.Add();
   entry->Decode(question, now - entry->stored, 0, std::numeric_limits<uint32_t>::max(), answer);
@@ -119,9 +91,12 @@ CacheResult AnswerCache::Find(const UpstreamQuestion& question, MonotonicTime no
 
 MonotonicTime AnswerCache::RenewalTime(const UpstreamQuestion& question) const {
   const CacheEntry* const entry = Lookup(question);
-  if (entry == nullptr || !IsOfUse(*entry)) return MonotonicTime::InfiniteFuture();
+  if (entry == nullptr) return MonotonicTime::InfiniteFuture();
   const absl::Duration lifetime = entry->expires - entry->stored;
   if (lifetime < 2 * kRenewalAheadMin) return MonotonicTime::InfiniteFuture();
+  // The preferred upstream may use up its timeout again.
+  const absl::Duration half = kFailureLifetime / 2;
+  if (entry->from_fallback && lifetime > half) return entry->expires - half;
   return entry->expires - std::max(lifetime / 10, kRenewalAheadMin);
 }
 
@@ -136,7 +111,7 @@ bool AnswerCache::FindAtAnyAge(const UpstreamQuestion& question, MonotonicTime n
   const RcuGuard guard;
   const CacheEntry* const entry = Lookup(question);
   if (entry == nullptr) return false;
-  if (now >= entry->expires || !IsOfUse(*entry)) {
+  if (now >= entry->expires) {
     return GiveStale(*entry, question, now, answer, counters);
   }
   counters.hits.Add();
@@ -146,19 +121,20 @@ bool AnswerCache::FindAtAnyAge(const UpstreamQuestion& question, MonotonicTime n
 
 bool AnswerCache::HasPreferredRecords(const UpstreamQuestion& question, MonotonicTime now) const {
   const CacheEntry* const entry = Lookup(question);
-  return entry != nullptr && !entry->stands_in && !entry->IsDenial() && MayServeStale(*entry, now);
+  return entry != nullptr && !entry->known_to_fallback && !entry->IsDenial() &&
+         MayServeStale(*entry, now);
 }
 
-bool AnswerCache::MayServeStale(const CacheEntry& entry, MonotonicTime now) const {
-  if (entry.failure_only || now >= entry.expires + kStaleLifetime) return false;
-  // What an upstream said in another's place is still better than SERVFAIL, except for NXDOMAIN.
-  return IsOfUse(entry) || !entry.IsNxDomain();
+bool AnswerCache::MayServeStale(const CacheEntry& entry, MonotonicTime now) {
+  // A fallback upstream may not know internal names, so its NXDOMAIN is no better than SERVFAIL.
+  return now < entry.expires + kStaleLifetime && !(entry.from_fallback && entry.IsNxDomain());
 }
 
 bool AnswerCache::GiveStale(const CacheEntry& entry, const UpstreamQuestion& question,
                             MonotonicTime now, UpstreamAnswer& answer,
                             CacheCounters& counters) const {
   if (!MayServeStale(entry, now)) return false;
+  NoteUsed(entry);
   entry.Decode(question, now - entry.stored, kStaleTtl_s, kStaleTtl_s, answer);
   answer.stale = true;
   const bool no_name = answer.rcode == Rcode::kNxDomain;
@@ -169,61 +145,36 @@ bool AnswerCache::GiveStale(const CacheEntry& entry, const UpstreamQuestion& que
 }
 
 void AnswerCache::Insert(const UpstreamQuestion& question, const UpstreamAnswer& answer,
-                         MonotonicTime now, bool stands_in) {
+                         MonotonicTime now, std::optional<MonotonicTime> fallback_until) {
+  CacheEntry* const before = Lookup(question);
+  const bool keeps_before = before != nullptr && now < before->expires && !before->from_fallback;
+  if (fallback_until && keeps_before) return;
   absl::Duration lifetime = AnswerLifetime(question, answer);
   if (lifetime <= absl::ZeroDuration()) {
-    CacheEntry* before = Lookup(question);
-    if (before != nullptr && (now >= before->expires || !IsOfUse(*before))) Remove(before);
+    if (before != nullptr && !keeps_before) Remove(before);
     return PublishSize();
   }
-  const bool negative = IsNegative(question, answer);
-  if (negative && stands_in) lifetime = std::min(lifetime, kStandInDenialMax);
+  if (fallback_until) lifetime = std::min(lifetime, *fallback_until - now);
+  const bool limits_ttl = fallback_until || IsNegative(question, answer);
   const auto ttl_max_s =
-      static_cast<uint32_t>(absl::ToInt64Seconds(negative ? lifetime : kPositiveLifetimeMax));
+      static_cast<uint32_t>(absl::ToInt64Seconds(limits_ttl ? lifetime : kPositiveLifetimeMax));
   CacheEntry::Owned entry = CacheEntry::Make(question, answer, now, lifetime, ttl_max_s);
-  entry->stands_in = stands_in;
+  entry->from_fallback = fallback_until.has_value();
+  entry->known_to_fallback =
+      (fallback_until && !entry->IsDenial()) || (before != nullptr && before->known_to_fallback);
   const int64_t hits_in_life = absl::ToInt64Seconds(lifetime) / kSecondsAPopularHit;
   if (hits_in_life < kPopularHits) {
     entry->hits.store(kPopularHits - static_cast<uint32_t>(hits_in_life),
                       std::memory_order_relaxed);
   }
-  Add(std::move(entry));
+  Add(std::move(entry), before);
 }
 
-// Twice as long as the one before, unless that is long past.
-absl::Duration AnswerCache::FailureLifetime(const CacheEntry* before, MonotonicTime now) const {
-  if (before == nullptr || !before->failure_only) return kFailureLifetime;
-  const MonotonicTime until =
-      MonotonicTime::FromNanos(before->failed_until_ns.load(std::memory_order_relaxed));
-  if (now >= until + kFailureLifetimeMax ||
-      before->failed_in_outage.load(std::memory_order_relaxed) !=
-          outage_.load(std::memory_order_relaxed)) {
-    return kFailureLifetime;
-  }
-  return std::min((until - before->stored) * 2, kFailureLifetimeMax);
-}
-
-void AnswerCache::InsertFailure(const UpstreamQuestion& question, const UpstreamAnswer& why,
-                                MonotonicTime now) {
-  CacheEntry* const before = Lookup(question);
-  if (before != nullptr && MayServeStale(*before, now))
-    return NoteFailed(*before, now + kStaleRecheck);
-  UpstreamAnswer failed;
-  failed.extended_error = why.extended_error;
-  failed.error_text = why.error_text;
-  CacheEntry::Owned failure = CacheEntry::Make(question, failed, now, absl::ZeroDuration(), 0);
-  failure->failure_only = true;
-  NoteFailed(*failure, now + FailureLifetime(before, now));
-  Add(std::move(failure));
-}
-
-void AnswerCache::Add(CacheEntry::Owned entry) {
-  CacheEntry* const before = Lookup(entry->key());
-  entry->outage = outage_.load(std::memory_order_relaxed);
+void AnswerCache::Add(CacheEntry::Owned entry, CacheEntry* before) {
   octets_ += entry->cost_octets();
   ++size_;
   CacheEntry* const added = entry.release();
-  ListOf(added).PushNewest(added);
+  answers_.PushNewest(added);
   // Readers find the new one first, then the old one is taken away: there is always one.
   Place& place = PlaceOf(added->hash);
   added->next.store(place.load(std::memory_order_relaxed), std::memory_order_relaxed);
@@ -236,7 +187,7 @@ void AnswerCache::Add(CacheEntry::Owned entry) {
 void AnswerCache::Remove(CacheEntry* entry) {
   octets_ -= entry->cost_octets();
   --size_;
-  ListOf(entry).Remove(entry);
+  answers_.Remove(entry);
   Place* place = &PlaceOf(entry->hash);
   while (place->load(std::memory_order_relaxed) != entry) {
     place = &place->load(std::memory_order_relaxed)->next;
@@ -259,14 +210,8 @@ void AnswerCache::EvictAnswer() {
 }
 
 void AnswerCache::EvictToFit() {
-  // A full cache keeps failures, too, which cost little and save their clients much: an eighth of
-  // the entries may be such.
-  while (failures_.size > kFailuresMax || octets_ > octets_max_) {
-    if (failures_.size > std::min(kFailuresMax, size_ / 8)) {
-      Remove(failures_.oldest);
-    } else {
-      EvictAnswer();
-    }
+  while (octets_ > octets_max_) {
+    EvictAnswer();
     counters_.evictions.Add();
   }
 }
@@ -293,15 +238,13 @@ size_t AnswerCache::FlushDenials() {
 
 size_t AnswerCache::RemoveIf(absl::FunctionRef<bool(const CacheEntry&)> condition) {
   size_t flushed = 0;
-  for (const List* list : {&answers_, &failures_}) {
-    for (CacheEntry* entry = list->oldest; entry != nullptr;) {
-      CacheEntry* const newer = entry->newer;
-      if (condition(*entry)) {
-        Remove(entry);
-        ++flushed;
-      }
-      entry = newer;
+  for (CacheEntry* entry = answers_.oldest; entry != nullptr;) {
+    CacheEntry* const newer = entry->newer;
+    if (condition(*entry)) {
+      Remove(entry);
+      ++flushed;
     }
+    entry = newer;
   }
   PublishSize();
   return flushed;

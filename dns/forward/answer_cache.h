@@ -1,5 +1,5 @@
-// What the recursors answered, remembered: positive and negative answers (RFC 2308), failures
-// (RFC 9520), and answers past their TTL for when nobody answers (RFC 8767).
+// What the recursors answered, remembered: positive and negative answers (RFC 2308), and
+// answers past their TTL for when nobody answers (RFC 8767).
 //
 // One question's reply is one entry, kept and given back whole: a record is never taken out of it
 // to answer another question, so that a reply can poison nothing but the name it was asked about.
@@ -10,6 +10,7 @@
 #include <cstdint>
 #include <functional>
 #include <memory>
+#include <optional>
 
 #include "base/counter.h"
 #include "base/prefetch.h"
@@ -23,21 +24,13 @@ namespace pharos::dns {
 
 // However long the TTL: a mistake upstream is forgotten in a day.
 inline constexpr absl::Duration kPositiveLifetimeMax = absl::Hours(24);
-// What is not there by the word of an upstream that stands in for another may be there by that
-// one's.
-inline constexpr absl::Duration kStandInDenialMax = absl::Seconds(2);
-// How long a failure is remembered, so that a name whose servers are down is not asked for by each
-// client in turn (RFC 9520 section 3.2: 1 second to 5 minutes, 5 seconds recommended).
+// What a failed query causes (a later upstream's answer, a stale answer, SERVFAIL) lasts at most
+// this long from when the query was sent.
 inline constexpr absl::Duration kFailureLifetime = absl::Seconds(5);
-// A name that goes on failing is asked for less and less often, up to this: longer would keep names
-// away after our own network has come back.
-inline constexpr absl::Duration kFailureLifetimeMax = absl::Seconds(40);
-inline constexpr size_t kFailuresMax = 4096;
-// RFC 8767 section 5: how long past its TTL an answer may serve (1 to 3 days), and with which TTL.
+// RFC 8767 section 5: how long past its TTL an answer may serve (1 to 3 days).
 inline constexpr absl::Duration kStaleLifetime = absl::Hours(24);
-inline constexpr uint32_t kStaleTtl_s = 30;
-// How long stale answers are given at once before upstreams are asked again.
-inline constexpr absl::Duration kStaleRecheck = absl::Seconds(30);
+// The least that RFC 8767 allows. With more, it would outlast the failure in the clients' caches.
+inline constexpr uint32_t kStaleTtl_s = 1;
 // An entry asked for more often than this since it came is fetched anew before it expires: when a
 // tenth of its life is left, or kRenewalAheadMin. A life below twice that is not worth the traffic.
 inline constexpr uint32_t kPopularHits = 3;
@@ -47,7 +40,7 @@ inline constexpr absl::Duration kRenewalAheadMin = absl::Seconds(1);
 
 // Of who finds, and of who writes; each thread that finds has its own.
 struct CacheCounters {
-  Counter hits, misses, stale, failures;
+  Counter hits, misses, stale;
   Counter evictions, flushed;
   Counter entries, octets;  // As they stand now.
 };
@@ -58,8 +51,6 @@ enum class CacheResult : uint8_t {
   // `answer` is filled, and is asked for so often that it is to be renewed before it expires; said
   // once an entry.
   kPopular,
-  // Upstreams failed just now: `answer` is filled, with a stale answer or SERVFAIL.
-  kFailed,
 };
 
 class AnswerCache {
@@ -92,7 +83,7 @@ class AnswerCache {
   // Null unless there is an answer that has not expired.
   const CacheEntry* FindFresh(const CacheKey& key, MonotonicTime now) const {
     const CacheEntry* const entry = Lookup(key);
-    return entry != nullptr && now < entry->expires && IsOfUse(*entry) ? entry : nullptr;
+    return entry != nullptr && now < entry->expires ? entry : nullptr;
   }
   // The entry was used for a reply. True if that made it popular (CacheResult::kPopular).
   static bool NoteHit(const CacheEntry& entry) {
@@ -111,29 +102,24 @@ class AnswerCache {
   }
   // When all upstreams have failed: an answer past its TTL, with the TTLs of RFC 8767 section 4.
   bool FindStale(const UpstreamQuestion& question, MonotonicTime now, UpstreamAnswer& answer);
-  // Whether FindStale would find records that are not those of an upstream that stood in.
+  // Whether FindStale would find records, and only the preferred upstream has ever given any.
   bool HasPreferredRecords(const UpstreamQuestion& question, MonotonicTime now) const;
   // When the answer that is there is to be renewed; infinite future where it is not worth while.
   MonotonicTime RenewalTime(const UpstreamQuestion& question) const;
 
   // Remembers a NOERROR or NXDOMAIN reply for as long as it says; one that says 0, or is negative
   // without SOA (RFC 2308 section 5), is not kept. One before it that has expired is gone all the
-  // same: it must not come back as a stale answer (RFC 8767 section 4). With `stands_in` it is of
-  // an upstream that is asked while another does not answer, and expires with the outage.
+  // same: it must not come back as a stale answer (RFC 8767 section 4). An answer from a
+  // fallback upstream expires at `fallback_until` at the latest, and does not replace a fresh one
+  // from the preferred upstream.
   void Insert(const UpstreamQuestion& question, const UpstreamAnswer& answer, MonotonicTime now,
-              bool stands_in = false);
-  // Remembers that no upstream had an answer, and what `why` says of it if it has an extended
-  // error. An answer that is there stays.
-  void InsertFailure(const UpstreamQuestion& question, const UpstreamAnswer& why,
-                     MonotonicTime now);
-  // An outage is over: failures are forgotten, and the answers of upstreams that stood in expire.
-  void ForgetOutage() { outage_.fetch_add(1, std::memory_order_relaxed); }
+              std::optional<MonotonicTime> fallback_until = std::nullopt);
 
   // Forgets everything, or all about a name and those below it; returns how many entries that were.
   size_t Flush();
   size_t Flush(const Name& domain);
   size_t FlushIf(const std::function<bool(const Name& qname, RrType qtype)>& condition);
-  // Forgets negative answers and failures.
+  // Forgets negative answers.
   size_t FlushDenials();
 
   // Calls `listener` with the hash of an entry's key, on the writer's thread, once readers can no
@@ -149,12 +135,9 @@ class AnswerCache {
   const CacheCounters& counters() const { return counters_; }
 
  private:
-  // Oldest first. Failures have a list of their own, so that a flood of names that cannot be
-  // resolved is bounded without pushing out answers.
   struct List {
     CacheEntry* oldest = nullptr;
     CacheEntry* newest = nullptr;
-    size_t size = 0;
     void PushNewest(CacheEntry* entry);
     void Remove(CacheEntry* entry);
   };
@@ -175,16 +158,9 @@ class AnswerCache {
       entry.used.store(true, std::memory_order_relaxed);
     }
   }
-  List& ListOf(const CacheEntry* entry) { return entry->failure_only ? failures_ : answers_; }
-  bool IsOfUse(const CacheEntry& entry) const {
-    return !entry.failure_only &&
-           (!entry.stands_in || entry.outage == outage_.load(std::memory_order_relaxed));
-  }
-  bool MayServeStale(const CacheEntry& entry, MonotonicTime now) const;
-  bool HasFailed(const CacheEntry& entry, MonotonicTime now) const;
-  void NoteFailed(CacheEntry& entry, MonotonicTime until) const;
-  absl::Duration FailureLifetime(const CacheEntry* before, MonotonicTime now) const;
-  void Add(CacheEntry::Owned entry);
+  static bool MayServeStale(const CacheEntry& entry, MonotonicTime now);
+  // Replaces `before`, which may be null.
+  void Add(CacheEntry::Owned entry, CacheEntry* before);
   size_t RemoveIf(absl::FunctionRef<bool(const CacheEntry&)> condition);
   void Remove(CacheEntry* entry);
   void EvictToFit();
@@ -197,10 +173,9 @@ class AnswerCache {
   size_t octets_max_;
   size_t octets_ = 0;
   size_t size_ = 0;
-  List answers_, failures_;
+  List answers_;
   const size_t table_mask_;
   const std::unique_ptr<Place[]> table_;  // Lists by hash, newest first.
-  std::atomic<uint32_t> outage_{0};       // Counts them.
   RcuTrash<CacheEntry::Owned> trash_;
   CacheCounters counters_;
   mutable Signal<uint64_t> removed_;

@@ -174,30 +174,6 @@ TEST_F(AnswerCacheTest, WhatIsNotKeptRemovesNothing) {
   EXPECT_EQ(Find(www_, absl::Seconds(1)), CacheResult::kHit);
 }
 
-TEST_F(AnswerCacheTest, AFailureIsRememberedForSeconds) {
-  cache_.InsertFailure(www_, UpstreamAnswer(), kStart);
-  ASSERT_EQ(Find(www_, absl::Milliseconds(4999)), CacheResult::kFailed);
-  EXPECT_EQ(answer_.rcode, Rcode::kServFail);
-  EXPECT_FALSE(answer_.stale);
-  EXPECT_EQ(Find(www_, kFailureLifetime), CacheResult::kMiss);
-  InsertAddress(www_, 300, absl::Seconds(1));
-  EXPECT_EQ(Find(www_, absl::Seconds(2)), CacheResult::kHit) << "an answer ends the failure";
-  EXPECT_EQ(cache_.size(), 1u);
-}
-
-TEST_F(AnswerCacheTest, AFailureThatGoesOnIsRememberedForLonger) {
-  absl::Duration at;
-  for (const int want_s : {5, 10, 20, 40, 40}) {
-    cache_.InsertFailure(www_, UpstreamAnswer(), kStart + at);
-    at += absl::Seconds(want_s);
-    EXPECT_EQ(Find(www_, at - absl::Milliseconds(1)), CacheResult::kFailed) << want_s;
-    EXPECT_EQ(Find(www_, at), CacheResult::kMiss) << want_s;
-  }
-  at += kFailureLifetimeMax;
-  cache_.InsertFailure(www_, UpstreamAnswer(), kStart + at);
-  EXPECT_EQ(Find(www_, at + kFailureLifetime), CacheResult::kMiss) << "long past: as the first one";
-}
-
 TEST_F(AnswerCacheTest, AnAnswerThatIsNotKeptEndsTheOneBefore) {
   InsertAddress(www_, 60);
   cache_.Insert(www_, MakeAnswer(Rcode::kNxDomain, {}, {}), kStart + absl::Seconds(70));
@@ -211,7 +187,7 @@ TEST_F(AnswerCacheTest, IsFlushedWhollyOrBelowAName) {
     for (const char* name : {"www.example.", "a.www.example.", "example.", "wwww.example."}) {
       InsertAddress(Ask(name), 300);
     }
-    cache_.InsertFailure(Ask("b.WWW.example.", RrType::kMx), UpstreamAnswer(), kStart);
+    InsertAddress(Ask("b.WWW.example."), 300);
   };
   fill();
   EXPECT_EQ(cache_.Flush(*Name::FromText("Www.Example.")), 3u);
@@ -232,23 +208,10 @@ TEST_F(AnswerCacheTest, ServesStaleOnlyWhenUpstreamsFail) {
   EXPECT_TRUE(answer_.stale);
   EXPECT_EQ(answer_.answer.at(0).ttl_s, kStaleTtl_s);
 
-  // Known to fail: stale at once, until it is time to look again.
-  cache_.InsertFailure(www_, UpstreamAnswer(), kStart + absl::Seconds(61));
-  ASSERT_EQ(Find(www_, absl::Seconds(62)), CacheResult::kFailed);
-  EXPECT_TRUE(answer_.stale);
-  EXPECT_EQ(Find(www_, absl::Seconds(61) + kStaleRecheck), CacheResult::kMiss);
-
   const MonotonicTime end = kStart + absl::Seconds(60) + kStaleLifetime;
   EXPECT_TRUE(cache_.FindStale(www_, end - absl::Seconds(1), answer_));
   EXPECT_FALSE(cache_.FindStale(www_, end, answer_));
   EXPECT_FALSE(cache_.FindStale(Ask("other.example."), kStart, answer_));
-}
-
-TEST_F(AnswerCacheTest, AFailedPrefetchLeavesTheAnswerFresh) {
-  InsertAddress(www_, 60);
-  cache_.InsertFailure(www_, UpstreamAnswer(), kStart + absl::Seconds(55));
-  ASSERT_EQ(Find(www_, absl::Seconds(56)), CacheResult::kHit);
-  EXPECT_FALSE(answer_.stale);
 }
 
 TEST_F(AnswerCacheTest, APopularAnswerIsToBeRenewedBeforeItExpires) {
@@ -274,43 +237,23 @@ TEST_F(AnswerCacheTest, AShortLifeTakesFewerHitsToBePopular) {
   EXPECT_EQ(Find(www_, absl::Seconds(3)), CacheResult::kPopular);
 }
 
-TEST_F(AnswerCacheTest, WhatStandInsSaidEndsWithTheOutage) {
+TEST_F(AnswerCacheTest, AFallbackAnswerLastsForSeconds) {
   const UpstreamQuestion denied = Ask("none.example.");
-  const auto insert = [&] {
-    cache_.Insert(www_, MakeAnswer(Rcode::kNoError, {"www.example. 300 IN A 192.0.2.1"}), kStart,
-                  true);
-    cache_.Insert(denied,
-                  MakeAnswer(Rcode::kNxDomain, {},
-                             {"example. 600 IN SOA ns.example. root.example. 1 2 3 4 600"}),
-                  kStart, true);
-    cache_.InsertFailure(Ask("failed.example."), UpstreamAnswer(), kStart);
-  };
-  insert();
-  EXPECT_EQ(Find(www_, absl::Seconds(100)), CacheResult::kHit);
-  EXPECT_EQ(Find(denied, absl::Seconds(1)), CacheResult::kPopular) << "served, and renewed";
-  EXPECT_EQ(Find(denied, kStandInDenialMax), CacheResult::kMiss);
-  EXPECT_EQ(Find(Ask("failed.example."), absl::Seconds(1)), CacheResult::kFailed);
-  InsertAddress(Ask("own.example."), 300);
-  cache_.ForgetOutage();
-  for (const UpstreamQuestion& question : {www_, denied, Ask("failed.example.")}) {
-    EXPECT_EQ(Find(question, absl::Seconds(1)), CacheResult::kMiss) << question.qname.ToText();
+  const MonotonicTime until = kStart + absl::Seconds(5);
+  cache_.Insert(www_, MakeAnswer(Rcode::kNoError, {"www.example. 300 IN A 192.0.2.1"}), kStart,
+                until);
+  cache_.Insert(denied, MakeAnswer(Rcode::kNxDomain, {}, {kSoa}), kStart, until);
+  for (const UpstreamQuestion& question : {www_, denied}) {
+    ASSERT_NE(Find(question, absl::Seconds(1)), CacheResult::kMiss);
+    EXPECT_EQ((question == www_ ? answer_.answer : answer_.authority).at(0).ttl_s, 4u);
+    EXPECT_EQ(Find(question, absl::Seconds(5)), CacheResult::kMiss);
   }
-  EXPECT_TRUE(cache_.FindStale(www_, kStart + absl::Seconds(1), answer_)) << "for the next outage";
-  EXPECT_FALSE(cache_.FindStale(denied, kStart + absl::Seconds(1), answer_));
-  EXPECT_EQ(Find(Ask("own.example."), absl::Seconds(1)), CacheResult::kHit);
-}
-
-TEST_F(AnswerCacheTest, KeepsTheReasonThatARecursorGave) {
-  UpstreamAnswer why;
-  why.extended_error = {static_cast<InfoCode>(6)};
-  why.error_text = "bogus";
-  cache_.InsertFailure(www_, why, kStart);
-  ASSERT_EQ(Find(www_, absl::Seconds(1)), CacheResult::kFailed);
-  EXPECT_EQ(answer_.ErrorToTell()->code, static_cast<InfoCode>(6));
-  EXPECT_EQ(answer_.ErrorToTell()->text, "bogus");
-  cache_.InsertFailure(Ask("other.example."), UpstreamAnswer(), kStart);
-  ASSERT_EQ(Find(Ask("other.example."), absl::Seconds(1)), CacheResult::kFailed);
-  EXPECT_EQ(answer_.ErrorToTell()->code, InfoCode::kCachedError);
+  EXPECT_TRUE(cache_.FindStale(www_, until, answer_));
+  EXPECT_FALSE(cache_.FindStale(denied, until, answer_));
+  for (const UpstreamQuestion& question : {www_, denied})
+    InsertAddress(question, 1, absl::Seconds(5));
+  EXPECT_FALSE(cache_.HasPreferredRecords(www_, until)) << "the fallback knows this name too";
+  EXPECT_TRUE(cache_.HasPreferredRecords(denied, until));
 }
 
 // One thread writes while others read: what they find is whole, and belongs to the question.
@@ -362,18 +305,6 @@ TEST_F(AnswerCacheTest, EvictsTheLeastRecentlyUsedAtItsBound) {
   EXPECT_EQ(cache_.octets(), 0u);
 }
 
-TEST_F(AnswerCacheTest, FailuresHaveABoundOfTheirOwn) {
-  cache_.SetOctetsMax(size_t{16} << 20);
-  InsertAddress(www_, 300);
-  for (size_t i = 0; i < kFailuresMax + 10; ++i) {
-    cache_.InsertFailure(Ask("n" + std::to_string(i) + ".example."), UpstreamAnswer(), kStart);
-  }
-  EXPECT_EQ(cache_.size(), kFailuresMax + 1);
-  EXPECT_EQ(Find(Ask("n9.example."), absl::Seconds(1)), CacheResult::kMiss);
-  EXPECT_EQ(Find(Ask("n10.example."), absl::Seconds(1)), CacheResult::kFailed);
-  EXPECT_EQ(Find(www_, absl::Seconds(1)), CacheResult::kHit) << "failures push out no answer";
-}
-
 TEST_F(AnswerCacheTest, StaysWithinItsBoundWhateverComes) {
   constexpr size_t kOctetsMax = 20'000;
   cache_.SetOctetsMax(kOctetsMax);
@@ -387,7 +318,7 @@ TEST_F(AnswerCacheTest, StaysWithinItsBoundWhateverComes) {
         InsertAddress(question, random.Below(400), after);
         break;
       case 1:
-        cache_.InsertFailure(question, UpstreamAnswer(), kStart + after);
+        cache_.FindStale(question, kStart + after, answer_);
         break;
       default:
         Find(question, after);
@@ -399,7 +330,6 @@ TEST_F(AnswerCacheTest, StaysWithinItsBoundWhateverComes) {
   EXPECT_GT(counters.misses.value(), 0u);
   EXPECT_GT(counters.evictions.value(), 0u);
   EXPECT_GT(counters.stale.value(), 0u);
-  EXPECT_GT(counters.failures.value(), 0u);
 }
 
 }  // namespace

@@ -23,11 +23,21 @@ bool MayDislikeEdns(const UpstreamAnswer& answer, bool knows_edns) {
 }  // namespace
 
 void Attempt::Start(Step& step) {
-  started_ = step.now;
+  started_ = waiting_since_ = step.now;
   retry_after_ = kRetryAfterMin;
   late_at_ = step.now + std::min(upstream_->Usual(), step.context.timeout);
   transmissions_ = 1;
   Open(StyleFor(Transport::kUdp, step), step);
+}
+
+void Attempt::Adopt(Attempt& earlier) {
+  exchange_ = std::exchange(earlier.exchange_, std::nullopt);
+  earlier_ = std::exchange(earlier.earlier_, {});
+}
+
+MonotonicTime Attempt::FailsAt(const Step& step) const {
+  if (state_ == State::kAnswered) return MonotonicTime::InfiniteFuture();
+  return std::min(hopeless_at(), waiting_since_ + upstream_->Patience(step.context.timeout));
 }
 
 void Attempt::Restart(Transport transport, Step& step) {
@@ -105,10 +115,15 @@ void Attempt::Retransmit(Step& step) {
   if (respell) respelled_ = exchange_->number;
 }
 
-void Attempt::OnRecovery(MonotonicTime now) {
-  if (state_ != State::kRefused && !IsStalled(now)) return;
-  state_ = State::kNotAsked;
-  timer_ = MonotonicTime::InfiniteFuture();
+void Attempt::OnRecovery(Step& step) {
+  if (state_ == State::kRefused || IsStalled(step.now)) Open(StyleFor(Transport::kUdp, step), step);
+}
+
+void Attempt::CountTimeout(Step& step) {
+  if (state_ != State::kAsked || timed_out_ || step.now < started_ + step.context.timeout) return;
+  timed_out_ = true;
+  step.context.counters.timeouts.Add();
+  upstream_->NoteTimeout();
 }
 
 void Attempt::Stop(Step& step) {
@@ -163,6 +178,7 @@ UpstreamNews Attempt::OnReply(uint64_t exchange, const SocketAddress& source, Mu
     OnMismatch(step);
     return news;
   }
+  waiting_since_ = step.now;
   news.recovered = exchange_->NoteReply(step.now);
   if (kind == ReplyKind::kWrongCase) {
     step.context.counters.wrong_case.Add();
@@ -259,7 +275,6 @@ void Attempt::Settle(UpstreamAnswer&& answer, Step& step) {
   upstream_->NoteRefusal(answer.rcode == Rcode::kRefused);
   if (IsGood(answer.rcode)) {
     if (without_edns_ && SaysSomething(answer)) upstream_->NoteNoEdns(step.now);
-    if (answer.rcode == Rcode::kNoError) upstream_->NoteAnswered(*question_, step.now);
     state_ = State::kAnswered;
     answer_.emplace(std::move(answer));
   } else if (error_ == nullptr) {
@@ -280,7 +295,8 @@ UpstreamNews Attempt::OnSocketError(uint64_t exchange, Step& step) {
     OnTcpFailure(step);
     return news;
   }
-  news.went_down = upstream_->NoteFailure(step.now);
+  news.went_down = upstream_->NoteFailure();
+  if (exchange_->sent >= started_) waiting_since_ = MonotonicTime::InfinitePast();
   exchange_->Close(step);
   exchange_.reset();
   if (!earlier_.empty()) {

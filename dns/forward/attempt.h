@@ -40,14 +40,18 @@ class Attempt {
 
   // In state kNotAsked.
   void Start(Step& step);
+  // Before Start: takes over the open exchanges of an earlier attempt at the same upstream.
+  void Adopt(Attempt& earlier);
   // When `timer()` is due.
   void OnTimer(Step& step);
   // For an exchange that it `Has`. The message is overwritten.
   UpstreamNews OnReply(uint64_t exchange, const SocketAddress& source, MutableOctets message,
                        Step& step);
   UpstreamNews OnSocketError(uint64_t exchange, Step& step);
-  // The upstream was down and is back. A query that it may have missed returns to kNotAsked.
-  void OnRecovery(MonotonicTime now);
+  // The upstream was down and is back. A query that it may have missed is sent again.
+  void OnRecovery(Step& step);
+  // Counts it in the metrics, once, if it has timed out.
+  void CountTimeout(Step& step);
   // Closes all exchanges. An attempt without an answer has then failed.
   void Stop(Step& step);
 
@@ -62,7 +66,9 @@ class Attempt {
   MonotonicTime late_at() const { return late_at_; }
   // Late, and its query to the upstream's usual port has no reply.
   bool IsStalled(MonotonicTime now) const;
-  // From then on clients need not wait for it, although a reply is still used.
+  // When a forwarder that asks in order would give up on this upstream. A reply is still used.
+  MonotonicTime FailsAt(const Step& step) const;
+  // From then on no reply is expected, although one is still used.
   MonotonicTime hopeless_at() const {
     return state_ == State::kFailed ? MonotonicTime::InfinitePast() : hopeless_at_;
   }
@@ -109,6 +115,8 @@ class Attempt {
   UpstreamHandle upstream_;
   State state_ = State::kNotAsked;
   MonotonicTime started_ = MonotonicTime::InfiniteFuture();
+  // The start, or the last reply that led to a new query. The infinite past after a refusal.
+  MonotonicTime waiting_since_ = MonotonicTime::InfiniteFuture();
   MonotonicTime late_at_ = MonotonicTime::InfiniteFuture();
   MonotonicTime hopeless_at_ = MonotonicTime::InfiniteFuture();
   MonotonicTime timer_ = MonotonicTime::InfiniteFuture();
@@ -118,6 +126,7 @@ class Attempt {
   std::optional<Exchange> exchange_;  // There is one in state kAsked.
   std::vector<Exchange> earlier_;
 
+  bool timed_out_ = false;
   bool without_edns_ = false;    // It answered badly with EDNS.
   bool silent_to_edns_ = false;  // The query was retransmitted without EDNS.
   // Its UDP reply was unreadable. If TCP fails too, it is asked over UDP without EDNS.

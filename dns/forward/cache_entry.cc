@@ -154,6 +154,7 @@ void CacheEntry::Decode(const UpstreamQuestion& question, absl::Duration age, ui
   answer = UpstreamAnswer();
   CHECK(ReadRecords(message(), kHeaderOctets + qname_octets_ + 4, answer));
   answer.rcode = rcode_;
+  answer.cached = true;
   answer.authentic_data = authentic_data_;
   const uint32_t age_s = WholeSecondsOf(age);
   for (std::vector<Record>* section : {&answer.answer, &answer.authority, &answer.additional}) {

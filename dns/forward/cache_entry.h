@@ -4,7 +4,6 @@
 
 #include <atomic>
 #include <cstdint>
-#include <limits>
 #include <memory>
 #include <optional>
 #include <span>
@@ -73,19 +72,13 @@ class CacheEntry {
 
   MonotonicTime stored;
   MonotonicTime expires;
-  // Upstreams failed during an outage: until then they are not asked again (RFC 9520 section 3.2),
-  // unless it is over before. In nanoseconds since 1970.
-  std::atomic<int64_t> failed_until_ns{std::numeric_limits<int64_t>::min()};
-  std::atomic<uint32_t> failed_in_outage{0};
-  uint32_t outage = 0;
   // Noted by readers, who write no more than they have to, and may miss one another.
   mutable std::atomic<uint32_t> hits{0};
   mutable std::atomic<bool> used{false};  // Since the writer last looked.
 
-  bool failure_only = false;  // There never was a reply.
-  // By an upstream that was asked because one ahead of it did not answer. It expires when outage
-  // `outage` is over.
-  bool stands_in = false;
+  bool from_fallback = false;  // An upstream ahead of its source did not answer.
+  // A fallback upstream gave the records of this entry, or of one that it has replaced.
+  bool known_to_fallback = false;
 
  private:
   // Where a record is in the message.

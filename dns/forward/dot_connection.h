@@ -36,8 +36,9 @@ class DotConnection {
   // Connections in a row that were made and broke without a single reply; then what is under way
   // fails.
   static constexpr int kUselessMax = 3;
-  // Queries under way; one more fails.
-  static constexpr size_t kPendingMax = 4096;
+  // Queries in flight; one more fails. The forwarder's own limit comes first, so that unanswered
+  // queries do not block others.
+  static constexpr size_t kPendingMax = 60'000;
 
   // All but the upstream is borrowed. `owner` is told as by a socket. What is
   // left on the loop frees itself.

@@ -18,21 +18,22 @@
 namespace pharos::dns {
 
 struct ForwarderCounters {
-  Counter queries;     // Messages to upstreams, including retransmissions.
-  Counter replies;     // Messages from upstreams that match their query.
-  Counter timeouts;    // Upstreams that did not reply in time.
-  Counter failures;    // Refused connections and other socket errors.
-  Counter mismatches;  // Messages that were dropped because they match no query.
-  Counter wrong_case;  // Replies that match except for letter case.
-  Counter malformed;   // Replies that could not be parsed.
-  Counter tcp;         // Queries over TCP.
-  Counter tls;         // Queries over TLS.
-  Counter loops;       // Forwarding loops that were detected.
-  Counter coalesced;   // Queries that joined one in flight.
-  Counter dropped;     // Queries that were turned away at a limit.
-  Counter unanswered;  // Queries that no upstream answered.
-  Counter renewed;     // Answers that were refreshed before they expired.
-  Counter in_flight;   // A gauge.
+  Counter queries;          // Messages to upstreams, including retransmissions.
+  Counter replies;          // Messages from upstreams that match their query.
+  Counter timeouts;         // Upstreams that did not reply in time.
+  Counter failures;         // Refused connections and other socket errors.
+  Counter mismatches;       // Messages that were dropped because they match no query.
+  Counter wrong_case;       // Replies that match except for letter case.
+  Counter malformed;        // Replies that could not be parsed.
+  Counter tcp;              // Queries over TCP.
+  Counter tls;              // Queries over TLS.
+  Counter loops;            // Forwarding loops that were detected.
+  Counter coalesced;        // Queries that joined one in flight.
+  Counter dropped;          // Queries that were turned away at a limit.
+  Counter unanswered;       // Queries that no upstream answered.
+  Counter cached_failures;  // Queries that got SERVFAIL because an earlier one had failed.
+  Counter renewed;          // Answers that were refreshed before they expired.
+  Counter in_flight;        // A gauge.
 };
 
 // What the caller must do, in this order: close, send, deliver.

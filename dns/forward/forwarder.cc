@@ -2,7 +2,9 @@
 
 #include <algorithm>
 #include <array>
+#include <iterator>
 
+#include "base/log.h"
 #include "dns/forward/special_names.h"
 
 namespace pharos::dns {
@@ -19,8 +21,6 @@ void DeliverTo(Resolver::Done waiter, UpstreamAnswer answer, ForwarderOutput& ou
 }
 
 constexpr size_t kSparesMax = 256;
-// So many questions in a row without an answer are not the names' fault.
-constexpr int kFailuresOfNetwork = 3;
 
 // A zone transfer is many messages, and nothing a recursor serves.
 bool IsTransfer(RrType type) { return type == RrType::kAxfr || type == RrType::kIxfr; }
@@ -50,7 +50,12 @@ UpstreamAnswer MakeServFail(const UpstreamAnswer* error) {
   return answer;
 }
 
-static_assert(kProbingLasts >= kStaleRecheck, "a recovery must end the stale answers");
+void LimitTtls(absl::Duration limit, UpstreamAnswer& answer) {
+  const auto limit_s = static_cast<uint32_t>(absl::ToInt64Seconds(limit));
+  for (std::vector<Record>* section : {&answer.answer, &answer.authority, &answer.additional}) {
+    for (Record& record : *section) record.ttl_s = std::min(record.ttl_s, limit_s);
+  }
+}
 
 }  // namespace
 
@@ -75,16 +80,15 @@ void Forwarder::Configure(const ResolverOptions& options) {
   loops_.SetToken(options.loop_token);
   const UpstreamList before = upstreams_;
   upstreams_.Set(options.upstreams, options.forward_zones, options.strategy);
-  liveness_.WatchOnly(upstreams_.all());
   const auto is_outdated = [&](const Name& qname, RrType qtype) {
     return !before.AsksTheSame(upstreams_, qname, qtype);
   };
-  cache_.ForgetOutage();
+  ForgetFailures();
   cache_.FlushIf(is_outdated);
-  for (Flight& flight : flights_) {
-    if (!is_outdated(flight.question.qname, flight.question.qtype)) continue;
-    flight.cacheable = false;
-    StopJoining(flight);
+  for (Flight* const flight : ListFlights()) {
+    if (!is_outdated(flight->question.qname, flight->question.qtype)) continue;
+    flight->cacheable = false;
+    StopJoining(*flight);
   }
   // Without probes nobody would find out that a loop has ended.
   if (!loops_.probe().enabled()) {
@@ -94,16 +98,17 @@ void Forwarder::Configure(const ResolverOptions& options) {
 }
 
 void Forwarder::Ask(const UpstreamQuestion& question, MonotonicTime now, Resolver::Done done,
-                    ForwarderOutput& out, bool if_up) {
+                    ForwarderOutput& out, bool optional) {
   UpstreamAnswer answer;
   const CacheResult cached = cache_.Find(question, now, answer);
-  if (cached == CacheResult::kMiss) return AskUpstreams(question, now, std::move(done), out, if_up);
+  if (cached == CacheResult::kMiss)
+    return AskUpstreams(question, now, std::move(done), out, optional);
   if (cached == CacheResult::kPopular) WantRenewal(question);
   DeliverTo(std::move(done), std::move(answer), out);
 }
 
 void Forwarder::AskUpstreams(const UpstreamQuestion& question, MonotonicTime now,
-                             Resolver::Done done, ForwarderOutput& out, bool if_up) {
+                             Resolver::Done done, ForwarderOutput& out, bool optional) {
   if (IsTransfer(question.qtype)) {
     UpstreamAnswer answer;
     answer.rcode = Rcode::kNotImp;
@@ -114,20 +119,30 @@ void Forwarder::AskUpstreams(const UpstreamQuestion& question, MonotonicTime now
       return DeliverTo(std::move(done), *std::move(special), out);
     }
   }
-  Step step{now, out, context_};
-  WaitingClients::Client client{std::move(done), now + context_.deadline, if_up};
-  const QuestionKey key(question);
-  if (const auto same = by_question_.find(key); same != by_question_.end()) {
-    return Join(*same->second, question, std::move(client), step);
-  }
   if (loops_.probe().IsOwn(question)) {
-    return DeliverTo(std::move(client.done), loops_.probe().MakeAnswer(question), out);
+    return DeliverTo(std::move(done), loops_.probe().MakeAnswer(question), out);
   }
-  if (flights_.size() >= kInFlightMax) {
-    Flight& oldest = flights_.front();
-    Finish(oldest, MakeOverflow(oldest.question, "too many queries in flight", now), step);
+  Step step{now, out, context_};
+  MakeRoom(step);
+  const QuestionKey key(question);
+  const auto same = by_question_.find(key);
+  const bool joins = same != by_question_.end();
+  Flight& flight = joins ? *same->second : Start(key, step);
+  if (joins) {
+    const auto is_own = [&](const Attempt& each) { return each.HasSpelling(question.qname); };
+    if (std::ranges::any_of(flight.race.attempts(), is_own)) {
+      // It would wait for itself. SERVFAIL goes back the way it came, so that each server in the
+      // loop can try another.
+      context_.counters.loops.Add();
+      UpstreamAnswer answer;
+      answer.extended_error = {InfoCode::kOther, "forwarding loop detected"};
+      return DeliverTo(std::move(done), std::move(answer), out);
+    }
+    context_.counters.coalesced.Add();
+    RepeatIfDue(flight, step);
   }
-  Start(key, std::move(client), step);
+  AddClient(flight, std::move(done), optional);
+  Advance(flight, step);
 }
 
 void Forwarder::WantRenewal(const UpstreamQuestion& question) {
@@ -141,105 +156,124 @@ void Forwarder::Renew(const UpstreamQuestion& question, Step& step) {
   // It may have been renewed already, or be gone.
   const QuestionKey key(question);
   if (cache_.RenewalTime(question) > step.now || by_question_.contains(key)) return;
-  if (flights_.size() >= kInFlightMax) return;
+  MakeRoom(step);
   context_.counters.renewed.Add();
-  Start(key, {nullptr, step.now + context_.deadline}, step);
+  Advance(Start(key, step), step);
 }
 
-void Forwarder::Start(const QuestionKey& key, WaitingClients::Client&& client, Step& step) {
-  const UpstreamQuestion& question = *key.question;
+void Forwarder::MakeRoom(Step& step) {
+  if (client_count_ >= kWaitersMax || awaited_.size() >= kInFlightMax) {
+    Flight& oldest = awaited_.front();
+    if (context_.counters.dropped.value() % kInFlightMax == 0) {
+      PHAROS_LOG(kWarn, "agent.dns",
+                 "Too many queries are waiting for recursors, giving up on the oldest");
+    }
+    context_.counters.dropped.Add();
+    UpstreamAnswer answer;
+    answer.extended_error = {InfoCode::kOther, "too many queries in flight"};
+    cache_.FindStale(oldest.question, step.now, answer);
+    AnswerClients(oldest, std::move(answer), step);
+  }
+  if (in_flight() >= kInFlightMax) Finish(background_.front(), step);
+}
+
+UpstreamPlan Forwarder::Plan(const UpstreamQuestion& question, Step& step) {
   UpstreamPlan plan = upstreams_.Plan(question.qname, question.qtype, step.now);
   for (const UpstreamHandle& upstream : plan.looping)
     loops_.Recheck(upstream, question.qname, step);
-  if (plan.usable.empty()) {
-    if (client.done == nullptr) return;
-    return DeliverTo(std::move(client.done), MakeFallback(question, nullptr, step.now), step.out);
-  }
+  return plan;
+}
+
+Flight& Forwarder::Start(const QuestionKey& key, Step& step) {
   if (spare_flights_.empty()) spare_flights_.emplace_back();
   Flight& flight = spare_flights_.front();
   flight.place = spare_flights_.begin();
-  flights_.splice(flights_.end(), spare_flights_, flight.place);
-  context_.counters.in_flight.Set(flights_.size());
-  flight.question = question;
+  background_.splice(background_.end(), spare_flights_, flight.place);
+  context_.counters.in_flight.Set(in_flight());
+  flight.question = *key.question;
   flight.question_hash = key.hash;
   flight.number = context_.next_number++;
-  flight.race.Begin(&flight, flight.question, std::move(plan));
-  flight.started = step.now;
-  flight.asks_until = client.deadline;
-  flight.ends = client.deadline + kLateAnswers;
+  flight.race.Begin(&flight, flight.question, Plan(flight.question, step));
+  flight.started = flight.asked = step.now;
+  flight.failed_until = MonotonicTime::InfinitePast();
+  flight.failed = flight.hopeless = flight.answered = false;
   flight.joinable = flight.cacheable = true;
-  flight.failed = false;
   by_question_.emplace(QuestionKey(flight.question, key.hash), &flight);
-  if (client.done) flight.clients.Add(std::move(client));
-  Advance(flight, step);
+  return flight;
 }
 
-void Forwarder::Join(Flight& flight, const UpstreamQuestion& question,
-                     WaitingClients::Client&& client, Step& step) {
-  const auto is_own = [&question](const Attempt& each) { return each.HasSpelling(question.qname); };
-  if (std::ranges::any_of(flight.race.attempts(), is_own)) {
-    // It would wait for itself. SERVFAIL goes back the way it came, so that each server in the loop
-    // can try another.
-    context_.counters.loops.Add();
-    UpstreamAnswer answer;
-    answer.extended_error = {InfoCode::kOther, "forwarding loop detected"};
-    return DeliverTo(std::move(client.done), std::move(answer), step.out);
+void Forwarder::RepeatIfDue(Flight& flight, Step& step) {
+  if (!flight.failed || step.now < flight.asked + kRepeatAfter) return;
+  flight.failed = false;
+  flight.asked = step.now;
+  flight.race.Repeat(&flight, flight.question, Plan(flight.question, step), step);
+}
+
+void Forwarder::AddClient(Flight& flight, Resolver::Done&& done, bool optional) {
+  if (!flight.has_clients()) {
+    flight.deadline = flight.asked + context_.deadline;
+    awaited_.splice(awaited_.end(), background_, flight.place);
   }
-  if (flight.clients.full()) {
-    return DeliverTo(std::move(client.done),
-                     MakeOverflow(question, "too many pending queries", step.now), step.out);
-  }
-  context_.counters.coalesced.Add();
-  // In an outage the name is not to blame, so it is asked for as long as anybody waits.
-  if (!flight.race.IsAnyUp()) flight.ends = client.deadline + kLateAnswers;
-  flight.asks_until = client.deadline;
-  flight.clients.Add(std::move(client));
-  Advance(flight, step);
+  (optional ? flight.optional_clients : flight.clients).push_back(std::move(done));
+  ++client_count_;
+}
+
+void Forwarder::AnswerClients(Flight& flight, UpstreamAnswer&& answer, Step& step,
+                              bool only_optional) {
+  if (!flight.has_clients()) return;
+  ForwarderOutput::Waiters& waiters = step.out.deliveries.emplace_back(std::move(answer)).waiters;
+  const auto take = [&waiters](ForwarderOutput::Waiters& clients) {
+    std::ranges::move(clients, std::back_inserter(waiters));
+    clients.clear();
+  };
+  take(flight.optional_clients);
+  if (!only_optional) take(flight.clients);
+  client_count_ -= waiters.size();
+  if (!flight.has_clients()) background_.splice(background_.end(), awaited_, flight.place);
 }
 
 void Forwarder::Advance(Flight& flight, Step& step) {
   const MonotonicTime now = step.now;
   UpstreamRace& race = flight.race;
-  WaitingClients& clients = flight.clients;
-  const auto deadline = [&] {
-    return clients.empty() ? flight.asks_until : clients.next_deadline();
-  };
-  if (now < flight.asks_until) {
+  const MonotonicTime asks_until = flight.asked + context_.deadline;
+  if (!flight.answered && now < asks_until) {
     race.Ask(step);
     ProbeUpstreams(flight, step);
   }
-  if (Attempt* const winner = race.Winner(deadline(), step)) return Succeed(flight, *winner, step);
-  if (!flight.failed && (now >= flight.ends || race.IsHopeless(now))) Fail(flight, step);
-  // A reply that is still due is cached for the next client.
-  if (flight.failed) flight.ends = race.RepliesDueBy(step);
-  if (now >= flight.ends) return Finish(flight, UpstreamAnswer(), step);
+  const bool urgent = now >= (flight.has_clients() ? flight.deadline : asks_until);
+  if (Attempt* const winner = race.Winner(urgent, step)) Accept(flight, *winner, step);
+  if (!flight.answered) HandleFailure(flight, step);
 
-  MonotonicTime wake = flight.ends;
-  if (!clients.empty()) {
-    const MonotonicTime stale_time = StaleTime(flight, now);
-    if (now >= stale_time) {
-      GiveStale(flight, step);
-    } else {
-      wake = std::min(wake, stale_time);
-    }
-    if (ForwarderOutput::Waiters gone = clients.TakeImpatient(now, race.IsAnyUp()); !gone.empty()) {
-      context_.counters.unanswered.Add();
-      step.out.deliveries.emplace_back(MakeFallback(flight.question, &race, now)).waiters =
-          std::move(gone);
-    }
-    if (!clients.empty()) wake = std::min(wake, clients.next_deadline());
+  MonotonicTime wake = flight.has_clients() ? flight.deadline : EndTime(flight, step);
+  if (now >= wake) return Finish(flight, step);
+  if (!flight.answered && now < asks_until) {
+    wake = std::min({wake, asks_until, race.NextTime(step)});
+    const MonotonicTime patient_until = flight.asked + kRepeatPatience;
+    if (now < flight.failed_until && now < patient_until) wake = std::min(wake, patient_until);
   }
-  if (now < flight.asks_until) wake = std::min(wake, race.NextTime(deadline(), step));
   SetWake(flight, wake);
+}
+
+MonotonicTime Forwarder::EndTime(const Flight& flight, const Step& step) {
+  // A reply that is still due is cached for the next client.
+  const MonotonicTime replies_due = flight.race.RepliesDueBy(step);
+  const MonotonicTime asks_until = flight.asked + step.context.deadline;
+  if (!flight.joinable) {
+    const bool may_be_slow = replies_due != MonotonicTime::InfinitePast() && flight.race.IsAnyUp();
+    return may_be_slow ? std::max(replies_due, asks_until) : replies_due;
+  }
+  if (flight.failed && flight.hopeless) return std::max(flight.failed_until, replies_due);
+  return asks_until + kLateAnswers;
 }
 
 void Forwarder::ProbeUpstreams(Flight& flight, Step& step) {
   for (const Attempt& attempt : flight.race.attempts()) {
-    const UpstreamHandle& upstream = attempt.upstream();
-    if (upstream->down()) liveness_.Watch(upstream, step);
     if (!attempt.IsStalled(step.now)) continue;
+    const UpstreamHandle& upstream = attempt.upstream();
     loops_.Suspect(upstream, step);
-    liveness_.Suspect(upstream, attempt.started(), step);
+    if (upstream->last_reply() <= std::max(attempt.started(), step.now - kProbeInterval)) {
+      liveness_.Watch(upstream, step);
+    }
     const bool answers_others = !upstream->down() && upstream->last_reply() > attempt.started();
     if (answers_others && step.now - attempt.late_at() >= attempt.late_at() - attempt.started()) {
       loops_.SuspectDomains(upstream, flight.question.qname, step);
@@ -247,92 +281,101 @@ void Forwarder::ProbeUpstreams(Flight& flight, Step& step) {
   }
 }
 
-MonotonicTime Forwarder::StaleTime(const Flight& flight, MonotonicTime now) {
-  if (!flight.race.AreAllDown()) return flight.started + kStalePatience;
-  // After a time without queries, the upstreams may be back.
-  return flight.race.IsOutageKnown(now) ? now : flight.started + kReturnPatience;
-}
-
-void Forwarder::GiveStale(Flight& flight, Step& step) {
-  UpstreamAnswer answer;
-  if (!cache_.FindStale(flight.question, step.now, answer)) return;
-  // Later clients get it from the cache, until an upstream answers or recovers.
-  if (flight.cacheable) cache_.InsertFailure(flight.question, UpstreamAnswer(), step.now);
-  flight.clients.Answer(std::move(answer), step.out);
-}
-
-void Forwarder::Succeed(Flight& flight, Attempt& winner, Step& step) {
+void Forwarder::Accept(Flight& flight, Attempt& winner, Step& step) {
+  const UpstreamQuestion& question = flight.question;
   UpstreamAnswer& answer = winner.answer();
   LimitNegativeTtl(negative_ttl_max_, answer);
-  const bool stands_in = flight.race.StandsIn(winner);
-  // A fallback upstream may not know internal names, so its denial does not replace records from
-  // the preferred one.
-  if (stands_in && IsDenial(answer) && cache_.HasPreferredRecords(flight.question, step.now)) {
-    if (!flight.clients.empty()) GiveStale(flight, step);
-    return Finish(flight, UpstreamAnswer(), step);
+  CutAlias(question, answer,
+           [&](const Name& target) { return upstreams_.HasOtherZone(target, question); });
+  std::optional<MonotonicTime> fallback_until;
+  if (flight.race.IsFallback(winner)) {
+    // A fallback upstream may not know internal names, so its denial counts as a failure.
+    if (IsDenial(answer) && cache_.HasPreferredRecords(question, step.now)) {
+      return flight.race.KeepAheadOf(winner, step);
+    }
+    fallback_until = std::max(flight.asked + kFailureLifetime, step.now + absl::Seconds(1));
   }
   // The cache ignores case. A recursor that does not may know the name in another spelling.
-  const Name& qname = flight.question.qname;
   const bool denies_spelling =
       winner.client_spelling() && IsDenial(answer) &&
       (!context_.randomize_case || winner.upstream()->case_sensitivity().IsSensitive(step.now)) &&
-      AsText(qname.wire()) != AsText(qname.Lower().wire());
+      AsText(question.qname.wire()) != AsText(question.qname.Lower().wire());
   if (flight.cacheable && !denies_spelling) {
-    cache_.Insert(flight.question, answer, step.now, stands_in);
+    cache_.Insert(question, answer, step.now, fallback_until);
   }
-  if (failed_in_row_ >= kFailuresOfNetwork) cache_.ForgetOutage();
-  failed_in_row_ = 0;
-  Finish(flight, std::move(answer), step);
-}
-
-void Forwarder::Fail(Flight& flight, Step& step) {
-  const UpstreamRace& race = flight.race;
-  // In an outage the name is not to blame.
-  const bool name_failed =
-      race.IsAnyUp() && race.Truncated() == nullptr && race.UncheckedDenial() == nullptr &&
-      !upstreams_.IsOursAlone(flight.question.qname, flight.question.qtype, step.now);
-  if (!flight.clients.empty()) {
-    context_.counters.unanswered.Add();
-    flight.clients.Answer(MakeFallback(flight.question, &race, step.now), step.out);
-  }
-  if (name_failed && flight.cacheable) {
-    const UpstreamAnswer* const error = race.Error();
-    cache_.InsertFailure(flight.question, error != nullptr ? *error : UpstreamAnswer(), step.now);
-  }
-  ++failed_in_row_;
-  flight.failed = true;
-  flight.asks_until = step.now;
+  if (fallback_until) LimitTtls(*fallback_until - step.now, answer);
+  AnswerClients(flight, std::move(answer), step);
+  flight.race.KeepAheadOf(winner, step);
+  flight.answered = true;
   StopJoining(flight);
 }
 
-UpstreamAnswer Forwarder::MakeFallback(const UpstreamQuestion& question, const UpstreamRace* race,
-                                       MonotonicTime now) {
-  const UpstreamAnswer* const truncated = race != nullptr ? race->Truncated() : nullptr;
+void Forwarder::HandleFailure(Flight& flight, Step& step) {
+  const MonotonicTime now = step.now;
+  const UpstreamRace& race = flight.race;
+  const bool was_hopeless = flight.hopeless && now < flight.failed_until;
+  flight.failed = now >= std::min(race.FailsAt(step), flight.asked + context_.deadline);
+  if (flight.failed) {
+    flight.failed_until = flight.asked + kFailureLifetime;
+    // An upstream that is slow or restarting is worth waiting for, but a dead name is not.
+    flight.hopeless = race.IsHopeless(now) ||
+                      (race.IsAnyUp() && now >= flight.started + context_.deadline + kLateAnswers);
+    // These are not cached as failures: a client repeats a truncated query over TCP at once.
+    if (race.attempts().empty() || race.Truncated() != nullptr) StopJoining(flight);
+  }
+  if (!flight.has_clients()) return;
+  const bool is_late = now >= flight.deadline;
+  const bool fails_again = now < flight.failed_until && now >= flight.asked + kRepeatPatience;
+  if (!flight.failed && !fails_again && !is_late) return;
+
+  UpstreamAnswer answer = MakeFallback(flight, now);
+  const bool ends_waiting = answer.stale || flight.hopeless || is_late;
+  if (!ends_waiting && flight.optional_clients.empty()) return;
+  if (was_hopeless && answer.rcode == Rcode::kServFail) {
+    context_.counters.cached_failures.Add();
+    if (race.Error() == nullptr || !race.Error()->extended_error) {
+      answer.extended_error = {InfoCode::kCachedError, "cached recursor failure"};
+    }
+  } else if (!race.attempts().empty()) {
+    context_.counters.unanswered.Add();
+  }
+  AnswerClients(flight, std::move(answer), step, /*only_optional=*/!ends_waiting);
+}
+
+UpstreamAnswer Forwarder::MakeFallback(const Flight& flight, MonotonicTime now) {
+  const UpstreamQuestion& question = flight.question;
+  const UpstreamRace& race = flight.race;
+  const UpstreamAnswer* const truncated = race.Truncated();
   if (truncated != nullptr && !truncated->answer.empty()) return *truncated;
   UpstreamAnswer answer;
   if (cache_.FindStale(question, now, answer)) return answer;
   if (upstreams_.IsOursAlone(question.qname, question.qtype, now)) {
     return MakeDenial(question.qname, false, 0);
   }
-  if (race == nullptr) {
+  if (race.attempts().empty()) {
     answer.extended_error = {InfoCode::kNoReachableAuthority, "no recursor available"};
     return answer;
   }
   if (truncated != nullptr) return *truncated;
-  const UpstreamAnswer* const denial = race->UncheckedDenial();
-  if (denial == nullptr) return MakeServFail(race->Error());
+  const UpstreamAnswer* const denial = race.UncheckedDenial();
+  if (denial == nullptr) return MakeServFail(race.Error());
   answer = *denial;
   LimitNegativeTtl(absl::ZeroDuration(), answer);
   return answer;
 }
 
-UpstreamAnswer Forwarder::MakeOverflow(const UpstreamQuestion& question, std::string_view reason,
-                                       MonotonicTime now) {
-  context_.counters.dropped.Add();
-  UpstreamAnswer answer;
-  answer.extended_error = {InfoCode::kOther, reason};
-  cache_.FindStale(question, now, answer);
-  return answer;
+void Forwarder::ForgetFailures() {
+  for (Flight* const flight : ListFlights()) {
+    if (flight->failed_until != MonotonicTime::InfinitePast()) StopJoining(*flight);
+  }
+}
+
+std::vector<Flight*> Forwarder::ListFlights() {
+  std::vector<Flight*> all;
+  for (std::list<Flight>* const flights : {&awaited_, &background_}) {
+    for (Flight& flight : *flights) all.push_back(&flight);
+  }
+  return all;
 }
 
 void Forwarder::OnReply(uint64_t exchange, const SocketAddress& source, MutableOctets message,
@@ -372,16 +415,15 @@ void Forwarder::OnNews(const UpstreamHandle& upstream, UpstreamNews news, Flight
     if (flight != nullptr) Advance(*flight, step);
     return;
   }
-  if (news.recovered) cache_.ForgetOutage();
+  if (news.went_down) liveness_.Watch(upstream, step);
   // The handle may belong to a flight that ends here.
   const std::shared_ptr<const UpstreamHealth> kept = upstream;
-  for (auto next = flights_.begin(); next != flights_.end();) {
-    Flight& each = *next++;
-    Attempt* const attempt = each.race.AttemptAt(*kept);
+  for (Flight* const each : ListFlights()) {
+    Attempt* const attempt = each->race.AttemptAt(*kept);
     if (attempt == nullptr) continue;
-    if (news.recovered) attempt->OnRecovery(step.now);
-    if (news.loops && kept->LoopsFor(each.question.qname, step.now)) attempt->Stop(step);
-    Advance(each, step);
+    if (news.recovered && each->has_clients()) attempt->OnRecovery(step);
+    if (news.loops && kept->LoopsFor(each->question.qname, step.now)) attempt->Stop(step);
+    Advance(*each, step);
   }
 }
 
@@ -399,7 +441,7 @@ void Forwarder::OnTime(MonotonicTime now, ForwarderOutput& out) {
     Renew(question, step);
   }
   while (liveness_.NextTime() <= now) {
-    const ProbeResult result = liveness_.OnTimer(step);
+    const ProbeResult result = liveness_.OnTimer(upstreams_.all(), step);
     OnNews(result.upstream, result.news, nullptr, step);
   }
   while (loops_.NextTime() <= now) loops_.OnTimer(step);
@@ -434,20 +476,21 @@ void Forwarder::StopJoining(Flight& flight) {
   }
 }
 
-void Forwarder::Finish(Flight& flight, UpstreamAnswer&& answer, Step& step) {
-  // First, since the answer may belong to the race.
-  flight.clients.Answer(std::move(answer), step.out);
+void Forwarder::Finish(Flight& flight, Step& step) {
   flight.race.End(step);
   StopJoining(flight);
   SetWake(flight, MonotonicTime::InfiniteFuture());
-  spare_flights_.splice(spare_flights_.begin(), flights_, flight.place);
+  spare_flights_.splice(spare_flights_.begin(), background_, flight.place);
   if (spare_flights_.size() > kSparesMax) spare_flights_.pop_back();
-  context_.counters.in_flight.Set(flights_.size());
+  context_.counters.in_flight.Set(in_flight());
 }
 
 void Forwarder::Abandon(ForwarderOutput& out) {
   Step step{MonotonicTime::InfinitePast(), out, context_};
-  while (!flights_.empty()) Finish(flights_.front(), UpstreamAnswer(), step);
+  for (Flight* const flight : ListFlights()) {
+    AnswerClients(*flight, UpstreamAnswer(), step);
+    Finish(*flight, step);
+  }
   liveness_.Stop(step);
   loops_.Stop(step);
 }

@@ -2,6 +2,9 @@
 // and the time, and adds what must be done to an output. Sockets, timers and clocks are in
 // UvResolver. One thread.
 //
+// It answers as a forwarder without state would, which asks the upstreams in order and takes the
+// first usable reply (docs/decisions/0056-asking-in-order.md).
+//
 // This class joins identical questions, and decides what is cached and when a stale answer is
 // given. UpstreamRace selects the upstreams, Attempt talks to one of them, and LivenessProbes and
 // LoopDetector watch their health.
@@ -21,25 +24,28 @@
 #include "dns/forward/loop_detector.h"
 #include "dns/forward/resolv_conf.h"
 #include "dns/forward/upstream_race.h"
-#include "dns/forward/waiting_clients.h"
 #include "net/tls/tls_client.h"
 
 namespace pharos::dns {
 
-// Clients prefer a stale answer now to a fresh one later (RFC 8767 section 5).
-inline constexpr absl::Duration kStalePatience = absl::Milliseconds(1800);
+// A question that has failed is asked again at most this often (RFC 9520 section 3.2). Its clients
+// then wait only briefly, until the failure is kFailureLifetime old.
+inline constexpr absl::Duration kRepeatAfter = absl::Seconds(2);
+inline constexpr absl::Duration kRepeatPatience = absl::Milliseconds(100);
 // How long a question stays in flight after its client has given up, so that a late reply can
 // answer the client's next try.
 inline constexpr absl::Duration kLateAnswers = absl::Seconds(5);
-// Questions in flight. One more drops the oldest, whose client is the most likely to have gone.
+// Questions in flight, and their clients. The oldest question makes room, since it is the least
+// likely to be answered.
 inline constexpr size_t kInFlightMax = 16384;
+inline constexpr size_t kWaitersMax = 32768;
 // Answers that are scheduled for a refresh. Any more expire as usual.
 inline constexpr size_t kRenewalsMax = 16384;
 
 struct ResolverOptions {
   std::vector<Upstream> upstreams;  // For names that are in no forward zone.
   std::vector<ForwardZone> forward_zones;
-  // How long one of them is waited for when another has an answer.
+  // How long one of them is waited for when there is another answer, or a stale one.
   absl::Duration upstream_timeout = absl::Seconds(2);
   // An answer or SERVFAIL leaves within this: clients such as dig give up after 5 s.
   absl::Duration deadline = absl::Milliseconds(4500);
@@ -56,21 +62,27 @@ struct ResolverOptions {
       is_own;  // Of servers that files name; may be null. Called on the resolver's thread.
 };
 
-// A question in flight.
+// A question in flight. It stays for a while after it has failed, and so caches the failure.
 struct Flight {
   using Timers = std::map<std::pair<MonotonicTime, uint64_t>, Flight*>;
+
+  bool has_clients() const { return !clients.empty() || !optional_clients.empty(); }
 
   UpstreamQuestion question;
   size_t question_hash = 0;
   uint64_t number = 0;
   UpstreamRace race;
-  WaitingClients clients;  // None for a refresh, or once they have had a stale answer.
+  // None for a refresh. For the second kind, see Resolver::ResolveOptional.
+  ForwarderOutput::Waiters clients, optional_clients;
   MonotonicTime started;
-  MonotonicTime asks_until;  // After that it only listens for late replies.
-  MonotonicTime ends;
-  bool joinable = true;   // False once it has failed, or a reload has changed its upstreams.
+  MonotonicTime asked;         // When the race last began.
+  MonotonicTime deadline;      // Of the clients that wait now.
+  MonotonicTime failed_until;  // Until then, the last failure counts.
+  bool failed = false;         // In the current race, each upstream has failed or timed out.
+  bool hopeless = false;       // Even a client without a stale answer need not wait.
+  bool answered = false;       // It only listens for an upstream ahead of the one that answered.
+  bool joinable = true;
   bool cacheable = true;  // False once a reload has changed its upstreams.
-  bool failed = false;
 
   std::list<Flight>::iterator place;
   MonotonicTime wake = MonotonicTime::InfiniteFuture();
@@ -90,14 +102,13 @@ class Forwarder {
   AnswerCache& cache() { return cache_; }
   const AnswerCache& cache() const { return cache_; }
 
-  // `done` gets an answer within the deadline. With `if_up`, it gets SERVFAIL as soon as all
-  // upstreams are down. An expired answer is given within kStalePatience, and at once during a
-  // known outage.
+  // `done` gets an answer within the deadline. Once each upstream has failed or timed out, it
+  // gets a stale one if there is one, and otherwise with `optional` SERVFAIL.
   void Ask(const UpstreamQuestion& question, MonotonicTime now, Resolver::Done done,
-           ForwarderOutput& out, bool if_up = false);
+           ForwarderOutput& out, bool optional = false);
   // The same for a caller that has just looked in the cache, on this thread.
   void AskUpstreams(const UpstreamQuestion& question, MonotonicTime now, Resolver::Done done,
-                    ForwarderOutput& out, bool if_up);
+                    ForwarderOutput& out, bool optional);
   // The cached answer is popular, and is to be refreshed before it expires.
   void WantRenewal(const UpstreamQuestion& question);
   // A message has arrived for an exchange. It is overwritten (see ReadUpstreamReply).
@@ -109,12 +120,14 @@ class Forwarder {
   void OnTime(MonotonicTime now, ForwarderOutput& out);
   // When OnTime must be called; the infinite future if there is nothing to do.
   MonotonicTime NextDeadline() const;
+  // The next client of each question that has failed asks the upstreams again.
+  void ForgetFailures();
   // Everything in flight ends with SERVFAIL.
   void Abandon(ForwarderOutput& out);
 
   // False once the exchange has ended, which can be before its query was sent.
   bool IsOpen(uint64_t exchange) const { return context_.open.contains(exchange); }
-  size_t in_flight() const { return flights_.size(); }
+  size_t in_flight() const { return awaited_.size() + background_.size(); }
   const ForwarderCounters& counters() const { return context_.counters; }
   const CacheCounters& cache_counters() const { return cache_.counters(); }
 
@@ -135,31 +148,33 @@ class Forwarder {
   };
 
   void Renew(const UpstreamQuestion& question, Step& step);
-  // A refresh has a client without `done`.
-  void Start(const QuestionKey& key, WaitingClients::Client&& client, Step& step);
-  void Join(Flight& flight, const UpstreamQuestion& question, WaitingClients::Client&& client,
-            Step& step);
+  UpstreamPlan Plan(const UpstreamQuestion& question, Step& step);
+  // Advance must follow.
+  Flight& Start(const QuestionKey& key, Step& step);
+  void RepeatIfDue(Flight& flight, Step& step);
+  void AddClient(Flight& flight, Resolver::Done&& done, bool optional);
+  // Makes room for one more client and question.
+  void MakeRoom(Step& step);
 
   // Does what follows from the state of a flight and the time. May end the flight.
   void Advance(Flight& flight, Step& step);
+  // For a flight without clients.
+  static MonotonicTime EndTime(const Flight& flight, const Step& step);
   void ProbeUpstreams(Flight& flight, Step& step);
-  // From then on its clients get an expired answer, if there is one.
-  static MonotonicTime StaleTime(const Flight& flight, MonotonicTime now);
-  void GiveStale(Flight& flight, Step& step);
-  void Succeed(Flight& flight, Attempt& winner, Step& step);
-  void Fail(Flight& flight, Step& step);
-  // The best that a client can get without an accepted answer. `race` is null if there was nobody
-  // to ask.
-  UpstreamAnswer MakeFallback(const UpstreamQuestion& question, const UpstreamRace* race,
-                              MonotonicTime now);
-  // An expired answer, or else SERVFAIL with this reason.
-  UpstreamAnswer MakeOverflow(const UpstreamQuestion& question, std::string_view reason,
-                              MonotonicTime now);
+  void Accept(Flight& flight, Attempt& winner, Step& step);
+  // Answers the clients for which it is no longer worth waiting.
+  void HandleFailure(Flight& flight, Step& step);
+  // The best that a client can get without an accepted answer.
+  UpstreamAnswer MakeFallback(const Flight& flight, MonotonicTime now);
+  void AnswerClients(Flight& flight, UpstreamAnswer&& answer, Step& step,
+                     bool only_optional = false);
 
   // Applies the news, and advances `flight` (may be null) and all others that it affects.
   void OnNews(const UpstreamHandle& upstream, UpstreamNews news, Flight* flight, Step& step);
   void StopJoining(Flight& flight);
-  void Finish(Flight& flight, UpstreamAnswer&& answer, Step& step);
+  // It has no clients.
+  void Finish(Flight& flight, Step& step);
+  std::vector<Flight*> ListFlights();
   void SetWake(Flight& flight, MonotonicTime wake);
 
   ExchangeContext context_;
@@ -168,7 +183,8 @@ class Forwarder {
   AnswerCache cache_;
   LivenessProbes liveness_;
   LoopDetector loops_;
-  std::list<Flight> flights_;                                            // Oldest first.
+  std::list<Flight> awaited_, background_;  // With clients and without; oldest first.
+  size_t client_count_ = 0;
   absl::flat_hash_map<QuestionKey, Flight*, HashQuestion> by_question_;  // The joinable ones.
   Flight::Timers timers_;
   // Finished flights and nodes of timers_, at most kSparesMax of each. Reusing them saves a fifth
@@ -176,7 +192,6 @@ class Forwarder {
   std::list<Flight> spare_flights_;
   std::vector<Flight::Timers::node_type> spare_timers_;
   std::multimap<MonotonicTime, UpstreamQuestion> renewals_;  // By when they are due.
-  int failed_in_row_ = 0;                                    // Questions, since one was answered.
 };
 
 }  // namespace pharos::dns

@@ -33,7 +33,7 @@ TEST(Forwarder, GoesFromUpstreamToUpstreamUntilOneAnswers) {
        40,
        0},
       {"nobody listens", {{Does::kRefuseConnection}, {}}, "1u 2u", Rcode::kNoError, 20, 2},
-      {"a dead one is found out soon", {{Does::kNothing}, {}}, "", Rcode::kNoError, 700, 2},
+      {"a dead one has its timeout", {{Does::kNothing}, {}}, "", Rcode::kNoError, 2000, 2},
       {"a lost datagram is sent again", {{Does::kLoseFirst}}, "", Rcode::kNoError, 310, 1},
       {"the only one is dead", {{Does::kNothing}}, "", Rcode::kServFail, 4500, 0},
       {"nobody listens anywhere", {{Does::kRefuseConnection}}, "", Rcode::kServFail, 4500, 0},
@@ -60,7 +60,7 @@ TEST(Forwarder, GoesFromUpstreamToUpstreamUntilOneAnswers) {
        {{Does::kTruncate, Does::kNothing}, {}},
        "1u 1t 2u",
        Rcode::kNoError,
-       2000,
+       2010,
        2},
       {"TCP with another id: the next",
        {{Does::kTruncate, Does::kOtherId}, {}},
@@ -70,8 +70,8 @@ TEST(Forwarder, GoesFromUpstreamToUpstreamUntilOneAnswers) {
        2},
       {"letter case lost: asked once more", {{Does::kLowerCase}}, "1u 1u", Rcode::kNoError, 20, 1},
       {"a wrong guess changes nothing", {{Does::kForgeThenAnswer}}, "1u", Rcode::kNoError, 10, 1},
-      {"a wrong guess, and no reply", {{Does::kOtherId}, {}}, "", Rcode::kNoError, 700, 2},
-      {"another source is not heard", {{Does::kOtherSource}, {}}, "", Rcode::kNoError, 700, 2},
+      {"a wrong guess, and no reply", {{Does::kOtherId}, {}}, "", Rcode::kNoError, 2000, 2},
+      {"another source is not heard", {{Does::kOtherSource}, {}}, "", Rcode::kNoError, 2000, 2},
       {"unreadable: TCP to the same",
        {{Does::kGarbage, Does::kAnswer}, {}},
        "1u 1t",
@@ -108,7 +108,7 @@ TEST(Forwarder, GoesFromUpstreamToUpstreamUntilOneAnswers) {
     EXPECT_EQ(result.when - kStartTime, absl::Milliseconds(row.want_ms));
     const auto& records = result.answer->answer;
     EXPECT_EQ(records.empty() ? 0 : records[0].rdata.at(3), row.want_upstream);
-    simulation.Run();
+    simulation.Finish();
     EXPECT_EQ(simulation.open(), 0u) << "a socket is left open";
     EXPECT_EQ(simulation.forwarder().in_flight(), 0u);
   }
@@ -192,13 +192,17 @@ TEST(Forwarder, GivesAStaleAnswerBeforeTheClientGoes) {
   auto stale = simulation.AskAndRun(kWwwHost);
   EXPECT_TRUE(stale.answer->stale);
   EXPECT_EQ(stale.answer->answer.at(0).ttl_s, kStaleTtl_s);
-  EXPECT_LE(stale.when - asked, kStalePatience);
-  EXPECT_EQ(simulation.AskAndRun(kWwwHost).when, simulation.now()) << "at once from now on";
+  EXPECT_EQ(stale.when - asked, ResolverOptions().upstream_timeout);
+  for (int i = 0; i < 100; ++i) {
+    const MonotonicTime again = simulation.now();
+    EXPECT_LE(simulation.AskAndRun(kWwwHost).when - again, kRepeatPatience);
+    simulation.Wait(absl::Milliseconds(300));
+  }
 
-  simulation.Wait(kStaleRecheck + absl::Seconds(5));
+  simulation.Wait(absl::Seconds(35));
   simulation.upstream(0).udp = Does::kRefuseConnection;
   EXPECT_TRUE(simulation.AskAndRun(kWwwHost).answer->stale);
-  simulation.Wait(2 * kProbingLasts);
+  simulation.Wait(absl::Minutes(1));
   simulation.upstream(0).udp = Does::kAnswer;
   EXPECT_FALSE(simulation.AskAndRun(kWwwHost).answer->stale) << "it came back while nobody asked";
 }
@@ -224,7 +228,7 @@ TEST(Forwarder, AClientThatJoinsARefreshGetsAStaleAnswer) {
   const MonotonicTime asked = simulation.now();
   const auto result = simulation.AskAndRun(kWwwHost);
   EXPECT_TRUE(result.answer->stale);
-  EXPECT_EQ(result.when, asked);
+  EXPECT_EQ(result.when - asked, kRepeatPatience);
 }
 
 TEST(Forwarder, APopularAnswerIsRenewedBeforeItExpires) {
@@ -254,7 +258,7 @@ TEST(Forwarder, WhateverUpstreamsDoThereIsOneAnswerInTime) {
         const MonotonicTime asked = simulation.now();
         EXPECT_LE(simulation.AskAndRun(Ask(name)).when - asked, options.deadline);
       }
-      simulation.Run();
+      simulation.Finish();
       EXPECT_EQ(simulation.open(), 0u);
     }
   }
@@ -262,19 +266,71 @@ TEST(Forwarder, WhateverUpstreamsDoThereIsOneAnswerInTime) {
 
 TEST(Forwarder, IdenticalQuestionsShareOneQuery) {
   Simulation simulation({Simulated{}});
-  std::vector<Simulation::Result> results(kWaitersMax + 1);
+  std::vector<Simulation::Result> results(5000);
   for (auto& result : results) simulation.Ask(kWwwHost, result);
-  EXPECT_EQ(results.back().answer->rcode, Rcode::kServFail) << "one more than may wait";
   Simulation::Result other;
   simulation.Ask(Ask("www.host.example.", RrType::kAaaa), other);
   simulation.Run();
   EXPECT_EQ(simulation.TakeSent(), "1u 1u");
-  for (size_t i = 0; i < kWaitersMax; ++i) {
-    ASSERT_EQ(results[i].calls, 1);
-    ASSERT_EQ(results[i].answer->rcode, Rcode::kNoError);
+  for (const auto& result : results) {
+    ASSERT_EQ(result.calls, 1);
+    ASSERT_EQ(result.answer->rcode, Rcode::kNoError);
   }
-  EXPECT_EQ(simulation.forwarder().counters().coalesced.value(), kWaitersMax - 1);
+  EXPECT_EQ(simulation.forwarder().counters().coalesced.value(), results.size() - 1);
+}
+
+TEST(Forwarder, ClientsOfADeadNameMakeRoomForOthers) {
+  Simulation simulation({{.silent_about = "dead"}});
+  std::vector<Simulation::Result> results(kWaitersMax);
+  const UpstreamQuestion dead = Ask("dead.example.");
+  for (auto& result : results) simulation.Ask(dead, result);
+  EXPECT_EQ(results.front().calls, 0);
+  EXPECT_EQ(simulation.AskAndRun(kWwwHost).answer->rcode, Rcode::kNoError);
+  for (const auto& result : results) ASSERT_EQ(result.calls, 1);
   EXPECT_EQ(simulation.forwarder().counters().dropped.value(), 1u);
+}
+
+TEST(Forwarder, AFailureThatGoesOnIsNotRememberedForLonger) {
+  Simulation simulation({{Does::kServFail}});
+  for (int i = 0; i < 100; ++i) {
+    EXPECT_EQ(simulation.AskAndRun(kWwwHost).answer->extended_error->code,
+              i == 0 ? InfoCode::kOther : InfoCode::kCachedError);
+    simulation.Wait(absl::Seconds(1));
+  }
+  simulation.upstream(0).udp = Does::kAnswer;
+  simulation.Wait(absl::Seconds(1));
+  EXPECT_EQ(simulation.AskAndRun(kWwwHost).answer->rcode, Rcode::kNoError);
+}
+
+TEST(Forwarder, AFailedRefreshLeavesTheAnswerFresh) {
+  for (const Does second : {Does::kServFail, Does::kAnswer}) {
+    Simulation simulation({{}, {second}});
+    for (uint32_t i = 0; i <= kPopularHits + 1; ++i) simulation.AskAndRun(kWwwHost);
+    simulation.upstream(0).udp = Does::kServFail;
+    simulation.Wait(absl::Seconds(56));
+    ASSERT_EQ(simulation.forwarder().counters().renewed.value(), 1u);
+    const auto result = simulation.AskAndRun(kWwwHost);
+    EXPECT_FALSE(result.answer->stale);
+    EXPECT_EQ(result.answer->answer.at(0).rdata.at(3), 1);
+  }
+}
+
+TEST(Forwarder, APopularNameThatTheFirstUpstreamIgnoresWaitsOnlyOnce) {
+  for (const Does second : {Does::kAnswer, Does::kNothing}) {
+    Simulation simulation({Simulated{}, Simulated{}});
+    simulation.AskAndRun(kWwwHost);
+    simulation.Wait(absl::Seconds(100));
+    simulation.upstream(0).silent_about = "www";
+    simulation.upstream(1).udp = second;
+    simulation.AskAndRun(kWwwHost);
+    for (int i = 0; i < 100; ++i) {
+      simulation.Wait(absl::Milliseconds(300));
+      const MonotonicTime asked = simulation.now();
+      const auto result = simulation.AskAndRun(kWwwHost);
+      ASSERT_EQ(result.answer->answer.size(), 1u);
+      ASSERT_LE(result.when - asked, kRepeatPatience) << i;
+    }
+  }
 }
 
 TEST(Forwarder, AtItsBoundTheOldestQuestionIsDropped) {
@@ -287,12 +343,12 @@ TEST(Forwarder, AtItsBoundTheOldestQuestionIsDropped) {
   }
   EXPECT_EQ(results[0].answer->rcode, Rcode::kServFail);
   EXPECT_EQ(results[1].calls, 0);
-  simulation.Run();
+  simulation.Finish();
   for (const auto& result : results) ASSERT_EQ(result.calls, 1);
   EXPECT_EQ(simulation.open(), 0u);
 }
 
-TEST(Forwarder, AnUpstreamThatFailsIsPassedOverAndProbed) {
+TEST(Forwarder, AnUpstreamThatFailsIsHardlyWaitedForAndIsProbed) {
   Simulation simulation({{Does::kNothing}, {}});
   int next = 0;
   const auto ask = [&] {
@@ -304,12 +360,14 @@ TEST(Forwarder, AnUpstreamThatFailsIsPassedOverAndProbed) {
   };
   const UpstreamHealth& first = *simulation.forwarder().upstreams()[0];
   ask();
+  simulation.Wait(absl::Milliseconds(500));
+  simulation.TakeSent();
   EXPECT_TRUE(first.down());
   EXPECT_EQ(first.counters().down.value(), 1u);
   for (int i = 0; i < 3; ++i) {
-    EXPECT_EQ(ask(), "10 ms: 2u") << "not waited for any more";
-    simulation.Wait(kProbeInterval - absl::Milliseconds(10));
-    EXPECT_EQ(simulation.TakeSent(), "1u 1u 1u") << "one probe: with EDNS, without, and repeated";
+    EXPECT_EQ(ask(), "100 ms: 1u 2u");
+    simulation.Wait(kProbeInterval - absl::Milliseconds(100));
+    EXPECT_EQ(simulation.TakeSent(), "1u") << "one probe";
   }
   simulation.upstream(0).udp = Does::kAnswer;
   simulation.Wait(kProbeInterval);
@@ -319,7 +377,7 @@ TEST(Forwarder, AnUpstreamThatFailsIsPassedOverAndProbed) {
   EXPECT_FALSE(first.down());
   EXPECT_EQ(ask(), "10 ms: 1u") << "it is back";
   EXPECT_EQ(first.counters().down.value(), 0u);
-  simulation.Run();
+  simulation.Finish();
   EXPECT_EQ(simulation.open(), 0u);
 }
 
@@ -333,22 +391,19 @@ TEST(Forwarder, NamesThatNobodyAnswersAreNotHeldAgainstTheUpstream) {
   EXPECT_EQ(simulation.AskAndRun(Ask("wiki.corp.example.")).answer->rcode, Rcode::kNoError);
 }
 
-TEST(Forwarder, WhoIsAheadIsBelievedHoweverSlow) {
-  Simulation simulation({{.silent_about = "cold"}, {Does::kNxDomain}});
+TEST(Forwarder, TheFirstUpstreamHasItsTimeoutAndALateReplyIsCached) {
+  Simulation simulation({{}, {Does::kNxDomain}});
   simulation.AskAndRun(kWwwHost);
-  simulation.upstream(0) = {.delay = absl::Milliseconds(2500)};
-  EXPECT_EQ(simulation.AskAndRun(Ask("warm.example.")).answer->rcode, Rcode::kNxDomain)
-      << "it answers nothing soon, so it counts as down";
-  simulation.Wait(absl::Seconds(10));
-  simulation.upstream(0) = {.silent_about = "cold"};
-  simulation.AskAndRun(Ask("other.example."));
-  simulation.Wait(absl::Seconds(10));
-  Simulation::Result cold;
-  simulation.Ask(Ask("cold.example."), cold);
-  simulation.Wait(absl::Seconds(3));
-  EXPECT_EQ(cold.calls, 0) << "the denial waits for the one that is there";
-  simulation.Run();
-  EXPECT_EQ(cold.answer->rcode, Rcode::kNxDomain) << "and is better than nothing";
+  simulation.upstream(0).delay = absl::Milliseconds(1990);
+  EXPECT_EQ(simulation.AskAndRun(Ask("slow.example.")).answer->rcode, Rcode::kNoError);
+  simulation.upstream(0).delay = absl::Milliseconds(2500);
+  const MonotonicTime asked = simulation.now();
+  const auto denied = simulation.AskAndRun(Ask("slower.example."));
+  EXPECT_EQ(denied.answer->rcode, Rcode::kNxDomain);
+  EXPECT_EQ(denied.answer->authority.at(0).ttl_s, 3u);
+  EXPECT_EQ(denied.when - asked, absl::Seconds(2));
+  simulation.Wait(absl::Milliseconds(500));
+  EXPECT_EQ(simulation.AskAndRun(Ask("slower.example.")).answer->rcode, Rcode::kNoError);
 }
 
 TEST(Forwarder, WhatAStandInDeniedIsForgottenWhenTheFirstIsBack) {
@@ -357,9 +412,7 @@ TEST(Forwarder, WhatAStandInDeniedIsForgottenWhenTheFirstIsBack) {
   EXPECT_EQ(simulation.AskAndRun(wiki).answer->rcode, Rcode::kNxDomain);
   EXPECT_EQ(simulation.AskAndRun(wiki).answer->rcode, Rcode::kNxDomain);
   simulation.upstream(0).udp = Does::kAnswer;
-  simulation.Wait(kProbeInterval);
-  simulation.AskAndRun(Ask("other.example."));
-  simulation.Wait(absl::Seconds(1));
+  simulation.Wait(absl::Seconds(3));
   EXPECT_EQ(simulation.AskAndRun(wiki).answer->rcode, Rcode::kNoError);
 }
 

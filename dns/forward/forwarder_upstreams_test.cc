@@ -138,7 +138,7 @@ TEST(Forwarder, WithoutRandomCaseASecondClientIsNotTakenForALoop) {
   }
 }
 
-TEST(Forwarder, GivesStaleAnswersAtOnceWhereAllAreDown) {
+TEST(Forwarder, GivesStaleAnswersQuicklyWhereAllAreDown) {
   Simulation simulation({Simulated{}});
   simulation.AskAndRun(kWwwHost);
   simulation.Wait(absl::Seconds(100));
@@ -147,12 +147,12 @@ TEST(Forwarder, GivesStaleAnswersAtOnceWhereAllAreDown) {
   const MonotonicTime asked = simulation.now();
   const auto stale = simulation.AskAndRun(kWwwHost);
   EXPECT_TRUE(stale.answer->stale);
-  EXPECT_EQ(stale.when, asked);
-  simulation.Run();
+  EXPECT_EQ(stale.when - asked, absl::Milliseconds(100));
+  simulation.Finish();
   EXPECT_EQ(simulation.open(), 0u);
 }
 
-TEST(Forwarder, WhoCanDoWithoutIsToldAtOnceWhereAllAreDown) {
+TEST(Forwarder, AnOptionalQueryWaitsOnlyForTheTimeout) {
   Simulation simulation({{Does::kNothing}});
   const auto ask = [&](const UpstreamQuestion& question) {
     const MonotonicTime asked = simulation.now();
@@ -162,8 +162,9 @@ TEST(Forwarder, WhoCanDoWithoutIsToldAtOnceWhereAllAreDown) {
     EXPECT_EQ(result.answer->rcode, Rcode::kServFail);
     return result.when - asked;
   };
-  EXPECT_LE(ask(kWwwHost), absl::Seconds(1)) << "until it is found out";
-  EXPECT_EQ(ask(Ask("other.example.")), absl::ZeroDuration());
+  EXPECT_EQ(ask(kWwwHost), absl::Seconds(2));
+  simulation.Wait(absl::Seconds(1));
+  EXPECT_EQ(ask(Ask("other.example.")), absl::Milliseconds(100)) << "it is down";
 }
 
 TEST(Forwarder, KeepsTheDeadlineItIsGiven) {
@@ -244,7 +245,7 @@ TEST(Forwarder, AnUpstreamThatAsksUsIsFoundOutAndNotAsked) {
   EXPECT_EQ(simulation.TakeSent(), "1u 2u") << "the probe goes beside the question";
   simulation.AskAndRun(Ask("d.example."));
   EXPECT_EQ(simulation.TakeSent(), "1u 1u") << "it asks us no more; the second checks the case";
-  simulation.Run();
+  simulation.Finish();
   EXPECT_EQ(simulation.open(), 0u);
 }
 
@@ -407,14 +408,13 @@ TEST(Forwarder, ProbesThatComeBackByChanceProveNoLoop) {
   }
 }
 
-TEST(Forwarder, AnUpstreamRecoversThoughTheNameOfItsProbesHasDied) {
+TEST(Forwarder, AnUpstreamStaysUpThoughAllItsNamesHaveDied) {
   Simulation simulation({Simulated{}, Simulated{}});
   simulation.AskAndRun(kWwwHost);
   simulation.Wait(absl::Seconds(100));
   simulation.upstream(0).silent_about = "www.host";
   simulation.AskAndRun(kWwwHost);
-  ASSERT_TRUE(simulation.forwarder().upstreams()[0]->down());
-  simulation.Wait(2 * kProbeInterval);
+  simulation.Wait(absl::Seconds(1));
   EXPECT_FALSE(simulation.forwarder().upstreams()[0]->down());
 }
 
@@ -438,7 +438,7 @@ TEST(Forwarder, AnUpstreamThatIsSlowerThanTheTimeoutStopsGoingDown) {
   simulation.Ask(LongName(10), result);
   simulation.Wait(absl::Milliseconds(2900));
   EXPECT_FALSE(simulation.forwarder().upstreams()[0]->down());
-  EXPECT_GT(simulation.forwarder().upstreams()[0]->RoundTrip(), kProbePatience);
+  EXPECT_GT(simulation.forwarder().upstreams()[0]->RoundTrip(), absl::Milliseconds(400));
   simulation.Run();
 }
 

@@ -90,7 +90,7 @@ ProbeResult LoopDetector::OnSocketError(uint64_t exchange, Step& step) {
   const Test test = Take(exchange, step);
   step.context.counters.failures.Add();
   test.upstream->NoteNoLoop(test.domain);
-  return {test.upstream, {.went_down = test.upstream->NoteFailure(step.now)}};
+  return {test.upstream, {.went_down = test.upstream->NoteFailure()}};
 }
 
 void LoopDetector::OnTimer(Step& step) {

@@ -41,6 +41,7 @@ struct UpstreamAnswer {
   Rcode rcode = Rcode::kServFail;
   bool authentic_data = false;
   bool authoritative = false;
+  bool cached = false;
   bool stale = false;      // From the cache past its TTL, as no upstream answered (RFC 8767).
   bool truncated = false;  // Not all of it could be had.
   std::optional<ExtendedError> extended_error;        // For the client's eyes.
@@ -86,9 +87,9 @@ class Resolver {
   // SERVFAIL within the whole-answer deadline or when a bound is reached.
   using Done = std::function<void(const UpstreamAnswer&)>;
   virtual void Resolve(const UpstreamQuestion& question, MonotonicTime now, Done done) = 0;
-  // The same for what an answer can do without: SERVFAIL as soon as it is known that no upstream
-  // answers at all.
-  virtual void ResolveIfUp(const UpstreamQuestion& question, MonotonicTime now, Done done) {
+  // The same for what an answer can do without: SERVFAIL as soon as each upstream has failed or
+  // timed out.
+  virtual void ResolveOptional(const UpstreamQuestion& question, MonotonicTime now, Done done) {
     Resolve(question, now, std::move(done));
   }
   // The cached answer, fresh or stale, for a client that cannot wait. Asks no upstream.

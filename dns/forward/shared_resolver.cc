@@ -124,8 +124,8 @@ void ResolverClient::Resolve(const UpstreamQuestion& question, MonotonicTime /*n
   Ask(question, std::move(done), false);
 }
 
-void ResolverClient::ResolveIfUp(const UpstreamQuestion& question, MonotonicTime /*now*/,
-                                 Done done) {
+void ResolverClient::ResolveOptional(const UpstreamQuestion& question, MonotonicTime /*now*/,
+                                     Done done) {
   Ask(question, std::move(done), true);
 }
 
@@ -143,7 +143,7 @@ void ResolverClient::WantRenewal(const UpstreamQuestion& question) {
   if (!closed_) shared_.loop_->Post([&resolver, question] { resolver.WantRenewal(question); });
 }
 
-void ResolverClient::Ask(const UpstreamQuestion& question, Done done, bool if_up) {
+void ResolverClient::Ask(const UpstreamQuestion& question, Done done, bool optional) {
   UpstreamAnswer answer;
   if (closed_) return done(answer);
   UvResolver& resolver = *shared_.resolver_;
@@ -151,7 +151,7 @@ void ResolverClient::Ask(const UpstreamQuestion& question, Done done, bool if_up
   const CacheResult found = resolver.shared_cache().Find(question, now, answer, cache_counters_);
   if (found == CacheResult::kPopular) WantRenewal(question);
   if (found != CacheResult::kMiss) return done(answer);
-  if (hosts_) return resolver.AskUpstreams(question, now, std::move(done), if_up);
+  if (hosts_) return resolver.AskUpstreams(question, now, std::move(done), optional);
 
   const uint64_t number = next_number_++;
   waiting_.emplace(number, std::move(done));
@@ -161,8 +161,9 @@ void ResolverClient::Ask(const UpstreamQuestion& question, Done done, bool if_up
       OnAnswer(number, *kept);
     });
   };
-  shared_.loop_->Post([&resolver, question, on_answer, if_up] {
-    if (if_up) return resolver.ResolveIfUp(question, MonotonicTime::InfinitePast(), on_answer);
+  shared_.loop_->Post([&resolver, question, on_answer, optional] {
+    if (optional)
+      return resolver.ResolveOptional(question, MonotonicTime::InfinitePast(), on_answer);
     resolver.Resolve(question, MonotonicTime::InfinitePast(), on_answer);
   });
 }

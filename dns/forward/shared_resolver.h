@@ -66,7 +66,7 @@ class ResolverClient final : public Resolver, private CacheReader {
   ~ResolverClient() override;
 
   void Resolve(const UpstreamQuestion& question, MonotonicTime now, Done done) override;
-  void ResolveIfUp(const UpstreamQuestion& question, MonotonicTime now, Done done) override;
+  void ResolveOptional(const UpstreamQuestion& question, MonotonicTime now, Done done) override;
   CacheReader* cache_reader() override { return this; }
   std::optional<UpstreamAnswer> FindCached(const UpstreamQuestion& question) override;
   void Close(std::function<void()> closed) override;
@@ -79,7 +79,7 @@ class ResolverClient final : public Resolver, private CacheReader {
   MonotonicTime Now() const override { return MonotonicTime::Now(); }
   void WantRenewal(const UpstreamQuestion& question) override;
 
-  void Ask(const UpstreamQuestion& question, Done done, bool if_up);
+  void Ask(const UpstreamQuestion& question, Done done, bool optional);
   void OnAnswer(uint64_t number, const UpstreamAnswer& answer);
 
   SharedResolver& shared_;

@@ -7,9 +7,6 @@
 namespace pharos::dns {
 namespace {
 
-// How long one known question is used, and no other put in its place.
-constexpr absl::Duration kKnownQuestionLifetime = absl::Minutes(1);
-
 void LogLack(const Upstream& upstream, const char* how) {
   PHAROS_LOG(kInfo, "agent.dns", "Changing how the recursor is queried: address=%s how=\"%s\"",
              upstream.ToString(), how);
@@ -30,12 +27,11 @@ bool UpstreamHealth::NoteReply(std::optional<absl::Duration> round_trip, Monoton
   if (!round_trip) return was_down;
   const int64_t ns = std::max<int64_t>(absl::ToInt64Nanoseconds(*round_trip), 0);
   counters_.round_trips.Add(static_cast<uint64_t>(ns));
-  SetRoundTrip(round_trip_ns_ == 0 ? ns : (round_trip_ns_ * 7 + ns) / 8);
+  // It may have counted as down because it is slower than we knew.
+  SetRoundTrip(round_trip_ns_ == 0 || (was_down && ns > round_trip_ns_)
+                   ? ns
+                   : (round_trip_ns_ * 7 + ns) / 8);
   return was_down;
-}
-
-void UpstreamHealth::NoteSlow(absl::Duration round_trip) {
-  SetRoundTrip(std::max(round_trip_ns_, absl::ToInt64Nanoseconds(round_trip)));
 }
 
 void UpstreamHealth::SetRoundTrip(int64_t round_trip_ns) {
@@ -47,42 +43,26 @@ void UpstreamHealth::SetRoundTrip(int64_t round_trip_ns) {
   }
 }
 
-bool UpstreamHealth::NoteFailure(MonotonicTime now) {
+bool UpstreamHealth::NoteFailure() {
   counters_.failures.Add();
-  failed_ = now;
   if (down() || ++failures_in_row_ < kFailuresToAvoid) return false;
-  GoDown(now);
+  GoDown();
   return true;
 }
 
-bool UpstreamHealth::NoteSilence(MonotonicTime now, MonotonicTime timeout) {
+bool UpstreamHealth::NoteSilence() {
   counters_.failures.Add();
-  failed_ = now;
   if (down()) return false;
-  GoDown(timeout);
+  GoDown();
   return true;
 }
 
-void UpstreamHealth::GoDown(MonotonicTime given_up_at) {
+void UpstreamHealth::GoDown() {
   failures_in_row_ = kFailuresToAvoid;
   counters_.down.Set(1);
-  given_up_at_ = given_up_at;
   PHAROS_LOG(kWarn, "agent.dns",
-             "Recursor not responding, skipping it until it recovers: address=%s",
+             "Recursor not responding, not waiting for it until it recovers: address=%s",
              upstream_.ToString());
-}
-
-void UpstreamHealth::NoteAnswered(const UpstreamQuestion& question, MonotonicTime now) {
-  if (spare_question_ && now < known_since_ + kKnownQuestionLifetime) return;
-  if (known_question_ && known_question_->qname == question.qname) return;
-  spare_question_ = std::exchange(known_question_, question);
-  known_since_ = now;
-}
-
-UpstreamQuestion UpstreamHealth::KnownQuestion(bool spare) const {
-  // Every recursor knows who serves the root.
-  return (spare ? spare_question_ : known_question_)
-      .value_or(UpstreamQuestion{.qname = {}, .qtype = RrType::kNs});
 }
 
 void UpstreamHealth::NoteEdns() {
@@ -159,14 +139,16 @@ void UpstreamHealth::NoteNoLoop(const Name& domain) {
 }
 
 void UpstreamHealth::ForgetLoops() {
+  // If a probe was merely lost, the loop must be found again soon.
+  loop_probed_ = MonotonicTime::InfinitePast();
   loop_domain_.reset();
   looping_zones_.clear();
   counters_.looping.Set(0);
 }
 
 bool UpstreamHealth::TakeLoopProbe(MonotonicTime now) {
-  if (now < loop_probe_at_) return false;
-  loop_probe_at_ = now + kLoopProbeInterval;
+  if (now < loop_probed_ + (looping() ? kLoopingZoneRecheck : kLoopProbeInterval)) return false;
+  loop_probed_ = now;
   return true;
 }
 

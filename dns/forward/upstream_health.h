@@ -21,24 +21,23 @@ struct UpstreamCounters {
   Counter queries;   // Messages to it, those sent again too.
   Counter replies;   // Messages from it that match their query.
   Counter failures;  // No reply in time, refused, or the connection broke.
-  Counter down;      // 1 while it is passed over because it does not answer.
+  Counter down;      // 1 while it answers nothing at all.
   Counter looping;   // 1 while it is not asked because it asks us.
   DurationHistogram round_trips;
 };
 
 class UpstreamHealth {
  public:
-  // It is down after this many socket errors in a row, or when it ignores a probe.
+  // It is down after this many socket errors in a row, or when it ignores probes for a whole
+  // timeout.
   static constexpr int kFailuresToAvoid = 3;
-  // How long a failed probe counts as current evidence of an outage.
-  static constexpr absl::Duration kOutageEvidence = absl::Seconds(3);
   // How often it is looked whether what it is asked comes back to us.
   static constexpr absl::Duration kLoopProbeInterval = absl::Seconds(60);
   // The same for single zones; how long one that does is remembered, and how many are.
   static constexpr absl::Duration kZoneProbeInterval = absl::Seconds(5);
   static constexpr absl::Duration kLoopingZoneLifetime = absl::Seconds(60);
   static constexpr size_t kLoopingZonesMax = 64;
-  // How often a looping zone is probed again while there are queries for it.
+  // How often a loop is probed again while there are queries for it.
   static constexpr absl::Duration kLoopingZoneRecheck = absl::Seconds(1);
   // What it usually takes is never less than this, and this as long as it is not known.
   static constexpr absl::Duration kUsualMin = absl::Milliseconds(200);
@@ -66,20 +65,12 @@ class UpstreamHealth {
   // nullopt: it is not known which of two messages was answered (Karn's rule). True: it was down.
   bool NoteReply(std::optional<absl::Duration> round_trip, MonotonicTime now);
   // Refused, or broken off. True: it is down from now on.
-  bool NoteFailure(MonotonicTime now);
-  // It has not answered a probe, which times out at `timeout`. True: it is down from now on.
-  bool NoteSilence(MonotonicTime now, MonotonicTime timeout);
-  // It answered a probe so late that it had been taken to be down.
-  void NoteSlow(absl::Duration round_trip);
+  bool NoteFailure();
+  // It has answered neither probes nor queries. True: it is down from now on.
+  bool NoteSilence();
   // One query got no reply in time, which may be the name's fault.
   void NoteTimeout() { counters_.failures.Add(); }
   bool down() const { return failures_in_row_ >= kFailuresToAvoid; }
-  bool IsKnownDown(MonotonicTime now) const { return down() && now < failed_ + kOutageEvidence; }
-  // While it is down. Before this time, it may still turn out to be merely slow.
-  MonotonicTime given_up_at() const { return given_up_at_; }
-  // When it was last asked whether it is there.
-  MonotonicTime probed() const { return probed_; }
-  void SetProbed(MonotonicTime now) { probed_ = now; }
   MonotonicTime last_reply() const { return last_reply_; }
 
   // The number of its current TLS connection.
@@ -90,15 +81,18 @@ class UpstreamHealth {
   absl::Duration RoundTrip() const { return absl::Nanoseconds(round_trip_ns_); }
   // What a reply takes at most as a rule; who waits longer looks for another way.
   absl::Duration Usual() const { return usual_; }
+  // How long a query waits for it. One that is down is still asked and gets a moment: it may have
+  // lost only its uplink, and answer its own zones.
+  absl::Duration Patience(absl::Duration timeout) const {
+    if (!down()) return timeout;
+    const int handshake_factor = upstream_.tls ? 2 : 1;
+    return std::min(std::max(kUsualMin / 2, RoundTrip() * 2) * handshake_factor, timeout);
+  }
 
-  // A question that it answered, and so can again at once if it is there.
-  void NoteAnswered(const UpstreamQuestion& question, MonotonicTime now);
   // One that only answers REFUSED is reported. It is still asked, as it may serve other names.
   void NoteRefusal(bool is_refused) {
     refusals_ = is_refused ? std::min(refusals_ + 1, kRefusalsToReport) : 0;
   }
-  // With `spare` it is about another name, in case the first has stopped resolving.
-  UpstreamQuestion KnownQuestion(bool spare = false) const;
 
   // What it was seen to do with EDNS.
   void NoteEdns();
@@ -141,20 +135,15 @@ class UpstreamHealth {
   const UpstreamCounters& counters() const { return counters_; }
 
  private:
-  void GoDown(MonotonicTime given_up_at);
+  void GoDown();
   void SetRoundTrip(int64_t round_trip_ns);
 
   const Upstream upstream_;
   int failures_in_row_ = 0;
-  MonotonicTime failed_ = MonotonicTime::InfinitePast();
-  MonotonicTime given_up_at_ = MonotonicTime::InfinitePast();
   uint32_t connection_ = 0;
-  MonotonicTime probed_ = MonotonicTime::InfinitePast();
   MonotonicTime last_reply_ = MonotonicTime::InfinitePast();
   int64_t round_trip_ns_ = 0;
   absl::Duration usual_ = kUsualUnknown;
-  std::optional<UpstreamQuestion> known_question_, spare_question_;
-  MonotonicTime known_since_ = MonotonicTime::InfinitePast();
 
   bool edns_ = false;
   int silences_ = 0;
@@ -167,7 +156,7 @@ class UpstreamHealth {
   CaseSensitivity case_sensitivity_;
 
   std::optional<Name> loop_domain_;
-  MonotonicTime loop_probe_at_ = MonotonicTime::InfinitePast();
+  MonotonicTime loop_probed_ = MonotonicTime::InfinitePast();
   MonotonicTime zone_probe_at_ = MonotonicTime::InfinitePast();
   struct LoopingZone {
     Name zone;

@@ -48,6 +48,12 @@ const UpstreamList::Group& UpstreamList::GroupOf(const Name& qname, RrType qtype
   return group_of(qname);
 }
 
+bool UpstreamList::HasOtherZone(const Name& target, const UpstreamQuestion& question) const {
+  const Zone* const zone = zones_.Find(target);
+  return zone != nullptr && !zone->group.empty() &&
+         zone->group != GroupOf(question.qname, question.qtype);
+}
+
 bool UpstreamList::AsksTheSame(const UpstreamList& other, const Name& qname, RrType qtype) const {
   return std::ranges::equal(GroupOf(qname, qtype), other.GroupOf(qname, qtype),
                             [](const UpstreamHandle& a, const UpstreamHandle& b) {

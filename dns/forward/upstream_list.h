@@ -35,6 +35,8 @@ class UpstreamList {
 
   // Whether the name is in a zone that has servers of its own, or is to have none.
   bool HasZone(const Name& qname) const { return zones_.Find(qname) != nullptr; }
+  // Whether `target` is in a forward zone whose servers are not those of the question.
+  bool HasOtherZone(const Name& target, const UpstreamQuestion& question) const;
   // Whether both lists would ask the same servers in the same order about a name.
   bool AsksTheSame(const UpstreamList& other, const Name& qname, RrType qtype) const;
 

@@ -6,6 +6,7 @@
 #include <utility>
 
 #include "base/check.h"
+#include "base/descriptors.h"
 
 namespace pharos::dns {
 namespace {
@@ -52,6 +53,7 @@ UpstreamPorts::UpstreamPorts(uv_loop_t* loop, UpstreamSocketOwner& owner, absl::
     : loop_(loop),
       owner_(owner),
       age_max_(age_max),
+      crowded_at_(static_cast<size_t>(DescriptorLimit()) / 4),
       sweep_(loop),
       buffer_(kBatch * kReplyOctetsMax) {
   before_wait_.Init(this, uv_prepare_init, loop);
@@ -119,18 +121,19 @@ bool UpstreamPorts::IsBusy(const Taking& taking) const {
 UpstreamPorts::PortRef UpstreamPorts::Choose(Taking& taking, const SocketAddress& upstream,
                                              uint16_t id) {
   if (!sweeping_) SweepAfter(age_max_);
+  const size_t slots = places_.size() < crowded_at_ ? kPortsMax : kPortsWhenCrowded;
   PortRef& next = taking.ports[taking.next];
   if (next != nullptr && IsOld(*next)) Retire(PortRef(next));
   if (next == nullptr) {
     next = Open(upstream, taking.next);
-    taking.next = (taking.next + 1) % kPortsMax;
+    taking.next = (taking.next + 1) % slots;
     if (next != nullptr) return next;
   }
   uint8_t drawn;
   random_.Fill(MutableOctets(&drawn, 1));
-  PortRef& port = taking.ports[drawn % kPortsMax];
+  PortRef& port = taking.ports[drawn % slots];
   if (port != nullptr && !MayTake(port, id)) Retire(PortRef(port));
-  if (port == nullptr) port = Open(upstream, drawn % kPortsMax);
+  if (port == nullptr) port = Open(upstream, drawn % slots);
   if (port != nullptr) return port;
   // No more sockets are to be had, so one that is there has to do.
   const auto other = std::ranges::find_if(

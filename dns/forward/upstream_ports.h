@@ -62,6 +62,8 @@ class UpstreamPorts {
 
  private:
   static constexpr size_t kBatch = 16;
+  // In place of kPortsMax, while unanswered queries could use up the file descriptors.
+  static constexpr size_t kPortsWhenCrowded = 8;
   // Batches read in one turn of the loop.
   static constexpr int kReadsMax = 8;
   // Ports tried for a query where others turn out to be broken: a new one never does.
@@ -120,6 +122,7 @@ class UpstreamPorts {
   uv_loop_t* loop_;
   UpstreamSocketOwner& owner_;
   const absl::Duration age_max_;
+  const size_t crowded_at_;  // Open exchanges.
   SecureRandomBuffer random_;
   absl::flat_hash_map<SocketAddress, Taking> taking_;
   absl::flat_hash_map<uint64_t, Place> places_;  // By exchange.

@@ -8,25 +8,6 @@ namespace {
 
 using AttemptState = Attempt::State;
 
-// A held answer is released this long before the client's deadline.
-constexpr absl::Duration kDeadlineReserve = absl::Milliseconds(500);
-
-// Until when this attempt holds back the answer of an upstream behind it. A denial is held longer,
-// since the upstream ahead may be the only one that knows the name.
-MonotonicTime HoldsBackUntil(const Attempt& ahead, bool denial, MonotonicTime deadline,
-                             const Step& step) {
-  const UpstreamHealth& upstream = *ahead.upstream();
-  const MonotonicTime latest = std::min(deadline - kDeadlineReserve, ahead.hopeless_at());
-  if (ahead.state() == AttemptState::kRefused) return MonotonicTime::InfinitePast();
-  if (upstream.down()) {
-    if (!denial) return MonotonicTime::InfinitePast();
-    return std::min(std::max(upstream.probed() + kReturnPatience, upstream.given_up_at()), latest);
-  }
-  if (denial) return latest;
-  if (ahead.state() != AttemptState::kAsked) return MonotonicTime::InfinitePast();
-  return std::min(ahead.started() + step.context.timeout, latest);
-}
-
 }  // namespace
 
 void UpstreamRace::Begin(Flight* flight, const UpstreamQuestion& question, UpstreamPlan&& plan) {
@@ -38,73 +19,75 @@ void UpstreamRace::Begin(Flight* flight, const UpstreamQuestion& question, Upstr
   }
 }
 
-void UpstreamRace::End(Step& step) {
+void UpstreamRace::Repeat(Flight* flight, const UpstreamQuestion& question, UpstreamPlan&& plan,
+                          Step& step) {
+  UpstreamRace before = std::exchange(*this, {});
+  Begin(flight, question, std::move(plan));
   for (Attempt& attempt : attempts_) {
-    if (attempt.state() == AttemptState::kAsked &&
-        step.now >= attempt.started() + step.context.timeout) {
-      step.context.counters.timeouts.Add();
-      attempt.upstream()->NoteTimeout();
-    }
-    attempt.Stop(step);
+    if (Attempt* const earlier = before.AttemptAt(*attempt.upstream())) attempt.Adopt(*earlier);
+    attempt.Start(step);
   }
-  attempts_.clear();
+  before.End(step);
+}
+
+void UpstreamRace::KeepAheadOf(const Attempt& winner, Step& step) {
+  KeepFirst(ordered_ ? static_cast<size_t>(&winner - attempts_.data()) : 0, step);
+}
+
+void UpstreamRace::KeepFirst(size_t count, Step& step) {
+  for (; attempts_.size() > count; attempts_.pop_back()) {
+    attempts_.back().CountTimeout(step);
+    attempts_.back().Stop(step);
+  }
 }
 
 void UpstreamRace::Ask(Step& step) {
   for (Attempt& attempt : attempts_) {
+    attempt.CountTimeout(step);
     if (step.now >= attempt.timer()) attempt.OnTimer(step);
   }
-  // Those that are down are asked last.
-  for (const bool down : {false, true}) {
-    for (Attempt& attempt : attempts_) {
-      if (attempt.upstream()->down() != down) continue;
-      if (attempt.state() == AttemptState::kAnswered) return;
-      if (attempt.state() == AttemptState::kNotAsked) attempt.Start(step);
-      if (attempt.state() == AttemptState::kAsked && step.now < attempt.late_at()) return;
-    }
+  for (Attempt& attempt : attempts_) {
+    if (attempt.state() == AttemptState::kAnswered) return;
+    if (attempt.state() == AttemptState::kNotAsked) attempt.Start(step);
+    const bool is_due = attempt.state() == AttemptState::kAsked && step.now < attempt.late_at();
+    if (is_due && !attempt.upstream()->down()) return;
   }
 }
 
-Attempt* UpstreamRace::Winner(MonotonicTime deadline, const Step& step) {
-  const auto answered = std::ranges::find(attempts_, AttemptState::kAnswered, &Attempt::state);
-  if (answered == attempts_.end()) return nullptr;
-  const auto holds_back = [&](const Attempt& ahead) {
-    return step.now < HoldsBackUntil(ahead, IsDenial(answered->answer()), deadline, step);
-  };
-  return ordered_ && std::any_of(attempts_.begin(), answered, holds_back) ? nullptr : &*answered;
+Attempt* UpstreamRace::Winner(bool urgent, const Step& step) {
+  for (Attempt& attempt : attempts_) {
+    if (attempt.state() == AttemptState::kAnswered) return &attempt;
+    if (ordered_ && !urgent && step.now < attempt.FailsAt(step)) break;
+  }
+  return nullptr;
+}
+
+MonotonicTime UpstreamRace::FailsAt(const Step& step) const {
+  MonotonicTime last = MonotonicTime::InfinitePast();
+  for (const Attempt& attempt : attempts_) last = std::max(last, attempt.FailsAt(step));
+  return last;
 }
 
 bool UpstreamRace::IsHopeless(MonotonicTime now) const {
-  bool failed = false;
+  bool failed = attempts_.empty();
   for (const Attempt& attempt : attempts_) {
-    if (attempt.state() == AttemptState::kAnswered) return false;
     if (now >= attempt.hopeless_at()) {
       failed = true;
-      continue;
+    } else if (!attempt.upstream()->down()) {
+      return false;
     }
-    const UpstreamHealth& upstream = *attempt.upstream();
-    if (!upstream.down() || now < upstream.given_up_at()) return false;
-    if (attempt.state() == AttemptState::kAsked && now < attempt.late_at()) return false;
   }
   return failed;
 }
 
-MonotonicTime UpstreamRace::NextTime(MonotonicTime deadline, const Step& step) const {
+MonotonicTime UpstreamRace::NextTime(const Step& step) const {
   MonotonicTime next = MonotonicTime::InfiniteFuture();
   const auto consider = [&](MonotonicTime time) {
     if (time > step.now) next = std::min(next, time);
   };
-  const bool answered =
-      std::ranges::find(attempts_, AttemptState::kAnswered, &Attempt::state) != attempts_.end();
   for (const Attempt& attempt : attempts_) {
     consider(attempt.timer());
-    consider(attempt.hopeless_at());
-    if (attempt.upstream()->down()) consider(attempt.upstream()->given_up_at());
-    if (answered) {
-      for (const bool denial : {false, true}) {
-        consider(HoldsBackUntil(attempt, denial, deadline, step));
-      }
-    }
+    consider(attempt.FailsAt(step));
     if (attempt.state() != AttemptState::kAsked) continue;
     // The second time is for LoopDetector::Suspect.
     const MonotonicTime late = attempt.late_at();
@@ -123,16 +106,6 @@ bool UpstreamRace::IsAnyUp() const {
   return std::ranges::any_of(attempts_, [](const Attempt& attempt) {
     return attempt.state() != AttemptState::kRefused && !attempt.upstream()->down();
   });
-}
-
-bool UpstreamRace::AreAllDown() const {
-  return std::ranges::all_of(attempts_,
-                             [](const Attempt& attempt) { return attempt.upstream()->down(); });
-}
-
-bool UpstreamRace::IsOutageKnown(MonotonicTime now) const {
-  return std::ranges::all_of(
-      attempts_, [now](const Attempt& attempt) { return attempt.upstream()->IsKnownDown(now); });
 }
 
 const UpstreamAnswer* UpstreamRace::UncheckedDenial() const {

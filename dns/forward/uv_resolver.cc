@@ -22,22 +22,23 @@ void UvResolver::Resolve(const UpstreamQuestion& question, MonotonicTime /*now*/
   Ask(question, std::move(done), false);
 }
 
-void UvResolver::ResolveIfUp(const UpstreamQuestion& question, MonotonicTime /*now*/, Done done) {
+void UvResolver::ResolveOptional(const UpstreamQuestion& question, MonotonicTime /*now*/,
+                                 Done done) {
   Ask(question, std::move(done), true);
 }
 
-void UvResolver::Ask(const UpstreamQuestion& question, Done done, bool if_up) {
+void UvResolver::Ask(const UpstreamQuestion& question, Done done, bool optional) {
   if (closing_) return done(UpstreamAnswer());
   ForwarderOutput out;
-  forwarder_.Ask(question, MonotonicTime::Now(), std::move(done), out, if_up);
+  forwarder_.Ask(question, MonotonicTime::Now(), std::move(done), out, optional);
   Perform(out);
 }
 
 void UvResolver::AskUpstreams(const UpstreamQuestion& question, MonotonicTime now, Done done,
-                              bool if_up) {
+                              bool optional) {
   if (closing_) return done(UpstreamAnswer());
   ForwarderOutput out;
-  forwarder_.AskUpstreams(question, now, std::move(done), out, if_up);
+  forwarder_.AskUpstreams(question, now, std::move(done), out, optional);
   Perform(out);
 }
 

@@ -34,9 +34,9 @@ class UvResolver : public Resolver, private UpstreamSocketOwner {
   bool has_upstreams() const { return forwarder_.has_upstreams(); }
   // Times are read from a clock of our own that no correction of the wall clock makes jump.
   void Resolve(const UpstreamQuestion& question, MonotonicTime now, Done done) override;
-  void ResolveIfUp(const UpstreamQuestion& question, MonotonicTime now, Done done) override;
+  void ResolveOptional(const UpstreamQuestion& question, MonotonicTime now, Done done) override;
   // As Forwarder::AskUpstreams.
-  void AskUpstreams(const UpstreamQuestion& question, MonotonicTime now, Done done, bool if_up);
+  void AskUpstreams(const UpstreamQuestion& question, MonotonicTime now, Done done, bool optional);
   // As Forwarder::WantRenewal.
   void WantRenewal(const UpstreamQuestion& question);
   // From the next question on, as Forwarder::Configure. Connections by TLS that are idle are
@@ -47,6 +47,7 @@ class UvResolver : public Resolver, private UpstreamSocketOwner {
 
   // On the loop's thread.
   AnswerCache& cache() { return forwarder_.cache(); }
+  void ForgetFailures() { forwarder_.ForgetFailures(); }
   std::span<const UpstreamHandle> upstreams() const { return forwarder_.upstreams(); }
 
   // From any thread.
@@ -62,7 +63,7 @@ class UvResolver : public Resolver, private UpstreamSocketOwner {
   void OnError(uint64_t exchange) override;
   MutableOctets ReadBuffer() override { return read_buffer_; }
 
-  void Ask(const UpstreamQuestion& question, Done done, bool if_up);
+  void Ask(const UpstreamQuestion& question, Done done, bool optional);
   // Does what the forwarder wants done.
   void Perform(ForwarderOutput& out);
   bool SendTo(const ForwarderOutput::Send& send);

@@ -199,7 +199,7 @@ std::optional<KernelEntry> KernelFiller::MakeForExternal(const ReadQuery& read,
   const CacheEntry* const cached = cache_.cache().FindFresh(read.key, now);
   if (cached == nullptr) return std::nullopt;
   KernelEntry entry;
-  if (cached->stands_in) {
+  if (cached->from_fallback) {
     entry.why_not = "the answer is from a recursor that stands in for another";
   } else if (!IsPlainAnswer(context.config, read.lower, *cached)) {
     entry.why_not = "the agent has to check or extend the recursor's answer";

@@ -57,6 +57,7 @@ struct Simulated {
   uint32_t stray_percent = 0;            // Of UDP ports, whose queries a NAT redirects to us.
   // Replaces kAnswer for a name, which is in lower case. Sets the TTL of its answer.
   std::function<Does(const std::string& qname, Transport transport, uint32_t& ttl_s)> zone = {};
+  uint8_t version = 100;  // The third byte of its addresses. The fourth is its own number.
 };
 
 // A complete reply that reaches the forwarder's sockets.
@@ -93,13 +94,13 @@ class Simulation {
     int calls = 0;
   };
 
-  void Ask(const UpstreamQuestion& question, Resolver::Done done, bool if_up = false) {
+  void Ask(const UpstreamQuestion& question, Resolver::Done done, bool optional = false) {
     ForwarderOutput out;
-    forwarder_->Ask(question, now_, std::move(done), out, if_up);
+    forwarder_->Ask(question, now_, std::move(done), out, optional);
     Perform(out);
   }
 
-  void Ask(const UpstreamQuestion& question, Result& result, bool if_up = false) {
+  void Ask(const UpstreamQuestion& question, Result& result, bool optional = false) {
     Ask(
         question,
         [this, &result](const UpstreamAnswer& answer) {
@@ -107,12 +108,17 @@ class Simulation {
           result.when = now_;
           ++result.calls;
         },
-        if_up);
+        optional);
   }
 
   // Until nothing is under way, or the time has come, or `done` is no longer 0.
   void Run(MonotonicTime until = MonotonicTime::InfiniteFuture(), const int* done = nullptr) {
     while (done == nullptr || *done == 0) {
+      // Probes of an upstream that is down do not end.
+      if (until == MonotonicTime::InfiniteFuture() && forwarder_->in_flight() == 0 &&
+          std::ranges::any_of(forwarder_->upstreams(), &UpstreamHealth::down)) {
+        break;
+      }
       const MonotonicTime deadline = forwarder_->NextDeadline();
       const MonotonicTime event =
           events_.empty() ? MonotonicTime::InfiniteFuture() : events_.begin()->first;
@@ -130,6 +136,13 @@ class Simulation {
       Perform(out);
     }
     if (until != MonotonicTime::InfiniteFuture()) now_ = std::max(now_, until);
+  }
+
+  // Runs, and then removes the upstreams. Nothing may stay open after that.
+  void Finish() {
+    Run();
+    forwarder_->Configure({});
+    Run();
   }
 
   // Asks, and runs until the answer is there.
@@ -174,6 +187,10 @@ class Simulation {
   // The upstream's TLS connection stops carrying data without being closed, as when a NAT forgets
   // it.
   void StallConnection(size_t index) { connections_[index].stalled = true; }
+  // When such a connection last swallowed a query.
+  MonotonicTime last_stall(size_t index) const {
+    return stalls_.contains(index) ? stalls_.at(index) : MonotonicTime::InfinitePast();
+  }
 
   std::function<void(const Arrival&)> on_arrival;
 
@@ -189,7 +206,10 @@ class Simulation {
     if (!send.upstream.tls) return absl::ZeroDuration();
     Connection& connection = connections_[IndexOf(send.upstream.address)];
     if (connection.number != send.connection) connection = {.number = send.connection};
-    if (connection.stalled) return absl::InfiniteDuration();
+    if (connection.stalled) {
+      stalls_[IndexOf(send.upstream.address)] = now_;
+      return absl::InfiniteDuration();
+    }
     if (connection.established == MonotonicTime::InfiniteFuture()) {
       connection.established = now_ + round_trip * 2;
     }
@@ -291,15 +311,16 @@ class Simulation {
     return absl::StrFormat("example. %d IN SOA ns.example. root.example. 1 2 3 4 %d", ttl_s, ttl_s);
   }
 
-  static std::vector<uint8_t> Answer(const ForwarderOutput::Send& send, Does does,
-                                     uint32_t ttl_s = 60) {
+  std::vector<uint8_t> Answer(const ForwarderOutput::Send& send, Does does,
+                              uint32_t ttl_s = 60) const {
     const bool has_opt = LoadU16(&send.message[10]) == 1;
     const uint16_t flags = kFlagQr | kFlagRd | kFlagRa;
     Name qname;
     ReadName(send.message, kHeaderOctets, qname);
     const std::vector<std::string> answer = {
-        qname.ToText() +
-        absl::StrFormat(" %d IN A 198.51.100.%d", ttl_s, IndexOf(send.upstream.address) + 1)};
+        qname.ToText() + absl::StrFormat(" %d IN A 198.51.%d.%d", ttl_s,
+                                         upstreams_[IndexOf(send.upstream.address)].version,
+                                         IndexOf(send.upstream.address) + 1)};
     const std::vector<std::string> soa = {SoaWith(ttl_s)};
     // As those do that know EDNS.
     const bool edns = has_opt && does < Does::kFormErrOnOpt;
@@ -341,6 +362,7 @@ class Simulation {
   std::multimap<MonotonicTime, std::function<void(ForwarderOutput&)>> events_;
   std::map<uint64_t, MonotonicTime> open_;    // When each exchange began.
   std::map<size_t, Connection> connections_;  // By upstream.
+  std::map<size_t, MonotonicTime> stalls_;
   std::string sent_;
   Name last_sent_qname_;
   uint64_t last_exchange_ = 0;

@@ -8,8 +8,8 @@ from tests import support
 from tests.support import Agent, secured, until, upstream, wire
 
 WWW = "www.example.com"
-STALE_TTL = 30
-STALE_PATIENCE_SECONDS = 1.8  # How long the agent waits for a fresh answer.
+STALE = "Stale Answer"
+REPEAT_SECONDS = 2  # A query that has failed is repeated at most this often.
 
 
 def a(name, address, ttl):
@@ -36,7 +36,7 @@ class ServeStale(unittest.TestCase):
         """Asks until the answer has expired, which its TTL of one second says when."""
         def stale():
             reply = self.agent.dig(WWW, seconds=20)
-            return reply if [each.ttl for each in reply.answer] == [STALE_TTL] else None
+            return reply if STALE in reply.text else None
         return until(stale, "a stale answer", pause=0.2, strict=True)
 
     def test_section_4_expired_data_is_given_when_nobody_answers(self):
@@ -53,10 +53,10 @@ class ServeStale(unittest.TestCase):
                 self.server.rcode = rcode
                 self.assertEqual(self.until_stale().rdata(), ["192.0.2.1"])
 
-    def test_section_4_the_ttl_is_thirty_seconds(self):
+    def test_section_4_the_ttl_is_greater_than_zero(self):
         self.fill()
         self.server.stop()
-        self.assertEqual(self.until_stale().answer[0].ttl, STALE_TTL)
+        self.assertEqual(self.until_stale().answer[0].ttl, 1)
 
     def test_section_4_a_new_answer_takes_the_place_of_the_old_one(self):
         self.fill()
@@ -75,18 +75,17 @@ class ServeStale(unittest.TestCase):
         return self.agent.get("dns/cache")[what]
 
     def test_section_5_fresh_data_is_asked_for_first(self):
-        began = time.monotonic()
         self.fill()
         self.server.add(WWW, "A", a(WWW, "192.0.2.2", 300))
 
         def is_new():
             reply = self.agent.dig(WWW)
-            self.assertTrue(self.count("Stale") == 0 or time.monotonic() - began >= 1 + STALE_PATIENCE_SECONDS, reply)
+            self.assertEqual(self.count("Stale"), 0, reply)
             return reply.rdata() == ["192.0.2.2"]
         until(is_new, "the new address", pause=0.2, strict=True)
 
     def test_section_5_a_client_gets_it_before_it_gives_up(self):
-        # The agent waits for the recursor for longer than dig waits below.
+        self.start(recursor_timeout="2s")  # The deadline is longer than dig waits below.
         self.fill()
         self.server.silent = True
         self.assertEqual(self.until_stale().rdata(), ["192.0.2.1"])
@@ -95,27 +94,28 @@ class ServeStale(unittest.TestCase):
         self.fill()
         self.server.rcode = wire.SERVFAIL
         self.until_stale()
-        until(lambda: self.agent.metric("pharos_forwarder_in_flight") == 0, "the refresh has failed")
-        asked = len(self.server.received(WWW))
-        for _ in range(10):
-            self.assertEqual(self.agent.dig(WWW).answer[0].ttl, STALE_TTL)
-        self.assertEqual(len(self.server.received(WWW)), asked)
+        asked, began = self.server.lookups(WWW), time.monotonic()
+        for _ in range(20):
+            self.assertEqual(wire.addresses(self.agent.dns_port, WWW), ["192.0.2.1"])
+        # Each time with EDNS and without.
+        self.assertLessEqual(self.server.lookups(WWW) - asked, 2 * (1 + (time.monotonic() - began) // REPEAT_SECONDS))
 
     def test_section_5_a_client_that_joins_a_refresh_gets_it_too(self):
+        self.start(recursor_timeout="2s")
         self.server.add(WWW, "A", a(WWW, "192.0.2.1", 3))
         self.agent.dig(WWW)
         self.server.silent = True
         self.assertEqual(self.until_stale().rdata(), ["192.0.2.1"])
 
     def test_section_5_uncached_names_do_not_crowd_it_out(self):
-        self.start(forwards_per_client_max=1)
+        self.start(forwards_per_client_max=1, recursor_timeout="2s")
         self.fill()
         self.server.silent = True
         with wire.udp(self.agent.dns_port) as asker:
             asker.send(wire.query("uncached.example.com"))
             until(lambda: self.server.asked("uncached.example.com"), "the client's only place is taken")
             self.assertEqual(self.until_stale().rdata(), ["192.0.2.1"])
-            self.assertEqual(self.agent.dig("other.example.com").status, "SERVFAIL")
+            self.assertEqual(wire.rcode(asker.recv(512)), wire.SERVFAIL)
 
     def test_section_6_only_names_that_were_asked_have_stale_data(self):
         self.fill()

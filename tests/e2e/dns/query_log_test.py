@@ -66,7 +66,7 @@ class QueryLog(unittest.TestCase):
         agent.dig("nosuch.example.com")
         server.hold = threading.Event()
         with wire.Tcp(agent.dns_port) as connection:
-            connection.send(wire.query("slow.example.com"), wire.query("refused.example.com"))
+            connection.send(wire.query("refused.example.com"), wire.query("slow.example.com"))
             self.assertEqual(wire.Head(connection.receive()).rcode, wire.SERVFAIL)
             server.hold.set()
             connection.receive()

@@ -119,10 +119,26 @@ class OneForAllThreads(ResolverTest):
         dead.silent = True
         agent = self.start(dead, alive, dns_config={"threads": 8})
         self.assertEqual(agent.dig(WWW, seconds=20).rdata(), ["192.0.2.2"])
+        until(lambda: self.stats(agent)["Upstreams"][0]["State"] == "down", "it is found out")
+        self.reload(agent, dns_config={"threads": 8, **upstream.PATIENT})  # Waiting for it would now fail the test.
         for number in range(20):
             alive.add(name := f"n{number}.example.com", "A", a(name, 2))
-            with dead.only_as_fallback(name):
-                self.assertEqual(wire.addresses(agent.dns_port, name), ["192.0.2.2"])
+            self.assertEqual(wire.addresses(agent.dns_port, name), ["192.0.2.2"])
+
+    def test_a_burst_beside_unanswered_queries_loses_nothing(self):
+        server = Router()
+        server.change = lambda message, reply: None if b"gone" in message.lower() else reply
+        agent = self.start(server, threads=2)
+        server.hold = threading.Event()
+        clients = [self.enterContext(wire.udp(agent.dns_port)) for _ in range(70)]
+        for number, client in enumerate(clients):
+            for _ in range(100):
+                client.send(wire.query("gone.example.com" if number < 20 else WWW))
+            # Its answer shows that the queries before it have left the socket's buffer.
+            client.send(wire.query("consul", "SOA", ident=2))
+            self.assertEqual(wire.Head(client.recv(512)).ident, 2)
+        server.hold.set()
+        self.assertEqual({wire.rcode(client.recv(512)) for client in clients[20:] for _ in range(100)}, {wire.NOERROR})
 
 
 class Renewal(ResolverTest):
@@ -215,6 +231,13 @@ class Answers(ResolverTest):
         firsts = {agent.dig("pool.example.com").answer[0].rdata for _ in range(60)}
         self.assertEqual(len(firsts), 4)
 
+    def test_a_new_answer_keeps_its_order(self):
+        server = upstream.Upstream()
+        agent = self.start(server)
+        server.add(WWW, "A", *(a(WWW, last, ttl=0) for last in (3, 1, 2)))
+        for _ in range(10):
+            self.assertEqual([record[-1][3] for record in wire.records(wire.ask(agent.dns_port, wire.query(WWW)))], [3, 1, 2])
+
     def test_localhost_and_the_like_are_answered_here(self):
         server = upstream.Upstream()
         agent = self.start(server)
@@ -301,6 +324,19 @@ class Aliases(ResolverTest):
         public.add("none.example.com", "A", wire.record("none.example.com", "CNAME", 60, wire.name(
             "nosuch.service.consul")), rcode=wire.NXDOMAIN)
         self.assertEqual(agent.dig("none.example.com").status, "NXDOMAIN")
+
+    def test_each_target_is_asked_of_its_own_servers(self):
+        public, office = upstream.Upstream(), self.enterContext(upstream.Upstream())
+        agent = self.start(public, forward_zones={"corp.test": [office.address]},
+                           services=[{"name": "in", "address": "in.example.com"}, {"name": "out", "address": "out.corp.test"}])
+        office.add("app.corp.test", "A", a("app.corp.test", 9))
+        public.add("in.example.com", "A", wire.record("in.example.com", "CNAME", 60, wire.name("app.corp.test")), a("app.corp.test", 66))
+        office.zone["out.corp.test", wire.TYPES["A"]] = upstream.Answer(
+            wire.NOERROR, [wire.record("out.corp.test", "CNAME", 60, wire.name(WWW))],
+            [wire.record("corp.test", "NS", 60, wire.name("ns.corp.test"))])
+        until(lambda: {"in", "out"} <= set(agent.get("catalog/services")), "the services are registered")
+        for name, last in [("in.example.com", 9), ("in.service.consul", 9), ("out.corp.test", 1), ("out.service.consul", 1)] * 2:
+            self.assertEqual(agent.dig(name).rdata(type="A"), [f"192.0.2.{last}"], name)
 
 
 class Changes(ResolverTest):

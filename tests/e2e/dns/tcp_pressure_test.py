@@ -63,12 +63,12 @@ class Pressure(unittest.TestCase):
             connection.send(*[wire.query(f"w{i}.example.com", ident=i) for i in range(5)])
             refused = [wire.Head(connection.receive()) for _ in range(2)]
             self.assertEqual([(each.ident, each.rcode) for each in refused],
-                             [(3, wire.SERVFAIL), (4, wire.SERVFAIL)])
+                             [(0, wire.SERVFAIL), (1, wire.SERVFAIL)])
             connection.send(wire.query("consul", "SOA", ident=9))
             self.assertEqual(wire.Head(connection.receive()).ident, 9)  # Our names need no place.
             server.hold.set()
             answered = [wire.Head(connection.receive()) for _ in range(3)]
-            self.assertEqual(sorted(each.ident for each in answered), [0, 1, 2])
+            self.assertEqual(sorted(each.ident for each in answered), [2, 3, 4])
             self.assertEqual({each.rcode for each in answered}, {wire.NXDOMAIN})
             connection.send(wire.query("w5.example.com", ident=10))
             self.assertEqual(wire.Head(connection.receive()).rcode, wire.NXDOMAIN)
