@@ -3,6 +3,8 @@
 #include <signal.h>
 #include <unistd.h>
 
+#include <algorithm>
+#include <future>
 #include <latch>
 #include <optional>
 #include <utility>
@@ -63,6 +65,14 @@ void WaitForDatacenters(const cluster::PartCache& remote) {
   }
 }
 
+// Whether a change of this key can lock out a client of the HTTP API.
+bool AffectsHttpClients(const std::string& key) {
+  constexpr std::string_view kPrefixes[] = {
+      "ports.http", "addresses.http", "client_addr", "unix_sockets", "tls", "verify_incoming"};
+  return std::ranges::any_of(kPrefixes,
+                             [&key](std::string_view each) { return key.starts_with(each); });
+}
+
 }  // namespace
 
 absl::StatusOr<std::unique_ptr<Agent>> Agent::Start(LoadedConfig loaded, HandedSockets* sockets,
@@ -75,15 +85,17 @@ absl::StatusOr<std::unique_ptr<Agent>> Agent::Start(LoadedConfig loaded, HandedS
 
 Agent::Agent() = default;
 
+Agent::~Agent() { StopParts(); }
+
 // Work in these mailboxes may use any part, so they close before `stops_` stops the first.
-Agent::~Agent() {
+void Agent::StopParts() {
   if (to_checks_ != nullptr) to_checks_->Close();
   if (to_gossip_ != nullptr) to_gossip_->Close();
+  stops_.StopAll();
 }
 
 absl::Status Agent::StartParts(HandedSockets* sockets, const Opened& opened) {
   const Config& config = loaded_.config;
-  stops_.Add(Subscription([this] { dns_.FinishHandOver(); }));
   rpc::TakeGrpcLog();
   PrepareDataDir(config.data_dir);
   RETURN_IF_ERROR(CheckCanStart(config));
@@ -167,7 +179,7 @@ absl::Status Agent::StartParts(HandedSockets* sockets, const Opened& opened) {
   WatchListenAddresses();
   RETURN_IF_ERROR(StartGrpc());
   RETURN_IF_ERROR(StartHttp());
-  if (opened) opened(*this);
+  if (opened) RETURN_IF_ERROR(opened(*this));
   if (goes_on && config.server) WaitForDatacenters(role_->remote());
   RETURN_IF_ERROR(dns_.Serve(config));
   key_holder_->Start();
@@ -454,7 +466,11 @@ absl::Status Agent::StartHttp() {
             visible_->LookAgain(std::move(done));
           },
       .reload = [this](auto done) { Request(Action::kReload, std::move(done)); },
-      .restart = [this](auto done) { RequestRestart(std::move(done)); },
+      .restart =
+          [this](auto done) {
+            Request(Action::kRestart,
+                    [this, done](const absl::Status& status) { done(status, restart_keeps_api_); });
+          },
       .leave = [this](auto done) { Request(Action::kLeave, std::move(done)); }});
   stops_.AddStopOf(verifiers_);
   stops_.Add(role_->Answer(context, [this](http::Api& api) { AddCatalogRoutes(api); }));
@@ -502,16 +518,26 @@ void Agent::Request(Action action, Done done) {
   kill(getpid(), action == Action::kLeave ? SIGTERM : SIGHUP);
 }
 
-void Agent::RequestRestart(Done done) {
-  const std::string& data_dir = api_->config.data_dir;
-  if (data_dir.empty()) return Request(Action::kRestart, std::move(done));
-  const auto touch = [data_dir] { cluster::WriteStamp(data_dir, WallTime::Now()); };
-  ReadLater(data_dir + "/", touch, [this, mailbox = to_checks_, done](const absl::Status& status) {
-    LoopMailbox::Post(mailbox, [this, done, status] {
-      if (status.ok()) return Request(Action::kRestart, done);
-      done(absl::UnavailableError(absl::StrFormat("Not restarting: %s", status.message())));
-    });
-  });
+absl::Status Agent::PrepareRestart(const LoadedConfig& next) {
+  restart_keeps_api_ =
+      std::ranges::none_of(KeysThatNeedRestart(loaded_, next), AffectsHttpClients) &&
+      next.config.tls == config().tls;
+  const std::string& data_dir = config().data_dir;
+  if (data_dir.empty()) return absl::OkStatus();
+  // Shared with the writer's thread, which may still be in set_value when this returns.
+  const auto touched = std::make_shared<std::promise<absl::Status>>();
+  std::future<absl::Status> result = touched->get_future();
+  ReadLater(
+      data_dir + "/", [data_dir] { cluster::WriteStamp(data_dir, WallTime::Now()); },
+      [touched](const absl::Status& status) { touched->set_value(status); });
+  absl::Status status = result.get();
+  if (status.ok()) return status;
+  return absl::UnavailableError(absl::StrFormat("Not restarting: %s", status.message()));
+}
+
+void Agent::StopForRestart(HandedSockets& sockets) {
+  dns_.HandOver(sockets, config());
+  StopParts();
 }
 
 std::vector<Agent::Done> Agent::TakeRequests(Action action) {

@@ -47,8 +47,9 @@ class Agent {
  public:
   // Registers this node and its services. Once DNS or HTTP answers, all ports are open. On
   // error, everything is stopped again. `sockets`: what a process before this one has left open;
-  // borrowed until Start returns. `opened` is called when all ports are open, before DNS answers.
-  using Opened = std::function<void(const Agent&)>;
+  // borrowed until Start returns. `opened` is called when all ports are open, before DNS answers;
+  // its error fails the start.
+  using Opened = std::function<absl::Status(const Agent&)>;
   static absl::StatusOr<std::unique_ptr<Agent>> Start(LoadedConfig loaded,
                                                       HandedSockets* sockets = nullptr,
                                                       const Opened& opened = nullptr);
@@ -67,8 +68,15 @@ class Agent {
   void Request(Action action, Done done);
   // Empty if nobody has asked. Call it before acting: later requests need a new action.
   std::vector<Done> TakeRequests(Action action);
-  // Keeps the sockets of DNS open for the program that takes this one's place.
-  void HandOver(HandedSockets& sockets) { dns_.HandOver(sockets, config()); }
+
+  // The steps of a restart, in order. The first changes nothing, and fails if the disk hangs: no
+  // program could start then.
+  absl::Status PrepareRestart(const LoadedConfig& next);
+  // Stops everything but DNS, and keeps its sockets open for the next program.
+  void StopForRestart(HandedSockets& sockets);
+  // Moves DNS to a child process if possible, and otherwise stops it.
+  void ForkStandIn() { dns_.FinishHandOver(); }
+
   bool leave_wanted() const { return leave_wanted_; }
   bool left() const { return left_; }
   // Leaves the servers' cluster and the pools, and waits until that is done.
@@ -82,6 +90,7 @@ class Agent {
   bool IsGossipEncrypted() const;
   // What it runs with.
   const Config& config() const { return loaded_.config; }
+  const LoadedConfig& loaded() const { return loaded_; }
 
   // Returns once each of the threads that questions depend on has had a turn.
   void WaitForThreads();
@@ -125,8 +134,7 @@ class Agent {
   // On the thread `checks`, every few seconds: says in the log why the others take this node for
   // dead, or for another.
   void WatchStanding();
-  // Refuses if the disk hangs: the new process could not start, while DNS queries wait for it.
-  void RequestRestart(Done done);
+  void StopParts();
   // On the thread `gossip`.
   void OnUserEvent(const gossip::UserEvent& event);
 
@@ -135,6 +143,7 @@ class Agent {
   std::string node_id_;
   RealClock clock_;
   std::atomic<bool> leave_wanted_ = false, left_ = false;
+  bool restart_keeps_api_ = false;
   Mutex mutex_;
   std::map<Action, std::vector<Done>> requests_ ABSL_GUARDED_BY(mutex_);
   absl::Status failure_ ABSL_GUARDED_BY(mutex_);

@@ -110,6 +110,7 @@ agent_lib = static_library('agent',
   'role/cluster_setup.cc',
   'role/role.cc',
   'role/server_role.cc',
+  'restart_state.cc',
   'start_check.cc',
   'watches.cc',
   'web_interface.cc',
@@ -133,7 +134,7 @@ agent_lib = static_library('agent',
   'pool/key_repair.cc',
   override_options: one_unit,
   include_directories: source_root,
-  dependencies: agent_needs)
+  dependencies: [agent_needs, msgpack])
 
 agent = declare_dependency(link_with: [cli_lib, chart_lib, sync_lib, takeover_lib, agent_lib],
   dependencies: [base, dnssec_proto, login, dns, cluster, http, rpc, config])

@@ -1,30 +1,20 @@
 #include "base/handed_sockets.h"
 
 #include <fcntl.h>
-#include <linux/close_range.h>
 #include <sys/socket.h>
-#include <sys/syscall.h>
 #include <unistd.h>
 
 #include <algorithm>
-#include <cerrno>
 #include <cstdlib>
-#include <filesystem>
 #include <string>
-#include <system_error>
 #include <utility>
 
 #include "absl/strings/numbers.h"
-#include "absl/strings/str_cat.h"
-#include "absl/strings/str_join.h"
 #include "absl/strings/str_split.h"
-#include "absl/strings/strip.h"
-#include "base/process_arguments.h"
 
 namespace pharos {
 namespace {
 
-constexpr char kVariable[] = "PHAROS_SOCKETS";
 constexpr int kFirstOther = 3;  // Behind standard input, output and error.
 
 int TypeOf(const Socket& socket) {
@@ -36,12 +26,6 @@ int TypeOf(const Socket& socket) {
 bool Fits(const Socket& socket, Transport transport, const SocketAddress& address) {
   return TypeOf(socket) == (transport == Transport::kUdp ? SOCK_DGRAM : SOCK_STREAM) &&
          BoundAddress(socket) == address;
-}
-
-std::string InstalledProgram() {
-  std::error_code failed;
-  const std::string link = std::filesystem::read_symlink("/proc/self/exe", failed).string();
-  return std::string(absl::StripSuffix(link, " (deleted)"));
 }
 
 }  // namespace
@@ -92,28 +76,32 @@ bool HandedSockets::HasPort(Transport transport, uint16_t port) const {
   });
 }
 
-absl::Status HandedSockets::CheckProgram() {
-  const std::string program = InstalledProgram();
-  if (faccessat(AT_FDCWD, program.c_str(), X_OK, AT_EACCESS) == 0) return absl::OkStatus();
-  return absl::ErrnoToStatus(errno, "cannot run " + program);
+std::vector<SocketAddress> HandedSockets::AddressesWithin(
+    const std::vector<SocketAddress>& wanted) const {
+  std::vector<SocketAddress> found;
+  for (const Socket& socket : sockets_) {
+    const SocketAddress bound = BoundAddress(socket);
+    const auto includes = [&bound](const SocketAddress& each) {
+      return each.ip.IsUnspecified() && each.ip.is_v4() == bound.ip.is_v4() &&
+             each.port == bound.port;
+    };
+    const bool is_listed = std::ranges::count(wanted, bound) + std::ranges::count(found, bound) > 0;
+    if (!is_listed && std::ranges::any_of(wanted, includes)) found.push_back(bound);
+  }
+  return found;
 }
 
-absl::Status HandedSockets::ReplaceProcess() {
-  const std::string program = InstalledProgram();
-  std::vector<std::string> arguments = ProcessArguments();
-  std::vector<char*> argv;
-  argv.reserve(arguments.size() + 1);
-  for (std::string& argument : arguments) argv.push_back(argument.data());
-  argv.push_back(nullptr);
-  std::vector<int> kept;
-  syscall(SYS_close_range, kFirstOther, ~0U, CLOSE_RANGE_CLOEXEC);
-  for (const Socket& socket : sockets_) {
-    fcntl(socket.fd(), F_SETFD, 0);
-    kept.push_back(socket.fd());
-  }
-  setenv(kVariable, absl::StrJoin(kept, ",").c_str(), 1);
-  execv(program.c_str(), argv.data());
-  return absl::InternalError(absl::StrCat(program, ": ", std::generic_category().message(errno)));
+HandedSockets HandedSockets::Copy() const {
+  HandedSockets copy;
+  for (const Socket& socket : sockets_) copy.Add(socket.fd());
+  return copy;
+}
+
+std::vector<int> HandedSockets::descriptors() const {
+  std::vector<int> all;
+  all.reserve(sockets_.size());
+  for (const Socket& socket : sockets_) all.push_back(socket.fd());
+  return all;
 }
 
 }  // namespace pharos

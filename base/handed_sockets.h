@@ -6,7 +6,6 @@
 #include <vector>
 
 #include "absl/functional/function_ref.h"
-#include "absl/status/status.h"
 #include "base/ip_address.h"
 #include "base/socket.h"
 
@@ -15,6 +14,8 @@ namespace pharos {
 // One thread at a time.
 class HandedSockets {
  public:
+  static constexpr char kVariable[] = "PHAROS_SOCKETS";
+
   HandedSockets() = default;
   // Those that the program before left, named in PHAROS_SOCKETS, which is removed from the
   // environment: they are not for the processes that this one starts.
@@ -31,18 +32,15 @@ class HandedSockets {
   bool Has(Transport transport, const SocketAddress& address) const;
   // On any address.
   bool HasPort(Transport transport, uint16_t port) const;
+  std::optional<Socket> TakeIf(absl::FunctionRef<bool(const Socket&)> fits);
+  // The specific addresses of its sockets that these wildcard addresses include, each once.
+  std::vector<SocketAddress> AddressesWithin(const std::vector<SocketAddress>& wanted) const;
 
-  // Fails if ReplaceProcess would find no program.
-  static absl::Status CheckProgram();
-
-  // Runs the program of this process once more, with its arguments, its environment and these
-  // sockets; every other descriptor from 3 is closed. `program` is what /proc/self/exe names, or
-  // what has been installed in its place. Returns only with an error.
-  absl::Status ReplaceProcess();
+  // The same sockets, with new descriptors.
+  HandedSockets Copy() const;
+  std::vector<int> descriptors() const;
 
  private:
-  std::optional<Socket> TakeIf(absl::FunctionRef<bool(const Socket&)> fits);
-
   std::vector<Socket> sockets_;
 };
 

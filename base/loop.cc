@@ -38,6 +38,8 @@ void Loop::Resume() {
   thread_ = std::thread([this] { Run(); });
 }
 
+void Loop::AfterFork() { CHECK(uv_loop_fork(&loop_) == 0); }
+
 void Loop::Suspend() {
   Post([this] {
     is_suspending_ = true;

@@ -42,6 +42,8 @@ class Loop {
   // That may be in a child process, if the parent never uses or destroys the loop again.
   void Suspend();
   void Resume();
+  // In such a child, before anything else uses the loop.
+  void AfterFork();
 
   // For use on the loop's thread.
   uv_loop_t* uv() { return &loop_; }

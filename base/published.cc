@@ -1,6 +1,9 @@
 #include "base/published.h"
 
+#include <unistd.h>
 #include <urcu/urcu-memb.h>
+
+#include <cerrno>
 
 #ifdef PHAROS_TSAN
 #include <sanitizer/tsan_interface.h>
@@ -9,15 +12,17 @@
 namespace pharos::published_internal {
 namespace {
 
-bool is_reclaiming = true;
+std::atomic<int> registered_threads = 0;
 
 // liburcu must know a thread before it reads, and until it ends.
 struct ThreadRegistration {
   ThreadRegistration() {
-    if (is_reclaiming) urcu_memb_register_thread();
+    ++registered_threads;
+    urcu_memb_register_thread();
   }
   ~ThreadRegistration() {
-    if (is_reclaiming) urcu_memb_unregister_thread();
+    urcu_memb_unregister_thread();
+    --registered_threads;
   }
 };
 
@@ -58,7 +63,6 @@ struct Retirement::Request {
 };
 
 void Retirement::Retire(Cell* cell) {
-  if (!is_reclaiming) return;
   EnsureRegistered();
   ++pending_;
   auto* request = new Request{{}, this, cell};
@@ -103,4 +107,21 @@ Retirement::~Retirement() {
 
 }  // namespace pharos::published_internal
 
-void pharos::StopReclaimingAfterFork() { published_internal::is_reclaiming = false; }
+pid_t pharos::ForkWithRcu(absl::FunctionRef<void()> end_readers) {
+  published_internal::EnsureRegistered();
+  // A first call_rcu would wait for the lock that is held from here on.
+  urcu_memb_get_default_call_rcu_data();
+  // This takes milliseconds, in which the readers can still work.
+  urcu_memb_call_rcu_before_fork();
+  end_readers();
+  errno = EBUSY;
+  const pid_t child = published_internal::registered_threads == 1 ? fork() : -1;
+  const int error = errno;
+  if (child == 0) {
+    urcu_memb_call_rcu_after_fork_child();
+  } else {
+    urcu_memb_call_rcu_after_fork_parent();
+  }
+  errno = error;
+  return child;
+}

@@ -3,6 +3,8 @@
 // 1998): a reader costs two plain stores, and an old value is freed once no reader can hold it.
 #pragma once
 
+#include <sys/types.h>
+
 #include <atomic>
 #include <cstddef>
 #include <cstdint>
@@ -12,6 +14,8 @@
 
 #include "base/mutex.h"
 #include "base/subscription.h"
+
+#include "absl/functional/function_ref.h"
 
 namespace pharos {
 
@@ -50,9 +54,10 @@ void ReadUnlock(const Cell* cell);
 
 }  // namespace published_internal
 
-// For the child of a fork, before it starts threads. liburcu's own thread and its list of readers
-// are those of the parent, so retired values are no longer freed.
-void StopReclaimingAfterFork();
+// fork(2) for a child that goes on reading and publishing. liburcu requires that no other thread is
+// registered as a reader, so `end_readers` must end all that have ever read; otherwise this fails
+// with EBUSY.
+pid_t ForkWithRcu(absl::FunctionRef<void()> end_readers);
 
 template <typename T>
 class Published {

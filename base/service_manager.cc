@@ -50,12 +50,6 @@ ServiceManager::ServiceManager(std::string socket, absl::Duration watchdog)
   socket_.clear();
 }
 
-void ServiceManager::ToEnvironment() const {
-  if (socket_.empty()) return;
-  setenv("NOTIFY_SOCKET", socket_.c_str(), 1);
-  setenv("WATCHDOG_USEC", absl::StrCat(absl::ToInt64Microseconds(watchdog_)).c_str(), 1);
-}
-
 absl::Duration ServiceManager::alive_interval() const {
   if (socket_.empty() || watchdog_ <= absl::ZeroDuration()) return absl::InfiniteDuration();
   return watchdog_ / kSignsInWatchdog;
@@ -73,6 +67,11 @@ void ServiceManager::Reloading() {
 void ServiceManager::Stopping() { Tell("STOPPING=1"); }
 
 void ServiceManager::StillAlive() { Tell("WATCHDOG=1"); }
+
+void ServiceManager::ExtendWatchdog(absl::Duration by) {
+  if (watchdog_ <= absl::ZeroDuration()) return;
+  Tell(absl::StrCat("WATCHDOG_USEC=", absl::ToInt64Microseconds(watchdog_ + by)));
+}
 
 void ServiceManager::SetStatus(std::string_view status) {
   if (status == status_) return;

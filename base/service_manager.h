@@ -19,9 +19,6 @@ class ServiceManager {
   // `watchdog`: after so long without a sign of life the service is killed; zero: never.
   ServiceManager(std::string socket, absl::Duration watchdog);
 
-  // Puts back what FromEnvironment took, for a program that takes the place of this one.
-  void ToEnvironment() const;
-
   bool present() const { return !socket_.empty(); }
   // How often StillAlive is to be called; InfiniteDuration: nobody waits for it.
   absl::Duration alive_interval() const;
@@ -30,6 +27,8 @@ class ServiceManager {
   void Reloading();  // Ready follows.
   void Stopping();
   void StillAlive();
+  // Adds to the configured watchdog timeout, until the next call.
+  void ExtendWatchdog(absl::Duration by);
   // One line for `systemctl status`.
   void SetStatus(std::string_view status);
 

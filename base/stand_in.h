@@ -6,9 +6,11 @@
 #include <functional>
 #include <optional>
 #include <utility>
+#include <vector>
 
 #include "absl/time/time.h"
 #include "base/handed_sockets.h"
+#include "base/loop.h"
 #include "base/socket.h"
 
 namespace pharos {
@@ -16,9 +18,14 @@ namespace pharos {
 // The child's view.
 class StandIn {
  public:
-  // Forks, and calls `serve` in the child, which exits afterwards or with its parent. Returns when
-  // the child serves, or after a second; false if there is none. From the main thread.
-  static bool Start(HandedSockets& sockets, const std::function<void(const StandIn&)>& serve);
+  // Whether the limit on tasks allows a child with so many threads beside a whole agent. Call it
+  // while the agent runs.
+  static bool HasRoomFor(size_t threads);
+  // Suspends the loops, forks, and calls `serve` in the child, which resumes them. The child exits
+  // afterwards, or with its parent. Returns when it serves, or after a second; false if there is no
+  // child, and the loops run here again. From the main thread.
+  static bool Start(HandedSockets& sockets, const std::vector<Loop*>& loops,
+                    const std::function<void(const StandIn&)>& serve);
 
   // Says that it serves, and returns when the successor does, or after `limit`.
   void WaitForSuccessor(absl::Duration limit) const;

@@ -45,7 +45,9 @@ class StopList {
   StopList() = default;
   StopList(const StopList&) = delete;
   StopList& operator=(const StopList&) = delete;
-  ~StopList() {
+  ~StopList() { StopAll(); }
+
+  void StopAll() {
     while (!tokens_.empty()) tokens_.pop_back();
   }
 

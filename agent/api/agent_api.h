@@ -57,7 +57,7 @@ struct AgentApi {
   const UnresolvedHosts* unresolved_hosts;                       // Null where DNS is not served.
   std::function<std::vector<dns::ZoneProblem>()> zone_problems;  // Any thread.
   dns::XdpFrontEnd* xdp;                                         // Null unless it is configured.
-  // Any thread: whether DNS is still answered by the program before a restart.
+  // Any thread: whether DNS has yet to take over from the program before a restart.
   std::function<bool()> dns_has_predecessor;
   // Of the catalog; null: it is always as new as it gets.
   const registry::SharedFreshness* freshness;
@@ -79,8 +79,9 @@ struct AgentApi {
   // Any thread: takes on the configuration files anew, and calls back on any thread when that is
   // done or has failed.
   std::function<void(std::function<void(absl::Status)>)> reload;
-  // The same for a start of the program anew; calls back before it begins.
-  std::function<void(std::function<void(absl::Status)>)> restart;
+  // The same for a start of the program anew; calls back before it begins. `keeps_api`: the HTTP
+  // API will be reachable in the same way afterwards.
+  std::function<void(std::function<void(absl::Status, bool keeps_api)>)> restart;
   // Any thread: stops the agent in good order, after it has left its cluster; calls back, on any
   // thread, between the two.
   std::function<void(std::function<void(absl::Status)>)> leave;

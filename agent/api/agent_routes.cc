@@ -101,6 +101,7 @@ std::map<std::string, Texts> Statistics(const AgentApi& agent, const LocalAgent&
                   {"services", absl::StrCat(local.state().services.size())},
                   {"started", absl::FormatTime(agent.started, absl::UTCTimeZone())},
                   {"not_healthy", against}};
+  if (agent.dns_has_predecessor()) all["agent"]["restarting"] = "true";
   if (agent.access.enabled()) {
     all["agent"]["dns_token_error"] = agent.visible->WhyNothingIsSeen();
     all["agent"]["permission_error"] = local.tokens().DescribeRefusals();
@@ -350,14 +351,15 @@ void AnswerSelf(http::Api& api, const AgentApi& agent, const Shared& exchange) {
 }
 
 void Reload(http::Api& api, const AgentApi& agent, const Shared& exchange) {
-  const bool restart = exchange->request().HasParameter("restart");
-  (restart ? agent.restart
-           : agent.reload)([mailbox = api.mailbox(), exchange](const absl::Status& status) {
-    LoopMailbox::Post(mailbox, [exchange, status] {
-      exchange->Respond(status.ok() ? http::EmptyResponse(200)
-                                    : http::TextResponse(500, std::string(status.message())));
-    });
-  });
+  const auto respond = [mailbox = api.mailbox(), exchange](const absl::Status& status,
+                                                           bool keeps_api = false) {
+    Response response = status.ok() ? http::EmptyResponse(200)
+                                    : http::TextResponse(500, std::string(status.message()));
+    if (status.ok() && keeps_api) response.headers.emplace_back("X-Pharos-Keeps-API", "true");
+    LoopMailbox::Post(mailbox, [exchange, response] { exchange->Respond(response); });
+  };
+  if (exchange->request().HasParameter("restart")) return agent.restart(respond);
+  agent.reload(respond);
 }
 
 // Answered when the others know, so that whoever asked may take the machine away.

@@ -18,6 +18,8 @@ namespace {
 constexpr absl::Duration kQuestionsWaitMax = absl::Seconds(3);
 constexpr absl::Duration kStandInWaitMax = absl::Seconds(20);
 constexpr absl::Duration kLookEvery = absl::Milliseconds(10);
+// Its main thread, the resolver, the query logs, and those of libuv and liburcu.
+constexpr size_t kOtherStandInThreads = 16;
 constexpr char kQueryLogOff[] = "The query log is off until the next reload";
 
 std::string FindObserver(const Config& config) {
@@ -45,10 +47,9 @@ absl::Status DnsListener::Open(const LoadedConfig& loaded, Sources sources) {
   if (sources.handed != nullptr) predecessor = Predecessor::Find(*sources.handed);
   if (options.addresses.empty()) return absl::OkStatus();
   predecessor_ = std::move(predecessor);
-  has_predecessor_ = predecessor_.has_value();
   sources_ = std::make_unique<Sources>(std::move(sources));
   options.handed = std::exchange(sources_->handed, nullptr);
-  restarted_ = options.handed != nullptr && !options.handed->empty();
+  has_predecessor_ = options.handed != nullptr && !options.handed->empty();
   network_ = std::make_unique<DnsNetwork>(sources_->network, options.addresses);
   // Before the ports open: a lookup that is sent to this agent then fails at once.
   network_->LookUpRecursors(config);
@@ -112,7 +113,7 @@ absl::Status DnsListener::Serve(const Config& config) {
     if (!dns::IsEncrypted(transport)) continue;
     RETURN_IF_ERROR(certificates_->ContextFor(options.encryption.RoleFor(transport)).status());
   }
-  if (restarted_) WaitForCatalog();
+  if (has_predecessor_) WaitForCatalog();
   // A change of the source waits until the threads are there to take it.
   const auto starting = std::make_shared<Mutex>();
   const auto take = [this, starting](const VisibleCatalog::Source& next) {
@@ -210,9 +211,10 @@ void DnsListener::Stop() {
   network_.reset();
   xdp_.reset();
   const absl::Duration stand_in_time =
-      hand_over_ ? DnsStandIn::TimeAllowed(hand_over_->config, ShownSource().freshness->load(),
-                                           sources_->catalog.last_contact())
-                 : absl::ZeroDuration();
+      has_room_for_stand_in_
+          ? DnsStandIn::TimeAllowed(hand_over_->config, ShownSource().freshness->load(),
+                                    sources_->catalog.last_contact())
+          : absl::ZeroDuration();
   const bool can_stand_in = stand_in_time > absl::ZeroDuration();
   if (hand_over_ && !can_stand_in) server_->Drain(DrainLimit(hand_over_->config));
   source_.End();
@@ -232,6 +234,7 @@ void DnsListener::Close() {
 void DnsListener::HandOver(HandedSockets& sockets, const Config& config) {
   if (server_ == nullptr) return;
   server_->HandOver(sockets);
+  has_room_for_stand_in_ = StandIn::HasRoomFor(server_->loops().size() + kOtherStandInThreads);
   hand_over_.emplace(DnsStandIn::Parts{.server = *server_,
                                        .resolver = *resolver_,
                                        .config = config.dns,

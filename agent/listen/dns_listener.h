@@ -85,7 +85,7 @@ class DnsListener {
   void HandOver(HandedSockets& sockets, const Config& config);
   // After Stop, when the sources have stopped too, but still exist.
   void FinishHandOver();
-  // Any thread: whether the former program still answers in its place.
+  // Any thread: whether it has yet to take over from the former program.
   bool has_predecessor() const { return has_predecessor_; }
 
   std::vector<SocketAddress> addresses(Transport transport) const;
@@ -141,10 +141,10 @@ class DnsListener {
   std::shared_ptr<const dns::AnswerConfig> answer_config_ ABSL_GUARDED_BY(mutex_);
   std::unique_ptr<Sources> sources_;
   std::shared_ptr<TlsSource> certificates_;  // Shared with the server.
-  HandedSockets sockets_;                    // From Open until Serve.
+  bool has_room_for_stand_in_ = false;
+  HandedSockets sockets_;  // From Open until Serve.
   std::atomic<bool> wants_zone_{false};
-  std::string observer_;    // As in dns::KernelCacheConfig. After Serve, on the thread `network`.
-  bool restarted_ = false;  // Queries that a previous process left may be waiting.
+  std::string observer_;  // As in dns::KernelCacheConfig. After Serve, on the thread `network`.
   std::optional<Predecessor> predecessor_;  // Until Serve.
   std::atomic<bool> has_predecessor_{false};
   std::optional<DnsStandIn::Parts> hand_over_;

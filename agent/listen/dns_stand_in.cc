@@ -13,8 +13,6 @@
 namespace pharos::agent {
 namespace {
 
-// It frees no memory, and a start that takes longer has hung.
-constexpr absl::Duration kStandInMax = absl::Minutes(2);
 constexpr absl::Duration kStandInMin = absl::Seconds(5);
 // A lock that another thread held during the fork is never released.
 constexpr absl::Duration kStandInExitMax = absl::Seconds(15);
@@ -32,7 +30,7 @@ std::unique_ptr<const registry::RemoteCatalogs> StaleCopyOf(
 }  // namespace
 
 absl::Duration DrainLimit(const DnsConfig& config) {
-  return std::max(config.recursor_timeout, cluster::PartCacheOptions().wait);
+  return dns::kDrainReadsMax + std::max(config.recursor_timeout, cluster::PartCacheOptions().wait);
 }
 
 absl::Duration DnsStandIn::TimeAllowed(const DnsConfig& config, registry::Freshness freshness,
@@ -41,7 +39,7 @@ absl::Duration DnsStandIn::TimeAllowed(const DnsConfig& config, registry::Freshn
   const absl::Duration left = is_fresh ? config.max_stale : config.max_stale - age;
   const bool is_possible = (is_fresh || freshness == registry::Freshness::kStale) &&
                            left >= kStandInMin && MemoryLeftBytes() > 2 * UsedMemoryBytes();
-  return is_possible ? std::min(left, kStandInMax) : absl::ZeroDuration();
+  return is_possible ? left : absl::ZeroDuration();
 }
 
 DnsStandIn::DnsStandIn(Parts parts, absl::Duration serve_max)
@@ -62,17 +60,14 @@ bool DnsStandIn::Fork() {
   FlushLog();
   std::vector<Loop*> loops = parts_.server.loops();
   if (Loop* const own = parts_.resolver.own_loop()) loops.insert(loops.begin(), own);
-  for (Loop* const loop : loops) loop->Suspend();
-  if (StandIn::Start(parts_.sockets, [&](const StandIn& stand_in) { Serve(stand_in, loops); })) {
-    return true;
-  }
-  for (Loop* const loop : loops) loop->Resume();
-  return false;
+  return StandIn::Start(parts_.sockets, loops,
+                        [&](const StandIn& stand_in) { Serve(stand_in, loops); });
 }
 
 void DnsStandIn::Serve(const StandIn& stand_in, const std::vector<Loop*>& loops) {
-  alarm(static_cast<unsigned>(
-      absl::ToInt64Seconds(serve_max_ + DrainLimit(parts_.config) + kStandInExitMax)));
+  const auto exit_max_s =
+      static_cast<unsigned>(absl::ToInt64Seconds(DrainLimit(parts_.config) + kStandInExitMax));
+  alarm(exit_max_s);
   // The threads of the query log and of dnstap have stayed in the parent.
   QueryTaps taps(static_cast<int>(handlers_.size()));
   taps.Change(taps.Prepare(parts_.config).value_or(QueryTaps::Prepared()), parts_.config, [&] {
@@ -84,7 +79,9 @@ void DnsStandIn::Serve(const StandIn& stand_in, const std::vector<Loop*>& loops)
   dns::Server& server = parts_.server;
   server.ForEachThread([](dns::ThreadHandler&, int) {});
 
+  alarm(0);
   stand_in.WaitForSuccessor(serve_max_);
+  alarm(exit_max_s);
   server.StopReading();
   stand_in.Retire();
   const std::vector<SocketAddress> plain = server.addresses();

@@ -58,6 +58,7 @@ using Tokens = std::map<OwnToken, std::string>;
 struct StoredTokens {
   Mutex mutex;
   Tokens tokens ABSL_GUARDED_BY(mutex);
+  Tokens requested ABSL_GUARDED_BY(mutex);         // Set by request, whether stored or not.
   absl::Status unreadable ABSL_GUARDED_BY(mutex);  // The file may hold other tokens.
 };
 
@@ -147,14 +148,18 @@ void TakeOwnTokens(const Config& config, acl::AccessControl& access) {
           : absl::OkStatus();
   ReportTrouble("agent", "Stored tokens are not in use", file.unreadable);
   Tokens& stored = file.tokens = ParseStoredTokens(config, text);
-  const size_t count = stored.size();
+  const Tokens before = stored;
+  if (TokensFile(config).is_stored() && file.unreadable.ok()) {
+    for (const auto& [token, secret] : file.requested) stored[token] = secret;
+  }
   for (const auto& [token, secret] : TokensOf(config.acl)) {
     // Earlier versions stored the tokens of the files, too, which then hid new ones.
     if (stored.contains(token) && stored[token] == secret) stored.erase(token);
     if (stored.contains(token) && !secret.empty()) WarnOfStoredToken(config, token);
     access.SetOwnToken(token, stored.contains(token) ? stored[token] : secret);
   }
-  if (stored.size() != count) StoreTokens(config, stored);
+  for (const auto& [token, secret] : file.requested) access.SetOwnToken(token, secret);
+  if (stored != before) StoreTokens(config, stored);
 }
 
 void ReloadOwnTokens(const Config& before, const Config& next, acl::AccessControl& access) {
@@ -165,6 +170,7 @@ void ReloadOwnTokens(const Config& before, const Config& next, acl::AccessContro
     if (secret == old.at(token)) continue;
     if (!stored.contains(token)) {
       access.SetOwnToken(token, secret);
+      file.requested.erase(token);
     } else if (!secret.empty() && secret != stored.at(token)) {
       WarnOfStoredToken(next, token);
     }
@@ -173,13 +179,39 @@ void ReloadOwnTokens(const Config& before, const Config& next, acl::AccessContro
 
 void KeepOwnToken(const Config& config, OwnToken which, const std::string& secret,
                   StoredDone done) {
-  if (!TokensFile(config).is_stored()) return done(absl::OkStatus());
   StoredTokens& file = TokensInFile();
   const MutexLock lock(file.mutex);
+  file.requested[which] = secret;
+  if (secret.empty()) file.requested.erase(which);
+  if (!TokensFile(config).is_stored()) return done(absl::OkStatus());
   file.tokens[which] = secret;
   if (secret.empty()) file.tokens.erase(which);
   if (!file.unreadable.ok()) return done(file.unreadable);
   StoreTokens(config, file.tokens, std::move(done));
+}
+
+nlohmann::json UnstoredOwnTokens(const Config& config) {
+  nlohmann::json unstored = nlohmann::json::object();
+  const bool writes_fail = Troubles().contains(kChangesNotStored);
+  StoredTokens& file = TokensInFile();
+  const MutexLock lock(file.mutex);
+  if (TokensFile(config).is_stored() && file.unreadable.ok() && !writes_fail) return unstored;
+  for (const auto& [token, secret] : file.requested) {
+    unstored[NameOf(token)] = {{"secret", secret}, {"configured", TokensOf(config.acl).at(token)}};
+  }
+  return unstored;
+}
+
+void InheritOwnTokens(const Config& config, const nlohmann::json& unstored) {
+  StoredTokens& file = TokensInFile();
+  const MutexLock lock(file.mutex);
+  for (const auto& [token, configured] : TokensOf(config.acl)) {
+    const auto found = unstored.find(NameOf(token));
+    if (found == unstored.end()) continue;
+    if (configured.empty() || found->value("configured", "") == configured) {
+      file.requested[token] = found->value("secret", "");
+    }
+  }
 }
 
 }  // namespace pharos::agent

@@ -1,6 +1,7 @@
 // The tokens that an agent has for what it does itself: from its configuration, and set by request.
 #pragma once
 
+#include <nlohmann/json_fwd.hpp>
 #include <optional>
 #include <string>
 #include <string_view>
@@ -25,5 +26,11 @@ void ReloadOwnTokens(const Config& before, const Config& next, acl::AccessContro
 // of the data directory, which only its owner may read. An empty one is removed there. Any thread.
 void KeepOwnToken(const Config& config, acl::OwnToken which, const std::string& secret,
                   StoredDone done);
+
+// For a restart: the tokens that were set by request and are not stored. The next program, which
+// may be another version, calls InheritOwnTokens before TakeOwnTokens. As at a reload, a token that
+// has changed in the files takes precedence.
+nlohmann::json UnstoredOwnTokens(const Config& config);
+void InheritOwnTokens(const Config& config, const nlohmann::json& unstored);
 
 }  // namespace pharos::agent

@@ -13,6 +13,7 @@
 #include "absl/strings/str_join.h"
 #include "absl/time/clock.h"
 #include "base/go_duration.h"
+#include "base/restart.h"
 #include "base/status_macros.h"
 #include "base/times.h"
 #include "cli/client/command.h"
@@ -26,6 +27,8 @@ constexpr absl::Duration kPollEvery = absl::Milliseconds(200);
 // The leader takes a moment to notice a server that has just stopped.
 constexpr uint64_t kSafeForMs = 1'000;
 constexpr uint64_t kUnknownTokenMs = 10'000;
+// How long `reload -restart` looks for an agent that may have moved its API, or changed its tokens.
+constexpr absl::Duration kLockedOutMax = absl::Seconds(10);
 
 // Polls an agent until the time of -timeout has passed.
 class Poller {
@@ -92,6 +95,17 @@ json MemberOf(const json& object, const char* name) {
 // Changes with each start. Versions before 0.3.0 have none.
 std::string StartOf(const json& self) {
   return MemberOf(MemberOf(self, "Stats"), "agent").value("started", "");
+}
+
+// Unavailable until the restart has succeeded or failed. Both are answers of /v1/agent/self.
+absl::Status RestartResult(const json& before, const json& self) {
+  const json statistics = MemberOf(self, "Stats");
+  if (StartOf(self) == StartOf(before) || MemberOf(statistics, "agent").contains("restarting")) {
+    return absl::UnavailableError("the agent has not restarted");
+  }
+  const std::string failure = MemberOf(statistics, "troubles").value(kRestartFailed, "");
+  return failure.empty() ? absl::OkStatus()
+                         : absl::AbortedError(absl::StrCat(kRestartFailed, ": ", failure));
 }
 
 }  // namespace
@@ -166,23 +180,35 @@ absl::StatusOr<int> WaitUntilSafeToStop(const ApiClient& client, const ParsedFla
 absl::StatusOr<int> RestartAndWait(const ApiClient& client, const ParsedFlags& parsed,
                                    std::ostream& out) {
   ASSIGN_OR_RETURN(const Poller poller, Poller::Make(client, parsed));
-  ASSIGN_OR_RETURN(const json before, poller.Get("agent/self"));
+  const bool until_ready = parsed.Has("wait");
+  const absl::StatusOr<json> before = poller.Get("agent/self");
+  if (until_ready) RETURN_IF_ERROR(before.status());
   // An agent without a leader cannot be expected to have one afterwards.
-  const json leader = poller.Get("status/leader").value_or(nullptr);
+  const json leader = until_ready ? poller.Get("status/leader").value_or(nullptr) : json();
   const bool had_leader = leader.is_string() && !leader.get<std::string>().empty();
-  RETURN_IF_ERROR(client.Put("agent/reload", {{"restart", "1"}}));
-  RETURN_IF_ERROR(poller.Until([&]() -> absl::Status {
+  ASSIGN_OR_RETURN(const ApiReply reply, client.Send("PUT", "agent/reload", {{"restart", "1"}}));
+  const bool keeps_api = reply.headers.contains("x-pharos-keeps-api");
+  MonotonicTime in_reach = MonotonicTime::Now();
+  const absl::Status result = poller.Until([&]() -> absl::Status {
+    if (!before.ok()) return absl::UnknownError(before.status().message());
     const absl::StatusOr<json> self = poller.Get("agent/self");
-    // The token has just worked, so a refusal means that the agent has not loaded it yet.
-    if (!self.ok()) return absl::UnavailableError(self.status().message());
-    if (StartOf(*self) == StartOf(before)) {
-      return absl::UnavailableError("the agent has not restarted");
+    if (self.ok() || (keeps_api && absl::IsUnavailable(self.status())))
+      in_reach = MonotonicTime::Now();
+    if (!self.ok()) {
+      // The token has just worked, so a refusal may mean that the agent has not loaded it yet.
+      const bool gives_up = !until_ready && MonotonicTime::Now() - in_reach > kLockedOutMax;
+      return {gives_up ? absl::StatusCode::kUnknown : absl::StatusCode::kUnavailable,
+              self.status().message()};
     }
+    RETURN_IF_ERROR(RestartResult(*before, *self));
     // An earlier version has no such route.
     const bool can_tell = !StartOf(*self).empty();
     return had_leader && can_tell ? poller.Get("status/ready").status() : absl::OkStatus();
-  }));
-  out << "Restart complete\n";
+  });
+  if (!absl::IsUnknown(result)) RETURN_IF_ERROR(result);
+  out << (until_ready ? "Restart complete\n" : "Restart triggered\n");
+  if (!result.ok())
+    out << "Cannot tell whether it succeeded; run pharos status: " << result.message() << '\n';
   return kExitOk;
 }
 

@@ -18,7 +18,7 @@ inline constexpr Flag kWaitTimeoutFlag = {"timeout", "duration", "How long to wa
 // the server now might cost the quorum; NotFound if a healthy cluster has no such server.
 absl::Status CheckSafeToStop(const nlohmann::json& state, const std::string& node);
 
-// The bodies of `operator autopilot safe-to-stop` and `reload -restart -wait`.
+// The bodies of `operator autopilot safe-to-stop` and `reload -restart`.
 absl::StatusOr<int> WaitUntilSafeToStop(const ApiClient& client, const ParsedFlags& parsed,
                                         std::ostream& out);
 absl::StatusOr<int> RestartAndWait(const ApiClient& client, const ParsedFlags& parsed,

@@ -20,6 +20,7 @@
 #include "absl/strings/str_format.h"
 #include "absl/strings/str_join.h"
 #include "agent/agent.h"
+#include "agent/restart_state.h"
 #include "agent/start_check.h"
 #include "base/capabilities.h"
 #include "base/descriptors.h"
@@ -27,6 +28,8 @@
 #include "base/file_owner.h"
 #include "base/handed_sockets.h"
 #include "base/log.h"
+#include "base/program_output.h"
+#include "base/restart.h"
 #include "base/service_manager.h"
 #include "base/socket.h"
 #include "base/stand_in.h"
@@ -163,6 +166,38 @@ bool LeavesAt(int signal, const Config& config, const Agent& agent) {
   return signal == SIGINT ? !config.skip_leave_on_interrupt : config.leave_on_terminate;
 }
 
+// Every version's help begins with this.
+constexpr std::string_view kAgentUsage = "Usage: pharos agent [options]";
+
+// A file that does not get as far as this command could not roll a restart back.
+absl::Status CheckProgramRuns(const std::string& program) {
+  const std::string name = "cannot run " + program;
+  ASSIGN_OR_RETURN(const std::string help, RunForOutput({name, {program, "agent", "-h"}, {}}));
+  if (help.find(kAgentUsage) != std::string::npos) return absl::OkStatus();
+  return absl::FailedPreconditionError(name + ": it is not a Pharos program");
+}
+
+constexpr absl::Duration kRetryStartEvery = absl::Seconds(5);
+
+// Returns only if the process must exit, which it does unless this start is part of a restart.
+void RecoverFromFailedStart(const absl::Status& why, ProcessRestart& restart,
+                            ServiceManager& manager, const sigset_t& taken) {
+  if (restart.failure().empty()) restart.RollBack(why);
+  // Neither program starts, as when a directory that both need is gone. An exit would end DNS too.
+  HandedSockets sockets = restart.sockets().Copy();
+  const std::optional<Predecessor> stand_in = Predecessor::Find(sockets);
+  if (!stand_in || !stand_in->is_serving()) return;
+  const std::string status = absl::StrCat(
+      "Cannot start, retrying while DNS answers from a stale catalog: ", why.message());
+  PHAROS_LOG(kError, "agent", "%s", status);
+  FlushLog();
+  manager.SetStatus(status);
+  const int signal = TakeSignal(taken, kRetryStartEvery);
+  if (signal == SIGINT || signal == SIGTERM) return;
+  const absl::Status runs = CheckProgramRuns(restart.installed_program());
+  restart.RollBack(runs.ok() ? restart.ExecuteInstalled() : runs);
+}
+
 constexpr absl::Duration kShowStatusEvery = absl::Seconds(5);
 constexpr absl::Duration kWatchFilesEvery = absl::Milliseconds(500);
 // The log waits for the banner, but a start that takes longer than this shows what it is doing.
@@ -172,8 +207,12 @@ constexpr absl::Duration kLogHeldMax = absl::Seconds(10);
 class AgentRun {
  public:
   AgentRun(const ConfigRequest& request, ConfigFileWatch files, const sigset_t& taken,
-           ServiceManager& manager)
-      : request_(request), files_(std::move(files)), taken_(taken), manager_(manager) {}
+           ServiceManager& manager, ProcessRestart& restart)
+      : request_(request),
+        files_(std::move(files)),
+        taken_(taken),
+        manager_(manager),
+        restart_(restart) {}
 
   absl::Status Start(const LoadedConfig& loaded);
   // Until a signal ends it. `left`: whether it was told to leave its cluster.
@@ -185,45 +224,62 @@ class AgentRun {
   void OnTick();
   absl::Duration TickInterval() const;
   void Reload();
-  // Runs the program anew in this process, with all that its files say now. Comes back when the
-  // files are wrong, and nothing has changed, or with an error after which there is no agent.
-  absl::Status Restart(const std::vector<std::function<void(absl::Status)>>& waiting);
+  absl::Status WritePidFile(const std::string& path);
+  // Runs the installed program in this process. Returns if the restart is canceled and nothing has
+  // changed, or with an error after which there is no agent.
+  absl::Status Restart(const std::vector<Agent::Done>& waiting);
+  // Takes those steps of a start that need no port or lock, and saves the state for a rollback.
+  absl::Status PrepareRestart();
   void ShowStatus();
 
   const ConfigRequest& request_;
   ConfigFileWatch files_;
   const sigset_t& taken_;
   ServiceManager& manager_;
+  ProcessRestart& restart_;
   std::unique_ptr<Agent> agent_;
   std::unique_ptr<PidFile> pid_file_;
 };
 
 absl::Status AgentRun::Start(const LoadedConfig& loaded) {
-  HandedSockets sockets = HandedSockets::FromEnvironment();
+  HandedSockets sockets = restart_.sockets().Copy();
+  const bool is_restart = !sockets.empty() || !restart_.state().empty();
+  if (is_restart) manager_.ExtendWatchdog(kRestartMax);
   ReapInheritedChildren();
   std::optional<HeldLogLines> held(std::in_place, kLogHeldMax);
   RETURN_IF_ERROR(StartLog(loaded.config.log));
   AllowManyFiles();
+  if (!restart_.failure().empty()) {
+    ReportTrouble("agent", kRestartFailed, absl::AbortedError(restart_.failure()));
+  }
+  RestoreTokens(restart_.state(), loaded.config);
   WriteToStandardOutput("==> Starting Pharos agent...\n");
   // Whoever waits for a DNS answer then finds the log of the start.
   ASSIGN_OR_RETURN(agent_, Agent::Start(loaded, &sockets, [&](const Agent& agent) {
                      PrintBanner(agent);
                      held.reset();
                      LogNotes(loaded);
+                     // Not earlier: the file names the agent that has the data directory.
+                     return WritePidFile(loaded.config.pid_file);
                    }));
   // Who still had one that nobody reads would wait for ever.
   sockets = {};
-  // Only who has started, and so has the data folder, is the one that the file names.
-  absl::StatusOr<std::unique_ptr<PidFile>> pid_file = PidFile::Write(config().pid_file);
+  restart_.Finish();
+  if (is_restart) manager_.ExtendWatchdog(absl::ZeroDuration());
+  agent_->LogStarted();
+  WriteToStandardOutput("==> Pharos agent running!\n");
+  ShowStatus();
+  manager_.Ready();
+  return absl::OkStatus();
+}
+
+absl::Status AgentRun::WritePidFile(const std::string& path) {
+  absl::StatusOr<std::unique_ptr<PidFile>> pid_file = PidFile::Write(path);
   if (!absl::IsUnavailable(pid_file.status()) && !absl::IsResourceExhausted(pid_file.status())) {
     RETURN_IF_ERROR(pid_file.status());
   }
   ReportTrouble("agent", "Cannot write pid_file", pid_file.status());
   if (pid_file.ok()) pid_file_ = *std::move(pid_file);
-  agent_->LogStarted();
-  WriteToStandardOutput("==> Pharos agent running!\n");
-  ShowStatus();
-  manager_.Ready();
   return absl::OkStatus();
 }
 
@@ -272,6 +328,7 @@ void AgentRun::Reload() {
   }();
   if (status.ok()) {
     PHAROS_LOG(kInfo, "agent", "Configuration reloaded");
+    ForgetTrouble(kRestartFailed);
   } else {
     PHAROS_LOG(kError, "agent", "Reload failed, keeping the current configuration: %s",
                std::string(status.message()));
@@ -283,25 +340,36 @@ void AgentRun::Reload() {
   for (const auto& done : waiting) done(status);
 }
 
-absl::Status AgentRun::Restart(const std::vector<std::function<void(absl::Status)>>& waiting) {
-  const absl::StatusOr<LoadedConfig> loaded = LoadConfig(request_, ReadMachine());
-  absl::Status status = loaded.ok() ? CheckCanStart(loaded->config) : loaded.status();
-  status.Update(HandedSockets::CheckProgram());
-  for (const auto& done : waiting) done(status);
-  if (!status.ok()) {
-    PHAROS_LOG(kError, "agent", "Restart canceled, keeping the current configuration: %s",
-               std::string(status.message()));
+absl::Status AgentRun::PrepareRestart() {
+  ASSIGN_OR_RETURN(const LoadedConfig next, LoadConfig(request_, ReadMachine()));
+  RETURN_IF_ERROR(CheckCanStart(next.config));
+  RETURN_IF_ERROR(CheckProgramRuns(restart_.installed_program()));
+  RETURN_IF_ERROR(agent_->PrepareRestart(next));
+  return restart_.Prepare(SaveRestartState(agent_->loaded()));
+}
+
+absl::Status AgentRun::Restart(const std::vector<Agent::Done>& waiting) {
+  ForgetTrouble(kRestartFailed);
+  ShowStatus();
+  const absl::Status prepared = PrepareRestart();
+  ReportTrouble("agent", kRestartFailed, prepared);
+  for (const auto& done : waiting) done(prepared);
+  if (!prepared.ok()) {
+    restart_.Finish();
+    ShowStatus();
     return absl::OkStatus();
   }
   PHAROS_LOG(kInfo, "agent", "Restarting to apply the configuration");
   manager_.Reloading();
-  HandedSockets sockets;
-  agent_->HandOver(sockets);
+  agent_->StopForRestart(restart_.sockets());
+  agent_->ForkStandIn();
   agent_.reset();
   pid_file_.reset();
-  manager_.ToEnvironment();
   FlushLog();
-  return sockets.ReplaceProcess();
+  // The new program dismisses the stand-in, or calls RecoverFromFailedStart.
+  absl::Status failed = restart_.ExecuteInstalled();
+  restart_.RollBack(failed);
+  return failed;
 }
 
 absl::Status AgentRun::Run(bool& left) {
@@ -350,16 +418,17 @@ absl::Status AgentRun::Run(bool& left) {
 }
 
 // `left`: whether the agent ended because it was told to leave its cluster.
-absl::Status Run(const ParsedFlags& parsed, bool& left) {
-  ServiceManager manager = ServiceManager::FromEnvironment();
+absl::Status Run(const ParsedFlags& parsed, ProcessRestart& restart, ServiceManager& manager,
+                 const sigset_t& taken, bool& left) {
   // Cloud discovery and checks of the resolver's files block threads of libuv's pool, which reads
   // its size when it is first used.
   setenv("UV_THREADPOOL_SIZE", "8", 0);
   GiveLargeBlocksBack();
-  const sigset_t taken = BlockSignals();
   ASSIGN_OR_RETURN(const ConfigRequest request, MakeConfigRequest(parsed));
   ConfigFileWatch files(request.paths);
-  ASSIGN_OR_RETURN(LoadedConfig loaded, LoadConfig(request, ReadMachine()));
+  ASSIGN_OR_RETURN(LoadedConfig loaded, restart.failure().empty()
+                                            ? LoadConfig(request, ReadMachine())
+                                            : RestoreConfig(restart.state()));
   const DnsConfig& dns = loaded.config.dns;
   if (!dns.xdp.interfaces.empty() || !dns.kernel_cache.interfaces.empty()) {
     KeepCapabilitiesFromChildren();
@@ -372,7 +441,7 @@ absl::Status Run(const ParsedFlags& parsed, bool& left) {
     }
   };
   EndIfStopSignalIsIgnored();
-  AgentRun run(request, std::move(files), taken, manager);
+  AgentRun run(request, std::move(files), taken, manager, restart);
   RETURN_IF_ERROR(run.Start(LoadedConfig(std::move(loaded))));
   return run.Run(left);
 }
@@ -380,15 +449,22 @@ absl::Status Run(const ParsedFlags& parsed, bool& left) {
 }  // namespace
 
 int RunAgent(Arguments arguments, const Streams& streams) {
+  ProcessRestart restart;
   ParsedFlags parsed;
   const auto done = ReadCommandFlags(
-      "Usage: pharos agent [options]\n\n  Starts the agent and runs it until it is stopped.",
+      std::string(kAgentUsage) + "\n\n  Starts the agent and runs it until it is stopped.",
       AgentFlags(), arguments, streams, parsed);
-  if (done) return *done;
+  if (done) {
+    restart.RollBack(absl::InvalidArgumentError("the new program rejects the command line"));
+    return *done;
+  }
+  ServiceManager manager = ServiceManager::FromEnvironment();
+  const sigset_t taken = BlockSignals();
   bool left = false;
-  const absl::Status ended = Run(parsed, left);
+  const absl::Status ended = Run(parsed, restart, manager, taken, left);
   FlushLog();
   if (!ended.ok()) {
+    RecoverFromFailedStart(ended, restart, manager, taken);
     streams.err << "==> " << std::string(ended.message()) << "\n";
     return kExitError;
   }

@@ -135,9 +135,8 @@ int RunReload(Arguments arguments, const Streams& streams) {
       "Usage: pharos reload [options]\n\n  Reloads the agent's configuration files.",
       {{"restart", "",
         "Restart the agent in place to apply all settings and any upgraded binary. DNS keeps "
-        "answering during the restart."},
-       {"wait", "",
-        "With -restart, wait until the agent is back and has caught up with the leader."},
+        "answering during the restart. If it fails, the previous agent comes back."},
+       {"wait", "", "With -restart, also wait until the agent has caught up with the leader."},
        kWaitTimeoutFlag},
       "Error reloading", arguments, streams,
       [](const ApiClient& client, const ParsedFlags& parsed,
@@ -145,10 +144,9 @@ int RunReload(Arguments arguments, const Streams& streams) {
         const bool restart = parsed.Has("restart");
         if (!restart && parsed.Has("wait"))
           return absl::InvalidArgumentError("-wait requires -restart");
-        if (parsed.Has("wait")) return RestartAndWait(client, parsed, out);
-        RETURN_IF_ERROR(
-            client.Put("agent/reload", restart ? QueryPairs{{"restart", "1"}} : QueryPairs()));
-        out << (restart ? "Restart triggered\n" : "Configuration reload triggered\n");
+        if (restart) return RestartAndWait(client, parsed, out);
+        RETURN_IF_ERROR(client.Put("agent/reload"));
+        out << "Configuration reload triggered\n";
         return kExitOk;
       });
 }

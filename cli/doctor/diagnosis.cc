@@ -16,6 +16,7 @@
 #include "agent/listen/absent_addresses.h"
 #include "base/disk_writer.h"
 #include "base/ip_address.h"
+#include "base/restart.h"
 #include "base/shell_word.h"
 #include "cli/doctor/dnssec_findings.h"
 #include "cli/doctor/security_findings.h"
@@ -419,6 +420,13 @@ void JudgeAgent(const Evidence& seen, Findings& findings) {
            is_wan ? "The datacenters may not find each other."
                   : "These agents consider each other failed.",
            "pharos keyring -list  # on both sides; install the missing keys on each"});
+      continue;
+    }
+    if (trouble.path == kRestartFailed) {
+      findings.push_back(
+          {false, "restart-failed", what,
+           "The agent may not start after a reboot. Fix the cause, and restart it again.",
+           "pharos reload -restart"});
       continue;
     }
     if (trouble.path == cluster::kStateNearlyFull) {

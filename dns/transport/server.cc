@@ -41,6 +41,15 @@ absl::StatusOr<Socket> TakeOrOpen(const ServerOptions& options, Transport transp
   return OpenListeningSocket(transport, address, true, AbsentAddress::kAccept);
 }
 
+// The kernel prefers a handed socket on a specific address to a new one on the wildcard address. It
+// stays in use, since the queries in it would otherwise be lost.
+std::vector<SocketAddress> WithHandedAddresses(const ServerOptions& options) {
+  std::vector<SocketAddress> all;
+  if (options.handed != nullptr) all = options.handed->AddressesWithin(options.addresses);
+  all.insert(all.begin(), options.addresses.begin(), options.addresses.end());
+  return all;
+}
+
 // Our own sockets share their addresses among the threads, which would let a second agent of the
 // same user join in unseen and take half of the queries.
 absl::Status CheckNobodyListens(const ServerOptions& options, const SocketAddress& address) {
@@ -81,7 +90,7 @@ absl::StatusOr<HandedSockets> Server::Bind(const ServerOptions& options) {
     RETURN_IF_ERROR(CheckNobodyListens(options, address));
   }
   HandedSockets bound;
-  for (const SocketAddress& address : options.addresses) {
+  for (const SocketAddress& address : WithHandedAddresses(options)) {
     for (const Transport transport : TransportsAt(options, address)) {
       for (int i = 0; i < options.threads || IsHanded(options, transport, address); ++i) {
         ASSIGN_OR_RETURN(const Socket socket, TakeOrOpen(options, transport, address));
@@ -117,7 +126,7 @@ absl::StatusOr<std::unique_ptr<Server>> Server::Start(const ServerOptions& optio
 absl::Status Server::ListenOnSurplus(const ServerOptions& options) {
   absl::Status status;
   size_t next = 0;
-  for (const SocketAddress& address : options.addresses) {
+  for (const SocketAddress& address : WithHandedAddresses(options)) {
     while (status.ok() && IsHanded(options, TransportsAt(options, address).front(), address)) {
       Thread& thread = *threads_[next++ % threads_.size()];
       thread.loop->PostAndWait([&] { status = Listen(thread, options, address); });

@@ -8,6 +8,10 @@
 
 namespace pharos::dns {
 
+// How long a draining listener waits for a busy connection to become idle. It then reads no further
+// queries from it, and the client repeats them on a new one (RFC 7766 section 6.2.4).
+inline constexpr absl::Duration kDrainReadsMax = absl::Seconds(1);
+
 struct TcpLimits {
   // Without a whole message or an octet sent for so long, while no answer is being waited for:
   // closed. Clients that ask are told (RFC 7828).

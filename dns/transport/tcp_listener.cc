@@ -118,10 +118,17 @@ int TcpListener::descriptor() const {
 }
 
 bool TcpListener::Drain() {
+  const MonotonicTime now = MonotonicTime::Now();
+  if (listening_) reads_until_ = now + kDrainReadsMax;
   listening_.Close();
   const std::vector<Connection*> open(by_activity_.begin(), by_activity_.end());
   for (Connection* connection : open) {
-    if (!IsInUse(*connection)) Close(*connection);
+    if (!IsInUse(*connection)) {
+      Close(*connection);
+    } else if (now >= reads_until_ && connection->in_flight > 0 && connection->input.empty()) {
+      connection->client_done = true;
+      Update(*connection);
+    }
   }
   return connections_.empty();
 }

@@ -18,6 +18,7 @@
 #include "base/counter.h"
 #include "base/loop.h"
 #include "base/socket.h"
+#include "base/times.h"
 #include "base/uv_handle.h"
 #include "dns/transport/client_counts.h"
 #include "dns/transport/listener.h"
@@ -110,6 +111,7 @@ class TcpListener : public SocketListener {
   void Sweep();
 
   uv_loop_t* loop_;
+  MonotonicTime reads_until_;  // Once it drains.
   QueryHandler& handler_;
   const TcpLimits limits_;
   Encryption* const encryption_;  // Null for plain TCP.

@@ -186,6 +186,32 @@ class InFlight(unittest.TestCase):
             self.assertEqual(addresses(client.receive()), ["127.0.0.1"])
             self.assertTrue(client.is_closed())
 
+    def test_a_busy_connection_is_closed_after_its_answers(self):
+        agent = self.start()
+        with wire.Tcp(agent.dns_port) as client:
+            client.send(wire.query(NAME))
+            self.restart(agent)
+            client.socket.settimeout(3)
+
+            def is_ignored():
+                client.send(SOA)
+                with contextlib.suppress(TimeoutError):
+                    return not client.receive()
+                return True
+            until(is_ignored, "the stand-in reads no further queries")
+            client.socket.settimeout(wire.SECONDS)
+            self.recursor.hold.set()
+            until(lambda: client.receive().endswith(socket.inet_aton(ADDRESS)), "the forwarded query is answered", strict=True)
+
+    def test_the_former_address_answers_after_a_change_to_a_wildcard(self):
+        agent = self.start()
+        with wire.udp(agent.dns_port) as client:
+            client.send(wire.query(NAME))  # The stand-in keeps its socket open for this query.
+            agent.configure(addresses={"dns": "0.0.0.0"})
+            self.restart(agent)
+            self.recursor.hold.set()
+            self.assertEqual(addresses(client.recv(512)), [ADDRESS])
+
 
 class Changes(unittest.TestCase):
     def test_the_address_becomes_a_wildcard_and_back(self):

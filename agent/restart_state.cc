@@ -1,0 +1,94 @@
+#include "agent/restart_state.h"
+
+#include <msgpack/adaptor/bool.hpp>
+#include <msgpack/adaptor/cpp11/tuple.hpp>
+#include <msgpack/adaptor/float.hpp>
+#include <msgpack/adaptor/int.hpp>
+#include <msgpack/adaptor/string.hpp>
+#include <msgpack/adaptor/vector.hpp>
+#include <msgpack/object.hpp>
+#include <msgpack/pack.hpp>
+#include <msgpack/sbuffer.hpp>
+#include <msgpack/unpack.hpp>
+#include <nlohmann/json.hpp>
+#include <string_view>
+#include <tuple>
+
+#include "agent/tokens/own_tokens.h"
+#include "base/status_macros.h"
+
+namespace pharos::agent {
+namespace {
+
+// The state is a line of JSON that all versions read, and then the configuration in MessagePack.
+std::string_view FirstLineOf(std::string_view state) { return state.substr(0, state.find('\n')); }
+
+auto ScalarsOf(auto& value) {
+  return std::tie(value.at.source, value.at.line, value.at.column, value.boolean, value.integer,
+                  value.number, value.text);
+}
+
+void PackSettings(const Value& value, msgpack::sbuffer& out) {
+  msgpack::pack(out, std::tuple(static_cast<int>(value.kind), value.list.size(), value.map.size()));
+  msgpack::pack(out, ScalarsOf(value));
+  for (const Value& element : value.list) PackSettings(element, out);
+  for (const Entry& entry : value.map) {
+    msgpack::pack(out, entry.key);
+    PackSettings(entry.value, out);
+  }
+}
+
+void UnpackNext(std::string_view& in, auto&& target) {
+  size_t used = 0;
+  msgpack::unpack(in.data(), in.size(), used)->convert(target);
+  in.remove_prefix(used);
+}
+
+void UnpackSettings(std::string_view& in, Value& value) {
+  size_t kind = 0, elements = 0, entries = 0;
+  UnpackNext(in, std::tie(kind, elements, entries));
+  UnpackNext(in, ScalarsOf(value));
+  value.kind = static_cast<Value::Kind>(kind);
+  value.list.resize(elements);
+  value.map.resize(entries);
+  for (Value& element : value.list) UnpackSettings(in, element);
+  for (Entry& entry : value.map) {
+    UnpackNext(in, entry.key);
+    UnpackSettings(in, entry.value);
+    entry.at = entry.value.at;
+  }
+}
+
+}  // namespace
+
+std::string SaveRestartState(const LoadedConfig& running) {
+  msgpack::sbuffer config;
+  msgpack::pack(config,
+                std::tie(running.names, running.machine.host_name, running.config.dev_mode));
+  PackSettings(running.settings, config);
+  const nlohmann::json shared = {{"tokens", UnstoredOwnTokens(running.config)}};
+  const std::string line = shared.dump(-1, ' ', false, nlohmann::json::error_handler_t::replace);
+  return line + "\n" + std::string(config.data(), config.size());
+}
+
+void RestoreTokens(const std::string& state, const Config& config) {
+  const auto shared = nlohmann::json::parse(FirstLineOf(state), nullptr, false);
+  if (shared.contains("tokens")) InheritOwnTokens(config, shared["tokens"]);
+}
+
+absl::StatusOr<LoadedConfig> RestoreConfig(const std::string& state) {
+  std::string_view in = std::string_view(state).substr(FirstLineOf(state).size() + 1);
+  LoadedConfig loaded;
+  loaded.machine = ReadMachine();
+  bool dev_mode = false;
+  UnpackNext(in, std::tie(loaded.names, loaded.machine.host_name, dev_mode));
+  UnpackSettings(in, loaded.settings);
+  Problems problems(loaded.names);
+  BuildNotes notes;
+  loaded.config =
+      BuildConfig(loaded.settings, loaded.names, loaded.machine, dev_mode, problems, notes);
+  RETURN_IF_ERROR(problems.ToStatus());
+  return loaded;
+}
+
+}  // namespace pharos::agent

@@ -1,0 +1,19 @@
+// What an agent leaves in memory for the program that replaces it (base/restart.h): the tokens that
+// were set through the API, and the running configuration, for a rollback.
+#pragma once
+
+#include <string>
+
+#include "absl/status/statusor.h"
+#include "config/load.h"
+
+namespace pharos::agent {
+
+std::string SaveRestartState(const LoadedConfig& running);
+
+// Before the agent starts. Any version may have saved the state, and it may be empty.
+void RestoreTokens(const std::string& state, const Config& config);
+// Only for the program that saved the state.
+absl::StatusOr<LoadedConfig> RestoreConfig(const std::string& state);
+
+}  // namespace pharos::agent
