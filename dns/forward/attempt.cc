@@ -40,6 +40,11 @@ MonotonicTime Attempt::FailsAt(const Step& step) const {
   return std::min(hopeless_at(), waiting_since_ + upstream_->Patience(step.context.timeout));
 }
 
+MonotonicTime Attempt::YieldsAt(const Step& step) const {
+  if (upstream_->missed_answer()) return FailsAt(step);
+  return std::min(hopeless_at(), waiting_since_ + step.context.timeout);
+}
+
 void Attempt::Restart(Transport transport, Step& step) {
   CloseAll(step);
   transmissions_ = 1;

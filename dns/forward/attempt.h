@@ -68,6 +68,8 @@ class Attempt {
   bool IsStalled(MonotonicTime now) const;
   // When a forwarder that asks in order would give up on this upstream. A reply is still used.
   MonotonicTime FailsAt(const Step& step) const;
+  // The same if a later upstream has an answer, which takes more evidence that this one is down.
+  MonotonicTime YieldsAt(const Step& step) const;
   // From then on no reply is expected, although one is still used.
   MonotonicTime hopeless_at() const {
     return state_ == State::kFailed ? MonotonicTime::InfinitePast() : hopeless_at_;

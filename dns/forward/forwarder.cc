@@ -304,8 +304,13 @@ void Forwarder::Accept(Flight& flight, Attempt& winner, Step& step) {
     cache_.Insert(question, answer, step.now, fallback_until);
   }
   if (fallback_until) LimitTtls(*fallback_until - step.now, answer);
+  const bool has_records = !IsDenial(answer);
   AnswerClients(flight, std::move(answer), step);
   flight.race.KeepAheadOf(winner, step);
+  for (const Attempt& ahead : flight.race.attempts()) {
+    UpstreamHealth& upstream = *ahead.upstream();
+    if (has_records && upstream.last_reply() <= ahead.started()) upstream.NoteMissedAnswer();
+  }
   flight.answered = true;
   StopJoining(flight);
 }
@@ -421,7 +426,8 @@ void Forwarder::OnNews(const UpstreamHandle& upstream, UpstreamNews news, Flight
   for (Flight* const each : ListFlights()) {
     Attempt* const attempt = each->race.AttemptAt(*kept);
     if (attempt == nullptr) continue;
-    if (news.recovered && each->has_clients()) attempt->OnRecovery(step);
+    const bool is_asking = !each->answered && step.now < each->asked + context_.deadline;
+    if (news.recovered && is_asking) attempt->OnRecovery(step);
     if (news.loops && kept->LoopsFor(each->question.qname, step.now)) attempt->Stop(step);
     Advance(*each, step);
   }

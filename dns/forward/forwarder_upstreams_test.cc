@@ -418,6 +418,19 @@ TEST(Forwarder, AnUpstreamStaysUpThoughAllItsNamesHaveDied) {
   EXPECT_FALSE(simulation.forwarder().upstreams()[0]->down());
 }
 
+TEST(Forwarder, AnUpstreamThatIgnoresProbesAndDeadNamesIsStillWaitedFor) {
+  const auto without_root = [](const std::string& qname, Transport, uint32_t&) {
+    return qname == "." ? Does::kNothing : Does::kAnswer;
+  };
+  Simulation simulation({{.silent_about = "dead", .zone = without_root}, {Does::kNxDomain}});
+  simulation.AskAndRun(kWwwHost);
+  simulation.AskAndRun(Ask("dead.example."));
+  simulation.Wait(absl::Seconds(10));
+  ASSERT_TRUE(simulation.forwarder().upstreams()[0]->down());
+  simulation.upstream(0).delay = absl::Milliseconds(1500);
+  EXPECT_EQ(simulation.AskAndRun(Ask("wiki.corp.example.")).answer->rcode, Rcode::kNoError);
+}
+
 TEST(Forwarder, ASlowUpstreamByTlsIsHeardAndKeepsItsConnection) {
   Simulation simulation({{.tcp = Does::kAnswer, .delay = absl::Milliseconds(1500), .tls = true}});
   for (int i = 0; i < 5; ++i) {

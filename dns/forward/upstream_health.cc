@@ -22,6 +22,7 @@ bool UpstreamHealth::NoteReply(std::optional<absl::Duration> round_trip, Monoton
                upstream_.ToString());
   }
   failures_in_row_ = 0;
+  missed_answer_ = false;
   last_reply_ = now;
   counters_.down.Set(0);
   if (!round_trip) return was_down;

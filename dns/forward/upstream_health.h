@@ -70,6 +70,10 @@ class UpstreamHealth {
   bool NoteSilence();
   // One query got no reply in time, which may be the name's fault.
   void NoteTimeout() { counters_.failures.Add(); }
+  // Since its last reply, it has ignored a name that another upstream resolved. Until then, it may
+  // count as down only because it ignores probes and was asked for dead names.
+  void NoteMissedAnswer() { missed_answer_ = true; }
+  bool missed_answer() const { return missed_answer_; }
   bool down() const { return failures_in_row_ >= kFailuresToAvoid; }
   MonotonicTime last_reply() const { return last_reply_; }
 
@@ -140,6 +144,7 @@ class UpstreamHealth {
 
   const Upstream upstream_;
   int failures_in_row_ = 0;
+  bool missed_answer_ = false;
   uint32_t connection_ = 0;
   MonotonicTime last_reply_ = MonotonicTime::InfinitePast();
   int64_t round_trip_ns_ = 0;

@@ -57,7 +57,7 @@ void UpstreamRace::Ask(Step& step) {
 Attempt* UpstreamRace::Winner(bool urgent, const Step& step) {
   for (Attempt& attempt : attempts_) {
     if (attempt.state() == AttemptState::kAnswered) return &attempt;
-    if (ordered_ && !urgent && step.now < attempt.FailsAt(step)) break;
+    if (ordered_ && !urgent && step.now < attempt.YieldsAt(step)) break;
   }
   return nullptr;
 }
@@ -88,6 +88,7 @@ MonotonicTime UpstreamRace::NextTime(const Step& step) const {
   for (const Attempt& attempt : attempts_) {
     consider(attempt.timer());
     consider(attempt.FailsAt(step));
+    if (attempt.upstream()->down()) consider(attempt.YieldsAt(step));
     if (attempt.state() != AttemptState::kAsked) continue;
     // The second time is for LoopDetector::Suspect.
     const MonotonicTime late = attempt.late_at();
