@@ -9,6 +9,7 @@
 #include <utility>
 
 #include "base/check.h"
+#include "base/published.h"
 #include "base/thread_priority.h"
 
 namespace pharos {
@@ -56,6 +57,7 @@ Loop::~Loop() {
 void Loop::Run() {
   if (priority_ == Priority::kPreferred) PreferThisThread();
   pthread_setname_np(pthread_self(), name_.substr(0, 15).c_str());
+  StayRegisteredAsReader();
   uv_run(&loop_, UV_RUN_DEFAULT);
   if (!std::exchange(is_suspending_, false)) CHECK(uv_loop_close(&loop_) == 0);
 }

@@ -14,19 +14,31 @@ namespace {
 
 std::atomic<int> registered_threads = 0;
 
-// liburcu must know a thread before it reads, and until it ends.
+// liburcu must know a thread while it reads or retires.
 struct ThreadRegistration {
-  ThreadRegistration() {
+  ~ThreadRegistration() {
+    if (is_registered) Unregister();
+  }
+  void Enter() {
+    ++depth;
+    if (std::exchange(is_registered, true)) return;
+    stays = stays || gettid() == getpid();
     ++registered_threads;
     urcu_memb_register_thread();
   }
-  ~ThreadRegistration() {
+  void Leave() {
+    if (--depth == 0 && !stays) Unregister();
+  }
+  void Unregister() {
+    is_registered = false;
     urcu_memb_unregister_thread();
     --registered_threads;
   }
-};
 
-void EnsureRegistered() { thread_local const ThreadRegistration registration; }
+  int depth = 0;
+  bool is_registered = false, stays = false;
+};
+thread_local ThreadRegistration registration;
 
 // TSan (PHAROS_TSAN is set by the build) does not see into liburcu. These say that what was done
 // before NoteRelease comes before what is done after NoteAcquire of the same address: a reader's
@@ -45,13 +57,14 @@ void NoteAcquire([[maybe_unused]] const void* address) {
 }  // namespace
 
 void ReadLock() {
-  EnsureRegistered();
+  registration.Enter();
   urcu_memb_read_lock();
 }
 
 void ReadUnlock(const Cell* cell) {
   NoteRelease(cell);
   urcu_memb_read_unlock();
+  registration.Leave();
 }
 
 // Carries a cell through liburcu's callback thread, which only hands it on: cells are freed on the
@@ -63,7 +76,7 @@ struct Retirement::Request {
 };
 
 void Retirement::Retire(Cell* cell) {
-  EnsureRegistered();
+  registration.Enter();
   ++pending_;
   auto* request = new Request{{}, this, cell};
   NoteRelease(request);
@@ -76,6 +89,7 @@ void Retirement::Retire(Cell* cell) {
                                          std::memory_order_relaxed)) {
     }
   });
+  registration.Leave();
 }
 
 void Retirement::Reclaim() {
@@ -107,15 +121,17 @@ Retirement::~Retirement() {
 
 }  // namespace pharos::published_internal
 
+void pharos::StayRegisteredAsReader() { published_internal::registration.stays = true; }
+
 pid_t pharos::ForkWithRcu(absl::FunctionRef<void()> end_readers) {
-  published_internal::EnsureRegistered();
+  const int own = published_internal::registration.is_registered ? 1 : 0;
   // A first call_rcu would wait for the lock that is held from here on.
   urcu_memb_get_default_call_rcu_data();
   // This takes milliseconds, in which the readers can still work.
   urcu_memb_call_rcu_before_fork();
   end_readers();
   errno = EBUSY;
-  const pid_t child = published_internal::registered_threads == 1 ? fork() : -1;
+  const pid_t child = published_internal::registered_threads == own ? fork() : -1;
   const int error = errno;
   if (child == 0) {
     urcu_memb_call_rcu_after_fork_child();

@@ -12,10 +12,9 @@
 #include <memory>
 #include <utility>
 
+#include "absl/functional/function_ref.h"
 #include "base/mutex.h"
 #include "base/subscription.h"
-
-#include "absl/functional/function_ref.h"
 
 namespace pharos {
 
@@ -54,9 +53,14 @@ void ReadUnlock(const Cell* cell);
 
 }  // namespace published_internal
 
-// fork(2) for a child that goes on reading and publishing. liburcu requires that no other thread is
-// registered as a reader, so `end_readers` must end all that have ever read; otherwise this fails
-// with EBUSY.
+// Keeps this thread registered with liburcu once it has read, as the main thread and every Loop
+// are. Any other thread takes a lock to register for each guard, since a library's threads cannot
+// be ended before a fork.
+void StayRegisteredAsReader();
+
+// fork(2), from the main thread, for a child that goes on reading and publishing. liburcu requires
+// that no other thread is registered, so `end_readers` must end them; otherwise it fails with
+// EBUSY.
 pid_t ForkWithRcu(absl::FunctionRef<void()> end_readers);
 
 template <typename T>

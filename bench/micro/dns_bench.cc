@@ -195,6 +195,7 @@ void BM_HandleCookie(benchmark::State& state) { Handle(state, "svc", RrType::kA,
 // worker of its own, as the agent's have, and they share the catalog: what they cost beyond one
 // thread's time would be lines of memory that both write.
 void BM_Batch(benchmark::State& state) {
+  StayRegisteredAsReader();
   const World& world = WorldOf(state.range(0));
   const ManualClock clock;
   Worker worker(world.published, std::make_unique<NoResolver>(), clock,

@@ -226,6 +226,7 @@ class Agent:
         log = self._read_log(self._log_offset)
         if report := sanitizer_report(log):
             raise AssertionError(f"{self.name}: {report}")
+        assert "Cannot fork" not in log, f"{self.name} restarted without its stand-in:\n{log[-3000:]}"
         if found := re.search("has diverged|servers hold different data|Dropped a message that is malformed", log):
             assert self.may_diverge, f"{self.name}: {log[max(0, found.start() - 2000):found.end() + 500]}"
         return process.returncode, log

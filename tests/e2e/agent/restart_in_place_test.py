@@ -115,7 +115,7 @@ class StandIn(unittest.TestCase):
 
     def test_it_marks_another_datacenter_stale_and_leaves_denials_there_to_the_new_program(self):
         one = self.start("one", "127.0.0.2", datacenter="one", **SERVER)
-        self.start("two", "127.0.1.2", datacenter="two", retry_join_wan=["127.0.0.2"], services=[{"name": "far"}], **SERVER)
+        two = self.start("two", "127.0.1.2", datacenter="two", retry_join_wan=["127.0.0.2"], services=[{"name": "far"}], **SERVER)
         client = self.start("client", "127.0.0.10", datacenter="one", retry_join=["127.0.0.2"], dns_config=PATIENT)
         query = {"Name": "far", "Service": {"Service": "far", "Failover": {"Datacenters": ["two"]}}}
         until(lambda: one.ask("POST", "query", query).status == 200, "a prepared query")
@@ -127,6 +127,8 @@ class StandIn(unittest.TestCase):
                 reply = ask(client, "far.query.consul")
                 self.assertEqual((addresses(reply), is_stale(reply)), (["127.0.1.2"], True))
             self.assertEqual(wire.rcode(asker.recv(512)), wire.NXDOMAIN)
+        with restarting(two):  # Threads of gRPC have read its catalog.
+            self.assertTrue(is_stale(ask(two, "far.service.consul")))
 
     def test_it_ends_when_the_agent_is_killed(self):
         server = self.start("server", "127.0.0.2", **SERVER)
