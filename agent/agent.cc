@@ -25,6 +25,7 @@
 #include "agent/role/cluster_setup.h"
 #include "agent/start_check.h"
 #include "agent/tokens/own_tokens.h"
+#include "base/file.h"
 #include "base/log.h"
 #include "base/socket.h"
 #include "base/status_macros.h"
@@ -523,6 +524,11 @@ absl::Status Agent::PrepareRestart(const LoadedConfig& next) {
       std::ranges::none_of(KeysThatNeedRestart(loaded_, next), AffectsHttpClients) &&
       next.config.tls == config().tls;
   const std::string& data_dir = config().data_dir;
+  // A start would take an unusable directory for a failed disk, and run without its data.
+  if (const std::string& moved = next.config.data_dir; !moved.empty() && moved != data_dir) {
+    RETURN_IF_ERROR(CreateDirectories(moved));
+    if (access(moved.c_str(), W_OK) != 0) return FileError("write to", moved, errno);
+  }
   if (data_dir.empty()) return absl::OkStatus();
   // Shared with the writer's thread, which may still be in set_value when this returns.
   const auto touched = std::make_shared<std::promise<absl::Status>>();

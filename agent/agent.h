@@ -69,7 +69,7 @@ class Agent {
   // Empty if nobody has asked. Call it before acting: later requests need a new action.
   std::vector<Done> TakeRequests(Action action);
 
-  // The steps of a restart, in order. The first changes nothing, and fails if the disk hangs: no
+  // The steps of a restart, in order. The first stops nothing, and fails if the disk hangs: no
   // program could start then.
   absl::Status PrepareRestart(const LoadedConfig& next);
   // Stops everything but DNS, and keeps its sockets open for the next program.

@@ -13,9 +13,12 @@
 #include <nlohmann/json.hpp>
 #include <string_view>
 #include <tuple>
+#include <vector>
 
+#include "agent/node_id.h"
 #include "agent/tokens/own_tokens.h"
 #include "base/status_macros.h"
+#include "cluster/gossip/keyring_file.h"
 
 namespace pharos::agent {
 namespace {
@@ -61,10 +64,14 @@ void UnpackSettings(std::string_view& in, Value& value) {
 
 }  // namespace
 
-std::string SaveRestartState(const LoadedConfig& running) {
+std::string SaveRestartState(const LoadedConfig& running, const std::string& node_id) {
+  std::vector<std::string> pools_without_keys = {"local", "remote"};
+  std::erase_if(pools_without_keys, [&](const std::string& pool) {
+    return !absl::IsNotFound(gossip::KeyringFile(running.config.data_dir, pool).Read().status());
+  });
   msgpack::sbuffer config;
-  msgpack::pack(config,
-                std::tie(running.names, running.machine.host_name, running.config.dev_mode));
+  msgpack::pack(config, std::tie(running.names, running.machine.host_name, running.config.dev_mode,
+                                 node_id, pools_without_keys));
   PackSettings(running.settings, config);
   const nlohmann::json shared = {{"tokens", UnstoredOwnTokens(running.config)}};
   const std::string line = shared.dump(-1, ' ', false, nlohmann::json::error_handler_t::replace);
@@ -81,13 +88,22 @@ absl::StatusOr<LoadedConfig> RestoreConfig(const std::string& state) {
   LoadedConfig loaded;
   loaded.machine = ReadMachine();
   bool dev_mode = false;
-  UnpackNext(in, std::tie(loaded.names, loaded.machine.host_name, dev_mode));
+  std::string node_id;
+  std::vector<std::string> pools_without_keys;
+  UnpackNext(
+      in, std::tie(loaded.names, loaded.machine.host_name, dev_mode, node_id, pools_without_keys));
   UnpackSettings(in, loaded.settings);
   Problems problems(loaded.names);
   BuildNotes notes;
   loaded.config =
       BuildConfig(loaded.settings, loaded.names, loaded.machine, dev_mode, problems, notes);
   RETURN_IF_ERROR(problems.ToStatus());
+  const Config& config = loaded.config;
+  if (!node_id.empty()) LoadNodeId(node_id, config.data_dir, config.node_name);
+  for (const std::string& pool : pools_without_keys) {
+    // A disk that refuses this has not stored a key either.
+    gossip::KeyringFile(config.data_dir, pool).Remove().IgnoreError();
+  }
   return loaded;
 }
 

@@ -9,11 +9,12 @@
 
 namespace pharos::agent {
 
-std::string SaveRestartState(const LoadedConfig& running);
+std::string SaveRestartState(const LoadedConfig& running, const std::string& node_id);
 
 // Before the agent starts. Any version may have saved the state, and it may be empty.
 void RestoreTokens(const std::string& state, const Config& config);
-// Only for the program that saved the state.
+// Only for the program that saved the state. Also undoes what the new configuration has left in the
+// data directory that would override this one: its node ID and its gossip key.
 absl::StatusOr<LoadedConfig> RestoreConfig(const std::string& state);
 
 }  // namespace pharos::agent

@@ -5,6 +5,7 @@
 #include <utility>
 
 #include "agent/listen/dns_setup.h"
+#include "base/log.h"
 #include "base/loop_mailbox.h"
 #include "base/mutex.h"
 #include "base/random.h"
@@ -216,7 +217,12 @@ void DnsListener::Stop() {
                                     sources_->catalog.last_contact())
           : absl::ZeroDuration();
   const bool can_stand_in = stand_in_time > absl::ZeroDuration();
-  if (hand_over_ && !can_stand_in) server_->Drain(DrainLimit(hand_over_->config));
+  if (hand_over_ && !can_stand_in) {
+    PHAROS_LOG(kWarn, "agent.dns", "DNS queries wait for the restart: %s",
+               has_room_for_stand_in_ ? "there is no usable catalog, or too little memory"
+                                      : "the task limit is too low for a second process");
+    server_->Drain(DrainLimit(hand_over_->config));
+  }
   source_.End();
   kernel_cache_.reset();
   if (!can_stand_in) return Close();

@@ -345,7 +345,7 @@ absl::Status AgentRun::PrepareRestart() {
   RETURN_IF_ERROR(CheckCanStart(next.config));
   RETURN_IF_ERROR(CheckProgramRuns(restart_.installed_program()));
   RETURN_IF_ERROR(agent_->PrepareRestart(next));
-  return restart_.Prepare(SaveRestartState(agent_->loaded()));
+  return restart_.Prepare(SaveRestartState(agent_->loaded(), agent_->node_id()));
 }
 
 absl::Status AgentRun::Restart(const std::vector<Agent::Done>& waiting) {

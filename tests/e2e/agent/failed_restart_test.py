@@ -8,7 +8,7 @@ import tempfile
 import unittest
 
 from tests import support
-from tests.support import Agent, askers, until, wire
+from tests.support import SERVER, Agent, Cluster, askers, until, wire
 from tests.support.secured import MANAGER, deny
 
 FAILED = "The restart failed"
@@ -72,6 +72,26 @@ class Configuration(RestartTest):
         self.assertEqual(agent.get("agent/self")["Meta"]["rack"], "restart")
         self.assertNotIn(FAILED, self.faults())
         self.assertEqual(clients.failures_of(2), [])
+
+    def test_the_node_keeps_its_identity_and_data(self):
+        agent = self.start()
+        node_id = agent.get("agent/self")["Config"]["NodeID"]
+        agent.configure(node_id="11111111-2222-3333-4444-555555555555")
+        self.expect_failure(node_id)
+        del agent.settings["node_id"]
+        agent.configure(encrypt="pUqJrVyVRj5jsiYEkM/tFQYfWyJIv4s3XkvDwy7Cu5s=", ports=agent.ports | {"grpc": self.taken_port()})
+        self.expect_failure(FAILED)
+        self.assertEqual(agent.get("agent/self")["Config"]["NodeID"], node_id)
+        self.assertEqual(agent.get("agent/self")["Stats"]["serf_lan"]["encrypted"], "false")
+
+    def test_a_new_data_directory_must_be_usable(self):
+        cluster = self.enterContext(Cluster())
+        self.agent = cluster.start("server", "127.0.0.2", **SERVER)
+        self.wait_for_start(1)
+        self.agent.configure(data_dir=str(self.agent.config_path / "data"))
+        self.expect_failure("Not a directory")
+        self.agent.configure(data_dir=str(self.agent.folder / "other" / "data"))
+        self.assertEqual(self.restart()[0], 0)
 
     def test_dns_goes_on_while_neither_configuration_starts(self):
         folder = pathlib.Path(self.enterContext(tempfile.TemporaryDirectory())) / "run"
