@@ -13,6 +13,8 @@ namespace pharos::published_internal {
 namespace {
 
 std::atomic<int> registered_threads = 0;
+// Such a thread skips `registration` below, whose every use has a check for its construction.
+thread_local bool is_lasting_reader = false;
 
 // liburcu must know a thread while it reads or retires.
 struct ThreadRegistration {
@@ -22,7 +24,7 @@ struct ThreadRegistration {
   void Enter() {
     ++depth;
     if (std::exchange(is_registered, true)) return;
-    stays = stays || gettid() == getpid();
+    is_lasting_reader = stays = stays || gettid() == getpid();
     ++registered_threads;
     urcu_memb_register_thread();
   }
@@ -30,7 +32,7 @@ struct ThreadRegistration {
     if (--depth == 0 && !stays) Unregister();
   }
   void Unregister() {
-    is_registered = false;
+    is_lasting_reader = is_registered = false;
     urcu_memb_unregister_thread();
     --registered_threads;
   }
@@ -57,14 +59,14 @@ void NoteAcquire([[maybe_unused]] const void* address) {
 }  // namespace
 
 void ReadLock() {
-  registration.Enter();
+  if (!is_lasting_reader) registration.Enter();
   urcu_memb_read_lock();
 }
 
 void ReadUnlock(const Cell* cell) {
   NoteRelease(cell);
   urcu_memb_read_unlock();
-  registration.Leave();
+  if (!is_lasting_reader) registration.Leave();
 }
 
 // Carries a cell through liburcu's callback thread, which only hands it on: cells are freed on the
