@@ -97,7 +97,8 @@ MonotonicTime AnswerCache::RenewalTime(const UpstreamQuestion& question) const {
   // The preferred upstream may use up its timeout again.
   const absl::Duration half = kFailureLifetime / 2;
   if (entry->from_fallback && lifetime > half) return entry->expires - half;
-  return entry->expires - std::max(lifetime / 10, kRenewalAheadMin);
+  // Where the TTL allows, a refresh can time out before clients have to wait for it.
+  return entry->expires - std::max(lifetime / 10, std::min(lifetime / 2, 2 * kRenewalAheadMin));
 }
 
 bool AnswerCache::FindStale(const UpstreamQuestion& question, MonotonicTime now,
@@ -146,12 +147,13 @@ bool AnswerCache::GiveStale(const CacheEntry& entry, const UpstreamQuestion& que
 
 void AnswerCache::Insert(const UpstreamQuestion& question, const UpstreamAnswer& answer,
                          MonotonicTime now, std::optional<MonotonicTime> fallback_until) {
-  CacheEntry* const before = Lookup(question);
-  const bool keeps_before = before != nullptr && now < before->expires && !before->from_fallback;
-  if (fallback_until && keeps_before) return;
+  const auto is_fresh_and_preferred = [now](const CacheEntry* entry) {
+    return entry != nullptr && now < entry->expires && !entry->from_fallback;
+  };
   absl::Duration lifetime = AnswerLifetime(question, answer);
   if (lifetime <= absl::ZeroDuration()) {
-    if (before != nullptr && !keeps_before) Remove(before);
+    CacheEntry* const before = Lookup(question);
+    if (before != nullptr && !is_fresh_and_preferred(before)) Remove(before);
     return PublishSize();
   }
   if (fallback_until) lifetime = std::min(lifetime, *fallback_until - now);
@@ -159,6 +161,8 @@ void AnswerCache::Insert(const UpstreamQuestion& question, const UpstreamAnswer&
   const auto ttl_max_s =
       static_cast<uint32_t>(absl::ToInt64Seconds(limits_ttl ? lifetime : kPositiveLifetimeMax));
   CacheEntry::Owned entry = CacheEntry::Make(question, answer, now, lifetime, ttl_max_s);
+  CacheEntry* const before = Lookup(entry->key());
+  if (fallback_until && is_fresh_and_preferred(before)) return;
   entry->from_fallback = fallback_until.has_value();
   entry->known_to_fallback =
       (fallback_until && !entry->IsDenial()) || (before != nullptr && before->known_to_fallback);

@@ -223,7 +223,7 @@ TEST_F(AnswerCacheTest, APopularAnswerIsToBeRenewedBeforeItExpires) {
   EXPECT_EQ(Find(www_, absl::Seconds(7)), CacheResult::kHit) << "said once";
   EXPECT_EQ(cache_.RenewalTime(www_), kStart + absl::Seconds(90));
   InsertAddress(www_, 5);
-  EXPECT_EQ(cache_.RenewalTime(www_), kStart + absl::Seconds(4));
+  EXPECT_EQ(cache_.RenewalTime(www_), kStart + absl::Seconds(3));
   InsertAddress(www_, 1);
   EXPECT_EQ(cache_.RenewalTime(www_), MonotonicTime::InfiniteFuture()) << "too short a life";
 }

@@ -242,14 +242,16 @@ void Forwarder::Advance(Flight& flight, Step& step) {
   }
   const bool urgent = now >= (flight.has_clients() ? flight.deadline : asks_until);
   if (Attempt* const winner = race.Winner(urgent, step)) Accept(flight, *winner, step);
+  if (flight.answered && race.attempts().empty()) return Finish(flight, step);
   if (!flight.answered) HandleFailure(flight, step);
 
   MonotonicTime wake = flight.has_clients() ? flight.deadline : EndTime(flight, step);
   if (now >= wake) return Finish(flight, step);
   if (!flight.answered && now < asks_until) {
     wake = std::min({wake, asks_until, race.NextTime(step)});
-    const MonotonicTime patient_until = flight.asked + kRepeatPatience;
-    if (now < flight.failed_until && now < patient_until) wake = std::min(wake, patient_until);
+    if (now < flight.failed_until && now < flight.asked + kRepeatPatience) {
+      wake = std::min(wake, flight.asked + kRepeatPatience);
+    }
   }
   SetWake(flight, wake);
 }

@@ -155,7 +155,7 @@ class Renewal(ResolverTest):
                     times.append(time.monotonic())
                     return server.lookups(WWW) >= 4 and self.stats(agent)["Prefetches"] >= 3
                 until(is_renewed, "it was renewed three times", seconds=60, pause=0.05, strict=True)
-                # It is renewed a second before it expires, so only a stall of the agent or the recursor explains a miss.
+                # It is renewed two seconds before it expires, so only a stall of the agent or the recursor explains a miss.
                 stalls = sum(after - before > 0.5 for before, after in zip(times, times[1:]))
                 self.assertLessEqual(self.stats(agent)["Misses"], 1 + stalls)
 
