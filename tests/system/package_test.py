@@ -131,7 +131,7 @@ class Package(unittest.TestCase):
         self.assertRegex(said, r"\n[1-9]\d+ answered, 0 failed")
         node.run(f"[ /proc/{self.process(node)}/exe -ef /usr/bin/pharos ]")
         # The new program finds a port in use, and the deleted one comes back.
-        node.path("/etc/pharos.d/bad.hcl").write_text("ports { grpc = 9099 }")
+        node.path("/etc/pharos.d/ports.hcl").write_text("ports { grpc = 9099 }")
         node.run("systemd-run --socket-property=ListenStream=127.0.0.1:9099 true")
         said = node.run("python3 lookups.py dpkg -i package.deb").stdout
         self.assertRegex(said, r"(?s)The restart failed.*9099.* answered, 0 failed")
