@@ -137,8 +137,9 @@ Handled AnswerZone(PendingReply& reply) {
       if (reply.question.name.empty()) return reply.Negative(Rcode::kNxDomain);
       if (reply.IsOtherDatacenter(reply.question.name)) return reply.Negative(Rcode::kNoError);
       // No datacenter has an address. Such queries come from a search list, which musl would
-      // abandon at SERVFAIL.
-      if (reply.query.qtype == RrType::kA || reply.query.qtype == RrType::kAaaa) {
+      // abandon at SERVFAIL. A validating resolver would deny all names below it (RFC 8020).
+      if ((reply.query.qtype == RrType::kA || reply.query.qtype == RrType::kAaaa) &&
+          !(reply.query.edns && reply.query.edns->dnssec_ok)) {
         return reply.Negative(Rcode::kNxDomain);
       }
       return DenyDatacenter(reply);

@@ -95,7 +95,8 @@ class TwoDatacenters(unittest.TestCase):
         client.start()
         until(lambda: client.dig("missing.service.consul").status == "NXDOMAIN", "it has stopped waiting for servers", 60)
         # This name could be a datacenter, which only servers know.
-        self.assertEqual(client.dig("missing.consul").status, "SERVFAIL")
+        self.assertEqual(client.dig("missing.consul", "A", "+dnssec").status, "SERVFAIL")
+        self.assertEqual(client.dig("missing.consul").status, "NXDOMAIN", "a search list goes on")
         self.check(at_client, [form for form in validators.forms("dc2", "client") if form[0] != "missing.consul"])
 
 
