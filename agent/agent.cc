@@ -468,7 +468,7 @@ absl::Status Agent::StartHttp() {
           },
       .reload = [this](auto done) { Request(Action::kReload, std::move(done)); },
       .restart =
-          [this](auto done) {
+          [this](const auto& done) {
             Request(Action::kRestart,
                     [this, done](const absl::Status& status) { done(status, restart_keeps_api_); });
           },

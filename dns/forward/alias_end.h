@@ -19,7 +19,7 @@ struct AliasEnd {
 std::optional<AliasEnd> FindAliasEnd(const UpstreamQuestion& question,
                                      const UpstreamAnswer& answer);
 
-// Drops what the answer says from the first CNAME target on for which `is_elsewhere` is true, so
+// Drops the records from the first CNAME target on for which `is_elsewhere` is true, so
 // that the target's own servers are asked about it.
 void CutAlias(const UpstreamQuestion& question, UpstreamAnswer& answer,
               absl::FunctionRef<bool(const Name& target)> is_elsewhere);

@@ -32,7 +32,8 @@ inline constexpr absl::Duration kStaleLifetime = absl::Hours(24);
 // The least that RFC 8767 allows. With more, it would outlast the failure in the clients' caches.
 inline constexpr uint32_t kStaleTtl_s = 1;
 // An entry asked for more often than this since it came is fetched anew before it expires: when a
-// tenth of its life is left, or kRenewalAheadMin. A life below twice that is not worth the traffic.
+// tenth of its life is left, or up to twice kRenewalAheadMin. A shorter life is not worth the
+// traffic.
 inline constexpr uint32_t kPopularHits = 3;
 // A short life leaves less time for hits, so it needs only one for each of these periods.
 inline constexpr int64_t kSecondsAPopularHit = 5;
