@@ -415,7 +415,12 @@ class RandomWorld {
     };
     const auto comes_back = [&](const Phase& phase) { return ComesBack(phase, 0, name); };
     expect(waited <= options_.deadline, "every client is answered by the deadline");
-    if (lookup.was_cached && name.kind != SimulatedName::kTemporary) {
+    // Cached denials are evicted when a recursor seems to be case-sensitive.
+    for (const UpstreamHandle& upstream : simulation_->forwarder().upstreams()) {
+      if (upstream->case_sensitivity().IsSensitive(now())) has_evicted_denials_ = true;
+    }
+    const bool may_be_evicted = has_evicted_denials_ && name.kind == SimulatedName::kMissing;
+    if (lookup.was_cached && name.kind != SimulatedName::kTemporary && !may_be_evicted) {
       expect(lookup.address != nullptr || lookup.denied, "a cached name does not fail");
       // Through a loop, a fallback recursor can give the agent's own records.
       const bool has_echoed = name.recursors.front() != 0 && AnyPhaseSince(kStartTime, comes_back);
@@ -482,6 +487,7 @@ class RandomWorld {
   std::vector<Phase> phases_;
   std::string history_;
   bool has_looped_ = false;
+  bool has_evicted_denials_ = false;
   int timed_ = 0;
 };
 
