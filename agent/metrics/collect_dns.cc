@@ -166,8 +166,7 @@ void CollectUpstream(const dns::UpstreamHealth& health, Families& families) {
   families.Counter("pharos_upstream_failures_total",
                    "Queries that timed out, were refused or lost their connection, by recursor.",
                    counters.failures.value(), upstream);
-  families.Gauge("pharos_upstream_down",
-                 "1 if the recursor is skipped because it is not responding.",
+  families.Gauge("pharos_upstream_down", "1 if the recursor is not responding.",
                  counters.down.value() == 0 ? 0 : 1, upstream);
   families.Gauge("pharos_upstream_looping",
                  "1 if the recursor is skipped because it forwards to this agent.",
