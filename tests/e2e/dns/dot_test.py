@@ -14,7 +14,7 @@ from tests import support
 from tests.support import Agent, until, upstream, wire
 
 WWW = "www.example.com"
-SILENCE_SECONDS = 0.9  # The agent replaces a connection that is silent for this long, and no sooner.
+SILENCE_SECONDS = 0.7  # LivenessProbes::kProbeInterval: a silent connection is replaced after this long, and no sooner.
 
 
 def make_certificate(folder, name, subject_alternatives):
