@@ -12,6 +12,7 @@ server = http.server.ThreadingHTTPServer(("", 8080), http.server.BaseHTTPRequest
 threading.Thread(target=server.serve_forever).start()
 
 with Registration(InstanceSpec("orders", port=8080)):
-    stop.wait()
+    while not stop.is_set():  # wait() would miss a signal that another thread receives.
+        time.sleep(0.1)
 time.sleep(1)
 server.shutdown()

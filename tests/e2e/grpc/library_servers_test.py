@@ -282,9 +282,9 @@ if __name__ == "__main__":
         self.start("node", str(out / "register.mjs"))
         self.eventually(self.instance)
 
-    def expect_to_leave_dns_first(self, server):
+    def expect_to_leave_dns_first(self, server, terminate=subprocess.Popen.terminate):
         self.eventually(lambda: self.instance() and accepts())
-        server.terminate()
+        terminate(server)
         until(lambda: not accepts(), self.log, SECONDS, pause=0.001)
         self.assertEqual(self.agent.addresses("orders.service.consul"), [])
         self.assertEqual(server.wait(SECONDS), 0, self.log())
@@ -292,6 +292,12 @@ if __name__ == "__main__":
 
     def test_python_leaves_dns_first(self):
         self.expect_to_leave_dns_first(self.start(PYTHON, str(EXAMPLES / "grpc-python/serve.py")))
+
+    def test_python_stops_whichever_thread_receives_the_signal(self):
+        """Python runs handlers in the main thread, but does not wake it. Linux prefers the thread whose ID is given."""
+        def terminate(server):
+            os.kill(int(os.listdir(f"/proc/{server.pid}/task")[1]), signal.SIGTERM)
+        self.expect_to_leave_dns_first(self.start(PYTHON, str(EXAMPLES / "grpc-python/serve.py")), terminate)
 
     def test_node_leaves_dns_first(self):
         self.expect_to_leave_dns_first(self.start("node", str(EXAMPLES / "grpc-node/serve.mjs")))
