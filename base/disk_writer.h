@@ -20,6 +20,7 @@
 #include "absl/status/status.h"
 #include "absl/time/time.h"
 #include "base/mutex.h"
+#include "base/timeout_factor.h"
 #include "base/times.h"
 
 namespace pharos {
@@ -52,9 +53,9 @@ struct DiskWriterOptions {
   absl::Duration slow = absl::Milliseconds(400);
   int slow_probes = 4;
   // An operation that has run this long is a fault. If it is the writer's, no `done` waits longer.
-  absl::Duration hanging = absl::Seconds(5);
+  absl::Duration hanging = absl::Seconds(5) * TimeoutFactor();
   // The limit for `done` behind a long queue that does advance.
-  absl::Duration wait_max = absl::Seconds(30);
+  absl::Duration wait_max = absl::Seconds(30) * TimeoutFactor();
   std::function<void(const std::string& directory)> probe = nullptr;  // Null: the real one.
 };
 

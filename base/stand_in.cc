@@ -18,6 +18,7 @@
 
 #include "base/log.h"
 #include "base/published.h"
+#include "base/timeout_factor.h"
 
 namespace pharos {
 namespace {
@@ -82,7 +83,7 @@ bool StandIn::Start(HandedSockets& sockets, const std::vector<Loop*>& loops,
   }
   own = Socket();
   // Leaves the core to the child until it serves.
-  HasNews(successor, kStandInReplyMax, POLLIN);
+  HasNews(successor, kStandInReplyMax * TimeoutFactor(), POLLIN);
   sockets.Add(successor.fd());
   return true;
 }
@@ -117,7 +118,7 @@ bool Predecessor::is_serving() const { return !HasNews(channel_, absl::ZeroDurat
 
 void Predecessor::Dismiss() const {
   shutdown(channel_.fd(), SHUT_WR);
-  HasNews(channel_, kStandInReplyMax);
+  HasNews(channel_, kStandInReplyMax * TimeoutFactor());
 }
 
 }  // namespace pharos

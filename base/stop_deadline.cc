@@ -10,6 +10,7 @@
 
 #include "absl/time/clock.h"
 #include "base/standard_output.h"
+#include "base/timeout_factor.h"
 
 namespace pharos {
 namespace {
@@ -35,7 +36,7 @@ void EndIfStopSignalIsIgnored() {
     pollfd pending = {.fd = descriptor, .events = POLLIN, .revents = 0};
     while (true) {
       if (poll(&pending, 1, -1) <= 0) continue;
-      absl::SleepFor(kStopMax);
+      absl::SleepFor(kStopMax * TimeoutFactor());
       if (poll(&pending, 1, 0) > 0) EndOverdueProcess();
     }
   }).detach();
@@ -44,7 +45,7 @@ void EndIfStopSignalIsIgnored() {
 void EndIfStopTakesTooLong() {
   std::thread([] {
     pthread_setname_np(pthread_self(), "stop-deadline");
-    absl::SleepFor(kStopMax);
+    absl::SleepFor(kStopMax * TimeoutFactor());
     EndOverdueProcess();
   }).detach();
 }

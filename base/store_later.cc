@@ -5,6 +5,7 @@
 #include "base/disk_writer.h"
 #include "base/log.h"
 #include "base/stop_deadline.h"
+#include "base/timeout_factor.h"
 #include "base/times.h"
 
 namespace pharos {
@@ -37,10 +38,10 @@ void ReadLater(const std::string& path, std::function<void()> read, StoredDone d
 }
 
 void FlushWritesAtStop() {
-  const absl::Duration limit = kStopMax / 2;
+  const absl::Duration limit = kStopMax * TimeoutFactor() / 2;
   static AtomicTime timed_out_at;
   const MonotonicTime start = MonotonicTime::Now();
-  if (start - timed_out_at.load() < kStopMax) return;
+  if (start - timed_out_at.load() < 2 * limit) return;
   const absl::Status flushed = DiskWriter::Shared().Flush(limit);
   if (flushed.ok()) return;
   if (MonotonicTime::Now() - start >= limit) timed_out_at.store(MonotonicTime::Now());

@@ -13,6 +13,7 @@
 #include "base/log.h"
 #include "base/random.h"
 #include "base/status_macros.h"
+#include "base/timeout_factor.h"
 #include "base/trouble.h"
 #include "base/utf8.h"
 #include "cluster/catalog/server_port.h"
@@ -352,7 +353,7 @@ void ServerCatalog::StopNode() {
   if (admin_ != nullptr) admin_->Stop();
   // So that the next start has the whole catalog before it has a leader.
   if (files_ != nullptr && node_ != nullptr) {
-    const MonotonicTime deadline = MonotonicTime::Now() + kLastSnapshotMax;
+    const MonotonicTime deadline = MonotonicTime::Now() + kLastSnapshotMax * TimeoutFactor();
     const RaftEngine& engine = node_->engine();
     const auto has_changed = [&engine] { return engine.snapshot_index() < engine.last_applied(); };
     bool pending = false;

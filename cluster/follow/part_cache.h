@@ -22,6 +22,7 @@
 #include "base/mutex.h"
 #include "base/published.h"
 #include "base/subscription.h"
+#include "base/timeout_factor.h"
 #include "cluster/follow/http_relay.h"
 #include "cluster/follow/part_relay.h"
 #include "cluster/follow/path_finder.h"
@@ -42,7 +43,7 @@ struct PartCacheOptions {
   bool translate = false;  // `translate_wan_addrs`
   absl::Duration max_stale = absl::InfiniteDuration();
   absl::Duration idle = absl::Minutes(10);  // Parts that were not used for so long are let go.
-  absl::Duration wait = absl::Seconds(2);   // For the first word of a part.
+  absl::Duration wait = absl::Seconds(2) * TimeoutFactor();  // For the first word of a part.
   // Whether other datacenters are connected to before anybody asks for them.
   bool connect_early = false;
   // For so long after the start there may be datacenters that were not heard of yet.

@@ -7,6 +7,7 @@
 #include "base/check.h"
 #include "base/log.h"
 #include "base/status_macros.h"
+#include "base/timeout_factor.h"
 #include "cluster/raft/libraft.h"
 #include "cluster/raft/message_checks.h"
 #include "cluster/raft/raft_events.h"
@@ -164,8 +165,9 @@ void RaftEngine::Fail(const absl::Status& status) {
 absl::Status RaftEngine::WhyNotStoring() const {
   RETURN_IF_ERROR(failure_);
   if (!is_write_hanging()) return disk_full_;
-  return absl::DeadlineExceededError(absl::StrFormat(
-      "a write to %s has not finished within %d seconds", disk_.directory(), kWriteHangsMs / 1000));
+  return absl::DeadlineExceededError(
+      absl::StrFormat("a write to %s has not finished within %d seconds", disk_.directory(),
+                      kWriteHangsMs * TimeoutFactor() / 1000));
 }
 
 bool RaftEngine::is_only_voter() const {

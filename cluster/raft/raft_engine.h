@@ -19,6 +19,7 @@
 #include "absl/status/statusor.h"
 #include "base/blob.h"
 #include "base/octets.h"
+#include "base/timeout_factor.h"
 #include "base/times.h"
 #include "cluster/raft/earlier_entries.h"
 #include "cluster/raft/image_file.h"
@@ -239,7 +240,7 @@ class RaftEngine {
 
   void InitCore();
   bool is_write_hanging() const {
-    return is_writing_ && NowMs() - write_began_ms_ >= kWriteHangsMs;
+    return is_writing_ && NowMs() - write_began_ms_ >= kWriteHangsMs * TimeoutFactor();
   }
   bool is_only_voter() const;
   void AdaptElectionTimeout();
