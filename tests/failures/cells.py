@@ -15,6 +15,8 @@ LOSSES = {"new_data": [], "stored_registrations": [], "fresh_answers": [], "writ
 LOSSES |= {"own_services": [], "own_services_briefly": [], "local_state": ["own_services_briefly"], "uncached_names": [],
            "other_datacenters": [], "recent_data": [], "all_data": ["recent_data"], "signatures": [],
            "uncached_external_names": [], "external_names": ["uncached_external_names"]}
+AT_START = {"catalog_names_briefly", "other_datacenters_briefly"}
+LOSSES |= dict.fromkeys(AT_START, [])
 
 Cell = collections.namedtuple("Cell", "fault role time configuration")
 ALL = {"-".join([fault.name, *rest]): Cell(fault, *rest)

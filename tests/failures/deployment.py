@@ -1,30 +1,29 @@
 """The agents of one cell: one or three servers, a client agent, an on-demand agent, and for two roles a second datacenter."""
-import collections
 import copy
 import pathlib
 import shutil
 import signal
 import socket
+import threading
 
 import grpc
 from proto import discovery_pb2, discovery_pb2_grpc
 
 from tests.failures.base import OLD, SECONDS
-from tests.support import PORTS, Agent, Cluster, disks, dnssec, secured, until, upstream, wire
+from tests.support import PORTS, Agent, Cluster, disks, dnssec, lookups, secured, until, upstream
+from tests.support.echo_clock import EchoClock
 from tests.support.secured import MANAGER
 from tests.support.wall_clock import HOUR, WallClock
 
 GRPC_PORT, CHECKED_PORT = 8502, 8080
 RELOADED_TTL = 7
-STALE = 3  # An extended DNS error.
-
-Answer = collections.namedtuple("Answer", "rcode addresses ttls stale truncated")
 
 
 class Member(Agent):
     token_without_servers = "5ec5ec5e-0000-4000-8000-0000000000bb"
-    deployment = disk = None
+    deployment = monitored_query = disk = None
     starts = 0
+    started_at = None  # By the deployment's clock. None from the moment at which it is told to stop.
     last_port, tags = 80, ()  # Of its service `changed`.
 
     @property
@@ -54,7 +53,14 @@ class Member(Agent):
 
     def start(self, **config):
         self.starts += 1
-        return super().start(**config)
+        super().start(**config)
+        self.started_at = self.deployment.clock.now()
+        return self
+
+    def ask_to_stop(self, how):
+        self.started_at = None
+        with self.monitored_query:  # Otherwise the stop would hide that it was lost.
+            super().ask_to_stop(how)
 
     def expect_running(self):
         if self.process is not None and not self.running:
@@ -71,15 +77,7 @@ class Member(Agent):
             return reply
         return until(succeeds, f"{method} {path} at {self.name}", SECONDS, pause=0.2)
 
-    def resolve(self, name, seconds=wire.SECONDS):
-        with wire.udp(self.dns_port, self.address) as asker:
-            asker.settimeout(seconds)
-            asker.send(wire.query(name, edns=wire.opt()))
-            message = asker.recv(65535)
-        found = [record for record in wire.records(message) if record[:2] == ("answer", wire.TYPES["A"])]
-        error = wire.options(message).get(wire.EXTENDED_ERROR, b"")
-        return Answer(wire.rcode(message), [socket.inet_ntoa(record[4]) for record in found], {record[3] for record in found},
-                      int.from_bytes(error[:2], "big") == STALE, bool(wire.Head(message).flags & wire.TC))
+    resolve = lookups.resolve
 
     def service(self, kind):
         return f"{kind}-{self.name}"
@@ -101,6 +99,7 @@ class Deployment:
     def __init__(self, stack, cell):
         self.role, self.time, self.has_everything = cell.role, cell.time, cell.configuration == "everything"
         self._fault = cell.fault
+        self.clock = stack.enter_context(EchoClock())
         self.recursor = stack.enter_context(upstream.Upstream())
         self.cluster = Cluster()
         if self.has_everything:  # Certificates are older than any clock is behind.
@@ -131,11 +130,11 @@ class Deployment:
         gossip = {"profile": "local", "probe_interval": "3s", "suspicion_mult": 7 if self._fault.leaves_the_pool else 100}
         config = {"datacenter": "dc1", "retry_join": self._join, "performance": {"raft_multiplier": 5}, "gossip_lan": gossip,
                   "gossip_wan": gossip, "ports": PORTS | {"grpc": GRPC_PORT, "grpc_tls": -1}, "recursors": [self.recursor.address],
-                  "dns_config": dict(upstream.PATIENT), **config}
+                  "dns_config": {}, **config}
         if self.has_everything:
             self._turn_everything_on(name, config)
         agent = self.cluster.add(name, address, kind=Member, **config)
-        agent.deployment = self
+        agent.deployment, agent.monitored_query = self, threading.Lock()
         return agent
 
     def add_stranger(self, name, like, **config):

@@ -87,6 +87,15 @@ class SlowDisk(WriteErrors):
     is_a_warning = True
     stops_voting = False
 
+    def __init__(self, victim):
+        super().__init__(victim)
+        if self.deployment.time == "restarted":  # The fsyncs of a server's stop take nearly all of its 9 seconds.
+            victim.env = {"PHAROS_TEST_TIMEOUT_FACTOR": "3"}
+
+    def start_victim(self):
+        self.victim.env = None
+        super().start_victim()
+
 
 class ReadErrors(WriteErrors):
     """A running agent need not read, so a server is made to compact its log."""

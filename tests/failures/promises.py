@@ -1,14 +1,15 @@
-"""What every cell checks. A check either holds at all times, or must come to hold; none depends on how long anything takes."""
+"""What every cell checks. A check either holds at all times, or must come to hold."""
 import collections
 import concurrent.futures
 import contextlib
 import itertools
 import re
 import socket
-import threading
 import time
 
+from tests.failures.availability import DENIED, SERVFAIL, SILENT, AvailabilityMonitor
 from tests.failures.base import NEW, OLD, SECONDS
+from tests.failures.cells import AT_START
 from tests.failures.deployment import RELOADED_TTL
 from tests.support import dnssec, until, wire
 from tests.support.secured import MANAGER
@@ -18,6 +19,8 @@ LOCAL_FAILURES = "ttl", "tcp", "maintained"
 POPULAR_EXTERNAL, EXPIRED_EXTERNAL = "popular.example", "expired.example"
 # More than a leader sends to a follower that has not stored them.
 MANY_WRITES = 300
+# For a change to arrive, or else for answers to be marked stale.
+CHANGE_SECONDS = 20
 
 
 class Promises:
@@ -36,24 +39,25 @@ class Promises:
         self.keys = collections.defaultdict(set)  # The acknowledged ones, by the agent that acknowledged them.
         self.moved = []  # The agents that acknowledged the new address of their service `moved`.
         self.winners = collections.defaultdict(set)  # By datacenter: the agents that acknowledged creating one and the same key.
-        self.violation = None
+        self.has_recovered = False  # Whether the exceptions of the table have ended.
+        self._monitor = None
         self._serial = itertools.count()
         self._began = time.monotonic()
         self._add_external(POPULAR_EXTERNAL)
         self._add_external(EXPIRED_EXTERNAL, ttl=1)
 
-    def eventually(self, check, agents=None, what=""):
+    def eventually(self, check, agents=None, what="", seconds=SECONDS):
         """Repeats the check for each agent until it raises nothing."""
         def holds():
-            if self.violation:
-                raise RuntimeError(self.violation)
+            if self._monitor:
+                self._monitor.check()
             for each in self.agents:
                 each.expect_running()
             check(agent)
             return True
         print(f"{time.monotonic() - self._began:5.1f} s: {check.__name__}", flush=True)
         for agent in self.agents if agents is None else agents:
-            until(holds, f"{check.__name__} at {agent.name}{what}", SECONDS, pause=0.3)
+            until(holds, f"{check.__name__} at {agent.name}{what}", seconds, pause=0.3, now=self.deployment.clock.now)
 
     def kept_unless_lost(self, promise, kept, lost, agents=None, losers=None):
         if promise in self.lost:
@@ -158,7 +162,7 @@ class Promises:
             self.eventually(self.accepts_a_change, [agent for agent in serving if agent not in cut_off])
         if "own_services" in self.lost and "writes" not in self.lost:
             self.eventually(self.denies_excused_names, self.deployment.servers[-1:], ", as the manual says")
-        self.eventually(self.has_changes_or_says_stale, serving)
+        self.eventually(self.has_changes_or_says_stale, serving, seconds=CHANGE_SECONDS)
         self.kept_unless_lost("fresh_answers", self.is_fresh, self.says_stale, serving, witnesses)
         if self.is_partitioned:
             restarted = [agent for agent in serving if agent.is_server and agent.starts > 1]
@@ -191,6 +195,7 @@ class Promises:
         self.eventually(self.resolves_excused_names)
         self.excused = set()
         self.everything_holds()
+        self.has_recovered = True
 
     def everything_holds(self):
         for check in (self.has_all_that_was_acknowledged, self.resolves_popular_names, self.resolves_rare_names, self.is_fresh,
@@ -203,28 +208,26 @@ class Promises:
 
     # Names.
 
-    @contextlib.contextmanager
-    def never_denied(self):
-        """Asks every agent for the popular names throughout. Only one that was restarted, or loses them, may be unsure."""
-        def ask():
-            while not ended.wait(0.5):
-                for agent in self.agents:
-                    with contextlib.suppress(OSError):  # A stall. The other checks wait for answers.
-                        for name in self.popular - self.excused - self.unwatched:
-                            answer = agent.resolve(name, seconds=1)
-                            may_not_know = agent.starts > 1 or (agent in self.victims and "catalog_names" in self.lost)
-                            is_unsure = may_not_know and (answer.stale or answer.rcode == wire.SERVFAIL)
-                            is_right = (answer.addresses, answer.ttls) == ([OLD], {RELOADED_TTL})
-                            if not is_right and not (is_unsure and set(answer.addresses) <= {OLD}):
-                                self.violation = self.violation or f"{agent.name} answered {answer} for {name}"
-        ended, thread = threading.Event(), threading.Thread(target=ask)
-        thread.start()
-        try:
-            yield
-        finally:
-            ended.set()
-            thread.join()
-        assert not self.violation, self.violation
+    def always_answered(self):
+        self._monitor = AvailabilityMonitor(self.deployment, {*self.popular, POPULAR_EXTERNAL, EXPIRED_EXTERNAL}, self._exceptions)
+        return self._monitor
+
+    def _exceptions(self, agent, name, is_starting):
+        """The outcomes that the manual's table allows now."""
+        lost = self.lost & {"other_datacenters_briefly"} if self.has_recovered else self.lost
+        lost_here = (lost if is_starting else lost - AT_START) if agent in self.victims else lost & {"other_datacenters"}
+        if not name.endswith(".consul"):
+            causes = {"external_names"}
+        elif name.endswith(f".{agent.datacenter}.consul"):
+            causes = {"catalog_names", "catalog_names_briefly"}
+        else:
+            causes = {"catalog_names", "other_datacenters", *AT_START}
+        allowed = {SERVFAIL} if lost_here & causes else set()
+        if "all_answers" in lost_here:
+            allowed.add(SILENT)
+        if name in self.excused | self.unwatched and not self.has_recovered:
+            allowed |= {DENIED, SERVFAIL}
+        return allowed
 
     def _is_out_of_reach(self, agent, name, answer):
         is_remote = name.endswith(".consul") and not name.endswith(f".{agent.datacenter}.consul")
@@ -443,7 +446,7 @@ class Promises:
         symptom = fault.symptom(agent.starts > 1)
         words = [symptom] if isinstance(symptom, str) else symptom
         token = agent.token_without_servers if "catalog_names" in self.lost else MANAGER
-        if not self.lost:  # An idle disk shows no fault.
+        if self.lost <= AT_START:  # An idle disk shows no fault.
             self._register(agent)
         if "uncached_external_names" in self.lost:  # Nor does an idle recursor.
             self.resolves_only_cached_external_names(agent)

@@ -66,9 +66,8 @@ class RecursorFault(NoFault):
         authority = secured.Authority(victim.folder)
         self.recursor = self.enter_context(Recursor(self.transport, authority.issue(NAME)))
         self.recursor.zone = self.deployment.recursor.zone
-        settings = {key: value for key, value in victim.settings["dns_config"].items() if key not in upstream.PATIENT}
         victim.configure(recursors=[f"tls://{self.recursor.address}#{NAME}" if self.transport == "tls" else self.recursor.address],
-                         dns_config=settings | {"recursor_ca_file": str(authority.pem)})
+                         dns_config=victim.settings["dns_config"] | {"recursor_ca_file": str(authority.pem)})
 
     @property
     def is_a_warning(self):

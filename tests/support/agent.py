@@ -15,10 +15,15 @@ from tests.support.waiting import send_signal, until
 
 # These limits only end a hang. An agent that takes too long to stop says so itself, which stop() checks.
 READY_SECONDS = 30
-STOP_SECONDS = 30
+STOP_SECONDS = 21 + 9 * int(os.environ.get("PHAROS_TEST_TIMEOUT_FACTOR", "1"))
 REPLY_SECONDS = 30
 LEAVE_SECONDS = 20
 PORT_NAMES = ["dns", "http", "grpc", "serf_lan", "serf_wan", "server"]
+
+
+def use_real_timeouts():
+    """For a test file whose subject is one of the timeouts that scripts/test stretches."""
+    os.environ.pop("PHAROS_TEST_TIMEOUT_FACTOR", None)
 
 
 def sanitizer_report(log):

@@ -38,10 +38,10 @@ def main():
     result = unittest.TextTestRunner(stream=sys.stdout, verbosity=2).run(suite)
     failed = len({test.id() for test, _ in result.failures + result.errors})
     # What could not even start (setUpClass) is not among those that ran.
-    passed = max(0, result.testsRun - len(result.skipped) - sum(
+    passed = max(0, result.testsRun - sum(
         isinstance(test, unittest.TestCase)
         for test in {getattr(test, "test_case", test)
-                     for test, _ in result.failures + result.errors}))
+                     for test, _ in result.failures + result.errors + result.skipped}))
     for test, reason in result.skipped:
         print(f"skipped: {test.id()}: {reason}")
     if over_xdp.ON:

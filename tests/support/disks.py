@@ -8,16 +8,20 @@ import struct
 import subprocess
 import tempfile
 import threading
+import unittest
 
+from tests.support.namespace import is_real_root
 from tests.support.waiting import until
 
 EXT4_IOC_SHUTDOWN, NO_LOG_FLUSH = 0x8004587D, 2
 
 
 class Disk:
-    """For use in `with`: an ext4 file system at `path`. It needs root and loop devices."""
+    """For use in `with`: an ext4 file system at `path`. Without root and loop devices, the test is skipped."""
 
     def __init__(self, megabytes=120):
+        if not is_real_root() or not os.access("/dev/loop-control", os.W_OK):
+            raise unittest.SkipTest("needs root and loop devices")
         self._folder = tempfile.TemporaryDirectory(prefix="pharos-disk-")
         self._image, self.path = f"{self._folder.name}/image", pathlib.Path(self._folder.name) / "mount"
         self.path.mkdir()

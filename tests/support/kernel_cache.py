@@ -1,7 +1,6 @@
 """What the tests of the kernel cache share. Needs root, and a network namespace of the test's own."""
 import itertools
 import json
-import os
 import select
 import socket
 import struct
@@ -37,7 +36,7 @@ def instances(name, addresses, **more):
             for number, address in enumerate(addresses)]
 
 
-@unittest.skipUnless(os.geteuid() == 0, "the kernel cache needs root")
+@unittest.skipUnless(support.is_real_root(), "the kernel cache needs root")
 class KernelCacheTest(unittest.TestCase):
     """The agent has the service `web`, and only the capabilities that the cache needs."""
 

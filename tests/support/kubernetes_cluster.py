@@ -90,7 +90,7 @@ class KubernetesCluster(ControlPlane):
         self.nodes = [Node(self, number) for number in (1, 2, 3)]
 
     def __enter__(self):
-        if os.geteuid() != 0:
+        if not namespace.is_real_root():
             raise unittest.SkipTest("needs root")
         if not CONTAINERS.exists():
             raise unittest.SkipTest(f"{CONTAINERS} is missing; run scripts/setup kubelets")

@@ -7,6 +7,11 @@ import sys
 _MARK = "PHAROS_TEST_NAMESPACE"
 
 
+def is_real_root():
+    """Root of a user namespace has UID 0 too, but cannot load BPF programs, mount disks or become another user."""
+    return os.geteuid() == 0 and pathlib.Path("/proc/self/uid_map").read_text().split() == ["0", "0", "4294967295"]
+
+
 def enter():
     """Has the calling script run in new network and mount namespaces, in which it is root, with
     nothing in the network but loopback: it is started again there. Needs the right to make

@@ -5,6 +5,8 @@ import pathlib
 ROOT = pathlib.Path(__file__).resolve().parents[2]
 BUILD = pathlib.Path(os.environ.get("PHAROS_BUILD", ROOT / "build")).absolute()
 PHAROS = pathlib.Path(os.environ.get("PHAROS", BUILD / "agent" / "pharos")).absolute()
+# For a test that an ordinary user runs without scripts/test.
+os.environ["PATH"] = os.environ.get("PATH", os.defpath) + ":/usr/sbin"
 
 
 def dynamically_linked(binary):

@@ -14,18 +14,19 @@ def _cpu_of_programs():
     return usage.ru_utime + usage.ru_stime
 
 
-def until(condition, what, seconds=SECONDS, pause=0.02, strict=False):
+def until(condition, what, seconds=SECONDS, pause=0.02, strict=False, now=time.monotonic):
     """Returns the first true result of `condition`, or fails with the last result or error.
 
     An error of the condition counts as a false result. With `strict` it fails the wait at once: use that
     if the server must answer throughout. `what` describes the condition; a function is called on failure.
 
     `seconds` only ends a hang: the last attempt begins after it has passed, so that one slow attempt fails nothing.
+    For a real deadline, pass the `now` of an EchoClock.
     A condition that runs programs is tried less often as the wait goes on, down to a tenth of a core or twice a second.
     """
-    began = time.monotonic()
+    began = now()
     while True:
-        waited, cpu = time.monotonic() - began, _cpu_of_programs()
+        waited, cpu = now() - began, _cpu_of_programs()
         try:
             if last := condition():
                 return last

@@ -2,7 +2,6 @@
 import contextlib
 import itertools
 import json
-import os
 import socket
 import subprocess
 import unittest
@@ -25,7 +24,7 @@ def as_nobody(*capabilities):
             f"--ambient-caps={granted}"]
 
 
-@unittest.skipUnless(os.geteuid() == 0, "AF_XDP needs root")
+@unittest.skipUnless(support.is_real_root(), "AF_XDP needs root")
 class XdpTest(unittest.TestCase):
     """Each test has a veth pair `link` of its own, with the address `server` at this end."""
 
