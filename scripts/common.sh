@@ -3,6 +3,8 @@
 # the comment they begin with.
 set -euo pipefail
 cd "$(dirname "${BASH_SOURCE[0]}")/.."
+# An ordinary user's PATH lacks the servers and network tools that tests run.
+PATH=$PATH:/usr/sbin
 
 # The Debian release, and the version of LLVM that is used on it.
 # shellcheck disable=SC1091,SC2034

@@ -25,8 +25,6 @@ SNAPSHOTS = {"raft_snapshot_threshold": 16, "raft_trailing_logs": 4}
 
 class PowerCuts(unittest.TestCase):
     def setUp(self):
-        if os.geteuid() != 0:
-            self.skipTest("mounting takes root")
         self.disk = self.enterContext(disks.Disk(400))
         self.cluster = self.enterContext(Cluster())
         self.pool = self.enterContext(concurrent.futures.ThreadPoolExecutor(4))

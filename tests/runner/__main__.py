@@ -1,11 +1,12 @@
 """The program behind scripts/test, which describes its arguments."""
+import math
 import os
 import pathlib
 import re
 import sys
 import time
 
-from tests.runner import arguments, scheduler, stages
+from tests.runner import arguments, load, scheduler, stages
 
 LOGS = pathlib.Path("build-logs")
 LOG_LINES = int(os.environ.get("LOG_LINES", "100"))
@@ -15,7 +16,8 @@ FAILURE = re.compile(r"^(FAIL|ERROR)|Error: |NoReply: |  FAILED  |: Failure$|, i
 def show(outcome, progress):
     job = outcome.job
     print(*outcome.skipped, sep="\n", end="\n" if outcome.skipped else "")
-    times = f"{outcome.ended - outcome.began:.0f} s, {outcome.cpu_seconds:.0f} s of CPU, {progress}"
+    agents = f"{job.agents} agents, " if job.agents > 1 else ""
+    times = f"{outcome.ended - outcome.began:.0f} s, {outcome.cpu_seconds:.0f} s of CPU, {agents}{progress}"
     if outcome.failed == 0:
         print(f"ok    {job.name} ({outcome.passed}), {times}", flush=True)
     else:
@@ -41,12 +43,15 @@ def main():
     began = time.monotonic() - int(os.environ.get("SETUP_SECONDS", "0"))
     plan = arguments.plan_for(sys.argv[1:])
     jobs = plan.jobs()
-    slots = int(os.environ.get("TEST_JOBS", "0")) or 4 * (os.cpu_count() or 1)
+    processors = load.processors()
+    slots = int(os.environ.get("TEST_JOBS", "0")) or math.ceil(4 * processors)
+    os.environ.setdefault("JOBS", str(math.ceil(processors)))
+    os.environ.setdefault("MESON_TESTTHREADS", os.environ["JOBS"])
     if not stages.own_network():
         print("tests run one after another, as they cannot have networks of their own here")
         slots = 1
     LOGS.mkdir(exist_ok=True)
-    print(f"{len(jobs)} jobs; their logs are in {LOGS}/", flush=True)
+    print(f"{len(jobs)} jobs on {processors:g} processors; their logs are in {LOGS}/", flush=True)
     outcomes = []
     for outcome in scheduler.run_all(jobs, LOGS, slots):
         outcomes.append(outcome)

@@ -23,7 +23,7 @@ def plan_for(arguments):
         folders = [name for name in stages.STAGES if path.is_relative_to(stages.ROOT / "tests" / name)]
         stage, slash, _ = argument.partition("/")
         if folders and path.exists():
-            chosen += folders
+            chosen += folders + (["slow"] if folders == ["e2e"] else [])
             paths.append(path)
         elif stage in stages.STAGES:
             chosen.append(stage)

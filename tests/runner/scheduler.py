@@ -7,9 +7,15 @@ import re
 import subprocess
 import time
 
+from tests.runner import load
+
 COUNT = re.compile(r"(\d+) passed, (\d+) failed")
+# Settings for the developer's own cluster and network, which tests must not use.
+PERSONAL_SETTING = re.compile(r"CONSUL_.*|PHAROS_(HTTP_|GRPC_|CACERT|CAPATH|CLIENT_|TLS_).*|(?i:.*_proxy)")
 # A build uses all processors, except at its start and end; a second one fills those gaps.
 BUILDS_AT_ONCE = 2
+AGENTS_PER_SLOT = 2
+COUNT_AGENTS_SECONDS = 1
 
 
 @dataclasses.dataclass(eq=False)
@@ -18,12 +24,20 @@ class Job:
     name: str
     command: list[str]
     needs: list["Job"] = dataclasses.field(default_factory=list)
-    # A test takes this many slots, according to the load that it causes and tolerates. 0: it is a build, or
+    # A test takes at least this many slots, and more while it runs many agents. 0: it is a build, or
     # other work that only computes.
     slots: int = 0
     # Whether it ends with `N passed, N failed`. Otherwise its exit status is one check.
     counts: bool = False
     env: dict[str, str] = dataclasses.field(default_factory=dict)
+    # Whether it needs the machine for itself. It then starts when no other job can.
+    alone: bool = False
+    pid: int | None = None
+    agents: int = 0  # The most that it has run at once.
+
+    @property
+    def slots_used(self):
+        return max(self.slots, self.agents / AGENTS_PER_SLOT)
 
 
 @dataclasses.dataclass
@@ -40,8 +54,10 @@ class Outcome:
 
 def run_job(job, logs):
     log, began = logs / f"{job.name.replace('/', '-')}.log", time.monotonic()
+    env = {name: value for name, value in os.environ.items() if not (job.counts and PERSONAL_SETTING.fullmatch(name))}
     with log.open("w") as output, subprocess.Popen(job.command, stdin=subprocess.DEVNULL, stdout=output,
-                                                   stderr=subprocess.STDOUT, env=os.environ | job.env) as process:
+                                                   stderr=subprocess.STDOUT, env=env | job.env) as process:
+        job.pid = process.pid
         _, status, usage = os.wait4(process.pid, 0)
         process.returncode = os.waitstatus_to_exitcode(status)
     lines = log.read_text(errors="replace").splitlines()
@@ -59,11 +75,15 @@ def run_job(job, logs):
 
 def startable(ready, running, slots):
     """Those of `ready` that start now. No test overtakes another, or one that needs many slots would wait forever."""
+    if any(job.alone for job in running):
+        return []
+    if not running and all(job.alone for job in ready):
+        return ready[:1]
     free_builds = BUILDS_AT_ONCE - sum(job.slots == 0 for job in running)
     chosen = [job for job in ready if job.slots == 0][:free_builds]
-    used = sum(job.slots for job in running)
+    used = sum(job.slots_used for job in running)
     for job in ready:
-        if job.slots > 0:
+        if job.slots > 0 and not job.alone:
             if used > 0 and used + job.slots > slots:
                 break
             used += job.slots
@@ -81,7 +101,11 @@ def run_all(jobs, logs, slots):
                 running[pool.submit(run_job, job, logs)] = job
             if not running:
                 return
-            for run in concurrent.futures.wait(running, return_when=concurrent.futures.FIRST_COMPLETED).done:
+            done = concurrent.futures.wait(running, COUNT_AGENTS_SECONDS, concurrent.futures.FIRST_COMPLETED).done
+            agents = load.agents_by_ancestor()
+            for job in running.values():
+                job.agents = max(job.agents, agents[job.pid])
+            for run in done:
                 job, outcome = running.pop(run), run.result()
                 if outcome.failed == 0:
                     succeeded.add(job)

@@ -7,7 +7,9 @@ import sys
 
 from tests.arm64 import emulated
 from tests.failures import cells
+from tests.runner import slow_files
 from tests.runner.scheduler import Job
+from tests.support import is_real_root
 
 ROOT = pathlib.Path(__file__).resolve().parents[2]
 PYTHON = [sys.executable, "-m"]
@@ -20,17 +22,21 @@ PROGRAMS = ["agent/pharos", "bench/catalog_agent/catalog_agent", "bench/follower
             "tests/grpc/library_driver", "tests/grpc/registrant"]
 RELEASE = ["agent/pharos", "bench/catalog_agent/catalog_agent", "bench/instructions/instructions", "bench/instructions/startup",
            "tests/sim/sim"]
-# Tests start in this order once their builds are done: those that wait longest for a build come first.
-STAGES = ["races", "system", "sanitized", "instructions", "unit", "everything", "chaos", "failures", "kubernetes", "kubelets",
-          "consul", "e2e", "conformance", "static", "lint", "analyze", "asan", "tsan", "fuzz", "arm64", "soak"]
+# Tests start in this order once their builds are done: the unit tests, then those that wait longest for a build.
+STAGES = ["unit", "races", "system", "sanitized", "instructions", "everything", "chaos", "failures", "kubernetes", "kubelets",
+          "consul", "slow", "e2e", "conformance", "bpf", "static", "lint", "analyze", "asan", "tsan", "fuzz", "arm64", "soak",
+          "deadlines"]
+# Those that stretch the agent's fixed timeouts; see base/timeout_factor.h.
+STRETCHED_STAGES = ["slow", "e2e", "conformance", "bpf", "sanitized"]
 DEFAULT_STAGES = ["unit", "conformance", "e2e"]
 
 
 @functools.cache
 def own_network():
     """What a command is put behind to run in a network with nothing but loopback; empty where that is not allowed."""
-    user = [] if os.geteuid() == 0 else ["--user", "--map-root-user"]
-    prefix = ["unshare", "--net", *user, "sh", "-c", 'PATH=$PATH:/usr/sbin ip link set lo up && exec "$@"', "sh"]
+    # With UID 0, servers such as nginx and dnsmasq would switch to a user that the namespace lacks.
+    user = [] if os.geteuid() == 0 else ["--user", "--map-current-user", "--keep-caps"]
+    prefix = ["unshare", "--net", *user, "sh", "-c", 'ip link set lo up && exec "$@"', "sh"]
     try:
         allowed = subprocess.run(["unshare", "--net", *user, "true"], capture_output=True, check=False).returncode == 0
     except OSError:
@@ -70,7 +76,7 @@ class Plan:
 
     @functools.cached_property
     def programs(self):
-        command = ["scripts/build", *PROGRAMS]
+        command = ["scripts/build", *PROGRAMS, *(["meson-test-prereq"] if "unit" in self.stages else [])]
         first = Job("build", "build/programs", command)
         # Installing the tools may have upgraded a header meanwhile.
         return Job("build", "build/programs-check", command, [first, self.tools])
@@ -85,8 +91,8 @@ class Plan:
                    [self.programs if after_programs else self.tools, *needs])
 
     @functools.cached_property
-    def unit_tests(self):
-        return self.build("unit-tests")
+    def all_targets(self):
+        return self.build("all-targets")
 
     @functools.cached_property
     def release(self):
@@ -103,13 +109,15 @@ class Plan:
 
     def files(self, stage, needs, folder=None, slots=1, seconds=1200, env=None, suffix=""):
         """A job for each test file. Large files tend to take long, so they come first. The time limit only ends a hang."""
-        jobs = []
+        jobs, env = [], dict(env or {})
+        if stage in STRETCHED_STAGES:
+            env["PHAROS_TEST_TIMEOUT_FACTOR"] = os.environ.get("PHAROS_TEST_TIMEOUT_FACTOR", "3")
         for path in sorted((ROOT / "tests" / (folder or stage)).rglob("*_test.py"), key=lambda path: -path.stat().st_size):
             if not self.paths or any(path.is_relative_to(each) for each in self.paths):
                 module = path.relative_to(ROOT).with_suffix("")
                 command = [*own_network(), "timeout", os.environ.get("TEST_SECONDS", str(seconds)), *PYTHON, ".".join(module.parts)]
                 name = "/".join([stage, *module.parts[2:]]) + suffix
-                jobs.append(Job(stage, name, command, list(needs), slots, True, dict(env or {})))
+                jobs.append(Job(stage, name, command, list(needs), slots, True, dict(env)))
         return jobs
 
     def on_either_build(self, jobs):
@@ -135,13 +143,13 @@ class Plan:
         return [*jobs.values(), Job("static", "static/clients", ["scripts/check-clients"], [jobs["ui"], self.libraries], slots=1)]
 
     def lint(self):
-        return [Job("lint", "lint", [*IDLE, "scripts/lint"], [self.unit_tests])]
+        return [Job("lint", "lint", [*IDLE, "scripts/lint"], [self.all_targets])]
 
     def analyze(self):
-        return [Job("analyze", "analyze", [*IDLE, "scripts/lint", "-analyze"], [self.unit_tests])]
+        return [Job("analyze", "analyze", [*IDLE, "scripts/lint", "-analyze"], [self.all_targets])]
 
     def unit(self):
-        return [Job("unit", "unit", ["scripts/count-tests", "build"], [self.unit_tests], 3, True)]
+        return [Job("unit", "unit", ["scripts/count-tests", "build"], [self.programs], 6, True)]
 
     def instructions(self):
         return [Job("instructions", f"instructions/{name}", [*PYTHON, *command], [self.release], 2, True) for name, command in (
@@ -149,19 +157,35 @@ class Plan:
             ("growth", ["bench.growth"]), ("queries", ["bench.instructions"]))]
 
     def conformance(self):
-        if os.geteuid() == 0:
-            over_bpf = [*self.files("conformance", [self.programs], env={"PHAROS_TEST_XDP": "1"}, suffix="-xdp"),
-                        *self.files("conformance", [self.programs], env={"PHAROS_TEST_KERNEL_CACHE": "1"}, suffix="-kernel")]
-        else:
-            over_bpf = [Job("conformance", "conformance/bpf",
-                            ["printf", r"skipped: conformance over AF_XDP and the kernel cache: needs root\n0 passed, 0 failed\n"],
-                            slots=1, counts=True)]
-        return self.files("conformance", [self.programs]) + over_bpf
+        return self.files("conformance", [self.programs])
+
+    def bpf(self):
+        if not is_real_root():
+            return [Job("bpf", "bpf", ["printf", r"skipped: conformance over AF_XDP and the kernel cache: needs root\n0 passed, 0 failed\n"],
+                        slots=1, counts=True)]
+        return [*self.files("bpf", [self.programs], "conformance", env={"PHAROS_TEST_XDP": "1"}, suffix="-xdp"),
+                *self.files("bpf", [self.programs], "conformance", env={"PHAROS_TEST_KERNEL_CACHE": "1"}, suffix="-kernel")]
+
+    @functools.cached_property
+    def npm_clients(self):
+        # The tests themselves have no network.
+        return Job("setup", "setup/npm-clients", [*PYTHON, "tests.support.npm_client"], [self.tools], slots=1)
+
+    def e2e_files(self, stage):
+        jobs = self.agent_files(stage, [self.npm_clients, self.libraries], folder="e2e")
+        return [job for job in jobs if (job.name.partition("/")[2] in slow_files.NAMES) == (stage == "slow")]
 
     def e2e(self):
-        # The tests themselves have no network.
-        npm = Job("setup", "setup/npm-clients", [*PYTHON, "tests.support.npm_client"], [self.tools], slots=1)
-        return self.agent_files("e2e", [npm, self.libraries])
+        return self.e2e_files("e2e")
+
+    def slow(self):
+        return self.e2e_files("slow")
+
+    def deadlines(self):
+        jobs = self.agent_files("deadlines", [])
+        for job in jobs:
+            job.alone = True
+        return jobs
 
     def chaos(self):
         jobs = self.agent_files("chaos", [], slots=2)
@@ -174,8 +198,9 @@ class Plan:
     def failures(self):
         chosen = cells.ALL if self.names or os.environ.get("PHAROS_CELLS") == "all" else cells.IN_CI
         command = [*own_network(), "timeout", os.environ.get("TEST_SECONDS", "1200"), *PYTHON, "tests.failures"]
-        return self.on_either_build([Job("failures", f"failures/{name}", [*command, name], [self.programs], 2, True)
-                                     for name in chosen])
+        jobs = [Job("failures", f"failures/{name}", [*command, name], [self.programs], 2, True) for name in chosen
+                if not self.paths or ROOT / "tests/failures" in self.paths]
+        return self.agent_files("failures", []) + self.on_either_build(jobs)
 
     def all_features(self, stage, needs, env=None):
         return self.files(stage, needs, "everything", 4, int(os.environ.get("PHAROS_FAULT_DECKS", "2")) * 300 + 900, env)

@@ -80,7 +80,7 @@ class FullDisk(unittest.TestCase):
         full = self.disk("nr_inodes=1")
         agent = self.start(Agent({"query_log": {"file": str(full / "queries"), "sample": 1}}))
         self.assertIn("The query log is off", troubles(agent))
-        subprocess.run(["mount", "-o", "remount,nr_inodes=10", full], check=True)
+        subprocess.run(["mount", "--options-mode=ignore", "-o", "remount,nr_inodes=10", full], check=True)
         self.assertEqual(agent.ask("PUT", "agent/reload").status, 200)
         self.assertNotIn("The query log is off", troubles(agent))
         agent.dig("web.service.consul")

@@ -7,6 +7,7 @@ from tests import support
 from tests.support import Cluster, until
 from tests.support.disks import Disk
 
+support.use_real_timeouts()
 SLOW = "The disk is slow or not responding"
 
 

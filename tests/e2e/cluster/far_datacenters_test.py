@@ -113,6 +113,7 @@ class Datacenters(unittest.TestCase):
                 self.assertEqual(agent.datacenters(), ["home"])
             self.assertEqual(away.wait_exit(60), 0)
 
+    @unittest.skipUnless(support.is_real_root(), "running an agent as another user needs root")
     def test_what_one_server_does_not_reach_another_is_asked_for(self):
         """Packets of one user are not let through to the servers' port of the other datacenter."""
         rule = ["ip", "rule", "add", "pref", "1", "uidrange", f"{CUT_OFF_USER}-{CUT_OFF_USER}", "to",

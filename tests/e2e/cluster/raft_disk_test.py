@@ -43,8 +43,6 @@ class FailingDisk(unittest.TestCase):
 
 class Repair(unittest.TestCase):
     def test_a_failed_disk_is_unmounted_and_mounted_under_a_running_server(self):
-        if os.geteuid() != 0:
-            self.skipTest("mounting takes root")
         with disks.Disk() as disk, Cluster.of_servers(1, config={"data_dir": f"{disk.path}/data"}) as cluster:
             server = cluster[0]
             self.assertEqual(server.catalog_register("web", 1), 200)
@@ -66,7 +64,7 @@ class Repair(unittest.TestCase):
 
 class RecoveredByRoot(unittest.TestCase):
     def test_the_service_can_read_what_the_command_has_written(self):
-        if os.geteuid() != 0:
+        if not namespace.is_real_root():
             self.skipTest("takes root and another user")
         nobody = 65534
         with Cluster.of_servers(1, start=False) as cluster:
@@ -92,8 +90,6 @@ class RecoveredByRoot(unittest.TestCase):
 
 class FullDisk(unittest.TestCase):
     def test_changes_are_refused_while_the_disk_is_full_and_taken_again_later(self):
-        if os.geteuid() != 0:
-            self.skipTest("mounting takes root")
         with disks.Disk() as disk, Cluster.of_servers(1, config={"data_dir": f"{disk.path}/data"}) as cluster:
             server = cluster[0]
             self.assertEqual(server.catalog_register("web", 1), 200)

@@ -1,11 +1,16 @@
-"""The command that scripts/test prints after a failure."""
+"""What scripts/test runs at a time, and the command that it prints after a failure."""
+import concurrent.futures
 import os
+import pathlib
 import shlex
+import sys
+import tempfile
 import unittest
 import unittest.mock
 
 from tests import support
-from tests.runner import arguments, stages
+from tests.runner import arguments, load, scheduler, slow_files, stages
+from tests.runner.scheduler import Job
 
 
 class Repeat(unittest.TestCase):
@@ -27,6 +32,68 @@ class Repeat(unittest.TestCase):
     def test_an_unknown_job_is_refused(self):
         with self.assertRaises(SystemExit):
             arguments.plan_for(["e2e/dns/no_such_test"])
+
+
+class Stages(unittest.TestCase):
+    def test_unit_tests_start_first_and_wait_for_no_later_build(self):
+        first, *others = [job for job in arguments.plan_for([]).jobs() if job.counts]
+        self.assertEqual(first.name, "unit")
+        self.assertTrue(all(set(first.needs) <= set(job.needs) for job in others))
+
+    def test_each_slow_file_exists(self):
+        self.assertEqual({job.name.removeprefix("slow/") for job in arguments.plan_for(["slow"]).jobs() if job.counts}, slow_files.NAMES)
+
+    def test_a_folder_includes_its_slow_files(self):
+        folder = support.ROOT / "tests/e2e"
+        self.assertEqual(sum(job.counts for job in arguments.plan_for([str(folder)]).jobs()), len(list(folder.rglob("*_test.py"))))
+
+
+class Load(unittest.TestCase):
+    def setUp(self):
+        self.folder = pathlib.Path(self.enterContext(tempfile.TemporaryDirectory()))
+
+    def test_the_agents_of_a_job_are_counted(self):
+        code = ("import os, sys; from tests.support import Agent, until\n"
+                "with Agent(), Agent(), Agent(): until(lambda: os.path.exists(sys.argv[1]), 'they are counted', 120)")
+        job = Job("e2e", "three", [sys.executable, "-c", code, str(self.folder / "counted")], slots=1)
+        with concurrent.futures.ThreadPoolExecutor() as pool:
+            outcomes = pool.submit(list, scheduler.run_all([job], self.folder, 1))
+            support.until(lambda: job.agents == 3, "three agents", 120)
+            (self.folder / "counted").touch()
+        self.assertEqual([outcome.failed for outcome in outcomes.result()], [0])
+
+    def test_only_setup_gets_the_developers_proxy_and_token(self):
+        with unittest.mock.patch.dict(os.environ, {"https_proxy": "proxy", "CONSUL_HTTP_TOKEN": "token"}):
+            for is_test, expected in (True, ""), (False, "proxy\ntoken\n"):
+                job = Job("e2e", "env", ["printenv", "https_proxy", "CONSUL_HTTP_TOKEN"], counts=is_test)
+                self.assertEqual(scheduler.run_job(job, self.folder).log.read_text(), expected)
+
+    def test_a_job_with_many_agents_leaves_fewer_slots(self):
+        ready = [Job("e2e", "ready", [], slots=1) for _ in range(5)]
+        for agents, started in (0, 3), (2, 3), (6, 1), (20, 0):
+            self.assertEqual(scheduler.startable(ready, [Job("e2e", "running", [], slots=1, agents=agents)], 4), ready[:started])
+
+    def test_deadlines_run_alone(self):
+        alone = arguments.plan_for(["deadlines"]).jobs()[-1]
+        for other in Job("build", "build", []), Job("e2e", "test", [], slots=1):
+            self.assertEqual(scheduler.startable([alone, other], [], 8), [other])
+            self.assertEqual(scheduler.startable([alone], [other], 8), [])
+            self.assertEqual(scheduler.startable([other], [alone], 8), [])
+        self.assertEqual(scheduler.startable([alone, alone], [], 8), [alone])
+
+    def processors(self, cgroup, files):
+        for name, text in {"proc/self/cgroup": cgroup, **{f"sys/fs/cgroup/{name}": text for name, text in files.items()}}.items():
+            (self.folder / name).parent.mkdir(parents=True, exist_ok=True)
+            (self.folder / name).write_text(text + "\n")
+        return load.processors(self.folder)
+
+    def test_the_quota_of_a_parent_cgroup_counts(self):
+        self.assertEqual(self.processors("0::/a/b", {"a/cpu.max": "50000 100000", "a/b/cpu.max": "max 100000"}), 0.5)
+
+    def test_a_version_1_container_sees_its_own_cgroup_as_the_root(self):
+        for quota, expected in ("25000", 0.25), ("-1", len(os.sched_getaffinity(0))):
+            self.assertEqual(self.processors("3:cpu,cpuacct:/docker/1", {
+                "cpu,cpuacct/cpu.cfs_quota_us": quota, "cpu,cpuacct/cpu.cfs_period_us": "100000"}), expected)
 
 
 if __name__ == "__main__":
