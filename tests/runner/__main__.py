@@ -51,7 +51,7 @@ def main():
         print("tests run one after another, as they cannot have networks of their own here")
         slots = 1
     LOGS.mkdir(exist_ok=True)
-    print(f"{len(jobs)} jobs on {processors:g} processors; their logs are in {LOGS}/", flush=True)
+    print(f"{len(jobs)} jobs, at most {slots} tests at a time; their logs are in {LOGS}/", flush=True)
     outcomes = []
     for outcome in scheduler.run_all(jobs, LOGS, slots):
         outcomes.append(outcome)
@@ -77,4 +77,7 @@ def main():
     return 0 if passed and not failed else 1
 
 
-sys.exit(main())
+try:
+    sys.exit(main())
+except KeyboardInterrupt:
+    sys.exit("test: interrupted")

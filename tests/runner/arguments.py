@@ -5,7 +5,7 @@ import re
 import shlex
 import sys
 
-from tests.runner import stages
+from tests.runner import slow_files, stages
 
 # The variables that choose what a test does. Credentials for the command line are not among them.
 SETTING = re.compile(r"PHAROS(?!_HTTP_|_GRPC_)\w*|NO_SKIPS|FUZZ_SECONDS")
@@ -21,7 +21,9 @@ def plan_for(arguments):
     for argument in arguments:
         path = pathlib.Path(argument).resolve()
         folders = [name for name in stages.STAGES if path.is_relative_to(stages.ROOT / "tests" / name)]
-        stage, slash, _ = argument.partition("/")
+        stage, slash, rest = argument.partition("/")
+        if stage == "e2e" and rest in slow_files.NAMES:
+            stage, argument = "slow", f"slow/{rest}"
         if folders and path.exists():
             chosen += folders + (["slow"] if folders == ["e2e"] else [])
             paths.append(path)

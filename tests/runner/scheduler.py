@@ -1,9 +1,11 @@
 """Runs builds and tests side by side. Most tests wait most of the time, so builds get the CPU time that they leave."""
 import concurrent.futures
+import contextlib
 import dataclasses
 import os
 import pathlib
 import re
+import signal
 import subprocess
 import time
 
@@ -59,6 +61,7 @@ def run_job(job, logs):
                                                    stderr=subprocess.STDOUT, env=env | job.env) as process:
         job.pid = process.pid
         _, status, usage = os.wait4(process.pid, 0)
+        job.pid = None
         process.returncode = os.waitstatus_to_exitcode(status)
     lines = log.read_text(errors="replace").splitlines()
     skipped = [line.replace("__main__", job.name) for line in lines if line.startswith("skipped: ")]
@@ -91,10 +94,19 @@ def startable(ready, running, slots):
     return chosen
 
 
+def interrupt(jobs):
+    """Ctrl-C does not reach a test, because `timeout` gives it a process group of its own."""
+    for job in jobs:
+        with contextlib.suppress(ProcessLookupError):
+            if pid := job.pid:
+                os.kill(pid, signal.SIGINT)
+
+
 def run_all(jobs, logs, slots):
     """Yields the Outcome of each job as it ends. Those that need one that has failed do not run."""
     waiting, running, succeeded = list(jobs), {}, set()
-    with concurrent.futures.ThreadPoolExecutor(slots + BUILDS_AT_ONCE) as pool:
+    with concurrent.futures.ThreadPoolExecutor(slots + BUILDS_AT_ONCE) as pool, contextlib.ExitStack() as stack:
+        stack.callback(interrupt, jobs)
         while True:
             for job in startable([job for job in waiting if succeeded.issuperset(job.needs)], running.values(), slots):
                 waiting.remove(job)
