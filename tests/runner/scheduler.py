@@ -12,8 +12,8 @@ import time
 from tests.runner import load
 
 COUNT = re.compile(r"(\d+) passed, (\d+) failed")
-# Settings for the developer's own cluster and network, which tests must not use.
-PERSONAL_SETTING = re.compile(r"CONSUL_.*|PHAROS_(HTTP_|GRPC_|CACERT|CAPATH|CLIENT_|TLS_).*|(?i:.*_proxy)")
+# Settings for the developer's own cluster and network, which tests must not use. Each stage chooses its timeout factor.
+PERSONAL_SETTING = re.compile(r"CONSUL_.*|PHAROS_(HTTP_|GRPC_|CACERT|CAPATH|CLIENT_|TLS_|TEST_TIMEOUT_).*|(?i:.*_proxy)")
 # A build uses all processors, except at its start and end; a second one fills those gaps.
 BUILDS_AT_ONCE = 2
 AGENTS_PER_SLOT = 2

@@ -122,7 +122,8 @@ class LargeSnapshot(unittest.TestCase):
 
 class AbandonedRestore(unittest.TestCase):
     def test_the_next_leader_cancels_it_and_the_state_stays(self):
-        with Cluster.of_servers(3) as cluster:
+        # On a busy machine, the default build takes longer than the default timeout to load the store.
+        with Cluster.of_servers(3, config={"performance": {"rpc_hold_timeout": "2m"}}) as cluster:
             leader = cluster.wait_leader()
             others = [server for server in cluster if server is not leader]
             file = pathlib.Path(cluster.folder) / "backup"
@@ -139,7 +140,8 @@ class AbandonedRestore(unittest.TestCase):
             for server in others:
                 self.assertEqual(server.ask("GET", "kv/marker?raw&stale").text, "kept")
             follower = next(server for server in others if server is not cluster.wait_leader())
-            self.assertEqual(follower.cli("snapshot", "restore", file)[0], 0)
+            status, said = follower.cli("snapshot", "restore", file)
+            self.assertEqual(status, 0, said)
             for server in others:
                 until(lambda: server.ask("GET", "kv/marker?stale").status == 404, "a later restore takes effect", 120)
 
