@@ -15,7 +15,7 @@ def is_real_root():
 def enter():
     """Has the calling script run in new network and mount namespaces, in which it is root, with
     nothing in the network but loopback: it is started again there. Needs the right to make
-    namespaces; without it the file is skipped."""
+    namespaces; without it a test file is skipped, and a benchmark fails."""
     if os.environ.get(_MARK):
         subprocess.run(["ip", "link", "set", "lo", "up"], check=True)
         return
@@ -23,7 +23,7 @@ def enter():
     user = [] if os.geteuid() == 0 else ["--user", "--map-root-user"]
     unshare = ["unshare", "--net", "--mount", *user]
     trial = subprocess.run([*unshare, "true"], capture_output=True, text=True, check=False)
-    if trial.returncode != 0:
+    if trial.returncode != 0 and (sys.modules["__main__"].__package__ or "").startswith("tests"):
         print(f"skipped: __main__: needs network and mount namespaces ({trial.stderr.strip()})\n0 passed, 0 failed")
         sys.exit()
     os.execvp("unshare", [*unshare, sys.executable, *sys.orig_argv[1:]])
