@@ -1,4 +1,6 @@
 // The program: picks the subcommand.
+#include <openssl/crypto.h>
+
 #include <cstdlib>
 #include <iostream>
 #include <string>
@@ -68,6 +70,8 @@ int main(int argc, char** argv) {
     }
     return pharos::agent::kExitOk;
   }
+  // gRPC's threads may still use OpenSSL while the process exits.
+  OPENSSL_init_crypto(OPENSSL_INIT_NO_ATEXIT, nullptr);
   pharos::DisableDeadlockDetection();
   pharos::TakeProcessArguments(argc, argv);
   const std::vector<std::string>& all = pharos::ProcessArguments();
