@@ -49,7 +49,7 @@ def take_commands():
 
 threading.Thread(target=take_commands, daemon=True).start()
 channel = grpc.insecure_channel(options.agent, options=[
-    ("grpc.initial_reconnect_backoff_ms", 20), ("grpc.min_reconnect_backoff_ms", 20),
+    ("grpc.initial_reconnect_backoff_ms", 20), ("grpc.min_reconnect_backoff_ms", 5000),  # The latter is the connect timeout.
     ("grpc.max_reconnect_backoff_ms", 100), ("grpc.keepalive_time_ms", options.keepalive_ms),
     ("grpc.keepalive_timeout_ms", options.keepalive_ms)])
 while True:
