@@ -56,7 +56,8 @@ while True:
     requests.put(pb.HoldRequest(request_number=1, open=pb.HoldOpen(
         lease_id=lease_id, grace_ms=options.grace_ms, ttl_ms=options.ttl_ms, instances=specs())))
     try:
-        for response in stubs.RegistrationStub(channel).Hold(iter(requests.get, None)):
+        # Unless a call waits for it, gRPC advances a new connection only every 5 seconds.
+        for response in stubs.RegistrationStub(channel).Hold(iter(requests.get, None), wait_for_ready=True):
             if response.HasField("opened"):
                 lease_id = response.opened.lease_id
                 print("held", response.opened.index, lease_id, flush=True)
