@@ -4,11 +4,10 @@ Each deadline follows from a documented timeout, or from how long clients wait. 
 """
 import contextlib
 import functools
-import tempfile
 import unittest
 
 from tests import support
-from tests.support import PORTS, Agent, lookups, until
+from tests.support import PORTS, lookups, until
 from tests.support.askers import Askers
 from tests.support.echo_clock import EchoClock
 
@@ -25,11 +24,9 @@ class DeadlineTest(unittest.TestCase):
     def start(self, number, **config):
         """Unlike Cluster.start(), it changes no timing. The agent has the service `on-NUMBER`."""
         address = f"127.0.0.{number}"
-        folder = tempfile.mkdtemp(dir=self.cluster.folder)
-        agent = Agent({"node_name": f"node-{number}", "bind_addr": address, "client_addr": address, "data_dir": f"{folder}/data",
-                       "services": [{"name": f"on-{number}", "port": 80}], **config}, mode="plain", folder=folder)
+        agent = self.cluster.add_plain(f"node-{number}", {"node_name": f"node-{number}", "bind_addr": address, "client_addr": address,
+                                                          "services": [{"name": f"on-{number}", "port": 80}], **config})
         agent.address, agent.ports, agent.service_name = address, dict(PORTS), f"on-{number}.service.consul"
-        self.cluster.agents.append(agent)
         return agent.start()
 
     def start_datacenter(self, servers, clients, **config):

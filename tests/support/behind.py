@@ -1,6 +1,5 @@
 """Other resolvers in front of an agent, and what must hold of each of them."""
 import concurrent.futures
-import os
 import pathlib
 import re
 import select
@@ -49,8 +48,7 @@ class Resolver:
         raise NotImplementedError
 
     def program_path(self):
-        # A user's PATH often has no /usr/sbin.
-        return shutil.which(self.program, path=os.environ["PATH"] + ":/usr/sbin") or self.program
+        return shutil.which(self.program) or self.program
 
     def environment(self):
         return None

@@ -63,7 +63,8 @@ class Cluster:
     def __getitem__(self, index):
         return self.servers[index]
 
-    def _add(self, folder, config, kind=Agent, **options):
+    def add_plain(self, folder, config, kind=Agent, **options):
+        """An agent with only `config` and a data directory, not started yet."""
         folder = pathlib.Path(self.folder) / folder
         self.agents.append(kind({"data_dir": str(folder / "data"), **config}, mode="plain", folder=folder, **options))
         return self.agents[-1]
@@ -72,7 +73,7 @@ class Cluster:
 
     def add(self, name, address, prefix=(), kind=Agent, **config):
         """An agent that is not started yet. `kind` is its class."""
-        agent = self._add(name, {
+        agent = self.add_plain(name, {
             "node_name": name, "bind_addr": address, "client_addr": address, "ports": {**PORTS, "grpc": -1, "grpc_tls": -1},
             "performance": {"raft_multiplier": 1}, "leave_on_terminate": False, **QUICK_GOSSIP, **config}, kind, prefix=prefix)
         agent.name, agent.address, agent.ports = name, address, PORTS | agent.ports
@@ -94,7 +95,7 @@ class Cluster:
 
     def add_on_ports(self, number, ports, join, expect=0, config=None, prefix=()):
         """A server unless `config` says otherwise, not started yet. Its folder is named after `number`."""
-        agent = self._add(f"server-{number}", {
+        agent = self.add_plain(f"server-{number}", {
             "node_name": f"server-{number}", "server": True, "bind_addr": "127.0.0.1",
             "ports": {"grpc": -1, "grpc_tls": -1, "serf_lan": -1, "serf_wan": -1, **ports},
             "retry_join": join, "performance": {"raft_multiplier": 5}, "limits": {"http_max_conns_per_client": 1000},

@@ -1,6 +1,5 @@
 """nginx in front of an agent, as docs/reference/web-interface.md sets it up."""
 import contextlib
-import os
 import subprocess
 
 from tests.support.guide import Guide
@@ -25,8 +24,7 @@ def running(folder, address, agent, certificate=None):
             {LOCATION.replace("127.0.0.1:8500", agent + ":8500")}
           }}
         }}""")
-    nginx = subprocess.Popen(["nginx", "-c", folder / "nginx.conf", "-p", folder],
-                             env={**os.environ, "PATH": os.environ["PATH"] + ":/usr/sbin"})
+    nginx = subprocess.Popen(["nginx", "-c", folder / "nginx.conf", "-p", folder])
     try:
         yield
     finally:
