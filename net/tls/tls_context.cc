@@ -220,7 +220,8 @@ absl::StatusOr<TlsContext> MakeTlsContext(const TlsSettings& settings, const Tls
   // A server says which of the two is missing.
   if (role.shows_certificate &&
       (role.is_server && !settings.issued ? is_named : CanShowCertificate(settings))) {
-    RETURN_IF_ERROR(UseCertificate(settings, context));
+    // A renewal may replace the files after the certificate is read, and before its key is.
+    if (!UseCertificate(settings, context).ok()) RETURN_IF_ERROR(UseCertificate(settings, context));
   }
   if (role.verify == TlsRole::Verify::kNever) return made;
   RETURN_IF_ERROR(UseAuthorities(settings, role, context));

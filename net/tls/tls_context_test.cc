@@ -1,6 +1,13 @@
 #include "net/tls/tls_context.h"
 
 #include <gtest/gtest.h>
+#include <sys/stat.h>
+
+#include <filesystem>
+#include <fstream>
+#include <thread>
+
+#include "net/tls/certificate_authority.h"
 
 namespace pharos {
 namespace {
@@ -35,6 +42,26 @@ TEST(MakeTlsContext, OffersTheSuitesThatWereNamedAndNoOthers) {
     EXPECT_STREQ(SSL_CIPHER_standard_name(cipher), "TLS_ECDHE_RSA_WITH_AES_256_GCM_SHA384");
   }
   EXPECT_EQ(before_tls_1_3, 1);
+}
+
+TEST(MakeTlsContext, AcceptsAFileThatIsReplacedWhileItIsRead) {
+  const auto new_pair = [] {
+    const CertificateAndKey pair = *CreateAuthority({.common_name = "CA", .domains = {}});
+    return pair.certificate + pair.key;
+  };
+  const std::string path = testing::TempDir() + "renewed-" + std::to_string(getpid());
+  ASSERT_EQ(mkfifo(path.c_str(), 0600), 0);
+  std::thread renewal([&] {
+    std::ofstream being_read(path);
+    std::filesystem::remove(path);
+    std::ofstream(path) << new_pair();
+    being_read << new_pair();
+  });
+  TlsSettings settings;
+  settings.cert_file = settings.key_file = path;
+  EXPECT_EQ(MakeTlsContext(settings, {}).status(), absl::OkStatus());
+  renewal.join();
+  std::filesystem::remove(path);
 }
 
 }  // namespace
