@@ -52,7 +52,7 @@ class Provider:
     function of the request's body and headers that returns one of these."""
 
     def __init__(self, certificate=None, port=0, verifies_clients=False):
-        self.pages, self.asked = {}, []
+        self.pages, self.asked, self._refused = {}, [], []
         provider = self
 
         class Handler(http.server.BaseHTTPRequestHandler):
@@ -81,7 +81,13 @@ class Provider:
             context = ssl.SSLContext(ssl.PROTOCOL_TLS_SERVER)
             context.load_cert_chain(certificate["cert_file"], certificate["key_file"])
             context.verify_mode = ssl.CERT_REQUIRED if verifies_clients else ssl.CERT_NONE
-            self.server.socket = context.wrap_socket(self.server.socket, server_side=True)
+
+            def accept():
+                connection, address = self.server.socket.accept()
+                if verifies_clients:  # Closing would reset the connection, perhaps before the client has read the alert.
+                    self._refused.append(connection.dup())
+                return context.wrap_socket(connection, server_side=True), address
+            self.server.get_request = accept
             self.url = f"https://localhost:{self.server.server_port}"
 
     def __enter__(self):
@@ -91,3 +97,5 @@ class Provider:
     def __exit__(self, *unused):
         self.server.shutdown()
         self.server.server_close()
+        for connection in self._refused:
+            connection.close()

@@ -1,4 +1,5 @@
 """The certificates of DNS over TLS and over HTTPS: renewal, client certificates and resumption."""
+import concurrent.futures
 import os
 import pathlib
 import re
@@ -38,7 +39,12 @@ class Certificates(EncryptedDnsTest):
             for connection, (_, _, connect) in zip(old, self.both()):
                 self.assert_resolves(connection)
                 self.assertEqual(connect().certificate(), connection.certificate())
-            return reason in agent.cli("doctor", one_line=True)[1]
+            with concurrent.futures.ThreadPoolExecutor() as pool:
+                doctor = pool.submit(agent.cli, "doctor", one_line=True)
+                while not concurrent.futures.wait([doctor], timeout=1).done:  # It may outlast the idle timeout.
+                    for connection in old:
+                        self.assert_resolves(connection)
+            return reason in doctor.result()[1]
         for key_file, reason in (other_algorithm, "no certificate assigned"), (renewed["key_file"], "key values mismatch"):
             self.install(key_file=key_file)
             until(lambda: old_pair_serves_and_doctor_says(reason), "the mismatch is reported", pause=0.3, strict=True)
