@@ -113,7 +113,12 @@ std::optional<std::string> ServerChoice::Better(const std::string& present, uint
   uint64_t best_rank = RankOf(present);
   for (const auto& [address, server] : servers_) {
     const bool settled = server.is_usable() && now_ms - server.since_ms >= kSettledMs;
-    if (!settled || failures_.contains(address) || RankOf(address) <= best_rank) continue;
+    // One failure may be a restart that gossip did not notice. A second may be a firewall.
+    const auto failure = failures_.find(address);
+    const bool is_avoided =
+        failure != failures_.end() &&
+        (failure->second.count > 1 || now_ms < failure->second.until_ms + kSettledMs);
+    if (!settled || is_avoided || RankOf(address) <= best_rank) continue;
     best = address;
     best_rank = RankOf(address);
   }

@@ -67,5 +67,17 @@ TEST(ServerChoice, AgentsGoBackToTheirServerOnceItHasSettled) {
   EXPECT_EQ(choice.Better(first, 1000 + ServerChoice::kSettledMs), std::nullopt);
 }
 
+TEST(ServerChoice, ReturnsOnceToAServerThatGossipNeverSawFail) {
+  constexpr uint64_t kSettled = ServerChoice::kSettledMs;
+  ServerChoice choice("client", {}, 0);
+  choice.SetKnown({"10.0.0.1:8300", "10.0.0.2:8300"}, 0);
+  const std::string first = choice.Pick(1).value(), second = choice.Pick(1, first).value();
+  choice.OnFailed(first, kSettled);
+  EXPECT_EQ(choice.Better(second, 2 * kSettled), std::nullopt);
+  EXPECT_EQ(choice.Better(second, 3 * kSettled), first);
+  choice.OnFailed(first, 3 * kSettled);
+  EXPECT_EQ(choice.Better(second, 100 * kSettled), std::nullopt);
+}
+
 }  // namespace
 }  // namespace pharos::cluster
