@@ -25,14 +25,13 @@
 #include "agent/role/cluster_setup.h"
 #include "agent/start_check.h"
 #include "agent/tokens/own_tokens.h"
+#include "base/fault.h"
 #include "base/file.h"
 #include "base/log.h"
 #include "base/socket.h"
 #include "base/status_macros.h"
 #include "base/times.h"
-#include "base/trouble.h"
 #include "cluster/catalog/freshness_stamp.h"
-#include "cluster/raft/troubles.h"
 #include "http/routes/routes.h"
 #include "registry/records.h"
 #include "rpc/tls_failures.h"
@@ -102,7 +101,7 @@ absl::Status Agent::StartParts(HandedSockets* sockets, const Opened& opened) {
   RETURN_IF_ERROR(CheckCanStart(config));
   const std::string own_id = LoadNodeId(config.node_id, config.data_dir, config.node_name);
   // In the pool or the catalog, a substitute for an unreadable ID would replace the real one.
-  node_id_ = Troubles().contains(cluster::kNodeIdUnknown) ? "" : own_id;
+  node_id_ = CurrentFaults().contains(FaultKind::kNodeIdUnknown) ? "" : own_id;
   acl::AccessOptions access = MakeAccessOptions(config);
   access.follows_servers = IsClient(config);
   access_ = std::make_unique<acl::AccessControl>(std::move(access));
@@ -132,7 +131,7 @@ absl::Status Agent::StartParts(HandedSockets* sockets, const Opened& opened) {
         if (!own.has_leader() || (creates_token && state.index() == 0)) return false;
         if (role_->is_on_demand()) return state.index() != 0;
         // The agent may have caught up after the caller took `state`.
-        return own.knowledge() == cluster::Knowledge::kAll &&
+        return own.freshness().was_current() &&
                (acl_replication_ == nullptr || acl_replication_->status().index != 0) &&
                state.index() >=
                    Published<registry::Snapshot>::ReadGuard(own.published())->acl().index();
@@ -239,17 +238,16 @@ void Agent::WatchListenAddresses() {
   // Behind NAT, the machine never has the address that it advertises.
   const bool had_advertised = gossip_ != nullptr && !IsAbsentAddress(loaded_.config.advertise_addr);
   const auto report = [this, config = loaded_.config, had_advertised] {
-    ReportTrouble("agent", kAdvertisedAddressLost,
-                  had_advertised && IsAbsentAddress(config.advertise_addr)
-                      ? absl::UnavailableError(absl::StrFormat(
-                            "this machine no longer has %s, so other agents cannot reach this one. "
-                            "Check bind_addr and advertise_addr, and restart the agent",
-                            config.advertise_addr.ToString()))
-                      : absl::OkStatus());
+    ReportFault(FaultKind::kAdvertisedAddressLost,
+                had_advertised && IsAbsentAddress(config.advertise_addr)
+                    ? absl::UnavailableError(absl::StrFormat(
+                          "this machine no longer has %s, so other agents cannot reach this one. "
+                          "Check bind_addr and advertise_addr, and restart the agent",
+                          config.advertise_addr.ToString()))
+                    : absl::OkStatus());
     const std::string absent = DescribeAbsentAddresses(config, network_.interfaces());
-    ReportTrouble("agent", "A listen address is unavailable",
-                  absent.empty() ? absl::OkStatus() : absl::UnavailableError(absent),
-                  LogLevel::kWarn);
+    ReportFault(FaultKind::kListenAddress,
+                absent.empty() ? absl::OkStatus() : absl::UnavailableError(absent));
   };
   stops_.Add(network_.OnChange(report));
   network_.loop().PostAndWait(report);
@@ -337,7 +335,7 @@ bool Agent::IsGossipEncrypted() const {
 }
 
 VisibleCatalog::Source Agent::whole_catalog() const {
-  return {.catalog = &role_->catalog().published(), .freshness = &role_->freshness()};
+  return {.catalog = &role_->dns_catalog().published(), .freshness = &role_->catalog().freshness()};
 }
 
 std::function<dns::RoundTrips(const std::string&)> Agent::RoundTripsByGossip() {
@@ -444,7 +442,7 @@ absl::Status Agent::StartHttp() {
       .zone_problems = [this] { return dns_.ZoneProblems(); },
       .xdp = dns_.xdp(),
       .dns_has_predecessor = [this] { return dns_.has_predecessor(); },
-      .freshness = &role_->freshness(),
+      .freshness = &role_->catalog().freshness(),
       .visible = visible_.get(),
       .replica = role_->replica(),
       .acl_replication = acl_replication_.get(),
@@ -649,10 +647,10 @@ absl::Status Agent::Reload(const LoadedConfig& fresh) {
   expiry_->Reload(next);
   const std::string pending = absl::StrJoin(KeysThatNeedRestart(loaded_, fresh), ", ");
   // A fault is logged only once, and this warning belongs to every reload.
-  if (!pending.empty()) PHAROS_LOG(kWarn, "agent", "%s: %s", kRestartNeeded, pending);
-  ReportTrouble("agent", kRestartNeeded,
-                pending.empty() ? absl::OkStatus() : absl::FailedPreconditionError(pending),
-                LogLevel::kDebug);
+  if (!pending.empty())
+    PHAROS_LOG(kWarn, "agent", "%s: %s", Fault(FaultKind::kRestartNeeded).title(), pending);
+  ReportFault(FaultKind::kRestartNeeded,
+              pending.empty() ? absl::OkStatus() : absl::FailedPreconditionError(pending));
   loaded_ = std::move(reloaded);
   return absl::OkStatus();
 }

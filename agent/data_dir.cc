@@ -1,10 +1,10 @@
 #include "agent/data_dir.h"
 
 #include "base/data_file.h"
+#include "base/fault.h"
 #include "base/log.h"
 #include "base/mount_watch.h"
 #include "base/read_error.h"
-#include "base/trouble.h"
 #include "cluster/gossip/snapshot_file.h"
 #include "cluster/peer/certificate_renewal.h"
 
@@ -19,7 +19,7 @@ void DiscardOutdatedCopies(const std::string& data_dir) {
   discarded.Update(DiscardCopies(data_dir + "/raft"));
   // Rewrites the file in this version's form, even if gossip is now off.
   if (discarded.ok()) gossip::SnapshotFile::Open(members, /*rejoin_after_leave=*/true);
-  ReportTrouble("agent", "Changes that an older version made in data_dir may be undone", discarded);
+  ReportFault(FaultKind::kOlderChangesUndone, discarded);
 }
 
 void VerifyIssuedCertificate(const std::string& data_dir) {

@@ -10,20 +10,18 @@
 #include "absl/strings/str_format.h"
 #include "base/data_file.h"
 #include "base/disk_writer.h"
+#include "base/fault.h"
 #include "base/file.h"
 #include "base/log.h"
 #include "base/random.h"
 #include "base/read_error.h"
 #include "base/text.h"
-#include "base/trouble.h"
-#include "cluster/raft/troubles.h"
 
 namespace pharos::agent {
 namespace {
 
 constexpr size_t kNodeIdFileBytesMax = 256;
 constexpr size_t kServerFileOctetsMax = 64 << 10;
-constexpr char kNotKept[] = "Cannot save the node ID";
 
 // The same at every start on this machine, for a disk that keeps none. UUIDs of version 8 are made
 // as one likes (RFC 9562).
@@ -67,10 +65,10 @@ void SaveNodeIdLater(const std::string& data_dir, const std::string& id) {
   const DataFile file = NodeIdFile(data_dir);
   const auto run = [file, id] {
     absl::Status saved = file.Write(id + "\n");
-    if (saved.ok()) ReportTrouble("agent", kNotKept, saved);
+    if (saved.ok()) ReportFault(FaultKind::kNodeIdNotSaved, saved);
     return saved;
   };
-  DiskWriter::Shared().Write({.path = file.path(), .run = run, .fault = ""});
+  DiskWriter::Shared().Write({.path = file.path(), .run = run, .fault = std::nullopt});
 }
 
 }  // namespace
@@ -103,12 +101,12 @@ std::string LoadNodeId(const std::string& given, const std::string& data_dir,
     if (absl::StripAsciiWhitespace(before) != *id) saved = file.Write(*id + "\n");
   }
   if (IsUnreadable(id.status())) {
-    ReportTrouble("agent", cluster::kNodeIdUnknown,
-                  absl::UnavailableError(absl::StrCat(
-                      id.status().message(), ". Restart the agent once the disk can be read")));
+    ReportFault(FaultKind::kNodeIdUnknown,
+                absl::UnavailableError(absl::StrCat(
+                    id.status().message(), ". Restart the agent once the disk can be read")));
     return IdOfMachine(node_name);
   }
-  ReportTrouble("agent", kNotKept, saved);
+  ReportFault(FaultKind::kNodeIdNotSaved, saved);
   std::string used = id.ok() && (saved.ok() || !is_new) ? *id : IdOfMachine(node_name);
   // A file that could not be read may hold another ID, so it is left alone.
   if (id.ok() && !saved.ok()) SaveNodeIdLater(data_dir, used);

@@ -9,9 +9,9 @@
 #include <string>
 
 #include "base/disk_writer.h"
+#include "base/fault.h"
 #include "base/file.h"
 #include "base/store_later.h"
-#include "base/trouble.h"
 
 namespace pharos::agent {
 namespace {
@@ -118,12 +118,12 @@ TEST_F(LoadNodeIdTest, IsTheSameAgainWhereItCannotBeKeptAndIsStoredLater) {
   EXPECT_EQ(Load("", below_a_file), first);
   EXPECT_NE(LoadNodeId("", below_a_file, "another"), first);
   EXPECT_EQ(Load(kGiven, below_a_file), kGiven);
-  EXPECT_THAT(Troubles(),
-              testing::Contains(testing::Pair("Cannot save the node ID", HasSubstr(below_a_file))));
+  EXPECT_THAT(CurrentFaults(), testing::Contains(testing::Pair(FaultKind::kNodeIdNotSaved,
+                                                               HasSubstr(below_a_file))));
   std::filesystem::remove(data_dir_ + "/node-id");
   FlushWritesAtStop();  // An attempt that began before may still fail.
   EXPECT_TRUE(DiskWriter::Shared().Flush(absl::Minutes(10)).ok());
-  EXPECT_FALSE(Troubles().contains("Cannot save the node ID"));
+  EXPECT_FALSE(CurrentFaults().contains(FaultKind::kNodeIdNotSaved));
   EXPECT_EQ(ReadNodeId(below_a_file).value_or(""), kGiven);
 }
 

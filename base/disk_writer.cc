@@ -10,8 +10,9 @@
 #include <iterator>
 
 #include "absl/strings/str_format.h"
+#include "base/fault.h"
 #include "base/file.h"
-#include "base/trouble.h"
+#include "base/log.h"
 
 namespace pharos {
 namespace {
@@ -80,8 +81,10 @@ DiskWriter::~DiskWriter() {
   writer_.join();
   watch_.join();
   lock.Lock();
-  for (const auto& [fault, count] : faults_) ForgetTrouble(fault);
-  if (figures_.is_slow) ForgetTrouble(kDiskIsSlow);
+  for (const auto& [fault, count] : faults_) {
+    if (fault) ForgetFault(*fault);
+  }
+  if (figures_.is_slow) ForgetFault(FaultKind::kDiskSlow);
 }
 
 void DiskWriter::Write(DiskWrite write) {
@@ -224,7 +227,7 @@ void DiskWriter::Finish(const absl::Status& status) {
 }
 
 void DiskWriter::SetFault(Entry& entry, const absl::Status& status) {
-  const std::string& fault = entry.write.fault;
+  const std::optional<Fault>& fault = entry.write.fault;
   const bool was_reported = std::exchange(entry.is_reported, !status.ok());
   if (status.ok()) {
     if (!was_reported || --faults_[fault] > 0) return;
@@ -232,7 +235,7 @@ void DiskWriter::SetFault(Entry& entry, const absl::Status& status) {
   } else if (!was_reported) {
     ++faults_[fault];
   }
-  if (!fault.empty()) ReportTrouble("agent", fault, status);
+  if (fault) ReportFault(*fault, status);
 }
 
 void DiskWriter::Retry(size_t count) {
@@ -334,7 +337,7 @@ void DiskWriter::RunWatch() {
     if (!suspects_.empty()) has_work_.notify_one();
     const absl::Status verdict = Judge();
     const bool was_slow = std::exchange(figures_.is_slow, !verdict.ok());
-    if (was_slow || !verdict.ok()) ReportTrouble("agent", kDiskIsSlow, verdict);
+    if (was_slow || !verdict.ok()) ReportFault(FaultKind::kDiskSlow, verdict);
     std::vector<std::function<void()>> overdue = TakeOverdue();
     lock.Unlock();
     has_finished_.notify_all();

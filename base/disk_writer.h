@@ -12,6 +12,7 @@
 #include <functional>
 #include <list>
 #include <map>
+#include <optional>
 #include <string>
 #include <thread>
 #include <utility>
@@ -19,15 +20,12 @@
 
 #include "absl/status/status.h"
 #include "absl/time/time.h"
+#include "base/fault.h"
 #include "base/mutex.h"
 #include "base/timeout_factor.h"
 #include "base/times.h"
 
 namespace pharos {
-
-// Faults (base/trouble.h). The reason names the directory or the file.
-inline constexpr char kDiskIsSlow[] = "The disk is slow or not responding";
-inline constexpr char kChangesNotStored[] = "Changes are in effect but could not be stored";
 
 // `run` and `done` may outlive their caller, so they must own everything that they use.
 struct DiskWrite {
@@ -39,8 +37,8 @@ struct DiskWrite {
   // result of the first attempt, DeadlineExceeded if the disk hangs (the write stays queued), or
   // Aborted if the queue is full (the write is dropped).
   std::function<void(const absl::Status&)> done = nullptr;
-  // Reported for as long as the write fails. Empty: none.
-  std::string fault = kChangesNotStored;
+  // Reported for as long as the write fails.
+  std::optional<Fault> fault = FaultKind::kChangesNotStored;
   // False: it runs exactly once, and is neither retried nor replaced. For reads and appends.
   bool is_repeatable = true;
 };
@@ -67,7 +65,7 @@ class DiskWriter {
     uint64_t operations = 0, failures = 0, dropped = 0;
     absl::Duration busy;    // The sum over all finished operations.
     absl::Duration oldest;  // How long the oldest unfinished operation has run.
-    bool is_slow = false;   // Whether kDiskIsSlow is reported.
+    bool is_slow = false;   // Whether FaultKind::kDiskSlow is reported.
   };
 
   // The writer of this process. It is never destroyed.
@@ -144,7 +142,8 @@ class DiskWriter {
   std::list<Entry> failed_ ABSL_GUARDED_BY(mutex_);
   // The repeatable entries of `queue_` and `failed_`.
   std::map<std::string, std::list<Entry>::iterator> by_path_ ABSL_GUARDED_BY(mutex_);
-  std::map<std::string, size_t> faults_ ABSL_GUARDED_BY(mutex_);  // How many writes have each.
+  std::map<std::optional<Fault>, size_t> faults_
+      ABSL_GUARDED_BY(mutex_);  // How many writes have each.
   std::map<uint64_t, Operation> operations_ ABSL_GUARDED_BY(mutex_);
   std::map<std::string, Suspect> suspects_ ABSL_GUARDED_BY(mutex_);  // By directory.
   uint64_t last_operation_ ABSL_GUARDED_BY(mutex_) = 0;

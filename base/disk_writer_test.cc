@@ -8,7 +8,7 @@
 #include <latch>
 #include <memory>
 
-#include "base/trouble.h"
+#include "base/fault.h"
 
 namespace pharos {
 namespace {
@@ -71,11 +71,11 @@ TEST_F(DiskWriterTest, AFailedWriteIsAFaultUntilARetrySucceeds) {
   is_full_ = true;
   EXPECT_TRUE(absl::IsResourceExhausted(Submit(writer, Recording("/data/a", "a1")).get()));
   EXPECT_FALSE(Submit(writer, Recording("/data/a", "a2")).get().ok());
-  EXPECT_EQ(Troubles()[kChangesNotStored], "full");
+  EXPECT_EQ(CurrentFaults()[FaultKind::kChangesNotStored], "full");
   is_full_ = false;
   Until([&] { return writer.figures().queued == 0; });
   EXPECT_THAT(written_, testing::ElementsAre("a2"));
-  EXPECT_FALSE(Troubles().contains(kChangesNotStored));
+  EXPECT_FALSE(CurrentFaults().contains(FaultKind::kChangesNotStored));
 }
 
 TEST_F(DiskWriterTest, FlushRetriesWhatIsRepeatable) {
@@ -97,10 +97,13 @@ TEST_F(DiskWriterTest, AHangingDiskEndsWaitsButKeepsWrites) {
   DiskWriter writer(options_);
   Block(writer);
   EXPECT_TRUE(absl::IsDeadlineExceeded(Submit(writer, Recording("/data/a", "a")).get()));
-  EXPECT_THAT(Troubles()[kDiskIsSlow], testing::HasSubstr("in /data has not finished"));
+  EXPECT_THAT(CurrentFaults()[FaultKind::kDiskSlow],
+              testing::HasSubstr("in /data has not finished"));
   EXPECT_FALSE(writer.Flush(kLong).ok());
   release_.count_down();
-  Until([&] { return writer.figures().queued == 0 && !Troubles().contains(kDiskIsSlow); });
+  Until([&] {
+    return writer.figures().queued == 0 && !CurrentFaults().contains(FaultKind::kDiskSlow);
+  });
   EXPECT_THAT(written_, testing::ElementsAre("a"));
 }
 
@@ -124,9 +127,9 @@ TEST_F(DiskWriterTest, SlowProbesAfterAnotherThreadsOperationAreAFault) {
     const DiskOperation operation("/data/raft", writer);
     Until([&] { return writer.OldestOperation() > absl::ZeroDuration(); });
   }
-  Until([] { return Troubles().contains(kDiskIsSlow); });
+  Until([] { return CurrentFaults().contains(FaultKind::kDiskSlow); });
   EXPECT_EQ(probes, options_.slow_probes);
-  EXPECT_THAT(Troubles()[kDiskIsSlow], testing::HasSubstr("fsync in /data/raft"));
+  EXPECT_THAT(CurrentFaults()[FaultKind::kDiskSlow], testing::HasSubstr("fsync in /data/raft"));
 }
 
 }  // namespace

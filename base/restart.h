@@ -15,9 +15,6 @@ namespace pharos {
 
 // A new program that has not started by then has hung.
 inline constexpr absl::Duration kRestartMax = absl::Minutes(2);
-// The fault (base/trouble.h) that says why.
-inline constexpr char kRestartFailed[] =
-    "The restart failed, so the previous program and configuration are in use";
 
 // One for the process, on its main thread.
 class ProcessRestart {

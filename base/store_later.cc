@@ -10,7 +10,7 @@
 
 namespace pharos {
 
-void StoreLater(const DataFile& file, std::string content, std::string fault, StoredDone done) {
+void StoreLater(const DataFile& file, std::string content, Fault fault, StoredDone done) {
   if (!file.is_stored()) {
     if (done) done(absl::OkStatus());
     return;

@@ -6,6 +6,7 @@
 
 #include "absl/status/status.h"
 #include "base/data_file.h"
+#include "base/fault.h"
 
 namespace pharos {
 
@@ -13,8 +14,7 @@ namespace pharos {
 using StoredDone = std::function<void(const absl::Status&)>;
 
 // DataFile::Write, retried until it succeeds. `fault` is as in DiskWrite.
-void StoreLater(const DataFile& file, std::string content, std::string fault,
-                StoredDone done = nullptr);
+void StoreLater(const DataFile& file, std::string content, Fault fault, StoredDone done = nullptr);
 
 // Runs `read` once on the writer's thread. Unless `done` gets OK, `read` may still be running. It
 // is refused while a disk hangs, so that reads cannot fill the queue.

@@ -4,11 +4,13 @@
 #include <tuple>
 #include <utility>
 
+#include "absl/strings/str_join.h"
+#include "base/fault.h"
+#include "base/go_duration.h"
 #include "base/log.h"
-#include "base/trouble.h"
-#include "cluster/gossip/troubles.h"
 #include "cluster/members/gossip_tags.h"
 #include "registry/records.h"
+#include "registry/server_service.h"
 
 namespace pharos::cluster {
 namespace {
@@ -18,14 +20,6 @@ using gossip::Member;
 using gossip::MemberEvent;
 using gossip::MemberStatus;
 using registry::NodeEntry;
-
-void SetSerfHealth(bool alive, catalog::v1::HealthCheck& check) {
-  check.set_id(kSerfHealth);
-  check.set_name("Serf Health Status");
-  check.set_status(alive ? catalog::v1::HEALTH_STATUS_PASSING
-                         : catalog::v1::HEALTH_STATUS_CRITICAL);
-  check.set_output(alive ? kAliveOutput : kFailedOutput);
-}
 
 bool SaysAlive(const registry::HealthCheck& check) {
   return check.status == registry::Health::kPassing;
@@ -48,29 +42,25 @@ void FillNode(const Member& member, const std::string& datacenter, const NodeEnt
   node.mutable_locality()->set_zone(entry->node->locality.get().zone);
 }
 
-// Of a node that is as it should be, whether it is alive.
-Command Judge(const std::string& node, bool alive) {
-  Command command;
-  catalog::v1::Register& change = *command.mutable_register_();
-  change.mutable_node()->set_name(node);
-  change.set_skip_node_update(true);
-  SetSerfHealth(alive, *change.add_checks());
-  return command;
-}
-
-// The node with its check, if the catalog does not have it so.
+// The node with its check, if the catalog does not have it so. The check's timeout is the member's
+// advertise_reconnect_timeout, which a leader that starts after its failure cannot learn by gossip.
 std::optional<Command> Register(const Member& member, bool alive, const std::string& datacenter,
                                 const NodeEntry* entry) {
   const bool same_node = entry != nullptr &&
                          (member.Tag("id").empty() || entry->node->id == member.Tag("id")) &&
                          entry->node->address == member.address.ip.ToString();
   const registry::HealthCheck* const check = entry == nullptr ? nullptr : FindSerfHealth(*entry);
-  if (same_node && check != nullptr && SaysAlive(*check) == alive) return std::nullopt;
-  if (same_node) return Judge(member.name, alive);
-  Command command;
+  const absl::StatusOr<absl::Duration> kept =
+      ParseGoDuration(member.Tag(gossip::kReconnectTimeoutTag));
+  const std::string timeout = kept.ok() ? FormatGoDuration(*kept) : "";
+  if (same_node && check != nullptr && SaysAlive(*check) == alive &&
+      check->timeout.get() == timeout)
+    return std::nullopt;
+  Command command = SerfHealthCommand(member.name, alive);
   catalog::v1::Register& change = *command.mutable_register_();
-  FillNode(member, datacenter, entry, *change.mutable_node());
-  SetSerfHealth(alive, *change.add_checks());
+  change.mutable_checks(0)->set_timeout(timeout);
+  change.set_skip_node_update(same_node);
+  if (!same_node) FillNode(member, datacenter, entry, *change.mutable_node());
   return command;
 }
 
@@ -80,71 +70,85 @@ std::tuple<bool, bool> RankForName(const Member& member, const NodeEntry* entry)
           entry != nullptr && entry->node->id == member.Tag("id")};
 }
 
-// Whether one of the changed nodes was registered through a server that gossip had not told of it.
-bool HasUnknownNode(const CatalogAccess& catalog, const registry::Changes& changes) {
+// Whether one of the changed nodes has just been registered by its agent, which gossip may not
+// know.
+bool HasNewAgent(const CatalogAccess& catalog, const registry::Changes& changes) {
   const Published<registry::Snapshot>::ReadGuard snapshot(catalog.published());
   return std::ranges::any_of(changes.node_names, [&snapshot](const std::string& name) {
     const NodeEntry* const entry = snapshot->FindNode(name);
     const registry::HealthCheck* const check = entry == nullptr ? nullptr : FindSerfHealth(*entry);
-    return check != nullptr && check->modify_index == entry->modify_index &&
-           check->output.get() == kUnknownOutput;
+    return check != nullptr && check->create_index == entry->modify_index;
   });
-}
-
-Command Deregister(const std::string& node) {
-  Command command;
-  command.mutable_deregister()->set_node(node);
-  return command;
 }
 
 }  // namespace
 
-void GossipCatalogPlanner::OnEvent(const MemberEvent& event, MonotonicTime now) {
-  const std::string& name = event.member.name;
-  if (event.kind == MemberEvent::Kind::kReap) {
-    histories_.erase(name);
-    reaped_.push_back(name);
-    return;
+struct GossipCatalogPlanner::Round {
+  bool IsInContact(const NodeEntry& entry) const {
+    const registry::Node& node = *entry.node;
+    return contacts.nodes.contains(NodeKey(node.name, node.id.str(), node.address.str()));
   }
-  if (!histories_.contains(name) && histories_.size() >= kHistoriesMax) return;
-  History& history = histories_[name];
-  if (event.kind == MemberEvent::Kind::kFail) history.failures.push_back(now);
-  while (!history.failures.empty() && now - history.failures.front() > options_.flap_window) {
-    history.failures.pop_front();
+
+  // Whether the server with that ID takes part in Raft under another name now.
+  bool IsRenamedServer(const std::string& key, const std::string& id) const {
+    return contacts.is_complete && !contacts.servers.contains(key) &&
+           std::ranges::any_of(contacts.servers, [&](const auto& server) {
+             const NodeEntry* const entry =
+                 server.second == id ? snapshot.FindNode(server.first) : nullptr;
+             return entry != nullptr && IsInContact(*entry);
+           });
   }
-  if (history.status != event.member.status) history.changed = now;
-  history.status = event.member.status;
+
+  // For a node that is alive, or no member of the pool.
+  void SetAlive(const NodeEntry& entry, bool is_alive) {
+    const registry::HealthCheck* const before = FindSerfHealth(entry);
+    if (before == nullptr || SaysAlive(*before) == is_alive) return;
+    commands.push_back(SerfHealthCommand(entry.node->name, is_alive));
+    catalog::v1::HealthCheck& check = *commands.back().mutable_register_()->mutable_checks(0);
+    check.set_timeout(before->timeout.get());
+    if (!is_alive) check.set_output(kUnknownOutput);
+  }
+
+  void Remove(const NodeEntry& entry) {
+    commands.emplace_back().mutable_deregister()->set_node(entry.node->name);
+  }
+
+  void RemoveRenamed(const NodeEntry& entry) {
+    const auto renamed = living.find(entry.node->id.str());
+    PHAROS_LOG(kInfo, "agent.server", "Node renamed: id=%s from=%s to=%s", entry.node->id.str(),
+               entry.node->name, renamed == living.end() ? "" : renamed->second->name);
+    Remove(entry);
+  }
+
+  const Contacts& contacts;
+  const registry::Snapshot& snapshot;
+  const MonotonicTime now;
+  std::multimap<std::string, const Member*> living = {};  // By ID.
+  std::map<std::string, Absence> unknown = {};
+  std::vector<Command> commands = {};
+};
+
+void GossipCatalogPlanner::OnEvent(const MemberEvent& event) {
+  const std::string key = registry::LowerCase(event.member.name);
+  reaped_.erase(key);
+  if (event.kind != MemberEvent::Kind::kReap) return;
+  if (reaped_.size() >= kNodesMax) reaped_.clear();  // Only a leader uses them up.
+  reaped_.insert(key);
 }
 
-bool GossipCatalogPlanner::IsFlapping(const std::string& node, MonotonicTime now) const {
-  const auto found = histories_.find(node);
-  if (found == histories_.end()) return false;
-  const auto recent =
-      std::count_if(found->second.failures.begin(), found->second.failures.end(),
-                    [&](MonotonicTime failed) { return now - failed <= options_.flap_window; });
-  return recent >= options_.flaps_max;
-}
-
-void GossipCatalogPlanner::RemoveRenamed(const NodeEntry& entry, const Member& now_called,
-                                         std::vector<Command>& commands) {
-  PHAROS_LOG(kInfo, "agent.server", "Node renamed: id=%s address=%s from=%s to=%s",
-             now_called.Tag("id"), now_called.address.ip.ToString(), entry.node->name,
-             now_called.name);
-  RemoveNode(entry.node->name, commands);
-}
-
-void GossipCatalogPlanner::RemoveNode(const std::string& name, std::vector<Command>& commands) {
-  ++counters_.removed;
-  commands.push_back(Deregister(name));
+bool GossipCatalogPlanner::HasPassed(MonotonicTime due, MonotonicTime now) {
+  if (now < due) next_due_ = std::min(next_due_, due);
+  return now >= due;
 }
 
 std::vector<Command> GossipCatalogPlanner::Plan(const std::vector<Member>& members,
+                                                const Contacts& contacts,
                                                 const registry::Snapshot& snapshot,
                                                 MonotonicTime now) {
-  std::vector<Command> commands;
-  Members known;
-  living_.clear();
+  Round round{contacts, snapshot, now};
+  std::map<std::string, const Member*> known;  // By lower-case name.
   next_due_ = MonotonicTime::InfiniteFuture();
+  missing_from_gossip_.clear();
   for (const Member& member : members) {
     const auto [at, is_first] = known.emplace(registry::LowerCase(member.name), &member);
     if (!is_first) {
@@ -153,103 +157,88 @@ std::vector<Command> GossipCatalogPlanner::Plan(const std::vector<Member>& membe
       at->second = &member;
     }
     if (member.status != MemberStatus::kAlive || member.Tag("id").empty()) continue;
-    living_.emplace(member.Tag("id"), &member);
+    round.living.emplace(member.Tag("id"), &member);
   }
   for (const auto& [key, member] : known) {
     const NodeEntry* const entry = snapshot.FindNode(key);
     if (member->name == options_.node_name) {
-      // It registers itself, but for what those who led before it found of it.
-      const registry::HealthCheck* const check =
-          entry == nullptr ? nullptr : FindSerfHealth(*entry);
-      if (check != nullptr && !SaysAlive(*check)) commands.push_back(Judge(member->name, true));
+      // It registers itself, but an earlier leader may have found it failed.
+      if (entry != nullptr) round.SetAlive(*entry, true);
+    } else if (member->Tag(kServerTag) == "1" && round.IsRenamedServer(key, member->Tag("id"))) {
+      if (entry != nullptr && !round.IsInContact(*entry)) round.RemoveRenamed(*entry);
     } else if (member->Tag(kRoleTag) == kRole && member->Tag("dc") == options_.datacenter) {
-      PlanMember(*member, entry, now, commands);
+      PlanMember(round, *member, entry);
     }
   }
-  for (const std::string& name : std::exchange(reaped_, {})) {
-    const std::string key = registry::LowerCase(name);
-    const NodeEntry* const entry = known.contains(key) ? nullptr : snapshot.FindNode(key);
-    if (entry != nullptr && FindSerfHealth(*entry) != nullptr) {
-      RemoveNode(entry->node->name, commands);
-      known.emplace(key, nullptr);
-    }
-  }
-  PlanStrangers(known, snapshot, now, commands);
-  living_.clear();
-  return commands;
-}
-
-void GossipCatalogPlanner::PlanMember(const Member& member, const NodeEntry* entry,
-                                      MonotonicTime now, std::vector<Command>& commands) {
-  const auto hold_until = [&](MonotonicTime due) {
-    ++counters_.held_back;
-    next_due_ = std::min(next_due_, due);
-  };
-  const auto history = histories_.find(member.name);
-  // Who leaves on purpose does not flap, and who is new has nothing to be held at.
-  if (entry != nullptr && member.status != MemberStatus::kLeft && IsFlapping(member.name, now) &&
-      now - history->second.changed < options_.hold) {
-    return hold_until(history->second.changed + options_.hold);
-  }
-  switch (member.status) {
-    case MemberStatus::kNone:
-      return;
-    case MemberStatus::kLeft:
-      if (entry == nullptr) return;
-      if (member.disputed && history != histories_.end() &&
-          now - history->second.changed < options_.departure_doubted) {
-        return hold_until(history->second.changed + options_.departure_doubted);
-      }
-      return RemoveNode(member.name, commands);
-    case MemberStatus::kFailed: {
-      if (entry == nullptr) return;  // Nothing is lost with it.
-      const auto [first, last] = living_.equal_range(member.Tag("id"));
-      const auto renamed = std::find_if(
-          first, last, [&](const auto& other) { return other.second->address == member.address; });
-      if (renamed != last) return RemoveRenamed(*entry, *renamed->second, commands);
-      // Another machine has the name since, and has yet to join.
-      const registry::HealthCheck* const check = FindSerfHealth(*entry);
-      const bool others = !entry->node->id.empty() && entry->node->id != member.Tag("id");
-      if (others && check != nullptr && !SaysAlive(*check)) return;
-      break;
-    }
-    case MemberStatus::kAlive:
-    case MemberStatus::kLeaving:
-      break;
-  }
-  const bool alive = member.status != MemberStatus::kFailed;
-  std::optional<Command> change = Register(member, alive, options_.datacenter, entry);
-  if (!change) return;
-  ++(alive ? counters_.registered : counters_.failed);
-  commands.push_back(*std::move(change));
-}
-
-void GossipCatalogPlanner::PlanStrangers(const Members& members, const registry::Snapshot& snapshot,
-                                         MonotonicTime now, std::vector<Command>& commands) {
-  std::map<std::string, MonotonicTime> strangers;
   snapshot.ForEachNode([&](const NodeEntry& entry) {
     const std::string key = registry::LowerCase(entry.node->name);
-    const registry::HealthCheck* const check =
-        members.contains(key) ? nullptr : FindSerfHealth(entry);
-    if (check == nullptr || strangers.size() >= kHistoriesMax) return;  // A node without an agent.
-    const auto before = strangers_.find(key);
-    const MonotonicTime since = before == strangers_.end() ? now : before->second;
-    strangers.emplace(key, since);
-    if (now - since >= options_.failed_kept) return RemoveNode(entry.node->name, commands);
-    const auto renamed = living_.find(entry.node->id.str());
-    if (!SaysAlive(*check) && renamed == living_.end()) return;
-    const MonotonicTime due = std::max(since + options_.unknown_grace, start_ + options_.settling);
-    if (now < due) {
-      next_due_ = std::min(next_due_, due);
+    if (!known.contains(key) && FindSerfHealth(entry) != nullptr &&
+        round.unknown.size() < kNodesMax)
+      PlanUnknown(round, key, entry);
+  });
+  unknown_ = std::move(round.unknown);
+  std::erase_if(reaped_, [this](const std::string& key) { return !unknown_.contains(key); });
+  return std::move(round.commands);
+}
+
+void GossipCatalogPlanner::KeepAlive(Round& round, const NodeEntry& entry,
+                                     MonotonicTime absent_since) {
+  round.SetAlive(entry, true);
+  if (HasPassed(absent_since + options_.settling, round.now))
+    missing_from_gossip_.push_back(entry.node->name);
+}
+
+void GossipCatalogPlanner::PlanMember(Round& round, const Member& member, const NodeEntry* entry) {
+  const bool is_alive =
+      member.status == MemberStatus::kAlive || member.status == MemberStatus::kLeaving;
+  if (!is_alive) {
+    if (entry == nullptr) return;
+    const bool has_left = member.status == MemberStatus::kLeft;
+    // An agent goes on talking for a moment after it has left.
+    if (has_left && !HasPassed(member.gone_since + options_.departure_doubted, round.now)) {
+      if (!member.disputed) round.Remove(*entry);
       return;
     }
-    if (renamed != living_.end()) return RemoveRenamed(entry, *renamed->second, commands);
-    ++counters_.failed;
-    Command judgement = Judge(entry.node->name, false);
-    judgement.mutable_register_()->mutable_checks(0)->set_output(kUnknownOutput);
-    commands.push_back(std::move(judgement));
-  });
-  strangers_ = std::move(strangers);
+    if (round.IsInContact(*entry)) return KeepAlive(round, *entry, member.gone_since);
+    if (!round.contacts.is_complete) return;
+    if (has_left) return round.Remove(*entry);
+    const auto [first, last] = round.living.equal_range(member.Tag("id"));
+    if (std::any_of(first, last,
+                    [&](const auto& other) { return other.second->address == member.address; }))
+      return round.RemoveRenamed(*entry);
+    // Another machine has the name since, and has yet to join.
+    if (!entry->node->id.empty() && !member.Tag("id").empty() &&
+        entry->node->id != member.Tag("id") && FindSerfHealth(*entry) != nullptr)
+      return PlanUnknown(round, registry::LowerCase(member.name), *entry);
+  }
+  if (auto change = Register(member, is_alive, options_.datacenter, entry))
+    round.commands.push_back(*std::move(change));
+}
+
+void GossipCatalogPlanner::PlanUnknown(Round& round, const std::string& key,
+                                       const NodeEntry& entry) {
+  const auto before = unknown_.find(key);
+  Absence& absence = round.unknown[key] =
+      before == unknown_.end() ? Absence{round.now, round.now} : before->second;
+  if (round.IsInContact(entry)) {
+    absence.talked_at = round.now;
+    return KeepAlive(round, entry, absence.since);
+  }
+  if (!round.contacts.is_complete) return;
+  const registry::HealthCheck& check = *FindSerfHealth(entry);
+  const std::string id = entry.node->id.str();
+  if (entry.FindService(registry::kServerService) != nullptr && round.IsRenamedServer(key, id))
+    return round.RemoveRenamed(entry);
+  if (reaped_.contains(key) &&
+      (!SaysAlive(check) || HasPassed(start_ + options_.settling, round.now)))
+    return round.Remove(entry);
+  if (!HasPassed(std::max(absence.since + options_.unknown_grace, start_ + options_.settling),
+                 round.now))
+    return;
+  if (round.living.contains(id)) return round.RemoveRenamed(entry);
+  const absl::Duration kept = ParseGoDuration(check.timeout.get()).value_or(options_.failed_kept);
+  HasPassed(absence.talked_at + kept, round.now) ? round.Remove(entry)
+                                                 : round.SetAlive(entry, false);
 }
 
 GossipCatalog::GossipCatalog(Loop& loop, CatalogAccess& catalog, Sources sources,
@@ -267,13 +256,14 @@ GossipCatalog::GossipCatalog(Loop& loop, CatalogAccess& catalog, Sources sources
     timer_->Every(kInterval, [this] { Reconcile(); });
     // Who begins to lead has not heard what the one before it may have left undone.
     leadership_timer_->Every(kLeadershipInterval, [this] {
-      const bool led = std::exchange(led_, sources_.is_leader());
-      if (led_ && !led) Reconcile();
+      const auto contacts = sources_.is_leader() ? sources_.contacts() : nullptr;
+      if (std::exchange(contacts_, contacts) == contacts) return;
+      contacts == nullptr ? ForgetFault(FaultKind::kMissingFromGossip) : Reconcile();
     });
   });
   on_replaced_ = catalog_.Subscribe([this, mailbox = mailbox_](const registry::Changes& changes) {
     if (changes.replaced ||
-        (changes.checks && catalog_.is_leader() && HasUnknownNode(catalog_, changes))) {
+        (changes.checks && catalog_.is_leader() && HasNewAgent(catalog_, changes))) {
       LoopMailbox::Post(mailbox, [this] { Reconcile(); });
     }
   });
@@ -291,7 +281,7 @@ GossipCatalog::~GossipCatalog() {
 
 void GossipCatalog::OnEvent(const MemberEvent& event) {
   LoopMailbox::Post(mailbox_, [this, event] {
-    planner_.OnEvent(event, MonotonicTime::Now());
+    planner_.OnEvent(event);
     Reconcile();
     // What an agent says of itself may be on its way by a server that has not heard of it yet.
     after_event_->Once(kSecondLook, [this] { Reconcile(); });
@@ -318,13 +308,20 @@ void GossipCatalog::Apply(const std::vector<Member>& members) {
   if (!sources_.is_leader()) return;
   // Its own key is then the likely fault, and it cannot tell who is alive.
   if (std::ranges::count(members, MemberStatus::kAlive, &Member::status) <= 1 &&
-      Troubles().contains(gossip::kKeysDiffer))
+      CurrentFaults().contains(FaultKind::kLanKeysDiffer))
     return;
   std::vector<Command> commands;
   {
     const Published<registry::Snapshot>::ReadGuard snapshot(catalog_.published());
-    commands = planner_.Plan(members, *snapshot, MonotonicTime::Now());
+    commands = planner_.Plan(members, *sources_.contacts(), *snapshot, MonotonicTime::Now());
   }
+  const auto missing = absl::MakeSpan(planner_.missing_from_gossip());
+  constexpr size_t kNamedMax = 16;
+  ReportFault(FaultKind::kMissingFromGossip,
+              missing.empty()
+                  ? absl::OkStatus()
+                  : absl::UnavailableError(absl::StrJoin(missing.subspan(0, kNamedMax), ", ") +
+                                           (missing.size() > kNamedMax ? " and others" : "")));
   for (Command& command : commands) {
     const std::string node =
         command.has_deregister() ? command.deregister().node() : command.register_().node().name();

@@ -1,12 +1,12 @@
-// The pool's members as nodes of the catalog: who is alive has a passing check `serfHealth`, who
-// failed or was never heard of a critical one, and who left is removed with all that is registered
-// on it. Done by the leader alone. Start reading at Plan.
+// Keeps the check `serfHealth` of each agent's node: it passes while the node is alive in the
+// gossip pool or talks to a server. A node that has left is removed. Only the leader does this
+// (docs/decisions/0059-when-a-node-is-alive.md). Start reading at Plan.
 #pragma once
 
-#include <deque>
 #include <functional>
 #include <map>
 #include <memory>
+#include <set>
 #include <string>
 #include <vector>
 
@@ -16,6 +16,7 @@
 #include "cluster/catalog/catalog_access.h"
 #include "cluster/gossip/serf.h"
 #include "cluster/members/node_claims.h"
+#include "cluster/members/node_contacts.h"
 #include "registry/snapshot.h"
 
 namespace pharos::cluster {
@@ -23,11 +24,6 @@ namespace pharos::cluster {
 struct GossipCatalogOptions {
   std::string node_name;  // Our own node, which registers itself.
   std::string datacenter;
-  // A node that failed so often within the window is flapping: what it does next counts only once
-  // it has lasted for `hold`.
-  int flaps_max = 3;
-  absl::Duration flap_window = absl::Minutes(10);
-  absl::Duration hold = absl::Seconds(30);
   // A node of the catalog that nobody in the pool has heard of is taken for failed after so long,
   // and not before this server has had the time to join the pool itself.
   absl::Duration unknown_grace = absl::Seconds(5);
@@ -38,56 +34,45 @@ struct GossipCatalogOptions {
   absl::Duration departure_doubted = absl::Seconds(5);
 };
 
-struct GossipCatalogCounters {
-  uint64_t registered = 0, failed = 0, removed = 0, held_back = 0;
-};
-
 // What is to be changed for the members to be in the catalog as they are. Pure; one thread.
 class GossipCatalogPlanner {
  public:
-  // The most nodes whose flaps are remembered, and the most that wait for judgement.
-  static constexpr size_t kHistoriesMax = 100'000;
+  static constexpr size_t kNodesMax = 100'000;  // In each of its lists.
 
   GossipCatalogPlanner(GossipCatalogOptions options, MonotonicTime start)
       : options_(std::move(options)), start_(start) {}
 
-  // That a member failed or was reaped, as it happens.
-  void OnEvent(const gossip::MemberEvent& event, MonotonicTime now);
+  void OnEvent(const gossip::MemberEvent& event);
   // The commands that bring the catalog in step with the members.
   std::vector<catalog::v1::Command> Plan(const std::vector<gossip::Member>& members,
+                                         const Contacts& contacts,
                                          const registry::Snapshot& snapshot, MonotonicTime now);
   // When something that is held back is due; InfiniteFuture if nothing is.
   MonotonicTime next_due() const { return next_due_; }
-  bool IsFlapping(const std::string& node, MonotonicTime now) const;
-  const GossipCatalogCounters& counters() const { return counters_; }
+  // The nodes that only their contact with a server has kept alive for a while.
+  const std::vector<std::string>& missing_from_gossip() const { return missing_from_gossip_; }
 
  private:
-  struct History {
-    std::deque<MonotonicTime> failures;
-    MonotonicTime changed;  // When its status changed last.
-    gossip::MemberStatus status = gossip::MemberStatus::kNone;
+  struct Round;  // The inputs and outputs of one Plan.
+  struct Absence {
+    MonotonicTime since;      // From the pool.
+    MonotonicTime talked_at;  // To a server; `since` if it never did.
   };
 
-  using Members = std::map<std::string, const gossip::Member*>;  // By name in lower case.
-
-  void PlanMember(const gossip::Member& member, const registry::NodeEntry* entry, MonotonicTime now,
-                  std::vector<catalog::v1::Command>& commands);
-  // Nodes that the pool has judged before, and that are no members of it.
-  void PlanStrangers(const Members& members, const registry::Snapshot& snapshot, MonotonicTime now,
-                     std::vector<catalog::v1::Command>& commands);
-  void RemoveRenamed(const registry::NodeEntry& entry, const gossip::Member& now_called,
-                     std::vector<catalog::v1::Command>& commands);
-  void RemoveNode(const std::string& name, std::vector<catalog::v1::Command>& commands);
+  void PlanMember(Round& round, const gossip::Member& member, const registry::NodeEntry* entry);
+  // For an agent's node that is no member of the pool.
+  void PlanUnknown(Round& round, const std::string& key, const registry::NodeEntry& entry);
+  void KeepAlive(Round& round, const registry::NodeEntry& entry, MonotonicTime absent_since);
+  // If not, it becomes next_due().
+  bool HasPassed(MonotonicTime due, MonotonicTime now);
 
   GossipCatalogOptions options_;
   MonotonicTime start_;
-  std::map<std::string, History> histories_;
-  std::vector<std::string> reaped_;
-  std::map<std::string, MonotonicTime> strangers_;  // By name in lower case, since when.
-  // The living ones by their ids: who was one of them under another name is renamed.
-  std::multimap<std::string, const gossip::Member*> living_;
+  // Both by lower-case name.
+  std::set<std::string> reaped_;
+  std::map<std::string, Absence> unknown_;
+  std::vector<std::string> missing_from_gossip_;
   MonotonicTime next_due_ = MonotonicTime::InfiniteFuture();
-  GossipCatalogCounters counters_;
 };
 
 // The planner at work, on a thread of its own choosing.
@@ -98,6 +83,7 @@ class GossipCatalog {
   struct Sources {
     std::function<void(std::function<void(std::vector<gossip::Member>)>)> read_members;
     std::function<bool()> is_leader = [] { return true; };
+    std::function<std::shared_ptr<const Contacts>()> contacts;
   };
   GossipCatalog(Loop& loop, CatalogAccess& catalog, Sources sources, GossipCatalogOptions options);
   // Not from the loop's thread.
@@ -108,7 +94,7 @@ class GossipCatalog {
 
  private:
   static constexpr absl::Duration kInterval = absl::Minutes(1);
-  static constexpr absl::Duration kLeadershipInterval = absl::Seconds(1);
+  static constexpr absl::Duration kLeadershipInterval = absl::Milliseconds(250);
   static constexpr absl::Duration kSecondLook = absl::Seconds(2);
 
   void Reconcile();
@@ -120,7 +106,7 @@ class GossipCatalog {
   std::shared_ptr<LoopMailbox> mailbox_;
   GossipCatalogPlanner planner_;
   std::unique_ptr<LoopTimer> timer_, leadership_timer_, soon_, after_event_;
-  bool led_ = false;      // When that timer looked last.
+  std::shared_ptr<const Contacts> contacts_;  // When that timer last ran; null on a follower.
   bool reading_ = false;  // Members are being read; once more after that if `again_`.
   bool again_ = false;
   Subscription on_replaced_;

@@ -27,12 +27,12 @@ class GossipCatalogTest : public testing::Test {
     return member;
   }
   void Event(MemberEvent::Kind kind, const Member& member) {
-    planner_.OnEvent({.kind = kind, .member = member}, now_);
+    planner_.OnEvent({.kind = kind, .member = member});
   }
   // Plans, applies what is planned, and returns it in words.
   std::vector<std::string> Reconcile(const std::vector<Member>& members) {
     std::vector<std::string> said;
-    for (const Command& command : planner_.Plan(members, Snapshot(), now_)) {
+    for (const Command& command : planner_.Plan(members, contacts_, Snapshot(), now_)) {
       EXPECT_TRUE(catalog_.Apply(++index_, command).ok());
       if (command.has_deregister()) {
         said.push_back("remove " + command.deregister().node());
@@ -51,6 +51,7 @@ class GossipCatalogTest : public testing::Test {
   }
 
   MonotonicTime now_ = MonotonicTime();
+  Contacts contacts_{.nodes = {}, .servers = {}, .is_complete = true};
   uint64_t index_ = 0;
   registry::Catalog catalog_{"dc1"};
   std::unique_ptr<const registry::Snapshot> snapshot_;
@@ -167,34 +168,53 @@ TEST_F(GossipCatalogTest, DoubtsADepartureWhereTwoClaimTheName) {
   EXPECT_THAT(Reconcile({member}), ElementsAre("remove a"));
 }
 
-TEST_F(GossipCatalogTest, HoldsBackWhatFlaps) {
-  const Member alive = MakeMember("a", MemberStatus::kAlive);
-  const Member failed = MakeMember("a", MemberStatus::kFailed);
-  Reconcile({alive});
-  const auto flap = [&] {
-    now_ += absl::Seconds(5);
-    Event(MemberEvent::Kind::kFail, failed);
-    std::vector<std::string> said = Reconcile({failed});
-    now_ += absl::Seconds(5);
-    Event(MemberEvent::Kind::kJoin, alive);
-    for (const std::string& each : Reconcile({alive})) said.push_back(each);
-    return said;
-  };
-  EXPECT_THAT(flap(), ElementsAre("a failed", "a alive"));
-  EXPECT_THAT(flap(), ElementsAre("a failed", "a alive"));
-  EXPECT_THAT(flap(), IsEmpty()) << "the third failure in ten minutes";
-  EXPECT_TRUE(planner_.IsFlapping("a", now_));
-  // It is what it is once that has lasted.
-  now_ += absl::Seconds(5);
-  Event(MemberEvent::Kind::kFail, failed);
-  EXPECT_THAT(Reconcile({failed}), IsEmpty());
-  EXPECT_EQ(planner_.next_due(), now_ + absl::Seconds(30));
-  now_ += absl::Seconds(30);
-  EXPECT_THAT(Reconcile({failed}), ElementsAre("a failed"));
-  // After a while nothing is held against it.
-  now_ += absl::Minutes(11);
-  Event(MemberEvent::Kind::kJoin, alive);
-  EXPECT_THAT(Reconcile({alive}), ElementsAre("a alive"));
+TEST_F(GossipCatalogTest, FailsANodeAsSoonTheTenthTimeAsTheFirst) {
+  for (int turn = 0; turn < 10; ++turn) {
+    EXPECT_THAT(Reconcile({MakeMember("a", MemberStatus::kAlive)}), ElementsAre("a alive"));
+    Event(MemberEvent::Kind::kFail, MakeMember("a", MemberStatus::kFailed));
+    EXPECT_THAT(Reconcile({MakeMember("a", MemberStatus::kFailed)}), ElementsAre("a failed"));
+  }
+}
+
+TEST_F(GossipCatalogTest, ANodeThatTalksToAServerIsAlive) {
+  Reconcile({MakeMember("a", MemberStatus::kAlive)});
+  for (const auto& members : {std::vector{MakeMember("a", MemberStatus::kFailed)}, {}}) {
+    contacts_ = {};
+    EXPECT_THAT(Reconcile(members), IsEmpty()) << "the other servers have not reported yet";
+    now_ += absl::Minutes(1);
+    contacts_.is_complete = true;
+    contacts_.nodes = {NodeKey("a", "id-of-a", "10.0.0.8"), NodeKey("a", "other", "10.0.0.7")};
+    EXPECT_THAT(Reconcile(members), ElementsAre("a failed")) << "those are other machines";
+    contacts_.nodes = {NodeKey("a", "id-of-a", "10.0.0.7")};
+    EXPECT_THAT(Reconcile(members), ElementsAre("a alive"));
+    EXPECT_THAT(planner_.missing_from_gossip(), ElementsAre("a"));
+  }
+}
+
+TEST_F(GossipCatalogTest, KnowsTheReconnectTimeoutOfANodeThatThePoolHasForgotten) {
+  Member spot = MakeMember("a", MemberStatus::kAlive);
+  spot.tags[gossip::kReconnectTimeoutTag] = "90s";
+  Reconcile({spot});
+  EXPECT_THAT(Reconcile({}), IsEmpty());
+  now_ += absl::Minutes(1);
+  EXPECT_THAT(Reconcile({}), ElementsAre("a failed"));
+  EXPECT_EQ(planner_.next_due(), now_ += absl::Seconds(30));
+  EXPECT_THAT(Reconcile({}), ElementsAre("remove a"));
+}
+
+TEST_F(GossipCatalogTest, AServerUnderANewNameReplacesItsFormerSelfButNotARunningOriginal) {
+  Member before = MakeMember("before", MemberStatus::kAlive);
+  before.tags["server"] = "1";
+  Member after = before;
+  after.name = "after";
+  Reconcile({before, after});
+  contacts_.servers = {{"after", "id-of-before"}};
+  contacts_.nodes = {NodeKey("after", "id-of-before", "10.0.0.7"),
+                     NodeKey("before", "id-of-before", "10.0.0.7")};
+  EXPECT_THAT(Reconcile({before, after}), IsEmpty());
+  contacts_.nodes.erase(NodeKey("before", "id-of-before", "10.0.0.7"));
+  EXPECT_THAT(Reconcile({before, after}), ElementsAre("remove before"));
+  EXPECT_THAT(Reconcile({before, after}), IsEmpty());
 }
 
 }  // namespace

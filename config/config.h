@@ -252,6 +252,7 @@ struct PoolConfig {
 };
 
 struct GossipConfig {
+  absl::Duration advertise_reconnect_timeout;  // Zero: none.
   PoolConfig lan, wan;
   std::string encrypt;  // Base64 of 16, 24 or 32 octets, or empty.
   bool verify_incoming = true, verify_outgoing = true;

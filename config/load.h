@@ -54,9 +54,6 @@ absl::StatusOr<LoadedConfig> LoadConfig(const ConfigRequest& request, const Mach
 std::vector<std::string> KeysThatNeedRestart(const LoadedConfig& running,
                                              const LoadedConfig& fresh);
 
-// The fault (base/trouble.h) that lists those keys after a reload.
-inline constexpr char kRestartNeeded[] = "Changes to these keys require a restart";
-
 // What an agent that is `running` goes on with when its files say `fresh`: of the keys that a
 // reload changes (schema_table.cc) the fresh values, of all others the running ones.
 // InvalidArgument where these do not go together, as with a check that runs a script before the

@@ -22,6 +22,8 @@ class Catalog {
  public:
   // `datacenter` is where nodes belong that do not say.
   explicit Catalog(std::string datacenter);
+  // Continues from a snapshot, in constant time. On the thread that made it.
+  explicit Catalog(const Snapshot& snapshot) : head_(snapshot) {}
 
   // The only way in. `index` grows with every call. All or nothing: an error (the words of
   // ValidateCommand, or NotFound for a reference to what is not there) leaves the catalog as it

@@ -39,6 +39,13 @@ class SharedFreshness {
     if (before != next) changed_.Emit();
     return before;
   }
+  // Whether the catalog is a whole one, although perhaps from before the start.
+  bool is_whole() const { return is_whole_; }
+  // Whether it has been as new as the leader's since the start, so that what it lacks did not
+  // exist.
+  bool was_current() const { return was_current_; }
+  void SetWhole() { is_whole_ = true; }
+  void SetWasCurrent() { was_current_ = is_whole_ = true; }
   // Calls `listener` on the writer's thread after each change. From any thread.
   Subscription OnChange(std::function<void()> listener) const {
     return changed_.Add(std::move(listener));
@@ -46,6 +53,7 @@ class SharedFreshness {
 
  private:
   std::atomic<Freshness> value_;
+  std::atomic<bool> is_whole_ = false, was_current_ = false;
   mutable Signal<> changed_;
 };
 

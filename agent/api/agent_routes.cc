@@ -23,10 +23,10 @@
 #include "agent/listen/visible_catalog.h"
 #include "agent/listen/xdp_texts.h"
 #include "agent/local/standing.h"
+#include "base/fault.h"
 #include "base/go_duration.h"
 #include "base/store_later.h"
 #include "base/times.h"
-#include "base/trouble.h"
 #include "base/version.h"
 #include "dns/xdp/front_end.h"
 #include "http/ui/pages.h"
@@ -46,6 +46,23 @@ void WriteTexts(const Texts& texts, JsonWriter& json) {
   json.BeginObject();
   for (const auto& [key, value] : texts) json.Field(key, value);
   json.EndObject();
+}
+
+// For the web interface.
+void WriteFaults(const Faults& faults, JsonWriter& json) {
+  json.BeginArray("Faults");
+  for (const auto& [fault, cause] : faults) {
+    json.BeginObject();
+    json.Field("Area", IsAboutCredentials(fault.kind)              ? "Credentials"
+                       : fault.kind == FaultKind::kStateNearlyFull ? "Store"
+                                                                   : "Agent");
+    json.Field("Status",
+               fault.type().severity >= FaultSeverity::kUnhealthy ? "critical" : "warning");
+    json.Field("What", absl::StrCat(fault.title(), ": ", cause));
+    json.Field("Means", fault.type().advice.impact);
+    json.EndObject();
+  }
+  json.EndArray();
 }
 
 void WriteConfig(const AgentApi& agent, JsonWriter& json) {
@@ -233,14 +250,14 @@ Response Self(const AgentApi& agent, const LocalAgent& local, const PoolView& po
     statistics["consul"]["known_servers"] = absl::StrCat(pools.servers);
   }
   statistics.insert(pools.statistics.begin(), pools.statistics.end());
-  if (Texts troubles = Troubles(); !troubles.empty()) {
-    statistics.emplace("troubles", std::move(troubles));
-  }
+  const Faults faults = CurrentFaults();
+  for (const auto& [fault, cause] : faults) statistics["troubles"][fault.title()] = cause;
   for (const auto& [section, texts] : statistics) {
     json.Key(section);
     WriteTexts(texts, json);
   }
   json.EndObject();
+  if (!faults.empty()) WriteFaults(faults, json);
   json.BeginObject("Meta");
   const std::map<std::string, std::string> meta(local.node().meta().begin(),
                                                 local.node().meta().end());

@@ -32,13 +32,15 @@ std::string WhyNoElection(const cluster::ConsensusStatus& status) {
   return status.why_no_election.empty() ? "" : "; " + status.why_no_election;
 }
 
-std::string WhyNotReached(const cluster::ReplicaCatalog::Reach& reach,
+std::string WhyNotReached(const cluster::ReplicaCatalog::Reach& reach, bool refuses_servers,
                           const cluster::ConsensusStatus& status) {
   if (reach.unreached.empty()) return "no server is known: no retry_join address has responded";
   const bool leaderless = std::ranges::any_of(reach.unreached, [](const auto& server) {
     return server.second == cluster::ServerLink::kKnowsNoLeader;
   });
-  return absl::StrCat(leaderless ? "no server leads: " : "no server is reachable: ",
+  return absl::StrCat(leaderless        ? "no server leads: "
+                      : refuses_servers ? "no server is followed: "
+                                        : "no server is reachable: ",
                       absl::StrJoin(reach.unreached, ", ", absl::PairFormatter(" ")),
                       leaderless ? WhyNoElection(status) : "");
 }
@@ -57,12 +59,12 @@ CatalogState ReadCatalogState(const AgentApi& agent, const cluster::CatalogAcces
                                     : "no server leads" + WhyNoElection(status)};
   }
   const cluster::ReplicaCatalog::Reach reach = agent.replica->reach();
-  // A client that never had a catalog calls it fresh: there is nothing that could be old.
+  // An on-demand agent that has cached nothing calls it fresh: there is nothing that could be old.
   if (reach.fresh_at == MonotonicTime::InfinitePast()) freshness = Freshness::kAbsent;
   if (freshness == Freshness::kFresh) return {.word = WordOf(freshness), .age = {}, .why = {}};
   return {.word = WordOf(freshness),
           .age = MonotonicTime::Now() - reach.fresh_at,
-          .why = WhyNotReached(reach, status)};
+          .why = WhyNotReached(reach, agent.replica->refuses_servers(), status)};
 }
 
 }  // namespace pharos::agent

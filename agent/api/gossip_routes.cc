@@ -15,6 +15,7 @@
 #include "base/json_body.h"
 #include "base/text.h"
 #include "cluster/members/gossip_tags.h"
+#include "cluster/members/node_claims.h"
 
 namespace pharos::agent {
 namespace {
@@ -50,6 +51,7 @@ gossip::Tags ShownTags(const Member& member) {
   role->second = server != tags.end() && server->second == "1" ? "consul" : "node";
   if (server != tags.end()) tags.erase(server);
   tags.erase(cluster::kClusterIdTag);
+  tags.erase(cluster::kConfirmedTag);
   tags[cluster::kSegmentTag] = "";
   return tags;
 }
@@ -111,7 +113,7 @@ void AnswerJoin(http::Api& api, const AgentApi& agent, const Shared& exchange,
   Pool* const pool = ChoosePool(agent, exchange);
   if (pool == nullptr) return;
   LoopMailbox::Post(agent.to_gossip, [pool, address, answer = Answer(api, exchange)] {
-    pool->Join({address}, [answer, address](int joined, const auto& errors) {
+    const auto done = [answer, address](int joined, const auto& errors) {
       if (joined > 0) return answer(http::EmptyResponse(200));
       const std::string why = errors.empty() ? "no address" : errors.begin()->second;
       answer(http::TextResponse(
@@ -119,8 +121,22 @@ void AnswerJoin(http::Api& api, const AgentApi& agent, const Shared& exchange,
                                absl::StartsWith(why, "Failed to")
                                    ? why
                                    : absl::StrFormat("Failed to join %s: %s", address, why))));
-    });
+    };
+    pool->Join({address}, done, gossip::JoinReason::kCommand);
   });
+}
+
+absl::Status NoSuchMember(const std::string& node) {
+  return absl::NotFoundError(absl::StrFormat("agent: No node found with name '%s'", node));
+}
+
+// The name as the catalog spells it.
+absl::StatusOr<std::string> FindAgentNode(const cluster::CatalogAccess& catalog,
+                                          const std::string& node) {
+  const Published<registry::Snapshot>::ReadGuard snapshot(catalog.published());
+  const registry::NodeEntry* const entry = snapshot->FindNode(registry::LowerCase(node));
+  if (entry == nullptr || cluster::FindSerfHealth(*entry) == nullptr) return NoSuchMember(node);
+  return entry->node->name;
 }
 
 void AnswerForceLeave(http::Api& api, const AgentApi& agent, const Shared& exchange,
@@ -128,13 +144,25 @@ void AnswerForceLeave(http::Api& api, const AgentApi& agent, const Shared& excha
   Pool* const pool = ChoosePool(agent, exchange);
   if (pool == nullptr) return;
   const bool prune = exchange->request().HasParameter("prune");
-  LoopMailbox::Post(agent.to_gossip, [pool, node, prune, answer = Answer(api, exchange)] {
-    absl::Status status;
-    pool->Run(
-        [&](gossip::Serf& serf, MonotonicTime now) { status = serf.ForceLeave(node, prune, now); });
-    answer(status.ok() ? http::EmptyResponse(200)
-                       : http::TextResponse(500, std::string(status.message())));
-  });
+  const auto remove = [pool, prune,
+                       answer = Answer(api, exchange)](const absl::StatusOr<std::string>& name) {
+    if (!name.ok()) return answer(http::TextResponse(500, std::string(name.status().message())));
+    pool->Run([&](gossip::Serf& serf, MonotonicTime now) { serf.ForceLeave(*name, prune, now); });
+    answer(http::EmptyResponse(200));
+  };
+  LoopMailbox::Post(
+      agent.to_gossip, [pool, node, remove, &catalog = api.context().catalog,
+                        mailbox = agent.to_gossip, is_wan = WantsWan(exchange->request())] {
+        if (pool->serf().members().contains(node)) return remove(node);
+        if (is_wan) return remove(NoSuchMember(node));
+        // An agent does not learn of the members that failed before its start.
+        catalog.Fetch({registry::Topic::WholeNode(registry::LowerCase(node))},
+                      [&catalog, mailbox, node, remove](const absl::Status& fetched) {
+                        LoopMailbox::Post(mailbox, [&catalog, node, remove, fetched] {
+                          remove(fetched.ok() ? FindAgentNode(catalog, node) : fetched);
+                        });
+                      });
+      });
 }
 
 }  // namespace

@@ -7,8 +7,7 @@
 
 #include "agent/api/agent_api.h"
 #include "agent/listen/visible_catalog.h"
-#include "base/trouble.h"
-#include "cluster/raft/troubles.h"
+#include "base/fault.h"
 #include "registry/freshness.h"
 
 namespace pharos::agent {
@@ -22,8 +21,7 @@ std::string WhyDnsIsNotReady(const cluster::CatalogAccess& catalog, const AgentA
       agent.freshness == nullptr ? registry::Freshness::kFresh : agent.freshness->load();
   if (IsOnDemand(agent.config)) {
     if (!catalog.has_leader()) return "the agent reaches no server that has a leader";
-  } else if (freshness == registry::Freshness::kAbsent ||
-             catalog.knowledge() == cluster::Knowledge::kNothing) {
+  } else if (freshness == registry::Freshness::kAbsent || !catalog.freshness().is_whole()) {
     return "the agent has no catalog yet";
   }
   if (freshness == registry::Freshness::kExpired) {
@@ -47,10 +45,10 @@ std::string WhyServerIsNotReady(const cluster::ConsensusStatus& status) {
 void AnswerStatusReady(http::Api& api, const AgentApi& agent,
                        const std::shared_ptr<http::Exchange>& exchange) {
   cluster::CatalogAccess& catalog = api.context().catalog;
-  for (const auto& [what, why] : Troubles()) {
+  for (const auto& [fault, cause] : CurrentFaults()) {
     // A leader stays only if no server can do better, and deletions must reach it.
-    if (cluster::StopsStoring(what) && !catalog.is_leader())
-      return exchange->Respond(ReadyUnless(what));
+    if (StopsStoring(fault.kind) && !catalog.is_leader())
+      return exchange->Respond(ReadyUnless(fault.title()));
   }
   if (!catalog.has_leader()) return exchange->Respond(ReadyUnless("no leader is known"));
   if (agent.dns_has_predecessor()) return exchange->Respond(ReadyUnless("DNS is restarting"));

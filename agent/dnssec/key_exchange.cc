@@ -3,7 +3,7 @@
 #include <algorithm>
 #include <utility>
 
-#include "base/trouble.h"
+#include "base/fault.h"
 #include "cluster/follow/catalog_service.h"
 
 namespace pharos::agent {
@@ -44,10 +44,10 @@ std::function<void()> AskForKeys(cluster::PartCache& remote, SecretRequest reque
                      });
 }
 
-void LastingTrouble::Report(const absl::Status& status, MonotonicTime now) {
+void LastingFault::Report(const absl::Status& status, MonotonicTime now) {
   since_ = status.ok() ? MonotonicTime::InfiniteFuture() : std::min(since_, now);
   if (status.ok() || now - since_ >= kKeyTroubleDelay) {
-    ReportTrouble("agent.dnssec", what_, status, level_);
+    ReportFault(kind_, status);
   }
 }
 

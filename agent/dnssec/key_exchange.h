@@ -6,7 +6,7 @@
 #include <string>
 
 #include "absl/status/statusor.h"
-#include "base/log.h"
+#include "base/fault.h"
 #include "base/times.h"
 #include "cluster/follow/part_cache.h"
 
@@ -25,15 +25,14 @@ struct SecretRequest {
 std::function<void()> AskForKeys(cluster::PartCache& remote, SecretRequest request,
                                  std::function<void(absl::StatusOr<std::string>)> done);
 
-// A trouble (base/trouble.h) that is reported only if it outlasts an election.
-class LastingTrouble {
+// A fault that is reported only if it outlasts an election.
+class LastingFault {
  public:
-  LastingTrouble(std::string what, LogLevel level) : what_(std::move(what)), level_(level) {}
+  explicit LastingFault(FaultKind kind) : kind_(kind) {}
   void Report(const absl::Status& status, MonotonicTime now);
 
  private:
-  const std::string what_;
-  const LogLevel level_;
+  const FaultKind kind_;
   MonotonicTime since_ = MonotonicTime::InfiniteFuture();
 };
 

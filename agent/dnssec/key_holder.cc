@@ -8,8 +8,8 @@
 #include "agent/dnssec/lineage.h"
 #include "agent/dnssec/signing_status.h"
 #include "base/disk_writer.h"
+#include "base/fault.h"
 #include "base/log.h"
-#include "base/trouble.h"
 #include "dns/dnssec/rrset_signer.h"
 #include "registry/records.h"
 
@@ -53,11 +53,11 @@ KeyHolder::KeyHolder(const Config& config, Parts parts)
       datacenter_(registry::LowerCase(config.datacenter)),
       file_(config.data_dir, "dnssec-key", {.is_valid = IsGrant}),
       mailbox_(std::make_shared<LoopMailbox>(parts_.loop)),
-      cannot_sign_(kCannotSign, LogLevel::kError),
-      cannot_renew_("This agent cannot renew its DNSSEC keys", LogLevel::kWarn),
-      refuses_(kKeysRefused, LogLevel::kError),
-      clock_differs_("This agent signs with a clock that may be wrong", LogLevel::kWarn),
-      clock_is_wrong_(kSigningClockWrong, LogLevel::kError) {
+      cannot_sign_(FaultKind::kCannotSign),
+      cannot_renew_(FaultKind::kKeysNotRenewed),
+      refuses_(FaultKind::kKeysRefused),
+      clock_differs_(FaultKind::kSigningClockDiffers),
+      clock_is_wrong_(FaultKind::kSigningClockWrong) {
   Load();
   parts_.loop.PostAndWait([&] {
     timer_ = std::make_unique<LoopTimer>(parts_.loop.uv());
@@ -97,7 +97,7 @@ void KeyHolder::Configure(const Config& config) {
   if (!signs()) {
     if (grant_.generation() != 0) is_stored_ = false;
     grant_.Clear();
-    for (LastingTrouble* const each :
+    for (LastingFault* const each :
          {&cannot_sign_, &cannot_renew_, &refuses_, &clock_differs_, &clock_is_wrong_}) {
       each->Report(absl::OkStatus(), parts_.clock.Monotonic());
     }
@@ -127,7 +127,7 @@ void KeyHolder::Store(const std::function<void()>& then) {
        .run = run,
        .done = [mailbox = mailbox_,
                 then](const absl::Status&) { LoopMailbox::Post(mailbox, then); },
-       .fault = "The DNSSEC key in data_dir cannot be updated"});
+       .fault = FaultKind::kZoneKeyNotSaved});
 }
 
 bool KeyHolder::CoversZones() const {

@@ -68,7 +68,7 @@ class KeyHolder {
   bool may_be_recorded_ = false;  // The servers may count this agent as a signer.
   uint64_t requests_ = 0;         // Only the response to the last one counts.
   std::function<void()> cancel_;
-  LastingTrouble cannot_sign_, cannot_renew_, refuses_, clock_differs_, clock_is_wrong_;
+  LastingFault cannot_sign_, cannot_renew_, refuses_, clock_differs_, clock_is_wrong_;
   std::unique_ptr<LoopTimer> timer_;
 };
 

@@ -9,6 +9,7 @@
 #include "agent/dnssec/grant.h"
 #include "agent/dnssec/lineage.h"
 #include "agent/dnssec/signing_status.h"
+#include "base/fault.h"
 #include "base/log.h"
 #include "base/status_macros.h"
 #include "cluster/catalog/key_access.h"
@@ -42,7 +43,7 @@ absl::Status CheckUndisputed(const KeyOverview& overview) {
   }
   // Agents before 0.4.0 report only that they have keys.
   const bool are_lost = !overview.has_keys() && !overview.distribution().is_complete;
-  return are_lost ? KeyRefusal(cluster::Replacement::kForeign) : absl::OkStatus();
+  return are_lost ? KeyRefusal(Replacement::kForeign) : absl::OkStatus();
 }
 
 }  // namespace
@@ -59,10 +60,8 @@ KeyKeeper::KeyKeeper(Loop& loop, const Config& config, cluster::CatalogAccess& c
       primary_(config.primary_datacenter),
       mailbox_(std::make_shared<LoopMailbox>(loop)),
       validity_(config.dns.dnssec.key_validity),
-      trouble_(is_primary() ? "The DNSSEC keys cannot be updated"
-                            : "The DNSSEC keys cannot be copied from the primary datacenter",
-               LogLevel::kWarn),
-      dispute_(kKeysDisputed, LogLevel::kError) {
+      trouble_(is_primary() ? FaultKind::kKeysNotUpdated : FaultKind::kKeysNotCopied),
+      dispute_(FaultKind::kKeysDisputed) {
   loop_.PostAndWait([this] {
     timer_ = std::make_unique<LoopTimer>(loop_.uv());
     timer_->Every(kKeeperInterval, [this] { Look(); });
@@ -203,7 +202,7 @@ void KeyKeeper::Copy(dnssec::v1::Datacenter asker, Done<dnssec::v1::Keys> done) 
         StoreGuard(catalog_.keys()->published())->internal.Find(kDnssecKeysEntry));
     keys.clear_distributed_unix_s();
     if (keys.generation() == 0 && (asker.generation() != 0 || asker.behind() > 0)) {
-      status = KeyRefusal(cluster::Replacement::kForeign);
+      status = KeyRefusal(Replacement::kForeign);
     }
     if (keys.generation() == asker.generation()) keys.Clear();
     Record(kDatacenterEntries + asker.name(), asker.SerializeAsString(),
@@ -226,8 +225,8 @@ void KeyKeeper::Rotate(Rotation rotation, StatusDone done) {
     // New versions would let keys that were rolled back overtake those in use.
     const dnssec::v1::Lineage own = LineageOf(overview.keys);
     for (const dnssec::v1::Lineage& held : overview.Disputes()) {
-      const cluster::Replacement verdict = JudgeKeys(held, own, {});
-      if (verdict != cluster::Replacement::kOlder) continue;
+      const Replacement verdict = JudgeKeys(held, own, {});
+      if (verdict != Replacement::kOlder) continue;
       return done(absl::AbortedError(KeyRefusal(verdict).message()));
     }
     dnssec::v1::Keys keys = overview.keys;

@@ -77,7 +77,7 @@ class KeyKeeper {
   // Of the loop.
   absl::Duration validity_;
   bool is_busy_ = false;
-  LastingTrouble trouble_, dispute_;
+  LastingFault trouble_, dispute_;
   std::unique_ptr<LoopTimer> timer_;
 };
 

@@ -68,7 +68,7 @@ std::vector<dnssec::v1::Lineage> KeyOverview::Disputes() const {
   std::vector<dnssec::v1::Lineage> disputes;
   for (const dnssec::v1::Datacenter& each : datacenters) {
     for (const dnssec::v1::Lineage& held : each.lineages()) {
-      if (JudgeKeys(held, offered, keys.replaces()) != cluster::Replacement::kAccepted) {
+      if (JudgeKeys(held, offered, keys.replaces()) != Replacement::kAccepted) {
         disputes.push_back(held);
       }
     }

@@ -56,22 +56,22 @@ dnssec::v1::Lineage LineageOf(const dnssec::v1::Grant& grant) {
   return lineage;
 }
 
-cluster::Replacement JudgeKeys(const dnssec::v1::Lineage& held, const dnssec::v1::Lineage& offered,
-                               const Lineages& replaces) {
-  if (held.key_signing_keys().empty()) return cluster::Replacement::kAccepted;
+Replacement JudgeKeys(const dnssec::v1::Lineage& held, const dnssec::v1::Lineage& offered,
+                      const Lineages& replaces) {
+  if (held.key_signing_keys().empty()) return Replacement::kAccepted;
   const bool is_confirmed = std::any_of(replaces.begin(), replaces.end(), [&](const auto& each) {
     return AreRelated(held, each) && held.version() <= each.version();
   });
-  const uint64_t origin = AreRelated(held, offered) ? held.origin() : offered.origin();
-  return cluster::JudgeReplacement({absl::StrCat(held.origin()), held.version()},
-                                   {absl::StrCat(origin), offered.version()}, is_confirmed);
+  if (is_confirmed) return Replacement::kAccepted;
+  if (!AreRelated(held, offered)) return Replacement::kForeign;
+  return offered.version() < held.version() ? Replacement::kOlder : Replacement::kAccepted;
 }
 
-absl::Status KeyRefusal(cluster::Replacement verdict) {
-  if (verdict == cluster::Replacement::kAccepted) return absl::OkStatus();
+absl::Status KeyRefusal(Replacement verdict) {
+  if (verdict == Replacement::kAccepted) return absl::OkStatus();
   return absl::AlreadyExistsError(absl::StrCat(
-      verdict == cluster::Replacement::kOlder ? "the servers have older keys"
-                                              : "the servers have other keys or none",
+      verdict == Replacement::kOlder ? "the servers have older keys"
+                                     : "the servers have other keys or none",
       ", so the keys in use are kept. Restore a snapshot that has them, or replace them with "
       "`pharos dnssec confirm` and give resolvers the output of `pharos dnssec ds`"));
 }
@@ -89,7 +89,6 @@ void Supersede(const dnssec::v1::Lineage& held, dnssec::v1::Keys& keys) {
 std::optional<dnssec::v1::Keys> KeysAfterRestore(const dnssec::v1::Keys& current,
                                                  dnssec::v1::Keys saved, absl::Time saved_at,
                                                  bool is_confirmed, absl::Time now) {
-  using cluster::Replacement;
   if (saved.generation() == 0 || saved.generation() == current.generation()) return std::nullopt;
   const dnssec::v1::Lineage ours = LineageOf(current), theirs = LineageOf(saved);
   const Replacement verdict = JudgeKeys(ours, theirs, saved.replaces());

@@ -6,10 +6,11 @@
 
 #include "absl/status/status.h"
 #include "absl/time/time.h"
-#include "cluster/raft/replacement.h"
 #include "proto/dnssec.pb.h"
 
 namespace pharos::agent {
+
+enum class Replacement { kAccepted, kOlder, kForeign };
 
 using Lineages = google::protobuf::RepeatedPtrField<dnssec::v1::Lineage>;
 
@@ -18,11 +19,11 @@ dnssec::v1::Lineage LineageOf(const dnssec::v1::Keys& keys);
 dnssec::v1::Lineage LineageOf(const dnssec::v1::Grant& grant);
 
 // `replaces` is the field of the offered keys. No keys at all count as foreign.
-cluster::Replacement JudgeKeys(const dnssec::v1::Lineage& held, const dnssec::v1::Lineage& offered,
-                               const Lineages& replaces);
+Replacement JudgeKeys(const dnssec::v1::Lineage& held, const dnssec::v1::Lineage& offered,
+                      const Lineages& replaces);
 
 // An error with the commands that end the refusal; OK for kAccepted. No proposal has its code.
-absl::Status KeyRefusal(cluster::Replacement verdict);
+absl::Status KeyRefusal(Replacement verdict);
 inline bool IsKeyRefusal(const absl::Status& status) { return absl::IsAlreadyExists(status); }
 
 // Records an operator's decision that `keys` replace those of `held`.

@@ -7,8 +7,6 @@
 namespace pharos::agent {
 namespace {
 
-using cluster::Replacement;
-
 constexpr absl::Time kKeysMadeAt = absl::FromUnixSeconds(1'800'000'000);
 
 dnssec::v1::Keys FreshKeys() {

@@ -9,11 +9,6 @@
 
 namespace pharos::agent {
 
-bool IsSigningFault(std::string_view trouble) {
-  return trouble == kCannotSign || trouble == kKeysRefused || trouble == kKeysDisputed ||
-         trouble == kSigningClockWrong;
-}
-
 std::map<std::string, std::string> SigningStatus(const dns::AnswerConfig& answers) {
   const dns::SigningKeys& keys = *answers.dnssec;
   std::map<std::string, std::string> texts = {{"enabled", "true"}};

@@ -9,13 +9,6 @@
 
 namespace pharos::agent {
 
-// Troubles (base/trouble.h) that make an agent unhealthy.
-inline constexpr char kCannotSign[] = "This agent cannot sign DNS answers";
-inline constexpr char kKeysRefused[] = "This agent refuses its servers' DNSSEC keys";
-inline constexpr char kKeysDisputed[] = "The primary datacenter lacks the DNSSEC keys in use";
-inline constexpr char kSigningClockWrong[] = "Resolvers may reject this agent's signatures";
-bool IsSigningFault(std::string_view trouble);
-
 // A restore that has left out the snapshot's keys sets this header, and logs this text.
 inline constexpr char kKeptKeysHeader[] = "x-pharos-kept-dnssec-keys";
 inline constexpr char kRestoreKeptKeys[] =

@@ -10,13 +10,6 @@
 
 namespace pharos::agent {
 
-// The starts of the troubles (base/trouble.h) about credentials. A node with the second is
-// unhealthy.
-inline constexpr char kExpiresSoon[] = "Expires soon: ";
-inline constexpr char kNoLongerValid[] = "Not valid: ";
-// How one of them ends.
-inline constexpr char kDnssecSignature[] = "the signature of the DNSSEC keys";
-
 // The TLS settings of a port that is in use.
 struct PortTls {
   std::string prefix;  // Of its configuration keys.

@@ -6,8 +6,8 @@
 #include "absl/strings/str_cat.h"
 #include "absl/strings/str_format.h"
 #include "absl/strings/strip.h"
+#include "base/fault.h"
 #include "base/store_later.h"
-#include "base/trouble.h"
 #include "dns/dnssec/signing_keys.h"
 #include "net/tls/tls_context.h"
 #include "registry/records.h"
@@ -30,17 +30,20 @@ bool NamesFiles(const PortTls& port) {
   return port.files.has_certificate() || port.files.has_authorities();
 }
 
-std::string Describe(const Credential& credential) {
-  if (credential.kind == Credential::Kind::kReviewerToken) {
-    return absl::StrFormat("the reviewer token of auth method \"%s\"", credential.name);
-  }
-  if (credential.kind == Credential::Kind::kDnssecKeys) return kDnssecSignature;
-  if (credential.kind == Credential::Kind::kToken) return "the token " + credential.name;
+Fault FaultOf(const Credential& credential, bool is_valid) {
+  using enum FaultKind;
+  if (credential.kind == Credential::Kind::kReviewerToken)
+    return {is_valid ? kReviewerTokenExpires : kReviewerTokenInvalid, credential.name};
+  if (credential.kind == Credential::Kind::kDnssecKeys)
+    return is_valid ? kSigningKeysExpire : kSigningKeysInvalid;
+  if (credential.kind == Credential::Kind::kToken)
+    return {is_valid ? kTokenExpires : kTokenInvalid, credential.name};
   const char* const what =
       credential.kind == Credential::Kind::kAuthority ? "the CA" : "the certificate";
-  return credential.file.empty()
-             ? absl::StrCat(what, " in ", credential.name)
-             : absl::StrFormat("%s in %s (%s)", what, credential.file, credential.name);
+  return {is_valid ? kCertificateExpires : kCertificateInvalid,
+          credential.file.empty()
+              ? absl::StrCat(what, " in ", credential.name)
+              : absl::StrFormat("%s in %s (%s)", what, credential.file, credential.name)};
 }
 
 std::string AdviceFor(const Credential& credential) {
@@ -99,19 +102,19 @@ void ExpiryWatch::Reload(const Config& config) {
 void ExpiryWatch::Look() {
   const WallTime now = clock_.Now();
   credentials_.clear();
-  Troubles troubles;
+  Faults faults;
   ReadFilesLater(now);
   AddCertificates();
   AddDnssecKeys();
   if (access_.enabled())
-    AddTokens(Published<registry::Snapshot>::ReadGuard(catalog_)->acl(), now, troubles);
+    AddTokens(Published<registry::Snapshot>::ReadGuard(catalog_)->acl(), now, faults);
   for (const Credential& credential : credentials_) {
     const ExpiryVerdict verdict = JudgeExpiry(credential, now);
     if (verdict.text.empty()) continue;
-    troubles[(verdict.is_valid ? kExpiresSoon : kNoLongerValid) + Describe(credential)] =
+    faults[FaultOf(credential, verdict.is_valid)] =
         absl::StrCat("it ", verdict.text, "; ", AdviceFor(credential));
   }
-  Report(std::move(troubles));
+  Report(std::move(faults));
 }
 
 std::shared_ptr<const ExpiryWatch::Files> ExpiryWatch::ReadFiles(Files files, absl::Time now) {
@@ -157,7 +160,7 @@ void ExpiryWatch::AddDnssecKeys() {
                           NoticeFor({answers->dnssec->issued, validity.end})});
 }
 
-void ExpiryWatch::AddTokens(const acl::State& state, absl::Time now, Troubles& troubles) {
+void ExpiryWatch::AddTokens(const acl::State& state, absl::Time now, Faults& faults) {
   if (std::exchange(acl_index_, state.index()) != state.index())
     reviewer_tokens_ = ReviewerTokensOf(state);
   credentials_.insert(credentials_.end(), reviewer_tokens_.begin(), reviewer_tokens_.end());
@@ -187,7 +190,7 @@ void ExpiryWatch::AddTokens(const acl::State& state, absl::Time now, Troubles& t
       }
       if (is_needed && seen.missing == digest &&
           clock_.Monotonic() - seen.missing_since >= kTokenArrivesWithin) {
-        troubles[kNoLongerValid + Describe(credential)] =
+        faults[FaultOf(credential, false)] =
             "it has expired, was deleted or has not been created; " + AdviceFor(credential);
       }
       continue;
@@ -197,21 +200,21 @@ void ExpiryWatch::AddTokens(const acl::State& state, absl::Time now, Troubles& t
   }
 }
 
-void ExpiryWatch::Report(Troubles troubles) {
+void ExpiryWatch::Report(Faults faults) {
   const bool repeats = clock_.Monotonic() - repeated_at_ >= absl::Hours(24);
   if (repeats) repeated_at_ = clock_.Monotonic();
-  for (const auto& [what, why] : reported_) {
-    if (troubles.contains(what)) continue;
-    const bool has_expired =
-        troubles.contains(absl::StrCat(kNoLongerValid, absl::StripPrefix(what, kExpiresSoon)));
-    has_expired ? ForgetTrouble(what) : ReportTrouble("agent", what, absl::OkStatus());
+  for (const auto& [fault, cause] : reported_) {
+    if (faults.contains(fault)) continue;
+    const bool is_still_faulty = std::ranges::any_of(
+        faults,
+        [&subject = fault.subject](const auto& each) { return each.first.subject == subject; });
+    is_still_faulty ? ForgetFault(fault) : ReportFault(fault, absl::OkStatus());
   }
-  for (const auto& [what, why] : troubles) {
-    if (repeats) ForgetTrouble(what);
-    ReportTrouble("agent", what, absl::FailedPreconditionError(why),
-                  what.starts_with(kExpiresSoon) ? LogLevel::kWarn : LogLevel::kError);
+  for (const auto& [fault, cause] : faults) {
+    if (repeats) ForgetFault(fault);
+    ReportFault(fault, absl::FailedPreconditionError(cause));
   }
-  reported_ = std::move(troubles);
+  reported_ = std::move(faults);
 }
 
 }  // namespace pharos::agent

@@ -1,4 +1,4 @@
-// Reports the credentials that have expired or soon will as troubles (base/trouble.h), which the
+// Reports the credentials that have expired or soon will as faults (base/fault.h), which the
 // log, `status` and `doctor` show, and repeats the warning in the log once a day.
 #pragma once
 
@@ -13,6 +13,7 @@
 #include "acl/access_control.h"
 #include "agent/expiry/credentials.h"
 #include "base/clock.h"
+#include "base/fault.h"
 #include "base/loop.h"
 #include "base/loop_mailbox.h"
 #include "base/published.h"
@@ -37,7 +38,6 @@ class ExpiryWatch {
   const std::vector<Credential>& credentials() const { return credentials_; }
 
  private:
-  using Troubles = std::map<std::string, std::string>;
   struct SeenToken {
     std::string digest;
     Validity validity;
@@ -57,8 +57,8 @@ class ExpiryWatch {
   void ReadFilesLater(absl::Time now);
   void AddCertificates();
   void AddDnssecKeys();
-  void AddTokens(const acl::State& state, absl::Time now, Troubles& troubles);
-  void Report(Troubles troubles);
+  void AddTokens(const acl::State& state, absl::Time now, Faults& faults);
+  void Report(Faults faults);
 
   Loop& loop_;
   const Published<registry::Snapshot>& catalog_;
@@ -75,7 +75,7 @@ class ExpiryWatch {
   uint64_t acl_index_ = 0;  // At which `reviewer_tokens_` were read.
   // An expired token is soon deleted, and then only this knows why it is gone.
   std::map<acl::OwnToken, SeenToken> seen_tokens_;
-  Troubles reported_;
+  Faults reported_;
   MonotonicTime repeated_at_;
   std::unique_ptr<LoopTimer> timer_;
 };

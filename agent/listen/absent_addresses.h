@@ -13,9 +13,6 @@
 
 namespace pharos::agent {
 
-// As it is called in `troubles` (base/trouble.h).
-inline constexpr char kAdvertisedAddressLost[] = "The advertised address is gone";
-
 // Unavailable if none of a listener's addresses is this machine's, which is more likely a mistake:
 // `cannot listen on udp 192.0.2.1:8600: ...`.
 absl::Status CheckListenersHaveAnAddress(const Config& config);

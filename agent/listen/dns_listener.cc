@@ -5,12 +5,12 @@
 #include <utility>
 
 #include "agent/listen/dns_setup.h"
+#include "base/fault.h"
 #include "base/log.h"
 #include "base/loop_mailbox.h"
 #include "base/mutex.h"
 #include "base/random.h"
 #include "base/status_macros.h"
-#include "base/trouble.h"
 
 namespace pharos::agent {
 namespace {
@@ -21,7 +21,6 @@ constexpr absl::Duration kStandInWaitMax = absl::Seconds(20);
 constexpr absl::Duration kLookEvery = absl::Milliseconds(10);
 // Its main thread, the resolver, the query logs, and those of libuv and liburcu.
 constexpr size_t kOtherStandInThreads = 16;
-constexpr char kQueryLogOff[] = "The query log is off until the next reload";
 
 std::string FindObserver(const Config& config) {
   if (MakeWorkerOptions(config).rate_limit.IsOn()) return "dns_config.rate_limit";
@@ -92,7 +91,7 @@ absl::Status DnsListener::Open(const LoadedConfig& loaded, Sources sources) {
 absl::Status DnsListener::OpenTaps(DnsConfig config) {
   absl::StatusOr<QueryTaps::Prepared> taps = taps_->Prepare(config);
   const bool is_full = absl::IsResourceExhausted(taps.status());
-  ReportTrouble("agent.dns", kQueryLogOff, is_full ? taps.status() : absl::OkStatus());
+  ReportFault(FaultKind::kQueryLogOff, is_full ? taps.status() : absl::OkStatus());
   if (is_full) {
     config.query_log.file.clear();
     taps = taps_->Prepare(config);
@@ -340,7 +339,7 @@ void DnsListener::Take(Prepared& prepared, const DnsNetwork::Settings& network) 
       WorkerOf(handler).SetObservers(taps_->MakeObservers(thread));
     });
   });
-  ReportTrouble("agent.dns", kQueryLogOff, absl::OkStatus());
+  ReportFault(FaultKind::kQueryLogOff, absl::OkStatus());
 }
 
 std::shared_ptr<const dns::AnswerConfig> DnsListener::answer_config() const {

@@ -11,9 +11,9 @@
 #include "agent/listen/absent_addresses.h"
 #include "agent/listen/dns_setup.h"
 #include "agent/listen/usable_recursors.h"
+#include "base/fault.h"
 #include "base/log.h"
 #include "base/times.h"
-#include "base/trouble.h"
 #include "dns/forward/own_address.h"
 
 namespace pharos::agent {
@@ -103,10 +103,9 @@ dns::ResolverOptions DnsNetwork::MakeResolver() {
       KeepUsableRecursors({network_.interfaces(), listening_,
                            [this](const std::string& name) { return hosts_->Find(name); }},
                           options);
-  ReportTrouble(
-      "agent.dns", "A recursor is unavailable",
-      skipped.empty() ? absl::OkStatus() : absl::UnavailableError(absl::StrJoin(skipped, ". ")),
-      LogLevel::kWarn);
+  ReportFault(
+      FaultKind::kRecursorUnavailable,
+      skipped.empty() ? absl::OkStatus() : absl::UnavailableError(absl::StrJoin(skipped, ". ")));
   // For the servers that files name, with the machine's addresses as they are then.
   options.is_own = [listening = listening_](const dns::Upstream& upstream) {
     return dns::IsOwnAddress(upstream, listening, LocalAddresses());
@@ -144,7 +143,7 @@ void DnsNetwork::ListenOnNewAddresses() {
     listening_.push_back(address);
     PHAROS_LOG(kInfo, "agent", "Started DNS server: address=%s", address.ToString());
   }
-  ReportTrouble("agent.dns", "DNS cannot listen on a new address", failure);
+  ReportFault(FaultKind::kNewDnsAddress, failure);
 }
 
 void DnsNetwork::Update() {

@@ -148,7 +148,10 @@ void VisibleCatalog::ShowTo(std::shared_ptr<const acl::Authorizer> authorizer,
             .rights = access_.enabled() ? &rights_to_all_ : nullptr});
   } else {
     // Changes may still be queued for this thread. They are needed before a name is denied.
-    if (changed || freshness != freshness_.load()) Update();
+    // And cluster::DnsCatalog can change by itself.
+    const bool is_behind =
+        shown_from_ && &*shown_from_ != &*Published<registry::Snapshot>::ReadGuard(*whole_.catalog);
+    if (changed || is_behind || freshness != freshness_.load()) Update();
     freshness_.Set(freshness);
     Choose({.catalog = published_.get(), .freshness = &freshness_, .rights = &rights_});
   }
@@ -212,7 +215,7 @@ void VisibleCatalog::Reset() {
 void VisibleCatalog::Update() {
   using Catalog = Published<registry::Snapshot>;
   // May take a while, which no guard should.
-  Catalog::Pin from{Catalog::ReadGuard(catalog_.published())};
+  Catalog::Pin from{Catalog::ReadGuard(*whole_.catalog)};
   const registry::Snapshot empty;
   if (const absl::Status copied = shown_->Update(shown_from_ ? *shown_from_ : empty, *from);
       !copied.ok()) {

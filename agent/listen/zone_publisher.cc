@@ -123,16 +123,16 @@ class ZonePublisher::OnLoop {
   void Look() {
     timer_->Once(kLookAgain, [this] { Look(); });
     // Before the snapshot, which is then at least as complete.
-    const cluster::Knowledge knowledge = sources_.catalog.knowledge();
+    const bool was_current = sources_.catalog.freshness().was_current();
     why_no_zone_.clear();
-    if (knowledge == cluster::Knowledge::kNothing) {
+    if (!sources_.catalog.freshness().is_whole()) {
       why_no_zone_ = "the agent has not received the catalog yet";
     } else if (!sources_.sees_everything()) {
       why_no_zone_ =
           "the DNS token (acl.tokens.dns, or else default) cannot read all nodes and services";
       shared_->store->Publish({});
     } else {
-      MakeVersion(knowledge == cluster::Knowledge::kAll);
+      MakeVersion(was_current);
     }
     Report();
   }

@@ -9,6 +9,7 @@
 #include "absl/strings/str_join.h"
 #include "absl/strings/str_split.h"
 #include "base/disk_writer.h"
+#include "base/fault.h"
 #include "base/store_later.h"
 
 namespace pharos::agent {
@@ -62,7 +63,7 @@ void ZoneSettings::Store() const {
   StoreLater(
       file_,
       absl::StrCat(*digest_, "\n", changed_unix_s_, "\n", absl::StrJoin(datacenters(), "\n"), "\n"),
-      kChangesNotStored);
+      FaultKind::kChangesNotStored);
 }
 
 }  // namespace pharos::agent

@@ -17,10 +17,10 @@
 #include "agent/local/registration.h"
 #include "agent/local/stored_registrations.h"
 #include "base/descriptors.h"
+#include "base/fault.h"
 #include "base/log.h"
 #include "base/random.h"
 #include "base/store_later.h"
-#include "base/trouble.h"
 #include "base/utf8.h"
 #include "cluster/raft/state_full.h"
 #include "config/sidecar.h"
@@ -336,8 +336,9 @@ void LocalAgent::RestoreLate() {
 
 absl::Status LocalAgent::Unknown(const std::string& message) const {
   if (state_.is_complete) return absl::NotFoundError(message);
-  return absl::UnavailableError(absl::StrFormat(
-      "%s, so this agent cannot tell whether it has that ID", kRegistrationsUnread));
+  return absl::UnavailableError(
+      absl::StrFormat("%s, so this agent cannot tell whether it has that ID",
+                      Fault(FaultKind::kRegistrationsUnread).title()));
 }
 
 std::optional<registry::HealthCheck> LocalAgent::FindInCatalog(const std::string& check_id) const {
@@ -621,7 +622,7 @@ std::optional<AliasResult> LocalAgent::ReadAlias(const CheckDefinition& definiti
   const std::string& service = definition.alias_service;
   const bool is_on_its_way =
       is_own ? state_.FindService(service) != nullptr && acl::FindService(entry, service) == nullptr
-             : entry == nullptr && catalog_.knowledge() == cluster::Knowledge::kNothing;
+             : entry == nullptr && !catalog_.freshness().is_whole();
   if (is_on_its_way) return std::nullopt;
   return JudgeAlias(definition, entry);
 }

@@ -12,11 +12,11 @@
 #include "absl/strings/str_format.h"
 #include "absl/strings/string_view.h"
 #include "base/disk_writer.h"
+#include "base/fault.h"
 #include "base/file.h"
 #include "base/json_writer.h"
 #include "base/mount_watch.h"
 #include "base/read_error.h"
-#include "base/trouble.h"
 
 namespace pharos::agent {
 namespace {
@@ -118,9 +118,8 @@ DataFile Store::FileIn(const std::string& data_dir, Kept kept, const std::string
 }
 
 void Store::ReportLoss(Kept kept, const std::string& name, const absl::Status& status) {
-  ReportTrouble("agent",
-                absl::StrFormat("Cannot load the registration in %s/%s", FolderOf(kept), name),
-                status);
+  ReportFault({FaultKind::kRegistrationDamaged, absl::StrFormat("%s/%s", FolderOf(kept), name)},
+              status);
 }
 
 std::function<Store::Texts()> Store::UnreadReader() const {
@@ -166,14 +165,14 @@ bool Store::AddRead(const Texts& texts) {
                                             text.status().message())));
   }
   if (!error.ok()) {
-    ReportTrouble(
-        "agent", kRegistrationsUnread,
+    ReportFault(
+        FaultKind::kRegistrationsUnread,
         absl::UnavailableError(absl::StrCat(
             error.message(),
             ". Until it can be read, they stay in the catalog, but their checks do not run")));
   } else if (unread_.empty()) {
     superseded_.clear();
-    ReportTrouble("agent", kRegistrationsUnread, absl::OkStatus());
+    ReportFault(FaultKind::kRegistrationsUnread, absl::OkStatus());
   }
   return has_more;
 }

@@ -23,9 +23,6 @@
 
 namespace pharos::agent {
 
-// A fault (base/trouble.h).
-inline constexpr char kRegistrationsUnread[] = "Stored registrations cannot be read";
-
 // Leases and TTL states survive the process, but perhaps not the machine: a holder's connection is
 // lost with it, and a check is told again within its TTL.
 enum class Kept { kService, kCheck, kMaintenance, kLease, kTtl };

@@ -9,10 +9,11 @@
 #include "absl/strings/numbers.h"
 #include "absl/strings/str_cat.h"
 #include "agent/pool/key_repair.h"
+#include "base/fault.h"
+#include "base/go_duration.h"
 #include "base/log.h"
 #include "base/status_macros.h"
 #include "base/times.h"
-#include "base/trouble.h"
 #include "base/version.h"
 #include "cluster/gossip/coordinate.h"
 #include "cluster/gossip/keyring_file.h"
@@ -46,6 +47,9 @@ Tags MakeTags(const Config& config, const std::string& node_id) {
                {"vsn_max", "3"},
                {"vsn_min", "2"}};
   if (config.cluster.verify_server_hostname) tags[cluster::kVerifiesNamesTag] = "1";
+  const absl::Duration kept = config.gossip.advertise_reconnect_timeout;
+  if (!config.server && kept > absl::ZeroDuration())
+    tags[gossip::kReconnectTimeoutTag] = FormatGoDuration(kept);
   if (!config.server) return tags;
   tags[cluster::kServerTag] = "1";
   tags["port"] = absl::StrCat(config.ports.server);
@@ -190,6 +194,14 @@ absl::Status Pools::StartPools(const Config& config, const std::string& node_id,
   is_leader_ = events.is_leader;
   is_server_ = config.server;
   mailbox_ = std::make_shared<LoopMailbox>(*loop_);
+  const auto complete = [id = events.cluster_id()](PoolOptions options,
+                                                   const std::function<bool()>& wants_join) {
+    if (!id.empty()) options.serf.tags[cluster::kClusterIdTag] = id;
+    options.lacks_members = [lacks = options.lacks_members, wants_join](const gossip::Serf& serf) {
+      return wants_join() || lacks(serf);
+    };
+    return options;
+  };
   // The WAN pool first: who hears of this server in the LAN pool brings it into the other at once.
   if (config.server && config.ports.serf_wan > 0) {
     wan_complete_ = events.wan_complete;
@@ -198,14 +210,14 @@ absl::Status Pools::StartPools(const Config& config, const std::string& node_id,
       if (MayHaveRestarted(event)) joined_wan_.insert(event.member.name);
       if (publish_timer_ != nullptr) loop_->Post([this] { TellWanComplete(); });
     };
-    PoolOptions options = MakeWanOptions(config, node_id);
-    if (const std::string id = events.cluster_id(); !id.empty())
-      options.serf.tags[cluster::kClusterIdTag] = id;
-    ASSIGN_OR_RETURN(wan_, Pool::Start(*loop_, std::move(options), {.member = on_member}));
+    PoolOptions options = complete(MakeWanOptions(config, node_id), events.wants_wan_join);
+    options.serf.tags[cluster::kConfirmedTag] = absl::StrCat(events.confirmed_unix_ms());
+    ASSIGN_OR_RETURN(wan_, Pool::Start(*loop_, std::move(options),
+                                       {.member = on_member, .joined = events.wan_joined}));
     distance_ = events.distance;
   }
   ASSIGN_OR_RETURN(
-      lan_, Pool::Start(*loop_, MakeLanOptions(config, node_id),
+      lan_, Pool::Start(*loop_, complete(MakeLanOptions(config, node_id), events.wants_join),
                         {.member =
                              [this, member = events.member](const gossip::MemberEvent& event) {
                                member(event);
@@ -221,11 +233,16 @@ absl::Status Pools::StartPools(const Config& config, const std::string& node_id,
                                }
                              },
                          .user_event = events.user_event,
-                         .failed = events.failed}));
+                         .failed = events.failed,
+                         .joined = events.joined}));
   loop_->PostAndWait([this, &events] {
     publish_timer_ = std::make_unique<LoopTimer>(loop_->uv());
-    publish_timer_->Every(kPublishEvery, [this, cluster_id = events.cluster_id] {
-      if (wan_ != nullptr) wan_->SetTag(cluster::kClusterIdTag, cluster_id());
+    publish_timer_->Every(kPublishEvery, [this, events] {
+      lan_->SetTag(cluster::kClusterIdTag, events.cluster_id());
+      if (wan_ != nullptr) {
+        wan_->SetTag(cluster::kClusterIdTag, events.cluster_id());
+        wan_->SetTag(cluster::kConfirmedTag, absl::StrCat(events.confirmed_unix_ms()));
+      }
       Publish();
       TellServers();
       RepairKeys(*lan_, std::exchange(joined_lan_, {}), is_leader_(), mailbox_);
@@ -406,9 +423,8 @@ void Pools::TellWanComplete() {
 void Pools::WatchNamesakes() {
   if (wan_ == nullptr) return;
   const std::vector<std::string> lines = namesakes_.Watch(view(), MonotonicTime::Now());
-  ReportTrouble("agent.server", "Two clusters in the WAN pool share the datacenter name",
-                lines.empty() ? absl::OkStatus() : absl::FailedPreconditionError(lines.front()),
-                LogLevel::kWarn);
+  ReportFault(FaultKind::kSharedDatacenterName,
+              lines.empty() ? absl::OkStatus() : absl::FailedPreconditionError(lines.front()));
 }
 
 }  // namespace pharos::agent

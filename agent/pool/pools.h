@@ -53,8 +53,12 @@ class Pools {
         [](const std::vector<PoolServer>&) {};
     // Asked on the thread `gossip`: whether this agent looks after what others have missed.
     std::function<bool()> is_leader = [] { return false; };
-    // Asked on any thread: of this server; empty if it has none yet.
+    // Asked on any thread: of this agent; empty if it has none yet.
     std::function<std::string()> cluster_id = [] { return std::string(); };
+    std::function<int64_t()> confirmed_unix_ms = [] { return 0; };  // For kConfirmedTag.
+    // On the thread `gossip`: as in PoolEvents, and whether retry_join is to be resolved again.
+    decltype(gossip::PoolEvents::joined) joined = nullptr, wan_joined = nullptr;
+    std::function<bool()> wants_join = [] { return false; }, wants_wan_join = [] { return false; };
     // The agent cannot go on; in words for the operator.
     std::function<void(const absl::Status&)> failed = [](const absl::Status&) {};
   };

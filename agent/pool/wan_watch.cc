@@ -1,5 +1,6 @@
 #include "agent/pool/wan_watch.h"
 
+#include <algorithm>
 #include <utility>
 
 #include "absl/strings/numbers.h"
@@ -52,6 +53,12 @@ std::vector<std::string> NamesakeWatch::Watch(const PoolsView& pools, MonotonicT
     const auto here = pools.lan.find(name);
     // One of ours that failed here a moment ago is alive there for a little longer.
     if (here != pools.lan.end() && here->second.Tag("id") == member.Tag("id")) continue;
+    // So is the former self of one that was renamed.
+    if (std::ranges::any_of(pools.wan, [&former = member](const auto& each) {
+          return &each.second != &former && each.second.address == former.address &&
+                 each.second.Tag("id") == former.Tag("id");
+        }))
+      continue;
     const auto before = strangers_.find(wan_name);
     strangers[wan_name] = before == strangers_.end() ? now : before->second;
     if (now - strangers[wan_name] < kPatience) continue;

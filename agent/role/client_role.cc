@@ -7,16 +7,23 @@
 #include "base/loop_mailbox.h"
 #include "base/status_macros.h"
 #include "cluster/catalog/on_demand_catalog.h"
+#include "cluster/members/gossip_tags.h"
+#include "cluster/members/node_contacts.h"
 
 namespace pharos::agent {
 
-ClientRole::ClientRole(const Config& config) : Role(config), on_demand_(IsOnDemand(config)) {}
+ClientRole::ClientRole(const Config& config)
+    : Role(config), on_demand_(IsOnDemand(config)), server_port_(config.ports.server) {}
 
-absl::StatusOr<std::unique_ptr<Role>> ClientRole::Start(const Config& config, const Clock& clock,
+absl::StatusOr<std::unique_ptr<Role>> ClientRole::Start(const Config& config,
+                                                        const std::string& node_id,
+                                                        const Clock& clock,
                                                         acl::AccessControl& access) {
   std::unique_ptr<ClientRole> role(new ClientRole(config));
   LoadServersPolicy(config.data_dir, access);
   cluster::ReplicaOptions options = MakeReplicaOptions(config, role->tls());
+  options.node_key = cluster::NodeKey(config.node_name, node_id, config.advertise_addr.ToString());
+  options.dns = &role->dns_catalog();
   options.on_policy = [&access, data_dir = config.data_dir](acl::Policy policy) {
     TakeServersPolicy(policy, data_dir, access);
   };
@@ -26,8 +33,9 @@ absl::StatusOr<std::unique_ptr<Role>> ClientRole::Start(const Config& config, co
   };
   ASSIGN_OR_RETURN(auto replica, cluster::ReplicaCatalog::Start(options, clock));
   role->replica_ = replica.get();
-  ASSIGN_OR_RETURN(role->remote_, cluster::PartCache::Start(
-                                      MakePartCacheOptions(config, role->tls()), *replica, clock));
+  cluster::PartCacheOptions parts = MakePartCacheOptions(config, role->tls());
+  if (role->on_demand_) parts.dns = options.dns;
+  ASSIGN_OR_RETURN(role->remote_, cluster::PartCache::Start(std::move(parts), *replica, clock));
   if (role->on_demand_) {
     role->catalog_ = std::make_unique<cluster::OnDemandCatalog>(config.datacenter,
                                                                 std::move(replica), role->remote_);
@@ -74,19 +82,21 @@ void ClientRole::Stop() {
   replica_->Stop();
 }
 
-const registry::SharedFreshness& ClientRole::freshness() const {
-  return on_demand_ ? remote_->own_freshness() : replica_->freshness();
-}
-
 http::Answers ClientRole::answers() const {
   return on_demand_ ? http::Answers::kOwnState : http::Answers::kCatalog;
 }
 
 void ClientRole::Hear(Pools::Events& events) {
   events.member = [this](const gossip::MemberEvent& event) { OnMember(event); };
+  events.joined = [this](const auto&... join) {
+    replica_->OnJoin(FindJoinedServers(join..., server_port_));
+  };
+  events.wants_join = [this] { return replica_->refuses_servers(); };
+  events.cluster_id = [this] { return replica_->cluster_id(); };
 }
 
 void ClientRole::OnMember(const gossip::MemberEvent& event) {
+  dns_catalog().OnMember(event, MonotonicTime::Now());
   const auto address = ServerAddressOf(event.member);
   if (!address) return;
   const bool gone = IsGone(event);
@@ -97,7 +107,7 @@ void ClientRole::OnMember(const gossip::MemberEvent& event) {
   }
   if (gone) return;
   const bool alive = event.member.status == gossip::MemberStatus::kAlive;
-  replica_->OnServer(*address, alive);
+  replica_->OnServer(*address, alive, event.member.Tag(cluster::kClusterIdTag));
   if (renewal_ != nullptr) renewal_->OnServer(*address, alive);
 }
 

@@ -15,11 +15,11 @@ namespace pharos::agent {
 
 class ClientRole : public Role {
  public:
-  static absl::StatusOr<std::unique_ptr<Role>> Start(const Config& config, const Clock& clock,
+  static absl::StatusOr<std::unique_ptr<Role>> Start(const Config& config,
+                                                     const std::string& node_id, const Clock& clock,
                                                      acl::AccessControl& access);
 
   cluster::CatalogAccess& catalog() override { return *catalog_; }
-  const registry::SharedFreshness& freshness() const override;
   cluster::PartCache& remote() override { return *remote_; }
   http::Answers answers() const override;
   const cluster::ReplicaCatalog* replica() const override { return replica_; }
@@ -39,6 +39,7 @@ class ClientRole : public Role {
   void OnMember(const gossip::MemberEvent& event);
 
   const bool on_demand_;
+  const int server_port_;
   cluster::ServerAddresses servers_;  // Of the thread `gossip`.
   std::unique_ptr<cluster::CatalogAccess> catalog_;
   cluster::ReplicaCatalog* replica_ = nullptr;  // That is the catalog, or stands behind it.

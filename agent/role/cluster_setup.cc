@@ -6,12 +6,13 @@
 #include "absl/strings/str_cat.h"
 #include "absl/strings/str_format.h"
 #include "absl/strings/strip.h"
+#include "base/fault.h"
 #include "base/file.h"
 #include "base/ip_address.h"
 #include "base/store_later.h"
-#include "base/trouble.h"
 #include "base/version.h"
 #include "cluster/members/gossip_tags.h"
+#include "cluster/members/node_contacts.h"
 #include "net/tls/certificate_authority.h"
 #include "registry/records.h"
 
@@ -50,12 +51,11 @@ void ReportServerName(const cluster::PeerTls& tls) {
     const absl::StatusOr<std::string> pem = ReadFile(path, kCertificateBytesMax);
     // TlsSource reports a file that cannot be read.
     if (!pem.ok()) return;
-    ReportTrouble(
-        "agent.tls", "Other agents will reject this server",
-        CanBeServer(*pem, name)
-            ? absl::OkStatus()
-            : absl::FailedPreconditionError(absl::StrFormat(
-                  "%s is not a certificate for %s (verify_server_hostname)", path, name)));
+    ReportFault(FaultKind::kNoServerCertificate,
+                CanBeServer(*pem, name)
+                    ? absl::OkStatus()
+                    : absl::FailedPreconditionError(absl::StrFormat(
+                          "%s is not a certificate for %s (verify_server_hostname)", path, name)));
   });
 }
 
@@ -132,6 +132,7 @@ cluster::ServerCatalogOptions MakeServerCatalogOptions(const Config& config,
   options.datacenter = config.datacenter;
   options.node_name = config.node_name;
   options.node_id = node_id;
+  options.node_key = cluster::NodeKey(config.node_name, node_id, config.advertise_addr.ToString());
   options.version = kApiVersion;
   options.hold = config.cluster.hold_timeout;
   options.max_stale = config.dns.max_stale;
@@ -193,6 +194,33 @@ cluster::ServerCatalogOptions MakeServerCatalogOptions(const Config& config,
 bool IsGone(const gossip::MemberEvent& event) {
   using Kind = gossip::MemberEvent::Kind;
   return event.kind == Kind::kLeave || event.kind == Kind::kReap;
+}
+
+cluster::JoinResult FindJoinedServers(const gossip::Serf& serf, gossip::JoinReason reason,
+                                      const gossip::JoinedAddresses& addresses, int server_port) {
+  std::map<std::string, const gossip::Member*> members, servers;  // By gossip and server address.
+  for (const auto& [name, member] : serf.members()) {
+    if (member.status != gossip::MemberStatus::kAlive) continue;
+    members[member.address.ToString()] = &member;
+    if (const auto address = ServerAddressOf(member)) servers[*address] = &member;
+  }
+  cluster::JoinResult join{{}, reason == gossip::JoinReason::kCommand};
+  for (const auto& [address, has_answered] : addresses) {
+    const gossip::Member* const member = members[address.ToString()];
+    if (member == &serf.self() || (join.is_command && !has_answered)) continue;
+    if (member == nullptr)
+      join.servers.insert(SocketAddress{address.ip, static_cast<uint16_t>(server_port)}.ToString());
+    // A load balancer or NAT hides which server of the LAN pool has answered.
+    const bool may_be_any = member == nullptr && has_answered && !address.ip.IsLoopback() &&
+                            !ServerAddressOf(serf.self());
+    const std::string id = member == nullptr ? "" : member->Tag(cluster::kClusterIdTag);
+    for (const auto& [server_address, server] : servers) {
+      if (may_be_any || server == member ||
+          (!id.empty() && server->Tag(cluster::kClusterIdTag) == id))
+        join.servers.insert(server_address);
+    }
+  }
+  return join;
 }
 
 }  // namespace pharos::agent

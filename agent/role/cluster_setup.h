@@ -6,7 +6,9 @@
 
 #include "cluster/catalog/replica_catalog.h"
 #include "cluster/catalog/server_catalog.h"
+#include "cluster/follow/named_servers.h"
 #include "cluster/follow/part_cache.h"
+#include "cluster/gossip/pool.h"
 #include "cluster/gossip/serf.h"
 #include "config/config.h"
 
@@ -34,5 +36,9 @@ bool IsGone(const gossip::MemberEvent& event);
 // Where a server of `retry_join` is asked for others: as given, but without a port, or with that of
 // gossip, at our own port for servers. IPv6 addresses may be in brackets or not.
 std::string JoinAddress(const std::string& given, const Ports& ports);
+
+// The servers that an attempt to join has led to. One that is down is taken to use `server_port`.
+cluster::JoinResult FindJoinedServers(const gossip::Serf& serf, gossip::JoinReason reason,
+                                      const gossip::JoinedAddresses& addresses, int server_port);
 
 }  // namespace pharos::agent

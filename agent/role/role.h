@@ -17,9 +17,9 @@
 #include "cluster/catalog/catalog_access.h"
 #include "cluster/catalog/replica_catalog.h"
 #include "cluster/follow/part_cache.h"
+#include "cluster/members/dns_catalog.h"
 #include "config/config.h"
 #include "http/api/api.h"
-#include "registry/freshness.h"
 
 namespace pharos::agent {
 
@@ -35,8 +35,7 @@ class Role {
   virtual void Stop() = 0;
 
   virtual cluster::CatalogAccess& catalog() = 0;
-  // How far what the catalog publishes may be believed.
-  virtual const registry::SharedFreshness& freshness() const = 0;
+  cluster::DnsCatalog& dns_catalog() { return dns_catalog_; }
   // Parts of other datacenters' catalogs; of a client on demand, of its own as well.
   virtual cluster::PartCache& remote() = 0;
   // Which requests the catalog is enough for.
@@ -67,6 +66,7 @@ class Role {
 
  private:
   const cluster::PeerTls tls_;
+  cluster::DnsCatalog dns_catalog_;
 };
 
 }  // namespace pharos::agent

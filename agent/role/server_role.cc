@@ -3,12 +3,12 @@
 #include <set>
 #include <utility>
 
+#include "absl/strings/numbers.h"
 #include "agent/role/cluster_setup.h"
+#include "base/fault.h"
 #include "base/log.h"
 #include "base/status_macros.h"
-#include "base/trouble.h"
 #include "cluster/members/gossip_tags.h"
-#include "cluster/raft/troubles.h"
 #include "cluster/unused_cluster.h"
 #include "http/api/forward.h"
 
@@ -36,10 +36,11 @@ ServerRole::ServerRole(const Config& config, std::string node_id, const Clock& c
                        const acl::AccessControl& access)
     : Role(config),
       in_cluster_(config.server),
+      server_port_(config.ports.server),
       node_id_(std::move(node_id)),
       clock_(clock),
       access_(access),
-      wan_paths_(config.datacenter, config.node_name) {
+      wan_paths_(config.datacenter, config.node_name, config.data_dir) {
   // Until the WAN pool says otherwise, a datacenter that is not known may still exist.
   wan_paths_.SetComplete(!config.server || config.ports.serf_lan <= 0 ||
                          config.ports.serf_wan <= 0);
@@ -53,7 +54,8 @@ absl::StatusOr<std::unique_ptr<Role>> ServerRole::Start(const Config& config,
   cluster::ServerCatalogOptions options = MakeServerCatalogOptions(config, node_id, role->tls());
   if (ExpectsOtherServers(config)) RETURN_IF_ERROR(cluster::SetUnusedClusterAside(options, clock));
   options.access = &access;
-  options.is_node_id_temporary = Troubles().contains(cluster::kNodeIdUnknown);
+  options.dns = &role->dns_catalog();
+  options.is_node_id_temporary = CurrentFaults().contains(FaultKind::kNodeIdUnknown);
   options.runs_without_data = !config.bootstrap || !config.dns.recursors.empty();
   if (LetsInByAddress(config)) {
     role->members_.Set("self", config.advertise_addr);
@@ -74,6 +76,7 @@ void ServerRole::Hear(Pools::Events& events) {
   events.member = [this](const gossip::MemberEvent& event) {
     NoteMember("lan/", event);
     catalog_->OnMember(event);
+    dns_catalog().OnMember(event, MonotonicTime::Now());
     member_events_.Emit(event);
   };
   events.wan_member = [this](const gossip::MemberEvent& event) { OnWanMember(event); };
@@ -84,6 +87,18 @@ void ServerRole::Hear(Pools::Events& events) {
   if (!in_cluster_) return;
   events.servers = [this](const std::vector<PoolServer>& servers) { OnServers(servers); };
   events.cluster_id = [this] { return catalog_->cluster_id(); };
+  events.confirmed_unix_ms = [this] { return catalog_->confirmed_at(); };
+  events.joined = [this](const auto&, gossip::JoinReason reason,
+                         const gossip::JoinedAddresses& addresses) {
+    const bool has_joined =
+        std::ranges::any_of(addresses, [](const auto& each) { return each.second; });
+    if (reason == gossip::JoinReason::kCommand && has_joined) catalog_->OnJoinCommand();
+  };
+  events.wan_joined = [this, confirm = events.joined](const auto&... join) {
+    confirm(join...);
+    wan_paths_.OnJoin(FindJoinedServers(join..., server_port_));
+  };
+  events.wants_wan_join = [this] { return wan_paths_.HasLostDatacenter(); };
   events.is_leader = [this] { return catalog_->is_leader(); };
 }
 
@@ -104,9 +119,11 @@ void ServerRole::OnWanMember(const gossip::MemberEvent& event) {
   if (IsGone(event)) {
     wan_paths_.RemoveServer(datacenter, name);
   } else {
+    int64_t confirmed = 0;
+    if (!absl::SimpleAtoi(event.member.Tag(cluster::kConfirmedTag), &confirmed)) confirmed = 0;
     wan_paths_.SetServer(datacenter, name, *address,
                          event.member.status == gossip::MemberStatus::kAlive,
-                         event.member.Tag(cluster::kClusterIdTag));
+                         event.member.Tag(cluster::kClusterIdTag), confirmed);
   }
 }
 
@@ -137,7 +154,8 @@ Subscription ServerRole::Begin(const Config& config, LocalAgent& local, Pools* g
         cluster::GossipCatalog::Sources{
             .read_members =
                 [gossip](auto done) { gossip->ReadMembers(*gossip->lan(), std::move(done)); },
-            .is_leader = [this] { return catalog_->is_leader() && catalog_->sees_pool(); }},
+            .is_leader = [this] { return catalog_->is_leader() && catalog_->sees_pool(); },
+            .contacts = [this] { return catalog_->contacts(); }},
         cluster::GossipCatalogOptions{.node_name = config.node_name,
                                       .datacenter = config.datacenter,
                                       .failed_kept = config.gossip.lan.reconnect_timeout});

@@ -21,7 +21,6 @@ class ServerRole : public Role {
                                                      const acl::AccessControl& access);
 
   cluster::CatalogAccess& catalog() override { return *catalog_; }
-  const registry::SharedFreshness& freshness() const override { return catalog_->freshness(); }
   cluster::PartCache& remote() override { return *remote_; }
   http::Answers answers() const override { return http::Answers::kAll; }
   void Hear(Pools::Events& events) override;
@@ -42,6 +41,7 @@ class ServerRole : public Role {
   void OnServers(const std::vector<PoolServer>& servers);
 
   const bool in_cluster_;  // An agent in development mode may be no server to others.
+  const int server_port_;
   const std::string node_id_;
   const Clock& clock_;
   const acl::AccessControl& access_;

@@ -13,8 +13,8 @@
 #include "absl/strings/str_cat.h"
 #include "absl/strings/str_format.h"
 #include "acl/replication.h"
+#include "base/fault.h"
 #include "base/log.h"
-#include "base/trouble.h"
 #include "cluster/catalog/key_access.h"
 #include "cluster/compat/log_version.h"
 #include "http/api/forward.h"
@@ -29,7 +29,6 @@ constexpr int kPauseAfterFailure = 5;
 constexpr absl::Duration kLostAfter = absl::Seconds(30);
 constexpr size_t kChangesAtOnce = 256;
 constexpr int kOlderMax = 10;
-constexpr char kReplicationFails[] = "ACL replication from the primary datacenter is failing";
 
 // Whether a token's body has `"Local": true`, however that is written.
 bool SaysLocal(const std::string& body) {
@@ -114,8 +113,7 @@ AclReplication::AclReplication(Loop& loop, cluster::CatalogAccess& catalog,
       access_(access),
       clock_(clock),
       options_(std::move(options)),
-      started_(clock.Monotonic()),
-      last_contact_(started_),
+      last_contact_(clock.Monotonic()),
       mailbox_(std::make_shared<LoopMailbox>(loop)) {
   loop_.PostAndWait([this] {
     timer_ = std::make_unique<LoopTimer>(loop_.uv());
@@ -171,26 +169,27 @@ void AclReplication::Look() {
 
 void AclReplication::OnCopy(absl::StatusOr<peer::v1::HttpResponse> response) {
   asking_ = false;
-  const absl::StatusOr<absl::Duration> confirmed_ago =
-      response.ok() ? Take(*response) : response.status();
-  if (!confirmed_ago.ok()) {
-    Fail(std::string(confirmed_ago.status().message()));
+  const absl::Status taken = response.ok() ? Take(*response) : response.status();
+  if (!taken.ok()) {
+    Fail(std::string(taken.message()));
     // An election there is soon over, and requests with new tokens wait for the copy.
     if (!response.ok() || response->status() >= 500) pause_ = 0;
     return;
   }
-  ReportTrouble("agent.server", kReplicationFails, absl::OkStatus());
+  ReportFault(FaultKind::kAclReplication, absl::OkStatus());
   LoadHeld();
-  const absl::Duration heard_ago =
-      held_heard_ ? clock_.Monotonic() - *held_heard_
-                  : std::max(clock_.Now().date() - absl::FromUnixMillis(held_.accepted_unix_ms),
-                             clock_.Monotonic() - started_);
-  const cluster::Replacement verdict = JudgeAcls(held_, offered_, *confirmed_ago < heard_ago);
-  verdict == cluster::Replacement::kAccepted ? Accept() : Refuse(verdict);
+  // A server catches up to `asked_held_` before it answers. One before 0.4.0 is given some time.
+  if (offered_.index < held_.index && offered_.datacenter == held_.datacenter &&
+      (asked_held_ != held_.index || (offered_.cluster_id.empty() && ++older_ <= kOlderMax)))
+    return;
+  const bool may_replace =
+      MayReplaceAcls(held_, Published<registry::Snapshot>::ReadGuard(catalog_.published())->acl(),
+                     offered_, copy_);
+  may_replace ? Accept() : Refuse();
   MakeChanges();
 }
 
-absl::StatusOr<absl::Duration> AclReplication::Take(const peer::v1::HttpResponse& response) {
+absl::Status AclReplication::Take(const peer::v1::HttpResponse& response) {
   if (response.status() != 200) {
     return absl::UnavailableError(absl::StrFormat("%s returned status %d: %s", options_.primary,
                                                   response.status(), response.body()));
@@ -201,9 +200,7 @@ absl::StatusOr<absl::Duration> AclReplication::Take(const peer::v1::HttpResponse
   if (!absl::SimpleAtoi(HeaderOfCopy(response, kAclIndexHeader), &source.index)) {
     return absl::InternalError("the primary datacenter returned no index");
   }
-  int64_t time_unix_ms = 0;
-  if (!absl::SimpleAtoi(HeaderOfCopy(response, kAclConfirmedHeader), &source.confirmed_unix_ms) ||
-      !absl::SimpleAtoi(HeaderOfCopy(response, kAclTimeHeader), &time_unix_ms)) {
+  if (!absl::SimpleAtoi(HeaderOfCopy(response, kAclConfirmedHeader), &source.confirmed_unix_ms)) {
     source.confirmed_unix_ms = 0;
   }
   source.digest = offered_.digest;
@@ -217,7 +214,7 @@ absl::StatusOr<absl::Duration> AclReplication::Take(const peer::v1::HttpResponse
     equal_ = {0, 0};
   }
   offered_ = std::move(source);
-  return absl::FromUnixMillis(time_unix_ms) - absl::FromUnixMillis(offered_.confirmed_unix_ms);
+  return absl::OkStatus();
 }
 
 void AclReplication::Accept() {
@@ -227,35 +224,22 @@ void AclReplication::Accept() {
     next.confirmed_unix_ms = held_.confirmed_unix_ms;
   }
   if (next.index < held_.index || next.cluster_id != held_.cluster_id) was_equal_ = false;
-  next.accepted_unix_ms = held_.accepted_unix_ms;
-  if (next != held_) next.accepted_unix_ms = absl::ToUnixMillis(clock_.Now());
   held_ = std::move(next);
-  held_heard_ = clock_.Monotonic();
   older_ = 0;
-  ReportTrouble("agent.server", kAclsRefused, absl::OkStatus());
+  ReportFault(FaultKind::kAclsRefused, absl::OkStatus());
   const MutexLock lock(mutex_);
   status_.running = true;
   status_.last_success = clock_.Now();
   last_contact_ = clock_.Monotonic();
 }
 
-void AclReplication::Refuse(cluster::Replacement verdict) {
-  const bool is_older = verdict == cluster::Replacement::kOlder;
-  // A server that names its cluster has caught up before it answers with less than was asked.
-  if (is_older && !offered_.cluster_id.empty() && offered_.cluster_id == held_.cluster_id &&
-      offered_.index < asked_held_) {
-    held_.was_rolled_back = true;
-  }
-  if (is_older && !held_.was_rolled_back && older_ < kOlderMax) {
-    ++older_;
-    return;
-  }
+void AclReplication::Refuse() {
   const std::string why = absl::StrFormat(
-      "%s %s, so the copy here is kept. Restore a snapshot there, or %srun `pharos acl confirm` "
+      "%s is now another cluster, so the copy here is kept. Restore a snapshot there, or %srun "
+      "`pharos acl confirm` "
       "there to replace the copy",
-      options_.primary, is_older ? "has older ACLs" : "is now another cluster",
-      offered_.cluster_id.empty() ? "upgrade it and " : "");
-  ReportTrouble("agent.server", kAclsRefused, absl::FailedPreconditionError(why));
+      options_.primary, offered_.cluster_id.empty() ? "upgrade it and " : "");
+  ReportFault(FaultKind::kAclsRefused, absl::FailedPreconditionError(why));
   const MutexLock lock(mutex_);
   status_.running = false;
   status_.last_error = clock_.Now();
@@ -270,9 +254,7 @@ void AclReplication::LoadHeld() {
   if (std::exchange(stored_, text) == text || text.empty()) return;
   // What this server wrote may be older than what it has accepted since.
   if (std::exchange(written_, "") == text) return;
-  AclSource loaded = ParseAclSource(text);
-  if (loaded.cluster_id != held_.cluster_id) held_heard_.reset();
-  held_ = std::move(loaded);
+  held_ = ParseAclSource(text);
 }
 
 // It fails while a server is older than 0.3.0. This one then remembers only until it stops.
@@ -296,7 +278,6 @@ void AclReplication::MakeChanges() {
   const bool is_current_leader =
       catalog_.is_leader() && catalog_.IsReadable(cluster::ReadMode::kDefault);
   LoadHeld();
-  if (is_current_leader && held_.was_rolled_back) StoreHeld();
   const uint64_t index = offered_.index;
   if (index == 0 || changing_ > 0 || offered_.digest != held_.digest) return;
   std::vector<acl::v1::Change> changes;
@@ -353,7 +334,7 @@ void AclReplication::LogDeletions(const std::vector<acl::v1::Change>& changes) c
 
 void AclReplication::Fail(const std::string& why) {
   pause_ = kPauseAfterFailure;
-  ReportTrouble("agent.server", kReplicationFails, absl::UnavailableError(why));
+  ReportFault(FaultKind::kAclReplication, absl::UnavailableError(why));
   const MutexLock lock(mutex_);
   status_.running = false;
   status_.last_error = clock_.Now();

@@ -4,7 +4,6 @@
 
 #include <cstdint>
 #include <memory>
-#include <optional>
 #include <string>
 #include <utility>
 
@@ -30,7 +29,7 @@ inline constexpr char kAclCopyVersion[] = "log-version";  // A parameter, since 
 inline constexpr char kAclIndexHeader[] = "X-Consul-Index";
 // Since 0.4.0. Parameters: the cluster that `index` is of, and the index that was last accepted.
 inline constexpr char kAclCopyCluster[] = "cluster", kAclCopyHeld[] = "held";
-// Headers: the primary's cluster ID, AclsConfirmedUnixMs, and the time by the same clock.
+// Headers: the primary's cluster ID, AclsConfirmedUnixMs, and for 0.4.0 the time.
 inline constexpr char kAclClusterHeader[] = "X-Pharos-Cluster";
 inline constexpr char kAclConfirmedHeader[] = "X-Pharos-Confirmed";
 inline constexpr char kAclTimeHeader[] = "X-Pharos-Time";
@@ -73,10 +72,10 @@ class AclReplication {
  private:
   void Look();
   void OnCopy(absl::StatusOr<peer::v1::HttpResponse> response);
-  // Makes it `offered_` and `copy_`, and returns the age of its confirmation.
-  absl::StatusOr<absl::Duration> Take(const peer::v1::HttpResponse& response);
+  // Makes it `offered_` and `copy_`.
+  absl::Status Take(const peer::v1::HttpResponse& response);
   void Accept();
-  void Refuse(cluster::Replacement verdict);
+  void Refuse();
   // `held_` is shared with the other servers through an internal entry.
   void LoadHeld();
   void StoreHeld();
@@ -90,7 +89,6 @@ class AclReplication {
   const acl::AccessControl& access_;
   const Clock& clock_;
   const Options options_;
-  const MonotonicTime started_;
   MonotonicTime last_contact_ ABSL_GUARDED_BY(mutex_);  // With the primary, or else the start.
   std::shared_ptr<LoopMailbox> mailbox_;
   // Of the loop.
@@ -102,8 +100,7 @@ class AclReplication {
   int older_ = 0;             // Answers, one after the other, of servers that are behind.
   AclSource held_, offered_;  // Of the last copy that was accepted, and of `copy_`.
   catalog::v1::ImageChunk copy_;
-  std::optional<MonotonicTime> held_heard_;  // When this server last accepted an answer.
-  uint64_t asked_held_ = 0;                  // The index of `held_` in the last request.
+  uint64_t asked_held_ = 0;  // The index of `held_` in the last request.
   // The internal entry as it was last read, and as this server last wrote it.
   std::string stored_, written_;
   uint64_t stored_index_ = 0;

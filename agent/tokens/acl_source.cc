@@ -1,11 +1,13 @@
 #include "agent/tokens/acl_source.h"
 
+#include <algorithm>
 #include <nlohmann/json.hpp>
 #include <utility>
 
 #include "absl/strings/numbers.h"
 #include "absl/strings/str_cat.h"
 #include "cluster/catalog/key_access.h"
+#include "cluster/raft/cluster_id.h"
 
 namespace pharos::agent {
 namespace {
@@ -15,8 +17,7 @@ constexpr char kAclsConfirmedEntry[] = "acl/confirmed";
 }  // namespace
 
 NLOHMANN_DEFINE_TYPE_NON_INTRUSIVE_WITH_DEFAULT(AclSource, datacenter, cluster_id, index, digest,
-                                                confirmed_unix_ms, accepted_unix_ms,
-                                                was_rolled_back)
+                                                confirmed_unix_ms)
 
 std::string SerializeAclSource(const AclSource& source) {
   return nlohmann::json(source).dump(-1, ' ', false, nlohmann::json::error_handler_t::replace);
@@ -30,17 +31,24 @@ AclSource ParseAclSource(std::string_view text) {
   }
 }
 
-cluster::Replacement JudgeAcls(const AclSource& held, const AclSource& offered, bool is_recent) {
+bool MayReplaceAcls(const AclSource& held, const acl::State& own, const AclSource& offered,
+                    const catalog::v1::ImageChunk& copy) {
   // To name another primary in the configuration is a confirmation too.
-  const bool is_confirmed = held.digest.empty() || held.datacenter != offered.datacenter ||
-                            (is_recent && offered.confirmed_unix_ms != 0 &&
-                             offered.confirmed_unix_ms != held.confirmed_unix_ms);
-  // Servers can have different indexes for the same ACLs. After a fork, no index says anything.
-  const uint64_t version = offered.digest == held.digest ? held.index
-                           : held.was_rolled_back        ? 0
-                                                         : offered.index;
-  return cluster::JudgeReplacement({held.cluster_id, held.index}, {offered.cluster_id, version},
-                                   is_confirmed);
+  const bool is_confirmed =
+      held.digest.empty() || held.datacenter != offered.datacenter ||
+      (offered.confirmed_unix_ms != 0 && offered.confirmed_unix_ms != held.confirmed_unix_ms);
+  const bool is_same_cluster =
+      held.cluster_id.empty() || offered.cluster_id.empty()
+          ? offered.index >= held.index
+          : offered.cluster_id == held.cluster_id ||
+                cluster::IsLaterRecovery(offered.cluster_id, held.cluster_id);
+  const auto is_shared_token = [&own](const auto& record) {
+    const acl::v1::Token& token = record.acl().token();
+    const acl::TokenRecord* const same = own.FindToken(token.accessor_id());
+    return same != nullptr && token.accessor_id() != acl::kAnonymousTokenId &&
+           same->definition.created_unix_ms() == token.created_unix_ms();
+  };
+  return is_confirmed || is_same_cluster || std::ranges::any_of(copy.records(), is_shared_token);
 }
 
 void ConfirmAcls(cluster::CatalogAccess& catalog, absl::Time now,

@@ -10,12 +10,9 @@
 #include "absl/status/status.h"
 #include "absl/time/time.h"
 #include "cluster/catalog/catalog_access.h"
-#include "cluster/raft/replacement.h"
+#include "proto/image.pb.h"
 
 namespace pharos::agent {
-
-// A trouble (base/trouble.h).
-inline constexpr char kAclsRefused[] = "This datacenter refuses the ACLs of the primary datacenter";
 
 inline constexpr char kAclSourceEntry[] = "acl/source";  // In a secondary datacenter.
 
@@ -26,9 +23,6 @@ struct AclSource {
   uint64_t index = 0;
   std::string digest;             // Of the copy, in hexadecimal; empty if there is none.
   int64_t confirmed_unix_ms = 0;  // Of the last ConfirmAcls there, by its clock.
-  // Only of a copy that was accepted:
-  int64_t accepted_unix_ms = 0;
-  bool was_rolled_back = false;  // The source has had a lower index since, so it has forked.
 
   bool operator==(const AclSource&) const = default;
 };
@@ -37,8 +31,10 @@ std::string SerializeAclSource(const AclSource& source);
 // Without a digest if `text` cannot be read.
 AclSource ParseAclSource(std::string_view text);
 
-// `is_recent`: the offer's confirmation was given after the source of `held` was last heard.
-cluster::Replacement JudgeAcls(const AclSource& held, const AclSource& offered, bool is_recent);
+// Whether `copy`, which `offered` describes, may replace `own`. Only an unrelated cluster's may
+// not: its servers were rebuilt, and `own` may be the last copy of the ACLs.
+bool MayReplaceAcls(const AclSource& held, const acl::State& own, const AclSource& offered,
+                    const catalog::v1::ImageChunk& copy);
 
 // On a server of the primary datacenter: tells secondary ones to accept the present ACLs. Calls
 // `done` on any thread, with the errors of a proposal.

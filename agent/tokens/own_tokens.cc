@@ -9,10 +9,10 @@
 #include "absl/strings/str_cat.h"
 #include "base/data_file.h"
 #include "base/disk_writer.h"
+#include "base/fault.h"
 #include "base/log.h"
 #include "base/mutex.h"
 #include "base/read_error.h"
-#include "base/trouble.h"
 
 namespace pharos::agent {
 namespace {
@@ -103,7 +103,8 @@ void StoreTokens(const Config& config, const Tokens& tokens, StoredDone done = n
   for (const auto& [token, secret] : tokens) {
     if (!secret.empty()) kept[NameOf(token)] = secret;
   }
-  StoreLater(TokensFile(config), kept.dump(1) + "\n", kChangesNotStored, std::move(done));
+  StoreLater(TokensFile(config), kept.dump(1) + "\n", FaultKind::kChangesNotStored,
+             std::move(done));
 }
 
 void WarnOfStoredToken(const Config& config, OwnToken token) {
@@ -146,7 +147,7 @@ void TakeOwnTokens(const Config& config, acl::AccessControl& access) {
           ? absl::UnavailableError(absl::StrCat(text.status().message(),
                                                 ". Restart the agent once the disk can be read"))
           : absl::OkStatus();
-  ReportTrouble("agent", "Stored tokens are not in use", file.unreadable);
+  ReportFault(FaultKind::kTokensUnread, file.unreadable);
   Tokens& stored = file.tokens = ParseStoredTokens(config, text);
   const Tokens before = stored;
   if (TokensFile(config).is_stored() && file.unreadable.ok()) {
@@ -192,7 +193,7 @@ void KeepOwnToken(const Config& config, OwnToken which, const std::string& secre
 
 nlohmann::json UnstoredOwnTokens(const Config& config) {
   nlohmann::json unstored = nlohmann::json::object();
-  const bool writes_fail = Troubles().contains(kChangesNotStored);
+  const bool writes_fail = CurrentFaults().contains(FaultKind::kChangesNotStored);
   StoredTokens& file = TokensInFile();
   const MutexLock lock(file.mutex);
   if (TokensFile(config).is_stored() && file.unreadable.ok() && !writes_fail) return unstored;

@@ -54,9 +54,10 @@ void TakeServersPolicy(acl::Policy policy, const std::string& data_dir,
     const std::string text = std::string(acl::PolicyWord(policy)) + "\n";
     return file.Read().value_or("") == text ? absl::OkStatus() : file.Write(text);
   };
-  DiskWriter::Shared().Write({.path = file.path(),
-                              .run = run,
-                              .fault = "Cannot save the servers' ACL policy for the next start"});
+  DiskWriter::Shared().Write(
+      {.path = file.path(),
+       .run = run,
+       .fault = Fault(FaultKind::kNotSaved, "the servers' ACL policy for the next start")});
 }
 
 }  // namespace pharos::agent

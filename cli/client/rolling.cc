@@ -12,10 +12,11 @@
 #include "absl/strings/str_format.h"
 #include "absl/strings/str_join.h"
 #include "absl/time/clock.h"
+#include "base/fault.h"
 #include "base/go_duration.h"
-#include "base/restart.h"
 #include "base/status_macros.h"
 #include "base/times.h"
+#include "cli/client/api_command.h"
 #include "cli/client/command.h"
 
 namespace pharos::agent {
@@ -103,9 +104,23 @@ absl::Status RestartResult(const json& before, const json& self) {
   if (StartOf(self) == StartOf(before) || MemberOf(statistics, "agent").contains("restarting")) {
     return absl::UnavailableError("the agent has not restarted");
   }
-  const std::string failure = MemberOf(statistics, "troubles").value(kRestartFailed, "");
-  return failure.empty() ? absl::OkStatus()
-                         : absl::AbortedError(absl::StrCat(kRestartFailed, ": ", failure));
+  const Fault fault(FaultKind::kRestartFailed);
+  const std::string cause = FaultsOf(self)[fault];
+  return cause.empty() ? absl::OkStatus()
+                       : absl::AbortedError(absl::StrCat(fault.title(), ": ", cause));
+}
+
+// Open connections outlive a certificate, so the server works until it is stopped.
+absl::Status CheckCanReturn(const json& self) {
+  if (!MemberOf(self, "DebugConfig").value("VerifyOutgoing", false)) return absl::OkStatus();
+  for (const auto& [fault, cause] : FaultsOf(self)) {
+    const bool has_expired = fault.kind == FaultKind::kCertificateInvalid &&
+                             absl::StrContains(fault.subject, "tls.internal_rpc.");
+    if (!has_expired && fault.kind != FaultKind::kNoServerCertificate) continue;
+    return absl::UnavailableError(
+        absl::StrCat("the server may be unable to return. ", fault.title(), ": ", cause));
+  }
+  return absl::OkStatus();
 }
 
 }  // namespace
@@ -157,10 +172,14 @@ absl::StatusOr<int> WaitUntilSafeToStop(const ApiClient& client, const ParsedFla
   std::string node(parsed.Last("node"));
   const uint64_t began_ms = NowMs();
   const auto check = [&]() -> absl::Status {
+    // With -node, the token need not have agent:read.
+    const absl::StatusOr<json> self = poller.Get("agent/self");
     if (node.empty()) {
-      ASSIGN_OR_RETURN(const json self, poller.Get("agent/self"));
-      node = MemberOf(self, "Config").value("NodeName", "");
+      RETURN_IF_ERROR(self.status());
+      node = MemberOf(*self, "Config").value("NodeName", "");
     }
+    if (self.ok() && MemberOf(*self, "Config").value("Server", false))
+      RETURN_IF_ERROR(CheckCanReturn(*self));
     ASSIGN_OR_RETURN(const json state, poller.Get("operator/autopilot/state"));
     return CheckSafeToStop(state, node);
   };

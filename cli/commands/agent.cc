@@ -24,6 +24,7 @@
 #include "agent/start_check.h"
 #include "base/capabilities.h"
 #include "base/descriptors.h"
+#include "base/fault.h"
 #include "base/file.h"
 #include "base/file_owner.h"
 #include "base/handed_sockets.h"
@@ -37,7 +38,6 @@
 #include "base/status_macros.h"
 #include "base/stop_deadline.h"
 #include "base/times.h"
-#include "base/trouble.h"
 #include "cli/client/command.h"
 #include "cli/commands/agent_flags.h"
 #include "cli/commands/banner.h"
@@ -79,11 +79,11 @@ int TakeSignal(const sigset_t& taken, absl::Duration wait) {
 void AllowManyFiles() {
   const int64_t limit = RaiseDescriptorLimit();
   if (limit >= kDescriptorsWanted) return;
-  ReportTrouble("agent", "The open file limit restricts the number of client connections",
-                absl::ResourceExhaustedError(
-                    absl::StrFormat("the limit is %d; expected at least %d (set LimitNOFILE= in "
-                                    "the systemd unit, or use ulimit -n)",
-                                    limit, kDescriptorsWanted)));
+  ReportFault(FaultKind::kFileLimit,
+              absl::ResourceExhaustedError(
+                  absl::StrFormat("the limit is %d; expected at least %d (set LimitNOFILE= in "
+                                  "the systemd unit, or use ulimit -n)",
+                                  limit, kDescriptorsWanted)));
 }
 
 // By default glibc raises its threshold to the largest block that was freed, up to 32 MiB. Large
@@ -99,7 +99,7 @@ absl::Status StartLog(LogOptions options) {
   if (!absl::IsUnavailable(opened)) return opened;
   options.file.path.clear();
   RETURN_IF_ERROR(SetUpLog(options));
-  ReportTrouble("agent", "Logging to standard output instead of the log file", opened);
+  ReportFault(FaultKind::kLogFile, opened);
   return absl::OkStatus();
 }
 
@@ -250,7 +250,7 @@ absl::Status AgentRun::Start(const LoadedConfig& loaded) {
   RETURN_IF_ERROR(StartLog(loaded.config.log));
   AllowManyFiles();
   if (!restart_.failure().empty()) {
-    ReportTrouble("agent", kRestartFailed, absl::AbortedError(restart_.failure()));
+    ReportFault(FaultKind::kRestartFailed, absl::AbortedError(restart_.failure()));
   }
   RestoreTokens(restart_.state(), loaded.config);
   WriteToStandardOutput("==> Starting Pharos agent...\n");
@@ -278,7 +278,7 @@ absl::Status AgentRun::WritePidFile(const std::string& path) {
   if (!absl::IsUnavailable(pid_file.status()) && !absl::IsResourceExhausted(pid_file.status())) {
     RETURN_IF_ERROR(pid_file.status());
   }
-  ReportTrouble("agent", "Cannot write pid_file", pid_file.status());
+  ReportFault(FaultKind::kPidFile, pid_file.status());
   if (pid_file.ok()) pid_file_ = *std::move(pid_file);
   return absl::OkStatus();
 }
@@ -311,7 +311,8 @@ void AgentRun::ShowStatus() {
   }
   std::string status =
       dns.empty() ? "Running without DNS" : "Serving DNS on " + absl::StrJoin(dns, ", ");
-  for (const auto& [what, why] : Troubles()) status += absl::StrFormat(". %s: %s", what, why);
+  for (const auto& [fault, cause] : CurrentFaults())
+    status += absl::StrFormat(". %s: %s", fault.title(), cause);
   manager_.SetStatus(status);
 }
 
@@ -328,13 +329,13 @@ void AgentRun::Reload() {
   }();
   if (status.ok()) {
     PHAROS_LOG(kInfo, "agent", "Configuration reloaded");
-    ForgetTrouble(kRestartFailed);
+    ForgetFault(FaultKind::kRestartFailed);
   } else {
     PHAROS_LOG(kError, "agent", "Reload failed, keeping the current configuration: %s",
                std::string(status.message()));
   }
   // `systemctl reload` cannot report it, and the next start may fail for the same reason.
-  ReportTrouble("agent", "The configuration files are not in effect", status, LogLevel::kDebug);
+  ReportFault(FaultKind::kReloadFailed, status);
   ShowStatus();
   manager_.Ready();
   for (const auto& done : waiting) done(status);
@@ -349,10 +350,10 @@ absl::Status AgentRun::PrepareRestart() {
 }
 
 absl::Status AgentRun::Restart(const std::vector<Agent::Done>& waiting) {
-  ForgetTrouble(kRestartFailed);
+  ForgetFault(FaultKind::kRestartFailed);
   ShowStatus();
   const absl::Status prepared = PrepareRestart();
-  ReportTrouble("agent", kRestartFailed, prepared);
+  ReportFault(FaultKind::kRestartFailed, prepared);
   for (const auto& done : waiting) done(prepared);
   if (!prepared.ok()) {
     restart_.Finish();

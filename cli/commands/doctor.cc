@@ -437,11 +437,9 @@ void LookAtAgent(const ApiClient& client, const json& self, Evidence& seen) {
   seen.catalog_served = catalog_state != "absent" && catalog_state != "expired";
   seen.other_clusters = Text(statistics, "catalog", "other_clusters");
   seen.catalog_why = Text(statistics, "catalog", "why");
+  seen.refuses_servers = seen.catalog_why.starts_with("no server is followed");
+  seen.faults = FaultsOf(self);
   // It has a name, as `items` only refers to it.
-  const json troubles = statistics.value("troubles", json::object());
-  for (const auto& [what, why] : troubles.items()) {
-    seen.troubles.push_back({.path = what, .error = why.get<std::string>()});
-  }
   const json zone_problems = statistics.value("zone_problems", json::object());
   for (const auto& [key, text] : zone_problems.items()) {
     seen.zone_problems.push_back({.path = key, .error = text.get<std::string>()});
@@ -510,6 +508,8 @@ Evidence Look(const ApiClient& client, const ParsedFlags& parsed) {
     seen.refusal = reply->body;
   } else if (reply.ok() && reply->body.starts_with(acl::kCannotVerifyToken)) {
     seen.cannot_verify = reply->body;
+  } else if (reply.ok() && reply->status == 429) {
+    seen.overload = absl::StrCat("HTTP 429: ", absl::StripAsciiWhitespace(reply->body));
   } else if (!self.is_object()) {
     seen.agent_error =
         reply.ok() ? absl::StrFormat("the response (HTTP %d) is not from an agent", reply->status)

@@ -8,19 +8,13 @@
 #include "absl/strings/str_cat.h"
 #include "absl/strings/str_format.h"
 #include "absl/strings/str_join.h"
-#include "agent/dnssec/signing_status.h"
-#include "agent/expiry/credentials.h"
-#include "agent/listen/absent_addresses.h"
-#include "agent/local/store.h"
-#include "agent/tokens/acl_source.h"
-#include "base/disk_writer.h"
+#include "base/fault.h"
 #include "base/status_macros.h"
 #include "cli/client/api_command.h"
 #include "cli/doctor/diagnosis.h"
 #include "cli/doctor/import_findings.h"
 #include "cli/doctor/primaries.h"
 #include "cli/doctor/recursor_lacks.h"
-#include "cluster/raft/troubles.h"
 #include "kv/import_faults.h"
 #include "registry/check_output.h"
 
@@ -124,13 +118,10 @@ void ShowCluster(const json& self, const json& leader, const json& members, cons
   }
 }
 
-void ShowTroubles(const json& self, std::ostream& out, Reasons& reasons) {
-  const json troubles = self.value("Stats", json::object()).value("troubles", json::object());
-  for (const auto& [what, why] : troubles.items()) {
-    const std::string text = absl::StrCat(what, ": ", why.get<std::string>());
-    if (StopsServer(what) || what == cluster::kNodeIdUnknown || what == kDiskIsSlow ||
-        what == kChangesNotStored || what == kAdvertisedAddressLost || IsSigningFault(what) ||
-        what == kAclsRefused || what == kRegistrationsUnread || what.starts_with(kNoLongerValid)) {
+void ShowFaults(const json& self, std::ostream& out, Reasons& reasons) {
+  for (const auto& [fault, cause] : FaultsOf(self)) {
+    const std::string text = absl::StrCat(fault.title(), ": ", cause);
+    if (fault.type().severity >= FaultSeverity::kUnhealthy) {
       reasons.push_back(text);
     } else {
       out << FormatProse({{"Warning:", text}});
@@ -186,7 +177,7 @@ absl::StatusOr<int> ShowStatus(const ApiClient& client, const ParsedFlags&, std:
                          config.value("Datacenter", ""),
                          config.value("Server", false) ? "server" : "client",
                          config.value("Version", ""));
-  ShowTroubles(self, out, reasons);
+  ShowFaults(self, out, reasons);
   if (const std::string primaries = DescribeOtherPrimaries(client, self); !primaries.empty()) {
     out << FormatProse({{"Warning:", primaries}});
   }

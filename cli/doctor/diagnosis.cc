@@ -11,20 +11,14 @@
 #include "absl/strings/str_cat.h"
 #include "absl/strings/str_format.h"
 #include "absl/strings/str_join.h"
+#include "absl/strings/str_replace.h"
 #include "absl/strings/str_split.h"
-#include "agent/expiry/credentials.h"
-#include "agent/listen/absent_addresses.h"
-#include "base/disk_writer.h"
+#include "base/fault.h"
 #include "base/ip_address.h"
-#include "base/restart.h"
 #include "base/shell_word.h"
 #include "cli/doctor/dnssec_findings.h"
 #include "cli/doctor/security_findings.h"
 #include "cli/doctor/server_findings.h"
-#include "cluster/catalog/state_limit_watch.h"
-#include "cluster/gossip/troubles.h"
-#include "cluster/raft/troubles.h"
-#include "config/load.h"
 #include "dns/forward/upstream.h"
 #include "dns/transfer/zone_problem.h"
 
@@ -37,6 +31,10 @@ constexpr char kShowLog[] = "journalctl -u pharos -n 20";
 
 using Findings = std::vector<Finding>;
 
+std::string DataDirWord(const Evidence& seen) {
+  return seen.data_dir.empty() ? "/var/lib/pharos" : ShellWord(seen.data_dir);
+}
+
 // The command for the fault of the disk that `error` describes, or else `otherwise`.
 std::string FixForDisk(const Evidence& seen, const std::string& error, std::string otherwise) {
   const std::string text = absl::AsciiStrToLower(error);
@@ -44,8 +42,7 @@ std::string FixForDisk(const Evidence& seen, const std::string& error, std::stri
     return std::ranges::any_of(phrases,
                                [&text](const char* each) { return absl::StrContains(text, each); });
   };
-  const std::string directory =
-      seen.data_dir.empty() ? "/var/lib/pharos" : ShellWord(seen.data_dir);
+  const std::string directory = DataDirWord(seen);
   if (says({"no space left", "disk is full", "quota exceeded", "mib free"})) {
     return absl::StrFormat("df -h %1$s; df -i %1$s  # free space or inodes", directory);
   }
@@ -261,38 +258,6 @@ void JudgeDns(const Evidence& seen, Findings& findings) {
   }
 }
 
-std::string FixForName(const Evidence& seen) {
-  return absl::StrFormat(
-      "grep -rn node_name %s  # give the newer node a name of its own, and restart it",
-      seen.config_path);
-}
-
-// The command that makes a server start again without its Raft log.
-std::string MoveRaftAside(const Evidence& seen) {
-  return absl::StrFormat(
-      "systemctl stop pharos && mv %1$s/raft %1$s/raft.$(date +%%s) && systemctl start pharos",
-      seen.data_dir.empty() ? "/var/lib/pharos" : ShellWord(seen.data_dir));
-}
-
-std::string FixForStoppedServer(const Evidence& seen, const std::string& what,
-                                const std::string& error) {
-  if (absl::StrContains(error, "raft recover")) {
-    return absl::StrFormat(
-        "systemctl stop pharos && pharos operator raft recover -data-dir %s -yes && "
-        "systemctl start pharos  # loses the changes after the damage",
-        ShellWord(seen.data_dir));
-  }
-  if (absl::StrContains(what, "has its ID"))
-    return "systemctl stop pharos  # on the copy; then restart the original, if it is this server";
-  if (absl::StrContains(what, "has lost changes"))
-    return "pharos snapshot save -stale lost-changes.pharos  # before you discard its log";
-  if (absl::StrContains(what, "recovered") || absl::StrContains(what, "damaged")) {
-    return MoveRaftAside(seen) +
-           "  # only if other servers or a snapshot have the data: see the recovery guide";
-  }
-  return FixForDisk(seen, error, kShowLog);
-}
-
 void JudgeCluster(const Evidence& seen, Findings& findings) {
   if (!seen.other_clusters.empty()) {
     findings.push_back({true, "split-cluster",
@@ -311,9 +276,9 @@ void JudgeCluster(const Evidence& seen, Findings& findings) {
                          seen.config_path)});
   }
   if (absl::StrContains(seen.not_healthy, "needs a unique name")) {
-    findings.push_back({true, "duplicate-name",
-                        absl::StrCat("The catalog rejects this node: ", seen.not_healthy),
-                        "Its services do not resolve.", FixForName(seen)});
+    findings.push_back(
+        {true, "duplicate-name", absl::StrCat("The catalog rejects this node: ", seen.not_healthy),
+         "Its services do not resolve.", FindingOf(seen, FaultKind::kDuplicateName, "").mend});
   }
   JudgeServers(seen, findings);
   const auto is_server = [](const Evidence::Member& member) {
@@ -346,8 +311,12 @@ void JudgeCluster(const Evidence& seen, Findings& findings) {
          absl::StrFormat("grep -rn retry_join %s; pharos join ADDRESS", seen.config_path)});
   }
   if (seen.in_pool && !seen.server && !server_known) {
-    findings.push_back({true, "no-server", "This agent's gossip pool contains no server",
-                        "Nothing can be registered; DNS answers from the last known catalog.",
+    const bool is_cut_off = !seen.catalog_why.empty() || seen.leader.empty();
+    findings.push_back({is_cut_off, "no-server", "This agent's gossip pool contains no server",
+                        is_cut_off
+                            ? "Nothing can be registered; DNS answers from the last known catalog."
+                            : "It still follows one, but misses events and key rotations. Check "
+                              "that ports.serf_lan is open for UDP and TCP.",
                         "pharos members; pharos join ADDRESS  # the address of a server"});
   } else if (seen.leader.empty() && !MissesQuorum(seen)) {
     findings.push_back(NoLeaderFinding(seen));
@@ -368,9 +337,30 @@ void JudgeCluster(const Evidence& seen, Findings& findings) {
   }
 }
 
-bool IsAboutDataDir(const Evidence& seen, const std::string& trouble) {
-  return trouble.starts_with(kDiskIsSlow) ||
-         (!seen.data_dir.empty() && absl::StrContains(trouble, seen.data_dir));
+// These explain most other findings, so they come first.
+bool IsRootCause(FaultKind kind) {
+  return StopsStoring(kind) || IsAboutCredentials(kind) ||
+         kind == FaultKind::kAdvertisedAddressLost;
+}
+
+// Whether another finding says the same in more detail.
+bool IsCovered(const Evidence& seen, const Fault& fault, const Findings& findings) {
+  const auto is_subject = [&](const Evidence::File& file) {
+    return absl::StrContains(fault.subject, file.path);
+  };
+  switch (fault.kind) {
+    case FaultKind::kXdpUnused:
+    case FaultKind::kKernelCacheUnused:
+      return true;
+    case FaultKind::kLanKeysDiffer:
+      return std::ranges::count(findings, "key", &Finding::name) > 0;
+    case FaultKind::kCertificateExpires:
+    case FaultKind::kCertificateInvalid:
+      return std::ranges::any_of(seen.certificates, is_subject) ||
+             std::ranges::any_of(seen.authorities, is_subject);
+    default:
+      return false;
+  }
 }
 
 void JudgeAgent(const Evidence& seen, Findings& findings) {
@@ -391,57 +381,9 @@ void JudgeAgent(const Evidence& seen, Findings& findings) {
                         absl::StrCat("Failing checks: ", absl::StrJoin(seen.failing_checks, ", ")),
                         "The affected services are excluded from DNS answers.", "pharos status"});
   }
-  for (const Evidence::File& trouble : seen.troubles) {
-    if (StopsServer(trouble.path) || trouble.path == kAdvertisedAddressLost ||
-        trouble.path.starts_with(kExpiresSoon) || trouble.path.starts_with(kNoLongerValid) ||
-        IsAboutDnssec(trouble.path) || trouble.path.starts_with(dns::kXdpTroublePrefix) ||
-        trouble.path.starts_with(dns::kKernelCacheTroublePrefix)) {
-      continue;
-    }
-    const std::string what = absl::StrCat(trouble.path, ": ", trouble.error);
-    if (trouble.path.starts_with(gossip::kDuplicateName)) {
-      findings.push_back({false, "duplicate-name", what,
-                          "Only the services of the node that had the name first resolve.",
-                          FixForName(seen)});
-      continue;
-    }
-    if (trouble.path.starts_with(gossip::kDuplicateId)) {
-      findings.push_back(
-          {false, "duplicate-id", what,
-           "One data_dir is a copy of the other. A lookup by ID may find the wrong node.",
-           "pharos members  # stop the copy, and start it with an empty data_dir"});
-      continue;
-    }
-    if (trouble.path.starts_with(gossip::kKeysDiffer)) {
-      const bool is_wan = trouble.path != gossip::kKeysDiffer;
-      if (!is_wan && std::ranges::count(findings, "key", &Finding::name) > 0) continue;
-      findings.push_back(
-          {false, is_wan ? "wan-key" : "key", what,
-           is_wan ? "The datacenters may not find each other."
-                  : "These agents consider each other failed.",
-           "pharos keyring -list  # on both sides; install the missing keys on each"});
-      continue;
-    }
-    if (trouble.path == kRestartFailed) {
-      findings.push_back(
-          {false, "restart-failed", what,
-           "The agent may not start after a reboot. Fix the cause, and restart it again.",
-           "pharos reload -restart"});
-      continue;
-    }
-    if (trouble.path == cluster::kStateNearlyFull) {
-      findings.push_back({false, "state-size", what,
-                          "At the limit, new keys, sessions and services are refused. Delete some, "
-                          "or give the servers more memory or a higher limit.",
-                          "pharos snapshot save state.snap && pharos snapshot inspect state.snap"});
-      continue;
-    }
-    findings.push_back(
-        trouble.path == kRestartNeeded
-            ? Finding{false, "restart-needed", what, "The agent still uses their old values.",
-                      "pharos reload -restart"}
-            : Finding{false, "trouble", what, "The agent keeps running despite this fault.",
-                      IsAboutDataDir(seen, what) ? FixForDisk(seen, what, kShowLog) : kShowLog});
+  for (const auto& [fault, cause] : seen.faults) {
+    if (!IsRootCause(fault.kind) && !IsCovered(seen, fault, findings))
+      findings.push_back(FindingOf(seen, fault, cause));
   }
 }
 
@@ -560,10 +502,23 @@ void JudgeKernelCache(const dns::KernelCacheStatus& status, Findings& findings) 
 
 }  // namespace
 
-bool StopsServer(std::string_view trouble) {
-  // The second is what agents before 0.4.0 report.
-  return cluster::StopsStoring(trouble) ||
-         trouble.starts_with("This server is running as a client");
+Finding FindingOf(const Evidence& seen, const Fault& fault, const std::string& cause) {
+  const FaultAdvice& advice = fault.type().advice;
+  const std::string what = absl::StrCat(fault.title(), ": ", cause);
+  std::string remedy(advice.remedy);
+  // The agent names a recovery only if no other server has its data.
+  if (StopsStoring(fault.kind) && absl::StrContains(cause, "raft recover")) {
+    remedy =
+        "systemctl stop pharos && pharos operator raft recover -data-dir {data_dir} -yes && "
+        "systemctl start pharos  # loses the changes after the damage";
+  }
+  absl::StrReplaceAll(
+      {{"{data_dir}", DataDirWord(seen)}, {"{config}", ShellWord(seen.config_path)}}, &remedy);
+  const bool is_about_disk = StopsStoring(fault.kind) || fault.kind == FaultKind::kDiskSlow ||
+                             (!seen.data_dir.empty() && absl::StrContains(what, seen.data_dir));
+  if (remedy.empty()) remedy = is_about_disk ? FixForDisk(seen, what, kShowLog) : kShowLog;
+  return {fault.type().severity == FaultSeverity::kCritical, std::string(advice.name), what,
+          std::string(advice.impact), remedy};
 }
 
 std::vector<Finding> Diagnose(const Evidence& seen) {
@@ -571,21 +526,11 @@ std::vector<Finding> Diagnose(const Evidence& seen) {
   const bool down = !seen.agent_error.empty();
   JudgeService(seen, down, findings);
   JudgeScripts(seen, findings);
-  // Early, as it is the cause of most that follows.
-  bool has_address = true;
-  for (const Evidence::File& trouble : seen.troubles) {
-    if (trouble.path == kAdvertisedAddressLost) {
-      has_address = false;
-      findings.push_back({true, "address-lost", absl::StrCat(trouble.path, ": ", trouble.error),
-                          "Other agents mark this node as failed.",
-                          "ip -brief address; pharos reload -restart"});
-    }
-    if (!StopsServer(trouble.path)) continue;
-    findings.push_back({true, "trouble", absl::StrCat(trouble.path, ": ", trouble.error),
-                        "This server cannot store changes. Nothing can be registered unless the "
-                        "other servers form a quorum.",
-                        FixForStoppedServer(seen, trouble.path, trouble.error)});
+  for (const auto& [fault, cause] : seen.faults) {
+    if (IsRootCause(fault.kind) && !IsCovered(seen, fault, findings))
+      findings.push_back(FindingOf(seen, fault, cause));
   }
+  const bool has_address = !seen.faults.contains(FaultKind::kAdvertisedAddressLost);
   if (!down) JudgeBootstrap(seen, findings);
   JudgeMachine(seen, down, findings);
   JudgeCredentials(seen, findings);
@@ -600,6 +545,12 @@ std::vector<Finding> Diagnose(const Evidence& seen) {
                         absl::StrCat("The agent is running but denied the request: ", seen.refusal),
                         "Without a token that has agent:read, only this machine can be checked.",
                         "pharos doctor -token-file FILE"});
+  } else if (!seen.overload.empty()) {
+    findings.push_back(
+        {false, "agent-busy",
+         absl::StrCat("The agent is running but refuses more connections: ", seen.overload),
+         "Only this machine could be checked. The limit does not apply to DNS.",
+         "ss -tnp | grep :8500  # find the program, or raise limits.http_max_conns_per_client"});
   } else if (!down) {
     JudgeDns(seen, findings);
     if (has_address) JudgeCluster(seen, findings);  // Otherwise it would blame the others.

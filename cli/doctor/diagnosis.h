@@ -8,6 +8,7 @@
 #include <string_view>
 #include <vector>
 
+#include "base/fault.h"
 #include "cli/doctor/service_unit.h"
 #include "dns/kernel_cache/status.h"
 #include "dns/xdp/status.h"
@@ -66,6 +67,7 @@ struct Evidence {
   std::string dns_error;         // The same for DNS.
   std::string cannot_verify;     // It answers, but cannot check any token that it does not know.
   std::string refusal;           // It answers, but tells this token nothing.
+  std::string overload;          // It answers that it has too many connections.
   std::string dns_token_error;   // Why its token lets DNS answer no service; empty: it does.
   std::string permission_error;  // What ACLs keep out of the catalog.
   std::vector<Finding> probed;   // By security_probes.h and import_findings.h.
@@ -94,11 +96,12 @@ struct Evidence {
     std::string name, address;
     State state = State::kUp;
   };
-  std::vector<Voter> voters;    // Empty if they are unknown.
-  std::string other_primaries;  // See primaries.h.
-  std::string not_healthy;      // Why the catalog excludes this node; empty: it does not.
-  bool catalog_served = true;   // False: it is absent, or older than max_stale.
-  std::string catalog_why;      // Why the catalog is not fresh; empty: it is.
+  std::vector<Voter> voters;     // Empty if they are unknown.
+  std::string other_primaries;   // See primaries.h.
+  std::string not_healthy;       // Why the catalog excludes this node; empty: it does not.
+  bool catalog_served = true;    // False: it is absent, or older than max_stale.
+  std::string catalog_why;       // Why the catalog is not fresh; empty: it is.
+  bool refuses_servers = false;  // It reaches only servers of another cluster.
   std::vector<std::string> recursors_down, recursors_without_tcp;
   // A service whose address is a host name: this machine resolves the host, but not the service.
   std::string unresolved_service, unresolved_host;
@@ -112,12 +115,10 @@ struct Evidence {
   bool protects_zone_key = false;  // With ACLs that deny by default, and TLS between agents.
   std::vector<dns::XdpStatus> xdp;
   dns::KernelCacheStatus kernel_cache;
-  // What the agent itself says that it cannot do, each with the reason.
-  std::vector<File> troubles;
+  Faults faults;  // As the agent reports them.
 };
 
-// Whether an entry of the agent's `troubles` says that this server cannot store changes.
-bool StopsServer(std::string_view trouble);
+Finding FindingOf(const Evidence& seen, const Fault& fault, const std::string& cause);
 
 // The gravest first.
 std::vector<Finding> Diagnose(const Evidence& seen);

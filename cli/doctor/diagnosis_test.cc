@@ -90,6 +90,13 @@ TEST(Diagnose, NamesEachFaultAndWhatMendsIt) {
        },
        "pharos status"},
       {"resolver", false, [](Evidence& seen) { seen.resolver_asks_us = false; }, "pharos setup"},
+      {"nodes-failed", false,
+       [](Evidence& seen) {
+         Evidence::Member failed = seen.members[0];
+         failed.server = failed.alive = false;
+         seen.members.insert(seen.members.end(), 3, failed);
+       },
+       "-status=failed"},
       {"server-gone", false,
        [](Evidence& seen) {
          seen.members[0].alive = false;
@@ -113,7 +120,7 @@ TEST(Diagnose, NamesEachFaultAndWhatMendsIt) {
        [](Evidence& seen) {
          seen.members[2].unreachable = "nothing comes back from TCP port 8300";
        },
-       "nft add rule"},
+       "nft insert rule"},
       {"versions", false, [](Evidence& seen) { seen.members[2].version = "0.9.0"; },
        "pharos members"},
       {"key", true,
@@ -121,6 +128,13 @@ TEST(Diagnose, NamesEachFaultAndWhatMendsIt) {
        "grep -rn encrypt"},
       {"join", false, [](Evidence& seen) { seen.join_error = "10.0.0.9 refuses"; }, "pharos join"},
       {"no-server", true,
+       [](Evidence& seen) {
+         seen.server = false;
+         seen.members.clear();
+         seen.leader.clear();
+       },
+       "pharos join"},
+      {"no-server", false,
        [](Evidence& seen) {
          seen.server = false;
          seen.members.clear();
@@ -141,22 +155,23 @@ TEST(Diagnose, NamesEachFaultAndWhatMendsIt) {
        "ip -brief address"},
       {"trouble", false,
        [](Evidence& seen) {
-         seen.troubles = {{"The log goes to standard output", "disk full"}};
+         seen.faults = {{Fault::FromTitle("The log goes to standard output"), "disk full"}};
        },
        "journalctl"},
       {"address-lost", true,
        [](Evidence& seen) {
-         seen.troubles = {{"The advertised address is gone", "10.0.0.4"}};
+         seen.faults = {{Fault::FromTitle("The advertised address is gone"), "10.0.0.4"}};
        },
        "ip -brief address"},
       {"state-size", false,
        [](Evidence& seen) {
-         seen.troubles = {{"The servers' state is nearly full", "85%"}};
+         seen.faults = {{Fault::FromTitle("The servers' state is nearly full"), "85%"}};
        },
        "pharos snapshot inspect"},
       {"restart-needed", false,
        [](Evidence& seen) {
-         seen.troubles = {{"Changes to these keys require a restart", "dns_config.xdp"}};
+         seen.faults = {
+             {Fault::FromTitle("Changes to these keys require a restart"), "dns_config.xdp"}};
        },
        "pharos reload -restart"},
   };
@@ -239,7 +254,7 @@ TEST(Diagnose, FitsItsAdviceToTheFaultOfTheDisk) {
   for (const auto& row : kRows) {
     for (const char* trouble : {"Cannot write the Raft log to disk", "Cannot save the node ID"}) {
       Evidence seen = Healthy();
-      seen.troubles = {{trouble, row.error}};
+      seen.faults = {{Fault::FromTitle(trouble), row.error}};
       const std::string advice = Diagnose(seen).at(0).mend;
       EXPECT_THAT(advice, HasSubstr(row.advice));
       EXPECT_EQ(advice.starts_with("df "), row.advice.starts_with("df ")) << row.error;

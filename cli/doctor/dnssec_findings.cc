@@ -5,28 +5,15 @@
 
 #include "absl/strings/str_cat.h"
 #include "agent/dnssec/signing_status.h"
-#include "agent/expiry/credentials.h"
+#include "base/fault.h"
 
 namespace pharos::agent {
 namespace {
 
-bool IsAboutOwnKeys(std::string_view trouble) {
-  return trouble == kCannotSign || trouble.ends_with(kDnssecSignature);
-}
-
 Finding JudgeSigningKeys(const Evidence& seen) {
-  const auto trouble = std::ranges::find_if(seen.troubles, IsAboutOwnKeys, &Evidence::File::path);
   const auto expires = seen.signing.find(kSigningExpires);
-  if (trouble != seen.troubles.end() || expires == seen.signing.end()) {
-    const bool is_explained = trouble != seen.troubles.end();
-    return {!is_explained || !trouble->path.starts_with(kExpiresSoon), "dnssec-keys",
-            is_explained ? absl::StrCat(trouble->path, ": ", trouble->error)
-                         : "This agent has not received DNSSEC keys yet",
-            "Without valid keys, answers are unsigned, and resolvers with a trust anchor reject "
-            "them. The agent needs a server that has a leader and, with ACLs, TLS and dnssec = "
-            "\"write\" in its agent token.",
-            "pharos dnssec status; journalctl -u pharos -n 20"};
-  }
+  if (expires == seen.signing.end())
+    return FindingOf(seen, FaultKind::kCannotSign, "it has not received DNSSEC keys yet");
   return {.name = "dnssec-keys",
           .what = absl::StrCat("The DNSSEC keys of this agent last until ", expires->second),
           .means = "Servers renew them daily. Without servers, the agent signs until then.",
@@ -36,26 +23,10 @@ Finding JudgeSigningKeys(const Evidence& seen) {
 
 }  // namespace
 
-bool IsAboutDnssec(std::string_view trouble) {
-  return IsSigningFault(trouble) || trouble.ends_with(kDnssecSignature);
-}
-
 void JudgeDnssec(const Evidence& seen, std::vector<Finding>& findings) {
-  for (const Evidence::File& trouble : seen.troubles) {
-    const std::string what = absl::StrCat(trouble.path, ": ", trouble.error);
-    if (trouble.path == kKeysRefused || trouble.path == kKeysDisputed) {
-      findings.push_back({true, "dnssec-replacement", what,
-                          "Agents sign with the keys that they have until those expire. Restore a "
-                          "snapshot if resolvers trust those keys.",
-                          "pharos snapshot restore FILE  # or: pharos dnssec confirm"});
-    } else if (trouble.path == kSigningClockWrong) {
-      findings.push_back({true, "dnssec-clock", what,
-                          "If this agent's clock is the wrong one, its answers do not validate.",
-                          "timedatectl  # here and on the servers"});
-    }
-  }
   if (seen.signing.empty()) return;
-  findings.push_back(JudgeSigningKeys(seen));
+  if (std::ranges::count(findings, "dnssec-keys", &Finding::name) == 0)
+    findings.push_back(JudgeSigningKeys(seen));
   if (seen.signing.contains(kSigningTransfers)) {
     findings.push_back(
         {false, "dnssec-transfers", "This agent signs its answers and also transfers the zone",

@@ -7,9 +7,7 @@
 #include "absl/strings/match.h"
 #include "absl/strings/str_cat.h"
 #include "absl/strings/str_format.h"
-#include "agent/expiry/credentials.h"
 #include "base/shell_word.h"
-#include "cli/doctor/dnssec_findings.h"
 
 namespace pharos::agent {
 
@@ -34,35 +32,6 @@ void JudgeCredentials(const Evidence& seen, std::vector<Finding>& findings) {
                         "The agent cannot start or reload without this file.",
                         absl::StrCat("chown pharos: ", ShellWord(path),
                                      "  # and check the directories above it")});
-  }
-  for (const Evidence::File& trouble : seen.troubles) {
-    if (IsAboutDnssec(trouble.path)) continue;
-    const bool is_invalid = trouble.path.starts_with(kNoLongerValid);
-    if (!is_invalid && !trouble.path.starts_with(kExpiresSoon)) continue;
-    const auto is_named = [&trouble](const Evidence::File& file) {
-      return absl::StrContains(trouble.path, file.path);
-    };
-    if (std::ranges::any_of(seen.certificates, is_named) ||
-        std::ranges::any_of(seen.authorities, is_named))
-      continue;
-    Finding finding = {
-        is_invalid, "certificate", absl::StrCat(trouble.path, ": ", trouble.error),
-        "Connections that depend on it fail once it has expired.",
-        "pharos tls --help  # and see \"Renewing certificates\" in the security guide"};
-    if (absl::StrContains(trouble.path, "reviewer token")) {
-      finding.name = "reviewer-token";
-      finding.means = "Pods cannot log in once it has expired.";
-      finding.mend =
-          "pharos acl auth-method update -name NAME -kubernetes-service-account-jwt @FILE";
-    } else if (absl::StrContains(trouble.path, "acl.tokens.")) {
-      finding.name = "agent-token";
-      finding.means =
-          "Without it, this agent cannot register its node and services, or answer DNS.";
-      finding.mend =
-          "pharos acl set-agent-token TYPE SECRET  # and for the next start, put it in acl.tokens, "
-          "which `setup secure` keeps in secure.json";
-    }
-    findings.push_back(std::move(finding));
   }
 }
 

@@ -103,7 +103,7 @@ void JudgeServers(const Evidence& seen, std::vector<Finding>& findings) {
     if (!member.unreachable.empty() && member.alive) {
       firewalled = absl::StrFormat("%s at %s: %s", member.name, member.address, member.unreachable);
     }
-    if (!member.server) continue;
+    if (!member.server || !member.alive) continue;
     if (member.expect > 0) expected.insert(member.expect);
     if (member.bootstrap) first.push_back(member.name);
   }
@@ -133,6 +133,16 @@ void JudgeServers(const Evidence& seen, std::vector<Finding>& findings) {
          "systemctl start pharos  # on those servers; if one is permanently lost: "
          "pharos force-leave NODE"});
   }
+  const auto failed = std::ranges::count_if(
+      seen.members, [](const auto& member) { return !member.server && !member.alive; });
+  if (failed >= 3 && 3 * failed >= std::ssize(seen.members)) {
+    findings.push_back(
+        {false, "nodes-failed",
+         absl::StrFormat("%d of %d nodes have failed", failed, seen.members.size()),
+         "The network may be partitioned. Machines that are terminated routinely should set "
+         "advertise_reconnect_timeout.",
+         "pharos members -status=failed  # if one is permanently lost: pharos force-leave NODE"});
+  }
   if (expected.size() > 1) {
     findings.push_back(
         {seen.leader.empty(), "bootstrap-expect",
@@ -155,8 +165,8 @@ void JudgeServers(const Evidence& seen, std::vector<Finding>& findings) {
     findings.push_back(
         {false, "firewall", absl::StrCat("Cannot connect to agent ", firewalled),
          "Nodes may mark each other as failed, or servers may be unable to communicate.",
-         "nft add rule inet filter input tcp dport '{ 8300, 8301, 8302 }' accept && nft add rule "
-         "inet filter input udp dport '{ 8301, 8302 }' accept  # on that node"});
+         "nft insert rule inet filter input tcp dport '{ 8300, 8301, 8302 }' accept && nft insert "
+         "rule inet filter input udp dport '{ 8301, 8302 }' accept  # on that node"});
   }
   if (versions.size() > 1) {
     std::vector<std::string> texts;
@@ -173,6 +183,13 @@ void JudgeServers(const Evidence& seen, std::vector<Finding>& findings) {
 
 // One agent cannot tell that the whole cluster has no leader.
 Finding NoLeaderFinding(const Evidence& seen) {
+  if (seen.refuses_servers) {
+    return {
+        true, "no-connection",
+        absl::StrCat("This agent cannot follow the servers: ", seen.catalog_why),
+        "Nothing can be registered through this agent until its own servers return, or it moves.",
+        "pharos join ADDRESS  # of a new server, only if its cluster replaces this agent's"};
+  }
   if (!seen.server && !seen.catalog_why.empty() &&
       !seen.catalog_why.starts_with("no server leads")) {
     return {true, "no-connection",

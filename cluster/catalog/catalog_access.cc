@@ -22,8 +22,8 @@ absl::StatusOr<uint64_t> CatalogAccess::ProposeAndWait(catalog::v1::Command comm
 
 void CatalogAccess::Fetch(const std::vector<registry::Topic>& topics, StatusDone done) {
   const auto has = [this, topics] {
-    const Knowledge known = knowledge();
-    if (known != Knowledge::kWhatItHas) return known == Knowledge::kAll;
+    if (freshness().was_current()) return true;
+    if (!freshness().is_whole()) return false;
     const Published<registry::Snapshot>::ReadGuard snapshot(published());
     return std::all_of(topics.begin(), topics.end(), [&snapshot](const registry::Topic& topic) {
       return HasAnyOf(*snapshot, topic);

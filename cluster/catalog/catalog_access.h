@@ -25,6 +25,7 @@
 #include "proto/catalog.pb.h"
 #include "proto/peer.pb.h"
 #include "registry/changes.h"
+#include "registry/freshness.h"
 #include "registry/snapshot.h"
 #include "registry/topic.h"
 
@@ -77,13 +78,6 @@ struct ConsensusStatus {
   uint64_t autopilot_create_index = 0, autopilot_modify_index = 0;
 };
 
-// What may be concluded from what is published.
-enum class Knowledge : uint8_t {
-  kNothing,    // It is nothing, or a part: what the servers have was not heard since the start.
-  kWhatItHas,  // It is a whole catalog of before the start: what it lacks may be there by now.
-  kAll,        // It was as new as the servers' since the start: what it lacks is not there.
-};
-
 class CatalogAccess {
  public:
   virtual ~CatalogAccess() = default;
@@ -129,7 +123,7 @@ class CatalogAccess {
   virtual Subscription OnCaughtUp(std::function<void()> listener);
 
   // From any thread, without waiting.
-  virtual Knowledge knowledge() const = 0;
+  virtual const registry::SharedFreshness& freshness() const = 0;
   // Makes the published snapshot contain these topics, then calls `done`; if it has them already,
   // at once and on this thread. Every reader comes by here, so "not known yet" is never told as
   // "there is none". From any thread. Unavailable if no server can tell; FailedPrecondition if an

@@ -23,7 +23,6 @@ class CatalogSource {
     kSuperseded,  // A recovery has left it out.
     kUnknownIdentity,
     kSharedIdentity,  // Another server has its Raft ID.
-    kOtherHistory,    // The leader lacks what it has committed.
   };
   struct Input {
     bool is_storing = true;

@@ -17,32 +17,39 @@ std::string Format(LastContact::LogPosition position) {
 
 }  // namespace
 
-void LastContact::Load(absl::Time last_change) {
-  if (!path_.empty())
-    time_ = clock_.FromDate(std::max(ReadStamp(path_).value_or(absl::InfinitePast()), last_change));
+MonotonicTime LastContact::Load(absl::Time last_change) const {
+  return clock_.FromDate(std::max(ReadStamp(path_).value_or(absl::InfinitePast()), last_change));
 }
 
-void LastContact::Store() const {
+void LastContact::StoreIfDue(MonotonicTime time) {
+  if (time - stored_ >= absl::Seconds(10)) Store(time);
+}
+
+void LastContact::Store(MonotonicTime time) {
+  stored_ = time;
   if (path_.empty()) return;
-  const auto run = [path = path_, date = clock_.ToDate(time_)] {
+  const auto run = [path = path_, date = clock_.ToDate(time)] {
     if (ReadStamp(path) || ReplaceFileLoosely(path, "").ok()) WriteStamp(path, date);
     return absl::OkStatus();
   };
   DiskWriter::Shared().Write({.path = path_, .run = run});
 }
 
-void LastContact::StoreStop(LogPosition position) const {
+void LastContact::StoreStop(MonotonicTime time, LogPosition position) {
   if (path_.empty()) return;
   // Without it, the next start waits for a leader before it denies a name.
   const auto run = [path = path_, text = Format(position)] {
     return ReplaceFileLoosely(path, text);
   };
   DiskWriter::Shared().Write({.path = path_, .run = run, .is_repeatable = false});
-  Store();
+  Store(time);
   FlushWritesAtStop();
 }
 
-bool LastContact::StoppedAt(LogPosition position) const {
+// Later entries are applied only when a leader says so. But a leader that lost its majority stops
+// with entries that were never committed.
+bool LastContact::IsComplete(LogPosition position) const {
+  if (position.applied == position.last) return true;
   const std::string expected = Format(position);
   return !path_.empty() && ReadFile(path_, expected.size()).value_or("") == expected;
 }

@@ -21,23 +21,21 @@ class LastContact {
   // With an empty path, nothing is stored.
   LastContact(std::string path, const Clock& clock) : path_(std::move(path)), clock_(clock) {}
 
-  // The infinite past if there never was a contact.
-  MonotonicTime time() const { return time_; }
-  void Set(MonotonicTime time) { time_ = time; }
-
   // Reads the stored time. The catalog was also current at `last_change`, which is all that earlier
   // versions record.
-  void Load(absl::Time last_change);
+  MonotonicTime Load(absl::Time last_change) const;
   // Failures are not returned: the catalog then counts as older at the next start.
-  void Store() const;
-  void StoreStop(LogPosition position) const;
-  // If so, the server has all that it had when it stopped.
-  bool StoppedAt(LogPosition position) const;
+  void Store(MonotonicTime time);
+  // The same, at most every 10 seconds.
+  void StoreIfDue(MonotonicTime time);
+  void StoreStop(MonotonicTime time, LogPosition position);
+  // Whether the server has all that it had when it stopped.
+  bool IsComplete(LogPosition position) const;
 
  private:
   const std::string path_;
   const Clock& clock_;
-  MonotonicTime time_ = MonotonicTime::InfinitePast();
+  MonotonicTime stored_ = MonotonicTime::InfinitePast();
 };
 
 }  // namespace pharos::cluster

@@ -37,7 +37,7 @@ class OnDemandCatalog : public CatalogAccess {
     return parts_->own_published();
   }
   // What is published are parts; Fetch says of each whether it is there.
-  Knowledge knowledge() const override { return Knowledge::kNothing; }
+  const registry::SharedFreshness& freshness() const override { return parts_->own_freshness(); }
   bool has_leader() const override { return replica_->has_leader(); }
   bool is_leader() const override { return false; }
   absl::Duration last_contact() const override { return replica_->last_contact(); }

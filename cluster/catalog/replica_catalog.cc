@@ -5,9 +5,12 @@
 
 #include "absl/strings/match.h"
 #include "absl/strings/str_cat.h"
+#include "base/fault.h"
 #include "base/log.h"
 #include "base/status_macros.h"
 #include "base/store_later.h"
+#include "cluster/catalog/followed_cluster.h"
+#include "cluster/follow/freshness_limits.h"
 #include "cluster/raft/peer_status.h"
 
 namespace pharos::cluster {
@@ -22,17 +25,20 @@ absl::StatusOr<std::unique_ptr<ReplicaCatalog>> ReplicaCatalog::Start(ReplicaOpt
 
 ReplicaCatalog::ReplicaCatalog(ReplicaOptions options, const Clock& clock)
     : options_(std::move(options)),
+      clock_(clock),
       follower_(options_.datacenter, options_.node_name, options_.own_tokens,
-                [this](const Provenance& offered) { return MayReplace(offered); }),
-      currency_(MonotonicTime::Now(), options_.join_after, options_.max_stale),
+                [this](const std::string& offered_id) { return Admit(offered_id); }),
       link_(*loop_, calls_, options_.tls, replica_counters_,
             ServerChoice(options_.node_name, options_.join,
                          (MonotonicTime::Now() + options_.join_after).millis()),
             {.make_request =
                  [this] {
-                   server_age_ = absl::InfiniteDuration();
+                   offer_ = {};
+                   offer_.servers = {link_.server()->address};
                    peer::v1::FollowRequest request = follower_.Begin();
                    request.set_pulses_only(options_.pulses_only);
+                   request.set_node_key(options_.node_key);
+                   request.set_refused_cluster_id(link_.clusters().refused());
                    return request;
                  },
              .on_response = [this](const auto& response) { OnResponse(response); },
@@ -49,8 +55,7 @@ ReplicaCatalog::ReplicaCatalog(ReplicaOptions options, const Clock& clock)
                        if (!link_.is_following() || index >= follower_.begun_at() ||
                            follower_.is_server_foreign())
                          return;
-                       const absl::Status why = follower_.Diverge();
-                       LeaveServer(why, follower_.has_diverged());
+                       LeaveServer(follower_.Diverge(), true);
                      }}),
       proposals_(
           *loop_, clock, counters_, [this] { Drain(); }, options_.queue_bytes) {
@@ -59,12 +64,19 @@ ReplicaCatalog::ReplicaCatalog(ReplicaOptions options, const Clock& clock)
 }
 
 void ReplicaCatalog::Open() {
+  if (!options_.pulses_only) {
+    if (options_.dns != nullptr) feeding_dns_ = options_.dns->Follow(published());
+  } else if (const auto stored = FollowedCluster::Load(options_.data_dir, options_.datacenter)) {
+    SetClusterId(stored->id);
+    link_.clusters().OnLoaded(clock_.FromDate(stored->led_at));
+  }
   if (const auto current_at = saver_ == nullptr ? std::nullopt : saver_->Load()) {
-    currency_.OnLoaded(*current_at);
+    SetClusterId(follower_.cluster_id());
+    leader_contact_.store(std::min(*current_at, MonotonicTime::Now()));
     link_.clusters().OnLoaded(*current_at);
-    knowledge_ = Knowledge::kWhatItHas;
     replica_counters_.has_catalog = 1;
     Publish();
+    freshness_.OnLoaded(*current_at, true, MonotonicTime::Now());
     malloc_trim(0);  // The image took as much memory as the catalog.
   }
   ticker_ = std::make_unique<LoopTimer>(loop_->uv());
@@ -83,10 +95,10 @@ void ReplicaCatalog::Stop() {
   // Its calls need the loop to end.
   calls_.Stop();
   // The last save is skipped while an earlier one is being written.
-  if (saver_ != nullptr) FlushWritesAtStop();
+  FlushWritesAtStop();
   loop_->PostAndWait([this] {
     requests_.Close();
-    if (saver_ != nullptr) saver_->Save(currency_.current_at(), true);
+    if (saver_ != nullptr) saver_->Save(freshness_.current_at(), true);
   });
   if (saver_ != nullptr) saver_->Stop();
   loop_->Stop();
@@ -103,31 +115,60 @@ void ReplicaCatalog::Settle() {
 
 void ReplicaCatalog::Tick() {
   link_.Tick(follower_.pulse().index() > 1);
-  if (currency_.IsCutOff(MonotonicTime::Now())) {
+  const MonotonicTime now = MonotonicTime::Now();
+  // A move to another server takes a moment. It makes nothing stale, and this agent's own changes
+  // would appear, disappear and reappear.
+  if (behind_since_ && (!freshness_.is_fresh() || now - freshness_.current_at() >= kFindServer))
+    freshness_.OnBehind(has_leader_, now);
+  if (behind_since_ && now - *behind_since_ >= kOwnChangesAfter) {
     requests_.OfferWaiting([this](const auto& command) { return ApplyLocally(command); });
   }
+  if (link_.is_following()) requests_.SendHeartbeatIfDue(follower_.pulse());
+  if (options_.dns != nullptr) {
+    options_.dns->OnCurrentAt(freshness_.current_at(), now);
+    if (!options_.pulses_only) options_.dns->Refresh(published(), now);
+  }
+  refuses_servers_ = !link_.clusters().refused().empty();
   requests_.Expire();
-  SetFreshness();
   Settle();
-  if (saver_ != nullptr) saver_->Save(currency_.current_at(), false);
+  if (saver_ != nullptr) saver_->Save(freshness_.current_at(), false);
 }
 
-absl::Status ReplicaCatalog::MayReplace(const Provenance& offered) {
-  return link_.clusters().Admit(
-      {.cluster_id = cluster_id(), .version = follower_.index()},
-      {.address = link_.server()->address, .catalog = offered, .age = server_age_},
-      MonotonicTime::Now());
+std::string ReplicaCatalog::cluster_id() const {
+  const MutexLock lock(mutex_);
+  return cluster_id_;
+}
+
+void ReplicaCatalog::SetClusterId(const std::string& id) {
+  const MutexLock lock(mutex_);
+  const std::string former = std::exchange(cluster_id_, id);
+  if (former.empty() || former == id) return;
+  ++cluster_changes_;
+  PHAROS_LOG(kWarn, "agent.client", "Moved to another cluster: from=%s to=%s", former, id);
+}
+
+void ReplicaCatalog::StoreClusterId() const {
+  if (!options_.pulses_only || behind_since_ || cluster_id().empty()) return;
+  FollowedCluster{cluster_id(), clock_.ToDate(freshness_.current_at())}.Store(options_.data_dir,
+                                                                              options_.datacenter);
+}
+
+absl::Status ReplicaCatalog::Admit(const std::string& offered_id) {
+  offer_.cluster_id = offered_id;
+  return link_.clusters().Admit(cluster_id(), offer_, MonotonicTime::Now());
 }
 
 // Of a server before 0.4.0, only the catalog itself shows the cluster.
 absl::Status ReplicaCatalog::CheckPulse(const peer::v1::Pulse& pulse) {
-  server_age_.reset();
-  if (!pulse.cluster_id().empty()) server_age_ = absl::Milliseconds(pulse.age_ms());
-  if (cluster_id().empty() && !currency_.was_in_step() && pulse.leader().raft_id() != 0)
-    RETURN_IF_ERROR(link_.clusters().AdmitFirst(link_.MembersOf(pulse)));
-  if (pulse.cluster_id().empty() || pulse.cluster_id() == cluster_id()) return absl::OkStatus();
-  if (!cluster_id().empty()) RETURN_IF_ERROR(MayReplace({.cluster_id = pulse.cluster_id()}));
-  followed_cluster_id_ = pulse.cluster_id();
+  offer_.servers = link_.MembersOf(pulse);
+  offer_.has_leader = pulse.leader().raft_id() != 0;
+  if (pulse.cluster_id().empty()) {
+    const bool is_first = cluster_id().empty() && !freshness().was_current() && offer_.has_leader;
+    return is_first ? Admit("") : absl::OkStatus();
+  }
+  offer_.age = absl::Milliseconds(pulse.age_ms());
+  RETURN_IF_ERROR(Admit(pulse.cluster_id()));
+  if (options_.pulses_only) SetClusterId(pulse.cluster_id());
   return absl::OkStatus();
 }
 
@@ -143,6 +184,7 @@ void ReplicaCatalog::OnResponse(const peer::v1::FollowResponse& response) {
   link_.OnResponseTaken(is_accepted);
   const uint64_t images = follower_.counters().images;
   const bool took_image = replica_counters_.images.exchange(images) < images;
+  if (took_image) SetClusterId(follower_.cluster_id());
   if (took_image && saver_ != nullptr) saver_->OnReplaced();
   replica_counters_.changes = follower_.counters().changes;
   replica_counters_.octets = follower_.counters().octets;
@@ -152,35 +194,43 @@ void ReplicaCatalog::OnResponse(const peer::v1::FollowResponse& response) {
   const MonotonicTime now = MonotonicTime::Now();
   const peer::v1::Pulse& pulse = follower_.pulse();
   const bool has_catalog =
-      options_.pulses_only ||
-      (follower_.has_catalog() && !follower_.is_server_foreign() && !follower_.is_ahead());
-  if (!currency_.IsLed(now)) currency_.OnOutOfStep(now);
-  const bool in_step = currency_.IsLed(now) && has_catalog && !follower_.has_diverged() &&
-                       !pulse.behind() && pulse.index() <= seen_index();
+      options_.pulses_only || (follower_.has_catalog() && !follower_.is_server_foreign());
+  if (!IsLed() && !behind_since_) behind_since_ = now;
+  const bool in_step = IsLed() && has_catalog && !follower_.has_diverged() && !pulse.behind() &&
+                       pulse.index() <= seen_index();
   has_leader_ = has_catalog && !follower_.awaits_restore() && pulse.leader().raft_id() != 0;
   if (in_step) replica_counters_.has_catalog = 1;
-  const bool begins = in_step && currency_.OnInStep();
+  const bool begins = in_step && std::exchange(behind_since_, std::nullopt).has_value();
   if (begins) follower_.DiscardLocalChanges();
   Publish();  // Before the catalog is declared complete and fresh.
-  if (in_step && has_leader_) knowledge_ = Knowledge::kAll;
-  SetFreshness();
+  if (in_step) {
+    freshness_.OnCurrent(leader_contact_.load());
+  } else if (!freshness_.is_fresh()) {
+    freshness_.OnBehind(has_leader_, now);
+  }
   Settle();
   if (took_image) malloc_trim(0);
-  if (begins) caught_up_.Emit();
+  if (begins) {
+    StoreClusterId();
+    caught_up_.Emit();
+  }
+  if (response.has_pulse()) link_.SeekConfigured(cluster_id());
 }
 
 void ReplicaCatalog::OnPulse(const peer::v1::Pulse& pulse) {
   const MonotonicTime now = MonotonicTime::Now();
   const absl::Duration silence = absl::Milliseconds(std::max<int64_t>(pulse.last_contact_ms(), 0));
   // A server that restarts without a leader counts the silence from its own start.
-  const bool is_led = pulse.leader().raft_id() != 0 && currency_.OnLeader(silence, now);
+  if (pulse.leader().raft_id() != 0) leader_contact_.store(now - silence);
+  const bool is_led = pulse.leader().raft_id() != 0 && silence < kStaleAfter;
+  if (is_led) led_at_ = now;
   // A server without a leader may be too far behind to match.
   const bool is_of_cluster = !pulse.cluster_id().empty() && pulse.cluster_id() == cluster_id();
   link_.OnPulse(pulse, is_led,
                 is_led ? follower_.matches_server() || options_.pulses_only
                        : follower_.matches_server() || is_of_cluster);
   // Whether this server lags or all have lost entries, the leader's index tells.
-  if (currency_.IsLed(now) && pulse.index() < follower_.begun_at()) {
+  if (IsLed() && pulse.index() < follower_.begun_at()) {
     WhenReadable(ReadMode::kConsistent, [](const absl::Status&) {});
   }
   const MutexLock lock(mutex_);
@@ -190,20 +240,20 @@ void ReplicaCatalog::OnPulse(const peer::v1::Pulse& pulse) {
 }
 
 void ReplicaCatalog::OnServerLost() {
+  StoreClusterId();
   has_leader_ = false;
-  currency_.OnOutOfStep(MonotonicTime::Now());
+  if (!behind_since_) behind_since_ = MonotonicTime::Now();
   const MutexLock lock(mutex_);
   followed_.clear();
 }
 
 void ReplicaCatalog::LeaveServer(const absl::Status& why, bool is_new_divergence) {
   if (is_new_divergence && absl::IsDataLoss(why)) {
-    PHAROS_LOG(kWarn, "agent.client", "Discarding the catalog replica: %s",
-               std::string(why.message()));
+    ReportFault({FaultKind::kChangesLost, "this agent"}, why, kLossReportedFor);
     link_.Leave();
   } else {
-    PHAROS_LOG(kError, "agent.client", "Cannot apply data from the server at %s: %s",
-               link_.server()->address, std::string(why.message()));
+    PHAROS_LOG(kWarn, "agent.client", "Not following the server at %s: %s", link_.server()->address,
+               std::string(why.message()));
     link_.Refuse(why);
   }
   Settle();
@@ -217,34 +267,13 @@ void ReplicaCatalog::Publish() {
   published_changes_.Emit(changes);
 }
 
-void ReplicaCatalog::SetFreshness() {
-  using registry::Freshness;
-  // Without any catalog, its index says so.
-  const Freshness freshness = follower_.has_catalog()
-                                  ? currency_.Judge(has_leader_, MonotonicTime::Now())
-                                  : Freshness::kFresh;
-  const Freshness before = freshness_.Set(freshness);
-  if (before == freshness || (IsStale(before) && IsStale(freshness))) return;
-  if (freshness == Freshness::kFresh) {
-    PHAROS_LOG(kInfo, "agent.client", "The catalog is up to date again");
-  } else if (currency_.current_at() == MonotonicTime::InfinitePast()) {
-    PHAROS_LOG(kInfo, "agent.client",
-               "The catalog will be served once a server with a leader confirms it");
-  } else {
-    PHAROS_LOG(kWarn, "agent.client",
-               "The catalog is stale: no server with a leader is reachable. It is %s old and %s",
-               absl::FormatDuration(
-                   absl::Ceil(MonotonicTime::Now() - currency_.current_at(), absl::Seconds(1))),
-               IsStale(freshness) ? "is still being served"
-                                  : "is no longer being served (dns_config.max_stale)");
-  }
-}
+bool ReplicaCatalog::IsLed() const { return MonotonicTime::Now() - led_at_ < kStaleAfter; }
 
 void ReplicaCatalog::Drain() {
   for (ProposalQueue::Proposal& proposal : proposals_.TakeAll())
     requests_.Write(std::move(proposal));
   // What the agent has stored, such as maintenance, holds from its first answer on.
-  if (!currency_.was_in_step()) {
+  if (!freshness().was_current()) {
     requests_.OfferWaiting([this](const auto& command) { return ApplyLocally(command); });
   }
   Settle();
@@ -284,7 +313,7 @@ bool ReplicaCatalog::ApplyLocally(const catalog::v1::Command& command) {
 void ReplicaCatalog::WhenReadable(ReadMode mode, StatusDone done) {
   if (mode == ReadMode::kStale) return done(absl::OkStatus());
   const auto answer = [this, done = std::move(done)](const absl::StatusOr<uint64_t>& index) {
-    if (index.ok()) knowledge_ = Knowledge::kAll;
+    if (index.ok()) freshness_.shared().SetWasCurrent();
     done(index.status());
   };
   const bool posted = loop_->Post([this, mode, answer] {
@@ -295,9 +324,11 @@ void ReplicaCatalog::WhenReadable(ReadMode mode, StatusDone done) {
   if (!posted) answer(Stopping());
 }
 
-void ReplicaCatalog::OnServer(const std::string& address, bool alive) {
-  loop_->Post([this, address, alive] {
+void ReplicaCatalog::OnServer(const std::string& address, bool alive,
+                              const std::string& cluster_id) {
+  loop_->Post([this, address, alive, cluster_id] {
     link_.choice().SetAlive(address, alive, NowMs());
+    link_.clusters().SetCluster(address, cluster_id);
     Settle();
   });
 }
@@ -309,10 +340,14 @@ void ReplicaCatalog::OnServerGone(const std::string& address) {
   });
 }
 
+void ReplicaCatalog::OnJoin(const JoinResult& join) {
+  loop_->Post([this, join] { link_.clusters().OnJoin(join, MonotonicTime::Now()); });
+}
+
 Subscription ReplicaCatalog::OnCaughtUp(std::function<void()> listener) {
   Subscription subscription;
   loop_->PostAndWait([&] {
-    if (currency_.is_in_step()) listener();
+    if (!behind_since_) listener();
     subscription = caught_up_.Add(std::move(listener));
   });
   return subscription;
@@ -344,7 +379,7 @@ std::optional<Path> ReplicaCatalog::PathTo(const std::string&, const std::string
 ReplicaCatalog::Reach ReplicaCatalog::reach() const {
   Reach reach;
   loop_->PostAndWait([&] {
-    reach.fresh_at = currency_.is_in_step() ? MonotonicTime::Now() : currency_.current_at();
+    reach.fresh_at = !behind_since_ ? MonotonicTime::Now() : freshness_.current_at();
     reach.unreached = link_.unreached();
   });
   return reach;

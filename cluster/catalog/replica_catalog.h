@@ -12,16 +12,19 @@
 #include <vector>
 
 #include "base/mutex.h"
-#include "cluster/catalog/replica_freshness.h"
+#include "cluster/catalog/freshness_tracker.h"
 #include "cluster/catalog/replica_saver.h"
 #include "cluster/catalog/server_requests.h"
 #include "cluster/follow/path_finder.h"
+#include "cluster/members/dns_catalog.h"
 
 namespace pharos::cluster {
 
 struct ReplicaOptions {
   std::string datacenter;
   std::string node_name;
+  uint64_t node_key = 0;          // As in cluster/members/node_contacts.h.
+  DnsCatalog* dns = nullptr;      // Borrowed; may be null.
   std::string data_dir;           // Where the copy is kept; empty: nowhere.
   std::vector<std::string> join;  // Servers, HOST:PORT, for while none is known otherwise.
   // So long after the start, who tells of servers (gossip) has had the time to.
@@ -52,14 +55,19 @@ class ReplicaCatalog : public CatalogAccess, public PathFinder {
 
   // What gossip says of the server at the address (IP:PORT): how it is, or that it has left for
   // good. From any thread.
-  void OnServer(const std::string& address, bool alive);
+  void OnServer(const std::string& address, bool alive, const std::string& cluster_id);
   void OnServerGone(const std::string& address);
+  void OnJoin(const JoinResult& join);
+  // Whether it has lost its servers, and knows others that it would follow if they were named.
+  bool refuses_servers() const { return refuses_servers_; }
+  // Empty if it has none yet. From any thread.
+  std::string cluster_id() const;
   // Without a copy: calls `apply` on the replica's thread with changes of this agent's own node
   // that no server takes, for them to be seen all the same.
   Subscription OnOwnChange(std::function<void(const catalog::v1::Command&)> apply) {
     return own_changes_.Add(std::move(apply));
   }
-  const registry::SharedFreshness& freshness() const { return freshness_; }
+  const registry::SharedFreshness& freshness() const override { return freshness_.shared(); }
 
   // How this agent does with the servers, for people who ask why its catalog is old.
   struct Reach {
@@ -77,6 +85,7 @@ class ReplicaCatalog : public CatalogAccess, public PathFinder {
   std::optional<Path> PathTo(const std::string& datacenter, const std::string& except) override;
   void OnFailed(const std::string&, const std::string&) override {}
   void OnGood(const std::string&, const std::string&) override {}
+  uint64_t cluster_changes() const override { return cluster_changes_; }
 
   // CatalogAccess. Changes of this agent's own node are seen here also while no server takes them.
   using CatalogAccess::Propose;
@@ -90,11 +99,10 @@ class ReplicaCatalog : public CatalogAccess, public PathFinder {
   }
   Subscription OnCaughtUp(std::function<void()> listener) override;
   const Published<registry::Snapshot>& published() const override { return follower_.published(); }
-  Knowledge knowledge() const override { return knowledge_.load(std::memory_order_acquire); }
   bool has_leader() const override { return has_leader_.load(std::memory_order_acquire); }
   bool is_leader() const override { return false; }
   absl::Duration last_contact() const override {
-    return std::max(MonotonicTime::Now() - currency_.last_contact(), absl::ZeroDuration());
+    return std::max(MonotonicTime::Now() - leader_contact_.load(), absl::ZeroDuration());
   }
   void WithStatus(View view, std::function<void(ConsensusStatus)> done) override;
   ConsensusStatus status() override;
@@ -113,38 +121,41 @@ class ReplicaCatalog : public CatalogAccess, public PathFinder {
   void OnServerLost();
   // Whether the server that has sent it may be followed.
   absl::Status CheckPulse(const peer::v1::Pulse& pulse);
-  absl::Status MayReplace(const Provenance& offered);
+  absl::Status Admit(const std::string& offered_id);
+  void SetClusterId(const std::string& id);
+  void StoreClusterId() const;
   // Acts on an error of `follower_`, or of CheckPulse. `is_new_divergence`: the whole is wanted.
   void LeaveServer(const absl::Status& why, bool is_new_divergence);
-  const std::string& cluster_id() const {
-    return options_.pulses_only ? followed_cluster_id_ : follower_.cluster_id();
-  }
   void Publish();
   void Drain();
   // False if it may be possible later.
   bool ApplyLocally(const catalog::v1::Command& command);
   bool IsOwn(const catalog::v1::Command& command) const;
-  void SetFreshness();
+  bool IsLed() const;
   ConsensusStatus MakeStatus() const;
   uint64_t seen_index() const { return options_.pulses_only ? UINT64_MAX : follower_.index(); }
 
   const ReplicaOptions options_;
+  const Clock& clock_;
   ReplicaCounters replica_counters_;
-  registry::SharedFreshness freshness_{registry::Freshness::kFresh};
-  std::atomic<Knowledge> knowledge_{Knowledge::kNothing};
-  std::atomic<bool> has_leader_{false};
+  FreshnessTracker freshness_{"agent.client", options_.max_stale};
+  AtomicTime leader_contact_{MonotonicTime::Now()};  // Of the followed server.
+  std::atomic<bool> has_leader_{false}, refuses_servers_{false};
+  std::atomic<uint64_t> cluster_changes_{0};
   mutable Mutex mutex_;
   std::vector<std::string> datacenters_ ABSL_GUARDED_BY(mutex_);
   bool complete_ ABSL_GUARDED_BY(mutex_) = false;  // There are no others.
   std::string followed_ ABSL_GUARDED_BY(mutex_);   // The address; empty: nobody.
+  std::string cluster_id_ ABSL_GUARDED_BY(mutex_);
   PeerCalls calls_;
   std::unique_ptr<Loop> loop_ = std::make_unique<Loop>("replica");
 
   // Of the replica's thread.
   CatalogFollower follower_;
-  std::string followed_cluster_id_;           // Without a copy.
-  std::optional<absl::Duration> server_age_;  // As in ClusterChoice::Offer.
-  ReplicaFreshness currency_;
+  ClusterChoice::Offer offer_;                            // Of the present stream.
+  MonotonicTime led_at_ = MonotonicTime::InfinitePast();  // The last pulse with a recent leader.
+  // Nothing while the server has a leader, and the copy has all that the server has announced.
+  std::optional<MonotonicTime> behind_since_ = MonotonicTime::Now() + options_.join_after;
   ServerLink link_;
   ServerRequests requests_;
   std::unique_ptr<ReplicaSaver> saver_;  // Null: there is no copy on disk.
@@ -153,6 +164,7 @@ class ReplicaCatalog : public CatalogAccess, public PathFinder {
   Signal<const catalog::v1::Command&> own_changes_;
   std::unique_ptr<LoopTimer> ticker_;  // Null once it is stopping.
   ProposalQueue proposals_;
+  Subscription feeding_dns_;
   bool stopped_ = false;
 };
 

@@ -6,11 +6,11 @@
 
 #include "absl/cleanup/cleanup.h"
 #include "base/disk_writer.h"
+#include "base/fault.h"
 #include "base/log.h"
 #include "base/mutex.h"
 #include "base/status_macros.h"
 #include "base/store_later.h"
-#include "base/trouble.h"
 
 namespace pharos::cluster {
 namespace {
@@ -35,7 +35,7 @@ struct ReplicaSaver::Shared {
   void Finish(uint64_t index, const absl::Status& written) {
     const MutexLock lock(mutex);
     if (counters == nullptr) return;
-    ReportTrouble("agent.client", "Cannot save the catalog replica", written);
+    ReportFault(FaultKind::kReplicaNotSaved, written);
     ++(written.ok() ? counters->kept : counters->keep_failures);
     needs_image = !written.ok();
     image = nullptr;

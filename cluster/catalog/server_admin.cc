@@ -5,6 +5,7 @@
 #include <algorithm>
 #include <utility>
 
+#include "base/fault.h"
 #include "base/log.h"
 #include "base/random.h"
 #include "base/spool.h"
@@ -126,6 +127,7 @@ void ServerAdmin::RestorePart(std::shared_ptr<const Blob> image, uint32_t log_ve
       std::move(entry),
       [this, image = std::move(image), log_version, id = std::move(id), next = offset + octets,
        last, done = std::move(done)](const absl::StatusOr<uint64_t>& outcome) {
+        if (outcome.ok() && last) ForgetFault({FaultKind::kChangesLost, "this server"});
         if (!outcome.ok() || last) return done(outcome.status());
         RestorePart(image, log_version, id, next, done);
       },

@@ -7,20 +7,15 @@
 #include <latch>
 #include <utility>
 
-#include "absl/strings/str_cat.h"
-#include "absl/strings/str_format.h"
 #include "base/check.h"
 #include "base/log.h"
 #include "base/random.h"
 #include "base/status_macros.h"
 #include "base/timeout_factor.h"
-#include "base/trouble.h"
 #include "base/utf8.h"
 #include "cluster/catalog/server_port.h"
-#include "cluster/catalog/source_report.h"
 #include "cluster/follow/freshness_limits.h"
-#include "cluster/raft/memory_disk.h"
-#include "cluster/raft/open_log.h"
+#include "cluster/members/dns_catalog.h"
 
 namespace pharos::cluster {
 namespace {
@@ -36,13 +31,6 @@ ServerCatalogOptions InMemory(std::string datacenter) {
 
 LastContact::LogPosition PositionOf(const RaftEngine& engine) {
   return {.applied = engine.last_applied(), .last = engine.last_index()};
-}
-
-// A directory of another process, version or user is a mistake that is better found at once.
-bool PreventsStart(const StoredServer& stored, const ServerCatalogOptions& options) {
-  if (absl::IsFailedPrecondition(stored.fault)) return true;
-  return !stored.is_readable && (absl::IsPermissionDenied(stored.fault) ||
-                                 (absl::IsDataLoss(stored.fault) && !options.runs_without_data));
 }
 
 }  // namespace
@@ -63,58 +51,24 @@ absl::StatusOr<std::unique_ptr<ServerCatalog>> ServerCatalog::Start(ServerCatalo
 ServerCatalog::ServerCatalog(ServerCatalogOptions options, const Clock& clock, std::in_place_t)
     : options_(std::move(options)),
       clock_(clock),
-      freshness_(options_.data_dir.empty() ? "" : DataDirectory::LastContactPath(options_.data_dir),
-                 clock, options_.max_stale),
+      last_contact_(
+          options_.data_dir.empty() ? "" : DataDirectory::LastContactPath(options_.data_dir),
+          clock),
       loop_(std::make_unique<Loop>("raft")),
       proposals_(
           *loop_, clock_, counters_, [this] { Drain(); }, options_.queue_bytes) {}
-
-// Without a Raft ID, it is an observer.
-peer::v1::Server ServerCatalog::MakeSelf(uint64_t raft_id) const {
-  peer::v1::Server self;
-  self.set_raft_id(raft_id != 0 ? raft_id : NewRaftId());
-  self.set_is_observer(raft_id == 0);
-  self.set_has_feed(true);
-  self.set_name(options_.node_name);
-  self.set_node_id(options_.node_id);
-  self.set_address(options_.address);
-  self.set_datacenter(options_.datacenter);
-  self.set_version(options_.version);
-  self.set_log_version(kLogVersion);
-  self.set_bootstrap_expect(options_.bootstrap_expect);
-  self.set_started_unix_ms(absl::ToUnixMillis(started_));
-  return self;
-}
 
 void ServerCatalog::Stop() {
   if (std::exchange(stopped_, true)) return;
   proposals_.Close();
   StopNode();
   if (desk_ != nullptr) desk_->Stop();
-  if (files_ != nullptr) files_->Stop();
+  storage_.Close();
   loop_->Stop();
-  if (files_ != nullptr) EndSourceReport();
 }
 
 absl::Status ServerCatalog::StartNode() {
-  StoredServer stored;
-  if (options_.data_dir.empty()) {
-    stored.raft_id = NewRaftId();
-    disk_ = std::make_unique<MemoryDisk>(
-        nullptr, NowMs, [this](std::function<void()> work) { loop_->Post(std::move(work)); });
-  } else {
-    auto files = std::make_unique<FileDisk>(options_.data_dir, MakeSelf(NewRaftId()), *loop_);
-    files_ = files.get();
-    disk_ = std::move(files);
-    if (options_.is_node_id_temporary) {
-      source_.Exclude(CatalogSource::Exclusion::kUnknownIdentity);
-      stored.fault = absl::UnavailableError(absl::StrFormat(
-          "%s could not be read at the start. Restart the agent once it can", options_.data_dir));
-    } else {
-      stored = files_->OpenAndWait({});
-    }
-    if (PreventsStart(stored, options_)) return stored.fault;
-  }
+  ASSIGN_OR_RETURN(const StoredServer stored, storage_.Open(*loop_));
   absl::Status started;
   loop_->PostAndWait([&] { started = MakeNode(stored); });
   RETURN_IF_ERROR(started);
@@ -127,13 +81,13 @@ absl::Status ServerCatalog::StartNode() {
     // Also before there is a cluster: who asks for something then is not kept waiting for ever.
     ticker_ = std::make_unique<LoopTimer>(loop_->uv());
     ticker_->Every(absl::Milliseconds(options_.heartbeat_ms), [this] { Tick(); });
-    StartFrom(stored);
+    storage_.StartFrom(stored);
     const absl::Status& failure = node_->engine().failure();
-    if (absl::IsDataLoss(failure) && !standing().has_catalog && !options_.runs_without_data) {
+    if (absl::IsDataLoss(failure) && !storage_.has_catalog() && !options_.runs_without_data) {
       started = failure;
       return;
     }
-    WatchSource();
+    storage_.Tick();
     membership_->StartSeeking();
   });
   return started;
@@ -141,8 +95,8 @@ absl::Status ServerCatalog::StartNode() {
 
 absl::Status ServerCatalog::MakeNode(const StoredServer& stored) {
   RaftNodeOptions options;
-  options.peak_size = stored_peak_size_ = stored.peak_size;
-  options.self = MakeSelf(stored.raft_id);
+  options.peak_size = stored.peak_size;
+  options.self = storage_.MakeSelf(stored.raft_id);
   options.engine = {.id = options.self.raft_id(),
                     .election_timeout_ms = options_.election_timeout_ms,
                     .heartbeat_ms = options_.heartbeat_ms,
@@ -154,53 +108,30 @@ absl::Status ServerCatalog::MakeNode(const StoredServer& stored) {
   options.hold = options_.hold;
   options.autopilot = options_.autopilot;
   options.seed = SecureRandomU64();
-  options.makes_images = files_ != nullptr;
+  options.makes_images = storage_.has_files();
   RaftNodeHost& host = *this;
-  node_ = std::make_unique<RaftNode>(options, *disk_, host);
+  node_ = std::make_unique<RaftNode>(options, storage_.disk(), host);
   node_->state_machine().SetTemporaryDirectory(options_.data_dir);
-  node_->state_limit().SetOwn(
-      state_limit_watch_.OwnBytesMax(files_ == nullptr ? UINT64_MAX : files_->total_bytes()));
+  node_->state_limit().SetOwn(state_limit_watch_.OwnLimit(storage_.disk_bytes()));
   published_ = &node_->state_machine().published();
+  if (options_.dns != nullptr) feeding_dns_ = options_.dns->Follow(*published_);
   keys_ = std::make_unique<KeyAccess>(node_->state_machine().published_keys(), proposals_);
   transport_ = std::make_unique<RaftTransport>(
       options_, *loop_, *node_, counters_,
       RaftTransport::Events{
-          .adopt_cluster = [this](const std::string& id) { return AdoptCluster(id); },
+          .adopt_cluster = [this](const std::string& id) { return storage_.AdoptCluster(id); },
           .introduce = [this](const auto& request) { return membership_->Answer(request); }});
   if (!options_.listen.empty() && !options_.alone) RETURN_IF_ERROR(transport_->Connect());
-  transport_->SetSnapshotDirectory(stored.fault.ok() ? disk_->directory() : "");
-  transport_->SetClusterId(cluster_id_ = stored.cluster_id);
   membership_ = MakeMembership();
-  membership_->OnOpened(stored.peers);
-  // Before other servers can call, which would start an engine that has not stopped.
-  if (!stored.fault.ok()) engine_started_ = true;
+  storage_.Attach(*node_, *transport_, *membership_, stored);
   admin_ = std::make_unique<ServerAdmin>(*loop_, *node_, *membership_, clock_);
   if (!options_.listen.empty()) desk_ = MakeDesk();
   return absl::OkStatus();
 }
 
 std::unique_ptr<Membership> ServerCatalog::MakeMembership() {
-  using Exclusion = CatalogSource::Exclusion;
-  const Membership::Host host = {
-      .is_started = [this] { return engine_started_; },
-      .start = [this](bool bootstrap) { StartEngine(bootstrap); },
-      .cluster_id = [this] { return cluster_id_; },
-      .keep_peers =
-          [this](const auto& peers) {
-            if (files_ != nullptr) files_->SetPeers(peers);
-          },
-      .observe = [this](const auto& cluster_id) { SetClusterId(cluster_id); },
-      .stand_down = [this](const auto& cluster_id,
-                           const auto& why) { Observe(Exclusion::kSuperseded, cluster_id, why); },
-      .return_to_former =
-          [this] {
-            if (source_.exclusion() != Exclusion::kSuperseded) return;
-            to_observe_.clear();
-            source_.Exclude(Exclusion::kNone);
-          },
-      .yield_raft_id =
-          [this](const auto& why) { Observe(Exclusion::kSharedIdentity, cluster_id_, why); },
-      .leaderless = [this] { return Lag() + freshness_.stored_age(); }};
+  Membership::Host host = storage_.MakeMembershipHost();
+  host.leaderless = [this] { return MonotonicTime::Now() - CurrentAt(); };
   return std::make_unique<Membership>(Membership::Parts{.loop = *loop_,
                                                         .node = *node_,
                                                         .claims = claims_,
@@ -237,114 +168,22 @@ Subscription ServerCatalog::ServeHttp(AgentDesk::HttpHandler handler) {
   return desk_ == nullptr ? Subscription() : desk_->ServeHttp(std::move(handler));
 }
 
-void ServerCatalog::StartFrom(const StoredServer& stored) {
-  is_disk_open_ = stored.fault.ok();
-  if (stored.fault.ok()) {
-    if (membership_->MayStartAtOnce()) StartEngine(options_.bootstrap);
-    return;
-  }
-  if (stored.is_readable) {
-    node_->StartReadOnly(stored.fault, stored.is_complete);
-  } else {
-    node_->Stop(stored.fault);
-  }
-  OnEngineStarted(stored.is_complete);
-}
-
-void ServerCatalog::StartEngine(bool bootstrap) {
-  // Who was part of a cluster begins no other, even when nothing is left of its log.
-  const absl::Status begun = node_->Start(bootstrap && cluster_id_.empty());
-  if (absl::IsDataLoss(begun)) node_->Stop(ExplainDamage(options_.data_dir, begun));
-  OnEngineStarted(true);
-}
-
 void ServerCatalog::OnEngineStarted(bool is_complete) {
-  engine_started_ = true;
   if (!std::exchange(is_settling_, true)) {
     // Before the loop waits, and after it has handled what woke it.
     const auto settle = [](auto* handle) { static_cast<ServerCatalog*>(handle->data)->Settle(); };
     uv_prepare_start(prepare_.Init(this, uv_prepare_init, loop_->uv()), settle);
     uv_check_start(check_.Init(this, uv_check_init, loop_->uv()), settle);
   }
-  if (freshness().load() == registry::Freshness::kAbsent) {
+  if (!freshness_.has_catalog() && storage_.has_catalog()) {
     const int64_t changed = Published<registry::Snapshot>::ReadGuard(*published_)->changed_unix_s();
-    freshness_.OnStart(standing().has_catalog, PositionOf(node_->engine()),
-                       absl::FromUnixSeconds(changed));
-    if (!is_complete && standing().has_catalog) freshness_.OnLoss();
+    freshness_.OnLoaded(last_contact_.Load(absl::FromUnixSeconds(changed)),
+                        is_complete && last_contact_.IsComplete(PositionOf(node_->engine())),
+                        MonotonicTime::Now());
+    // What is left of a damaged log is all that this server will have.
+    if (!is_complete) freshness_.shared().SetWhole();
   }
   Settle();
-}
-
-void ServerCatalog::WatchSource() {
-  if (files_ == nullptr) return;
-  const RaftEngine& engine = node_->engine();
-  const bool is_unloaded = node_->Unload();
-  if (is_unloaded && std::exchange(is_disk_open_, false)) files_->Close();
-  if (engine.has_other_history() && source_.exclusion() == CatalogSource::Exclusion::kNone)
-    source_.Exclude(CatalogSource::Exclusion::kOtherHistory);
-  if (is_unloaded && !to_observe_.empty()) {
-    const absl::Status why = engine.failure();
-    peer::v1::Server observer = MakeSelf(0);
-    if (source_.exclusion() == CatalogSource::Exclusion::kSharedIdentity)
-      observer.set_shared_id(std::string(why.message()));
-    SetClusterId(std::exchange(to_observe_, {}));
-    ResetNode(observer, {});
-    node_->DistrustState();
-    node_->Stop(why);
-  }
-  const CatalogSource::State before = source_.state();
-  const bool has_catalog = standing().has_catalog;
-  if (const auto reopen =
-          source_.Next({.is_storing = engine.is_storing(),
-                        .is_unloaded = is_unloaded,
-                        .is_led_by_other = !engine.is_leader() && engine.leader() != 0,
-                        .has_catalog = has_catalog,
-                        .is_state_trusted = engine.last_applied() > 0},
-                       MonotonicTime::Now())) {
-    if (reopen->discards_log) files_->DiscardLog();
-    files_->Open({.may_create = reopen->may_create, .reads_despite_fault = !has_catalog},
-                 [this](const StoredServer& stored) { OnReopened(stored); });
-  }
-  // Temporary files would fail or hang too.
-  transport_->SetSnapshotDirectory(engine.is_storing() || source_.is_diverged() ? disk_->directory()
-                                                                                : "");
-  node_->state_machine().SetTemporaryDirectory(engine.is_storing() ? options_.data_dir : "");
-  ReportSource(source_, before, engine, *disk_);
-}
-
-void ServerCatalog::OnReopened(const StoredServer& stored) {
-  source_.OnOpened();
-  is_disk_open_ = stored.fault.ok();
-  if (ticker_ == nullptr || source_.exclusion() != CatalogSource::Exclusion::kNone) return;
-  // The feed may have brought a catalog meanwhile.
-  if (!stored.fault.ok() && (!stored.is_readable || standing().has_catalog)) {
-    disk_->Load();  // Closes the snapshot.
-    return node_->Stop(stored.fault);
-  }
-  if (!stored.cluster_id.empty() && stored.cluster_id != cluster_id_) {
-    node_->DistrustState();
-    SetClusterId(stored.cluster_id);
-  }
-  if (!cluster_id_.empty()) files_->SetClusterId(cluster_id_);
-  ResetNode(MakeSelf(stored.raft_id), stored);
-  engine_started_ = false;
-  StartFrom(stored);
-  WatchSource();
-}
-
-void ServerCatalog::ResetNode(const peer::v1::Server& self, const StoredServer& stored) {
-  const bool is_new = self.raft_id() != node_->self().raft_id();
-  node_->Reset(self, stored_peak_size_ = stored.peak_size);
-  if (is_new) transport_->OnNewSelf();
-  membership_->OnOpened(stored.peers);
-}
-
-void ServerCatalog::Observe(CatalogSource::Exclusion exclusion, const std::string& cluster_id,
-                            const std::string& why) {
-  source_.Exclude(exclusion);
-  to_observe_ = cluster_id;
-  node_->Stop(absl::FailedPreconditionError(why));
-  WatchSource();
 }
 
 void ServerCatalog::StopNode() {
@@ -352,7 +191,7 @@ void ServerCatalog::StopNode() {
   service_.reset();
   if (admin_ != nullptr) admin_->Stop();
   // So that the next start has the whole catalog before it has a leader.
-  if (files_ != nullptr && node_ != nullptr) {
+  if (storage_.has_files() && node_ != nullptr) {
     const MonotonicTime deadline = MonotonicTime::Now() + kLastSnapshotMax * TimeoutFactor();
     const RaftEngine& engine = node_->engine();
     const auto has_changed = [&engine] { return engine.snapshot_index() < engine.last_applied(); };
@@ -370,8 +209,10 @@ void ServerCatalog::StopNode() {
   loop_->PostAndWait([&] {
     if (node_ == nullptr) return closed.count_down();
     Drain();
-    if (node_->engine().is_storing()) freshness_.OnStop(PositionOf(node_->engine()));
+    if (node_->engine().is_storing() && freshness().was_current())
+      last_contact_.StoreStop(freshness_.current_at(), PositionOf(node_->engine()));
     ticker_.reset();
+    storage_.Stop();
     if (membership_ != nullptr) membership_->Stop();
     prepare_.Close();
     check_.Close();
@@ -399,7 +240,7 @@ void ServerCatalog::Drain() {
       if (may.ok())
         may = claims_.Admit(*snapshot, clock_.Monotonic(), proposal.command, may_remove);
       if (!may.ok()) proposal.done(may);
-      if (may.ok() && is_own && engine_started_) own_changes_.Add(proposal.command);
+      if (may.ok() && is_own && storage_.has_started()) own_changes_.Add(proposal.command);
       return !may.ok();
     });
   }
@@ -411,7 +252,7 @@ void ServerCatalog::Drain() {
   }
   // Not left to the turn's end: a log in memory hands what it has written to the loop, which then
   // does it before it waits again.
-  if (engine_started_) Settle();
+  if (storage_.has_started()) Settle();
 }
 
 void ServerCatalog::Settle() {
@@ -426,11 +267,10 @@ void ServerCatalog::Settle() {
   lease_end_.store(node_->reads().lease_end());
   is_blocked_.store(node_->lag().is_blocked() || !node_->engine().is_storing(),
                     std::memory_order_relaxed);
-  current_at_.store(node_->lag().current_at());
   const uint64_t leader = node_->engine().leader();
   if (leader != 0 && std::exchange(last_leader_, leader) != leader) ++counters_.leader_changes;
-  if (leader != 0) freshness_.OnLeaderKnown();
-  if (freshness().load(std::memory_order_relaxed) != registry::Freshness::kFresh) CatchUp();
+  current_at_.store(CurrentAt());
+  if (!freshness_.is_fresh()) CatchUp();
   if (discards) on_caught_up_.Emit();
 }
 
@@ -442,23 +282,42 @@ void ServerCatalog::ApplyOwnChanges() {
   StateMachine& state = node_->state_machine();
   // An election takes less, and the changes are then committed as usual.
   if (state.has_unpublished() ||
-      (freshness_.knowledge() == Knowledge::kAll && Lag() < kOwnChangesAfter))
+      (last_leader_ != 0 && freshness().was_current() && Lag() < kOwnChangesAfter))
     return;
   own_changes_.ApplyWaiting(state);
   node_->Settle();
 }
 
-ServerFreshness::Standing ServerCatalog::standing() const {
+MonotonicTime ServerCatalog::CurrentAt() const {
+  const MonotonicTime since_start = node_->lag().current_at();
+  return last_leader_ == 0 && freshness_.has_catalog()
+             ? std::min(freshness_.current_at(), since_start)
+             : since_start;
+}
+
+void ServerCatalog::OnBehind() {
+  const MonotonicTime now = MonotonicTime::Now();
+  // Not so a follower: as it replays the log from its beginning, it passes through states that are
+  // long gone.
+  if (!freshness_.has_catalog() && is_leader() && storage_.has_catalog())
+    freshness_.OnLoaded(now, false, now);
   const CatalogLag& lag = node_->lag();
-  return {.is_leader = is_leader(),
-          .is_led = node_->engine().leader() != 0 && !lag.is_blocked() &&
-                    MonotonicTime::Now() - lag.heard() <= kStaleAfter,
-          .has_catalog = node_->state_machine().last_index() > 1,
-          .is_storing = node_->engine().is_storing()};
+  freshness_.OnBehind(
+      node_->engine().leader() != 0 && !lag.is_blocked() && now - lag.heard() <= kStaleAfter, now);
+}
+
+void ServerCatalog::CheckStillFresh() {
+  const MonotonicTime current_at = node_->lag().current_at();
+  freshness_.OnCurrent(current_at);
+  const bool is_stale = Lag() > kStaleAfter;
+  // Otherwise the disk has an older catalog, or another one.
+  if (node_->engine().is_storing())
+    is_stale ? last_contact_.Store(current_at) : last_contact_.StoreIfDue(current_at);
+  if (is_stale) OnBehind();
 }
 
 void ServerCatalog::OnFresh() {
-  if (!IsLed() || !freshness_.OnConfirmed()) return;
+  if (!IsLed() || !freshness_.OnCurrent(node_->lag().current_at())) return;
   next_pulse_ = {};
   are_parts_stale_ = false;
   if (desk_ != nullptr) desk_->SetStaleSince(0);
@@ -467,16 +326,14 @@ void ServerCatalog::OnFresh() {
 
 void ServerCatalog::CatchUp() {
   if (IsLed() && IsReadable(ReadMode::kDefault)) return OnFresh();
-  freshness_.OnBehind(standing());
+  // An only server that cannot store has every change, but no leader to confirm that.
+  if (IsReadable(ReadMode::kDefault)) freshness_.shared().SetWasCurrent();
+  OnBehind();
   if (!IsLed() || std::exchange(catching_up_, true)) return;
   node_->Read(ReadMode::kDefault, [this](const absl::Status& status) {
     catching_up_ = false;
     if (status.ok()) OnFresh();
   });
-}
-
-Knowledge ServerCatalog::knowledge() const {
-  return IsReadable(ReadMode::kDefault) ? Knowledge::kAll : freshness_.knowledge();
 }
 
 void ServerCatalog::Pulse() {
@@ -485,22 +342,36 @@ void ServerCatalog::Pulse() {
   pulse.set_index(node_->state_machine().last_index());
   pulse.set_fingerprint(node_->state_machine().fingerprint());
   pulse.set_cluster_id(status.cluster_id);
-  pulse.set_age_ms(absl::ToInt64Milliseconds(
-      std::min(AgeOfId(status.cluster_id, clock_.Now()),
-               AgeOfId(node_->state_machine().last_restore_id(), clock_.Now()))));
+  restored_at_ =
+      std::max(UnixMsOfId(status.cluster_id), UnixMsOfId(node_->state_machine().last_restore_id()));
+  pulse.set_age_ms(absl::ToUnixMillis(clock_.Now()) - confirmed_at());
   pulse.set_why_no_election(ToUtf8(status.why_no_election));
   *pulse.mutable_leader() = status.leader;
   pulse.set_last_contact_ms(absl::ToInt64Milliseconds(status.last_contact));
-  pulse.set_behind(knowledge() != Knowledge::kAll);
+  pulse.set_behind(!freshness().was_current());
   for (const AutopilotServer& server : status.autopilot.servers) {
     *pulse.add_servers() = server.server;
   }
   desk_->Tell(std::move(pulse));
-  const std::string ahead = desk_->AgentAhead();
-  ReportTrouble("agent.server", "Client agents have changes that the servers have lost",
-                ahead.empty()
-                    ? absl::OkStatus()
-                    : absl::DataLossError(absl::StrFormat("run `pharos status` on %s", ahead)));
+}
+
+void ServerCatalog::ReportContacts() {
+  const RaftEngine& engine = node_->engine();
+  if (!contacts_.TakeReportTurn(engine.leader(), MonotonicTime::Now())) return;
+  peer::v1::Message message;
+  message.mutable_contacts()->add_nodes(options_.node_key);
+  if (desk_ != nullptr) {
+    for (const uint64_t key : desk_->Contacts()) message.mutable_contacts()->add_nodes(key);
+  }
+  if (!engine.is_leader()) {
+    SendTo(engine.leader(), std::move(message));
+    return;
+  }
+  OnContacts(message.contacts());
+  Contacts::ServerIds servers;
+  for (const AutopilotServer& each : node_->servers().State().servers)
+    servers[registry::LowerCase(each.server.name())] = each.server.node_id();
+  contacts_.Update(std::move(servers), MonotonicTime::Now());
 }
 
 void ServerCatalog::OnApplied(uint64_t index, Octets entry) {
@@ -524,10 +395,15 @@ void ServerCatalog::Tick() {
   const bool is_pulse_due = MonotonicTime::Now() >= next_pulse_;
   if (is_pulse_due) next_pulse_ = MonotonicTime::Now() + kPulseInterval;
   if (is_pulse_due && desk_ != nullptr) Pulse();
-  WatchSource();
-  if (!engine_started_) return;
+  storage_.Tick();
+  if (!storage_.has_started()) return;
   membership_->WatchPool();
-  freshness_.OnSilence(Lag(), standing());
+  ReportContacts();
+  if (options_.dns != nullptr) {
+    options_.dns->OnCurrentAt(node_->lag().current_at(), MonotonicTime::Now());
+    options_.dns->Refresh(*published_, MonotonicTime::Now());
+  }
+  if (freshness_.is_fresh()) CheckStillFresh();
   if (desk_ != nullptr && freshness().load() != registry::Freshness::kFresh &&
       !std::exchange(are_parts_stale_, true)) {
     desk_->SetStaleSince(node_->lag().current_at().millis());
@@ -544,15 +420,10 @@ void ServerCatalog::Tick() {
       ReportClusterHealth(state, node_->engine().id(), counters_);
     });
   }
-  state_limit_watch_.Tick(*node_, files_ == nullptr ? UINT64_MAX : files_->total_bytes());
+  state_limit_watch_.Tick(*node_, storage_.disk_bytes());
   UpdateCounters(*node_, counters_);
   if (const PeerClient* client = transport_->client())
     counters_.messages_dropped = client->counters().dropped;
-  if (files_ == nullptr || !node_->engine().is_storing() ||
-      node_->state_machine().cluster_id().empty())
-    return;
-  if (std::exchange(stored_peak_size_, node_->peak_size()) != node_->peak_size())
-    files_->SetPeakSize(stored_peak_size_);
 }
 
 bool ServerCatalog::IsReadable(ReadMode mode) const {
@@ -575,7 +446,7 @@ void ServerCatalog::WhenReadable(ReadMode mode, StatusDone done) {
 absl::Duration ServerCatalog::last_contact() const {
   if (is_leader() && !is_blocked_.load(std::memory_order_relaxed)) return absl::ZeroDuration();
   const MonotonicTime current_at = current_at_.load();
-  return MonotonicTime::Now() - current_at + freshness_.stored_age();
+  return MonotonicTime::Now() - current_at;
 }
 
 void ServerCatalog::WithStatus(View view, std::function<void(ConsensusStatus)> done) {
@@ -597,21 +468,6 @@ ConsensusStatus ServerCatalog::status() {
   return status;
 }
 
-absl::Status ServerCatalog::AdoptCluster(const std::string& cluster_id) {
-  if (files_ == nullptr)
-    return absl::FailedPreconditionError("this server is a standalone cluster");
-  // Another server may have called at the same time.
-  if (!cluster_id_.empty() && cluster_id_ != cluster_id)
-    return absl::FailedPreconditionError(DescribeMismatch(cluster_id_, cluster_id));
-  OnClusterId(cluster_id);
-  if (!engine_started_) StartEngine(false);
-  return absl::OkStatus();
-}
-
-void ServerCatalog::SetClusterId(const std::string& cluster_id) {
-  transport_->SetClusterId(cluster_id_ = cluster_id);
-}
-
 void ServerCatalog::OnPublished(const registry::Changes& changes) {
   ++counters_.publications;
   {
@@ -624,29 +480,8 @@ void ServerCatalog::OnPublished(const registry::Changes& changes) {
 
 void ServerCatalog::OnClusterId(const std::string& cluster_id) {
   if (desk_ != nullptr) desk_->SetClusterId(cluster_id);
-  // A recovery that could not be carried out has left the former log.
-  if (IsLaterRecovery(cluster_id_, cluster_id)) return;
-  if (files_ == nullptr || cluster_id == cluster_id_) return;
-  if (!cluster_id_.empty()) {
-    // Others' messages are compared before, so this is what the server's own log has begun again.
-    OnFatal(absl::StrFormat(
-        "%s/raft belongs to cluster %s, but its log belongs to cluster %s: the log is damaged and "
-        "its first entries are lost. %s",
-        options_.data_dir, cluster_id_, cluster_id, HowToStartOver(options_.data_dir)));
-  }
-  SetClusterId(cluster_id);
-  files_->SetClusterId(cluster_id);
-}
-
-void ServerCatalog::OnDiverged(uint64_t index) {
-  CHECK(files_ != nullptr);  // A server in memory has no peers.
-  source_.OnDiverged(MonotonicTime::Now());
-  if (source_.is_diverged_again()) return;
-  PHAROS_LOG(kError, "agent.server",
-             "This server has diverged: its data differ from those of the other servers at index "
-             "%d. Fetching the leader's data; the former log is kept "
-             "in raft/log.old. Check this machine's disk and memory",
-             index);
+  if (const absl::Status stored = storage_.OnClusterId(cluster_id); !stored.ok())
+    OnFatal(std::string(stored.message()));
 }
 
 void ServerCatalog::OnFatal(const std::string& why) {

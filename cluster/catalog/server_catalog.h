@@ -15,19 +15,20 @@
 #include "base/loop.h"
 #include "cluster/catalog/agent_desk.h"
 #include "cluster/catalog/catalog_access.h"
-#include "cluster/catalog/catalog_source.h"
+#include "cluster/catalog/freshness_tracker.h"
 #include "cluster/catalog/key_access.h"
+#include "cluster/catalog/last_contact.h"
 #include "cluster/catalog/own_changes.h"
 #include "cluster/catalog/proposal_queue.h"
 #include "cluster/catalog/raft_transport.h"
 #include "cluster/catalog/server_admin.h"
-#include "cluster/catalog/server_freshness.h"
 #include "cluster/catalog/server_status.h"
+#include "cluster/catalog/server_storage.h"
 #include "cluster/catalog/state_limit_watch.h"
 #include "cluster/members/membership.h"
 #include "cluster/members/node_claims.h"
+#include "cluster/members/node_contacts.h"
 #include "cluster/raft/cluster_id.h"
-#include "cluster/raft/file_disk.h"
 #include "cluster/raft/raft_node.h"
 #include "proto/catalog.pb.h"
 
@@ -62,8 +63,7 @@ class ServerCatalog : public CatalogAccess, private RaftNodeHost {
     return on_caught_up_.Add(std::move(listener));
   }
   // Until the leader, or its log, was heard since the start, what is published is old, or nothing.
-  const registry::SharedFreshness& freshness() const { return freshness_.freshness(); }
-  Knowledge knowledge() const override;
+  const registry::SharedFreshness& freshness() const override { return freshness_.shared(); }
   const Published<registry::Snapshot>& published() const override { return *published_; }
   bool has_leader() const override { return has_leader_.load(std::memory_order_acquire); }
   bool is_leader() const override { return is_leader_.load(std::memory_order_acquire); }
@@ -83,6 +83,11 @@ class ServerCatalog : public CatalogAccess, private RaftNodeHost {
 
   // Empty if it has none yet. From any thread.
   std::string cluster_id() const { return transport_->cluster_id(); }
+  // When the cluster was founded, recovered or restored, or this server was told to join others, in
+  // Unix milliseconds; 0: not known. Both from any thread.
+  int64_t confirmed_at() const { return std::max(restored_at_.load(), joined_at_.load()); }
+  void OnJoinCommand() { joined_at_ = absl::ToUnixMillis(clock_.Now()); }
+  std::shared_ptr<const Contacts> contacts() const { return contacts_.contacts(); }
   Membership& membership() { return *membership_; }
   // Tells what becomes of a member of the datacenter's pool. From any thread.
   void OnMember(const gossip::MemberEvent& event) { claims_.OnMember(event, clock_.Monotonic()); }
@@ -115,29 +120,17 @@ class ServerCatalog : public CatalogAccess, private RaftNodeHost {
   void OnRestored(uint64_t index) override;
   void OnEarlierEntries(const EarlierEntries& earlier) override;
   std::string NewClusterId() override { return NewTimedId(clock_.Now()); }
-  void OnDiverged(uint64_t index) override;
+  void OnDiverged(uint64_t index) override { storage_.OnDiverged(index); }
+  void OnContacts(const peer::v1::ContactReport& report) override {
+    contacts_.OnReport(report, MonotonicTime::Now());
+  }
   [[noreturn]] void OnFatal(const std::string& why) override;
 
   absl::Status MakeNode(const StoredServer& stored);
   std::unique_ptr<Membership> MakeMembership();
   std::unique_ptr<AgentDesk> MakeDesk();
-  // Starts it, once it is known how: alone, with others, or with what the disk has.
-  void StartEngine(bool bootstrap);
-  // The same if that is known already, or else as far as a disk with a fault allows.
-  void StartFrom(const StoredServer& stored);
   void OnEngineStarted(bool is_complete);
-  absl::Status AdoptCluster(const std::string& cluster_id);
-  void SetClusterId(const std::string& cluster_id);
   ConsensusStatus MakeStatus() const { return MakeServerStatus(*node_, *membership_); }
-
-  // Carries out what `source_` decides.
-  void WatchSource();
-  void OnReopened(const StoredServer& stored);
-  void ResetNode(const peer::v1::Server& self, const StoredServer& stored);
-  // Leaves Raft, and follows the leader of that cluster in memory.
-  void Observe(CatalogSource::Exclusion exclusion, const std::string& cluster_id,
-               const std::string& why);
-  peer::v1::Server MakeSelf(uint64_t raft_id) const;
 
   // Gives the node what is queued, but for what its author may not do.
   void Drain();
@@ -146,42 +139,43 @@ class ServerCatalog : public CatalogAccess, private RaftNodeHost {
   // Finds out whether what it has is as new as the leader had it since the start.
   void CatchUp();
   void OnFresh();
+  void OnBehind();
+  void CheckStillFresh();
   // For how long the cluster may have had changes that this server lacks, or could take none.
   absl::Duration Lag() const { return MonotonicTime::Now() - node_->lag().current_at(); }
   // Whether a leader is known, and changes arrive from it.
   bool IsLed() const;
-  ServerFreshness::Standing standing() const;
+  // When it last had all changes, also before the start.
+  MonotonicTime CurrentAt() const;
   // Makes changes of this server's own node visible here while there is no leader to commit them.
   void ApplyOwnChanges();
   // Tells followers of the catalog how this server stands, about once a second.
   void Pulse();
+  void ReportContacts();
 
   const ServerCatalogOptions options_;
   StateLimitWatch state_limit_watch_{options_.state_bytes_max};
   const Clock& clock_;
-  const WallTime started_ = clock_.Now();
   std::atomic<bool> has_leader_{false}, is_leader_{false};
   std::atomic<bool> sees_pool_{true};
   AtomicTime lease_end_;
+  std::atomic<int64_t> restored_at_{0}, joined_at_{0};
   std::atomic<bool> is_blocked_{false};  // It cannot store, or the leader cannot commit.
   AtomicTime current_at_{MonotonicTime::Now()};
 
   // Of the raft thread.
-  ServerFreshness freshness_;
-  CatalogSource source_;
-  std::string cluster_id_;  // Empty: of none yet.
-  std::string to_observe_;  // The ID of a cluster, until the engine has let go of the log.
-  uint32_t stored_peak_size_ = 0;
-  bool engine_started_ = false;  // Also if it has stopped since.
-  bool is_disk_open_ = false, is_settling_ = false;
+  FreshnessTracker freshness_{"agent.server", options_.max_stale};
+  LastContact last_contact_;
+  bool is_settling_ = false;
   uint64_t last_leader_ = 0;
   bool catching_up_ = false;
   bool are_parts_stale_ = false;  // As `desk_` was told.
   OwnChanges own_changes_{options_.node_id};
   Signal<> on_caught_up_;
   NodeClaims claims_;
-  std::unique_ptr<RaftDisk> disk_;
-  FileDisk* files_ = nullptr;  // The same; null: in memory.
+  NodeContacts contacts_;
+  ServerStorage storage_{options_, clock_,
+                         [this](bool is_complete) { OnEngineStarted(is_complete); }};
   std::unique_ptr<RaftNode> node_;
   std::unique_ptr<RaftTransport> transport_;
   const Published<registry::Snapshot>* published_ = nullptr;
@@ -197,6 +191,7 @@ class ServerCatalog : public CatalogAccess, private RaftNodeHost {
   std::unique_ptr<Loop> loop_;
   ProposalQueue proposals_;
   std::unique_ptr<PeerService> service_;  // Of the thread that starts and stops.
+  Subscription feeding_dns_;
   bool stopped_ = false;
 };
 

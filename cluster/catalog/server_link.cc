@@ -4,6 +4,7 @@
 #include <vector>
 
 #include "absl/strings/str_cat.h"
+#include "base/fault.h"
 #include "base/log.h"
 #include "cluster/follow/catalog_service.h"
 #include "cluster/follow/older_follower.h"
@@ -15,6 +16,7 @@ namespace {
 // A server that has had no leader for longer is left for another.
 constexpr absl::Duration kElectionMax = absl::Seconds(15);
 constexpr absl::Duration kBalanceInterval = absl::Seconds(10);
+constexpr absl::Duration kSeekConfiguredInterval = absl::Seconds(30);
 
 }  // namespace
 
@@ -42,6 +44,21 @@ void ServerLink::Tick(bool has_catalog) {
     Leave();
     Open(*better);
   }
+}
+
+void ServerLink::SeekConfigured(const std::string& cluster_id) {
+  const std::optional<std::string> address = clusters_.FindConfigured(cluster_id);
+  ReportFault(
+      FaultKind::kWrongCluster,
+      address ? absl::FailedPreconditionError(absl::StrCat(
+                    "this agent still answers from its former cluster, and is trying ", *address))
+              : absl::OkStatus());
+  if (!address || !is_following() || *address == server_->address ||
+      MonotonicTime::Now() < seek_at_)
+    return;
+  seek_at_ = MonotonicTime::Now() + kSeekConfiguredInterval;
+  Leave();
+  Open(*address);
 }
 
 void ServerLink::Open(const std::string& address) {
@@ -136,14 +153,12 @@ std::vector<std::string> ServerLink::MembersOf(const peer::v1::Pulse& pulse) con
 void ServerLink::OnPulse(const peer::v1::Pulse& pulse, bool is_led, bool is_own) {
   const std::vector<std::string> members = MembersOf(pulse);
   choice_.SetKnown(members, heard_at_.millis());
-  if (!is_led) {
-    if (is_own) clusters_.OnLeaderless(server_->address);
-    return AddUnreached(kKnowsNoLeader);
-  }
+  const MonotonicTime contact = heard_at_ - absl::Milliseconds(pulse.last_contact_ms());
+  if (is_own) clusters_.OnOwnServer(members, is_led ? std::optional(contact) : std::nullopt);
+  if (!is_led) return AddUnreached(kKnowsNoLeader);
   led_at_ = heard_at_;
   if (!is_own) return;
   unreached_.clear();
-  clusters_.OnLed(members, heard_at_ - absl::Milliseconds(pulse.last_contact_ms()));
   for (const std::string& address : choice_.Addresses())
     choice_.SetOutsider(address, std::ranges::count(members, address) == 0);
 }

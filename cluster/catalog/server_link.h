@@ -55,6 +55,8 @@ class ServerLink {
   void Connect();
   // `has_catalog`: the server has one, so an election is worth waiting for.
   void Tick(bool has_catalog);
+  // Tries the cluster that retry_join names, if that is not `cluster_id`.
+  void SeekConfigured(const std::string& cluster_id);
   // Ends the stream. Fail also avoids the server for a while.
   void Leave();
   void Fail(std::string_view why);
@@ -98,7 +100,7 @@ class ServerLink {
   uint64_t stream_number_ = 0;
   std::optional<acl::Policy> policy_;
   bool has_responded_ = false, needs_new_channel_ = false, is_closed_ = false;
-  MonotonicTime heard_at_, led_at_, balanced_at_;
+  MonotonicTime heard_at_, led_at_, balanced_at_, seek_at_;
   std::map<std::string, std::string> unreached_;  // By address.
 };
 

@@ -15,11 +15,15 @@
 
 namespace pharos::cluster {
 
+class DnsCatalog;
+
 struct ServerCatalogOptions {
   std::string datacenter;
   std::string data_dir;  // Empty: everything is in memory.
   std::string node_name;
   std::string node_id;
+  uint64_t node_key = 0;              // As in cluster/members/node_contacts.h.
+  DnsCatalog* dns = nullptr;          // Borrowed; may be null.
   bool is_node_id_temporary = false;  // The log then counts as another node's, and stays closed.
   std::string address;                // Where other servers find this one: IP:PORT.
   std::string listen;                 // Where it listens for them, IP:PORT; empty: nowhere.

@@ -13,7 +13,7 @@ namespace {
 std::unique_ptr<grpc::Service> MakeIssuer(const ServerPortParts& parts) {
   const auto may_have = [parts](const std::string& token, const std::string& node) -> absl::Status {
     if (parts.options.access == nullptr) return absl::OkStatus();
-    if (parts.options.access->enabled() && parts.catalog.knowledge() == Knowledge::kNothing) {
+    if (parts.options.access->enabled() && !parts.catalog.freshness().is_whole()) {
       return absl::FailedPreconditionError("the server has not loaded the ACL tokens yet");
     }
     const Published<registry::Snapshot>::ReadGuard snapshot(parts.catalog.published());

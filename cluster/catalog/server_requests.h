@@ -42,6 +42,7 @@ class ServerRequests {
   // These send what waits. `pulse` tells which versions the servers run.
   void SendWrites(const peer::v1::Pulse& pulse);
   void SendReads();
+  void SendHeartbeatIfDue(const peer::v1::Pulse& pulse);
   // Offers the writes that wait to `take`, until it has returned true for them.
   void OfferWaiting(const std::function<bool(const catalog::v1::Command&)>& take);
   void OnApplied(uint64_t index) { pending_.OnApplied(index); }
@@ -66,6 +67,7 @@ class ServerRequests {
   const Parts parts_;
   std::deque<Waiting> waiting_;
   size_t calls_ = 0;
+  MonotonicTime heartbeat_at_ = MonotonicTime::Now();
   PendingRequests pending_;
   std::set<ReadMode> asking_;         // A call for reads of this mode is in progress.
   bool reads_wait_for_tick_ = false;  // The last such call failed.

@@ -5,7 +5,7 @@
 
 #include "absl/strings/str_cat.h"
 #include "absl/strings/str_join.h"
-#include "base/trouble.h"
+#include "base/fault.h"
 
 namespace pharos::cluster {
 
@@ -76,9 +76,9 @@ void ReportClusterHealth(const AutopilotState& state, uint64_t self, ConsensusCo
                                     " cannot store its log: ", server.disk_fault));
     }
   }
-  ReportTrouble(
-      "agent.server", "The servers need attention",
-      faults.empty() ? absl::OkStatus() : absl::UnavailableError(absl::StrJoin(faults, "; ")));
+  ReportFault(FaultKind::kOtherServers, faults.empty()
+                                            ? absl::OkStatus()
+                                            : absl::UnavailableError(absl::StrJoin(faults, "; ")));
 }
 
 }  // namespace pharos::cluster

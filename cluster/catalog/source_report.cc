@@ -4,25 +4,18 @@
 
 #include "absl/strings/str_cat.h"
 #include "absl/strings/str_format.h"
+#include "base/fault.h"
 #include "base/log.h"
-#include "base/trouble.h"
-#include "cluster/raft/troubles.h"
 
 namespace pharos::cluster {
 namespace {
 
-constexpr char kDataDamaged[] = "its data are damaged";
-constexpr char kDivergedTwice[] = "it has diverged twice within an hour";
-constexpr char kSuperseded[] = "the cluster was recovered without it";
-constexpr char kSharedIdentity[] = "another server has its ID";
-constexpr char kOtherHistory[] = "the cluster has lost changes that this server has";
-
-void ReportNotStoring(std::string_view cause, const absl::Status& status) {
-  for (const char* each :
-       {"", kDataDamaged, kDivergedTwice, kSuperseded, kSharedIdentity, kOtherHistory}) {
-    ReportTrouble("agent.raft",
-                  *each == '\0' ? kDiskTakesNothing : absl::StrCat(kOutsideRaft, " because ", each),
-                  each == cause ? status : absl::OkStatus());
+void ReportNotStoring(FaultKind kind, const absl::Status& cause) {
+  using enum FaultKind;
+  for (const Fault& each :
+       {Fault(kLogNotWritten), Fault(kLogDamaged), Fault(kSuperseded), Fault(kSharedRaftId),
+        Fault(kOutsideRaft, "it has diverged twice within an hour")}) {
+    ReportFault(each, each.kind == kind ? cause : absl::OkStatus());
   }
 }
 
@@ -43,12 +36,11 @@ void ReportSource(const CatalogSource& source, CatalogSource::State before,
                                                 ". This server still has all changes in memory, so "
                                                 "first run `pharos snapshot save -stale`"));
   }
-  ReportNotStoring(source.exclusion() == Exclusion::kSuperseded       ? kSuperseded
-                   : source.exclusion() == Exclusion::kSharedIdentity ? kSharedIdentity
-                   : source.exclusion() == Exclusion::kOtherHistory   ? kOtherHistory
-                   : source.is_diverged_again()                       ? kDivergedTwice
-                   : absl::IsDataLoss(why)                            ? kDataDamaged
-                                                                      : "",
+  ReportNotStoring(source.exclusion() == Exclusion::kSuperseded       ? FaultKind::kSuperseded
+                   : source.exclusion() == Exclusion::kSharedIdentity ? FaultKind::kSharedRaftId
+                   : source.is_diverged_again()                       ? FaultKind::kOutsideRaft
+                   : absl::IsDataLoss(why)                            ? FaultKind::kLogDamaged
+                                                                      : FaultKind::kLogNotWritten,
                    why);
   if (source.state() == before) return;
   PHAROS_LOG(kInfo, "agent.server", "%s",
@@ -58,6 +50,6 @@ void ReportSource(const CatalogSource& source, CatalogSource::State before,
                  : "This server serves the catalog that it has in memory");
 }
 
-void EndSourceReport() { ReportNotStoring("", absl::OkStatus()); }
+void EndSourceReport() { ReportNotStoring(FaultKind::kLogNotWritten, absl::OkStatus()); }
 
 }  // namespace pharos::cluster

@@ -1,4 +1,4 @@
-// Tells operators why a server does not store its log, as a trouble (base/trouble.h) and in the
+// Tells operators why a server does not store its log, as a fault (base/fault.h) and in the
 // log.
 #pragma once
 
@@ -10,7 +10,7 @@ namespace pharos::cluster {
 // To be called regularly. `before` is the state at the last call.
 void ReportSource(const CatalogSource& source, CatalogSource::State before,
                   const RaftEngine& engine, const RaftDisk& disk);
-// Ends the trouble.
+// Ends the fault.
 void EndSourceReport();
 
 }  // namespace pharos::cluster

@@ -3,8 +3,8 @@
 #include <algorithm>
 
 #include "absl/strings/str_format.h"
+#include "base/fault.h"
 #include "base/times.h"
-#include "base/trouble.h"
 #include "base/usable_memory.h"
 #include "cluster/raft/raft_node.h"
 
@@ -14,7 +14,7 @@ namespace {
 constexpr uint64_t kProgramBytes = uint64_t{64} << 20;
 constexpr uint64_t kStateBytesLeast = uint64_t{8} << 20;
 constexpr uint64_t kStatePercentOfMemory = 60;
-constexpr uint64_t kStatesOnDisk = 6;
+constexpr uint64_t kStatePercentOfDisk = 40;
 // The reserve, the write-ahead log and the free space below which changes are refused.
 constexpr uint64_t kDiskOverheadBytes = uint64_t{28} << 20;
 // The warning ends lower than it begins, so that a state near the threshold does not flood the log.
@@ -24,36 +24,39 @@ constexpr uint64_t kReadMemoryEveryMs = 1000;
 
 }  // namespace
 
-uint64_t DefaultStateBytesMax(uint64_t usable_memory_bytes, uint64_t disk_bytes) {
+StateLimit::Limit DefaultStateLimit(uint64_t usable_memory_bytes, uint64_t disk_bytes) {
   const uint64_t left = usable_memory_bytes - std::min(usable_memory_bytes, kProgramBytes);
   const uint64_t disk_left = disk_bytes - std::min(disk_bytes, kDiskOverheadBytes);
-  return std::max(std::min(left / 100 * kStatePercentOfMemory, disk_left / kStatesOnDisk),
-                  kStateBytesLeast);
+  const uint64_t by_memory = left / 100 * kStatePercentOfMemory,
+                 by_disk = disk_left / 100 * kStatePercentOfDisk;
+  return {std::max(std::min(by_memory, by_disk), kStateBytesLeast),
+          by_disk < by_memory ? peer::v1::LIMIT_CAUSE_DISK : peer::v1::LIMIT_CAUSE_MEMORY};
 }
 
-uint64_t StateLimitWatch::OwnBytesMax(uint64_t disk_bytes) const {
-  return configured_bytes_ != 0 ? configured_bytes_
-                                : DefaultStateBytesMax(UsableMemoryBytes(), disk_bytes);
+StateLimit::Limit StateLimitWatch::OwnLimit(uint64_t disk_bytes) const {
+  return configured_bytes_ != 0
+             ? StateLimit::Limit{configured_bytes_, peer::v1::LIMIT_CAUSE_SETTING}
+             : DefaultStateLimit(UsableMemoryBytes(), disk_bytes);
 }
 
 void StateLimitWatch::Tick(RaftNode& node, uint64_t disk_bytes) {
   StateLimit& limit = node.state_limit();
   if (NowMs() >= read_memory_at_ms_) {
     read_memory_at_ms_ = NowMs() + kReadMemoryEveryMs;
-    limit.SetOwn(OwnBytesMax(disk_bytes));
+    limit.SetOwn(OwnLimit(disk_bytes));
   }
   limit.Measure(node.engine().last_applied(), node.engine().last_index());
   const uint64_t percent = 100 * limit.bytes() / limit.bytes_max();
   is_warning_ = percent >= (is_warning_ ? kWarnDownToPercent : kWarnFromPercent);
   if (!is_warning_) refused_before_ = limit.refused();
   const bool refuses = percent >= 100 || limit.refused() > refused_before_;
-  ReportTrouble("agent.server", kStateNearlyFull,
-                is_warning_ ? absl::ResourceExhaustedError(absl::StrFormat(
-                                  "it takes %d of %d bytes (%d%% of limits.state_max_bytes)%s",
-                                  limit.bytes(), limit.bytes_max(), percent,
-                                  refuses ? "; writes that do not fit are refused" : ""))
-                            : absl::OkStatus(),
-                LogLevel::kWarn);
+  ReportFault(FaultKind::kStateNearlyFull,
+              is_warning_
+                  ? absl::ResourceExhaustedError(absl::StrFormat(
+                        "it takes %d of %d bytes (%d%% of limits.state_max_bytes); for more, %s%s",
+                        limit.bytes(), limit.bytes_max(), percent, limit.lowest().HowToRaise(),
+                        refuses ? "; writes that do not fit are refused" : ""))
+                  : absl::OkStatus());
 }
 
 }  // namespace pharos::cluster

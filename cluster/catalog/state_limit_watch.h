@@ -4,23 +4,22 @@
 
 #include <cstdint>
 
+#include "cluster/raft/state_limit.h"
+
 namespace pharos::cluster {
 
 class RaftNode;
 
-// The fault that is reported (base/trouble.h) from 80% of the limit on.
-inline constexpr char kStateNearlyFull[] = "The servers' state is nearly full";
-
 // The rest of the memory is for the program, queues, caches, the log and snapshots. The disk holds
-// the log, and for a moment two snapshots, which an only server has twice.
-uint64_t DefaultStateBytesMax(uint64_t usable_memory_bytes, uint64_t disk_bytes = UINT64_MAX);
+// the log, and for a moment two snapshots.
+StateLimit::Limit DefaultStateLimit(uint64_t usable_memory_bytes, uint64_t disk_bytes = UINT64_MAX);
 
 class StateLimitWatch {
  public:
   // `configured_bytes` is limits.state_max_bytes; 0 derives the limit from the machine.
   explicit StateLimitWatch(uint64_t configured_bytes) : configured_bytes_(configured_bytes) {}
 
-  uint64_t OwnBytesMax(uint64_t disk_bytes) const;
+  StateLimit::Limit OwnLimit(uint64_t disk_bytes) const;
   // To be called regularly.
   void Tick(RaftNode& node, uint64_t disk_bytes);
 

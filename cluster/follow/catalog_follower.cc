@@ -58,24 +58,16 @@ absl::Status CatalogFollower::Take(const peer::v1::FollowResponse& response) {
       !is_server_foreign()) {
     taken = CheckFingerprint(response.pulse().fingerprint());
   }
-  // One that is ahead goes on asking for changes, as the servers may get their data back.
-  broken_ = !taken.ok() && !is_ahead_;
+  broken_ = !taken.ok();
   return taken;
 }
 
-absl::Status CatalogFollower::MayGoBack() const {
-  return may_replace_ ? may_replace_({.cluster_id = cluster_id()}) : absl::OkStatus();
-}
-
 absl::Status CatalogFollower::Diverge() {
-  const absl::Status may = MayGoBack();
-  is_ahead_ = !may.ok();
-  RETURN_IF_ERROR(may);
-  diverged_ = true;
+  diverged_ = is_ahead_ = true;
   begun_at_ = 0;
   return absl::DataLossError(
       absl::StrFormat("the servers lack entry %d of this agent's replica: they were restored from "
-                      "older disks, recovered or reinstalled. Fetching their full catalog",
+                      "older disks, recovered or reinstalled",
                       index()));
 }
 
@@ -86,7 +78,7 @@ absl::Status CatalogFollower::CheckCluster(const std::string& cluster_id, const 
     diverged_ = true;
     return absl::FailedPreconditionError("the cluster was recovered without this server");
   }
-  if (may_replace_) RETURN_IF_ERROR(may_replace_({.cluster_id = cluster_id}));
+  if (may_replace_) RETURN_IF_ERROR(may_replace_(cluster_id));
   if (own_tokens_ == nullptr || IsLaterRecovery(cluster_id, state_.cluster_id()))
     return absl::OkStatus();
   awaits_restore_ = std::ranges::any_of(own_tokens_(), [&](const std::string& secret) {
@@ -103,14 +95,12 @@ absl::Status CatalogFollower::CheckFingerprint(uint64_t theirs) {
   const uint64_t ours = state_.fingerprint();
   if (ours != 0 && theirs != 0 && ours != theirs) return Diverge();
   matches_server_ = true;
-  is_ahead_ = false;
   return absl::OkStatus();
 }
 
 absl::Status CatalogFollower::TakeParts(const peer::v1::FollowResponse& response) {
   for (const peer::v1::ImagePart& part : response.image()) {
     if (part.first()) image_.clear();
-    if (part.first() && is_ahead_ && !is_server_foreign()) RETURN_IF_ERROR(MayGoBack());
     if (image_.size() + part.data().size() > kImageOctetsMax) {
       return absl::DataLossError(absl::StrFormat(
           "the catalog sent by the server exceeds the limit of %d bytes", kImageOctetsMax));

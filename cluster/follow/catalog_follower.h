@@ -13,7 +13,6 @@
 #include "absl/status/status.h"
 #include "base/octets.h"
 #include "base/published.h"
-#include "cluster/raft/replacement.h"
 #include "cluster/raft/state_machine.h"
 #include "proto/catalog.pb.h"
 #include "proto/peer.pb.h"
@@ -35,7 +34,7 @@ class CatalogFollower {
   using OwnTokens = std::function<std::vector<std::string>()>;
 
   // Whether the present catalog may be given up for that of the followed server.
-  using MayReplace = std::function<absl::Status(const Provenance& offered)>;
+  using MayReplace = std::function<absl::Status(const std::string& cluster_id)>;
 
   CatalogFollower(std::string datacenter, std::string node, OwnTokens own_tokens = nullptr,
                   MayReplace may_replace = nullptr);
@@ -63,10 +62,8 @@ class CatalogFollower {
   // The index that Begin named, until a whole catalog has come; else 0.
   uint64_t begun_at() const { return begun_at_; }
   // The catalog has entries that the servers have lost: until their whole has come, Begin asks for
-  // that, however old. Take finds it out by fingerprints. Returns DataLoss, in words for the log,
-  // or the error of `may_replace`; the catalog is then kept, and is ahead.
+  // that, however old. Take finds it out by fingerprints. Returns DataLoss, in words for the log.
   absl::Status Diverge();
-  bool is_ahead() const { return is_ahead_; }
   // What the server has sent since Begin shows that it has the history of this catalog.
   bool matches_server() const { return matches_server_; }
   // The server has said that its catalog is of another cluster than this one.
@@ -103,7 +100,6 @@ class CatalogFollower {
  private:
   absl::Status TakeParts(const peer::v1::FollowResponse& response);
   absl::Status CheckCluster(const std::string& cluster_id, const acl::State& acl);
-  absl::Status MayGoBack() const;
   absl::Status CheckFingerprint(uint64_t theirs);
   absl::Status TakeChange(const peer::v1::Change& change);
   absl::Status Apply(const peer::v1::Change& change);
@@ -114,7 +110,8 @@ class CatalogFollower {
   const MayReplace may_replace_;
   StateMachine state_;
   bool has_catalog_ = false;
-  bool diverged_ = false, is_ahead_ = false, matches_server_ = false;
+  bool diverged_ = false, matches_server_ = false;
+  bool is_ahead_ = false;  // The next server is told so.
   bool awaits_restore_ = false;
   uint64_t begun_at_ = 0;
   bool broken_ = false;  // The whole is needed.

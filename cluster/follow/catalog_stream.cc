@@ -5,6 +5,7 @@
 
 #include "absl/strings/str_cat.h"
 #include "absl/strings/str_format.h"
+#include "base/fault.h"
 #include "base/log.h"
 #include "cluster/compat/log_version.h"
 #include "cluster/follow/image_messages.h"
@@ -18,8 +19,36 @@ namespace {
 constexpr uint64_t kImageKeptPulses = 15;
 // How often in an interval all followers are looked at, however often the catalog changes.
 constexpr uint64_t kSearchesPerInterval = 16;
-// Such an agent tries each server again more often than this.
-constexpr uint64_t kAgentAheadMs = 15'000;
+// An agent that refuses a server tries it again more often than this.
+constexpr absl::Duration kRefusalReportedFor = absl::Seconds(30);
+constexpr uint64_t kHeartbeatLateMs = 500;
+
+// A server gets at most 250 a second, up to 2,000 followers. Gossip takes longer still to declare a
+// member of such a pool failed.
+uint32_t HeartbeatMs(uint64_t followers) {
+  return static_cast<uint32_t>(std::clamp<uint64_t>(4 * followers, 2'000, 8'000));
+}
+
+void ReportFollowerFaults(const peer::v1::FollowRequest& request, const std::string& cluster_id) {
+  if (cluster_id.empty()) return;
+  if (request.is_ahead() && request.cluster_id() == cluster_id) {
+    ReportFault({FaultKind::kChangesLost, "client agents"},
+                absl::DataLossError(absl::StrCat(
+                    "the servers have an older catalog than ", request.node(), " had",
+                    request.node_key() != 0 ? ""
+                                            : ". Agents of 0.4.0 stay stale until you restore a "
+                                              "snapshot, even one that you save now")),
+                kLossReportedFor);
+  }
+  if (request.refused_cluster_id() == cluster_id) {
+    ReportFault(FaultKind::kAgentsStayAway,
+                absl::FailedPreconditionError(absl::StrCat(
+                    "one is ", request.node(),
+                    ". If this cluster replaces theirs, run `pharos join` here, with that node's "
+                    "address from `pharos members`")),
+                kRefusalReportedFor);
+  }
+}
 
 }  // namespace
 
@@ -69,6 +98,7 @@ void CatalogStream::SetPulse(const peer::v1::Pulse& pulse) {
   peer::v1::FollowResponse response;
   *response.mutable_pulse() = pulse;
   response.mutable_pulse()->set_log_version(kLogVersion);
+  response.mutable_pulse()->set_heartbeat_ms(HeartbeatMs(counters_.followers));
   auto octets = std::make_shared<const std::string>(response.SerializeAsString());
   const MutexLock lock(mutex_);
   pulse_ = std::move(octets);
@@ -91,6 +121,8 @@ absl::StatusOr<std::unique_ptr<CatalogStream::Follower>> CatalogStream::Follow(
   follower->at_least_ = std::max(request.at_least(), request.index());
   follower->resume_at_ = request.index();
   follower->connection_ = std::move(connection);
+  follower->node_key_ = request.node_key();
+  follower->heard_ms_ = now_ms_();
   if (request.pulses_only()) follower->phase_ = Follower::Phase::kPulses;
   const MutexLock lock(mutex_);
   if (!request.chooses_cluster() && IsLaterRecovery(request.cluster_id(), cluster_id_)) {
@@ -103,19 +135,23 @@ absl::StatusOr<std::unique_ptr<CatalogStream::Follower>> CatalogStream::Follow(
     return absl::ResourceExhaustedError(
         absl::StrFormat("follower limit reached (%d)", kFollowersMax));
   }
-  if (request.is_ahead() && request.cluster_id() == cluster_id_) {
-    agent_ahead_ = request.node();
-    agent_ahead_ms_ = now_ms_();
-  }
+  ReportFollowerFaults(request, cluster_id_);
   followers_.insert(follower.get());
   by_connection_.emplace(follower->connection_, follower.get());
   counters_.followers = followers_.size();
   return follower;
 }
 
-std::string CatalogStream::AgentAhead() const {
+std::vector<uint64_t> CatalogStream::Contacts() const {
   const MutexLock lock(mutex_);
-  return now_ms_() - agent_ahead_ms_ < kAgentAheadMs ? agent_ahead_ : "";
+  const uint64_t now_ms = now_ms_(),
+                 silence_max_ms = HeartbeatMs(followers_.size()) + kHeartbeatLateMs;
+  std::vector<uint64_t> keys;
+  for (const Follower* const follower : followers_) {
+    if (follower->node_key_ != 0 && now_ms - follower->heard_ms_ <= silence_max_ms)
+      keys.push_back(follower->node_key_);
+  }
+  return keys;
 }
 
 // Not decided once: a server that is starting takes followers before it has read its log.
@@ -231,6 +267,7 @@ bool CatalogStream::Hurry(const std::string& connection) {
   for (; at != by_connection_.end() && at->first == connection; ++at) {
     Follower& follower = *at->second;
     follower.due_ms_ = 0;
+    follower.heard_ms_ = now_ms_();
     if (HasNext(follower) && std::exchange(follower.idle_, false))
       woken_.push_back(follower.ready_);
   }

@@ -75,6 +75,7 @@ class CatalogStream {
     uint64_t at_least_ = 0;
     uint64_t resume_at_ = 0;  // The index of the catalog that it came with; 0: none, or unusable.
     std::string connection_;
+    uint64_t node_key_ = 0, heard_ms_ = 0;
     uint64_t due_ms_ = 0;  // Changes and pulses wait until then.
     std::shared_ptr<StreamedImage> image_;
     size_t image_at_ = 0;
@@ -103,14 +104,15 @@ class CatalogStream {
                                                    std::function<void()> ready,
                                                    std::string connection = "");
   // Any thread: ends the present interval of the followers on a connection, because their agent
-  // waits to see a write or to answer a read. True if Wake is to be called.
+  // waits to see a write or to answer a read. It counts as a heartbeat. True if Wake is to be
+  // called.
   bool Hurry(const std::string& connection);
   // Any thread: calls `ready` of those for whom there is something. Returns in how many
   // milliseconds it is to be called again for those whose interval has not ended.
   std::optional<uint64_t> Wake();
 
-  // Any thread: an agent that has recently refused the catalog as older than its own, or nothing.
-  std::string AgentAhead() const;
+  // Any thread: the node keys of the followers whose heartbeat is not overdue.
+  std::vector<uint64_t> Contacts() const;
 
   const CatalogStreamCounters& counters() const { return counters_; }
   CatalogStreamCounters& counters() { return counters_; }
@@ -142,8 +144,6 @@ class CatalogStream {
   absl::flat_hash_set<Follower*> followers_ ABSL_GUARDED_BY(mutex_);
   std::set<std::pair<std::string_view, Follower*>> by_connection_ ABSL_GUARDED_BY(mutex_);
   std::vector<std::function<void()>> woken_ ABSL_GUARDED_BY(mutex_);  // For Wake to call.
-  std::string agent_ahead_ ABSL_GUARDED_BY(mutex_);
-  uint64_t agent_ahead_ms_ ABSL_GUARDED_BY(mutex_) = 0;
   uint64_t next_search_ms_ ABSL_GUARDED_BY(mutex_) = 0;
   SharedOctets pulse_ ABSL_GUARDED_BY(mutex_);
   uint64_t pulse_number_ ABSL_GUARDED_BY(mutex_) = 0;

@@ -151,20 +151,16 @@ TEST(CatalogStream, AFollowerOfARecoveredClusterNeverGoesBackToTheFormerOne) {
   EXPECT_EQ(follower.cluster_id(), "cluster.5000");
 }
 
-TEST(CatalogStream, AFollowerThatIsAheadKeepsItsCatalogUntilItMayGoBack) {
+TEST(CatalogStream, AFollowerThatIsAheadTellsTheServersAndGoesBack) {
   Server before, after;
   before.Apply(RegisterEntry("lost", 1));
-  absl::Status may = absl::FailedPreconditionError("no");
-  CatalogFollower follower("dc1", "client-1", nullptr, [&may](const Provenance&) { return may; });
+  CatalogFollower follower("dc1", "client-1");
   ASSERT_TRUE(TakeImageOf(before, follower).ok());
-  EXPECT_EQ(follower.Diverge(), may);
-  EXPECT_EQ(follower.Begin().index(), before.index) << "the newer disks may return";
-  EXPECT_EQ(TakeImageOf(after, follower), may);
-  EXPECT_TRUE(follower.is_ahead());
-  may = absl::OkStatus();
+  EXPECT_TRUE(absl::IsDataLoss(follower.Diverge()));
+  EXPECT_TRUE(follower.Begin().is_ahead());
   EXPECT_TRUE(TakeImageOf(after, follower).ok());
   EXPECT_EQ(follower.index(), after.index);
-  EXPECT_FALSE(follower.is_ahead());
+  EXPECT_FALSE(follower.Begin().is_ahead());
 }
 
 TEST(CatalogStream, AFollowerKeepsItsCatalogUntilANewClusterKnowsItsTokens) {

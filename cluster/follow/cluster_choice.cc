@@ -17,18 +17,45 @@ void ClusterChoice::OnAttempt(const std::string& address) {
   leaderless_.erase(address);
 }
 
-void ClusterChoice::OnLed(const std::vector<std::string>& members, MonotonicTime at) {
+void ClusterChoice::OnOwnServer(const Addresses& members, std::optional<MonotonicTime> led_at) {
   own_ = {members.begin(), members.end()};
+  has_own_answered_ = true;
+  was_own_configured_ = IsOwnConfigured();
+  was_own_removed_ = false;
+  refused_.clear();
+  leaderless_.insert(members.front());
+  if (!led_at) return;
+  led_at_ = *led_at;
   tried_.clear();
   leaderless_.clear();
-  led_at_ = at;
-  was_led_ = true;
+  const Addresses known = servers_.Addresses();
+  others_.emplace(known.begin(), known.end());
+  for (const std::string& address : members) {
+    others_->erase(address);
+    named_.ForgetCommand(address);
+  }
+}
+
+void ClusterChoice::SetCluster(const std::string& address, const std::string& cluster_id) {
+  cluster_ids_.erase(address);
+  if (!cluster_id.empty() && servers_.IsAlive(address)) cluster_ids_[address] = cluster_id;
 }
 
 void ClusterChoice::Forget(const std::string& address) {
-  own_.erase(address);
+  if (own_.erase(address) > 0 && own_.empty()) was_own_removed_ = true;
+  cluster_ids_.erase(address);
   tried_.erase(address);
   leaderless_.erase(address);
+}
+
+bool ClusterChoice::IsListed(const std::string& address) const {
+  return std::ranges::count(servers_.join(), address) > 0;
+}
+
+bool ClusterChoice::IsOwnConfigured() const {
+  return was_own_configured_ || std::ranges::any_of(own_, [this](const std::string& address) {
+           return IsListed(address) || named_.IsConfigured(address);
+         });
 }
 
 bool ClusterChoice::HasTriedAll(MonotonicTime now) const {
@@ -37,55 +64,59 @@ bool ClusterChoice::HasTriedAll(MonotonicTime now) const {
     return is_tried(address) || !(servers_.IsAlive(address) || own_.contains(address));
   };
   return std::ranges::all_of(servers_.Addresses(), is_ruled_out) &&
-         (was_led_ ||
+         (has_own_answered_ ||
           (now.millis() >= servers_.join_from_ms() && std::ranges::all_of(own_, is_tried)));
 }
 
-absl::Status ClusterChoice::Admit(const Provenance& current, const Offer& offer,
-                                  MonotonicTime now) {
-  const bool is_successor = !offer.age || IsSuccessor(*offer.age - kMessageDelayMax, now - led_at_);
-  const Replacement replacement = JudgeReplacement(current, offer.catalog);
-  if (IsLaterRecovery(current.cluster_id, offer.catalog.cluster_id)) {
-    own_.erase(offer.address);
-    if (offer.age && HasTriedAll(now) && leaderless_.empty() && (is_successor || own_.empty()))
-      return absl::OkStatus();
-    return absl::FailedPreconditionError(
-        "this agent follows a recovery of the cluster, which has left that server out. If the "
-        "recovery was a mistake, stop its servers and remove them with `pharos force-leave`");
+std::optional<std::string> ClusterChoice::FindConfigured(const std::string& current) const {
+  if (!has_own_answered_ || IsOwnConfigured()) return std::nullopt;
+  for (const auto& [address, id] : cluster_ids_) {
+    if (named_.IsConfigured(address) && id != current && !IsLaterRecovery(current, id))
+      return address;
   }
-  if (replacement == Replacement::kOlder) {
-    if (is_successor) return absl::OkStatus();
-    return absl::FailedPreconditionError(
-        "it has lost changes that this agent has, because the servers' disks were rolled back. "
-        "Restore a newer snapshot. To accept the loss, run `pharos snapshot save` and then "
-        "`pharos snapshot restore` on a server");
-  }
-  const bool is_recovery = IsLaterRecovery(offer.catalog.cluster_id, current.cluster_id);
-  if (replacement == Replacement::kAccepted && !is_recovery) return absl::OkStatus();
-
-  own_.erase(offer.address);
-  // A recovery leaves servers without a leader behind. A new cluster is no substitute for them.
-  if (!HasTriedAll(now) || (!is_recovery && !leaderless_.empty()))
-    return absl::FailedPreconditionError("it belongs to another cluster");
-  const bool is_configured = std::ranges::count(servers_.join(), offer.address) > 0;
-  if (is_successor || own_.empty() || (is_configured && !is_recovery)) return absl::OkStatus();
-  return absl::FailedPreconditionError(
-      "it belongs to another cluster, which already existed beside this agent's. To move to it, "
-      "remove the former servers with `pharos force-leave`, or list only its servers in "
-      "retry_join and restart this agent");
+  return std::nullopt;
 }
 
-absl::Status ClusterChoice::AdmitFirst(const std::vector<std::string>& members) const {
-  const auto is_member = [&](const std::string& address) {
-    return std::ranges::count(members, address) > 0;
-  };
-  const auto is_worth_trying = [this](const std::string& address) {
-    return servers_.IsAlive(address) && !tried_.contains(address);
-  };
-  if (std::ranges::any_of(servers_.join(), is_member) ||
-      std::ranges::none_of(servers_.join(), is_worth_trying))
+absl::Status ClusterChoice::Admit(const std::string& current, const Offer& offer,
+                                  MonotonicTime now) {
+  const auto has = [&offer](const auto& is) { return std::ranges::any_of(offer.servers, is); };
+  const bool is_named =
+      has([this](const auto& at) { return IsListed(at) || named_.IsNamed(at, led_at_); });
+  if (current.empty()) {
+    const auto may_be_preferred = [&](const std::string& at) {
+      return servers_.IsAlive(at) && std::ranges::count(offer.servers, at) == 0 &&
+             (now.millis() < servers_.join_from_ms() ||
+              (!tried_.contains(at) && (IsListed(at) || named_.IsConfigured(at))));
+    };
+    if (is_named || std::ranges::none_of(servers_.Addresses(), may_be_preferred))
+      return absl::OkStatus();
+    return absl::FailedPreconditionError("its cluster has none of the servers in retry_join");
+  }
+  if (offer.cluster_id == current) return absl::OkStatus();
+  // That machine no longer runs a server of this agent's cluster.
+  if (has_own_answered_ && own_.erase(offer.servers.front()) > 0 && own_.empty())
+    was_own_removed_ = true;
+  if (!offer.has_leader)
+    return absl::FailedPreconditionError("it belongs to another cluster, which has no leader");
+  if (has([configured = FindConfigured(current)](const auto& at) { return at == configured; }))
     return absl::OkStatus();
-  return absl::FailedPreconditionError("its cluster has none of the servers in retry_join");
+  // A recovery leaves servers without a leader behind. A new cluster is no substitute for them.
+  if (!HasTriedAll(now) || (!leaderless_.empty() && !IsLaterRecovery(offer.cluster_id, current)))
+    return absl::FailedPreconditionError("it belongs to another cluster");
+
+  const bool is_confirmed = was_own_removed_ ||
+                            has([this](const auto& at) { return named_.WasJoined(at); }) ||
+                            (offer.age && *offer.age - kMessageDelayMax < now - led_at_);
+  const bool is_new =
+      !offer.age || (others_ && !has([this](const auto& at) { return others_->contains(at); }));
+  // retry_join still names the servers that a recovery has left out, and they may return at any
+  // time.
+  const bool is_former = IsLaterRecovery(current, offer.cluster_id);
+  if (is_confirmed || (!is_former && (is_named || is_new))) return absl::OkStatus();
+  refused_ = offer.cluster_id;
+  return absl::FailedPreconditionError(
+      "it belongs to another cluster, which ran beside this agent's. To move to it, run `pharos "
+      "join` with its IP address, without the port");
 }
 
 }  // namespace pharos::cluster

@@ -1,12 +1,11 @@
 #include "cluster/follow/cluster_choice.h"
 
 #include <gmock/gmock.h>
-#include <gtest/gtest.h>
 
 namespace pharos::cluster {
 namespace {
 
-// The agent has followed "ours" at own-1 and own-2, which last had a leader a minute ago.
+// The cluster "ours" had a leader until a minute ago. "other" and "listed" were in the pool then.
 class ClusterChoiceTest : public testing::Test {
  protected:
   static constexpr absl::Duration kNew = absl::Seconds(30), kOld = absl::Hours(1);
@@ -14,79 +13,95 @@ class ClusterChoiceTest : public testing::Test {
   ClusterChoiceTest() {
     for (const char* address : {"own-1", "own-2", "other", "listed"})
       servers_.SetAlive(address, true, 0);
-    clusters_.OnLed({"own-1", "own-2"}, now_ - absl::Minutes(1));
+    clusters_->OnOwnServer({"own-1", "own-2"}, now_ - absl::Minutes(1));
   }
   void TryAll() {
-    for (const std::string& address : servers_.Addresses()) clusters_.OnAttempt(address);
+    for (const std::string& address : servers_.Addresses()) clusters_->OnAttempt(address);
   }
-  absl::Status Offer(const std::string& cluster_id, std::optional<absl::Duration> age,
-                     const std::string& address = "other", uint64_t index = 100) {
-    return clusters_.Admit({"ours", 100}, {address, {cluster_id, index}, age}, now_);
+  bool Accepts(const std::string& cluster_id, std::optional<absl::Duration> age,
+               const std::string& address = "other") {
+    return clusters_->Admit(current_, {cluster_id, {address}, true, age}, now_).ok();
   }
 
   ServerChoice servers_{"agent", {"listed"}, 0};
-  ClusterChoice clusters_{servers_};
+  std::optional<ClusterChoice> clusters_{servers_};
+  std::string current_ = "ours";
   const MonotonicTime now_ = MonotonicTime::FromMillis(1'000'000);
 };
 
 TEST_F(ClusterChoiceTest, ASuccessorIsAcceptedOnceAllServersWereTried) {
-  EXPECT_TRUE(Offer("ours", kOld).ok());
-  EXPECT_FALSE(Offer("rebuilt", kNew).ok());
-  EXPECT_FALSE(Offer("ours.5", kNew).ok());
-  EXPECT_FALSE(Offer("of 0.3.0", std::nullopt).ok());
-  TryAll();
-  EXPECT_TRUE(Offer("rebuilt", kNew).ok());
-  EXPECT_TRUE(Offer("ours.5", kNew).ok());
-  EXPECT_TRUE(Offer("of 0.3.0", std::nullopt).ok());
+  EXPECT_TRUE(Accepts("ours", kOld));
+  for (const bool has_tried : {false, true}) {
+    EXPECT_EQ(Accepts("rebuilt", kNew), has_tried);
+    EXPECT_EQ(Accepts("ours.5", kNew), has_tried);
+    EXPECT_EQ(Accepts("of 0.3.0", std::nullopt), has_tried);
+    EXPECT_EQ(Accepts("green", kOld, "listed"), has_tried);
+    EXPECT_EQ(Accepts("green", kOld, "joined the pool since"), has_tried);
+    TryAll();
+  }
+  EXPECT_FALSE(clusters_->Admit("ours", {"leaderless", {"listed"}, false, kNew}, now_).ok());
 }
 
 TEST_F(ClusterChoiceTest, AServerWithoutALeaderIsLeftOnlyForARecovery) {
   TryAll();
-  clusters_.OnLeaderless("own-1");
-  EXPECT_FALSE(Offer("rebuilt", kNew).ok());
-  EXPECT_TRUE(Offer("ours.5", kNew).ok());
+  clusters_->OnOwnServer({"own-1", "own-2"}, std::nullopt);
+  EXPECT_FALSE(Accepts("rebuilt", kNew));
+  EXPECT_TRUE(Accepts("ours.5", kNew));
 }
 
-TEST_F(ClusterChoiceTest, AClusterThatRanBesideItsOwnNeedsAnOperator) {
+TEST_F(ClusterChoiceTest, AClusterThatRanBesideItsOwnMustBeNamedNow) {
   TryAll();
-  EXPECT_THAT(std::string(Offer("staging", kOld).message()), testing::HasSubstr("force-leave"));
-  EXPECT_FALSE(Offer("ours.5", kOld, "listed").ok()) << "a drill";
-  EXPECT_TRUE(Offer("staging", kOld, "listed").ok());
-  clusters_.Forget("own-1");
-  EXPECT_FALSE(Offer("staging", kOld).ok());
-  clusters_.Forget("own-2");
+  clusters_->OnJoin({{"own-1", "other"}}, now_ - kOld);
+  EXPECT_FALSE(Accepts("green", kOld));
+  EXPECT_EQ(clusters_->refused(), "green");
+  clusters_->OnJoin({{"own-1", "other"}}, now_);
+  EXPECT_TRUE(Accepts("green", kOld));
+}
+
+TEST_F(ClusterChoiceTest, ARestartIsNoConsentButAJoinIs) {
+  clusters_.emplace(servers_).OnLoaded(now_ - absl::Minutes(1));
   TryAll();
-  EXPECT_TRUE(Offer("staging", kOld).ok());
+  EXPECT_FALSE(Accepts("staging", kOld));
+  clusters_->OnJoin({{"other"}, true}, now_);
+  EXPECT_TRUE(Accepts("staging", kOld));
 }
 
 TEST_F(ClusterChoiceTest, AnotherClusterOnAllOfItsMachinesIsAccepted) {
+  current_ = "ours.5";
   TryAll();
-  EXPECT_FALSE(Offer("former", kOld, "own-1").ok());
-  EXPECT_TRUE(Offer("former", kOld, "own-2").ok());
+  EXPECT_FALSE(Accepts("ours", kOld, "own-1"));
+  EXPECT_TRUE(Accepts("ours", kOld, "own-2"));
 }
 
 TEST_F(ClusterChoiceTest, ItReturnsFromARecoveryOnlyOnceThatIsRemoved) {
-  const auto offer_former = [this] {
+  current_ = "ours.5";
+  for (const char* address : {"own-1", "own-2"}) {
     TryAll();
-    return clusters_.Admit({"ours.5", 100}, {"listed", {"ours", 200}, kOld}, now_);
-  };
-  EXPECT_FALSE(offer_former().ok());
-  clusters_.Forget("own-1");
-  clusters_.Forget("own-2");
-  EXPECT_TRUE(offer_former().ok());
+    EXPECT_FALSE(Accepts("ours", kOld, "listed"));
+    servers_.Forget(address);
+    clusters_->Forget(address);
+  }
+  EXPECT_TRUE(Accepts("ours", kOld, "listed"));
 }
 
-TEST_F(ClusterChoiceTest, AnOlderCatalogNeedsARestore) {
-  EXPECT_THAT(std::string(Offer("ours", kOld, "own-1", 99).message()),
-              testing::HasSubstr("pharos snapshot restore"));
-  EXPECT_TRUE(Offer("ours", kNew, "own-1", 99).ok());
+TEST_F(ClusterChoiceTest, ItLeavesAWorkingClusterOnlyIfRetryJoinHasNeverNamedIt) {
+  clusters_->SetCluster("other", "production");
+  clusters_->OnJoin({{"other"}, true}, now_);
+  EXPECT_FALSE(Accepts("production", kOld));
+  clusters_->OnJoin({{"other"}}, now_);
+  EXPECT_TRUE(Accepts("production", kOld));
+  clusters_->OnJoin({{"other", "own-2"}}, now_);
+  clusters_->OnOwnServer({"own-1", "own-2"}, now_);
+  clusters_->OnJoin({{"other"}}, now_);
+  EXPECT_FALSE(Accepts("production", kOld));
 }
 
 TEST_F(ClusterChoiceTest, ANewAgentPrefersTheClusterInRetryJoin) {
-  EXPECT_TRUE(clusters_.AdmitFirst({"own-1", "listed"}).ok());
-  EXPECT_FALSE(clusters_.AdmitFirst({"other"}).ok());
-  clusters_.OnAttempt("listed");
-  EXPECT_TRUE(clusters_.AdmitFirst({"other"}).ok());
+  current_ = "";
+  EXPECT_TRUE(Accepts("production", kOld, "listed"));
+  EXPECT_FALSE(Accepts("staging", kOld));
+  clusters_->OnAttempt("listed");
+  EXPECT_TRUE(Accepts("staging", kOld));
 }
 
 }  // namespace

@@ -15,6 +15,7 @@
 #include "cluster/follow/kept_parts.h"
 #include "cluster/follow/server_choice.h"
 #include "cluster/follow/server_connection.h"
+#include "cluster/members/dns_catalog.h"
 #include "cluster/peer/peer_stream.h"
 
 namespace pharos::cluster {
@@ -375,9 +376,10 @@ void PartCache::ConnectEarly() {
     const std::optional<Path> path = paths_.PathTo(name);
     if (!path || path->by_neighbour) continue;
     const std::shared_ptr<ServerConnection> server = servers_.To(*path);
-    if (server != nullptr && server->channel->GetState(true) == GRPC_CHANNEL_TRANSIENT_FAILURE) {
-      paths_.OnFailed(name, path->address);
-    }
+    if (server == nullptr) continue;
+    const grpc_connectivity_state state = server->channel->GetState(true);
+    if (state == GRPC_CHANNEL_TRANSIENT_FAILURE) paths_.OnFailed(name, path->address);
+    if (state == GRPC_CHANNEL_READY) paths_.OnConnected(name, path->address);
   }
 }
 
@@ -455,7 +457,10 @@ bool PartCache::IsComplete() const {
 void PartCache::Tick() {
   const uint64_t now = NowMs();
   const int64_t idle_since = (clock_.Monotonic() - options_.idle).nanos();
-  bool changed = false;
+  bool changed =
+      options_.dns != nullptr && options_.dns->Refresh(own_published_, MonotonicTime::Now());
+  const uint64_t cluster_changes = paths_.cluster_changes();
+  const bool reopens = std::exchange(cluster_changes_, cluster_changes) != cluster_changes;
   if (UpdateKnown()) changed = true;
   if (now - adopted_ms_ >= kRetryMs) {
     adopted_ms_ = now;
@@ -471,6 +476,10 @@ void PartCache::Tick() {
     for (auto at = of.parts.begin(); at != of.parts.end();) {
       const registry::Topic& topic = at->first;
       Part& part = at->second;
+      if (reopens && part.stream != nullptr) {
+        std::exchange(part.stream, nullptr)->TryCancel();
+        part.stream_number = part.retry_ms = 0;
+      }
       if (part.stream != nullptr) {
         FindBetterPath(name, topic, part);
       } else if (now >= part.retry_ms) {
@@ -534,6 +543,9 @@ void PartCache::Publish() {
     const auto found = next->datacenters.find(name);
     if (found == next->datacenters.end()) continue;
     found->second = {.snapshot = of.snapshot, .parts = of.uses, .freshness = of.freshness};
+    if (options_.dns != nullptr && name == options_.datacenter &&
+        options_.dns->revived() != nullptr)
+      found->second.snapshot = options_.dns->revived();
   }
   if (options_.own) {
     own_freshness_.Set(next->datacenters[options_.datacenter].freshness);
@@ -545,6 +557,7 @@ void PartCache::Publish() {
 
 void PartCache::PublishOwn(Datacenter& of) {
   // DNS comes first, as the listeners acknowledge registrations.
+  if (options_.dns != nullptr) options_.dns->Set(*of.snapshot, MonotonicTime::Now());
   Publish();
   const registry::Changes changes = of.catalog->changes();
   own_published_.Publish(of.catalog->MakeSnapshot());
@@ -639,7 +652,7 @@ void PartCache::Keep(bool last) {
                parts = std::move(parts)] { return file.Write(EncodeKeptParts(parts)); },
        .bytes = bytes,
        .done = done,
-       .fault = "Cannot save cached catalog entries"});
+       .fault = Fault(FaultKind::kNotSaved, "cached catalog entries")});
 }
 
 // Who passes it on --------------------------------------------------------------------------------

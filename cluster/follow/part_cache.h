@@ -37,6 +37,8 @@
 
 namespace pharos::cluster {
 
+class DnsCatalog;
+
 struct PartCacheOptions {
   std::string datacenter;  // This agent's own.
   PeerTls tls;
@@ -55,6 +57,7 @@ struct PartCacheOptions {
   // Of its own datacenter, too, the agent has no more than parts; these ones at all times.
   bool own = false;
   std::vector<registry::Topic> own_always;
+  DnsCatalog* dns = nullptr;                          // With `own`. Borrowed; may be null.
   std::string data_dir;                               // Where parts are kept; empty: nowhere.
   uint64_t forwarded_bytes_max = kDefaultQueueBytes;  // Of the bodies of HTTP requests.
 };
@@ -224,6 +227,7 @@ class PartCache {
 
   Published<registry::RemoteCatalogs> published_;
   Published<registry::Snapshot> own_published_;
+  uint64_t cluster_changes_ = 0;  // Of `paths_`, at the last tick.
   registry::SharedFreshness own_freshness_{registry::Freshness::kFresh};
   Signal<const registry::Changes&> own_changes_;
   Signal<> caught_up_;

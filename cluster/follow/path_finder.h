@@ -1,6 +1,7 @@
 // How an agent comes to servers of other datacenters.
 #pragma once
 
+#include <cstdint>
 #include <optional>
 #include <string>
 #include <vector>
@@ -35,6 +36,10 @@ class PathFinder {
                                      const std::string& except = "") = 0;
   virtual void OnFailed(const std::string& datacenter, const std::string& address) = 0;
   virtual void OnGood(const std::string& datacenter, const std::string& address) = 0;
+  // There is a working connection to that server, which need not have a leader.
+  virtual void OnConnected(const std::string& /*datacenter*/, const std::string& /*address*/) {}
+  // Grows when another cluster takes the place of a datacenter's. Earlier paths are wrong then.
+  virtual uint64_t cluster_changes() const { return 0; }
 };
 
 // Why nothing comes of a question about a datacenter to which there is no path.

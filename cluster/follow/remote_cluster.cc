@@ -5,7 +5,6 @@
 
 #include "absl/strings/str_cat.h"
 #include "cluster/raft/cluster_id.h"
-#include "cluster/raft/replacement.h"
 
 namespace pharos::cluster {
 namespace {
@@ -14,14 +13,22 @@ namespace {
 constexpr absl::Duration kDetectionMax = absl::Minutes(2);
 // It tells of a datacenter's servers in any order within this time.
 constexpr absl::Duration kFirstNewsMax = absl::Seconds(10);
+// A connection may seem to work for this long after its server has failed.
+constexpr absl::Duration kConnectionLossMax = absl::Seconds(5);
+constexpr size_t kBystandersMax = 1024;
 
 }  // namespace
 
-void RemoteCluster::Set(const std::string& name, std::optional<Server> server, MonotonicTime now,
-                        absl::Time date) {
+void RemoteCluster::Set(const std::string& name, std::optional<Server> server, MonotonicTime now) {
   if (server) {
+    const Server before = servers_[name];
     // One that cannot read its disk for a while has not changed its cluster.
-    if (server->cluster_id.empty()) server->cluster_id = servers_[name].cluster_id;
+    if (server->cluster_id.empty()) server->cluster_id = before.cluster_id;
+    if (server->cluster_id != before.cluster_id || server->confirmed > before.confirmed)
+      appeared_at_[name] = now;
+    // The datacenter's own servers know best what has replaced them.
+    if (!cluster_id_.empty() && before.cluster_id == cluster_id_)
+      bystanders_.erase(server->cluster_id);
     // The pool may notice only later that the former owner of the address is gone.
     if (server->is_alive && !server->cluster_id.empty()) {
       std::erase_if(servers_,
@@ -31,26 +38,68 @@ void RemoteCluster::Set(const std::string& name, std::optional<Server> server, M
   } else {
     servers_.erase(name);
   }
-  const auto is_up = [this](const auto& each) {
-    return each.second.is_alive && !cluster_id_.empty() && each.second.cluster_id == cluster_id_;
-  };
-  down_since_ = std::ranges::any_of(servers_, is_up) ? std::nullopt
-                                                     : std::optional(down_since_.value_or(now));
-  for (const auto& [other_name, other] : servers_) {
-    if (!other.is_alive || IsOfCluster(other) || !ShouldMoveTo(other.cluster_id, now, date))
-      continue;
-    cluster_id_ = other.cluster_id;
-    down_since_.reset();
-  }
+  std::erase_if(appeared_at_, [this](const auto& each) { return !servers_.contains(each.first); });
 }
 
-bool RemoteCluster::ShouldMoveTo(const std::string& cluster_id, MonotonicTime now,
-                                 absl::Time date) const {
+void RemoteCluster::OnConnection(const std::string& address, bool works, MonotonicTime now) {
+  const auto found = std::ranges::find_if(servers_, [&](const auto& each) {
+    return each.second.address == address && each.second.cluster_id == cluster_id_;
+  });
+  if (found == servers_.end()) return;
+  found->second.has_failed = true;
+  if (!works) return;
+  heard_at_ = now;
+  for (auto& [name, server] : servers_) server.has_failed = false;
+}
+
+bool RemoteCluster::IsDown(MonotonicTime now) const {
+  // Failed connections prove nothing where only other servers of this datacenter have a path.
+  const bool was_heard = heard_at_ != MonotonicTime::InfinitePast();
+  return now - heard_at_ > kConnectionLossMax &&
+         std::ranges::none_of(servers_, [&](const auto& each) {
+           const Server& server = each.second;
+           return server.cluster_id == cluster_id_ && server.is_alive &&
+                  !(was_heard && server.has_failed);
+         });
+}
+
+bool RemoteCluster::Choose(MonotonicTime now) {
+  for (const auto& [name, server] : servers_) {
+    was_configured_ |= !cluster_id_.empty() && server.cluster_id == cluster_id_ &&
+                       named_.IsConfigured(server.address);
+  }
+  for (const auto& [name, other] : servers_) {
+    if (!other.is_alive || IsOfCluster(other)) continue;
+    if (ShouldMoveTo(other, now)) {
+      bystanders_.erase(other.cluster_id);
+      heard_at_ = MonotonicTime::InfinitePast();
+      return !std::exchange(cluster_id_, other.cluster_id).empty();
+    }
+    const MonotonicTime up_until = std::max(heard_at_ - kConnectionLossMax, now - kDetectionMax);
+    if (IsDown(now) || up_until <= appeared_at_[name]) continue;
+    if (bystanders_.size() > kBystandersMax) bystanders_.erase(bystanders_.begin());
+    int64_t& confirmed = bystanders_[other.cluster_id];
+    confirmed = std::max(confirmed, other.confirmed);
+  }
+  return false;
+}
+
+bool RemoteCluster::ShouldMoveTo(const Server& other, MonotonicTime now) const {
   const auto remains = [this](const auto& each) { return each.second.cluster_id == cluster_id_; };
-  if (cluster_id_.empty() || std::ranges::none_of(servers_, remains)) return true;
-  const absl::Duration age = AgeOfId(cluster_id, date);
-  if (down_since_) return IsSuccessor(age, now - *down_since_ + kDetectionMax);
-  return now - found_at_ < kFirstNewsMax && age > AgeOfId(cluster_id_, date);
+  if (!cluster_id_.empty() && std::ranges::none_of(servers_, remains)) return true;
+  const auto seen = bystanders_.find(other.cluster_id);
+  const bool is_bystander = seen != bystanders_.end() && other.confirmed <= seen->second;
+  // retry_join_wan still names the servers that a recovery has left out.
+  const bool is_former = IsLaterRecovery(cluster_id_, other.cluster_id);
+  if (cluster_id_.empty() || IsDown(now)) {
+    return named_.WasJoined(other.address) || (seen != bystanders_.end() && !is_bystander) ||
+           (!is_former && (!is_bystander || named_.IsNamed(other.address, heard_at_)));
+  }
+  if (was_configured_) return false;
+  // Of two clusters that a new server finds, the older one is less likely to be a test.
+  const bool is_older = UnixMsOfId(other.cluster_id) < UnixMsOfId(cluster_id_);
+  return (!is_former && named_.IsConfigured(other.address)) ||
+         (!is_bystander && is_older && now - found_at_ < kFirstNewsMax);
 }
 
 bool RemoteCluster::IsOfCluster(const Server& server) const {

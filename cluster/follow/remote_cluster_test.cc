@@ -1,7 +1,6 @@
 #include "cluster/follow/remote_cluster.h"
 
 #include <gmock/gmock.h>
-#include <gtest/gtest.h>
 
 #include "cluster/raft/cluster_id.h"
 
@@ -10,50 +9,70 @@ namespace {
 
 class RemoteClusterTest : public testing::Test {
  protected:
-  using Usable = std::map<std::string, bool>;
-
   // Each server's address is its name.
-  void Set(const std::string& name, const std::string& cluster_id, bool is_alive = true) {
-    remote_.Set(name, RemoteCluster::Server{name, cluster_id, is_alive}, now_, date_);
+  void Set(const std::string& name, const std::string& cluster_id, bool is_alive = true,
+           int64_t confirmed = 0) {
+    remote_->Set(name, RemoteCluster::Server{name, cluster_id, is_alive, confirmed}, now_);
+    remote_->Choose(now_);
   }
-  void Wait(absl::Duration time) {
-    now_ += time;
-    date_ += time;
+  // The server that is asked after `seconds` in which "real" has answered or not.
+  std::string Asked(int seconds = 0, bool answers = false) {
+    remote_->OnConnection("real", answers, now_ += absl::Seconds(seconds));
+    remote_->Choose(now_);
+    return remote_->Usable().empty() ? "" : remote_->Usable().begin()->first;
+  }
+  void LoseRealBesideADrill() {
+    Set("spare", drill_);
+    Set("real", real_);
+    EXPECT_EQ(Asked(20, true), "real");
+    Set("real", "");
+    Set("real", real_, false);
+    EXPECT_EQ(Asked(60), "real");
+    EXPECT_THAT(remote_->Ignored(), testing::ElementsAre("spare at spare"));
   }
 
   MonotonicTime now_ = MonotonicTime::FromMillis(1000);
-  absl::Time date_ = absl::FromUnixSeconds(1'700'000'000);
-  RemoteCluster remote_{now_};
-  const std::string real_ = NewTimedId(date_ - absl::Hours(24));
+  NamedServers named_;
+  RemoteCluster::Bystanders bystanders_;
+  std::optional<RemoteCluster> remote_{std::in_place, named_, bystanders_, now_};
+  const std::string real_ = NewTimedId(absl::FromUnixSeconds(1000));
+  const std::string drill_ = RecoveredClusterId(real_, absl::FromUnixSeconds(2000));
 };
 
 TEST_F(RemoteClusterTest, ADrillIsNotAskedUntilTheRealServersAreRemoved) {
-  Set("spare", RecoveredClusterId(real_, date_));
-  Set("real", real_);
-  Wait(absl::Hours(1));
-  Set("real", "");
-  Set("real", real_, false);
-  EXPECT_EQ(remote_.Usable(), (Usable{{"real", false}}));
-  EXPECT_THAT(remote_.Ignored(), testing::ElementsAre("spare at spare"));
-  remote_.Set("real", std::nullopt, now_, date_);
-  EXPECT_EQ(remote_.Usable(), (Usable{{"spare", true}}));
+  LoseRealBesideADrill();
+  remote_->Set("real", std::nullopt, now_);
+  EXPECT_EQ(Asked(), "spare");
 }
 
-TEST_F(RemoteClusterTest, ASuccessorIsAskedOnceTheFormerServersHaveFailed) {
-  Set("former", real_);
-  Wait(absl::Hours(1));
-  Set("rebuilt", NewTimedId(date_));
-  EXPECT_EQ(remote_.Usable(), (Usable{{"former", true}}));
-  Wait(absl::Seconds(40));
-  Set("former", real_, false);
-  EXPECT_EQ(remote_.Usable(), (Usable{{"rebuilt", true}}));
+TEST_F(RemoteClusterTest, ARestoreOrJoinThereConfirmsIt) {
+  LoseRealBesideADrill();
+  Set("spare", drill_, true, 1);
+  EXPECT_EQ(Asked(), "spare");
+}
+
+TEST_F(RemoteClusterTest, ARestartDoesNotButRetryJoinDoes) {
+  LoseRealBesideADrill();
+  remote_.emplace(named_, bystanders_, now_);
+  Set("spare", drill_);
+  EXPECT_EQ(Asked(), "");
+  named_.Add({{"spare"}}, now_);
+  EXPECT_EQ(Asked(), "spare");
+}
+
+TEST_F(RemoteClusterTest, ASuccessorOfAnyAgeIsAskedOnceTheFormerServersStopAnswering) {
+  Set("real", real_);
+  Asked(3600, true);
+  Set("green", NewTimedId(absl::FromUnixSeconds(1)));
+  EXPECT_EQ(Asked(1), "real");
+  EXPECT_EQ(Asked(5), "green");
 }
 
 TEST_F(RemoteClusterTest, AServerThatIsRebuiltInPlaceIsAskedAtOnce) {
-  Set("only", real_);
-  Wait(absl::Hours(1));
-  Set("only", "any other");
-  EXPECT_EQ(remote_.Usable(), (Usable{{"only", true}}));
+  Set("real", real_);
+  Asked(3600, true);
+  Set("real", "any other");
+  EXPECT_EQ(Asked(), "real");
 }
 
 }  // namespace

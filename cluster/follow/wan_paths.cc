@@ -1,55 +1,87 @@
 #include "cluster/follow/wan_paths.h"
 
 #include <algorithm>
+#include <sstream>
 #include <utility>
 
 #include "absl/strings/str_cat.h"
 #include "absl/strings/str_join.h"
+#include "base/fault.h"
+#include "base/store_later.h"
 #include "base/times.h"
-#include "base/trouble.h"
 
 namespace pharos::cluster {
 
+WanPaths::WanPaths(std::string datacenter, std::string node, const std::string& data_dir)
+    : datacenter_(std::move(datacenter)),
+      node_(std::move(node)),
+      bystanders_file_(data_dir, "serf/ignored-clusters") {
+  std::istringstream words(bystanders_file_.Read().value_or(""));
+  std::string id;
+  for (int64_t confirmed = 0; words >> id >> confirmed;) bystanders_[id] = confirmed;
+  stored_bystanders_ = bystanders_;
+}
+
 void WanPaths::SetServer(const std::string& datacenter, const std::string& name,
-                         const std::string& address, bool alive, const std::string& cluster_id) {
+                         const std::string& address, bool alive, const std::string& cluster_id,
+                         int64_t confirmed) {
   if (datacenter == datacenter_) return;
   const MutexLock lock(mutex_);
   if (datacenters_.size() >= kDatacentersMax && !datacenters_.contains(datacenter)) return;
   left_.erase(datacenter);
-  const auto [at, added] = datacenters_.try_emplace(datacenter, node_);
+  const auto [at, added] = datacenters_.try_emplace(
+      datacenter, node_, RemoteCluster(named_, bystanders_, MonotonicTime::Now()));
   Datacenter& of = at->second;
   const uint64_t now = NowMs();
   if (added) {
     for (const std::string& neighbour : neighbours_) of.neighbours.SetAlive(neighbour, true, now);
   }
-  Update(datacenter, name, RemoteCluster::Server{address, cluster_id, alive});
+  of.cluster.Set(name, RemoteCluster::Server{address, cluster_id, alive, confirmed},
+                 MonotonicTime::Now());
+  Update(datacenter);
 }
 
-void WanPaths::Update(const std::string& datacenter, const std::string& name,
-                      std::optional<RemoteCluster::Server> server) {
+void WanPaths::OnJoin(JoinResult join) {
+  const MutexLock lock(mutex_);
+  named_.Add(std::move(join), MonotonicTime::Now());
+  for (const auto& [name, of] : datacenters_) Update(name);
+}
+
+bool WanPaths::HasLostDatacenter() const {
+  const MutexLock lock(mutex_);
+  return std::ranges::any_of(datacenters_, [](const auto& each) {
+    return each.second.cluster.IsDown(MonotonicTime::Now());
+  });
+}
+
+void WanPaths::Update(const std::string& datacenter) {
   Datacenter& of = datacenters_.at(datacenter);
-  of.cluster.Set(name, std::move(server), MonotonicTime::Now(), WallTime::Now());
+  if (of.cluster.Choose(MonotonicTime::Now())) ++cluster_changes_;
+  if (bystanders_ != stored_bystanders_) {
+    stored_bystanders_ = bystanders_;
+    StoreLater(bystanders_file_, absl::StrJoin(bystanders_, "\n", absl::PairFormatter(" ")) + "\n",
+               {FaultKind::kNotSaved, "the list of ignored clusters"});
+  }
   const std::map<std::string, bool> usable = of.cluster.Usable();
   for (const std::string& address : of.servers.Addresses()) {
     if (!usable.contains(address)) of.servers.Forget(address);
   }
   for (const auto& [address, is_alive] : usable) of.servers.SetAlive(address, is_alive, NowMs());
   const std::vector<std::string> ignored = of.cluster.Ignored();
-  ReportTrouble(
-      "agent.server", absl::StrCat("Ignoring another cluster that is also named ", datacenter),
-      ignored.empty()
-          ? absl::OkStatus()
-          : absl::FailedPreconditionError(absl::StrCat(
-                absl::StrJoin(ignored, ", "),
-                ". To use it instead, remove the former servers with `pharos force-leave -wan`")),
-      LogLevel::kWarn);
+  ReportFault({FaultKind::kOtherWanCluster, datacenter},
+              ignored.empty() ? absl::OkStatus()
+                              : absl::FailedPreconditionError(absl::StrCat(
+                                    absl::StrJoin(ignored, ", "),
+                                    ". To use it instead, stop the former servers, "
+                                    "and run `pharos join -wan` with its IP address")));
 }
 
 void WanPaths::RemoveServer(const std::string& datacenter, const std::string& name) {
   const MutexLock lock(mutex_);
   const auto found = datacenters_.find(datacenter);
   if (found == datacenters_.end()) return;
-  Update(datacenter, name, std::nullopt);
+  found->second.cluster.Set(name, std::nullopt, MonotonicTime::Now());
+  Update(datacenter);
   if (!found->second.cluster.empty()) return;
   datacenters_.erase(found);
   if (left_.size() < kDatacentersMax) left_.insert(datacenter);
@@ -117,11 +149,24 @@ void WanPaths::OnFailed(const std::string& datacenter, const std::string& addres
   const MutexLock lock(mutex_);
   if (ServerChoice* const choice = ChoiceOf(datacenter, address))
     choice->OnFailed(address, NowMs());
+  OnConnection(datacenter, address, false);
 }
 
 void WanPaths::OnGood(const std::string& datacenter, const std::string& address) {
   const MutexLock lock(mutex_);
   if (ServerChoice* const choice = ChoiceOf(datacenter, address)) choice->OnGood(address);
+}
+
+void WanPaths::OnConnected(const std::string& datacenter, const std::string& address) {
+  const MutexLock lock(mutex_);
+  OnConnection(datacenter, address, true);
+}
+
+void WanPaths::OnConnection(const std::string& datacenter, const std::string& address, bool works) {
+  const auto found = datacenters_.find(datacenter);
+  if (found == datacenters_.end()) return;
+  found->second.cluster.OnConnection(address, works, MonotonicTime::Now());
+  Update(datacenter);
 }
 
 }  // namespace pharos::cluster

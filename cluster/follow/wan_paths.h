@@ -12,6 +12,7 @@
 #include <vector>
 
 #include "absl/time/time.h"
+#include "base/data_file.h"
 #include "base/mutex.h"
 #include "cluster/follow/path_finder.h"
 #include "cluster/follow/remote_cluster.h"
@@ -25,15 +26,17 @@ class WanPaths : public PathFinder {
   static constexpr size_t kDatacentersMax = 1024;
 
   // `node` makes the order in which servers are preferred.
-  WanPaths(std::string datacenter, std::string node)
-      : datacenter_(std::move(datacenter)), node_(std::move(node)) {}
+  WanPaths(std::string datacenter, std::string node, const std::string& data_dir = "");
 
   // That the pool has a server, by its name there, of a datacenter at the address (IP:PORT). What
-  // was known of it at another address is forgotten. `cluster_id` is as in RemoteCluster.
+  // was known of it at another address is forgotten. The last two are as in RemoteCluster.
   void SetServer(const std::string& datacenter, const std::string& name, const std::string& address,
-                 bool alive, const std::string& cluster_id = "");
+                 bool alive, const std::string& cluster_id = "", int64_t confirmed = 0);
   // That it has left for good. A datacenter without servers has left, too.
   void RemoveServer(const std::string& datacenter, const std::string& name);
+  void OnJoin(JoinResult join);
+  // Whether no server of some datacenter answers.
+  bool HasLostDatacenter() const;
   // The other servers of this datacenter that live (IP:PORT).
   void SetNeighbours(const std::vector<std::string>& addresses);
   // How far it is to the servers of a datacenter.
@@ -47,11 +50,14 @@ class WanPaths : public PathFinder {
   std::optional<Path> PathTo(const std::string& datacenter, const std::string& except) override;
   void OnFailed(const std::string& datacenter, const std::string& address) override;
   void OnGood(const std::string& datacenter, const std::string& address) override;
+  void OnConnected(const std::string& datacenter, const std::string& address) override;
+  uint64_t cluster_changes() const override { return cluster_changes_; }
 
  private:
   struct Datacenter {
-    explicit Datacenter(const std::string& node) : servers(node, {}, 0), neighbours(node, {}, 0) {}
-    RemoteCluster cluster{MonotonicTime::Now()};
+    Datacenter(const std::string& node, RemoteCluster remote)
+        : cluster(std::move(remote)), servers(node, {}, 0), neighbours(node, {}, 0) {}
+    RemoteCluster cluster;
     ServerChoice servers;
     // By what they can do for this datacenter: one may have no way there either.
     ServerChoice neighbours;
@@ -59,12 +65,18 @@ class WanPaths : public PathFinder {
   };
   ServerChoice* ChoiceOf(const std::string& datacenter, const std::string& address)
       ABSL_EXCLUSIVE_LOCKS_REQUIRED(mutex_);
-  void Update(const std::string& datacenter, const std::string& name,
-              std::optional<RemoteCluster::Server> server) ABSL_EXCLUSIVE_LOCKS_REQUIRED(mutex_);
+  void Update(const std::string& datacenter) ABSL_EXCLUSIVE_LOCKS_REQUIRED(mutex_);
+  void OnConnection(const std::string& datacenter, const std::string& address, bool works)
+      ABSL_EXCLUSIVE_LOCKS_REQUIRED(mutex_);
 
   const std::string datacenter_, node_;
   std::atomic<bool> complete_{true};
+  std::atomic<uint64_t> cluster_changes_{0};
+  const DataFile bystanders_file_;
   mutable Mutex mutex_;
+  NamedServers named_ ABSL_GUARDED_BY(mutex_);
+  RemoteCluster::Bystanders bystanders_ ABSL_GUARDED_BY(mutex_), stored_bystanders_
+      ABSL_GUARDED_BY(mutex_);
   std::map<std::string, Datacenter> datacenters_ ABSL_GUARDED_BY(mutex_);
   std::vector<std::string> neighbours_ ABSL_GUARDED_BY(mutex_);
   std::set<std::string> left_ ABSL_GUARDED_BY(mutex_);

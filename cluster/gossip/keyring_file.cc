@@ -8,6 +8,7 @@
 #include "absl/strings/str_join.h"
 #include "absl/strings/str_split.h"
 #include "base/disk_writer.h"
+#include "base/fault.h"
 #include "base/json_writer.h"
 #include "base/status_macros.h"
 
@@ -46,7 +47,7 @@ void LoadRemovedKeys(const DataFile& file, Keyring& keyring) {
 }
 
 void SaveRemovedKeys(const DataFile& file, const Keyring& keyring) {
-  StoreLater(file, absl::StrJoin(keyring.removed(), "\n") + "\n", kChangesNotStored);
+  StoreLater(file, absl::StrJoin(keyring.removed(), "\n") + "\n", FaultKind::kChangesNotStored);
 }
 
 absl::StatusOr<LoadedKeyring> LoadKeyring(const DataFile& file, const std::string& configured) {
@@ -75,7 +76,7 @@ void SaveKeyring(const DataFile& file, const Keyring& keyring, StoredDone done) 
   json.BeginArray();
   for (const std::string& key : keyring.keys()) json.String(FormatKey(key));
   json.EndArray();
-  StoreLater(file, json.Take() + "\n", "Cannot save the gossip key to " + file.path(),
+  StoreLater(file, json.Take() + "\n", {FaultKind::kNotSaved, "the gossip key to " + file.path()},
              std::move(done));
 }
 

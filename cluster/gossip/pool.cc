@@ -10,12 +10,11 @@
 #include "absl/strings/str_format.h"
 #include "absl/strings/str_join.h"
 #include "base/check.h"
+#include "base/fault.h"
 #include "base/log.h"
 #include "base/random.h"
 #include "base/status_macros.h"
-#include "base/trouble.h"
 #include "cluster/gossip/keyring_file.h"
-#include "cluster/gossip/troubles.h"
 
 namespace pharos::gossip {
 namespace {
@@ -59,11 +58,9 @@ absl::StatusOr<LoadedKeyring> LoadKeys(const PoolOptions& options) {
     RETURN_IF_ERROR(configured.keyring.Install(std::string(key.begin(), key.end())));
   }
   configured.kept = absl::IsUnavailable(why);  // A file that cannot be read now is not replaced.
-  ReportTrouble(options.log_component,
-                options.encrypt_key.empty()
-                    ? "The gossip keyring is damaged; not joining the pool"
-                    : "The gossip keyring is damaged; using the configured key",
-                why);
+  ReportFault({FaultKind::kKeyringDamaged,
+               options.encrypt_key.empty() ? "not joining the pool" : "using the configured key"},
+              why);
   return configured;
 }
 
@@ -275,12 +272,12 @@ void Pool::OnTimer() {
 void Pool::ReportFaults(MonotonicTime now) {
   if (now - reported_at_ < kReportEvery) return;
   reported_at_ = now;
-  const auto report = [this](const char* fault, const std::vector<std::string>& details) {
-    const bool is_wan = options_.log_component.ends_with(".wan");
-    ReportTrouble(options_.log_component, absl::StrCat(fault, is_wan ? " in the WAN pool" : ""),
-                  details.empty() ? absl::OkStatus()
-                                  : absl::FailedPreconditionError(absl::StrJoin(details, "; ")),
-                  LogLevel::kDebug);  // The log has each event.
+  const bool is_wan = options_.log_component.ends_with(".wan");
+  const std::string where = is_wan ? " in the WAN pool" : "";
+  const auto report = [](const Fault& fault, const std::vector<std::string>& details) {
+    ReportFault(fault, details.empty()
+                           ? absl::OkStatus()
+                           : absl::FailedPreconditionError(absl::StrJoin(details, "; ")));
   };
   std::vector<std::string> details;
   for (const auto& [name, other] : serf_->NameConflicts(now)) {
@@ -289,7 +286,7 @@ void Pool::ReportFaults(MonotonicTime now) {
                                       serf_->members().at(name).address.ToString(),
                                       other.ToString()));
   }
-  report(kDuplicateName, details);
+  report({FaultKind::kDuplicateName, where}, details);
 
   details.clear();
   for (const Member* const twin : serf_->Twins()) {
@@ -298,7 +295,7 @@ void Pool::ReportFaults(MonotonicTime now) {
                                       serf_->self().address.ToString(), twin->name,
                                       twin->address.ToString()));
   }
-  report(kDuplicateId, details);
+  report({FaultKind::kDuplicateId, where}, details);
 
   details.clear();
   std::erase_if(other_keys_,
@@ -314,7 +311,7 @@ void Pool::ReportFaults(MonotonicTime now) {
           absl::StrCat(member->first, " at ", address, " uses another key (encrypt)"));
     }
   }
-  report(kKeysDiffer, details);
+  report(is_wan ? FaultKind::kWanKeysDiffer : FaultKind::kLanKeysDiffer, details);
 }
 
 void Pool::Flush() {
@@ -455,7 +452,7 @@ void Pool::CloseStream(uint64_t id) {
 void Pool::HandleEvents(SerfOutputs& outputs) {
   const SocketAddress own = options_.advertise;
   for (const MemberEvent& event : outputs.members) {
-    LogMember(event);
+    if (event.member.status != MemberStatus::kNone) LogMember(event);
     if (event.kind == MemberEvent::Kind::kJoin) other_keys_.erase(event.member.address.ToString());
     if (event.kind == MemberEvent::Kind::kJoin && event.member.name != options_.serf.name) {
       KeepKeyring();

@@ -59,12 +59,19 @@ struct PoolOptions {
   std::function<bool(const Serf&)> lacks_members = [](const Serf&) { return false; };
 };
 
+enum class JoinReason : uint8_t { kOwn, kConfiguration, kCommand };
+
+// The addresses that one attempt to join has led to, and whether each answered.
+using JoinedAddresses = std::vector<std::pair<SocketAddress, bool>>;
+
 // Called on the thread `gossip`.
 struct PoolEvents {
   std::function<void(const MemberEvent&)> member = [](const MemberEvent&) {};
   std::function<void(const UserEvent&)> user_event = [](const UserEvent&) {};
   // There is no way on: the name is another node's, or no retry_join works.
   std::function<void(const absl::Status&)> failed = [](const absl::Status&) {};
+  // After each attempt to join, except for JoinReason::kOwn.
+  std::function<void(const Serf&, JoinReason, const JoinedAddresses&)> joined = nullptr;
 };
 
 struct PoolCounters {
@@ -102,7 +109,8 @@ class Pool {
   // or without a port and, before a slash, the name of the node. `done` gets how many nodes were
   // joined, and what went wrong with the others, by address.
   using JoinDone = std::function<void(int joined, std::map<std::string, std::string> errors)>;
-  void Join(std::vector<std::string> addresses, JoinDone done);
+  void Join(std::vector<std::string> addresses, JoinDone done,
+            JoinReason reason = JoinReason::kOwn);
   // Tells the others, unless the tag has that value already.
   void SetTag(const std::string& name, const std::string& value);
   // Leaves the pool in good order; `done` once that is done.
@@ -133,7 +141,6 @@ class Pool {
   void ReadPackets();
   void ReadPacket(const SocketAddress& from, Octets datagram, MonotonicTime now);
   void OnTimer();
-  // Updates the troubles of troubles.h.
   void ReportFaults(MonotonicTime now);
   // Sends what is to be sent, tells what is to be told, and sets the timer anew.
   void Flush();
@@ -153,7 +160,8 @@ class Pool {
   Nonce NewNonce();
 
   // Joins those of the configuration, which alone may have entries that are looked up.
-  void JoinListed(const std::vector<std::string>& entries, JoinDone done);
+  void JoinListed(const std::vector<std::string>& entries, JoinDone done,
+                  JoinReason reason = JoinReason::kConfiguration);
   // Looks the entry up, and goes on with Resolve for each address that it stands for.
   void Find(const std::shared_ptr<JoinJob>& job, const std::string& given);
   void Resolve(const std::shared_ptr<JoinJob>& job, const std::string& address);

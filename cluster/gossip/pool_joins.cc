@@ -23,6 +23,8 @@ struct Pool::JoinJob {
   int joined = 0;
   std::map<std::string, std::string> errors;
   JoinDone done;
+  JoinReason reason = JoinReason::kOwn;
+  JoinedAddresses addresses;
 };
 
 struct Pool::Discovery {
@@ -35,9 +37,10 @@ struct Pool::Discovery {
   absl::StatusOr<std::vector<std::string>> found;
 };
 
-void Pool::Join(std::vector<std::string> addresses, JoinDone done) {
+void Pool::Join(std::vector<std::string> addresses, JoinDone done, JoinReason reason) {
   const auto job = std::make_shared<JoinJob>();
   job->done = std::move(done);
+  job->reason = reason;
   if (addresses.size() > kJoinAddressesMax) addresses.resize(kJoinAddressesMax);
   for (const std::string& address : addresses) {
     ++job->open;
@@ -47,10 +50,11 @@ void Pool::Join(std::vector<std::string> addresses, JoinDone done) {
   Flush();
 }
 
-void Pool::JoinListed(const std::vector<std::string>& entries, JoinDone done) {
-  if (!options_.discover) return Join(entries, std::move(done));
+void Pool::JoinListed(const std::vector<std::string>& entries, JoinDone done, JoinReason reason) {
+  if (!options_.discover) return Join(entries, std::move(done), reason);
   const auto job = std::make_shared<JoinJob>();
   job->done = std::move(done);
+  job->reason = reason;
   for (const std::string& entry : entries) {
     ++job->open;
     Find(job, entry);
@@ -60,7 +64,10 @@ void Pool::JoinListed(const std::vector<std::string>& entries, JoinDone done) {
 }
 
 void Pool::FinishAddress(const std::shared_ptr<JoinJob>& job) {
-  if (--job->open == 0) job->done(job->joined, job->errors);
+  if (--job->open > 0) return;
+  if (events_.joined && job->reason != JoinReason::kOwn)
+    events_.joined(*serf_, job->reason, job->addresses);
+  job->done(job->joined, job->errors);
 }
 
 void Pool::Find(const std::shared_ptr<JoinJob>& job, const std::string& given) {
@@ -138,6 +145,7 @@ void Pool::JoinResolved(const std::shared_ptr<JoinJob>& job, const std::string& 
     ++job->open;
     const uint64_t exchange = serf_->Join(address, MonotonicTime::Now());
     joins_[exchange] = [this, job, given, address](const absl::Status& status) {
+      job->addresses.emplace_back(address, status.ok());
       if (status.ok()) {
         ++job->joined;
       } else {
@@ -156,7 +164,7 @@ void Pool::StartJoins() {
   seeking_ = !options_.start_join.empty() || !options_.retry_join.empty() ||
              (snapshot_ != nullptr && !snapshot_->memory().alive.empty());
   if (!options_.start_join.empty()) {
-    JoinListed(options_.start_join, [this](int joined, const auto& errors) {
+    const auto done = [this](int joined, const auto& errors) {
       PHAROS_LOG(kInfo, options_.log_component, "(LAN) joined: number_of_nodes=%d", joined);
       for (const auto& [address, why] : errors) {
         PHAROS_LOG(kWarn, options_.log_component, "Failed to join: %s", why);
@@ -164,7 +172,9 @@ void Pool::StartJoins() {
       if (joined == 0) {
         events_.failed(absl::UnavailableError("could not join any address in start_join"));
       }
-    });
+    };
+    JoinListed(options_.start_join, done,
+               options_.retry_join.empty() ? JoinReason::kConfiguration : JoinReason::kOwn);
   }
   if (!options_.retry_join.empty()) RetryJoin();
   if (snapshot_ == nullptr || snapshot_->memory().alive.empty()) return;

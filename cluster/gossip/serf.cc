@@ -4,6 +4,7 @@
 #include <iterator>
 
 #include "absl/strings/str_format.h"
+#include "base/go_duration.h"
 #include "cluster/gossip/packet.h"
 
 namespace pharos::gossip {
@@ -420,7 +421,11 @@ bool Serf::HandleLeaveIntent(const LeaveIntent& intent, MonotonicTime now) {
   clock_.Witness(intent.time);
   const auto found = members_.find(intent.node);
   if (found == members_.end()) {
-    return BufferIntent(intent.node, IntentKind::kLeave, intent.time, now);
+    if (!BufferIntent(intent.node, IntentKind::kLeave, intent.time, now)) return false;
+    Member unknown;
+    unknown.name = intent.node;
+    Emit(MemberEvent::Kind::kReap, unknown);
+    return true;
   }
   Member& member = found->second;
   if (intent.time <= member.status_time) return false;
@@ -446,6 +451,7 @@ bool Serf::HandleLeaveIntent(const LeaveIntent& intent, MonotonicTime now) {
   if (intent.prune && member.name != options_.name) {
     if (IsGone(member)) {
       Forget(intent.node);
+      BufferIntent(intent.node, IntentKind::kLeave, intent.time, now);  // Others repeat it.
     } else {
       prunes_.insert(intent.node);
     }
@@ -558,18 +564,13 @@ void Serf::ContinueLeave(MonotonicTime now) {
   if (leave_ == LeavePhase::kPropagate && now >= leave_deadline_) leave_ = LeavePhase::kLeft;
 }
 
-absl::Status Serf::ForceLeave(const std::string& name, bool prune, MonotonicTime now) {
-  const auto found = members_.find(name);
-  if (found == members_.end()) {
-    return absl::NotFoundError(absl::StrFormat("agent: No node found with name '%s'", name));
-  }
+void Serf::ForceLeave(const std::string& name, bool prune, MonotonicTime now) {
   const LeaveIntent intent{.time = clock_.time(), .node = name, .prune = prune};
   clock_.Increment();
   HandleLeaveIntent(intent, now);
   if (swim_->alive_count() > 1) {
     intents_.Add("", EncodeMessage(SerfType::kLeaveIntent, intent));
   }
-  return absl::OkStatus();
 }
 
 absl::Status Serf::SetTags(Tags tags, MonotonicTime now) {
@@ -592,7 +593,10 @@ void Serf::Reap(MonotonicTime now) {
   for (const auto& [name, member] : members_) {
     if (!IsGone(member)) continue;
     const bool failed = member.status == MemberStatus::kFailed;
-    const absl::Duration kept = failed ? options_.reconnect_timeout : options_.tombstone_timeout;
+    const absl::Duration kept =
+        failed
+            ? ParseGoDuration(member.Tag(kReconnectTimeoutTag)).value_or(options_.reconnect_timeout)
+            : options_.tombstone_timeout;
     if (now - member.gone_since > kept) reaped.push_back(name);
     if (failed) failed_by_id.emplace(member.Tag(options_.id_tag), name);
   }

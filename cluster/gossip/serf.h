@@ -29,6 +29,9 @@ namespace pharos::gossip {
 
 enum class MemberStatus : uint8_t { kNone = 0, kAlive = 1, kLeaving = 2, kLeft = 3, kFailed = 4 };
 
+// A Go duration that replaces SerfOptions::reconnect_timeout for this member, as in Consul.
+inline constexpr char kReconnectTimeoutTag[] = "rc_tm";
+
 struct Member {
   std::string name;
   SocketAddress address;
@@ -46,6 +49,7 @@ struct Member {
 };
 
 struct MemberEvent {
+  // kReap also tells that a node has left which was no member here. Only its name is set then.
   enum class Kind { kJoin, kUpdate, kLeave, kFail, kReap } kind;
   Member member;
 };
@@ -158,8 +162,9 @@ class Serf final : public SwimDelegate {
   void Leave(MonotonicTime now);
   bool has_left() const { return leave_ == LeavePhase::kLeft; }
   bool leaving() const { return leave_ != LeavePhase::kNone; }
-  // Takes a failed member for one that left; `prune` forgets it at once. NotFound for nobody known.
-  absl::Status ForceLeave(const std::string& name, bool prune, MonotonicTime now);
+  // Takes a failed member for one that left; `prune` forgets it at once. Tells the others,
+  // also if it is no member here.
+  void ForceLeave(const std::string& name, bool prune, MonotonicTime now);
   // InvalidArgument if it is too long.
   absl::Status FireEvent(const std::string& name, const std::string& payload, bool coalesce,
                          MonotonicTime now);

@@ -189,22 +189,23 @@ TEST(Serf, WhoDiesFailsAndCanBeForcedToLeave) {
   net.Run(absl::Seconds(20));
   EXPECT_EQ(net.Status(0, "n3"), MemberStatus::kFailed);
   EXPECT_THAT(net.Said(0), ElementsAre("fail n3"));
-  EXPECT_TRUE(net.serf(1).ForceLeave("n3", false, net.now).ok());
+  net.serf(1).ForceLeave("n3", false, net.now);
   net.Flush(1);
   net.Run(absl::Seconds(1));
   for (size_t i = 0; i < 3; ++i) EXPECT_EQ(net.Status(i, "n3"), MemberStatus::kLeft);
   EXPECT_THAT(net.Said(0), ElementsAre("leave n3"));
-  EXPECT_TRUE(net.serf(1).ForceLeave("n3", true, net.now).ok());
+  net.serf(1).ForceLeave("n3", true, net.now);
   net.Flush(1);
   net.Run(absl::Seconds(1));
   for (size_t i = 0; i < 3; ++i) EXPECT_EQ(net.Status(i, "n3"), MemberStatus::kNone);
   EXPECT_THAT(net.Said(0), ElementsAre("reap n3"));
-  EXPECT_TRUE(absl::IsNotFound(net.serf(1).ForceLeave("nobody", false, net.now)));
+  net.serf(1).ForceLeave("nobody", false, net.now);
+  EXPECT_EQ(net.serf(1).TakeOutputs().members.back().kind, MemberEvent::Kind::kReap);
 }
 
 TEST(Serf, WhoIsForcedToLeaveButIsThereSaysSo) {
   Net net(3);
-  EXPECT_TRUE(net.serf(0).ForceLeave("n2", false, net.now).ok());
+  net.serf(0).ForceLeave("n2", false, net.now);
   net.Flush(0);
   EXPECT_EQ(net.Status(0, "n2"), MemberStatus::kLeaving);
   net.Run(absl::Seconds(2));
@@ -214,8 +215,8 @@ TEST(Serf, WhoIsForcedToLeaveButIsThereSaysSo) {
 TEST(Serf, PrunesOnlyAMemberThatIsGone) {
   Net net(4);
   net.Kill(3);
-  EXPECT_TRUE(net.serf(0).ForceLeave("n2", true, net.now).ok());
-  EXPECT_TRUE(net.serf(0).ForceLeave("n3", true, net.now).ok());
+  net.serf(0).ForceLeave("n2", true, net.now);
+  net.serf(0).ForceLeave("n3", true, net.now);
   net.Flush(0);
   net.Run(absl::Seconds(30));
   EXPECT_EQ(net.Status(1, "n2"), MemberStatus::kAlive);
@@ -666,7 +667,7 @@ TEST(Serf, CoordinatesAreLearntFromProbes) {
   EXPECT_THAT(net.serf(0).member_coordinates(), SizeIs(2));
   net.Kill(2);
   net.Run(absl::Seconds(20));
-  EXPECT_TRUE(net.serf(0).ForceLeave("n2", true, net.now).ok());
+  net.serf(0).ForceLeave("n2", true, net.now);
   EXPECT_THAT(net.serf(0).member_coordinates(), SizeIs(1));
 }
 

@@ -106,8 +106,7 @@ void SnapshotFile::Flush() {
   }
   absl::StrAppend(&text, "clock: ", memory_.clock, "\nevent-clock: ", memory_.event_clock,
                   "\nquery-clock: ", memory_.query_clock, "\n", has_left_ ? "leave\n" : "");
-  StoreLater(file_, std::move(text),
-             absl::StrCat("The member list in ", file_.path(), " cannot be saved"));
+  StoreLater(file_, std::move(text), {FaultKind::kMembersNotSaved, file_.path()});
 }
 
 }  // namespace pharos::gossip

@@ -13,8 +13,10 @@ inline constexpr const char* kSegment = "pharos";
 // `1` on servers; what else they have is as Consul's servers have it (`port`, `bootstrap`, `expect`
 // ...).
 inline constexpr const char* kServerTag = "server";
-// On servers in the WAN pool, since 0.4.0.
+// In the WAN pool since 0.4.0, and on all agents since 0.5.0.
 inline constexpr const char* kClusterIdTag = "cluster_id";
+// In the WAN pool: ServerCatalog::confirmed_at, in Unix milliseconds.
+inline constexpr const char* kConfirmedTag = "confirmed";
 // `1` on agents with verify_server_hostname.
 inline constexpr const char* kVerifiesNamesTag = "tls_names";
 

@@ -13,7 +13,6 @@
 #include "base/log.h"
 #include "base/times.h"
 #include "cluster/raft/cluster_id.h"
-#include "cluster/raft/replacement.h"
 #include "cluster/raft/shared_identity.h"
 
 namespace pharos::cluster {
@@ -138,7 +137,8 @@ void Membership::NoticeRecovery(const peer::v1::IntroduceResponse& answer) {
     return;
   const absl::Duration age = answer.age_ms() != 0 ? absl::Milliseconds(answer.age_ms())
                                                   : AgeOfId(answer.cluster_id(), WallTime::Now());
-  if (!IsSuccessor(age, std::min(host_.leaderless(), MonotonicTime::Now() - peer_led_at_))) return;
+  // A recovery of a cluster that had a leader afterwards is a drill or a mistake.
+  if (age >= std::min(host_.leaderless(), MonotonicTime::Now() - peer_led_at_)) return;
   former_cluster_id_ = own;
   host_.stand_down(answer.cluster_id(),
                    absl::StrFormat("server %s at %s has the recovered catalog. %s",

@@ -55,6 +55,20 @@ const registry::HealthCheck* FindSerfHealth(const NodeEntry& entry) {
   return found ? check->get() : nullptr;
 }
 
+Command SerfHealthCommand(const std::string& node, bool is_alive) {
+  Command command;
+  catalog::v1::Register& change = *command.mutable_register_();
+  change.mutable_node()->set_name(node);
+  change.set_skip_node_update(true);
+  catalog::v1::HealthCheck& check = *change.add_checks();
+  check.set_id(kSerfHealth);
+  check.set_name("Serf Health Status");
+  check.set_status(is_alive ? catalog::v1::HEALTH_STATUS_PASSING
+                            : catalog::v1::HEALTH_STATUS_CRITICAL);
+  check.set_output(is_alive ? kAliveOutput : kFailedOutput);
+  return command;
+}
+
 void NodeClaims::OnMember(const gossip::MemberEvent& event, MonotonicTime now) {
   const gossip::Member& member = event.member;
   // An agent that has moved to another cluster changes its role before it leaves.
@@ -105,7 +119,7 @@ absl::Status NodeClaims::Admit(const registry::Snapshot& catalog, MonotonicTime 
   }
   std::vector<Renaming> renamed;
   if (command.has_batch()) {
-    for (Command& single : *command.mutable_batch()->mutable_commands()) {
+    for (const Command& single : command.batch().commands()) {
       RETURN_IF_ERROR(AdmitOne(catalog, single, renamed));
     }
   } else {
@@ -140,16 +154,16 @@ absl::Status NodeClaims::Admit(const registry::Snapshot& catalog, MonotonicTime 
   return absl::OkStatus();
 }
 
-absl::Status NodeClaims::AdmitOne(const registry::Snapshot& catalog, Command& command,
+absl::Status NodeClaims::AdmitOne(const registry::Snapshot& catalog, const Command& command,
                                   std::vector<Renaming>& renamed) {
   if (command.has_register_()) {
-    return AdmitRegistration(catalog, *command.mutable_register_(), renamed);
+    return AdmitRegistration(catalog, command.register_(), renamed);
   }
   return absl::OkStatus();
 }
 
 absl::Status NodeClaims::AdmitRegistration(const registry::Snapshot& catalog,
-                                           catalog::v1::Register& change,
+                                           const catalog::v1::Register& change,
                                            std::vector<Renaming>& renamed) {
   const catalog::v1::Node& node = change.node();
   if (node.id().empty()) return absl::OkStatus();  // By hand, or by the leader itself.
@@ -166,20 +180,6 @@ absl::Status NodeClaims::AdmitRegistration(const registry::Snapshot& catalog,
              entry->node->id != node.id() && RegistersAlive(*entry)) {
     // Not in the pool, and not yet judged for it.
     return Reserved(node.name(), entry->node->id.str(), entry->node->address.str(), node);
-  }
-  // An agent says it of itself only when the catalog has never heard of it. The leader may have
-  // registered it since, before gossip has told this server.
-  const bool is_confirmed =
-      entry != nullptr && entry->node->id == node.id() && RegistersAlive(*entry);
-  // An import's copy of this machine is in DNS already, and must stay while its agent joins.
-  const bool is_taken_over = entry != nullptr && FindSerfHealth(*entry) == nullptr &&
-                             entry->node->address.str() == node.address();
-  if (has_pool_ && !holder && !is_confirmed && !is_taken_over) {
-    for (catalog::v1::HealthCheck& check : *change.mutable_checks()) {
-      if (check.id() != kSerfHealth || check.output() != kAliveOutput) continue;
-      check.set_status(catalog::v1::HEALTH_STATUS_CRITICAL);
-      check.set_output(kUnknownOutput);
-    }
   }
   if (change.skip_node_update() || (entry != nullptr && entry->node->id == node.id())) {
     return absl::OkStatus();

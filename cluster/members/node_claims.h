@@ -6,7 +6,6 @@
 // * A node is its id: who comes with another name is renamed, and the old name goes with all that
 //   was registered there. While the old name lives there are two machines with one id (a copied
 //   disk), and both stay.
-// * Who is not in the pool is not alive, whatever it says of itself.
 //
 // A server asks for each change that it proposes, and what it makes of a change are commands that
 // every version knows: so all servers apply the same. Who speaks is told by the node
@@ -45,6 +44,8 @@ inline constexpr const char* kUnknownOutput =
 // The check of the node itself by which the pool judges it; null where it has none, as nodes have
 // that were registered by hand.
 const registry::HealthCheck* FindSerfHealth(const registry::NodeEntry& entry);
+// Sets only that check.
+catalog::v1::Command SerfHealthCommand(const std::string& node, bool is_alive);
 
 class NodeClaims {
  public:
@@ -82,9 +83,10 @@ class NodeClaims {
     catalog::v1::Node node;
   };
 
-  absl::Status AdmitOne(const registry::Snapshot& catalog, catalog::v1::Command& command,
+  absl::Status AdmitOne(const registry::Snapshot& catalog, const catalog::v1::Command& command,
                         std::vector<Renaming>& renamed);
-  absl::Status AdmitRegistration(const registry::Snapshot& catalog, catalog::v1::Register& change,
+  absl::Status AdmitRegistration(const registry::Snapshot& catalog,
+                                 const catalog::v1::Register& change,
                                  std::vector<Renaming>& renamed);
   // Whether the machine had another name before: that.
   std::optional<std::string> FormerName(const registry::Snapshot& catalog,

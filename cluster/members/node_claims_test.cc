@@ -164,24 +164,9 @@ TEST_F(NodeClaimsTest, ACopyDoesNotRenameItsOriginalBeforeGossipStarts) {
   EXPECT_THAT(Nodes(), ElementsAre("copy web", "first web"));
 }
 
-TEST_F(NodeClaimsTest, NobodyIsAliveByItsOwnWordAlone) {
-  Tell(MemberEvent::Kind::kJoin, {"server", "s", "10.0.0.9"});
-  const Machine app{"app", kOne, "10.0.0.1"};
-  ASSERT_TRUE(Apply(WithSerfHealth(Registration(app))).ok());
-  EXPECT_EQ(HealthOf("app"), registry::Health::kCritical);
-  Tell(MemberEvent::Kind::kJoin, app);
-  ASSERT_TRUE(Apply(WithSerfHealth(Registration(app))).ok());
-  EXPECT_EQ(HealthOf("app"), registry::Health::kPassing);
-  // A check of that name with words of its own is somebody's who knows what it does.
-  ASSERT_TRUE(Apply(WithSerfHealth(Registration({"esm", kTwo, "10.0.0.2"}), "answers")).ok());
-  EXPECT_EQ(HealthOf("esm"), registry::Health::kPassing);
-}
-
-TEST_F(NodeClaimsTest, ANodeThatTheLeaderHasConfirmedStaysAliveAtAServerThatHasNotHeardOfIt) {
-  const Machine app{"app", kOne, "10.0.0.1"};
-  ASSERT_TRUE(Apply(WithSerfHealth(Registration(app))).ok());
+TEST_F(NodeClaimsTest, AnAgentThatRegistersBeforeGossipTellsOfItIsAlive) {
   Tell(MemberEvent::Kind::kJoin, {"server", kTwo, "10.0.0.2"});
-  ASSERT_TRUE(Apply(WithSerfHealth(Registration(app, "web"))).ok());
+  ASSERT_TRUE(Apply(WithSerfHealth(Registration({"app", kOne, "10.0.0.1"}, "web"))).ok());
   EXPECT_EQ(HealthOf("app"), registry::Health::kPassing);
 }
 

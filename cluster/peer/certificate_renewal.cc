@@ -10,11 +10,11 @@
 #include "absl/strings/match.h"
 #include "absl/strings/str_format.h"
 #include "base/disk_writer.h"
+#include "base/fault.h"
 #include "base/log.h"
 #include "base/status_macros.h"
 #include "base/store_later.h"
 #include "base/times.h"
-#include "base/trouble.h"
 #include "cluster/peer/certificate_service.h"
 #include "cluster/peer/peer_grpc.h"
 #include "net/grpc/grpc_status.h"
@@ -70,12 +70,11 @@ void CertificateRenewal::Take(const std::string& chain) {
   renew_at_ = HalfLifeOf(chain);
   received_at_ = WallTime::Now().date();
   const bool is_useless = options_.serves && IsProxyCertificate(chain);
-  ReportTrouble("agent.tls", "HTTPS and gRPC clients cannot verify this agent's certificate",
-                is_useless
-                    ? absl::FailedPreconditionError(
-                          "set connect.ca_config on the servers, or cert_file and key_file here")
-                    : absl::OkStatus(),
-                LogLevel::kWarn);
+  ReportFault(FaultKind::kCertificateUnverifiable,
+              is_useless
+                  ? absl::FailedPreconditionError(
+                        "set connect.ca_config on the servers, or cert_file and key_file here")
+                  : absl::OkStatus());
 }
 
 void CertificateRenewal::Tick() {
@@ -99,9 +98,7 @@ void CertificateRenewal::Tick() {
   const size_t turn = std::hash<std::string>()(options_.node) + attempts_++;
   const absl::Status renewed = RenewAt(servers[turn % servers.size()]);
   if (absl::IsCancelled(renewed)) return;
-  if (is_due || is_rejected || renewed.ok())
-    ReportTrouble("agent.tls", "Cannot obtain a certificate from any server (auto_encrypt)",
-                  renewed);
+  if (is_due || is_rejected || renewed.ok()) ReportFault(FaultKind::kCertificateNotIssued, renewed);
   if (renewed.ok()) {
     const bool is_repeated = is_rejected && now - renewed_at_ < 2 * kRejectionPauseMax;
     rejection_pause_ = is_repeated
@@ -153,7 +150,7 @@ absl::Status CertificateRenewal::RenewAt(const std::string& address) {
   // Nothing depends on this thread, so it waits; TLS takes the certificate from the file.
   const auto stored = std::make_shared<std::promise<absl::Status>>();
   std::future<absl::Status> result = stored->get_future();
-  StoreLater(options_.file, response.chain() + keys.private_key, kChangesNotStored,
+  StoreLater(options_.file, response.chain() + keys.private_key, FaultKind::kChangesNotStored,
              [stored](const absl::Status& status) { stored->set_value(status); });
   RETURN_IF_ERROR(result.get());
   options_.tls.source->ReadAgain();

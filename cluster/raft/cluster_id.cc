@@ -30,12 +30,17 @@ std::string NewTimedId(absl::Time now) {
   return absl::StrFormat("%08x-%04x-7%s", ms >> 16 & 0xffffffff, ms & 0xffff, NewUuid().substr(15));
 }
 
-absl::Duration AgeOfId(const std::string& id, absl::Time now) {
+int64_t UnixMsOfId(const std::string& id) {
   int64_t ms = SplitClusterId(id).recovered_unix_ms;
   if (ms == 0 && (id.size() < 15 || id[14] != '7' ||
                   !absl::SimpleHexAtoi(id.substr(0, 8) + id.substr(9, 4), &ms)))
-    return absl::InfiniteDuration();
-  return now - absl::FromUnixMillis(ms);
+    return 0;
+  return ms;
+}
+
+absl::Duration AgeOfId(const std::string& id, absl::Time now) {
+  const int64_t ms = UnixMsOfId(id);
+  return ms == 0 ? absl::InfiniteDuration() : now - absl::FromUnixMillis(ms);
 }
 
 std::string RecoveredClusterId(const std::string& id, absl::Time now) {

@@ -10,7 +10,9 @@ namespace pharos::cluster {
 
 // A UUID that contains the time (RFC 9562, version 7), for a new cluster or a restore.
 std::string NewTimedId(absl::Time now);
-// Since that UUID was made, or the cluster was recovered. Infinite for those made before 0.4.0.
+// When that UUID was made, or the cluster was recovered. 0 for those made before 0.4.0.
+int64_t UnixMsOfId(const std::string& id);
+// Infinite for those.
 absl::Duration AgeOfId(const std::string& id, absl::Time now);
 
 // Later than `id`, even if the clock is behind.

@@ -10,12 +10,12 @@
 #include "absl/strings/str_format.h"
 #include "base/disk_room.h"
 #include "base/disk_writer.h"
+#include "base/fault.h"
 #include "base/file.h"
 #include "base/log.h"
 #include "base/mount_watch.h"
 #include "base/status_macros.h"
 #include "base/times.h"
-#include "base/trouble.h"
 #include "cluster/raft/open_log.h"
 
 namespace pharos::cluster {
@@ -23,7 +23,6 @@ namespace {
 
 // Enough for elections and health changes until leadership has moved or an operator frees space.
 constexpr uint64_t kReserveBytes = uint64_t{2} * kFreeKilobytesMin << 10;
-constexpr char kDiskNearlyFull[] = "The disk that holds the Raft log is nearly full";
 
 std::string ReservePath(const std::string& data_dir) { return data_dir + "/raft/reserve"; }
 
@@ -65,7 +64,7 @@ FileDisk::FileDisk(std::string data_dir, peer::v1::Server self, Loop& engine_loo
 
 void FileDisk::Stop() {
   loop_.Stop([this] { timer_.reset(); });
-  ReportTrouble("agent.raft", kDiskNearlyFull, absl::OkStatus());
+  ReportFault(FaultKind::kDiskNearlyFull, absl::OkStatus());
 }
 
 uint64_t FileDisk::NowMs() const { return pharos::NowMs(); }
@@ -135,7 +134,7 @@ void FileDisk::Close() {
   loop_.Post([this] {
     database_.reset();
     directory_.reset();
-    free_kilobytes_ = 0;
+    free_bytes_ = 0;
   });
 }
 
@@ -179,7 +178,7 @@ absl::Status FileDisk::SaveIdentity() {
 void FileDisk::SavePeers() {
   if (!peers_) return;
   const absl::Status saved = directory_->SavePeers(*peers_);
-  ReportTrouble("agent.server", "Cannot save the list of known servers", saved, LogLevel::kWarn);
+  ReportFault(FaultKind::kPeersNotSaved, saved);
   if (saved.ok()) peers_.reset();
 }
 
@@ -207,18 +206,18 @@ absl::Status FileDisk::WriteNow(const LogState& state) {
 bool FileDisk::GiveUpReserve() { return unlink(ReservePath(data_dir_).c_str()) == 0; }
 
 void FileDisk::MeasureFreeSpace() {
-  uint64_t kilobytes = UINT16_MAX;
+  uint64_t kilobytes = UINT64_MAX >> 10;
   if (const std::optional<uint64_t> bytes = FreeDiskBytes(directory())) {
-    kilobytes = std::min(kilobytes, (*bytes + KeepReserve(ReservePath(data_dir_), *bytes)) >> 10);
+    kilobytes = (*bytes + KeepReserve(ReservePath(data_dir_), *bytes)) >> 10;
   }
   total_bytes_ = TotalDiskBytes(directory()).value_or(UINT64_MAX);
-  free_kilobytes_ = is_full_ ? 0 : static_cast<uint16_t>(kilobytes);
+  free_bytes_ = is_full_ ? 0 : kilobytes << 10;
   constexpr uint64_t kWanted = (kReserveBytes >> 10) + kFreeKilobytesMin;
-  ReportTrouble("agent.raft", kDiskNearlyFull,
-                kilobytes >= kWanted
-                    ? absl::OkStatus()
-                    : absl::ResourceExhaustedError(absl::StrFormat("%s has less than %d MiB free",
-                                                                   directory(), kWanted >> 10)));
+  ReportFault(FaultKind::kDiskNearlyFull,
+              kilobytes >= kWanted
+                  ? absl::OkStatus()
+                  : absl::ResourceExhaustedError(absl::StrFormat("%s has less than %d MiB free",
+                                                                 directory(), kWanted >> 10)));
 }
 
 }  // namespace pharos::cluster

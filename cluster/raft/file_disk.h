@@ -2,6 +2,7 @@
 // own: the log's writes must not queue behind those of other files (base/disk_writer.h).
 #pragma once
 
+#include <algorithm>
 #include <atomic>
 #include <functional>
 #include <memory>
@@ -61,8 +62,9 @@ class FileDisk : public RaftDisk {
   }
   std::string directory() const override { return data_dir_ + "/raft/log"; }
   uint16_t free_kilobytes() const override {
-    return free_kilobytes_.load(std::memory_order_relaxed);
+    return static_cast<uint16_t>(std::min<uint64_t>(free_bytes() >> 10, UINT16_MAX));
   }
+  uint64_t free_bytes() const override { return free_bytes_.load(std::memory_order_relaxed); }
   uint64_t NowMs() const override;
   // The size of the file system; UINT64_MAX if it is not known.
   uint64_t total_bytes() const { return total_bytes_.load(std::memory_order_relaxed); }
@@ -92,7 +94,7 @@ class FileDisk : public RaftDisk {
   bool discards_log_ = false;
 
   bool is_full_ = false;  // As the last write has found.
-  std::atomic<uint16_t> free_kilobytes_{0};
+  std::atomic<uint64_t> free_bytes_{0};
   std::atomic<uint64_t> total_bytes_{UINT64_MAX};
   std::unique_ptr<LoopTimer> timer_;
   Loop loop_{"raft-disk"};

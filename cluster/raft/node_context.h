@@ -56,6 +56,7 @@ class RaftNodeHost {
   // A majority of the voters has another state at `index`. The engine has stopped. Once the feed
   // has brought the leader's state, the host is to reset the node with an empty log and a new ID.
   virtual void OnDiverged(uint64_t index) = 0;
+  virtual void OnContacts(const peer::v1::ContactReport& /*report*/) {}
   // This server cannot go on without doing harm.
   [[noreturn]] virtual void OnFatal(const std::string& why) = 0;
 };

@@ -76,6 +76,10 @@ class RaftDisk {
   virtual std::string directory() const = 0;
   // What the log may still use, up to the 16 bits that Raft messages have for it.
   virtual uint16_t free_kilobytes() const = 0;
+  // The same without that bound.
+  virtual uint64_t free_bytes() const {
+    return free_kilobytes() == UINT16_MAX ? UINT64_MAX : uint64_t{free_kilobytes()} << 10;
+  }
   // Monotonic.
   virtual uint64_t NowMs() const = 0;
 };

@@ -126,7 +126,8 @@ bool RaftEngine::Unload() {
   InitCore();
   log_ = {};
   held_.clear();
-  is_started_ = is_installing_ = replaces_snapshot_ = false;
+  is_started_ = is_installing_ = false;
+  snapshots_.SetDamaged(false);
   applied_index_ = heard_commit_index_ = election_backoff_ = 0;
   disk_full_ = absl::OkStatus();
   return true;
@@ -304,13 +305,7 @@ void RaftEngine::OnPeerCommit(uint64_t index, uint64_t entry_term) {
 
 void RaftEngine::StopForOtherHistory() {
   has_other_history_ = true;
-  // Other servers show this text too.
-  Stop(absl::FailedPreconditionError(
-      "the leader lacks acknowledged changes, because the disks of a majority were rolled back. To "
-      "keep them, run `pharos snapshot save -stale` on the server that has them, and restore that "
-      "on the leader. In any case, then stop the server that has them, move its data_dir/raft "
-      "aside "
-      "and start it"));
+  Stop(absl::FailedPreconditionError("the leader lacks changes that are committed here"));
 }
 
 void RaftEngine::ForgetProgress(uint64_t id) { raft_forget_progress(core_.get(), id); }
@@ -514,7 +509,7 @@ void RaftEngine::FillFeed(uint64_t to, uint64_t snapshot_index_min, peer::v1::Fe
   const uint64_t after = result.after();
   if (after == 0 || after < log_.first_index() - 1) {
     if (snapshot_index() >= std::max<uint64_t>(snapshot_index_min, 1)) return SendSnapshot(to);
-    wants_snapshot_ = !is_taking_snapshot_;
+    if (!is_taking_snapshot_) snapshots_.Request(false);
     return;
   }
   for (uint64_t last = after;

@@ -27,6 +27,7 @@
 #include "cluster/raft/raft_disk.h"
 #include "cluster/raft/raft_log.h"
 #include "cluster/raft/send_window.h"
+#include "cluster/raft/snapshot_schedule.h"
 #include "proto/peer.pb.h"
 
 struct raft;
@@ -143,7 +144,10 @@ class RaftEngine {
   // Whether the log cannot keep the host's state current.
   bool needs_feed() const;
   // Nothing more is applied to the host's state before it is replaced as a whole.
-  void DistrustState() { is_state_distrusted_ = true; }
+  void DistrustState() {
+    is_state_distrusted_ = true;
+    has_other_history_ = false;
+  }
 
   // ResourceExhausted if too few disks work for a change to be committed. The last of the free
   // space is kept for changes that only delete.
@@ -161,12 +165,12 @@ class RaftEngine {
   // To `id`, or 0 for any voter. `done` says whether another server leads now.
   absl::Status Transfer(uint64_t id, Done done);
   // Takes a snapshot if anything was applied since the last.
-  void RequestSnapshot();
+  void RequestSnapshot() { snapshots_.Request(); }
   // An upper estimate of the next snapshot's size.
-  void SetStateBytes(uint64_t bytes) { state_bytes_ = bytes; }
+  void SetStateBytes(uint64_t bytes) { snapshots_.SetStateBytes(bytes); }
   // Takes one in any case, because the stored one is damaged.
-  void ReplaceSnapshot() { replaces_snapshot_ = true; }
-  bool is_taking_snapshot() const { return is_taking_snapshot_ || wants_snapshot_; }
+  void ReplaceSnapshot() { snapshots_.SetDamaged(true); }
+  bool is_taking_snapshot() const { return is_taking_snapshot_ || snapshots_.is_requested(); }
 
   // OK unless it has stopped, the disk is full, or a write hangs. It does not vote meanwhile.
   absl::Status WhyNotStoring() const;
@@ -177,7 +181,7 @@ class RaftEngine {
   bool has_final_state() const { return has_final_state_; }
 
   // It has stopped because the leader lacks entries that are committed here. That happens only if
-  // the disks of other servers were rolled back. The log and the host's state stay as they are.
+  // the disks of other servers were rolled back. The host's state stays until DistrustState.
   bool has_other_history() const { return has_other_history_; }
   void StopForOtherHistory();
 
@@ -270,14 +274,10 @@ class RaftEngine {
 
   // raft_engine_snapshots.cc
   absl::Status RestoreAtStart();
-  bool WouldSnapshotFreeSpace() const;
   void MaybeTakeSnapshot();
   void OnSnapshotTaken(const std::shared_ptr<RaftSnapshot>& snapshot, const absl::Status& status);
   void SendSnapshot(uint64_t to);
   void FinishInstallation();
-  uint64_t image_bytes() const;
-  // `configured` bytes of the log, or fewer on a disk that is nearly full.
-  uint64_t FitToDisk(uint64_t configured) const;
 
   // raft_engine_members.cc
   absl::Status CheckMayChange() const;
@@ -329,12 +329,9 @@ class RaftEngine {
 
   bool is_taking_snapshot_ = false;
   bool is_installing_ = false;
-  bool wants_snapshot_ = false;
-  bool replaces_snapshot_ = false;
-  uint64_t state_bytes_ = 0;
-  // The last one failed, or the stored one of an only server has no copy.
-  bool repeats_snapshot_ = false;
-  uint64_t snapshot_taken_ms_ = 0, snapshot_retry_ms_ = 0;
+  SnapshotSchedule snapshots_{log_,
+                              {options_.snapshot_entries, options_.snapshot_bytes},
+                              {options_.trailing_entries, options_.trailing_bytes}};
   std::map<uint64_t, uint64_t> next_snapshot_ms_;  // When a server may be sent another.
 
   std::optional<Wait> promotion_;

@@ -4,8 +4,8 @@
 
 #include "base/check.h"
 #include "base/disk_room.h"
+#include "base/fault.h"
 #include "base/status_macros.h"
-#include "base/trouble.h"
 #include "cluster/raft/message_checks.h"
 #include "cluster/raft/raft_engine.h"
 #include "cluster/raft/raft_events.h"
@@ -13,14 +13,10 @@
 namespace pharos::cluster {
 namespace {
 
-constexpr uint64_t kSnapshotRetryMs = 10'000;
-constexpr uint64_t kTightSnapshotBytesMin = uint64_t{1} << 20;
-constexpr char kSnapshotFails[] = "Cannot write a snapshot, so the Raft log keeps growing";
-
-// Null if it cannot be written, or would leave too little space.
+// Null if it cannot be written, or would leave too little space for the next snapshot.
 std::shared_ptr<Blob> CopyImage(const Blob& image, const std::string& directory) {
   if (FreeDiskBytes(directory).value_or(UINT64_MAX) <
-      image.size() + uint64_t{kFreeKilobytesMin} * 3 * 1024)
+      3 * image.size() + uint64_t{kFreeKilobytesMin} * 3 * 1024)
     return nullptr;
   const std::shared_ptr<Blob> copy = Blob::Temporary(directory).value_or(nullptr);
   return copy != nullptr && image.source()(copy->sink()).ok() && copy->Sync().ok() ? copy : nullptr;
@@ -28,20 +24,11 @@ std::shared_ptr<Blob> CopyImage(const Blob& image, const std::string& directory)
 
 }  // namespace
 
-uint64_t RaftEngine::image_bytes() const {
-  return log_.snapshot() == nullptr ? 0 : log_.snapshot()->image->size();
-}
-
-uint64_t RaftEngine::FitToDisk(uint64_t configured) const {
-  const uint64_t kilobytes = disk_.free_kilobytes();
-  return kilobytes == UINT16_MAX ? configured : std::min(configured, kilobytes / 8 << 10);
-}
-
 absl::Status RaftEngine::RestoreAtStart() {
   if (log_.snapshot() == nullptr) return absl::OkStatus();
   applied_index_ = snapshot_index();
   if (is_only_voter() && log_.snapshot()->copy == nullptr && !disk_.directory().empty())
-    repeats_snapshot_ = true;
+    snapshots_.Repeat();
   if (last_applied() >= applied_index_) return absl::OkStatus();
   {
     std::vector<std::shared_ptr<const std::string>> owners;
@@ -72,34 +59,12 @@ absl::Status RaftEngine::RestoreState(Position position, const Blob& image) {
   return restored;
 }
 
-void RaftEngine::RequestSnapshot() {
-  wants_snapshot_ = true;
-  snapshot_retry_ms_ = 0;
-}
-
-// Only a new snapshot gives back the space of what was deleted.
-bool RaftEngine::WouldSnapshotFreeSpace() const {
-  const uint64_t free_kilobytes = capacity();
-  return free_kilobytes < uint64_t{3} * kFreeKilobytesMin &&
-         state_bytes_ < (free_kilobytes << 10) / 2 &&
-         image_bytes() + log_.Bytes(0, applied_index_) >
-             2 * state_bytes_ + kTightSnapshotBytesMin &&
-         NowMs() >= snapshot_taken_ms_ + kSnapshotRetryMs;
-}
-
 void RaftEngine::MaybeTakeSnapshot() {
   if (is_taking_snapshot_) return;
-  const bool is_wanted = std::exchange(wants_snapshot_, false);
+  const bool is_wanted = snapshots_.TakeRequest();
   if (!is_running() || is_installing_ || applied_index_ == 0 || last_applied() != applied_index_)
     return;
-  const uint64_t entries = applied_index_ - snapshot_index();
-  const bool is_due = is_wanted || WouldSnapshotFreeSpace() ||
-                      entries >= options_.snapshot_entries ||
-                      log_.Bytes(snapshot_index(), applied_index_) >=
-                          std::max({FitToDisk(options_.snapshot_bytes), image_bytes() / 2,
-                                    std::min(options_.snapshot_bytes, kTightSnapshotBytesMin)});
-  if (!(replaces_snapshot_ || repeats_snapshot_ || (is_due && entries > 0)) ||
-      NowMs() < snapshot_retry_ms_)
+  if (!snapshots_.IsDue(applied_index_, is_wanted, is_storing() ? disk_.free_bytes() : 0, Now()))
     return;
   ImageMaker make_image = host_.TakeImage();
   if (make_image == nullptr) return;
@@ -110,7 +75,6 @@ void RaftEngine::MaybeTakeSnapshot() {
   const auto status = std::make_shared<absl::Status>();
   // No other server could replace a damaged one.
   const bool copies = is_only_voter() && !disk_.directory().empty();
-  repeats_snapshot_ = false;
   const auto write = [snapshot, copies, directory = disk_.directory()](const ImageMaker& make) {
     ASSIGN_OR_RETURN(snapshot->image, Blob::Temporary(directory));
     RETURN_IF_ERROR(make(*snapshot->image));
@@ -130,27 +94,18 @@ void RaftEngine::MaybeTakeSnapshot() {
 void RaftEngine::OnSnapshotTaken(const std::shared_ptr<RaftSnapshot>& snapshot,
                                  const absl::Status& status) {
   is_taking_snapshot_ = false;
-  snapshot_taken_ms_ = NowMs();
   if (!failure_.ok()) return MaybeClose();
-  ReportTrouble("agent.raft", kSnapshotFails, status);
+  snapshots_.OnTaken(status.ok(), Now());
+  ReportFault(FaultKind::kSnapshotNotWritten, status);
   if (!status.ok()) {
     ++counters_.snapshots_failed;
-    repeats_snapshot_ = true;
-    snapshot_retry_ms_ = NowMs() + kSnapshotRetryMs;
     return MaybeClose();
   }
   ++counters_.snapshots_taken;
-  replaces_snapshot_ = false;
   const uint64_t index = snapshot->index;
   uint64_t through = log_.first_index() - 1;
   if (index > snapshot_index()) {
-    const uint64_t bytes =
-        FitToDisk(std::max(options_.trailing_bytes, snapshot->image->size() / 2));
-    // The core needs the last entry of the snapshot, and those that are not stored yet.
-    while (through < std::min(index - 1, log_.stored_index()) &&
-           (index - through > options_.trailing_entries || log_.Bytes(through, index) > bytes)) {
-      ++through;
-    }
+    through = snapshots_.CompactThrough(*snapshot, disk_.free_bytes());
     raft_event event = NewEvent(RAFT_SNAPSHOT);
     event.snapshot = {MetadataOf(*snapshot), static_cast<unsigned>(index - through)};
     CHECK(Step(event) == 0);
@@ -160,7 +115,7 @@ void RaftEngine::OnSnapshotTaken(const std::shared_ptr<RaftSnapshot>& snapshot,
 }
 
 void RaftEngine::SendSnapshot(uint64_t to) {
-  if (!log_.is_vote_stored() || replaces_snapshot_ || NowMs() < next_snapshot_ms_[to]) return;
+  if (!log_.is_vote_stored() || snapshots_.is_damaged() || NowMs() < next_snapshot_ms_[to]) return;
   next_snapshot_ms_[to] = UINT64_MAX;
   ++counters_.snapshots_sent;
   const RaftSnapshot& snapshot = *log_.snapshot();
@@ -222,7 +177,8 @@ void RaftEngine::FinishInstallation() {
   Fail(RestoreState({snapshot_index(), log_.snapshot()->term}, *log_.snapshot()->image));
   if (!is_running()) return;
   ++counters_.snapshots_installed;
-  is_installing_ = replaces_snapshot_ = false;
+  is_installing_ = false;
+  snapshots_.SetDamaged(false);
   applied_index_ = persisted_index_ = snapshot_index();
   raft_event event = NewEvent(RAFT_PERSISTED_SNAPSHOT);
   event.persisted_snapshot = {.metadata = MetadataOf(*log_.snapshot()), .offset = 0, .last = true};

@@ -224,6 +224,8 @@ void RaftNode::Receive(uint64_t from, Message message) {
       return feed_.OnRequest(from, message.feed());
     case Message::kFeedResult:
       return feed_.OnResult(from, message.feed_result());
+    case Message::kContacts:
+      return host_.OnContacts(message.contacts());
     case Message::MESSAGE_NOT_SET:
       return;  // Of a newer version, which does without an answer.
   }
@@ -246,6 +248,7 @@ void RaftNode::OnRaft(uint64_t from, const peer::v1::Raft& message) {
 void RaftNode::ExtendConfirm(peer::v1::Confirm& confirm) const {
   confirm.set_peak_size(peak_size());
   confirm.set_state_max_bytes(state_limit_.bytes_max());
+  confirm.set_state_max_cause(state_limit_.lowest().cause);
   confirm.set_is_blocked(lag_.is_blocked());
   history_.FillRequest(confirm);
   divergence_.FillRequest(confirm);
@@ -261,11 +264,12 @@ void RaftNode::OnConfirm(uint64_t from, const peer::v1::Confirm& confirm) {
   const uint64_t ago = absl::ToInt64Milliseconds(node_.Now() - health_.leader_heard());
   result.set_heard_ms_ago(static_cast<uint32_t>(std::min<uint64_t>(ago, UINT32_MAX)));
   result.set_last_index(engine_.last_index());
-  result.set_state_max_bytes(state_limit_.own_bytes_max());
+  result.set_state_max_bytes(state_limit_.own().bytes);
+  result.set_state_max_cause(state_limit_.own().cause);
   result.set_disk_fault(ToUtf8(std::string(engine_.WhyNotStoring().message())));
   if (follows) {
     lag_.SetBlocked(confirm.is_blocked());
-    state_limit_.OnLeaderLimit(confirm.state_max_bytes());
+    state_limit_.OnLeaderLimit({confirm.state_max_bytes(), confirm.state_max_cause()});
     if (confirm.peak_size() != 0) changes_.planner().SetPeakSize(confirm.peak_size());
     divergence_.OnRequest(confirm);
     divergence_.FillReport(result);
@@ -281,7 +285,7 @@ void RaftNode::OnConfirmResult(uint64_t from, const peer::v1::ConfirmResult& res
   health_.progress().OnDiskFault(from, result.disk_fault());
   divergence_.OnReport(node_.Now().millis(), from, result);
   history_.OnReport(from, result);
-  state_limit_.OnFollowerLimit(from, result.state_max_bytes());
+  state_limit_.OnFollowerLimit(from, {result.state_max_bytes(), result.state_max_cause()});
   if (reads_.OnConfirmResult(from, result))
     health_.progress().OnLog(from, result.last_index(), result.term());
 }

@@ -7,29 +7,43 @@
 
 namespace pharos::cluster {
 
-uint64_t StateLimit::bytes_max() const {
-  uint64_t lowest = std::min(own_bytes_max_, told_bytes_max_);
-  for (const auto& [server, bytes] : followers_bytes_max_) lowest = std::min(lowest, bytes);
+std::string_view StateLimit::Limit::HowToRaise() const {
+  switch (cause) {
+    case peer::v1::LIMIT_CAUSE_SETTING:
+      return "raise that setting";
+    case peer::v1::LIMIT_CAUSE_MEMORY:
+      return "give the servers more memory";
+    case peer::v1::LIMIT_CAUSE_DISK:
+      return "give the servers larger disks";
+    default:
+      return "give the servers more memory, larger disks or a higher limit";
+  }
+}
+
+StateLimit::Limit StateLimit::lowest() const {
+  Limit lowest = std::ranges::min(own_, told_, {}, &Limit::bytes);
+  for (const auto& [server, limit] : followers_)
+    lowest = std::ranges::min(lowest, limit, {}, &Limit::bytes);
   return lowest;
 }
 
-void StateLimit::OnFollowerLimit(uint64_t server, uint64_t bytes) {
-  followers_bytes_max_[server] = bytes == 0 ? kNone : bytes;
+void StateLimit::OnFollowerLimit(uint64_t server, Limit limit) {
+  followers_[server] = limit.bytes == 0 ? Limit() : limit;
 }
 
-void StateLimit::OnLeaderLimit(uint64_t bytes) {
-  told_bytes_max_ = bytes == 0 ? kNone : bytes;
-  followers_bytes_max_.clear();
+void StateLimit::OnLeaderLimit(Limit limit) {
+  told_ = limit.bytes == 0 ? Limit() : limit;
+  followers_.clear();
 }
 
 void StateLimit::SetServers(const std::vector<RaftServer>& servers, uint64_t self) {
-  std::erase_if(followers_bytes_max_, [&](const auto& reported) {
+  std::erase_if(followers_, [&](const auto& reported) {
     return std::ranges::find(servers, reported.first, &RaftServer::id) == servers.end();
   });
   const auto is_known = [&](const RaftServer& server) {
-    return server.id == self || followers_bytes_max_.contains(server.id);
+    return server.id == self || followers_.contains(server.id);
   };
-  if (std::ranges::all_of(servers, is_known)) told_bytes_max_ = kNone;
+  if (std::ranges::all_of(servers, is_known)) told_ = {};
 }
 
 // If the whole log is applied, whatever is still pending never got into it.
@@ -63,8 +77,8 @@ absl::Status StateLimit::Admit(const catalog::v1::Command& command, const kv::v1
     ++refused_;
     return absl::ResourceExhaustedError(absl::StrFormat(
         "%s: it takes %d of %d bytes (limits.state_max_bytes), and this write needs %d more. "
-        "Delete keys or services, or give the servers more memory, larger disks or a higher limit",
-        kStateFull, bytes() + pending_bytes_, limit, growth));
+        "Delete keys or services, or %s",
+        kStateFull, bytes() + pending_bytes_, limit, growth, lowest().HowToRaise()));
   }
   pending_[last_index + 1] += growth;
   pending_bytes_ += growth;

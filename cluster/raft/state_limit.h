@@ -16,21 +16,27 @@ namespace pharos::cluster {
 class StateLimit {
  public:
   static constexpr uint64_t kNone = UINT64_MAX;
+  struct Limit {
+    uint64_t bytes = kNone;
+    peer::v1::LimitCause cause = peer::v1::LIMIT_CAUSE_UNSPECIFIED;
+    std::string_view HowToRaise() const;
+  };
 
   explicit StateLimit(const StateMachine& state) : state_(state) {}
 
   // What this server can hold.
-  void SetOwn(uint64_t bytes) { own_bytes_max_ = bytes; }
-  uint64_t own_bytes_max() const { return own_bytes_max_; }
+  void SetOwn(Limit limit) { own_ = limit; }
+  Limit own() const { return own_; }
   // The lowest limit of all servers, as far as this one knows.
-  uint64_t bytes_max() const;
+  Limit lowest() const;
+  uint64_t bytes_max() const { return lowest().bytes; }
   // The catalog's part is as of the last call of Measure.
   uint64_t bytes() const { return catalog_bytes_ + KeyStoreBytes(state_.keys()); }
   uint64_t refused() const { return refused_; }
 
   // From a follower's ConfirmResult, and from the leader's Confirm. Older versions send 0.
-  void OnFollowerLimit(uint64_t server, uint64_t bytes);
-  void OnLeaderLimit(uint64_t bytes);
+  void OnFollowerLimit(uint64_t server, Limit limit);
+  void OnLeaderLimit(Limit limit);
   // On the leader, whose ID is `self`.
   void SetServers(const std::vector<RaftServer>& servers, uint64_t self);
 
@@ -50,10 +56,10 @@ class StateLimit {
   uint64_t catalog_bytes_ = 0;
   uint64_t refused_ = 0;
 
-  uint64_t own_bytes_max_ = kNone;
+  Limit own_;
   // What the last leader said. A new leader uses it until all its followers have reported.
-  uint64_t told_bytes_max_ = kNone;
-  std::map<uint64_t, uint64_t> followers_bytes_max_;
+  Limit told_;
+  std::map<uint64_t, Limit> followers_;
 
   // Growth that was admitted and may not be in bytes() yet, by log index, and its sum.
   std::map<uint64_t, uint64_t> pending_;

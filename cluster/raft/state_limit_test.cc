@@ -45,7 +45,7 @@ class StateLimitTest : public testing::Test {
 TEST_F(StateLimitTest, RefusesOnlyGrowthWhenFull) {
   Apply(kWeb);
   Apply(R"(requests { transaction { operations { verb: VERB_SET key: "k" value: "12" } } })");
-  limit_.SetOwn(1);
+  limit_.SetOwn({1});
   const auto on_node = [](const std::string& text) {
     return R"(commands { register { node { name: "A" } )" + text + " } }";
   };
@@ -88,7 +88,7 @@ TEST_F(StateLimitTest, RefusesOnlyGrowthWhenFull) {
 
 TEST_F(StateLimitTest, DropGrowthLeavesWhatAFullStateAccepts) {
   Apply(kWeb);
-  limit_.SetOwn(1);
+  limit_.SetOwn({1});
   const auto batch = [](const std::string& records) {
     return Parse(R"(commands { batch { commands { deregister { node: "a" check_id: "old" } }
         commands { register { node { name: "a" } )" +
@@ -116,7 +116,7 @@ TEST_F(StateLimitTest, DeletingEverythingReturnsToTheEmptySize) {
 }
 
 TEST_F(StateLimitTest, CountsWritesInFlightUntilTheyAreApplied) {
-  limit_.SetOwn(Apply("") + 150);
+  limit_.SetOwn({Apply("") + 150});
   EXPECT_TRUE(Admit(kNewKey).ok());
   EXPECT_THAT(std::string(Admit(kNewKey).message()), testing::HasSubstr("limits.state_max_bytes"));
   limit_.Measure(index_, index_);  // The first write never got into the log.
@@ -127,12 +127,12 @@ TEST_F(StateLimitTest, CountsWritesInFlightUntilTheyAreApplied) {
 TEST_F(StateLimitTest, TheSmallestServerCountsUntilItIsRemoved) {
   std::vector<RaftServer> servers(3);
   for (size_t i = 0; i < servers.size(); ++i) servers[i].id = i + 1;
-  limit_.SetOwn(300);
-  limit_.OnLeaderLimit(100);
-  limit_.OnFollowerLimit(2, 0);
+  limit_.SetOwn({300});
+  limit_.OnLeaderLimit({100});
+  limit_.OnFollowerLimit(2, {0});
   limit_.SetServers(servers, 1);
   EXPECT_EQ(limit_.bytes_max(), 100U) << "server 3 has not reported to this leader";
-  limit_.OnFollowerLimit(3, 200);
+  limit_.OnFollowerLimit(3, {200});
   limit_.SetServers(servers, 1);
   EXPECT_EQ(limit_.bytes_max(), 200U);
   servers.pop_back();
@@ -140,13 +140,15 @@ TEST_F(StateLimitTest, TheSmallestServerCountsUntilItIsRemoved) {
   EXPECT_EQ(limit_.bytes_max(), 300U);
 }
 
-TEST(DefaultStateBytesMax, FitsTheDisk) {
-  EXPECT_EQ(DefaultStateBytesMax(uint64_t{8} << 30, uint64_t{628} << 20) >> 20, 100U);
+TEST(DefaultStateLimit, FitsTheDisk) {
+  EXPECT_EQ(DefaultStateLimit(uint64_t{8} << 30, uint64_t{628} << 20).bytes >> 20, 240U);
+  EXPECT_EQ(DefaultStateLimit(uint64_t{8} << 30, uint64_t{628} << 20).HowToRaise(),
+            "give the servers larger disks");
 }
 
-TEST(DefaultStateBytesMax, LeavesRoomForTheProgram) {
-  EXPECT_EQ(DefaultStateBytesMax(uint64_t{700} << 20) >> 20, 381U);
-  EXPECT_EQ(DefaultStateBytesMax(uint64_t{32} << 20) >> 20, 8U);
+TEST(DefaultStateLimit, LeavesRoomForTheProgram) {
+  EXPECT_EQ(DefaultStateLimit(uint64_t{700} << 20).bytes >> 20, 381U);
+  EXPECT_EQ(DefaultStateLimit(uint64_t{32} << 20).bytes >> 20, 8U);
 }
 
 }  // namespace

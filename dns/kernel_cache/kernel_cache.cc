@@ -13,9 +13,9 @@
 #include "absl/strings/str_join.h"
 #include "base/capabilities.h"
 #include "base/check.h"
+#include "base/fault.h"
 #include "base/log.h"
 #include "base/loop.h"
-#include "base/trouble.h"
 #include "base/uv_handle.h"
 #include "dns/kernel_cache/attachments.h"
 #include "dns/kernel_cache/link_guard.h"
@@ -108,8 +108,8 @@ class CacheOnLoop {
     RenewLease();
     filler_.SetConfig(*config.answers);
     // Clients of the networks that are left out are answered by the socket.
-    ReportTrouble("dns.kernel", "Some clients get no external names from the kernel cache",
-                  program_.SetRecursionNetworks(config.answers->may_recurse), LogLevel::kWarn);
+    ReportFault(FaultKind::kKernelCacheClients,
+                program_.SetRecursionNetworks(config.answers->may_recurse));
     ReportProblems();
   }
 
@@ -211,10 +211,8 @@ class CacheOnLoop {
   void ReportProblems() {
     for (const KernelCacheInterface& interface : Interfaces()) {
       const std::string& reason = interface.problem.reason;
-      ReportTrouble("dns.kernel",
-                    absl::StrCat(kKernelCacheTroublePrefix, "is not in use on ", interface.name),
-                    reason.empty() ? absl::OkStatus() : absl::UnavailableError(reason),
-                    LogLevel::kWarn);
+      ReportFault({FaultKind::kKernelCacheUnused, " on " + interface.name},
+                  reason.empty() ? absl::OkStatus() : absl::UnavailableError(reason));
       if (reason.empty() && interface.attached > 0 && announced_.insert(interface.name).second) {
         PHAROS_LOG(kInfo, "dns.kernel",
                    "The kernel cache answers repeated UDP queries on %s. These queries bypass the "
@@ -229,8 +227,7 @@ class CacheOnLoop {
   void Tick() {
     if (const std::vector<Server::UdpSocket> sockets = sources_.server.ListUdpSockets();
         sockets.size() != std::exchange(sockets_, sockets.size())) {
-      ReportTrouble("dns.kernel", "Some DNS addresses are not answered by the kernel cache",
-                    program_.AddSockets(sockets), LogLevel::kWarn);
+      ReportFault(FaultKind::kKernelCacheAddresses, program_.AddSockets(sockets));
     }
     if (!is_firewall_outdated_ && guard_.HaveLegacyTablesChanged()) {
       OnChanges({.firewall = true, .neighbors = {}});

@@ -9,9 +9,6 @@
 
 namespace pharos::dns {
 
-// Each entry of base/trouble.h that is about the kernel cache begins with this.
-inline constexpr char kKernelCacheTroublePrefix[] = "The kernel cache ";
-
 // One element of dns_config.kernel_cache.
 struct KernelCacheInterface {
   std::string name;

@@ -2,7 +2,7 @@
 #include <utility>
 
 #include "absl/strings/str_cat.h"
-#include "base/trouble.h"
+#include "base/fault.h"
 #include "dns/kernel_cache/kernel_cache.h"
 
 namespace pharos::dns {
@@ -25,8 +25,7 @@ class UnusableCache : public KernelCache {
 
 std::unique_ptr<KernelCache> KernelCache::Unusable(const KernelCacheOptions& options,
                                                    const XdpProblem& problem) {
-  ReportTrouble("dns.kernel", absl::StrCat(kKernelCacheTroublePrefix, "is not in use"),
-                absl::UnavailableError(problem.reason), LogLevel::kWarn);
+  ReportFault(FaultKind::kKernelCacheUnused, absl::UnavailableError(problem.reason));
   KernelCacheStatus status;
   for (const std::string& name : options.interfaces) {
     status.interfaces.push_back({.name = name, .problem = problem});

@@ -7,9 +7,9 @@
 
 #include "absl/container/flat_hash_map.h"
 #include "absl/strings/str_cat.h"
+#include "base/fault.h"
 #include "base/loop.h"
 #include "base/status_macros.h"
-#include "base/trouble.h"
 #include "dns/xdp/interface.h"
 #include "dns/xdp/netlink.h"
 #include "dns/xdp/network_watcher.h"
@@ -55,8 +55,7 @@ class RunningXdp : public XdpFrontEnd {
       absl::StatusOr<std::unique_ptr<Netlink>> netlink = Netlink::Open();
       if (!netlink.ok()) {
         not_started_.reason = std::string(netlink.status().message());
-        ReportTrouble("dns.xdp", absl::StrCat(kXdpTroublePrefix, "has fallen back to sockets"),
-                      netlink.status(), LogLevel::kWarn);
+        ReportFault(FaultKind::kXdpUnused, netlink.status());
         return;
       }
       netlink_ = *std::move(netlink);

@@ -10,10 +10,10 @@
 #include "absl/strings/str_cat.h"
 #include "base/capabilities.h"
 #include "base/check.h"
+#include "base/fault.h"
 #include "base/log.h"
 #include "base/shell_word.h"
 #include "base/times.h"
-#include "base/trouble.h"
 #include "dns/xdp/endpoints.h"
 #include "dns/xdp/problems.h"
 
@@ -257,15 +257,12 @@ std::string XdpInterface::ModeInUse() const {
 void XdpInterface::Report(const std::optional<XdpProblem>& problem) {
   const std::string previous = std::exchange(problem_, problem.value_or(XdpProblem())).reason;
   if (waiting_for_queue_) return;
-  const std::string what =
-      absl::StrCat(kXdpTroublePrefix, "on ", name_, " has fallen back to sockets");
-  const bool was_reported = Troubles().contains(what);
+  const Fault fault(FaultKind::kXdpUnused, absl::StrCat("on ", name_, " "));
+  const bool was_reported = CurrentFaults().contains(fault);
   if (problem && was_reported && problem->reason != previous) {
-    PHAROS_LOG(kWarn, "dns.xdp", "%s: %s", what, problem->reason);
+    PHAROS_LOG(kWarn, "dns.xdp", "%s: %s", fault.title(), problem->reason);
   }
-  ReportTrouble("dns.xdp", what,
-                problem ? absl::UnavailableError(problem->reason) : absl::OkStatus(),
-                LogLevel::kWarn);
+  ReportFault(fault, problem ? absl::UnavailableError(problem->reason) : absl::OkStatus());
   const std::string mode = ModeInUse();
   if (std::exchange(logged_mode_, mode) == mode || mode == kXdpFallback) return;
   PHAROS_LOG(kWarn, "dns.xdp",

@@ -2,7 +2,7 @@
 #include <utility>
 
 #include "absl/strings/str_cat.h"
-#include "base/trouble.h"
+#include "base/fault.h"
 #include "dns/xdp/front_end.h"
 
 namespace pharos::dns {
@@ -15,8 +15,7 @@ class LeftOutXdp : public XdpFrontEnd {
   explicit LeftOutXdp(XdpOptions options) : options_(std::move(options)) {}
 
   void Start(Server&, const CacheOfInterface&) override {
-    ReportTrouble("dns.xdp", absl::StrCat(kXdpTroublePrefix, "has fallen back to sockets"),
-                  absl::UnimplementedError(kLeftOut), LogLevel::kWarn);
+    ReportFault(FaultKind::kXdpUnused, absl::UnimplementedError(kLeftOut));
   }
   std::vector<XdpStatus> Status() override {
     return AllWith(options_, {kLeftOut, "pharos version  # then install a release"});

@@ -34,9 +34,6 @@ inline constexpr char kXdpCopy[] = "copy";
 inline constexpr char kXdpGeneric[] = "generic";
 inline constexpr char kXdpFallback[] = "sockets";
 
-// Each entry of base/trouble.h that is about AF_XDP begins with this.
-inline constexpr char kXdpTroublePrefix[] = "AF_XDP ";
-
 // Why AF_XDP does not take all the queries that it should.
 struct XdpProblem {
   std::string reason;

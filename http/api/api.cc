@@ -60,7 +60,7 @@ Api::~Api() { mailbox_->Close(); }
 // A client that is refused gives up its lock, so a restarted server must not go by old policies.
 bool Api::MustCatchUpFor(const Request& request) const {
   return key_watchers_ != nullptr && context_.access != nullptr && context_.access->enabled() &&
-         IsKeyPath(request.path) && context_.catalog.knowledge() != cluster::Knowledge::kAll;
+         IsKeyPath(request.path) && !context_.catalog.freshness().was_current();
 }
 
 // After a restart, a client agent has only the digests of the tokens of prepared queries.
@@ -349,14 +349,13 @@ void Api::WhenReadable(const std::shared_ptr<Exchange>& exchange, const ReadOpti
   const cluster::ReadMode mode = options.consistency == Consistency::kConsistent
                                      ? cluster::ReadMode::kConsistent
                                      : cluster::ReadMode::kDefault;
-  if (any_will_do ? catalog.knowledge() == cluster::Knowledge::kAll : catalog.IsReadable(mode)) {
+  if (any_will_do ? catalog.freshness().was_current() : catalog.IsReadable(mode)) {
     return then();
   }
   const bool even_old = cached && age <= options.max_age + options.stale_if_error;
   const auto answer = [this, &catalog, mailbox = mailbox_, exchange, even_old,
                        then = std::move(then)](const absl::Status& status) {
-    const bool readable =
-        status.ok() || (even_old && catalog.knowledge() == cluster::Knowledge::kAll);
+    const bool readable = status.ok() || (even_old && catalog.freshness().was_current());
     LoopMailbox::Post(mailbox, [this, exchange, then, readable, status] {
       if (!readable) return exchange->Respond(ErrorResponse(status));
       // The servers' policy may have arrived together with the catalog.

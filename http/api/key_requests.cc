@@ -25,7 +25,7 @@ void WhenKeysReadable(Api& api, const std::shared_ptr<Exchange>& exchange,
   if (!options.ok()) return exchange->Respond(ErrorResponse(options.status()));
   ReadOptions needed = *options;
   if (needed.consistency == Consistency::kStale &&
-      api.context().catalog.knowledge() != cluster::Knowledge::kAll) {
+      !api.context().catalog.freshness().was_current()) {
     needed.consistency = Consistency::kDefault;
   }
   api.WhenReadable(exchange, needed, {},

@@ -143,7 +143,7 @@ void Watchers::Respond(Exchange& exchange, const Reading& reading, const ReadSty
   const absl::StatusOr<EncodedBody> written =
       Encode(exchange.request(), reading, style, snapshot, encoded);
   // Whoever has heard of no leader since the start cannot say that there is nothing.
-  if (!catalog_.has_leader() && catalog_.knowledge() != cluster::Knowledge::kAll &&
+  if (!catalog_.has_leader() && !catalog_.freshness().was_current() &&
       (written.ok() ? IsNothing(written->body->plain()) : absl::IsNotFound(written.status()))) {
     return exchange.Respond(ErrorResponse(absl::UnavailableError("No cluster leader")));
   }

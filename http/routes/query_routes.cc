@@ -388,7 +388,7 @@ void AnswerGet(Api& api, const std::shared_ptr<Exchange>& exchange, const std::s
   const absl::StatusOr<ReadOptions> options =
       ParseReadOptions(exchange->request(), api.context().defaults);
   if (!options.ok()) return exchange->Respond(ErrorResponse(options.status()));
-  const std::vector<Topic> topics = api.context().catalog.knowledge() == cluster::Knowledge::kAll
+  const std::vector<Topic> topics = api.context().catalog.freshness().was_current()
                                         ? std::vector<Topic>()
                                         : TopicsOf(api, argument);
   api.WhenReadable(exchange, *options, topics, [&api, exchange, options = *options, argument] {

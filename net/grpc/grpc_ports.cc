@@ -13,9 +13,9 @@
 #include <utility>
 
 #include "absl/strings/str_format.h"
+#include "base/fault.h"
 #include "base/log.h"
 #include "base/times.h"
-#include "base/trouble.h"
 #include "base/uv_handle.h"
 #include "net/grpc/first_octet.h"
 #include "net/grpc/handshake_queue.h"
@@ -62,8 +62,7 @@ GrpcPorts::GrpcPorts(Options options)
     : options_(std::move(options)),
       connections_(OpenConnections::Create()),
       loop_(options_.thread) {
-  ReportTrouble("grpc", "The limits on gRPC connections are not enforced", connections_.status(),
-                LogLevel::kWarn);
+  ReportFault(FaultKind::kGrpcLimits, connections_.status());
 }
 
 GrpcPorts::~GrpcPorts() {

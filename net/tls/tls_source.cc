@@ -2,9 +2,9 @@
 
 #include <algorithm>
 
+#include "base/fault.h"
 #include "base/status_macros.h"
 #include "base/times.h"
-#include "base/trouble.h"
 
 namespace pharos {
 namespace {
@@ -23,7 +23,7 @@ absl::StatusOr<TlsContext> TlsSource::ContextFor(const TlsRole& role) {
   if (stamp == made->stamp) return made->context;
   absl::StatusOr<TlsContext> context = MakeTlsContext(settings_, role);
   if (role.shows_certificate) {
-    ReportTrouble("agent.tls", "The TLS files for " + use_ + " cannot be loaded", context.status());
+    ReportFault({FaultKind::kTlsFilesUnread, use_}, context.status());
   }
   // After a failure they are read again, as a file that was unreadable has the same stamp.
   made->stamp = context.ok() ? std::move(stamp) : "";

@@ -139,12 +139,9 @@ class OldGossipKey(CredentialFault):
     name = "old_gossip_key"
     times = ["restarted"]
     leaves_the_pool = True
+    is_a_warning = True
     may_advise = ["force-leave"]
     lasts = 18  # A server waits 15 seconds for the nodes in its catalog to join.
-
-    @property
-    def is_a_warning(self):
-        return self.deployment.hits_the_quorum  # Then no node is declared failed.
 
     def symptom(self, restarted):
         return "encrypt"

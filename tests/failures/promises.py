@@ -178,8 +178,7 @@ class Promises:
         self.eventually(self.lacks_acknowledged_keys, self.victims, ", as the manual says")
         if "all_data" not in self.lost:
             self.eventually(self.resolves_rare_names)
-            if not self.faults[0].is_on_purpose and self.deployment.client.datacenter == self.victims[0].datacenter:
-                self.eventually(self.resolves_excused_names, [self.deployment.client])
+            self.eventually(self.denies_excused_names)
         self.eventually(self.knows_the_token, [agent for agent in self.agents if agent.datacenter != self.victims[0].datacenter])
 
     def after(self):

@@ -38,10 +38,13 @@ bool Cluster::FollowServer(Server& server) {
   const std::string& offered = server.node().state_machine().cluster_id();
   if (offered.empty()) return false;
   cluster::ClusterChoice::Offer offer;
-  offer.address = address;
-  offer.catalog.cluster_id = offered;
+  offer.cluster_id = offered;
+  offer.servers = {address};
+  for (const cluster::AutopilotServer& member : server.node().servers().State().servers)
+    offer.servers.push_back(member.server.address());
+  offer.has_leader = server.node().engine().leader() != 0;
   offer.age = cluster::AgeOfId(offered, WallTime());
-  agent_.refusal = agent_.clusters.Admit({.cluster_id = agent_.cluster_id}, offer, now);
+  agent_.refusal = agent_.clusters.Admit(agent_.cluster_id, offer, now);
   if (!agent_.refusal.ok()) {
     ++report_.counts["servers refused by the agent"];
     agent_.servers.SetOutsider(address, true);
@@ -49,16 +52,9 @@ bool Cluster::FollowServer(Server& server) {
   }
   if (server.is_spare) Fail(absl::StrCat("the agent has moved to the cluster ", offered));
   agent_.cluster_id = offered;
-  if (server.node().engine().leader() == 0) {
-    agent_.clusters.OnLeaderless(address);
-    return false;
-  }
-  std::vector<std::string> members;
-  for (const cluster::AutopilotServer& member : server.node().servers().State().servers)
-    members.push_back(member.server.address());
-  agent_.servers.OnGood(address);
-  agent_.clusters.OnLed(members, now);
-  return true;
+  agent_.clusters.OnOwnServer(offer.servers, offer.has_leader ? std::optional(now) : std::nullopt);
+  if (offer.has_leader) agent_.servers.OnGood(address);
+  return offer.has_leader;
 }
 
 }  // namespace pharos::sim

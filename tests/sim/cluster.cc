@@ -4,7 +4,6 @@
 
 #include "absl/strings/str_format.h"
 #include "cluster/raft/cluster_id.h"
-#include "cluster/raft/replacement.h"
 #include "cluster/raft/shared_identity.h"
 #include "tests/sim/server.h"
 
@@ -135,8 +134,8 @@ void Cluster::Introduce(Server& server) {
       return server.Wipe();
     }
     if (cluster::IsLaterRecovery(other->cluster_id, server.cluster_id) &&
-        cluster::IsSuccessor(cluster::AgeOfId(other->cluster_id, WallTime()),
-                             absl::Microseconds(now_us_ - server.led_us))) {
+        (cluster::AgeOfId(other->cluster_id, WallTime()) <
+         absl::Microseconds(now_us_ - server.led_us))) {
       if (other->is_spare) Fail("a server has left its cluster for a recovery drill");
       // It stops being a server, and the operator does what its message says.
       ++report_.counts["former servers refused"];

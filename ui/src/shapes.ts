@@ -149,8 +149,15 @@ export interface Health {
     StableSince: string;
   }[];
 }
+export interface Fault {
+  Area: 'Credentials' | 'Store' | 'Agent';
+  Status: State;
+  What: string;
+  Means: string;
+}
 export interface AgentSelf {
-  Stats: { raft?: object; troubles?: Record<string, string> };
+  Stats: { raft?: object };
+  Faults?: Fault[];
 }
 export interface DnsCache {
   Entries?: number;

@@ -185,8 +185,10 @@ class Nodes(Broken):
         server = self.server(encrypt=KEY)
         app = self.client(encrypt=OLD_KEY)
         app.register("web", "10.0.0.1")
-        for agent in app, server:
-            self.explained(agent, "web.service.consul", "not in the gossip pool", "encrypt")
+        until(lambda: "gossip-disagrees" in server.cli("doctor")[1], "the server reports it", 60, pause=1)
+        self.assertEqual(server.addresses("web.service.consul"), ["10.0.0.1"])
+        app.kill()
+        self.explained(server, "web.service.consul", "not in the gossip pool", "encrypt")
 
 
 class Datacenters(Broken):

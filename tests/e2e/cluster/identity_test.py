@@ -107,13 +107,13 @@ class Identity(unittest.TestCase):
         # Which the pool would have told it.
         join = [*self.cluster.lan, self.server.raft_address]
         outside = self.client("app", "web", encrypt=OTHER_KEY, retry_join=join)
-        until(lambda: "app" in self.nodes(), "it is registered")
-        self.assertEqual(self.names("web"), 0)
+        until(lambda: self.names("web"), "a node that talks to a server is in DNS")
         until(lambda: self.status(outside)[0] == 1, "it says so")
         self.assertIn("encrypt", self.status(outside)[1])
         outside.kill()
         # The key that never fitted is not kept.
-        self.client("app", "web", after=outside)
+        inside = self.client("app", "web", after=outside)
+        until(lambda: self.status(inside)[0] == 0, "it is healthy")
         until(lambda: self.names("web"), "web is answered")
 
 

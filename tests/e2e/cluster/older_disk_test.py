@@ -1,15 +1,11 @@
 """A server comes back with the disk of an earlier day, as from the snapshot of a virtual machine. Other
-servers give it what it lacks; clients of the only server keep their newer catalog until an operator confirms the loss."""
+servers give it what it lacks; clients of the only server follow it, and report the loss."""
 import shutil
 import subprocess
-import time
 import unittest
 
 from tests import support
 from tests.support import SERVER, Cluster, namespace, until
-
-# A client refuses a rollback once it has had a pulse, sent every second, from a cluster that is over two seconds old.
-FOLLOW_S = 3.5
 
 
 def save_disk(server):
@@ -49,9 +45,8 @@ class TheOnlyServer(unittest.TestCase):
         self.start_server()
         self.client = cluster.start("app", "127.0.0.10", retry_join=["127.0.0.2"], services=[{"name": "web"}])
         until(lambda: self.client.addresses("web.service.consul"), "the client follows")
-        time.sleep(FOLLOW_S)
         self.add_nodes("lost", 40)
-        until(lambda: self.client.addresses("lost-39.node.consul"), "the client has the changes that came after the pulses")
+        until(lambda: self.client.addresses("lost-39.node.consul"), "the client has the changes")
 
     def start_server(self):
         self.server.start()
@@ -62,11 +57,9 @@ class TheOnlyServer(unittest.TestCase):
             node = {"Node": f"{name}-{i}", "Address": "10.0.0.1"}
             self.assertEqual(self.server.ask("PUT", "catalog/register", node).status, 200)
 
-    def check_refused_until_confirmed(self):
-        until(lambda: "disks were rolled back" in self.client.cli("status", one_line=True)[1], "the client says why", 60)
-        self.assertEqual(self.client.addresses("lost-39.node.consul"), ["10.0.0.1"])
-        for step in "save", "restore":
-            self.assertEqual(self.server.cli("snapshot", step, self.server.folder / "snapshot")[0], 0)
+    def check_followed_and_reported(self):
+        for agent in self.client, self.server:
+            until(lambda: "Warning: The cluster has lost changes" in agent.cli("status", one_line=True)[1], f"{agent.name} says so", 60)
         until(lambda: self.client.addresses("new-0.node.consul"), "what is new", 60)
         self.assertEqual(self.client.dig("lost-39.node.consul").status, "NXDOMAIN")
         self.assertEqual(self.client.addresses("kept-0.node.consul"), ["10.0.0.1"])
@@ -81,7 +74,7 @@ class TheOnlyServer(unittest.TestCase):
         restore_disk(self.server)
         self.start_server()
         self.add_nodes("new", 1)
-        self.check_refused_until_confirmed()
+        self.check_followed_and_reported()
         until(lambda: "new-0" in seen.read_text(), "the watch is told")
 
     def test_its_log_has_grown_past_the_copy_on_a_clients_disk(self):
@@ -90,7 +83,7 @@ class TheOnlyServer(unittest.TestCase):
         self.start_server()
         self.add_nodes("new", 80)
         self.client.start()
-        self.check_refused_until_confirmed()
+        self.check_followed_and_reported()
 
 
 class Snapshot(unittest.TestCase):

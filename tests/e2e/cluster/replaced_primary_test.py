@@ -1,4 +1,4 @@
-"""Agents keep their DNSSEC keys and ACLs when the primary datacenter is rebuilt or rolled back, until an operator confirms."""
+"""Agents keep their DNSSEC keys and ACLs when the primary datacenter is rebuilt, until an operator confirms."""
 import shutil
 import unittest
 
@@ -93,14 +93,14 @@ class ReplacedPrimary(unittest.TestCase):
         first.start()
         newer = replicated_token()
         self.replace_data(first, copy)
-        self.wait_for_fault(second, "dc1 has older ACLs")
-        forked = [make_token() for _ in range(20)]
-        failed = second.get("acl/replication", MANAGER)["LastError"]
-        until(lambda: second.get("acl/replication", MANAGER)["LastError"] > failed, "a higher index is refused too")
-        self.assertTrue(knows(newer))
+        until(lambda: knows(old) and not knows(newer), "older disks need no confirmation", 60)
 
+        self.replace_data(first)
+        self.wait_for_fault(second, "dc1 is now another cluster")
+        rebuilt = make_token()
+        self.assertTrue(knows(old))
         run_procedure(Guide("datacenters").section("Rebuild the primary datacenter"), AgentShell(first), values={"TOKEN": MANAGER})
-        until(lambda: knows(forked[-1]) and not knows(newer), "the confirmed ACLs replace the copy", 60)
+        until(lambda: knows(rebuilt) and not knows(old), "the confirmed ACLs replace the copy", 60)
 
 
 if __name__ == "__main__":

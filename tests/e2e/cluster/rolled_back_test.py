@@ -1,4 +1,5 @@
 """A majority of the servers returns with old disks, while the only server that has the later changes is down."""
+import re
 import shutil
 import unittest
 
@@ -7,7 +8,7 @@ from tests.support import Cluster, until
 
 
 class RolledBack(unittest.TestCase):
-    def test_the_server_that_has_the_lost_changes_keeps_them_and_its_advice_works(self):
+    def test_the_server_that_has_the_lost_changes_follows_the_others_and_its_advice_works(self):
         with Cluster.of_servers(3) as cluster:
             newer, *older = cluster.agents
 
@@ -35,11 +36,13 @@ class RolledBack(unittest.TestCase):
                 put(older[0], f"later/{number}")
             newer.start()
 
-            until(lambda: "the cluster has lost changes" in newer.cli("status", one_line=True)[1], "it says so", 60)
-            backup = str(newer.folder / "lost.pharos")
-            self.assertEqual(newer.cli("snapshot", "save", "-stale", backup)[0], 0)
-            until(lambda: older[0].cli("snapshot", "restore", backup)[0] == 0, "the restore works", 60)
+            until(lambda: "The cluster has lost changes" in newer.cli("status", one_line=True)[1], "it says so", 60)
+            until(lambda: newer.get("kv/later/29?stale&raw"), "it answers as the leader does", 60)
+            until(lambda: newer.cli("status")[0] == 0 and newer.ask("GET", "status/ready").status == 200, "it votes again", 90, pause=0.5)
+            advice = re.search("`pharos (snapshot restore .*?)`", newer.log())[1].split()
+            until(lambda: newer.cli(*advice)[0] == 0, "the restore works", 60)
             until(lambda: older[1].get("kv/precious?raw"), "the lost key is back")
+            self.assertNotIn("lost-changes.snap", newer.cli("status")[1])
 
 
 if __name__ == "__main__":

@@ -231,7 +231,7 @@ class CutOff(ClusterTest):
         follower.kill()
         until(lambda: watch.next().agent_state.cut_off, "the report", SECONDS)
 
-    def test_a_holder_learns_that_gossip_has_failed_its_node(self):
+    def test_a_holder_goes_on_serving_while_only_gossip_has_failed_its_node(self):
         server = self.start_ready("server", 2, **SERVER)
         caller = Caller(self, self.start_ready("client", 3, retry_join=[server.address]))
         hold = caller.hold("orders")
@@ -241,12 +241,11 @@ class CutOff(ClusterTest):
         for command in "add pref 100 table local", "delete pref 0", *(f"add {rule}" for rule in rules):
             subprocess.run(["ip", "rule", *command.split()], check=True)
         try:
-            self.assertIn("serfHealth", hold.next().agent_state.reason)
-            self.assertEqual([caller.check(REGISTRATION), caller.check(DISCOVERY)], [Status.NOT_SERVING, Status.SERVING])
+            until(lambda: "not alive in the leader's gossip pool" in server.log(), "gossip fails the node", 90)
+            self.assertEqual([caller.check(REGISTRATION), caller.check(DISCOVERY)], [Status.SERVING, Status.SERVING])
         finally:
             for rule in rules:
                 subprocess.run(["ip", "rule", "delete", *rule.split()], check=True)
-        self.assertFalse(hold.next().agent_state.cut_off)
         self.assertEqual(server.addresses("orders.service.consul"), ["127.0.0.3"])
 
 

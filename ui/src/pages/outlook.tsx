@@ -5,33 +5,30 @@ import { dcOf } from '../api';
 import { count } from '../format';
 import { useRead, type Read } from '../live';
 import { Mark, Nothing, Section, Table } from '../parts';
-import type { AgentSelf, State } from '../shapes';
+import type { AgentSelf, Fault, State } from '../shapes';
 import { Shown } from '../shown';
 
 export interface Trouble {
-  name: 'Credentials' | 'Store';
+  name: Fault['Area'];
   state: State;
   effect: string;
   cause: string;
 }
 
-function troubleOf([what, why]: [string, string]): Trouble[] {
-  const cause = `${what}: ${why}`;
-  if (what.startsWith('Not valid: ')) return [{ name: 'Credentials', state: 'critical', effect: 'whatever depends on it fails', cause }];
-  if (what.startsWith('Expires soon: ') || what.startsWith('Cannot obtain a certificate')) return [{ name: 'Credentials', state: 'warning', effect: 'no impact until it expires', cause }];
-  if (what !== "The servers' state is nearly full") return [];
-  const full = why.endsWith('are refused');
-  return [{ name: 'Store', state: full ? 'critical' : 'warning', effect: `new keys, sessions and services are refused${full ? '' : ' at the limit'}`, cause }];
+function troubleOf({ Area: name, Status: state, What: cause, Means: effect }: Fault): Trouble {
+  if (name !== 'Store') return { name, state, effect, cause };
+  const full = cause.endsWith('are refused');
+  return { name, state: full ? 'critical' : state, effect: `new keys, sessions and services are refused${full ? '' : ' at the limit'}`, cause };
 }
 
 /** The agent knows nothing of this about other datacenters. */
 export const useSelf = (dc: string) => useRead<AgentSelf>(dcOf(dc) ? null : 'v1/agent/self', {}, { every: 10, aside: true });
 
-export const troublesOf = (self?: AgentSelf) => Object.entries(self?.Stats.troubles ?? {}).flatMap(troubleOf);
+export const troublesOf = (self?: AgentSelf) => (self?.Faults ?? []).map(troubleOf);
 
 function Verdicts({ self }: { self: AgentSelf }) {
   const troubles = troublesOf(self), store = troubles.find((trouble) => trouble.name === 'Store');
-  const credentials = troubles.filter((trouble) => trouble !== store), invalid = credentials.filter((trouble) => trouble.state === 'critical').length;
+  const credentials = troubles.filter((trouble) => trouble.name === 'Credentials'), invalid = credentials.filter((trouble) => trouble.state === 'critical').length;
   const rows: [string, State | 'unknown', string][] = [
     invalid ? ['Credentials', 'critical', `${invalid} not valid`]
       : credentials.length ? ['Credentials', 'warning', count(credentials.length, 'expires soon', 'expire soon')] : ['Credentials', 'passing', 'none expires soon'],

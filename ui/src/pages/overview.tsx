@@ -32,7 +32,7 @@ function effectOf(problem: Problem, quorum: Quorum, partial?: boolean): [string,
 function Wrong({ dc, problems, troubles, quorum, partial }: { dc: string; problems: Problems; troubles: Trouble[]; quorum: Quorum; partial?: boolean }) {
   const troubleRows = (state: string) => troubles.filter((trouble) => trouble.state === state).map((trouble) => (
     <tr key={trouble.cause}>
-      <td><Mark state={trouble.state} /><strong>{trouble.name}</strong> {trouble.name === 'Credentials' && <span class="quiet">of {agent.Node}</span>}</td>
+      <td><Mark state={trouble.state} /><strong>{trouble.name}</strong> {trouble.name !== 'Store' && <span class="quiet">of {agent.Node}</span>}</td>
       <td class={`below${state === 'critical' ? ' bad' : ''}`}>{trouble.effect}</td>
       <td class="below out">{trouble.cause}</td>
       <td class="off" />

@@ -1,4 +1,4 @@
-#include "http/server/gzip.h"
+#include "base/gzip.h"
 
 #include <zlib.h>
 
@@ -8,7 +8,7 @@
 #include "absl/cleanup/cleanup.h"
 #include "base/status_macros.h"
 
-namespace pharos::http {
+namespace pharos {
 namespace {
 
 constexpr int kGzip = 15 + 16;  // zlib's window bits for the gzip format (RFC 1952).
@@ -67,4 +67,4 @@ absl::Status Gunzip(const ByteSource& packed, const ByteSink& plain) {
   return code == Z_STREAM_END ? absl::OkStatus() : corrupt();
 }
 
-}  // namespace pharos::http
+}  // namespace pharos

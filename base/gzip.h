@@ -4,11 +4,11 @@
 #include "absl/status/status.h"
 #include "base/blob.h"
 
-namespace pharos::http {
+namespace pharos {
 
 // Both also return the errors of the source and the sink.
 absl::Status Gzip(const ByteSource& plain, const ByteSink& packed);
 // DataLoss for what is not in the format or is damaged.
 absl::Status Gunzip(const ByteSource& packed, const ByteSink& plain);
 
-}  // namespace pharos::http
+}  // namespace pharos

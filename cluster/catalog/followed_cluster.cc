@@ -1,0 +1,31 @@
+#include "cluster/catalog/followed_cluster.h"
+
+#include <sstream>
+
+#include "absl/strings/str_cat.h"
+#include "base/store_later.h"
+
+namespace pharos::cluster {
+namespace {
+
+DataFile FollowedClusterFile(const std::string& data_dir) { return {data_dir, "replica/cluster"}; }
+
+}  // namespace
+
+std::optional<FollowedCluster> FollowedCluster::Load(const std::string& data_dir,
+                                                     const std::string& datacenter) {
+  std::istringstream words(FollowedClusterFile(data_dir).Read().value_or(""));
+  std::string stored_datacenter, id;
+  int64_t unix_ms = 0;
+  if (!(words >> stored_datacenter >> id >> unix_ms) || stored_datacenter != datacenter)
+    return std::nullopt;
+  return FollowedCluster{id, absl::FromUnixMillis(unix_ms)};
+}
+
+void FollowedCluster::Store(const std::string& data_dir, const std::string& datacenter) const {
+  StoreLater(FollowedClusterFile(data_dir),
+             absl::StrCat(datacenter, " ", id, " ", absl::ToUnixMillis(led_at), "\n"),
+             {FaultKind::kNotSaved, "the cluster ID"});
+}
+
+}  // namespace pharos::cluster

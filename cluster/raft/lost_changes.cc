@@ -1,0 +1,27 @@
+#include "cluster/raft/lost_changes.h"
+
+#include "absl/strings/str_cat.h"
+#include "base/fault.h"
+#include "base/gzip.h"
+#include "base/status_macros.h"
+
+namespace pharos::cluster {
+
+void SaveLostChanges(const ByteSource& image, const std::string& data_dir) {
+  const std::string path = data_dir + "/lost-changes.snap";
+  const absl::Status saved = [&]() -> absl::Status {
+    ASSIGN_OR_RETURN(const std::shared_ptr<Blob> file, Blob::Temporary(data_dir));
+    RETURN_IF_ERROR(Gzip(image, file->sink()));
+    return file->SaveAs(path);
+  }();
+  ReportFault(
+      {FaultKind::kChangesLost, "this server"},
+      absl::DataLossError(absl::StrCat(
+          "the other servers were restored from older disks, and it follows them now. ",
+          saved.ok() ? absl::StrCat("To return to its data instead, run `pharos snapshot restore ",
+                                    path, "`")
+                     : absl::StrCat("Its data are only in raft/log.old: ", saved.message()))),
+      kLossReportedFor);
+}
+
+}  // namespace pharos::cluster
