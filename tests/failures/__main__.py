@@ -14,21 +14,22 @@ from tests.support import grpc_client, namespace
 grpc_client.use_debian_python()
 namespace.enter()
 STUBS = grpc_client.make_stubs(["proto/discovery.proto"])
-from tests.failures import cells
-from tests.failures.phases import run
+from tests.failures import cells, events, phases, site
+
+ALL = cells.ALL | events.ALL
 
 
 def main(patterns):
-    names = [name for name in cells.ALL if any(fnmatch.fnmatch(name, pattern) for pattern in patterns)]
+    names = [name for name in ALL if any(fnmatch.fnmatch(name, pattern) for pattern in patterns)]
     if not names:
-        print(__doc__ if patterns else "\n".join(cells.ALL))
+        print(__doc__ if patterns else "\n".join(ALL))
         return 2 if patterns not in ([], ["-h"]) else 0
     # So that a time limit does not leave a disk frozen.
     signal.signal(signal.SIGTERM, signal.default_int_handler)
     passed = failed = 0
     for name in names:
         try:
-            run(cells.ALL[name])
+            (site if name in events.ALL else phases).run(ALL[name])
             passed += 1
             print(f"ok: {name}")
         except unittest.SkipTest as reason:

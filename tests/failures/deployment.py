@@ -93,17 +93,51 @@ class Member(Agent):
         return {"Node": "outside", "Address": OLD, "Service": {"Service": self.service(kind), "Address": address}}
 
 
-class Deployment:
-    """Nothing runs before start(). `stack` ends everything."""
+class Members:
+    """Makes agents with the defaults, or with everything on."""
 
-    def __init__(self, stack, cell):
-        self.role, self.time, self.has_everything = cell.role, cell.time, cell.configuration == "everything"
-        self._fault = cell.fault
+    def __init__(self, stack, configuration):
+        self.has_everything = configuration == "everything"
         self.clock = stack.enter_context(EchoClock())
-        self.recursor = stack.enter_context(upstream.Upstream())
         self.cluster = Cluster()
         if self.has_everything:  # Certificates are older than any clock is behind.
             self.authority = secured.Authority(self.cluster.folder, env=WallClock(f"{self.cluster.folder}/yesterday", -24 * HOUR).env)
+
+    def add_member(self, name, address, **config):
+        config = {"datacenter": "dc1", "performance": {"raft_multiplier": 5}, "ports": PORTS | {"grpc": GRPC_PORT, "grpc_tls": -1},
+                  "dns_config": {}, **config}
+        if self.has_everything:
+            self._turn_everything_on(name, config)
+        agent = self.cluster.add(name, address, kind=Member, **config)
+        agent.deployment, agent.monitored_query = self, threading.Lock()
+        return agent
+
+    def _turn_everything_on(self, name, config):
+        is_server, datacenter = config.get("server"), config["datacenter"]
+        tokens = dict.fromkeys(["agent", "dns", "config_file_service_registration"], MANAGER)
+        if is_server:
+            tokens["initial_management" if datacenter == "dc1" else "replication"] = MANAGER
+            config.update(auto_encrypt={"allow_tls": True}, raft_snapshot_threshold=50, raft_trailing_logs=20)
+            config["dns_config"]["zone_transfer"] = {"allow": ["127.0.0.1"]}
+        if name == "client":
+            config["auto_encrypt"] = {"tls": True}
+            tls = {"ca_file": str(self.authority.pem), **secured.VERIFY, "verify_incoming": False}
+        else:
+            tls = self.authority.issue(f"{'server' if is_server else 'client'}.{datacenter}.consul") | secured.VERIFY
+        config.update(primary_datacenter="dc1", encrypt="cGhhcm9zLWZhaWx1cmUtbWF0cml4LWdvc3NpcC1rZXk=", tls={"defaults": tls},
+                      acl=secured.deny(agent_recovery=Member.token_without_servers, **tokens) | {"enable_token_persistence": True},
+                      query_log={"file": f"{self.cluster.folder}/{name}.queries"})
+        config["dns_config"].update(dnssec.SIGNS)
+
+
+class Deployment(Members):
+    """Nothing runs before start(). `stack` ends everything."""
+
+    def __init__(self, stack, cell):
+        super().__init__(stack, cell.configuration)
+        self.role, self.time = cell.role, cell.time
+        self._fault = cell.fault
+        self.recursor = stack.enter_context(upstream.Upstream())
         count = 3 if self.role in ("leader", "follower", "majority", "all_servers") else 1
         self._join = [f"127.0.0.{2 + i}" for i in range(count)]
         self.servers = [self._add(f"server-{i + 1}", address, server=True, bootstrap_expect=count)
@@ -128,14 +162,8 @@ class Deployment:
     def _add(self, name, address, **config):
         # No stall of the machine makes a node fail, so a healthy instance that is denied is always a fault.
         gossip = {"profile": "local", "probe_interval": "3s", "suspicion_mult": 7 if self._fault.leaves_the_pool else 100}
-        config = {"datacenter": "dc1", "retry_join": self._join, "performance": {"raft_multiplier": 5}, "gossip_lan": gossip,
-                  "gossip_wan": gossip, "ports": PORTS | {"grpc": GRPC_PORT, "grpc_tls": -1}, "recursors": [self.recursor.address],
-                  "dns_config": {}, **config}
-        if self.has_everything:
-            self._turn_everything_on(name, config)
-        agent = self.cluster.add(name, address, kind=Member, **config)
-        agent.deployment, agent.monitored_query = self, threading.Lock()
-        return agent
+        return self.add_member(name, address, **{"retry_join": self._join, "gossip_lan": gossip, "gossip_wan": gossip,
+                                                 "recursors": [self.recursor.address], **config})
 
     def add_stranger(self, name, like, **config):
         """Not started yet. It has the other agent's role and credentials, and nothing is promised of it."""
@@ -152,23 +180,6 @@ class Deployment:
 
     def datacenter_of(self, agent):
         return [each for each in self.agents if each.datacenter == agent.datacenter]
-
-    def _turn_everything_on(self, name, config):
-        is_server, datacenter = config.get("server"), config["datacenter"]
-        tokens = dict.fromkeys(["agent", "dns", "config_file_service_registration"], MANAGER)
-        if is_server:
-            tokens["initial_management" if datacenter == "dc1" else "replication"] = MANAGER
-            config.update(auto_encrypt={"allow_tls": True}, raft_snapshot_threshold=50, raft_trailing_logs=20)
-            config["dns_config"]["zone_transfer"] = {"allow": ["127.0.0.1"]}
-        if name == "client":
-            config["auto_encrypt"] = {"tls": True}
-            tls = {"ca_file": str(self.authority.pem), **secured.VERIFY, "verify_incoming": False}
-        else:
-            tls = self.authority.issue(f"{'server' if is_server else 'client'}.{datacenter}.consul") | secured.VERIFY
-        config.update(primary_datacenter="dc1", encrypt="cGhhcm9zLWZhaWx1cmUtbWF0cml4LWdvc3NpcC1rZXk=", tls={"defaults": tls},
-                      acl=secured.deny(agent_recovery=Member.token_without_servers, **tokens) | {"enable_token_persistence": True},
-                      query_log={"file": f"{self.cluster.folder}/{name}.queries"})
-        config["dns_config"].update(dnssec.SIGNS)
 
     def start(self):
         for agent in self.agents:

@@ -6,7 +6,7 @@ import subprocess
 import sys
 
 from tests.arm64 import emulated
-from tests.failures import cells
+from tests.failures import cells, events
 from tests.runner import slow_files
 from tests.runner.scheduler import Job
 from tests.support import is_real_root
@@ -196,7 +196,7 @@ class Plan:
         return jobs
 
     def failures(self):
-        chosen = cells.ALL if self.names or os.environ.get("PHAROS_CELLS") == "all" else cells.IN_CI
+        chosen = cells.ALL | events.ALL if self.names or os.environ.get("PHAROS_CELLS") == "all" else cells.IN_CI + events.IN_CI
         command = [*own_network(), "timeout", os.environ.get("TEST_SECONDS", "1200"), *PYTHON, "tests.failures"]
         jobs = [Job("failures", f"failures/{name}", [*command, name], [self.programs], 2, True) for name in chosen
                 if not self.paths or ROOT / "tests/failures" in self.paths]
