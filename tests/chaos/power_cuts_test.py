@@ -145,7 +145,7 @@ class PowerCuts(unittest.TestCase):
                                     bootstrap_expect=3, retry_join=addresses, autopilot={"cleanup_dead_servers": False})
                    for address in addresses]
         self.start_whole(*servers)
-        until(lambda: len(self.cluster.voters(servers[0])) == 3, "three voters", 60)
+        self.cluster.wait_for_voters(servers)
         for _ in range(CUTS):
             leader = until(lambda: {each.raft_address: each for each in servers}[servers[0].leader()], "a leader")
             followers = [each for each in servers if each is not leader]

@@ -88,7 +88,7 @@ class Cluster:
         config.setdefault("performance", {"raft_multiplier": 5})  # With less, a short stall starts an election.
         three = [self.start(f"server-{address[-1]}", address, server=True, bootstrap_expect=3, retry_join=addresses, **config)
                  for address in addresses]
-        until(lambda: len(self.voters(three[0], token)) == 3, "three voters", 60)
+        self.wait_for_voters(three, token)
         return three
 
     # Free ports for each agent.
@@ -170,13 +170,18 @@ class Cluster:
         return until(self.leader, "a leader", seconds)
 
     @staticmethod
-    def voters(server, token=""):
-        return sorted(each["Node"] for each in server.get("operator/raft/configuration", token)["Servers"] if each["Voter"])
+    def voters(server, token="", query=""):
+        return sorted(each["Node"] for each in server.get(f"operator/raft/configuration{query}", token)["Servers"] if each["Voter"])
+
+    def wait_for_voters(self, servers, token=""):
+        """The leader lists a new voter before the others have that change, and until then the cluster cannot lose the leader."""
+        until(lambda: all(len(self.voters(each, token, "?stale")) == len(servers) for each in servers), "all servers vote", 90)
 
     def wait_ready(self, seconds=SECONDS):
         """Until every running server votes, and each knows the leader."""
         names = sorted(server.name for server in self.running())
-        until(lambda: all(server.leader() and self.voters(server) == names for server in self.running()),
+        until(lambda: all(server.leader() and self.voters(server) == self.voters(server, query="?stale") == names
+                          for server in self.running()),
               "all servers vote", seconds, pause=0.05)
 
     @staticmethod
