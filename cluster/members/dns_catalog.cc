@@ -41,9 +41,12 @@ std::vector<std::string> DnsCatalog::FindMisjudged(const registry::Snapshot& cat
   add_if_failed(lower_name_, address_);
   const MutexLock lock(mutex_);
   if (now - outage_at_ > kReconnectTime) return names;
-  for (const auto& [name, neighbor] : neighbors_) {
-    if (now < neighbor.alive_until) add_if_failed(name, neighbor.address);
-  }
+  const auto* const neighbors = &neighbors_;
+  catalog.ForEachFailingNode([&](const registry::NodeEntry& entry) {
+    const auto found = neighbors->find(registry::LowerCase(entry.node->name));
+    if (found != neighbors->end() && now < found->second.alive_until)
+      add_if_failed(found->first, found->second.address);
+  });
   return names;
 }
 
