@@ -10,8 +10,9 @@
 namespace pharos::kv {
 namespace {
 
-bool HasKeyWithoutSession(const Store& store, std::string_view prefix) {
+bool HasKeyWithoutSession(const Store& store, std::string_view prefix, uint64_t flags = 0) {
   for (const EntryRef& entry : store.keys.In(store.keys.WithPrefix(prefix))) {
+    if (entry->fields().flags != flags) continue;
     bool is_alive = false;
     for (const Ref<const Session>& session : store.sessions) {
       is_alive = is_alive || session->definition.name() == entry->key();
@@ -34,9 +35,10 @@ size_t CountCopiesOfAgents(const registry::Snapshot& catalog) {
 
 std::vector<ImportFault> FindImportFaults(const Store& store, const registry::Snapshot& catalog) {
   const bool is_import_gone = HasKeyWithoutSession(store, kImportsAgentsKey);
+  const bool is_unmonitored = HasKeyWithoutSession(store, kImportsAgentsKey, kWithoutSession);
   const bool is_export_gone = HasKeyWithoutSession(store, kExportsAgentsKey);
   const EntryList::Span stops = store.keys.WithPrefix(kImportStopsFolder);
-  if (!is_import_gone && !is_export_gone && stops.size() == 0) return {};
+  if (!is_import_gone && !is_unmonitored && !is_export_gone && stops.size() == 0) return {};
   // The migration is over when the last copy is gone.
   const size_t copies = CountCopiesOfAgents(catalog);
   std::vector<ImportFault> faults;
@@ -44,6 +46,10 @@ std::vector<ImportFault> FindImportFaults(const Store& store, const registry::Sn
     faults.push_back(
         {kImportStale, absl::StrFormat("no import refreshes the health of %d copied %s", copies,
                                        copies == 1 ? "node" : "nodes")});
+  }
+  if (is_unmonitored && copies > 0) {
+    faults.push_back(
+        {kImportUnmonitored, "no import is known to refresh the health of copied nodes"});
   }
   if (is_export_gone && copies > 0) {
     faults.push_back(

@@ -19,6 +19,8 @@ struct Store;
 // or out of it. While it keeps them up to date, it renews a session that has the key's name.
 inline constexpr char kImportsAgentsKey[] = "_pharos-import/agents/from-";
 inline constexpr char kExportsAgentsKey[] = "_pharos-import/agents/to-";
+// The flags of such a key if its import keeps no session: it ran once, or lacks the permission.
+inline constexpr uint64_t kWithoutSession = 1;
 // Below it, SOURCE/KIND says why an import has stopped for that kind of data.
 inline constexpr char kImportStopsFolder[] = "_pharos-import/stopped/";
 // The flags of such a key if its import copies agents' nodes. It then counts only while any are
@@ -27,6 +29,7 @@ inline constexpr uint64_t kStopEndsWithCopies = 1;
 
 // The names of faults, for monitoring.
 inline constexpr char kImportStale[] = "import-stale";
+inline constexpr char kImportUnmonitored[] = "import-unmonitored";
 inline constexpr char kReverseImportStale[] = "reverse-import-stale";
 inline constexpr char kImportStopped[] = "import-stopped";
 

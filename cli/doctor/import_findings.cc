@@ -22,6 +22,10 @@ std::vector<Finding> FindImportFindings(const ApiClient& client, const nlohmann:
        "DNS may return instances that have failed, and lack new ones. If the migration is over, "
        "deregister the copies, or delete the keys below _pharos-import/.",
        "pharos import -from=ADDRESS -agent-nodes -follow  # if it is running, read its output"},
+      {false, kv::kImportUnmonitored, "",
+       "They were imported once, or by an import whose token lacks session:write. DNS may return "
+       "instances that have failed since.",
+       "pharos import -from=ADDRESS -agent-nodes -follow", true},
       {false, kv::kReverseImportStale, "",
        "The other cluster may return instances that have failed here. If that import is no longer "
        "needed, delete the keys that begin with _pharos-import/agents/to-.",

@@ -29,8 +29,9 @@ absl::Status ImportHeartbeat::Beat() {
     if (!absl::IsNotFound(renewed)) RETURN_IF_ERROR(renewed);
     if (!renewed.ok()) session_.clear();
   }
-  if (session_.empty()) RETURN_IF_ERROR(CreateSession());
-  return WriteKey();
+  absl::Status status = session_.empty() ? CreateSession() : absl::OkStatus();
+  if (status.ok() || absl::IsPermissionDenied(status)) status.Update(WriteKey());
+  return status;
 }
 
 absl::Status ImportHeartbeat::CreateSession() {
@@ -56,10 +57,15 @@ absl::Status ImportHeartbeat::CreateSession() {
 }
 
 absl::Status ImportHeartbeat::WriteKey() {
-  if (has_key_) return absl::OkStatus();
-  const absl::Status written = ChangeKey(cluster_, "PUT", key_, {}, value_).status();
+  const uint64_t flags = session_.empty() ? kv::kWithoutSession : 0;
+  if (written_flags_ == flags) return absl::OkStatus();
+  QueryPairs query = {{"flags", std::to_string(flags)}};
+  // A single import beside one that follows must not hide the end of that one.
+  if (session_.empty() && IsFollowingAgents(cluster_).value_or(false))
+    query.emplace_back("cas", "0");
+  const absl::Status written = ChangeKey(cluster_, "PUT", key_, query, value_).status();
   if (!IsWithoutKeys(written)) RETURN_IF_ERROR(written);
-  has_key_ = true;
+  written_flags_ = flags;
   return absl::OkStatus();
 }
 

@@ -5,6 +5,7 @@
 #pragma once
 
 #include <nlohmann/json_fwd.hpp>
+#include <optional>
 #include <string>
 #include <utility>
 
@@ -31,8 +32,7 @@ class ImportHeartbeat {
 
   // Creates or renews the session, and then writes the key if it has not been written.
   absl::Status Beat();
-  // Without a session, the cluster reports the copies as stale. It is no error if the token may not
-  // write the key.
+  // Records whether this import has a session. It is no error if the token may not write the key.
   absl::Status WriteKey();
   // Lets the cluster know at once, if it can be reached.
   void End();
@@ -43,7 +43,7 @@ class ImportHeartbeat {
   const ApiClient& cluster_;
   const std::string key_, value_;
   std::string session_;
-  bool has_key_ = false;
+  std::optional<uint64_t> written_flags_;
 };
 
 }  // namespace pharos::agent

@@ -19,9 +19,12 @@ class Reports(TwoClusters):
         self.copy()
         self.assertEqual(self.faults(), {})
         self.copy("-agent-nodes")
-        self.assertEqual(self.faults(), {"import-stale": "no import refreshes the health of 1 copied node"})
+        self.assertEqual(list(self.faults()), ["import-unmonitored"])
+        until(lambda: self.target.cli("status", reader)[0] == 0, "a single import leaves the agent healthy", 60)
+        self.assertIn("Warning: No import is known", self.target.cli("status", reader, one_line=True)[1])
         follower = self.follow("-agent-nodes")
         until(lambda: not self.faults(), follower.said)
+        self.copy("-agent-nodes")
         back = self.follow("-only=agents", "-from=127.0.0.3:8500", "-http-addr=127.0.0.2:8500")
         for each in follower, back:
             each.send_signal(signal.SIGSTOP)
@@ -42,6 +45,12 @@ class Reports(TwoClusters):
         self.assertIn("import-stale", self.faults())
         must(self.target, "PUT", "catalog/deregister", {"Node": "old"})
         self.assertEqual(self.faults(), {})
+
+    def test_an_import_follows_without_permission_for_sessions(self):
+        rules = " ".join(secured.writes(kind, "") for kind in ("node_prefix", "service_prefix", "key_prefix"))
+        follower = self.follow("-only=agents", "-token=" + secured.make_token(self.target, rules + ' operator = "read"'))
+        until(lambda: list(self.faults()) == ["import-unmonitored"], follower.said)
+        until(lambda: self.target.cli("status", f"-token={MANAGER}")[0] == 0, "the agent is healthy", 60)
 
     def test_locks_that_are_held_in_both_clusters(self):
         def hold(agent, key):
