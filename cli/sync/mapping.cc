@@ -103,8 +103,7 @@ class ServiceMapper {
       result_.name = options_.prefix + key_.substr(namespace_.size() + 1);
       if (options_.adds_namespace) result_.name += "-" + namespace_;
     }
-    if (absl::EqualsIgnoreCase(result_.name, registry::kServerService) ||
-        absl::EqualsIgnoreCase(result_.name, registry::kServerServiceAside)) {
+    if (absl::EqualsIgnoreCase(result_.name, registry::kServerService)) {
       result_.refusal = absl::StrFormat(
           "the name \"%s\" belongs to the servers; choose another with the annotation service-name",
           result_.name);

@@ -350,7 +350,9 @@ TEST_F(Mapping, FindsTheRootPathAndTlsOfAnIngress) {
 
 TEST_F(Mapping, NeverTakesTheServersName) {
   PutSlice();
-  for (const char* name : {"consul", "Consul", " consul ", "pharos-server"}) {
+  Annotate({{"service-name", "pharos-server"}});
+  EXPECT_FALSE(Instances().empty());
+  for (const char* name : {"consul", "Consul", " consul "}) {
     Annotate({{"service-name", name}});
     EXPECT_THAT(Instances(), IsEmpty()) << name;
     EXPECT_THAT(Map().refusal, HasSubstr("belongs to the servers"));

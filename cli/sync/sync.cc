@@ -75,6 +75,7 @@ absl::StatusOr<SyncOptions> ReadSyncOptions(const ParsedFlags& parsed) {
   if (parsed.Last("to-consul") == "false") return BadFlag(parsed, "to-consul", "true");
   SyncOptions options;
   options.kubeconfig = parsed.Last("kubeconfig");
+  options.has_strict_readiness = parsed.Has("strict-readiness");
   options.cluster_id = parsed.Last("cluster-id");
   if (!IsAlphanumericOr("-_.", options.cluster_id)) {
     return BadFlag(parsed, "cluster-id", "letters, digits, dots, dashes and underscores");
@@ -217,6 +218,7 @@ int RunSync(Arguments arguments, const Streams& streams) {
        {"log-level", "level", "trace, debug, info, warn or error. Default: info."},
        {"node-port-sync-type", "type", "ExternalFirst (default), ExternalOnly or InternalOnly."},
        {"purge", "", "Wait for this sync to stop, deregister what it wrote, and exit."},
+       {"strict-readiness", "", "Report not ready while a Service or namespace is not synced."},
        {"sync-clusterip-services", "", "Sync ClusterIP Services. Default: true."},
        {"sync-lb-services-endpoints", "", "Register the endpoints of LoadBalancer Services."},
        {"to-consul", "", "Must be true, the default."},

@@ -72,20 +72,16 @@ absl::StatusOr<Overlap> CountOverlap(const ApiClient& client, const SyncOptions&
   return overlap;
 }
 
-// Without Kubernetes credentials and -cluster-id, the node's name alone says what to purge.
+// Without the Kubernetes cluster and -cluster-id, the node's name alone says what to purge.
 absl::StatusOr<std::optional<Claimant>> IdentifyForPurge(const ApiClient& client,
                                                          const SyncOptions& options) {
-  const net::StillWanted always = [] { return true; };
-  const bool has_no_cluster = options.kubeconfig.empty() &&
-                              net::Environment("KUBECONFIG").empty() && !IsInPod() &&
-                              !net::FindKubernetesServer("", always).ok();
-  if (has_no_cluster && options.cluster_id.empty()) return std::nullopt;
-  Claimant claimant;
+  const absl::StatusOr<Claimant> found = Identify(options, [] { return true; });
+  // The cluster may have been deleted, unless this runs in it.
+  if (IsInPod()) RETURN_IF_ERROR(found.status());
+  if (!found.ok() && options.cluster_id.empty()) return std::nullopt;
+  Claimant claimant = found.value_or(Claimant());
   claimant.self.options = options.mapping.Fingerprint();
   claimant.cluster_id = options.cluster_id;
-  if (!has_no_cluster) {
-    ASSIGN_OR_RETURN(claimant, Identify(options, always));
-  }
   claimant.read_overlap = [&client, &options] { return CountOverlap(client, options, nullptr); };
   return claimant;
 }
@@ -297,6 +293,8 @@ Syncer::Progress Syncer::progress() const {
 absl::Status Syncer::Health() const {
   RETURN_IF_ERROR(mirror_.state().status);
   RETURN_IF_ERROR(progress().status);
+  if (options_.has_strict_readiness && !Problems().empty())
+    return absl::UnavailableError(Problems());
   return election_.status();
 }
 

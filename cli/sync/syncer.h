@@ -19,6 +19,7 @@ namespace pharos::agent::k8s {
 struct SyncOptions {
   std::string kubeconfig, node, cluster_id;
   absl::Duration reconcile_interval;
+  bool has_strict_readiness = false;
   MappingOptions mapping;
   // Called for each election, so that a token file can change.
   std::function<absl::StatusOr<ApiOptions>()> read_api_options;

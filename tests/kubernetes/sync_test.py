@@ -322,6 +322,19 @@ class Syncing(unittest.TestCase):
         self.sync(kubeconfig=kubeconfig).wait_ready()
         self.assertEqual(self.instances(), before)
 
+    def test_a_purge_works_once_the_cluster_is_gone(self):
+        self.add("orders", "10.0.0.1")
+        closed = self.plane.write_kubeconfig("any", f"https://127.0.0.1:{support.free_ports(1)[0]}")
+        for kubeconfig in closed, self.plane.folder / "deleted":
+            self.sync().wait_ready().stop()
+            self.assertEqual(run("-purge", f"-http-addr={self.address}", f"-consul-node-name={self.name}", f"-kubeconfig={kubeconfig}"),
+                             (0, "Deregistered instances: 1\n"))
+
+    def test_strict_readiness_counts_a_refused_service(self):
+        sync = self.sync("-strict-readiness", "-add-k8s-namespace-suffix=false").wait_ready()
+        self.add("consul", "10.0.0.1")
+        until(lambda: (sync.metric("failed_services"), sync.metric("ready")) == (1, 0), "it is not ready", SECONDS)
+
     def test_a_purge_waits_for_the_writer_and_its_standby(self):
         self.add("orders", "10.0.0.1")
         first = self.sync().wait_ready()
