@@ -488,7 +488,8 @@ absl::Status Agent::StartHttp() {
 absl::Status Agent::StartGrpc() {
   const rpc::ServerOptions options = MakeGrpcOptions(loaded_.config);
   if (options.addresses.empty() && options.tls_addresses.empty()) return absl::OkStatus();
-  registrar_ = std::make_unique<GrpcRegistrar>(*local_);
+  registrar_ =
+      std::make_unique<GrpcRegistrar>(*local_, loaded_.config.grpc.use_container_addresses);
   rpc::AdminSource admin;
   admin.leader = [this](const auto& done) {
     role_->catalog().WithStatus(

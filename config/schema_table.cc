@@ -315,6 +315,7 @@ const std::vector<Key>& KeysInOrderOfReading() {
           absl::Milliseconds(50)),
       Row("grpc_config.keepalive_timeout", kRestart, MEMBER(grpc.keepalive_timeout),
           absl::Milliseconds(50)),
+      Row("grpc_config.use_container_addresses", kRestart, MEMBER(grpc.use_container_addresses)),
       Row("ui", kRestart, MEMBER(ui.enabled)),
       Row("ui_config.enabled", kRestart, MEMBER(ui.enabled)),
       Custom("ui_content_path", kText, kRestart, ReadContentPath),

@@ -7,7 +7,6 @@
 #include "base/status_macros.h"
 #include "registry/records.h"
 #include "rpc/errors.h"
-#include "rpc/holder_address.h"
 #include "rpc/token_verifier.h"
 #include "rpc/validate.h"
 
@@ -103,10 +102,18 @@ void HoldStream::Take() {
 
 absl::Status HoldStream::Prepare() {
   RETURN_IF_ERROR(Validate(request_));
-  const std::optional<IpAddress> holder = HolderAddressOf(request_.open());
-  if (holder && !context_.registrar.IsLocalAddress(*holder)) holder_address_ = holder->ToString();
-  if (holder_address_.empty()) return absl::OkStatus();
-  ApplyHolderAddress(holder_address_, held_, request_);
+  if (const std::optional<IpAddress> own = HolderAddressOf(request_.open())) {
+    const HolderPlace place = context_.registrar.Locate(*own, PeerAddress(peer_));
+    defaults_ = {place.host, place.host};
+    if (place.is_container) {
+      HoldRequest other = request_;
+      other.mutable_open()->set_holder_address(own->ToString());
+      ApplyHolderAddress({place.host, own->ToString()}, held_, other);
+      if (Validate(other).ok()) with_own_ids_ = other.open();
+    }
+  }
+  if (defaults_.id_address.empty()) return absl::OkStatus();
+  ApplyHolderAddress(defaults_, held_, request_);
   return Validate(request_);  // An ID may have become too long.
 }
 
@@ -137,15 +144,19 @@ void HoldStream::OnAccessChanged(const absl::Status&) {
   if (const absl::Status may = RefreshAccess(); !may.ok()) End(may);
 }
 
-void HoldStream::Open() {
-  reports_state_ = request_.open().report_agent_state();
-  for (const discovery::v1::InstanceSpec& instance : request_.open().instances()) {
+void HoldStream::SetHeld(const discovery::v1::HoldOpen& open) {
+  held_.clear();
+  for (const discovery::v1::InstanceSpec& instance : open.instances()) {
     held_[registry::LowerCase(IdOf(instance))] = instance.service();
   }
+}
+
+void HoldStream::Open() {
+  reports_state_ = request_.open().report_agent_state();
+  SetHeld(request_.open());
   Registrar::Holder holder;
-  if (const auto ip = PeerAddress(peer_); ip && !context_.registrar.IsLocalAddress(*ip)) {
-    holder.host = ip->ToString();
-  }
+  holder.with_own_ids = with_own_ids_;
+  if (const auto ip = PeerAddress(peer_)) holder.host = context_.registrar.Locate(*ip, ip).host;
   holder.taken = [weak = weak_from_this()](const absl::Status& why) {
     if (const auto self = weak.lock()) {
       self->Post([why](HoldStream& stream) { stream.OnTaken(why); });
@@ -173,10 +184,14 @@ void HoldStream::OnOpened(const absl::StatusOr<Registrar::Opened>& opened) {
     return;
   }
   session_ = opened->session;
+  if (const auto open = std::exchange(with_own_ids_, std::nullopt); open && opened->has_own_ids) {
+    defaults_.id_address = open->holder_address();
+    SetHeld(*open);
+  }
   response_.Clear();
   response_.set_request_number(request_number_);
   *response_.mutable_opened() = opened->response;
-  if (!holder_address_.empty()) response_.mutable_opened()->set_node_address(holder_address_);
+  if (!defaults_.address.empty()) response_.mutable_opened()->set_node_address(defaults_.address);
   Write();
 }
 

@@ -1,6 +1,5 @@
 #include "agent/local/grpc_registrar.h"
 
-#include <algorithm>
 #include <utility>
 #include <vector>
 
@@ -10,7 +9,9 @@
 #include "agent/local/permissions.h"
 #include "agent/local/standing.h"
 #include "base/status_macros.h"
+#include "dns/xdp/netlink.h"
 #include "http/json/service_body.h"
+#include "net/discover/request.h"
 #include "rpc/errors.h"
 #include "rpc/instances.h"
 #include "rpc/validate.h"
@@ -55,7 +56,25 @@ absl::Status Unknown(const std::string& id) {
                          "UNKNOWN_INSTANCE");
 }
 
+absl::StatusOr<HostNetworks> ReadHostNetworks(const HostNetworks::Options& options) {
+  ASSIGN_OR_RETURN(const InterfaceList interfaces, ReadInterfaceAddresses());
+  // A sandbox may list addresses, but lack other parts of netlink.
+  const auto netlink = dns::Netlink::Open();
+  if (!netlink.ok()) return HostNetworks(options, interfaces, {});
+  ASSIGN_OR_RETURN(const std::vector<dns::Link> links, (*netlink)->ListLinks());
+  return HostNetworks(options, interfaces, links);
+}
+
 }  // namespace
+
+GrpcRegistrar::GrpcRegistrar(LocalAgent& local, bool uses_container_addresses)
+    : local_(local), mailbox_(std::make_shared<LoopMailbox>(local.loop())) {
+  local.loop().PostAndWait([this] { node_ = local_.node(); });
+  network_options_ = {.node = IpAddress::Parse(node_.address()).value_or(IpAddress()),
+                      .uses_container_addresses = uses_container_addresses,
+                      .is_in_pod = !net::Environment("KUBERNETES_SERVICE_HOST").empty()};
+  networks_ = HostNetworks(network_options_, {}, {});
+}
 
 absl::Status GrpcRegistrar::Admit(const http::Access& caller,
                                   const discovery::v1::InstanceSpec& instance) {
@@ -112,9 +131,15 @@ void GrpcRegistrar::UpdateHealth(Caller caller, discovery::v1::UpdateHealthReque
 void GrpcRegistrar::Open(Caller caller, discovery::v1::HoldOpen request, Holder holder,
                          OpenDone done) {
   LoopMailbox::Post(mailbox_, [this, caller = std::move(caller), request = std::move(request),
-                               holder = std::move(holder), done = std::move(done)] {
+                               holder = std::move(holder), done = std::move(done)]() mutable {
+    const auto other = std::exchange(holder.with_own_ids, std::nullopt);
+    const bool has_own_ids = other && local_.leases().NeedsOwnIds(request, *other, holder.host);
+    if (has_own_ids) request = *other;
     if (const absl::Status may = Admit(*caller, request); !may.ok()) return done(may);
-    local_.leases().Open(request, holder, done);
+    local_.leases().Open(request, holder, [done, has_own_ids](absl::StatusOr<Opened> opened) {
+      if (opened.ok()) opened->has_own_ids = has_own_ids;
+      done(opened);
+    });
   });
 }
 
@@ -145,14 +170,13 @@ std::string GrpcRegistrar::NodeFault(const registry::Snapshot& catalog) const {
   return WhyNotInStanding(catalog, node_);
 }
 
-bool GrpcRegistrar::IsLocalAddress(const IpAddress& address) {
-  if (address.IsLoopback() || address == IpAddress::Parse(node_.address())) return true;
-  if (const MonotonicTime now = MonotonicTime::Now(); now >= interfaces_expire_) {
-    interfaces_expire_ = now + absl::Seconds(1);
-    // Without a list, the holder's own address is used, which is right on any host.
-    interfaces_ = ReadInterfaceAddresses().value_or(interfaces_);
+rpc::HolderPlace GrpcRegistrar::Locate(const IpAddress& own, const std::optional<IpAddress>& peer) {
+  if (MonotonicTime::Now() >= networks_expire_) {
+    networks_ = ReadHostNetworks(network_options_).value_or(networks_);
+    // Less than a container needs to start, as its bridge may be new.
+    networks_expire_ = MonotonicTime::Now() + absl::Milliseconds(50);
   }
-  return std::ranges::count(interfaces_, address, &InterfaceAddress::address) > 0;
+  return networks_.Locate(own, peer);
 }
 
 void GrpcRegistrar::Once(const std::string& key, const std::function<void(Done)>& work, Done done) {

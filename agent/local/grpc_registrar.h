@@ -5,13 +5,14 @@
 #include <deque>
 #include <functional>
 #include <memory>
+#include <optional>
 #include <string>
 #include <vector>
 
 #include "absl/container/flat_hash_map.h"
+#include "agent/local/host_networks.h"
 #include "agent/local/local_agent.h"
 #include "base/times.h"
-#include "config/interface_list.h"
 #include "rpc/registrar.h"
 
 namespace pharos::agent {
@@ -22,10 +23,7 @@ class GrpcRegistrar final : public rpc::Registrar {
   static constexpr size_t kRequestIdsMax = 4096;
 
   // `local` is stopped before this ends, as it keeps callbacks that use this.
-  explicit GrpcRegistrar(LocalAgent& local)
-      : local_(local), mailbox_(std::make_shared<LoopMailbox>(local.loop())) {
-    local.loop().PostAndWait([this] { node_ = local_.node(); });
-  }
+  GrpcRegistrar(LocalAgent& local, bool uses_container_addresses);
   ~GrpcRegistrar() override { mailbox_->Close(); }
 
   void Register(Caller caller, discovery::v1::RegisterRequest request, Done done) override;
@@ -37,7 +35,7 @@ class GrpcRegistrar final : public rpc::Registrar {
   void Release(Session session, Done done) override;
   void Lost(Session session) override;
   std::string NodeFault(const registry::Snapshot& catalog) const override;
-  bool IsLocalAddress(const IpAddress& address) override;
+  rpc::HolderPlace Locate(const IpAddress& own, const std::optional<IpAddress>& peer) override;
 
  private:
   // A request by its method and request id, and who else waits for its answer.
@@ -63,9 +61,10 @@ class GrpcRegistrar final : public rpc::Registrar {
   LocalAgent& local_;
   const std::shared_ptr<LoopMailbox> mailbox_;
   catalog::v1::Node node_;  // A copy for other threads; its name and ID never change.
-  // For IsLocalAddress. Thousands of holders may connect at once, so the list is cached.
-  InterfaceList interfaces_;
-  MonotonicTime interfaces_expire_ = MonotonicTime::InfinitePast();
+  HostNetworks::Options network_options_;
+  // For Locate. Thousands of holders may connect at once, so this is cached.
+  HostNetworks networks_{{}, {}, {}};
+  MonotonicTime networks_expire_ = MonotonicTime::InfinitePast();
   absl::flat_hash_map<std::string, Answer> answers_;
   std::deque<std::string> answered_;  // Keys, oldest first.
 };

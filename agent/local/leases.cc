@@ -9,7 +9,9 @@
 #include "absl/container/flat_hash_set.h"
 #include "absl/strings/str_format.h"
 #include "base/log.h"
+#include "base/text.h"
 #include "cluster/raft/state_full.h"
+#include "http/json/service_body.h"
 #include "registry/records.h"
 #include "rpc/errors.h"
 #include "rpc/instances.h"
@@ -29,6 +31,8 @@ constexpr size_t kFieldOctets = 6;
 
 // In a stored lease, beside the fields of HoldOpen: the health outputs, by ID in lower case.
 constexpr char kOutputsKey[] = "outputs";
+// Likewise, Holding::revision and Holding::initial of instances that have changed.
+constexpr char kRevisionsKey[] = "revisions", kInitialsKey[] = "initials";
 
 size_t OctetsOf(const InstanceSpec& instance) { return instance.ByteSizeLong() + kFieldOctets; }
 
@@ -52,12 +56,12 @@ absl::Status SessionOver() {
 }
 
 // Without regard to health, which unspecified leaves as it is.
-bool SameSpec(const InstanceSpec& a, InstanceSpec b) {
-  b.set_health(a.health());
-  const ServiceDefinition x = MakeDefinition(a), y = MakeDefinition(b);
-  return x.id == y.id && x.name == y.name && x.tags == y.tags && x.address == y.address &&
-         x.port == y.port && x.meta == y.meta && x.weight_passing == y.weight_passing &&
-         x.weight_warning == y.weight_warning && x.locality == y.locality;
+uint64_t FingerprintOf(const InstanceSpec& instance) {
+  return StableHash(http::ServiceDefinitionJson(MakeDefinition(instance)));
+}
+
+bool HaveSameEndpoint(const InstanceSpec& a, const InstanceSpec& b) {
+  return a.service() == b.service() && a.address() == b.address() && a.port() == b.port();
 }
 
 registry::Health HealthOf(const InstanceSpec& instance) {
@@ -71,11 +75,11 @@ LocalAgent::Held MakeHeld(const InstanceSpec& instance, std::string output) {
           .maintenance = std::nullopt};
 }
 
-std::string StoredOutput(const nlohmann::json& lease, const std::string& key) {
-  const auto outputs = lease.find(kOutputsKey);
-  if (outputs == lease.end()) return "";
-  const auto output = outputs->find(key);
-  return output != outputs->end() && output->is_string() ? output->get<std::string>() : "";
+template <typename T>
+T StoredValue(const nlohmann::json& lease, const char* table, const std::string& key, T otherwise) {
+  if (!lease.contains(table) || !lease[table].contains(key)) return otherwise;
+  const nlohmann::json& value = lease[table][key];
+  return value.type() == nlohmann::json(otherwise).type() ? value.get<T>() : otherwise;
 }
 
 }  // namespace
@@ -128,10 +132,13 @@ void Leases::Restore() {
       const std::string key = Key(rpc::IdOf(instance));
       const Holding* const shared = Best(key);
       const bool free = shared != nullptr
-                            ? SameSpec(shared->instance, instance)
+                            ? rpc::IdOf(shared->instance) == rpc::IdOf(instance)
                             : agent_.state().FindService(rpc::IdOf(instance)) == nullptr;
       if (!free) continue;
-      Put(lease, key, {instance, StoredOutput(body, key)});
+      Put(lease, key,
+          {instance, StoredValue(body, kOutputsKey, key, std::string()),
+           StoredValue(body, kRevisionsKey, key, uint64_t{0}),
+           StoredValue(body, kInitialsKey, key, FingerprintOf(instance))});
       restored.insert(key);
     }
     expiries_.Set(lease.id, absl::Milliseconds(lease.ttl_ms));
@@ -216,12 +223,18 @@ void Leases::Drop(Lease& lease, const std::string& key) {
 void Leases::Put(Lease& lease, const std::string& key, Holding holding) {
   lease.octets += OctetsOf(holding.instance);
   const auto [at, is_new] = lease.instances.try_emplace(key);
+  std::vector<Lease*>& owners = owners_[key];
   if (is_new) {
-    owners_[key].push_back(&lease);
     ++holdings_;
   } else {
     lease.octets -= OctetsOf(at->second.instance);
+    std::erase(owners, &lease);
   }
+  const auto precedes = [&, is_last = is_new](const Lease* other) {
+    const uint64_t revision = other->instances.at(key).revision;
+    return revision > holding.revision || (is_last && revision == holding.revision);
+  };
+  owners.insert(std::ranges::partition_point(owners, precedes), &lease);
   at->second = std::move(holding);
 }
 
@@ -233,34 +246,57 @@ absl::Status Leases::Claim(const InstanceSpec& instance, const Lease* lease,
     if (!agent_.state().service_spellings.contains(Key(id))) return absl::OkStatus();
     return InUse(id, "a configuration file or an API request");
   }
-  // Whose holder is away has no say: a restarted process takes its place.
-  const bool is_same = SameSpec(held->instance, instance);
-  for (const Lease* other : owners_.at(Key(id))) {
+  const std::string key = Key(id);
+  const uint64_t fingerprint = FingerprintOf(instance);
+  bool is_shared = false, is_same_instance = lease != nullptr && lease->instances.contains(key);
+  for (const Lease* other : owners_.at(key)) {
+    // Whose holder is away has no say: a restarted process takes its place.
     if (other == lease || other->session == 0) continue;
-    if (!is_same) return InUse(id, "another lease holder, which describes it differently");
     // Without an address, programs on two hosts only seem to describe the same instance.
     if (instance.address().empty() && other->holder.host != host) {
       return InUse(id, "a lease holder on another host");
     }
+    is_shared = true;
+    if (is_same_instance) continue;
+    const Holding& holding = other->instances.at(key);
+    is_same_instance =
+        HaveSameEndpoint(holding.instance, instance) || holding.initial == fingerprint;
   }
-  return absl::OkStatus();
+  if (!is_shared || (is_same_instance && rpc::IdOf(held->instance) == id)) return absl::OkStatus();
+  return InUse(id, "another lease holder, which gives its name, address or port differently");
+}
+
+uint64_t Leases::NextRevision(const std::string& key, uint64_t fingerprint,
+                              bool is_new_holder) const {
+  const std::vector<Lease*> owners = OwnersOf(key);
+  if (owners.empty()) return 0;
+  const Holding& newest = owners.front()->instances.at(key);
+  if (FingerprintOf(newest.instance) == fingerprint) return newest.revision;
+  // A worker that restarts must not undo what has been changed since the others started.
+  const auto began_alike = [&](const Lease* other) {
+    return other->instances.at(key).initial == fingerprint;
+  };
+  return is_new_holder && std::ranges::any_of(owners, began_alike) ? 0 : newest.revision + 1;
 }
 
 bool Leases::Hold(Lease& lease, InstanceSpec instance, Changes& changes) {
   const std::string key = Key(rpc::IdOf(instance));
   const auto known = lease.instances.find(key);
   const bool is_new = known == lease.instances.end();
+  const uint64_t fingerprint = FingerprintOf(instance);
   Holding holding;
+  holding.initial = is_new ? fingerprint : known->second.initial;
   bool is_same = false, has_same_health = false;
   if (!is_new) {
     const Holding& before = known->second;
     if (instance.health() == discovery::v1::HEALTH_UNSPECIFIED) {
       instance.set_health(before.instance.health());
     }
-    is_same = SameSpec(before.instance, instance);
+    is_same = FingerprintOf(before.instance) == fingerprint;
     has_same_health = HealthOf(before.instance) == HealthOf(instance);
     if (has_same_health) holding.output = before.output;
   }
+  holding.revision = is_same ? known->second.revision : NextRevision(key, fingerprint, is_new);
   // In another spelling it is another one to this agent.
   if (const Holding* const held = Best(key);
       held != nullptr && rpc::IdOf(held->instance) != rpc::IdOf(instance)) {
@@ -423,11 +459,10 @@ void Leases::Register(Lease& lease, InstanceSpec instance, Registrar::Done done)
   KeepChange(lease);
   Apply(std::move(changes), [this, id, is_new, session = lease.session,
                              done = std::move(done)](const absl::StatusOr<uint64_t>& index) {
-    if (!cluster::IsStateFull(index.status())) {
-      if (!index.ok()) Forget(Key(id));
-    } else if (Lease* const holder = FindSession(session); holder != nullptr && is_new) {
+    // Other holders keep the instance, with their descriptions.
+    Lease* const holder = FindSession(session);
+    if (holder != nullptr && !index.ok() && (is_new || absl::IsInvalidArgument(index.status())))
       Deregister(*holder, id, [](const absl::StatusOr<uint64_t>&) {});
-    }
     done(index);
   });
 }
@@ -444,13 +479,15 @@ void Leases::Report(Lease& lease, const discovery::v1::HoldHealth& report, Regis
   const std::string key = Key(report.id());
   const auto found = lease.instances.find(key);
   if (found == lease.instances.end()) return done(NotHeld(report.id()));
-  Holding changed = {found->second.instance, agent_.LimitHeldOutput(report.output())};
+  Holding changed = found->second;
+  changed.output = agent_.LimitHeldOutput(report.output());
   changed.instance.set_health(report.health());
+  const Holding& before = *Best(key);
   Put(lease, key, std::move(changed));
-  std::vector<Lease*>& owners = owners_.at(key);
-  std::iter_swap(owners.begin(), std::ranges::find(owners, &lease));
   KeepLater(lease);
   const Holding& best = *Best(key);
+  if (&best != &before && FingerprintOf(best.instance) != FingerprintOf(before.instance))
+    Apply({.set = {MakeHeld(best.instance, best.output)}, .removed = {}}, nullptr);
   agent_.ReportHeld(MakeHeld(best.instance, best.output), std::move(done));
 }
 
@@ -475,6 +512,19 @@ void Leases::Lost(Registrar::Session session) {
   expiries_.Set(lease->id, absl::Milliseconds(lease->grace_ms));
 }
 
+bool Leases::NeedsOwnIds(const HoldOpen& usual, const HoldOpen& own,
+                         const std::string& host) const {
+  const auto found = leases_.find(usual.lease_id());
+  const Lease* const lease = found == leases_.end() ? nullptr : found->second.get();
+  for (int i = 0; i < usual.instances_size(); ++i) {
+    const std::string& id = rpc::IdOf(usual.instances(i));
+    const std::string& own_id = rpc::IdOf(own.instances(i));
+    if (id == own_id || (lease != nullptr && lease->instances.contains(Key(id)))) continue;
+    if (Holds(own_id) || !Claim(usual.instances(i), lease, host).ok()) return true;
+  }
+  return false;
+}
+
 std::vector<std::string> Leases::HeldBy(const std::string& lease_id) const {
   std::vector<std::string> ids;
   const auto found = leases_.find(lease_id);
@@ -497,9 +547,9 @@ absl::Status Leases::CheckFree(const std::string& id) const {
 }
 
 void Leases::OnTaken(const std::string& id) {
-  const std::vector<Lease*> owners = OwnersOf(Key(id));
-  Forget(Key(id));
-  for (Lease* lease : owners) {
+  for (Lease* lease : OwnersOf(Key(id))) {
+    Drop(*lease, Key(id));
+    KeepChange(*lease);
     if (lease->session == 0) continue;
     const Registrar::Taken taken = lease->holder.taken;
     Disconnect(*lease);
@@ -535,13 +585,6 @@ void Leases::ReportMaintenance(Lease& lease, bool always) {
   if (has_changed || always) lease.holder.on_maintenance(lease.maintenance.ToMessage(lease.id));
 }
 
-void Leases::Forget(const std::string& key) {
-  for (Lease* lease : OwnersOf(key)) {
-    Drop(*lease, key);
-    KeepChange(*lease);
-  }
-}
-
 void Leases::Erase(const std::string& lease_id, Changes& changes) {
   const std::unique_ptr<Lease> lease = std::move(leases_.extract(lease_id).mapped());
   while (!lease->instances.empty()) {
@@ -558,16 +601,19 @@ void Leases::Keep(Lease& lease) {
   kept.set_lease_id(lease.id);
   kept.set_ttl_ms(lease.ttl_ms);
   kept.set_grace_ms(lease.grace_ms);
-  nlohmann::json outputs;
+  nlohmann::json tables;
   for (const auto& [key, held] : lease.instances) {
     *kept.add_instances() = held.instance;
-    if (!held.output.empty()) outputs[key] = held.output;
+    if (!held.output.empty()) tables[kOutputsKey][key] = held.output;
+    if (held.revision == 0) continue;
+    tables[kRevisionsKey][key] = held.revision;
+    tables[kInitialsKey][key] = held.initial;
   }
   std::string body;
   const bool encoded = google::protobuf::util::MessageToJsonString(kept, &body).ok();
-  if (encoded && !outputs.empty()) {
+  if (encoded && !tables.empty()) {
     nlohmann::json whole = nlohmann::json::parse(body, nullptr, false);
-    whole[kOutputsKey] = std::move(outputs);
+    whole.update(tables);
     body = whole.dump(-1, ' ', false, nlohmann::json::error_handler_t::replace);
   }
   if (encoded) {

@@ -1,7 +1,7 @@
 // What holders hold by gRPC (proto/discovery.proto, Registration.Hold): instances that are there
 // for as long as somebody holds them. A lease outlives its stream by its grace, and the agent by
-// its ttl, by a clock that nobody sets. Several leases can hold one instance, if they describe it
-// in the same way.
+// its ttl, by a clock that nobody sets. Several leases can hold one instance, each with its own
+// description.
 #pragma once
 
 #include <cstdint>
@@ -67,6 +67,10 @@ class Leases {
   void Release(rpc::Registrar::Session session, rpc::Registrar::Done done);
   void Lost(rpc::Registrar::Session session);
 
+  // Whether a container gets Holder::with_own_ids: it has them already, and maintenance mode goes
+  // by ID, or a usual one is taken.
+  bool NeedsOwnIds(const discovery::v1::HoldOpen& usual, const discovery::v1::HoldOpen& own,
+                   const std::string& host) const;
   // The ids of the instances of a lease; none if there is no such lease.
   std::vector<std::string> HeldBy(const std::string& lease_id) const;
   // Whether a lease holds an instance of this id.
@@ -87,6 +91,8 @@ class Leases {
   struct Holding {
     discovery::v1::InstanceSpec instance;  // With the health that this holder has reported.
     std::string output;
+    uint64_t revision = 0;  // Higher for a newer description of the instance.
+    uint64_t initial = 0;   // The fingerprint of this holder's first description.
   };
 
   struct Lease {
@@ -108,13 +114,16 @@ class Leases {
 
   Lease* FindSession(rpc::Registrar::Session session);
   Lease& NewLease();
-  // The leases that hold an instance. The one with the latest report of health is first.
+  // The leases that hold an instance. The highest revision is first, and within one, the latest
+  // report of health.
   std::vector<Lease*> OwnersOf(const std::string& key) const;
-  // The holding with the best health, which is the one in the catalog. Null if there is none.
+  // The first holding with the best health, which is the one in the catalog. Null if there is none.
   const Holding* Best(const std::string& key) const;
   // Whether the lease may hold the instance. `host` is that of its holder.
   absl::Status Claim(const discovery::v1::InstanceSpec& instance, const Lease* lease,
                      const std::string& host) const;
+  // For a description that a lease has not had so far.
+  uint64_t NextRevision(const std::string& key, uint64_t fingerprint, bool is_new_holder) const;
   absl::Status CheckRoom(size_t more) const;
   // Whether the lease may have the instance as well, or in the place of `known`.
   absl::Status CheckSize(const Lease& lease, const discovery::v1::InstanceSpec& instance,
@@ -130,8 +139,6 @@ class Leases {
   void Register(Lease& lease, discovery::v1::InstanceSpec instance, rpc::Registrar::Done done);
   void Deregister(Lease& lease, const std::string& id, rpc::Registrar::Done done);
   void Report(Lease& lease, const discovery::v1::HoldHealth& report, rpc::Registrar::Done done);
-  // Takes an instance out of all leases that have it.
-  void Forget(const std::string& key);
   // Ends the lease.
   void Erase(const std::string& lease_id, Changes& changes);
   void Disconnect(Lease& lease);

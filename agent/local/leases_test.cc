@@ -307,7 +307,7 @@ TEST_F(LeasesTest, ASharedInstanceStaysUntilItsLastHolderHasGone) {
   const auto one = Open({Spec("a")}), two = Open({Spec("a")}), three = Open({Spec("b")});
   ASSERT_TRUE(Register(three->session, Spec("a")).ok());
   EXPECT_EQ(Counts().instances, 2U);
-  EXPECT_TRUE(absl::IsAlreadyExists(Register(one->session, Spec("a", 81)).status()));
+  EXPECT_TRUE(absl::IsAlreadyExists(Open({Spec("a", 81)}).status()));
   Lose(one->session);
   HoldRequest gone;
   gone.mutable_deregister()->set_id("a");
@@ -317,6 +317,44 @@ TEST_F(LeasesTest, ASharedInstanceStaysUntilItsLastHolderHasGone) {
   EXPECT_TRUE(Register(two->session, Spec("a", 81)).ok()) << "the last holder may change it";
   Release(two->session);
   EXPECT_THAT(Found(), ElementsAre("b:80=passing"));
+}
+
+TEST_F(LeasesTest, AnyHolderChangesASharedInstanceAndARestartedOneDoesNotUndoThat) {
+  const auto one = Open({Spec("a")}), two = Open({Spec("a")});
+  ASSERT_TRUE(Register(two->session, Spec("a", 81)).ok());
+  EXPECT_THAT(Found(), ElementsAre("a:81=passing"));
+  Lose(one->session);
+  const auto three = Open({Spec("a")});
+  ASSERT_TRUE(Report(three->session, "a", discovery::v1::HEALTH_PASSING).ok());
+  EXPECT_THAT(Found(), ElementsAre("a:81=passing"));
+  Start();
+  EXPECT_THAT(Found(), ElementsAre("a:81=passing"));
+  const auto back = Open({Spec("a", 81)}, two->response.lease_id());
+  ASSERT_TRUE(Open({Spec("a")}, three->response.lease_id()).ok() && Open({Spec("a")}).ok());
+  EXPECT_THAT(Found(), ElementsAre("a:81=passing"));
+  Release(back->session);
+  EXPECT_THAT(Found(), ElementsAre("a:80=passing"));
+}
+
+TEST_F(LeasesTest, ANewVersionTakesOverWhileItIsHealthy) {
+  const auto tags = [this] {
+    std::vector<std::string> found;
+    agent_->loop().PostAndWait([&] { found = agent_->state().FindService("a")->definition.tags; });
+    return found;
+  };
+  InstanceSpec next = Spec("a");
+  next.add_tags("v2");
+  next.set_health(discovery::v1::HEALTH_CRITICAL);
+  const auto old = Open({Spec("a")}), young = Open({next});
+  ASSERT_TRUE(young.ok());
+  for (const bool is_healthy : {false, true, false, true}) {
+    const auto health = is_healthy ? discovery::v1::HEALTH_PASSING : next.health();
+    ASSERT_TRUE(Report(young->session, "a", health).ok());
+    EXPECT_EQ(tags().size(), is_healthy ? 1U : 0U);
+    EXPECT_THAT(Found(), ElementsAre("a:80=passing"));
+  }
+  Release(old->session);
+  EXPECT_THAT(tags(), ElementsAre("v2"));
 }
 
 TEST_F(LeasesTest, HoldersOnTwoHostsShareOnlyAnInstanceWithAnAddress) {

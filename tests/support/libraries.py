@@ -24,6 +24,7 @@ import os
 import pathlib
 import subprocess
 import tempfile
+from collections.abc import Sequence
 
 from tests.support.grpc_client import DEBIAN_PYTHON
 from tests.support.paths import BUILD, ROOT
@@ -97,10 +98,11 @@ def prepare() -> None:
 class Driver:
     """For use in `with`. Calling it sends a command, in which NAME stands for the language, and returns the answer."""
 
-    def __init__(self, language: str, **variables: str) -> None:
+    def __init__(self, language: str, prefix: Sequence[str] = (), **variables: str) -> None:
+        """`prefix` is a command that runs the driver elsewhere."""
         self.language = language
         self._log = tempfile.NamedTemporaryFile("a")
-        self.process = subprocess.Popen(DRIVERS[language], stdin=subprocess.PIPE, stdout=subprocess.PIPE, stderr=self._log,
+        self.process = subprocess.Popen([*prefix, *DRIVERS[language]], stdin=subprocess.PIPE, stdout=subprocess.PIPE, stderr=self._log,
                                         text=True, errors="surrogateescape", env=environment(**variables))
 
     def __call__(self, command: str) -> str:

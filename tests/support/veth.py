@@ -39,6 +39,7 @@ class Network:
         _call(_LIBC.unshare, _NEW_NETWORK)
         self._own = _current_network()
         _call(_LIBC.setns, self._home, _NEW_NETWORK)
+        self.prefix = ["nsenter", f"--net=/proc/{os.getpid()}/fd/{self._own}"]  # For a command that runs there.
         self.sh("ip link set lo up")
         return self
 

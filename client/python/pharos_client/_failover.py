@@ -27,6 +27,7 @@ BACKOFF_MIN, BACKOFF_MAX = 0.05, 1.0
 PROBE_INTERVAL, PROBE_TIMEOUT = 1.0, 2.0
 RESPONSE_TIMEOUT = 20.0  # For the first response of a stream.
 AVOID_AFTER_REFUSAL = 5.0
+UWSGI_START_TIMEOUT, UWSGI_SETTLE_TIME = 3.0, 0.05
 
 SERVING = b"\x08\x01"  # An encoded grpc.health.v1.HealthCheckResponse.
 
@@ -113,12 +114,18 @@ class Failover(abc.ABC):
         _process.enter(self)
         self._thread.start()
         atexit.register(self.close)
+        if warning := _process.uwsgi_warning():
+            LOG.warning("%s", warning)
+            # The threads run while this one waits, and are idle by the time of the fork.
+            with self._changed:
+                self._changed.wait_for(lambda: self._final or self._stream.established, UWSGI_START_TIMEOUT)
+            time.sleep(UWSGI_SETTLE_TIME)
 
     def _lock(self) -> threading.Condition:
         """For public methods. A forked child has the state, but not the thread that updates it."""
         if os.getpid() != self._pid:
             raise Error(Code.FAILED_PRECONDITION, "this process was forked; create the object after the fork, and none "
-                        "before it (Gunicorn: without --preload)")
+                        "before it (Gunicorn: without --preload; uWSGI: with --lazy-apps)")
         return self._changed
 
     def _status(self) -> Error | None:

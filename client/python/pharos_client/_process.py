@@ -38,18 +38,21 @@ def _check_fork() -> None:
     if not is_allowed and any(pid != os.getpid() for pid in list(_running.values())):
         raise _misconfigured(
             "this process was forked while its parent had a Registration or Watcher open, and gRPC does not survive a "
-            "fork. Create them all in the workers (Gunicorn: without --preload, and in no hook of the master), or "
-            "start processes with multiprocessing's spawn method")
+            "fork. Create them all in the workers (Gunicorn: without --preload, and in no hook of the master; "
+            "uWSGI: with --lazy-apps), or start processes with multiprocessing's spawn method")
 
 
-def _check_uwsgi() -> None:
-    """uWSGI forks without telling Python, so a worker can deadlock on a thread that its parent had."""
+def uwsgi_warning() -> str:
+    """Empty unless uWSGI may keep this library's threads from running, or fork while one of them holds the GIL."""
     uwsgi = sys.modules.get("uwsgi")
     if not uwsgi or not hasattr(uwsgi, "worker_id"):
-        return
+        return ""
+    if not uwsgi.has_threads:
+        return "this library cannot reconnect while uWSGI is idle, and workers may hang; start it with --enable-threads and --lazy-apps"
     will_fork = os.getpid() == uwsgi.masterpid() or not uwsgi.masterpid() and uwsgi.numproc > 1
-    if not uwsgi.has_threads or uwsgi.worker_id() == 0 and will_fork:
-        raise _misconfigured("this library's threads must run in uWSGI's workers; start it with --enable-threads and --lazy-apps")
+    if uwsgi.worker_id() == 0 and will_fork:
+        return "uWSGI's workers cannot use this object, and one may hang if it starts while this library is busy; use --lazy-apps"
+    return ""
 
 
 def new_queue() -> "queue.SimpleQueue[Any]":
@@ -71,7 +74,6 @@ def check_threads(had_gevent: bool) -> None:
 def enter(user: object) -> None:
     """Raises Error if gRPC cannot work here. Otherwise call leave() when the user has closed its channels."""
     _check_fork()
-    _check_uwsgi()
     check_threads(uses_gevent())
     if uses_gevent():
         _init_gevent(os.getpid())

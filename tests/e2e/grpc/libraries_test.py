@@ -204,6 +204,14 @@ class Scenarios(unittest.TestCase):
         second.run("close")
         self.eventually_registered("shared-NAME", ("local", CLIENT_IP, 81))
 
+    def test_the_holders_of_an_instance_can_change_it(self):
+        first, second = self.start(LOCAL), self.start(LOCAL)
+        for programs in first, second:
+            programs.run("register changed-NAME 80", WAIT)
+        for programs in first, second:
+            programs.run("set changed-NAME 81", WAIT)
+            self.eventually_registered("changed-NAME", ("local", CLIENT_IP, 81))
+
     def maintenance(self, service, node):
         """The reasons for which the instances at a node are in maintenance, once all languages agree."""
         found = {tuple(tuple(check["Notes"] for check in each["Checks"] if check["CheckID"].startswith("_service_maint"))

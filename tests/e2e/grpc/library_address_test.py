@@ -70,6 +70,25 @@ class Addresses(unittest.TestCase):
         self.register("boxed", self.socket, 1)
         self.expect("boxed", (f"@{veth.client_address(1)}", veth.client_address(1)))
 
+    def test_containers_keep_their_ids_when_the_agent_restarts(self):
+        veth.sh("ip link add docker0 up type bridge; ip address add 172.17.0.1/16 dev docker0")
+        agent = self.enterContext(Agent({"advertise_addr": NODE_ADDRESS, "ports": {"grpc": 8504}, "addresses": {"grpc": "172.17.0.1"}},
+                                        mode="server"))
+        drivers = []
+        for number in 2, 3:
+            container = self.enterContext(veth.Network())
+            container.connect(f"box{number}", number)
+            veth.sh(f"ip link set box{number} master docker0")
+            container.sh(f"ip address add 172.17.0.{number}/16 dev box{number}")
+            drivers.append(self.enterContext(libraries.Driver("go", container.prefix, CONSUL_GRPC_ADDR="172.17.0.1:8504")))
+            self.command(drivers[-1:], f"register web {number}", WAIT)
+        self.command(drivers[:1], "close")
+        agent.stop()
+        agent.__enter__()
+        self.command(drivers[1:], "set web 4", WAIT)
+        self.assertEqual({name: each["Port"] for name, each in agent.get("agent/services").items()}, {"web@172.17.0.3": 4})
+        self.assertEqual(agent.addresses("web.service.consul"), [NODE_ADDRESS])
+
     def test_a_fallback_agent_gets_the_same_address_and_id(self):
         with Agent({"ports": {"grpc": 8503}, "addresses": {"grpc": veth.server_address(0)}}) as first:
             self.register("moved", f"{veth.server_address(0)}:8503,{veth.server_address(1)}:8502", 0)

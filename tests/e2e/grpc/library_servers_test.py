@@ -181,11 +181,28 @@ class Servers(unittest.TestCase):
     def test_uwsgi_gevent(self):
         self.expect_workers_to_share(*uwsgi("--enable-threads", "--lazy-apps", "--gevent=10", "--gevent-monkey-patch"))
 
-    def test_uwsgi_without_threads_is_refused(self):
-        self.expect_error("start it with --enable-threads", *uwsgi("--lazy-apps"))
+    def expect_to_register_with_a_warning(self, text, *command):
+        (self.folder / "shop.py").write_text(PLAIN + 'from pharos_client import *\nRegistration(InstanceSpec("orders", port=8080))\n')
+        self.expect_error(text, *command)
+        self.eventually(lambda: get() and self.instance())
 
-    def test_uwsgi_is_refused_before_its_fork(self):
-        self.expect_error("and --lazy-apps", *uwsgi("--enable-threads"))
+    def test_uwsgi_without_threads(self):
+        self.expect_to_register_with_a_warning("start it with --enable-threads", *uwsgi("--lazy-apps"))
+
+    def test_uwsgi_registers_before_its_fork(self):
+        self.expect_to_register_with_a_warning("use --lazy-apps", *uwsgi("--enable-threads"))
+
+    def test_a_new_version_with_other_metadata_takes_over_without_a_gap(self):
+        def deploy(version):
+            program = self.start(PYTHON, "-c", "import time; from pharos_client import *; "
+                                 f"Registration(InstanceSpec('orders', port=8080, meta={{'version': '{version}'}})); time.sleep(1000)")
+            self.eventually(lambda: [each["ServiceMeta"] for each in self.agent.get("catalog/service/orders")] == [{"version": version}])
+            return program
+        old, instance = deploy("1"), self.instance()
+        deploy("2")
+        old.kill()
+        self.eventually(lambda: self.leases() == 1)
+        self.assertEqual(self.instance(), instance)
 
     def test_uwsgi_with_one_process_does_not_fork(self):
         self.start(*(word for word in uwsgi("--enable-threads") if word not in ("--master", "--processes=2")))

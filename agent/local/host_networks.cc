@@ -1,0 +1,77 @@
+#include "agent/local/host_networks.h"
+
+#include <algorithm>
+#include <string_view>
+
+#include "dns/xdp/policy.h"
+
+namespace pharos::agent {
+namespace {
+
+// The bridges of Kubernetes network plugins. Pods are routed, and publish no ports.
+constexpr std::string_view kPodBridges[] = {"cni0", "cbr0", "kube-bridge", "weave"};
+
+// Whether Docker or Podman assigns it by default. Data centers use 172.16.0.0/12 too, so only the
+// start of each of Docker's networks counts.
+bool IsUsualContainerAddress(const IpAddress& address) {
+  const Octets octets = address.octets();
+  const bool is_docker = octets[0] == 172 && octets[1] >= 17 && octets[1] <= 31 && octets[2] == 0;
+  const bool is_podman = octets[0] == 10 && (octets[1] == 88 || octets[1] == 89);
+  const bool is_slirp4netns = address == IpAddress::V4({10, 0, 2, 100});
+  return address.is_v4() && (is_docker || is_podman || is_slirp4netns);
+}
+
+// A bridge with a card, a tunnel or a virtual machine also leads to other machines.
+bool IsContainerBridge(const dns::Link& bridge, const std::vector<dns::Link>& links) {
+  return bridge.kind == "bridge" && std::ranges::count(kPodBridges, bridge.name) == 0 &&
+         std::ranges::all_of(links, [&bridge](const dns::Link& port) {
+           return port.master_index != bridge.index || port.kind == "veth";
+         });
+}
+
+}  // namespace
+
+HostNetworks::HostNetworks(const Options& options, const InterfaceList& interfaces,
+                           const std::vector<dns::Link>& links)
+    : node_(options.node),
+      uses_published_ports_(!options.uses_container_addresses && !node_.IsLoopback()) {
+  const auto advertised = std::ranges::find(interfaces, node_, &InterfaceAddress::address);
+  const bool is_behind_nat = advertised == interfaces.end();
+  for (const InterfaceAddress& each : interfaces) {
+    addresses_.push_back(each.address);
+    const auto link = std::ranges::find(links, each.name, &dns::Link::name);
+    if (link == links.end() || (!is_behind_nat && advertised->name == each.name)) continue;
+    const bool is_usual = IsUsualContainerAddress(each.address);
+    if (options.is_in_pod && !is_usual) continue;
+    // The agent is in a container itself, and advertises its host.
+    const bool is_agents_container =
+        is_behind_nat && link->kind == "veth" && (is_usual || each.name.starts_with("eth"));
+    const auto network = dns::PrefixOf(each.address, static_cast<size_t>(each.prefix_bits));
+    if (!network || network->Contains(node_)) continue;
+    if (is_agents_container || (!each.default_route && IsContainerBridge(*link, links)))
+      container_networks_.push_back(*network);
+  }
+}
+
+bool HostNetworks::IsLocal(const IpAddress& address) const {
+  return address.IsLoopback() || address == node_ || std::ranges::count(addresses_, address) > 0;
+}
+
+bool HostNetworks::IsLocalContainer(const IpAddress& address) const {
+  return std::ranges::any_of(container_networks_,
+                             [&](const Cidr& network) { return network.Contains(address); });
+}
+
+rpc::HolderPlace HostNetworks::Locate(const IpAddress& own,
+                                      const std::optional<IpAddress>& peer) const {
+  const bool is_from_here = !peer || IsLocal(*peer) || IsLocalContainer(*peer);
+  // A proxy changes the source address too, so that alone is no sign of a container.
+  const bool is_masqueraded = peer != own && IsUsualContainerAddress(own) &&
+                              !std::ranges::equal(own.octets().first(2), node_.octets().first(2));
+  if (uses_published_ports_ && (IsLocalContainer(own) || is_masqueraded))
+    return {.host = is_from_here ? "" : peer->ToString(),
+            .is_container = !is_from_here || !IsLocal(own)};
+  return {.host = IsLocal(own) ? "" : own.ToString()};
+}
+
+}  // namespace pharos::agent

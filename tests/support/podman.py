@@ -1,0 +1,47 @@
+"""Real containers that run this machine's programs, so they need no image. Needs root, and namespace.enter()."""
+import hashlib
+import ipaddress
+import json
+import os
+import pathlib
+import shutil
+import subprocess
+
+from tests.support import namespace
+from tests.support.paths import PHAROS, ROOT
+
+
+class Podman:
+    """For use in `with`. All its state is in a private /run."""
+
+    def __enter__(self):
+        self._folder = namespace.put_empty_over("/run") / "podman"
+        namespace.put_empty_over("/dev/shm")
+        (self._folder / "networks").mkdir(parents=True)
+        self._command = ["podman", f"--root={self._folder}/store", f"--runroot={self._folder}/run", "--storage-driver=vfs",
+                         f"--network-config-dir={self._folder}/networks", "--network-backend=netavark", "--runtime=runc",
+                         "--cgroup-manager=cgroupfs", "--events-backend=none"]
+        return self
+
+    def __exit__(self, *unused):
+        self._run("rm", "--all", "--force", "--time=0")
+
+    def _run(self, *words):
+        subprocess.run([*self._command, *words], stdin=subprocess.DEVNULL, stdout=subprocess.DEVNULL, check=True)
+
+    def add_network(self, bridge, subnet):
+        """It has the name of its bridge, which `podman network create` cannot set in Debian 12."""
+        (self._folder / f"networks/{bridge}.json").write_text(json.dumps({
+            "name": bridge, "id": hashlib.sha256(bridge.encode()).hexdigest(), "driver": "bridge", "network_interface": bridge,
+            "subnets": [{"subnet": subnet, "gateway": str(ipaddress.ip_network(subnet)[1])}], "ipam_options": {"driver": "host-local"}}))
+
+    def start(self, name, *options):
+        """Returns the prefix that runs a command in the new container, with the caller's variables for the client libraries."""
+        root = self._folder / name
+        root.mkdir()
+        node = pathlib.Path(shutil.which("node")).resolve().parent
+        folders = {"/usr", "/bin", "/lib", "/lib64", str(ROOT), str(PHAROS.parent), str(node)}
+        self._run("run", "--detach", f"--name={name}", "--ulimit=nofile=4096:4096", "--ulimit=nproc=4096:4096", "--log-driver=none",
+                  "--http-proxy=false", f"--env=PATH={node}:/usr/bin:/bin",
+                  *(f"--volume={each}:{each}:ro" for each in folders if os.path.exists(each)), *options, "--rootfs", root, "sleep", "1200")
+        return [*self._command, "exec", "--interactive", "--env=CONSUL_*", "--env=PYTHON*", name]
