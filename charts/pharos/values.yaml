@@ -6,7 +6,7 @@ fullnameOverride: ""
 
 image:
   repository: pharos
-  tag: ""  # Default: the chart's appVersion. The chart needs 0.4.0 or later.
+  tag: ""  # Default: the chart's appVersion.
   digest: ""  # sha256:...
   pullPolicy: ""
   pullSecrets: []
@@ -27,6 +27,10 @@ createNamespace: false
 
 secrets:
   create: true  # A Job creates the Secrets in the cluster. With false, you provide them.
+
+rbac:
+  # Set false if you may not create Roles, as with the role `edit`. Helm then generates the Secrets itself.
+  create: true
 
 acl:
   defaultPolicy: deny
@@ -96,7 +100,7 @@ agent:
     - operator: Exists
 
 dns:
-  clusterIP: ""  # Default: Kubernetes chooses one, which lasts until the release is uninstalled.
+  clusterIP: ""  # Default: the current address, else usually the one that ends in 53. See docs/guides/kubernetes.md.
   service:  # RELEASE-dns.
     type: ClusterIP
     annotations: {}
@@ -127,6 +131,8 @@ sync:
 
 # The Jobs. They have the servers' nodeSelector, tolerations, priorityClassName and security contexts unless these are set.
 jobs:
+  # For manifests that are changed after rendering, as by kustomize: a Job cannot be changed. Not for `helm --wait`.
+  removeWhenFinished: false
   resources:
     requests: {cpu: 10m, memory: 32Mi}
     limits: {memory: 128Mi}

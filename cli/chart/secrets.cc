@@ -11,6 +11,7 @@
 #include "base/random.h"
 #include "base/status_macros.h"
 #include "net/tls/certificate_authority.h"
+#include "net/tls/certificate_info.h"
 
 namespace pharos::agent::chart {
 namespace {
@@ -19,7 +20,10 @@ constexpr int kCertificateDays = 3650;
 
 absl::Status AddCertificate(SecretData& root, const std::string& kind,
                             std::vector<std::string> more_names) {
-  if (root.contains(kind + ".pem") && root.contains(kind + "-key.pem")) return absl::OkStatus();
+  const bool exists = root.contains(kind + ".pem") && root.contains(kind + "-key.pem");
+  // The operator may have replaced the CA.
+  if (exists && (LeadsTo(root[kind + ".pem"], root["ca.pem"]) || !root.contains("ca-key.pem")))
+    return absl::OkStatus();
   const std::string name = kind + "." + root["zone"];
   more_names.insert(more_names.begin(), {name, "localhost"});
   const absl::StatusOr<CertificateAndKey> made =
@@ -90,8 +94,6 @@ absl::StatusOr<SecretData> CompleteRoot(SecretData root, const Release& release,
         CreateAuthority({.common_name = "Pharos CA", .days = kCertificateDays, .domains = {}}));
     root["ca.pem"] = authority.certificate;
     root["ca-key.pem"] = authority.key;
-    root.erase("server.pem");
-    root.erase("client.pem");
   }
   RETURN_IF_ERROR(AddCertificate(
       root, "server", {release.NameOf("api") + "." + release.kubernetes_namespace + ".svc"}));

@@ -4,6 +4,7 @@
 #include <gtest/gtest.h>
 
 #include "net/tls/certificate_authority.h"
+#include "net/tls/certificate_info.h"
 
 namespace pharos::agent::chart {
 namespace {
@@ -42,6 +43,17 @@ TEST(ChartSecrets, ANewAuthoritySignsNewCertificates) {
   SecretData before = *Complete({});
   before.erase("ca.pem");
   EXPECT_NE(Complete(before)->at("server.pem"), before["server.pem"]);
+}
+
+TEST(ChartSecrets, AReplacedAuthoritySignsNewCertificatesAndAnAddedOneDoesNot) {
+  SecretData root = *Complete({});
+  const SecretData other = *Complete({});
+  root["ca.pem"] = other.at("ca.pem") + root["ca.pem"];
+  root["ca-key.pem"] = other.at("ca-key.pem");
+  EXPECT_EQ(*Complete(root), root);
+  root["ca.pem"] = other.at("ca.pem");
+  for (const char* key : {"server.pem", "client.pem"})
+    EXPECT_TRUE(LeadsTo(Complete(root)->at(key), root["ca.pem"]));
 }
 
 TEST(ChartSecrets, TheKeyOfTheAuthorityIsNeededOnlyToSign) {

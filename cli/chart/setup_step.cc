@@ -81,6 +81,8 @@ absl::Status EnsureStubDomain(const SetupOptions& options) {
 }
 
 absl::Status EnsureTokensOfRoot(const SetupOptions& options, ApiOptions servers) {
+  // Again, as a tool such as a secret operator may have changed the root meanwhile.
+  if (!options.secrets.zone.empty()) RETURN_IF_ERROR(EnsureSecrets(options));
   ASSIGN_OR_RETURN(const json found, ReadObject(SecretOf(options.release, "root")));
   SecretData root = DataOf(found);
   servers.token = root["management-token"];

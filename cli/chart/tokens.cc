@@ -1,6 +1,7 @@
 #include "cli/chart/tokens.h"
 
 #include <algorithm>
+#include <utility>
 
 #include "absl/strings/str_format.h"
 #include "base/log.h"
@@ -20,6 +21,24 @@ absl::StatusOr<json> FindAclObject(const ApiClient& client, const std::string& p
   return found;
 }
 
+// Policies apply in all datacenters, where other releases may have the same name. Their rules must
+// stay, so a release that needs different ones gets a policy of its own.
+absl::StatusOr<std::string> ChoosePolicyName(const ApiClient& client, const std::string& name,
+                                             const std::string& rules,
+                                             const std::string& accessor) {
+  std::string own = name + "-" + accessor;
+  ASSIGN_OR_RETURN(json policy, FindAclObject(client, "policy/name/" + EncodePathPart(own)));
+  if (!policy.is_null()) return own;
+  ASSIGN_OR_RETURN(policy, FindAclObject(client, "policy/name/" + EncodePathPart(name)));
+  if (policy.is_null() || policy["Rules"] == rules) return name;
+  ASSIGN_OR_RETURN(const json tokens,
+                   client.GetJson("acl/tokens", {{"policy", policy.value("ID", "")}}));
+  const auto is_of_another_release = [&](const json& token) {
+    return token.value("Description", "") == name && token.value("AccessorID", "") != accessor;
+  };
+  return std::any_of(tokens.begin(), tokens.end(), is_of_another_release) ? own : name;
+}
+
 // Returns its ID.
 absl::StatusOr<std::string> EnsurePolicy(const ApiClient& client, const std::string& name,
                                          const std::string& rules) {
@@ -34,21 +53,34 @@ absl::StatusOr<std::string> EnsurePolicy(const ApiClient& client, const std::str
   return policy.value("ID", "");
 }
 
+// A secondary datacenter does not have the secrets of replicated tokens, but can verify them.
+absl::StatusOr<bool> HasSecret(const ApiClient& client, const json& token,
+                               const std::string& secret) {
+  if (!token.value("SecretID", "").empty()) return token["SecretID"] == secret;
+  ApiOptions options = client.options();
+  options.token = secret;
+  ASSIGN_OR_RETURN(json self, FindAclObject(ApiClient(std::move(options)), "token/self"));
+  return self["AccessorID"] == token.value("AccessorID", "");
+}
+
 absl::Status EnsureToken(const ApiClient& client, const std::string& name,
                          const std::string& policy, const std::string& accessor,
                          const std::string& secret) {
   const std::string path = "token/" + EncodePathPart(accessor);
   ASSIGN_OR_RETURN(json token, FindAclObject(client, path));
-  if (!token.is_null() && token["SecretID"] != secret) {
+  const bool exists = !token.is_null();
+  if (!exists) token = {{"AccessorID", accessor}, {"SecretID", secret}, {"Description", name}};
+  ASSIGN_OR_RETURN(const bool has_secret, HasSecret(client, token, secret));
+  if (!has_secret) {
     return absl::FailedPreconditionError(absl::StrFormat(
         "the token %s has another secret; expected a new accessor with a new secret", accessor));
   }
-  const bool exists = !token.is_null();
-  if (!exists) token = {{"AccessorID", accessor}, {"SecretID", secret}, {"Description", name}};
-  json& links = token["Policies"];
-  const auto is_policy = [&](const json& link) { return link.value("ID", "") == policy; };
-  if (std::any_of(links.begin(), links.end(), is_policy)) return absl::OkStatus();
-  links.push_back({{"ID", policy}});
+  json links = json::array({{{"ID", policy}}});
+  for (const json& link : token["Policies"]) {
+    if (link.value("ID", "") == policy) return absl::OkStatus();
+    if (link.value("Name", "") != name) links.push_back(link);
+  }
+  token["Policies"] = links;
   RETURN_IF_ERROR(client.SendJson("PUT", exists ? "acl/" + path : "acl/token", token).status());
   PHAROS_LOG(kInfo, "chart", "Stored the token %s", name);
   return absl::OkStatus();
@@ -90,9 +122,12 @@ absl::Status EnsureTokens(const ApiClient& client, const Release& release, const
   }
   for (const auto& [component, text] : rules) {
     const std::string name = release.NameOf(component);
-    ASSIGN_OR_RETURN(const std::string policy, EnsurePolicy(client, name, text));
-    RETURN_IF_ERROR(EnsureToken(client, name, policy, root.at(component + "-accessor"),
-                                root.at(component + "-token")));
+    const std::string& accessor = root.at(component + "-accessor");
+    // Only the sync's rules depend on the values.
+    ASSIGN_OR_RETURN(const std::string policy_name,
+                     component == "sync" ? ChoosePolicyName(client, name, text, accessor) : name);
+    ASSIGN_OR_RETURN(const std::string policy, EnsurePolicy(client, policy_name, text));
+    RETURN_IF_ERROR(EnsureToken(client, name, policy, accessor, root.at(component + "-token")));
   }
   return absl::OkStatus();
 }

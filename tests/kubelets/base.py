@@ -9,13 +9,13 @@ import time
 import unittest
 
 from tests import support
-from tests.support import http_client, images, namespace
+from tests.support import http_client, images, namespace, releases
 from tests.support.guide import Guide, run_procedure
 from tests.support.kubernetes_cluster import COREDNS, EXTERNAL_ADDRESS, EXTERNAL_NAME, KubernetesCluster
 
 GUIDE = Guide("kubernetes")
 SECONDS = 400
-OLD_COMMIT = "f0c3893e"  # 0.3.0
+OLD_VERSION = os.environ.get("PHAROS_OLD_VERSION", "0.3.0")
 REGISTRY_IMAGE = "registry.example/pharos"
 # The prefix for a program that must not outlive a test that is killed.
 WITH_THE_TEST = ["setpriv", "--pdeathsig=KILL"]
@@ -31,12 +31,11 @@ def add_images(cluster):
 
 
 def add_old_release(cluster):
-    """The chart of 0.3.0 as old/charts/pharos in the operator's folder, and the program PHAROS_OLD as the image pharos:old."""
-    archive = subprocess.check_output(["git", "archive", "--prefix=old/", OLD_COMMIT, "charts/pharos"], cwd=support.ROOT)
-    subprocess.run(["tar", "-x"], input=archive, cwd=cluster.folder, check=True)
+    """The chart of OLD_VERSION as old/charts/pharos in the operator's folder, and the program PHAROS_OLD as the image pharos:old."""
+    releases.extract(OLD_VERSION, cluster.folder / "old", "charts/pharos")
     if "PHAROS_OLD" not in os.environ:
         print("PHAROS_OLD is not set, so the old chart runs the program under test", flush=True)
-    cluster.add_image(images.pharos(os.environ.get("PHAROS_OLD", support.PHAROS), "pharos:old"))
+    cluster.add_image(images.pharos(os.environ.get("PHAROS_OLD", support.PHAROS), "pharos:old", "pharos:0.3.0"))
 
 
 def is_ready(pod):

@@ -1,6 +1,7 @@
-"""No lookup fails while a release of 0.3.0 is upgraded, scaled and loses a volume.
+"""No lookup fails while an earlier release is upgraded, scaled and loses a volume.
 
-PHAROS_OLD  the program of 0.3.0; without it, the old chart runs the program under test
+PHAROS_OLD_VERSION  its version; 0.3.0 by default
+PHAROS_OLD          its program; without it, the old chart runs the program under test
 """
 from tests.kubelets.base import ADDRESSES, ChartTest, add_old_release, main
 from tests.support.prober import Prober
@@ -9,7 +10,7 @@ from tests.support.prober import Prober
 class Scenario:
     def test_no_lookup_fails(self):
         release = self.release
-        self.step("install 0.3.0")
+        self.step("install the earlier release")
         self.install_old_release()
         release.register()
         created, secrets = release.expect_registrations(), release.secrets()
@@ -53,6 +54,20 @@ class Scenario:
 
 class HelmOnIPv4(Scenario, ChartTest):
     family, method = 4, "helm"
+
+
+class WithoutTheSetupJob(ChartTest):
+    def test_an_old_image_and_an_account_without_roles(self):
+        add_old_release(self.cluster)
+        self.release.create_namespace()
+        self.deploy(image={"tag": "0.3.0"})
+        self.add_stub_domain()
+        self.release.register()
+        created, root = self.release.expect_registrations(), self.release.secrets()["pharos-root"]
+        for values in {"rbac": {"create": False}}, {}, {"image": {"tag": "0.3.0"}}:
+            self.step(f"upgrade with {values}")
+            self.deploy(**values)
+            self.assertEqual((self.release.expect_registrations(), self.release.secrets()["pharos-root"]), (created, root))
 
 
 class HelmOnIPv6(Scenario, ChartTest):

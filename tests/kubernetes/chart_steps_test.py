@@ -55,7 +55,7 @@ class Steps(unittest.TestCase):
         return {each["metadata"]["name"]: {key: base64.b64decode(text).decode() for key, text in each["data"].items()}
                 for each in self.plane.get(self.path("secrets"))["items"]}
 
-    def start_server(self, number=0, expect=1):
+    def start_server(self, number=0, expect=1, **more):
         files = until(lambda: self.secrets().get("pharos-server"), "the servers' Secret exists", SECONDS)
         folder = self.plane.folder / self.namespace
         folder.mkdir(exist_ok=True)
@@ -64,9 +64,11 @@ class Steps(unittest.TestCase):
                 (folder / name).write_text(text)
         config = json.loads(files["secure.json"].replace("/tls/", f"{folder}/"))
         config["ports"].update(grpc=-1, grpc_tls=-1)
+        config.update({"retry_join": ["127.0.0.2"], **more})
         self.token = config["acl"]["tokens"]["initial_management"]
+        config["acl"]["tokens"]["replication"] = self.token
         return self.cluster.start(f"pharos-server-{number}", f"127.0.0.{2 + number}", server=True, bootstrap_expect=expect,
-                                  retry_join=["127.0.0.2"], performance={"raft_multiplier": 5}, **config)
+                                  performance={"raft_multiplier": 5}, **config)
 
     def expect_names(self, server):
         until(lambda: server.addresses("consul.service.consul") == [server.address], "the DNS token works")
@@ -95,6 +97,29 @@ class Steps(unittest.TestCase):
         self.assertEqual(self.secrets(), secrets)
         for name in "management-token", "agent-token", "dns-token", "gossip-key":
             self.assertNotIn(root[name], logs)
+
+    def test_a_secondary_datacenter_upgrades_and_leaves_the_first_sync_alone(self):
+        self.apply("server.replicas=1,sync.enabled=true")
+        job, primary = self.start_job("setup"), self.start_server()
+        self.finish(job)
+        first = self.secrets()["pharos-root"]
+        self.namespace = "east"
+        self.plane.create("/api/v1/namespaces", {"metadata": {"name": self.namespace}})
+        self.apply("server.replicas=1,datacenter=dc2,sync.enabled=true,sync.nodeName=k8s-east")
+        job = self.start_job("setup", "-http-addr=https://127.0.0.3:8501")
+        # The shared values arrive late, as from a secret operator.
+        until(lambda: "pharos-server" in self.secrets(), "the Job has generated its own", SECONDS)
+        self.plane.patch(self.path("secrets/pharos-root"), {
+            "stringData": {key: first[key] for key in ("ca.pem", "ca-key.pem", "gossip-key", "management-token")}})
+        until(lambda: self.secrets()["pharos-server"]["ca.pem"] == first["ca.pem"], "the servers get the new CA", SECONDS)
+        secondary = self.start_server(1, datacenter="dc2", primary_datacenter="dc1", retry_join=[], retry_join_wan=["127.0.0.2"])
+        self.finish(job)
+        second = self.secrets()["pharos-root"]
+        until(lambda: secondary.get(f"acl/token/{second['sync-accessor']}", self.token), "the tokens are replicated", SECONDS)
+        self.assertNotIn("Stored", self.finish(self.start_job("setup", "-http-addr=https://127.0.0.3:8501")))
+        self.assertEqual([primary.http.ask("PUT", "catalog/register", {"Node": node, "Address": root["zone"]},
+                                           http_client.token_header(root["sync-token"])).status
+                          for root in (first, second) for node in ("k8s-sync", "k8s-east")], [200, 403, 403, 200])
 
     def test_old_volumes_get_the_new_tokens_and_gossip_key(self):
         for _ in range(2):

@@ -11,7 +11,7 @@ import unittest
 import yaml
 
 from tests import support
-from tests.support import kubernetes
+from tests.support import kubernetes, until
 from tests.support.guide import Guide
 
 CHART = support.ROOT / "charts/pharos"
@@ -55,6 +55,13 @@ class Rendering(unittest.TestCase):
         self.assertEqual(render("--set", EVERYTHING), objects)
         self.assertNotIn("Secret", [each["kind"] for each in objects])
 
+    def test_an_old_image_runs_no_command_that_it_lacks(self):
+        for more in "", ",secrets.create=false":
+            objects = render("--set", f"{EVERYTHING},image.tag=0.3.0{more}")
+            self.assertNotIn("Secret", [each["kind"] for each in objects])
+            for each in map(json.dumps, objects):
+                self.assertFalse('"pharos:0.3.0"' in each and '"chart"' in each, each)
+
     def test_other_values_make_other_jobs(self):
         first, second = (find(render("--set", f"server.replicas={count}"), "Job", "pharos-setup") for count in (3, 5))
         self.assertNotEqual(first["metadata"]["name"], second["metadata"]["name"])
@@ -63,7 +70,8 @@ class Rendering(unittest.TestCase):
         for values, message in (("server.replicas=2", "replicas"), ("servers.replicas=3", "servers"),
                                 ("server.podLabel.a=b", "podLabel"), ("dns.service.type=Ingress", "LoadBalancer"),
                                 ("acl.defaultPolicy=maybe", "defaultPolicy"), ("datacenter=East.1", "datacenter"),
-                                ("externalServers={10.0.0.1}", "expected secrets.create=false")):
+                                ("externalServers={10.0.0.1}", "expected secrets.create=false"),
+                                ("rbac.create=false", "expected secrets.create=false")):
             with self.subTest(values):
                 done = helm("template", "pharos", CHART, "--set", values)
                 self.assertNotEqual(done.returncode, 0)
@@ -146,15 +154,19 @@ class Rendering(unittest.TestCase):
         self.assertEqual(*([each["kind"] for each in render("--set", "sync.enabled=true", chart=one)] for one in (chart, CHART)))
 
 
-class Admission(unittest.TestCase):
+class OnAControlPlane(unittest.TestCase):
+    controllers = []
+
     @classmethod
     def setUpClass(cls):
-        cls.plane = cls.enterClassContext(kubernetes.ControlPlane())
+        cls.plane = cls.enterClassContext(kubernetes.ControlPlane(cls.controllers))
 
     def shell(self, script):
         return subprocess.check_output(["bash", "-ec", script], cwd=self.plane.folder, env=self.plane.environment, text=True,
                                        stderr=subprocess.STDOUT)
 
+
+class Admission(OnAControlPlane):
     def test_only_the_agents_need_more_than_restricted(self):
         self.shell("kubectl create namespace strict; kubectl label namespace strict pod-security.kubernetes.io/warn=restricted")
         warnings = re.findall("Warning: .*", self.shell(
@@ -173,6 +185,40 @@ class Admission(unittest.TestCase):
             self.assertEqual(self.plane.get("/api/v1/namespaces/kube-system/configmaps/coredns")["data"], {
                 "Corefile": first + last + f"consul:53 {{\n    errors\n    forward . {address} {{\n        max_fails 0\n    }}\n}}\n",
                 "NodeHosts": "192.0.2.1 node-1"})
+
+
+class Installation(OnAControlPlane):
+    controllers = ["clusterrole-aggregation-controller"]
+
+    def dns_address(self, namespace):
+        return self.plane.get(f"/api/v1/namespaces/{namespace}/services/pharos-dns")["spec"]["clusterIP"]
+
+    def deploy(self, namespace, options=""):
+        self.shell(f"helm upgrade --install pharos {CHART} -n {namespace} --no-hooks {options}")
+        return self.dns_address(namespace)
+
+    def user_with(self, role):
+        self.shell(f"kubectl create namespace {role}; kubectl -n {role} create rolebinding team --user={role} --clusterrole={role}")
+        until(lambda: self.shell(f"kubectl -n {role} auth can-i create secrets --as={role} || true") == "yes\n", "the role applies", 60)
+        return f"--kube-as-user={role}"
+
+    def test_the_dns_address_is_the_same_after_a_reinstallation(self):
+        self.assertNotEqual(self.deploy("chosen", "--create-namespace --set dns.service.spec.clusterIP="), "10.96.0.53")
+        self.assertEqual(self.deploy("first", "--create-namespace"), "10.96.0.53")
+        second = self.deploy("second", "--create-namespace")
+        self.shell("helm uninstall pharos -n first")
+        self.assertEqual([self.deploy(each) for each in ("second", "first", "first")], [second, "10.96.0.53", "10.96.0.53"])
+
+    def test_the_administrator_of_a_namespace_needs_no_other_permission(self):
+        user = self.user_with("admin")
+        self.assertEqual(self.deploy("admin", user), self.deploy("admin", user))
+
+    def test_the_role_edit_is_enough_without_roles(self):
+        options, secrets = self.user_with("edit") + " --set rbac.create=false,metrics.enabled=true,dns.clusterIP=10.96.0.54", []
+        for _ in range(2):
+            self.deploy("edit", options)
+            secrets.append([each["data"] for each in self.plane.get("/api/v1/namespaces/edit/secrets?fieldSelector=type=Opaque")["items"]])
+        self.assertEqual((len(secrets[0]), secrets[0]), (5, secrets[1]))
 
 
 if __name__ == "__main__":

@@ -77,6 +77,9 @@ YAML has the template's own `annotations` and `spec`. Its containers get the ima
 {{- with $own.Error }}{{ fail . }}{{ end }}
 {{- $spec := $own.spec }}
 {{- $image := $top.Values.image }}
+{{- if and (include "pharos.hasOldImage" $top) (has .component (list "setup" "upgrade" "purge")) }}
+{{- $image = omit $image "tag" "digest" }}
+{{- end }}
 {{- $locked := dict "readOnlyRootFilesystem" true "allowPrivilegeEscalation" false "capabilities" (dict "drop" (list "ALL")) }}
 {{- range concat $spec.containers ($spec.initContainers | default list) }}
 {{- $_ := set . "image" (printf "%s:%s" $image.repository ($image.tag | default $top.Chart.AppVersion)) }}
@@ -130,6 +133,7 @@ A Role and its binding. Takes (dict "top" $ "component" NAME "account" NAME "rul
 for pharos.metadata. A rule is (list GROUP RESOURCES VERBS NAME...). With "cluster", it is a ClusterRole.
 */}}
 {{- define "pharos.role" -}}
+{{- if include "pharos.hasRoles" .top }}
 {{- $kind := ternary "ClusterRole" "Role" (hasKey . "cluster") }}
 {{- $metadata := include "pharos.metadata" (list .top .component .metadata) | fromYaml }}
 {{- if ne $metadata.namespace .top.Release.Namespace | or .cluster }}
@@ -160,6 +164,7 @@ roleRef: {apiGroup: rbac.authorization.k8s.io, kind: {{ $kind }}, name: {{ quote
 subjects:
   - {kind: ServiceAccount, name: {{ quote .account }}, namespace: {{ quote .top.Release.Namespace }}}
 {{- end }}
+{{- end }}
 
 {{/* Takes $. The certificate is verified against the name that every server has. */}}
 {{- define "pharos.serverFlags" -}}
@@ -183,7 +188,56 @@ subjects:
 }
 {{ end }}
 
-{{/* Takes $. Returns `true` or nothing. */}}
+{{/* Takes $. Returns the ACL rules of each token. */}}
+{{- define "pharos.rules" -}}
+agent: 'node_prefix "" { policy = "write" } service_prefix "" { policy = "read" }'
+dns: 'node_prefix "" { policy = "read" } service_prefix "" { policy = "read" } query_prefix "" { policy = "read" }'
+{{- if .Values.sync.enabled }}
+sync: {{ printf `node %[1]q { policy = "write" } service_prefix "" { policy = "write" } key_prefix "pharos/sync/%[1]s/" { policy = "write" } session %[1]q { policy = "write" }` .Values.sync.nodeName | quote }}
+{{- end }}
+{{- if include "pharos.hasMetrics" . }}
+metrics: 'agent_prefix "" { policy = "read" }'
+{{- end }}
+{{- end }}
+
+{{/*
+Takes (list $ KIND NAMESPACE NAME), and returns `true` or nothing. Helm 3 cannot roll back to a revision with an object that
+still exists but is no longer rendered, so what the chart of 0.3.0 rendered stays in the manifest.
+*/}}
+{{- define "pharos.isNeededForRollback" -}}
+{{- $top := first . }}
+{{- if and $top.Release.IsUpgrade (hasPrefix "v3." $top.Capabilities.HelmVersion.Version) }}
+{{- $owner := lookup "v1" (index . 1) (index . 2) (last .) | dig "metadata" "annotations" dict }}
+{{- if and (eq (get $owner "meta.helm.sh/release-name") $top.Release.Name) (eq (get $owner "meta.helm.sh/release-namespace") $top.Release.Namespace) }}true{{ end }}
+{{- end }}
+{{- end }}
+
+{{/* The rest take $, and return `true` or nothing. */}}
+{{- define "pharos.hasRoles" -}}
+{{- if dig "create" true (.Values.rbac | default dict) }}true{{ end }}
+{{- end }}
+
+{{/* Before 0.4.0 there was no `pharos chart`. */}}
+{{- define "pharos.hasOldImage" -}}
+{{- if regexMatch `^v?0\.[0-3]([^0-9]|$)` (.Values.image.tag | default "") }}true{{ end }}
+{{- end }}
+
+{{- define "pharos.podsCanRunSteps" -}}
+{{- if not (include "pharos.hasOldImage" .) }}{{ include "pharos.hasRoles" . }}{{ end }}
+{{- end }}
+
+{{/* Not under `helm template`. Helm may always list Secrets, and even an empty list is a result. */}}
+{{- define "pharos.seesCluster" -}}
+{{- if lookup "v1" "Secret" .Release.Namespace "" }}true{{ end }}
+{{- end }}
+
+{{/* Otherwise secrets.yaml and tokens.yaml do its work. With an old image, it is the last resort, as it needs a second image. */}}
+{{- define "pharos.hasSetupJob" -}}
+{{- if or (not (include "pharos.hasOldImage" .)) (and .Values.secrets.create (not (include "pharos.seesCluster" .))) }}
+{{- include "pharos.hasRoles" . }}
+{{- end }}
+{{- end }}
+
 {{- define "pharos.hasMetrics" -}}
 {{- with .Values.metrics }}{{ if or .enabled (.podMonitor).enabled }}true{{ end }}{{ end }}
 {{- end }}

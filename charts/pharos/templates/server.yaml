@@ -4,9 +4,11 @@
 annotations:
   {{- include "pharos.agentAnnotations" $server | nindent 2 }}
 spec:
+  {{- if include "pharos.podsCanRunSteps" . }}
   serviceAccountName: {{ $name }}-server
   {{- /* Kubernetes keeps this alias in step. Unless the chart owns it too, a rollback to 0.3.0 leaves the name behind. */}}
   serviceAccount: {{ $name }}-server
+  {{- end }}
   terminationGracePeriodSeconds: 120
   {{- $pods := dict "matchLabels" (include "pharos.selector" $server | fromYaml) }}
   {{- $node := dict "topologyKey" "kubernetes.io/hostname" "labelSelector" $pods }}
@@ -26,6 +28,7 @@ spec:
         - {name: management, mountPath: /management}
       lifecycle:
         preStop:
+          {{- if include "pharos.podsCanRunSteps" . }}
           exec:
             command:
               - /usr/bin/pharos
@@ -34,6 +37,9 @@ spec:
               - -http-addr=127.0.0.1:{{ (include "pharos.ports" $server | fromYaml).http }}
               - -token-file=/management/token
               {{- include "pharos.releaseFlags" . | nindent 14 }}
+          {{- else }}
+          sleep: {seconds: 3}
+          {{- end }}
   volumes:
     {{- include "pharos.agentVolumes" $server | nindent 4 }}
     - name: management

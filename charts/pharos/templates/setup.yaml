@@ -33,19 +33,14 @@ spec:
         {{- end }}
         {{- if not $values.externalServers }}
         {{- include "pharos.serverFlags" $top | nindent 8 }}
-        - '-rules=agent=node_prefix "" { policy = "write" } service_prefix "" { policy = "read" }'
-        - '-rules=dns=node_prefix "" { policy = "read" } service_prefix "" { policy = "read" } query_prefix "" { policy = "read" }'
-        {{- if $values.sync.enabled }}
-        - {{ printf `-rules=sync=node %[1]q { policy = "write" } service_prefix "" { policy = "write" } key_prefix "pharos/sync/%[1]s/" { policy = "write" } session %[1]q { policy = "write" }` $values.sync.nodeName | quote }}
-        {{- end }}
-        {{- if include "pharos.hasMetrics" $top }}
-        - '-rules=metrics=agent_prefix "" { policy = "read" }'
+        {{- range $name, $rules := include "pharos.rules" $top | fromYaml }}
+        - {{ print "-rules=" $name "=" $rules | quote }}
         {{- end }}
         {{- end }}
 {{- end }}
 
 {{- /* The same step runs in two Jobs. Decision 54 gives the reasons. */}}
-{{- if not (and .Values.externalServers .Values.dns.clusterIP) }}
+{{- if and (include "pharos.hasSetupJob" .) (not (and .Values.externalServers .Values.dns.clusterIP)) }}
 {{- $name := include "pharos.name" . }}
 {{- $values := include "pharos.jobValues" . | fromYaml }}
 {{- $hook := dict "helm.sh/hook" "pre-upgrade" "helm.sh/hook-weight" "-1" "helm.sh/hook-delete-policy" "before-hook-creation,hook-succeeded" }}
@@ -82,13 +77,16 @@ metadata:
 {{- $job := dict "name" (printf "%s-%s-%s" $name $component (list $pod $.Values $.Release.Revision | toJson | sha256sum | trunc 8)) }}
 {{- if $annotations }}
 {{- $_ := set $job "annotations" (dict "helm.sh/hook-weight" "0" "helm.sh/hook-output-log-policy" "hook-failed") }}
+{{- else if $values.removeWhenFinished }}
+{{- /* Otherwise Argo CD reports it as missing. */}}
+{{- $_ := set $job "annotations" (dict "argocd.argoproj.io/hook" "Sync") }}
 {{- end }}
 apiVersion: batch/v1
 kind: Job
 metadata:
   {{- include "pharos.metadata" (list $ $component $values $metadata $job) | nindent 2 }}
 spec:
-  {{- if $annotations }}
+  {{- if or $annotations $values.removeWhenFinished }}
   # Once it is gone, `kubectl apply` runs it again.
   ttlSecondsAfterFinished: 10
   {{- end }}
