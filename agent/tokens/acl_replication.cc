@@ -154,7 +154,7 @@ void AclReplication::Look() {
     pair.set_name(name);
     pair.set_value(value);
   };
-  add(*request.mutable_parameters(), "index", absl::StrCat(offered_.index));
+  add(*request.mutable_parameters(), "index", absl::StrCat(needs_whole_copy_ ? 0 : offered_.index));
   add(*request.mutable_parameters(), kAclCopyCluster, offered_.cluster_id);
   asked_held_ = held_.datacenter == options_.primary ? held_.index : 0;
   add(*request.mutable_parameters(), kAclCopyHeld, absl::StrCat(asked_held_));
@@ -171,6 +171,7 @@ void AclReplication::OnCopy(absl::StatusOr<peer::v1::HttpResponse> response) {
   asking_ = false;
   const absl::Status taken = response.ok() ? Take(*response) : response.status();
   if (!taken.ok()) {
+    needs_whole_copy_ = true;
     Fail(std::string(taken.message()));
     // An election there is soon over, and requests with new tokens wait for the copy.
     if (!response.ok() || response->status() >= 500) pause_ = 0;
@@ -213,6 +214,7 @@ absl::Status AclReplication::Take(const peer::v1::HttpResponse& response) {
     source.digest = absl::BytesToHexString(acl::DigestOf(response.body()));
     equal_ = {0, 0};
   }
+  needs_whole_copy_ = source.confirmed_unix_ms != offered_.confirmed_unix_ms;
   offered_ = std::move(source);
   return absl::OkStatus();
 }

@@ -99,6 +99,9 @@ class AclReplication {
   int changing_ = 0;          // Changes under way.
   int older_ = 0;             // Answers, one after the other, of servers that are behind.
   AclSource held_, offered_;  // Of the last copy that was accepted, and of `copy_`.
+  // After an outage or a confirmation: restored disks may have reached the same index by other
+  // changes.
+  bool needs_whole_copy_ = false;
   catalog::v1::ImageChunk copy_;
   uint64_t asked_held_ = 0;  // The index of `held_` in the last request.
   // The internal entry as it was last read, and as this server last wrote it.

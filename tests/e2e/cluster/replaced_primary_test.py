@@ -1,5 +1,6 @@
 """Agents keep their DNSSEC keys and ACLs when the primary datacenter is rebuilt, until an operator confirms."""
 import shutil
+import signal
 import unittest
 
 from tests import support
@@ -94,6 +95,17 @@ class ReplacedPrimary(unittest.TestCase):
         newer = replicated_token()
         self.replace_data(first, copy)
         until(lambda: knows(old) and not knows(newer), "older disks need no confirmation", 60)
+
+        # The same steps lead to the same index, with another token.
+        for _ in range(2):
+            failed = second.get("acl/replication")["LastError"]
+            first.kill()
+            until(lambda: second.get("acl/replication")["LastError"] != failed, "the outage is noticed", 60)
+            second.signal(signal.SIGSTOP)
+            self.replace_data(first, copy)
+            forked = make_token()
+            second.signal(signal.SIGCONT)
+            until(lambda: knows(forked), "the token of the restored server is replicated", 60)
 
         self.replace_data(first)
         self.wait_for_fault(second, "dc1 is now another cluster")
