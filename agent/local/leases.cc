@@ -31,8 +31,9 @@ constexpr size_t kFieldOctets = 6;
 
 // In a stored lease, beside the fields of HoldOpen: the health outputs, by ID in lower case.
 constexpr char kOutputsKey[] = "outputs";
-// Likewise, Holding::revision and Holding::initial of instances that have changed.
-constexpr char kRevisionsKey[] = "revisions", kInitialsKey[] = "initials";
+// Likewise, the other fields of Holding, for instances that have changed.
+constexpr char kRevisionsKey[] = "revisions", kInitialsKey[] = "initials",
+               kInitialRevisionsKey[] = "initial_revisions";
 
 size_t OctetsOf(const InstanceSpec& instance) { return instance.ByteSizeLong() + kFieldOctets; }
 
@@ -138,7 +139,8 @@ void Leases::Restore() {
       Put(lease, key,
           {instance, StoredValue(body, kOutputsKey, key, std::string()),
            StoredValue(body, kRevisionsKey, key, uint64_t{0}),
-           StoredValue(body, kInitialsKey, key, FingerprintOf(instance))});
+           StoredValue(body, kInitialsKey, key, FingerprintOf(instance)),
+           StoredValue(body, kInitialRevisionsKey, key, uint64_t{0})});
       restored.insert(key);
     }
     expiries_.Set(lease.id, absl::Milliseconds(lease.ttl_ms));
@@ -273,10 +275,11 @@ uint64_t Leases::NextRevision(const std::string& key, uint64_t fingerprint,
   const Holding& newest = owners.front()->instances.at(key);
   if (FingerprintOf(newest.instance) == fingerprint) return newest.revision;
   // A worker that restarts must not undo what has been changed since the others started.
-  const auto began_alike = [&](const Lease* other) {
-    return other->instances.at(key).initial == fingerprint;
-  };
-  return is_new_holder && std::ranges::any_of(owners, began_alike) ? 0 : newest.revision + 1;
+  for (const Lease* other : owners) {
+    const Holding& holding = other->instances.at(key);
+    if (is_new_holder && holding.initial == fingerprint) return holding.initial_revision;
+  }
+  return newest.revision + 1;
 }
 
 bool Leases::Hold(Lease& lease, InstanceSpec instance, Changes& changes) {
@@ -297,6 +300,7 @@ bool Leases::Hold(Lease& lease, InstanceSpec instance, Changes& changes) {
     if (has_same_health) holding.output = before.output;
   }
   holding.revision = is_same ? known->second.revision : NextRevision(key, fingerprint, is_new);
+  holding.initial_revision = is_new ? holding.revision : known->second.initial_revision;
   // In another spelling it is another one to this agent.
   if (const Holding* const held = Best(key);
       held != nullptr && rpc::IdOf(held->instance) != rpc::IdOf(instance)) {
@@ -608,6 +612,7 @@ void Leases::Keep(Lease& lease) {
     if (held.revision == 0) continue;
     tables[kRevisionsKey][key] = held.revision;
     tables[kInitialsKey][key] = held.initial;
+    tables[kInitialRevisionsKey][key] = held.initial_revision;
   }
   std::string body;
   const bool encoded = google::protobuf::util::MessageToJsonString(kept, &body).ok();

@@ -93,6 +93,7 @@ class Leases {
     std::string output;
     uint64_t revision = 0;  // Higher for a newer description of the instance.
     uint64_t initial = 0;   // The fingerprint of this holder's first description.
+    uint64_t initial_revision = 0;
   };
 
   struct Lease {

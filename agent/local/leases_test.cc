@@ -353,6 +353,15 @@ TEST_F(LeasesTest, ANewVersionTakesOverWhileItIsHealthy) {
     EXPECT_EQ(tags().size(), is_healthy ? 1U : 0U);
     EXPECT_THAT(Found(), ElementsAre("a:80=passing"));
   }
+  // A third version comes and goes, while a worker of the second restarts.
+  next.clear_health();
+  InstanceSpec third = next;
+  third.add_tags("v3");
+  const auto newest = Open({third});
+  ASSERT_TRUE(Open({next}).ok());
+  Release(young->session);
+  Release(newest->session);
+  EXPECT_THAT(tags(), ElementsAre("v2"));
   Release(old->session);
   EXPECT_THAT(tags(), ElementsAre("v2"));
 }

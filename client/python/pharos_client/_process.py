@@ -51,7 +51,7 @@ def uwsgi_warning() -> str:
         return "this library cannot reconnect while uWSGI is idle, and workers may hang; start it with --enable-threads and --lazy-apps"
     will_fork = os.getpid() == uwsgi.masterpid() or not uwsgi.masterpid() and uwsgi.numproc > 1
     if uwsgi.worker_id() == 0 and will_fork:
-        return "uWSGI's workers cannot use this object, and one may hang if it starts while this library is busy; use --lazy-apps"
+        return "uWSGI's workers cannot use this object, and may hang if forked while it is busy; use --enable-threads and --lazy-apps"
     return ""
 
 

@@ -190,7 +190,7 @@ class Servers(unittest.TestCase):
         self.expect_to_register_with_a_warning("start it with --enable-threads", *uwsgi("--lazy-apps"))
 
     def test_uwsgi_registers_before_its_fork(self):
-        self.expect_to_register_with_a_warning("use --lazy-apps", *uwsgi("--enable-threads"))
+        self.expect_to_register_with_a_warning("workers cannot use this object", *uwsgi("--enable-threads"))
 
     def test_a_new_version_with_other_metadata_takes_over_without_a_gap(self):
         def deploy(version):
