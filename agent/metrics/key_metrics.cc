@@ -45,9 +45,12 @@ void CollectKeys(const cluster::CatalogAccess& catalog, Families& families) {
   const std::vector<kv::ImportFault> faults = kv::FindImportFaults(*store, *snapshot);
   for (const std::string_view name :
        {kv::kImportStale, kv::kReverseImportStale, kv::kImportStopped}) {
-    families.Gauge(
-        "pharos_import_faults", "1 while `pharos doctor` has this finding about an import.",
-        std::ranges::count(faults, name, &kv::ImportFault::name), {{"fault", std::string(name)}});
+    const bool is_found = std::ranges::any_of(faults, [name](const kv::ImportFault& fault) {
+      return name == (fault.name == kv::kImportUnmonitored ? kv::kImportStale : fault.name);
+    });
+    families.Gauge("pharos_import_faults",
+                   "1 while `pharos doctor` has this finding about an import.", is_found ? 1 : 0,
+                   {{"fault", std::string(name)}});
   }
 }
 
