@@ -29,7 +29,8 @@ secrets:
   create: true  # A Job creates the Secrets in the cluster. With false, you provide them.
 
 rbac:
-  # Set false if you may not create Roles, as with the role `edit`. Helm then generates the Secrets itself.
+  # Set false if you may not create Roles, as with the role `edit`. Helm then generates the Secrets itself. The sync
+  # always has its roles.
   create: true
 
 acl:

@@ -645,7 +645,7 @@ spec:
           type: RuntimeDefault
       serviceAccountName: pharos-setup
 ---
-# Source: pharos/templates/setup.yaml
+# Source: pharos/templates/secrets.yaml
 apiVersion: v1
 kind: ServiceAccount
 metadata:
@@ -660,7 +660,7 @@ metadata:
     helm.sh/hook-delete-policy: before-hook-creation,hook-succeeded
     helm.sh/hook-weight: "-1"
 ---
-# Source: pharos/templates/setup.yaml
+# Source: pharos/templates/secrets.yaml
 apiVersion: rbac.authorization.k8s.io/v1
 kind: Role
 metadata:
@@ -695,7 +695,7 @@ rules:
     verbs: [get, update]
     resourceNames: ["pharos-coredns"]
 ---
-# Source: pharos/templates/setup.yaml
+# Source: pharos/templates/secrets.yaml
 apiVersion: rbac.authorization.k8s.io/v1
 kind: RoleBinding
 metadata:
@@ -713,7 +713,7 @@ roleRef: {apiGroup: rbac.authorization.k8s.io, kind: Role, name: "pharos-upgrade
 subjects:
   - {kind: ServiceAccount, name: "pharos-upgrade", namespace: "pharos"}
 ---
-# Source: pharos/templates/setup.yaml
+# Source: pharos/templates/secrets.yaml
 apiVersion: batch/v1
 kind: Job
 metadata:

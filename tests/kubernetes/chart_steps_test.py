@@ -121,6 +121,13 @@ class Steps(unittest.TestCase):
                                            http_client.token_header(root["sync-token"])).status
                           for root in (first, second) for node in ("k8s-sync", "k8s-east")], [200, 403, 403, 200])
 
+    def test_the_secrets_can_be_created_once_by_hand(self):
+        self.apply("secrets.create=false")
+        self.plane.run("kubectl", "create", "-f", "-",
+                       stdin=self.plane.run("helm", "template", "pharos", CHART, "-n", self.namespace, "-s", "templates/secrets.yaml"))
+        self.finish(self.start_job("upgrade", "-wait=0"))
+        self.assertEqual(set(self.secrets()), {"pharos-root", "pharos-server", "pharos-agent", "pharos-sync"})
+
     def test_old_volumes_get_the_new_tokens_and_gossip_key(self):
         for _ in range(2):
             self.plane.delete(self.path("secrets"))

@@ -333,7 +333,7 @@ class Syncing(unittest.TestCase):
     def test_strict_readiness_counts_a_refused_service(self):
         sync = self.sync("-strict-readiness", "-add-k8s-namespace-suffix=false").wait_ready()
         self.add("consul", "10.0.0.1")
-        until(lambda: (sync.metric("failed_services"), sync.metric("ready")) == (1, 0), "it is not ready", SECONDS)
+        until(lambda: (sync.metric("failed_services"), sync.metric("ready")) == (1, 0), "it is not ready")
 
     def test_a_purge_waits_for_the_writer_and_its_standby(self):
         self.add("orders", "10.0.0.1")

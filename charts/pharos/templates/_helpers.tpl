@@ -133,7 +133,6 @@ A Role and its binding. Takes (dict "top" $ "component" NAME "account" NAME "rul
 for pharos.metadata. A rule is (list GROUP RESOURCES VERBS NAME...). With "cluster", it is a ClusterRole.
 */}}
 {{- define "pharos.role" -}}
-{{- if include "pharos.hasRoles" .top }}
 {{- $kind := ternary "ClusterRole" "Role" (hasKey . "cluster") }}
 {{- $metadata := include "pharos.metadata" (list .top .component .metadata) | fromYaml }}
 {{- if ne $metadata.namespace .top.Release.Namespace | or .cluster }}
@@ -163,7 +162,6 @@ metadata:
 roleRef: {apiGroup: rbac.authorization.k8s.io, kind: {{ $kind }}, name: {{ quote $metadata.name }}}
 subjects:
   - {kind: ServiceAccount, name: {{ quote .account }}, namespace: {{ quote .top.Release.Namespace }}}
-{{- end }}
 {{- end }}
 
 {{/* Takes $. The certificate is verified against the name that every server has. */}}

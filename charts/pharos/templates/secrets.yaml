@@ -1,3 +1,8 @@
+{{- /* `helm template -s templates/secrets.yaml | kubectl create -f -` supplies a release that has secrets.create=false. */}}
+{{- if and .Values.secrets.create (include "pharos.hasSetupJob" .) }}
+{{- include "pharos.setupJob" (list . "upgrade") }}
+{{- end }}
+
 {{- /* What cli/chart/secrets.cc does, for a release without the setup Job. Helm can then read the cluster; see checks.yaml. */}}
 {{- $release := include "pharos.name" . }}
 {{- $wasRendered := include "pharos.isNeededForRollback" (list . "Secret" .Release.Namespace (print $release "-server")) }}

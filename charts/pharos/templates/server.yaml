@@ -79,7 +79,9 @@ apiVersion: v1
 kind: ServiceAccount
 metadata:
   {{- include "pharos.metadata" $server | nindent 2 }}
+{{- if include "pharos.podsCanRunSteps" . }}
 {{- include "pharos.role" (dict "top" . "component" "server" "account" $name "rules" (list (list "apps" "statefulsets" "get" $name))) }}
+{{- end }}
 ---
 apiVersion: apps/v1
 kind: StatefulSet

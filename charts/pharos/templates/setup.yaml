@@ -18,7 +18,7 @@ spec:
         - chart
         - setup
         {{- include "pharos.releaseFlags" $top | nindent 8 }}
-        {{- if eq (last .) "upgrade" }}
+        {{- if ne (last .) "setup" }}
         {{- /* Long enough for servers with new volumes to elect a leader, and well within Helm's timeout. */}}
         - -wait=90s
         {{- end }}
@@ -39,32 +39,34 @@ spec:
         {{- end }}
 {{- end }}
 
-{{- /* The same step runs in two Jobs. Decision 54 gives the reasons. */}}
-{{- if and (include "pharos.hasSetupJob" .) (not (and .Values.externalServers .Values.dns.clusterIP)) }}
-{{- $name := include "pharos.name" . }}
-{{- $values := include "pharos.jobValues" . | fromYaml }}
+{{/* A Job with its account and Roles. Unless COMPONENT is `setup`, they are hooks. */}}
+{{- define "pharos.setupJob" -}}
+{{- $top := first . }}
+{{- $component := last . }}
+{{- $name := include "pharos.name" $top }}
+{{- $values := include "pharos.jobValues" $top | fromYaml }}
 {{- $hook := dict "helm.sh/hook" "pre-upgrade" "helm.sh/hook-weight" "-1" "helm.sh/hook-delete-policy" "before-hook-creation,hook-succeeded" }}
-{{- range $component, $annotations := dict "setup" dict "upgrade" $hook }}
+{{- $annotations := ternary dict $hook (eq $component "setup") }}
 {{- $metadata := dict "annotations" $annotations }}
-{{- $role := dict "top" $ "component" $component "account" (print $name "-" $component) }}
+{{- $role := dict "top" $top "component" $component "account" (print $name "-" $component) }}
 {{- $rules := list (list "" "services" "get" (print $name "-dns")) }}
-{{- if $.Values.secrets.create }}
+{{- if $top.Values.secrets.create }}
 {{- $secrets := list "" "secrets" "get, update" }}
 {{- range list "root" "server" "agent" "sync" "metrics" }}{{ $secrets = append $secrets (print $name "-" .) }}{{ end }}
 {{- $rules = concat $rules (list $secrets (list "" "secrets" "create") (list "apps" "statefulsets" "get" (print $name "-server"))) }}
-{{- else if not $.Values.externalServers }}
+{{- else if not $top.Values.externalServers }}
 {{- $rules = append $rules (list "" "secrets" "get" (print $name "-root")) }}
 {{- end }}
 ---
 apiVersion: v1
 kind: ServiceAccount
 metadata:
-  {{- include "pharos.metadata" (list $ $component $metadata) | nindent 2 }}
-{{- if not $.Values.dns.clusterIP }}
-{{- $stub := include "pharos.metadata" (list $ "coredns" $.Values.dns.coredns) | fromYaml }}
+  {{- include "pharos.metadata" (list $top $component $metadata) | nindent 2 }}
+{{- if not $top.Values.dns.clusterIP }}
+{{- $stub := include "pharos.metadata" (list $top "coredns" $top.Values.dns.coredns) | fromYaml }}
 {{- $stubRules := list (list "" "configmaps" "get, update" $stub.name) }}
-{{- if $.Values.dns.coredns.name }}{{ $stubRules = append $stubRules (list "" "configmaps" "create") }}{{ end }}
-{{- if eq $stub.namespace $.Release.Namespace }}
+{{- if $top.Values.dns.coredns.name }}{{ $stubRules = append $stubRules (list "" "configmaps" "create") }}{{ end }}
+{{- if eq $stub.namespace $top.Release.Namespace }}
 {{- $rules = concat $rules $stubRules }}
 {{- else }}
 {{- include "pharos.role" (merge (dict "rules" $stubRules "metadata" (dict "namespace" $stub.namespace "annotations" $annotations)) $role) }}
@@ -72,9 +74,9 @@ metadata:
 {{- end }}
 {{- include "pharos.role" (merge (dict "rules" $rules "metadata" $metadata) $role) }}
 ---
-{{- $pod := include "pharos.pod" (dict "top" $ "component" $component "values" $values "pod" (include "pharos.setupPod" (list $ $component))) }}
+{{- $pod := include "pharos.pod" (dict "top" $top "component" $component "values" $values "pod" (include "pharos.setupPod" (list $top $component))) }}
 {{- /* A Job runs once and cannot be changed, so each revision and each set of values has its own. */}}
-{{- $job := dict "name" (printf "%s-%s-%s" $name $component (list $pod $.Values $.Release.Revision | toJson | sha256sum | trunc 8)) }}
+{{- $job := dict "name" (printf "%s-%s-%s" $name $component (list $pod $top.Values $top.Release.Revision | toJson | sha256sum | trunc 8)) }}
 {{- if $annotations }}
 {{- $_ := set $job "annotations" (dict "helm.sh/hook-weight" "0" "helm.sh/hook-output-log-policy" "hook-failed") }}
 {{- else if $values.removeWhenFinished }}
@@ -84,7 +86,7 @@ metadata:
 apiVersion: batch/v1
 kind: Job
 metadata:
-  {{- include "pharos.metadata" (list $ $component $values $metadata $job) | nindent 2 }}
+  {{- include "pharos.metadata" (list $top $component $values $metadata $job) | nindent 2 }}
 spec:
   {{- if or $annotations $values.removeWhenFinished }}
   # Once it is gone, `kubectl apply` runs it again.
@@ -97,4 +99,9 @@ spec:
   template:
     {{- $pod | nindent 4 }}
 {{- end }}
+
+{{- /* The same step runs in two Jobs. Decision 54 gives the reasons. The hook that creates Secrets is in secrets.yaml. */}}
+{{- if and (include "pharos.hasSetupJob" .) (not (and .Values.externalServers .Values.dns.clusterIP)) }}
+{{- include "pharos.setupJob" (list . "setup") }}
+{{- if not .Values.secrets.create }}{{ include "pharos.setupJob" (list . "refresh") }}{{ end }}
 {{- end }}
