@@ -7,6 +7,7 @@ import sys
 
 from tests.arm64 import emulated
 from tests.failures import cells, events
+from tests.released import checkouts
 from tests.runner import slow_files
 from tests.runner.scheduler import Job
 from tests.support import is_real_root
@@ -25,7 +26,7 @@ RELEASE = ["agent/pharos", "bench/catalog_agent/catalog_agent", "bench/instructi
 # Tests start in this order once their builds are done: the unit tests, then those that wait longest for a build.
 STAGES = ["unit", "races", "system", "sanitized", "instructions", "everything", "chaos", "failures", "kubernetes", "kubelets",
           "consul", "slow", "e2e", "conformance", "bpf", "static", "lint", "analyze", "asan", "tsan", "fuzz", "arm64", "soak",
-          "deadlines"]
+          "released", "deadlines"]
 # Those that stretch the agent's fixed timeouts; see base/timeout_factor.h.
 STRETCHED_STAGES = ["slow", "e2e", "conformance", "bpf", "sanitized"]
 DEFAULT_STAGES = ["unit", "conformance", "e2e"]
@@ -72,7 +73,7 @@ class Plan:
 
     @functools.cached_property
     def tools(self):
-        return Job("setup", "setup/packages", ["scripts/setup", "system-packages" if "system" in self.stages else "test"])
+        return Job("setup", "setup/packages", ["scripts/setup", "system-packages" if {"system", "released"} & set(self.stages) else "test"])
 
     @functools.cached_property
     def programs(self):
@@ -215,14 +216,33 @@ class Plan:
     def sanitized(self):
         return self.files("sanitized", [self.asan_agent], slots=2, env={"PHAROS": "build-asan/agent/pharos"})
 
+    @functools.cached_property
+    def machines(self):
+        return Job("setup", "setup/machines", ["scripts/setup", "system"], [self.tools], slots=1)
+
+    @functools.cached_property
+    def packages(self):
+        # Of the release, as users get them.
+        return Job("system", "system/packages", ["sh", "-c", 'rm -rf "$0" && scripts/package "$0"', str(PACKAGES)], [self.release], slots=1)
+
     def system(self):
-        roots = Job("setup", "setup/machines", ["scripts/setup", "system"], [self.tools], slots=1)
         browser = Job("setup", "setup/browser", ["npm", "--prefix", "tests/system/ui", "ci", "--silent", "--ignore-scripts"],
                       [self.tools], slots=1)
-        # Of the release, as users get them.
-        packages = Job("system", "system/packages", ["sh", "-c", 'rm -rf "$0" && scripts/package "$0"', str(PACKAGES)],
-                       [self.release], slots=1)
-        return self.agent_files("system", [roots, browser, packages, self.real_consul], slots=2, env={"PACKAGES": str(PACKAGES)})
+        return self.agent_files("system", [self.machines, browser, self.packages, self.real_consul, self.libraries], slots=2,
+                                env={"PACKAGES": str(PACKAGES)})
+
+    def released(self):
+        prepared = Job("setup", "setup/released", [*PYTHON, "tests.released.checkouts"], [self.libraries], slots=1)
+        needs = {"e2e": [], "consul": [self.real_consul], "kubernetes": [self.control_plane],
+                 "system": [self.machines, self.packages, self.real_consul]}
+        jobs = []
+        for checkout, path in checkouts.test_files():
+            module = path.removesuffix(".py").split("/")
+            command = [*own_network(), "env", "-C", str(checkouts.FOLDER / checkout), "timeout", os.environ.get("TEST_SECONDS", "1200"),
+                       *PYTHON, ".".join(module)]
+            jobs.append(Job("released", "/".join(["released", checkout, *module[1:]]), command, [self.programs, prepared, *needs[module[1]]],
+                            1 if module[1] == "e2e" else 2, True, {"PACKAGES": str(PACKAGES)}))
+        return self.on_either_build(jobs)
 
     @functools.cached_property
     def control_plane(self):

@@ -1,0 +1,35 @@
+"""The changes that a release's own tests need: a path, a regular expression that must match, and its replacement."""
+import re
+
+from tests.support.paths import BUILD, ROOT
+
+VERSION = re.search(r"\bversion: '(.*)'", (ROOT / "meson.build").read_text())[1]
+CHART_TEST = "tests/kubernetes/chart_test.py"
+
+ALL = [
+    # Users name the package that they install.
+    ("examples/ansible/roles/pharos/defaults/main.yml", r"pharos_\d[\d.]+_", f"pharos_{VERSION}_"),
+    # It compares two files of one checkout.
+    (CHART_TEST, r"def test_(the_example_is_the_output)", r"def \1"),
+]
+
+CORRECTIONS = {
+    "0.3.0": [
+        *ALL,
+        # The static release cannot load libfaketime.
+        ("tests/support/dnssec.py", r"agent.env = self.clock.env", rf'\g<0>; agent.binary = pathlib.Path("{BUILD}/agent/pharos")'),
+        # A recovery took over a cluster that had a leader, so a drill could roll production back.
+        ("tests/e2e/docs/recovery_guide_test.py", r'(?s) +for server in lost:\n +until\(lambda: "recovered without it".*?503\)\n', ""),
+        # Its simulated kubelet cannot run servers that have a service account.
+        ("docs/guides/kubernetes.md", r"--set image.repository=IMAGE", r"\g<0>,rbac.create=false"),
+        (CHART_TEST, r"helm (install|upgrade) pharos charts/pharos", r"\g<0> --set rbac.create=false"),
+        # All Secrets now outlive the release.
+        (CHART_TEST, r'assertEqual\(list\(self.secrets\(\)\), \["pharos-root"\]\)', 'assertIn("pharos-root", self.secrets())'),
+    ],
+    "0.4.0": [
+        *ALL,
+        # A secondary datacenter refused the ACLs of a primary that was restored from a disk backup.
+        ("tests/e2e/cluster/replaced_primary_test.py", r'(?s)self.wait_for_fault\(second, "dc1 has older ACLs"\).*?knows\(newer\)\)',
+         "forked = [make_token()]"),
+    ],
+}
