@@ -11,7 +11,7 @@
 #include "base/status_macros.h"
 #include "dns/xdp/netlink.h"
 #include "http/json/service_body.h"
-#include "net/discover/request.h"
+#include "net/discover/kubeconfig.h"
 #include "rpc/errors.h"
 #include "rpc/instances.h"
 #include "rpc/validate.h"
@@ -72,7 +72,7 @@ GrpcRegistrar::GrpcRegistrar(LocalAgent& local, bool uses_container_addresses)
   local.loop().PostAndWait([this] { node_ = local_.node(); });
   network_options_ = {.node = IpAddress::Parse(node_.address()).value_or(IpAddress()),
                       .uses_container_addresses = uses_container_addresses,
-                      .is_in_pod = !net::Environment("KUBERNETES_SERVICE_HOST").empty()};
+                      .is_in_pod = net::IsInPod()};
   networks_ = HostNetworks(network_options_, {}, {});
 }
 
@@ -171,6 +171,7 @@ std::string GrpcRegistrar::NodeFault(const registry::Snapshot& catalog) const {
 }
 
 rpc::HolderPlace GrpcRegistrar::Locate(const IpAddress& own, const std::optional<IpAddress>& peer) {
+  if (own.IsLoopback() || own == network_options_.node) return {};
   if (MonotonicTime::Now() >= networks_expire_) {
     networks_ = ReadHostNetworks(network_options_).value_or(networks_);
     // Less than a container needs to start, as its bridge may be new.

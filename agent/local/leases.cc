@@ -486,11 +486,11 @@ void Leases::Report(Lease& lease, const discovery::v1::HoldHealth& report, Regis
   Holding changed = found->second;
   changed.output = agent_.LimitHeldOutput(report.output());
   changed.instance.set_health(report.health());
-  const Holding& before = *Best(key);
+  const uint64_t revision = Best(key)->revision;
   Put(lease, key, std::move(changed));
   KeepLater(lease);
   const Holding& best = *Best(key);
-  if (&best != &before && FingerprintOf(best.instance) != FingerprintOf(before.instance))
+  if (best.revision != revision)
     Apply({.set = {MakeHeld(best.instance, best.output)}, .removed = {}}, nullptr);
   agent_.ReportHeld(MakeHeld(best.instance, best.output), std::move(done));
 }

@@ -30,8 +30,6 @@ ApiClient Connect(ApiOptions options, absl::Duration timeout, const std::stop_to
   return ApiClient(std::move(options));
 }
 
-bool IsInPod() { return !net::Environment("KUBERNETES_SERVICE_HOST").empty(); }
-
 absl::StatusOr<Claimant> Identify(const SyncOptions& options, const net::StillWanted& wanted) {
   ASSIGN_OR_RETURN(const net::HttpRequest server,
                    net::FindKubernetesServer(options.kubeconfig, wanted));
@@ -39,7 +37,7 @@ absl::StatusOr<Claimant> Identify(const SyncOptions& options, const net::StillWa
   claimant.self = AccountOf(server);
   claimant.self.options = options.mapping.Fingerprint();
   claimant.cluster_id = options.cluster_id;
-  claimant.is_in_pod = IsInPod();
+  claimant.is_in_pod = net::IsInPod();
   if (!options.cluster_id.empty()) return claimant;
   const absl::StatusOr<std::string> uid = ReadClusterUid(server, wanted);
   if (!uid.ok()) {
@@ -77,7 +75,7 @@ absl::StatusOr<std::optional<Claimant>> IdentifyForPurge(const ApiClient& client
                                                          const SyncOptions& options) {
   const absl::StatusOr<Claimant> found = Identify(options, [] { return true; });
   // The cluster may have been deleted, unless this runs in it.
-  if (IsInPod()) RETURN_IF_ERROR(found.status());
+  if (net::IsInPod()) RETURN_IF_ERROR(found.status());
   if (!found.ok() && options.cluster_id.empty()) return std::nullopt;
   Claimant claimant = found.value_or(Claimant());
   claimant.self.options = options.mapping.Fingerprint();

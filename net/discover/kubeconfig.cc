@@ -352,10 +352,12 @@ absl::StatusOr<HttpRequest> FindKubernetesServer(const std::string& path,
       absl::StrSplit(Environment("KUBECONFIG"), ':', absl::SkipEmpty());
   if (!listed.empty()) return FromKubeconfigs(listed, wanted);
   const std::string usual = Environment("HOME", "/root") + "/.kube/config";
-  if (access(usual.c_str(), F_OK) != 0 && !Environment("KUBERNETES_SERVICE_HOST").empty()) {
+  if (access(usual.c_str(), F_OK) != 0 && IsInPod()) {
     return ForPod();
   }
   return FromKubeconfigs({usual}, wanted);
 }
+
+bool IsInPod() { return !Environment("KUBERNETES_SERVICE_HOST").empty(); }
 
 }  // namespace pharos::net

@@ -17,4 +17,7 @@ namespace pharos::net {
 absl::StatusOr<HttpRequest> FindKubernetesServer(const std::string& path,
                                                  const StillWanted& wanted);
 
+// Whether this process runs in a Kubernetes pod.
+bool IsInPod();
+
 }  // namespace pharos::net
