@@ -173,9 +173,9 @@ class Cluster:
     def voters(server, token="", query=""):
         return sorted(each["Node"] for each in server.get(f"operator/raft/configuration{query}", token)["Servers"] if each["Voter"])
 
-    def wait_for_voters(self, servers, token=""):
+    def wait_for_voters(self, servers, token="", seconds=60):
         """The leader lists a new voter before the others have that change, and until then the cluster cannot lose the leader."""
-        until(lambda: all(len(self.voters(each, token, "?stale")) == len(servers) for each in servers), "all servers vote", 90)
+        until(lambda: all(len(self.voters(each, token, "?stale")) == len(servers) for each in servers), "all servers vote", seconds)
 
     def wait_ready(self, seconds=SECONDS):
         """Until every running server votes, and each knows the leader."""

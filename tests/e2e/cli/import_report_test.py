@@ -42,7 +42,7 @@ class Reports(TwoClusters):
             each.wait()
         for session in must(self.target, "GET", "session/list"):
             must(self.target, "PUT", f"session/destroy/{session['ID']}")
-        self.assertIn("import-stale", self.faults())
+        self.assertEqual(self.faults()["import-stale"], "no import refreshes the health of 1 copied node")
         must(self.target, "PUT", "catalog/deregister", {"Node": "old"})
         self.assertEqual(self.faults(), {})
 

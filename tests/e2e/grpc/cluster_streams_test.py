@@ -219,7 +219,7 @@ class CutOff(ClusterTest):
     def test_an_election_is_not_reported_and_a_lost_quorum_is(self):
         join = [f"127.0.0.{number}" for number in (2, 3, 4)]
         servers = [self.start(f"s{number}", number, server=True, bootstrap_expect=3, retry_join=join) for number in (2, 3, 4)]
-        self.cluster.wait_for_voters(servers)
+        self.cluster.wait_for_voters(servers, seconds=SECONDS)
         address = until(servers[0].leader, "a leader", SECONDS)
         leader, follower, last = sorted(servers, key=lambda server: server.raft_address != address)
         watch = Caller(self, last).watch()
