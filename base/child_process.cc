@@ -12,19 +12,10 @@
 #include "base/check.h"
 
 namespace pharos {
-namespace {
-
-// As execve(2) takes them: the last is null.
-std::vector<char*> Pointers(const std::vector<std::string>& texts) {
-  std::vector<char*> pointers(texts.size() + 1);
-  for (size_t i = 0; i < texts.size(); ++i) pointers[i] = const_cast<char*>(texts[i].c_str());
-  return pointers;
-}
-
-}  // namespace
+namespace {}  // namespace
 
 int Spawn(const std::vector<std::string>& arguments, const SpawnOptions& options, pid_t& child) {
-  std::vector<char*> argv = Pointers(arguments), envp = Pointers(options.variables);
+  std::vector<char*> argv = PointersTo(arguments), envp = PointersTo(options.variables);
   for (char** ours = environ; *ours != nullptr; ++ours) {
     const std::string_view name(*ours, std::strcspn(*ours, "=") + 1);
     const auto replaces = [name](const std::string& given) { return given.starts_with(name); };

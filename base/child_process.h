@@ -20,6 +20,16 @@ struct SpawnOptions {
   const sigset_t* user_signal_mask = nullptr;
 };
 
+// A list of strings, as execve(2) takes it.
+template <typename Strings>
+std::vector<char*> PointersTo(const Strings& strings) {
+  std::vector<char*> pointers;
+  pointers.reserve(strings.size() + 1);
+  for (const std::string& each : strings) pointers.push_back(const_cast<char*>(each.c_str()));
+  pointers.push_back(nullptr);
+  return pointers;
+}
+
 // Searches PATH for arguments[0]. Returns 0, or an errno, including that of execve(2).
 int Spawn(const std::vector<std::string>& arguments, const SpawnOptions& options, pid_t& child);
 

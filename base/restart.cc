@@ -17,6 +17,7 @@
 
 #include "absl/strings/str_cat.h"
 #include "absl/strings/str_join.h"
+#include "base/child_process.h"
 #include "base/file.h"
 #include "base/process_arguments.h"
 
@@ -53,14 +54,6 @@ std::string PathOfStart() {
     return std::filesystem::read_symlink(kRunningProgram, ignored);
   }
   return std::filesystem::absolute(path, ignored);
-}
-
-std::vector<char*> PointersTo(const std::vector<std::string>& strings) {
-  std::vector<char*> pointers;
-  pointers.reserve(strings.size() + 1);
-  for (const std::string& each : strings) pointers.push_back(const_cast<char*>(each.c_str()));
-  pointers.push_back(nullptr);
-  return pointers;
 }
 
 }  // namespace

@@ -13,6 +13,7 @@
 #include "absl/strings/str_split.h"
 #include "base/file.h"
 #include "base/status_macros.h"
+#include "config/consul_settings.h"
 #include "config/home_path.h"
 #include "config/merge.h"
 #include "config/no_effect.h"
@@ -44,16 +45,20 @@ class Sources {
  public:
   explicit Sources(const ConfigRequest& request) : request_(request), problems_(names_) {}
 
-  void ReadAll(const std::string& home) {
+  void ReadAll(const Machine& machine) {
     names_.emplace_back("-dev");
     if (request_.dev_mode) Lay(ReadHcl(kDevDefaults, names_[kDevSource], kDevSource));
     for (const std::string& path : request_.paths) {
-      ReadPath(ExpandHome("the configuration path", path, home, warnings_));
+      ReadPath(ExpandHome("the configuration path", path, machine.home, warnings_));
     }
     for (const std::string& text : request_.hcl) {
       LayText(text, AddName("-hcl"), /*is_json=*/false);
     }
     for (const FlagSetting& setting : request_.flags) LayFlag(setting);
+    if (!request_.overrides) return;
+    AdaptConsulSettings(machine, merged_, warnings_);
+    format_ = {};
+    for (const std::string& path : *request_.overrides) ReadPath(path);
   }
 
   const Value& merged() const { return merged_; }
@@ -123,7 +128,7 @@ class Sources {
     for (const std::string& path : paths) {
       if (!FormatOf(path).empty()) {
         ReadOneFile(path, /*was_listed=*/true);
-      } else {
+      } else if (!path.ends_with(kConsulCommandFile)) {
         warnings_.push_back(absl::StrFormat(
             "skipping file %s, extension must be .hcl or .json, or config format must be set",
             path));
@@ -148,7 +153,7 @@ class Sources {
 
   // "hcl", "json", or empty for a file that is neither.
   std::string_view FormatOf(std::string_view path) const {
-    if (!request_.format.empty()) return request_.format;
+    if (!format_.empty()) return format_;
     if (path.ends_with(".hcl")) return "hcl";
     if (path.ends_with(".json")) return "json";
     return {};
@@ -175,6 +180,7 @@ class Sources {
   }
 
   const ConfigRequest& request_;
+  std::string_view format_ = request_.format;
   SourceNames names_;
   Problems problems_;
   std::vector<std::string> warnings_;
@@ -266,7 +272,7 @@ absl::StatusOr<LoadedConfig> LoadConfig(const ConfigRequest& request, const Mach
         absl::StrFormat("-config-format is \"%s\"; expected hcl or json", request.format));
   }
   Sources sources(request);
-  sources.ReadAll(machine.home);
+  sources.ReadAll(machine);
   // All that is wrong is said at once, and of each place only the first thing.
   sources.problems().HideKnownPlaces();
 

@@ -1,6 +1,7 @@
 // Loads the agent's configuration: this is where to start reading.
 #pragma once
 
+#include <optional>
 #include <string>
 #include <vector>
 
@@ -25,7 +26,12 @@ struct ConfigRequest {
   std::string format = {};              // "hcl" or "json" for all files; empty: by their endings.
   std::vector<std::string> hcl = {};    // Texts given by -hcl.
   std::vector<FlagSetting> flags = {};
+  // Set if all of the above was written for Consul. These files and directories are read last.
+  std::optional<std::vector<std::string>> overrides = {};
 };
+
+// Marks a directory of overrides; see cli/client/moved_node.h.
+inline constexpr char kConsulCommandFile[] = "consul.args";
 
 struct LoadedConfig {
   Config config;

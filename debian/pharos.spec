@@ -20,7 +20,7 @@ configuration are compatible with Consul.
 cp -a %{pharos_files}/etc %{pharos_files}/usr %{buildroot}
 rm -r %{buildroot}/usr/share/lintian
 install -D -m 644 %{pharos_files}/lib/systemd/system/pharos.service -t %{buildroot}/usr/lib/systemd/system
-mv %{buildroot}/usr/share/pharos/pharos.hcl %{buildroot}/etc/pharos.d
+cp %{buildroot}/usr/share/pharos/pharos.hcl %{buildroot}/etc/pharos.d
 install -d %{buildroot}/var/lib/pharos
 install -D -m 644 /usr/share/common-licenses/Apache-2.0 %{buildroot}/usr/share/doc/pharos/LICENSE
 mv %{buildroot}/usr/share/zsh/vendor-completions %{buildroot}/usr/share/zsh/site-functions
@@ -28,6 +28,11 @@ mv %{buildroot}/usr/share/zsh/vendor-completions %{buildroot}/usr/share/zsh/site
 %pre
 getent passwd pharos >/dev/null ||
   useradd --system --user-group --home-dir /var/lib/pharos --shell /sbin/nologin --comment 'Pharos agent' pharos
+# Created here, as rpm would reset their owners at each upgrade, which `pharos takeover` may have changed.
+if [ "$1" -eq 1 ] && [ ! -e /etc/pharos.d/consul.args ]; then
+  install -d -g pharos -m 2750 /etc/pharos.d
+  install -d -o pharos -g pharos -m 750 /var/lib/pharos
+fi
 
 %post
 [ ! -d /run/systemd/system ] || systemctl daemon-reload || true
@@ -47,6 +52,12 @@ fi
 %postun
 [ ! -d /run/systemd/system ] || systemctl daemon-reload || true
 
+%triggerun -- consul, consul-enterprise
+[ "$2" -gt 0 ] || /usr/lib/pharos/service-hook before-consul-removal
+
+%triggerpostun -- consul, consul-enterprise
+[ "$2" -gt 0 ] || /usr/lib/pharos/service-hook after-consul-removal
+
 %files
 /usr/bin/pharos
 /usr/lib/pharos
@@ -57,6 +68,6 @@ fi
 /usr/share/doc/pharos
 /usr/share/pharos
 /usr/share/man/man*/pharos*
-%dir %attr(2750, root, pharos) /etc/pharos.d
+%ghost %dir %attr(2750, root, pharos) /etc/pharos.d
 %config(noreplace) %attr(640, root, pharos) /etc/pharos.d/pharos.hcl
-%dir %attr(750, pharos, pharos) /var/lib/pharos
+%ghost %dir %attr(750, pharos, pharos) /var/lib/pharos

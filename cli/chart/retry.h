@@ -6,28 +6,26 @@
 #include <string>
 
 #include "absl/status/status.h"
-#include "absl/time/clock.h"
 #include "base/log.h"
-#include "base/times.h"
+#include "cli/client/wait_for.h"
 
 namespace pharos::agent::chart {
 
-// Calls `attempt` until it returns OK or FailedPrecondition, or the time is up, and returns its
-// last result. Logs each new reason to wait.
+// WaitFor, which also logs each new reason to wait.
 inline absl::Status Retry(absl::Duration limit, const std::function<absl::Status()>& attempt) {
-  const MonotonicTime start = MonotonicTime::Now();
-  for (absl::Status logged;; absl::SleepFor(absl::Milliseconds(500))) {
+  absl::Status logged;
+  const auto attempt_and_log = [&] {
     absl::Status status;
     try {
       status = attempt();
     } catch (const nlohmann::json::exception& error) {
       status = absl::DataLossError(std::string("unexpected JSON: ") + error.what());
     }
-    if (status.ok() || absl::IsFailedPrecondition(status) || MonotonicTime::Now() - start >= limit)
-      return status;
-    if (status != logged) PHAROS_LOG(kInfo, "chart", "Waiting: %s", status.message());
-    logged = status;
-  }
+    if (!status.ok() && !absl::IsFailedPrecondition(status) && status != logged)
+      PHAROS_LOG(kInfo, "chart", "Waiting: %s", status.message());
+    return logged = status;
+  };
+  return WaitFor(limit, attempt_and_log, absl::Milliseconds(500));
 }
 
 }  // namespace pharos::agent::chart

@@ -18,7 +18,7 @@ constexpr int kPassedOn[] = {SIGTERM, SIGINT, SIGHUP, SIGQUIT, SIGUSR1, SIGUSR2}
 
 // Returns the child's status as waitpid(2) gives it, and in `ended_by` a signal that came
 // meanwhile.
-int WaitFor(pid_t child, const sigset_t& awaited, int& ended_by) {
+int WaitForChild(pid_t child, const sigset_t& awaited, int& ended_by) {
   int status = 0;
   while (waitpid(child, &status, WNOHANG) != child) {
     int signal = 0;
@@ -49,7 +49,7 @@ absl::StatusOr<int> RunChildCommand(const std::vector<std::string>& args,
   const absl::StatusOr<pid_t> child = StartChildCommand(args, input_fd, before);
   close(input_fd);
   int status = 0, ended_by = 0;
-  if (child.ok()) status = WaitFor(*child, awaited, ended_by);
+  if (child.ok()) status = WaitForChild(*child, awaited, ended_by);
   pthread_sigmask(SIG_SETMASK, &before, nullptr);
   if (ended_by != 0) raise(ended_by);
   if (!child.ok()) return child.status();

@@ -5,8 +5,8 @@
 
 #include <sstream>
 
+#include "cli/client/agent_flags.h"
 #include "cli/client/command.h"
-#include "cli/commands/agent_flags.h"
 #include "config/schema.h"
 
 namespace pharos::agent {

@@ -8,6 +8,7 @@
 #include <cerrno>
 #include <cstdlib>
 #include <filesystem>
+#include <fstream>
 #include <memory>
 #include <optional>
 #include <string>
@@ -38,8 +39,9 @@
 #include "base/status_macros.h"
 #include "base/stop_deadline.h"
 #include "base/times.h"
+#include "cli/client/agent_flags.h"
 #include "cli/client/command.h"
-#include "cli/commands/agent_flags.h"
+#include "cli/client/moved_node.h"
 #include "cli/commands/banner.h"
 #include "config/file_watch.h"
 #include "config/load.h"
@@ -108,7 +110,10 @@ class PidFile {
  public:
   static absl::StatusOr<std::unique_ptr<PidFile>> Write(const std::string& path) {
     if (path.empty()) return std::make_unique<PidFile>("");
-    RETURN_IF_ERROR(ReplaceFile(path, absl::StrFormat("%d", getpid()), 0644));
+    const absl::Status replaced = ReplaceFile(path, absl::StrFormat("%d", getpid()), 0644);
+    // As in Consul, it is enough to own the file, without its directory.
+    if (!replaced.ok() && !(Exists(path) && std::ofstream(path) << getpid() << std::flush))
+      return replaced;
     return std::make_unique<PidFile>(path);
   }
   explicit PidFile(std::string path) : path_(std::move(path)) {}
@@ -323,7 +328,7 @@ void AgentRun::Reload() {
   manager_.Reloading();
   const auto waiting = agent_->TakeRequests(Agent::Action::kReload);
   const absl::Status status = [this]() -> absl::Status {
-    ASSIGN_OR_RETURN(const LoadedConfig fresh, LoadConfig(request_, ReadMachine()));
+    ASSIGN_OR_RETURN(const LoadedConfig fresh, LoadNodeConfig(request_));
     LogNotes(fresh);
     return agent_->Reload(fresh);
   }();
@@ -342,7 +347,7 @@ void AgentRun::Reload() {
 }
 
 absl::Status AgentRun::PrepareRestart() {
-  ASSIGN_OR_RETURN(const LoadedConfig next, LoadConfig(request_, ReadMachine()));
+  ASSIGN_OR_RETURN(const LoadedConfig next, LoadNodeConfig(request_));
   RETURN_IF_ERROR(CheckCanStart(next.config));
   RETURN_IF_ERROR(CheckProgramRuns(restart_.installed_program()));
   RETURN_IF_ERROR(agent_->PrepareRestart(next));
@@ -425,11 +430,17 @@ absl::Status Run(const ParsedFlags& parsed, ProcessRestart& restart, ServiceMana
   // its size when it is first used.
   setenv("UV_THREADPOOL_SIZE", "8", 0);
   GiveLargeBlocksBack();
-  ASSIGN_OR_RETURN(const ConfigRequest request, MakeConfigRequest(parsed));
-  ConfigFileWatch files(request.paths);
-  ASSIGN_OR_RETURN(LoadedConfig loaded, restart.failure().empty()
-                                            ? LoadConfig(request, ReadMachine())
-                                            : RestoreConfig(restart.state()));
+  ASSIGN_OR_RETURN(ConfigRequest request, MakeConfigRequest(parsed));
+  // On a moved node, a script or supervisor may start this program through a link in Consul's
+  // place.
+  const std::string name = std::filesystem::path(restart.installed_program()).filename();
+  if (name.starts_with("consul") && !request.dev_mode && IsMovedNode())
+    request.paths.emplace_back(kDefaultConfigDir);
+  std::vector<std::string> watched = ResolveOverrides(request).value_or(request).paths;
+  watched.insert(watched.end(), request.paths.begin(), request.paths.end());
+  ConfigFileWatch files(std::move(watched));
+  ASSIGN_OR_RETURN(LoadedConfig loaded, restart.failure().empty() ? LoadNodeConfig(request)
+                                                                  : RestoreConfig(restart.state()));
   const DnsConfig& dns = loaded.config.dns;
   if (!dns.xdp.interfaces.empty() || !dns.kernel_cache.interfaces.empty()) {
     KeepCapabilitiesFromChildren();

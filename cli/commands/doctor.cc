@@ -1,5 +1,7 @@
 // `pharos doctor`: looks at the configuration, the machine and the agent, and says what is wrong.
 
+#include <fcntl.h>
+#include <grp.h>
 #include <poll.h>
 #include <pwd.h>
 #include <sys/socket.h>
@@ -22,6 +24,7 @@
 #include "absl/strings/numbers.h"
 #include "absl/strings/str_cat.h"
 #include "absl/strings/str_format.h"
+#include "absl/strings/str_replace.h"
 #include "absl/strings/strip.h"
 #include "acl/access_control.h"
 #include "agent/dnssec/signing_status.h"
@@ -34,12 +37,14 @@
 #include "base/file.h"
 #include "base/json_writer.h"
 #include "base/name_service.h"
-#include "base/program_output.h"
 #include "base/socket.h"
+#include "base/text.h"
 #include "base/times.h"
+#include "cli/client/act_as_user.h"
 #include "cli/client/api_command.h"
+#include "cli/client/moved_node.h"
+#include "cli/client/systemd.h"
 #include "cli/doctor/diagnosis.h"
-#include "cli/doctor/file_access.h"
 #include "cli/doctor/import_findings.h"
 #include "cli/doctor/port_holder.h"
 #include "cli/doctor/primaries.h"
@@ -48,15 +53,12 @@
 #include "cli/setup/resolver_probe.h"
 #include "cli/setup/resolver_setup.h"
 #include "cli/setup/secure_steps.h"
-#include "config/load.h"
 
 namespace pharos::agent {
 namespace {
 
 using nlohmann::json;
 
-constexpr std::string_view kConfigPath = "/etc/pharos.d";
-constexpr char kUser[] = "pharos";
 constexpr size_t kFileOctetsMax = size_t{1} << 20;
 constexpr int kConnectMs = 1000;
 constexpr size_t kMembersAsked = 32;  // One after the other; a firewall shows at the first.
@@ -125,16 +127,16 @@ void LookAtPorts(const Config& config, Evidence& seen) {
   if (config.server) look("ports.server", config.ports.server, config.bind_addr, Transport::kTcp);
 }
 
-// Whether the agent's user can write to the directory: as the package has it, `pharos`, else
+// Whether the agent's user can write to the directory: the one of that name, else
 // whoever asks.
-std::string WhyNotWritable(const std::string& directory) {
+std::string WhyNotWritable(const std::string& directory, const std::string& name) {
   struct stat status {};
   if (stat(directory.c_str(), &status) != 0) {
     return errno == ENOENT ? "" : std::strerror(errno);  // The agent makes it.
   }
   if (!S_ISDIR(status.st_mode)) return "not a directory";
-  const passwd* const user = getpwnam(kUser);
-  if (user == nullptr || geteuid() != 0) {
+  const passwd* const user = getpwnam(name.c_str());
+  if (user == nullptr || user->pw_uid == 0 || geteuid() != 0) {
     return access(directory.c_str(), W_OK) == 0 ? "" : std::strerror(errno);
   }
   if (user->pw_uid == status.st_uid && (status.st_mode & S_IWUSR) != 0) return "";
@@ -142,13 +144,13 @@ std::string WhyNotWritable(const std::string& directory) {
   if ((status.st_mode & S_IWOTH) != 0) return "";
   const passwd* const owner = getpwuid(status.st_uid);
   return absl::StrFormat("owned by %s and not writable by user %s",
-                         owner != nullptr ? owner->pw_name : absl::StrCat(status.st_uid), kUser);
+                         owner != nullptr ? owner->pw_name : absl::StrCat(status.st_uid), name);
 }
 
 void LookAtDisk(const Config& config, Evidence& seen) {
   seen.data_dir = config.data_dir;
   if (config.data_dir.empty()) return;
-  seen.data_error = WhyNotWritable(config.data_dir);
+  seen.data_error = WhyNotWritable(config.data_dir, seen.unit.user);
   struct statvfs disk {};
   std::filesystem::path there = config.data_dir;
   while (statvfs(there.c_str(), &disk) != 0 && there.has_relative_path())
@@ -161,7 +163,7 @@ ConfigRequest RequestedFiles(const ParsedFlags& parsed) {
   for (const auto& [flag, value] : parsed.values) {
     if (flag == "config-dir" || flag == "config-file") request.paths.push_back(value);
   }
-  if (request.paths.empty()) request.paths.emplace_back(kConfigPath);
+  if (request.paths.empty()) request.paths.emplace_back(kDefaultConfigDir);
   return request;
 }
 
@@ -171,7 +173,7 @@ ApiClient FindAgent(const ApiClient& given, ParsedFlags parsed) {
                      !ReadProcessEnvironment("PHAROS_HTTP_ADDR").empty() ||
                      !ReadProcessEnvironment("CONSUL_HTTP_ADDR").empty();
   if (named) return given;
-  const absl::StatusOr<LoadedConfig> loaded = LoadConfig(RequestedFiles(parsed), ReadMachine());
+  const absl::StatusOr<LoadedConfig> loaded = LoadNodeConfig(RequestedFiles(parsed));
   if (!loaded.ok() || loaded->config.ports.http <= 0 || loaded->config.addresses.http.empty())
     return given;
   const std::vector<ListenAddress>& all = loaded->config.addresses.http;
@@ -186,11 +188,23 @@ ApiClient FindAgent(const ApiClient& given, ParsedFlags parsed) {
   return options.ok() ? ApiClient(*options) : given;
 }
 
+// Asks the kernel, so groups, ACLs and the directories above the file count. True if it cannot
+// tell.
+bool UserMayRead(const passwd& user, std::vector<gid_t> groups, const std::string& path) {
+  int count = 256;
+  std::vector<gid_t> listed(count);
+  if (getgrouplist(user.pw_name, user.pw_gid, listed.data(), &count) < 0) return true;
+  groups.insert(groups.end(), listed.begin(), listed.begin() + count);
+  const ActAsUser acting(user.pw_uid, user.pw_gid, groups);
+  return faccessat(AT_FDCWD, path.c_str(), R_OK, AT_EACCESS) == 0 || errno != EACCES;
+}
+
 // Root can read a file that the package's user cannot, so the agent would fail at its next start.
 void LookAtAccess(const std::string& path, Evidence& seen) {
-  const passwd* const user = getpwnam(kUser);
-  if (user == nullptr || geteuid() != 0 || seen.config_path != kConfigPath || !Exists(path)) return;
-  if (!UserMayRead(*user, path) && std::ranges::count(seen.unreadable, path) == 0)
+  const passwd* const user = getpwnam(seen.unit.user.c_str());
+  if (user == nullptr || geteuid() != 0 || seen.config_path != kDefaultConfigDir || !Exists(path))
+    return;
+  if (!UserMayRead(*user, seen.unit.groups, path) && std::ranges::count(seen.unreadable, path) == 0)
     seen.unreadable.push_back(path);
 }
 
@@ -220,10 +234,11 @@ void LookAtTlsFiles(const Config& config, Evidence& seen) {
 void LookAtConfiguration(const ParsedFlags& parsed, bool agent_answers, Evidence& seen) {
   const ConfigRequest request = RequestedFiles(parsed);
   // An agent that runs without this folder has another configuration, which is fine.
-  if (agent_answers && request.paths[0] == kConfigPath && !std::filesystem::exists(kConfigPath))
+  if (agent_answers && request.paths[0] == kDefaultConfigDir &&
+      !std::filesystem::exists(kDefaultConfigDir))
     return;
   seen.config_path = request.paths[0];
-  const absl::StatusOr<LoadedConfig> loaded = LoadConfig(request, ReadMachine());
+  const absl::StatusOr<LoadedConfig> loaded = LoadNodeConfig(request);
   if (!loaded.ok()) {
     seen.config_error = std::string(loaded.status().message());
     return;
@@ -233,6 +248,13 @@ void LookAtConfiguration(const ParsedFlags& parsed, bool agent_answers, Evidence
       seen.unenforced.push_back(warning);
   }
   const Config& config = loaded->config;
+  // A script or supervisor may choose the user of a moved node, whatever the unit says.
+  if (struct stat data{};
+      IsMovedNode(seen.config_path) && stat(config.data_dir.c_str(), &data) == 0) {
+    const passwd* const owner = getpwuid(data.st_uid);
+    if (owner != nullptr && IsOneOf(seen.unit.user, {"pharos", "root"}))
+      seen.unit.user = owner->pw_name;
+  }
   seen.server = config.server;
   seen.lacks_bootstrap = config.server && !config.bootstrap && config.bootstrap_expect == 0;
   seen.dns_port = config.ports.dns;
@@ -265,14 +287,15 @@ void LookAtHostNames(const json& self, Evidence& seen) {
 }
 
 void LookAtService(Evidence& seen) {
-  if (!std::filesystem::exists("/run/systemd/system")) return;
-  const auto run = [](const std::vector<std::string>& command) {
-    return RunForOutput({.name = command[0], .arguments = command, .variables = {}}).value_or("");
-  };
-  seen.unit = ParseServiceUnit(run({"systemctl", "show", "pharos.service"}));
-  if (seen.agent_error.empty() || !seen.unit.loaded) return;
-  seen.start_error = LastStartError(
-      run({"journalctl", "--quiet", "--unit=pharos", "--output=cat", "--lines=200"}));
+  if (!HasSystemd()) return;
+  seen.unit = ParseServiceUnit(Systemctl({"show", kPharosUnit}).value_or(""));
+  if (!seen.unit.loaded) return;
+  if (!seen.agent_error.empty()) seen.start_error = LastStartError(UnitOutput(seen.unit.name, 200));
+  if (!IsMovedNode()) return;
+  const auto commands = ParseStartCommands(Systemctl({"cat", kPharosUnit}).value_or(""));
+  seen.unit_has_changed =
+      commands.size() > 1 && absl::StrContains(commands.back().arguments, kDefaultConfigDir) &&
+      !commands.back().arguments.starts_with(commands[commands.size() - 2].arguments + " \"");
 }
 
 void LookAtMachine(Evidence& seen) {
@@ -515,6 +538,8 @@ Evidence Look(const ApiClient& client, const ParsedFlags& parsed) {
         reply.ok() ? absl::StrFormat("the response (HTTP %d) is not from an agent", reply->status)
                    : std::string(reply.status().message());
   }
+  // The unit runs with the package's configuration, and no other.
+  if (RequestedFiles(parsed).paths[0] == kDefaultConfigDir) LookAtService(seen);
   LookAtConfiguration(parsed, seen.agent_error.empty(), seen);
   if (seen.agent_error.empty()) {
     const json leader = Ask(client, "status/leader");
@@ -528,8 +553,6 @@ Evidence Look(const ApiClient& client, const ParsedFlags& parsed) {
     LookAtSecurity(client, self, seen);
     std::ranges::move(FindImportFindings(client, self), std::back_inserter(seen.probed));
   }
-  // The unit runs with the package's configuration, and no other.
-  if (RequestedFiles(parsed).paths[0] == kConfigPath) LookAtService(seen);
   LookAtMachine(seen);
   if (self.is_object()) LookAtHostNames(self, seen);
   return seen;
@@ -574,6 +597,10 @@ absl::StatusOr<int> Examine(const ApiClient& client, const ParsedFlags& parsed, 
   const Evidence seen = Look(FindAgent(client, parsed), parsed);
   std::vector<Finding> findings = Diagnose(seen);
   JudgeResolverConflict(seen, findings);
+  // Unlike systemctl, journalctl does not know aliases.
+  for (Finding& finding : findings)
+    absl::StrReplaceAll({{"journalctl -u pharos", "journalctl -u " + seen.unit.name}},
+                        &finding.mend);
   const bool critical = !findings.empty() && findings[0].critical;
   const bool is_fine = std::ranges::all_of(findings, &Finding::is_note);
   if (*as_json) PrintJson(findings, out);

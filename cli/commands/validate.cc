@@ -4,7 +4,7 @@
 #include "absl/strings/str_join.h"
 #include "agent/start_check.h"
 #include "cli/client/command.h"
-#include "config/load.h"
+#include "cli/client/moved_node.h"
 
 namespace pharos::agent {
 namespace {
@@ -32,7 +32,7 @@ int RunValidate(Arguments arguments, const Streams& streams) {
   ConfigRequest request;
   request.paths = parsed.arguments;
   request.format = std::string(parsed.Last("config-format"));
-  const absl::StatusOr<LoadedConfig> loaded = LoadConfig(request, ReadMachine());
+  const absl::StatusOr<LoadedConfig> loaded = LoadNodeConfig(request);
   const absl::StatusOr<std::vector<std::string>> unchecked =
       loaded.ok() ? CheckCanStartElsewhere(loaded->config) : loaded.status();
   if (!unchecked.ok()) {

@@ -78,6 +78,15 @@ std::string FixForStartError(const Evidence& seen) {
 
 // What only the service runs into: doctor itself has another user, and no sandbox.
 void JudgeService(const Evidence& seen, bool down, Findings& findings) {
+  if (seen.unit_has_changed) {
+    findings.push_back(
+        {false, "unit-changed",
+         absl::StrFormat("The ExecStart of %s.service has changed since the takeover",
+                         seen.unit.name),
+         "The agent starts with the previous options.",
+         "systemctl cat pharos  # copy the options to zz-pharos.conf and "
+         "/etc/pharos.d/consul.args"});
+  }
   if ((down ? seen.unit.loaded : seen.unit.in_use) && seen.data_dir.starts_with('/') &&
       SandboxForbidsWriting(seen.unit, seen.data_dir)) {
     findings.push_back(
@@ -117,7 +126,7 @@ std::string FixForScript(const ServiceUnit& unit, const std::string& line) {
 }
 
 void JudgeScripts(const Evidence& seen, Findings& findings) {
-  if (!seen.unit.in_use) return;
+  if (!seen.unit.in_use || seen.unit.name != "pharos") return;
   for (const Evidence::File& check : seen.script_outputs) {
     for (const absl::string_view line : absl::StrSplit(check.error, '\n')) {
       const std::string fix = FixForScript(seen.unit, std::string(line));
@@ -167,7 +176,9 @@ void JudgeMachine(const Evidence& seen, bool down, Findings& findings) {
     findings.push_back(
         {true, "data-dir", absl::StrFormat("data_dir %s: %s", seen.data_dir, seen.data_error),
          "A server cannot start, and a client agent loses its copy of the catalog when it stops.",
-         FixForDisk(seen, seen.data_error, "chown -R pharos:pharos " + ShellWord(seen.data_dir))});
+         FixForDisk(seen, seen.data_error,
+                    absl::StrFormat("chown -R %1$s:%1$s %2$s", seen.unit.user,
+                                    ShellWord(seen.data_dir)))});
   }
   if (seen.free_octets >= 0 && seen.free_octets < kRoomOctets) {
     findings.push_back(

@@ -50,7 +50,8 @@ struct Evidence {
   // The machine.
   std::string listen_error;  // Why a listener has no address at all; empty: each has one.
   ServiceUnit unit;
-  std::string start_error;  // Of the unit's last run, from the journal; empty: none is known.
+  bool unit_has_changed = false;  // Consul's ExecStart, since a takeover has replaced it.
+  std::string start_error;        // Of the unit's last run, from the journal; empty: none is known.
   bool clock_synchronized = true;
   // Ports of the configuration that a process which is no agent listens on.
   struct Port {

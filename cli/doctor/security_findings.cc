@@ -28,9 +28,10 @@ void JudgeCredentials(const Evidence& seen, std::vector<Finding>& findings) {
          "pharos tls ca create  # and see \"Renewing certificates\" in the security guide"});
   }
   for (const std::string& path : seen.unreadable) {
-    findings.push_back({false, "unreadable", absl::StrCat("The user pharos cannot read ", path),
+    findings.push_back({false, "unreadable",
+                        absl::StrCat("The user ", seen.unit.user, " cannot read ", path),
                         "The agent cannot start or reload without this file.",
-                        absl::StrCat("chown pharos: ", ShellWord(path),
+                        absl::StrCat("chown ", seen.unit.user, ": ", ShellWord(path),
                                      "  # and check the directories above it")});
   }
 }

@@ -5,6 +5,7 @@
 #include <map>
 
 #include "absl/strings/match.h"
+#include "absl/strings/numbers.h"
 #include "absl/strings/str_cat.h"
 #include "absl/strings/str_split.h"
 #include "absl/strings/strip.h"
@@ -30,6 +31,13 @@ ServiceUnit ParseServiceUnit(const std::string& properties) {
   }
   ServiceUnit unit;
   unit.loaded = values["LoadState"] == "loaded";
+  if (unit.loaded && values.contains("Id")) {
+    unit.name = std::string(absl::StripSuffix(values["Id"], ".service"));
+    unit.user = values["User"].empty() ? "root" : values["User"];
+  }
+  for (const absl::string_view group : absl::StrSplit(values["SupplementaryGroups"], ' ')) {
+    if (gid_t number = 0; absl::SimpleAtoi(group, &number)) unit.groups.push_back(number);
+  }
   unit.in_use = unit.loaded && values["ActiveState"] != "inactive";
   unit.read_only = values["ProtectSystem"] == "strict";
   const auto allow = [&](const char* key, const char* parent) {
@@ -52,6 +60,19 @@ ServiceUnit ParseServiceUnit(const std::string& properties) {
     unit.hidden.insert(unit.hidden.end(), {"/tmp", "/var/tmp"});
   }
   return unit;
+}
+
+std::vector<StartCommand> ParseStartCommands(std::string files) {
+  RE2::GlobalReplace(&files, R"((?m)^[ \t]*[#;].*\n)", "");
+  RE2::GlobalReplace(&files, R"(\\\r?\n)", " ");
+  const RE2 setting(R"re(\s*ExecStart\s*=\s*([-@:+!]*)(?:"[^"]*"|\S+)\s*(.*?)\s*)re");
+  std::vector<StartCommand> commands;
+  for (const absl::string_view line : absl::StrSplit(files, '\n')) {
+    StartCommand command;
+    if (RE2::FullMatch(std::string(line), setting, &command.prefix, &command.arguments))
+      commands.push_back(command);
+  }
+  return commands;
 }
 
 bool SandboxHides(const ServiceUnit& unit, const std::string& path) {

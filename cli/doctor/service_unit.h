@@ -1,12 +1,17 @@
 // What systemd says about the agent's unit: its sandbox, and why it did not start. Pure.
 #pragma once
 
+#include <sys/types.h>
+
 #include <string>
 #include <vector>
 
 namespace pharos::agent {
 
 struct ServiceUnit {
+  std::string name = "pharos";  // On a moved node, that is an alias of Consul's unit.
+  std::string user = "pharos";
+  std::vector<gid_t> groups;  // The numbers in SupplementaryGroups.
   bool loaded = false;
   bool in_use = false;     // It runs, is being restarted, or has failed.
   bool read_only = false;  // ProtectSystem=strict
@@ -16,6 +21,14 @@ struct ServiceUnit {
 
 // From the output of `systemctl show`.
 ServiceUnit ParseServiceUnit(const std::string& properties);
+
+// From the output of `systemctl cat`: each ExecStart that is not empty, also if a drop-in replaces
+// it.
+struct StartCommand {
+  std::string prefix;     // The special characters before the program.
+  std::string arguments;  // As written, with their quotes, variables and specifiers.
+};
+std::vector<StartCommand> ParseStartCommands(std::string files);
 
 // Whether the sandbox keeps the agent from seeing, or from writing to, an absolute path.
 bool SandboxHides(const ServiceUnit& unit, const std::string& path);

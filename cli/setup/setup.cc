@@ -22,13 +22,13 @@
 #include "base/ip_address.h"
 #include "base/name_service.h"
 #include "base/status_macros.h"
-#include "base/times.h"
 #include "cli/client/api_command.h"
 #include "cli/client/child_command.h"
+#include "cli/client/moved_node.h"
+#include "cli/client/wait_for.h"
 #include "cli/doctor/port_holder.h"
 #include "cli/setup/resolver_probe.h"
 #include "cli/setup/resolver_setup.h"
-#include "config/load.h"
 #include "re2/re2.h"
 
 namespace pharos::agent {
@@ -44,9 +44,7 @@ constexpr absl::Duration kAskEvery = absl::Milliseconds(250);
 constexpr char kJournal[] = "/var/lib/pharos-setup/undo.json";
 
 absl::StatusOr<LoadedConfig> LoadAgentConfig() {
-  ConfigRequest request;
-  request.paths = {"/etc/pharos.d"};
-  return LoadConfig(request, ReadMachine());
+  return LoadNodeConfig({.paths = {kDefaultConfigDir}});
 }
 
 std::optional<std::string> ReadText(const std::string& path) {
@@ -87,12 +85,8 @@ bool Works(const std::string& domain) {
 }
 
 bool HoldsSoon(const std::function<bool()>& condition) {
-  const MonotonicTime until = MonotonicTime::Now() + kWorksWithin;
-  while (!condition()) {
-    if (MonotonicTime::Now() > until) return false;
-    absl::SleepFor(kAskEvery);
-  }
-  return true;
+  const auto attempt = [&] { return condition() ? absl::OkStatus() : absl::UnavailableError(""); };
+  return WaitFor(kWorksWithin, attempt, kAskEvery).ok();
 }
 
 absl::Status Systemctl(const std::string& verb, const std::string& unit, std::ostream& out) {

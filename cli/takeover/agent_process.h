@@ -1,13 +1,13 @@
-// Finds, kills and starts the agents of this machine, with systemd or without.
+// Finds, kills and starts the processes of this machine's agents.
 #pragma once
 
-#include <sys/types.h>
-
+#include <optional>
 #include <string>
 #include <vector>
 
 #include "absl/status/statusor.h"
-#include "config/load.h"
+#include "cli/client/act_as_user.h"
+#include "cli/client/moved_node.h"
 #include "proto/takeover.pb.h"
 
 namespace pharos::agent {
@@ -20,28 +20,23 @@ class ActAsAgent {
  public:
   explicit ActAsAgent(const AgentProcess& agent);
   ~ActAsAgent();
-  ActAsAgent(const ActAsAgent&) = delete;
-  ActAsAgent& operator=(const ActAsAgent&) = delete;
 
  private:
-  takeover::v1::User own_;
-  std::string directory_;
+  std::string own_directory_;
+  std::optional<ActAsUser> user_;
 };
 
 // Those that share this process's root directory and network.
 std::vector<AgentProcess> FindConsulAgents();
 
-// How Pharos runs in place of `consul`: as the package's unit if that has a unit, otherwise as the
-// same user and with the same environment.
-absl::StatusOr<AgentProcess> PlanPharosProcess(const AgentProcess& consul,
-                                               const std::string& config_dir,
-                                               const std::string& data_dir);
+std::string OwnProgram();
+bool IsPharosProgram(const std::string& path);
 
-// With an absolute data_dir.
-absl::StatusOr<LoadedConfig> LoadAgentConfig(const AgentProcess& agent);
+ConsulCommand CommandOf(const AgentProcess& agent);
 
-// The units that systemd stops when the agent ends.
-std::vector<std::string> UnitsBoundTo(const AgentProcess& agent);
+// With an absolute data_dir. `overrides` are more files, which are read last.
+absl::StatusOr<LoadedConfig> LoadAgentConfig(const AgentProcess& agent,
+                                             const std::vector<std::string>& overrides = {});
 
 bool IsAgentRunning(const AgentProcess& agent);
 
@@ -49,14 +44,9 @@ bool IsAgentRunning(const AgentProcess& agent);
 // handlers.
 void ReloadAgent(const AgentProcess& agent);
 
-// Each of these can be repeated.
-
-// Ends it without letting it leave its cluster, and keeps systemd from starting it again. Units
-// that require it go on.
+// Ends it, if it is running, without letting it leave its cluster.
 absl::Status KillAgent(const AgentProcess& agent);
-// Lets systemd start it again.
-absl::Status UnblockAgent(const AgentProcess& agent);
-absl::Status StartAgent(const AgentProcess& agent);
+absl::Status StartDetached(const AgentProcess& agent);
 
 // The end of its output, for an error message.
 std::string LastOutputOf(const AgentProcess& agent);

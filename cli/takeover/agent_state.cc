@@ -8,7 +8,7 @@
 #include "agent/local/body.h"
 #include "base/file.h"
 #include "base/status_macros.h"
-#include "cli/takeover/wait_for.h"
+#include "cli/client/wait_for.h"
 #include "http/json/check_body.h"
 #include "http/json/service_body.h"
 

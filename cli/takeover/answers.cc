@@ -62,17 +62,15 @@ absl::Status CompareInstances(const Journal& journal, const AgentState& all,
       return absl::UnavailableError(absl::StrFormat("the instance %s is %s instead of %s", id,
                                                     now[id].description(), before.description()));
     }
-    if (!before.is_healthy() || now[id].is_healthy()) continue;
-    std::string why;
-    for (const nlohmann::json& check : entry.checks) {
-      const std::string service = TextField(check, "ServiceID");
-      if (TextField(check, "Status") == "critical" && (service.empty() || service == id)) {
-        why =
-            absl::StrFormat("the check %s is critical, with the output \"%s\"",
-                            TextField(check, "CheckID"), TextField(check, "Output").substr(0, 300));
-      }
-    }
-    return absl::UnavailableError(absl::StrFormat("the instance %s was healthy, but %s", id, why));
+  }
+  for (const nlohmann::json& check : entry.checks) {
+    const std::string id = TextField(check, "CheckID"), status = TextField(check, "Status");
+    const auto before = journal.statuses().find(id);
+    if (before == journal.statuses().end() || before->second == status || !all.checks.contains(id))
+      continue;
+    return absl::UnavailableError(
+        absl::StrFormat("the check %s was %s, but is %s, with the output \"%s\"", id,
+                        before->second, status, TextField(check, "Output").substr(0, 300)));
   }
   return absl::OkStatus();
 }

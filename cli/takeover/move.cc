@@ -12,20 +12,21 @@
 
 #include "absl/strings/str_cat.h"
 #include "absl/strings/str_format.h"
+#include "absl/strings/str_split.h"
 #include "agent/node_id.h"
 #include "base/file.h"
 #include "base/status_macros.h"
-#include "base/text.h"
 #include "base/url.h"
 #include "cli/client/api_command.h"
+#include "cli/client/systemd.h"
+#include "cli/client/wait_for.h"
 #include "cli/import/agent_copy.h"
 #include "cli/import/import_json.h"
+#include "cli/takeover/agent_switch.h"
 #include "cli/takeover/answers.h"
+#include "cli/takeover/config_dir.h"
 #include "cli/takeover/consul_files.h"
-#include "cli/takeover/journal_file.h"
-#include "cli/takeover/pharos_config.h"
 #include "cli/takeover/pool_client.h"
-#include "cli/takeover/wait_for.h"
 
 namespace pharos::agent {
 namespace {
@@ -101,7 +102,6 @@ class Move {
       : context_(context),
         journal_(journal),
         node_(journal.node()),
-        files_(journal.files().begin(), journal.files().end()),
         consul_{"Consul", context.consul, journal.consul(), ReadConsulState},
         pharos_{"Pharos", context.pharos, journal.pharos(), ReadPharosState} {}
 
@@ -119,7 +119,7 @@ class Move {
   static absl::Status Load(Side& side);
   absl::Status SetDirection(bool goes_back);
   absl::Status MakeDataDir() const;
-  absl::Status NoteNames(const Side& old);
+  absl::Status NoteWhatWorks(const Side& old);
   // Without a record in the pool, it uses `otherwise`.
   absl::Status Withdraw(const Side& side, std::optional<gossip::NodeState> otherwise = {}) const;
   absl::Status CopyState(const Side& from, const Side& to,
@@ -131,13 +131,11 @@ class Move {
   absl::Status WaitForConsulChecks() const;
   absl::Status Confirm(const Side& next) const;
   absl::Status Release(const Side& old, const Side& next) const;
-  absl::Status RestoreDeniedNames() const;
   absl::Status RemovePharosFiles() const;
 
   const TakeoverContext& context_;
   Journal& journal_;
   const std::string node_;
-  const ConfigFiles files_;
   Side consul_, pharos_;
 };
 
@@ -166,11 +164,17 @@ absl::Status Move::MakeDataDir() const {
                                                           : FileError("give away", path, errno);
 }
 
-absl::Status Move::NoteNames(const Side& old) {
+absl::Status Move::NoteWhatWorks(const Side& old) {
   if (journal_.is_copied() || !IsAgentRunning(old.process)) return absl::OkStatus();
   const std::vector<std::string> names =
       ResolvedNames(old.config, Read(old).value_or(CatalogNode()));
   journal_.mutable_names()->Assign(names.begin(), names.end());
+  const std::string bound =
+      old.process.unit().empty() ? "" : UnitProperty(old.process.unit(), "BoundBy");
+  for (const absl::string_view unit : absl::StrSplit(bound, ' ', absl::SkipEmpty())) {
+    if (Systemctl({"is-active", std::string(unit)}).ok())
+      journal_.add_bound_units(std::string(unit));
+  }
   return Save();
 }
 
@@ -197,7 +201,9 @@ absl::Status Move::CopyState(const Side& from, const Side& to,
     RETURN_IF_ERROR(write(std::move(state)));
   }
   // A move that is put back is compared with its own start.
-  if (journal_.instances().empty()) {
+  if (journal_.statuses().empty()) {
+    for (const json& check : entry->checks)
+      (*journal_.mutable_statuses())[TextField(check, "CheckID")] = TextField(check, "Status");
     const NodeInstances instances = entry->Instances();
     journal_.mutable_instances()->insert(instances.begin(), instances.end());
   }
@@ -242,16 +248,16 @@ absl::Status Move::WaitForReport(const Side& side) const {
       absl::StrCat(status.message(), ":\n", LastOutputOf(side.process)));
 }
 
-// Until the checks that the catalog has as healthy are so again, or have had the time to run.
+// Until the checks have the status that the catalog has, or have had the time to run.
 absl::Status Move::WaitForConsulChecks() const {
   ASSIGN_OR_RETURN(const CatalogNode entry, Read(consul_));
   ASSIGN_OR_RETURN(const AgentState state, consul_.ReadState());
-  std::vector<std::string> healthy;
+  std::vector<std::string> awaited;
   std::set<std::string> ttls;
   absl::Duration longest;
   for (const auto& [id, check] : WithConfigured(state, consul_.config).checks) {
-    if (entry.StatusOf(id).empty() || entry.StatusOf(id) == "critical") continue;
-    healthy.push_back(id);
+    if (entry.StatusOf(id).empty()) continue;
+    awaited.push_back(id);
     if (check.ttl > absl::ZeroDuration()) ttls.insert(id);
     longest = std::max(longest, check.interval * std::max(check.success_before_passing, 1));
   }
@@ -266,17 +272,20 @@ absl::Status Move::WaitForConsulChecks() const {
         // Consul does not read the stored result of a TTL check in a service's file.
         for (const auto& [id, check] : checks.items()) {
           if (!ttls.contains(id)) continue;
-          if (TextField(check, "Status") == "critical" && TextField(check, "Output").empty()) {
+          if (TextField(check, "Status") != entry.StatusOf(id) &&
+              TextField(check, "Output").empty()) {
             RETURN_IF_ERROR(local.Put("agent/check/update/" + EncodePathPart(id), {},
                                       json({{"Status", entry.StatusOf(id)}}).dump()));
           }
           ttls.erase(id);
         }
-        for (const std::string& id : healthy) {
+        for (const std::string& id : awaited) {
           // Until it has reached a server, ACLs hide all checks.
-          if (!IsOneOf(TextField(FieldOf(checks, id), "Status"), {"passing", "warning"}))
+          const json& check = FieldOf(checks, id);
+          const std::string now = TextField(check, "Status"), before = entry.StatusOf(id);
+          if (now != before && (now == "critical" || TextField(check, "Output").empty()))
             return absl::UnavailableError(
-                absl::StrFormat("the check %s does not pass in Consul", id));
+                absl::StrFormat("the check %s is not %s in Consul", id, before));
         }
         return absl::OkStatus();
       });
@@ -342,13 +351,13 @@ absl::Status Move::ToPharos() {
   RETURN_IF_ERROR(SetDirection(false));
   RETURN_IF_ERROR(Load(consul_));
   if (!journal_.is_copied()) {
-    RETURN_IF_ERROR(WriteConfigFiles(files_, context_.config_dir, pharos_.process));
+    RETURN_IF_ERROR(WriteOverrides(context_.config_dir, journal_));
     RETURN_IF_ERROR(MakeDataDir());
   }
   RETURN_IF_ERROR(Load(pharos_));
-  RETURN_IF_ERROR(NoteNames(consul_));
+  RETURN_IF_ERROR(NoteWhatWorks(consul_));
   context_.Say("Replacing Consul by Pharos.");
-  RETURN_IF_ERROR(KillAgent(consul_.process));
+  RETURN_IF_ERROR(StopAgent(journal_, consul_.process));
   RETURN_IF_ERROR(Withdraw(consul_));
   RETURN_IF_ERROR(CopyState(consul_, pharos_, [this](const AgentState& state) {
     LoadNodeId(journal_.node_id(), journal_.data_dir(), node_);
@@ -356,34 +365,21 @@ absl::Status Move::ToPharos() {
   }));
   journal_.set_is_copied(true);
   RETURN_IF_ERROR(Save());
-  RETURN_IF_ERROR(StartAgent(pharos_.process));
+  RETURN_IF_ERROR(StartAgent(journal_, pharos_.process));
   context_.Say("Comparing the answers.");
   RETURN_IF_ERROR(WaitForReport(pharos_));
   RETURN_IF_ERROR(Confirm(pharos_));
   RETURN_IF_ERROR(Release(consul_, pharos_));
+  RETURN_IF_ERROR(FinishSwitch(journal_));
   journal_.set_is_finished(true);
+  journal_.clear_bound_units();
+  journal_.clear_statuses();
   journal_.clear_instances();
   journal_.clear_names();
   return Save();
 }
 
-// A check that has failed under Pharos would deny its name there until Consul has reported. So the
-// import gets the node at once, if Consul's entry is not itself a copy.
-absl::Status Move::RestoreDeniedNames() const {
-  if (journal_.instances().empty()) return absl::OkStatus();
-  ASSIGN_OR_RETURN(const CatalogNode entry, Read(pharos_));
-  ASSIGN_OR_RETURN(const CatalogNode original, Read(consul_));
-  const bool is_denied = std::ranges::any_of(entry.Instances(), [this](const auto& each) {
-    const auto before = journal_.instances().find(each.first);
-    return !each.second.is_healthy() && before != journal_.instances().end() &&
-           before->second.is_healthy();
-  });
-  if (!is_denied || original.StatusOf(kAgentCheck) != "passing") return absl::OkStatus();
-  return HandToImport(context_.pharos, node_);
-}
-
 absl::Status Move::RemovePharosFiles() const {
-  RETURN_IF_ERROR(RemoveConfigFiles(files_));
   {
     // It was empty before the move.
     const ActAsAgent acting(pharos_.process);
@@ -394,8 +390,7 @@ absl::Status Move::RemovePharosFiles() const {
       if (error) return FileError("empty", folder, error.value());
     }
   }
-  RETURN_IF_ERROR(UnblockAgent(pharos_.process));
-  return RemoveJournal(context_.config_dir);
+  return RemoveOverridesAndJournal(context_.config_dir, journal_);
 }
 
 // Whatever fails before Consul runs again is only a warning.
@@ -408,7 +403,7 @@ absl::StatusOr<bool> Move::ToConsul() {
     RETURN_IF_ERROR(RemovePharosFiles());
     return true;
   }
-  if (journal_.names().empty()) context_.Warn(NoteNames(pharos_));
+  if (journal_.names().empty()) context_.Warn(NoteWhatWorks(pharos_));
   context_.Say("Replacing Pharos by Consul.");
   if (!IsAgentRunning(consul_.process)) {
     // The leader removes a node with a serfHealth check unless the pool has a member of that name.
@@ -416,9 +411,13 @@ absl::StatusOr<bool> Move::ToConsul() {
     if (member && member->nodes.size() == 1) context_.Warn(Withdraw(consul_, member->nodes[0]));
     context_.Warn(BlockReports(context_.consul, node_, journal_.node_id()));
   }
-  RETURN_IF_ERROR(KillAgent(pharos_.process));
+  RETURN_IF_ERROR(StopAgent(journal_, pharos_.process));
   context_.Warn(Withdraw(pharos_));
-  context_.Warn(RestoreDeniedNames());
+  // After a failed move, what Pharos has reported may be wrong. So the import gets the node at
+  // once, unless Consul's entry is itself a copy.
+  if (!journal_.instances().empty() &&
+      Read(consul_).value_or(CatalogNode()).StatusOf(kAgentCheck) == "passing")
+    context_.Warn(HandToImport(context_.pharos, node_));
   if (!IsAgentRunning(consul_.process)) {
     context_.Warn(CopyState(pharos_, consul_, [this](AgentState state) {
       const AgentState all = WithConfigured(state, consul_.config);
@@ -431,8 +430,9 @@ absl::StatusOr<bool> Move::ToConsul() {
   }
   journal_.set_is_copied(true);
   context_.Warn(Save());
-  RETURN_IF_ERROR(StartAgent(consul_.process));
+  RETURN_IF_ERROR(StartAgent(journal_, consul_.process));
   RETURN_IF_ERROR(Retry([this] { return WaitForConsulChecks(); }));
+  RETURN_IF_ERROR(FinishSwitch(journal_));
   RETURN_IF_ERROR(
       Retry([this] { return AllowReports(context_.consul, node_, journal_.node_id()); }));
   context_.Say("Waiting for Consul to report, which can take 30 seconds.");

@@ -9,8 +9,8 @@
 #include "base/random.h"
 #include "base/status_macros.h"
 #include "cli/client/api_command.h"
+#include "cli/client/wait_for.h"
 #include "cli/import/import_json.h"
-#include "cli/takeover/wait_for.h"
 #include "cluster/gossip/keyring_file.h"
 #include "cluster/gossip/serf_messages.h"
 #include "cluster/gossip/stream_socket.h"
@@ -43,34 +43,24 @@ absl::StatusOr<std::string> SendToPool(const SocketAddress& server, const std::s
   return reader.message();
 }
 
-}  // namespace
-
-absl::StatusOr<std::vector<std::string>> ReadGossipKeys(const Config& config) {
+absl::StatusOr<gossip::Keyring> ReadKeyring(const Config& config) {
   // Not through the DataFile, which would write a copy into Consul's directory.
   const std::string path = gossip::KeyringFile(config.data_dir, "local").path();
-  const absl::StatusOr<std::string> text = ReadFile(path, size_t{1} << 20);
-  std::vector<std::string> keys;
-  if (!config.gossip.keep_keys || absl::IsNotFound(text.status())) {
-    if (!config.gossip.encrypt.empty()) keys.push_back(config.gossip.encrypt);
-    return keys;
-  }
+  const std::string& configured = config.gossip.encrypt;
+  absl::StatusOr<std::string> text = ReadFile(path, size_t{1} << 20);
+  if (!config.gossip.keep_keys || absl::IsNotFound(text.status()))
+    text = configured.empty() ? "[]" : nlohmann::json::array({configured}).dump();
   RETURN_IF_ERROR(text.status());
-  const nlohmann::json listed = nlohmann::json::parse(*text, nullptr, false);
-  if (!listed.is_array()) return absl::DataLossError(path + " is damaged; expected a JSON list");
-  for (const nlohmann::json& key : listed) {
-    if (key.is_string()) keys.push_back(key.get<std::string>());
-  }
-  return keys;
+  if (std::optional<gossip::Keyring> keyring = gossip::ParseKeyring(*text)) return *keyring;
+  return absl::DataLossError(path + " is damaged; expected a JSON list of keys");
 }
 
-absl::StatusOr<PoolClient> PoolClient::Make(const ApiClient& cluster,
-                                            const std::vector<std::string>& keys, bool encrypts) {
+}  // namespace
+
+absl::StatusOr<PoolClient> PoolClient::For(const ApiClient& cluster, const Config& config) {
   PoolClient pool;
-  pool.encrypts_ = encrypts;
-  for (const std::string& text : keys) {
-    ASSIGN_OR_RETURN(std::string key, gossip::ParseKey(text));
-    RETURN_IF_ERROR(pool.keyring_.Install(std::move(key)));
-  }
+  pool.encrypts_ = config.gossip.verify_outgoing;
+  ASSIGN_OR_RETURN(pool.keyring_, ReadKeyring(config));
   ASSIGN_OR_RETURN(const nlohmann::json members, ReadList(cluster, "agent/members"));
   for (const nlohmann::json& member : members) {
     const std::optional<IpAddress> ip = IpAddress::Parse(TextField(member, "Addr"));
@@ -84,11 +74,6 @@ absl::StatusOr<PoolClient> PoolClient::Make(const ApiClient& cluster,
         absl::StrFormat("%s lists no live server", cluster.options().base_url));
   }
   return pool;
-}
-
-absl::StatusOr<PoolClient> PoolClient::For(const ApiClient& cluster, const Config& config) {
-  ASSIGN_OR_RETURN(const std::vector<std::string> keys, ReadGossipKeys(config));
-  return Make(cluster, keys, config.gossip.verify_outgoing);
 }
 
 absl::StatusOr<gossip::PushPull> PoolClient::Exchange(const SocketAddress& server,

@@ -12,19 +12,14 @@
 
 namespace pharos::agent {
 
-// The gossip keys that the agent uses, in base64, the primary one first.
-absl::StatusOr<std::vector<std::string>> ReadGossipKeys(const Config& config);
-
 class PoolClient {
  public:
-  // For the live servers that `cluster` lists.
-  static absl::StatusOr<PoolClient> Make(const ApiClient& cluster,
-                                         const std::vector<std::string>& keys, bool encrypts);
-
-  // The same with the keys of the agent that has this configuration.
+  // For the live servers that `cluster` lists, with the keys of the agent that has `config`.
   static absl::StatusOr<PoolClient> For(const ApiClient& cluster, const Config& config);
 
   const std::vector<SocketAddress>& servers() const { return servers_; }
+  // The primary one, in base64; empty without encryption.
+  std::string key() const { return keyring_.empty() ? "" : gossip::FormatKey(keyring_.keys()[0]); }
 
   // Asks every server, and returns the newest record; nullopt if none has one.
   absl::StatusOr<std::optional<gossip::NodeState>> FindMember(const std::string& name) const;

@@ -1,6 +1,7 @@
 #include "cli/takeover/preflight.h"
 
 #include <fcntl.h>
+#include <sys/xattr.h>
 #include <unistd.h>
 
 #include <cerrno>
@@ -11,27 +12,29 @@
 #include <utility>
 #include <vector>
 
-#include "absl/strings/ascii.h"
 #include "absl/strings/escaping.h"
 #include "absl/strings/match.h"
 #include "absl/strings/str_format.h"
 #include "absl/strings/str_join.h"
 #include "agent/local/state.h"
 #include "agent/role/cluster_setup.h"
+#include "agent/start_check.h"
 #include "base/file.h"
 #include "base/socket.h"
 #include "base/status_macros.h"
 #include "base/url.h"
+#include "cli/client/wait_for.h"
 #include "cli/doctor/security_probes.h"
 #include "cli/import/agent_copy.h"
 #include "cli/import/import_heartbeat.h"
 #include "cli/import/import_json.h"
 #include "cli/import/importer.h"
+#include "cli/takeover/agent_switch.h"
+#include "cli/takeover/answers.h"
 #include "cli/takeover/catalog_node.h"
+#include "cli/takeover/config_dir.h"
 #include "cli/takeover/consul_files.h"
-#include "cli/takeover/pharos_config.h"
 #include "cli/takeover/pool_client.h"
-#include "cli/takeover/wait_for.h"
 #include "cluster/peer/port_probe.h"
 #include "registry/acl_state.h"
 
@@ -67,8 +70,10 @@ absl::StatusOr<LocalConsul> FindLocalConsul(const std::string& node) {
                         absl::StrJoin(names, ", ")));
   }
   if (found[0].loaded.config.server) {
-    return absl::FailedPreconditionError(absl::StrFormat(
-        "%s is a Consul server; only client agents move", found[0].loaded.config.node_name));
+    return absl::FailedPreconditionError(
+        absl::StrFormat("%s is a Consul server; only client agents move. The migration guide shows "
+                        "how to make it one",
+                        found[0].loaded.config.node_name));
   }
   return std::move(found[0]);
 }
@@ -143,7 +148,14 @@ absl::Status CheckPharosServers(const ApiClient& cluster, const Config& config,
       Because("Pharos could not join. If its cluster has another gossip key, set "
               "`encrypt` in a file in -config-dir",
               pool.FindMember(config.node_name).status()));
-  if (config.cluster.tls.issued) return absl::OkStatus();  // It has no certificate yet.
+  if (config.cluster.tls.issued) {  // It has no certificate yet.
+    ASSIGN_OR_RETURN(const json self, cluster.GetSelf());
+    if (FieldOf(FieldOf(self, "Config"), "Server") != true ||
+        FieldOf(FieldOf(self, "DebugConfig"), "AutoEncryptAllowTLS") == true)
+      return absl::OkStatus();
+    return absl::FailedPreconditionError(
+        "the node uses auto_encrypt; set auto_encrypt.allow_tls on the Pharos servers");
+  }
   ASSIGN_OR_RETURN(const json members, ReadList(cluster, "agent/members"));
   const ActAsAgent acting(pharos);
   for (const ProbedServer& server : LivingServersOf(members)) {
@@ -158,23 +170,24 @@ absl::Status CheckPharosServers(const ApiClient& cluster, const Config& config,
   return absl::OkStatus();
 }
 
-absl::Status CheckToken(const ApiClient& cluster, const std::string& token, const char* resource,
-                        const std::string& name, const char* remedy) {
+absl::Status CheckToken(const ApiClient& cluster, const std::string& token, const char* access,
+                        const char* resource, const std::string& name, const char* remedy) {
   ApiOptions options = cluster.options();
   options.token = token.empty() ? std::string(acl::kAnonymousSecret) : token;
   const absl::StatusOr<json> answer = ApiClient(options).SendJson(
       "POST", "internal/acl/authorize",
-      json::array({{{"Resource", resource}, {"Segment", name}, {"Access", "write"}}}));
+      json::array({{{"Resource", resource}, {"Segment", name}, {"Access", access}}}));
   if (!answer.ok() && !absl::IsPermissionDenied(answer.status())) return answer.status();
   if (answer.ok() && answer->is_array() && !answer->empty() &&
       FieldOf((*answer)[0], "Allow") == true)
     return absl::OkStatus();
-  return absl::PermissionDeniedError(
-      absl::StrFormat("the token for the %s %s %s in Pharos. %s", resource, name,
-                      answer.ok() ? "may not register it" : "does not exist", remedy));
+  return absl::PermissionDeniedError(absl::StrFormat(
+      "the token for the %s %s %s in Pharos. %s", resource, name,
+      answer.ok() ? absl::StrFormat("lacks %s:%s", resource, access) : "does not exist", remedy));
 }
 
-absl::Status CheckTokens(const ApiClient& cluster, const Config& config, const AgentState& state) {
+absl::Status CheckTokens(const ApiClient& cluster, const Config& config, const AgentState& state,
+                         bool resolves) {
   ASSIGN_OR_RETURN(const AclAccess access, FindAclAccess(cluster));
   if (access == AclAccess::kDisabled) return absl::OkStatus();
   const auto stored_or = [&](const char* kind, const std::string& configured) {
@@ -183,32 +196,43 @@ absl::Status CheckTokens(const ApiClient& cluster, const Config& config, const A
   const auto or_default = [&](const std::string& token) {
     return token.empty() ? stored_or("default", config.acl.default_token) : token;
   };
-  RETURN_IF_ERROR(CheckToken(
-      cluster, or_default(stored_or("agent", config.acl.agent_token)), "node", config.node_name,
+  const char* const remedy =
       "A token from `set-agent-token` can be read only with acl.enable_token_persistence; "
-      "otherwise set acl.tokens in a file in -config-dir"));
+      "otherwise set acl.tokens in a file in -config-dir";
+  RETURN_IF_ERROR(CheckToken(cluster, or_default(stored_or("agent", config.acl.agent_token)),
+                             "write", "node", config.node_name, remedy));
+  if (resolves) {
+    RETURN_IF_ERROR(Because("DNS would deny names",
+                            CheckToken(cluster, or_default(stored_or("dns", config.acl.dns_token)),
+                                       "read", "node", config.node_name, remedy)));
+  }
   const std::string for_files =
       stored_or("config_file_service_registration", config.acl.file_registration_token);
   for (const auto& [id, service] : WithConfigured(state, config).services) {
     const std::string token =
         service.token.empty() && !state.services.contains(id) ? for_files : service.token;
     RETURN_IF_ERROR(
-        CheckToken(cluster, or_default(token), "service", service.name,
+        CheckToken(cluster, or_default(token), "write", "service", service.name,
                    "Register it with one that does; tokens from logins are not copied"));
   }
   return absl::OkStatus();
 }
 
-absl::Status CheckScripts(const AgentState& all, const AgentProcess& pharos) {
-  const ActAsAgent acting(pharos);
-  for (const auto& [id, check] : all.checks) {
-    if (registry::TypeWordOf(check) != "script" || !absl::StrContains(check.args[0], '/')) continue;
-    if (faccessat(AT_FDCWD, check.args[0].c_str(), X_OK, AT_EACCESS) != 0 && errno == EACCES) {
-      return absl::PermissionDeniedError(absl::StrFormat(
-          "the user of Pharos may not run %s, for the check %s", check.args[0], id));
-    }
+absl::Status CheckPharosStarts(const TakeoverContext& context, const Journal& journal,
+                               const Config& config) {
+  const ActAsAgent acting(journal.pharos());
+  for (const std::string& path : {journal.pharos().program(), context.config_dir}) {
+    if (faccessat(AT_FDCWD, path.c_str(), R_OK | X_OK, AT_EACCESS) != 0 && errno != ENOENT)
+      return FileError("use", path + " as Consul's user", errno);
   }
-  return absl::OkStatus();
+  const auto has_capabilities = [](const AgentProcess& agent) {
+    return getxattr(agent.program().c_str(), "security.capability", nullptr, 0) > 0;
+  };
+  if (config.ports.dns == 53 && !absl::StrContains(journal.drop_in(), "ExecStart=") &&
+      has_capabilities(journal.consul()) && !has_capabilities(journal.pharos()))
+    return absl::PermissionDeniedError("port 53 needs `setcap cap_net_bind_service=ep " +
+                                       journal.pharos().program() + "`");
+  return CheckCanStart(config);
 }
 
 using Losses = std::vector<std::string>;
@@ -293,11 +317,38 @@ absl::Status AddSessions(const ApiClient& cluster, const std::string& node, Loss
   return absl::OkStatus();
 }
 
+// What the node uses, and Pharos or its cluster lacks.
+absl::Status AddMissingFeatures(const TakeoverContext& context, const CatalogNode& entry,
+                                const LoadedConfig& next, Losses& losses) {
+  for (const auto& [id, service] : entry.services.items()) {
+    if (!TextField(service, "Kind").empty() ||
+        FieldOf(FieldOf(service, "Connect"), "Native") == true)
+      losses.push_back("the traffic of " + id + ", as Pharos has no service mesh");
+  }
+  for (const std::string key : {"telemetry.statsite_address", "telemetry.circonus_api_token"}) {
+    const Value* const value = next.settings.FindPath(key);
+    if (value != nullptr && !value->text.empty()) losses.push_back("the metrics for " + key);
+  }
+  if (next.config.tls.issued && next.config.ports.https > 0 &&
+      FieldOf(context.pharos.GetJson("connect/ca/roots").value_or(json()), "Roots").empty())
+    losses.emplace_back(
+        "HTTPS with the certificate from auto_encrypt, as the Pharos servers have no "
+        "connect.ca_config");
+  ASSIGN_OR_RETURN(const json before, ReadList(context.consul, "catalog/datacenters"));
+  ASSIGN_OR_RETURN(const json after, ReadList(context.pharos, "catalog/datacenters"));
+  for (const std::string name : before) {
+    if (std::find(after.begin(), after.end(), name) == after.end() &&
+        context.consul.GetJson("catalog/services", {{"dc", name}}).ok())
+      losses.push_back("the names of " + name + ", which the Pharos servers have not joined");
+  }
+  return absl::OkStatus();
+}
+
 absl::Status Confirm(const TakeoverContext& context, const Losses& losses) {
   for (const std::string& loss : losses) context.Say("Would end: " + absl::Utf8SafeCEscape(loss));
   if (losses.empty() || context.forces) return absl::OkStatus();
   return absl::FailedPreconditionError(
-      "the move would end what is listed above. Stop or move those programs first, or add -force");
+      "the move would end what is listed above. Resolve that first, or add -force");
 }
 
 // Going back kills the process that the move has started, and empties its data directory.
@@ -313,19 +364,6 @@ absl::Status CheckIsStillClient(const Journal& journal, const Config& consul) {
                          {consul.gossip.lan.bind, static_cast<uint16_t>(consul.ports.serf_lan)}));
 }
 
-// Settings that cannot stay as they are; null removes one.
-absl::StatusOr<json> OwnSettings(const TakeoverContext& context, const Journal& journal,
-                                 const std::vector<std::string>& keys) {
-  ASSIGN_OR_RETURN(const PoolClient pool, PoolClient::Make(context.pharos, {}, false));
-  json own = {{"data_dir", context.data_dir}, {"retry_join", json::array()}};
-  for (const SocketAddress& server : pool.servers()) own["retry_join"].push_back(server.ToString());
-  for (const char* key : {"start_join", "start_join_wan", "retry_join_wan", "pid_file", "encrypt"})
-    own[key] = nullptr;
-  if (!keys.empty()) own["encrypt"] = keys[0];                      // It may have been rotated.
-  if (!journal.pharos().unit().empty()) own["log_file"] = nullptr;  // The unit may not write there.
-  return own;
-}
-
 }  // namespace
 
 absl::StatusOr<Journal> PlanTakeover(const TakeoverContext& context) {
@@ -333,6 +371,12 @@ absl::StatusOr<Journal> PlanTakeover(const TakeoverContext& context) {
   const Config& old = consul.loaded.config;
   RETURN_IF_ERROR(CheckCluster(context.consul, old, false));
   RETURN_IF_ERROR(CheckCluster(context.pharos, old, true));
+  for (const std::filesystem::path file : consul.loaded.names) {
+    if (std::error_code error;
+        std::filesystem::equivalent(file.parent_path(), context.config_dir, error))
+      return absl::InvalidArgumentError(
+          "Consul reads -config-dir; expected a directory for Pharos alone");
+  }
   RETURN_IF_ERROR(CheckDirectory(context.data_dir));
   RETURN_IF_ERROR(CheckImport(context.pharos, "Pharos"));
   RETURN_IF_ERROR(CheckImport(context.consul, "Consul"));
@@ -341,11 +385,8 @@ absl::StatusOr<Journal> PlanTakeover(const TakeoverContext& context) {
   journal.set_node(old.node_name);
   journal.set_data_dir(context.data_dir);
   *journal.mutable_consul() = consul.process;
-  ASSIGN_OR_RETURN(*journal.mutable_pharos(),
-                   PlanPharosProcess(consul.process, context.config_dir, context.data_dir));
-  ASSIGN_OR_RETURN(const std::vector<std::string> keys, ReadGossipKeys(old));
-  ASSIGN_OR_RETURN(const PoolClient pool,
-                   PoolClient::Make(context.consul, keys, old.gossip.verify_outgoing));
+  RETURN_IF_ERROR(PlanSwitch(context, journal));
+  ASSIGN_OR_RETURN(const PoolClient pool, PoolClient::For(context.consul, old));
   const auto found = pool.FindMember(old.node_name);
   RETURN_IF_ERROR(Because(
       "cannot reach Consul's pool. With disable_keyring_file, `encrypt` must be the current key",
@@ -365,38 +406,35 @@ absl::StatusOr<Journal> PlanTakeover(const TakeoverContext& context) {
     return CheckCopy(context.pharos, context.consul, old.node_name);
   }));
 
-  ASSIGN_OR_RETURN(const json own, OwnSettings(context, journal, keys));
-  ConfigFiles files;
-  AgentState state;
-  {
+  const auto read_state = [&] {
     const ActAsAgent acting(consul.process);
-    ASSIGN_OR_RETURN(files, PlanConfigFiles(consul.loaded, own, context.config_dir));
-    ASSIGN_OR_RETURN(state, ReadConsulState(old));
-  }
-  journal.mutable_files()->insert(files.begin(), files.end());
+    return ReadConsulState(old);
+  };
+  ASSIGN_OR_RETURN(const AgentState state, read_state());
   const absl::StatusOr<LoadedConfig> next =
-      TryConfigFiles(files, context.config_dir, journal.pharos());
-  RETURN_IF_ERROR(Because("Pharos could not start", next.status()));
+      PlanOverrides(context, pool.key() == old.gossip.encrypt ? "" : pool.key(), journal);
+  RETURN_IF_ERROR(
+      Because("Pharos could not start",
+              next.ok() ? CheckPharosStarts(context, journal, next->config) : next.status()));
   RETURN_IF_ERROR(CheckIsSameNode(old, next->config, journal));
   RETURN_IF_ERROR(CheckPharosServers(context.pharos, next->config, journal.pharos()));
-  RETURN_IF_ERROR(CheckTokens(context.pharos, next->config, state));
+  RETURN_IF_ERROR(
+      CheckTokens(context.pharos, next->config, state, !ResolvedNames(old, {}).empty()));
   const AgentState all = WithConfigured(state, next->config);
-  RETURN_IF_ERROR(CheckScripts(all, journal.pharos()));
 
   context.Say(absl::StrFormat(
       "Node %s: %d services and %d checks, of which %d and %d were registered through the API; %d "
       "in maintenance; %d stored tokens.",
       old.node_name, all.services.size(), all.checks.size(), state.services.size(),
       state.checks.size(), state.maintenance.size(), state.tokens.size()));
-  for (const auto& [path, text] : files) context.Say("Configuration: " + path);
+  for (const auto& [path, text] : journal.files()) context.Say("Configuration: " + path);
   for (const std::string& warning : consul.loaded.warnings) context.Say("Warning: " + warning);
   if (!next->no_effect_keys.empty())
     context.Say("Without effect in Pharos: " + absl::StrJoin(next->no_effect_keys, ", "));
   ASSIGN_OR_RETURN(
       const Mismatches mismatches, FindLastingMismatches([&]() -> absl::StatusOr<Mismatches> {
         ASSIGN_OR_RETURN(const CatalogNode now, ReadCatalogNode(context.consul, old.node_name));
-        const ActAsAgent acting(consul.process);
-        ASSIGN_OR_RETURN(const AgentState stored, ReadConsulState(old));
+        ASSIGN_OR_RETURN(const AgentState stored, read_state());
         return FindMismatches(now, WithConfigured(stored, next->config));
       }));
   if (!mismatches.changed.empty()) {
@@ -408,14 +446,16 @@ absl::StatusOr<Journal> PlanTakeover(const TakeoverContext& context) {
   Losses losses;
   for (const std::string& each : mismatches.missing) losses.push_back(each + ", which no file has");
   RETURN_IF_ERROR(AddSessions(context.consul, old.node_name, losses));
-  for (const std::string& unit : UnitsBoundTo(consul.process)) losses.push_back("the unit " + unit);
+  RETURN_IF_ERROR(AddMissingFeatures(context, entry, *next, losses));
   RETURN_IF_ERROR(Confirm(context, losses));
   return journal;
 }
 
 absl::Status CheckUndo(const TakeoverContext& context, const Journal& journal) {
-  const std::string& program = journal.consul().program();
-  if (access(program.c_str(), X_OK) != 0) return FileError("run", program, errno);
+  std::error_code error;
+  const std::string program = std::filesystem::canonical(ConsulProgram(journal), error);
+  if ((error || IsPharosProgram(program)) && !IsAgentRunning(journal.consul()))
+    return absl::NotFoundError("Consul is gone; install it again as " + ConsulProgram(journal));
   const absl::StatusOr<LoadedConfig> consul = LoadAgentConfig(journal.consul());
   RETURN_IF_ERROR(Because("cannot read Consul's configuration", consul.status()));
   RETURN_IF_ERROR(CheckIsStillClient(journal, consul->config));
@@ -449,8 +489,6 @@ absl::Status CheckUndo(const TakeoverContext& context, const Journal& journal) {
   }
   if (const absl::Status read = AddSessions(context.pharos, journal.node(), losses); !read.ok())
     losses.push_back("any sessions, which cannot be listed: " + std::string(read.message()));
-  for (const std::string& unit : UnitsBoundTo(journal.pharos()))
-    losses.push_back("the unit " + unit);
   return Confirm(context, losses);
 }
 

@@ -21,7 +21,7 @@
 #include "cli/client/child_command.h"
 #include "cli/import/source_options.h"
 #include "cli/takeover/agent_process.h"
-#include "cli/takeover/journal_file.h"
+#include "cli/takeover/config_dir.h"
 #include "cli/takeover/move.h"
 #include "cli/takeover/preflight.h"
 
@@ -151,7 +151,7 @@ absl::StatusOr<int> StartTakeover(const ApiOptions& to, const ParsedFlags& parse
   return Takeover({.consul = consul,
                    .pharos = pharos,
                    .streams = streams,
-                   .config_dir = AbsolutePath(parsed.Last("config-dir", "/etc/pharos.d")),
+                   .config_dir = AbsolutePath(parsed.Last("config-dir", kDefaultConfigDir)),
                    .data_dir = AbsolutePath(parsed.Last("data-dir", "/var/lib/pharos")),
                    .node = std::string(parsed.Last("node")),
                    .timeout = *timeout,
@@ -164,15 +164,16 @@ absl::StatusOr<int> StartTakeover(const ApiOptions& to, const ParsedFlags& parse
 int RunTakeover(Arguments arguments, const Streams& streams) {
   return RunApiCommand(
       "Usage: pharos takeover -from=CONSUL_SERVER -http-addr=PHAROS_SERVER [options]\n\n"
-      "  Replaces this machine's Consul client agent by Pharos, with its configuration,\n"
-      "  registrations, health and tokens. The node stays in the DNS of both clusters.\n"
-      "  If the answers differ afterwards, Consul is put back. Both imports must be\n"
-      "  running. After an interruption, repeat the command.",
+      "  Runs Pharos in place of this machine's Consul client agent: in the same unit,\n"
+      "  with the same user, files, registrations and tokens. The node stays in the DNS\n"
+      "  of both clusters. If the answers differ afterwards, Consul is put back. Both\n"
+      "  imports must be running. After an interruption, repeat the command.",
       WithSourceFlags(
-          {{"config-dir", "path", "Configuration directory of Pharos. Default: /etc/pharos.d."},
+          {{"config-dir", "path",
+            "Directory for settings that override Consul's. Default: /etc/pharos.d."},
            {"data-dir", "path", "Empty data directory for Pharos. Default: /var/lib/pharos."},
            {"dry-run", "", "Change nothing; check whether the node can move."},
-           {"force", "", "Go on although sessions, locks or registrations would end."},
+           {"force", "", "Go on although locks, proxies or other listed things would end."},
            {"node", "name", "The Consul agent to replace, if this machine has several."},
            {"timeout", "duration", "How long to wait for a cluster at each step. Default: 1m."},
            {"undo", "", "Go back to Consul, with what has been registered since."}}),

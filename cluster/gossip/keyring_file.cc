@@ -17,6 +17,8 @@ namespace {
 
 constexpr size_t kFileOctetsMax = 64 << 10;
 
+}  // namespace
+
 std::optional<Keyring> ParseKeyring(std::string_view text) {
   const auto list = nlohmann::json::parse(text, nullptr, false);
   if (!list.is_array()) return std::nullopt;
@@ -28,8 +30,6 @@ std::optional<Keyring> ParseKeyring(std::string_view text) {
   }
   return keyring;
 }
-
-}  // namespace
 
 DataFile KeyringFile(const std::string& data_dir, const std::string& pool) {
   const auto is_valid = [](std::string_view text) { return ParseKeyring(text).has_value(); };

@@ -2,6 +2,7 @@
 // Serf and Consul write it.
 #pragma once
 
+#include <optional>
 #include <string>
 
 #include "absl/status/status.h"
@@ -11,6 +12,8 @@
 #include "cluster/gossip/keyring.h"
 
 namespace pharos::gossip {
+
+std::optional<Keyring> ParseKeyring(std::string_view text);
 
 // `pool` is "local" or "remote".
 DataFile KeyringFile(const std::string& data_dir, const std::string& pool);

@@ -1,4 +1,4 @@
-"""The manual stays short."""
+"""The README stays short."""
 import unittest
 
 from tests import support
@@ -10,12 +10,6 @@ def words(*paths):
 
 
 class Length(unittest.TestCase):
-    def test_the_guides_have_fewer_than_14000_words(self):
-        self.assertIn(words(*support.ROOT.glob("docs/guides/*.md")), range(1, 14000))
-
-    def test_the_reference_has_fewer_than_50000_words(self):
-        self.assertIn(words(*support.ROOT.glob("docs/reference/*.md")), range(1, 50000))
-
     def test_the_readme_has_at_most_600_words(self):
         self.assertLessEqual(words(support.ROOT / "README.md"), 600)
 

@@ -1,4 +1,4 @@
-#include "cli/commands/agent_flags.h"
+#include "cli/client/agent_flags.h"
 
 #include <cstdint>
 #include <string>

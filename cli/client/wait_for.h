@@ -9,11 +9,11 @@
 namespace pharos::agent {
 
 // Calls `attempt` until it returns OK or FailedPrecondition, or the time is up. Returns its last
-// result.
-inline absl::Status WaitFor(absl::Duration limit, const std::function<absl::Status()>& attempt) {
+// result. A short `pause` between the attempts grows.
+inline absl::Status WaitFor(absl::Duration limit, const std::function<absl::Status()>& attempt,
+                            absl::Duration pause = absl::Milliseconds(5)) {
   const MonotonicTime deadline = MonotonicTime::Now() + limit;
-  for (absl::Duration pause = absl::Milliseconds(5);;
-       pause *= pause < absl::Milliseconds(100) ? 2 : 1) {
+  for (;; pause *= pause < absl::Milliseconds(100) ? 2 : 1) {
     absl::Status status = attempt();
     if (status.ok() || absl::IsFailedPrecondition(status) || MonotonicTime::Now() >= deadline)
       return status;

@@ -1,0 +1,83 @@
+#include "cli/client/moved_node.h"
+
+#include <filesystem>
+#include <utility>
+
+#include "absl/strings/escaping.h"
+#include "absl/strings/str_cat.h"
+#include "absl/strings/str_split.h"
+#include "base/file.h"
+#include "base/status_macros.h"
+#include "cli/client/agent_flags.h"
+#include "config/syntax/hcl.h"
+#include "config/syntax/source_text.h"
+
+namespace pharos::agent {
+
+std::string ConsulCommand::Format() const {
+  std::string text = absl::CEscape(directory) + "\n";
+  for (const std::string& option : options)
+    absl::StrAppend(&text, option.empty() ? "\"\"" : absl::CEscape(option), "\n");
+  return text;
+}
+
+absl::StatusOr<ConsulCommand> ConsulCommand::Parse(const std::string& text) {
+  ASSIGN_OR_RETURN(const std::string decoded, DecodeSourceText(text));
+  std::vector<std::string> lines =
+      absl::StrSplit(decoded, absl::ByAnyChar("\r\n"), absl::SkipWhitespace());
+  for (std::string& line : lines) {
+    std::string error;
+    if (line == "\"\"") line.clear();
+    if (!absl::CUnescape(std::string(line), &line, &error))
+      return absl::InvalidArgumentError(error);
+  }
+  if (lines.size() < 2 || !lines[0].starts_with('/'))
+    return absl::InvalidArgumentError("expected a directory, and then one option on each line");
+  return ConsulCommand{lines[0], {lines.begin() + 1, lines.end()}};
+}
+
+absl::StatusOr<ConfigRequest> ConsulCommand::ToRequest() const {
+  const std::vector<std::string_view> words(options.begin(), options.end());
+  ASSIGN_OR_RETURN(const ParsedFlags parsed, ParseFlags(AgentFlags(), words));
+  ASSIGN_OR_RETURN(ConfigRequest request, MakeConfigRequest(parsed));
+  for (std::string& path : request.paths) path = std::filesystem::path(directory) / path;
+  request.overrides.emplace();
+  return request;
+}
+
+std::string ConsulCommandPath(const std::string& config_dir) {
+  return std::filesystem::path(config_dir) / kConsulCommandFile;
+}
+
+bool IsMovedNode(const std::string& config_dir) {
+  std::error_code error;
+  return std::filesystem::exists(ConsulCommandPath(config_dir), error);
+}
+
+absl::StatusOr<ConfigRequest> ResolveOverrides(ConfigRequest request) {
+  if (request.paths.empty() || !IsMovedNode(request.paths.back())) return request;
+  const std::string config_dir = request.paths.back(), path = ConsulCommandPath(config_dir);
+  request.paths.pop_back();
+  if (request.paths.empty()) {
+    ASSIGN_OR_RETURN(const std::string text, ReadFile(path, kConfigOctetsMax));
+    const absl::StatusOr<ConsulCommand> command = ConsulCommand::Parse(text);
+    absl::StatusOr<ConfigRequest> recorded = command.ok() ? command->ToRequest() : command.status();
+    if (!recorded.ok())
+      return absl::InvalidArgumentError(absl::StrCat(path, ": ", recorded.status().message()));
+    // A Consul without files has only options, and its unit passes their current values.
+    if (!recorded->paths.empty() || (request.flags.empty() && request.hcl.empty())) {
+      recorded->flags.insert(recorded->flags.end(), request.flags.begin(), request.flags.end());
+      recorded->hcl.insert(recorded->hcl.end(), request.hcl.begin(), request.hcl.end());
+      request = *std::move(recorded);
+    }
+  }
+  request.overrides = {config_dir};
+  return request;
+}
+
+absl::StatusOr<LoadedConfig> LoadNodeConfig(const ConfigRequest& request) {
+  ASSIGN_OR_RETURN(const ConfigRequest resolved, ResolveOverrides(request));
+  return LoadConfig(resolved, ReadMachine());
+}
+
+}  // namespace pharos::agent

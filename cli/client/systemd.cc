@@ -1,0 +1,31 @@
+#include "cli/client/systemd.h"
+
+#include <utility>
+
+#include "absl/strings/ascii.h"
+#include "absl/strings/str_cat.h"
+#include "base/file.h"
+#include "base/program_output.h"
+
+namespace pharos::agent {
+
+bool HasSystemd() { return Exists("/run/systemd/system"); }
+
+absl::StatusOr<std::string> Systemctl(std::vector<std::string> words) {
+  const std::string name = "systemctl " + words[0];
+  words.insert(words.begin(), {"systemctl", "--quiet"});
+  return RunForOutput({.name = name, .arguments = std::move(words), .variables = {}});
+}
+
+std::string UnitProperty(const std::string& unit, const char* name) {
+  const std::string value = Systemctl({"show", "--value", "-p", name, unit}).value_or("");
+  return std::string(absl::StripAsciiWhitespace(value));
+}
+
+std::string UnitOutput(const std::string& unit, int lines) {
+  const std::vector<std::string> words = {"journalctl", "--quiet", "--output=cat", "--unit=" + unit,
+                                          absl::StrCat("--lines=", lines)};
+  return RunForOutput({.name = words[0], .arguments = words, .variables = {}}).value_or("");
+}
+
+}  // namespace pharos::agent

@@ -1,0 +1,213 @@
+#include "cli/takeover/agent_switch.h"
+
+#include <sys/stat.h>
+#include <unistd.h>
+
+#include <cerrno>
+#include <filesystem>
+
+#include "absl/strings/escaping.h"
+#include "absl/strings/match.h"
+#include "absl/strings/str_cat.h"
+#include "absl/strings/str_replace.h"
+#include "base/file.h"
+#include "base/program_output.h"
+#include "base/status_macros.h"
+#include "cli/client/systemd.h"
+#include "cli/client/wait_for.h"
+#include "cli/doctor/service_unit.h"
+
+namespace pharos::agent {
+namespace {
+
+constexpr char kAliasPath[] = "/etc/systemd/system/pharos.service";
+constexpr char kServiceHook[] = "/usr/lib/pharos/service-hook";
+
+// The unit stays active without its process, and a stop does not make the agent leave.
+constexpr char kHeldUnit[] =
+    "[Service]\nRestart=no\nRemainAfterExit=yes\nExecStop=\nKillSignal=SIGKILL\n"
+    "SuccessExitStatus=SIGKILL 137\n";
+// A supervisor's restart waits in this script until the next agent has its state.
+constexpr char kHeldProgram[] = "#!/bin/sh\nsleep 0.1\nexec \"$0\" \"$@\"\n";
+
+std::string DropInPath(const char* root, const AgentProcess& agent, const char* name) {
+  return absl::StrCat(root, "/systemd/system/", agent.unit(), ".d/", name, ".conf");
+}
+
+// Removes the file if `text` is empty.
+absl::Status SetDropIn(const std::string& path, const std::string& text) {
+  if (text.empty()) return Exists(path) ? RemoveFile(path) : absl::OkStatus();
+  mkdir(std::filesystem::path(path).parent_path().c_str(), 0755);
+  return ReplaceFile(path, "# Written by `pharos takeover`; `-undo` removes it.\n" + text, 0644);
+}
+
+absl::Status ReplaceByLink(const std::string& path, const std::string& target) {
+  const std::string temporary = path + ".tmp";
+  unlink(temporary.c_str());
+  if (symlink(target.c_str(), temporary.c_str()) != 0 ||
+      rename(temporary.c_str(), path.c_str()) != 0)
+    return FileError("replace", path, errno);
+  return SyncDirectoryOf(path);
+}
+
+std::string UnitWord(const std::string& text) {
+  return "\"" + absl::StrReplaceAll(absl::CEscape(text), {{"%", "%%"}}) + "\"";
+}
+
+// The drop-in's lines for the command; empty if the unit starts Consul through another program.
+std::string PlanExecStart(const AgentProcess& consul, const AgentProcess& pharos) {
+  const auto commands = ParseStartCommands(Systemctl({"cat", consul.unit()}).value_or(""));
+  const std::string loaded = UnitProperty(consul.unit(), "ExecStart");
+  if (commands.empty() || !absl::StrContains(loaded, "argv[]=" + consul.arguments(0) + " "))
+    return "";
+  return absl::StrCat("ExecStart=\nExecStart=", commands.back().prefix, UnitWord(pharos.program()),
+                      " ", commands.back().arguments, " ", UnitWord(pharos.arguments(2)), "\n");
+}
+
+std::string PlanDropIn(const Journal& journal, const std::string& exec_start) {
+  const std::string& unit = journal.consul().unit();
+  std::string text = "[Install]\nAlias=pharos.service\n[Service]\n" + exec_start;
+  if (UnitProperty(unit, "CanReload") == "no")
+    text += "ExecReload=/bin/sh -c 'kill -HUP $MAINPID'\n";
+  if (journal.config_group() != 0)
+    absl::StrAppend(&text, "SupplementaryGroups=", journal.config_group(), "\n");
+  if (UnitProperty(unit, "ProtectSystem") == "strict" ||
+      !UnitProperty(unit, "ReadOnlyPaths").empty())
+    absl::StrAppend(&text, "ReadWritePaths=", UnitWord(journal.data_dir()), "\n");
+  // For port 53: `pharos setup` may choose it, and Consul's program may have had the capability.
+  if (absl::StrContains(UnitProperty(unit, "CapabilityBoundingSet"), "cap_net_bind_service"))
+    text += "AmbientCapabilities=CAP_NET_BIND_SERVICE\n";
+  // A filter must not kill the agent for a call that it can do without, such as sched_setattr.
+  return text + "SystemCallErrorNumber=EPERM\n";
+}
+
+// 0.4.0 ran Pharos in a unit of its own, and gave Consul's a condition that fails.
+absl::Status SelectSeparateUnit(const Journal& journal, bool is_pharos) {
+  const std::string block = DropInPath("/etc", journal.consul(), "pharos-takeover");
+  RETURN_IF_ERROR(
+      SetDropIn(block, is_pharos ? "[Unit]\nConditionPathExists=!" + block + "\n" : ""));
+  RETURN_IF_ERROR(SetDropIn(DropInPath("/etc", journal.pharos(), "pharos-takeover"), ""));
+  const AgentProcess& next = is_pharos ? journal.pharos() : journal.consul();
+  const AgentProcess& other = is_pharos ? journal.consul() : journal.pharos();
+  if (next.is_enabled())
+    RETURN_IF_ERROR(Systemctl({"enable", "--no-reload", next.unit()}).status());
+  return Systemctl({"disable", "--now", "--job-mode=ignore-dependencies", other.unit()}).status();
+}
+
+absl::Status SelectInUnit(const Journal& journal, bool is_pharos) {
+  const AgentProcess& consul = journal.consul();
+  if (consul.unit() != journal.pharos().unit()) return SelectSeparateUnit(journal, is_pharos);
+  RETURN_IF_ERROR(
+      SetDropIn(DropInPath("/etc", consul, "zz-pharos"), is_pharos ? journal.drop_in() : ""));
+  std::error_code error;
+  if (std::filesystem::is_symlink(kAliasPath, error)) RETURN_IF_ERROR(RemoveFile(kAliasPath));
+  if (is_pharos && !Exists(kAliasPath))
+    RETURN_IF_ERROR(ReplaceByLink(kAliasPath, UnitProperty(consul.unit(), "FragmentPath")));
+  return Systemctl({"daemon-reload"}).status();
+}
+
+absl::Status SelectProgram(const Journal& journal, bool is_pharos) {
+  const std::string &path = journal.consul().program(), kept = ConsulProgram(journal);
+  if (is_pharos) return ReplaceByLink(path, journal.pharos().program());
+  if (rename(kept.c_str(), path.c_str()) != 0 && errno != ENOENT)
+    return FileError("restore", path, errno);
+  return SyncDirectoryOf(path);
+}
+
+}  // namespace
+
+absl::Status PlanSwitch(const TakeoverContext& context, Journal& journal) {
+  AgentProcess &consul = *journal.mutable_consul(), &pharos = *journal.mutable_pharos();
+  pharos = consul;
+  pharos.set_program(OwnProgram());
+  const std::string arguments[] = {pharos.program(), "agent", "-config-dir=" + context.config_dir};
+  pharos.mutable_arguments()->Assign(std::begin(arguments), std::end(arguments));
+  if (pharos.output().empty()) pharos.set_output(context.data_dir + "/output.log");
+  if (struct stat folder{}; stat(context.config_dir.c_str(), &folder) == 0 && folder.st_gid != 0) {
+    journal.set_config_group(folder.st_gid);
+    pharos.mutable_user()->add_groups(folder.st_gid);
+  }
+  const std::string exec_start = consul.unit().empty() ? "" : PlanExecStart(consul, pharos);
+  if (!consul.unit().empty()) journal.set_drop_in(PlanDropIn(journal, exec_start));
+  const std::filesystem::path program = consul.program();
+  if (!exec_start.empty()) {
+    context.Say("Pharos will run as " + consul.unit() + ".");
+  } else if (context.config_dir == kDefaultConfigDir && FindConsulAgents().size() == 1 &&
+             program.filename().string().starts_with("consul") &&
+             access(program.parent_path().c_str(), W_OK) == 0) {
+    consul.set_is_linked(true);
+    pharos.set_is_linked(true);
+    context.Say(consul.program() + " will be a link to Pharos.");
+  } else if (consul.unit().empty()) {
+    context.Say("Warning: whatever starts Consul must start `pharos agent " + arguments[2] +
+                "` instead.");
+  } else {
+    return absl::FailedPreconditionError(
+        consul.unit() + " starts Consul through another program, and a link cannot replace " +
+        consul.program() + "; run `consul agent` directly in ExecStart");
+  }
+  return absl::OkStatus();
+}
+
+std::string ConsulProgram(const Journal& journal) {
+  return journal.consul().program() + (journal.consul().is_linked() ? ".before-pharos" : "");
+}
+
+absl::Status StopAgent(const Journal& journal, const AgentProcess& agent) {
+  if (!agent.unit().empty()) {
+    RETURN_IF_ERROR(SetDropIn(DropInPath("/run", agent, "zzz-pharos"), kHeldUnit));
+    RETURN_IF_ERROR(Systemctl({"daemon-reload"}).status());
+  }
+  if (agent.is_linked()) {
+    const std::string &path = journal.consul().program(), kept = ConsulProgram(journal);
+    // Not if it is the link or the script already. An installer may have put a newer Consul there.
+    if (struct stat file{}; lstat(path.c_str(), &file) == 0 && S_ISREG(file.st_mode) &&
+                            ReadFile(path, sizeof kHeldProgram).value_or("") != kHeldProgram) {
+      unlink(kept.c_str());
+      if (link(path.c_str(), kept.c_str()) != 0) return FileError("keep", path, errno);
+    }
+    RETURN_IF_ERROR(ReplaceFile(path, kHeldProgram, 0755));
+  }
+  return KillAgent(agent);
+}
+
+absl::Status StartAgent(const Journal& journal, const AgentProcess& agent) {
+  const bool is_pharos = &agent == &journal.pharos();
+  const auto runs = [&agent] {
+    return IsAgentRunning(agent) ? absl::OkStatus()
+                                 : absl::UnavailableError("the agent does not start");
+  };
+  if (agent.is_linked()) RETURN_IF_ERROR(SelectProgram(journal, is_pharos));
+  if (agent.unit().empty()) {
+    // A supervisor goes first, if there is one.
+    return WaitFor(absl::Seconds(agent.is_linked() ? 3 : 0), runs).ok() ? absl::OkStatus()
+                                                                        : StartDetached(agent);
+  }
+  RETURN_IF_ERROR(SelectInUnit(journal, is_pharos));
+  if (runs().ok()) return absl::OkStatus();
+  RETURN_IF_ERROR(
+      Systemctl({"restart", "--no-block", "--job-mode=ignore-dependencies", agent.unit()})
+          .status());
+  return WaitFor(absl::Seconds(30), [&] {
+    if (UnitProperty(agent.unit(), "ActiveState") != "failed") return runs();
+    return absl::FailedPreconditionError(agent.unit() + " has failed:\n" + LastOutputOf(agent));
+  });
+}
+
+absl::Status FinishSwitch(const Journal& journal) {
+  const AgentProcess& consul = journal.consul();
+  if (!consul.unit().empty()) {
+    RETURN_IF_ERROR(SetDropIn(DropInPath("/run", consul, "zzz-pharos"), ""));
+    RETURN_IF_ERROR(SetDropIn(DropInPath("/run", journal.pharos(), "zzz-pharos"), ""));
+    RETURN_IF_ERROR(Systemctl({"daemon-reload"}).status());
+    // They have stopped if an agent has failed to start.
+    for (const std::string& unit : journal.bound_units())
+      Systemctl({"start", "--no-block", unit}).IgnoreError();
+  }
+  if (!Exists(kServiceHook) || (journal.drop_in().empty() && !consul.is_linked()))
+    return absl::OkStatus();
+  const char* const verb = journal.goes_back() ? "release-consul" : "keep-consul";
+  return RunForOutput({kServiceHook, {kServiceHook, verb}, {}}).status();
+}
+
+}  // namespace pharos::agent
