@@ -98,4 +98,10 @@ int RunKeygen(Arguments arguments, const Streams& streams);
 int RunValidate(Arguments arguments, const Streams& streams);
 int RunVersion(Arguments arguments, const Streams& streams);
 
+// `status` with `what` before its message.
+inline absl::Status Because(const std::string& what, const absl::Status& status) {
+  return status.ok() ? status
+                     : absl::Status(status.code(), what + ": " + std::string(status.message()));
+}
+
 }  // namespace pharos::agent

@@ -9,6 +9,7 @@
 #include "base/file.h"
 #include "base/status_macros.h"
 #include "cli/client/agent_flags.h"
+#include "cli/client/command.h"
 #include "config/syntax/hcl.h"
 #include "config/syntax/source_text.h"
 
@@ -62,8 +63,7 @@ absl::StatusOr<ConfigRequest> ResolveOverrides(ConfigRequest request) {
     ASSIGN_OR_RETURN(const std::string text, ReadFile(path, kConfigOctetsMax));
     const absl::StatusOr<ConsulCommand> command = ConsulCommand::Parse(text);
     absl::StatusOr<ConfigRequest> recorded = command.ok() ? command->ToRequest() : command.status();
-    if (!recorded.ok())
-      return absl::InvalidArgumentError(absl::StrCat(path, ": ", recorded.status().message()));
+    RETURN_IF_ERROR(Because(path, recorded.status()));
     // A Consul without files has only options, and its unit passes their current values.
     if (!recorded->paths.empty() || (request.flags.empty() && request.hcl.empty())) {
       recorded->flags.insert(recorded->flags.end(), request.flags.begin(), request.flags.end());

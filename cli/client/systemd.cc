@@ -8,17 +8,28 @@
 #include "base/program_output.h"
 
 namespace pharos::agent {
+namespace {
 
-bool HasSystemd() { return Exists("/run/systemd/system"); }
-
-absl::StatusOr<std::string> Systemctl(std::vector<std::string> words) {
+absl::StatusOr<std::string> OutputOfSystemctl(std::vector<std::string> words) {
   const std::string name = "systemctl " + words[0];
   words.insert(words.begin(), {"systemctl", "--quiet"});
   return RunForOutput({.name = name, .arguments = std::move(words), .variables = {}});
 }
 
+}  // namespace
+
+bool HasSystemd() { return Exists("/run/systemd/system"); }
+
+absl::Status RunSystemctl(std::vector<std::string> words) {
+  return OutputOfSystemctl(std::move(words)).status();
+}
+
+std::string AskSystemctl(std::vector<std::string> words) {
+  return OutputOfSystemctl(std::move(words)).value_or("");
+}
+
 std::string UnitProperty(const std::string& unit, const char* name) {
-  const std::string value = Systemctl({"show", "--value", "-p", name, unit}).value_or("");
+  const std::string value = AskSystemctl({"show", "--value", "-p", name, unit});
   return std::string(absl::StripAsciiWhitespace(value));
 }
 

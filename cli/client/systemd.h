@@ -4,16 +4,17 @@
 #include <string>
 #include <vector>
 
-#include "absl/status/statusor.h"
+#include "absl/status/status.h"
 
 namespace pharos::agent {
 
 inline constexpr char kPharosUnit[] = "pharos.service";
 
 bool HasSystemd();
-absl::StatusOr<std::string> Systemctl(std::vector<std::string> words);
+absl::Status RunSystemctl(std::vector<std::string> words);
 
 // These return an empty string if the program fails.
+std::string AskSystemctl(std::vector<std::string> words);
 std::string UnitProperty(const std::string& unit, const char* name);
 std::string UnitOutput(const std::string& unit, int lines);
 

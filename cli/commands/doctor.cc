@@ -42,6 +42,7 @@
 #include "base/times.h"
 #include "cli/client/act_as_user.h"
 #include "cli/client/api_command.h"
+#include "cli/client/local_api.h"
 #include "cli/client/moved_node.h"
 #include "cli/client/systemd.h"
 #include "cli/doctor/diagnosis.h"
@@ -168,24 +169,13 @@ ConfigRequest RequestedFiles(const ParsedFlags& parsed) {
 }
 
 // At the address of the configuration, unless an option or the environment names one.
-ApiClient FindAgent(const ApiClient& given, ParsedFlags parsed) {
+ApiClient FindAgent(const ApiClient& given, const ParsedFlags& parsed) {
   const bool named = !parsed.Last("http-addr").empty() ||
                      !ReadProcessEnvironment("PHAROS_HTTP_ADDR").empty() ||
                      !ReadProcessEnvironment("CONSUL_HTTP_ADDR").empty();
   if (named) return given;
   const absl::StatusOr<LoadedConfig> loaded = LoadNodeConfig(RequestedFiles(parsed));
-  if (!loaded.ok() || loaded->config.ports.http <= 0 || loaded->config.addresses.http.empty())
-    return given;
-  const std::vector<ListenAddress>& all = loaded->config.addresses.http;
-  const auto present = std::ranges::find_if(all, [](const ListenAddress& at) {
-    return !at.unix_path.empty() || !IsAbsentAddress(at.ip);
-  });
-  const ListenAddress& address = present == all.end() ? all.front() : *present;
-  const SocketAddress socket{address.ip, static_cast<uint16_t>(loaded->config.ports.http)};
-  parsed.values.emplace_back(
-      "http-addr", address.unix_path.empty() ? socket.ToString() : "unix://" + address.unix_path);
-  const absl::StatusOr<ApiOptions> options = ReadApiOptions(parsed, ReadProcessEnvironment);
-  return options.ok() ? ApiClient(*options) : given;
+  return loaded.ok() ? LocalApi(loaded->config, given.options()) : given;
 }
 
 // Asks the kernel, so groups, ACLs and the directories above the file count. True if it cannot
@@ -288,11 +278,11 @@ void LookAtHostNames(const json& self, Evidence& seen) {
 
 void LookAtService(Evidence& seen) {
   if (!HasSystemd()) return;
-  seen.unit = ParseServiceUnit(Systemctl({"show", kPharosUnit}).value_or(""));
+  seen.unit = ParseServiceUnit(AskSystemctl({"show", kPharosUnit}));
   if (!seen.unit.loaded) return;
   if (!seen.agent_error.empty()) seen.start_error = LastStartError(UnitOutput(seen.unit.name, 200));
   if (!IsMovedNode()) return;
-  const auto commands = ParseStartCommands(Systemctl({"cat", kPharosUnit}).value_or(""));
+  const auto commands = ParseStartCommands(AskSystemctl({"cat", kPharosUnit}));
   seen.unit_has_changed =
       commands.size() > 1 && absl::StrContains(commands.back().arguments, kDefaultConfigDir) &&
       !commands.back().arguments.starts_with(commands[commands.size() - 2].arguments + " \"");

@@ -21,6 +21,16 @@ TEST(ServiceUnit, KnowsWhereTheSandboxAllowsWriting) {
   EXPECT_FALSE(SandboxForbidsWriting(ParseServiceUnit(""), "/opt"));
 }
 
+TEST(ServiceUnit, KeepsTheTextOfStartCommands) {
+  const std::vector<StartCommand> commands = ParseStartCommands(
+      "# /lib/a.service\nExecStartPre=/bin/true x\nExecStart = -/bin/consul agent\\\r\n# no \\\n"
+      "-node=%H $MORE \r\n;ExecStart=/a b\nExecStart=\nExecStart=\"/a b/consul\" agent '{{ x }}'");
+  ASSERT_EQ(commands.size(), 2U);
+  EXPECT_EQ(commands[0].prefix, "-");
+  EXPECT_EQ(commands[0].arguments, "agent -node=%H $MORE");
+  EXPECT_EQ(commands[1].arguments, "agent '{{ x }}'");
+}
+
 TEST(ServiceUnit, FindsTheErrorOfTheLastStart) {
   const std::string failed = "==> no such file\nStopped pharos.\n==> Starting Pharos agent...\n";
   EXPECT_EQ(LastStartError(failed), "no such file");

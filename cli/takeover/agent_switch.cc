@@ -20,7 +20,8 @@
 namespace pharos::agent {
 namespace {
 
-constexpr char kAliasPath[] = "/etc/systemd/system/pharos.service";
+// There it takes precedence over any unit of that name, and `systemctl disable` leaves it.
+constexpr char kAliasPath[] = "/etc/systemd/system.control/pharos.service";
 constexpr char kServiceHook[] = "/usr/lib/pharos/service-hook";
 
 // The unit stays active without its process, and a stop does not make the agent leave.
@@ -43,6 +44,7 @@ absl::Status SetDropIn(const std::string& path, const std::string& text) {
 
 absl::Status ReplaceByLink(const std::string& path, const std::string& target) {
   const std::string temporary = path + ".tmp";
+  mkdir(std::filesystem::path(path).parent_path().c_str(), 0755);
   unlink(temporary.c_str());
   if (symlink(target.c_str(), temporary.c_str()) != 0 ||
       rename(temporary.c_str(), path.c_str()) != 0)
@@ -56,7 +58,7 @@ std::string UnitWord(const std::string& text) {
 
 // The drop-in's lines for the command; empty if the unit starts Consul through another program.
 std::string PlanExecStart(const AgentProcess& consul, const AgentProcess& pharos) {
-  const auto commands = ParseStartCommands(Systemctl({"cat", consul.unit()}).value_or(""));
+  const auto commands = ParseStartCommands(AskSystemctl({"cat", consul.unit()}));
   const std::string loaded = UnitProperty(consul.unit(), "ExecStart");
   if (commands.empty() || !absl::StrContains(loaded, "argv[]=" + consul.arguments(0) + " "))
     return "";
@@ -66,7 +68,7 @@ std::string PlanExecStart(const AgentProcess& consul, const AgentProcess& pharos
 
 std::string PlanDropIn(const Journal& journal, const std::string& exec_start) {
   const std::string& unit = journal.consul().unit();
-  std::string text = "[Install]\nAlias=pharos.service\n[Service]\n" + exec_start;
+  std::string text = "[Service]\n" + exec_start;
   if (UnitProperty(unit, "CanReload") == "no")
     text += "ExecReload=/bin/sh -c 'kill -HUP $MAINPID'\n";
   if (journal.config_group() != 0)
@@ -89,9 +91,8 @@ absl::Status SelectSeparateUnit(const Journal& journal, bool is_pharos) {
   RETURN_IF_ERROR(SetDropIn(DropInPath("/etc", journal.pharos(), "pharos-takeover"), ""));
   const AgentProcess& next = is_pharos ? journal.pharos() : journal.consul();
   const AgentProcess& other = is_pharos ? journal.consul() : journal.pharos();
-  if (next.is_enabled())
-    RETURN_IF_ERROR(Systemctl({"enable", "--no-reload", next.unit()}).status());
-  return Systemctl({"disable", "--now", "--job-mode=ignore-dependencies", other.unit()}).status();
+  if (next.is_enabled()) RETURN_IF_ERROR(RunSystemctl({"enable", "--no-reload", next.unit()}));
+  return RunSystemctl({"disable", "--now", "--job-mode=ignore-dependencies", other.unit()});
 }
 
 absl::Status SelectInUnit(const Journal& journal, bool is_pharos) {
@@ -99,11 +100,11 @@ absl::Status SelectInUnit(const Journal& journal, bool is_pharos) {
   if (consul.unit() != journal.pharos().unit()) return SelectSeparateUnit(journal, is_pharos);
   RETURN_IF_ERROR(
       SetDropIn(DropInPath("/etc", consul, "zz-pharos"), is_pharos ? journal.drop_in() : ""));
-  std::error_code error;
-  if (std::filesystem::is_symlink(kAliasPath, error)) RETURN_IF_ERROR(RemoveFile(kAliasPath));
-  if (is_pharos && !Exists(kAliasPath))
-    RETURN_IF_ERROR(ReplaceByLink(kAliasPath, UnitProperty(consul.unit(), "FragmentPath")));
-  return Systemctl({"daemon-reload"}).status();
+  if (journal.pharos().arguments(2).ends_with(kDefaultConfigDir)) {
+    const std::string file = UnitProperty(consul.unit(), "FragmentPath");
+    RETURN_IF_ERROR(is_pharos ? ReplaceByLink(kAliasPath, file) : SetDropIn(kAliasPath, ""));
+  }
+  return RunSystemctl({"daemon-reload"});
 }
 
 absl::Status SelectProgram(const Journal& journal, bool is_pharos) {
@@ -118,8 +119,9 @@ absl::Status SelectProgram(const Journal& journal, bool is_pharos) {
 
 absl::Status PlanSwitch(const TakeoverContext& context, Journal& journal) {
   AgentProcess &consul = *journal.mutable_consul(), &pharos = *journal.mutable_pharos();
+  const bool is_packaged = !consul.unit().empty() && Exists(kServiceHook);
   pharos = consul;
-  pharos.set_program(OwnProgram());
+  pharos.set_program(is_packaged ? "/usr/bin/pharos" : OwnProgram());
   const std::string arguments[] = {pharos.program(), "agent", "-config-dir=" + context.config_dir};
   pharos.mutable_arguments()->Assign(std::begin(arguments), std::end(arguments));
   if (pharos.output().empty()) pharos.set_output(context.data_dir + "/output.log");
@@ -131,13 +133,13 @@ absl::Status PlanSwitch(const TakeoverContext& context, Journal& journal) {
   if (!consul.unit().empty()) journal.set_drop_in(PlanDropIn(journal, exec_start));
   const std::filesystem::path program = consul.program();
   if (!exec_start.empty()) {
-    context.Say("Pharos will run as " + consul.unit() + ".");
+    context.Say(consul.unit() + " will run " + pharos.program() + ".");
   } else if (context.config_dir == kDefaultConfigDir && FindConsulAgents().size() == 1 &&
              program.filename().string().starts_with("consul") &&
              access(program.parent_path().c_str(), W_OK) == 0) {
     consul.set_is_linked(true);
     pharos.set_is_linked(true);
-    context.Say(consul.program() + " will be a link to Pharos.");
+    context.Say(consul.program() + " will be a link to " + pharos.program() + ".");
   } else if (consul.unit().empty()) {
     context.Say("Warning: whatever starts Consul must start `pharos agent " + arguments[2] +
                 "` instead.");
@@ -156,7 +158,7 @@ std::string ConsulProgram(const Journal& journal) {
 absl::Status StopAgent(const Journal& journal, const AgentProcess& agent) {
   if (!agent.unit().empty()) {
     RETURN_IF_ERROR(SetDropIn(DropInPath("/run", agent, "zzz-pharos"), kHeldUnit));
-    RETURN_IF_ERROR(Systemctl({"daemon-reload"}).status());
+    RETURN_IF_ERROR(RunSystemctl({"daemon-reload"}));
   }
   if (agent.is_linked()) {
     const std::string &path = journal.consul().program(), kept = ConsulProgram(journal);
@@ -186,10 +188,10 @@ absl::Status StartAgent(const Journal& journal, const AgentProcess& agent) {
   RETURN_IF_ERROR(SelectInUnit(journal, is_pharos));
   if (runs().ok()) return absl::OkStatus();
   RETURN_IF_ERROR(
-      Systemctl({"restart", "--no-block", "--job-mode=ignore-dependencies", agent.unit()})
-          .status());
+      RunSystemctl({"restart", "--no-block", "--job-mode=ignore-dependencies", agent.unit()}));
   return WaitFor(absl::Seconds(30), [&] {
-    if (UnitProperty(agent.unit(), "ActiveState") != "failed") return runs();
+    // The value of Job is empty once the restart is over.
+    if (UnitProperty(agent.unit(), "ActiveState,Job") != "failed") return runs();
     return absl::FailedPreconditionError(agent.unit() + " has failed:\n" + LastOutputOf(agent));
   });
 }
@@ -199,10 +201,10 @@ absl::Status FinishSwitch(const Journal& journal) {
   if (!consul.unit().empty()) {
     RETURN_IF_ERROR(SetDropIn(DropInPath("/run", consul, "zzz-pharos"), ""));
     RETURN_IF_ERROR(SetDropIn(DropInPath("/run", journal.pharos(), "zzz-pharos"), ""));
-    RETURN_IF_ERROR(Systemctl({"daemon-reload"}).status());
+    RETURN_IF_ERROR(RunSystemctl({"daemon-reload"}));
     // They have stopped if an agent has failed to start.
     for (const std::string& unit : journal.bound_units())
-      Systemctl({"start", "--no-block", unit}).IgnoreError();
+      RunSystemctl({"start", "--no-block", unit}).IgnoreError();
   }
   if (!Exists(kServiceHook) || (journal.drop_in().empty() && !consul.is_linked()))
     return absl::OkStatus();

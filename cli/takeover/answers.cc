@@ -58,19 +58,19 @@ absl::Status CompareInstances(const Journal& journal, const AgentState& all,
     if (!all.services.contains(id)) continue;
     if (!now.contains(id))
       return absl::UnavailableError(absl::StrFormat("the instance %s is missing", id));
-    if (now[id].description() != before.description()) {
+    nlohmann::json expected = nlohmann::json::parse(before.description(), nullptr, false);
+    if (expected.is_object()) expected.erase("Checks");  // From 0.4.0.
+    if (now[id].description() != expected.dump()) {
       return absl::UnavailableError(absl::StrFormat("the instance %s is %s instead of %s", id,
                                                     now[id].description(), before.description()));
     }
   }
-  for (const nlohmann::json& check : entry.checks) {
-    const std::string id = TextField(check, "CheckID"), status = TextField(check, "Status");
-    const auto before = journal.statuses().find(id);
-    if (before == journal.statuses().end() || before->second == status || !all.checks.contains(id))
-      continue;
+  for (const auto& [id, before] : journal.statuses()) {
+    if (!all.checks.contains(id) || entry.StatusOf(id) == before) continue;
     return absl::UnavailableError(
-        absl::StrFormat("the check %s was %s, but is %s, with the output \"%s\"", id,
-                        before->second, status, TextField(check, "Output").substr(0, 300)));
+        absl::StrFormat("the check %s was %s, but is %s, with the output \"%s\"", id, before,
+                        entry.Check(id).value("Status", "missing"),
+                        TextField(entry.Check(id), "Output").substr(0, 300)));
   }
   return absl::OkStatus();
 }

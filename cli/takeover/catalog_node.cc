@@ -41,11 +41,15 @@ std::string BlockingId(std::string id) {
 
 std::string CatalogNode::id() const { return TextField(node, "ID"); }
 
-std::string CatalogNode::StatusOf(const std::string& check_id) const {
+json CatalogNode::Check(const std::string& check_id) const {
   for (const json& check : checks) {
-    if (TextField(check, "CheckID") == check_id) return TextField(check, "Status");
+    if (TextField(check, "CheckID") == check_id) return check;
   }
-  return "";
+  return json::object();
+}
+
+std::string CatalogNode::StatusOf(const std::string& check_id) const {
+  return TextField(Check(check_id), "Status");
 }
 
 bool CatalogNode::IsReportedBy(const std::string& node_id) const {
@@ -60,20 +64,13 @@ bool CatalogNode::IsImported() const {
 }
 
 NodeInstances CatalogNode::Instances() const {
-  std::map<std::string, std::set<std::string>> check_ids;  // By service; the node's have none.
-  std::set<std::string> failing;
+  std::set<std::string> failing;  // The node's checks have an empty service ID.
   for (const json& check : checks) {
-    const std::string id = TextField(check, "CheckID"), service = TextField(check, "ServiceID");
-    if (id == kAgentCheck || id == kCopiedAgentCheck) continue;
-    check_ids[service].insert(id);
-    if (TextField(check, "Status") == "critical") failing.insert(service);
+    if (TextField(check, "Status") == "critical") failing.insert(TextField(check, "ServiceID"));
   }
   NodeInstances instances;
   for (const auto& [id, service] : services.items()) {
-    json description = Pick(service, {"Service", "Tags", "Address", "Port"});
-    check_ids[id].insert(check_ids[""].begin(), check_ids[""].end());
-    description["Checks"] = check_ids[id];
-    instances[id].set_description(description.dump());
+    instances[id].set_description(Pick(service, {"Service", "Tags", "Address", "Port"}).dump());
     instances[id].set_is_healthy(!failing.contains(id) && !failing.contains(""));
   }
   return instances;

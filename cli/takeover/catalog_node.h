@@ -19,13 +19,13 @@ struct CatalogNode {
   nlohmann::json checks;    // A list.
 
   std::string id() const;
-  // Empty if there is no such check.
+  // These are empty if there is no such check.
+  nlohmann::json Check(const std::string& check_id) const;
   std::string StatusOf(const std::string& check_id) const;
   // Whether this agent is alive, and has registered the node.
   bool IsReportedBy(const std::string& node_id) const;
   // Whether it is the copy of a node that runs an agent, and an import has written it last.
   bool IsImported() const;
-  // Regardless of whether its agent is alive.
   NodeInstances Instances() const;
 };
 

@@ -39,7 +39,7 @@ absl::Status ChangeGroup(const std::string& config_dir, const Journal& journal, 
 
 absl::StatusOr<LoadedConfig> PlanOverrides(const TakeoverContext& context, const std::string& key,
                                            Journal& journal) {
-  ASSIGN_OR_RETURN(const PoolClient pool, PoolClient::For(context.pharos, {}));
+  ASSIGN_OR_RETURN(const PoolClient pool, PoolClient::For(context.pharos, Config()));
   nlohmann::json own = {{"data_dir", context.data_dir}};
   for (const SocketAddress& server : pool.servers()) own["retry_join"].push_back(server.ToString());
   if (!key.empty()) own["encrypt"] = key;

@@ -18,6 +18,7 @@
 #include "base/status_macros.h"
 #include "base/url.h"
 #include "cli/client/api_command.h"
+#include "cli/client/local_api.h"
 #include "cli/client/systemd.h"
 #include "cli/client/wait_for.h"
 #include "cli/import/agent_copy.h"
@@ -72,28 +73,6 @@ void CompleteResults(const CatalogNode& entry, const Config& config, AgentState&
       state.results[id].deadline = now + check.ttl;
     }
   }
-}
-
-// The API of the agent that runs with this configuration.
-ApiClient LocalApi(const Config& config, const std::string& token) {
-  const bool has_http = !config.addresses.http.empty() &&
-                        (config.ports.http > 0 || !config.addresses.http[0].unix_path.empty());
-  const std::vector<ListenAddress>& addresses =
-      has_http ? config.addresses.http : config.addresses.https;
-  const ListenAddress address = addresses.empty() ? ListenAddress() : addresses[0];
-  const auto port = static_cast<uint16_t>(has_http ? config.ports.http : config.ports.https);
-  ApiOptions options;
-  options.base_url =
-      (has_http ? "http://" : "https://") + SocketAddress{address.ip, port}.ToString();
-  options.unix_path = address.unix_path;
-  options.token = token;
-  if (!config.tls.issued) {  // Consul keeps such a certificate to itself.
-    options.client_cert = config.tls.cert_file;
-    options.client_key = config.tls.key_file;
-  }
-  options.verify_tls = false;  // The certificate need not name this machine's addresses.
-  options.timeout = absl::Seconds(5);
-  return ApiClient(std::move(options));
 }
 
 class Move {
@@ -172,7 +151,7 @@ absl::Status Move::NoteWhatWorks(const Side& old) {
   const std::string bound =
       old.process.unit().empty() ? "" : UnitProperty(old.process.unit(), "BoundBy");
   for (const absl::string_view unit : absl::StrSplit(bound, ' ', absl::SkipEmpty())) {
-    if (Systemctl({"is-active", std::string(unit)}).ok())
+    if (RunSystemctl({"is-active", std::string(unit)}).ok())
       journal_.add_bound_units(std::string(unit));
   }
   return Save();
@@ -261,7 +240,10 @@ absl::Status Move::WaitForConsulChecks() const {
     if (check.ttl > absl::ZeroDuration()) ttls.insert(id);
     longest = std::max(longest, check.interval * std::max(check.success_before_passing, 1));
   }
-  const ApiClient local = LocalApi(consul_.config, context_.consul.options().token);
+  ApiOptions options;
+  options.token = context_.consul.options().token;
+  options.timeout = absl::Seconds(5);
+  const ApiClient local = LocalApi(consul_.config, options);
   if (longest > absl::ZeroDuration())
     context_.Say("Waiting for Consul to run its checks, which can take " +
                  absl::FormatDuration(longest) + ".");

@@ -26,10 +26,4 @@ struct TakeoverContext {
   }
 };
 
-// `status` with `what` before its message.
-inline absl::Status Because(const std::string& what, const absl::Status& status) {
-  return status.ok() ? status
-                     : absl::Status(status.code(), what + ": " + std::string(status.message()));
-}
-
 }  // namespace pharos::agent

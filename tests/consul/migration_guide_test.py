@@ -91,6 +91,7 @@ class Migration(unittest.TestCase):
         self.assertIn("keys: 2 new", self.run_block("2. See what would be copied", "-dry-run"))
         imports = self.start_imports()
         self.assertIn("The clusters agree", self.run_block("3. Keep both clusters in step", "-verify"))
+        self.assertEqual(self.run_block("4. Move DNS", "dig").split(), [NODE])
         with Denials([self.old, self.new], NAMES) as denials:
             self.move()
             self.assertEqual(self.new.addresses("consul.service.consul"), [OLD])

@@ -112,9 +112,22 @@ class Takeover(unittest.TestCase):
         must(self.node, "PUT", "agent/check/pass/service:beating", token="")
         with Denials([self.old, self.new], ["beating.service.consul"]) as denials:
             output = self.takeover(status=1)
-        self.assertRegex(output, r"(?s)the instance picky was healthy.*runs Consul again")
+        self.assertRegex(output, r"(?s)the check service:picky was passing, but is critical.*runs Consul again")
         self.assertEqual(denials.found, [])
         self.assertEqual(self.denials.found, [], self.old.log(40))
+
+    def test_consul_is_put_back_if_a_check_gets_better(self):
+        self.start_node(enable_local_script_checks=True, services=[
+            {"name": "primary", "check": {"args": ["sh", "-c", "grep -q pharos /proc/$PPID/comm && exit 1; exit 2"], "interval": "1s"}}])
+        self.assertRegex(self.takeover(status=1), r"(?s)service:primary was critical, but is warning.*runs Consul again")
+        self.assertEqual([server.addresses("primary.service.consul") for server in (self.old, self.new)], [[], []])
+
+    def test_it_lists_what_pharos_would_not_do(self):
+        self.start_node(telemetry={"statsite_address": "127.0.0.1:1"}, services=[
+            {"name": "api", "port": 80, "connect": {"sidecar_service": {}}}, {"name": "native", "port": 81, "connect": {"native": True}}])
+        self.assertRegex(self.takeover("-dry-run", status=1), r"traffic of api-sidecar-proxy.*\n.*traffic of native.*\n.*statsite_address")
+        self.assertIn("can move", self.takeover("-dry-run", "-force"))
+        self.assertIn("for Pharos alone", self.takeover("-dry-run", f"-config-dir={self.node.config_path.parent}", status=1))
 
     def test_pharos_is_put_back_if_consul_does_not_start(self):
         self.start_node()
@@ -124,6 +137,7 @@ class Takeover(unittest.TestCase):
         (self.node.folder / "pharos/raft").rmdir()
         self.enterContext(socket.create_server((self.node.address, 8502)))
         self.node.configure(ports={"grpc": 8502})
+        (self.node.etc / "own.hcl").write_text("ports { grpc = -1 }")
         self.assertRegex(self.takeover("-undo", status=1), r"(?s)Consul has stopped.*8502.*runs Pharos again")
         self.assert_runs("pharos")
 

@@ -1,10 +1,13 @@
 // A file in Consul's data directory: it gives an error, or a registration that Pharos accepts.
+// The same input is also read as Consul's unit, and as its recorded command line.
 #include <cstddef>
 #include <cstdint>
 #include <string_view>
 
 #include "agent/local/body.h"
 #include "base/check.h"
+#include "cli/client/moved_node.h"
+#include "cli/doctor/service_unit.h"
 #include "cli/takeover/consul_files.h"
 #include "http/json/check_body.h"
 
@@ -19,5 +22,9 @@ extern "C" int LLVMFuzzerTestOneInput(const uint8_t* data, size_t size) {
     for (const auto& [id, check] : state.checks)
       CHECK(agent::ParseCheckBody(pharos::http::CheckDefinitionJson(check), true).ok());
   }
+  const std::string text(reinterpret_cast<const char*>(data), size);
+  agent::ParseStartCommands(text);
+  if (const auto command = agent::ConsulCommand::Parse(text); command.ok())
+    command->ToRequest().IgnoreError();
   return 0;
 }

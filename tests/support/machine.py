@@ -40,11 +40,11 @@ class Machine:
         try:
             until(lambda: self._init() is not None, "systemd", START_SECONDS, strict=True)
             self.init = self._init()
+            if self.address:
+                self._connect()
             until(lambda: self.run("systemctl is-system-running", check=False).stdout.strip()
                           in ("running", "degraded"), "the system", START_SECONDS, strict=True)
             self.run(f"hostname {self.name}")
-            if self.address:
-                self._connect()
         except BaseException:
             self._power_off()
             raise
