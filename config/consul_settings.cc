@@ -1,8 +1,10 @@
 #include "config/consul_settings.h"
 
 #include <algorithm>
+#include <set>
 #include <utility>
 
+#include "absl/strings/match.h"
 #include "absl/strings/str_format.h"
 #include "base/text.h"
 #include "config/syntax/map_builder.h"
@@ -16,6 +18,16 @@ void CoverBothFamilies(const Machine& machine, Value& addresses) {
   const bool has_ipv6 = std::ranges::any_of(
       machine.interfaces, [](const InterfaceAddress& each) { return !each.address.is_v4(); });
   if (has_ipv6 && IsOneOf(addresses.text, {"0.0.0.0", "::", "[::]"})) addresses.text = "0.0.0.0 ::";
+}
+
+std::string DefinitionId(const Value& definition) {
+  for (const char* key : {"id", "name"}) {
+    for (const Entry& field : definition.map) {
+      if (absl::EqualsIgnoreCase(field.key, key) && !field.value.text.empty())
+        return field.value.text;
+    }
+  }
+  return "";
 }
 
 }  // namespace
@@ -50,6 +62,18 @@ void AdaptConsulSettings(const Machine& machine, Value& settings,
   if (skipped > 0) adapted.Set("rejoin_after_leave", joins.at, Value::Bool(joins.at, true));
   adapted.Set("retry_join", joins.at, joins);
   settings = std::move(adapted).Take();
+}
+
+void DropReplacedDefinitions(Value& settings) {
+  for (auto& [key, at, value] : settings.map) {
+    if (!IsOneOf(key, {"services", "checks"})) continue;
+    std::set<std::string> later;
+    for (size_t i = value.list.size(); i-- > 0;) {
+      const std::string id = DefinitionId(value.list[i]);
+      if (!id.empty() && !later.insert(id).second)
+        value.list.erase(value.list.begin() + static_cast<ptrdiff_t>(i));
+    }
+  }
 }
 
 }  // namespace pharos::agent

@@ -14,4 +14,7 @@ namespace pharos::agent {
 void AdaptConsulSettings(const Machine& machine, Value& settings,
                          std::vector<std::string>& warnings);
 
+// Keeps only the last service and the last check with each ID, so that an override can replace one.
+void DropReplacedDefinitions(Value& settings);
+
 }  // namespace pharos::agent

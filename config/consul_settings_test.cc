@@ -41,6 +41,15 @@ TEST(ConsulSettings, AWildcardCoversIpv6IfTheMachineHasIt) {
   EXPECT_EQ(LoadForConsul(text, machine).config.addresses.http.size(), 1U);
 }
 
+TEST(ConsulSettings, TheLastDefinitionOfAnIdCounts) {
+  const Config config =
+      LoadForConsul(
+          R"(services = [{name = "a", port = 1}, {name = "a", id = "b"}, {Name = "a", port = 2}])")
+          .config;
+  ASSERT_EQ(config.services.size(), 2U);
+  EXPECT_EQ(config.services[1].port, 2);
+}
+
 TEST(ConsulSettings, LogFilesKeepTheirNames) {
   EXPECT_EQ(LoadForConsul(R"(log_file = "/log/")").config.log.file.path, "/log/consul.log");
 }

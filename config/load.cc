@@ -59,6 +59,7 @@ class Sources {
     AdaptConsulSettings(machine, merged_, warnings_);
     format_ = {};
     for (const std::string& path : *request_.overrides) ReadPath(path);
+    DropReplacedDefinitions(merged_);
   }
 
   const Value& merged() const { return merged_; }

@@ -24,6 +24,7 @@
 #include "absl/strings/numbers.h"
 #include "absl/strings/str_cat.h"
 #include "absl/strings/str_format.h"
+#include "absl/strings/str_join.h"
 #include "absl/strings/str_replace.h"
 #include "absl/strings/strip.h"
 #include "acl/access_control.h"
@@ -560,6 +561,19 @@ void JudgeResolverConflict(const Evidence& seen, std::vector<Finding>& findings)
        "pharos setup"});
 }
 
+// The suggested commands must also search Consul's files, and journalctl does not know aliases.
+void AdaptToMovedNode(const Evidence& seen, std::vector<Finding>& findings) {
+  const ConfigRequest consul =
+      ResolveOverrides({.paths = {seen.config_path}}).value_or(ConfigRequest());
+  const std::string all = absl::StrCat(absl::StrJoin(consul.paths, " "), " ", seen.config_path);
+  for (Finding& finding : findings) {
+    absl::StrReplaceAll({{"journalctl -u pharos", "journalctl -u " + seen.unit.name}},
+                        &finding.mend);
+    const size_t at = finding.mend.find(seen.config_path, finding.mend.find("grep -r"));
+    if (at != std::string::npos) finding.mend.replace(at, seen.config_path.size(), all);
+  }
+}
+
 std::string LevelOf(const Finding& finding) {
   if (finding.is_note) return "note";
   return finding.critical ? "critical" : "warning";
@@ -587,10 +601,7 @@ absl::StatusOr<int> Examine(const ApiClient& client, const ParsedFlags& parsed, 
   const Evidence seen = Look(FindAgent(client, parsed), parsed);
   std::vector<Finding> findings = Diagnose(seen);
   JudgeResolverConflict(seen, findings);
-  // Unlike systemctl, journalctl does not know aliases.
-  for (Finding& finding : findings)
-    absl::StrReplaceAll({{"journalctl -u pharos", "journalctl -u " + seen.unit.name}},
-                        &finding.mend);
+  if (IsMovedNode(seen.config_path)) AdaptToMovedNode(seen, findings);
   const bool critical = !findings.empty() && findings[0].critical;
   const bool is_fine = std::ranges::all_of(findings, &Finding::is_note);
   if (*as_json) PrintJson(findings, out);

@@ -69,8 +69,10 @@ std::string PlanExecStart(const AgentProcess& consul, const AgentProcess& pharos
 std::string PlanDropIn(const Journal& journal, const std::string& exec_start) {
   const std::string& unit = journal.consul().unit();
   std::string text = "[Service]\n" + exec_start;
-  if (UnitProperty(unit, "CanReload") == "no")
-    text += "ExecReload=/bin/sh -c 'kill -HUP $MAINPID'\n";
+  // Behind a script, the agent may not be the main process.
+  const std::string reload = exec_start.empty() ? UnitWord(journal.pharos().program()) + " reload"
+                                                : "/bin/sh -c 'kill -HUP $MAINPID'";
+  if (UnitProperty(unit, "CanReload") == "no") text += "ExecReload=" + reload + "\n";
   if (journal.config_group() != 0)
     absl::StrAppend(&text, "SupplementaryGroups=", journal.config_group(), "\n");
   if (UnitProperty(unit, "ProtectSystem") == "strict" ||

@@ -73,7 +73,6 @@ LAYOUTS = {
 # Provides: consul
 # Default-Start: 2 3 4 5
 ### END INIT INFO
-# Usage: consul {{start|stop|reload}}
 case $1 in
 start) {DAEMON} --start --chuid consul --background --make-pidfile -- agent -config-dir=/etc/consul.d ;;
 stop) {DAEMON} --stop --retry 20 ;;
