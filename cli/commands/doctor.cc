@@ -245,6 +245,9 @@ void LookAtConfiguration(const ParsedFlags& parsed, bool agent_answers, Evidence
     const passwd* const owner = getpwuid(data.st_uid);
     if (owner != nullptr && IsOneOf(seen.unit.user, {"pharos", "root"}))
       seen.unit.user = owner->pw_name;
+    // The move has given the agent this group.
+    if (stat(seen.config_path.c_str(), &data) == 0 && data.st_gid != 0)
+      seen.unit.groups = {data.st_gid};
   }
   seen.server = config.server;
   seen.lacks_bootstrap = config.server && !config.bootstrap && config.bootstrap_expect == 0;
@@ -569,6 +572,9 @@ void AdaptToMovedNode(const Evidence& seen, std::vector<Finding>& findings) {
   for (Finding& finding : findings) {
     absl::StrReplaceAll({{"journalctl -u pharos", "journalctl -u " + seen.unit.name}},
                         &finding.mend);
+    if (finding.name == "agent-down" && seen.unit.name == "pharos")
+      finding.mend = "cat " + ConsulCommandPath(seen.config_path) +
+                     "  # start the agent as you started Consul";
     const size_t at = finding.mend.find(seen.config_path, finding.mend.find("grep -r"));
     if (at != std::string::npos) finding.mend.replace(at, seen.config_path.size(), all);
   }

@@ -1,6 +1,5 @@
 #include "cli/doctor/port_holder.h"
 
-#include <algorithm>
 #include <cstring>
 #include <filesystem>
 #include <fstream>
@@ -9,7 +8,7 @@
 #include "absl/strings/str_cat.h"
 #include "absl/strings/str_format.h"
 #include "absl/strings/str_split.h"
-#include "base/file.h"
+#include "cli/client/processes.h"
 
 namespace pharos::agent {
 namespace {
@@ -17,15 +16,12 @@ namespace {
 // Which process has a socket, found by its inode; empty: unknown, or not ours to know.
 std::string FindOwner(const std::string& inode) {
   const std::string link = absl::StrCat("socket:[", inode, "]");
-  std::error_code ignored;
-  for (const auto& process : std::filesystem::directory_iterator("/proc", ignored)) {
-    const std::string pid = process.path().filename();
-    if (!std::all_of(pid.begin(), pid.end(), [](char c) { return c >= '0' && c <= '9'; })) continue;
+  for (const std::string& pid : ListProcesses()) {
     std::error_code hidden;
-    for (const auto& file : std::filesystem::directory_iterator(process.path() / "fd", hidden)) {
+    for (const auto& file : std::filesystem::directory_iterator("/proc/" + pid + "/fd", hidden)) {
       std::error_code gone;
       if (std::filesystem::read_symlink(file.path(), gone) != link) continue;
-      std::string name = ReadFile(process.path() / "comm", 64).value_or("");
+      std::string name = ReadProcFile(pid, "comm");
       if (name.ends_with('\n')) name.pop_back();
       return absl::StrFormat("%s (pid %s)", name, pid);
     }

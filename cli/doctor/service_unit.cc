@@ -5,7 +5,6 @@
 #include <map>
 
 #include "absl/strings/match.h"
-#include "absl/strings/numbers.h"
 #include "absl/strings/str_cat.h"
 #include "absl/strings/str_split.h"
 #include "absl/strings/strip.h"
@@ -34,9 +33,6 @@ ServiceUnit ParseServiceUnit(const std::string& properties) {
   if (unit.loaded && values.contains("Id")) {
     unit.name = std::string(absl::StripSuffix(values["Id"], ".service"));
     unit.user = values["User"].empty() ? "root" : values["User"];
-  }
-  for (const absl::string_view group : absl::StrSplit(values["SupplementaryGroups"], ' ')) {
-    if (gid_t number = 0; absl::SimpleAtoi(group, &number)) unit.groups.push_back(number);
   }
   unit.in_use = unit.loaded && values["ActiveState"] != "inactive";
   unit.read_only = values["ProtectSystem"] == "strict";

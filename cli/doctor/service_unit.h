@@ -11,7 +11,7 @@ namespace pharos::agent {
 struct ServiceUnit {
   std::string name = "pharos";  // On a moved node, that is an alias of Consul's unit.
   std::string user = "pharos";
-  std::vector<gid_t> groups;  // The numbers in SupplementaryGroups.
+  std::vector<gid_t> groups;  // Beside the user's own.
   bool loaded = false;
   bool in_use = false;     // It runs, is being restarted, or has failed.
   bool read_only = false;  // ProtectSystem=strict

@@ -90,6 +90,12 @@ bool HoldsSoon(const std::function<bool()>& condition) {
 }
 
 absl::Status Systemctl(const std::string& verb, const std::string& unit, std::ostream& out) {
+  // A moved node may have no such unit, and a restart of Consul's would restart those that need it.
+  if (unit == "pharos" && IsMovedNode()) {
+    out << "==> pharos reload -restart\n" << std::flush;
+    if (RunChildCommand({"/proc/self/exe", "reload", "-restart", "-wait"}, "").value_or(1) == 0)
+      return absl::OkStatus();
+  }
   out << "==> systemctl " << verb << " " << unit << "\n" << std::flush;
   ASSIGN_OR_RETURN(const int status, RunChildCommand({"systemctl", verb, unit}, ""));
   if (status == 0) return absl::OkStatus();

@@ -10,17 +10,16 @@
 #include <fstream>
 #include <iterator>
 
-#include "absl/strings/ascii.h"
 #include "absl/strings/match.h"
 #include "absl/strings/numbers.h"
 #include "absl/strings/str_cat.h"
 #include "absl/strings/str_split.h"
-#include "absl/strings/strip.h"
 #include "base/check.h"
 #include "base/child_process.h"
 #include "base/file.h"
 #include "base/socket.h"
 #include "base/status_macros.h"
+#include "cli/client/processes.h"
 #include "cli/client/systemd.h"
 #include "cli/client/wait_for.h"
 #include "re2/re2.h"
@@ -31,30 +30,10 @@ namespace {
 namespace fs = std::filesystem;
 using takeover::v1::User;
 
-constexpr size_t kProcFileBytesMax = size_t{4} << 20;
-
-// The helpers for /proc return nothing once the process has gone.
-std::string ReadProcFile(const std::string& pid, const char* name) {
-  return ReadFile(absl::StrCat("/proc/", pid, "/", name), kProcFileBytesMax).value_or("");
-}
-
-std::string ReadProcLink(const std::string& pid, const char* name) {
-  std::error_code error;
-  const std::string target = fs::read_symlink(absl::StrCat("/proc/", pid, "/", name), error);
-  return std::string(absl::StripSuffix(target, " (deleted)"));
-}
-
-std::vector<std::string> ReadProcList(const std::string& pid, const char* name) {
-  std::vector<std::string> words = absl::StrSplit(ReadProcFile(pid, name), '\0');
-  words.pop_back();
-  return words;
-}
-
 // Of the processes that are `PROGRAM agent ...`, and not in a container.
 std::vector<std::string> AgentPids() {
-  std::vector<std::string> pids = ListDirectory("/proc").value_or(std::vector<std::string>());
+  std::vector<std::string> pids = ListProcesses();
   std::erase_if(pids, [](const std::string& pid) {
-    if (!absl::ascii_isdigit(pid[0])) return true;
     const std::vector<std::string> words = ReadProcList(pid, "cmdline");
     std::error_code error;
     return words.size() < 2 || words[1] != "agent" ||
@@ -64,7 +43,7 @@ std::vector<std::string> AgentPids() {
   return pids;
 }
 
-// Empty for a process that another service, such as cron, has merely started.
+// The system service that contains the process, if any.
 std::string UnitOf(const std::string& pid) {
   std::string unit;
   const std::string groups = ReadProcFile(pid, "cgroup");
@@ -72,7 +51,7 @@ std::string UnitOf(const std::string& pid) {
       !absl::StrContains(groups, ":" + UnitProperty(unit, "ControlGroup") + "\n")) {
     return "";
   }
-  return absl::StrContains(unit, "consul") || UnitProperty(unit, "MainPID") == pid ? unit : "";
+  return unit;
 }
 
 User UserOf(const std::string& pid) {
@@ -176,8 +155,14 @@ std::vector<AgentProcess> FindConsulAgents() {
     agent.mutable_arguments()->Assign(arguments.begin(), arguments.end());
     agent.set_directory(ReadProcLink(pid, "cwd"));
     *agent.mutable_user() = UserOf(pid);
-    agent.set_unit(UnitOf(pid));
-    if (!agent.unit().empty()) continue;
+    const std::string unit = UnitOf(pid);
+    if (!unit.empty() &&
+        (absl::StrContains(unit, "consul") || UnitProperty(unit, "MainPID") == pid)) {
+      agent.set_unit(unit);
+      continue;
+    }
+    if (!absl::StrContains(ReadProcFile(pid, "status"), "\nPPid:\t1\n"))
+      agent.set_parent_unit(unit);
     for (const std::string& variable : ReadProcList(pid, "environ"))
       agent.add_environment(variable);
     std::error_code error;

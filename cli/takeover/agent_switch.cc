@@ -102,7 +102,8 @@ absl::Status SelectInUnit(const Journal& journal, bool is_pharos) {
   if (consul.unit() != journal.pharos().unit()) return SelectSeparateUnit(journal, is_pharos);
   RETURN_IF_ERROR(
       SetDropIn(DropInPath("/etc", consul, "zz-pharos"), is_pharos ? journal.drop_in() : ""));
-  if (journal.pharos().arguments(2).ends_with(kDefaultConfigDir)) {
+  if (journal.pharos().arguments(2).ends_with(kDefaultConfigDir) &&
+      !absl::StrContains(consul.unit(), "@")) {
     const std::string file = UnitProperty(consul.unit(), "FragmentPath");
     RETURN_IF_ERROR(is_pharos ? ReplaceByLink(kAliasPath, file) : SetDropIn(kAliasPath, ""));
   }
@@ -175,7 +176,8 @@ absl::Status StopAgent(const Journal& journal, const AgentProcess& agent) {
   return KillAgent(agent);
 }
 
-absl::Status StartAgent(const Journal& journal, const AgentProcess& agent) {
+absl::Status StartAgent(const TakeoverContext& context, const Journal& journal,
+                        const AgentProcess& agent) {
   const bool is_pharos = &agent == &journal.pharos();
   const auto runs = [&agent] {
     return IsAgentRunning(agent) ? absl::OkStatus()
@@ -183,9 +185,19 @@ absl::Status StartAgent(const Journal& journal, const AgentProcess& agent) {
   };
   if (agent.is_linked()) RETURN_IF_ERROR(SelectProgram(journal, is_pharos));
   if (agent.unit().empty()) {
-    // A supervisor goes first, if there is one.
-    return WaitFor(absl::Seconds(agent.is_linked() ? 3 : 0), runs).ok() ? absl::OkStatus()
-                                                                        : StartDetached(agent);
+    // A supervisor goes first. A mere wrapper has ended with the agent, and so has its unit.
+    const std::string& parent = agent.parent_unit();
+    const int seconds = !agent.is_linked() ? 0 : parent.empty() ? 3 : 15;
+    const absl::Status restarted = WaitFor(absl::Seconds(seconds), [&] {
+      if (agent.is_linked() && !parent.empty() && !RunSystemctl({"is-active", parent}).ok())
+        RunSystemctl({"start", "--no-block", parent}).IgnoreError();
+      return runs();
+    });
+    if (restarted.ok()) return absl::OkStatus();
+    if (agent.is_linked()) context.Say("No supervisor has restarted the agent; starting it.");
+    RETURN_IF_ERROR(StartDetached(agent));
+    WaitFor(absl::Seconds(1), runs).IgnoreError();  // /proc shows its arguments a moment later.
+    return absl::OkStatus();
   }
   RETURN_IF_ERROR(SelectInUnit(journal, is_pharos));
   if (runs().ok()) return absl::OkStatus();

@@ -17,7 +17,8 @@ std::string ConsulProgram(const Journal& journal);
 // Kills the agent, and keeps its supervisor from reacting. Units that depend on it go on.
 absl::Status StopAgent(const Journal& journal, const AgentProcess& agent);
 // `agent` is one of the journal's two. From now on, it is also the one that starts at boot.
-absl::Status StartAgent(const Journal& journal, const AgentProcess& agent);
+absl::Status StartAgent(const TakeoverContext& context, const Journal& journal,
+                        const AgentProcess& agent);
 // Lets systemd restart and stop the agent as usual.
 absl::Status FinishSwitch(const Journal& journal);
 

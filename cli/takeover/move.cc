@@ -347,7 +347,7 @@ absl::Status Move::ToPharos() {
   }));
   journal_.set_is_copied(true);
   RETURN_IF_ERROR(Save());
-  RETURN_IF_ERROR(StartAgent(journal_, pharos_.process));
+  RETURN_IF_ERROR(StartAgent(context_, journal_, pharos_.process));
   context_.Say("Comparing the answers.");
   RETURN_IF_ERROR(WaitForReport(pharos_));
   RETURN_IF_ERROR(Confirm(pharos_));
@@ -407,12 +407,15 @@ absl::StatusOr<bool> Move::ToConsul() {
         const auto check = all.checks.find(result.first);
         return check == all.checks.end() || check->second.ttl == absl::ZeroDuration();
       });
+      // A purge of Consul's package deletes it.
+      if (const std::string path = consul_.config.data_dir + "/node-id"; !Exists(path))
+        context_.Warn(ReplaceFile(path, journal_.node_id()));
       return WriteConsulState(consul_.config, state);
     }));
   }
   journal_.set_is_copied(true);
   context_.Warn(Save());
-  RETURN_IF_ERROR(StartAgent(journal_, consul_.process));
+  RETURN_IF_ERROR(StartAgent(context_, journal_, consul_.process));
   RETURN_IF_ERROR(Retry([this] { return WaitForConsulChecks(); }));
   RETURN_IF_ERROR(FinishSwitch(journal_));
   RETURN_IF_ERROR(

@@ -467,6 +467,10 @@ absl::Status CheckUndo(const TakeoverContext& context, const Journal& journal) {
   Losses losses;
   Config config = consul->config;
   config.data_dir = journal.data_dir();
+  if (const auto own = LoadAgentConfig(journal.pharos());
+      own.ok() && (own->config.ports.dns != config.ports.dns ||
+                   (config.dns.recursors.empty() && !own->config.dns.recursors.empty())))
+    losses.emplace_back("the DNS port or recursors that Consul lacks; see `pharos setup -undo`");
   const absl::StatusOr<Mismatches> mismatches =
       FindLastingMismatches([&]() -> absl::StatusOr<Mismatches> {
         // The import's copy stands in for a cluster that is down.

@@ -78,6 +78,8 @@ start) {DAEMON} --start --chuid consul --background --make-pidfile -- agent -con
 stop) {DAEMON} --stop --retry 20 ;;
 reload) {DAEMON} --stop --signal HUP ;;
 esac"""), "/etc/init.d/consul reload"),
+    "wrapper": Layout(*USUAL, LOCAL + unit("User=consul\nExecStart=/bin/sh -c 'consul agent -config-dir=/etc/consul.d | cat'", name="discovery"),
+                      "consul reload", unit="discovery"),
     "supervisor": Layout(*USUAL, LOCAL + unit(
         "ExecStart=/bin/sh -c 'while true; do setpriv --reuid consul --regid consul --clear-groups consul agent -config-dir=/etc/consul.d; done'",
         name="supervisor"), "pkill -HUP -x consul", unit="supervisor"),

@@ -45,7 +45,7 @@ class Node(machine.Machine):
             "watches": [{"type": "event", "name": self.name, "args": ["sh", "-c", "cat >/var/lib/consul/event"]}],
             "services": [{"name": self.name, "check": {"args": ["sh", "-c", "touch /var/lib/consul/checked || exit 2"], "interval": "2s"}}],
             **PATIENT, **more}))
-        for name, relation in ("app", "Requires"), ("bound", "BindsTo"):
+        for name, relation in ("app", "Requires"), ("bound", "BindsTo" if layout.unit == "consul" else "Wants"):
             self.must(unit("ExecStart=/bin/sleep infinity", f"{relation}={layout.unit}.service\nAfter={layout.unit}.service", name))
         self.must(f"systemctl enable {layout.unit}; systemctl start {layout.unit} app bound")
         self.wait(f"consul services register -name={self.name}-api")
@@ -60,7 +60,7 @@ class Node(machine.Machine):
         return self.must("systemctl start app bound; systemctl show -p MainPID app bound")
 
     def agent_pid(self):
-        return self.must("pgrep -o -u consul -f ' agent '")
+        return self.must("pgrep -o -u consul -f '^[^ ]* agent '")
 
 
 class Takeover(unittest.TestCase):
@@ -101,7 +101,7 @@ class Takeover(unittest.TestCase):
         node.install()
         state = f"systemctl cat {layout.unit} pharos; stat -Lc '%s %G' $(which consul) /etc/pharos.d/.; dpkg-divert --list"
         before = node.must(state)
-        self.assertNotRegex(self.undisturbed(node, TAKEOVER), "Failed|Warning")
+        self.assertNotRegex(self.undisturbed(node, TAKEOVER), "Failed|Warning|No supervisor")
         self.add_service(node, layout.folder, layout.reload, "managed")
         self.upgrade(node, UPGRADE)
         node.reboot()
@@ -129,12 +129,15 @@ class Takeover(unittest.TestCase):
         self.assertIn("Consul is gone", node.run(TAKEOVER + " -undo", check=False).stdout)
         node.must("dpkg -i consul.deb; dpkg --purge consul")
         node.wait_for_agent()
-        node.must("pharos setup -yes")
+        self.undisturbed(node, "pharos setup -yes")
         node.reboot()
         node.wait(f"getent hosts {node.name}.service.consul")
         self.add_service(node, "/etc/pharos.d", "consul reload", "own")
         node.must("sed -i '/^ExecStart/s/$/ -ui/' /usr/lib/systemd/system/consul.service; systemctl daemon-reload")
         self.assertIn("unit-changed", self.findings(node))
+        node.must("dpkg -i consul.deb; rm /var/lib/consul/node-id")
+        self.assertIn("pharos setup -undo", node.run(TAKEOVER + " -undo", check=False).stdout)
+        self.undisturbed(node, f"rm /etc/pharos.d/own.hcl; pharos setup -undo; {TAKEOVER} -undo")
 
     def outlive_the_rpm(self, node):
         node.start_consul(PACKAGES["rpm"])
