@@ -60,7 +60,8 @@ ReplicaCatalog::ReplicaCatalog(ReplicaOptions options, const Clock& clock)
       proposals_(
           *loop_, clock, counters_, [this] { Drain(); }, options_.queue_bytes) {
   if (options_.data_dir.empty() || options_.pulses_only) return;
-  saver_ = std::make_unique<ReplicaSaver>(options_.data_dir, follower_, clock, replica_counters_);
+  saver_ = std::make_unique<ReplicaSaver>(options_.data_dir, follower_, clock, replica_counters_,
+                                          options_.max_stale);
 }
 
 void ReplicaCatalog::Open() {
@@ -80,7 +81,6 @@ void ReplicaCatalog::Open() {
     malloc_trim(0);  // The image took as much memory as the catalog.
   }
   ticker_ = std::make_unique<LoopTimer>(loop_->uv());
-  ticker_->Every(absl::Milliseconds(50), [this] { Tick(); });
   Tick();
 }
 
@@ -98,7 +98,7 @@ void ReplicaCatalog::Stop() {
   FlushWritesAtStop();
   loop_->PostAndWait([this] {
     requests_.Close();
-    if (saver_ != nullptr) saver_->Save(freshness_.current_at(), true);
+    if (saver_ != nullptr) saver_->Save(freshness_.current_at(), SaveUrgency::kNow);
   });
   if (saver_ != nullptr) saver_->Stop();
   loop_->Stop();
@@ -108,12 +108,28 @@ void ReplicaCatalog::Settle() {
   link_.Connect();
   Publish();
   requests_.OnApplied(seen_index());
+  ScheduleTick();
   if (!link_.is_following()) return;
   if (has_leader_) requests_.SendWrites(follower_.pulse());
   requests_.SendReads();
 }
 
+void ReplicaCatalog::ScheduleTick() {
+  constexpr absl::Duration kBusyTick = absl::Milliseconds(50);
+  // A pulse comes every second, and causes a tick.
+  constexpr absl::Duration kPulseIsLate = absl::Milliseconds(1500);
+  const MonotonicTime now = MonotonicTime::Now();
+  MonotonicTime next = now + kBusyTick;
+  if (!behind_since_ && requests_.is_idle())
+    next = std::max(next, std::min(freshness_.current_at() + kPulseIsLate,
+                                   requests_.NextHeartbeat(follower_.pulse())));
+  if (ticker_ == nullptr || next >= tick_at_) return;
+  tick_at_ = next;
+  ticker_->Once(next - now + absl::Milliseconds(1), [this] { Tick(); });
+}
+
 void ReplicaCatalog::Tick() {
+  tick_at_ = MonotonicTime::InfiniteFuture();
   link_.Tick(follower_.pulse().index() > 1);
   const MonotonicTime now = MonotonicTime::Now();
   // A move to another server takes a moment. It makes nothing stale, and this agent's own changes
@@ -131,7 +147,11 @@ void ReplicaCatalog::Tick() {
   refuses_servers_ = !link_.clusters().refused().empty();
   requests_.Expire();
   Settle();
-  if (saver_ != nullptr) saver_->Save(freshness_.current_at(), false);
+  if (saver_ == nullptr) return;
+  // Without servers, a restart depends on the copy. Beside another cluster, its date shows that
+  // this cluster has not replaced the agent's own.
+  const bool is_urgent = behind_since_ || link_.clusters().knows_other_servers();
+  saver_->Save(freshness_.current_at(), is_urgent ? SaveUrgency::kSoon : SaveUrgency::kRoutine);
 }
 
 std::string ReplicaCatalog::cluster_id() const {
@@ -214,7 +234,9 @@ void ReplicaCatalog::OnResponse(const peer::v1::FollowResponse& response) {
     StoreClusterId();
     caught_up_.Emit();
   }
-  if (response.has_pulse()) link_.SeekConfigured(cluster_id());
+  if (!response.has_pulse()) return;
+  link_.SeekConfigured(cluster_id());
+  Tick();
 }
 
 void ReplicaCatalog::OnPulse(const peer::v1::Pulse& pulse) {
@@ -243,6 +265,7 @@ void ReplicaCatalog::OnServerLost() {
   StoreClusterId();
   has_leader_ = false;
   if (!behind_since_) behind_since_ = MonotonicTime::Now();
+  ScheduleTick();
   const MutexLock lock(mutex_);
   followed_.clear();
 }

@@ -116,6 +116,8 @@ class ReplicaCatalog : public CatalogAccess, public PathFinder {
   // After each event, once: publishes, answers who waits for that, and sends on what waits.
   void Settle();
   void Tick();
+  // Brings the next tick forward if something is waiting for a deadline.
+  void ScheduleTick();
   void OnResponse(const peer::v1::FollowResponse& response);
   void OnPulse(const peer::v1::Pulse& pulse);
   void OnServerLost();
@@ -163,6 +165,7 @@ class ReplicaCatalog : public CatalogAccess, public PathFinder {
   Signal<> caught_up_;
   Signal<const catalog::v1::Command&> own_changes_;
   std::unique_ptr<LoopTimer> ticker_;  // Null once it is stopping.
+  MonotonicTime tick_at_;
   ProposalQueue proposals_;
   Subscription feeding_dns_;
   bool stopped_ = false;

@@ -13,11 +13,6 @@
 #include "base/store_later.h"
 
 namespace pharos::cluster {
-namespace {
-
-constexpr absl::Duration kSaveInterval = absl::Seconds(10);
-
-}  // namespace
 
 struct ReplicaSaver::Shared {
   Shared(const std::string& data_dir, ReplicaCounters& lent) : files(data_dir), counters(&lent) {}
@@ -58,11 +53,12 @@ struct ReplicaSaver::Shared {
 };
 
 ReplicaSaver::ReplicaSaver(const std::string& data_dir, CatalogFollower& follower,
-                           const Clock& clock, ReplicaCounters& counters)
+                           const Clock& clock, ReplicaCounters& counters, absl::Duration max_stale)
     : shared_(std::make_shared<Shared>(data_dir, counters)),
       follower_(follower),
       clock_(clock),
-      counters_(counters) {}
+      counters_(counters),
+      schedule_(max_stale) {}
 
 void ReplicaSaver::Stop() {
   FlushWritesAtStop();
@@ -86,7 +82,7 @@ std::optional<MonotonicTime> ReplicaSaver::Load() {
   return current_at;
 }
 
-void ReplicaSaver::Save(MonotonicTime current_at, bool is_last) {
+void ReplicaSaver::Save(MonotonicTime current_at, SaveUrgency urgency) {
   if (shared_->is_writing || !follower_.has_catalog()) return;
   if (std::exchange(is_replaced_, false)) shared_->saved_index = 0;
   // Earlier versions stored the tokens of prepared queries.
@@ -96,8 +92,13 @@ void ReplicaSaver::Save(MonotonicTime current_at, bool is_last) {
   }
   const bool has_changed = follower_.index() != shared_->saved_index;
   const MonotonicTime now = MonotonicTime::Now();
-  if (!is_last && now - (has_changed ? saved_at_ : stamped_at_) < kSaveInterval) return;
-  stamped_at_ = now;
+  if (!has_changed && current_at == saved_current_at_) return;
+  // The stored copy is missing, or may be another cluster's.
+  if (shared_->saved_index == 0 || shared_->needs_image)
+    urgency = std::max(urgency, SaveUrgency::kSoon);
+  schedule_.OnIndex(follower_.index(), now);
+  if (!schedule_.TakeTurn(has_changed, urgency, now)) return;
+  saved_current_at_ = current_at;
   const absl::Time date = clock_.ToDate(current_at);
   const std::string& path = shared_->files.image_path();
   if (!has_changed) {
@@ -107,7 +108,6 @@ void ReplicaSaver::Save(MonotonicTime current_at, bool is_last) {
     };
     return DiskWriter::Shared().Write({.path = path, .run = stamp});
   }
-  saved_at_ = now;
   std::optional<std::string> changes = follower_.TakeUnsaved();
   if (changes && (shared_->needs_image || !shared_->files.CanAppend(changes->size())))
     changes.reset();

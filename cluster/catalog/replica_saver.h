@@ -10,19 +10,20 @@
 #include "base/clock.h"
 #include "cluster/catalog/catalog_access.h"
 #include "cluster/catalog/replica_files.h"
+#include "cluster/catalog/save_schedule.h"
 
 namespace pharos::cluster {
 
 class ReplicaSaver {
  public:
   ReplicaSaver(const std::string& data_dir, CatalogFollower& follower, const Clock& clock,
-               ReplicaCounters& counters);
+               ReplicaCounters& counters, absl::Duration max_stale);
 
   // Returns when the stored copy was current; nullopt if there is none that can be read.
   std::optional<MonotonicTime> Load();
-  // Saves the changes, or else only `current_at`. Unless `is_last`, it does so at most every 10 s.
+  // Saves the changes, or else only `current_at`. It does nothing until that is due.
   // All that the follower has must be published.
-  void Save(MonotonicTime current_at, bool is_last);
+  void Save(MonotonicTime current_at, SaveUrgency urgency);
   // The follower has taken a whole catalog, so the same index may stand for other data.
   void OnReplaced() { is_replaced_ = true; }
   // Waits a limited time for the last write, which then no longer uses the follower or the
@@ -37,7 +38,8 @@ class ReplicaSaver {
   const Clock& clock_;
   ReplicaCounters& counters_;
   bool is_replaced_ = false, is_first_save_ = true;
-  MonotonicTime saved_at_, stamped_at_;
+  SaveSchedule schedule_;
+  MonotonicTime saved_current_at_;
 };
 
 }  // namespace pharos::cluster

@@ -89,7 +89,7 @@ void ServerRequests::SendWrites(const peer::v1::Pulse& pulse) {
 void ServerRequests::SendHeartbeatIfDue(const peer::v1::Pulse& pulse) {
   const MonotonicTime now = MonotonicTime::Now();
   const absl::Duration interval = absl::Milliseconds(pulse.heartbeat_ms());
-  if (pulse.heartbeat_ms() == 0 || now - heartbeat_at_ < interval) return;
+  if (now < NextHeartbeat(pulse)) return;
   heartbeat_at_ = now;
   Call<peer::v1::WriteResult>(
       peer::v1::WriteRequest(), now + interval,

@@ -50,6 +50,11 @@ class ServerRequests {
   void Expire();
   // After the calls have ended.
   void Close();
+  bool is_idle() const { return waiting_.empty() && pending_.empty() && !reads_wait_for_tick_; }
+  MonotonicTime NextHeartbeat(const peer::v1::Pulse& pulse) const {
+    return pulse.heartbeat_ms() == 0 ? MonotonicTime::InfiniteFuture()
+                                     : heartbeat_at_ + absl::Milliseconds(pulse.heartbeat_ms());
+  }
 
  private:
   struct Waiting {

@@ -31,6 +31,7 @@ class ClusterChoice {
 
   // The stored cluster last had a leader at that time.
   void OnLoaded(MonotonicTime led_at) { led_at_ = led_at; }
+  bool knows_other_servers() const { return others_ && !others_->empty(); }
   void OnJoin(JoinResult join, MonotonicTime now) { named_.Add(std::move(join), now); }
   // From gossip: the server's cluster, or that it has left.
   void SetCluster(const std::string& address, const std::string& cluster_id);

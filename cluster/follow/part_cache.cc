@@ -22,6 +22,8 @@ namespace pharos::cluster {
 namespace {
 
 constexpr absl::Duration kCacheTick = absl::Milliseconds(100);
+// A client agent without entries only follows the list of datacenters, which it gets once a second.
+constexpr absl::Duration kEmptyCacheTick = absl::Seconds(1);
 constexpr uint64_t kRetryMs = 1'000;
 constexpr uint64_t kNoPathRetryMs = 50;
 constexpr uint64_t kForgetMs = 600'000;
@@ -51,7 +53,7 @@ absl::StatusOr<std::unique_ptr<PartCache>> PartCache::Start(PartCacheOptions opt
   catalog->loop_->PostAndWait([&] {
     catalog->LoadKept();
     catalog->ticker_ = std::make_unique<LoopTimer>(catalog->loop_->uv());
-    catalog->ticker_->Every(kCacheTick, [&catalog = *catalog] { catalog.Tick(); });
+    catalog->ticker_->Once(kCacheTick, [&catalog = *catalog] { catalog.Tick(); });
   });
   return catalog;
 }
@@ -133,6 +135,7 @@ PartCache::Part* PartCache::FindOrAdd(const std::string& datacenter, const regis
     why = absl::ResourceExhaustedError("too many catalog entries are being watched; try again");
     return nullptr;
   }
+  if (part_count_ == 0) ticker_->Once(kCacheTick, [this] { Tick(); });
   Part& part = Add(datacenter, topic);
   Open(datacenter, topic, part);
   return &part;
@@ -501,6 +504,8 @@ void PartCache::Tick() {
   while (part_octets_ > options_.octets_max && LetOldestGo()) changed = true;
   if (changed) Publish();
   Keep(false);
+  const bool is_idle = part_count_ == 0 && complete_ && !options_.connect_early;
+  ticker_->Once(is_idle ? kEmptyCacheTick : kCacheTick, [this] { Tick(); });
 }
 
 void PartCache::ExpireWaiters(const std::string& datacenter, Datacenter& of) {

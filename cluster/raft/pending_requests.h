@@ -54,6 +54,7 @@ class PendingRequests {
   void Fail(uint64_t id, const absl::Status& status);
   void AskAllAgain() { unasked_.merge(asked_); }
 
+  bool empty() const { return unasked_.empty() && asked_.empty() && by_index_.empty(); }
   void OnApplied(uint64_t index);
   void Expire(MonotonicTime now) { End(requests_.TakeDue(now), false); }
   // Ends all: writes with their result, and reads with an error.
