@@ -5,8 +5,10 @@
 #include <atomic>
 #include <bit>
 #include <cstddef>
+#include <memory>
 #include <utility>
-#include <vector>
+
+#include "base/untouched_vector.h"
 
 namespace pharos {
 
@@ -17,6 +19,9 @@ class Ring {
  public:
   // Room for `size_min` elements or, rounded up to a power of two, some more.
   explicit Ring(size_t size_min) : slots_(std::bit_ceil(size_min)) {}
+  ~Ring() {
+    for (size_t i = begin_; i != end_; ++i) std::destroy_at(At(i));
+  }
 
   // False, and nothing happens, when the ring is full.
   template <typename U>
@@ -24,7 +29,7 @@ class Ring {
     const size_t end = end_.load(std::memory_order_relaxed);
     // Acquire: a slot that was taken out of has been read before it is written anew.
     if (end - begin_.load(std::memory_order_acquire) == slots_.size()) return false;
-    slots_[end & (slots_.size() - 1)] = std::forward<U>(value);
+    std::construct_at(At(end), std::forward<U>(value));
     // Release: whoever sees the new end sees the element.
     end_.store(end + 1, std::memory_order_release);
     return true;
@@ -34,7 +39,8 @@ class Ring {
   bool Pop(T& value) {
     const size_t begin = begin_.load(std::memory_order_relaxed);
     if (begin == end_.load(std::memory_order_acquire)) return false;
-    value = std::move(slots_[begin & (slots_.size() - 1)]);
+    value = std::move(*At(begin));
+    std::destroy_at(At(begin));
     begin_.store(begin + 1, std::memory_order_release);
     return true;
   }
@@ -42,7 +48,12 @@ class Ring {
   size_t capacity() const { return slots_.size(); }
 
  private:
-  std::vector<T> slots_;
+  struct Slot {
+    alignas(T) std::byte storage[sizeof(T)];
+  };
+  T* At(size_t index) { return reinterpret_cast<T*>(slots_[index & (slots_.size() - 1)].storage); }
+
+  UntouchedVector<Slot> slots_;
   // Counted up for ever; each on a cache line that only its thread writes.
   alignas(64) std::atomic<size_t> begin_{0};
   alignas(64) std::atomic<size_t> end_{0};

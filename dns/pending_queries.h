@@ -10,6 +10,7 @@
 #include <vector>
 
 #include "absl/container/flat_hash_map.h"
+#include "base/untouched_vector.h"
 #include "base/uv_handle.h"
 #include "dns/answer/answer.h"
 #include "dns/answer_sources.h"
@@ -116,8 +117,8 @@ class PendingQueries {
   SignedAnswers& signed_answers_;
   WorkerCounters& counters_;
   size_t per_client_max_ = 0;
-  std::vector<uint8_t> late_reply_;  // Where answers that come later are written.
-  std::vector<uint8_t> shed_reply_;  // Separate, since late_reply_ may be in use meanwhile.
+  UntouchedVector<uint8_t> late_reply_;  // Where answers that come later are written.
+  UntouchedVector<uint8_t> shed_reply_;  // Separate, since late_reply_ may be in use meanwhile.
   // By number, which rises. Callbacks hold only the number, so a query that is given up frees its
   // memory at once. Shared with the call that is working on the query.
   absl::flat_hash_map<uint64_t, std::shared_ptr<Waiting>> waiting_;

@@ -24,6 +24,7 @@
 #include "base/octets.h"
 #include "base/random.h"
 #include "base/socket.h"
+#include "base/untouched_vector.h"
 #include "base/uv_handle.h"
 #include "dns/forward/upstream_socket.h"
 #include "dns/wire/types.h"
@@ -131,7 +132,7 @@ class UpstreamPorts {
   UvHandle<uv_prepare_t> before_wait_;           // Runs while there are batches. Null: closed.
   std::optional<LoopTimer> sweep_;               // None: closed.
   bool sweeping_ = false;
-  std::vector<uint8_t> buffer_;
+  UntouchedVector<uint8_t> buffer_;
   std::array<iovec, kBatch> pieces_{};
   std::array<mmsghdr, kBatch> received_{};
 };

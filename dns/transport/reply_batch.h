@@ -12,6 +12,7 @@
 
 #include "base/counter.h"
 #include "base/octets.h"
+#include "base/untouched_vector.h"
 #include "dns/wire/types.h"
 
 namespace pharos::dns {
@@ -90,7 +91,7 @@ class ReplyBatch {
   std::array<iovec, kMax> vectors_{};
   std::array<ControlData, kMax> controls_;
   // Replies lie one behind the other, so that small ones share cache lines and pages.
-  std::vector<uint8_t> arena_;
+  UntouchedVector<uint8_t> arena_;
   size_t arena_used_ = 0;
 };
 

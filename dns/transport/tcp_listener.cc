@@ -85,10 +85,6 @@ TcpListener::TcpListener(uv_loop_t* loop, QueryHandler& handler, const TcpLimits
       reply_buffer_(kMessageOctetsMax) {
   counters_.transport = transport;
   listening_.Init(this, uv_tcp_init, loop);
-  // As often as the shortest time-out.
-  sweep_.Every(std::clamp(IdleTimeoutAt(limits, limits.connections_max), kSweepIntervalMin,
-                          kSweepIntervalMax),
-               [this] { Sweep(); });
 }
 
 TcpListener::~TcpListener() {
@@ -149,6 +145,12 @@ void TcpListener::Accept() {
   connection->id = ++last_id_;
   CHECK(uv_tcp_init(loop_, &connection->handle) == 0);
   connection->handle.data = connection;
+  if (!std::exchange(is_sweeping_, true)) {
+    // As often as the shortest time-out.
+    sweep_.Every(std::clamp(IdleTimeoutAt(limits_, limits_.connections_max), kSweepIntervalMin,
+                            kSweepIntervalMax),
+                 [this] { Sweep(); });
+  }
   connections_[connection->id] = connection;
   connection->position = by_activity_.insert(by_activity_.end(), connection);
   counters_.accepted.Add();
@@ -415,8 +417,7 @@ void TcpListener::SetReading(Connection& connection, bool reads) {
   uv_read_start(
       stream,
       [](uv_handle_t* handle, size_t, uv_buf_t* buffer) {
-        std::vector<uint8_t>& octets =
-            static_cast<Connection*>(handle->data)->listener->read_buffer_;
+        auto& octets = static_cast<Connection*>(handle->data)->listener->read_buffer_;
         *buffer = uv_buf_init(reinterpret_cast<char*>(octets.data()),
                               static_cast<unsigned>(octets.size()));
       },
@@ -504,6 +505,8 @@ void TcpListener::CloseOverdue() {
 }
 
 void TcpListener::Sweep() {
+  is_sweeping_ = !connections_.empty();
+  if (!is_sweeping_) return sweep_.Cancel();
   CloseOverdue();
   const uint64_t now_ms = uv_now(loop_);
   const absl::Duration whole = limits_.idle_timeout;

@@ -19,6 +19,7 @@
 #include "base/loop.h"
 #include "base/socket.h"
 #include "base/times.h"
+#include "base/untouched_vector.h"
 #include "base/uv_handle.h"
 #include "dns/transport/client_counts.h"
 #include "dns/transport/listener.h"
@@ -118,13 +119,14 @@ class TcpListener : public SocketListener {
   UvHandle<uv_tcp_t> listening_;
   SocketAddress bound_;
   LoopTimer sweep_;
+  bool is_sweeping_ = false;
   absl::flat_hash_map<uint64_t, Connection*> connections_;
   std::list<Connection*> by_activity_;  // All of them; where nothing happened for longest first.
   absl::flat_hash_set<Connection*> with_deadline_;  // In their handshake, or lingering.
   ClientCounts clients_;
   uint64_t last_id_ = 0;
-  std::vector<uint8_t> read_buffer_;
-  std::vector<uint8_t> reply_buffer_;
+  UntouchedVector<uint8_t> read_buffer_;
+  UntouchedVector<uint8_t> reply_buffer_;
   std::string socket_buffer_;
   TcpCounters counters_;
 };

@@ -121,9 +121,9 @@ UdpListener::UdpListener(uv_loop_t* loop, Socket socket, QueryHandler& handler)
     if (setsockopt(socket_.fd(), SOL_SOCKET, option, &kSendBufferBytes, sizeof(int)) == 0) break;
   }
   for (size_t i = 0; i < kBatch; ++i) {
-    requests_[i].vector = {requests_[i].octets.data(), kRequestOctetsMax};
+    vectors_[i] = {requests_[i].octets.data(), kRequestOctetsMax};
     received_[i].msg_hdr.msg_name = &requests_[i].from;
-    received_[i].msg_hdr.msg_iov = &requests_[i].vector;
+    received_[i].msg_hdr.msg_iov = &vectors_[i];
     received_[i].msg_hdr.msg_iovlen = 1;
     received_[i].msg_hdr.msg_control = &requests_[i].control;
   }

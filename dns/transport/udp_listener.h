@@ -13,6 +13,7 @@
 #include "base/counter.h"
 #include "base/ip_address.h"
 #include "base/socket.h"
+#include "base/untouched_vector.h"
 #include "base/uv_handle.h"
 #include "dns/transport/backlog.h"
 #include "dns/transport/listener.h"
@@ -60,7 +61,6 @@ class UdpListener : public SocketListener {
     std::array<uint8_t, kRequestOctetsMax> octets;
     sockaddr_storage from;
     ControlData control;
-    iovec vector;
   };
   void OnReadable();
   // What the kernel counts of the socket's memory (SK_MEMINFO_...); 0 where it does not say.
@@ -93,7 +93,8 @@ class UdpListener : public SocketListener {
   Overload overload_;
   bool stamping_ = false;
   uint64_t turn_began_ms_ = 0;  // By the loop's clock.
-  std::vector<Request> requests_;
+  UntouchedVector<Request> requests_;
+  std::array<iovec, kBatch> vectors_{};
   std::array<mmsghdr, kBatch> received_{};
   std::array<Octets, kBatch> messages_;  // Of the batch that is being handled.
   size_t used_ = kBatch;                 // Headers of received_ that the kernel wrote into.

@@ -76,9 +76,7 @@ ServerThread::ServerThread(Loop& loop, const ServerOptions& options, ConnectionC
       counts_(counts),
       handler_(std::move(handler)),
       sweep_(loop.uv()),
-      read_buffer_(kReadBufferOctets, '\0') {
-  sweep_.Every(SweepInterval(options), [this] { Sweep(); });
-}
+      read_buffer_(kReadBufferOctets, '\0') {}
 
 ServerThread::~ServerThread() {
   for (Listener* listener : listeners_) {
@@ -124,6 +122,8 @@ void ServerThread::Accept(Listener& listener) {
   auto* connection =
       new Connection(*this, ++last_id_, listener.is_pipe,
                      listener.tls ? *tls_->ContextFor(options().tls_role()) : nullptr);
+  if (!std::exchange(is_sweeping_, true))
+    sweep_.Every(SweepInterval(options_), [this] { Sweep(); });
   connections_.emplace(connection->id(), connection);
   if (uv_accept(&listener.stream, connection->stream()) != 0) {
     connections_.erase(connection->id());
@@ -195,6 +195,8 @@ void ServerThread::Forget(Connection& connection) {
 }
 
 void ServerThread::Sweep() {
+  is_sweeping_ = !connections_.empty();
+  if (!is_sweeping_) return sweep_.Cancel();
   const uint64_t now_ms = uv_now(loop_.uv());
   std::vector<Connection*> all;
   all.reserve(connections_.size());

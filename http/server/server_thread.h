@@ -116,6 +116,7 @@ class ServerThread {
   uint64_t last_id_ = 0;
   std::array<size_t, 2> arriving_bytes_{};
   LoopTimer sweep_;
+  bool is_sweeping_ = false;
   std::string read_buffer_;
   int64_t date_s_ = 0;
   std::string date_;
