@@ -145,7 +145,7 @@ absl::Status Agent::StartParts(HandedSockets* sockets, const Opened& opened) {
         catalog, whole_catalog(), *access_, clock_,
         role_->is_on_demand() ? &role_->remote().published() : nullptr);
     stops_.AddStopOf(*visible_);
-    local_->AcknowledgeVia(visible_->mailbox());
+    local_->AcknowledgeVia(visible_->queue());
   }
   expiry_ = std::make_unique<ExpiryWatch>(local_->loop(), config, catalog.published(), *access_,
                                           clock_, [this] { return dns_.answer_config(); });

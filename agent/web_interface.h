@@ -47,7 +47,6 @@ class WebInterface {
   // the interface itself.
   void AddAgentRoutes(http::Api& api, const AgentApi& agent);
 
-  // Ends the thread `history`.
   void Stop() { history_.Stop(); }
 
  private:

@@ -13,12 +13,12 @@
 #include <fstream>
 #include <latch>
 #include <system_error>
-#include <thread>
 #include <utility>
 
 #include "base/log.h"
 #include "base/published.h"
 #include "base/timeout_factor.h"
+#include "base/work_queue.h"
 
 namespace pharos {
 namespace {
@@ -107,10 +107,7 @@ std::optional<Predecessor> Predecessor::Find(HandedSockets& sockets) {
 void ReapInheritedChildren() {
   std::ifstream children("/proc/thread-self/children");
   for (pid_t child = 0; children >> child;) {
-    std::thread([child] {
-      pthread_setname_np(pthread_self(), "reap-child");
-      waitpid(child, nullptr, 0);
-    }).detach();
+    RunInPool([child] { waitpid(child, nullptr, 0); });
   }
 }
 

@@ -21,6 +21,7 @@
 #include "base/log.h"
 #include "base/random.h"
 #include "base/status_macros.h"
+#include "base/work_queue.h"
 #include "cluster/peer/peer_tls.h"
 #include "http/api/api.h"
 #include "http/server/unix_socket.h"
@@ -217,7 +218,7 @@ void Server::Stop() {
   if (server_ != nullptr) {
     // Clients are told to go (GOAWAY) before their streams end, so that none comes back to this
     // server. What is not answered by the deadline is cancelled.
-    Loop stopper("grpc-stop");
+    WorkQueue stopper;
     stopper.Post([this] {
       server_->Shutdown(std::chrono::system_clock::now() + std::chrono::milliseconds(200));
     });

@@ -1,9 +1,9 @@
 #include "acl/login/fetch_pool.h"
 
-#include <pthread.h>
-
 #include <algorithm>
 #include <utility>
+
+#include "base/work_queue.h"
 
 namespace pharos::acl {
 
@@ -17,39 +17,29 @@ bool FetchPool::Add(Job job) {
   group.bytes += job.bytes;
   queued_bytes_ += job.bytes;
   queue_.push_back(std::move(job));
-  if (idle_ < queue_.size() && threads_.size() < kThreadsMax)
-    threads_.emplace_back([this] { Work(); });
-  changed_.notify_one();
+  if (workers_ < kThreadsMax) {
+    ++workers_;
+    RunInPool([this] { Work(); });
+  }
   return true;
 }
 
 void FetchPool::Stop() {
-  std::vector<std::thread> threads;
   std::list<Job> dropped;
-  {
-    const MutexLock lock(mutex_);
-    stopping_ = true;
-    threads.swap(threads_);
-    dropped.swap(queue_);
-  }
-  changed_.notify_all();
-  for (std::thread& thread : threads) thread.join();
+  const MutexLock lock(mutex_);
+  stopping_ = true;
+  dropped.swap(queue_);
+  while (workers_ > 0) worker_ended_.wait(mutex_);
 }
 
 void FetchPool::Work() {
-  pthread_setname_np(pthread_self(), "login");
   MutexLock lock(mutex_);
   while (!stopping_) {
     const auto next =
         std::ranges::find_if(queue_, [this](const Job& job) ABSL_EXCLUSIVE_LOCKS_REQUIRED(mutex_) {
           return groups_[job.group].running < job.parallel_max;
         });
-    if (next == queue_.end()) {
-      ++idle_;
-      changed_.wait(mutex_);
-      --idle_;
-      continue;
-    }
+    if (next == queue_.end()) break;
     Job job = std::move(*next);
     queue_.erase(next);
     Group& group = groups_[job.group];
@@ -61,8 +51,9 @@ void FetchPool::Work() {
     queued_bytes_ -= job.bytes;
     group.bytes -= job.bytes;
     if (group.bytes == 0) groups_.erase(job.group);
-    changed_.notify_one();
   }
+  --workers_;
+  worker_ended_.notify_all();
 }
 
 }  // namespace pharos::acl

@@ -1,5 +1,5 @@
-// Threads for requests to identity providers, which block. One slow provider does not take them
-// all.
+// Limits the requests to identity providers, which block threads of the pool. One slow provider
+// does not take them all.
 #pragma once
 
 #include <atomic>
@@ -9,14 +9,12 @@
 #include <list>
 #include <map>
 #include <string>
-#include <thread>
-#include <vector>
 
 #include "base/mutex.h"
 
 namespace pharos::acl {
 
-// Any thread. Threads are started when they are first needed.
+// Any thread.
 class FetchPool {
  public:
   static constexpr size_t kThreadsMax = 8;
@@ -49,11 +47,10 @@ class FetchPool {
   std::atomic<uint64_t>& queued_bytes_;
   std::atomic<bool> stopping_ = false;
   Mutex mutex_;
-  std::condition_variable_any changed_;
+  std::condition_variable_any worker_ended_;
   std::list<Job> queue_ ABSL_GUARDED_BY(mutex_);
   std::map<std::string, Group> groups_ ABSL_GUARDED_BY(mutex_);
-  std::vector<std::thread> threads_ ABSL_GUARDED_BY(mutex_);
-  size_t idle_ ABSL_GUARDED_BY(mutex_) = 0;
+  size_t workers_ ABSL_GUARDED_BY(mutex_) = 0;
 };
 
 }  // namespace pharos::acl

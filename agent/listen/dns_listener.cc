@@ -19,7 +19,7 @@ namespace {
 constexpr absl::Duration kQuestionsWaitMax = absl::Seconds(3);
 constexpr absl::Duration kStandInWaitMax = absl::Seconds(20);
 constexpr absl::Duration kLookEvery = absl::Milliseconds(10);
-// Its main thread, the resolver, the query logs, and those of libuv and liburcu.
+// Its main thread, the resolver, the query logs, and those of the pool and liburcu.
 constexpr size_t kOtherStandInThreads = 16;
 
 std::string FindObserver(const Config& config) {
@@ -82,8 +82,8 @@ absl::Status DnsListener::Open(const LoadedConfig& loaded, Sources sources) {
   resolver_ = std::make_unique<dns::SharedResolver>(network.resolver, options.threads);
   for (int i = 0; i < options.threads; ++i) names_.push_back(sources_->add_names());
   if (!config.dns.kernel_cache.interfaces.empty()) names_.push_back(sources_->add_names());
-  unresolved_hosts_ = std::make_unique<UnresolvedHosts>(sources_->network.loop(), sources_->catalog,
-                                                        [this] { return answer_config(); });
+  unresolved_hosts_ =
+      std::make_unique<UnresolvedHosts>(sources_->catalog, [this] { return answer_config(); });
   if (!config.dns.xdp.interfaces.empty()) xdp_ = dns::XdpFrontEnd::Create(config.dns.xdp);
   return absl::OkStatus();
 }

@@ -34,24 +34,12 @@ std::string UnresolvedHostOf(const registry::Instance& instance, const dns::Answ
 
 }  // namespace
 
-UnresolvedHosts::UnresolvedHosts(Loop& loop, cluster::CatalogAccess& catalog,
+UnresolvedHosts::UnresolvedHosts(cluster::CatalogAccess& catalog,
                                  std::function<std::shared_ptr<const dns::AnswerConfig>()> config)
-    : loop_(loop),
-      catalog_(catalog),
-      config_(std::move(config)),
-      mailbox_(std::make_shared<LoopMailbox>(loop)) {
-  loop_.PostAndWait([this] { timer_ = std::make_unique<LoopTimer>(loop_.uv()); });
+    : catalog_(catalog), config_(std::move(config)) {
   subscription_ =
       catalog_.Subscribe([this](const registry::Changes& changes) { OnChanges(changes); });
   ExamineAll();
-}
-
-UnresolvedHosts::~UnresolvedHosts() {
-  subscription_.End();
-  loop_.PostAndWait([this] {
-    mailbox_->Close();
-    timer_.reset();
-  });
 }
 
 void UnresolvedHosts::ExamineAll() {
@@ -76,7 +64,7 @@ void UnresolvedHosts::OnChanges(const registry::Changes& changes) {
 
 void UnresolvedHosts::Schedule() {
   if (std::exchange(due_.scheduled, true)) return;
-  LoopMailbox::Post(mailbox_, [this] { timer_->Once(kExamineDelay, [this] { Examine(); }); });
+  work_.Post([this] { Examine(); }, kExamineDelay);
 }
 
 void UnresolvedHosts::Examine() {

@@ -10,10 +10,9 @@
 #include <set>
 #include <string>
 
-#include "base/loop.h"
-#include "base/loop_mailbox.h"
 #include "base/mutex.h"
 #include "base/subscription.h"
+#include "base/work_queue.h"
 #include "cluster/catalog/catalog_access.h"
 #include "dns/answer/answer_config.h"
 
@@ -23,14 +22,12 @@ struct UnresolvedHost {
   std::string service, host;
 };
 
-// Follows the catalog, and logs a warning when such services appear. Created and destroyed on
-// another thread than the loop's; other calls from any thread.
+// Follows the catalog, and logs a warning when such services appear. Any thread may call it.
 class UnresolvedHosts {
  public:
   // What is borrowed outlives this. `config` returns how DNS answers now.
-  UnresolvedHosts(Loop& loop, cluster::CatalogAccess& catalog,
+  UnresolvedHosts(cluster::CatalogAccess& catalog,
                   std::function<std::shared_ptr<const dns::AnswerConfig>()> config);
-  ~UnresolvedHosts();
   UnresolvedHosts(const UnresolvedHosts&) = delete;
   UnresolvedHosts& operator=(const UnresolvedHosts&) = delete;
 
@@ -50,17 +47,15 @@ class UnresolvedHosts {
   void Schedule() ABSL_EXCLUSIVE_LOCKS_REQUIRED(mutex_);
   void Examine();
 
-  Loop& loop_;
   cluster::CatalogAccess& catalog_;
   const std::function<std::shared_ptr<const dns::AnswerConfig>()> config_;
-  const std::shared_ptr<LoopMailbox> mailbox_;
-  // Of the loop.
-  std::unique_ptr<LoopTimer> timer_;
+  // Only for `work_`.
   std::map<std::string, std::string> hosts_;  // By service; empty while all such are critical.
 
   mutable Mutex mutex_;
   Due due_ ABSL_GUARDED_BY(mutex_);
   std::optional<UnresolvedHost> example_ ABSL_GUARDED_BY(mutex_);
+  WorkQueue work_;
   Subscription subscription_;
 };
 

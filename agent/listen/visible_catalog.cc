@@ -26,35 +26,29 @@ VisibleCatalog::VisibleCatalog(cluster::CatalogAccess& catalog, Source whole,
       parts_(parts),
       rights_(MakeRights(false)),
       rights_to_all_(MakeRights(true)),
-      source_(whole),
-      loop_(std::make_unique<Loop>("dns-catalog")),
-      mailbox_(std::make_shared<LoopMailbox>(*loop_)) {
-  loop_->PostAndWait([this] {
-    Reset();
-    published_ = std::make_unique<Published<registry::Snapshot>>(shown_->MakeSnapshot());
-  });
+      source_(whole) {
+  Reset();
+  published_ = std::make_unique<Published<registry::Snapshot>>(shown_->MakeSnapshot());
   // It waits, as the catalog that the policy protects is published next.
-  policy_ = access_.OnPolicy([this] { loop_->PostAndWait([this] { Look(); }); });
+  policy_ = access_.OnPolicy([this] { work_->PostAndWait([this] { Look(); }); });
   subscription_ = catalog_.Subscribe([this](const registry::Changes& changes) {
     if (!access_.enabled()) return;
     // It waits, as a part is taken to be complete as soon as it is published.
-    if (parts_ != nullptr) return loop_->PostAndWait([&] { OnChanges(changes); });
-    LoopMailbox::Post(mailbox_, [this, changes] { OnChanges(changes); });
+    if (parts_ != nullptr) return work_->PostAndWait([&] { OnChanges(changes); });
+    work_->Post([this, changes] { OnChanges(changes); });
   });
-  const auto look_soon = [this] { LoopMailbox::Post(mailbox_, [this] { Look(); }); };
+  const auto look_soon = [this] { work_->Post([this] { Look(); }); };
   whole_freshness_ = whole_.freshness->OnChange(look_soon);
-  loop_->PostAndWait([this] { Look(); });
+  work_->PostAndWait([this] { Look(); });
   caught_up_ = catalog_.OnCaughtUp(look_soon);
 }
 
 void VisibleCatalog::Stop() {
-  if (std::exchange(stopped_, true)) return;
   policy_.End();
   caught_up_.End();
   whole_freshness_.End();
   subscription_.End();
-  mailbox_->Close();
-  loop_->Stop([this] { timer_.reset(); });
+  work_->Stop();
 }
 
 VisibleCatalog::Source VisibleCatalog::source() const {
@@ -82,7 +76,7 @@ std::string VisibleCatalog::WhyNoToken() const {
 }
 
 void VisibleCatalog::LookAgain(std::function<void()> done) {
-  LoopMailbox::Post(mailbox_, [this, done = std::move(done)] {
+  work_->Post([this, done = std::move(done)] {
     Look();
     done();
   });
@@ -106,16 +100,13 @@ bool VisibleCatalog::HasOlderAcls() const {
 }
 
 void VisibleCatalog::Look() {
-  if (timer_ == nullptr && access_.enabled()) {
-    timer_ = std::make_unique<LoopTimer>(loop_->uv());
-    timer_->Once(kLookInterval, [this] { OnTick(); });
-  }
+  if (last_tick_ == 0 && access_.enabled()) TickIn(kLookInterval);
   // Before the snapshot, which is then at least that fresh.
   registry::Freshness freshness = whole_.freshness->load();
   const bool has_older_acls = access_.enabled() && HasOlderAcls();
   if (has_older_acls) {
     freshness = registry::Freshness::kCatchingUp;
-    timer_->Once(kLookIntervalWithOlderAcls, [this] { OnTick(); });
+    TickIn(kLookIntervalWithOlderAcls);
   }
   acl::AccessControl::Result found = access_.ResolveForQuestions(
       *Published<registry::Snapshot>::ReadGuard(catalog_.published()), clock_.Now());
@@ -125,8 +116,15 @@ void VisibleCatalog::Look() {
   why_no_token_.clear();
 }
 
+void VisibleCatalog::TickIn(absl::Duration delay) {
+  const auto tick = [this, number = ++last_tick_] {
+    if (number == last_tick_) OnTick();
+  };
+  work_->Post(tick, delay);
+}
+
 void VisibleCatalog::OnTick() {
-  timer_->Once(kLookInterval, [this] { OnTick(); });
+  TickIn(kLookInterval);
   // Not at once, or a query that began a moment earlier would find its name missing.
   if (!has_token_ && authorizer_ != acl::Authorizer::Nothing()) {
     access_.KeepForQuestions(authorizer_ = acl::Authorizer::Nothing());

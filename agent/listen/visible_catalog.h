@@ -12,11 +12,10 @@
 
 #include "acl/access_control.h"
 #include "base/clock.h"
-#include "base/loop.h"
-#include "base/loop_mailbox.h"
 #include "base/mutex.h"
 #include "base/published.h"
 #include "base/subscription.h"
+#include "base/work_queue.h"
 #include "cluster/catalog/catalog_access.h"
 #include "dns/answer/question_rights.h"
 #include "registry/filtered_catalog.h"
@@ -26,7 +25,7 @@
 
 namespace pharos::agent {
 
-// Owns the thread `dns-catalog`, which makes it.
+// It is updated in the pool.
 class VisibleCatalog {
  public:
   // What questions are answered from, and how far that may be believed.
@@ -40,7 +39,7 @@ class VisibleCatalog {
   // what the token sees now. `parts` is null unless this is an on-demand agent.
   VisibleCatalog(cluster::CatalogAccess& catalog, Source whole, acl::AccessControl& access,
                  const Clock& clock, const Published<registry::RemoteCatalogs>* parts);
-  // Ends the thread. What it has published stays readable.
+  // Ends the updates. What it has published stays readable.
   void Stop();
   ~VisibleCatalog() { Stop(); }
 
@@ -51,11 +50,11 @@ class VisibleCatalog {
   std::string WhyNothingIsSeen() const;
   // From any thread: why the token is unknown or does not exist; empty if DNS can answer with it.
   std::string WhyNoToken() const;
-  // From any thread: looks at the token anew, and calls `done` on the thread once it counts.
+  // From any thread: looks at the token anew, and calls `done` in the pool once it counts.
   void LookAgain(std::function<void()> done);
   // What is posted here runs once DNS sees all changes that were published before.
-  const std::shared_ptr<LoopMailbox>& mailbox() const { return mailbox_; }
-  // Calls `listener` on the thread whenever questions are to be answered from something else from
+  const std::shared_ptr<WorkQueue>& queue() const { return work_; }
+  // Calls `listener` in the pool whenever questions are to be answered from something else from
   // now on.
   Subscription OnSource(std::function<void(const Source&)> listener) {
     return chosen_.Add(std::move(listener));
@@ -64,6 +63,7 @@ class VisibleCatalog {
  private:
   dns::QuestionRights MakeRights(bool sees_all) const;
   void Look();
+  void TickIn(absl::Duration delay);
   void OnTick();
   void ShowTo(std::shared_ptr<const acl::Authorizer> authorizer, registry::Freshness freshness);
   void StopAnswering(const absl::Status& why);
@@ -84,7 +84,7 @@ class VisibleCatalog {
   const Published<registry::RemoteCatalogs>* const parts_;
   const dns::QuestionRights rights_, rights_to_all_;
 
-  // Of the thread.
+  // Only for `work_`.
   std::shared_ptr<const acl::Authorizer> authorizer_ = acl::Authorizer::Nothing();  // Of shown_.
   std::unique_ptr<registry::FilteredCatalog> shown_;
   // What shown_ was last made from; empty: it is empty.
@@ -92,15 +92,13 @@ class VisibleCatalog {
   std::unique_ptr<Published<registry::Snapshot>> published_;
   registry::SharedFreshness freshness_{registry::Freshness::kAbsent};
   Signal<const Source&> chosen_;
-  std::unique_ptr<LoopTimer> timer_;
+  uint64_t last_tick_ = 0;  // Ticks with a lower number are canceled.
   Subscription subscription_, caught_up_, policy_, whole_freshness_;
 
   mutable Mutex mutex_;
   Source source_ ABSL_GUARDED_BY(mutex_);
   std::string why_no_token_ ABSL_GUARDED_BY(mutex_);
-  std::unique_ptr<Loop> loop_;
-  std::shared_ptr<LoopMailbox> mailbox_;
-  bool stopped_ = false;
+  const std::shared_ptr<WorkQueue> work_ = std::make_shared<WorkQueue>();
 };
 
 }  // namespace pharos::agent

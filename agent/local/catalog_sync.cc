@@ -121,11 +121,11 @@ void CatalogSync::Send(SyncPlanner::Request request) {
       };
   parts_.catalog.Propose(
       std::move(request.command), std::move(request.author),
-      [mailbox = mailbox_, dns = dns_mailbox_, on_result](const absl::StatusOr<uint64_t>& result) {
+      [mailbox = mailbox_, dns = dns_queue_, on_result](const absl::StatusOr<uint64_t>& result) {
         const auto answer = [mailbox, on_result, status = result.status()] {
           LoopMailbox::Post(mailbox, [on_result, status] { on_result(status); });
         };
-        if (dns == nullptr || !LoopMailbox::Post(dns, answer)) answer();
+        if (dns == nullptr || !dns->Post(answer)) answer();
       });
 }
 

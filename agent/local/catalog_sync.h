@@ -21,6 +21,7 @@
 #include "base/loop.h"
 #include "base/loop_mailbox.h"
 #include "base/random.h"
+#include "base/work_queue.h"
 #include "cluster/catalog/catalog_access.h"
 #include "proto/catalog.pb.h"
 
@@ -57,8 +58,8 @@ class CatalogSync {
   // The catalog is the leader's again after it was not: syncs at once.
   void OnCaughtUp();
   // With access control, DNS answers from a filtered copy that another thread maintains. Outcomes
-  // then pass through that thread's mailbox, so that DNS has a change before it is acknowledged.
-  void AcknowledgeVia(std::shared_ptr<LoopMailbox> dns) { dns_mailbox_ = std::move(dns); }
+  // then pass through that thread's queue, so that DNS has a change before it is acknowledged.
+  void AcknowledgeVia(std::shared_ptr<WorkQueue> dns) { dns_queue_ = std::move(dns); }
   TimedWaits& waits() { return waits_; }
   // Of the catalog at this agent.
   uint64_t index() const;
@@ -93,7 +94,7 @@ class CatalogSync {
 
   const Parts parts_;
   const std::shared_ptr<LoopMailbox> mailbox_;
-  std::shared_ptr<LoopMailbox> dns_mailbox_;  // Null: DNS reads the catalog itself.
+  std::shared_ptr<WorkQueue> dns_queue_;  // Null: DNS reads the catalog itself.
   Random random_;
   SyncPlanner planner_;
   Catalog::Pin seen_;  // By the last step. Empty before Start.

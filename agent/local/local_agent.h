@@ -57,7 +57,7 @@ class LocalAgent {
   void Leave();
 
   // From another thread; as CatalogSync::AcknowledgeVia.
-  void AcknowledgeVia(const std::shared_ptr<LoopMailbox>& dns) {
+  void AcknowledgeVia(const std::shared_ptr<WorkQueue>& dns) {
     loop_->PostAndWait([&] { sync_->AcknowledgeVia(dns); });
   }
 

@@ -426,9 +426,6 @@ absl::Status AgentRun::Run(bool& left) {
 // `left`: whether the agent ended because it was told to leave its cluster.
 absl::Status Run(const ParsedFlags& parsed, ProcessRestart& restart, ServiceManager& manager,
                  const sigset_t& taken, bool& left) {
-  // Cloud discovery and checks of the resolver's files block threads of libuv's pool, which reads
-  // its size when it is first used.
-  setenv("UV_THREADPOOL_SIZE", "8", 0);
   GiveLargeBlocksBack();
   ASSIGN_OR_RETURN(ConfigRequest request, MakeConfigRequest(parsed));
   // On a moved node, a script or supervisor may start this program through a link in Consul's

@@ -23,7 +23,7 @@ absl::Status RaftTransport::Connect() {
 }
 
 void RaftTransport::Stop() {
-  if (worker_ != nullptr) worker_->Stop();
+  worker_.Stop();
   loop_.PostAndWait([] {});  // What the worker has posted uses the client.
   client_.reset();           // It waits for gRPC's threads, which post to the loop.
 }
@@ -98,8 +98,7 @@ void RaftTransport::SendSnapshot(uint64_t to, peer::v1::InstallSnapshot info,
 }
 
 void RaftTransport::RunElsewhere(std::function<void()> work, std::function<void()> done) {
-  if (worker_ == nullptr) worker_ = std::make_unique<Loop>("raft-snapshot");
-  worker_->Post([this, work = std::move(work), done = std::move(done)] {
+  worker_.Post([this, work = std::move(work), done = std::move(done)] {
     work();
     malloc_trim(0);
     loop_.Post(done);

@@ -12,6 +12,7 @@
 
 #include "base/loop.h"
 #include "base/mutex.h"
+#include "base/work_queue.h"
 #include "cluster/catalog/catalog_access.h"
 #include "cluster/catalog/server_options.h"
 #include "cluster/peer/peer_client.h"
@@ -90,7 +91,7 @@ class RaftTransport : public PeerEvents {
   size_t inbox_bytes_ ABSL_GUARDED_BY(mutex_) = 0;
   std::string cluster_id_ ABSL_GUARDED_BY(mutex_);
   std::unique_ptr<PeerClient> client_;
-  std::unique_ptr<Loop> worker_;  // Started when it is first needed.
+  WorkQueue worker_;
 };
 
 }  // namespace pharos::cluster

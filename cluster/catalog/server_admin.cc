@@ -43,7 +43,7 @@ ServerAdmin::ServerAdmin(Loop& loop, RaftNode& node, Membership& membership, con
 }
 
 void ServerAdmin::Stop() {
-  backup_loop_.Stop();
+  backups_.Stop();
   loop_.PostAndWait([this] { stall_timer_.reset(); });
 }
 
@@ -57,10 +57,9 @@ void ServerAdmin::Take(registry::Secrets secrets, CatalogStream::ImageDone done)
             : nullptr;
     const uint64_t index =
         secrets == registry::Secrets::kPlain ? state.applied_index() : state.last_index();
-    backup_loop_.Post([make = std::move(make), trial = std::move(trial),
-                       state_bytes = node_.state_limit().bytes(), index,
-                       version = state.log_version(), directory = state.temporary_directory(),
-                       done]() mutable {
+    backups_.Post([make = std::move(make), trial = std::move(trial),
+                   state_bytes = node_.state_limit().bytes(), index, version = state.log_version(),
+                   directory = state.temporary_directory(), done]() mutable {
       if (trial != nullptr) {
         const absl::Status room =
             CheckBackupRoom(directory, state_bytes, std::exchange(trial, nullptr));
@@ -76,7 +75,7 @@ void ServerAdmin::Take(registry::Secrets secrets, CatalogStream::ImageDone done)
 }
 
 void ServerAdmin::RestoreBackup(ByteSource image, StatusDone done) {
-  backup_loop_.Post([this, image = std::move(image), done = std::move(done)] {
+  backups_.Post([this, image = std::move(image), done = std::move(done)] {
     const std::shared_ptr<Blob> prepared = Blob::Spool(node_.state_machine().temporary_directory());
     const absl::StatusOr<uint32_t> log_version = PrepareRestore(image, *prepared);
     malloc_trim(0);  // The raft thread cannot reuse what the check has freed on this one.

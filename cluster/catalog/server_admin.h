@@ -12,6 +12,7 @@
 #include "base/blob.h"
 #include "base/clock.h"
 #include "base/loop.h"
+#include "base/work_queue.h"
 #include "cluster/follow/catalog_stream.h"
 #include "cluster/members/membership.h"
 #include "cluster/raft/autopilot.h"
@@ -19,16 +20,16 @@
 
 namespace pharos::cluster {
 
-// From any thread. `done` is called on the raft thread or on the thread `backup`.
+// From any thread. `done` is called on the raft thread or in the pool.
 class ServerAdmin {
  public:
   using StatusDone = std::function<void(absl::Status)>;
   // The whole catalog, as the parts of an image (cluster/raft/image_file.h).
   using Backup = CatalogStream::Image;
 
-  // On the raft thread, whose loop `loop` is. Borrows all four. Starts the thread `backup`.
+  // On the raft thread, whose loop `loop` is. Borrows all four.
   ServerAdmin(Loop& loop, RaftNode& node, Membership& membership, const Clock& clock);
-  // Ends the thread `backup`. Call it while the raft thread still runs.
+  // Waits for its work in the pool. Call it while the raft thread still runs.
   void Stop();
 
   // With keys and the secrets of tokens.
@@ -40,7 +41,7 @@ class ServerAdmin {
     Take(registry::Secrets::kDigests, std::move(done));
   }
   // Replaces the catalog on all servers. If the image is damaged or foreign: DataLoss or
-  // FailedPrecondition, and nothing changes. `image` is read once, on the thread `backup`.
+  // FailedPrecondition, and nothing changes. `image` is read once, in the pool.
   void RestoreBackup(ByteSource image, StatusDone done);
   // If `check_index` is given and the settings were last changed at another index: Aborted.
   void SetAutopilot(const AutopilotOptions& options, std::optional<uint64_t> check_index,
@@ -66,7 +67,7 @@ class ServerAdmin {
   std::unique_ptr<LoopTimer> stall_timer_;
   uint64_t restoring_bytes_ = 0;
   int stalled_seconds_ = 0;
-  Loop backup_loop_{"backup"};  // Makes and checks backups, which takes a while.
+  WorkQueue backups_;  // Makes and checks backups, which takes a while.
 };
 
 }  // namespace pharos::cluster

@@ -27,7 +27,7 @@ constexpr absl::Duration kReportEvery = absl::Seconds(1);
 // Failed members and the addresses of retry_join are tried again more often than this.
 constexpr absl::Duration kOtherKeyRemembered = absl::Minutes(10);
 constexpr size_t kFaultsNamedMax = 16;
-constexpr absl::Duration kSnapshotEvery = absl::Milliseconds(500);
+constexpr absl::Duration kSnapshotEvery = absl::Milliseconds(300);
 
 const char* EventName(MemberEvent::Kind kind) {
   switch (kind) {
@@ -176,20 +176,15 @@ void Pool::StartSerf() {
   }
   serf_ = std::make_unique<Serf>(std::move(serf), SecureRandomU64(), MonotonicTime::Now());
   timer_ = std::make_unique<LoopTimer>(loop_.uv());
-  if (snapshot_ != nullptr) {
-    snapshot_timer_ = std::make_unique<LoopTimer>(loop_.uv());
-    snapshot_timer_->Every(kSnapshotEvery, [this] { FlushSnapshot(); });
-  }
   retry_timer_ = std::make_unique<LoopTimer>(loop_.uv());
   Flush();
 }
 
 void Pool::CloseAll() {
-  *alive_ = false;
+  alive_ = false;
   mailbox_->Close();
   if (snapshot_ != nullptr && serf_ != nullptr) FlushSnapshot();
   timer_.reset();
-  snapshot_timer_.reset();
   retry_timer_.reset();
   streams_.clear();
   lookups_.clear();
@@ -321,6 +316,8 @@ void Pool::Flush() {
   for (const Dial& dial : outputs.swim.dials) OpenStream(dial);
   LogNotes(outputs.swim.notes);
   HandleEvents(outputs);
+  if (snapshot_ != nullptr && MonotonicTime::Now() - snapshot_flushed_at_ >= kSnapshotEvery)
+    FlushSnapshot();
   if (serf_->has_left() && !left_) {
     left_ = true;
     for (const auto& done : std::exchange(leave_done_, {})) done();
@@ -524,6 +521,7 @@ void Pool::LogRefused(std::string_view what, const SocketAddress& from, const ab
 }
 
 void Pool::FlushSnapshot() {
+  snapshot_flushed_at_ = MonotonicTime::Now();
   if (!serf_->leaving()) {
     snapshot_->SetClocks(serf_->clock(), serf_->event_clock(), serf_->query_clock());
   }

@@ -21,6 +21,7 @@
 #include "base/socket.h"
 #include "base/times.h"
 #include "base/uv_handle.h"
+#include "base/work_queue.h"
 #include "cluster/gossip/line_limit.h"
 #include "cluster/gossip/serf.h"
 #include "cluster/gossip/snapshot_file.h"
@@ -47,8 +48,8 @@ struct PoolOptions {
   // Addresses as Join takes them, or what `discover` knows. `start_join` is tried once,
   // `retry_join` until it works.
   std::vector<std::string> start_join, retry_join;
-  // Finds what an entry of these lists stands for: itself, unless it is to be looked up. Called on
-  // threads of libuv, where it may block as long as `wanted` says that somebody waits.
+  // Finds what an entry of these lists stands for: itself, unless it is to be looked up. Called in
+  // the work pool, where it may block as long as `wanted` says that somebody waits.
   using Discover = std::function<absl::StatusOr<std::vector<std::string>>(
       const std::string& given, const std::function<bool()>& wanted)>;
   Discover discover;  // Empty: there are addresses only.
@@ -130,7 +131,6 @@ class Pool {
 
  private:
   struct JoinJob;
-  struct Discovery;
 
   Pool(Loop& loop, PoolOptions options, PoolEvents events);
   absl::Status Open();
@@ -181,6 +181,7 @@ class Pool {
   SocketAddress address_;
   Keyring keyring_;
   bool keyring_kept_ = false;
+  MonotonicTime snapshot_flushed_at_;
   int join_attempt_ = 0;  // To join those of retry_join.
   bool joining_ = false;  // It is under way.
   bool seeking_ = false;  // None of those who were known at the start was joined yet.
@@ -193,7 +194,7 @@ class Pool {
   Socket udp_;
   UvHandle<uv_poll_t> udp_poll_;
   UvHandle<uv_tcp_t> listener_;
-  std::unique_ptr<LoopTimer> timer_, snapshot_timer_, retry_timer_;
+  std::unique_ptr<LoopTimer> timer_, retry_timer_;
   MonotonicTime timer_at_ = MonotonicTime::InfiniteFuture();
   struct Stream {
     std::unique_ptr<StreamSocket> socket;
@@ -211,7 +212,8 @@ class Pool {
   bool left_ = false;
   const std::shared_ptr<LoopMailbox> mailbox_ = std::make_shared<LoopMailbox>(loop_);
   // False once this is closed.
-  std::shared_ptr<std::atomic<bool>> alive_ = std::make_shared<std::atomic<bool>>(true);
+  std::atomic<bool> alive_ = true;
+  std::map<std::string, WorkQueue> discoveries_;    // By entry. They use `alive_` and `options_`.
   std::list<std::unique_ptr<HostLookup>> lookups_;  // Of names to join.
 
   // Addresses whose last response could not be decrypted, and when.

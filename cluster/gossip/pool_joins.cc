@@ -27,16 +27,6 @@ struct Pool::JoinJob {
   JoinedAddresses addresses;
 };
 
-struct Pool::Discovery {
-  uv_work_t request;
-  Pool* pool;
-  std::shared_ptr<std::atomic<bool>> alive;
-  std::shared_ptr<JoinJob> job;
-  std::string given;
-  PoolOptions::Discover discover;
-  absl::StatusOr<std::vector<std::string>> found;
-};
-
 void Pool::Join(std::vector<std::string> addresses, JoinDone done, JoinReason reason) {
   const auto job = std::make_shared<JoinJob>();
   job->done = std::move(done);
@@ -71,41 +61,20 @@ void Pool::FinishAddress(const std::shared_ptr<JoinJob>& job) {
 }
 
 void Pool::Find(const std::shared_ptr<JoinJob>& job, const std::string& given) {
-  auto* const discovery = new Discovery{.request = {},
-                                        .pool = this,
-                                        .alive = alive_,
-                                        .job = job,
-                                        .given = given,
-                                        .discover = options_.discover,
-                                        .found = std::vector<std::string>()};
-  discovery->request.data = discovery;
-  const auto work = [](uv_work_t* request) {
-    auto& self = *static_cast<Discovery*>(request->data);
-    self.found = self.discover(self.given, [&self] { return self.alive->load(); });
-  };
-  const auto done = [](uv_work_t* request, int) {
-    const std::unique_ptr<Discovery> ended(static_cast<Discovery*>(request->data));
-    if (!*ended->alive) return;
-    Pool& pool = *ended->pool;
-    if (!ended->found.ok()) {
-      ended->job->errors[ended->given] = std::string(ended->found.status().message());
-    } else {
-      std::vector<std::string>& found = *ended->found;
-      if (found.empty()) ended->job->errors[ended->given] = "no agent was found";
-      if (found.size() > kJoinAddressesMax) found.resize(kJoinAddressesMax);
-      for (const std::string& address : found) {
-        ++ended->job->open;
-        pool.Resolve(ended->job, address);
-      }
+  const auto join = [this, job, given](const absl::StatusOr<std::vector<std::string>>& found) {
+    if (!found.ok()) job->errors[given] = std::string(found.status().message());
+    if (found.ok() && found->empty()) job->errors[given] = "no agent was found";
+    for (size_t i = 0; found.ok() && i < std::min(found->size(), kJoinAddressesMax); ++i) {
+      ++job->open;
+      Resolve(job, (*found)[i]);
     }
-    pool.FinishAddress(ended->job);
-    pool.Flush();
-  };
-  if (const int error = uv_queue_work(loop_.uv(), &discovery->request, work, done); error != 0) {
-    delete discovery;
-    job->errors[given] = uv_strerror(error);
     FinishAddress(job);
-  }
+    Flush();
+  };
+  discoveries_[given].Post([this, given, join, mailbox = mailbox_] {
+    const auto found = options_.discover(given, [this] { return alive_.load(); });
+    LoopMailbox::Post(mailbox, [join, found] { join(found); });
+  });
 }
 
 void Pool::Resolve(const std::shared_ptr<JoinJob>& job, const std::string& given) {

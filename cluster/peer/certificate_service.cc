@@ -9,9 +9,9 @@
 #include "absl/strings/str_format.h"
 #include "base/file.h"
 #include "base/log.h"
-#include "base/loop.h"
 #include "base/status_macros.h"
 #include "base/utf8.h"
+#include "base/work_queue.h"
 #include "cluster/peer/peer_grpc.h"
 
 namespace pharos::cluster {
@@ -32,7 +32,7 @@ class IssueCall : public grpc::ServerReadReactor<peer::v1::PipeEnd> {
 class CertificateService : public peer::v1::Certificates::CallbackService {
  public:
   explicit CertificateService(CertificateServiceOptions options) : options_(std::move(options)) {}
-  ~CertificateService() override { loop_.Stop(); }
+  ~CertificateService() override { signing_.Stop(); }
 
   grpc::ServerReadReactor<peer::v1::PipeEnd>* Issue(
       grpc::CallbackServerContext* context, peer::v1::CertificateResponse* response) override {
@@ -44,7 +44,7 @@ class CertificateService : public peer::v1::Certificates::CallbackService {
     }
     ++waiting_;
     // Signing takes milliseconds, and gRPC's threads also carry Raft's messages.
-    loop_.Post([this, call, response, request = *std::move(request)] {
+    signing_.Post([this, call, response, request = *std::move(request)] {
       --waiting_;
       const absl::StatusOr<std::string> chain = Sign(request);
       if (chain.ok()) {
@@ -96,7 +96,7 @@ class CertificateService : public peer::v1::Certificates::CallbackService {
 
   const CertificateServiceOptions options_;
   std::atomic<int> waiting_{0};
-  Loop loop_{"certificates"};
+  WorkQueue signing_;
 };
 
 }  // namespace

@@ -42,12 +42,14 @@ SharedResolver::SharedResolver(const ResolverOptions& options, int threads)
 }
 
 void SharedResolver::Begin() {
+  mailbox_ = std::make_shared<LoopMailbox>(*loop_);
   resolver_ = std::make_unique<UvResolver>(loop_->uv(), files_->expanded);
   timer_ = std::make_unique<LoopTimer>(loop_->uv());
   FollowFiles();
 }
 
 void SharedResolver::Close(std::function<void()> closed) {
+  mailbox_->Close();
   timer_.reset();
   files_.reset();
   resolver_->Close(std::move(closed));
@@ -83,27 +85,13 @@ void SharedResolver::FollowFiles() {
 }
 
 void SharedResolver::CheckFiles() {
-  struct Check {
-    uv_work_t request;
-    SharedResolver* shared;
-    std::weak_ptr<Files> files;  // Expired once they are replaced, or `shared` is closed.
-    std::shared_ptr<Files> in_use;
-    bool has_changed;
-  };
-  auto* const check = new Check{{}, this, files_, files_, false};
-  check->request.data = check;
-  const auto work = [](uv_work_t* request) {
-    Check& self = *static_cast<Check*>(request->data);
-    self.has_changed = std::exchange(self.in_use, nullptr)->Update();
-  };
-  const auto done = [](uv_work_t* request, int) {
-    const std::unique_ptr<Check> ended(static_cast<Check*>(request->data));
-    const std::shared_ptr<Files> files = ended->files.lock();
-    if (files == nullptr) return;
-    if (ended->has_changed) ended->shared->resolver_->Reconfigure(files->expanded);
-    ended->shared->FollowFiles();
-  };
-  uv_queue_work(loop_->uv(), &check->request, work, done);  // It fails only without `work`.
+  file_checks_.Post([this, files = files_] {
+    LoopMailbox::Post(mailbox_, [this, files, has_changed = files->Update()] {
+      if (files != files_) return;
+      if (has_changed) resolver_->Reconfigure(files->expanded);
+      FollowFiles();
+    });
+  });
 }
 
 ResolverClient::ResolverClient(SharedResolver& shared, Loop& loop)

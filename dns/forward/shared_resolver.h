@@ -14,6 +14,7 @@
 #include "base/loop.h"
 #include "base/loop_mailbox.h"
 #include "base/times.h"
+#include "base/work_queue.h"
 #include "dns/forward/resolver.h"
 #include "dns/forward/uv_resolver.h"
 
@@ -45,7 +46,7 @@ class SharedResolver {
   // On its thread, as everything below.
   void Begin();
   void Close(std::function<void()> closed);
-  // Has a thread of libuv look for changes, as the files' disk may hang.
+  // Has the pool look for changes, as the files' disk may hang.
   void FollowFiles();
   void CheckFiles();
 
@@ -56,6 +57,8 @@ class SharedResolver {
   LastNameservers last_;  // What the files named, for the next configuration.
   std::unique_ptr<LoopTimer> timer_;
   std::unique_ptr<UvResolver> resolver_;
+  std::shared_ptr<LoopMailbox> mailbox_;
+  WorkQueue file_checks_;
 };
 
 // What a DNS thread asks it by.

@@ -13,16 +13,15 @@ HistoryKeeper::HistoryKeeper(cluster::CatalogAccess& catalog, const Clock& clock
         const MutexLock lock(changed_mutex_);
         changed_.insert(changes.node_names.begin(), changes.node_names.end());
         latest_ = PinCurrent();  // On the thread that publishes, so it is that of the changes.
-      })),
-      loop_("history") {
-  loop_.PostAndWait([this] {
-    timer_ = std::make_unique<LoopTimer>(loop_.uv());
-    timer_->Every(kInterval, [this] { With([](const History&) {}); });
-  });
-}
+        if (!std::exchange(is_scheduled_, true)) work_.Post([this] { OnTimer(); }, kInterval);
+      })) {}
 
-void HistoryKeeper::Stop() {
-  loop_.Stop([this] { timer_.reset(); });
+void HistoryKeeper::OnTimer() {
+  MutexLock lock(changed_mutex_);
+  // While changes keep coming, they need not wake the pool.
+  is_scheduled_ = latest_ && work_.Post([this] { OnTimer(); }, kInterval);
+  lock.Unlock();
+  With([](const History&) {});
 }
 
 HistoryKeeper::Pin HistoryKeeper::PinCurrent() const {

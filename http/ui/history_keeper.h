@@ -1,15 +1,14 @@
 // Keeps the history of the catalog as this agent has it, from its start on.
 #pragma once
 
-#include <memory>
 #include <set>
 #include <string>
 
 #include "base/clock.h"
-#include "base/loop.h"
 #include "base/mutex.h"
 #include "base/published.h"
 #include "base/subscription.h"
+#include "base/work_queue.h"
 #include "cluster/catalog/catalog_access.h"
 #include "http/ui/history.h"
 
@@ -20,10 +19,10 @@ class HistoryKeeper {
   // How long a change may wait to be noted while nobody reads: its time is so much too late.
   static constexpr absl::Duration kInterval = absl::Milliseconds(250);
 
-  // What is borrowed outlives this. Has a thread of its own, `history`.
+  // What is borrowed outlives this.
   HistoryKeeper(cluster::CatalogAccess& catalog, const Clock& clock);
-  // Ends the thread.
-  void Stop();
+  // From then on, only readers update the history.
+  void Stop() { work_.Stop(); }
   ~HistoryKeeper() { Stop(); }
 
   // Any thread: calls `read` with the history, in which all is that is published by now. Others
@@ -39,6 +38,7 @@ class HistoryKeeper {
   using Pin = Published<registry::Snapshot>::Pin;
 
   Pin PinCurrent() const;
+  void OnTimer();
   void CatchUp() ABSL_EXCLUSIVE_LOCKS_REQUIRED(mutex_);
 
   cluster::CatalogAccess& catalog_;
@@ -51,9 +51,9 @@ class HistoryKeeper {
   Mutex changed_mutex_;
   std::set<std::string> changed_ ABSL_GUARDED_BY(changed_mutex_);
   Pin latest_ ABSL_GUARDED_BY(changed_mutex_);  // Empty: nothing has changed.
+  bool is_scheduled_ ABSL_GUARDED_BY(changed_mutex_) = false;
+  WorkQueue work_;
   Subscription subscription_;
-  Loop loop_;
-  std::unique_ptr<LoopTimer> timer_;  // Of the loop.
 };
 
 }  // namespace pharos::http

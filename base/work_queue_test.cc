@@ -1,0 +1,51 @@
+#include "base/work_queue.h"
+
+#include <gtest/gtest.h>
+
+#include <algorithm>
+#include <array>
+#include <atomic>
+#include <latch>
+#include <vector>
+
+namespace pharos {
+namespace {
+
+TEST(WorkQueue, StopWaitsForDueWorkInOrderAndDropsTheRest) {
+  WorkQueue queue;
+  std::vector<int> done;
+  queue.Post([&done] { done.push_back(-1); }, absl::Hours(1));
+  for (int i = 0; i < 1000; ++i) queue.Post([&done, i] { done.push_back(i); });
+  queue.Stop();
+  EXPECT_FALSE(queue.Post([&done] { done.push_back(-1); }));
+  queue.PostAndWait([&done] { done.push_back(-1); });
+  EXPECT_EQ(done.size(), 1000U);
+  EXPECT_TRUE(std::ranges::is_sorted(done));
+}
+
+TEST(WorkQueue, DelayedWorkDoesNotRunEarly) {
+  std::latch ran(1);
+  WorkQueue queue;
+  const MonotonicTime start = MonotonicTime::Now();
+  queue.Post([&ran] { ran.count_down(); }, absl::Milliseconds(20));
+  queue.PostAndWait([] {});
+  ran.wait();
+  EXPECT_GE(MonotonicTime::Now() - start, absl::Milliseconds(20));
+}
+
+TEST(WorkQueue, BlockedWorkDoesNotDelayOtherQueues) {
+  std::latch all_run(20);
+  std::atomic<int> finished = 0;
+  std::array<WorkQueue, 20> queues;
+  for (WorkQueue& queue : queues) {
+    queue.Post([&] {
+      all_run.arrive_and_wait();
+      ++finished;
+    });
+  }
+  for (WorkQueue& queue : queues) queue.Stop();
+  EXPECT_EQ(finished, 20);
+}
+
+}  // namespace
+}  // namespace pharos
