@@ -93,6 +93,7 @@ void WorkQueue::Stop() {
 }
 
 void WorkQueue::Drain() {
+  if (name_ != nullptr) pthread_setname_np(pthread_self(), name_);
   MutexLock lock(mutex_);
   while (!items_.empty()) {
     const absl::Duration wait = items_.begin()->first - MonotonicTime::Now();
@@ -105,6 +106,7 @@ void WorkQueue::Drain() {
     std::exchange(work, nullptr)();
     lock.Lock();
   }
+  if (name_ != nullptr) pthread_setname_np(pthread_self(), "pool");
   is_running_ = false;
   changed_.notify_all();
 }

@@ -18,6 +18,8 @@ void RunInPool(std::function<void()> work);
 // with a Loop, callers that post for each request must limit that. Any thread may call it.
 class WorkQueue {
  public:
+  // The thread has this name, of at most 15 bytes, while the queue occupies it.
+  explicit WorkQueue(const char* name) : name_(name) {}
   WorkQueue() = default;
   ~WorkQueue() { Stop(); }
   WorkQueue(const WorkQueue&) = delete;
@@ -34,6 +36,7 @@ class WorkQueue {
  private:
   void Drain();
 
+  const char* const name_ = nullptr;
   Mutex mutex_;
   std::condition_variable_any changed_;
   std::multimap<MonotonicTime, std::function<void()>> items_ ABSL_GUARDED_BY(mutex_);

@@ -61,9 +61,9 @@ class Counted:
         return sum(map(_total_of, self.folder.glob(f"profile.{self.dumps}-*")))
 
     def wait_until_idle(self) -> None:
-        """Returns once the thread sleeps in its event loop, so has nothing left to read."""
+        """Returns once the thread sleeps in its event loop or queue, so has nothing left to read."""
         deadline = time.monotonic() + WAIT_SECONDS
-        while not self._sleeps_in_epoll():
+        while not self._waits_for_work():
             if self.process.poll() is not None or time.monotonic() > deadline:
                 raise SystemExit(f"the thread does not return to its event loop:\n{self.log.read_text()}")
             time.sleep(0.0005)
@@ -79,9 +79,11 @@ class Counted:
         finally:
             self.process.send_signal(signal.SIGCONT)
 
-    def _sleeps_in_epoll(self) -> bool:
+    def _waits_for_work(self) -> bool:
         # "running", or the number of a system call, which differs by architecture, and its arguments.
         call = _read_or_empty(self.task / "syscall").split()
+        if _read_or_empty(self.task / "comm") == "dns-catalog\n":  # A work queue, which waits in futex(2).
+            return call[:1] == [{"x86_64": "202", "aarch64": "98"}[os.uname().machine]]
         with contextlib.suppress(OSError):
             return len(call) > 3 and os.readlink(self.task / f"fd/{int(call[1], 16)}").endswith("[eventpoll]")
         return False

@@ -1,5 +1,5 @@
 // Verifies the bearer tokens of logins, and keeps each auth method's keys. Whatever needs the
-// network runs on the threads `login`.
+// network runs in the pool.
 #pragma once
 
 #include <atomic>

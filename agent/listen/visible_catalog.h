@@ -98,7 +98,7 @@ class VisibleCatalog {
   mutable Mutex mutex_;
   Source source_ ABSL_GUARDED_BY(mutex_);
   std::string why_no_token_ ABSL_GUARDED_BY(mutex_);
-  const std::shared_ptr<WorkQueue> work_ = std::make_shared<WorkQueue>();
+  const std::shared_ptr<WorkQueue> work_ = std::make_shared<WorkQueue>("dns-catalog");
 };
 
 }  // namespace pharos::agent
