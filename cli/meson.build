@@ -135,6 +135,7 @@ cli_tests = files(
   'client/command_test.cc',
   'client/flags_test.cc',
   'client/key_export_test.cc',
+  'client/moved_node_test.cc',
   'client/rolling_test.cc',
   'commands/banner_test.cc',
   'commands/lookup_test.cc',

@@ -3,6 +3,7 @@
 #include <filesystem>
 #include <utility>
 
+#include "absl/strings/ascii.h"
 #include "absl/strings/escaping.h"
 #include "absl/strings/str_cat.h"
 #include "absl/strings/str_split.h"
@@ -16,9 +17,13 @@
 namespace pharos::agent {
 
 std::string ConsulCommand::Format() const {
-  std::string text = absl::CEscape(directory) + "\n";
-  for (const std::string& option : options)
-    absl::StrAppend(&text, option.empty() ? "\"\"" : absl::CEscape(option), "\n");
+  const auto line = [](const std::string& word) {
+    const bool needs_quotes = word.empty() || word.starts_with(' ') || word.ends_with(' ');
+    const char* const quote = needs_quotes ? "\"" : "";
+    return absl::StrCat(quote, absl::CEscape(word), quote, "\n");
+  };
+  std::string text = line(directory);
+  for (const std::string& option : options) text += line(option);
   return text;
 }
 
@@ -28,7 +33,9 @@ absl::StatusOr<ConsulCommand> ConsulCommand::Parse(const std::string& text) {
       absl::StrSplit(decoded, absl::ByAnyChar("\r\n"), absl::SkipWhitespace());
   for (std::string& line : lines) {
     std::string error;
-    if (line == "\"\"") line.clear();
+    absl::StripAsciiWhitespace(&line);
+    if (line.size() >= 2 && line.front() == '"' && line.back() == '"')
+      line = line.substr(1, line.size() - 2);
     if (!absl::CUnescape(std::string(line), &line, &error))
       return absl::InvalidArgumentError(error);
   }

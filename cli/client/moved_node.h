@@ -17,7 +17,7 @@ struct ConsulCommand {
   std::string directory;             // The working directory.
   std::vector<std::string> options;  // What follows `consul agent`.
 
-  // One line for the directory and one for each option, with the escapes of C.
+  // One line for the directory and one for each option, with the escapes of C and optional quotes.
   std::string Format() const;
   static absl::StatusOr<ConsulCommand> Parse(const std::string& text);
 
