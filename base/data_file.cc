@@ -66,13 +66,13 @@ absl::Status PutFile(const std::string& path, std::string_view content, bool dur
 
 }  // namespace
 
-absl::StatusOr<std::string> DataFile::Read() const {
+absl::StatusOr<std::string> DataFile::Load(bool repairs) const {
   if (!is_stored()) return absl::NotFoundError("there is no data_dir");
   absl::StatusOr<std::string> file = ReadFile(path(), options_.bytes_max);
   const StoredCopy copy = ReadCopy(CopyPath(), options_);
   const bool is_missing = absl::IsNotFound(file.status());
   if (is_missing && !(options_.restore_if_missing && copy.checksum && HasFolder(path()))) {
-    Unlink(CopyPath()).IgnoreError();  // The next Write reports it.
+    if (repairs) Unlink(CopyPath()).IgnoreError();  // The next Write reports it.
     return file;
   }
   if (file.ok()) {
@@ -80,7 +80,7 @@ absl::StatusOr<std::string> DataFile::Read() const {
     const bool may_differ = !copy.checksum || (options_.editable && copy.content &&
                                                !DiffersInOneByte(*file, *copy.content));
     if (matches || (may_differ && (options_.is_valid == nullptr || options_.is_valid(*file)))) {
-      if (!matches || (options_.repairable && !copy.content)) WriteCopy(*file);
+      if (repairs && (!matches || (options_.repairable && !copy.content))) WriteCopy(*file);
       return file;
     }
   }
@@ -89,6 +89,7 @@ absl::StatusOr<std::string> DataFile::Read() const {
           ? absl::DataLossError(absl::StrCat(path(), is_missing ? " is missing" : " is damaged"))
           : file.status();
   if (!copy.content) return fault;
+  if (!repairs) return *copy.content;
   const absl::Status repaired = PutFile(path(), *copy.content, options_.durable);
   PHAROS_LOG(kWarn, "agent", "%s; %s", fault.message(),
              repaired.ok() ? "restored it from " + CopyPath() : "using " + CopyPath());

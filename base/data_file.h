@@ -56,13 +56,17 @@ class DataFile {
   // The content that was last written; a repair is logged. NotFound if there is no such file.
   // DataLoss if it is damaged beyond repair, or the error of a file that cannot be read; the file
   // is then left as it is. Errors name the file.
-  absl::StatusOr<std::string> Read() const;
+  absl::StatusOr<std::string> Read() const { return Load(true); }
+  // The same without any write, for another process than the owner. That may be between two steps
+  // of a Write or Remove, which a repair would undo.
+  absl::StatusOr<std::string> Peek() const { return Load(false); }
   // Atomic, with mode 0600. Creates missing folders.
   absl::Status Write(std::string_view content) const;
   // It is not an error if there is no such file.
   absl::Status Remove() const;
 
  private:
+  absl::StatusOr<std::string> Load(bool repairs) const;
   std::string CopyPath() const;
   void WriteCopy(std::string_view content) const;
   absl::Status Unlink(const std::string& file) const;

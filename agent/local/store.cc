@@ -90,13 +90,13 @@ std::optional<absl::Status> PendingWrites::Result(std::function<void()> then) {
   return std::nullopt;
 }
 
-Store::Store(std::string data_dir) : data_dir_(std::move(data_dir)) {
+Store::Store(std::string data_dir, bool is_owner) : data_dir_(std::move(data_dir)) {
   for (const Kept kept :
        {Kept::kService, Kept::kCheck, Kept::kMaintenance, Kept::kLease, Kept::kTtl}) {
     files_.try_emplace(kept);
     if (!data_dir_.empty()) unread_.emplace(kept, "");
   }
-  AddRead(UnreadReader()());
+  AddRead(UnreadReader(is_owner)());
 }
 
 // An id may hold any octets and be long, so a file is named for its hash.
@@ -122,19 +122,22 @@ void Store::ReportLoss(Kept kept, const std::string& name, const absl::Status& s
               status);
 }
 
-std::function<Store::Texts()> Store::UnreadReader() const {
-  return [data_dir = data_dir_, unread = unread_] {
+std::function<Store::Texts()> Store::UnreadReader(bool is_owner) const {
+  return [data_dir = data_dir_, unread = unread_, is_owner] {
+    const auto read = [is_owner](const DataFile& file) {
+      return is_owner ? file.Read() : file.Peek();
+    };
     Texts texts;
     for (const auto& [kept, name] : unread) {
       if (!name.empty()) {
-        texts[{kept, name}] = FileIn(data_dir, kept, name).Read();
+        texts[{kept, name}] = read(FileIn(data_dir, kept, name));
         continue;
       }
       const absl::Status listed = ListDirectory(data_dir + "/" + FolderOf(kept)).status();
       texts[{kept, ""}] = IsUnreadable(listed) ? listed : absl::NotFoundError("it is a folder");
       if (IsUnreadable(listed)) continue;
       for (const std::string& each : ListDataFiles(data_dir, FolderOf(kept))) {
-        if (each.ends_with(".json")) texts[{kept, each}] = FileIn(data_dir, kept, each).Read();
+        if (each.ends_with(".json")) texts[{kept, each}] = read(FileIn(data_dir, kept, each));
       }
     }
     // While the disk is unmounted for a repair, all its files seem to be gone.

@@ -57,8 +57,9 @@ class PendingWrites {
 // One thread.
 class Store {
  public:
-  // Reads all files, so not on an event loop. An empty path keeps nothing (-dev).
-  explicit Store(std::string data_dir);
+  // Reads all files, so not on an event loop. An empty path keeps nothing (-dev). Only the
+  // owner of the files repairs them.
+  explicit Store(std::string data_dir, bool is_owner = true);
 
   using Name = std::pair<Kept, std::string>;  // Of a file; an empty one stands for the folder.
   using Texts = std::map<Name, absl::StatusOr<std::string>>;
@@ -66,7 +67,7 @@ class Store {
   // Load leaves them out, and they stay until they are replaced or removed by their ID.
   bool has_unread() const { return !unread_.empty(); }
   // Returns a function that reads those again. It owns all that it uses, and waits for the disk.
-  std::function<Texts()> UnreadReader() const;
+  std::function<Texts()> UnreadReader(bool is_owner = true) const;
   // Takes over its result, except for files that have changed since the start. Returns whether
   // there is more to load now.
   bool AddRead(const Texts& texts);

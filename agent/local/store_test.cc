@@ -31,6 +31,16 @@ class StoreTest : public testing::Test {
   Store store_{folder_.string()};
 };
 
+TEST_F(StoreTest, AnotherProcessDoesNotUndoARemoval) {
+  store_.Put(Kept::kCheck, "web", "check");
+  const std::string path = Restarted().Path(Kept::kCheck, "web");
+  // It reads between the owner's two steps.
+  ASSERT_TRUE(std::filesystem::remove(folder_ / "copies/checks" / Store::FileName("web")));
+  EXPECT_EQ(Store(folder_.string(), /*is_owner=*/false).Load(Kept::kCheck).size(), 1U);
+  ASSERT_TRUE(std::filesystem::remove(path));
+  EXPECT_TRUE(Restarted().Load(Kept::kCheck).empty());
+}
+
 TEST_F(StoreTest, KeepsRegistrationsOfEachKindApart) {
   const std::string odd = "a/../\"b\"\n" + std::string(300, 'x');
   store_.Put(Kept::kService, "web", R"({"Name":"web"})");

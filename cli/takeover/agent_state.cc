@@ -71,7 +71,7 @@ absl::Status WriteStoredTokens(const std::string& data_dir, const AgentState& st
 }
 
 absl::StatusOr<AgentState> ReadPharosState(const Config& config) {
-  const Store store(config.data_dir);
+  const Store store(config.data_dir, /*is_owner=*/false);
   AgentState state;
   std::set<std::string> damaged;
   for (const KeptRegistration& kept : store.Load(Kept::kService, &damaged)) {
