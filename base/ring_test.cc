@@ -32,7 +32,7 @@ TEST(Ring, BringsEverythingFromOneThreadToAnother) {
   Ring<int> ring(64);
   std::thread writer([&ring] {
     for (int i = 0; i < kCount; ++i) {
-      while (!ring.Push(int{i})) std::this_thread::yield();
+      while (!ring.Push(i)) std::this_thread::yield();
     }
   });
   for (int i = 0; i < kCount; ++i) {

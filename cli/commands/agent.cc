@@ -110,7 +110,7 @@ class PidFile {
  public:
   static absl::StatusOr<std::unique_ptr<PidFile>> Write(const std::string& path) {
     if (path.empty()) return std::make_unique<PidFile>("");
-    const absl::Status replaced = ReplaceFile(path, absl::StrFormat("%d", getpid()), 0644);
+    absl::Status replaced = ReplaceFile(path, absl::StrFormat("%d", getpid()), 0644);
     // As in Consul, it is enough to own the file, without its directory.
     if (!replaced.ok() && !(Exists(path) && std::ofstream(path) << getpid() << std::flush))
       return replaced;
