@@ -12,7 +12,6 @@
 #include "base/check.h"
 
 namespace pharos {
-namespace {}  // namespace
 
 int Spawn(const std::vector<std::string>& arguments, const SpawnOptions& options, pid_t& child) {
   std::vector<char*> argv = PointersTo(arguments), envp = PointersTo(options.variables);

@@ -433,9 +433,9 @@ absl::Status Run(const ParsedFlags& parsed, ProcessRestart& restart, ServiceMana
   const std::string name = std::filesystem::path(restart.installed_program()).filename();
   if (name.starts_with("consul") && !request.dev_mode && IsMovedNode())
     request.paths.emplace_back(kDefaultConfigDir);
-  std::vector<std::string> watched = ResolveOverrides(request).value_or(request).paths;
-  watched.insert(watched.end(), request.paths.begin(), request.paths.end());
-  ConfigFileWatch files(std::move(watched));
+  ConfigRequest watched = ResolveOverrides(request).value_or(request);
+  if (watched.overrides) watched.paths.push_back(watched.overrides->front());
+  ConfigFileWatch files(std::move(watched.paths));
   ASSIGN_OR_RETURN(LoadedConfig loaded, restart.failure().empty() ? LoadNodeConfig(request)
                                                                   : RestoreConfig(restart.state()));
   const DnsConfig& dns = loaded.config.dns;

@@ -118,7 +118,7 @@ absl::Status StartDetached(const AgentProcess& agent) {
     signal(SIGPIPE, SIG_DFL);
     const ActAsAgent acting(agent);
     const bool is_user = setregid(getegid(), getegid()) == 0 && setreuid(geteuid(), geteuid()) == 0;
-    if (is_user && setsid() >= 0 &&
+    if (is_user && setsid() >= 0 && chdir(agent.directory().c_str()) == 0 &&
         dup2(open("/dev/null", O_RDONLY | O_CLOEXEC), STDIN_FILENO) >= 0 &&
         dup2(log.fd(), STDOUT_FILENO) >= 0 && dup2(log.fd(), STDERR_FILENO) >= 0) {
       execve(agent.program().c_str(), arguments.data(), environment.data());
