@@ -302,6 +302,8 @@ class Datacenters(ClusterTest):
             until(lambda caller=caller: caller.lookup_code(datacenter="DC2") == grpc.StatusCode.OK, "a lookup in dc2", SECONDS)
             (far,) = caller.lookup(datacenter="dc2").instances
             self.assertEqual((far.datacenter, far.address, far.port), ("dc2", *want))
+            # Until it has the complete list of datacenters, an agent cannot tell.
+            until(lambda caller=caller: caller.lookup_code(datacenter="dc3") != grpc.StatusCode.UNAVAILABLE, "a verdict on dc3", SECONDS)
             self.assertEqual(caller.lookup_code(datacenter="dc3"), grpc.StatusCode.NOT_FOUND)
             self.assertEqual(caller.watch(datacenter="dc3").end(), grpc.StatusCode.NOT_FOUND)
             self.assertEqual(caller.check(name), Status.SERVING)
