@@ -16,12 +16,6 @@ namespace {
 
 using Step = std::function<absl::Status(const Release&, const ParsedFlags&, ApiOptions)>;
 
-absl::Status BadChartFlag(const ParsedFlags& parsed, std::string_view name,
-                          std::string_view expected) {
-  return absl::InvalidArgumentError(
-      absl::StrFormat("-%s is \"%s\"; expected %s", name, parsed.Last(name), expected));
-}
-
 Runner StepCommand(std::string_view name, std::string_view help, std::vector<Flag> flags,
                    Step step) {
   flags.push_back({"name", "name", "Prefix of the names of the release's objects."});
@@ -56,14 +50,14 @@ absl::Status RunSetupStep(const Release& release, const ParsedFlags& parsed, Api
                      .has_metrics = options.rules.contains("metrics")};
   if (const std::string stub(parsed.Last("stub")); !stub.empty()) {
     const std::vector<std::string> parts = absl::StrSplit(stub, '/');
-    if (parts.size() != 3) return BadChartFlag(parsed, "stub", "NAMESPACE/CONFIGMAP/KEY");
+    if (parts.size() != 3) return BadFlag(parsed, "stub", "NAMESPACE/CONFIGMAP/KEY");
     options.stub_namespace = parts[0];
     options.stub_name = parts[1];
     options.stub_key = parts[2];
     options.stub_text = parsed.Last("stub-text");
   }
   if (!absl::ParseDuration(std::string(parsed.Last("wait", "inf")), &options.patience)) {
-    return BadChartFlag(parsed, "wait", "a duration such as 10s");
+    return BadFlag(parsed, "wait", "a duration such as 10s");
   }
   return SetUpRelease(options, std::move(servers));
 }

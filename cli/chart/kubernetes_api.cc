@@ -7,7 +7,7 @@
 #include "base/log.h"
 #include "base/status_macros.h"
 #include "base/url.h"
-#include "base/utf8.h"
+#include "cli/client/kubernetes_error.h"
 #include "net/discover/kubeconfig.h"
 #include "net/discover/request.h"
 
@@ -17,7 +17,6 @@ namespace {
 using nlohmann::json;
 
 constexpr absl::Duration kKubernetesTimeout = absl::Seconds(5);
-constexpr size_t kRefusalBytesMax = 400;
 
 absl::StatusOr<json> AskKubernetes(const std::string& method, const ObjectName& name,
                                    const json& body) {
@@ -38,13 +37,10 @@ absl::StatusOr<json> AskKubernetes(const std::string& method, const ObjectName& 
   const bool is_missing = reply.code == 404 && object.is_object() && object["reason"] == "NotFound";
   if (is_missing && method == "GET") return json();
   if (reply.code < 300 && object.is_object()) return object;
-  const bool has_message = object.is_object() && object["message"].is_string();
-  const std::string reason =
-      has_message ? object["message"].get<std::string>() : "not an answer of Kubernetes";
   return absl::Status(reply.code == 401 || reply.code == 403 ? absl::StatusCode::kPermissionDenied
                                                              : absl::StatusCode::kUnavailable,
-                      absl::StrFormat("%s %s/%s: status %d: %s", method, name.resource, name.name,
-                                      reply.code, ToUtf8(reason, kRefusalBytesMax)));
+                      absl::StrFormat("%s %s/%s: %s", method, name.resource, name.name,
+                                      KubernetesError(reply).message()));
 }
 
 }  // namespace

@@ -65,8 +65,7 @@ absl::StatusOr<bool> WantsJson(const ParsedFlags& parsed) {
   const std::string format(parsed.Last(kFormatFlag.name, "pretty"));
   if (format == "json") return true;
   if (format == "pretty") return false;
-  return absl::InvalidArgumentError(
-      absl::StrFormat("-format is \"%s\"; expected pretty or json", format));
+  return BadFlag("format", format, "pretty or json");
 }
 
 std::string FormatTable(const std::vector<std::vector<std::string>>& rows) {

@@ -87,6 +87,11 @@ absl::StatusOr<ParsedFlags> ParseFlags(std::span<const Flag> flags,
   return parsed;
 }
 
+absl::Status BadFlag(std::string_view name, std::string_view given, std::string_view expected) {
+  return absl::InvalidArgumentError(
+      absl::StrFormat("-%s is \"%s\"; expected %s", name, given, expected));
+}
+
 std::string FlagsHelp(std::span<const Flag> flags) {
   std::string text;
   for (const Flag& flag : flags) {

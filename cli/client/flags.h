@@ -31,6 +31,13 @@ struct ParsedFlags {
   bool Has(std::string_view name) const { return Last(name) == "true"; }  // Of a bool.
 };
 
+// InvalidArgument, with the given and the expected value.
+absl::Status BadFlag(std::string_view name, std::string_view given, std::string_view expected);
+inline absl::Status BadFlag(const ParsedFlags& parsed, std::string_view name,
+                            std::string_view expected) {
+  return BadFlag(name, parsed.Last(name), expected);
+}
+
 // What a command takes beside its flags.
 enum class Operands {
   kNone,      // Nothing: the first is refused.

@@ -38,8 +38,7 @@ class Poller {
     const std::string given(parsed.Last(kWaitTimeoutFlag.name, "5m"));
     const absl::StatusOr<absl::Duration> timeout = ParseGoDuration(given);
     if (!timeout.ok() || *timeout <= absl::ZeroDuration()) {
-      return absl::InvalidArgumentError(
-          absl::StrFormat("-timeout is \"%s\"; expected a positive duration, such as 5m", given));
+      return BadFlag("timeout", given, "a positive duration, such as 5m");
     }
     ApiOptions options = client.options();
     options.timeout = std::clamp(*timeout, absl::Seconds(1), absl::Seconds(10));

@@ -256,8 +256,7 @@ absl::Status AddGrants(const ApiClient& client, const ParsedFlags& parsed, json&
   for (const std::string& value : All(parsed, "node-identity")) {
     const std::vector<std::string> parts = absl::StrSplit(value, absl::MaxSplits(':', 1));
     if (parts.size() < 2) {
-      return absl::InvalidArgumentError(
-          absl::StrFormat("-node-identity is \"%s\"; expected NODE:DATACENTER", value));
+      return BadFlag("node-identity", value, "NODE:DATACENTER");
     }
     object["NodeIdentities"].push_back({{"NodeName", parts[0]}, {"Datacenter", parts[1]}});
   }

@@ -62,8 +62,7 @@ absl::StatusOr<LockOptions> ReadLockOptions(const ParsedFlags& parsed) {
   }
   const std::string timeout(parsed.Last("timeout", parsed.Last("try", "0")));
   if (!absl::ParseDuration(timeout, &options.timeout) || options.timeout < absl::ZeroDuration()) {
-    return absl::InvalidArgumentError(
-        absl::StrFormat("-timeout is \"%s\"; expected a duration such as 30s", timeout));
+    return BadFlag("timeout", timeout, "a duration such as 30s");
   }
   if (options.timeout == absl::ZeroDuration()) options.timeout = absl::InfiniteDuration();
   std::string& prefix = options.prefix = parsed.arguments[0];

@@ -83,8 +83,7 @@ absl::StatusOr<nlohmann::json> OptionValue(const LoginOption& option, std::strin
   }
   if (option.flag.name == "bind-vars") {
     if (absl::AsciiStrToLower(text).starts_with("name=")) return text.substr(text.find('=') + 1);
-    return absl::InvalidArgumentError(
-        absl::StrFormat("-bind-vars is \"%s\"; expected name=VALUE", text));
+    return BadFlag("bind-vars", text, "name=VALUE");
   }
   if (option.flag.name != "config") return text;
   nlohmann::json config = nlohmann::json::parse(text, nullptr, false);
@@ -241,8 +240,7 @@ absl::StatusOr<int> LogIn(const ApiClient& client, const ParsedFlags& parsed, st
     if (flag != "meta") continue;
     const size_t equals = pair.find('=');
     if (equals == std::string::npos) {
-      return absl::InvalidArgumentError(
-          absl::StrFormat("-meta is \"%s\"; expected KEY=VALUE", pair));
+      return BadFlag("meta", pair, "KEY=VALUE");
     }
     body["Meta"][pair.substr(0, equals)] = pair.substr(equals + 1);
   }

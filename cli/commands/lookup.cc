@@ -24,13 +24,11 @@ absl::StatusOr<bool> Lookup(const ParsedFlags& parsed, std::ostream& out) {
   const std::string port_text = std::string(parsed.Last("port", "8600"));
   const auto ip = IpAddress::Parse(server_text);
   if (!ip) {
-    return absl::InvalidArgumentError(
-        absl::StrFormat("-server is \"%s\"; expected an IP address", server_text));
+    return BadFlag("server", server_text, "an IP address");
   }
   int port = 0;
   if (!absl::SimpleAtoi(port_text, &port) || port < 1 || port > 65535) {
-    return absl::InvalidArgumentError(
-        absl::StrFormat("-port is \"%s\"; expected a port from 1 to 65535", port_text));
+    return BadFlag("port", port_text, "a port from 1 to 65535");
   }
   ASSIGN_OR_RETURN(const absl::Duration timeout, ParseGoDuration(parsed.Last("timeout", "5s")));
   const DnsQuery query{.server = {*ip, static_cast<uint16_t>(port)},

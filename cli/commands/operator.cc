@@ -112,8 +112,7 @@ absl::StatusOr<int> SetConfig(const ApiClient& client, const ParsedFlags& parsed
     const std::string given(parsed.Last(flag.flag));
     value[flag.name] = flag.text ? json(given) : json::parse(given, nullptr, false);
     if (value[flag.name].is_discarded()) {
-      return absl::InvalidArgumentError(
-          absl::StrFormat("-%s is \"%s\"; expected a number, true or false", flag.flag, given));
+      return BadFlag(flag.flag, given, "a number, true or false");
     }
   }
   const std::string index = absl::StrFormat("%d", value.value("ModifyIndex", uint64_t{0}));

@@ -42,7 +42,7 @@ absl::Status ApplyFlags(const ParsedFlags& parsed, ServiceDefinition& service) {
   service.socket_path = std::string(parsed.Last("socket", service.socket_path));
   const std::string port(parsed.Last("port", absl::StrFormat("%d", service.port)));
   if (!absl::SimpleAtoi(port, &service.port)) {
-    return absl::InvalidArgumentError(absl::StrFormat("-port is \"%s\"; expected a number", port));
+    return BadFlag("port", port, "a number");
   }
   for (const auto& [name, value] : parsed.values) {
     const size_t equals = value.find('=');

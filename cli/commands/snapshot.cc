@@ -113,9 +113,7 @@ absl::StatusOr<std::string> ExtendFileName(const ApiClient& client, std::filesys
   const std::set<std::string> wanted = absl::StrSplit(given, ',', absl::SkipEmpty());
   if (wanted.empty()) return path.string();
   if (!std::ranges::includes(std::set<std::string>{"dc", "node", "status", "version"}, wanted)) {
-    return absl::InvalidArgumentError(absl::StrFormat(
-        "-append-filename is \"%s\"; expected some of version, dc, node and status, with commas",
-        given));
+    return BadFlag("append-filename", given, "some of version, dc, node and status, with commas");
   }
   const std::string& datacenter = client.options().datacenter;
   ASSIGN_OR_RETURN(const nlohmann::json self, client.GetSelf());
@@ -180,8 +178,7 @@ absl::StatusOr<int> Inspect(const ApiClient&, const ParsedFlags& parsed, std::os
   const std::string_view depth_text = parsed.Last("kvdepth", "2");
   size_t depth = 0;
   if (!ParseInteger(depth_text, depth) || depth == 0) {
-    return absl::InvalidArgumentError(
-        absl::StrFormat("-kvdepth is \"%s\"; expected a positive integer", depth_text));
+    return BadFlag("kvdepth", depth_text, "a positive integer");
   }
   KeyBreakdown breakdown(std::string(parsed.Last("kvfilter")), depth);
   const bool is_detailed = parsed.Has("kvdetails") || !parsed.Last("kvdepth").empty() ||

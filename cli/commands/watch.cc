@@ -85,9 +85,7 @@ absl::StatusOr<Watched> ReadWatched(const ParsedFlags& parsed) {
     watched.keys = type == "key" ? WatchedKeys::kOne : WatchedKeys::kPrefix;
     if (type == "keyprefix") watched.query.emplace_back("recurse", "");
   } else {
-    return absl::InvalidArgumentError(absl::StrFormat(
-        "-type is \"%s\"; expected services, nodes, service, checks, event, key or keyprefix",
-        type));
+    return BadFlag("type", type, "services, nodes, service, checks, event, key or keyprefix");
   }
   return watched;
 }

@@ -53,10 +53,9 @@ absl::Status ReadKeyScope(const ParsedFlags& parsed, ImportContext& context, std
     }
     if (name != "exclude") continue;
     if (value.empty() || value.starts_with('/') || absl::StrContains(value, ',')) {
-      return absl::InvalidArgumentError(
-          absl::StrFormat("-exclude is \"%s\"; expected one prefix, such as vault/, without a "
-                          "leading slash or a comma. The option can be repeated",
-                          value));
+      return BadFlag("exclude", value,
+                     "one prefix, such as vault/, without a "
+                     "leading slash or a comma. The option can be repeated");
     }
     context.excluded_prefixes.push_back(value);
   }
@@ -70,9 +69,7 @@ absl::StatusOr<std::set<std::string>> ReadImportGroups(const ParsedFlags& parsed
   const std::string only(parsed.Last("only"));
   std::set<std::string> groups = absl::StrSplit(only, ',', absl::SkipEmpty());
   if (!std::ranges::includes(all, groups)) {
-    return absl::InvalidArgumentError(absl::StrFormat(
-        "-only is \"%s\"; expected some of acl, agents, keys, queries and services, with commas",
-        only));
+    return BadFlag("only", only, "some of acl, agents, keys, queries and services, with commas");
   }
   if (groups.empty()) groups = {"acl", "keys", "queries", "services"};
   context.takes_agent_nodes = parsed.Has("agent-nodes") || groups.contains("agents");

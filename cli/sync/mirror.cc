@@ -10,7 +10,7 @@
 #include "base/status_macros.h"
 #include "base/text.h"
 #include "base/url.h"
-#include "base/utf8.h"
+#include "cli/client/kubernetes_error.h"
 #include "cli/sync/json_fields.h"
 #include "cli/sync/waiting.h"
 #include "net/discover/kubeconfig.h"
@@ -60,16 +60,7 @@ absl::StatusOr<net::HttpRequest> RequestFor(const std::string& path, const std::
 absl::StatusOr<std::string> BodyOf(absl::StatusOr<net::HttpReply> sent) {
   ASSIGN_OR_RETURN(net::HttpReply reply, std::move(sent));
   if (reply.code == 200) return std::move(reply.body);
-  const Json body = Json::parse(reply.body, nullptr, false);
-  const bool has_message = body.contains("message") && body["message"].is_string();
-  absl::StatusCode code = absl::StatusCode::kInternal;
-  if (reply.code == 401) code = absl::StatusCode::kUnauthenticated;
-  if (reply.code == 403) code = absl::StatusCode::kPermissionDenied;
-  if (reply.code == 404) code = absl::StatusCode::kNotFound;
-  if (reply.code == 410) code = absl::StatusCode::kOutOfRange;
-  return absl::Status(
-      code, absl::StrFormat("status %d: %s", reply.code,
-                            ToUtf8(has_message ? Text(body, "message") : reply.body, 300)));
+  return KubernetesError(reply);
 }
 
 // A watch is silent if nothing changes, but also if the server was restored to before `version`.

@@ -8,7 +8,6 @@
 #include <thread>
 #include <utility>
 
-#include "absl/strings/str_format.h"
 #include "base/log.h"
 #include "base/socket.h"
 #include "base/status_macros.h"
@@ -25,19 +24,13 @@ namespace {
 
 constexpr size_t kSyncNodeBytesMax = 128;
 
-absl::Status BadFlag(const ParsedFlags& parsed, std::string_view name, std::string_view expected) {
-  return absl::InvalidArgumentError(
-      absl::StrFormat("-%s is \"%s\"; expected %s", name, parsed.Last(name), expected));
-}
-
 absl::Status ReadNamespaces(const ParsedFlags& parsed, std::string_view flag,
                             std::set<std::string>& names) {
   std::set<std::string> given;
   for (const auto& [name, value] : parsed.values) {
     if (name != flag) continue;
     if (value != "*" && !IsAlphanumericOr("-", value)) {
-      return absl::InvalidArgumentError(absl::StrFormat(
-          "-%s is \"%s\"; expected one namespace or *; repeat the flag for more", flag, value));
+      return BadFlag(flag, value, "one namespace or *; repeat the flag for more");
     }
     given.insert(value);
   }
