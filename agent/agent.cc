@@ -83,15 +83,16 @@ absl::StatusOr<std::unique_ptr<Agent>> Agent::Start(LoadedConfig loaded, HandedS
   return agent;
 }
 
-Agent::Agent() = default;
+Agent::Agent() { stops_.AddStopOf(network_); }
 
 Agent::~Agent() { StopParts(); }
 
 // Work in these mailboxes may use any part, so they close before `stops_` stops the first.
 void Agent::StopParts() {
-  if (to_checks_ != nullptr) to_checks_->Close();
+  if (to_control_ != nullptr) to_control_->Close();
   if (to_gossip_ != nullptr) to_gossip_->Close();
   stops_.StopAll();
+  control_.Stop();
 }
 
 absl::Status Agent::StartParts(HandedSockets* sockets, const Opened& opened) {
@@ -108,17 +109,17 @@ absl::Status Agent::StartParts(HandedSockets* sockets, const Opened& opened) {
   TakeOwnTokens(config, *access_);
   const auto while_starting_or_stopping = [](const acl::State&) { return false; };
   access_->SetCompletenessTest(while_starting_or_stopping);
-  ASSIGN_OR_RETURN(role_, Role::Start(config, own_id, clock_, *access_));
+  ASSIGN_OR_RETURN(role_, Role::Start(control_, config, own_id, clock_, *access_));
   stops_.AddStopOf(*role_);
   cluster::CatalogAccess& catalog = role_->catalog();
   const bool goes_on = sockets != nullptr && !sockets->empty();
-  ASSIGN_OR_RETURN(local_,
-                   LocalAgent::Start(config, node_id_, catalog, clock_, access_.get(), goes_on));
+  ASSIGN_OR_RETURN(local_, LocalAgent::Start(control_, config, node_id_, catalog, clock_,
+                                             access_.get(), goes_on));
   stops_.AddStopOf(*local_);
-  to_checks_ = std::make_shared<LoopMailbox>(local_->loop());
+  to_control_ = std::make_shared<LoopMailbox>(control_);
   if (!AclDatacenter().empty() && role_->replica() == nullptr) {
     acl_replication_ = std::make_unique<AclReplication>(
-        local_->loop(), catalog, role_->remote(), *access_, clock_,
+        control_, catalog, role_->remote(), *access_, clock_,
         AclReplication::Options{.primary = AclDatacenter(),
                                 .tokens_stay = config.acl.replicate_tokens});
     stops_.AddResetOf(acl_replication_);
@@ -147,8 +148,8 @@ absl::Status Agent::StartParts(HandedSockets* sockets, const Opened& opened) {
     stops_.AddStopOf(*visible_);
     local_->AcknowledgeVia(visible_->queue());
   }
-  expiry_ = std::make_unique<ExpiryWatch>(local_->loop(), config, catalog.published(), *access_,
-                                          clock_, [this] { return dns_.answer_config(); });
+  expiry_ = std::make_unique<ExpiryWatch>(control_, config, catalog.published(), *access_, clock_,
+                                          [this] { return dns_.answer_config(); });
   stops_.AddResetOf(expiry_);
   web_ = std::make_unique<WebInterface>(
       config, WebInterface::Parts{.catalog = catalog,
@@ -161,7 +162,6 @@ absl::Status Agent::StartParts(HandedSockets* sockets, const Opened& opened) {
   RETURN_IF_ERROR(StartGossip());
   stops_.Add(role_->Begin(config, *local_, gossip_.get()));
   RETURN_IF_ERROR(CheckListenersHaveAnAddress(config));
-  stops_.AddStopOf(network_);
   stops_.AddStopOf(dns_);
   // Scripts wait for DNS or for HTTP, and then use the other. So the DNS ports open first, and the
   // queries that arrive there are answered last.
@@ -196,8 +196,7 @@ absl::Status Agent::StartParts(HandedSockets* sockets, const Opened& opened) {
       .logins = role_->replica() == nullptr ? &verifiers_.counters() : nullptr};
   if (gossip_ != nullptr) sources.pools = [this] { return gossip_->figures(); };
   sources.credentials = [this] { return expiry_->credentials(); };
-  stops_.Add(metrics_->ReadFrom(std::move(sources)));
-  stops_.Add(metrics_->PushTo(config.telemetry.statsd));
+  stops_.Add(metrics_->Start(std::move(sources), config.telemetry.statsd));
   stops_.Add(local_->Every(Metrics::kInterval, [this] {
     metrics_->Tick();
     web_->Tick();
@@ -207,7 +206,7 @@ absl::Status Agent::StartParts(HandedSockets* sockets, const Opened& opened) {
                      (acl_replication_ != nullptr && acl_replication_->IsPrimaryLost()));
   }));
   if (http_ != nullptr) {
-    watches_ = std::make_unique<Watches>(local_->loop(), *http_);
+    watches_ = std::make_unique<Watches>(control_, *http_);
     stops_.AddResetOf(watches_);
     watches_->Set(config.watches);
   } else if (!config.watches.empty()) {
@@ -218,13 +217,13 @@ absl::Status Agent::StartParts(HandedSockets* sockets, const Opened& opened) {
 
 void Agent::PrepareDnssec() {
   if (role_->catalog().keys() != nullptr) {
-    key_keeper_ = std::make_unique<KeyKeeper>(network_.loop(), loaded_.config, role_->catalog(),
+    key_keeper_ = std::make_unique<KeyKeeper>(control_, loaded_.config, role_->catalog(),
                                               role_->remote(), *access_, clock_);
     stops_.AddResetOf(key_keeper_);
   }
   key_holder_ = std::make_unique<KeyHolder>(
       loaded_.config,
-      KeyHolder::Parts{.loop = network_.loop(),
+      KeyHolder::Parts{.loop = control_,
                        .keeper = key_keeper_.get(),
                        .remote = role_->remote(),
                        .access = *access_,
@@ -250,7 +249,7 @@ void Agent::WatchListenAddresses() {
                 absent.empty() ? absl::OkStatus() : absl::UnavailableError(absent));
   };
   stops_.Add(network_.OnChange(report));
-  network_.loop().PostAndWait(report);
+  control_.PostAndWait(report);
 }
 
 void Agent::WatchStanding() {
@@ -296,7 +295,7 @@ absl::Status Agent::StartGossip() {
 void Agent::OnUserEvent(const gossip::UserEvent& user_event) {
   std::optional<AgentEvent> event = ParseEvent(user_event);
   if (!event) return;
-  LoopMailbox::Post(to_checks_, [this, event = *std::move(event)] {
+  LoopMailbox::Post(to_control_, [this, event = *std::move(event)] {
     if (!IsFor(event, local_->node_name(), local_->state())) return;
     if (events_.Add(event)) {
       PHAROS_LOG(kDebug, "agent", "new event: event_name=%s event_id=%s", event.name, event.id);
@@ -430,7 +429,7 @@ absl::Status Agent::StartHttp() {
   const http::ApiContext context = MakeApiContext();
   api_ = std::make_unique<AgentApi>(AgentApi{
       .local = *local_,
-      .to_checks = to_checks_,
+      .to_control = to_control_,
       .to_gossip = to_gossip_,
       .access = *access_,
       .config = config,
@@ -450,8 +449,9 @@ absl::Status Agent::StartHttp() {
       .verifiers = verifiers_,
       .follow_metrics =
           [this](auto listener) {
-            LoopMailbox::Post(
-                to_checks_, [this, listener = std::move(listener)] { metrics_->Follow(listener); });
+            LoopMailbox::Post(to_control_, [this, listener = std::move(listener)] {
+              metrics_->Follow(listener);
+            });
           },
       .peer_tls = role_->tls().source,
       .dns_cache = dns_.cache(),
@@ -460,7 +460,7 @@ absl::Status Agent::StartHttp() {
       .take_tokens =
           [this](std::function<void()> done) {
             local_->SyncSoon();
-            LoopMailbox::Post(to_checks_, [this] { expiry_->Look(); });
+            LoopMailbox::Post(to_control_, [this] { expiry_->Look(); });
             if (visible_ == nullptr) return done();
             visible_->LookAgain(std::move(done));
           },
@@ -497,7 +497,7 @@ absl::Status Agent::StartGrpc() {
         [done](const cluster::ConsensusStatus& status) { done(status.leader.address()); });
   };
   admin.metrics = [this](const std::string& prefix, const auto& done) {
-    LoopMailbox::Post(to_checks_, [this, prefix, done] {
+    LoopMailbox::Post(to_control_, [this, prefix, done] {
       discovery::v1::GetMetricsResponse response;
       metrics_->List(prefix, response);
       done(std::move(response));
@@ -551,7 +551,7 @@ std::vector<Agent::Done> Agent::TakeRequests(Action action) {
 }
 
 void Agent::WaitForThreads() {
-  local_->loop().PostAndWait([] {});
+  control_.PostAndWait([] {});
   dns_.WaitForThreads();
 }
 
@@ -658,7 +658,7 @@ absl::Status Agent::Reload(const LoadedConfig& fresh) {
 
 void Agent::LogMetrics() {
   std::string text;
-  local_->loop().PostAndWait([&] { text = metrics_->Text(); });
+  control_.PostAndWait([&] { text = metrics_->Text(); });
   for (const auto line : absl::StrSplit(text, '\n', absl::SkipEmpty())) {
     if (line.front() != '#') PHAROS_LOG(kInfo, "agent.metrics", "%s", std::string(line));
   }

@@ -131,7 +131,7 @@ class Agent {
   VisibleCatalog::Source whole_catalog() const;
   // As the coordinates of the pool's nodes estimate them; null without a pool.
   std::function<dns::RoundTrips(const std::string&)> RoundTripsByGossip();
-  // On the thread `checks`, every few seconds: says in the log why the others take this node for
+  // On the control loop, every few seconds: says in the log why the others take this node for
   // dead, or for another.
   void WatchStanding();
   void StopParts();
@@ -139,6 +139,8 @@ class Agent {
   void OnUserEvent(const gossip::UserEvent& event);
 
   Subscription flushes_writes_{FlushWritesAtStop};  // First, so that it ends after all parts.
+  // Each part closes its handles when it stops. The loop stops before any part is destroyed.
+  Loop control_{"control"};
   LoadedConfig loaded_;
   std::string node_id_;
   RealClock clock_;
@@ -151,12 +153,12 @@ class Agent {
   http::CacheMarks cache_marks_;
   UserEvents events_;
   acl::Verifiers verifiers_{clock_};
-  // Of the thread `checks`: how often it was found wanting, one time after the other.
+  // Of the control loop: how often it was found wanting, one time after the other.
   int out_of_standing_ = 0;
   std::unique_ptr<Metrics> metrics_;
   std::unique_ptr<AgentApi> api_;
-  // For work of the agent and its routes on the threads `checks` and `gossip`.
-  std::shared_ptr<LoopMailbox> to_checks_, to_gossip_;
+  // For work of the agent and its routes on the threads `control` and `gossip`.
+  std::shared_ptr<LoopMailbox> to_control_, to_gossip_;
 
   std::unique_ptr<Role> role_;
   std::unique_ptr<WebInterface> web_;
@@ -165,7 +167,7 @@ class Agent {
   std::unique_ptr<AclReplication> acl_replication_;
   std::unique_ptr<Pools> gossip_;            // Null: no pool.
   std::unique_ptr<VisibleCatalog> visible_;  // Null: everybody may ask for everything.
-  NetworkWatch network_;
+  NetworkWatch network_{control_};
   DnsListener dns_;
   std::unique_ptr<KeyKeeper> key_keeper_;  // Null on a client agent.
   std::unique_ptr<KeyHolder> key_holder_;

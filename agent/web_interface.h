@@ -38,7 +38,7 @@ class WebInterface {
 
   // For a DNS thread that is about to start; null: names are not to be counted.
   std::shared_ptr<dns::NameSample> AddDnsThread();
-  // On the thread `checks`, at the end of each interval of the metrics.
+  // On the control loop, at the end of each interval of the metrics.
   void Tick();
 
   // /v1/ui: what is about the catalog, which other agents may ask as well.
@@ -60,7 +60,7 @@ class WebInterface {
   const Parts parts_;
   http::HistoryKeeper history_;
   const http::UiSources sources_;
-  AskedNames names_;  // Of the thread `checks`, once the DNS threads run.
+  AskedNames names_;  // Of the control loop, once the DNS threads run.
   Mutex mutex_;
   // By address: those that do not answer now.
   std::map<std::string, http::BadRecursor> bad_recursors_ ABSL_GUARDED_BY(mutex_);

@@ -1,11 +1,9 @@
 #include "base/disk_writer.h"
 
 #include <fcntl.h>
-#include <pthread.h>
 #include <unistd.h>
 
 #include <algorithm>
-#include <csignal>
 #include <filesystem>
 #include <iterator>
 
@@ -37,20 +35,6 @@ void ProbeDisk(const std::string& directory) {
   close(file);
 }
 
-// The first user may come before the main thread has blocked the signals that it waits for.
-std::thread StartWithoutSignals(const char* name, std::function<void()> run) {
-  sigset_t all, before;
-  sigfillset(&all);
-  for (const int fault : {SIGSEGV, SIGBUS, SIGFPE, SIGILL, SIGABRT}) sigdelset(&all, fault);
-  pthread_sigmask(SIG_BLOCK, &all, &before);
-  std::thread thread([name, run = std::move(run)] {
-    pthread_setname_np(pthread_self(), name);
-    run();
-  });
-  pthread_sigmask(SIG_SETMASK, &before, nullptr);
-  return thread;
-}
-
 std::string DiskTimeText(absl::Duration time) {
   return absl::FormatDuration(absl::Trunc(time, absl::Milliseconds(100)));
 }
@@ -67,19 +51,12 @@ DiskWriter& DiskWriter::Shared() {
   return *writer;
 }
 
-DiskWriter::DiskWriter(DiskWriterOptions options)
-    : options_(std::move(options)),
-      writer_(StartWithoutSignals("disk-writer", [this] { RunWrites(); })),
-      watch_(StartWithoutSignals("disk-watch", [this] { RunWatch(); })) {}
-
 DiskWriter::~DiskWriter() {
   MutexLock lock(mutex_);
   stopping_ = true;
   lock.Unlock();
-  has_work_.notify_one();
-  wakes_watch_.notify_one();
-  writer_.join();
-  watch_.join();
+  writer_.Stop();
+  watch_.Stop();
   lock.Lock();
   for (const auto& [fault, count] : faults_) {
     if (fault) ForgetFault(*fault);
@@ -114,8 +91,7 @@ void DiskWriter::Write(DiskWrite write) {
   }
   if (entry.write.is_repeatable) by_path_[entry.write.path] = std::prev(queue_.end());
   if (done) entry.waiters.push_back({done, MonotonicTime::Now()});
-  lock.Unlock();
-  has_work_.notify_one();
+  WakeWriter();
 }
 
 absl::Status DiskWriter::Flush(absl::Duration limit) {
@@ -157,7 +133,7 @@ uint64_t DiskWriter::Begin(std::string directory) {
 
 uint64_t DiskWriter::BeginLocked(std::string directory) {
   operations_[++last_operation_] = {std::move(directory), MonotonicTime::Now()};
-  if (std::exchange(watch_sleeps_, false)) wakes_watch_.notify_one();
+  ScheduleWatch();
   return last_operation_;
 }
 
@@ -172,20 +148,22 @@ absl::Duration DiskWriter::EndLocked(uint64_t id) {
   ++figures_.operations;
   figures_.busy += took;
   if (took >= options_.slow && suspects_.try_emplace(operation.mapped().directory).second) {
-    has_work_.notify_one();
+    WakeWriter();
   }
   return took;
 }
 
-void DiskWriter::RunWrites() {
-  while (true) {
-    const bool has_written = WriteNext();
-    if (ProbeNext() || has_written) continue;
-    const MutexLock lock(mutex_);
-    if (stopping_) return;
-    // The watch repeats its notification for as long as a probe is pending.
-    if (queue_.empty()) has_work_.wait(mutex_);
-  }
+void DiskWriter::WakeWriter() {
+  if (std::exchange(is_writer_posted_, true) || getpid() != process_) return;
+  writer_.Post([this] {
+    MutexLock lock(mutex_);
+    is_writer_posted_ = false;
+    lock.Unlock();
+    while (true) {
+      const bool has_written = WriteNext();
+      if (!ProbeNext() && !has_written) return;
+    }
+  });
 }
 
 bool DiskWriter::WriteNext() {
@@ -242,7 +220,7 @@ void DiskWriter::Retry(size_t count) {
   for (; count > 0 && !failed_.empty(); --count) {
     failed_.front().is_in_failed = false;
     queue_.splice(queue_.end(), failed_, failed_.begin());
-    has_work_.notify_one();
+    WakeWriter();
   }
 }
 
@@ -316,34 +294,32 @@ std::vector<std::function<void()>> DiskWriter::TakeOverdue() {
   return calls;
 }
 
-void DiskWriter::RunWatch() {
-  MonotonicTime retried_at = MonotonicTime::Now();
+void DiskWriter::ScheduleWatch() {
+  if (std::exchange(is_watch_posted_, true) || getpid() != process_) return;
+  watch_.Post([this, now = MonotonicTime::Now()] { Watch(now); }, kDiskWatchInterval);
+}
+
+void DiskWriter::Watch(MonotonicTime scheduled_at) {
   MutexLock lock(mutex_);
-  while (!stopping_) {
-    watch_sleeps_ = IsIdle();
-    while (watch_sleeps_ && !stopping_) wakes_watch_.wait(mutex_);
-    if (stopping_) return;
-    const MonotonicTime before = MonotonicTime::Now();
-    wakes_watch_.wait_for(mutex_, absl::ToChronoMilliseconds(kDiskWatchInterval));
-    const MonotonicTime now = MonotonicTime::Now();
-    // Time in which the whole process stood still is not the disk's.
-    if (const absl::Duration stall = now - before; stall > 4 * kDiskWatchInterval) {
-      for (auto& [id, each] : operations_) each.since = std::min(now, each.since + stall);
-    }
-    if (now - retried_at >= options_.retry_interval) {
-      retried_at = now;
-      Retry(kDiskRetriesAtOnce);
-    }
-    if (!suspects_.empty()) has_work_.notify_one();
-    const absl::Status verdict = Judge();
-    const bool was_slow = std::exchange(figures_.is_slow, !verdict.ok());
-    if (was_slow || !verdict.ok()) ReportFault(FaultKind::kDiskSlow, verdict);
-    std::vector<std::function<void()>> overdue = TakeOverdue();
-    lock.Unlock();
-    has_finished_.notify_all();
-    for (const std::function<void()>& call : std::exchange(overdue, {})) call();
-    lock.Lock();
+  const MonotonicTime now = MonotonicTime::Now();
+  // Time in which the whole process stood still is not the disk's.
+  if (const absl::Duration stall = now - scheduled_at; stall > 4 * kDiskWatchInterval) {
+    for (auto& [id, each] : operations_) each.since = std::min(now, each.since + stall);
   }
+  if (now - retried_at_ >= options_.retry_interval) {
+    retried_at_ = now;
+    Retry(kDiskRetriesAtOnce);
+  }
+  if (!suspects_.empty()) WakeWriter();
+  const absl::Status verdict = Judge();
+  const bool was_slow = std::exchange(figures_.is_slow, !verdict.ok());
+  if (was_slow || !verdict.ok()) ReportFault(FaultKind::kDiskSlow, verdict);
+  const std::vector<std::function<void()>> overdue = TakeOverdue();
+  is_watch_posted_ = false;
+  if (!IsIdle()) ScheduleWatch();
+  lock.Unlock();
+  has_finished_.notify_all();
+  for (const std::function<void()>& call : overdue) call();
 }
 
 }  // namespace pharos

@@ -1,10 +1,12 @@
-// The one thread that touches files on behalf of event loops, and the measurement of whether the
+// The one queue that touches files on behalf of event loops, and the measurement of whether the
 // disk keeps up (docs/decisions/0049-one-disk-writer.md). Everything here is thread-safe.
 //
 //   DiskWriter::Shared().Write({.path = path, .run = [path, text] { return ReplaceFile(path, text);
 //   },
 //                               .bytes = text.size()});
 #pragma once
+
+#include <unistd.h>
 
 #include <condition_variable>
 #include <cstddef>
@@ -14,7 +16,6 @@
 #include <map>
 #include <optional>
 #include <string>
-#include <thread>
 #include <utility>
 #include <vector>
 
@@ -24,6 +25,7 @@
 #include "base/mutex.h"
 #include "base/timeout_factor.h"
 #include "base/times.h"
+#include "base/work_queue.h"
 
 namespace pharos {
 
@@ -71,7 +73,7 @@ class DiskWriter {
   // The writer of this process. It is never destroyed.
   static DiskWriter& Shared();
 
-  explicit DiskWriter(DiskWriterOptions options = {});
+  explicit DiskWriter(DiskWriterOptions options = {}) : options_(std::move(options)) {}
   // Waits for the running write, and drops the others.
   ~DiskWriter();
   DiskWriter(const DiskWriter&) = delete;
@@ -119,7 +121,7 @@ class DiskWriter {
   void End(uint64_t id);
   absl::Duration EndLocked(uint64_t id) ABSL_EXCLUSIVE_LOCKS_REQUIRED(mutex_);
 
-  void RunWrites();
+  void WakeWriter() ABSL_EXCLUSIVE_LOCKS_REQUIRED(mutex_);
   // Both return false if there was nothing to do.
   bool WriteNext();
   bool ProbeNext();
@@ -127,7 +129,8 @@ class DiskWriter {
   void SetFault(Entry& entry, const absl::Status& status) ABSL_EXCLUSIVE_LOCKS_REQUIRED(mutex_);
   void Retry(size_t count) ABSL_EXCLUSIVE_LOCKS_REQUIRED(mutex_);
 
-  void RunWatch();
+  void ScheduleWatch() ABSL_EXCLUSIVE_LOCKS_REQUIRED(mutex_);
+  void Watch(MonotonicTime scheduled_at);
   bool IsIdle() const ABSL_EXCLUSIVE_LOCKS_REQUIRED(mutex_);
   bool IsHanging() const ABSL_EXCLUSIVE_LOCKS_REQUIRED(mutex_);
   absl::Status Judge() const ABSL_EXCLUSIVE_LOCKS_REQUIRED(mutex_);
@@ -135,7 +138,7 @@ class DiskWriter {
 
   const DiskWriterOptions options_;
   mutable Mutex mutex_;
-  std::condition_variable_any has_work_, has_finished_, wakes_watch_;
+  std::condition_variable_any has_finished_;
   // An entry moves between these three. `running_` has at most one.
   std::list<Entry> queue_ ABSL_GUARDED_BY(mutex_);
   std::list<Entry> running_ ABSL_GUARDED_BY(mutex_);
@@ -149,9 +152,12 @@ class DiskWriter {
   uint64_t last_operation_ ABSL_GUARDED_BY(mutex_) = 0;
   uint64_t own_operation_ ABSL_GUARDED_BY(mutex_) = 0;  // The writer's latest.
   Figures figures_ ABSL_GUARDED_BY(mutex_);
-  bool watch_sleeps_ ABSL_GUARDED_BY(mutex_) = false;
+  MonotonicTime retried_at_ ABSL_GUARDED_BY(mutex_) = MonotonicTime::Now();
+  bool is_writer_posted_ ABSL_GUARDED_BY(mutex_) = false;
+  bool is_watch_posted_ ABSL_GUARDED_BY(mutex_) = false;
   bool stopping_ ABSL_GUARDED_BY(mutex_) = false;
-  std::thread writer_, watch_;
+  const pid_t process_ = getpid();  // A forked child must not repeat the writes that it inherits.
+  WorkQueue writer_{"disk-writer"}, watch_;
 };
 
 // Includes the disk access of another thread in the measurement, for as long as it exists. It

@@ -5,7 +5,6 @@
 #include <unistd.h>
 
 #include <algorithm>
-#include <latch>
 #include <utility>
 
 #include "base/check.h"
@@ -77,15 +76,6 @@ bool Loop::Post(std::function<void()> work) {
 
 void Loop::Wake() { CHECK(eventfd_write(wake_fd_, 1) == 0); }
 
-void Loop::PostAndWait(const std::function<void()>& work) {
-  std::latch done(1);
-  const bool posted = Post([&] {
-    work();
-    done.count_down();
-  });
-  if (posted) done.wait();
-}
-
 void Loop::RunPosted() {
   for (int i = 0; i < kBatchesPerTurn; ++i) {
     std::vector<std::function<void()>> batch;
@@ -129,6 +119,10 @@ void LoopTimer::Once(absl::Duration delay, std::function<void()> callback) {
 
 void LoopTimer::Every(absl::Duration interval, std::function<void()> callback) {
   Start(interval, interval, std::move(callback));
+}
+
+void LoopTimer::AtNextSecond(std::function<void()> callback) {
+  Once(absl::Milliseconds(1000 - uv_now(timer_.get()->loop) % 1000), std::move(callback));
 }
 
 void LoopTimer::Cancel() { uv_timer_stop(timer_.get()); }

@@ -10,28 +10,22 @@
 #include <vector>
 
 #include "absl/time/time.h"
+#include "base/executor.h"
 #include "base/mutex.h"
 #include "base/uv_handle.h"
 
 namespace pharos {
 
-class Loop {
+class Loop final : public Executor {
  public:
   enum class Priority { kNormal, kPreferred };  // See base/thread_priority.h.
 
   // Starts the thread; `name` (at most 15 octets) is what ps and gdb show.
   explicit Loop(std::string name, Priority priority = Priority::kNormal);
   // Stops if that was not done.
-  ~Loop();
-  Loop(const Loop&) = delete;
-  Loop& operator=(const Loop&) = delete;
+  ~Loop() override;
 
-  // Runs `work` on the loop's thread, in the order posted. From any thread. Work is control work
-  // (start, stop, reconfigure, commit); it is never dropped, so who posts per request bounds that.
-  // Returns false, and does not run it, once the loop has ended.
-  bool Post(std::function<void()> work);
-  // Runs `work` and waits for it. Not from the loop's own thread.
-  void PostAndWait(const std::function<void()>& work);
+  bool Post(std::function<void()> work) override;
 
   // Runs what was posted and then `last`, and ends the thread; later calls do nothing. Whoever
   // opened a handle on the loop has closed it by then; a handle left open is a mistake of ours and
@@ -82,6 +76,9 @@ class LoopTimer {
   void Once(absl::Duration delay, std::function<void()> callback);
   // Calls it every `interval`.
   void Every(absl::Duration interval, std::function<void()> callback);
+  // Calls it once, at the next full second of the monotonic clock. Timers that poll use this to
+  // share one wake-up.
+  void AtNextSecond(std::function<void()> callback);
   void Cancel();
 
  private:

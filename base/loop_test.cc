@@ -4,11 +4,41 @@
 
 #include <atomic>
 #include <latch>
+#include <optional>
 #include <thread>
 #include <vector>
 
+#include "absl/time/clock.h"
+#include "base/loop_meter.h"
+#include "base/times.h"
+
 namespace pharos {
 namespace {
+
+TEST(LoopMeter, CountsCallbacksButNotTheWaitForThem) {
+  Loop loop("test");
+  std::optional<LoopMeter> meter;
+  std::optional<LoopTimer> timer;
+  absl::Duration longest;
+  std::latch read(1);
+  const MonotonicTime start = MonotonicTime::Now();
+  loop.PostAndWait([&] {
+    meter.emplace(loop.uv());
+    absl::SleepFor(absl::Milliseconds(30));
+    uv_update_time(loop.uv());
+    timer.emplace(loop.uv()).Once(absl::Seconds(1), [&] {
+      longest = meter->longest();
+      read.count_down();
+    });
+  });
+  read.wait();
+  EXPECT_GE(longest, absl::Milliseconds(30));
+  EXPECT_LT(longest, MonotonicTime::Now() - start - absl::Milliseconds(100));
+  loop.Stop([&] {
+    meter.reset();
+    timer.reset();
+  });
+}
 
 TEST(Loop, RunsWorkInTheOrderPostedOnItsOwnThread) {
   Loop loop("test");

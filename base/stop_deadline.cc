@@ -1,19 +1,21 @@
 #include "base/stop_deadline.h"
 
-#include <poll.h>
-#include <pthread.h>
 #include <signal.h>
-#include <sys/signalfd.h>
 #include <unistd.h>
 
-#include <thread>
-
-#include "absl/time/clock.h"
 #include "base/standard_output.h"
 #include "base/timeout_factor.h"
 
 namespace pharos {
 namespace {
+
+constexpr absl::Duration kSignalPoll = absl::Milliseconds(100);
+
+bool IsStopSignalPending() {
+  sigset_t pending;
+  sigpending(&pending);
+  return sigismember(&pending, SIGINT) == 1 || sigismember(&pending, SIGTERM) == 1;
+}
 
 [[noreturn]] void EndOverdueProcess() {
   alarm(1);  // The output may be what hangs.
@@ -23,31 +25,23 @@ namespace {
 
 }  // namespace
 
-void EndIfStopSignalIsIgnored() {
-  sigset_t stops;
-  sigemptyset(&stops);
-  sigaddset(&stops, SIGINT);
-  sigaddset(&stops, SIGTERM);
-  const int descriptor = signalfd(-1, &stops, SFD_CLOEXEC);
-  if (descriptor < 0) return;
-  std::thread([descriptor] {
-    pthread_setname_np(pthread_self(), "stop-signal");
-    // It is never read, so the signal stays pending for the main thread.
-    pollfd pending = {.fd = descriptor, .events = POLLIN, .revents = 0};
-    while (true) {
-      if (poll(&pending, 1, -1) <= 0) continue;
-      absl::SleepFor(kStopMax * TimeoutFactor());
-      if (poll(&pending, 1, 0) > 0) EndOverdueProcess();
-    }
-  }).detach();
+void StopSignalWatch::PollLater() {
+  const auto poll = [this] {
+    if (!IsStopSignalPending()) return PollLater();
+    timer_.Post(EndOverdueProcess, kStopMax * TimeoutFactor());
+  };
+  timer_.Post(poll, kSignalPoll);
 }
 
-void EndIfStopTakesTooLong() {
-  std::thread([] {
-    pthread_setname_np(pthread_self(), "stop-deadline");
-    absl::SleepFor(kStopMax * TimeoutFactor());
-    EndOverdueProcess();
-  }).detach();
+void EndAtNextStopSignal(const std::string& pid_file) {
+  const auto poll = [pid_file] {
+    if (!IsStopSignalPending()) return EndAtNextStopSignal(pid_file);
+    if (!pid_file.empty()) unlink(pid_file.c_str());
+    _exit(1);
+  };
+  RunInPool(poll, kSignalPoll);
 }
+
+void EndIfStopTakesTooLong() { RunInPool(EndOverdueProcess, kStopMax * TimeoutFactor()); }
 
 }  // namespace pharos

@@ -2,15 +2,29 @@
 // that was acknowledged is lost that way, as it is on disk already.
 #pragma once
 
+#include <string>
+
 #include "absl/time/time.h"
+#include "base/work_queue.h"
 
 namespace pharos {
 
 inline constexpr absl::Duration kStopMax = absl::Seconds(9);
 
-// Ends the process with status 1 once one of the signals has been pending for kStopMax. Both must
-// be blocked in all threads. Once.
-void EndIfStopSignalIsIgnored();
+// For the time in which the main thread does not wait for signals. Ends the process with status 1
+// once one has been pending for kStopMax. Both must be blocked in all threads.
+class StopSignalWatch {
+ public:
+  StopSignalWatch() { PollLater(); }
+
+ private:
+  void PollLater();
+
+  WorkQueue timer_;
+};
+
+// From now on, another signal removes the file and ends the process with status 1.
+void EndAtNextStopSignal(const std::string& pid_file);
 // Ends the process with status 1 if it still runs after kStopMax.
 void EndIfStopTakesTooLong();
 

@@ -2,13 +2,19 @@
 
 #include <pthread.h>
 
-#include <deque>
-#include <latch>
-#include <utility>
+#include <condition_variable>
+#include <csignal>
+#include <map>
+
+#include "base/mutex.h"
 
 namespace pharos {
 namespace {
 
+using ScheduledWork = std::multimap<MonotonicTime, std::function<void()>>;
+
+// One idle thread waits for the earliest item. Other idle threads are spares, which wait to take
+// its place.
 class ThreadPool {
  public:
   // It outlives its threads. A forked child has none of them, so it gets a new pool.
@@ -20,95 +26,133 @@ class ThreadPool {
     return *pool;
   }
 
-  void Add(std::function<void()> work) {
+  void Add(std::function<void()> work, MonotonicTime due) {
     MutexLock lock(mutex_);
-    waiting_.push_back(std::move(work));
-    if (idle_ < waiting_.size()) StartThread();
+    const auto added = waiting_.emplace(due, std::move(work));
+    if (!has_waiter_) return FindWaiter();
+    if (added != waiting_.begin()) return;
     lock.Unlock();
-    added_.notify_one();
+    earliest_changed_.notify_one();
+  }
+
+  ThreadPoolFigures figures() {
+    const MutexLock lock(mutex_);
+    return figures_;
   }
 
  private:
-  // Not std::thread, which throws when there are too many threads.
-  void StartThread() {
+  // Longer than the intervals of regular work, which would otherwise start a thread each time.
+  static constexpr std::chrono::seconds kSpareStays{2};
+
+  void FindWaiter() ABSL_EXCLUSIVE_LOCKS_REQUIRED(mutex_) {
+    if (spares_ > 0) return needs_waiter_.notify_one();
     const auto run = [](void* pool) -> void* {
       pthread_setname_np(pthread_self(), "pool");
       static_cast<ThreadPool*>(pool)->Work();
       return nullptr;
     };
-    pthread_t thread{};
-    if (pthread_create(&thread, nullptr, run, this) == 0) pthread_detach(thread);
+    // The first user may come before the main thread has blocked the signals that it waits for.
+    sigset_t all, before;
+    sigfillset(&all);
+    for (const int fault : {SIGSEGV, SIGBUS, SIGFPE, SIGILL, SIGABRT}) sigdelset(&all, fault);
+    pthread_sigmask(SIG_BLOCK, &all, &before);
+    // Not std::thread, which throws when there are too many threads.
+    if (pthread_t thread{}; pthread_create(&thread, nullptr, run, this) == 0) {
+      pthread_detach(thread);
+      ++spares_;
+      ++figures_.threads;
+    } else {
+      ++figures_.refused;
+    }
+    pthread_sigmask(SIG_SETMASK, &before, nullptr);
   }
 
   void Work() {
     MutexLock lock(mutex_);
-    const auto has_work = [this]()
-                              ABSL_EXCLUSIVE_LOCKS_REQUIRED(mutex_) { return !waiting_.empty(); };
-    while (idle_ == 0 || has_work()) {
-      ++idle_;
-      added_.wait(mutex_, has_work);
-      --idle_;
-      std::function<void()> work = std::move(waiting_.front());
-      waiting_.pop_front();
+    const auto is_needed = [this]() ABSL_EXCLUSIVE_LOCKS_REQUIRED(mutex_) { return !has_waiter_; };
+    while (needs_waiter_.wait_for(mutex_, kSpareStays, is_needed)) {
+      --spares_;
+      std::function<void()> work = WaitForWork();
+      if (!waiting_.empty()) FindWaiter();
       lock.Unlock();
       std::exchange(work, nullptr)();
       lock.Lock();
+      ++spares_;
     }
+    --spares_;
+    --figures_.threads;
+  }
+
+  std::function<void()> WaitForWork() ABSL_EXCLUSIVE_LOCKS_REQUIRED(mutex_) {
+    has_waiter_ = true;
+    while (waiting_.empty()) earliest_changed_.wait(mutex_);
+    for (auto now = MonotonicTime::Now(); now < waiting_.begin()->first; now = MonotonicTime::Now())
+      earliest_changed_.wait_for(mutex_, absl::ToChronoNanoseconds(waiting_.begin()->first - now));
+    has_waiter_ = false;
+    return std::move(waiting_.extract(waiting_.begin()).mapped());
   }
 
   Mutex mutex_;
-  std::condition_variable_any added_;
-  std::deque<std::function<void()>> waiting_ ABSL_GUARDED_BY(mutex_);
-  size_t idle_ ABSL_GUARDED_BY(mutex_) = 0;
+  std::condition_variable_any earliest_changed_, needs_waiter_;
+  ScheduledWork waiting_ ABSL_GUARDED_BY(mutex_);
+  bool has_waiter_ ABSL_GUARDED_BY(mutex_) = false;
+  size_t spares_ ABSL_GUARDED_BY(mutex_) = 0;  // Including threads that are starting.
+  ThreadPoolFigures figures_ ABSL_GUARDED_BY(mutex_);
 };
 
 }  // namespace
 
-void RunInPool(std::function<void()> work) { ThreadPool::Shared().Add(std::move(work)); }
+void RunInPool(std::function<void()> work, absl::Duration delay) {
+  ThreadPool::Shared().Add(std::move(work), MonotonicTime::Now() + delay);
+}
+
+ThreadPoolFigures ReadThreadPool() { return ThreadPool::Shared().figures(); }
+
+struct WorkQueue::State {
+  // `is_claimed`: the caller has set `is_running` for this call.
+  void RunDue(bool is_claimed) {
+    MutexLock lock(mutex);
+    if (!is_claimed && std::exchange(is_running, true)) return;
+    if (name != nullptr) pthread_setname_np(pthread_self(), name);
+    while (!items.empty() && items.begin()->first <= MonotonicTime::Now()) {
+      std::function<void()> work = std::move(items.extract(items.begin()).mapped());
+      lock.Unlock();
+      std::exchange(work, nullptr)();
+      lock.Lock();
+    }
+    if (name != nullptr) pthread_setname_np(pthread_self(), "pool");
+    is_running = false;
+    finished.notify_all();
+  }
+
+  const char* name = nullptr;
+  Mutex mutex;
+  std::condition_variable_any finished;
+  ScheduledWork items ABSL_GUARDED_BY(mutex);
+  bool is_running ABSL_GUARDED_BY(mutex) = false;
+  bool is_stopped ABSL_GUARDED_BY(mutex) = false;
+};
+
+WorkQueue::WorkQueue(const char* name) : state_(std::make_shared<State>()) { state_->name = name; }
 
 bool WorkQueue::Post(std::function<void()> work, absl::Duration delay) {
-  const MutexLock lock(mutex_);
-  if (is_stopped_) return false;
-  items_.emplace(MonotonicTime::Now() + delay, std::move(work));
-  changed_.notify_all();
-  if (!std::exchange(is_running_, true)) RunInPool([this] { Drain(); });
+  MutexLock lock(state_->mutex);
+  if (state_->is_stopped) return false;
+  state_->items.emplace(MonotonicTime::Now() + delay, std::move(work));
+  const bool is_due = delay <= absl::ZeroDuration();
+  if (is_due && std::exchange(state_->is_running, true)) return true;
+  auto run = [state = state_, is_due] { state->RunDue(is_due); };
+  lock.Unlock();
+  RunInPool(std::move(run), delay);
   return true;
 }
 
-void WorkQueue::PostAndWait(const std::function<void()>& work) {
-  std::latch done(1);
-  const bool is_posted = Post([&] {
-    work();
-    done.count_down();
-  });
-  if (is_posted) done.wait();
-}
-
 void WorkQueue::Stop() {
-  const MutexLock lock(mutex_);
-  is_stopped_ = true;
-  items_.erase(items_.upper_bound(MonotonicTime::Now()), items_.end());
-  changed_.notify_all();
-  while (is_running_) changed_.wait(mutex_);
-}
-
-void WorkQueue::Drain() {
-  if (name_ != nullptr) pthread_setname_np(pthread_self(), name_);
-  MutexLock lock(mutex_);
-  while (!items_.empty()) {
-    const absl::Duration wait = items_.begin()->first - MonotonicTime::Now();
-    if (wait > absl::ZeroDuration()) {
-      changed_.wait_for(mutex_, absl::ToChronoNanoseconds(wait));
-      continue;
-    }
-    std::function<void()> work = std::move(items_.extract(items_.begin()).mapped());
-    lock.Unlock();
-    std::exchange(work, nullptr)();
-    lock.Lock();
-  }
-  if (name_ != nullptr) pthread_setname_np(pthread_self(), "pool");
-  is_running_ = false;
-  changed_.notify_all();
+  State& state = *state_;
+  const MutexLock lock(state.mutex);
+  state.is_stopped = true;
+  state.items.erase(state.items.upper_bound(MonotonicTime::Now()), state.items.end());
+  while (state.is_running || !state.items.empty()) state.finished.wait(state.mutex);
 }
 
 }  // namespace pharos

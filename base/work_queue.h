@@ -2,46 +2,43 @@
 // start when they are needed, and all but one end when they are idle.
 #pragma once
 
-#include <condition_variable>
+#include <cstddef>
+#include <cstdint>
 #include <functional>
-#include <map>
+#include <memory>
+#include <utility>
 
-#include "base/mutex.h"
+#include "base/executor.h"
 #include "base/times.h"
 
 namespace pharos {
 
-// Does not wait for other work, unless the system refuses another thread.
-void RunInPool(std::function<void()> work);
+// Does not wait for other work, unless the system refuses another thread. The delay occupies none.
+void RunInPool(std::function<void()> work, absl::Duration delay = absl::ZeroDuration());
 
-// Runs its work in the pool, one item at a time. It occupies a thread only while it has work. As
-// with a Loop, callers that post for each request must limit that. Any thread may call it.
-class WorkQueue {
+struct ThreadPoolFigures {
+  size_t threads = 0;
+  uint64_t refused = 0;  // Threads that could not be started.
+};
+ThreadPoolFigures ReadThreadPool();
+
+// Runs its work in the pool, and occupies a thread only meanwhile.
+class WorkQueue final : public Executor {
  public:
   // The thread has this name, of at most 15 bytes, while the queue occupies it.
-  explicit WorkQueue(const char* name) : name_(name) {}
-  WorkQueue() = default;
-  ~WorkQueue() { Stop(); }
-  WorkQueue(const WorkQueue&) = delete;
-  WorkQueue& operator=(const WorkQueue&) = delete;
+  explicit WorkQueue(const char* name);
+  WorkQueue() : WorkQueue(nullptr) {}
+  ~WorkQueue() override { Stop(); }
 
-  // Items run in the order in which they are due. False after Stop.
-  bool Post(std::function<void()> work, absl::Duration delay = absl::ZeroDuration());
-
-  // These two must not be called by the queue's own work.
-  void PostAndWait(const std::function<void()>& work);
-  // Waits for the items that are due, and drops the others.
+  bool Post(std::function<void()> work) override { return Post(std::move(work), {}); }
+  // Items run in the order in which they are due.
+  bool Post(std::function<void()> work, absl::Duration delay);
+  // Waits for the items that are due, and drops the others. Not from the queue's own work.
   void Stop();
 
  private:
-  void Drain();
-
-  const char* const name_ = nullptr;
-  Mutex mutex_;
-  std::condition_variable_any changed_;
-  std::multimap<MonotonicTime, std::function<void()>> items_ ABSL_GUARDED_BY(mutex_);
-  bool is_running_ ABSL_GUARDED_BY(mutex_) = false;
-  bool is_stopped_ ABSL_GUARDED_BY(mutex_) = false;
+  struct State;
+  const std::shared_ptr<State> state_;  // Shared with the pool, whose timers outlive the queue.
 };
 
 }  // namespace pharos

@@ -33,6 +33,25 @@ TEST(WorkQueue, DelayedWorkDoesNotRunEarly) {
   EXPECT_GE(MonotonicTime::Now() - start, absl::Milliseconds(20));
 }
 
+TEST(WorkQueue, DelayedWorkOccupiesNoThread) {
+  const size_t before = ReadThreadPool().threads;
+  std::array<WorkQueue, 50> queues;
+  for (WorkQueue& queue : queues) queue.Post([] { ADD_FAILURE(); }, absl::Hours(1));
+  EXPECT_LE(ReadThreadPool().threads, before + 1);
+}
+
+TEST(WorkQueue, DelayedWorkRunsWhileOtherWorkBlocks) {
+  std::latch released(1);
+  bool has_finished = false;
+  WorkQueue blocked, timer;
+  timer.Post([&] { released.count_down(); }, absl::Milliseconds(20));
+  blocked.PostAndWait([&] {
+    released.wait();
+    has_finished = true;
+  });
+  EXPECT_TRUE(has_finished);
+}
+
 TEST(WorkQueue, BlockedWorkDoesNotDelayOtherQueues) {
   std::latch all_run(20);
   std::atomic<int> finished = 0;

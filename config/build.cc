@@ -187,6 +187,7 @@ Config BuildConfig(const Value& tree, const SourceNames& names, const Machine& m
   BuildTls(settings, config);
   // As in Consul, 0 does not turn the rotation off.
   if (config.log.file.age_max == absl::ZeroDuration()) config.log.file.age_max = kLogFileAgeDefault;
+  config.checks_config.limits_output_rate = !settings.Has("check_update_interval");
   BuildSyslog(settings, config.log);
   BuildDefinitions(settings, names, problems, config, notes);
   ExpandHomePaths(machine.home, config, notes.warnings);

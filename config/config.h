@@ -187,7 +187,7 @@ struct HttpConfig {
   bool use_cache = true;                         // Whether ?cached is listened to.
   bool allow_unprintable_paths = false;
   absl::Duration discovery_max_stale;  // Above 0: reads are stale ones unless they say otherwise.
-  int threads = 2;
+  int threads = 0;                     // 0: by the role and the number of cores.
 };
 
 struct UiSettings {
@@ -223,6 +223,7 @@ struct ChecksConfig {
   bool agent_tls = false;  // Checks over TLS show the agent's certificate.
   // How long a change of output alone waits for further ones.
   absl::Duration update_interval = absl::Minutes(5);
+  bool limits_output_rate = true;  // Unless that interval is configured.
 };
 
 struct StatsdTarget {

@@ -299,7 +299,7 @@ const std::vector<Key>& KeysInOrderOfReading() {
            http::ParseOrigin),
       Custom("http_config.max_header_bytes", kInt, kRestart, ReadHeaderBytes),
       Row("http_config.use_cache", kRestart, MEMBER(http.use_cache)),
-      Row("http_config.threads", kRestart, MEMBER(http.threads), 1, 256),
+      Row("http_config.threads", kRestart, MEMBER(http.threads), 0, 256),
       Row("limits.http_max_body_bytes", kRestart, MEMBER(http.body_bytes_max), kMiB, kGiB),
       Row("limits.http_max_conns_per_client", kReload, MEMBER(http.connections_per_client_max), 0,
           kIntMax),

@@ -15,7 +15,7 @@ AnswerSources::AnswerSources(const Published<registry::Snapshot>& catalog, const
 AnswerSources::~AnswerSources() { SetRemote({}); }
 
 void AnswerSources::SetRemote(RemoteSource remote) {
-  if (remote_.mailbox != nullptr) remote_.mailbox->Close();
+  if (remote_.mailbox != nullptr && remote_.mailbox != remote.mailbox) remote_.mailbox->Close();
   remote_ = std::move(remote);
 }
 

@@ -73,10 +73,10 @@ class AnswerSources final : public Clock {
   const RemoteSource& remote() const { return remote_; }
   Random& random() { return random_; }
 
-  // Between batches; see the methods of Worker with the same names.
+  // Between batches; see WorkerSettings.
   void SetConfig(std::shared_ptr<const AnswerConfig> config);
   void SetCatalog(const Published<registry::Snapshot>& catalog) { catalog_ = &catalog; }
-  void SetFreshness(const registry::SharedFreshness& freshness) { freshness_ = &freshness; }
+  void SetFreshness(const registry::SharedFreshness* freshness) { freshness_ = freshness; }
   void SetRights(const QuestionRights* rights) { rights_ = rights; }
   void SetPreparedChoices(PreparedChoiceCache& cache) { scratch_.prepared_choices = &cache; }
   void SetRemote(RemoteSource remote);

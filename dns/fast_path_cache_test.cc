@@ -99,8 +99,9 @@ class FastCacheTest : public testing::Test {
   }
 
   std::unique_ptr<Worker> MakeWorker(bool direct) {
-    return std::make_unique<Worker>(catalog_, std::make_unique<CacheOnly>(cache_, clock_, direct),
-                                    clock_, std::make_shared<const AnswerConfig>(config_), 1);
+    return std::make_unique<Worker>(
+        WorkerSettings{&catalog_, std::make_shared<const AnswerConfig>(config_)},
+        std::make_unique<CacheOnly>(cache_, clock_, direct), clock_, 1);
   }
 
   Message Ask(Worker& worker, const Message& request) {

@@ -134,12 +134,10 @@ std::shared_ptr<PendingQueries::Waiting> PendingQueries::BeginWaiting(const Quer
 
 void PendingQueries::DeferSigningOn(uv_loop_t* loop) { signing_.Init(this, uv_idle_init, loop); }
 
-bool PendingQueries::CanDeferSigning() const {
-  return signing_ && unsigned_.size() < kUnsignedMax && waiting_.size() < kWaitingMax;
-}
-
-bool PendingQueries::DefersSigningFor(const IpAddress& client) const {
-  return !unsigned_.empty() && unsigned_.back()->path.client.ip == client;
+bool PendingQueries::ShouldDeferSigning(const IpAddress& client, uint64_t batch) {
+  const bool is_first = std::exchange(signed_in_batch_, batch) != batch;
+  if (!signing_ || unsigned_.size() >= kUnsignedMax || waiting_.size() >= kWaitingMax) return false;
+  return !is_first || (!unsigned_.empty() && unsigned_.back()->path.client.ip == client);
 }
 
 void PendingQueries::SignLater(const Query& query, const Random& random_before,

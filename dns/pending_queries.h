@@ -52,10 +52,9 @@ class PendingQueries {
 
   // Lets queries wait for their signatures until the loop has read its sockets again.
   void DeferSigningOn(uv_loop_t* loop);
-  bool CanDeferSigning() const;
-  // Whether the last query that waits for a signature is this client's.
-  bool DefersSigningFor(const IpAddress& client) const;
-  // For a query whose signature SignedAnswers has deferred.
+  // For a missing name. A signature takes far longer than an answer, so each batch makes only one
+  // at once, and none for the client that was the last to wait.
+  bool ShouldDeferSigning(const IpAddress& client, uint64_t batch);
   void SignLater(const Query& query, const Random& random_before, const ReplyPath& path);
 
   // A query that another process is to answer.
@@ -107,7 +106,7 @@ class PendingQueries {
   // Add returns: the answer is there, or waits from now on.
   std::optional<size_t> Leave(Waiting& waiting);
   void EndWaiting(const Waiting& waiting);
-  // For a callback of the resolver or of `remote`. Null if the query was given up.
+  // For a callback of the resolver or of the RemoteSource. Null if the query was given up.
   std::shared_ptr<Waiting> TakeCallback(uint64_t number);
   size_t Refuse(const ReplyOrigin& origin, MutableOctets reply);
 
@@ -129,6 +128,7 @@ class PendingQueries {
   bool shedding_ = false;
   std::deque<std::shared_ptr<Waiting>> unsigned_;
   UvHandle<uv_idle_t> signing_;  // Runs while there are any.
+  uint64_t signed_in_batch_ = 0;
 };
 
 }  // namespace pharos::dns

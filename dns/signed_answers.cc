@@ -23,7 +23,7 @@ RateLimitOptions SigningLimit(uint32_t factor) {
 
 Handled SignedAnswers::Answer(const Query& query, const ServiceLookup* service,
                               const AnswerContext& context, MutableOctets reply,
-                              Random& continue_with, bool* is_deferred) {
+                              Random& continue_with, absl::FunctionRef<bool()> defers) {
   bool is_fast = false;
   const auto answer_unsigned = [&] {
     const size_t bytes =
@@ -38,18 +38,17 @@ Handled SignedAnswers::Answer(const Query& query, const ServiceLookup* service,
   Handled handled = answer_unsigned();
   if (is_fast) counters_.fast_path.Add();
   if (handled.outcome == Outcome::kReply) {
-    bool has_new_set = false;
+    bool has_new_set = false, is_deferred = false;
     const auto may_sign = [&](SignatureKind kind, bool is_set) {
       has_new_set = has_new_set || is_set;
       if (is_set || !TakeFromLimit(kind, context)) return false;
       if (kind != SignatureKind::kMissingName) return true;
-      ++denials_;
-      if (is_deferred != nullptr) *is_deferred = true;
-      return is_deferred == nullptr;
+      is_deferred = defers();
+      return !is_deferred;
     };
     const std::optional<size_t> bytes =
         signer_.Sign(query, context, reply, handled.reply_octets, may_sign);
-    if (is_deferred != nullptr && *is_deferred) return handled;
+    if (is_deferred) return handled;
     if (bytes || !has_new_set) {
       handled.reply_octets = bytes ? *bytes : Refuse(query, context, reply);
       return handled;

@@ -8,6 +8,7 @@
 #include <cstdint>
 #include <optional>
 
+#include "absl/functional/function_ref.h"
 #include "base/random.h"
 #include "dns/answer/answer.h"
 #include "dns/answer/ready_answer.h"
@@ -36,17 +37,15 @@ class SignedAnswers {
   // As Answer, for a query whose EDNS options were accepted and for which `NeedsSigner` holds.
   // `service` is its look-up on the fast path, or null. If the query has to wait, `context.random`
   // is not the generator to continue with: that is stored in `continue_with`.
-  // With `is_deferred`, a new signature for a missing name is not made; if the limits allow one,
-  // the flag is set, and there is no reply.
-  Handled Answer(const Query& query, const ServiceLookup* service, const AnswerContext& context,
-                 MutableOctets reply, Random& continue_with, bool* is_deferred = nullptr);
+  // `defers` is asked before a new signature for a missing name. If it agrees, there is no reply.
+  Handled Answer(
+      const Query& query, const ServiceLookup* service, const AnswerContext& context,
+      MutableOctets reply, Random& continue_with,
+      absl::FunctionRef<bool()> defers = [] { return false; });
 
   // Signs the reply to a query that has waited. Returns the new length.
   size_t Sign(const Query& query, const AnswerContext& context, MutableOctets reply, size_t bytes,
               bool was_deferred = false);
-
-  // How many signatures for missing names the limits have allowed.
-  uint64_t denials() const { return denials_; }
 
  private:
   Random SubsetGenerator(const Query& query, const AnswerContext& context) const;
@@ -56,7 +55,6 @@ class SignedAnswers {
   WorkerCounters& counters_;
   ReplySigner signer_;
   const uint64_t seed_;
-  uint64_t denials_ = 0;
   std::optional<RateLimiter> per_client_, total_;  // Made for the first signature.
 };
 

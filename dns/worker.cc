@@ -18,19 +18,17 @@ constexpr uint64_t kBatchesPerSample = 16;
 
 }  // namespace
 
-Worker::Worker(const Published<registry::Snapshot>& catalog, std::unique_ptr<Resolver> resolver,
-               const Clock& clock, std::shared_ptr<const AnswerConfig> config, uint64_t seed)
+Worker::Worker(WorkerSettings settings, std::unique_ptr<Resolver> resolver, const Clock& clock,
+               uint64_t seed)
     : clock_(clock),
       resolver_(std::move(resolver)),
-      sources_(catalog, clock, std::move(config), seed),
+      sources_(*settings.catalog, clock, settings.config, seed),
       fast_path_(resolver_->cache_reader()),
       finisher_(sources_, clock, counters_),
       signed_answers_(counters_, seed),
       pending_(sources_, *resolver_, finisher_, signed_answers_, counters_) {
   sources_.SetPreparedChoices(prepared_choices_);
-  fast_path_.SetConfig(sources_.config());
-  signed_answers_.SetConfig(sources_.config());
-  SetOptions({});
+  Change([&settings](WorkerSettings& first) { first = std::move(settings); });
 }
 
 void Worker::Close(std::function<void()> closed) {
@@ -38,16 +36,22 @@ void Worker::Close(std::function<void()> closed) {
   pending_.FailAll();
 }
 
-void Worker::SetConfig(std::shared_ptr<const AnswerConfig> config) {
-  sources_.SetConfig(std::move(config));
-  fast_path_.SetConfig(sources_.config());
-  signed_answers_.SetConfig(sources_.config());
-}
-
-void Worker::SetOptions(const WorkerOptions& options) {
-  finisher_.SetRateLimit(options.rate_limit);
-  finisher_.SetPadding(options.pads_replies);
-  pending_.SetClientLimit(options.forwards_per_client_max);
+void Worker::Change(const std::function<void(WorkerSettings&)>& edit) {
+  const std::shared_ptr<const AnswerConfig> before = settings_.config;
+  edit(settings_);
+  if (settings_.config != before) {
+    sources_.SetConfig(settings_.config);
+    fast_path_.SetConfig(sources_.config());
+    signed_answers_.SetConfig(sources_.config());
+  }
+  sources_.SetCatalog(*settings_.catalog);
+  sources_.SetFreshness(settings_.freshness);
+  sources_.SetRights(settings_.rights);
+  sources_.SetRemote(settings_.remote);
+  finisher_.SetNames(settings_.names);
+  finisher_.SetRateLimit(settings_.options.rate_limit);
+  finisher_.SetPadding(settings_.options.pads_replies);
+  pending_.SetClientLimit(settings_.options.forwards_per_client_max);
 }
 
 void Worker::BeginBatch() {
@@ -112,26 +116,24 @@ std::optional<size_t> Worker::HandleAhead(size_t i, Octets request, const ReplyP
   Random random_before = context.random;
   const bool is_signed = context.config.NeedsSigner(query) && read.parsed == ParseResult::kQuery &&
                          (!query.edns || AcceptEdns(context, *query.edns));
-  // A signature takes far longer than an answer, so a flood of missing names must not come first.
-  const bool may_defer =
-      is_signed && pending_.CanDeferSigning() &&
-      (denied_in_batch_ == batches_ || pending_.DefersSigningFor(path.client.ip));
-  const uint64_t denials = signed_answers_.denials();
-  bool is_deferred = false;
+  std::optional<bool> is_deferred;  // Decided once, although a reply may need several signatures.
+  const auto defers = [&] {
+    if (!is_deferred) is_deferred = pending_.ShouldDeferSigning(path.client.ip, batches_);
+    return *is_deferred;
+  };
   const Handled handled =
-      is_signed ? signed_answers_.Answer(
-                      query, read.kind == ReadQuery::kService ? &read.service : nullptr, context,
-                      reply, random_before, may_defer ? &is_deferred : nullptr)
+      is_signed ? signed_answers_.Answer(query,
+                                         read.kind == ReadQuery::kService ? &read.service : nullptr,
+                                         context, reply, random_before, defers)
                 : HandleParsedQuery(read.parsed, context, query, reply);
-  if (signed_answers_.denials() != denials) denied_in_batch_ = batches_;
   CountQuery(query, context);
   switch (handled.outcome) {
     case Outcome::kReply:
-      if (is_deferred) {
+      if (is_deferred.value_or(false)) {
         pending_.SignLater(query, random_before, path);
         return std::nullopt;
       }
-      if (holds_failures_ && static_cast<Rcode>(reply[3] & 0x0f) == Rcode::kServFail) {
+      if (settings_.holds_failures && static_cast<Rcode>(reply[3] & 0x0f) == Rcode::kServFail) {
         pending_.Hold(query, random_before, path);
         return std::nullopt;
       }

@@ -36,14 +36,27 @@ struct WorkerOptions {
   bool pads_replies = false;  // On encrypted transports.
 };
 
+// The plain pointers are borrowed.
+struct WorkerSettings {
+  const Published<registry::Snapshot>* catalog = nullptr;
+  std::shared_ptr<const AnswerConfig> config;
+  const registry::SharedFreshness* freshness = nullptr;  // Null: the catalog is always fresh.
+  const QuestionRights* rights = nullptr;                // Null: queries may see everything.
+  RemoteSource remote{};                                 // One that is replaced calls back no more.
+  WorkerOptions options{};  // A rate limit that has not changed keeps its counts.
+  std::shared_ptr<NameSample> names = nullptr;  // Gets a sample of the answered names.
+  // For a stand-in: a query that would get SERVFAIL from the catalog waits instead.
+  bool holds_failures = false;
+};
+
 class Worker : public ThreadHandler {
  public:
   // Messages that LookAhead looks up together; later ones are handled one by one.
   static constexpr size_t kBatchMax = FastPath::kBatchMax;
 
-  // `catalog` and `clock` are borrowed and outlive the worker.
-  Worker(const Published<registry::Snapshot>& catalog, std::unique_ptr<Resolver> resolver,
-         const Clock& clock, std::shared_ptr<const AnswerConfig> config, uint64_t seed);
+  // `clock` is borrowed.
+  Worker(WorkerSettings settings, std::unique_ptr<Resolver> resolver, const Clock& clock,
+         uint64_t seed);
 
   void BeginBatch() override;
   void EndBatch() override;
@@ -55,32 +68,11 @@ class Worker : public ThreadHandler {
   bool HasPendingQueries() const override { return !pending_.empty(); }
 
   // On the worker's thread, between batches: from the next query on.
-  void SetConfig(std::shared_ptr<const AnswerConfig> config);
-  // The same for what is answered from, and how far that may be believed. Borrowed.
-  void SetCatalog(const Published<registry::Snapshot>& catalog,
-                  const registry::SharedFreshness& freshness) {
-    sources_.SetCatalog(catalog);
-    sources_.SetFreshness(freshness);
-  }
-  // The same for the guards. A rate limit that has not changed remembers what it counted.
-  void SetOptions(const WorkerOptions& options);
-  // Between queries: how far the catalog may be believed; else it always may. Borrowed.
-  void SetFreshness(const registry::SharedFreshness& freshness) {
-    sources_.SetFreshness(freshness);
-  }
-  // Between queries: whose rights questions go by; else everybody may know everything.
-  // Borrowed.
-  void SetRights(const QuestionRights* rights) { sources_.SetRights(rights); }
-  // Between queries. What is borrowed outlives the worker. The former source calls back no more.
-  void SetRemote(RemoteSource remote) { sources_.SetRemote(std::move(remote)); }
+  void Change(const std::function<void(WorkerSettings&)>& edit);
   // Who is told of queries from now on, in the place of those who were.
   void SetObservers(std::vector<std::unique_ptr<QueryObserver>> observers) {
     finisher_.SetObservers(std::move(observers));
   }
-  // Where a sample of the names goes that are answered, from now on; shared with who reads it.
-  void SetNames(std::shared_ptr<NameSample> names) { finisher_.SetNames(std::move(names)); }
-  // For a stand-in: from now on, a query that would get SERVFAIL from the catalog waits instead.
-  void HoldFailures() { holds_failures_ = true; }
   PendingQueries& pending() { return pending_; }
   Resolver& resolver() { return *resolver_; }
   // Null when nothing is limited.
@@ -110,14 +102,13 @@ class Worker : public ThreadHandler {
   ReplyFinisher finisher_;
   SignedAnswers signed_answers_;
   PendingQueries pending_;
-  bool holds_failures_ = false;
   int batch_depth_ = 0;
   uint64_t batches_ = 0;
   uint64_t batch_began_ns_ = 0;  // Of one whose latency is taken; else 0.
   uint64_t batch_queries_ = 0;
-  uint64_t denied_in_batch_ = 0;  // The last one in which a missing name needed a signature.
   size_t ahead_count_ = 0;
   std::array<ReadQuery, kBatchMax> ahead_;
+  WorkerSettings settings_;
 };
 
 // For a server whose handlers are Workers.

@@ -98,8 +98,17 @@ class WorkerTest : public testing::Test {
     config_.recursion_available = true;
     auto resolver = std::make_unique<SlowResolver>();
     resolver_ = resolver.get();
-    worker_ = std::make_unique<Worker>(catalog_, std::move(resolver), clock_,
-                                       std::make_shared<const AnswerConfig>(config_), 1);
+    worker_ = std::make_unique<Worker>(
+        WorkerSettings{&catalog_, std::make_shared<const AnswerConfig>(config_)},
+        std::move(resolver), clock_, 1);
+  }
+  void SetOptions(const WorkerOptions& options) {
+    worker_->Change([&](WorkerSettings& settings) { settings.options = options; });
+  }
+  void UseConfig() {
+    worker_->Change([this](WorkerSettings& settings) {
+      settings.config = std::make_shared<const AnswerConfig>(config_);
+    });
   }
 
   // The reply if there is one at once.
@@ -130,7 +139,7 @@ class WorkerTest : public testing::Test {
 };
 
 TEST_F(WorkerTest, AClientAtItsLimitLosesItsOldestQuery) {
-  worker_->SetOptions({.rate_limit = {}, .forwards_per_client_max = 2});
+  SetOptions({.rate_limit = {}, .forwards_per_client_max = 2});
   EXPECT_TRUE(Ask("a.example.").empty());
   EXPECT_TRUE(Ask("b.example.").empty());
   EXPECT_TRUE(Ask("c.example.").empty());
@@ -149,7 +158,7 @@ TEST_F(WorkerTest, AClientAtItsLimitLosesItsOldestQuery) {
 }
 
 TEST_F(WorkerTest, AClientAtItsLimitStillGetsCachedAnswers) {
-  worker_->SetOptions({.rate_limit = {}, .forwards_per_client_max = 1});
+  SetOptions({.rate_limit = {}, .forwards_per_client_max = 1});
   EXPECT_TRUE(Ask("a.example.").empty());
   resolver_->at_once = true;
   const Octets reply = Ask("cached.example.");
@@ -160,7 +169,7 @@ TEST_F(WorkerTest, AClientAtItsLimitStillGetsCachedAnswers) {
 }
 
 TEST_F(WorkerTest, AQueryThatIsShedGetsItsCachedAnswer) {
-  worker_->SetOptions({.rate_limit = {}, .forwards_per_client_max = 1'000'000});
+  SetOptions({.rate_limit = {}, .forwards_per_client_max = 1'000'000});
   resolver_->cached_name = *Name::FromText("cached.example.");
   ASSERT_TRUE(Ask("cached.example.").empty());
   for (size_t i = 0; i < PendingQueries::kWaitingMax; ++i) ASSERT_TRUE(Ask("a.example.").empty());
@@ -169,14 +178,14 @@ TEST_F(WorkerTest, AQueryThatIsShedGetsItsCachedAnswer) {
 }
 
 TEST_F(WorkerTest, AnswersThatAreThereAtOnceDoNotCount) {
-  worker_->SetOptions({.rate_limit = {}, .forwards_per_client_max = 1});
+  SetOptions({.rate_limit = {}, .forwards_per_client_max = 1});
   resolver_->at_once = true;
   for (int i = 0; i < 10; ++i) EXPECT_EQ(RcodeOf(Ask("a.example.")), Rcode::kNxDomain);
 }
 
 TEST_F(WorkerTest, AClientThatMayNotRecurseIsRefused) {
   config_.may_recurse = {*Cidr::Parse("192.0.2.0/24")};
-  worker_->SetConfig(std::make_shared<const AnswerConfig>(config_));
+  UseConfig();
   resolver_->at_once = true;
   EXPECT_EQ(RcodeOf(Ask("a.example.")), Rcode::kNxDomain);
   EXPECT_EQ(RcodeOf(Ask("a.example.", "198.51.100.1")), Rcode::kRefused);
@@ -189,9 +198,8 @@ TEST_F(WorkerTest, EveryReplyToASignedQueryIsSigned) {
   config_.transferred_zones = {config_.zones.front().name};
   config_.transfer_serial = [] { return 1; };
   config_.may_recurse = {*Cidr::Parse("192.0.2.0/24")};
-  worker_->SetConfig(std::make_shared<const AnswerConfig>(config_));
-  worker_->SetOptions(
-      {.rate_limit = {.responses_per_second = 1, .slip = 1}, .forwards_per_client_max = 1});
+  UseConfig();
+  SetOptions({.rate_limit = {.responses_per_second = 1, .slip = 1}, .forwards_per_client_max = 1});
   TsigContext client(key);
   const auto ask = [&](std::string_view name, std::string_view from = "192.0.2.1") {
     std::vector<uint8_t> request = MakeQuery(name);
@@ -227,7 +235,7 @@ TEST_F(WorkerTest, RateLimitAndObserversLeaveTheFastPathOpen) {
   std::vector<std::unique_ptr<QueryObserver>> observers;
   observers.push_back(std::make_unique<Recorder>(told));
   worker_->SetObservers(std::move(observers));
-  worker_->SetOptions({.rate_limit = {.nxdomains_per_second = 1, .slip = 0}});
+  SetOptions({.rate_limit = {.nxdomains_per_second = 1, .slip = 0}});
   EXPECT_FALSE(Ask("nosuch.service.consul.").empty());
   EXPECT_TRUE(Ask("nosuch.service.consul.").empty());
   EXPECT_FALSE(Ask("node-1.node.consul.").empty());
@@ -237,7 +245,7 @@ TEST_F(WorkerTest, RateLimitAndObserversLeaveTheFastPathOpen) {
 }
 
 TEST_F(WorkerTest, WhenAllPlacesAreTakenTheOldestGetsServFail) {
-  worker_->SetOptions({.rate_limit = {}, .forwards_per_client_max = 1'000'000});
+  SetOptions({.rate_limit = {}, .forwards_per_client_max = 1'000'000});
   for (size_t i = 0; i < PendingQueries::kWaitingMax; ++i) ASSERT_TRUE(Ask("a.example.").empty());
   EXPECT_TRUE(listener_.sent.empty());
   EXPECT_TRUE(Ask("b.example.").empty()) << "the newest waits";
@@ -254,7 +262,7 @@ TEST_F(WorkerTest, WhenAllPlacesAreTakenTheOldestGetsServFail) {
 
 // Shedding frees places, not what the resolver has to do; that has a bound, too.
 TEST_F(WorkerTest, TooManyQuestionsUnderWayAreRefusedAtOnce) {
-  worker_->SetOptions({.rate_limit = {}, .forwards_per_client_max = 1'000'000});
+  SetOptions({.rate_limit = {}, .forwards_per_client_max = 1'000'000});
   for (size_t i = 0; i < PendingQueries::kQuestionsMax; ++i) ASSERT_TRUE(Ask("a.example.").empty());
   EXPECT_EQ(RcodeOf(Ask("a.example.")), Rcode::kServFail);
   EXPECT_EQ(worker_->counters().refused_at_bound.value(), 1u);
@@ -263,7 +271,7 @@ TEST_F(WorkerTest, TooManyQuestionsUnderWayAreRefusedAtOnce) {
 }
 
 TEST_F(WorkerTest, LimitsRepliesByUdpAndNeverByTcp) {
-  worker_->SetOptions({.rate_limit = {.nxdomains_per_second = 2}});
+  SetOptions({.rate_limit = {.nxdomains_per_second = 2}});
   const auto ask = [this] { return Ask("nosuch.service.consul."); };
   EXPECT_EQ(RcodeOf(ask()), Rcode::kNxDomain);
   EXPECT_EQ(RcodeOf(ask()), Rcode::kNxDomain);
@@ -283,7 +291,7 @@ TEST_F(WorkerTest, LimitsRepliesByUdpAndNeverByTcp) {
 }
 
 TEST_F(WorkerTest, LimitsAnswersOfTheRecursorsWhenTheyCome) {
-  worker_->SetOptions({.rate_limit = {.nxdomains_per_second = 2, .slip = 0}});
+  SetOptions({.rate_limit = {.nxdomains_per_second = 2, .slip = 0}});
   for (int i = 0; i < 5; ++i) EXPECT_TRUE(Ask("a.example.").empty());
   resolver_->AnswerAll();
   EXPECT_EQ(listener_.sent.size(), 2u);
@@ -292,13 +300,13 @@ TEST_F(WorkerTest, LimitsAnswersOfTheRecursorsWhenTheyCome) {
 
 TEST_F(WorkerTest, ARateLimitThatStaysTheSameRemembers) {
   const WorkerOptions options{.rate_limit = {.nxdomains_per_second = 1, .slip = 0}};
-  worker_->SetOptions(options);
+  SetOptions(options);
   EXPECT_FALSE(Ask("nosuch.service.consul.").empty());
-  worker_->SetOptions(options);
+  SetOptions(options);
   EXPECT_TRUE(Ask("nosuch.service.consul.").empty());
-  worker_->SetOptions({.rate_limit = {.nxdomains_per_second = 2, .slip = 0}});
+  SetOptions({.rate_limit = {.nxdomains_per_second = 2, .slip = 0}});
   EXPECT_FALSE(Ask("nosuch.service.consul.").empty());
-  worker_->SetOptions({});
+  SetOptions({});
   EXPECT_EQ(worker_->rate_limiter(), nullptr);
   EXPECT_FALSE(Ask("nosuch.service.consul.").empty());
 }
@@ -307,8 +315,7 @@ TEST_F(WorkerTest, TellsObserversWhereEachAnswerCameFrom) {
   Told told;
   std::vector<std::unique_ptr<QueryObserver>> observers;
   observers.push_back(std::make_unique<Recorder>(told));
-  worker_->SetOptions(
-      {.rate_limit = {.errors_per_second = 1, .slip = 0}, .forwards_per_client_max = 1});
+  SetOptions({.rate_limit = {.errors_per_second = 1, .slip = 0}, .forwards_per_client_max = 1});
   worker_->SetObservers(std::move(observers));
   const size_t zone = Ask("nosuch.service.consul.").size();
   EXPECT_TRUE(Ask("a.example.").empty());

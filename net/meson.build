@@ -28,6 +28,7 @@ net_http_lib = static_library('net_http',
 net_http = declare_dependency(link_with: net_http_lib, dependencies: [net, curl])
 
 net_grpc_lib = static_library('net_grpc',
+  'grpc/call_loop.cc',
   'grpc/callback_threads.cc',
   'grpc/first_octet.cc',
   'grpc/grpc_ports.cc',
@@ -70,6 +71,7 @@ discover = declare_dependency(link_with: discover_lib, dependencies: [net_http])
 net_test = executable('net_test',
   'discover/aws_settings_test.cc',
   'discover/discover_test.cc',
+  'grpc/call_loop_test.cc',
   'grpc/grpc_ports_test.cc',
   'grpc/handshake_queue_test.cc',
   'grpc/open_connections_test.cc',

@@ -173,10 +173,10 @@ absl::Status Server::Listen(const ServerOptions& options) {
   InitGrpc(context_->access == nullptr || !context_->access->enabled());
   ::grpc::ServerBuilder builder;
   SetLimits(options, builder);
-  ports_ = std::make_unique<net::GrpcPorts>(net::GrpcPorts::Options{
-      .thread = "grpc-accept",
-      .connections_max = static_cast<size_t>(DescriptorsForClients(DescriptorLimit())),
-      .silence_max = options.keepalive_timeout});
+  ports_ = std::make_unique<net::GrpcPorts>(
+      *loop_, net::GrpcPorts::Options{
+                  .connections_max = static_cast<size_t>(DescriptorsForClients(DescriptorLimit())),
+                  .silence_max = options.keepalive_timeout});
   const auto listen = [&](const std::string& address,
                           const std::shared_ptr<::grpc::ServerCredentials>& credentials) {
     ASSIGN_OR_RETURN(Socket bound, Bind(address, options.unix_sockets));

@@ -43,13 +43,13 @@ class VisibleCatalog;
 // What the routes are about; outlives the HTTP server.
 struct AgentApi {
   LocalAgent& local;
-  // For work on the threads `checks` and `gossip` (null without a pool). Both are closed before any
-  // Api ends, so such work may use its Api.
-  std::shared_ptr<LoopMailbox> to_checks, to_gossip;
+  // For work on the threads `control` and `gossip` (null without a pool). Both are closed before
+  // any Api ends, so such work may use its Api.
+  std::shared_ptr<LoopMailbox> to_control, to_gossip;
   acl::AccessControl& access;  // Who may do what, and the tokens that this agent has.
   Config config;               // As started: what a reload may change is asked of `local`.
   std::string node_id;
-  // On the thread `checks`: what was counted, for Prometheus and as JSON.
+  // On the control loop: what was counted, for Prometheus and as JSON.
   std::function<std::string()> metrics_text;
   std::function<std::string(JsonWriter)> metrics_json;
   // Any thread: how DNS answers now; null where it is not served.
@@ -67,7 +67,7 @@ struct AgentApi {
   const AclReplication* acl_replication;
   KeyKeeper* key_keeper;  // Null on a client agent.
   acl::Verifiers& verifiers;
-  // Any thread: calls `listener` with that of each interval as one line, on the thread `checks`,
+  // Any thread: calls `listener` with that of each interval as one line, on the control loop,
   // until it returns false.
   std::function<void(std::function<bool(const std::string&)> listener)> follow_metrics;
   std::shared_ptr<TlsSource> peer_tls;  // Of connections to other agents.

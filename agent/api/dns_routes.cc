@@ -14,14 +14,6 @@ namespace {
 
 using Shared = std::shared_ptr<http::Exchange>;
 
-// In both, the thread `checks` does the waiting for the DNS threads.
-void AnswerStats(http::Api& api, const AgentApi& agent, const Shared& exchange) {
-  AnswerFromLocal(api, agent, exchange,
-                  [&agent, json = api.MakeJson(exchange->request())](LocalAgent&) {
-                    return http::JsonResponse(agent.dns_cache.Stats(json));
-                  });
-}
-
 void AnswerFlush(http::Api& api, const AgentApi& agent, const Shared& exchange) {
   std::optional<dns::Name> domain;
   if (const auto text = exchange->request().Parameter("name")) {
@@ -31,13 +23,11 @@ void AnswerFlush(http::Api& api, const AgentApi& agent, const Shared& exchange) 
           "name is \"%s\"; expected a domain name such as \"www.example.com\"", *text))));
     }
   }
-  AnswerFromLocal(api, agent, exchange,
-                  [&agent, domain, json = api.MakeJson(exchange->request())](LocalAgent&) mutable {
-                    json.BeginObject();
-                    json.UintField("Flushed", agent.dns_cache.Flush(domain));
-                    json.EndObject();
-                    return http::JsonResponse(json.Take());
-                  });
+  JsonWriter json = api.MakeJson(exchange->request());
+  json.BeginObject();
+  json.UintField("Flushed", agent.dns_cache.Flush(domain));
+  json.EndObject();
+  exchange->Respond(http::JsonResponse(json.Take()));
 }
 
 }  // namespace
@@ -45,7 +35,8 @@ void AnswerFlush(http::Api& api, const AgentApi& agent, const Shared& exchange) 
 void AddDnsRoutes(http::Api& api, const AgentApi& agent) {
   api.router().Add(http::Method::kGet, "/v1/dns/cache", http::kReadAgent,
                    [&api, &agent](const Shared& exchange, const std::string&) {
-                     AnswerStats(api, agent, exchange);
+                     exchange->Respond(http::JsonResponse(
+                         agent.dns_cache.Stats(api.MakeJson(exchange->request()))));
                    });
   api.router().Add(http::Method::kDelete, "/v1/dns/cache", http::kWriteAgent,
                    [&api, &agent](const Shared& exchange, const std::string&) {

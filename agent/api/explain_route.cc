@@ -556,9 +556,9 @@ void AddLostServers(http::Api& api, const AgentApi& agent, const std::shared_ptr
 }
 
 // First what speaks against any answer: how the catalog is, the servers, and the recursors. The
-// thread `checks` does the waiting for the threads that know.
+// control loop does the waiting for the threads that know.
 void BeginExplain(http::Api& api, const AgentApi& agent, const std::shared_ptr<Job>& job) {
-  LoopMailbox::Post(agent.to_checks, [&api, &agent, job, mailbox = api.mailbox()] {
+  LoopMailbox::Post(agent.to_control, [&api, &agent, job, mailbox = api.mailbox()] {
     const cluster::ConsensusStatus status = api.context().catalog.status();
     const CatalogState catalog = ReadCatalogState(agent, api.context().catalog, status);
     const std::string stats = agent.dns_cache.Stats(JsonWriter());

@@ -279,8 +279,8 @@ void AnswerOther(LocalAgent& local, const std::shared_ptr<http::Access>& access,
 
 void AnswerService(http::Api& api, const AgentApi& agent, const std::shared_ptr<Exchange>& exchange,
                    const std::string& id, const http::ReadOptions& options) {
-  LoopMailbox::Post(agent.to_checks, [&local = agent.local, mailbox = api.mailbox(), exchange, id,
-                                      options, json = api.MakeJson(exchange->request())] {
+  LoopMailbox::Post(agent.to_control, [&local = agent.local, mailbox = api.mailbox(), exchange, id,
+                                       options, json = api.MakeJson(exchange->request())] {
     const auto answer = [mailbox, exchange](Response response) {
       LoopMailbox::Post(
           mailbox, [exchange, response = std::move(response)] { exchange->Respond(response); });
@@ -295,8 +295,8 @@ void AnswerService(http::Api& api, const AgentApi& agent, const std::shared_ptr<
 void AnswerFromLocal(http::Api& api, const AgentApi& agent,
                      const std::shared_ptr<Exchange>& exchange,
                      std::function<Response(LocalAgent&)> work) {
-  LoopMailbox::Post(agent.to_checks, [&local = agent.local, mailbox = api.mailbox(), exchange,
-                                      work = std::move(work)] {
+  LoopMailbox::Post(agent.to_control, [&local = agent.local, mailbox = api.mailbox(), exchange,
+                                       work = std::move(work)] {
     LoopMailbox::Post(mailbox, [exchange, response = work(local)] { exchange->Respond(response); });
   });
 }

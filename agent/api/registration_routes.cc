@@ -27,8 +27,8 @@ using ErrorToResponse = http::Response (*)(const absl::Status&);
 
 void Write(http::Api& api, const AgentApi& agent, const Shared& exchange, Work work,
            ErrorToResponse respond) {
-  LoopMailbox::Post(agent.to_checks, [&local = agent.local, mailbox = api.mailbox(), exchange,
-                                      respond, work = std::move(work)] {
+  LoopMailbox::Post(agent.to_control, [&local = agent.local, mailbox = api.mailbox(), exchange,
+                                       respond, work = std::move(work)] {
     work(local, [mailbox, exchange, respond](const absl::Status& status) {
       LoopMailbox::Post(mailbox, [exchange, respond, status] {
         exchange->Respond(status.ok() ? http::EmptyResponse(200) : respond(status));

@@ -15,7 +15,6 @@
 namespace pharos::agent {
 namespace {
 
-constexpr absl::Duration kExpiryInterval = absl::Seconds(1);
 // A new token may still be on its way from the primary datacenter, or to an on-demand agent.
 constexpr absl::Duration kTokenArrivesWithin = absl::Seconds(5);
 
@@ -80,9 +79,8 @@ ExpiryWatch::ExpiryWatch(Loop& loop, const Config& config,
       files_(ReadFiles({.ports = TlsInUse(config)}, clock.Now())),
       repeated_at_(clock.Monotonic()) {
   loop_.PostAndWait([this] {
-    Look();
     timer_ = std::make_unique<LoopTimer>(loop_.uv());
-    timer_->Every(kExpiryInterval, [this] { Look(); });
+    Look();
   });
 }
 
@@ -100,6 +98,7 @@ void ExpiryWatch::Reload(const Config& config) {
 }
 
 void ExpiryWatch::Look() {
+  timer_->AtNextSecond([this] { Look(); });
   const WallTime now = clock_.Now();
   credentials_.clear();
   Faults faults;

@@ -79,7 +79,8 @@ absl::Status DnsListener::Open(const LoadedConfig& loaded, Sources sources) {
   SetAnswerConfig(std::make_shared<const dns::AnswerConfig>(std::move(answers)));
   taps_ = std::make_unique<QueryTaps>(options.threads);
   RETURN_IF_ERROR(OpenTaps(config.dns));
-  resolver_ = std::make_unique<dns::SharedResolver>(network.resolver, options.threads);
+  const bool has_own_thread = options.threads > 1 && answer_config()->recursion_available;
+  resolver_ = std::make_unique<dns::SharedResolver>(network.resolver, has_own_thread);
   for (int i = 0; i < options.threads; ++i) names_.push_back(sources_->add_names());
   if (!config.dns.kernel_cache.interfaces.empty()) names_.push_back(sources_->add_names());
   unresolved_hosts_ =
@@ -120,13 +121,14 @@ absl::Status DnsListener::Serve(const Config& config) {
     const MutexLock started(*starting);
     if (server_ == nullptr) return;
     if (kernel_cache_ != nullptr) kernel_cache_->SetCatalog(KernelCatalogOf(next));
-    server_->ForEachThread([&next](dns::ThreadHandler& handler, int) {
-      WorkerOf(handler).SetCatalog(*next.catalog, *next.freshness);
-      WorkerOf(handler).SetRights(next.rights);
+    ChangeWorkers([&next](dns::WorkerSettings& settings) {
+      settings.catalog = next.catalog;
+      settings.freshness = next.freshness;
+      settings.rights = next.rights;
     });
   };
   if (sources_->visible != nullptr) source_ = sources_->visible->OnSource(take);
-  const MutexLock lock(*starting);
+  MutexLock lock(*starting);
   const VisibleCatalog::Source source = ShownSource();
   ASSIGN_OR_RETURN(server_, dns::Server::Start(options, [&](Loop& loop, int thread) {
                      return MakeWorker(config, source, loop, thread);
@@ -143,6 +145,8 @@ absl::Status DnsListener::Serve(const Config& config) {
                                                           .catalog = KernelCatalogOf(source),
                                                           .config = {answer_config(), observer_}});
   }
+  // The control loop may be waiting for a change of the source, and the next steps wait for it.
+  lock.Unlock();
   shown_cache_ = cache_.Serve(*server_, *resolver_, kernel_cache_.get());
   FollowNetwork();
   if (xdp_ == nullptr) return absl::OkStatus();
@@ -164,8 +168,12 @@ dns::KernelCatalog DnsListener::KernelCatalogOf(const VisibleCatalog::Source& so
 void DnsListener::UseAnswerConfig(const std::shared_ptr<const dns::AnswerConfig>& answers) {
   SetAnswerConfig(answers);
   if (kernel_cache_ != nullptr) kernel_cache_->SetConfig({answers, observer_});
+  ChangeWorkers([&answers](dns::WorkerSettings& settings) { settings.config = answers; });
+}
+
+void DnsListener::ChangeWorkers(const std::function<void(dns::WorkerSettings&)>& change) {
   server_->ForEachThread(
-      [&answers](dns::ThreadHandler& handler, int) { WorkerOf(handler).SetConfig(answers); });
+      [&](dns::ThreadHandler& handler, int) { WorkerOf(handler).Change(change); });
 }
 
 void DnsListener::SetSigningKeys(std::shared_ptr<const dns::SigningKeys> keys) {
@@ -178,7 +186,9 @@ void DnsListener::SetSigningKeys(std::shared_ptr<const dns::SigningKeys> keys) {
 void DnsListener::FollowNetwork() {
   network_->Follow(
       {.set_resolver =
-           [this](const dns::ResolverOptions& options) { resolver_->Reconfigure(options); },
+           [this](const dns::ResolverOptions& options) {
+             resolver_changes_.Post([this, options] { resolver_->Reconfigure(options); });
+           },
        .set_may_recurse =
            [this](const std::vector<Cidr>& networks) {
              const auto answers = std::make_shared<dns::AnswerConfig>(*answer_config());
@@ -209,6 +219,7 @@ void DnsListener::Stop() {
   shown_cache_.End();
   unresolved_hosts_.reset();
   network_.reset();
+  resolver_changes_.Stop();
   xdp_.reset();
   const absl::Duration stand_in_time =
       has_room_for_stand_in_
@@ -263,15 +274,16 @@ std::unique_ptr<dns::Worker> DnsListener::MakeWorker(const Config& config,
                                                      const VisibleCatalog::Source& source,
                                                      Loop& loop, int thread) {
   auto worker = std::make_unique<dns::Worker>(
-      *source.catalog, std::make_unique<dns::ResolverClient>(*resolver_, loop), sources_->clock,
-      answer_config(), SecureRandomU64());
-  worker->SetOptions(MakeWorkerOptions(config));
-  worker->SetRemote(MakeRemoteSource(loop));
+      dns::WorkerSettings{.catalog = source.catalog,
+                          .config = answer_config(),
+                          .freshness = source.freshness,
+                          .rights = source.rights,
+                          .remote = MakeRemoteSource(loop),
+                          .options = MakeWorkerOptions(config),
+                          .names = names_[static_cast<size_t>(thread)]},
+      std::make_unique<dns::ResolverClient>(*resolver_, loop), sources_->clock, SecureRandomU64());
   worker->pending().DeferSigningOn(loop.uv());
-  worker->SetFreshness(*source.freshness);
-  worker->SetRights(source.rights);
   worker->SetObservers(taps_->MakeObservers(thread));
-  worker->SetNames(names_[static_cast<size_t>(thread)]);
   return worker;
 }
 
@@ -320,19 +332,19 @@ absl::StatusOr<std::function<void()>> DnsListener::Prepare(const LoadedConfig& n
   });
 }
 
-// On the thread `network`, so that no change of the network comes between its steps.
 void DnsListener::Take(Prepared& prepared, const DnsNetwork::Settings& network) {
   prepared.answers.may_recurse = network.may_recurse;
-  prepared.answers.dnssec = answer_config()->dnssec;
   wants_zone_ = prepared.zone.enabled();
   if (zones_ != nullptr) zones_->Set(prepared.zone, prepared.answers);
-  const auto answers = std::make_shared<const dns::AnswerConfig>(std::move(prepared.answers));
-  observer_ = FindObserver(prepared.config);
   // First, as what it forgets must not be given again.
-  resolver_->Reconfigure(network.resolver);
-  UseAnswerConfig(answers);
-  server_->ForEachThread(
-      [&](dns::ThreadHandler& handler, int) { WorkerOf(handler).SetOptions(prepared.worker); });
+  resolver_changes_.PostAndWait([&] { resolver_->Reconfigure(network.resolver); });
+  // The signing keys change on that loop.
+  sources_->network.loop().PostAndWait([&] {
+    prepared.answers.dnssec = answer_config()->dnssec;
+    observer_ = FindObserver(prepared.config);
+    UseAnswerConfig(std::make_shared<const dns::AnswerConfig>(std::move(prepared.answers)));
+  });
+  ChangeWorkers([&](dns::WorkerSettings& settings) { settings.options = prepared.worker; });
   server_->SetTrustedProxies(prepared.config.dns.trusted_proxies);
   taps_->Change(std::move(prepared.taps), prepared.config.dns, [this] {
     server_->ForEachThread([this](dns::ThreadHandler& handler, int thread) {

@@ -73,7 +73,7 @@ class DnsListener {
   // the rest, and cannot fail.
   absl::StatusOr<std::function<void()>> Prepare(const LoadedConfig& next);
 
-  // On the thread `network`, and not during Open or Serve. Null: answers are not signed.
+  // On the control loop, and not during Open or Serve. Null: answers are not signed.
   void SetSigningKeys(std::shared_ptr<const dns::SigningKeys> keys);
 
   // Closes the ports and ends the threads. The cache and the answer configuration remain.
@@ -129,6 +129,7 @@ class DnsListener {
   dns::KernelCatalog KernelCatalogOf(const VisibleCatalog::Source& source) const;
   // Makes the kernel cache and the workers answer by this configuration.
   void UseAnswerConfig(const std::shared_ptr<const dns::AnswerConfig>& answers);
+  void ChangeWorkers(const std::function<void(dns::WorkerSettings&)>& change);
   // A query log that a full disk does not take stays off until a reload.
   absl::Status OpenTaps(DnsConfig config);
   void FollowNetwork();
@@ -144,7 +145,7 @@ class DnsListener {
   bool has_room_for_stand_in_ = false;
   HandedSockets sockets_;  // From Open until Serve.
   std::atomic<bool> wants_zone_{false};
-  std::string observer_;  // As in dns::KernelCacheConfig. After Serve, on the thread `network`.
+  std::string observer_;  // As in dns::KernelCacheConfig. After Serve, on the control loop.
   std::optional<Predecessor> predecessor_;  // Until Serve.
   std::atomic<bool> has_predecessor_{false};
   std::optional<DnsStandIn::Parts> hand_over_;
@@ -157,6 +158,7 @@ class DnsListener {
   std::unique_ptr<dns::Server> server_;
   std::unique_ptr<dns::KernelCache> kernel_cache_;
   std::unique_ptr<dns::XdpFrontEnd> xdp_;
+  WorkQueue resolver_changes_;  // They read files, which the control loop must not wait for.
   std::unique_ptr<DnsNetwork> network_;
   std::unique_ptr<UnresolvedHosts> unresolved_hosts_;
   Subscription source_, shown_cache_;

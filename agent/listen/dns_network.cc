@@ -81,7 +81,12 @@ void DnsNetwork::Configure(const Config& config,
          [&](const std::string& name) { return hosts_->Find(*names.insert(name).first); }},
         options);
     hosts_->KeepOnly(names);
-    apply(settings_);
+    is_paused_ = true;
+  });
+  apply(settings_);
+  network_.loop().PostAndWait([this] {
+    is_paused_ = false;
+    Update();
   });
 }
 
@@ -147,7 +152,7 @@ void DnsNetwork::ListenOnNewAddresses() {
 }
 
 void DnsNetwork::Update() {
-  if (!follower_.listen) return;  // Follow catches up.
+  if (!follower_.listen || is_paused_) return;  // Follow or Configure catches up.
   const size_t listened = listening_.size();
   ListenOnNewAddresses();
   if (std::vector<Cidr> networks = MakeMayRecurse(); networks != settings_.may_recurse) {

@@ -17,7 +17,7 @@
 
 namespace pharos::agent {
 
-// All calls on the main thread. Callbacks run on the thread `network`, one at a time.
+// All calls on the main thread. Callbacks run on the control loop, one at a time.
 class DnsNetwork {
  public:
   struct Settings {
@@ -39,7 +39,8 @@ class DnsNetwork {
 
   // Looks up the host names of the configuration's recursors, and waits a second at most for that.
   void LookUpRecursors(const Config& config);
-  // Follows this configuration from now on. Calls `apply` with its settings, and waits.
+  // Follows this configuration from now on. Calls `apply` with its settings, on the caller's
+  // thread. Changes of the network wait meanwhile.
   void Configure(const Config& config, const std::function<void(const Settings&)>& apply);
   // Once, after Configure.
   void Follow(Follower follower);
@@ -51,11 +52,12 @@ class DnsNetwork {
   void Update();
 
   NetworkWatch& network_;
-  // Of the thread `network`.
+  // Of the control loop.
   std::vector<SocketAddress> listening_;
   Config config_;
   Settings settings_;
   Follower follower_;
+  bool is_paused_ = false;
   std::unique_ptr<HostLookups> hosts_;
   Subscription changes_;
 };

@@ -46,13 +46,15 @@ DnsStandIn::DnsStandIn(Parts parts, absl::Duration serve_max)
     : parts_(parts), serve_max_(serve_max), remote_(StaleCopyOf(parts.remote)) {
   parts_.server.ForEachThread([this](dns::ThreadHandler& handler, int) {
     handlers_.push_back(&handler);
-    WorkerOf(handler).SetFreshness(freshness_);
-    // Queries that need other data wait for the successor.
-    WorkerOf(handler).HoldFailures();
-    WorkerOf(handler).SetRemote({.published = &remote_,
-                                 .own = parts_.on_demand,
-                                 .want = [](const dns::NeededPart&, const auto&) {},
-                                 .mailbox = nullptr});
+    WorkerOf(handler).Change([this](dns::WorkerSettings& settings) {
+      settings.freshness = &freshness_;
+      // Queries that need other data wait for the successor.
+      settings.holds_failures = true;
+      settings.remote = {.published = &remote_,
+                         .own = parts_.on_demand,
+                         .want = [](const dns::NeededPart&, const auto&) {},
+                         .mailbox = nullptr};
+    });
   });
 }
 

@@ -8,6 +8,7 @@
 #include <utility>
 
 #include "absl/strings/ascii.h"
+#include "base/cores.h"
 #include "base/descriptors.h"
 #include "http/api/api.h"
 
@@ -41,7 +42,9 @@ http::ServerOptions MakeHttpOptions(const Config& config) {
   options.unix_sockets = {.user = config.http.unix_user,
                           .group = config.http.unix_group,
                           .mode = config.http.unix_mode};
-  options.threads = config.http.threads;
+  // A client agent shares its cores with the programs that call it.
+  const int default_threads = IsClient(config) && UsableCores() <= 2 ? 1 : 2;
+  options.threads = config.http.threads > 0 ? config.http.threads : default_threads;
   options.handshake_timeout = config.http.https_handshake_timeout;
   options.head_octets_max = static_cast<size_t>(config.http.head_octets_max);
   options.body_octets_max = static_cast<size_t>(config.http.body_bytes_max);

@@ -17,7 +17,7 @@ constexpr absl::Duration kNetworkPollInterval = absl::Seconds(2);
 
 }  // namespace
 
-NetworkWatch::NetworkWatch() {
+NetworkWatch::NetworkWatch(Loop& loop) : loop_(loop) {
   loop_.PostAndWait([this] {
     timer_ = std::make_unique<LoopTimer>(loop_.uv());
     Subscribe();
@@ -27,7 +27,7 @@ NetworkWatch::NetworkWatch() {
 }
 
 void NetworkWatch::Stop() {
-  loop_.Stop([this] {
+  loop_.PostAndWait([this] {
     timer_.reset();
     poll_.Close();
   });

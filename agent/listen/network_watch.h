@@ -14,13 +14,11 @@
 
 namespace pharos::agent {
 
-// Owns the thread `network`. Created and destroyed on another.
+// Runs on the control loop. Created and stopped on another thread.
 class NetworkWatch {
  public:
-  NetworkWatch();
-  // Ends the thread.
+  explicit NetworkWatch(Loop& loop);
   void Stop();
-  ~NetworkWatch() { Stop(); }
   NetworkWatch(const NetworkWatch&) = delete;
   NetworkWatch& operator=(const NetworkWatch&) = delete;
 
@@ -37,7 +35,7 @@ class NetworkWatch {
   void OnNotification();
   void Read();
 
-  Loop loop_{"network"};
+  Loop& loop_;
   Signal<> changed_;
   // Of the thread.
   InterfaceList interfaces_;

@@ -88,8 +88,12 @@ void CatalogSync::Step() {
   const Catalog::Pin before =
       std::exchange(seen_, Catalog::Pin(Catalog::ReadGuard(parts_.catalog.published())));
   SyncPlanner::Plan plan = planner_.Next(*before, *seen_, now, parts_.clock.Now());
-  const absl::Duration pause = std::min(plan.next, now + kStepInterval) - now;
-  step_timer_.Once(absl::Ceil(pause, absl::Milliseconds(1)), [this] { Step(); });
+  const auto step = [this] { Step(); };
+  if (plan.next - now >= kStepInterval) {
+    step_timer_.AtNextSecond(step);
+  } else {
+    step_timer_.Once(absl::Ceil(plan.next - now, absl::Milliseconds(1)), step);
+  }
   if (plan.repairs > 0) {
     PHAROS_LOG(kInfo, "agent",
                "The catalog lacks or has changed services or checks of this agent, registering "

@@ -1,5 +1,5 @@
 // Keeps the catalog in step with what is registered at this agent. SyncPlanner decides what to
-// write; this is its I/O: requests, timers, the log, and callers that wait. Of the thread `checks`.
+// write; this is its I/O: requests, timers, the log, and callers that wait. Of the control loop.
 #pragma once
 
 #include <cstdint>

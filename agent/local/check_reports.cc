@@ -4,12 +4,14 @@
 
 #include "absl/strings/str_format.h"
 #include "base/log.h"
+#include "base/random.h"
 #include "registry/check_output.h"
 
 namespace pharos::agent {
 namespace {
 
 constexpr absl::Duration kFirstOutputDelay = absl::Seconds(3);
+constexpr size_t kCheckUpdateBytes = 256;  // Without the output.
 
 }  // namespace
 
@@ -17,7 +19,7 @@ void CheckReports::OnReport(CheckReport report) {
   const auto found = state_.checks.find(report.id);
   if (found == state_.checks.end()) return;
   LocalCheck& check = found->second;
-  if (discard_output_) report.output.clear();
+  if (config_.discard_output) report.output.clear();
   const bool new_status = check.status != report.status;
   const bool new_output = check.output != report.output;
   const bool is_first_output = !std::exchange(check.has_reported, true);
@@ -40,25 +42,40 @@ void CheckReports::OnReport(CheckReport report) {
     return push_();
   }
   if (!new_output) return;
-  PushOutputLater(report.id, is_first_output);
+  state_.changed_outputs.insert(report.id);
+  if (!is_first_output) return PushWithin(config_.update_interval);
+  // A new check that fails from the start should soon say why.
+  limited_until_ = MonotonicTime::InfinitePast();
+  PushWithin(std::min(config_.update_interval, kFirstOutputDelay));
 }
 
-void CheckReports::PushOutputLater(const std::string& id, bool is_first) {
-  // A new check that fails from the start should soon say why.
-  const absl::Duration delay =
-      is_first ? std::min(output_delay_, kFirstOutputDelay) : output_delay_;
-  const MonotonicTime due = MonotonicTime::Now() + delay;
-  state_.changed_outputs.insert(id);
-  if (outputs_due_ <= due) return;
-  outputs_due_ = due;
-  timer_.Once(delay, [this] { PushOutputs(); });
+void CheckReports::PushWithin(absl::Duration limit) {
+  const MonotonicTime now = MonotonicTime::Now();
+  if (outputs_due_ <= now + limit) return;
+  // Agents that have started together must not all push at once.
+  outputs_due_ = now + limit / 1000 * static_cast<int64_t>(800 + SecureRandomU64() % 200);
+  timer_.Once(outputs_due_ - now, [this] { PushOutputs(); });
 }
 
 void CheckReports::PushOutputs() {
   outputs_due_ = MonotonicTime::InfiniteFuture();
+  const bool is_limited = config_.limits_output_rate && clock_.Monotonic() < limited_until_;
+  size_t bytes = 0;
   for (const std::string& id : std::exchange(state_.changed_outputs, {})) {
+    const auto found = state_.checks.find(id);
+    const bool is_passing =
+        found != state_.checks.end() && found->second.status == registry::Health::kPassing;
+    if (is_passing && is_limited) {
+      state_.changed_outputs.insert(id);
+      continue;
+    }
+    if (is_passing) bytes += kCheckUpdateBytes + found->second.output.size();
     state_.changed.insert(RecordKey::Check(id));
   }
+  if (bytes > 0)
+    limited_until_ =
+        clock_.Monotonic() + absl::Seconds(bytes * count_nodes_()) / kFleetBytesPerSecond;
+  if (!state_.changed_outputs.empty()) PushWithin(config_.update_interval);
   push_();
 }
 

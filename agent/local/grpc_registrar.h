@@ -1,4 +1,4 @@
-// Registration by gRPC, as work for the thread `checks`.
+// Registration by gRPC, as work for the control loop.
 #pragma once
 
 #include <cstddef>
@@ -45,7 +45,7 @@ class GrpcRegistrar final : public rpc::Registrar {
     std::vector<Done> waiting;
   };
 
-  // On the thread `checks`, as is everything below: runs `work` unless a request of the same key
+  // On the control loop, as is everything below: runs `work` unless a request of the same key
   // was, and gives `done` what came of it.
   void Once(const std::string& key, const std::function<void(Done)>& work, Done done);
   // If the caller may register the instance, that goes by its token from now on.

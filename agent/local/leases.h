@@ -38,7 +38,7 @@ struct LeaseCounts {
   uint64_t refused = 0;    // Opened or enlarged beyond a bound.
 };
 
-// On the thread `checks`.
+// On the control loop.
 class Leases {
  public:
   // Of this agent.

@@ -74,7 +74,7 @@ class LeasesTest : public testing::Test {
 
   void Start() {
     agent_.reset();
-    auto started = LocalAgent::Start(config_, "id-1", catalog_, clock_);
+    auto started = LocalAgent::Start(control_, config_, "id-1", catalog_, clock_);
     CHECK(started.ok());
     agent_ = *std::move(started);
   }
@@ -240,6 +240,7 @@ class LeasesTest : public testing::Test {
   Config config_;
   absl::Status taken_;
   MaintenanceState reported_;
+  Loop control_{"control"};
   std::unique_ptr<LocalAgent> agent_;
 };
 

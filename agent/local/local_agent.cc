@@ -102,9 +102,9 @@ void LogNotTaken(const absl::Status& status) {
 }  // namespace
 
 absl::StatusOr<std::unique_ptr<LocalAgent>> LocalAgent::Start(
-    const Config& config, const std::string& node_id, cluster::CatalogAccess& catalog,
+    Loop& loop, const Config& config, const std::string& node_id, cluster::CatalogAccess& catalog,
     const Clock& clock, const acl::AccessControl* access, bool goes_on) {
-  std::unique_ptr<LocalAgent> agent(new LocalAgent(config, node_id, catalog, clock, access));
+  std::unique_ptr<LocalAgent> agent(new LocalAgent(loop, config, node_id, catalog, clock, access));
   // Without a leader there is nobody to tell yet; the sync does it later.
   if (catalog.has_leader() && !IsKnown(catalog, config.node_name)) {
     const auto announced = std::make_shared<std::promise<void>>();
@@ -116,9 +116,9 @@ absl::StatusOr<std::unique_ptr<LocalAgent>> LocalAgent::Start(
                     });
     written.wait();
   }
-  agent->loop_->PostAndWait([&] { agent->Open(goes_on); });
+  agent->loop_.PostAndWait([&] { agent->Open(goes_on); });
   agent->Reload(config);
-  agent->loop_->PostAndWait([&] {
+  agent->loop_.PostAndWait([&] {
     agent->registry_->SetEarlierChecks(nullptr, false);
     agent->ReadStoreLater();
   });
@@ -129,7 +129,7 @@ absl::StatusOr<std::unique_ptr<LocalAgent>> LocalAgent::Start(
   return agent;
 }
 
-LocalAgent::LocalAgent(const Config& config, const std::string& node_id,
+LocalAgent::LocalAgent(Loop& loop, const Config& config, const std::string& node_id,
                        cluster::CatalogAccess& catalog, const Clock& clock,
                        const acl::AccessControl* access)
     : catalog_(catalog),
@@ -142,8 +142,8 @@ LocalAgent::LocalAgent(const Config& config, const std::string& node_id,
       runner_options_(MakeRunnerOptions(config)),
       store_(config.data_dir),
       tokens_(access, state_, config.server || config.dev_mode),
-      loop_(std::make_unique<Loop>("checks")),
-      mailbox_(std::make_shared<LoopMailbox>(*loop_)) {}
+      loop_(loop),
+      mailbox_(std::make_shared<LoopMailbox>(loop_)) {}
 
 LocalAgent::~LocalAgent() { Stop(); }
 
@@ -151,16 +151,20 @@ void LocalAgent::Stop() {
   if (std::exchange(stopped_, true)) return;
   caught_up_.End();
   subscription_.End();
-  loop_->Stop([this] { Close(); });
+  loop_.PostAndWait([this] { Close(); });
   FlushWritesAtStop();
 }
 
 void LocalAgent::Open(bool goes_on) {
   state_.is_complete = !store_.has_unread();
-  read_timer_ = std::make_unique<LoopTimer>(loop_->uv());
-  reports_ = std::make_unique<CheckReports>(*loop_, clock_, state_, [this] { sync_->Wake(); });
+  read_timer_ = std::make_unique<LoopTimer>(loop_.uv());
+  reports_ = std::make_unique<CheckReports>(
+      loop_, clock_, state_, [this] { sync_->Wake(); },
+      [this] {
+        return Published<registry::Snapshot>::ReadGuard(catalog_.published())->node_count();
+      });
   runner_ = std::make_unique<CheckRunner>(
-      *loop_, clock_, runner_options_,
+      loop_, clock_, runner_options_,
       [this](CheckReport report) {
         registry_->ForgetCarriedResult(report.id);
         reports_->OnReport(std::move(report));
@@ -176,7 +180,7 @@ void LocalAgent::Open(bool goes_on) {
       .on_taken_from_lease = [this](const std::string& id) { leases_->OnTaken(id); }});
   registry_->SetEarlierChecks([this](const std::string& id) { return FindInCatalog(id); }, goes_on);
   sync_ = std::make_unique<CatalogSync>(
-      CatalogSync::Parts{.loop = *loop_,
+      CatalogSync::Parts{.loop = loop_,
                          .catalog = catalog_,
                          .clock = clock_,
                          .node = node_,
@@ -184,12 +188,12 @@ void LocalAgent::Open(bool goes_on) {
                          .tokens = tokens_,
                          .adopt = [this](const registry::Service& there) { AdoptTags(there); }},
       mailbox_);
-  reap_timer_ = std::make_unique<LoopTimer>(loop_->uv());
+  reap_timer_ = std::make_unique<LoopTimer>(loop_.uv());
   reap_timer_->Every(kReapInterval, [this] {
     DeregisterLongCritical();
     maintenance_.ForgetOld();
   });
-  leases_ = std::make_unique<Leases>(*this, store_, *loop_, SecureRandomU64());
+  leases_ = std::make_unique<Leases>(*this, store_, loop_, SecureRandomU64());
   maintenance_.Load();
   maintenance_.Resume("");
   for (ServiceDefinition& service : LoadStoredServices(store_, remote_scripts_)) {
@@ -235,29 +239,29 @@ void LocalAgent::SyncSoon() {
 }
 
 void LocalAgent::Leave() {
-  loop_->PostAndWait([this] { sync_->Leave(); });
+  loop_.PostAndWait([this] { sync_->Leave(); });
 }
 
 Subscription LocalAgent::Every(absl::Duration interval, std::function<void()> tick) {
   auto timer = std::make_shared<std::unique_ptr<LoopTimer>>();
-  loop_->PostAndWait([&] {
+  loop_.PostAndWait([&] {
     tick();
-    *timer = std::make_unique<LoopTimer>(loop_->uv());
+    *timer = std::make_unique<LoopTimer>(loop_.uv());
     (*timer)->Every(interval, std::move(tick));
   });
-  return Subscription([this, timer] { loop_->PostAndWait([&] { timer->reset(); }); });
+  return Subscription([this, timer] { loop_.PostAndWait([&] { timer->reset(); }); });
 }
 
 void LocalAgent::Reload(const Config& config) {
   const auto finished = std::make_shared<std::promise<void>>();
   const std::future<void> written = finished->get_future();
-  loop_->PostAndWait([&] {
+  loop_.PostAndWait([&] {
     const catalog::v1::Node before = node_.node();
     node_ = MakeNodeRegistration(config, node_id_);
     if (!SameContent(*registry::MakeNode(before, ""), *registry::MakeNode(node_.node(), ""))) {
       state_.changed.insert(RecordKey::Node());
     }
-    reports_->Configure(config.checks_config.update_interval, config.checks_config.discard_output);
+    reports_->Configure(config.checks_config);
     runner_->SetTlsFiles(MakeRunnerOptions(config).tls);
     registry_->TakeDefinitions(config);
     using Catalog = Published<registry::Snapshot>;

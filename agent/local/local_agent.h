@@ -1,5 +1,5 @@
 // The agent's own side of the catalog: what is registered at it, the checks that are run for that,
-// and the catalog kept in step with both. Owns the thread `checks`.
+// and the catalog kept in step with both. Runs on the control loop.
 #pragma once
 
 #include <functional>
@@ -34,18 +34,18 @@ class Leases;
 
 class LocalAgent {
  public:
-  // Called on the thread `checks`, once the catalog has the change or, when it cannot be reached,
+  // Called on the control loop, once the catalog has the change or, when it cannot be reached,
   // once that is known: what was registered stays, and is synced as soon as it can be.
   using Done = std::function<void(absl::Status)>;
 
-  // Starts the thread, registers the node, what its configuration has and what was kept, and waits
-  // until the catalog has it. `catalog`, `clock` and `access` outlive this; without the last,
-  // nobody is asked who may register what. `goes_on`: the program was started anew a moment ago,
-  // and until a check has run, it is what the catalog says of it.
+  // Registers the node, what its configuration has and what was kept, and waits
+  // until the catalog has it. `loop`, `catalog`, `clock` and `access` outlive this; without the
+  // last, nobody is asked who may register what. `goes_on`: the program was started anew a moment
+  // ago, and until a check has run, it is what the catalog says of it.
   static absl::StatusOr<std::unique_ptr<LocalAgent>> Start(
-      const Config& config, const std::string& node_id, cluster::CatalogAccess& catalog,
+      Loop& loop, const Config& config, const std::string& node_id, cluster::CatalogAccess& catalog,
       const Clock& clock, const acl::AccessControl* access = nullptr, bool goes_on = false);
-  // Ends every check and the thread. What is registered stays in the catalog.
+  // Ends every check. What is registered stays in the catalog.
   void Stop();
   ~LocalAgent();
 
@@ -58,19 +58,19 @@ class LocalAgent {
 
   // From another thread; as CatalogSync::AcknowledgeVia.
   void AcknowledgeVia(const std::shared_ptr<WorkQueue>& dns) {
-    loop_->PostAndWait([&] { sync_->AcknowledgeVia(dns); });
+    loop_.PostAndWait([&] { sync_->AcknowledgeVia(dns); });
   }
 
   // From any thread: the catalog is compared with what is registered here as soon as can be, as it
   // may have missed something.
   void SyncSoon();
 
-  // From another thread: calls `tick` every `interval` on the thread `checks`, at once for the
+  // From another thread: calls `tick` every `interval` on the control loop, at once for the
   // first time. The token ends before this, on another thread.
   Subscription Every(absl::Duration interval, std::function<void()> tick);
 
-  // Work for the thread `checks`, where everything below is called.
-  Loop& loop() { return *loop_; }
+  // Work for the control loop, where everything below is called.
+  Loop& loop() { return loop_; }
 
   const LocalState& state() const { return state_; }
   const std::string& node_name() const { return node_.node().name(); }
@@ -142,8 +142,8 @@ class LocalAgent {
   void WaitForService(const std::string& id, absl::Duration wait, std::function<void()> tell);
 
  private:
-  LocalAgent(const Config& config, const std::string& node_id, cluster::CatalogAccess& catalog,
-             const Clock& clock, const acl::AccessControl* access);
+  LocalAgent(Loop& loop, const Config& config, const std::string& node_id,
+             cluster::CatalogAccess& catalog, const Clock& clock, const acl::AccessControl* access);
 
   // On the thread.
   void Open(bool goes_on);
@@ -189,7 +189,7 @@ class LocalAgent {
   Maintenance maintenance_{state_, store_, clock_};
   bool has_kept_checks_ = false;  // Those kept on disk have been loaded.
   Subscription subscription_, caught_up_;
-  std::unique_ptr<Loop> loop_;
+  Loop& loop_;
   std::multimap<std::string, TimedWaits::Id> service_waits_;  // By service ID.
   std::shared_ptr<LoopMailbox> mailbox_;
   std::unique_ptr<CheckReports> reports_;

@@ -42,7 +42,7 @@ class LocalAgentTest : public testing::Test {
 
   void Start() {
     agent_.reset();
-    auto started = LocalAgent::Start(config_, "id-1", catalog_, clock_);
+    auto started = LocalAgent::Start(control_, config_, "id-1", catalog_, clock_);
     CHECK(started.ok());
     agent_ = *std::move(started);
   }
@@ -134,6 +134,7 @@ class LocalAgentTest : public testing::Test {
   RealClock clock_;
   cluster::ServerCatalog catalog_;
   Config config_;
+  Loop control_{"control"};
   std::unique_ptr<LocalAgent> agent_;
 };
 

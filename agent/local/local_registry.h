@@ -1,6 +1,6 @@
 // Adds and removes this agent's services and checks. It keeps LocalState, the running checks and
 // the data directory consistent with each other; telling the catalog is left to the caller. On the
-// thread `checks`.
+// control loop.
 #pragma once
 
 #include <atomic>

@@ -1,6 +1,6 @@
 // Whether a token may change what is registered at this agent: one rule for HTTP and gRPC. It goes
 // by what would be replaced or removed, here or in the catalog, where ids are the same in any
-// letter case. On the thread `checks`.
+// letter case. On the control loop.
 #pragma once
 
 #include <string>

@@ -1,5 +1,5 @@
 // The tokens that registrations at this agent go by, and what these let into the catalog. No I/O
-// but the log. Of the thread `checks`.
+// but the log. Of the control loop.
 #pragma once
 
 #include <cstdint>

@@ -24,7 +24,7 @@ absl::Status ReadSidecar(const nlohmann::json& body, bool scripts_enabled,
 std::vector<ServiceDefinition> WithSidecars(const Config& config, const LocalState& state);
 
 // LocalAgent::RegisterService for a service and then for its sidecar, if it has one.
-// InvalidArgument, and nothing is registered, if no port is left for that. On the thread `checks`.
+// InvalidArgument, and nothing is registered, if no port is left for that. On the control loop.
 void RegisterWithSidecar(LocalAgent& local, const Ports& ports, const ServiceDefinition& service,
                          const std::string& body, bool replace_checks, LocalAgent::Done done);
 

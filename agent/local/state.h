@@ -1,5 +1,5 @@
 // What is registered at this agent: its services, their checks and the node's own, with what the
-// checks say. Values of the thread `checks`.
+// checks say. Values of the control loop.
 #pragma once
 
 #include <compare>

@@ -32,7 +32,7 @@ void CollectTaps(const TapCounts& counts, Families& families);
 CatalogCounts CollectCatalog(const cluster::CatalogAccess& catalog, absl::Time now,
                              Families& families);
 void CollectProcess(absl::Time started, Families& families);
-// On the thread `checks`.
+// On the control loop.
 void CollectLocal(const LocalAgent& local, MonotonicTime now, Families& families);
 
 }  // namespace pharos::agent

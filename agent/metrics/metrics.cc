@@ -9,6 +9,7 @@
 #include "agent/metrics/login_metrics.h"
 #include "agent/metrics/xdp_metrics.h"
 #include "base/times.h"
+#include "base/work_queue.h"
 #include "proto/discovery.pb.h"
 #include "rpc/server.h"
 
@@ -23,19 +24,19 @@ Metrics::Metrics(const cluster::CatalogAccess& catalog, LocalAgent& local, const
       options_(std::move(options)),
       interval_end_(started_) {}
 
-Subscription Metrics::PushTo(const std::vector<StatsdTarget>& targets) {
-  local_.loop().PostAndWait([&] {
-    for (const StatsdTarget& target : targets) statsd_.emplace_back(local_.loop().uv(), target);
+Subscription Metrics::Start(Sources sources, const std::vector<StatsdTarget>& targets) {
+  Loop& loop = local_.loop();
+  loop.PostAndWait([&] {
+    sources_ = std::move(sources);
+    control_loop_.emplace(loop.uv());
+    for (const StatsdTarget& target : targets) statsd_.emplace_back(loop.uv(), target);
   });
-  return Subscription([this] { local_.loop().PostAndWait([this] { statsd_.clear(); }); });
-}
-
-Subscription Metrics::ReadFrom(Sources sources) {
-  const MutexLock lock(mutex_);
-  sources_ = std::move(sources);
-  return Subscription([this] {
-    const MutexLock ending(mutex_);
-    sources_ = Sources();
+  return Subscription([this, &loop] {
+    loop.PostAndWait([this] {
+      sources_ = Sources();
+      control_loop_.reset();
+      statsd_.clear();
+    });
   });
 }
 
@@ -47,33 +48,40 @@ Families Metrics::Collect() {
   Families families([this](std::string_view name) { return IsShown(options_, name); });
   const WallTime now = clock_.Now();
   const CatalogCounts catalog = CollectCatalog(catalog_, now, families);
-  {
-    const MutexLock lock(mutex_);
-    if (sources_.kernel_cache != nullptr) {
-      sources_.kernel_cache->UpdateWorkerCounters();
-      CollectKernelCache(sources_.kernel_cache->Status(), families);
-    }
-    if (sources_.dns != nullptr) CollectDns(*sources_.dns, *sources_.resolver, families);
-    CollectTaps(sources_.taps == nullptr ? TapCounts() : sources_.taps->counts(), families);
-    if (sources_.zones != nullptr) CollectZones(*sources_.zones, families);
-    if (sources_.xdp != nullptr) CollectXdp(sources_.xdp->Status(), families);
-    if (sources_.http != nullptr) CollectHttp(*sources_.http, families);
-    if (sources_.grpc != nullptr) CollectGrpc(*sources_.grpc, families);
-    if (sources_.parts != nullptr) CollectParts(*sources_.parts, families);
-    const std::vector<PoolFigures> pools = sources_.pools();
-    CollectGossip(pools, families);
-    CollectConsulNames(options_, sources_.dns, sources_.http, catalog_, catalog, pools, families);
-    const std::vector<Credential> credentials = sources_.credentials();
-    CollectExpiry(credentials, now, families);
-    CollectConsulExpiry(options_, credentials, now, families);
-    if (sources_.logins != nullptr) CollectLogins(*sources_.logins, catalog_, families);
+  if (sources_.kernel_cache != nullptr) {
+    sources_.kernel_cache->UpdateWorkerCounters();
+    CollectKernelCache(sources_.kernel_cache->Status(), families);
   }
+  if (sources_.dns != nullptr) CollectDns(*sources_.dns, *sources_.resolver, families);
+  CollectTaps(sources_.taps == nullptr ? TapCounts() : sources_.taps->counts(), families);
+  if (sources_.zones != nullptr) CollectZones(*sources_.zones, families);
+  if (sources_.xdp != nullptr) CollectXdp(sources_.xdp->Status(), families);
+  if (sources_.http != nullptr) CollectHttp(*sources_.http, families);
+  if (sources_.grpc != nullptr) CollectGrpc(*sources_.grpc, families);
+  if (sources_.parts != nullptr) CollectParts(*sources_.parts, families);
+  const std::vector<PoolFigures> pools = sources_.pools();
+  CollectGossip(pools, families);
+  CollectConsulNames(options_, sources_.dns, sources_.http, catalog_, catalog, pools, families);
+  const std::vector<Credential> credentials = sources_.credentials();
+  CollectExpiry(credentials, now, families);
+  CollectConsulExpiry(options_, credentials, now, families);
+  if (sources_.logins != nullptr) CollectLogins(*sources_.logins, catalog_, families);
   CollectKeys(catalog_, families);
   uint64_t failures = 0;
   for (const StatsdSender& sender : statsd_) failures += sender.failures();
   families.Counter("pharos_statsd_failures_total", "Intervals whose metrics could not be pushed.",
                    failures);
   CollectLocal(local_, clock_.Monotonic(), families);
+  if (control_loop_) {
+    families.Gauge(
+        "pharos_control_longest_callback_seconds",
+        "Longest time for which the control loop was busy, in the last one to two minutes.",
+        absl::ToDoubleSeconds(control_loop_->longest()));
+  }
+  const ThreadPoolFigures pool = ReadThreadPool();
+  families.Gauge("pharos_pool_threads", "Threads in the pool for long work.", pool.threads);
+  families.Counter("pharos_pool_threads_refused_total", "Threads that the pool could not start.",
+                   pool.refused);
   CollectProcess(started_, families);
   return families;
 }

@@ -3,6 +3,7 @@
 
 #include <functional>
 #include <list>
+#include <optional>
 #include <string>
 #include <vector>
 
@@ -16,7 +17,7 @@
 #include "agent/metrics/history.h"
 #include "agent/metrics/statsd.h"
 #include "base/clock.h"
-#include "base/mutex.h"
+#include "base/loop_meter.h"
 #include "base/subscription.h"
 #include "cluster/catalog/catalog_access.h"
 #include "dns/forward/shared_resolver.h"
@@ -58,21 +59,19 @@ class Metrics {
     dns::KernelCache* kernel_cache = nullptr;
     const cluster::PartCacheCounters* parts = nullptr;
     const acl::LoginCounters* logins = nullptr;  // On servers.
-    // Called on the thread `checks`.
+    // Called on the control loop.
     std::function<std::vector<Credential>()> credentials = [] { return std::vector<Credential>(); };
     // What the pools counted last.
     std::function<std::vector<PoolFigures>()> pools = [] { return std::vector<PoolFigures>(); };
   };
-  // Reads them, too, while the token lives, which ends before any of them. From any thread.
-  Subscription ReadFrom(Sources sources);
+  // While the token lives, reads them too, and pushes each interval to `targets`. The token ends
+  // before any of them. From the main thread.
+  Subscription Start(Sources sources, const std::vector<StatsdTarget>& targets);
 
-  // Pushes each interval to these collectors while the token lives. From any thread but `checks`.
-  Subscription PushTo(const std::vector<StatsdTarget>& targets);
-
-  // From any thread but `checks`: what is shown from now on.
+  // From the main thread: what is shown from now on.
   void SetFilter(std::vector<std::string> prefix_filter);
 
-  // On the thread `checks`.
+  // On the control loop.
   std::string Text();
   // Adds those of which the name begins so, by name; of durations, their count and sum.
   void List(const std::string& prefix, discovery::v1::GetMetricsResponse& response);
@@ -94,11 +93,10 @@ class Metrics {
   LocalAgent& local_;
   const Clock& clock_;
   const absl::Time started_;
-  TelemetryOptions options_;  // Of the thread `checks`.
-  // Held while they are read, so that none ends meanwhile.
-  Mutex mutex_;
-  Sources sources_ ABSL_GUARDED_BY(mutex_);
-  // The readings at both ends of the last whole interval; of the thread `checks`.
+  TelemetryOptions options_;  // Of the control loop.
+  Sources sources_;
+  std::optional<LoopMeter> control_loop_;
+  // The readings at both ends of the last whole interval; of the control loop.
   Families before_, last_;
   absl::Time interval_end_;
   std::vector<Listener> listeners_;

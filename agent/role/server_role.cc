@@ -46,7 +46,7 @@ ServerRole::ServerRole(const Config& config, std::string node_id, const Clock& c
                          config.ports.serf_wan <= 0);
 }
 
-absl::StatusOr<std::unique_ptr<Role>> ServerRole::Start(const Config& config,
+absl::StatusOr<std::unique_ptr<Role>> ServerRole::Start(Loop& control, const Config& config,
                                                         const std::string& node_id,
                                                         const Clock& clock,
                                                         const acl::AccessControl& access) {
@@ -66,7 +66,7 @@ absl::StatusOr<std::unique_ptr<Role>> ServerRole::Start(const Config& config,
   ASSIGN_OR_RETURN(role->catalog_, cluster::ServerCatalog::Start(std::move(options), clock));
   if (config.ports.serf_lan > 0) role->catalog_->ExpectPool();
   ASSIGN_OR_RETURN(role->remote_,
-                   cluster::PartCache::Start(MakePartCacheOptions(config, role->tls()),
+                   cluster::PartCache::Start(control, MakePartCacheOptions(config, role->tls()),
                                              role->wan_paths_, clock));
   role->serving_remote_ = role->catalog_->ServeRemote(*role->remote_);
   return std::unique_ptr<Role>(std::move(role));

@@ -114,18 +114,18 @@ int Run(const Kind& kind, size_t batch, int rounds, bool with_acl) {
   config->datacenter = "dc1";
   ManualClock clock;
   config->recursion_available = kind.name == "cached";
-  SharedResolver resolver({}, 2);  // Without recursors: it has only its cache.
+  SharedResolver resolver({}, true);  // Without recursors: it has only its cache.
   resolver.Run([&kind](UvResolver& its) { FillCache(kind, its); });
   Loop loop("dns");
   auto client = std::make_unique<ResolverClient>(resolver, loop);
-  Worker worker(published, std::move(client), clock, config, 1);
+  Worker worker({&published, config}, std::move(client), clock, 1);
   acl::AccessOptions options;
   options.enabled = true;
   const acl::AccessControl access(options);
   const std::atomic<bool> has_token = true;
   const registry::SharedFreshness fresh(registry::Freshness::kFresh);
   const QuestionRights rights{access, clock, has_token, published, fresh};
-  if (with_acl) worker.SetRights(&rights);
+  if (with_acl) worker.Change([&](WorkerSettings& settings) { settings.rights = &rights; });
   ReplyPath path;
   path.client.ip = IpAddress::V4({127, 0, 0, 1});
   std::vector<std::vector<uint8_t>> requests;

@@ -198,8 +198,8 @@ void BM_Batch(benchmark::State& state) {
   StayRegisteredAsReader();
   const World& world = WorldOf(state.range(0));
   const ManualClock clock;
-  Worker worker(world.published, std::make_unique<NoResolver>(), clock,
-                std::make_shared<AnswerConfig>(Config()), 1);
+  Worker worker({&world.published, std::make_shared<AnswerConfig>(Config())},
+                std::make_unique<NoResolver>(), clock, 1);
   Random random(static_cast<uint64_t>(state.thread_index()) + 1);
   const auto requests = DrawRequests(state.range(0), "svc", RrType::kA, random);
   std::array<Octets, Worker::kBatchMax> batch;

@@ -12,7 +12,6 @@
 #include <memory>
 #include <optional>
 #include <string>
-#include <thread>
 #include <utility>
 #include <vector>
 
@@ -132,19 +131,6 @@ class PidFile {
   std::string path_;
 };
 
-// From now on a second SIGINT or SIGTERM ends the process at once.
-void LetSignalsKill(const std::string& pid_file) {
-  std::thread([pid_file] {
-    sigset_t ending;
-    sigemptyset(&ending);
-    sigaddset(&ending, SIGINT);
-    sigaddset(&ending, SIGTERM);
-    TakeSignal(ending, absl::InfiniteDuration());
-    if (!pid_file.empty()) unlink(pid_file.c_str());
-    _exit(kExitError);
-  }).detach();
-}
-
 int PortOrOff(const SocketAddress& address) { return address.port == 0 ? -1 : int{address.port}; }
 
 // In one write, so that no line of the log can come between its lines.
@@ -242,6 +228,7 @@ class AgentRun {
   const sigset_t& taken_;
   ServiceManager& manager_;
   ProcessRestart& restart_;
+  std::optional<StopSignalWatch> busy_{std::in_place};
   std::unique_ptr<Agent> agent_;
   std::unique_ptr<PidFile> pid_file_;
 };
@@ -389,7 +376,9 @@ absl::Status AgentRun::Run(bool& left) {
       ticked_ms = NowMs();
       continue;
     }
+    busy_.reset();
     const int signal = TakeSignal(taken_, until_tick);
+    busy_.emplace();
     switch (signal) {
       case 0:
         break;
@@ -409,7 +398,7 @@ absl::Status AgentRun::Run(bool& left) {
         break;
       default:
         manager_.Stopping();
-        LetSignalsKill(config().pid_file);
+        EndAtNextStopSignal(config().pid_file);
         RETURN_IF_ERROR(agent_->failure());
         WriteToStandardOutput("==> Caught signal; stopping the agent\n");
         if (LeavesAt(signal, config(), *agent_)) {
@@ -449,7 +438,6 @@ absl::Status Run(const ParsedFlags& parsed, ProcessRestart& restart, ServiceMana
       PHAROS_LOG(kWarn, "agent", "%s", std::string(given.message()));
     }
   };
-  EndIfStopSignalIsIgnored();
   AgentRun run(request, std::move(files), taken, manager, restart);
   RETURN_IF_ERROR(run.Start(LoadedConfig(std::move(loaded))));
   return run.Run(left);

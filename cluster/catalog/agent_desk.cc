@@ -12,7 +12,7 @@ AgentDesk::AgentDesk(Server server)
     : server_(std::move(server)),
       stream_(server_.datacenter, server_.make_image),
       parts_(server_.catalog.published()),
-      loop_("catalog-stream") {
+      loop_("peer") {
   loop_.PostAndWait([this] { timer_ = std::make_unique<LoopTimer>(loop_.uv()); });
 }
 

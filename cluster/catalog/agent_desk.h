@@ -1,6 +1,6 @@
 // What a server does for other agents: those of its datacenter that are no servers follow its
 // catalog, propose changes and ask how new their reads have to be; those of other datacenters watch
-// parts of it; both send HTTP requests on. Has a thread of its own, `catalog-stream`, which tells
+// parts of it; both send HTTP requests on. Has a thread of its own, `peer`, which tells
 // them that there is something new.
 #pragma once
 
@@ -47,6 +47,7 @@ class AgentDesk : private CatalogEvents {
   explicit AgentDesk(Server server);
   // Tells nobody anything any more; not from the thread.
   void Stop();
+  Loop& loop() { return loop_; }
 
   // To be added to a gRPC server, which ends before this.
   std::unique_ptr<grpc::Service> MakeService() {

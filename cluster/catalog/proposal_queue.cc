@@ -10,7 +10,7 @@
 
 namespace pharos::cluster {
 
-ProposalQueue::ProposalQueue(Loop& loop, const Clock& clock, ConsensusCounters& counters,
+ProposalQueue::ProposalQueue(Executor& loop, const Clock& clock, ConsensusCounters& counters,
                              std::function<void()> drain, uint64_t bytes_max)
     : loop_(loop),
       clock_(clock),

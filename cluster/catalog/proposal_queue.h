@@ -8,7 +8,7 @@
 #include <vector>
 
 #include "base/clock.h"
-#include "base/loop.h"
+#include "base/executor.h"
 #include "base/mutex.h"
 #include "cluster/catalog/catalog_access.h"
 #include "cluster/peer/byte_limits.h"
@@ -32,7 +32,7 @@ class ProposalQueue {
   // `drain` runs on the loop after something was added, and is to call TakeAll. The loop, the clock
   // and the counters are borrowed. `bytes_max` limits the encoded size of proposals without an
   // outcome; a single larger one is accepted while no other waits.
-  ProposalQueue(Loop& loop, const Clock& clock, ConsensusCounters& counters,
+  ProposalQueue(Executor& loop, const Clock& clock, ConsensusCounters& counters,
                 std::function<void()> drain, uint64_t bytes_max = kDefaultQueueBytes);
 
   // Does what CatalogAccess::Propose says, up to the outcome. From any thread.
@@ -48,7 +48,7 @@ class ProposalQueue {
   CatalogAccess::Done Counted(const catalog::v1::Command& command, size_t bytes,
                               CatalogAccess::Done done);
 
-  Loop& loop_;
+  Executor& loop_;
   const Clock& clock_;
   ConsensusCounters& counters_;
   const std::function<void()> drain_;

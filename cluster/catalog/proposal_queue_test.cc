@@ -6,6 +6,7 @@
 #include <vector>
 
 #include "absl/strings/str_cat.h"
+#include "base/loop.h"
 #include "base/testing/manual_clock.h"
 
 namespace pharos::cluster {

@@ -19,7 +19,7 @@ absl::StatusOr<std::unique_ptr<ReplicaCatalog>> ReplicaCatalog::Start(ReplicaOpt
                                                                       const Clock& clock) {
   RETURN_IF_ERROR(CheckPeerTls(options.tls));
   std::unique_ptr<ReplicaCatalog> replica(new ReplicaCatalog(std::move(options), clock));
-  replica->loop_->PostAndWait([&replica] { replica->Open(); });
+  replica->loop_.PostAndWait([&replica] { replica->Open(); });
   return replica;
 }
 
@@ -28,7 +28,7 @@ ReplicaCatalog::ReplicaCatalog(ReplicaOptions options, const Clock& clock)
       clock_(clock),
       follower_(options_.datacenter, options_.node_name, options_.own_tokens,
                 [this](const std::string& offered_id) { return Admit(offered_id); }),
-      link_(*loop_, calls_, options_.tls, replica_counters_,
+      link_(loop_, calls_, options_.tls, replica_counters_,
             ServerChoice(options_.node_name, options_.join,
                          (MonotonicTime::Now() + options_.join_after).millis()),
             {.make_request =
@@ -43,7 +43,7 @@ ReplicaCatalog::ReplicaCatalog(ReplicaOptions options, const Clock& clock)
                  },
              .on_response = [this](const auto& response) { OnResponse(response); },
              .on_lost = [this] { OnServerLost(); }}),
-      requests_({.loop = *loop_,
+      requests_({.loop = loop_,
                  .calls = calls_,
                  .link = link_,
                  .counters = counters_,
@@ -58,7 +58,7 @@ ReplicaCatalog::ReplicaCatalog(ReplicaOptions options, const Clock& clock)
                        LeaveServer(follower_.Diverge(), true);
                      }}),
       proposals_(
-          *loop_, clock, counters_, [this] { Drain(); }, options_.queue_bytes) {
+          loop_, clock, counters_, [this] { Drain(); }, options_.queue_bytes) {
   if (options_.data_dir.empty() || options_.pulses_only) return;
   saver_ = std::make_unique<ReplicaSaver>(options_.data_dir, follower_, clock, replica_counters_,
                                           options_.max_stale);
@@ -80,15 +80,15 @@ void ReplicaCatalog::Open() {
     freshness_.OnLoaded(*current_at, true, MonotonicTime::Now());
     malloc_trim(0);  // The image took as much memory as the catalog.
   }
-  ticker_ = std::make_unique<LoopTimer>(loop_->uv());
   Tick();
 }
 
 void ReplicaCatalog::Stop() {
   if (std::exchange(stopped_, true)) return;
   proposals_.Close();
-  loop_->PostAndWait([this] {
-    ticker_.reset();
+  loop_.PostAndWait([this] {
+    is_closing_ = true;
+    loop_.SetTimer(MonotonicTime::InfiniteFuture(), nullptr);
     link_.Close();
     Drain();
   });
@@ -96,12 +96,12 @@ void ReplicaCatalog::Stop() {
   calls_.Stop();
   // The last save is skipped while an earlier one is being written.
   FlushWritesAtStop();
-  loop_->PostAndWait([this] {
+  loop_.PostAndWait([this] {
     requests_.Close();
     if (saver_ != nullptr) saver_->Save(freshness_.current_at(), SaveUrgency::kNow);
   });
   if (saver_ != nullptr) saver_->Stop();
-  loop_->Stop();
+  loop_.Stop();
 }
 
 void ReplicaCatalog::Settle() {
@@ -123,9 +123,9 @@ void ReplicaCatalog::ScheduleTick() {
   if (!behind_since_ && requests_.is_idle())
     next = std::max(next, std::min(freshness_.current_at() + kPulseIsLate,
                                    requests_.NextHeartbeat(follower_.pulse())));
-  if (ticker_ == nullptr || next >= tick_at_) return;
+  if (is_closing_ || next >= tick_at_) return;
   tick_at_ = next;
-  ticker_->Once(next - now + absl::Milliseconds(1), [this] { Tick(); });
+  loop_.SetTimer(next, [this] { Tick(); });
 }
 
 void ReplicaCatalog::Tick() {
@@ -339,8 +339,8 @@ void ReplicaCatalog::WhenReadable(ReadMode mode, StatusDone done) {
     if (index.ok()) freshness_.shared().SetWasCurrent();
     done(index.status());
   };
-  const bool posted = loop_->Post([this, mode, answer] {
-    if (ticker_ == nullptr) return answer(Stopping());
+  const bool posted = loop_.Post([this, mode, answer] {
+    if (is_closing_) return answer(Stopping());
     requests_.Read(mode, answer);
     Settle();
   });
@@ -349,7 +349,7 @@ void ReplicaCatalog::WhenReadable(ReadMode mode, StatusDone done) {
 
 void ReplicaCatalog::OnServer(const std::string& address, bool alive,
                               const std::string& cluster_id) {
-  loop_->Post([this, address, alive, cluster_id] {
+  loop_.Post([this, address, alive, cluster_id] {
     link_.choice().SetAlive(address, alive, NowMs());
     link_.clusters().SetCluster(address, cluster_id);
     Settle();
@@ -357,19 +357,19 @@ void ReplicaCatalog::OnServer(const std::string& address, bool alive,
 }
 
 void ReplicaCatalog::OnServerGone(const std::string& address) {
-  loop_->Post([this, address] {
+  loop_.Post([this, address] {
     link_.choice().Forget(address);
     link_.clusters().Forget(address);
   });
 }
 
 void ReplicaCatalog::OnJoin(const JoinResult& join) {
-  loop_->Post([this, join] { link_.clusters().OnJoin(join, MonotonicTime::Now()); });
+  loop_.Post([this, join] { link_.clusters().OnJoin(join, MonotonicTime::Now()); });
 }
 
 Subscription ReplicaCatalog::OnCaughtUp(std::function<void()> listener) {
   Subscription subscription;
-  loop_->PostAndWait([&] {
+  loop_.PostAndWait([&] {
     if (!behind_since_) listener();
     subscription = caught_up_.Add(std::move(listener));
   });
@@ -401,7 +401,7 @@ std::optional<Path> ReplicaCatalog::PathTo(const std::string&, const std::string
 
 ReplicaCatalog::Reach ReplicaCatalog::reach() const {
   Reach reach;
-  loop_->PostAndWait([&] {
+  loop_.PostAndWait([&] {
     reach.fresh_at = !behind_since_ ? MonotonicTime::Now() : freshness_.current_at();
     reach.unreached = link_.unreached();
   });
@@ -425,12 +425,12 @@ ConsensusStatus ReplicaCatalog::MakeStatus() const {
 }
 
 void ReplicaCatalog::WithStatus(View, std::function<void(ConsensusStatus)> done) {
-  loop_->Post([this, done = std::move(done)] { done(MakeStatus()); });
+  loop_.Post([this, done = std::move(done)] { done(MakeStatus()); });
 }
 
 ConsensusStatus ReplicaCatalog::status() {
   ConsensusStatus status;
-  loop_->PostAndWait([&] { status = MakeStatus(); });
+  loop_.PostAndWait([&] { status = MakeStatus(); });
   return status;
 }
 

@@ -150,7 +150,7 @@ class ReplicaCatalog : public CatalogAccess, public PathFinder {
   std::string followed_ ABSL_GUARDED_BY(mutex_);   // The address; empty: nobody.
   std::string cluster_id_ ABSL_GUARDED_BY(mutex_);
   PeerCalls calls_;
-  std::unique_ptr<Loop> loop_ = std::make_unique<Loop>("replica");
+  mutable net::CallLoop loop_{"replica"};
 
   // Of the replica's thread.
   CatalogFollower follower_;
@@ -164,7 +164,7 @@ class ReplicaCatalog : public CatalogAccess, public PathFinder {
   Signal<const registry::Changes&> published_changes_;
   Signal<> caught_up_;
   Signal<const catalog::v1::Command&> own_changes_;
-  std::unique_ptr<LoopTimer> ticker_;  // Null once it is stopping.
+  bool is_closing_ = false;
   MonotonicTime tick_at_;
   ProposalQueue proposals_;
   Subscription feeding_dns_;

@@ -8,7 +8,7 @@
 #include "base/log.h"
 #include "cluster/follow/catalog_service.h"
 #include "cluster/follow/older_follower.h"
-#include "cluster/peer/peer_stream.h"
+#include "net/grpc/grpc_status.h"
 
 namespace pharos::cluster {
 namespace {
@@ -17,21 +17,49 @@ namespace {
 constexpr absl::Duration kElectionMax = absl::Seconds(15);
 constexpr absl::Duration kBalanceInterval = absl::Seconds(10);
 constexpr absl::Duration kSeekConfiguredInterval = absl::Seconds(30);
+// Pulses show that a followed server is alive, so pings are only for the other connections.
+constexpr PeerChannelOptions kLinkChannel = {.connect_timeout = kConnectBusy,
+                                             .ping_after = absl::Seconds(10),
+                                             .uses_callbacks = false,
+                                             .probes_bandwidth = false};
 
 }  // namespace
+
+struct ServerLink::Stream {
+  grpc::ClientContext context;
+  std::unique_ptr<grpc::ClientAsyncReader<peer::v1::FollowResponse>> reader;
+  peer::v1::FollowResponse response;
+  grpc::Status status;
+  bool is_connected = false;
+};
 
 void ServerLink::Connect() {
   if (stream_ != nullptr || is_closed_) return;
   if (const auto address = choice_.Pick(NowMs())) Open(*address);
 }
 
+// An overloaded server looks like a frozen one. So the agent tries others, but keeps the
+// connection: a new handshake would only add to the load.
+void ServerLink::LeaveIfSilent(MonotonicTime now) {
+  if (stream_ == nullptr) return;
+  const auto state_of = [](const auto& each) { return each.second->channel->GetState(false); };
+  std::erase_if(slow_, [&](const auto& each) {
+    return state_of(each) != GRPC_CHANNEL_CONNECTING && state_of(each) != GRPC_CHANNEL_READY;
+  });
+  const bool was_slow = slow_.contains(server_->address);
+  if (now - heard_at_ <= (!stream_->is_connected ? kConnectNear : (was_slow ? 2 : 1) * kSilenceMax))
+    return;
+  PHAROS_LOG(kWarn, "agent.client", "Server not responding, trying another: address=%s",
+             server_->address);
+  if (!has_responded_) slow_[server_->address] = server_;
+  needs_new_channel_ = true;
+  calls_.CancelAll();
+  Fail("no answer");
+}
+
 void ServerLink::Tick(bool has_catalog) {
   const MonotonicTime now = MonotonicTime::Now();
-  if (stream_ != nullptr && now - heard_at_ > kSilenceMax) {
-    PHAROS_LOG(kWarn, "agent.client", "Server not responding, trying another: address=%s",
-               server_->address);
-    Fail("no answer");
-  }
+  LeaveIfSilent(now);
   if (is_following() && now - led_at_ > (has_catalog ? kElectionMax : kSilenceMax)) {
     PHAROS_LOG(kWarn, "agent.client", "Server has no leader, trying another: address=%s",
                server_->address);
@@ -63,43 +91,53 @@ void ServerLink::SeekConfigured(const std::string& cluster_id) {
 
 void ServerLink::Open(const std::string& address) {
   clusters_.OnAttempt(address);
-  if (std::exchange(needs_new_channel_, false) || server_ == nullptr ||
-      server_->address != address) {
+  if (const auto slow = slow_.find(address); slow != slow_.end()) {
+    server_ = slow->second;
+  } else if (needs_new_channel_ || server_ == nullptr || server_->address != address) {
     auto credentials = PeerChannelCredentials(tls_);
     if (!credentials.ok()) {
       PHAROS_LOG(kError, "agent.client", "Cannot follow any server: %s",
                  std::string(credentials.status().message()));
       return choice_.OnFailed(address, NowMs());
     }
-    const auto channel = MakePeerChannel(address, *credentials, "catalog");
-    server_ = std::make_shared<Server>(Server{address, peer::v1::CatalogServer::NewStub(channel)});
+    const auto channel = MakePeerChannel(address, *credentials, "catalog", kLinkChannel);
+    server_ = std::make_shared<Server>(
+        Server{address, channel, peer::v1::CatalogServer::NewStub(channel)});
   }
   ++counters_.moves;
-  has_responded_ = false;
-  heard_at_ = led_at_ = MonotonicTime::Now();
-  // Events of a stream that was left are dropped.
-  const uint64_t number = ++stream_number_;
-  auto* const stream = new PeerStream<peer::v1::FollowRequest, peer::v1::FollowResponse>(
-      loop_, calls_,
-      {.on_response =
-           [this, number](const auto& response) {
-             if (number == stream_number_) OnResponse(response);
-           },
-       .on_ended =
-           [this, number](const absl::Status& why) {
-             if (number == stream_number_) OnEnded(why);
-           }});
-  stream->request = events_.make_request();
-  stream->context->AddMetadata(kReadsLogVersion, absl::StrCat(kLogVersion));
-  stream_ = stream->context;
-  const bool begun = stream->Begin([this](auto* context, auto* request, auto* reactor) {
-    server_->stub->async()->Follow(context, request, reactor);
+  has_responded_ = needs_new_channel_ = false;
+  heard_at_ = MonotonicTime::Now();
+  ++stream_number_;
+  const auto stream = std::make_shared<Stream>();
+  if (!calls_.Begin(&stream->context)) return;
+  stream_ = stream;
+  stream->context.AddMetadata(kReadsLogVersion, absl::StrCat(kLogVersion));
+  void* const sent = net::CallLoop::Then([this, stream](bool ok) {
+    stream->is_connected = ok;
+    if (stream == stream_) heard_at_ = MonotonicTime::Now();
+    Read(stream, ok);
   });
-  if (!begun) stream_ = nullptr;
+  stream->reader =
+      server_->stub->AsyncFollow(&stream->context, events_.make_request(), loop_.queue(), sent);
+}
+
+// Events of a stream that was left are dropped.
+void ServerLink::Read(const std::shared_ptr<Stream>& stream, bool is_open) {
+  const auto on_read = [this, stream](bool ok) {
+    if (ok && stream == stream_) OnResponse(stream->response);
+    stream->response.Clear();
+    Read(stream, ok);
+  };
+  if (is_open) return stream->reader->Read(&stream->response, net::CallLoop::Then(on_read));
+  const auto on_end = [this, stream](bool) {
+    calls_.End(&stream->context);
+    if (stream == stream_) OnEnded(net::FromGrpc(stream->status));
+  };
+  stream->reader->Finish(&stream->status, net::CallLoop::Then(on_end));
 }
 
 void ServerLink::Leave() {
-  std::exchange(stream_, nullptr)->TryCancel();
+  std::exchange(stream_, nullptr)->context.TryCancel();
   ++stream_number_;
   counters_.connected = 0;
   events_.on_lost();
@@ -126,7 +164,9 @@ void ServerLink::OnResponse(const peer::v1::FollowResponse& response) {
   if (!std::exchange(has_responded_, true)) {
     PHAROS_LOG(kInfo, "agent.client", "Following the catalog of a server: address=%s",
                server_->address);
-    const auto& metadata = stream_->GetServerInitialMetadata();
+    slow_.clear();
+    led_at_ = MonotonicTime::Now();
+    const auto& metadata = stream_->context.GetServerInitialMetadata();
     const auto found = metadata.find(kAclPolicyKey);
     policy_.reset();
     if (found != metadata.end()) {
@@ -166,6 +206,7 @@ void ServerLink::OnPulse(const peer::v1::Pulse& pulse, bool is_led, bool is_own)
 void ServerLink::OnEnded(const absl::Status& why) {
   // The connection was made before auto_encrypt had a certificate.
   needs_new_channel_ = absl::IsUnauthenticated(why);
+  slow_.erase(server_->address);
   PHAROS_LOG(kWarn, "agent.client", "The server at %s %s: %s", server_->address,
              has_responded_ ? "stopped streaming the catalog" : "is unavailable",
              net::LastCause(why));

@@ -14,13 +14,13 @@
 #include <vector>
 
 #include "acl/policy.h"
-#include "base/loop.h"
 #include "cluster/catalog/catalog_access.h"
 #include "cluster/follow/cluster_choice.h"
 #include "cluster/follow/server_choice.h"
 #include "cluster/peer/peer_channel.h"
 #include "cluster/peer/peer_grpc.h"
 #include "cluster/peer/peer_tls.h"
+#include "net/grpc/call_loop.h"
 
 namespace pharos::cluster {
 
@@ -32,6 +32,7 @@ class ServerLink {
 
   struct Server {
     std::string address;
+    std::shared_ptr<grpc::Channel> channel;
     std::unique_ptr<peer::v1::CatalogServer::Stub> stub;
   };
   struct Events {
@@ -40,7 +41,7 @@ class ServerLink {
     std::function<void()> on_lost;
   };
 
-  ServerLink(Loop& loop, PeerCalls& calls, const PeerTls& tls, ReplicaCounters& counters,
+  ServerLink(net::CallLoop& loop, PeerCalls& calls, const PeerTls& tls, ReplicaCounters& counters,
              ServerChoice choice, Events events)
       : loop_(loop),
         calls_(calls),
@@ -83,12 +84,17 @@ class ServerLink {
   const std::map<std::string, std::string>& unreached() const { return unreached_; }
 
  private:
+  struct Stream;
+
+  void LeaveIfSilent(MonotonicTime now);
   void Open(const std::string& address);
+  // The next message is read only after the last was taken, so a fast server has to wait.
+  void Read(const std::shared_ptr<Stream>& stream, bool is_open);
   void OnResponse(const peer::v1::FollowResponse& response);
   void OnEnded(const absl::Status& why);
   void AddUnreached(std::string_view why);
 
-  Loop& loop_;
+  net::CallLoop& loop_;
   PeerCalls& calls_;
   const PeerTls& tls_;
   ReplicaCounters& counters_;
@@ -96,7 +102,9 @@ class ServerLink {
   ClusterChoice clusters_{choice_};
   const Events events_;
   std::shared_ptr<Server> server_;
-  std::shared_ptr<grpc::ClientContext> stream_;  // Null: there is none.
+  // Servers that were left before their first response, by address. Their handshakes continue.
+  std::map<std::string, std::shared_ptr<Server>> slow_;
+  std::shared_ptr<Stream> stream_;  // Null: there is none.
   uint64_t stream_number_ = 0;
   std::optional<acl::Policy> policy_;
   bool has_responded_ = false, needs_new_channel_ = false, is_closed_ = false;

@@ -37,7 +37,8 @@ absl::StatusOr<std::unique_ptr<PeerService>> OpenServerPort(const ServerPortPart
   if (options.tls.issues) others.push_back(MakeIssuer(parts));
   ASSIGN_OR_RETURN(const SocketAddress address, ParseSocketAddress(options.listen, 0));
   auto service =
-      PeerService::Start({.address = address,
+      PeerService::Start({.loop = parts.agents.loop(),
+                          .address = address,
                           .tls = options.tls,
                           .admits = options.admits,
                           .incoming_snapshot_bytes = options.incoming_snapshot_bytes,

@@ -25,28 +25,27 @@ absl::Status CheckServersRead(const peer::v1::Pulse& pulse, uint32_t log_version
 }  // namespace
 
 template <typename Result, typename Request, typename Method, typename Done>
-bool ServerRequests::Call(Request request, MonotonicTime deadline, Method method, Done done) {
+bool ServerRequests::Call(const Request& request, MonotonicTime deadline, Method method,
+                          Done done) {
   struct State {
     std::shared_ptr<ServerLink::Server> server;
     grpc::ClientContext context;
-    Request request;
     Result result;
+    grpc::Status status;
   };
   const auto call = std::make_shared<State>();
   if (!parts_.calls.Begin(&call->context)) return false;
   call->server = parts_.link.server();
-  call->request = std::move(request);
   const absl::Duration left = std::max(deadline - MonotonicTime::Now(), absl::ZeroDuration());
   call->context.set_deadline(
       gpr_time_from_millis(absl::ToInt64Milliseconds(left + kCallSlack), GPR_TIMESPAN));
-  method(*call->server->stub->async(), &call->context, &call->request, &call->result,
-         [this, call, done = std::move(done)](const grpc::Status& status) {
-           parts_.loop.Post([this, call, done, status] {
-             done(net::ReplyOf(status, std::move(call->result)));
-             parts_.on_answer();
-           });
-           parts_.calls.End(&call->context);
-         });
+  std::invoke(method, *call->server->stub, &call->context, request, parts_.loop.queue())
+      ->Finish(&call->result, &call->status,
+               net::CallLoop::Then([this, call, done = std::move(done)](bool) {
+                 parts_.calls.End(&call->context);
+                 done(net::ReplyOf(call->status, std::move(call->result)));
+                 parts_.on_answer();
+               }));
   return true;
 }
 
@@ -74,8 +73,8 @@ void ServerRequests::SendWrites(const peer::v1::Pulse& pulse) {
     }
     if (batch->empty()) return;
     const bool begun = Call<peer::v1::WriteResult>(
-        std::move(request), std::ranges::max_element(*batch, {}, &Waiting::deadline)->deadline,
-        [](auto& server, const auto&... arguments) { server.Write(arguments...); },
+        request, std::ranges::max_element(*batch, {}, &Waiting::deadline)->deadline,
+        &peer::v1::CatalogServer::Stub::AsyncWrite,
         [this, batch](const auto& result) { OnWritten(*batch, result); });
     if (!begun) {
       waiting_.insert(waiting_.begin(), batch->begin(), batch->end());
@@ -91,10 +90,8 @@ void ServerRequests::SendHeartbeatIfDue(const peer::v1::Pulse& pulse) {
   const absl::Duration interval = absl::Milliseconds(pulse.heartbeat_ms());
   if (now < NextHeartbeat(pulse)) return;
   heartbeat_at_ = now;
-  Call<peer::v1::WriteResult>(
-      peer::v1::WriteRequest(), now + interval,
-      [](auto& server, const auto&... arguments) { server.Write(arguments...); },
-      [](const auto&) {});
+  Call<peer::v1::WriteResult>(peer::v1::WriteRequest(), now + interval,
+                              &peer::v1::CatalogServer::Stub::AsyncWrite, [](const auto&) {});
 }
 
 void ServerRequests::OnWritten(std::vector<Waiting>& batch,
@@ -162,7 +159,7 @@ void ServerRequests::SendReads(ReadMode mode) {
     }
     for (const uint64_t id : ids) pending_.SetIndex(id, result->index());
   };
-  const auto ask = [](auto& server, const auto&... arguments) { server.ReadIndex(arguments...); };
+  const auto ask = &peer::v1::CatalogServer::Stub::AsyncReadIndex;
   if (!Call<peer::v1::ReadIndexResult>(request, deadline, ask, done)) return;
   asking_.insert(mode);
   ++parts_.replica_counters.reads_asked;

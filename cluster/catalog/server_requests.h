@@ -23,7 +23,7 @@ class ServerRequests {
   static constexpr size_t kCallBytesMax = size_t{1} << 20;
 
   struct Parts {
-    Loop& loop;
+    net::CallLoop& loop;
     PeerCalls& calls;
     const ServerLink& link;
     ConsensusCounters& counters;
@@ -65,7 +65,7 @@ class ServerRequests {
 
   // Calls `method` of the server, and then `done` on the loop. False after PeerCalls::Stop.
   template <typename Result, typename Request, typename Method, typename Done>
-  bool Call(Request request, MonotonicTime deadline, Method method, Done done);
+  bool Call(const Request& request, MonotonicTime deadline, Method method, Done done);
   void OnWritten(std::vector<Waiting>& batch, const absl::StatusOr<peer::v1::WriteResult>& result);
   void SendReads(ReadMode mode);
 

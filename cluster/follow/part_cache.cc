@@ -22,8 +22,6 @@ namespace pharos::cluster {
 namespace {
 
 constexpr absl::Duration kCacheTick = absl::Milliseconds(100);
-// A client agent without entries only follows the list of datacenters, which it gets once a second.
-constexpr absl::Duration kEmptyCacheTick = absl::Seconds(1);
 constexpr uint64_t kRetryMs = 1'000;
 constexpr uint64_t kNoPathRetryMs = 50;
 constexpr uint64_t kForgetMs = 600'000;
@@ -43,22 +41,22 @@ const auto kMoveMs = static_cast<uint64_t>(absl::ToInt64Milliseconds(kFindServer
 
 }  // namespace
 
-absl::StatusOr<std::unique_ptr<PartCache>> PartCache::Start(PartCacheOptions options,
+absl::StatusOr<std::unique_ptr<PartCache>> PartCache::Start(Loop& loop, PartCacheOptions options,
                                                             PathFinder& paths, const Clock& clock) {
   RETURN_IF_ERROR(CheckPeerTls(options.tls));
-  std::unique_ptr<PartCache> catalog(new PartCache(std::move(options), paths, clock));
+  std::unique_ptr<PartCache> catalog(new PartCache(loop, std::move(options), paths, clock));
   catalog->kept_file_ = {catalog->options_.data_dir,
                          "replica/parts",
                          {.bytes_max = kKeptOctetsMax, .repairable = false}};
-  catalog->loop_->PostAndWait([&] {
+  catalog->loop_.PostAndWait([&] {
     catalog->LoadKept();
-    catalog->ticker_ = std::make_unique<LoopTimer>(catalog->loop_->uv());
+    catalog->ticker_ = std::make_unique<LoopTimer>(catalog->loop_.uv());
     catalog->ticker_->Once(kCacheTick, [&catalog = *catalog] { catalog.Tick(); });
   });
   return catalog;
 }
 
-PartCache::PartCache(PartCacheOptions options, PathFinder& paths, const Clock& clock)
+PartCache::PartCache(Loop& loop, PartCacheOptions options, PathFinder& paths, const Clock& clock)
     : options_(std::move(options)),
       paths_(paths),
       clock_(clock),
@@ -67,11 +65,11 @@ PartCache::PartCache(PartCacheOptions options, PathFinder& paths, const Clock& c
       published_(std::make_unique<registry::RemoteCatalogs>()),
       own_published_(std::make_unique<registry::Snapshot>()),
       started_ms_(NowMs()),
-      loop_(std::make_unique<Loop>("remote")) {}
+      loop_(loop) {}
 
 void PartCache::Stop() {
   if (std::exchange(stopped_, true)) return;
-  loop_->PostAndWait([this] {
+  loop_.PostAndWait([this] {
     closing_ = true;
     ticker_.reset();
     for (auto& [name, datacenter] : datacenters_) {
@@ -85,14 +83,13 @@ void PartCache::Stop() {
   // Its calls need the loop to end.
   calls_.Stop();
   http_.Stop();
-  loop_->PostAndWait([this] {
+  loop_.PostAndWait([this] {
     Keep(true);
     published_.Publish(std::make_unique<registry::RemoteCatalogs>());
     datacenters_.clear();
   });
   FlushWritesAtStop();
   mailbox_->Close();
-  loop_->Stop();
 }
 
 // What is asked -----------------------------------------------------------------------------------
@@ -100,7 +97,7 @@ void PartCache::Stop() {
 void PartCache::Want(const std::string& datacenter, const registry::Topic& topic,
                      const Done& done) {
   ++counters_.wanted;
-  const bool posted = loop_->Post([this, datacenter, topic, done] {
+  const bool posted = loop_.Post([this, datacenter, topic, done] {
     if (closing_) return done(absl::UnavailableError("the agent is stopping"));
     absl::Status why;
     Part* const part = FindOrAdd(datacenter, topic, why);
@@ -223,7 +220,7 @@ void PartCache::OpenBy(const Path& path, const std::string& datacenter,
   const uint64_t number = ++streams_;
   using Stream = PeerStream<peer::v1::WatchRequest, peer::v1::WatchResponse>;
   auto* const stream = new Stream(
-      *loop_, calls_,
+      loop_, calls_,
       {.on_response =
            [this, number, datacenter, topic](const auto& response) {
              OnResponse(number, datacenter, topic, response);
@@ -504,8 +501,11 @@ void PartCache::Tick() {
   while (part_octets_ > options_.octets_max && LetOldestGo()) changed = true;
   if (changed) Publish();
   Keep(false);
+  // A client agent without entries only follows the list of datacenters, which it gets once a
+  // second.
   const bool is_idle = part_count_ == 0 && complete_ && !options_.connect_early;
-  ticker_->Once(is_idle ? kEmptyCacheTick : kCacheTick, [this] { Tick(); });
+  const auto tick = [this] { Tick(); };
+  is_idle ? ticker_->AtNextSecond(tick) : ticker_->Once(kCacheTick, tick);
 }
 
 void PartCache::ExpireWaiters(const std::string& datacenter, Datacenter& of) {
@@ -570,7 +570,7 @@ void PartCache::PublishOwn(Datacenter& of) {
 }
 
 void PartCache::ApplyLocally(catalog::v1::Command command) {
-  loop_->Post([this, command = std::move(command)] {
+  loop_.Post([this, command = std::move(command)] {
     const auto found = datacenters_.find(options_.datacenter);
     if (closing_ || found == datacenters_.end()) return;
     Datacenter& of = found->second;

@@ -1,7 +1,7 @@
 // Parts of datacenters' catalogs, asked for when they are first needed and told from then on
 // whenever they change, until nobody has used them for a while. Keeps them while the datacenter
 // cannot be reached. Of other datacenters every agent has no more than that; of its own, one that
-// was set up so (`own`). A thread of its own, `remote`. Start reading at Want.
+// was set up so (`own`). Runs on the control loop. Start reading at Want.
 #pragma once
 
 #include <atomic>
@@ -77,10 +77,10 @@ class PartCache {
   static constexpr uint64_t kKeepMs = 10'000;
   static constexpr uint64_t kStampMs = 60'000;
 
-  // `paths` and `clock` are borrowed. What was kept on disk is there from the beginning.
-  static absl::StatusOr<std::unique_ptr<PartCache>> Start(PartCacheOptions options,
+  // `loop`, `paths` and `clock` are borrowed. What was kept on disk is there from the beginning.
+  static absl::StatusOr<std::unique_ptr<PartCache>> Start(Loop& loop, PartCacheOptions options,
                                                           PathFinder& paths, const Clock& clock);
-  // Answers all that waits with Unavailable, stores the parts and ends the threads.
+  // Answers all that waits with Unavailable, and stores the parts.
   void Stop();
   ~PartCache() { Stop(); }
 
@@ -96,28 +96,28 @@ class PartCache {
   // why; empty once one was.
   std::map<std::string, std::string> Unreached(const std::string& datacenter) const;
 
-  // Has a part (registry/remote_catalogs.h) in what is published, and calls `done` on the thread
-  // `remote` once it is, or why it is not: NotFound for a datacenter that is not known, Unavailable
+  // Has a part (registry/remote_catalogs.h) in what is published, and calls `done` on the control
+  // loop once it is, or why it is not: NotFound for a datacenter that is not known, Unavailable
   // for one that cannot be reached within `wait`, and at once for as long as it stays so;
   // ResourceExhausted when all that is kept is watched.
   using Done = std::function<void(const absl::Status&)>;
   void Want(const std::string& datacenter, const registry::Topic& topic, const Done& done);
 
   // For who passes a part on: what it is now, and `ready` whenever it is another.
-  // `ready` is called on the thread `remote`, also after the watcher has ended, which may be after
+  // `ready` is called on the control loop, also after the watcher has ended, which may be after
   // this has. With `only_direct` the part is told while it comes from that datacenter itself; when
   // it no longer does, that is told as a stale part, once.
   std::unique_ptr<PartWatcher> Watch(const std::string& datacenter, const registry::Topic& topic,
                                      bool only_direct, std::function<void()> ready);
 
   // With `own`: what is there of the own datacenter, as a catalog; how far that may be believed;
-  // who is told, on the thread `remote`, of each publication of it; and a change that is seen in it
+  // who is told, on the control loop, of each publication of it; and a change that is seen in it
   // before a server says so.
   const Published<registry::Snapshot>& own_published() const { return own_published_; }
   const registry::SharedFreshness& own_freshness() const { return own_freshness_; }
   using Observer = std::function<void(const registry::Changes&)>;
   Subscription Subscribe(Observer observer) { return own_changes_.Add(std::move(observer)); }
-  // Calls `listener` on the thread `remote` whenever a server has told of what is always there
+  // Calls `listener` on the control loop whenever a server has told of what is always there
   // after nobody did.
   Subscription OnCaughtUp(std::function<void()> listener) {
     return caught_up_.Add(std::move(listener));
@@ -172,7 +172,7 @@ class PartCache {
     bool lost = false;
   };
 
-  PartCache(PartCacheOptions options, PathFinder& paths, const Clock& clock);
+  PartCache(Loop& loop, PartCacheOptions options, PathFinder& paths, const Clock& clock);
 
   void LoadKept();
   void TakeKept(const peer::v1::KeptPart& kept);
@@ -244,8 +244,8 @@ class PartCache {
   uint64_t adopted_ms_ = 0;
   const uint64_t started_ms_;
   std::unique_ptr<LoopTimer> ticker_;
-  std::unique_ptr<Loop> loop_;
-  const std::shared_ptr<LoopMailbox> mailbox_ = std::make_shared<LoopMailbox>(*loop_);
+  Loop& loop_;
+  const std::shared_ptr<LoopMailbox> mailbox_ = std::make_shared<LoopMailbox>(loop_);
   bool stopped_ = false;
 };
 

@@ -15,7 +15,8 @@ std::shared_ptr<ServerConnection> ServerConnections::To(const Path& path) {
     auto credentials = PeerChannelCredentials(tls_, {.datacenter = path.datacenter});
     if (!credentials.ok()) return nullptr;
     server = std::make_shared<ServerConnection>();
-    server->channel = MakePeerChannel(path.address, *credentials, "remote", kConnectFar);
+    server->channel =
+        MakePeerChannel(path.address, *credentials, "remote", {.connect_timeout = kConnectFar});
     server->stub = peer::v1::CatalogServer::NewStub(server->channel);
   }
   return server;

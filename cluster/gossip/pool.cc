@@ -322,10 +322,12 @@ void Pool::Flush() {
     left_ = true;
     for (const auto& done : std::exchange(leave_done_, {})) done();
   }
+  serf_->PauseIfIdle(MonotonicTime::Now());
   const MonotonicTime next = serf_->next_deadline();
   if (next == timer_at_) return;
   timer_at_ = next;
-  timer_->Once(std::max(absl::ZeroDuration(), next - MonotonicTime::Now()) + absl::Milliseconds(1),
+  // libuv rounds down both its clock and the delay. A timer that is early costs a second wake-up.
+  timer_->Once(std::max(absl::ZeroDuration(), next - MonotonicTime::Now()) + absl::Milliseconds(2),
                [this] { OnTimer(); });
 }
 

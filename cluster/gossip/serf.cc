@@ -86,6 +86,11 @@ MonotonicTime Serf::next_deadline() const {
   return next;
 }
 
+void Serf::PauseIfIdle(MonotonicTime now) {
+  const size_t waiting = intents_.size() + query_broadcasts_.size() + event_broadcasts_.size();
+  swim_->PauseIfIdle(waiting == 0 && leave_ == LeavePhase::kNone, now);
+}
+
 void Serf::Tick(MonotonicTime now) {
   swim_->Tick(now);
   std::vector<uint32_t> ended;

@@ -154,6 +154,7 @@ class Serf final : public SwimDelegate {
   void OnStreamAnswer(uint64_t dial, const absl::StatusOr<std::string>& answer, MonotonicTime now);
   void Tick(MonotonicTime now);
   MonotonicTime next_deadline() const;
+  void PauseIfIdle(MonotonicTime now);
 
   // What users ask for.
   // Joins the pool of the node there; SerfOutputs::joins has the end of it.

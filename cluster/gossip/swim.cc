@@ -482,8 +482,16 @@ void Swim::AddHealth(int delta) {
 
 // Timers.
 
+void Swim::PauseIfIdle(bool is_delegate_idle, MonotonicTime now) {
+  // While another node's fate is open, NoticeStall needs frequent deadlines.
+  const bool is_idle = is_delegate_idle && broadcasts_.size() == 0 && !probe_ && suspects_.empty();
+  if (std::exchange(is_paused_, is_idle) && next_gossip_ < now)
+    next_gossip_ += absl::Ceil(now - next_gossip_, options_.profile.gossip_interval);
+}
+
 MonotonicTime Swim::next_deadline() const {
-  MonotonicTime next = std::min({next_gossip_, next_probe_, next_push_pull_});
+  MonotonicTime next = std::min(next_probe_, next_push_pull_);
+  if (!is_paused_) next = std::min(next, next_gossip_);
   if (former_place_ && !former_place_->taken) next = std::min(next, former_place_->deadline);
   if (probe_) next = std::min(next, probe_->widened ? probe_->deadline : probe_->timeout);
   next = std::min(next, relays_.next_deadline());

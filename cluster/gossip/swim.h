@@ -174,6 +174,9 @@ class Swim {
   // Whatever is due. To be called at next_deadline(), after what is in the sockets was put in.
   void Tick(MonotonicTime now);
   MonotonicTime next_deadline() const;
+  // To be called before that, after each input. Leaves out the gossip interval while neither this
+  // nor the delegate has a use for it.
+  void PauseIfIdle(bool is_delegate_idle, MonotonicTime now);
 
   // Exchanges state with a node, which joins its pool; delegate.OnExchanged tells of the end.
   // With a `name`, only if that node still has the address: another might be of another cluster.
@@ -350,6 +353,7 @@ class Swim {
   bool is_name_taken_ = false;  // By a node with another ID, at some time since the start.
   DeadlineQueue<uint32_t, Relay> relays_;  // By our own sequence number.
   uint64_t next_dial_ = 1;
+  bool is_paused_ = false;
   std::map<uint64_t, DialKind> dials_;
   std::map<uint64_t, SocketAddress> identifying_;  // Where the dials of kIdentify go.
   MonotonicTime next_probe_, next_gossip_, next_push_pull_,

@@ -129,6 +129,19 @@ class SwimTest : public testing::Test {
              now_};
 };
 
+TEST_F(SwimTest, SleepsWhileIdleAndGossipsNewsWithinAnInterval) {
+  swim_.DropBroadcasts();
+  swim_.PauseIfIdle(true, now_);
+  Pass(swim_.next_deadline() - now_);
+  ASSERT_EQ(swim_.next_deadline() - now_, absl::Seconds(1));
+  Pass(absl::Milliseconds(750));
+  AddBeta();
+  swim_.PauseIfIdle(true, now_);
+  Pass(absl::Milliseconds(200));
+  EXPECT_EQ(Sent<Alive>(Outputs(), MessageType::kAlive).size(), 1U);
+  EXPECT_EQ(swim_.counters().stalls, 0U);
+}
+
 TEST_F(SwimTest, AnswersPingsToTheAddressInThem) {
   Receive(MessageType::kPing,
           Ping{.sequence = 7,

@@ -9,7 +9,6 @@
 
 #include "absl/strings/match.h"
 #include "absl/strings/str_format.h"
-#include "base/disk_writer.h"
 #include "base/fault.h"
 #include "base/log.h"
 #include "base/status_macros.h"
@@ -25,7 +24,7 @@ namespace {
 
 constexpr absl::Duration kRenewalTick = absl::Milliseconds(250);
 constexpr absl::Duration kRenewalBackoffMax = absl::Seconds(8);
-constexpr absl::Duration kIssueTimeout = absl::Seconds(4);
+constexpr absl::Duration kIssueTime = absl::Seconds(2);
 // Servers that cannot be followed for so long may have another CA by now.
 constexpr absl::Duration kRefusedAfter = absl::Seconds(5);
 // A server may keep rejecting what the others issue, so each renewal for that waits longer.
@@ -43,21 +42,25 @@ DataFile IssuedCertificateFile(const std::string& data_dir) {
 
 CertificateRenewal::CertificateRenewal(Options options)
     : options_(std::move(options)), accepted_at_(MonotonicTime::Now()), backoff_(kRenewalTick) {
-  loop_.PostAndWait([this] {
-    if (const auto stored = options_.file.Read(); stored.ok()) Take(*stored);
-    timer_ = std::make_unique<LoopTimer>(loop_.uv());
-    timer_->Every(kRenewalTick, [this] { Tick(); });
-  });
+  if (const auto stored = options_.file.Read(); stored.ok()) Take(*stored);
+  TickLater();
 }
 
 void CertificateRenewal::Stop() {
-  if (std::exchange(stopped_, true)) return;
   calls_.Stop();
-  loop_.Stop([this] { timer_.reset(); });
+  work_.Stop();
+}
+
+void CertificateRenewal::TickLater() {
+  const auto tick = [this] {
+    Tick();
+    TickLater();
+  };
+  work_.Post(tick, options_.is_connected() ? absl::Seconds(1) : kRenewalTick);
 }
 
 void CertificateRenewal::OnServer(const std::string& address, bool alive) {
-  loop_.Post([this, address, alive] {
+  work_.Post([this, address, alive] {
     if (alive) {
       servers_.insert(address);
     } else {
@@ -98,6 +101,8 @@ void CertificateRenewal::Tick() {
   const size_t turn = std::hash<std::string>()(options_.node) + attempts_++;
   const absl::Status renewed = RenewAt(servers[turn % servers.size()]);
   if (absl::IsCancelled(renewed)) return;
+  // Busy servers need more time, and not more handshakes.
+  patience_ = renewed.ok() ? kConnectNear : std::min(2 * patience_, kConnectBusy);
   if (is_due || is_rejected || renewed.ok()) ReportFault(FaultKind::kCertificateNotIssued, renewed);
   if (renewed.ok()) {
     const bool is_repeated = is_rejected && now - renewed_at_ < 2 * kRejectionPauseMax;
@@ -125,11 +130,12 @@ absl::Status CertificateRenewal::RenewAt(const std::string& address) {
   // An expired certificate would end the handshake.
   ASSIGN_OR_RETURN(const auto credentials,
                    PeerChannelCredentials(options_.tls, {.shows_certificate = false}));
-  const auto stub =
-      peer::v1::Certificates::NewStub(MakePeerChannel(address, credentials, "certificate"));
+  const auto stub = peer::v1::Certificates::NewStub(
+      MakePeerChannel(address, credentials, "certificate",
+                      {.connect_timeout = patience_, .uses_callbacks = false}));
   grpc::ClientContext context;
   context.set_deadline(std::chrono::system_clock::now() +
-                       absl::ToChronoMilliseconds(kIssueTimeout));
+                       absl::ToChronoMilliseconds(kIssueTime + patience_));
   context.AddMetadata(kCertificateRequestKey, request.SerializeAsString());
   if (!calls_.Begin(&context)) return absl::CancelledError("the agent is stopping");
   peer::v1::CertificateResponse response;
@@ -147,11 +153,13 @@ absl::Status CertificateRenewal::RenewAt(const std::string& address) {
                             may_be_off ? "; the servers need auto_encrypt.allow_tls" : "")};
   }
   // One file, so that the certificate and its key change together.
-  // Nothing depends on this thread, so it waits; TLS takes the certificate from the file.
+  // TLS takes the certificate from the file. The wait ends in case the pool has no other thread.
   const auto stored = std::make_shared<std::promise<absl::Status>>();
   std::future<absl::Status> result = stored->get_future();
   StoreLater(options_.file, response.chain() + keys.private_key, FaultKind::kChangesNotStored,
              [stored](const absl::Status& status) { stored->set_value(status); });
+  if (result.wait_for(absl::ToChronoSeconds(kRenewalBackoffMax)) != std::future_status::ready)
+    return absl::DeadlineExceededError("timed out storing " + options_.file.path());
   RETURN_IF_ERROR(result.get());
   options_.tls.source->ReadAgain();
   Take(response.chain());

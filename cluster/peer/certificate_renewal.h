@@ -1,18 +1,17 @@
 // A client agent's side of auto_encrypt: it gets its certificate from a server, stores it with its
-// key in the `cert_file` of its TLS settings, and renews it. Has the thread `certificate`.
+// key in the `cert_file` of its TLS settings, and renews it. Runs in the pool.
 #pragma once
 
 #include <cstddef>
 #include <functional>
-#include <memory>
 #include <set>
 #include <string>
 #include <vector>
 
 #include "absl/status/status.h"
 #include "base/data_file.h"
-#include "base/loop.h"
 #include "base/times.h"
+#include "base/work_queue.h"
 #include "cluster/peer/peer_channel.h"
 #include "cluster/peer/peer_tls.h"
 
@@ -30,7 +29,7 @@ class CertificateRenewal {
     std::vector<std::string> dns_names, ip_addresses;
     bool serves = false;            // HTTPS or gRPC shows the certificate, too.
     std::vector<std::string> join;  // Servers, HOST:PORT, for while gossip tells of none.
-    // Both are called on the thread.
+    // Both are called in the pool.
     std::function<std::string()> token;
     std::function<bool()> is_connected;  // To a server.
   };
@@ -43,6 +42,7 @@ class CertificateRenewal {
   void OnServer(const std::string& address, bool alive);
 
  private:
+  void TickLater();
   void Tick();
   absl::Status RenewAt(const std::string& address);
   void Take(const std::string& chain);
@@ -59,11 +59,9 @@ class CertificateRenewal {
   absl::Time renew_at_ = absl::InfinitePast(), received_at_ = absl::InfinitePast();
   MonotonicTime retry_at_ = MonotonicTime::InfinitePast();
   MonotonicTime accepted_at_;  // When a server last took the certificate, or gave it.
-  absl::Duration backoff_;
+  absl::Duration backoff_, patience_ = kConnectNear;
   PeerCalls calls_;
-  std::unique_ptr<LoopTimer> timer_;
-  Loop loop_{"certificate"};
-  bool stopped_ = false;
+  WorkQueue work_;
 };
 
 }  // namespace pharos::cluster

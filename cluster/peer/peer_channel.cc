@@ -17,19 +17,21 @@ constexpr int kChannelKeepaliveMs = 2000;
 
 std::shared_ptr<grpc::Channel> MakePeerChannel(
     const std::string& address, const std::shared_ptr<grpc::ChannelCredentials>& credentials,
-    const std::string& purpose, absl::Duration connect_timeout) {
-  net::KeepCallbackThreads();
+    const std::string& purpose, const PeerChannelOptions& options) {
+  if (options.uses_callbacks) net::KeepCallbackThreads();
   grpc::ChannelArguments arguments;
   arguments.SetInt(GRPC_ARG_INITIAL_RECONNECT_BACKOFF_MS, kChannelReconnectFirstMs);
   // In spite of its name: for how long an attempt to connect may last.
   arguments.SetInt(GRPC_ARG_MIN_RECONNECT_BACKOFF_MS,
-                   static_cast<int>(absl::ToInt64Milliseconds(connect_timeout)));
+                   static_cast<int>(absl::ToInt64Milliseconds(options.connect_timeout)));
   arguments.SetInt(GRPC_ARG_MAX_RECONNECT_BACKOFF_MS, kChannelReconnectMaxMs);
-  arguments.SetInt(GRPC_ARG_KEEPALIVE_TIME_MS, kChannelKeepaliveMs);
+  arguments.SetInt(GRPC_ARG_KEEPALIVE_TIME_MS,
+                   static_cast<int>(absl::ToInt64Milliseconds(options.ping_after)));
   arguments.SetInt(GRPC_ARG_KEEPALIVE_TIMEOUT_MS, kChannelKeepaliveMs);
   arguments.SetInt(GRPC_ARG_HTTP2_MAX_PINGS_WITHOUT_DATA, 0);
   // Also where nobody has asked for anything yet, so that the first question finds it alive.
   arguments.SetInt(GRPC_ARG_KEEPALIVE_PERMIT_WITHOUT_CALLS, 1);
+  arguments.SetInt(GRPC_ARG_HTTP2_BDP_PROBE, options.probes_bandwidth ? 1 : 0);
   arguments.SetInt(GRPC_ARG_ENABLE_HTTP_PROXY, 0);
   arguments.SetMaxReceiveMessageSize(-1);
   arguments.SetMaxSendMessageSize(-1);
@@ -50,6 +52,11 @@ void PeerCalls::End(grpc::ClientContext* context) {
   const MutexLock lock(mutex_);
   contexts_.erase(context);
   idle_.notify_all();
+}
+
+void PeerCalls::CancelAll() {
+  const MutexLock lock(mutex_);
+  for (grpc::ClientContext* const context : contexts_) context->TryCancel();
 }
 
 void PeerCalls::Stop() {

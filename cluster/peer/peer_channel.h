@@ -22,12 +22,23 @@ namespace pharos::cluster {
 // second away.
 inline constexpr absl::Duration kConnectNear = absl::Seconds(2);
 inline constexpr absl::Duration kConnectFar = absl::Seconds(10);
+// For a server that may be overloaded. One that does not accept the TCP connection still fails
+// after 2 s, by TCP_USER_TIMEOUT.
+inline constexpr absl::Duration kConnectBusy = absl::Seconds(15);
 
-// One that notices within 4 s that nothing comes back. It is shared with nothing else that goes to
-// the address for another `purpose`.
+struct PeerChannelOptions {
+  absl::Duration connect_timeout = kConnectNear;
+  // After this silence, the connection ends unless a ping is answered within 2 s.
+  absl::Duration ping_after = absl::Seconds(2);
+  bool uses_callbacks = true;  // gRPC's callback API needs at least two more threads.
+  // Pings that size the flow control window. Without them, it grows only to the size of a message.
+  bool probes_bandwidth = true;
+};
+
+// It is shared with nothing else that goes to the address for another `purpose`.
 std::shared_ptr<grpc::Channel> MakePeerChannel(
     const std::string& address, const std::shared_ptr<grpc::ChannelCredentials>& credentials,
-    const std::string& purpose, absl::Duration connect_timeout = kConnectNear);
+    const std::string& purpose, const PeerChannelOptions& options = {});
 
 // The calls that are under way, so that their owner can end them and wait for that. Any thread.
 class PeerCalls {
@@ -36,6 +47,7 @@ class PeerCalls {
   bool Begin(grpc::ClientContext* context);
   // The last thing that the call does; its context is still there.
   void End(grpc::ClientContext* context);
+  void CancelAll();
   // Cancels what is under way, and waits until all has ended.
   void Stop();
 

@@ -21,7 +21,8 @@ constexpr uint64_t kServer = 2;
 class Peer : public PeerEvents {
  public:
   Peer() {
-    auto service = PeerService::Start({.address = {*IpAddress::Parse("127.0.0.1"), 0}}, *this, {});
+    auto service = PeerService::Start(
+        {.loop = accepts_, .address = {*IpAddress::Parse("127.0.0.1"), 0}}, *this, {});
     EXPECT_TRUE(service.ok()) << service.status();
     service_ = *std::move(service);
   }
@@ -50,6 +51,7 @@ class Peer : public PeerEvents {
  private:
   Mutex mutex_;
   size_t messages_ ABSL_GUARDED_BY(mutex_) = 0;
+  Loop accepts_{"peer"};
   std::unique_ptr<PeerService> service_;
 };
 

@@ -180,14 +180,14 @@ class GrpcPeerService : public PeerService {
           absl::StrFormat("%s, for other servers (ports.server)", bound.status().message()));
     }
     port_ = BoundAddress(*bound).port;
-    ports_ = std::make_unique<net::GrpcPorts>(net::GrpcPorts::Options{
-        .thread = "peer-accept",
-        // Client agents come here, too, and are what the others are open for.
-        .connections_max = static_cast<size_t>(DescriptorLimit() / 2),
-        .silence_max = absl::Milliseconds(kKeepaliveMs),
-        .admits = options.admits,
-        .connections_per_client_max = options.connections_per_client_max,
-        .waiting = options.waiting});
+    ports_ = std::make_unique<net::GrpcPorts>(
+        options.loop, net::GrpcPorts::Options{
+                          // Client agents come here, too, and are what the others are open for.
+                          .connections_max = static_cast<size_t>(DescriptorLimit() / 2),
+                          .silence_max = absl::Milliseconds(kKeepaliveMs),
+                          .admits = options.admits,
+                          .connections_per_client_max = options.connections_per_client_max,
+                          .waiting = options.waiting});
     RETURN_IF_ERROR(ports_->Add(*std::move(bound), *credentials, builder, or_plain));
     builder.AddChannelArgument(GRPC_ARG_HTTP2_MIN_RECV_PING_INTERVAL_WITHOUT_DATA_MS, kPingMinMs);
     builder.AddChannelArgument(GRPC_ARG_HTTP2_MAX_PING_STRIKES, 0);

@@ -15,6 +15,7 @@
 #include "absl/time/time.h"
 #include "base/blob.h"
 #include "base/ip_address.h"
+#include "base/loop.h"
 #include "cluster/peer/byte_limits.h"
 #include "cluster/peer/peer_tls.h"
 #include "proto/peer.pb.h"
@@ -45,6 +46,7 @@ class PeerEvents {
 class PeerService {
  public:
   struct Options {
+    Loop& loop;             // Accepts the connections.
     SocketAddress address;  // With port 0: any free one.
     PeerTls tls{};
     std::function<bool(const IpAddress&)> admits = nullptr;  // As GrpcPorts has it.

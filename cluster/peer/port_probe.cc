@@ -36,8 +36,8 @@ absl::StatusOr<bool> Answers(const SocketAddress& server,
   RETURN_IF_ERROR(CheckListens(server));
   gpr_set_log_function([](gpr_log_func_args*) {});
   // A server that is merely slow runs into the call's deadline, not into that of the connection.
-  const auto stub = peer::v1::CatalogServer::NewStub(
-      MakePeerChannel(server.ToString(), credentials, "probe", 2 * kPortProbeTimeout));
+  const auto stub = peer::v1::CatalogServer::NewStub(MakePeerChannel(
+      server.ToString(), credentials, "probe", {.connect_timeout = 2 * kPortProbeTimeout}));
   grpc::ClientContext context;
   context.set_deadline(std::chrono::system_clock::now() +
                        absl::ToChronoMilliseconds(kPortProbeTimeout));

@@ -33,9 +33,9 @@ struct SharedResolver::Files {
   std::optional<std::string> fingerprint;  // Empty if the options name no file.
 };
 
-SharedResolver::SharedResolver(const ResolverOptions& options, int threads)
-    : own_loop_(threads > 1 ? std::make_unique<Loop>("resolver", Loop::Priority::kPreferred)
-                            : nullptr),
+SharedResolver::SharedResolver(const ResolverOptions& options, bool has_own_thread)
+    : own_loop_(has_own_thread ? std::make_unique<Loop>("resolver", Loop::Priority::kPreferred)
+                               : nullptr),
       loop_(own_loop_.get()),
       files_(std::make_shared<Files>(options, LastNameservers())) {
   if (own_loop_ != nullptr) own_loop_->PostAndWait([this] { Begin(); });
@@ -96,7 +96,7 @@ void SharedResolver::CheckFiles() {
 
 ResolverClient::ResolverClient(SharedResolver& shared, Loop& loop)
     : shared_(shared),
-      hosts_(shared.own_loop_ == nullptr),
+      hosts_(shared.loop_ == nullptr),
       mailbox_(std::make_shared<LoopMailbox>(loop)) {
   if (!hosts_) return;
   shared_.loop_ = &loop;

@@ -1,7 +1,6 @@
 // The one resolver of the process: a thread of its own that asks the recursors for all DNS threads,
 // so that there is one cache, one view of the recursors, and one question under way whoever asks.
-// What is cached the DNS threads read themselves, without a lock. A single DNS thread has the
-// resolver on its own loop, as there would be nobody to share it with. Where a file names the
+// What is cached the DNS threads read themselves, without a lock. Where a file names the
 // recursors, it is followed.
 #pragma once
 
@@ -22,8 +21,9 @@ namespace pharos::dns {
 
 class SharedResolver {
  public:
-  // For so many DNS threads, which each have a ResolverClient.
-  SharedResolver(const ResolverOptions& options, int threads);
+  // Each DNS thread has a ResolverClient. Without its own thread, it runs on the loop of the first,
+  // which must then end last.
+  SharedResolver(const ResolverOptions& options, bool has_own_thread);
   // When all its clients are gone.
   ~SharedResolver();
   SharedResolver(const SharedResolver&) = delete;
@@ -33,7 +33,7 @@ class SharedResolver {
   // thread and waits.
   void Run(const std::function<void(UvResolver&)>& work);
   void Reconfigure(const ResolverOptions& options);
-  // Null if it runs on its only client's loop.
+  // Null if it runs on its first client's loop.
   Loop* own_loop() const { return own_loop_.get(); }
 
  private:
@@ -50,7 +50,7 @@ class SharedResolver {
   void FollowFiles();
   void CheckFiles();
 
-  const std::unique_ptr<Loop> own_loop_;  // Null: it is on its only client's.
+  const std::unique_ptr<Loop> own_loop_;  // Null: it is on its first client's.
   Loop* loop_;
   // Each configuration has its own. While a check is in flight, only that may look into it.
   std::shared_ptr<Files> files_;

@@ -37,8 +37,8 @@ class Asker {
 };
 
 TEST(SharedResolver, AnswersAllWhoAsk) {
-  for (const int threads : {1, 3}) {
-    SharedResolver shared({}, threads);
+  for (const auto& [threads, has_own_thread] : {std::pair{1, false}, {3, true}, {3, false}}) {
+    SharedResolver shared({}, has_own_thread);
     std::vector<std::unique_ptr<Asker>> askers;
     std::latch answered(threads);
     std::atomic<int> good{0};
@@ -51,7 +51,7 @@ TEST(SharedResolver, AnswersAllWhoAsk) {
     }
     answered.wait();
     EXPECT_EQ(good, threads);
-    askers.clear();
+    while (!askers.empty()) askers.pop_back();
   }
 }
 
@@ -63,7 +63,7 @@ TEST(SharedResolver, WhoWaitsGetsServFailAtTheEnd) {
   for (const int threads : {1, 2}) {
     ResolverOptions options;
     options.upstreams = {{.address = BoundAddress(*silent)}};
-    SharedResolver shared(options, threads);
+    SharedResolver shared(options, threads > 1);
     int calls = 0;
     {
       Asker asker(shared);

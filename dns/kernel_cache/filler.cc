@@ -70,7 +70,7 @@ void KernelFiller::SetCatalog(const KernelCatalog& catalog) {
   table_.ResetServiceVersions();
   has_whole_catalog_ = catalog.is_whole;
   sources_.SetCatalog(*catalog.catalog);
-  sources_.SetFreshness(*catalog.freshness);
+  sources_.SetFreshness(catalog.freshness);
   freshness_changes_ = catalog.freshness->OnChange([this] { table_.OutdateAll(); });
   replacing_ = catalog.catalog->BeforeReplacing(
       [this](const auto& before, const auto& next) { OutdateChanges(before, next); });

@@ -21,9 +21,7 @@ class SimulatedNode : private Listener {
   // `services` has the address of each, which is a host name.
   SimulatedNode(Simulation& simulation, const std::map<std::string, std::string>& services)
       : catalog_(CatalogOf(services)),
-        worker_(catalog_, std::make_unique<Adapter>(simulation), clock_, MakeConfig(), 1) {
-    worker_.SetOptions({});
-  }
+        worker_({&catalog_, MakeConfig()}, std::make_unique<Adapter>(simulation), clock_, 1) {}
 
   // `done` gets the reply as the client reads it.
   void Ask(const UpstreamQuestion& question, Resolver::Done done) {

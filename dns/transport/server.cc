@@ -211,7 +211,9 @@ absl::Status Server::AddAddress(const SocketAddress& address) {
 }
 
 Server::~Server() {
-  for (const std::unique_ptr<Thread>& thread : threads_) {
+  // The first thread may host the resolver.
+  for (size_t i = threads_.size(); i > 0; --i) {
+    const std::unique_ptr<Thread>& thread = threads_[i - 1];
     std::latch closed(1);
     thread->loop->Post([&] {
       if (!thread->handler) {

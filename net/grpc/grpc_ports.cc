@@ -58,15 +58,13 @@ struct GrpcPorts::Port {
   UvHandle<uv_poll_t> readable;
 };
 
-GrpcPorts::GrpcPorts(Options options)
-    : options_(std::move(options)),
-      connections_(OpenConnections::Create()),
-      loop_(options_.thread) {
+GrpcPorts::GrpcPorts(Loop& loop, Options options)
+    : options_(std::move(options)), connections_(OpenConnections::Create()), loop_(loop) {
   ReportFault(FaultKind::kGrpcLimits, connections_.status());
 }
 
 GrpcPorts::~GrpcPorts() {
-  loop_.Stop([this] {
+  loop_.PostAndWait([this] {
     if (retry_ == nullptr) return;
     retry_.reset();
     first_octet_.reset();

@@ -8,7 +8,6 @@
 #include <functional>
 #include <memory>
 #include <optional>
-#include <string>
 #include <vector>
 
 #include "absl/status/status.h"
@@ -32,7 +31,6 @@ class HandshakeQueue;
 class GrpcPorts {
  public:
   struct Options {
-    std::string thread;          // Its name, at most 15 octets.
     size_t connections_max = 0;  // Open at once, of all ports together; who comes then is refused.
     // What was sent to a client and is not acknowledged for so long ends its connection
     // (TCP_USER_TIMEOUT).
@@ -48,7 +46,8 @@ class GrpcPorts {
     std::optional<uint64_t> open;  // Nullopt: they cannot be counted here.
   };
 
-  explicit GrpcPorts(Options options);
+  // Accepts on `loop`. Created and destroyed on another thread.
+  GrpcPorts(Loop& loop, Options options);
   // Takes no more clients, and must end before the server that they are handed to.
   ~GrpcPorts();
   GrpcPorts(const GrpcPorts&) = delete;
@@ -83,7 +82,7 @@ class GrpcPorts {
   std::atomic<uint64_t> accepted_{0}, refused_{0};
   mutable Mutex mutex_;
   mutable absl::StatusOr<OpenConnections> connections_ ABSL_GUARDED_BY(mutex_);
-  Loop loop_;
+  Loop& loop_;
 };
 
 }  // namespace pharos::net

@@ -22,8 +22,9 @@ class GrpcPortsTest : public testing::Test {
     grpc::AsyncGenericService none;
     builder.RegisterAsyncGenericService(&none);
     queue_ = builder.AddCompletionQueue();
-    ports_ = std::make_unique<GrpcPorts>(GrpcPorts::Options{
-        .thread = "accept", .connections_max = connections_max, .silence_max = absl::Seconds(10)});
+    ports_ = std::make_unique<GrpcPorts>(
+        loop_,
+        GrpcPorts::Options{.connections_max = connections_max, .silence_max = absl::Seconds(10)});
     absl::StatusOr<Socket> bound =
         OpenListeningSocket(Transport::kTcp, {*IpAddress::Parse("127.0.0.1"), 0}, false);
     ASSERT_TRUE(bound.ok()) << bound.status();
@@ -53,6 +54,7 @@ class GrpcPortsTest : public testing::Test {
     return client.WaitForConnected(std::chrono::system_clock::now() + within);
   }
 
+  Loop loop_{"accept"};
   std::string address_;
   std::unique_ptr<grpc::ServerCompletionQueue> queue_;
   std::unique_ptr<grpc::Server> server_;

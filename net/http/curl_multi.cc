@@ -29,7 +29,8 @@ int PollEvents(int what) {
 
 }  // namespace
 
-CurlMulti::CurlMulti(uv_loop_t* loop) : loop_(loop), timer_(loop), multi_(NewCurlMulti()) {
+void CurlMulti::Open() {
+  multi_ = NewCurlMulti();
   curl_multi_setopt(multi_, CURLMOPT_SOCKETFUNCTION, &CurlMulti::OnSocket);
   curl_multi_setopt(multi_, CURLMOPT_SOCKETDATA, this);
   curl_multi_setopt(multi_, CURLMOPT_TIMERFUNCTION, &CurlMulti::OnTimer);
@@ -40,11 +41,12 @@ CurlMulti::CurlMulti(uv_loop_t* loop) : loop_(loop), timer_(loop), multi_(NewCur
 
 CurlMulti::~CurlMulti() {
   CHECK(running_.empty());
-  curl_multi_cleanup(multi_);
+  if (multi_ != nullptr) curl_multi_cleanup(multi_);
 }
 
 void CurlMulti::Add(CURL* easy, Done done) {
   CHECK(!running_.contains(easy));
+  if (multi_ == nullptr) Open();
   running_[easy] = std::move(done);
   CHECK(curl_multi_add_handle(multi_, easy) == CURLM_OK);
 }

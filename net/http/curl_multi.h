@@ -17,7 +17,7 @@ class CurlMulti {
  public:
   using Done = std::function<void(CURLcode)>;
 
-  explicit CurlMulti(uv_loop_t* loop);
+  explicit CurlMulti(uv_loop_t* loop) : loop_(loop), timer_(loop) {}
   // Every transfer has ended or was removed.
   ~CurlMulti();
   CurlMulti(const CurlMulti&) = delete;
@@ -32,11 +32,12 @@ class CurlMulti {
  private:
   static int OnSocket(CURL* easy, curl_socket_t socket, int what, void* self, void* poll);
   static int OnTimer(CURLM* multi, long timeout_ms, void* self);
+  void Open();
   void Act(curl_socket_t socket, int events);
 
   uv_loop_t* loop_;
   LoopTimer timer_;
-  CURLM* multi_;
+  CURLM* multi_ = nullptr;  // Until the first transfer, since it takes two descriptors.
   absl::flat_hash_map<CURL*, Done> running_;
 };
 

@@ -52,17 +52,27 @@ void SetTimeout(CURL* handle, CURLoption option, absl::Duration timeout) {
   curl_easy_setopt(handle, option, static_cast<long>(absl::ToInt64Milliseconds(timeout)));
 }
 
+void InitCurl() {
+  static const CURLcode initialized = curl_global_init(CURL_GLOBAL_DEFAULT);
+  CHECK(initialized == CURLE_OK);
+}
+
+CURL* NewCurlEasy() {
+  InitCurl();
+  return curl_easy_init();
+}
+
 }  // namespace
 
 CURLM* NewCurlMulti() {
-  static const CURLcode initialized = curl_global_init(CURL_GLOBAL_DEFAULT);
+  InitCurl();
   CURLM* const multi = curl_multi_init();
-  CHECK(initialized == CURLE_OK && multi != nullptr);
+  CHECK(multi != nullptr);
   return multi;
 }
 
 HttpExchange::HttpExchange(HttpRequest request, TlsClient& tls)
-    : request_(std::move(request)), tls_(tls), handle_(curl_easy_init()) {
+    : request_(std::move(request)), tls_(tls), handle_(NewCurlEasy()) {
   CHECK(handle_ != nullptr);
   request_.url = CompleteUrl(request_.url, request_.default_scheme);
   Configure();

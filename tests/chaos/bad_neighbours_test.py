@@ -97,7 +97,7 @@ class BadNeighbours(unittest.TestCase):
         self.cluster = self.enterContext(Cluster.of_servers(1, config={"pid_file": pipe, "log_file": pipe}, start=False))
         server = self.cluster[0].start()
         tasks = pathlib.Path(f"/proc/{server.process.pid}/task")
-        until(lambda: "stop-signal\n" in [each.read_text() for each in tasks.glob("*/comm")], "it has begun")
+        until(lambda: "pool\n" in [each.read_text() for each in tasks.glob("*/comm")], "it has begun")
         server.signal(signal.SIGTERM)
         self.assertEqual(server.wait_exit(2 * support.STOP_SECONDS), 1)
         self.assertIn("did not stop in time", server.log())

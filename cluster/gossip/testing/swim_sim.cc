@@ -98,6 +98,7 @@ void SwimSim::Flush(size_t node) {
 
 void SwimSim::ScheduleTick(size_t node) {
   Node& ticked = *nodes_[node];
+  ticked.swim->PauseIfIdle(true, now_);
   const MonotonicTime due = std::max(now_, ticked.swim->next_deadline());
   if (due >= ticked.tick_at) return;
   ticked.tick_at = due;

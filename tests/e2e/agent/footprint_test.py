@@ -1,0 +1,63 @@
+"""What a client agent costs its node and its servers."""
+import os
+import pathlib
+import signal
+import subprocess
+import unittest
+
+from tests import support
+from tests.support import Cluster, namespace, until
+from tests.support.cluster import PORTS, SERVER
+
+SECONDS = 60
+
+
+class Footprint(unittest.TestCase):
+    def setUp(self):
+        self.cluster = self.enterContext(Cluster())
+        self.server = self.cluster.start("server", "127.0.0.2", **SERVER)
+        until(self.server.leader, "the server leads", SECONDS)
+
+    def start_client(self, **config):
+        return self.cluster.start("client", "127.0.0.3", retry_join=[self.server.address], **config)
+
+    def wait_for_client(self, client):
+        client.wait_for_log("agent running!")
+        until(lambda: client.get("catalog/node/client"), "the client is in the catalog", SECONDS)
+
+    def connections(self):
+        listed = subprocess.check_output(["ss", "-Htn", "state", "established", "dst", self.server.raft_address], text=True)
+        return [line.split()[2] for line in listed.splitlines()]
+
+    def test_an_idle_client_has_few_threads_and_descriptors_also_after_reloads(self):
+        client = self.start_client(dns_config={"threads": 2}, http_config={"threads": 1},
+                                   watches=[{"type": "event", "args": ["true"]}])
+        self.wait_for_client(client)
+        for _ in range(20):
+            self.assertEqual(client.ask("PUT", "/v1/agent/reload").status, 200)
+        process = pathlib.Path(f"/proc/{client.process.pid}")
+
+        def own_threads():
+            """The number of gRPC's depends on the cores. liburcu's has the name of its creator."""
+            names = [file.read_text().strip() for file in process.glob("task/*/comm")]
+            return [name for name in names if not name.startswith(("grpc_", "event_engine", "timer_manager")) and "-execut" not in name]
+
+        until(lambda: len(own_threads()) <= 9, "the pool has shrunk", SECONDS)
+        self.assertEqual(set(own_threads()) - {"pool", "disk-writer"}, {"pharos", "control", "replica", "gossip", "dns-0", "dns-1", "http-0"})
+        until(lambda: len(os.listdir(process / "fd")) <= 50, "at most 50 descriptors are open", SECONDS)
+        self.assertGreater(client.metric("pharos_control_longest_callback_seconds"), 0)
+
+    def test_it_keeps_the_handshake_with_a_slow_server(self):
+        self.server.signal(signal.SIGSTOP)
+        self.addCleanup(self.server.signal, signal.SIGCONT)
+        client = self.start_client(ports={**PORTS, "serf_lan": -1})
+        first = until(self.connections, "it connects", SECONDS)
+        until(lambda: client.metric("pharos_replica_failures_total") >= 2, "it has waited twice", SECONDS)
+        self.server.signal(signal.SIGCONT)
+        self.wait_for_client(client)
+        self.assertEqual(self.connections(), first)
+
+
+if __name__ == "__main__":
+    namespace.enter()
+    support.main()
