@@ -45,7 +45,7 @@ void CheckReports::OnReport(CheckReport report) {
   state_.changed_outputs.insert(report.id);
   if (!is_first_output) return PushWithin(config_.update_interval);
   // A new check that fails from the start should soon say why.
-  limited_until_ = MonotonicTime::InfinitePast();
+  first_outputs_.insert(report.id);
   PushWithin(std::min(config_.update_interval, kFirstOutputDelay));
 }
 
@@ -63,15 +63,17 @@ void CheckReports::PushOutputs() {
   size_t bytes = 0;
   for (const std::string& id : std::exchange(state_.changed_outputs, {})) {
     const auto found = state_.checks.find(id);
-    const bool is_passing =
-        found != state_.checks.end() && found->second.status == registry::Health::kPassing;
-    if (is_passing && is_limited) {
+    const bool counts = found != state_.checks.end() &&
+                        found->second.status == registry::Health::kPassing &&
+                        !first_outputs_.contains(id);
+    if (counts && is_limited) {
       state_.changed_outputs.insert(id);
       continue;
     }
-    if (is_passing) bytes += kCheckUpdateBytes + found->second.output.size();
+    if (counts) bytes += kCheckUpdateBytes + found->second.output.size();
     state_.changed.insert(RecordKey::Check(id));
   }
+  first_outputs_.clear();
   if (bytes > 0)
     limited_until_ =
         clock_.Monotonic() + absl::Seconds(bytes * count_nodes_()) / kFleetBytesPerSecond;

@@ -7,6 +7,7 @@
 #pragma once
 
 #include <functional>
+#include <set>
 #include <string>
 #include <utility>
 
@@ -45,6 +46,7 @@ class CheckReports {
   const Push push_;
   const std::function<size_t()> count_nodes_;
   ChecksConfig config_;
+  std::set<std::string> first_outputs_;  // By check ID. They are exempt from the limit.
   MonotonicTime limited_until_ = MonotonicTime::InfinitePast();
   MonotonicTime outputs_due_ = MonotonicTime::InfiniteFuture();
   LoopTimer timer_;

@@ -15,6 +15,7 @@ int CountPushedOutputs(int runs, size_t nodes, registry::Health status, bool lim
   ManualClock clock;
   LocalState state;
   state.checks["noisy"].status = status;
+  state.checks["noisy"].has_reported = true;
   std::optional<CheckReports> reports;
   std::latch finished(1);
   int pushed = 0;

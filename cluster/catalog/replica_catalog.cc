@@ -150,7 +150,10 @@ void ReplicaCatalog::Tick() {
   if (saver_ == nullptr) return;
   // Without servers, a restart depends on the copy. Beside another cluster, its date shows that
   // this cluster has not replaced the agent's own.
-  const bool is_urgent = behind_since_ || link_.clusters().knows_other_servers();
+  // A move that only balances the load is no reason.
+  const bool lacks_server =
+      behind_since_ && (!link_.unreached().empty() || now - *behind_since_ >= kFindServer);
+  const bool is_urgent = lacks_server || link_.clusters().knows_other_servers();
   saver_->Save(freshness_.current_at(), is_urgent ? SaveUrgency::kSoon : SaveUrgency::kRoutine);
 }
 

@@ -37,8 +37,10 @@ bool ServerRequests::Call(const Request& request, MonotonicTime deadline, Method
   if (!parts_.calls.Begin(&call->context)) return false;
   call->server = parts_.link.server();
   const absl::Duration left = std::max(deadline - MonotonicTime::Now(), absl::ZeroDuration());
-  call->context.set_deadline(
-      gpr_time_from_millis(absl::ToInt64Milliseconds(left + kCallSlack), GPR_TIMESPAN));
+  if (deadline != MonotonicTime::InfiniteFuture()) {
+    call->context.set_deadline(
+        gpr_time_from_millis(absl::ToInt64Milliseconds(left + kCallSlack), GPR_TIMESPAN));
+  }
   std::invoke(method, *call->server->stub, &call->context, request, parts_.loop.queue())
       ->Finish(&call->result, &call->status,
                net::CallLoop::Then([this, call, done = std::move(done)](bool) {
@@ -87,10 +89,10 @@ void ServerRequests::SendWrites(const peer::v1::Pulse& pulse) {
 
 void ServerRequests::SendHeartbeatIfDue(const peer::v1::Pulse& pulse) {
   const MonotonicTime now = MonotonicTime::Now();
-  const absl::Duration interval = absl::Milliseconds(pulse.heartbeat_ms());
   if (now < NextHeartbeat(pulse)) return;
   heartbeat_at_ = now;
-  Call<peer::v1::WriteResult>(peer::v1::WriteRequest(), now + interval,
+  // A deadline would wake gRPC's timer threads. The link cancels the calls to a silent server.
+  Call<peer::v1::WriteResult>(peer::v1::WriteRequest(), MonotonicTime::InfiniteFuture(),
                               &peer::v1::CatalogServer::Stub::AsyncWrite, [](const auto&) {});
 }
 

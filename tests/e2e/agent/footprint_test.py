@@ -6,7 +6,7 @@ import subprocess
 import unittest
 
 from tests import support
-from tests.support import Cluster, namespace, until
+from tests.support import Cluster, namespace, secured, until
 from tests.support.cluster import PORTS, SERVER
 
 SECONDS = 60
@@ -56,6 +56,21 @@ class Footprint(unittest.TestCase):
         self.server.signal(signal.SIGCONT)
         self.wait_for_client(client)
         self.assertEqual(self.connections(), first)
+
+
+class Start(unittest.TestCase):
+    def test_an_on_demand_agent_starts_while_its_dns_token_arrives(self):
+        acl = secured.deny(initial_management=secured.MANAGER, agent=secured.MANAGER, default=secured.MANAGER)
+        with Cluster() as cluster:
+            server = cluster.start("server", "127.0.0.2", **SERVER, acl=acl)
+            until(lambda: server.addresses("consul.service.consul"), "the server answers", SECONDS)
+            for number in range(3, 23):
+                client = cluster.start(f"client-{number}", f"127.0.0.{number}", retry_join=[server.address], acl=acl,
+                                       catalog_replica="on-demand", dns_config={"threads": 8 * number})
+                client.wait_for_log("agent running!")
+                found = until(lambda client=client: client.addresses("consul.service.consul"), "the client answers", SECONDS)
+                self.assertEqual(found, [server.address])
+                client.kill()
 
 
 if __name__ == "__main__":
