@@ -6,7 +6,7 @@ import re
 import signal
 import subprocess
 import time
-from collections.abc import Iterator, Sequence
+from collections.abc import Callable, Iterator, Sequence
 
 WAIT_SECONDS = 120
 
@@ -55,15 +55,30 @@ class Counted:
         profile = self.folder / f"profile.{self.dumps}-{self.thread_number:02}"
         return _total_of(profile), profile
 
-    def dump_all(self) -> int:
-        """The instructions of all threads since `zero`."""
+    def dump_all(self, function: str = "") -> int:
+        """The instructions of all threads since `zero`, or of those that have run `function`."""
         self.dump()
-        return sum(map(_total_of, self.folder.glob(f"profile.{self.dumps}-*")))
+        profiles = [each for each in self.folder.glob(f"profile.{self.dumps}-*") if function.encode() in each.read_bytes()]
+        if not profiles:
+            raise SystemExit(f"no thread has run {function}")
+        return sum(map(_total_of, profiles))
+
+    def wait_for_pool(self) -> None:
+        """Returns once the pool's threads sleep in futex(2), and none works on the DNS token's view."""
+        def is_busy(task: pathlib.Path) -> bool:
+            name = _read_or_empty(task / "comm").strip()
+            return name == "dns-catalog" or (name == "pool" and _read_or_empty(task / "syscall").split()[:1] != [futex])
+
+        futex = {"x86_64": "202", "aarch64": "98"}[os.uname().machine]
+        self._wait_until(lambda: not any(map(is_busy, self.task.parent.iterdir())))
 
     def wait_until_idle(self) -> None:
-        """Returns once the thread sleeps in its event loop or queue, so has nothing left to read."""
+        """Returns once the thread sleeps in its event loop, so has nothing left to read."""
+        self._wait_until(self._waits_for_work)
+
+    def _wait_until(self, is_idle: Callable[[], bool]) -> None:
         deadline = time.monotonic() + WAIT_SECONDS
-        while not self._waits_for_work():
+        while not is_idle():
             if self.process.poll() is not None or time.monotonic() > deadline:
                 raise SystemExit(f"the thread does not return to its event loop:\n{self.log.read_text()}")
             time.sleep(0.0005)
@@ -82,8 +97,6 @@ class Counted:
     def _waits_for_work(self) -> bool:
         # "running", or the number of a system call, which differs by architecture, and its arguments.
         call = _read_or_empty(self.task / "syscall").split()
-        if _read_or_empty(self.task / "comm") == "dns-catalog\n":  # A work queue, which waits in futex(2).
-            return call[:1] == [{"x86_64": "202", "aarch64": "98"}[os.uname().machine]]
         with contextlib.suppress(OSError):
             return len(call) > 3 and os.readlink(self.task / f"fd/{int(call[1], 16)}").endswith("[eventpoll]")
         return False

@@ -154,10 +154,10 @@ class Agent:
 @dataclasses.dataclass
 class Row:
     step: Callable[[Agent], object]
-    thread: str = ""  # Empty: all are counted.
+    thread: str = ""  # Empty: all are counted. `pool`: those that have updated the DNS token's view.
     times: int = 3
     limit: float = CONSTANT
-    rounds: int = 2  # The lowest count is taken: a timer that fires during a round only adds to it.
+    rounds: int = 3  # The lowest count is taken: a timer that fires during a round only adds to it.
 
 
 def lookup(name: str, qtype: str = "A", rcode: int = wire.NOERROR) -> Row:
@@ -171,7 +171,7 @@ def read(path: str, limit: float) -> Row:
         for shape in "own-tags", "one-node":
             agent.toggle(shape)
         agent.api.call("GET", path)
-    return Row(step, times=1, limit=limit)
+    return Row(step, times=1, limit=limit, rounds=6)
 
 
 def change(step: Callable[[Agent], object], thread: str = "") -> Row:
@@ -207,13 +207,13 @@ MODES: list[tuple[Callable[[Agent], None], dict[str, Row]]] = [
     (Agent.enable_transfers, {
         f"zone version, {shape}": Row(functools.partial(Agent.toggle_in_zone, shape=shape), "zone", 1, BUCKET)
         for shape in SHAPES}),
-    (Agent.restrict_dns_token, changes(", restricted DNS token", "dns-catalog")),
+    (Agent.restrict_dns_token, changes(", restricted DNS token", "pool")),
 ]
 
 
 def count(agent: Agent, row: Row) -> int:
     """Instructions for each step."""
-    agent.counted.select_thread(row.thread or "dns-0")
+    agent.counted.select_thread("dns-0" if row.thread in ("", "pool") else row.thread)
     # callgrind translates code when it first runs, which is slow enough to make timers fire.
     row.step(agent)
     counts = []
@@ -221,7 +221,11 @@ def count(agent: Agent, row: Row) -> int:
         agent.counted.zero()
         for _ in range(row.times):
             row.step(agent)
-        counts.append(agent.counted.dump()[0] if row.thread else agent.counted.dump_all())
+        if row.thread == "pool":
+            agent.counted.wait_for_pool()
+            counts.append(agent.counted.dump_all("VisibleCatalog::Update"))
+        else:
+            counts.append(agent.counted.dump()[0] if row.thread else agent.counted.dump_all())
     return min(counts) // row.times
 
 
