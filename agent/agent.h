@@ -139,7 +139,7 @@ class Agent {
   void OnUserEvent(const gossip::UserEvent& event);
 
   Subscription flushes_writes_{FlushWritesAtStop};  // First, so that it ends after all parts.
-  // Each part closes its handles when it stops. The loop stops before any part is destroyed.
+  // Each part closes its handles when it stops. The loop stops last.
   Loop control_{"control"};
   LoadedConfig loaded_;
   std::string node_id_;

@@ -338,7 +338,7 @@ void DnsListener::Take(Prepared& prepared, const DnsNetwork::Settings& network) 
   if (zones_ != nullptr) zones_->Set(prepared.zone, prepared.answers);
   // First, as what it forgets must not be given again.
   resolver_changes_.PostAndWait([&] { resolver_->Reconfigure(network.resolver); });
-  // The signing keys change on that loop.
+  // On the control loop, so that the signing keys cannot change meanwhile.
   sources_->network.loop().PostAndWait([&] {
     prepared.answers.dnssec = answer_config()->dnssec;
     observer_ = FindObserver(prepared.config);

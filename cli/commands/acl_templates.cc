@@ -55,7 +55,7 @@ absl::StatusOr<int> PreviewTemplate(const ApiClient& client, const ParsedFlags& 
   if (const std::string given(parsed.Last("var")); !given.empty()) {
     const size_t colon = given.find(':');
     if (colon == std::string::npos) {
-      return absl::InvalidArgumentError("-var is \"" + given + "\"; expected name:VALUE");
+      return BadFlag("var", given, "name:VALUE");
     }
     variables[given.substr(0, colon)] = given.substr(colon + 1);
   }

@@ -42,13 +42,13 @@ void ServerLink::Connect() {
 // connection: a new handshake would only add to the load.
 void ServerLink::LeaveIfSilent(MonotonicTime now) {
   if (stream_ == nullptr) return;
-  const auto state_of = [](const auto& each) { return each.second->channel->GetState(false); };
-  std::erase_if(slow_, [&](const auto& each) {
-    return state_of(each) != GRPC_CHANNEL_CONNECTING && state_of(each) != GRPC_CHANNEL_READY;
+  std::erase_if(slow_, [](const auto& each) {
+    const grpc_connectivity_state state = each.second->channel->GetState(false);
+    return state != GRPC_CHANNEL_CONNECTING && state != GRPC_CHANNEL_READY;
   });
-  const bool was_slow = slow_.contains(server_->address);
-  if (now - heard_at_ <= (!stream_->is_connected ? kConnectNear : (was_slow ? 2 : 1) * kSilenceMax))
-    return;
+  const absl::Duration silence_max =
+      slow_.contains(server_->address) ? 2 * kSilenceMax : kSilenceMax;
+  if (now - heard_at_ <= (stream_->is_connected ? silence_max : kConnectNear)) return;
   PHAROS_LOG(kWarn, "agent.client", "Server not responding, trying another: address=%s",
              server_->address);
   if (!has_responded_) slow_[server_->address] = server_;

@@ -36,8 +36,8 @@ bool ServerRequests::Call(const Request& request, MonotonicTime deadline, Method
   const auto call = std::make_shared<State>();
   if (!parts_.calls.Begin(&call->context)) return false;
   call->server = parts_.link.server();
-  const absl::Duration left = std::max(deadline - MonotonicTime::Now(), absl::ZeroDuration());
   if (deadline != MonotonicTime::InfiniteFuture()) {
+    const absl::Duration left = std::max(deadline - MonotonicTime::Now(), absl::ZeroDuration());
     call->context.set_deadline(
         gpr_time_from_millis(absl::ToInt64Milliseconds(left + kCallSlack), GPR_TIMESPAN));
   }

@@ -483,7 +483,7 @@ void Swim::AddHealth(int delta) {
 // Timers.
 
 void Swim::PauseIfIdle(bool is_delegate_idle, MonotonicTime now) {
-  // While another node's fate is open, NoticeStall needs frequent deadlines.
+  // During a probe or a suspicion, NoticeStall needs frequent deadlines.
   const bool is_idle = is_delegate_idle && broadcasts_.size() == 0 && !probe_ && suspects_.empty();
   if (std::exchange(is_paused_, is_idle) && next_gossip_ < now)
     next_gossip_ += absl::Ceil(now - next_gossip_, options_.profile.gossip_interval);

@@ -64,6 +64,7 @@ class Start(unittest.TestCase):
         with Cluster() as cluster:
             server = cluster.start("server", "127.0.0.2", **SERVER, acl=acl)
             until(lambda: server.addresses("consul.service.consul"), "the server answers", SECONDS)
+            # More DNS threads take longer to start, so the token arrives at a different step each time.
             for number in range(3, 23):
                 client = cluster.start(f"client-{number}", f"127.0.0.{number}", retry_join=[server.address], acl=acl,
                                        catalog_replica="on-demand", dns_config={"threads": 8 * number})
