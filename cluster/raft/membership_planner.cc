@@ -33,6 +33,13 @@ VoterCount CountVoters(const AutopilotState& state) {
   return count;
 }
 
+AutopilotState WithVoter(AutopilotState state, uint64_t id) {
+  for (AutopilotServer& member : state.servers) {
+    if (member.id == id) member.role = RaftRole::kVoter;
+  }
+  return state;
+}
+
 bool IsRunning(const AutopilotServer& member) {
   return member.last_term != 0 && member.last_contact < kRunningWithin;
 }
@@ -225,6 +232,7 @@ std::optional<MembershipChange> MembershipPlanner::Next(const Input& input, uint
     const auto failure = failures_.find(change.server.raft_id());
     if (failure != failures_.end() && now_ms < failure->second.retry_ms) continue;
     if (change.kind == ChangeKind::kRemoveDeparted) ScaleDown(input.state, change.server.raft_id());
+    if (change.kind == ChangeKind::kVote) NoteSize(WithVoter(input.state, change.server.raft_id()));
     return change;
   }
   return std::nullopt;

@@ -165,6 +165,14 @@ Proposal Change(std::optional<absl::StatusOr<uint64_t>>& outcome) {
   return proposal;
 }
 
+TEST(RaftNode, ALeaderThatDiesRightAfterAPromotionStaysAVoter) {
+  Trio trio;
+  trio.TakeDown(trio.leader(), Trio::Down::kSwallows);
+  for (const uint64_t end_ms = trio.now_ms() + 60'000; trio.now_ms() < end_ms;) trio.Beat();
+  ASSERT_NE(trio.leader(), 0u);
+  EXPECT_EQ(trio.node(trio.leader()).engine().configuration().size(), 3u);
+}
+
 TEST(RaftNode, AChangeThatDoesNotReachTheDeadLeaderIsTheNextOnes) {
   Trio trio;
   const uint64_t asked = trio.follower(), dead = trio.leader();

@@ -77,6 +77,8 @@ absl::Status ServerChanges::StartChange(const MembershipChange& change, const St
     case MembershipChange::Kind::kFollow:
       return node_.engine.Assign(id, RaftRole::kStandby, done);
     case MembershipChange::Kind::kVote:
+      // A next leader that knew only the smaller size would take a dead voter for a surplus one.
+      announce_();
       return node_.engine.Assign(id, RaftRole::kVoter, done);
     case MembershipChange::Kind::kRemoveSuperseded:
     case MembershipChange::Kind::kRemoveDeparted:
