@@ -26,7 +26,7 @@ from typing import Any
 
 ROOT = pathlib.Path(__file__).resolve().parent.parent
 from bench import chart, encrypted, mix_servers, rivals, traffic
-from bench.measure import cpu_seconds, pin, resident_megabytes, user_seconds
+from bench.measure import cpu_seconds, pin, resident_megabytes, thread_seconds, user_seconds
 from tests import support
 from tests.support import namespace, wire
 from tests.support.encrypted_dns import get_target
@@ -83,6 +83,7 @@ class EncryptedRow:
 REAL_BLOCKS = 200
 REAL_LOAD = ["-sockets", str(traffic.SOURCE_PORTS), "-window", "128"]
 UNCACHED: traffic.Mix = [(1, lambda n: [(traffic.Query(traffic.external(n), "A", wire.NOERROR, 1),)])]
+THREADED = ("agent, 2 threads", "agent, 8 threads")
 SIGNED_A: traffic.Mix = [(1, lambda n: traffic.by_unbound(traffic.found(traffic.service(n), traffic.INSTANCES)[0]))]
 CACHING = ("echo", "agent", "knot", "nsd", "unbound", "dnsdist", "coredns")
 SIGNING = ("agent", "agent, signed", "knot, signed")
@@ -92,7 +93,7 @@ ROWS: dict[str, Row | RealRow | EncryptedRow | FloodRow] = {
     "real: node": RealRow(traffic.MIXES["node"], CACHING),
     "real: forwarder": RealRow(traffic.MIXES["forwarder"], ("echo", "agent", "knot", "nsd", "coredns", "consul")),
     "real: pod": RealRow(traffic.MIXES["pod"], CACHING),
-    "real: uncached": RealRow(UNCACHED, ("echo", "agent", "dnsdist", "coredns"), cached=False),
+    "real: uncached": RealRow(UNCACHED, ("relay", "agent", *THREADED, "dnsdist", "coredns"), cached=False),
     "DNSSEC: addresses": RealRow(SIGNED_A, SIGNING),
     "DNSSEC: forwarder": RealRow(traffic.MIXES["forwarder"], SIGNING),
     "DNSSEC: flood": FloodRow(SIGNED_A, ("agent", "agent, signed", "knot, online")),
@@ -152,9 +153,12 @@ def sample(build: pathlib.Path, server: rivals.Running, seconds: float,
            options: Sequence[str]) -> dict[str, float]:
     """One run of the load."""
     cpu, user = server.total(cpu_seconds), server.total(user_seconds)
+    before = thread_seconds(server.pid)
     load = {"dnsperf": ask_by_tcp, "h2load": ask_by_https}.get(options[0], ask)(build, server.port, seconds, options)
     answered = load["answered"]
+    spent = [after - before.get(thread, 0) for thread, after in thread_seconds(server.pid).items()]
     return {"cpu_us": (server.total(cpu_seconds) - cpu) / answered * 1e6,
+            "busiest": max(spent) / sum(spent) if any(spent) else 1,
             "user_ns": (server.total(user_seconds) - user) / answered * 1e9,
             "per_second": load["answered_per_second"], "p50_us": load["latency_us"]["p50"],
             "p99_us": load["latency_us"]["p99"], "lost": load["lost"]}
@@ -213,6 +217,7 @@ def best(values: Sequence[float], quantile: float = 0.25) -> float:
 
 def summary(samples: Sequence[dict[str, float]]) -> dict[str, float]:
     return {"cpu_us": best([s["cpu_us"] for s in samples]),
+            "busiest": best([s["busiest"] for s in samples], 0.5),
             "user_ns": best([s["user_ns"] for s in samples]),
             "per_second": -best([-s["per_second"] for s in samples]),
             "p50_us": best([s["p50_us"] for s in samples]),
@@ -353,13 +358,13 @@ def measure_encrypted(row: EncryptedRow, arguments: argparse.Namespace, wanted: 
 def show(name: str, result: dict[str, dict[str, Any]]) -> None:
     first, agent = next(iter(result)), result.get("agent")
     echo = result[first]["cpu_us"]
-    print(f"\n{name}\n{'':14} {'CPU us':>8} {'x ' + first:>7} {'user ns':>8} {'queries/s':>10} "
-          f"{'agent x':>8} {'p50 us':>8} {'p99 us':>8} {'lost':>6} {'MB':>7}")
+    print(f"\n{name}\n{'':16} {'CPU us':>8} {'x ' + first:>7} {'user ns':>8} {'queries/s':>10} "
+          f"{'agent x':>8} {'p50 us':>8} {'p99 us':>8} {'lost':>6} {'MB':>7} {'busiest thread':>15}")
     for server, row in result.items():
         gain = agent["per_second"] / row["per_second"] if agent else 0
-        print(f"{server:14} {row['cpu_us']:8.3f} {row['cpu_us'] / echo:7.3f} {row['user_ns']:8.0f} "
+        print(f"{server:16} {row['cpu_us']:8.3f} {row['cpu_us'] / echo:7.3f} {row['user_ns']:8.0f} "
               f"{row['per_second']:10.0f} {gain:8.2f} {row['p50_us']:8.0f} {row['p99_us']:8.0f} {row['lost']:6} "
-              f"{row['resident_mb']:7.0f}", flush=True)
+              f"{row['resident_mb']:7.0f} {row['busiest']:15.0%}", flush=True)
 
 
 def main() -> None:
@@ -373,7 +378,7 @@ def main() -> None:
     parser.add_argument("-out", type=pathlib.Path)
     arguments = parser.parse_args()
     arguments.build = arguments.build.resolve()
-    wanted = {"echo", "echo merge", "agent", "agent, huge", "agent, signed", *arguments.servers.split(",")}
+    wanted = {"echo", "echo merge", "relay", "agent", *THREADED, "agent, huge", "agent, signed", *arguments.servers.split(",")}
     if "knot" in wanted:
         wanted |= {"knot, signed", "knot, online"}
     for name in sorted(wanted & set(rivals.PROGRAMS)):

@@ -82,9 +82,12 @@ def busy_neighbor(subject: Subject) -> None:
 
 
 def writing_neighbor(subject: Subject) -> None:
-    """The control for a machine that stalls during fsync, as some virtual ones do."""
+    """The control for a machine that stalls during fsync, as some virtual ones do. The file stays small, because they
+    also stall when gigabytes of memory are freed, which would count against the next event."""
+    end = time.monotonic() + SECONDS_MIN
     with tempfile.NamedTemporaryFile() as file:
-        run_beside(subprocess.Popen(["dd", "if=/dev/zero", f"of={file.name}", "bs=20k", "oflag=dsync", "status=none"], text=True))
+        while time.monotonic() < end:
+            subprocess.run(["dd", "if=/dev/zero", f"of={file.name}", "bs=20k", "count=100", "oflag=dsync", "status=none"], check=True)
 
 
 def large_reads(subject: Subject) -> None:

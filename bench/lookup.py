@@ -1,5 +1,6 @@
-"""Usage: python3 -m bench.lookup [-rounds R] [-build FOLDER] [-only latency|paced|mixes|tcp]
+"""Usage: python3 -m bench.lookup [-rounds R] [-build FOLDER] [-only single|latency|paced|mixes|tcp]
 
+Compares one getaddrinfo over sockets with unbound and a bare responder, in short turns.
 Measures getaddrinfo through Pharos with and without the kernel cache, dnsmasq, unbound and systemd-resolved, on an idle
 and on a busy machine, with /etc/hosts and the simplest BPF program as limits. Then the share of the `node` and `pod` mixes
 that the kernel answers while services change, and TCP beside the cache. Needs root. bench/README.md has the method.
@@ -44,7 +45,8 @@ class Bench:
     def __init__(self, build: pathlib.Path, place: pathlib.Path) -> None:
         self.build, self.place = build, place
         sources = support.ROOT / "bench/getaddrinfo"
-        subprocess.run(["cc", "-O2", "-Wall", "-Werror", sources / "lookups.c", "-o", place / "lookups"], check=True)
+        for program in "lookups", "responder":
+            subprocess.run(["cc", "-O2", "-Wall", "-Werror", sources / f"{program}.c", "-o", place / program], check=True)
         clang = next(name for name in ("clang-14", "clang-19", "clang") if shutil.which(name))
         veth.sh(f"{clang} -target bpf -O2 -g -Wall -Werror -I{support.ROOT} -idirafter /usr/include/$({clang} -print-multiarch) "
                 f"-c {sources}/floor.bpf.c -o {place}/floor.o")
@@ -109,6 +111,29 @@ def busy_machine() -> Iterator[None]:
         for _ in os.sched_getaffinity(0):
             stack.callback(stack.enter_context(subprocess.Popen(["sh", "-c", "while :; do :; done"])).kill)
         yield
+
+
+def measure_single(bench: Bench, rounds: int) -> None:
+    """The differences are a few percent, so all servers run at once and take many short turns."""
+    hosts = {SOCKETS: "127.0.0.1", "unbound": "127.0.0.2", "bare responder": "127.0.0.3", "control": "127.0.0.1"}
+    config = bench.place / "local.conf"
+    config.write_text(f'server:\n interface: {hosts["unbound"]}\n username: ""\n chroot: ""\n pidfile: ""\n local-zone: "consul." static\n'
+                      + "".join(f' local-data: "{NAME}. A {address}"\n' for address in ADDRESSES))
+    commands: list[rivals.Command] = [[rivals.PROGRAMS["unbound"], "-d", "-c", config], [bench.place / "responder", hosts["bare responder"]]]
+
+    def median_at(host: str, count: int, pause_us: int) -> float:
+        (bench.place / "resolv.conf").write_text(f"nameserver {host}\n")
+        return bench.look_up(count, pause_us)[0]
+    with bench.agent(), contextlib.ExitStack() as stack:
+        for command in commands:
+            stack.callback(stack.enter_context(subprocess.Popen(command, stderr=subprocess.DEVNULL)).kill)
+        support.until(lambda: all(f"{host}:53" in veth.sh("ss -Hlun") for host in hosts.values()), "the servers listen")
+        for count, pause_us in (300, 0), (20, 2000):
+            turns = [[median_at(host, count, pause_us) for host in hosts.values()] for _ in range(10 * rounds)]
+            print(f"getaddrinfo with pauses of {pause_us} microseconds: its time, and that divided by the agent's in the same turn.")
+            for column, name in enumerate(hosts):
+                print(f"  {name:22}{statistics.median(turn[column] for turn in turns):8.1f}"
+                      f"{statistics.median(turn[column] / turn[0] for turn in turns):8.3f}")
 
 
 def measure_latency(bench: Bench, rounds: int) -> None:
@@ -214,7 +239,7 @@ def main() -> None:
     parser = argparse.ArgumentParser(usage=(__doc__ or "").removeprefix("Usage: "))
     parser.add_argument("-rounds", type=int, default=9)
     parser.add_argument("-build", default="build-release")
-    parser.add_argument("-only", choices=["latency", "paced", "mixes", "tcp"])
+    parser.add_argument("-only", choices=["single", "latency", "paced", "mixes", "tcp"])
     options = parser.parse_args()
     if os.geteuid() != 0:
         sys.exit("this benchmark needs root")
@@ -223,13 +248,12 @@ def main() -> None:
     namespace.enter()
     namespace.put_empty_over("/run")
     build = support.ROOT / options.build
-    if options.only in (None, "latency", "paced"):
+    parts = {"single": measure_single, "latency": measure_latency, "paced": measure_paced}
+    if options.only in (None, *parts):
         with rivals.folder() as place:
             bench = Bench(build, place)
-            if options.only != "paced":
-                measure_latency(bench, options.rounds)
-            if options.only != "latency":
-                measure_paced(bench, options.rounds)
+            for name in [options.only] if options.only else parts:
+                parts[name](bench, options.rounds)
     if options.only in (None, "mixes"):
         print("Answered in the kernel:")
         for name in "node", "pod":

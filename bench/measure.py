@@ -20,15 +20,19 @@ def family(pid: int) -> list[int]:
     return pids
 
 
-def cpu_seconds(pid: int, threads: str = "") -> float:
-    """Spent by all threads, or those whose name begins so, user and system, by the scheduler's own
+def thread_seconds(pid: int, threads: str = "") -> dict[str, float]:
+    """Spent by each thread, or each whose name begins so, user and system, by the scheduler's own
     nanosecond count."""
-    total = 0
+    spent = {}
     for task in pathlib.Path(f"/proc/{pid}/task").iterdir():
         with contextlib.suppress(OSError):
             if (task / "comm").read_text().startswith(threads):
-                total += int((task / "schedstat").read_text().split()[0])
-    return total / 1e9
+                spent[task.name] = int((task / "schedstat").read_text().split()[0]) / 1e9
+    return spent
+
+
+def cpu_seconds(pid: int, threads: str = "") -> float:
+    return sum(thread_seconds(pid, threads).values())
 
 
 def user_seconds(pid: int) -> float:

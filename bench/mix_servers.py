@@ -137,6 +137,9 @@ def signing_knot(setup: Setup, how: str) -> Iterator[rivals.Running]:
 SERVERS: dict[str, Callable[[Setup], rivals.Server]] = {
     "echo": lambda setup: rivals.echo(setup.build, setup.pin, CATALOG),
     "agent": lambda setup: rivals.agent(setup.build, setup.pin, CATALOG, upstream=setup.upstream),
+    "agent, 2 threads": lambda setup: rivals.agent(setup.build, setup.pin, CATALOG, 2, upstream=setup.upstream),
+    "agent, 8 threads": lambda setup: rivals.agent(setup.build, setup.pin, CATALOG, 8, upstream=setup.upstream),
+    "relay": lambda setup: rivals.echo(setup.build, setup.pin, CATALOG, "relay", str(setup.upstream.port)),
     "knot": lambda setup: knot_with_zones(setup.pin, 0, CACHED_TTL_S, setup.cookies),
     "nsd": nsd,
     "unbound": lambda setup: rivals.forwarding_unbound(setup.build, setup.pin, setup.upstream),

@@ -2,11 +2,14 @@
 // in batches of 64 by recvmmsg and sendmmsg under epoll, and turns each query into a reply by one
 // bit.
 //
-//   echo PORT [merge]
+//   echo PORT [merge | relay UPSTREAM_PORT]
 //
 // With `merge` replies of one size to one client leave as one message that the kernel cuts, by the
 // agent's own ReplyBatch, and after a batch of some size the next is read at once, as the agent
 // does: the least that can cost.
+//
+// With `relay` it forwards each query from one fixed port, under the next ID, and returns the reply
+// unread: the least that a forwarder can cost.
 //
 // Serves 127.0.0.1 on one thread until it is killed; prints `ready` once it does.
 #include <arpa/inet.h>
@@ -15,6 +18,7 @@
 #include <sys/socket.h>
 #include <unistd.h>
 
+#include <algorithm>
 #include <array>
 #include <cstdint>
 #include <cstdio>
@@ -43,17 +47,65 @@ struct Slot {
   std::exit(1);
 }
 
-int Listen(uint16_t port) {
+// `attach` is bind or connect.
+int Open(const char* port, int (*attach)(int, const sockaddr*, socklen_t), int poller) {
   const int fd = socket(AF_INET, SOCK_DGRAM | SOCK_NONBLOCK, 0);
   if (fd < 0) Die("socket");
   setsockopt(fd, SOL_SOCKET, SO_RCVBUF, &kReceiveBufferOctets, sizeof kReceiveBufferOctets);
   sockaddr_in address{};
   address.sin_family = AF_INET;
-  address.sin_port = htons(port);
+  address.sin_port = htons(static_cast<uint16_t>(std::strtol(port, nullptr, 10)));
   address.sin_addr.s_addr = htonl(INADDR_LOOPBACK);
-  if (bind(fd, reinterpret_cast<sockaddr*>(&address), sizeof address) != 0) Die("bind");
+  if (attach(fd, reinterpret_cast<sockaddr*>(&address), sizeof address) != 0) Die(port);
+  epoll_event wanted{.events = EPOLLIN, .data = {.fd = fd}};
+  if (epoll_ctl(poller, EPOLL_CTL_ADD, fd, &wanted) != 0) Die("epoll_ctl");
   return fd;
 }
+
+// Returns the number of datagrams, which are then ready to be sent back.
+size_t Receive(int fd, std::vector<Slot>& slots, std::array<mmsghdr, kBatch>& messages) {
+  for (size_t i = 0; i < kBatch; ++i) {
+    slots[i].vector = {slots[i].octets.data(), kOctetsMax};
+    messages[i].msg_hdr = {};
+    messages[i].msg_hdr.msg_name = &slots[i].from;
+    messages[i].msg_hdr.msg_namelen = sizeof slots[i].from;
+    messages[i].msg_hdr.msg_iov = &slots[i].vector;
+    messages[i].msg_hdr.msg_iovlen = 1;
+  }
+  const auto count = static_cast<size_t>(
+      std::max(recvmmsg(fd, messages.data(), kBatch, MSG_DONTWAIT, nullptr), 0));
+  for (size_t i = 0; i < count; ++i) slots[i].vector.iov_len = messages[i].msg_len;
+  return count;
+}
+
+struct Relay {
+  struct Client {
+    sockaddr_in address;
+    uint16_t id;
+  };
+
+  void OnReadable(int fd, std::vector<Slot>& slots, std::array<mmsghdr, kBatch>& messages) {
+    const size_t count = Receive(fd, slots, messages);
+    for (size_t i = 0; i < count; ++i) {
+      uint8_t* const id = slots[i].octets.data();
+      if (fd == listener) {
+        clients[next_id] = {reinterpret_cast<sockaddr_in&>(slots[i].from), pharos::LoadU16(id)};
+        pharos::StoreU16(id, next_id++);
+        messages[i].msg_hdr.msg_name = nullptr;
+      } else {
+        Client& client = clients[pharos::LoadU16(id)];
+        pharos::StoreU16(id, client.id);
+        messages[i].msg_hdr.msg_name = &client.address;
+      }
+    }
+    sendmmsg(fd == listener ? upstream : listener, messages.data(), static_cast<unsigned>(count),
+             0);
+  }
+
+  int listener, upstream;
+  std::vector<Client> clients = std::vector<Client>(1 << 16);  // By the upstream query's ID.
+  uint16_t next_id = 0;
+};
 
 void SendMerged(const std::vector<Slot>& slots, size_t count, pharos::dns::ReplyBatch& batch) {
   for (size_t i = 0; i < count; ++i) {
@@ -68,27 +120,16 @@ void SendMerged(const std::vector<Slot>& slots, size_t count, pharos::dns::Reply
 void ServeReadable(int fd, std::vector<Slot>& slots, std::array<mmsghdr, kBatch>& messages,
                    pharos::dns::ReplyBatch* batch) {
   const auto busy = batch == nullptr ? kBatch : size_t{pharos::dns::UdpListener::kBusyMin};
-  while (true) {
-    for (size_t i = 0; i < kBatch; ++i) {
-      slots[i].vector = {slots[i].octets.data(), kOctetsMax};
-      messages[i].msg_hdr = {};
-      messages[i].msg_hdr.msg_name = &slots[i].from;
-      messages[i].msg_hdr.msg_namelen = sizeof slots[i].from;
-      messages[i].msg_hdr.msg_iov = &slots[i].vector;
-      messages[i].msg_hdr.msg_iovlen = 1;
-    }
-    const int count = recvmmsg(fd, messages.data(), kBatch, MSG_DONTWAIT, nullptr);
-    if (count <= 0) return;
-    for (size_t i = 0; i < static_cast<size_t>(count); ++i) {
+  while (const size_t count = Receive(fd, slots, messages)) {
+    for (size_t i = 0; i < count; ++i) {
       if (messages[i].msg_len >= kHeaderOctets) slots[i].octets[2] |= 0x80;
-      slots[i].vector.iov_len = messages[i].msg_len;
     }
     if (batch == nullptr) {
       sendmmsg(fd, messages.data(), static_cast<unsigned>(count), MSG_DONTWAIT);
     } else {
-      SendMerged(slots, static_cast<size_t>(count), *batch);
+      SendMerged(slots, count, *batch);
     }
-    if (static_cast<size_t>(count) < busy) return;
+    if (count < busy) return;
   }
 }
 
@@ -96,15 +137,14 @@ void ServeReadable(int fd, std::vector<Slot>& slots, std::array<mmsghdr, kBatch>
 
 int main(int argc, char** argv) {
   const bool merge = argc == 3 && std::strcmp(argv[2], "merge") == 0;
-  if (argc != 2 && !merge) {
-    std::fprintf(stderr, "usage: echo PORT [merge]\n");
+  const bool relays = argc == 4 && std::strcmp(argv[2], "relay") == 0;
+  if (argc != 2 && !merge && !relays) {
+    std::fprintf(stderr, "usage: echo PORT [merge | relay UPSTREAM_PORT]\n");
     return 2;
   }
-  const int fd = Listen(static_cast<uint16_t>(std::strtol(argv[1], nullptr, 10)));
   const int poller = epoll_create1(0);
-  epoll_event wanted{};
-  wanted.events = EPOLLIN;
-  if (epoll_ctl(poller, EPOLL_CTL_ADD, fd, &wanted) != 0) Die("epoll_ctl");
+  const int fd = Open(argv[1], bind, poller);
+  Relay relay{fd, relays ? Open(argv[3], connect, poller) : -1};
   std::vector<Slot> slots(kBatch);
   std::array<mmsghdr, kBatch> messages{};
   pharos::dns::SendCounters counters;
@@ -113,7 +153,11 @@ int main(int argc, char** argv) {
   std::fflush(stdout);
   while (true) {
     epoll_event event;
-    if (epoll_wait(poller, &event, 1, -1) == 1)
+    if (epoll_wait(poller, &event, 1, -1) != 1) continue;
+    if (relays) {
+      relay.OnReadable(event.data.fd, slots, messages);
+    } else {
       ServeReadable(fd, slots, messages, merge ? &batch : nullptr);
+    }
   }
 }
