@@ -1,13 +1,12 @@
 #include "agent/metrics/consul_names.h"
 
-#include <malloc.h>
-
 #include <algorithm>
 #include <filesystem>
 #include <iterator>
 #include <system_error>
 
 #include "absl/strings/str_replace.h"
+#include "base/usable_memory.h"
 #include "cluster/catalog/key_access.h"
 #include "dns/worker.h"
 #include "http/api/api.h"
@@ -203,11 +202,10 @@ void AddGossip(const std::vector<PoolFigures>& pools, Adder& adder) {
 
 // What Consul tells of Go's runtime, as far as there is the like of it here.
 void AddRuntime(Adder& adder) {
-  const struct mallinfo2 memory = mallinfo2();
-  adder.Gauge("runtime.alloc_bytes", "Bytes of memory in use.",
-              static_cast<double>(memory.uordblks + memory.hblkhd));
-  adder.Gauge("runtime.sys_bytes", "Bytes of memory obtained from the system.",
-              static_cast<double>(memory.arena + memory.hblkhd));
+  // mallinfo2 would walk every free block, with the heap locked: 80 ms in a large server.
+  const auto bytes = static_cast<double>(UsedMemoryBytes());
+  adder.Gauge("runtime.alloc_bytes", "Bytes of memory in use.", bytes);
+  adder.Gauge("runtime.sys_bytes", "Bytes of memory obtained from the system.", bytes);
   std::error_code error;
   const std::filesystem::directory_iterator threads("/proc/self/task", error);
   adder.Gauge("runtime.num_goroutines", "Number of threads.",
