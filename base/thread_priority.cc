@@ -7,12 +7,14 @@
 #include <unistd.h>
 
 #include <algorithm>
+#include <atomic>
 #include <cstdint>
 
 namespace pharos {
 namespace {
 
 constexpr uint64_t kTimeSliceNs = 100'000;  // The shortest that the kernel grants.
+constexpr uint64_t kLongTimeSliceNs = 10'000'000;
 constexpr int kNiceSteps = 10;
 
 // The argument of sched_setattr(2), which glibc declares only since 2.41.
@@ -26,6 +28,17 @@ struct SchedulingAttributes {
   uint64_t deadline_ns = 0, period_ns = 0;
 };
 
+// An agent without DNS makes no such call, which its system call filter may forbid.
+std::atomic<bool> has_long_slices = false;
+
+// 0 is the kernel's default.
+void SetTimeSlice(uint64_t nanoseconds) {
+  if (sched_getscheduler(0) != SCHED_OTHER) return;
+  const SchedulingAttributes attributes{
+      .flags = 0, .nice = getpriority(PRIO_PROCESS, 0), .runtime_ns = nanoseconds};
+  syscall(SYS_sched_setattr, 0, &attributes, 0);
+}
+
 }  // namespace
 
 void PreferThisThread() {
@@ -35,6 +48,15 @@ void PreferThisThread() {
     const SchedulingAttributes attributes{.nice = wanted};
     if (syscall(SYS_sched_setattr, 0, &attributes, 0) == 0) return;
   }
+}
+
+void UseLongTimeSlices() {
+  has_long_slices = true;
+  SetTimeSlice(kLongTimeSliceNs);
+}
+
+void UseDefaultTimeSlice() {
+  if (has_long_slices) SetTimeSlice(0);
 }
 
 }  // namespace pharos

@@ -9,4 +9,11 @@ namespace pharos {
 // nothing under another policy. Threads and processes that it starts inherit neither.
 void PreferThisThread();
 
+// Gives the calling thread, and all that it starts, a long time slice (Linux 6.12). A thread whose
+// slice is nearly used up has an earlier deadline than a preferred one, and once chosen it runs
+// until the next tick. Long slices make that rare, and leave each thread's share as it is.
+void UseLongTimeSlices();
+// Undoes that for the calling thread, which does little and must not be late.
+void UseDefaultTimeSlice();
+
 }  // namespace pharos

@@ -13,6 +13,7 @@
 #include "base/go_duration.h"
 #include "base/log.h"
 #include "base/status_macros.h"
+#include "base/thread_priority.h"
 #include "base/times.h"
 #include "base/version.h"
 #include "cluster/gossip/coordinate.h"
@@ -181,6 +182,7 @@ absl::StatusOr<std::unique_ptr<Pools>> Pools::Start(const Config& config,
   if (config.ports.serf_lan <= 0) return nullptr;
   std::unique_ptr<Pools> gossip(new Pools);
   gossip->loop_ = std::make_unique<Loop>("gossip");
+  gossip->loop_->Post(UseDefaultTimeSlice);
   RETURN_IF_ERROR(gossip->StartPools(config, node_id, events));
   return gossip;
 }

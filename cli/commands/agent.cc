@@ -37,6 +37,7 @@
 #include "base/standard_output.h"
 #include "base/status_macros.h"
 #include "base/stop_deadline.h"
+#include "base/thread_priority.h"
 #include "base/times.h"
 #include "cli/client/agent_flags.h"
 #include "cli/client/command.h"
@@ -427,6 +428,7 @@ absl::Status Run(const ParsedFlags& parsed, ProcessRestart& restart, ServiceMana
   ConfigFileWatch files(std::move(watched.paths));
   ASSIGN_OR_RETURN(LoadedConfig loaded, restart.failure().empty() ? LoadNodeConfig(request)
                                                                   : RestoreConfig(restart.state()));
+  if (loaded.config.ports.dns > 0) UseLongTimeSlices();
   const DnsConfig& dns = loaded.config.dns;
   if (!dns.xdp.interfaces.empty() || !dns.kernel_cache.interfaces.empty()) {
     KeepCapabilitiesFromChildren();

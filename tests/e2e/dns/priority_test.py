@@ -1,6 +1,7 @@
 """What lets a lookup go first. `scripts/bench events` measures the effect."""
 import os
 import pathlib
+import re
 import signal
 import subprocess
 import unittest
@@ -17,6 +18,13 @@ def nice_values(agent):
             for task in pathlib.Path(f"/proc/{agent.process.pid}/task").iterdir() if (task / "comm").exists()}
 
 
+def time_slice(task):
+    """In nanoseconds; None if the kernel does not show it."""
+    file = task / "sched"
+    found = file.exists() and re.search(r"se\.slice +: +(\d+)", file.read_text())
+    return int(found[1]) if found else None
+
+
 class Priority(unittest.TestCase):
     def test_only_the_dns_threads_get_it_and_only_with_the_privilege(self):
         for prefix in [], ["unshare", "--user", "prlimit", "--nice=0"]:
@@ -26,6 +34,17 @@ class Priority(unittest.TestCase):
                 values = until(lambda: nice_values(agent), "the threads are listed")
                 self.assertEqual([values.pop(name) for name in ("dns-0", "dns-1", "resolver")], [lowered] * 3)
                 self.assertEqual(set(values.values()), {0})
+
+    def test_time_slices_are_short_for_dns_and_long_for_bulk_work(self):
+        default = time_slice(pathlib.Path("/proc/self"))
+        expected = dict.fromkeys(["dns-0", "gossip", "raft", "http-0"], default)
+        if default and tuple(map(int, re.findall(r"\d+", os.uname().release)[:2])) >= (6, 12):
+            expected |= {"dns-0": 100_000, "raft": 10_000_000, "http-0": 10_000_000}
+
+        def slices():
+            return {((task / "comm").read_text().strip(), time_slice(task)) for task in pathlib.Path(f"/proc/{agent.process.pid}/task").iterdir()}
+        with Agent() as agent:
+            until(lambda: self.assertLessEqual(set(expected.items()), slices()) is None, "the threads have their slices")
 
     def test_a_lookup_overtakes_missing_names_that_need_signatures(self):
         with Agent({"dns_config": {"threads": 1, **dnssec.SIGNS}}) as agent, wire.udp(agent.dns_port) as client:
