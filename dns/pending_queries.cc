@@ -4,6 +4,7 @@
 
 #include "absl/container/inlined_vector.h"
 #include "base/log.h"
+#include "base/recycling_allocator.h"
 #include "dns/answer/alias.h"
 #include "dns/answer/handler.h"
 #include "dns/answer/reverse_name.h"
@@ -124,7 +125,8 @@ std::shared_ptr<PendingQueries::Waiting> PendingQueries::BeginWaiting(const Quer
                                                                       const Random& random_before,
                                                                       const ReplyPath& path,
                                                                       MutableOctets reply) {
-  auto waiting = std::make_shared<Waiting>(query, path, random_before, reply);
+  auto waiting = std::allocate_shared<Waiting>(RecyclingAllocator<Waiting>(), query, path,
+                                               random_before, reply);
   waiting->number = next_number_++;
   waiting_.emplace(waiting->number, waiting);
   waiting->config = sources_.shared_config();

@@ -19,16 +19,16 @@ struct Uses {
   }
 };
 
-void WriteCache(const Uses& uses, dns::UvResolver& resolver, JsonWriter& json) {
-  const dns::CacheCounters& counters = resolver.cache_counters();
+void WriteCache(const Uses& uses, const dns::Forwarder& forwarder, JsonWriter& json) {
+  const dns::CacheCounters& counters = forwarder.cache_counters();
   json.UintField("Entries", counters.entries.value());
   json.UintField("Bytes", counters.octets.value());
-  json.UintField("BytesMax", resolver.cache().octets_max());
+  json.UintField("BytesMax", forwarder.cache().octets_max());
   json.UintField("Hits", uses.hits);
   json.UintField("Misses", uses.misses);
   json.UintField("Stale", uses.stale + counters.stale.value());
-  json.UintField("Failures", resolver.counters().cached_failures.value());
-  json.UintField("Prefetches", resolver.counters().renewed.value());
+  json.UintField("Failures", forwarder.counters().cached_failures.value());
+  json.UintField("Prefetches", forwarder.counters().renewed.value());
   json.UintField("Evictions", counters.evictions.value());
   json.UintField("Flushed", counters.flushed.value());
 }
@@ -78,10 +78,10 @@ std::string DnsCache::Stats(JsonWriter json) {
       uses.Add(static_cast<dns::ResolverClient&>(worker.resolver()).cache_counters());
       uses.hits += worker.counters().fast_cache_hits.value();
     });
-    resolver_->Run([&](dns::UvResolver& resolver) {
-      WriteCache(uses, resolver, json);
+    resolver_->forwarder().Use([&](dns::Forwarder& forwarder) {
+      WriteCache(uses, forwarder, json);
       json.BeginArray("Upstreams");
-      for (const dns::UpstreamHandle& upstream : resolver.upstreams()) {
+      for (const dns::UpstreamHandle& upstream : forwarder.upstreams()) {
         WriteUpstream(*upstream, MonotonicTime::Now(), json);
       }
       json.EndArray();
@@ -98,9 +98,9 @@ size_t DnsCache::Flush(const std::optional<dns::Name>& domain) {
   size_t flushed = 0;
   const MutexLock lock(mutex_);
   if (dns_ == nullptr) return 0;
-  resolver_->Run([&](dns::UvResolver& resolver) {
-    resolver.ForgetFailures();
-    flushed = domain ? resolver.cache().Flush(*domain) : resolver.cache().Flush();
+  resolver_->forwarder().Use([&](dns::Forwarder& forwarder) {
+    forwarder.ForgetFailures();
+    flushed = domain ? forwarder.cache().Flush(*domain) : forwarder.cache().Flush();
   });
   return flushed;
 }

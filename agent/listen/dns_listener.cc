@@ -80,7 +80,8 @@ absl::Status DnsListener::Open(const LoadedConfig& loaded, Sources sources) {
   taps_ = std::make_unique<QueryTaps>(options.threads);
   RETURN_IF_ERROR(OpenTaps(config.dns));
   const bool has_own_thread = options.threads > 1 && answer_config()->recursion_available;
-  resolver_ = std::make_unique<dns::SharedResolver>(network.resolver, has_own_thread);
+  resolver_ =
+      std::make_unique<dns::SharedResolver>(network.resolver, options.threads, has_own_thread);
   for (int i = 0; i < options.threads; ++i) names_.push_back(sources_->add_names());
   if (!config.dns.kernel_cache.interfaces.empty()) names_.push_back(sources_->add_names());
   unresolved_hosts_ =

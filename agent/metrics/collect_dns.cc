@@ -175,8 +175,8 @@ void CollectUpstream(const dns::UpstreamHealth& health, Families& families) {
                      counters.round_trips, upstream);
 }
 
-void CollectConnections(const dns::UvResolver& resolver, Families& families) {
-  const dns::DotCounters& tls = resolver.dot_counters();
+void CollectConnections(const dns::UpstreamConnections& connections, Families& families) {
+  const dns::DotCounters& tls = connections.dot_counters();
   families.Gauge("pharos_forwarder_tls_connections", "Open TLS connections to recursors.",
                  tls.open.value());
   families.Counter("pharos_forwarder_tls_connections_total",
@@ -185,7 +185,7 @@ void CollectConnections(const dns::UvResolver& resolver, Families& families) {
                    tls.failures.value());
   families.Counter("pharos_forwarder_tcp_refused_total",
                    "Queries not sent over TCP because too many connections were open.",
-                   resolver.tcp_refused().value());
+                   connections.tcp_refused().value());
 }
 
 // By one DNS thread.
@@ -250,13 +250,16 @@ void CollectDns(dns::Server& dns, dns::SharedResolver& resolver, Families& famil
     const auto& client = static_cast<const dns::ResolverClient&>(worker.resolver());
     CollectCacheUse(client.cache_counters(), families);
   });
-  resolver.Run([&families](dns::UvResolver& shared) {
-    CollectForwarder(shared.counters(), shared.cache_counters(), families);
-    CollectConnections(shared, families);
-    for (const dns::UpstreamHandle& upstream : shared.upstreams()) {
-      CollectUpstream(*upstream, families);
-    }
+  const dns::Forwarder* forwarder = nullptr;  // Its counters need no lock.
+  std::vector<dns::UpstreamHandle> upstreams;
+  resolver.forwarder().Use([&](const dns::Forwarder& locked) {
+    forwarder = &locked;
+    upstreams.assign(locked.upstreams().begin(), locked.upstreams().end());
   });
+  CollectForwarder(forwarder->counters(), forwarder->cache_counters(), families);
+  resolver.Run(
+      [&](dns::UvResolver& streams) { CollectConnections(streams.connections(), families); });
+  for (const dns::UpstreamHandle& upstream : upstreams) CollectUpstream(*upstream, families);
   dns.ReadCounters(
       {.udp = [&families](const dns::UdpCounters& udp) { CollectUdp(udp, families); },
        .tcp = [&families](const dns::TcpCounters& tcp) { CollectTcp(tcp, families); }});

@@ -16,7 +16,7 @@
 #include "base/check.h"
 #include "base/published.h"
 #include "base/testing/manual_clock.h"
-#include "dns/forward/shared_resolver.h"
+#include "dns/forward/answer_cache.h"
 #include "dns/worker.h"
 #include "registry/catalog.h"
 
@@ -25,8 +25,7 @@ namespace {
 
 constexpr int kServices = 1000;
 constexpr int kInstances = 3;
-// An early hit reports a cached answer as popular to the resolver's thread. What that costs depends
-// on how the threads are scheduled, so these hits are not counted.
+// The first hits of a cached answer also count towards its renewal, and are not measured.
 constexpr size_t kWarmUpHits = 8;
 
 struct Kind {
@@ -66,12 +65,24 @@ Name NameOf(const Kind& kind, int i) {
   return *Name::FromText(text.replace(text.find("%d"), 2, std::to_string(i)));
 }
 
-void FillCache(const Kind& kind, UvResolver& resolver) {
+// Every query must take the fast path.
+struct CacheOnly final : Resolver, CacheReader {
+  void Resolve(const UpstreamQuestion&, MonotonicTime, Done) override { std::abort(); }
+  CacheReader* cache_reader() override { return this; }
+  void Close(std::function<void()> closed) override { closed(); }
+  const AnswerCache& cache() const override { return answers; }
+  MonotonicTime Now() const override { return MonotonicTime::Now(); }
+  void WantRenewal(const UpstreamQuestion&) override {}
+
+  AnswerCache answers{size_t{16} << 20};
+};
+
+void FillCache(const Kind& kind, AnswerCache& cache) {
   for (int i = 0; i < kServices; ++i) {
     UpstreamAnswer answer;
     answer.rcode = Rcode::kNoError;
     answer.answer = {{.owner = NameOf(kind, i), .ttl_s = 3600, .rdata = {192, 0, 2, 1}}};
-    resolver.cache().Insert({.qname = NameOf(kind, i)}, answer, MonotonicTime::Now());
+    cache.Insert({.qname = NameOf(kind, i)}, answer, MonotonicTime::Now());
   }
 }
 
@@ -114,11 +125,9 @@ int Run(const Kind& kind, size_t batch, int rounds, bool with_acl) {
   config->datacenter = "dc1";
   ManualClock clock;
   config->recursion_available = kind.name == "cached";
-  SharedResolver resolver({}, true);  // Without recursors: it has only its cache.
-  resolver.Run([&kind](UvResolver& its) { FillCache(kind, its); });
-  Loop loop("dns");
-  auto client = std::make_unique<ResolverClient>(resolver, loop);
-  Worker worker({&published, config}, std::move(client), clock, 1);
+  auto resolver = std::make_unique<CacheOnly>();
+  FillCache(kind, resolver->answers);
+  Worker worker({&published, config}, std::move(resolver), clock, 1);
   acl::AccessOptions options;
   options.enabled = true;
   const acl::AccessControl access(options);

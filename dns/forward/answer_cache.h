@@ -3,7 +3,8 @@
 //
 // One question's reply is one entry, kept and given back whole: a record is never taken out of it
 // to answer another question, so that a reply can poison nothing but the name it was asked about.
-// One thread writes; any thread finds, without a lock (base/rcu.h). The time is always an argument.
+// One thread at a time writes; any thread finds, without a lock (base/rcu.h). The time is always an
+// argument.
 #pragma once
 
 #include <atomic>

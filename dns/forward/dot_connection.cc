@@ -65,13 +65,7 @@ void DotConnection::Cancel(uint64_t exchange) {
   if (id.empty()) return;
   pending_.erase(id.mapped());
   // A handshake goes on for the next query.
-  if (pending_.empty() && (retired_ || (session_ != nullptr && session_->connected())))
-    BecomeIdle();
-}
-
-void DotConnection::Retire() {
-  retired_ = true;
-  if (pending_.empty()) BecomeIdle();
+  if (pending_.empty() && session_ != nullptr && session_->connected()) BecomeIdle();
 }
 
 bool DotConnection::Connect() {
@@ -196,7 +190,7 @@ void DotConnection::TakeMessages() {
 }
 
 void DotConnection::BecomeIdle() {
-  timer_.Once(retired_ ? absl::ZeroDuration() : kIdleMax, [this] {
+  timer_.Once(kIdleMax, [this] {
     if (pending_.empty()) Drop();
   });
 }

@@ -54,8 +54,6 @@ class DotConnection {
   bool Send(uint64_t exchange, Octets message);
   // No reply is waited for any more.
   void Cancel(uint64_t exchange);
-  // No more queries will be sent. It closes as soon as it is idle.
-  void Retire();
   bool idle() const { return pending_.empty(); }
 
  private:
@@ -95,7 +93,6 @@ class DotConnection {
   absl::flat_hash_map<uint16_t, Pending> pending_;  // By the id on the way.
   absl::flat_hash_map<uint64_t, uint16_t> ids_;     // Of the pending exchanges.
   int useless_ = 0;                                 // Connections since the last reply.
-  bool retired_ = false;
   MonotonicTime logged_ = MonotonicTime::InfinitePast();
   LoopTimer timer_;  // The handshake's, then for idleness.
 };

@@ -2,6 +2,7 @@
 
 #include <array>
 #include <bit>
+#include <limits>
 #include <optional>
 
 namespace pharos::dns {
@@ -20,8 +21,9 @@ QuerySecret DrawSecret(const UpstreamHealth& upstream, const Name& qname, Step& 
 Exchange::Exchange(Flight* flight, UpstreamHealth& to, const UpstreamQuestion& question,
                    Style style, Step& step)
     : upstream(&to),
-      number(step.context.next_number++),
       transport(to.upstream().tls ? Transport::kTcp : style.transport),
+      number(step.context.next_number++ << std::numeric_limits<Caller>::digits |
+             (transport == Transport::kUdp ? step.out.caller : kStreamCaller)),
       connection(to.connection()),
       query(MakeUpstreamQuery(question, DrawSecret(to, question.qname, step), style.edns)),
       sent(step.now),

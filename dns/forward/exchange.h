@@ -4,6 +4,7 @@
 
 #include <cstdint>
 #include <functional>
+#include <vector>
 
 #include "absl/container/flat_hash_map.h"
 #include "absl/container/inlined_vector.h"
@@ -36,6 +37,12 @@ struct ForwarderCounters {
   Counter in_flight;        // A gauge.
 };
 
+// Several threads may call one forwarder in turns. A UDP exchange belongs to the caller that opened
+// it, and every TCP or TLS exchange to this one.
+using Caller = uint16_t;
+inline constexpr Caller kStreamCaller = 0;
+inline Caller CallerOf(uint64_t exchange) { return static_cast<Caller>(exchange); }
+
 // What the caller must do, in this order: close, send, deliver.
 struct ForwarderOutput {
   // An exchange uses a UDP port, a TCP connection of its own, or the upstream's shared TLS
@@ -49,16 +56,20 @@ struct ForwarderOutput {
     Upstream upstream;
     absl::InlinedVector<uint8_t, 128> message;  // Without TCP's length.
   };
-  using Waiters = absl::InlinedVector<Resolver::Done, 1>;
+  struct Waiter {
+    Resolver::Done done;
+    Caller caller = 0;  // That asked.
+  };
+  using Waiters = absl::InlinedVector<Waiter, 1>;
   struct Delivery {
     explicit Delivery(UpstreamAnswer&& given) : answer(std::move(given)) {}
     Waiters waiters;
     UpstreamAnswer answer;
   };
-  // A step usually adds one of each at most, which then needs no allocation.
-  absl::InlinedVector<uint64_t, 2> closes;
-  absl::InlinedVector<Send, 1> sends;
-  absl::InlinedVector<Delivery, 1> deliveries;
+  Caller caller = kStreamCaller;  // The only input.
+  std::vector<uint64_t> closes;
+  std::vector<Send> sends;
+  std::vector<Delivery> deliveries;
 };
 
 // The forwarder's record of a question in flight. Here it only says whose an exchange is.
@@ -129,8 +140,8 @@ struct Exchange {
   bool IsTcpFallback() const { return transport == Transport::kTcp && !upstream->upstream().tls; }
 
   UpstreamHealth* upstream = nullptr;
-  uint64_t number = 0;
   Transport transport = Transport::kUdp;
+  uint64_t number = 0;
   uint32_t connection = 0;  // As in ForwarderOutput::Send.
   UpstreamQuery query;
   MonotonicTime sent;  // The first time.

@@ -24,6 +24,7 @@ struct ForwardZone {
   std::vector<Upstream> upstreams;
   // It has upstreams, in a file that names none yet: its names fail, and are not denied.
   bool awaits_file = false;
+  friend bool operator==(const ForwardZone&, const ForwardZone&) = default;
 };
 
 }  // namespace pharos::dns

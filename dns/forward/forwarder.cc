@@ -17,7 +17,7 @@ uint64_t Seed(const Forwarder::FillRandom& fill_random) {
 }
 
 void DeliverTo(Resolver::Done waiter, UpstreamAnswer answer, ForwarderOutput& out) {
-  out.deliveries.emplace_back(std::move(answer)).waiters.push_back(std::move(waiter));
+  out.deliveries.emplace_back(std::move(answer)).waiters.push_back({std::move(waiter), out.caller});
 }
 
 constexpr size_t kSparesMax = 256;
@@ -80,16 +80,12 @@ void Forwarder::Configure(const ResolverOptions& options) {
   loops_.SetToken(options.loop_token);
   const UpstreamList before = upstreams_;
   upstreams_.Set(options.upstreams, options.forward_zones, options.strategy);
-  const auto is_outdated = [&](const Name& qname, RrType qtype) {
-    return !before.AsksTheSame(upstreams_, qname, qtype);
-  };
   ForgetFailures();
-  cache_.FlushIf(is_outdated);
-  for (Flight* const flight : ListFlights()) {
-    if (!is_outdated(flight->question.qname, flight->question.qtype)) continue;
-    flight->cacheable = false;
-    StopJoining(*flight);
-  }
+  // That reads the whole cache, while other threads may be waiting.
+  if (recursors_ != options.upstreams || forward_zones_ != options.forward_zones)
+    DropOutdated(before);
+  recursors_ = options.upstreams;
+  forward_zones_ = options.forward_zones;
   // Without probes nobody would find out that a loop has ended.
   if (!loops_.probe().enabled()) {
     for (const UpstreamHandle& upstream : upstreams_.all()) upstream->ForgetLoops();
@@ -97,18 +93,27 @@ void Forwarder::Configure(const ResolverOptions& options) {
   cache_.SetOctetsMax(options.cache_octets);
 }
 
-void Forwarder::Ask(const UpstreamQuestion& question, MonotonicTime now, Resolver::Done done,
-                    ForwarderOutput& out, bool optional) {
-  UpstreamAnswer answer;
-  const CacheResult cached = cache_.Find(question, now, answer);
-  if (cached == CacheResult::kMiss)
-    return AskUpstreams(question, now, std::move(done), out, optional);
-  if (cached == CacheResult::kPopular) WantRenewal(question);
-  DeliverTo(std::move(done), std::move(answer), out);
+void Forwarder::DropOutdated(const UpstreamList& before) {
+  const auto is_outdated = [&](const Name& qname, RrType qtype) {
+    return !before.AsksTheSame(upstreams_, qname, qtype);
+  };
+  cache_.FlushIf(is_outdated);
+  for (Flight* const flight : ListFlights()) {
+    if (!is_outdated(flight->question.qname, flight->question.qtype)) continue;
+    flight->cacheable = false;
+    StopJoining(*flight);
+  }
 }
 
-void Forwarder::AskUpstreams(const UpstreamQuestion& question, MonotonicTime now,
-                             Resolver::Done done, ForwarderOutput& out, bool optional) {
+void Forwarder::Ask(const UpstreamQuestion& question, MonotonicTime now, Resolver::Done done,
+                    ForwarderOutput& out, bool optional) {
+  const Name lower = question.qname.Lower();
+  const CacheKey cache_key = CacheKey::Of(question, lower);
+  if (cache_.FindFresh(cache_key, now) != nullptr) {
+    UpstreamAnswer answer;
+    if (cache_.Find(question, now, answer) == CacheResult::kPopular) WantRenewal(question);
+    return DeliverTo(std::move(done), std::move(answer), out);
+  }
   if (IsTransfer(question.qtype)) {
     UpstreamAnswer answer;
     answer.rcode = Rcode::kNotImp;
@@ -124,7 +129,7 @@ void Forwarder::AskUpstreams(const UpstreamQuestion& question, MonotonicTime now
   }
   Step step{now, out, context_};
   MakeRoom(step);
-  const QuestionKey key(question);
+  const QuestionKey key(question, cache_key.hash);
   const auto same = by_question_.find(key);
   const bool joins = same != by_question_.end();
   Flight& flight = joins ? *same->second : Start(key, step);
@@ -141,7 +146,7 @@ void Forwarder::AskUpstreams(const UpstreamQuestion& question, MonotonicTime now
     context_.counters.coalesced.Add();
     RepeatIfDue(flight, step);
   }
-  AddClient(flight, std::move(done), optional);
+  AddClient(flight, {std::move(done), out.caller}, optional);
   Advance(flight, step);
 }
 
@@ -209,12 +214,12 @@ void Forwarder::RepeatIfDue(Flight& flight, Step& step) {
   flight.race.Repeat(&flight, flight.question, Plan(flight.question, step), step);
 }
 
-void Forwarder::AddClient(Flight& flight, Resolver::Done&& done, bool optional) {
+void Forwarder::AddClient(Flight& flight, ForwarderOutput::Waiter&& client, bool optional) {
   if (!flight.has_clients()) {
     flight.deadline = flight.asked + context_.deadline;
     awaited_.splice(awaited_.end(), background_, flight.place);
   }
-  (optional ? flight.optional_clients : flight.clients).push_back(std::move(done));
+  (optional ? flight.optional_clients : flight.clients).push_back(std::move(client));
   ++client_count_;
 }
 

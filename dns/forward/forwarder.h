@@ -1,6 +1,6 @@
 // Answers questions about external names from the cache or the upstreams. Each call takes an event
 // and the time, and adds what must be done to an output. Sockets, timers and clocks are in
-// UvResolver. One thread.
+// UvResolver. One thread at a time.
 //
 // It answers as a forwarder without state would, which asks the upstreams in order and takes the
 // first usable reply (docs/decisions/0056-asking-in-order.md).
@@ -106,9 +106,6 @@ class Forwarder {
   // gets a stale one if there is one, and otherwise with `optional` SERVFAIL.
   void Ask(const UpstreamQuestion& question, MonotonicTime now, Resolver::Done done,
            ForwarderOutput& out, bool optional = false);
-  // The same for a caller that has just looked in the cache, on this thread.
-  void AskUpstreams(const UpstreamQuestion& question, MonotonicTime now, Resolver::Done done,
-                    ForwarderOutput& out, bool optional);
   // The cached answer is popular, and is to be refreshed before it expires.
   void WantRenewal(const UpstreamQuestion& question);
   // A message has arrived for an exchange. It is overwritten (see ReadUpstreamReply).
@@ -147,12 +144,14 @@ class Forwarder {
     size_t operator()(const QuestionKey& key) const { return key.hash; }
   };
 
+  // Drops what other upstreams than the present ones have answered.
+  void DropOutdated(const UpstreamList& before);
   void Renew(const UpstreamQuestion& question, Step& step);
   UpstreamPlan Plan(const UpstreamQuestion& question, Step& step);
   // Advance must follow.
   Flight& Start(const QuestionKey& key, Step& step);
   void RepeatIfDue(Flight& flight, Step& step);
-  void AddClient(Flight& flight, Resolver::Done&& done, bool optional);
+  void AddClient(Flight& flight, ForwarderOutput::Waiter&& client, bool optional);
   // Makes room for one more client and question.
   void MakeRoom(Step& step);
 
@@ -179,6 +178,8 @@ class Forwarder {
 
   ExchangeContext context_;
   absl::Duration negative_ttl_max_;
+  std::vector<Upstream> recursors_;  // As configured, like the next.
+  std::vector<ForwardZone> forward_zones_;
   UpstreamList upstreams_;
   AnswerCache cache_;
   LivenessProbes liveness_;

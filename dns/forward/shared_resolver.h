@@ -1,15 +1,12 @@
-// The one resolver of the process: a thread of its own that asks the recursors for all DNS threads,
-// so that there is one cache, one view of the recursors, and one question under way whoever asks.
-// What is cached the DNS threads read themselves, without a lock. Where a file names the
-// recursors, it is followed.
+// The one forwarder of the process, so that there is one cache, one view of the recursors, and one
+// query in flight for each question. Each DNS thread does its own UDP I/O. The resolver's thread
+// has the TCP and TLS connections, and follows the files that name recursors.
 #pragma once
 
-#include <cstdint>
 #include <functional>
 #include <memory>
 #include <string>
 
-#include "absl/container/flat_hash_map.h"
 #include "base/loop.h"
 #include "base/loop_mailbox.h"
 #include "base/times.h"
@@ -21,9 +18,9 @@ namespace pharos::dns {
 
 class SharedResolver {
  public:
-  // Each DNS thread has a ResolverClient. Without its own thread, it runs on the loop of the first,
-  // which must then end last.
-  SharedResolver(const ResolverOptions& options, bool has_own_thread);
+  // Each of the DNS `threads` has a ResolverClient. Without its own thread, it runs on the loop of
+  // the first, which must then end last.
+  SharedResolver(const ResolverOptions& options, size_t threads, bool has_own_thread);
   // When all its clients are gone.
   ~SharedResolver();
   SharedResolver(const SharedResolver&) = delete;
@@ -33,6 +30,7 @@ class SharedResolver {
   // thread and waits.
   void Run(const std::function<void(UvResolver&)>& work);
   void Reconfigure(const ResolverOptions& options);
+  SharedForwarder& forwarder() { return forwarder_; }
   // Null if it runs on its first client's loop.
   Loop* own_loop() const { return own_loop_.get(); }
 
@@ -43,8 +41,11 @@ class SharedResolver {
 
   struct Files;
 
+  // On a new client's thread. The first begins the resolver, unless that has its own thread.
+  SharedForwarder& Attach(Loop& loop);
   // On its thread, as everything below.
   void Begin();
+  void Configure();
   void Close(std::function<void()> closed);
   // Has the pool look for changes, as the files' disk may hang.
   void FollowFiles();
@@ -55,6 +56,7 @@ class SharedResolver {
   // Each configuration has its own. While a check is in flight, only that may look into it.
   std::shared_ptr<Files> files_;
   LastNameservers last_;  // What the files named, for the next configuration.
+  SharedForwarder forwarder_;
   std::unique_ptr<LoopTimer> timer_;
   std::unique_ptr<UvResolver> resolver_;
   std::shared_ptr<LoopMailbox> mailbox_;
@@ -62,36 +64,16 @@ class SharedResolver {
 };
 
 // What a DNS thread asks it by.
-class ResolverClient final : public Resolver, private CacheReader {
+class ResolverClient final : public UvResolver {
  public:
   // On the loop's thread. Both are borrowed.
   ResolverClient(SharedResolver& shared, Loop& loop);
   ~ResolverClient() override;
 
-  void Resolve(const UpstreamQuestion& question, MonotonicTime now, Done done) override;
-  void ResolveOptional(const UpstreamQuestion& question, MonotonicTime now, Done done) override;
-  CacheReader* cache_reader() override { return this; }
-  std::optional<UpstreamAnswer> FindCached(const UpstreamQuestion& question) override;
   void Close(std::function<void()> closed) override;
 
-  // What this thread found in the cache, and did not.
-  const CacheCounters& cache_counters() const { return cache_counters_; }
-
  private:
-  const AnswerCache& cache() const override { return shared_.resolver_->shared_cache(); }
-  MonotonicTime Now() const override { return MonotonicTime::Now(); }
-  void WantRenewal(const UpstreamQuestion& question) override;
-
-  void Ask(const UpstreamQuestion& question, Done done, bool optional);
-  void OnAnswer(uint64_t number, const UpstreamAnswer& answer);
-
-  SharedResolver& shared_;
-  const bool hosts_;                            // The resolver is on this thread.
-  const std::shared_ptr<LoopMailbox> mailbox_;  // Answers come by it, also after the end.
-  absl::flat_hash_map<uint64_t, Done> waiting_;
-  uint64_t next_number_ = 0;
-  bool closed_ = false;
-  CacheCounters cache_counters_;
+  SharedResolver* const hosted_;  // Null unless the resolver is on this thread.
 };
 
 }  // namespace pharos::dns

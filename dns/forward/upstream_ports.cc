@@ -49,9 +49,11 @@ struct UpstreamPorts::Port : std::enable_shared_from_this<Port> {
   }
 };
 
-UpstreamPorts::UpstreamPorts(uv_loop_t* loop, UpstreamSocketOwner& owner, absl::Duration age_max)
+UpstreamPorts::UpstreamPorts(uv_loop_t* loop, UpstreamSocketOwner& owner, Totals& totals,
+                             absl::Duration age_max)
     : loop_(loop),
       owner_(owner),
+      totals_(totals),
       age_max_(age_max),
       crowded_at_(static_cast<size_t>(DescriptorLimit()) / 4),
       sweep_(loop),
@@ -103,6 +105,10 @@ UpstreamPorts::PortRef UpstreamPorts::Open(const SocketAddress& upstream, size_t
           const PortRef readable = static_cast<Port*>(poll->data)->shared_from_this();
           readable->ports->OnReadable(readable, status);
         }) == 0);
+  ++open_count_;
+  ++taking_count_;
+  ++totals_.open;
+  ++totals_.taking;
   return port;
 }
 
@@ -113,6 +119,14 @@ bool UpstreamPorts::MayTake(const PortRef& port, uint16_t id) const {
          port->Find(id) == port->sent;
 }
 
+size_t UpstreamPorts::CountSlots() const {
+  if (totals_.open >= 2 * crowded_at_)
+    return 1;  // With many threads, even a few each are too many.
+  if (places_.size() + totals_.open - open_count_ >= crowded_at_) return kPortsWhenCrowded;
+  const size_t of_others = std::min(totals_.taking - taking_count_, kTotalPortsMax);
+  return std::clamp(kTotalPortsMax - of_others, kPortsWhenCrowded, kPortsMax);
+}
+
 bool UpstreamPorts::IsBusy(const Taking& taking) const {
   const PortRef& next = taking.ports[taking.next];
   return next != nullptr && !IsOld(*next);
@@ -121,7 +135,7 @@ bool UpstreamPorts::IsBusy(const Taking& taking) const {
 UpstreamPorts::PortRef UpstreamPorts::Choose(Taking& taking, const SocketAddress& upstream,
                                              uint16_t id) {
   if (!sweeping_) SweepAfter(age_max_);
-  const size_t slots = places_.size() < crowded_at_ ? kPortsMax : kPortsWhenCrowded;
+  const size_t slots = CountSlots();
   PortRef& next = taking.ports[taking.next];
   if (next != nullptr && IsOld(*next)) Retire(PortRef(next));
   if (next == nullptr) {
@@ -283,13 +297,23 @@ void UpstreamPorts::OnReply(const PortRef& port, MutableOctets message) {
 }
 
 void UpstreamPorts::Retire(const PortRef& port) {
-  if (!std::exchange(port->taking, false)) return;
+  if (!port->taking) return;
+  StopTaking(*port);
   taking_[port->upstream].ports[port->slot] = nullptr;
   if (port->waiting == 0) ClosePort(*port);
 }
 
+void UpstreamPorts::StopTaking(Port& port) {
+  if (!std::exchange(port.taking, false)) return;
+  --taking_count_;
+  --totals_.taking;
+}
+
 void UpstreamPorts::ClosePort(Port& port) {
-  port.taking = false;
+  if (!port.poll) return;
+  StopTaking(port);
+  --open_count_;
+  --totals_.open;
   port.poll.Close();
   port.socket = Socket();
 }

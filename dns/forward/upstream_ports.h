@@ -11,6 +11,7 @@
 #include <uv.h>
 
 #include <array>
+#include <atomic>
 #include <cstdint>
 #include <memory>
 #include <optional>
@@ -43,9 +44,15 @@ class UpstreamPorts {
   // Some send more than we offer to take.
   static constexpr size_t kReplyOctetsMax = kMessageOctetsMax;
 
-  // Both are borrowed; what is left on the loop in the end frees itself. OnError may come for many
-  // exchanges at once, as they share a port.
-  UpstreamPorts(uv_loop_t* loop, UpstreamSocketOwner& owner, absl::Duration age_max = kAgeMax);
+  // The ports of all threads, which share the descriptors and the machine's port range.
+  struct Totals {
+    std::atomic<size_t> open{0}, taking{0};
+  };
+
+  // All three are borrowed; what is left on the loop in the end frees itself. OnError may come for
+  // many exchanges at once, as they share a port.
+  UpstreamPorts(uv_loop_t* loop, UpstreamSocketOwner& owner, Totals& totals,
+                absl::Duration age_max = kAgeMax);
   // Tells nobody.
   ~UpstreamPorts();
   UpstreamPorts(const UpstreamPorts&) = delete;
@@ -65,6 +72,8 @@ class UpstreamPorts {
   static constexpr size_t kBatch = 16;
   // In place of kPortsMax, while unanswered queries could use up the file descriptors.
   static constexpr size_t kPortsWhenCrowded = 8;
+  // A thread uses fewer than kPortsMax if the ports of all threads would exceed this.
+  static constexpr size_t kTotalPortsMax = 4 * kPortsMax;
   // Batches read in one turn of the loop.
   static constexpr int kReadsMax = 8;
   // Ports tried for a query where others turn out to be broken: a new one never does.
@@ -92,6 +101,8 @@ class UpstreamPorts {
   PortRef Open(const SocketAddress& upstream, size_t slot);
   // A port to the upstream that takes a query with this id; null: the system has none for us.
   PortRef Choose(Taking& taking, const SocketAddress& upstream, uint16_t id);
+  // How many ports may take queries to one upstream now.
+  size_t CountSlots() const;
   // Whether a new query has to share a port.
   bool IsBusy(const Taking& taking) const;
   // Records the query at the port, and returns its index there.
@@ -110,7 +121,8 @@ class UpstreamPorts {
   void OnReply(const PortRef& port, MutableOctets message);
   // It takes no more queries; it is closed once it waits for no reply.
   void Retire(const PortRef& port);
-  static void ClosePort(Port& port);
+  void StopTaking(Port& port);
+  void ClosePort(Port& port);
   // All that it waits for ends.
   void Fail(const PortRef& port);
   // Calls Sweep later.
@@ -122,6 +134,8 @@ class UpstreamPorts {
 
   uv_loop_t* loop_;
   UpstreamSocketOwner& owner_;
+  Totals& totals_;
+  size_t open_count_ = 0, taking_count_ = 0;  // This thread's part of them.
   const absl::Duration age_max_;
   const size_t crowded_at_;  // Open exchanges.
   SecureRandomBuffer random_;

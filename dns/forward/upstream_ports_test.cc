@@ -10,6 +10,7 @@
 #include <vector>
 
 #include "base/check.h"
+#include "base/descriptors.h"
 #include "dns/wire/types.h"
 
 namespace pharos::dns {
@@ -70,10 +71,12 @@ class UpstreamPortsTest : public testing::Test, public UpstreamSocketOwner {
   UpstreamPortsTest() {
     uv_loop_init(&loop_);
     // No port expires during a test, however slow the machine is.
-    ports_.emplace(&loop_, *this, absl::Hours(1));
+    ports_.emplace(&loop_, *this, totals_, absl::Hours(1));
   }
   ~UpstreamPortsTest() override {
     ports_.reset();
+    EXPECT_EQ(totals_.open, 0u);
+    EXPECT_EQ(totals_.taking, 0u);
     uv_run(&loop_, UV_RUN_DEFAULT);
     EXPECT_EQ(uv_loop_close(&loop_), 0) << "a handle is left open";
   }
@@ -130,6 +133,7 @@ class UpstreamPortsTest : public testing::Test, public UpstreamSocketOwner {
 
   uv_loop_t loop_;
   Recursor recursor_;
+  UpstreamPorts::Totals totals_;
   std::optional<UpstreamPorts> ports_;
   std::vector<std::pair<uint64_t, uint16_t>> messages_;  // Exchange and id.
   std::set<uint64_t> errors_;
@@ -151,7 +155,7 @@ TEST_F(UpstreamPortsTest, ThereAreManyPortsAndEachTakesOnlySoManyQueries) {
 }
 
 TEST_F(UpstreamPortsTest, OnePortAfterTheOtherIsGivenUp) {
-  ports_.emplace(&loop_, *this, absl::ZeroDuration());
+  ports_.emplace(&loop_, *this, totals_, absl::ZeroDuration());
   std::set<uint16_t> seen;
   for (uint64_t exchange = 1; exchange <= 50; ++exchange) {
     seen.insert(Send(exchange).port());
@@ -265,6 +269,24 @@ TEST_F(UpstreamPortsTest, AllQueriesOfABatchLearnThatNobodyListens) {
   while (errors_.size() < 10) Turn();
   EXPECT_EQ(*errors_.begin(), first);
   EXPECT_EQ(*errors_.rbegin(), first + 9);
+}
+
+TEST_F(UpstreamPortsTest, AThreadUsesFewerPortsOnlyIfOthersHaveVeryMany) {
+  for (const auto& [of_others, expected] : {std::pair{768u, 100u}, {1024u, 8u}}) {
+    ports_.emplace(&loop_, *this, totals_, absl::Hours(1));
+    totals_.taking += of_others;
+    std::set<uint16_t> used;
+    for (uint64_t exchange = 1; exchange <= 100; ++exchange) used.insert(Send(exchange).port());
+    EXPECT_EQ(used.size(), expected);
+    totals_.taking -= of_others;
+  }
+}
+
+TEST_F(UpstreamPortsTest, QueriesShareOnePortOnceHalfOfTheDescriptorsArePorts) {
+  const size_t of_others = static_cast<size_t>(DescriptorLimit()) / 2;
+  totals_.open += of_others;
+  EXPECT_EQ(Send(1).port(), Send(2).port());
+  totals_.open -= of_others;
 }
 
 TEST_F(UpstreamPortsTest, ClosedItSendsNothing) {

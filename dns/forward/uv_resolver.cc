@@ -1,171 +1,240 @@
 #include "dns/forward/uv_resolver.h"
 
 #include <algorithm>
+#include <span>
 #include <utility>
 
 #include "base/check.h"
-#include "base/times.h"
 
 namespace pharos::dns {
+namespace {
 
-UvResolver::UvResolver(uv_loop_t* loop, const ResolverOptions& options)
+// Other threads wait for at most this many events.
+constexpr size_t kEventsPerLock = 64;
+// Beyond this, collected UDP replies are handled at once, and an empty vector frees its memory.
+constexpr size_t kCollectedBytesMax = 256 << 10;
+
+template <typename T>
+void ClearForReuse(std::vector<T>& items) {
+  items.clear();
+  if (items.capacity() * sizeof(T) > kCollectedBytesMax) items = std::vector<T>();
+}
+
+template <typename T>
+std::span<T> BatchAt(std::vector<T>& events, size_t first) {
+  return std::span(events).subspan(first, std::min(kEventsPerLock, events.size() - first));
+}
+
+}  // namespace
+
+SharedForwarder::SharedForwarder(const ResolverOptions& options, size_t callers)
+    : forwarder_(options, [this](MutableOctets target) { random_.Fill(target); }),
+      peers_(callers),
+      cache_(forwarder_.cache()) {}
+
+void SharedForwarder::Use(absl::FunctionRef<void(Forwarder&)> work) {
+  const MutexLock lock(mutex_);
+  work(forwarder_);
+}
+
+UvResolver::UvResolver(uv_loop_t* loop, SharedForwarder& shared,
+                       std::shared_ptr<LoopMailbox> mailbox)
     : loop_(loop),
+      shared_(shared),
       timer_(loop),
-      forwarder_(options, [this](MutableOctets target) { random_.Fill(target); }),
-      ports_(loop, *this),
-      tls_(options.tls),
-      read_buffer_(kMessageOctetsMax) {}
+      ports_(loop, *this, shared.ports_),
+      connections_(loop, *this),
+      read_buffer_(kMessageOctetsMax) {
+  handling_.Init(this, uv_idle_init, loop);
+  const MutexLock lock(shared_.mutex_);
+  caller_ = shared_.next_caller_++;
+  shared_.peers_.at(caller_) = {this, std::move(mailbox)};
+}
 
 UvResolver::~UvResolver() { CHECK(!timer_); }
 
-void UvResolver::Resolve(const UpstreamQuestion& question, MonotonicTime /*now*/, Done done) {
-  Ask(question, std::move(done), false);
+void UvResolver::Resolve(const UpstreamQuestion& question, MonotonicTime now, Done done) {
+  Ask(question, now, std::move(done), false);
 }
 
-void UvResolver::ResolveOptional(const UpstreamQuestion& question, MonotonicTime /*now*/,
-                                 Done done) {
-  Ask(question, std::move(done), true);
+void UvResolver::ResolveOptional(const UpstreamQuestion& question, MonotonicTime now, Done done) {
+  Ask(question, now, std::move(done), true);
 }
 
-void UvResolver::Ask(const UpstreamQuestion& question, Done done, bool optional) {
-  if (closing_) return done(UpstreamAnswer());
-  ForwarderOutput out;
-  forwarder_.Ask(question, MonotonicTime::Now(), std::move(done), out, optional);
-  Perform(out);
+void UvResolver::Ask(const UpstreamQuestion& question, MonotonicTime now, Done&& done,
+                     bool optional) {
+  UpstreamAnswer answer;
+  if (closing_) return done(answer);
+  const CacheResult found = cache().Find(question, now, answer, cache_counters_);
+  if (found == CacheResult::kPopular) WantRenewal(question);
+  if (found != CacheResult::kMiss) return done(answer);
+  Asked& asked = Collect().asked.emplace_back(question);
+  asked.done.swap(done);
+  asked.optional = optional;
 }
 
-void UvResolver::AskUpstreams(const UpstreamQuestion& question, MonotonicTime now, Done done,
-                              bool optional) {
-  if (closing_) return done(UpstreamAnswer());
-  ForwarderOutput out;
-  forwarder_.AskUpstreams(question, now, std::move(done), out, optional);
-  Perform(out);
+std::optional<UpstreamAnswer> UvResolver::FindCached(const UpstreamQuestion& question) {
+  UpstreamAnswer answer;
+  if (!cache().FindAtAnyAge(question, Now(), answer, cache_counters_)) return std::nullopt;
+  return answer;
 }
 
 void UvResolver::WantRenewal(const UpstreamQuestion& question) {
-  if (closing_) return;
-  forwarder_.WantRenewal(question);
-  SetTimer();
-}
-
-void UvResolver::Reconfigure(const ResolverOptions& options) {
-  forwarder_.Configure(options);
-  absl::erase_if(dot_, [](const auto& entry) { return entry.second.connection->idle(); });
-  // Those under way go on; they read no files any more.
-  tls_ = TlsClient(options.tls);
+  if (!closing_) Collect().asked.emplace_back(question);
 }
 
 void UvResolver::OnMessage(uint64_t exchange, const SocketAddress& source, MutableOctets message) {
-  // A TLS connection is done with the exchange, and may be destroyed while that stays open.
-  if (!connections_.empty()) {
-    const auto at = connections_.find(exchange);
-    if (at != connections_.end() && at->second.dot != nullptr) connections_.erase(at);
-  }
-  ForwarderOutput out;
-  forwarder_.OnReply(exchange, source, message, MonotonicTime::Now(), out);
-  Perform(out);
+  std::vector<uint8_t>& messages = Collect().messages;
+  events_.received.push_back(
+      {.exchange = exchange, .source = source, .offset = messages.size(), .size = message.size()});
+  messages.insert(messages.end(), message.begin(), message.end());
+  // A connection must not be destroyed in its own callback, and it reads one reply for each query.
+  const size_t bytes = messages.size() + events_.received.size() * sizeof(Received);
+  if (bytes > kCollectedBytesMax && !connections_.Has(exchange)) HandleEvents();
 }
 
 void UvResolver::OnError(uint64_t exchange) {
-  ForwarderOutput out;
-  forwarder_.OnFailure(exchange, MonotonicTime::Now(), out);
-  Perform(out);
+  Collect().received.push_back({.exchange = exchange, .failed = true});
 }
 
-void UvResolver::Perform(ForwarderOutput& out) {
-  size_t closed = 0;
-  for (size_t sent = 0; sent < out.sends.size(); ++sent) {
-    // A send that fails adds to the output: what it ends, and what is tried instead.
-    for (; closed < out.closes.size(); ++closed) EndExchange(out.closes[closed]);
-    // Nothing would close the socket of an exchange that has already ended.
-    if (!forwarder_.IsOpen(out.sends[sent].exchange)) continue;
-    if (!SendTo(out.sends[sent]))
-      forwarder_.OnFailure(out.sends[sent].exchange, MonotonicTime::Now(), out);
-  }
-  for (; closed < out.closes.size(); ++closed) EndExchange(out.closes[closed]);
-  if (!closing_) SetTimer();
-  // Last, as whoever gets an answer may ask the next question at once.
-  for (ForwarderOutput::Delivery& delivery : out.deliveries) {
-    for (const Done& waiter : delivery.waiters) waiter(delivery.answer);
-  }
+UvResolver::Events& UvResolver::Collect() {
+  uv_idle_start(handling_.get(),
+                [](uv_idle_t* idle) { static_cast<UvResolver*>(idle->data)->HandleEvents(); });
+  return events_;
 }
 
-bool UvResolver::SendTo(const ForwarderOutput::Send& send) {
-  if (send.upstream.tls) return SendByTls(send);
-  if (send.transport == Transport::kTcp) return SendByTcp(send);
-  return ports_.Send(send.exchange, send.upstream.address, send.message);
+void UvResolver::HandleEvents() {
+  uv_idle_stop(handling_.get());
+  // An answer may lead to further events.
+  Events events = std::exchange(events_, std::exchange(spare_events_, {}));
+  for (size_t first = 0; first < events.received.size(); first += kEventsPerLock) {
+    Call([&](Forwarder& forwarder, MonotonicTime now, ForwarderOutput& out) {
+      for (const Received& each : BatchAt(events.received, first)) {
+        if (each.failed) {
+          forwarder.OnFailure(each.exchange, now, out);
+        } else {
+          forwarder.OnReply(each.exchange, each.source,
+                            MutableOctets(events.messages).subspan(each.offset, each.size), now,
+                            out);
+        }
+      }
+    });
+  }
+  for (size_t first = 0; first < events.asked.size(); first += kEventsPerLock) {
+    Call([&](Forwarder& forwarder, MonotonicTime now, ForwarderOutput& out) {
+      for (Asked& each : BatchAt(events.asked, first)) {
+        if (each.done == nullptr) {
+          forwarder.WantRenewal(each.question);
+        } else {
+          forwarder.Ask(each.question, now, std::move(each.done), out, each.optional);
+        }
+      }
+    });
+  }
+  ClearForReuse(events.asked);
+  ClearForReuse(events.received);
+  ClearForReuse(events.messages);
+  spare_events_ = std::move(events);
 }
 
-bool UvResolver::SendByTcp(const ForwarderOutput::Send& send) {
-  if (tcp_sockets_ >= kTcpSocketsMax) {
-    tcp_refused_.Add();
-    return false;
+void UvResolver::Call(absl::FunctionRef<void(Forwarder&, MonotonicTime, ForwarderOutput&)> work) {
+  ForwarderOutput out = std::exchange(spare_output_, {});
+  out.caller = caller_;
+  MutexLock lock(shared_.mutex_);
+  Forwarder& forwarder = shared_.forwarder_;
+  const MonotonicTime now = Now();  // Under the lock, so that it never goes back.
+  work(forwarder, now, out);
+  if (shared_.closed_) forwarder.Abandon(out);
+  // Nothing would close the socket of an exchange that has already ended.
+  if (!out.closes.empty()) {
+    std::erase_if(out.sends, [&](const ForwarderOutput::Send& send) ABSL_EXCLUSIVE_LOCKS_REQUIRED(
+                                 shared_.mutex_) { return !forwarder.IsOpen(send.exchange); });
   }
-  UpstreamSocket::Owned socket =
-      UpstreamSocket::Open(loop_, *this, send.exchange, send.upstream.address, send.message);
-  if (socket == nullptr) return false;
-  ++tcp_sockets_;
-  connections_.insert_or_assign(send.exchange, Entry{.socket = std::move(socket)});
-  return true;
+  // Under load the next deadline moves back with every reply. A timer that fires early costs less
+  // than one that is set each time.
+  const MonotonicTime deadline = forwarder.NextDeadline();
+  if (deadline < shared_.timer_deadline_ && !shared_.closed_) {
+    shared_.timer_deadline_ = deadline;
+    shared_.timer_owner_ = caller_;
+    // libuv counts whole milliseconds from the start of the iteration; early is of no use.
+    uv_update_time(loop_);
+    timer_->Once(std::max(deadline - now, absl::ZeroDuration()) + absl::Milliseconds(1),
+                 [this] { OnTimer(); });
+  }
+  lock.Unlock();
+
+  for (const uint64_t exchange : out.closes) EndExchange(exchange);
+  for (const ForwarderOutput::Send& send : out.sends) Send(send);
+  for (ForwarderOutput::Delivery& delivery : out.deliveries) Deliver(delivery);
+  ClearForReuse(out.closes);
+  ClearForReuse(out.sends);
+  ClearForReuse(out.deliveries);
+  spare_output_ = std::move(out);
 }
 
-bool UvResolver::SendByTls(const ForwarderOutput::Send& send) {
-  auto& [number, dot] = dot_[send.upstream];
-  if (std::exchange(number, send.connection) != send.connection && dot != nullptr) {
-    dot->Retire();
-    retired_dot_.push_back(std::exchange(dot, nullptr));
-  }
-  if (dot == nullptr) {
-    UpstreamSocketOwner& owner = *this;
-    dot = std::make_unique<DotConnection>(loop_, tls_, owner, dot_counters_, send.upstream);
-  }
-  if (!dot->Send(send.exchange, send.message)) return false;
-  connections_.insert_or_assign(send.exchange, Entry{.socket = nullptr, .dot = dot.get()});
-  return true;
+template <typename Work>
+void UvResolver::PostTo(Caller caller, Work work) {
+  const SharedForwarder::Peer& peer = shared_.peers_[caller];
+  LoopMailbox::Post(peer.mailbox, [to = peer.resolver, work = std::move(work)] { work(*to); });
 }
 
 void UvResolver::EndExchange(uint64_t exchange) {
-  const auto at = connections_.find(exchange);
-  if (at == connections_.end()) return ports_.Cancel(exchange);
-  DotConnection* const dot = at->second.dot;
-  if (dot == nullptr) --tcp_sockets_;
-  connections_.erase(at);
-  if (dot != nullptr) dot->Cancel(exchange);
+  if (CallerOf(exchange) != caller_) {
+    PostTo(CallerOf(exchange), [exchange](UvResolver& owner) { owner.EndExchange(exchange); });
+  } else if (caller_ == kStreamCaller && connections_.Has(exchange)) {
+    connections_.Cancel(exchange);
+  } else {
+    ports_.Cancel(exchange);
+  }
 }
 
-void UvResolver::SetTimer() {
-  const MonotonicTime deadline = forwarder_.NextDeadline();
-  // Under load the next deadline moves back with every reply. A timer that fires early costs less
-  // than one that is set each time.
-  if (deadline >= timer_deadline_) return;
-  timer_deadline_ = deadline;
-  // libuv counts whole milliseconds from the start of the loop's turn; early is of no use.
-  uv_update_time(loop_);
-  timer_->Once(
-      std::max(deadline - MonotonicTime::Now(), absl::ZeroDuration()) + absl::Milliseconds(1),
-      [this] { OnTimer(); });
+void UvResolver::Send(const ForwarderOutput::Send& send) {
+  if (CallerOf(send.exchange) != caller_) {
+    return PostTo(CallerOf(send.exchange), [send](UvResolver& owner) {
+      // The end of the exchange may have overtaken this.
+      bool is_open = false;
+      owner.shared_.Use([&](Forwarder& forwarder) { is_open = forwarder.IsOpen(send.exchange); });
+      if (is_open) owner.Send(send);
+    });
+  }
+  const bool is_sent = send.transport == Transport::kUdp
+                           ? ports_.Send(send.exchange, send.upstream.address, send.message)
+                           : connections_.Send(send);
+  if (!is_sent) OnError(send.exchange);
+}
+
+void UvResolver::Deliver(ForwarderOutput::Delivery& delivery) {
+  std::shared_ptr<const UpstreamAnswer> copy;
+  for (ForwarderOutput::Waiter& waiter : delivery.waiters) {
+    if (waiter.caller == caller_) {
+      waiter.done(delivery.answer);
+      continue;
+    }
+    if (copy == nullptr) copy = std::make_shared<UpstreamAnswer>(delivery.answer);
+    PostTo(waiter.caller, [done = std::move(waiter.done), copy](UvResolver&) { done(*copy); });
+  }
 }
 
 void UvResolver::OnTimer() {
-  timer_deadline_ =
-      MonotonicTime::InfiniteFuture();  // It has to be set anew, even for the same deadline.
-  // Here, because no callback of a connection is running.
-  std::erase_if(retired_dot_, [](const auto& connection) { return connection->idle(); });
-  ForwarderOutput out;
-  forwarder_.OnTime(MonotonicTime::Now(), out);
-  Perform(out);
+  HandleEvents();  // A reply that has been read is not late.
+  Call([this](Forwarder& forwarder, MonotonicTime now, ForwarderOutput& out)
+           ABSL_EXCLUSIVE_LOCKS_REQUIRED(shared_.mutex_) {
+             if (shared_.timer_owner_ != caller_) return;
+             shared_.timer_deadline_ = MonotonicTime::InfiniteFuture();
+             forwarder.OnTime(now, out);
+           });
 }
 
 void UvResolver::Close(std::function<void()> closed) {
   CHECK(!closing_);
   closing_ = true;
-  ForwarderOutput out;
-  forwarder_.Abandon(out);
-  Perform(out);
-  dot_.clear();
-  retired_dot_.clear();
+  Call([this](Forwarder&, MonotonicTime, ForwarderOutput&)
+           ABSL_EXCLUSIVE_LOCKS_REQUIRED(shared_.mutex_) { shared_.closed_ = true; });
+  HandleEvents();
+  if (const auto& mailbox = shared_.peers_[caller_].mailbox) mailbox->Close();
+  connections_.Close();
   ports_.Close();
-  // In a later turn, as the callback may destroy this while a caller is still in it.
+  // In a later iteration, as the callback may destroy this while a caller is still in it.
   timer_->Once(absl::ZeroDuration(), [this, closed = std::move(closed)] {
     timer_.reset();
     closed();

@@ -1,6 +1,6 @@
-// The forwarder on a libuv loop: sockets, the timer and the clock around dns/forward/forwarder.h.
-// Created, used and closed on the loop's thread; counters, the time and what is cached may be read
-// from any.
+// One thread's sockets, timer and clock around the shared forwarder (dns/forward/forwarder.h). It
+// collects the questions and replies of a loop iteration, passes them to the forwarder under its
+// lock, and does the I/O after releasing it. Created, used and closed on the loop's thread.
 #pragma once
 
 #include <uv.h>
@@ -8,98 +8,131 @@
 #include <cstdint>
 #include <functional>
 #include <memory>
-#include <span>
+#include <optional>
 #include <vector>
 
-#include "absl/container/flat_hash_map.h"
+#include "absl/functional/function_ref.h"
+#include "base/loop_mailbox.h"
+#include "base/mutex.h"
 #include "base/times.h"
-#include "dns/forward/dot_connection.h"
+#include "base/untouched_vector.h"
 #include "dns/forward/forwarder.h"
 #include "dns/forward/resolver.h"
+#include "dns/forward/upstream_connections.h"
 #include "dns/forward/upstream_ports.h"
-#include "dns/forward/upstream_socket.h"
 
 namespace pharos::dns {
 
-class UvResolver : public Resolver, private UpstreamSocketOwner {
- public:
-  // TCP connections to upstreams at one time; a query beyond goes to the next upstream instead.
-  static constexpr size_t kTcpSocketsMax = 256;
+class UvResolver;
 
-  // The loop is borrowed and outlives this.
-  UvResolver(uv_loop_t* loop, const ResolverOptions& options);
+// What the resolvers of all threads share. It outlives them.
+class SharedForwarder {
+ public:
+  // For at most `callers` resolvers. The first is kStreamCaller.
+  SharedForwarder(const ResolverOptions& options, size_t callers);
+
+  // From any thread. DNS threads may wait for `work`.
+  void Use(absl::FunctionRef<void(Forwarder&)> work);
+  // For the calls that need no lock.
+  const AnswerCache& cache() const { return cache_; }
+
+ private:
+  friend class UvResolver;
+  struct Peer {
+    UvResolver* resolver = nullptr;
+    std::shared_ptr<LoopMailbox> mailbox;
+  };
+
+  Mutex mutex_;
+  SecureRandomBuffer random_;  // Only the forwarder uses it.
+  Forwarder forwarder_ ABSL_GUARDED_BY(mutex_);
+  // One caller's timer serves all: that of the last one to bring the deadline forward.
+  MonotonicTime timer_deadline_ ABSL_GUARDED_BY(mutex_) = MonotonicTime::InfiniteFuture();
+  Caller timer_owner_ ABSL_GUARDED_BY(mutex_) = kStreamCaller;
+  bool closed_ ABSL_GUARDED_BY(mutex_) = false;
+  Caller next_caller_ ABSL_GUARDED_BY(mutex_) = kStreamCaller;
+  // By caller. An entry is written once, before any output can name its caller.
+  std::vector<Peer> peers_;
+  UpstreamPorts::Totals ports_;
+  const AnswerCache& cache_;
+};
+
+class UvResolver : public Resolver, public CacheReader, private UpstreamSocketOwner {
+ public:
+  // The loop and `shared` are borrowed. Other resolvers post to the mailbox, which may be null if
+  // there are none.
+  UvResolver(uv_loop_t* loop, SharedForwarder& shared, std::shared_ptr<LoopMailbox> mailbox);
   // After Close has called back.
   ~UvResolver() override;
 
-  bool has_upstreams() const { return forwarder_.has_upstreams(); }
-  // Times are read from a clock of our own that no correction of the wall clock makes jump.
   void Resolve(const UpstreamQuestion& question, MonotonicTime now, Done done) override;
   void ResolveOptional(const UpstreamQuestion& question, MonotonicTime now, Done done) override;
-  // As Forwarder::AskUpstreams.
-  void AskUpstreams(const UpstreamQuestion& question, MonotonicTime now, Done done, bool optional);
-  // As Forwarder::WantRenewal.
-  void WantRenewal(const UpstreamQuestion& question);
-  // From the next question on, as Forwarder::Configure. Connections by TLS that are idle are
-  // closed, and new ones read the files anew.
-  void Reconfigure(const ResolverOptions& options);
-  // Afterwards every question gets SERVFAIL at once.
+  std::optional<UpstreamAnswer> FindCached(const UpstreamQuestion& question) override;
+  CacheReader* cache_reader() override { return this; }
+  // Ends forwarding on all threads, since they may wait for this one's sockets or timer. Afterwards
+  // every question to this one gets SERVFAIL at once.
   void Close(std::function<void()> closed) override;
 
-  // On the loop's thread.
-  AnswerCache& cache() { return forwarder_.cache(); }
-  void ForgetFailures() { forwarder_.ForgetFailures(); }
-  std::span<const UpstreamHandle> upstreams() const { return forwarder_.upstreams(); }
+  const AnswerCache& cache() const override { return shared_.cache(); }
+  MonotonicTime Now() const override { return MonotonicTime::Now(); }
+  void WantRenewal(const UpstreamQuestion& question) override;
 
-  // From any thread.
-  const AnswerCache& shared_cache() const { return forwarder_.cache(); }
-
-  const DotCounters& dot_counters() const { return dot_counters_; }
-  const Counter& tcp_refused() const { return tcp_refused_; }
-  const ForwarderCounters& counters() const { return forwarder_.counters(); }
-  const CacheCounters& cache_counters() const { return forwarder_.cache_counters(); }
+  // Only those of kStreamCaller are used.
+  UpstreamConnections& connections() { return connections_; }
+  // What this thread found in the cache, and did not.
+  const CacheCounters& cache_counters() const { return cache_counters_; }
 
  private:
+  struct Asked {
+    explicit Asked(const UpstreamQuestion& asked) : question(asked) {}
+    UpstreamQuestion question;
+    Done done;  // Null for a renewal.
+    bool optional = false;
+  };
+  struct Received {
+    uint64_t exchange = 0;
+    bool failed = false;
+    SocketAddress source = {};
+    size_t offset = 0, size = 0;  // In `messages`.
+  };
+  struct Events {
+    std::vector<Asked> asked;
+    std::vector<Received> received;
+    std::vector<uint8_t> messages;
+  };
+
   void OnMessage(uint64_t exchange, const SocketAddress& source, MutableOctets message) override;
   void OnError(uint64_t exchange) override;
   MutableOctets ReadBuffer() override { return read_buffer_; }
 
-  void Ask(const UpstreamQuestion& question, Done done, bool optional);
-  // Does what the forwarder wants done.
-  void Perform(ForwarderOutput& out);
-  bool SendTo(const ForwarderOutput::Send& send);
-  bool SendByTcp(const ForwarderOutput::Send& send);
-  bool SendByTls(const ForwarderOutput::Send& send);
+  void Ask(const UpstreamQuestion& question, MonotonicTime now, Done&& done, bool optional);
+  // Where to add an event. HandleEvents follows before the loop next waits.
+  Events& Collect();
+  void HandleEvents();
+  // Calls `work` under the lock, and then performs its output.
+  void Call(absl::FunctionRef<void(Forwarder&, MonotonicTime, ForwarderOutput&)> work);
+  // These three pass on what belongs to another caller.
   void EndExchange(uint64_t exchange);
-  void SetTimer();
+  void Send(const ForwarderOutput::Send& send);
+  void Deliver(ForwarderOutput::Delivery& delivery);
+  template <typename Work>
+  void PostTo(Caller caller, Work work);
   void OnTimer();
 
-  // Where an exchange takes place that is not over UDP: on a connection of its own, or on one by
-  // TLS.
-  struct Entry {
-    UpstreamSocket::Owned socket;
-    DotConnection* dot = nullptr;
-  };
-
   uv_loop_t* loop_;
+  SharedForwarder& shared_;
+  Caller caller_ = kStreamCaller;
   std::optional<LoopTimer> timer_;  // Gone once it is closed.
-  MonotonicTime timer_deadline_ = MonotonicTime::InfiniteFuture();
-  SecureRandomBuffer random_;
-  Forwarder forwarder_;
+  // Runs while there are events, and before the handles that send batches of datagrams.
+  UvHandle<uv_idle_t> handling_;
+  Events events_;
+  Events spare_events_;  // Empty like the next, and kept for its memory.
+  ForwarderOutput spare_output_;
   UpstreamPorts ports_;
-  absl::flat_hash_map<uint64_t, Entry> connections_;  // By exchange.
-  size_t tcp_sockets_ = 0;
-  Counter tcp_refused_;  // Queries that found kTcpSocketsMax reached.
-  TlsClient tls_;
-  DotCounters dot_counters_;
-  struct CurrentDot {
-    uint32_t number = 0;  // As in ForwarderOutput::Send.
-    std::unique_ptr<DotConnection> connection;
-  };
-  absl::flat_hash_map<Upstream, CurrentDot> dot_;
-  // Replaced connections, until no reply is due on them.
-  std::vector<std::unique_ptr<DotConnection>> retired_dot_;
+  UpstreamConnections connections_;
   bool closing_ = false;
-  std::vector<uint8_t> read_buffer_;
+  UntouchedVector<uint8_t> read_buffer_;
+  CacheCounters cache_counters_;
 };
 
 }  // namespace pharos::dns

@@ -152,15 +152,30 @@ class UvResolverTest : public ::testing::Test {
   }
 
   UvResolver& resolver() {
-    if (resolver_ == nullptr) resolver_ = std::make_unique<UvResolver>(&loop_, options_);
+    if (resolver_ == nullptr) {
+      shared_ = std::make_unique<SharedForwarder>(options_, 1);
+      resolver_ = std::make_unique<UvResolver>(&loop_, *shared_, nullptr);
+    }
     return *resolver_;
+  }
+  // There is no other thread.
+  Forwarder& forwarder() {
+    Forwarder* found = nullptr;
+    shared_->Use([&found](Forwarder& locked) { found = &locked; });
+    return *found;
   }
   void Close() {
     if (resolver_ == nullptr) return;
     resolver_->Close([this] { resolver_.reset(); });
     RunUntil([this] { return resolver_ == nullptr; });
   }
-  void RunUntil(const std::function<bool()>& condition) {
+  void RunUntil(std::function<bool()> condition) {
+    // Answers are delivered just before the loop waits.
+    UvHandle<uv_prepare_t> before_wait;
+    uv_prepare_start(before_wait.Init(&condition, uv_prepare_init, &loop_), [](uv_prepare_t* it) {
+      if ((*static_cast<std::function<bool()>*>(it->data))()) uv_stop(it->loop);
+    });
+    uv_unref(reinterpret_cast<uv_handle_t*>(before_wait.get()));
     while (!condition()) ASSERT_NE(uv_run(&loop_, UV_RUN_ONCE), 0) << "nothing left to wait for";
   }
   UpstreamAnswer Resolve(const UpstreamQuestion& question) {
@@ -174,6 +189,7 @@ class UvResolverTest : public ::testing::Test {
   uv_loop_t loop_;
   std::unique_ptr<TestUpstream> first_, second_;
   ResolverOptions options_;
+  std::unique_ptr<SharedForwarder> shared_;
   std::unique_ptr<UvResolver> resolver_;
 };
 
@@ -191,7 +207,7 @@ TEST_F(UvResolverTest, AsksOverUdpAndRemembers) {
   }
   EXPECT_EQ(first_->udp_queries, 1);
   // More is sent only once the first upstream is late.
-  EXPECT_TRUE((second_->udp_queries == 0 && resolver().counters().queries.value() == 1) ||
+  EXPECT_TRUE((second_->udp_queries == 0 && forwarder().counters().queries.value() == 1) ||
               MonotonicTime::Now() - began >= absl::Milliseconds(200));
   EXPECT_EQ(resolver().cache_counters().hits.value(), 1u);
 }
@@ -211,8 +227,8 @@ TEST_F(UvResolverTest, ARefusedConnectionLeadsToTheNextUpstreamAtOnce) {
   first_->Close();
   EXPECT_EQ(Resolve(kWww).rcode, Rcode::kNoError);
   EXPECT_EQ(second_->udp_queries, 1);
-  EXPECT_EQ(resolver().counters().failures.value(), 1u);
-  EXPECT_EQ(resolver().counters().timeouts.value(), 0u);
+  EXPECT_EQ(forwarder().counters().failures.value(), 1u);
+  EXPECT_EQ(forwarder().counters().timeouts.value(), 0u);
 }
 
 TEST_F(UvResolverTest, ASilentUpstreamIsGivenUpInTime) {
@@ -221,7 +237,7 @@ TEST_F(UvResolverTest, ASilentUpstreamIsGivenUpInTime) {
   EXPECT_EQ(Resolve(kWww).rcode, Rcode::kNoError);
   EXPECT_GE(first_->udp_queries, 1);
   EXPECT_EQ(second_->udp_queries, 1);
-  EXPECT_EQ(resolver().counters().timeouts.value(), 1u);
+  EXPECT_EQ(forwarder().counters().timeouts.value(), 1u);
 }
 
 TEST_F(UvResolverTest, ATruncatedReplyIsAskedForOverTcp) {
@@ -239,7 +255,7 @@ TEST_F(UvResolverTest, ATruncatedReplyIsAskedForOverTcp) {
     EXPECT_EQ(Resolve(kWww).answer.size(), 1000u);
   }
   EXPECT_EQ(first_->tcp_queries, 2);
-  EXPECT_EQ(resolver().counters().tcp.value(), 2u);
+  EXPECT_EQ(forwarder().counters().tcp.value(), 2u);
 }
 
 TEST_F(UvResolverTest, ATcpConnectionClosedEarlyLeadsToTheNextUpstream) {
@@ -266,12 +282,12 @@ TEST_F(UvResolverTest, OneAnswerMayAskTheNextQuestion) {
 TEST_F(UvResolverTest, NewUpstreamsAreAskedFromTheNextQuestionOn) {
   Resolve(kWww);
   options_.upstreams = {Upstream{second_->address()}};
-  resolver().Reconfigure(options_);
+  forwarder().Configure(options_);
   Resolve(Ask("other.example."));
   EXPECT_EQ(second_->udp_queries, 1);
   options_.upstreams.clear();
-  resolver().Reconfigure(options_);
-  EXPECT_FALSE(resolver().has_upstreams());
+  forwarder().Configure(options_);
+  EXPECT_FALSE(forwarder().has_upstreams());
   EXPECT_EQ(Resolve(Ask("none.example.")).rcode, Rcode::kServFail);
 }
 

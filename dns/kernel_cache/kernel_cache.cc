@@ -49,11 +49,9 @@ uint32_t FilterHandleOf(const SocketAddress& address) {
 // The answer cache, as another thread than the resolver's reads it.
 class SharedCacheReader final : public CacheReader {
  public:
-  explicit SharedCacheReader(SharedResolver& shared) : shared_(shared) {
-    shared.Run([this](const UvResolver& resolver) { resolver_ = &resolver; });
-  }
+  explicit SharedCacheReader(SharedResolver& shared) : shared_(shared) {}
 
-  const AnswerCache& cache() const override { return resolver_->shared_cache(); }
+  const AnswerCache& cache() const override { return shared_.forwarder().cache(); }
   MonotonicTime Now() const override { return MonotonicTime::Now(); }
   void WantRenewal(const UpstreamQuestion& question) override { wanted_.push_back(question); }
   void SendRenewals() {
@@ -66,7 +64,6 @@ class SharedCacheReader final : public CacheReader {
 
  private:
   SharedResolver& shared_;
-  const UvResolver* resolver_ = nullptr;
   std::vector<UpstreamQuestion> wanted_;
 };
 

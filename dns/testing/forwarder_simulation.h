@@ -170,7 +170,7 @@ class Simulation {
       EXPECT_EQ(open_.erase(exchange), 1u) << "closed what is not open";
     }
     for (const ForwarderOutput::Delivery& delivery : out.deliveries) {
-      for (const Resolver::Done& waiter : delivery.waiters) waiter(delivery.answer);
+      for (const ForwarderOutput::Waiter& waiter : delivery.waiters) waiter.done(delivery.answer);
     }
   }
 

@@ -1,0 +1,46 @@
+#include "dns/forward/upstream_connections.h"
+
+#include <utility>
+
+namespace pharos::dns {
+
+void UpstreamConnections::SetTls(const TlsSettings& settings) {
+  absl::erase_if(dot_, [](const auto& entry) { return entry.second.connection->idle(); });
+  // Those in use go on; they read no more files.
+  tls_ = TlsClient(settings);
+}
+
+bool UpstreamConnections::Send(const ForwarderOutput::Send& send) {
+  if (send.upstream.tls) return SendByTls(send);
+  if (tcp_sockets_ >= kTcpSocketsMax) {
+    tcp_refused_.Add();
+    return false;
+  }
+  UpstreamSocket::Owned socket =
+      UpstreamSocket::Open(loop_, owner_, send.exchange, send.upstream.address, send.message);
+  if (socket == nullptr) return false;
+  ++tcp_sockets_;
+  exchanges_.insert_or_assign(send.exchange, Entry{std::move(socket), nullptr});
+  return true;
+}
+
+bool UpstreamConnections::SendByTls(const ForwarderOutput::Send& send) {
+  auto& [number, dot] = dot_[send.upstream];
+  if (std::exchange(number, send.connection) != send.connection || dot == nullptr) {
+    dot = std::make_shared<DotConnection>(loop_, tls_, owner_, dot_counters_, send.upstream);
+  }
+  if (!dot->Send(send.exchange, send.message)) return false;
+  exchanges_.insert_or_assign(send.exchange, Entry{nullptr, dot});
+  return true;
+}
+
+void UpstreamConnections::Cancel(uint64_t exchange) {
+  const Entry entry = std::move(exchanges_.extract(exchange).mapped());
+  if (entry.dot == nullptr) {
+    --tcp_sockets_;
+  } else {
+    entry.dot->Cancel(exchange);
+  }
+}
+
+}  // namespace pharos::dns
