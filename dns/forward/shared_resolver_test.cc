@@ -7,6 +7,7 @@
 #include <future>
 #include <latch>
 #include <memory>
+#include <optional>
 #include <vector>
 
 #include "base/check.h"
@@ -44,6 +45,18 @@ class Asker {
     Ask(dns::Ask("localhost."), [handled](const UpstreamAnswer&) { handled->set_value(); });
     handled->get_future().wait();
     return records->get_future();
+  }
+  void WaitForTimers() {
+    std::latch fired(1);
+    std::optional<LoopTimer> timer;
+    // The second fires in a later iteration, so the loop has run all its handles.
+    loop_.Post([&] {
+      timer.emplace(loop_.uv()).Once(absl::Milliseconds(1), [&] {
+        timer->Once(absl::Milliseconds(1), [&] { fired.count_down(); });
+      });
+    });
+    fired.wait();
+    loop_.PostAndWait([&] { timer.reset(); });
   }
 
  private:
@@ -138,6 +151,18 @@ TEST_F(SharedResolverThreads, OneReplyAnswersBothWhileTheResolversThreadIsBusy) 
     EXPECT_EQ(first.get(), 1u);
     EXPECT_EQ(second.get(), 1u);
   });
+}
+
+TEST_F(SharedResolverThreads, AThreadKeepsRunningDuringAFlushAndAsksAfterwards) {
+  const auto records = std::make_shared<std::promise<size_t>>();
+  shared_.forwarder().Use([&](Forwarder&) {
+    first_.Ask(Ask("a.example."), [records](const UpstreamAnswer& answer) {
+      records->set_value(answer.answer.size());
+    });
+    first_.WaitForTimers();
+  });
+  Reply(Receive("a.example."), "a.example.");
+  EXPECT_EQ(records->get_future().get(), 1u);
 }
 
 TEST_F(SharedResolverThreads, AnotherThreadsTimerRetransmitsFromTheSamePort) {

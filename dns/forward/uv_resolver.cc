@@ -33,8 +33,10 @@ SharedForwarder::SharedForwarder(const ResolverOptions& options, size_t callers)
       cache_(forwarder_.cache()) {}
 
 void SharedForwarder::Use(absl::FunctionRef<void(Forwarder&)> work) {
+  ++users_;
   const MutexLock lock(mutex_);
   work(forwarder_);
+  --users_;
 }
 
 UvResolver::UvResolver(uv_loop_t* loop, SharedForwarder& shared,
@@ -98,9 +100,18 @@ void UvResolver::OnError(uint64_t exchange) {
 }
 
 UvResolver::Events& UvResolver::Collect() {
-  uv_idle_start(handling_.get(),
-                [](uv_idle_t* idle) { static_cast<UvResolver*>(idle->data)->HandleEvents(); });
+  uv_idle_start(handling_.get(), [](uv_idle_t* idle) {
+    auto* const self = static_cast<UvResolver*>(idle->data);
+    if (!self->Postpone()) self->HandleEvents();
+  });
   return events_;
+}
+
+bool UvResolver::Postpone() {
+  if (shared_.users_ == 0 || closing_) return false;
+  uv_idle_stop(handling_.get());
+  timer_->Once(absl::Milliseconds(1), [this] { OnTimer(); });
+  return true;
 }
 
 void UvResolver::HandleEvents() {
@@ -192,9 +203,10 @@ void UvResolver::Send(const ForwarderOutput::Send& send) {
   if (CallerOf(send.exchange) != caller_) {
     return PostTo(CallerOf(send.exchange), [send](UvResolver& owner) {
       // The end of the exchange may have overtaken this.
-      bool is_open = false;
-      owner.shared_.Use([&](Forwarder& forwarder) { is_open = forwarder.IsOpen(send.exchange); });
-      if (is_open) owner.Send(send);
+      MutexLock lock(owner.shared_.mutex_);
+      if (!owner.shared_.forwarder_.IsOpen(send.exchange)) return;
+      lock.Unlock();
+      owner.Send(send);
     });
   }
   const bool is_sent = send.transport == Transport::kUdp
@@ -216,6 +228,7 @@ void UvResolver::Deliver(ForwarderOutput::Delivery& delivery) {
 }
 
 void UvResolver::OnTimer() {
+  if (Postpone()) return;
   HandleEvents();  // A reply that has been read is not late.
   Call([this](Forwarder& forwarder, MonotonicTime now, ForwarderOutput& out)
            ABSL_EXCLUSIVE_LOCKS_REQUIRED(shared_.mutex_) {

@@ -5,6 +5,7 @@
 
 #include <uv.h>
 
+#include <atomic>
 #include <cstdint>
 #include <functional>
 #include <memory>
@@ -31,7 +32,7 @@ class SharedForwarder {
   // For at most `callers` resolvers. The first is kStreamCaller.
   SharedForwarder(const ResolverOptions& options, size_t callers);
 
-  // From any thread. DNS threads may wait for `work`.
+  // From any thread. `work` may take long: resolvers keep their events meanwhile, and do not wait.
   void Use(absl::FunctionRef<void(Forwarder&)> work);
   // For the calls that need no lock.
   const AnswerCache& cache() const { return cache_; }
@@ -44,6 +45,7 @@ class SharedForwarder {
   };
 
   Mutex mutex_;
+  std::atomic<int> users_{0};  // Calls of Use.
   SecureRandomBuffer random_;  // Only the forwarder uses it.
   Forwarder forwarder_ ABSL_GUARDED_BY(mutex_);
   // One caller's timer serves all: that of the last one to bring the deadline forward.
@@ -108,6 +110,8 @@ class UvResolver : public Resolver, public CacheReader, private UpstreamSocketOw
   void Ask(const UpstreamQuestion& question, MonotonicTime now, Done&& done, bool optional);
   // Where to add an event. HandleEvents follows before the loop next waits.
   Events& Collect();
+  // True while SharedForwarder::Use runs. OnTimer then follows soon.
+  bool Postpone();
   void HandleEvents();
   // Calls `work` under the lock, and then performs its output.
   void Call(absl::FunctionRef<void(Forwarder&, MonotonicTime, ForwarderOutput&)> work);
