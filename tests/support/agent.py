@@ -126,7 +126,8 @@ class Agent:
         return self
 
     def is_ready(self):
-        return dns_client.answers(self.dns_port)
+        # DNS answers a moment before the metrics and the cache's API are connected to it.
+        return dns_client.answers(self.dns_port) and ("==> Starting Pharos" not in self.log() or "==> Pharos agent running!" in self.log())
 
     def __enter__(self):
         self.log_path.unlink(missing_ok=True)
