@@ -57,6 +57,12 @@ bool IsKnown(cluster::CatalogAccess& catalog, const std::string& node) {
   return snapshot->FindNode(registry::LowerCase(node)) != nullptr;
 }
 
+// Whether the start may wait for a write. A write completes only once this agent has caught up,
+// and DNS must not wait for that.
+bool CanWriteAtStart(const cluster::CatalogAccess& catalog) {
+  return catalog.is_leader() || (catalog.has_leader() && catalog.freshness().was_current());
+}
+
 RunnerOptions MakeRunnerOptions(const Config& config) {
   RunnerOptions options;
   options.output_octets_max = static_cast<size_t>(config.checks_config.output_octets_max);
@@ -105,8 +111,8 @@ absl::StatusOr<std::unique_ptr<LocalAgent>> LocalAgent::Start(
     Loop& loop, const Config& config, const std::string& node_id, cluster::CatalogAccess& catalog,
     const Clock& clock, const acl::AccessControl* access, bool goes_on) {
   std::unique_ptr<LocalAgent> agent(new LocalAgent(loop, config, node_id, catalog, clock, access));
-  // Without a leader there is nobody to tell yet; the sync does it later.
-  if (catalog.has_leader() && !IsKnown(catalog, config.node_name)) {
+  // Otherwise the sync does it later.
+  if (CanWriteAtStart(catalog) && !IsKnown(catalog, config.node_name)) {
     const auto announced = std::make_shared<std::promise<void>>();
     const std::future<void> written = announced->get_future();
     catalog.Propose(Announce(agent->node_), agent->tokens_.MakeAuthor(),
@@ -274,9 +280,10 @@ void LocalAgent::Reload(const Config& config) {
         AdoptTags(*there);
     }
     // Once the services of the files are there, too.
-    if (!std::exchange(has_kept_checks_, true)) RestoreChecks(entry);
+    const bool is_starting = !std::exchange(has_kept_checks_, true);
+    if (is_starting) RestoreChecks(entry);
     sync_->Start();
-    if (!catalog_.has_leader()) {
+    if (!(is_starting ? CanWriteAtStart(catalog_) : catalog_.has_leader())) {
       sync_->SyncIn(kRetry);
       return finished->set_value();
     }
