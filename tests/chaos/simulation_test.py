@@ -29,6 +29,7 @@ EXPECTED = {
     "acquires refused: no session": 300, "releases": 150, "releases refused: not the holder": 1100,
     "lock operations of unknown outcome": 500,
     "entries applied without storing": 500, "logs opened again": 40, "read-only starts": 40, "failed writes to files": 5,
+    "other clusters beside the agent's": 8,
 }
 
 

@@ -54,6 +54,13 @@ void Cluster::RollBack() {
 void Cluster::RunOtherCluster(bool is_drill) {
   action_ = is_drill ? "recovery drill" : "second cluster";
   AfterCalm(1'000, [this, is_drill] {
+    // An agent whose own cluster has been wiped is meant to follow the next new one.
+    if (agent_.cluster_id != cluster_id_) {
+      is_calm_ = false;
+      next_step_ = nullptr;
+      return;
+    }
+    ++report_.counts["other clusters beside the agent's"];
     const Server& source = AnyOf(Wanted());
     Server& spare = NewServer();
     spare.is_spare = true;

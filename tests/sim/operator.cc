@@ -227,6 +227,12 @@ void Cluster::Recover() {
 // As a fault of the memory would, behind the log's back.
 void Cluster::Corrupt(Server& server) {
   action_ = "corrupt";
+  // Further faults could spread it to a second server through a snapshot. If that makes a tie, the
+  // servers rightly wait for a restore.
+  if (Wanted().size() % 2 == 0) {
+    is_calm_ = true;
+    EndFaults();
+  }
   cluster::StateMachine& state = server.node().state_machine();
   log::v1::Entry entry;
   kv::v1::Operation& set = *entry.add_requests()->mutable_transaction()->add_operations();
