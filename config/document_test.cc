@@ -13,7 +13,7 @@ namespace pharos::agent {
 namespace {
 
 struct Documented {
-  std::string effect, change;
+  std::string change, description;
 };
 
 // The keys in backquotes of a table row's first cell.
@@ -44,7 +44,8 @@ TEST(ConfigurationDocument, HasEveryKeyAndNoOther) {
   for (const Key& key : ConfigKeys()) {
     const auto found = documented.find(std::string(key.path));
     ASSERT_NE(found, documented.end()) << key.path << " is not in the document";
-    EXPECT_EQ(found->second.effect, key.effect == Effect::kYes ? "yes" : "none yet") << key.path;
+    EXPECT_EQ(found->second.description.starts_with("No effect."), key.effect == Effect::kNone)
+        << key.path;
     EXPECT_EQ(found->second.change, key.change == Change::kReload ? "a reload" : "a restart")
         << key.path;
     documented.erase(found);
