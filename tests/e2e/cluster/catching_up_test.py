@@ -73,6 +73,9 @@ class CatchingUp(unittest.TestCase):
                         "it is not there yet")
                 agent.stop()
                 self.assertEqual(leader.catalog_register(service, 80), 200)
+                if agent in dc.clients:
+                    # A client agent is as current as the server that it follows, and a follower applies a change after the leader.
+                    until(lambda service=service: all(ask(each, service) == wire.NOERROR for each in dc.servers), "every server has it")
                 self.assertNotIn(wire.NXDOMAIN, rcodes_until(agent, service, wire.NOERROR), agent.name)
 
     def test_an_acknowledged_registration_on_a_new_node_resolves(self):
