@@ -4,6 +4,7 @@
 #include <sys/file.h>
 #include <unistd.h>
 
+#include <algorithm>
 #include <cerrno>
 #include <filesystem>
 #include <nlohmann/json.hpp>
@@ -15,6 +16,7 @@
 #include "base/blob.h"
 #include "base/data_file.h"
 #include "base/file.h"
+#include "base/json_body.h"
 #include "base/log.h"
 #include "base/random.h"
 #include "base/status_macros.h"
@@ -27,6 +29,7 @@ namespace {
 using nlohmann::json;
 
 constexpr size_t kFileOctetsMax = size_t{1} << 20;
+constexpr char kKnownServersFile[] = "known-servers.json";
 
 bool IsJsonObject(std::string_view text) { return json::parse(text, nullptr, false).is_object(); }
 
@@ -42,6 +45,29 @@ absl::StatusOr<json> ReadJson(const std::string& directory, const char* name) {
 std::string TextOf(const json& object, const char* name) {
   const auto found = object.find(name);
   return found != object.end() && found->is_string() ? found->get<std::string>() : std::string();
+}
+
+bool IsServerList(std::string_view text) {
+  const json file = json::parse(text, nullptr, false);
+  return file.contains("servers") && std::ranges::all_of(file["servers"], [](const json& server) {
+           return server.contains("raft_id");
+         });
+}
+
+// Up to 0.4.0, the known servers were stored under the name of the operator's file. Read would
+// "repair" an operator's text, so use Peek.
+DataFile FormerServerList(const std::string& directory) {
+  return {directory, "peers.json", {.is_valid = IsServerList, .restore_if_missing = true}};
+}
+
+absl::Status CheckListsOnly(const std::string& node_id, const absl::StatusOr<std::string>& text) {
+  RETURN_IF_ERROR(text.status());
+  const json peers = json::parse(*text, nullptr, false);
+  if (peers.is_array() && peers.size() == 1 && TextOf(peers[0], "id") == node_id)
+    return absl::OkStatus();
+  return absl::InvalidArgumentError(absl::StrFormat(
+      R"(%sexpected this server alone: [{"id": "%s"}])",
+      peers.is_discarded() ? "it is not valid JSON (check its commas and quotes); " : "", node_id));
 }
 
 bool IsEmpty(const std::string& path) {
@@ -239,12 +265,14 @@ absl::Status DataDirectory::FinishReplacingLog() {
 // Consul's operators recover a cluster by writing a list of its servers to this file.
 absl::Status DataDirectory::ReadConsulPeersFile() {
   const std::string path = path_ + "/peers.json";
-  const json peers = json::parse(ReadFile(path, kFileOctetsMax).value_or("{}"), nullptr, false);
-  if (peers.is_object() || peers.is_discarded()) return absl::OkStatus();  // Ours, maybe damaged.
-  absl::Status begun = absl::InvalidArgumentError(
-      absl::StrFormat(R"(expected this server alone: [{"id": "%s"}])", node_id_));
-  if (peers.is_array() && peers.size() == 1 && TextOf(peers[0], "id") == node_id_) {
+  const absl::StatusOr<std::string> text = ReadFile(path, kFileOctetsMax);
+  if (absl::IsNotFound(text.status()) || (text.ok() && IsServerList(*text)))
+    return absl::OkStatus();
+  absl::Status begun = CheckListsOnly(node_id_, text);
+  if (begun.ok()) {
     begun = BeginRecovery(WallTime::Now());
+    // Also if there was nothing to recover: at a later start, it would split a healthy cluster.
+    RETURN_IF_ERROR(RenameDurably(path, path + ".old"));
   }
   if (!begun.ok()) {
     PHAROS_LOG(kError, "agent.server",
@@ -272,7 +300,10 @@ absl::Status DataDirectory::SetClusterId(const std::string& cluster_id) {
 
 std::vector<peer::v1::Server> DataDirectory::LoadPeers() const {
   std::vector<peer::v1::Server> peers;
-  const absl::StatusOr<json> value = ReadJson(path_, "peers.json");
+  // If the former file exists, an older version has run last.
+  const absl::StatusOr<std::string> former = FormerServerList(path_).Peek();
+  const absl::StatusOr<json> value =
+      former.ok() ? ParseJsonBody(*former) : ReadJson(path_, kKnownServersFile);
   if (!value.ok()) return peers;
   const auto list = value->find("servers");
   if (list == value->end() || !list->is_array()) return peers;
@@ -302,8 +333,14 @@ absl::Status DataDirectory::SavePeers(const std::vector<peer::v1::Server>& peers
                     {"datacenter", peer.datacenter()},
                     {"log_version", absl::StrCat(peer.log_version())}});
   }
-  return JsonFile(path_, "peers.json")
-      .Write(json{{"servers", list}}.dump(2, ' ', false, json::error_handler_t::replace) + "\n");
+  RETURN_IF_ERROR(
+      JsonFile(path_, kKnownServersFile)
+          .Write(json{{"servers", list}}.dump(2, ' ', false, json::error_handler_t::replace) +
+                 "\n"));
+  const DataFile former = FormerServerList(path_);
+  return IsServerList(ReadFile(former.path(), kFileOctetsMax).value_or(""))
+             ? former.Remove()
+             : RemoveTree(path_ + "/copies/peers.json");
 }
 
 }  // namespace pharos::cluster

@@ -4,7 +4,8 @@
 //   server.json   {"format": 2, "raft_id": "…", "cluster_id": "…", "node_id": "…", "peak_size":
 //   "…",
 //                 "pending": "recover" or "discard", if the next start has that to do}
-//   peers.json    the servers it knew last, so that it finds them again
+//   known-servers.json  the servers it knew last, so that it finds them again
+//   peers.json    written by an operator, to start a recovery
 //   copies/       of these two (base/data_file.h)
 //   last_contact  the log position at the last orderly stop; the file's time is when a leader last
 //                 confirmed the catalog

@@ -6,6 +6,9 @@
 #include <filesystem>
 #include <fstream>
 
+#include "base/data_file.h"
+#include "base/file.h"
+
 namespace pharos::cluster {
 namespace {
 
@@ -84,6 +87,37 @@ TEST_F(DataDirectoryTest, RecoversFromConsulsPeersFileOnlyIfItNamesThisServerAlo
   EXPECT_TRUE((*Open())->ClearPending().ok());
   EXPECT_FALSE((*Open())->is_recovering());
   EXPECT_EQ((*Open())->cluster_id(), recovered);
+}
+
+TEST_F(DataDirectoryTest, NeverOverwritesAnOperatorsPeersFile) {
+  const DataFile former(path_ + "/raft", "peers.json");
+  for (const char* typed : {R"([{"id": "node-1"},])", R"({"id": "node-1"})",
+                            R"([{"id": "node-2"}])", R"({"servers": [{"id": "node-1"}]})", ""}) {
+    ASSERT_TRUE(former.Write(R"({"servers": [{"raft_id": "7"}]})").ok());
+    std::ofstream(former.path()) << typed;
+    const auto directory = Open();
+    EXPECT_EQ((*directory)->LoadPeers().size(), 1U) << typed;
+    EXPECT_TRUE((*directory)->SavePeers({}).ok());
+    EXPECT_TRUE((*directory)->LoadPeers().empty()) << typed;
+    EXPECT_EQ(ReadFile(former.path(), 100).value_or("gone"), typed);
+  }
+}
+
+TEST_F(DataDirectoryTest, PrefersTheServersThatAnOlderVersionStoredAndMovesThem) {
+  const auto directory = Open();
+  ASSERT_TRUE((*directory)->SavePeers({}).ok());
+  Put("peers.json", R"({"servers": [{"raft_id": "7"}]})");
+  ASSERT_TRUE((*directory)->SavePeers((*directory)->LoadPeers()).ok());
+  EXPECT_FALSE(Exists(path_ + "/raft/peers.json"));
+  EXPECT_EQ((*directory)->LoadPeers().size(), 1U);
+}
+
+TEST_F(DataDirectoryTest, APeersFileWithNothingToRecoverHasNoEffectLater) {
+  ASSERT_TRUE(Open().ok());
+  Put("peers.json", R"([{"id": "node-1"}])");
+  ASSERT_TRUE((*Open())->SetClusterId("c-1").ok());
+  Put("log/segment", "entries");
+  EXPECT_FALSE((*Open())->is_recovering());
 }
 
 TEST_F(DataDirectoryTest, IsOfOneProcessAtATime) {

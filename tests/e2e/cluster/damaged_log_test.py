@@ -12,7 +12,7 @@ DAMAGES = disks.damages("precious")
 # Damage to these loses entries; the others can be repaired from what is left.
 SNAPSHOT, SNAPSHOT_COPY = "log/snapshot-*-*-[1-9]*", "log/snapshot-*-0"
 LOG_FILES = ["log/log.db", "log/log.db-wal", SNAPSHOT]
-OTHER_FILES = ["log/last-write", "server.json", "peers.json", "copies/server.json", "copies/peers.json"]
+OTHER_FILES = ["log/last-write", "server.json", "known-servers.json", "copies/server.json", "copies/known-servers.json"]
 
 
 class DamagedLog(unittest.TestCase):
