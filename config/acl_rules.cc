@@ -7,10 +7,12 @@
 #include "absl/strings/match.h"
 #include "absl/strings/str_cat.h"
 #include "absl/strings/str_format.h"
+#include "absl/strings/str_replace.h"
 #include "absl/strings/strip.h"
 #include "base/status_macros.h"
 #include "config/syntax/hcl.h"
 #include "config/syntax/json_reader.h"
+#include "config/syntax/source_text.h"
 #include "registry/acl_rule.h"
 
 namespace pharos::agent {
@@ -18,9 +20,12 @@ namespace {
 
 constexpr char kSource[] = "rules";
 
-absl::StatusOr<Value> Read(std::string_view text) {
-  const absl::string_view begin =
-      absl::StripLeadingAsciiWhitespace(absl::string_view(text.data(), text.size()));
+absl::StatusOr<Value> Read(std::string_view given) {
+  ASSIGN_OR_RETURN(std::string text, DecodeSourceText(std::string(given)));
+  // Whatever an editor may show as a line break ends a comment, which would otherwise hide rules.
+  absl::StrReplaceAll(
+      {{"\v", "\n"}, {"\f", "\n"}, {"\u0085", "\n"}, {"\u2028", "\n"}, {"\u2029", "\n"}}, &text);
+  const absl::string_view begin = absl::StripLeadingAsciiWhitespace(text);
   absl::StatusOr<Value> tree =
       absl::StartsWith(begin, "{") ? ReadJson(text, kSource, 0) : ReadHcl(text, kSource, 0);
   if (tree.ok()) return tree;
@@ -86,8 +91,15 @@ class RuleReader {
   }
 
   absl::Status AddNamed(const std::string& name, const Value& body) {
-    const std::optional<acl::Level> level = LevelOf(FindIgnoringCase(body, "policy"), resource_);
-    if (!level) return absl::InvalidArgumentError(absl::StrFormat("Invalid %s policy", word_));
+    const Value* const policy = FindIgnoringCase(body, "policy");
+    const std::optional<acl::Level> level = LevelOf(policy, resource_);
+    if (!level) {
+      return absl::InvalidArgumentError(absl::StrFormat(
+          R"(Invalid %s policy: "%s" for "%s" on line %d; expected policy = "read", "write"%s or "deny")",
+          word_, policy == nullptr ? "" : policy->text, name,
+          (policy == nullptr ? body : *policy).at.line,
+          resource_ == acl::Resource::kKey ? R"(, "list")" : ""));
+    }
     Push(name, *level);
     return absl::OkStatus();
   }

@@ -47,10 +47,30 @@ TEST(AclRules, AreReadInEveryFormThatPeopleWrite) {
   for (const auto& row : kRows) EXPECT_EQ(ReadRules(row.text), row.want) << row.text;
 }
 
+TEST(AclRules, NoLineEndingHidesOne) {
+  for (const std::string end : {"\n", "\r\n", "\r", "\v", "\f", "\u0085", "\u2028", "\u2029"}) {
+    EXPECT_EQ(ReadRules("# a" + end + R"(acl = "deny")"), "acl deny");
+    EXPECT_EQ(ReadRules("{ // a" + end + "\"acl\": \"deny\"\n}"), "acl deny");
+  }
+}
+
+TEST(AclRules, NoInvisibleCharacterHidesOne) {
+  for (const char* blank : {"\u00a0", "\u2003", "\u200b", "\u202f", "\u3000", "\ufeff"}) {
+    EXPECT_EQ(ReadRules(absl::StrCat("\n", blank, "key", blank, "\"a", blank,
+                                     R"(" { policy = "deny" })")),
+              absl::StrCat("key a", blank, " deny"));
+  }
+}
+
 TEST(AclRules, AreRefusedWithTheRuleThatIsWrong) {
-  EXPECT_EQ(ReadRules(R"(service "web" { policy = "rw" })"), "Invalid service policy");
-  EXPECT_EQ(ReadRules(R"(service "web" { policy = "list" })"), "Invalid service policy");
-  EXPECT_EQ(ReadRules(R"(key_prefix "a" { })"), "Invalid key_prefix policy");
+  EXPECT_EQ(
+      ReadRules("service \"web\" {\n policy = \"rw\" }"),
+      R"(Invalid service policy: "rw" for "web" on line 2; expected policy = "read", "write" or "deny")");
+  EXPECT_TRUE(ReadRules(R"(service "web" { policy = "list" })")
+                  .starts_with(R"(Invalid service policy: "list")"));
+  EXPECT_EQ(
+      ReadRules(R"(key_prefix "a" { })"),
+      R"(Invalid key_prefix policy: "" for "a" on line 1; expected policy = "read", "write", "list" or "deny")");
   EXPECT_EQ(ReadRules(R"(operator = "admin")"), R"(Invalid operator policy: "admin")");
   EXPECT_TRUE(
       ReadRules(R"(service "web" { policy = "read")").starts_with("Failed to parse ACL rules: "));

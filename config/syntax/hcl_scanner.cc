@@ -9,12 +9,23 @@
 #include "absl/strings/str_cat.h"
 #include "absl/strings/str_format.h"
 #include "base/status_macros.h"
+#include "base/text.h"
 #include "base/utf8.h"
 
 namespace pharos::agent {
 namespace {
 
 bool IsBlank(char c) { return c == ' ' || c == '\t' || c == '\r' || c == '\n'; }
+
+// The length of the Unicode space or invisible character that `text` begins with, or 0. Text that
+// is copied from a web page has them.
+size_t UnicodeBlankLength(std::string_view text) {
+  if (text.starts_with("\u00a0")) return 2;
+  const std::string_view first = text.substr(0, 3);
+  const bool is_blank = (first >= "\u2000" && first <= "\u200d") ||
+                        IsOneOf(first, {"\u202f", "\u205f", "\u2060", "\u3000", "\ufeff"});
+  return is_blank ? first.size() : 0;
+}
 
 bool IsWordOctet(char c) {
   return absl::ascii_isalnum(static_cast<unsigned char>(c)) || c == '_' || c == '-' || c == '.' ||
@@ -96,6 +107,8 @@ absl::Status HclScanner::SkipBlanks() {
   while (!AtEnd()) {
     if (IsBlank(Peek())) {
       Advance();
+    } else if (const size_t length = UnicodeBlankLength(rest()); length > 0) {
+      Advance(length);
     } else if (Peek() == '#' || (Peek() == '/' && Peek(1) == '/')) {
       TakeLine();
     } else if (Peek() == '/' && Peek(1) == '*') {
@@ -118,11 +131,15 @@ std::string_view HclScanner::TakeLine() {
   return line;
 }
 
-bool HclScanner::AtWord() const { return IsWordOctet(Peek()) && !AtEnd(); }
+bool HclScanner::AtWord() const {
+  return IsWordOctet(Peek()) && !AtEnd() && UnicodeBlankLength(rest()) == 0;
+}
 
 std::string_view HclScanner::TakeWord() {
   size_t length = 0;
-  while (IsWordOctet(Peek(length)) && length < rest().size()) ++length;
+  while (IsWordOctet(Peek(length)) && length < rest().size() &&
+         UnicodeBlankLength(rest().substr(length)) == 0)
+    ++length;
   const std::string_view word = rest().substr(0, length);
   Advance(length);
   return word;
