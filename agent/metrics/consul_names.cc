@@ -222,6 +222,10 @@ void AddServer(const TelemetryOptions& options, const cluster::ConsensusCounters
                 consensus.commit);
   adder.Counter("raft.apply", "Catalog changes proposed by this server.",
                 static_cast<double>(consensus.proposals));
+  adder.Counter("raft.state.leader", "Times that this server became the leader.",
+                static_cast<double>(consensus.became_leader));
+  adder.Counter("raft.state.candidate", "Times that this server became a candidate for leader.",
+                static_cast<double>(consensus.became_candidate));
   adder.Gauge("autopilot.healthy",
               "1 if the leader reports all servers healthy; 0 otherwise, or without a leader.",
               consensus.healthy ? 1 : 0);

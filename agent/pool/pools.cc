@@ -56,7 +56,7 @@ Tags MakeTags(const Config& config, const std::string& node_id) {
   tags["port"] = absl::StrCat(config.ports.server);
   tags["raft_vsn"] = "3";
   if (config.ports.serf_wan > 0) tags["wan_join_port"] = absl::StrCat(config.ports.serf_wan);
-  if (config.bootstrap) tags["bootstrap"] = "1";
+  if (config.bootstrap && !config.dev_mode) tags["bootstrap"] = "1";
   if (config.bootstrap_expect > 0) tags["expect"] = absl::StrCat(config.bootstrap_expect);
   return tags;
 }

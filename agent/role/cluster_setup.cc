@@ -163,29 +163,21 @@ cluster::ServerCatalogOptions MakeServerCatalogOptions(const Config& config,
       .upgrade_version_tag = "",
   };
   if (!config.server) return options;
-  if (config.data_dir.empty() && config.ports.server > 0) {
-    const auto port = static_cast<uint16_t>(config.ports.server);
-    options.listen = SocketAddress{.ip = config.bind_addr, .port = port}.ToString();
-    options.tls = tls;
-    options.alone = true;
-  }
   if (config.ports.server > 0) {
     const auto port = static_cast<uint16_t>(config.ports.server);
     options.address = SocketAddress{.ip = config.advertise_addr, .port = port}.ToString();
-  }
-  if (config.data_dir.empty()) return options;
-  options.data_dir = config.data_dir;
-  if (config.ports.server > 0) {
-    const auto port = static_cast<uint16_t>(config.ports.server);
     options.listen = SocketAddress{.ip = config.bind_addr, .port = port}.ToString();
     // Else the pool is joined, and tells of the servers in it.
     if (config.ports.serf_lan <= 0) {
+      options.alone = config.data_dir.empty();
       for (const std::string& join : config.cluster.retry_join) {
         options.join.push_back(JoinAddress(join, config.ports));
       }
     }
   }
   options.tls = tls;
+  if (config.data_dir.empty()) return options;
+  options.data_dir = config.data_dir;
   options.bootstrap = config.bootstrap;
   options.bootstrap_expect = config.bootstrap_expect;
   return options;

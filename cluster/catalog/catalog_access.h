@@ -43,6 +43,7 @@ struct ConsensusCounters {
   std::atomic<uint64_t> verified_index{0}, messages_invalid{0};
   std::atomic<bool> healthy{false}, is_storing{true};
   std::atomic<uint64_t> leader_changes{0}, forwarded{0}, unknown_outcomes{0}, confirm_rounds{0};
+  std::atomic<uint64_t> became_leader{0}, became_candidate{0};
   std::atomic<uint64_t> snapshots_taken{0}, snapshots_installed{0}, snapshots_sent{0};
   std::atomic<uint64_t> messages_dropped{0}, disk_full{0}, snapshots_failed{0};
   std::atomic<uint64_t> log_bytes{0}, proposal_bytes{0}, expired_sessions{0};

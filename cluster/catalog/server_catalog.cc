@@ -108,7 +108,7 @@ absl::Status ServerCatalog::MakeNode(const StoredServer& stored) {
   options.hold = options_.hold;
   options.autopilot = options_.autopilot;
   options.seed = SecureRandomU64();
-  options.makes_images = storage_.has_files();
+  options.makes_images = storage_.is_read();
   RaftNodeHost& host = *this;
   node_ = std::make_unique<RaftNode>(options, storage_.disk(), host);
   node_->state_machine().SetTemporaryDirectory(options_.data_dir);
@@ -262,7 +262,9 @@ void ServerCatalog::Settle() {
   node_->Settle();
   if (own_changes_.has_waiting()) ApplyOwnChanges();
   const bool leads = node_->engine().is_leader();
-  is_leader_.store(leads, std::memory_order_release);
+  if (!is_leader_.exchange(leads, std::memory_order_release) && leads) ++counters_.became_leader;
+  const bool is_candidate = node_->engine().state() == RaftState::kCandidate;
+  if (!std::exchange(is_candidate_, is_candidate) && is_candidate) ++counters_.became_candidate;
   has_leader_.store(node_->engine().leader() != 0, std::memory_order_release);
   lease_end_.store(node_->reads().lease_end());
   is_blocked_.store(node_->lag().is_blocked() || !node_->engine().is_storing(),

@@ -167,6 +167,7 @@ class ServerCatalog : public CatalogAccess, private RaftNodeHost {
   FreshnessTracker freshness_{"agent.server", options_.max_stale};
   LastContact last_contact_;
   bool is_settling_ = false;
+  bool is_candidate_ = false;
   uint64_t last_leader_ = 0;
   bool catching_up_ = false;
   bool are_parts_stale_ = false;  // As `desk_` was told.

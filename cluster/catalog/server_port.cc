@@ -46,7 +46,7 @@ absl::StatusOr<std::unique_ptr<PeerService>> OpenServerPort(const ServerPortPart
                           .handshake_timeout = options.handshake_timeout,
                           .waiting = &parts.agents.counters().connections_waiting},
                          parts.peers, std::move(others));
-  if (service.ok() || !options.alone) return service;
+  if (service.ok() || !options.data_dir.empty()) return service;
   PHAROS_LOG(kWarn, "agent.server", "Other datacenters cannot query this agent: %s",
              std::string(service.status().message()));
   return nullptr;

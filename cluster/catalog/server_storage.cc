@@ -3,7 +3,6 @@
 #include <utility>
 
 #include "absl/strings/str_format.h"
-#include "base/check.h"
 #include "base/log.h"
 #include "base/status_macros.h"
 #include "cluster/catalog/source_report.h"
@@ -29,7 +28,8 @@ absl::StatusOr<StoredServer> ServerStorage::Open(Loop& loop) {
   if (options_.data_dir.empty()) {
     stored.raft_id = NewRaftId();
     disk_ = std::make_unique<MemoryDisk>(
-        nullptr, NowMs, [&loop](std::function<void()> work) { loop.Post(std::move(work)); });
+        is_read() ? &memory_ : nullptr, NowMs,
+        [&loop](std::function<void()> work) { loop.Post(std::move(work)); });
   } else {
     auto files = std::make_unique<FileDisk>(options_.data_dir, MakeSelf(NewRaftId()), loop);
     files_ = files.get();
@@ -89,6 +89,8 @@ Membership::Host ServerStorage::MakeMembershipHost() {
           },
       .yield_raft_id =
           [this](const auto& why) { Observe(Exclusion::kSharedIdentity, cluster_id_, why); },
+      .merge_into =
+          has_files() ? nullptr : std::function([this](const std::string& id) { MergeInto(id); }),
       .leaderless = nullptr};
 }
 
@@ -129,7 +131,8 @@ void ServerStorage::StartEngine(bool bootstrap) {
 }
 
 void ServerStorage::Tick() {
-  if (files_ == nullptr || is_stopping_) return;
+  if (is_stopping_) return;
+  if (files_ == nullptr) return FinishMerge();
   const RaftEngine& engine = node_->engine();
   const bool is_unloaded = node_->Unload();
   if (is_unloaded && std::exchange(is_disk_open_, false)) files_->Close();
@@ -211,6 +214,24 @@ void ServerStorage::Observe(CatalogSource::Exclusion exclusion, const std::strin
   Tick();
 }
 
+void ServerStorage::MergeInto(const std::string& cluster_id) {
+  to_observe_ = cluster_id;
+  node_->Stop(absl::UnavailableError("this server is joining another cluster"));
+}
+
+void ServerStorage::FinishMerge() {
+  if (to_observe_.empty() || !node_->Unload()) return;
+  PHAROS_LOG(
+      kWarn, "agent.server",
+      "Replacing the data of this -dev agent with that of the cluster it has joined: cluster=%s",
+      to_observe_);
+  memory_ = {};
+  SetClusterId(std::exchange(to_observe_, {}));
+  node_->DistrustState();
+  ResetNode(MakeSelf(NewRaftId()), {});
+  StartEngine(false);
+}
+
 absl::Status ServerStorage::AdoptCluster(const std::string& cluster_id) {
   if (files_ == nullptr)
     return absl::FailedPreconditionError("this server is a standalone cluster");
@@ -229,6 +250,7 @@ void ServerStorage::SetClusterId(const std::string& cluster_id) {
 absl::Status ServerStorage::OnClusterId(const std::string& cluster_id) {
   // A recovery that could not be carried out has left the former log.
   if (IsLaterRecovery(cluster_id_, cluster_id)) return absl::OkStatus();
+  if (files_ == nullptr && cluster_id_.empty() && is_read()) SetClusterId(cluster_id);
   if (files_ == nullptr || cluster_id == cluster_id_) return absl::OkStatus();
   if (!cluster_id_.empty()) {
     // Others' messages are compared before, so this is what the server's own log has begun again.
@@ -243,7 +265,7 @@ absl::Status ServerStorage::OnClusterId(const std::string& cluster_id) {
 }
 
 void ServerStorage::OnDiverged(uint64_t index) {
-  CHECK(files_ != nullptr);  // A server in memory has no peers.
+  if (files_ == nullptr) return MergeInto(cluster_id_);
   source_.OnDiverged(MonotonicTime::Now());
   if (source_.is_diverged_again()) return;
   PHAROS_LOG(kError, "agent.server",

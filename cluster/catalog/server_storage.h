@@ -47,6 +47,8 @@ class ServerStorage {
 
   RaftDisk& disk() { return *disk_; }
   bool has_files() const { return files_ != nullptr; }
+  // Whether a later start or another server may read the log and its snapshots.
+  bool is_read() const { return has_files() || (!options_.alone && !options_.listen.empty()); }
   uint64_t disk_bytes() const { return has_files() ? files_->total_bytes() : UINT64_MAX; }
   bool has_started() const { return engine_started_; }  // Also if the engine has stopped since.
   bool has_catalog() const { return node_->state_machine().last_index() > 1; }
@@ -58,6 +60,9 @@ class ServerStorage {
   // Leaves Raft, and follows the leader of that cluster in memory.
   void Observe(CatalogSource::Exclusion exclusion, const std::string& cluster_id,
                const std::string& why);
+  // A server in memory becomes a new, empty member of that cluster.
+  void MergeInto(const std::string& cluster_id);
+  void FinishMerge();
   void SetClusterId(const std::string& cluster_id);
 
   const ServerCatalogOptions& options_;
@@ -67,6 +72,7 @@ class ServerStorage {
   RaftNode* node_ = nullptr;
   RaftTransport* transport_ = nullptr;
   Membership* membership_ = nullptr;
+  LogState memory_;  // The content of a disk in memory.
   std::unique_ptr<RaftDisk> disk_;
   FileDisk* files_ = nullptr;  // The same; null: in memory.
   CatalogSource source_;

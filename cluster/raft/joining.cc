@@ -57,9 +57,9 @@ bool Joining::IsFirst(uint64_t now_ms) const {
   int count = 1;
   for (const auto& [id, heard] : heard_) {
     if (!IsFresh(now_ms, heard) || !heard.blank) continue;
-    if (heard.server.bootstrap_expect() != expected) continue;
-    if (id < self_.raft_id()) return false;
-    ++count;
+    const int theirs = heard.server.bootstrap_expect();
+    if (theirs == expected && id < self_.raft_id()) return false;
+    if (theirs == expected || theirs == 0) ++count;
   }
   return count >= expected;
 }
@@ -107,7 +107,7 @@ std::string Joining::WhyNoElection(uint64_t now_ms, const Own& own) const {
   for (const auto& [id, heard] : heard_) {
     if (!IsFresh(now_ms, heard)) continue;
     if (heard.awaits_leader) waiting += (waiting.empty() ? "" : ", ") + heard.server.name();
-    if (heard.server.bootstrap_expect() == expected) {
+    if (heard.server.bootstrap_expect() == expected || heard.server.bootstrap_expect() == 0) {
       ++found;
       names += ", " + heard.server.name();
     } else {
@@ -122,9 +122,13 @@ std::string Joining::WhyNoElection(uint64_t now_ms, const Own& own) const {
         "cluster, and restore a snapshot",
         waiting);
   }
-  if (expected == 0) {
-    return absl::StrFormat("the cluster is not bootstrapped: bootstrap_expect is not set on %s%s",
+  if (expected == 0 && !differing.empty()) {
+    return absl::StrFormat("the cluster is not bootstrapped: waiting for more servers besides %s%s",
                            names, differing);
+  }
+  if (expected == 0) {
+    return absl::StrFormat("the cluster is not bootstrapped: bootstrap_expect is not set on %s",
+                           names);
   }
   if (found >= expected) return {};
   return absl::StrFormat(
@@ -142,9 +146,13 @@ peer::v1::IntroduceResponse Joining::Answer(uint64_t now_ms, const Own& own,
   answer.set_awaits_leader(AwaitsLeader(own));
   for (const peer::v1::Server& server : own.known) *answer.add_servers() = server;
   const uint64_t from = request.from().raft_id();
-  const bool may_give = request.claim() && !own.started && own.cluster_id.empty() && !bootstrap_ &&
-                        request.from().bootstrap_expect() == self_.bootstrap_expect() &&
-                        from < self_.raft_id() && (!GaveWord(now_ms) || word_to_ == from);
+  // A server without bootstrap_expect starts at once, and never bootstraps a cluster itself.
+  const bool defers = self_.bootstrap_expect() == 0
+                          ? !own.has_state
+                          : !own.started && from < self_.raft_id() &&
+                                request.from().bootstrap_expect() == self_.bootstrap_expect();
+  const bool may_give = request.claim() && defers && own.cluster_id.empty() && !bootstrap_ &&
+                        (!GaveWord(now_ms) || word_to_ == from);
   if (may_give) {
     word_to_ = from;
     word_ms_ = now_ms;

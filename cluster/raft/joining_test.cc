@@ -130,6 +130,27 @@ TEST(Joining, ThreeThatExpectThreeBeginOneCluster) {
   EXPECT_EQ(world.started, (std::vector<uint64_t>{5, 9}));
 }
 
+TEST(Joining, ServersWithoutAnExpectationCount) {
+  World world;
+  world.Add(1, 0, {5});
+  world.Add(5, 3, {1, 9});
+  world.Run(10);
+  EXPECT_TRUE(world.began.empty());
+  world.Add(9, 0, {5});
+  world.Run(10);
+  EXPECT_EQ(world.began, std::vector<uint64_t>{5});
+}
+
+TEST(Joining, ServersWithoutAnExpectationCountForOneClusterOnly) {
+  World world;
+  world.Add(1, 0, {});
+  world.Add(2, 0, {});
+  world.Add(3, 3, {1, 2});
+  world.Add(4, 3, {1, 2});
+  world.Run(20);
+  EXPECT_EQ(world.began.size(), 1U);
+}
+
 TEST(Joining, TwoOfThreeBeginNothing) {
   World world;
   world.Add(1, 3, {1, 2, 3});
