@@ -59,7 +59,8 @@ absl::Status Give(int directory, const char* name, const struct stat& owner, int
 absl::Status GiveToOwnerOf(const std::string& directory) {
   struct stat owner {};
   if (geteuid() != 0) return absl::OkStatus();
-  if (stat(directory.c_str(), &owner) != 0) return OwnerError(directory);
+  if (stat(directory.c_str(), &owner) != 0)
+    return errno == ENOENT ? absl::OkStatus() : OwnerError(directory);
   if (owner.st_uid == 0) return absl::OkStatus();
   // Itself may be a symbolic link, which its administrator has made.
   return Give(AT_FDCWD, (directory + "/.").c_str(), owner, kDepthMax);

@@ -43,7 +43,8 @@ absl::StatusOr<std::unique_ptr<LogFile>> LogFile::Open(const LogFileOptions& opt
                                                        const Clock& clock) {
   std::unique_ptr<LogFile> file(new LogFile(options, clock));
   std::string& path = file->options_.path;
-  if (path.ends_with('/')) path += kFileName;
+  if (std::error_code unknown; path.ends_with('/') || fs::is_directory(path, unknown))
+    path = fs::path(path) / kFileName;
   file->RemoveOld();  // First, because they may have filled the disk.
   RETURN_IF_ERROR(file->OpenFile());
   return file;

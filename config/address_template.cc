@@ -192,6 +192,8 @@ class Expansion {
   }
 
   absl::StatusOr<TemplateValue> Call(const std::string& name, std::vector<TemplateValue> values) {
+    if (name == "or" && !values.empty())
+      return *std::find_if(values.begin(), values.end() - 1, IsTrue);
     Arguments arguments(name, std::move(values));
     ASSIGN_OR_RETURN(TemplateValue result, name.starts_with("Get") ? CallSource(name, arguments)
                                                                    : CallOnList(name, arguments));
@@ -344,7 +346,10 @@ absl::StatusOr<PartialExpansion> ExpandAvailableTemplates(
 absl::StatusOr<std::string> ExpandAddressTemplates(std::string_view text,
                                                    std::span<const InterfaceAddress> interfaces) {
   ASSIGN_OR_RETURN(PartialExpansion expanded, ExpandAvailableTemplates(text, interfaces));
-  if (!expanded.missing.empty()) return Bad(expanded.missing);
+  if (expanded.missing.empty()) return std::move(expanded.text);
+  absl::StripAsciiWhitespace(&expanded.text);
+  // A port is no address.
+  if (expanded.text.empty() || expanded.text.starts_with(':')) return Bad(expanded.missing);
   return std::move(expanded.text);
 }
 

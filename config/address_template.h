@@ -17,7 +17,7 @@ namespace pharos::agent {
 // pipelines (`{{ GetPrivateInterfaces | include "network" "10.0.0.0/8" | attr "address" }}`),
 // variables, `with`, `range`, `if`, `else` and `end`. Text without a template is given back.
 //
-// InvalidArgument, with what was given and expected, for what is no template, for one that gives
+// InvalidArgument, with what was given and expected, for what is no template, if all of them give
 // nothing (with the interfaces there are), and for one that gives more than an address key can
 // hold.
 absl::StatusOr<std::string> ExpandAddressTemplates(std::string_view text,

@@ -61,9 +61,9 @@ void BuildNodeIdentity(const Settings& settings, Config& config) {
 void BuildBootstrapExpect(const Settings& settings, Config& config) {
   const int expected = config.bootstrap_expect;
   if (expected == 0) return;
-  if (config.dev_mode) {
+  if (config.dev_mode && expected > 1) {
     settings.Problem("bootstrap_expect", "'bootstrap_expect > 0' not allowed in dev mode");
-  } else if (config.bootstrap) {
+  } else if (config.bootstrap && expected > 1) {
     settings.Problem("bootstrap_expect",
                      "'bootstrap_expect > 0' and 'bootstrap = true' are mutually exclusive");
   } else if (!config.server && !settings.MayBeElsewhere("server")) {
@@ -102,8 +102,8 @@ void BuildServerMode(const Settings& settings, Config& config) {
 }
 
 void BuildSyslog(const Settings& settings, LogOptions& log) {
-  std::string facility = "LOCAL0";
-  settings.Read("syslog_facility", facility);
+  std::string facility = settings.Text("syslog_facility");
+  if (facility.empty()) facility = "LOCAL0";
   absl::AsciiStrToUpper(&facility);
   if (!IsSyslogFacility(facility)) {
     settings.Problem("syslog_facility",

@@ -38,7 +38,8 @@ std::string BuildDomain(const Settings& settings, std::string_view path, std::st
 
 void BuildDomains(const Settings& settings, Config& config) {
   const std::string alt_domain = config.dns.alt_domain;
-  config.dns.domain = BuildDomain(settings, "domain", config.dns.domain);
+  config.dns.domain = BuildDomain(
+      settings, "domain", config.dns.domain.empty() ? DnsConfig().domain : config.dns.domain);
   if (alt_domain.empty()) return;
   config.dns.alt_domain = BuildDomain(settings, "alt_domain", alt_domain);
   // Such a name would be read as one under the main domain (service.consul is below consul).

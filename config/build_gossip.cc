@@ -1,7 +1,6 @@
 // The gossip pools: where they bind, whom they join, and their key.
 
 #include <cstdint>
-#include <optional>
 #include <utility>
 #include <vector>
 
@@ -19,62 +18,62 @@ namespace {
 
 constexpr absl::Duration kReconnectTimeoutMin = absl::Hours(8);
 
-void BuildBind(const Settings& settings, const std::string& path, IpAddress& bind) {
-  const std::string text = settings.Text(path);
-  if (text.empty()) return;
-  const absl::StatusOr<std::string> expanded =
-      ExpandAddressTemplates(text, settings.machine().interfaces);
-  if (!expanded.ok()) {
-    settings.Problem(path,
-                     absl::StrFormat("%s: %s", path, std::string(expanded.status().message())));
-    return;
-  }
-  if (const std::optional<IpAddress> ip = IpAddress::Parse(*expanded)) {
-    bind = *ip;
-    return;
-  }
-  settings.Problem(
-      path, WithTemplateHint(absl::StrFormat("%s: invalid ip address: %s", path, text), text));
-}
-
-// The agents to join, with what templates give in their place.
-void ExpandJoins(const Settings& settings, const std::string& path,
-                 std::vector<std::string>& addresses) {
+// Expands the templates in a list of agents to join. An entry that cannot be used is skipped,
+// unless the agent `needs_one` and has no other.
+void BuildJoins(const Settings& settings, const std::string& path, int port, bool needs_one,
+                std::vector<std::string>& addresses) {
+  std::vector<std::string> unusable;
+  const auto is_usable = [&](const absl::Status& status, const std::string& text) {
+    if (!status.ok())
+      unusable.push_back(WithTemplateHint(absl::StrCat(path, ": ", status.message()), text));
+    return status.ok();
+  };
   for (const std::string& text : std::exchange(addresses, {})) {
     const absl::StatusOr<std::string> expanded =
         ExpandAddressTemplates(text, settings.machine().interfaces);
-    if (!expanded.ok()) {
-      settings.Problem(path,
-                       absl::StrFormat("%s: %s", path, std::string(expanded.status().message())));
-    } else if (*expanded == text) {
-      addresses.push_back(text);
+    if (!is_usable(expanded.status(), "")) continue;
+    if (net::IsDiscovery(*expanded)) {
+      if (is_usable(net::CheckDiscovery(*expanded), text)) addresses.push_back(*expanded);
+      continue;
+    }
+    std::vector<std::string> words = {*expanded};
+    // The words of `<%= name %>` are no host names.
+    if (FindPlaceholder(*expanded).empty())
+      words = absl::StrSplit(*expanded, absl::ByAnyChar(" \t\n"), absl::SkipEmpty());
+    for (const std::string& word : words) {
+      if (is_usable(gossip::ParseJoinAddress(word, static_cast<uint16_t>(port)).status(), word))
+        addresses.push_back(word);
+    }
+  }
+  for (const std::string& why : unusable) {
+    if (needs_one && addresses.empty()) {
+      settings.Problem(path, why);
     } else {
-      const std::vector<std::string> words =
-          absl::StrSplit(*expanded, absl::ByAnyChar(" \t\n"), absl::SkipEmpty());
-      addresses.insert(addresses.end(), words.begin(), words.end());
+      settings.Warn(path, why + "; skipping this entry");
     }
   }
 }
 
-void BuildJoins(const Settings& settings, const std::string& suffix, uint16_t port,
-                PoolConfig& pool) {
-  for (const auto& [path, list] : {std::pair("start_join" + suffix, &pool.start_join),
-                                   std::pair("retry_join" + suffix, &pool.retry_join)}) {
-    ExpandJoins(settings, path, *list);
-    for (const std::string& address : *list) {
-      const absl::Status valid = net::IsDiscovery(address)
-                                     ? net::CheckDiscovery(address)
-                                     : gossip::ParseJoinAddress(address, port).status();
-      if (valid.ok()) continue;
-      settings.Problem(
-          path,
-          WithTemplateHint(absl::StrFormat("%s: %s", path, std::string(valid.message())), address));
-    }
+void BuildPool(const Settings& settings, const Config& config, bool is_lan, PoolConfig& pool) {
+  const std::string name = is_lan ? "lan" : "wan", suffix = is_lan ? "" : "_wan";
+  const int port = is_lan ? config.ports.serf_lan : config.ports.serf_wan;
+  pool.bind = config.bind_addr;
+  ReadIp(settings, "serf_" + name, pool.bind);
+  BuildJoins(settings, "start_join" + suffix, port, true, pool.start_join);
+  BuildJoins(settings, "retry_join" + suffix, port, is_lan && !config.bootstrap, pool.retry_join);
+  if (gossip::Profile& profile = pool.profile; profile.probe_timeout > profile.probe_interval) {
+    profile.probe_timeout = profile.probe_interval / 2;
+    settings.Warn(
+        "", absl::StrFormat("gossip_%s.probe_timeout is longer than probe_interval; using %s", name,
+                            absl::FormatDuration(profile.probe_timeout)));
   }
+  if (pool.reconnect_timeout == absl::ZeroDuration())
+    pool.reconnect_timeout = PoolConfig().reconnect_timeout;
   if (pool.reconnect_timeout < kReconnectTimeoutMin) {
-    settings.Problem("reconnect_timeout" + suffix,
-                     absl::StrFormat("reconnect_timeout%s must be >= %s", suffix,
-                                     absl::FormatDuration(kReconnectTimeoutMin)));
+    settings.Warn(
+        "reconnect_timeout" + suffix,
+        absl::StrFormat("reconnect_timeout%s is below %s, so a short outage can remove nodes",
+                        suffix, absl::FormatDuration(kReconnectTimeoutMin)));
   }
 }
 
@@ -92,17 +91,8 @@ void CheckEncrypt(const Settings& settings, const GossipConfig& gossip) {
 
 void BuildGossip(const Settings& settings, Config& config) {
   GossipConfig& gossip = config.gossip;
-  for (const auto& [name, pool] :
-       {std::pair<std::string, PoolConfig*>("lan", &gossip.lan), {"wan", &gossip.wan}}) {
-    pool->bind = config.bind_addr;
-    BuildBind(settings, "serf_" + name, pool->bind);
-    if (pool->profile.probe_timeout <= pool->profile.probe_interval) continue;
-    settings.Complain(
-        "gossip_" + name + ".probe_timeout",
-        "is longer than gossip_" + name + ".probe_interval, so probes cannot finish in time");
-  }
-  BuildJoins(settings, "", static_cast<uint16_t>(config.ports.serf_lan), gossip.lan);
-  BuildJoins(settings, "_wan", static_cast<uint16_t>(config.ports.serf_wan), gossip.wan);
+  BuildPool(settings, config, true, gossip.lan);
+  BuildPool(settings, config, false, gossip.wan);
   config.cluster.retry_join =
       gossip.lan.retry_join.empty() ? gossip.lan.start_join : gossip.lan.retry_join;
   // Agents that are looked up are joined by gossip, which then tells of the servers.

@@ -13,9 +13,8 @@ namespace {
 
 constexpr std::string_view kUnixPrefix = "unix://";
 
-// The words of an address key, templates expanded; nullopt if the key is not set or a template
-// gives nothing (which is then a problem). With `missing`, that is accepted if the key has other
-// words, and described there.
+// The words of an address key, templates expanded; nullopt if the key is not set or its templates
+// give nothing at all (which is then a problem). `missing` describes one that gives nothing.
 std::optional<std::vector<std::string>> ReadWords(const Settings& settings, std::string_view path,
                                                   std::string* missing = nullptr) {
   const std::string text = settings.Text(path);
@@ -29,8 +28,14 @@ std::optional<std::vector<std::string>> ReadWords(const Settings& settings, std:
   }
   std::vector<std::string> words =
       absl::StrSplit(expanded->text, absl::ByAnyChar(" \t\n"), absl::SkipEmpty());
-  if (!expanded->missing.empty() && (missing == nullptr || words.empty())) {
-    settings.Problem(path, absl::StrFormat("%s: %s", path, expanded->missing));
+  if (!expanded->missing.empty() && words.empty()) {
+    const std::string message = absl::StrFormat("%s: %s", path, expanded->missing);
+    // The agent works without an address for the WAN, or for the other address family.
+    if (path.starts_with("advertise_addr_")) {
+      settings.Warn(path, message + "; ignoring this key");
+    } else {
+      settings.Problem(path, message);
+    }
     return std::nullopt;
   }
   if (missing != nullptr) *missing = expanded->missing;
@@ -56,20 +61,6 @@ std::optional<IpAddress> ParseIp(const Settings& settings, std::string_view path
     settings.Problem(path, WithTemplateHint(message, text));
   }
   return ip;
-}
-
-// A key that holds one IP address. False if it is not set or wrong.
-bool ReadIp(const Settings& settings, std::string_view path, IpAddress& target) {
-  const std::optional<std::vector<std::string>> words = ReadWords(settings, path);
-  if (!words) return false;
-  if (words->size() != 1) {
-    settings.Problem(
-        path, absl::StrFormat("%s contains %d addresses; expected one", path, words->size()));
-    return false;
-  }
-  const std::optional<IpAddress> ip = ParseIp(settings, path, words->front());
-  if (ip) target = *ip;
-  return ip.has_value();
 }
 
 // A key that holds addresses with blanks between them, or paths of sockets.
@@ -304,7 +295,26 @@ void CheckClashes(const Settings& settings, const Config& config) {
 
 }  // namespace
 
+bool ReadIp(const Settings& settings, std::string_view path, IpAddress& target) {
+  const std::optional<std::vector<std::string>> words = ReadWords(settings, path);
+  if (!words) return false;
+  if (words->size() != 1) {
+    settings.Problem(
+        path, absl::StrFormat("%s contains %d addresses; expected one", path, words->size()));
+    return false;
+  }
+  const std::optional<IpAddress> ip = ParseIp(settings, path, words->front());
+  if (ip) target = *ip;
+  return ip.has_value();
+}
+
 void BuildNetwork(const Settings& settings, Config& config) {
+  // A port that is only a default gives way to one that is configured.
+  Ports& ports = config.ports;
+  if (!settings.Has("ports.grpc_tls") && !settings.Has("addresses.grpc_tls") &&
+      (ports.grpc_tls == ports.grpc || ports.grpc_tls == ports.http ||
+       ports.grpc_tls == ports.https))
+    ports.grpc_tls = -1;
   BuildAddresses(settings, config);
   WarnOfIpv6Alone(settings, config);
   BuildAdvertised(settings, config);

@@ -4,7 +4,7 @@
 #include <initializer_list>
 #include <nlohmann/json.hpp>
 
-#include "absl/container/flat_hash_set.h"
+#include "absl/container/flat_hash_map.h"
 #include "absl/strings/ascii.h"
 #include "absl/strings/str_format.h"
 #include "base/overloaded.h"
@@ -36,24 +36,25 @@ void ReportControls(std::string_view what, std::string_view id, const Position& 
                           EscapeControls(id)));
 }
 
-// Finds ids that were given before.
-class IdsSeen {
- public:
-  IdsSeen(std::string_view what, Problems& problems) : what_(what), problems_(problems) {}
-  void Add(const std::string& id, const Position& at) {
-    ReportControls(what_, id, at, problems_);
-    if (seen_.insert(absl::AsciiStrToLower(id)).second) return;
-    problems_.Add(
-        at, absl::StrFormat(
-                "duplicate %s ID \"%s\"; expected unique IDs (set id when names are the same)",
-                what_, id));
+// As in Consul, the last definition with an ID replaces the earlier ones.
+template <typename Definition>
+std::vector<Definition> LastOfEachId(std::string_view what, std::vector<Definition> all,
+                                     DefinitionNotes& notes) {
+  absl::flat_hash_map<std::string, size_t> positions;
+  std::vector<Definition> kept;
+  for (Definition& each : all) {
+    const auto [found, is_new] = positions.try_emplace(absl::AsciiStrToLower(each.id), kept.size());
+    if (is_new) {
+      kept.push_back(std::move(each));
+      continue;
+    }
+    notes.warnings.push_back(absl::StrFormat(
+        "duplicate %s ID \"%s\"; using the last definition (set id when names are the same)", what,
+        each.id));
+    kept[found->second] = std::move(each);
   }
-
- private:
-  std::string_view what_;
-  Problems& problems_;
-  absl::flat_hash_set<std::string> seen_;
-};
+  return kept;
+}
 
 // Fields that are taken and not used. `what` is the kind of definition.
 void PassUnusedParts(FieldReader& fields, std::string_view what,
@@ -240,7 +241,6 @@ std::vector<ServiceDefinition> ReadServices(const Value* services, bool scripts_
                                             DefinitionNotes& notes) {
   std::vector<ServiceDefinition> definitions;
   if (services == nullptr) return definitions;
-  IdsSeen ids("service", problems);
   for (size_t i = 0; i < services->list.size(); ++i) {
     const Value& value = services->list[i];
     FieldReader fields(value, absl::StrFormat("services[%d]", i), problems);
@@ -249,24 +249,24 @@ std::vector<ServiceDefinition> ReadServices(const Value* services, bool scripts_
       problems.Add(value.at, absl::StrFormat("services[%d]: %s", i, why));
     }
     if (service.name.empty()) continue;
-    ids.Add(service.id, value.at);
+    ReportControls("service", service.id, value.at, problems);
     WarnOfName(service, value.at, names, notes);
     definitions.push_back(std::move(service));
   }
-  return definitions;
+  return LastOfEachId("service", std::move(definitions), notes);
 }
 
 std::vector<CheckDefinition> ReadChecks(const Value* checks, bool scripts_enabled,
                                         Problems& problems, DefinitionNotes& notes) {
   std::vector<CheckDefinition> definitions;
   if (checks == nullptr) return definitions;
-  IdsSeen ids("check", problems);
   for (size_t i = 0; i < checks->list.size(); ++i) {
     const Value& value = checks->list[i];
     const std::string path = absl::StrFormat("checks[%d]", i);
     FieldReader fields(value, path, problems);
     CheckDefinition check;
     const bool all_known = ReadCheckFields(fields, check, notes);
+    if (check.name.empty()) check.name = check.id;
     if (check.name.empty()) {
       problems.Add(value.at, absl::StrFormat("%s: Missing check name", path));
       continue;
@@ -275,10 +275,10 @@ std::vector<CheckDefinition> ReadChecks(const Value* checks, bool scripts_enable
     const std::string_view why_not =
         WhyNotInAFile(check, all_known, fields.all_good(), scripts_enabled);
     if (!why_not.empty()) problems.Add(value.at, absl::StrFormat("%s: %s", path, why_not));
-    ids.Add(check.id, value.at);
+    ReportControls("check", check.id, value.at, problems);
     definitions.push_back(std::move(check));
   }
-  return definitions;
+  return LastOfEachId("check", std::move(definitions), notes);
 }
 
 std::string_view WhyNotACheck(const CheckDefinition& check) {

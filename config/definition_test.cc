@@ -112,8 +112,6 @@ TEST(ReadServices, SaysWhatIsWrong) {
       {"metadata", "services = [{ name = \"a\" meta { \"a b\" = \"2\" } }]",
        "f:1:13: services[0]: Invalid Service Meta: Couldn't load metadata pair ('a b', '2'): Key "
        "contains invalid characters"},
-      {"an id twice", "services = [{ name = \"a\" },\n { name = \"A\" }]",
-       "f:2:2: duplicate service ID \"A\"; expected unique IDs (set id when names are the same)"},
       {"a timed check without interval", "services = [{ name = \"a\" check { http = \"x\" } }]",
        "f:1:32: services[0].checks[0]: Invalid check: Interval must be > 0 for Script, HTTP, or "
        "TCP "

@@ -121,6 +121,7 @@ void ReadAclDatacenter(const Settings& settings, std::string_view key, Config& c
 
 void ReadDefaultPolicy(const Settings& settings, std::string_view key, Config& config) {
   if (key == "acl_default_policy" && settings.Has("acl.default_policy")) return;
+  if (!config.acl.enabled && settings.Text(key).empty()) return;
   settings.Choose(key, absl::AsciiStrToLower(settings.Text(key)),
                   {{"allow", false}, {"deny", true}}, config.acl.deny);
 }
@@ -128,6 +129,7 @@ void ReadDefaultPolicy(const Settings& settings, std::string_view key, Config& c
 void ReadDownPolicy(const Settings& settings, std::string_view key, Config& config) {
   using enum DownPolicy;
   if (key == "acl_down_policy" && settings.Has("acl.down_policy")) return;
+  if (!config.acl.enabled && settings.Text(key).empty()) return;
   settings.Choose(
       key, absl::AsciiStrToLower(settings.Text(key)),
       {{"allow", kAllow}, {"deny", kDeny}, {"extend-cache", kAsKnown}, {"async-cache", kAsKnown}},
@@ -163,6 +165,7 @@ void ReadKeyBytes(const Settings& settings, std::string_view key, Config& config
 }
 
 void ReadContentPath(const Settings& settings, std::string_view key, Config& config) {
+  if (settings.Text(key).empty()) return;
   std::string& path = config.ui.content_path = settings.Text(key);
   if (!IsAlphanumericOr("/-_", path) || path.find_first_not_of('/') == std::string::npos) {
     settings.Complain(

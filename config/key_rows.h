@@ -11,6 +11,7 @@
 #include <vector>
 
 #include "absl/status/statusor.h"
+#include "absl/strings/str_format.h"
 #include "config/config.h"
 #include "config/schema.h"
 #include "config/settings.h"
@@ -58,6 +59,18 @@ template <typename T>
 Key Row(std::string_view path, Change change, MemberOf<T> member, int64_t min, int64_t max) {
   return Custom(path, KeyType::kInt, change, [=](auto& settings, auto key, Config& config) {
     if (const auto number = settings.ReadInt(key, min, max)) member(config) = *number;
+  });
+}
+
+// The same where Consul accepts any integer. One outside the range is replaced by the nearest, or,
+// below a positive `min`, by the default.
+template <typename T>
+Key Clamped(std::string_view path, Change change, MemberOf<T> member, int64_t min, int64_t max) {
+  return Custom(path, KeyType::kInt, change, [=](auto& settings, auto key, Config& config) {
+    const int64_t given = settings.Find(key)->integer;
+    if (given >= min || min <= 0) member(config) = std::clamp(given, min, max);
+    if (given < min || given > max)
+      settings.Warn(key, absl::StrFormat("%s cannot be %d; using %d", key, given, member(config)));
   });
 }
 

@@ -511,9 +511,9 @@ TEST(LoadConfig, RefusesWhatCannotWork) {
        "name, with or without a port, such as 10.0.0.1, [::1]:8301 or server-1:8301"},
       {"a profile of gossip that is none", "gossip_lan { profile = \"quick\" }",
        "-hcl:2:24: gossip_lan.profile is \"quick\"; expected lan, wan, local or fast"},
-      {"a probe that cannot end", "gossip_lan { probe_timeout = \"2s\" }",
-       "-hcl:2:30: gossip_lan.probe_timeout is longer than gossip_lan.probe_interval, so probes "
-       "cannot finish in time"},
+      {"no usable address to join", R"(retry_join = ["provider=gce"])",
+       "-hcl:2:14: retry_join: provider \"gce\" is not supported; expected aws or k8s, or "
+       "exec=COMMAND with a command that prints the addresses"},
       {"encrypt that is no base64", "encrypt = \"<output of keygen>\"",
        "-hcl:2:11: encrypt has invalid key: it is not valid base64"},
       {"log_level", "log_level = \"loud\"",
@@ -543,9 +543,9 @@ TEST(LoadConfig, RefusesWhatCannotWork) {
        "-hcl:2:19: DNS address cannot be a unix socket"},
       {"two listeners on one address", "ports { http = 8600 }",
        "-hcl:2:16: HTTP address 127.0.0.1:8600 already configured for DNS"},
-      {"several at once", "domain = \"\"\nencrypt = \"?\"",
+      {"several at once", "domain = \".\"\nencrypt = \"?\"",
        "2 errors occurred:\n  * -hcl:3:11: encrypt has invalid key: it is not valid base64\n"
-       "  * -hcl:2:10: domain is \"\"; expected a domain name such as \"consul\""},
+       "  * -hcl:2:10: domain is \".\"; expected a domain name such as \"consul\""},
   };
   for (const auto& row : kRows) EXPECT_EQ(Wrong(row.hcl), row.want) << row.shows;
 }
@@ -562,12 +562,46 @@ TEST(LoadConfig, WarnsOfWhatWorksOnlyPartly) {
       {"all addresses, of IPv6 alone", "client_addr = \"[::]\"",
        "\"::\" in client_addr or addresses is IPv6 only, so connections to 127.0.0.1 are refused; "
        "use \"0.0.0.0 ::\" or \"127.0.0.1 ::\""},
+      {"a probe that cannot end", R"(gossip_lan { probe_timeout = "2s" })",
+       "gossip_lan.probe_timeout is longer than probe_interval; using 500ms"},
+      {"an ID twice", R"(services = [{ name = "a" }, { name = "A" }])",
+       "duplicate service ID \"A\"; using the last definition (set id when names are the same)"},
+      {"a short reconnect_timeout", R"(reconnect_timeout = "1h")",
+       "-hcl:2:21: reconnect_timeout is below 8h, so a short outage can remove nodes"},
+      {"a number below its range", "retry_max = -1", "-hcl:2:13: retry_max cannot be -1; using 0"},
+      {"zero for a default", "raft_trailing_logs = 0",
+       "-hcl:2:22: raft_trailing_logs cannot be 0; using 10240"},
       {"two servers", "server = true bootstrap_expect = 2",
        "A cluster with 2 servers will provide no failure tolerance."},
   };
   for (const auto& row : kRows) {
     EXPECT_THAT(Warnings(row.hcl), testing::Contains(row.want)) << row.shows;
   }
+}
+
+TEST(LoadConfig, AcceptsWhatStartsConsul) {
+  const auto loaded =
+      LoadHcl({R"(bootstrap = true bootstrap_expect = 1 domain = "" syslog_facility = ""
+      ports { grpc = 8503 }
+      bind_addr = "{{ GetInterfaceIP `none` }} {{ GetPrivateIP }}"
+      serf_lan = "{{ or (GetInterfaceIP `none`) GetPrivateIP }} "
+      advertise_addr_wan = "{{ GetInterfaceIP `none` }}"
+      retry_join = ["", " a b", "http://c", "provider=gce", "{{ GetInterfaceIP `none` }}:8301"]
+      services = [{ name = "web" port = 1 }, { name = "web" port = 2 }]
+      check { id = "only-id" ttl = "9s" })",
+               R"({"retry_join": [null], "node_meta": {"a": null}})"},
+              /*dev_mode=*/true);
+  ASSERT_TRUE(loaded.ok()) << loaded.status();
+  const Config& config = loaded->config;
+  for (const IpAddress& ip : {config.bind_addr, config.gossip.lan.bind, config.advertise_addr_wan})
+    EXPECT_EQ(ip.ToString(), "10.0.0.5");
+  EXPECT_EQ(config.dns.domain, "consul.");
+  EXPECT_EQ(config.ports.grpc_tls, -1);
+  EXPECT_THAT(config.gossip.lan.retry_join, ElementsAre("a", "b"));
+  EXPECT_THAT(loaded->warnings,
+              testing::Contains(testing::EndsWith("skipping this entry")).Times(3));
+  EXPECT_THAT(config.services, ElementsAre(testing::Field(&ServiceDefinition::port, 2)));
+  EXPECT_THAT(config.checks, ElementsAre(testing::Field(&CheckDefinition::name, "only-id")));
 }
 
 TEST(LoadConfig, AsksWhichOfSeveralPrivateAddressesToUse) {

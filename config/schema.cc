@@ -186,6 +186,7 @@ class SchemaCheck {
     Value list = Value::List(value.at);
     for (size_t i = 0; i < value.list.size(); ++i) {
       const Value& element = value.list[i];
+      if (element.is(Value::Kind::kNull)) continue;
       CheckScalar(absl::StrFormat("%s[%d]", path, i), KeyType::kText, element);
       if (element.is(Value::Kind::kText)) list.list.push_back(element);
     }
@@ -209,6 +210,7 @@ class SchemaCheck {
     const KeyType type = key.type == KeyType::kDurationMap ? KeyType::kDuration : KeyType::kText;
     Value checked = Value::Map(map->at);
     for (const Entry& entry : map->map) {
+      if (entry.value.is(Value::Kind::kNull)) continue;
       CheckScalar(absl::StrFormat("%s[%s]", key.path, entry.key), type, entry.value);
       if (entry.value.is(Value::Kind::kText)) checked.map.push_back(entry);
     }

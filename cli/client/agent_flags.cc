@@ -133,6 +133,7 @@ constexpr AgentFlag kAgentFlags[] = {
     {{"raft-protocol", "version", "Accepted for compatibility; has no effect."},
      "raft_protocol",
      kInt},
+    {{"read-replica", "", "Accepted for compatibility; has no effect."}, "read_replica", kBool},
     {{"recursor", "address", "Upstream DNS server for external names. Repeatable."},
      "recursors",
      kList},

@@ -16,6 +16,8 @@ bool IsOwn(const SocketAddress& upstream, const SocketAddress& listening,
     return upstream.ip == listening.ip ||
            (upstream.ip.IsUnspecified() && listening.ip.IsLoopback());
   }
+  // Docker redirects port 53 of this address to its own resolver.
+  if (upstream == SocketAddress{IpAddress::V4({127, 0, 0, 11}), 53}) return false;
   return loopback || std::ranges::find(local_ips, upstream.ip) != local_ips.end();
 }
 
