@@ -120,7 +120,19 @@ http::UiPage WebInterface::MakePage() const {
 }
 
 void WebInterface::AddAgentRoutes(http::Api& api, const AgentApi& agent) {
-  if (settings_.enabled) http::AddUiPages(api, MakePage());
+  if (settings_.enabled) {
+    http::AddUiPages(api, MakePage());
+  } else {
+    for (const char* path : {"/ui", "/ui/"}) {
+      api.router().Add(
+          http::Method::kGet, path, http::Right::None(),
+          [](const Shared& exchange, const std::string&) {
+            exchange->Respond(http::TextResponse(404,
+                                                 "The web interface is off. Start the agent with "
+                                                 "-ui, or set ui_config { enabled = true }."));
+          });
+    }
+  }
   api.router().Add(http::Method::kGet, "/v1/agent/metrics/history", http::kReadAgent,
                    [this, &api, &agent](const Shared& exchange, const std::string&) {
                      AnswerFromLocal(api, agent, exchange,

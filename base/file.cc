@@ -38,7 +38,9 @@ absl::Status FileError(std::string_view doing, const std::string& path, int erro
       absl::StrFormat("cannot %s %s: %s", doing, path, std::generic_category().message(error));
   if (error == ENOENT) return absl::NotFoundError(message);
   if (error == ENOSPC || error == EDQUOT) return absl::ResourceExhaustedError(message);
-  if (error == EACCES || error == EPERM) return absl::PermissionDeniedError(message);
+  if (error == EACCES || error == EPERM)
+    return absl::PermissionDeniedError(
+        absl::StrFormat("%s (running as user %d)", message, geteuid()));
   return absl::UnavailableError(message);
 }
 

@@ -77,6 +77,13 @@ void LocalRegistry::TakeDefinitions(const Config& config) {
 }
 
 void LocalRegistry::AddService(ServiceDefinition definition, Source source) {
+  if (const std::string& address = definition.address;
+      !address.empty() && !IpAddress::Parse(address) && registry::HostNameWire(address).empty()) {
+    PHAROS_LOG(kWarn, "agent",
+               "The address of service %s is \"%s\", which DNS cannot return; expected an IP "
+               "address or host name, without a port or URL scheme",
+               definition.id, address);
+  }
   FillTaggedAddresses(definition);
   const std::string id = definition.id;
   parts_.maintenance.OnServiceAdded(id);

@@ -1,6 +1,7 @@
 #include "cli/client/api_client.h"
 
 #include <cstdlib>
+#include <iostream>
 #include <optional>
 #include <utility>
 
@@ -11,6 +12,7 @@
 #include "base/status_macros.h"
 #include "base/text.h"
 #include "base/url.h"
+#include "config/syntax/source_text.h"
 #include "http/api/read_options.h"
 
 namespace pharos::agent {
@@ -126,8 +128,15 @@ absl::StatusOr<ApiOptions> ReadApiOptions(const ParsedFlags& parsed, const ReadE
   options.token = value("token", "HTTP_TOKEN");
   const std::string token_file = value("token-file", "HTTP_TOKEN_FILE");
   if (!token_file.empty()) {
-    ASSIGN_OR_RETURN(const std::string token, ReadFile(token_file, kTokenOctetsMax));
-    options.token = std::string(absl::StripAsciiWhitespace(token));
+    ASSIGN_OR_RETURN(std::string token, ReadFile(token_file, kTokenOctetsMax));
+    ASSIGN_OR_RETURN(token, DecodeSourceText(std::move(token)));
+    absl::StripAsciiWhitespace(&token);
+    if (token.empty()) {
+      std::cerr << "Warning: ignoring the empty token file " << token_file
+                << "; expected a SecretID\n";
+    } else {
+      options.token = std::move(token);
+    }
   }
   options.user_and_password = variable("HTTP_AUTH");
   options.ca_file = value("ca-file", "CACERT");

@@ -45,8 +45,8 @@ std::string UnknownCommandMessage(std::string_view parent, std::string_view word
     names.push_back(command.name);
     if (command.name.starts_with(lower)) completions.push_back(command.name);
   }
-  const std::string_view nearest =
-      completions.size() == 1 ? completions[0] : NearestWord(lower, names);
+  std::string_view nearest = completions.size() == 1 ? completions[0] : NearestWord(lower, names);
+  if (parent == "pharos" && IsOneOf(lower, {"start", "run", "serve", "server"})) nearest = "agent";
   const std::string hint =
       nearest.empty() ? "" : absl::StrFormat("; did you mean \"%s %s\"?", parent, nearest);
   return absl::StrFormat("Unknown command \"%s %s\"%s\n\n", parent, word, hint);
@@ -54,6 +54,12 @@ std::string UnknownCommandMessage(std::string_view parent, std::string_view word
 
 int RunCommandLine(std::span<const Command> commands, Arguments arguments, const Streams& streams) {
   std::string_view name = arguments.empty() ? std::string_view() : arguments[0];
+  if (name == "help") {
+    // Only the command's name is passed on: -h has no effect after an operand.
+    std::vector<std::string_view> asked = {"-h"};
+    if (arguments.size() > 1) asked.insert(asked.begin(), arguments[1]);
+    return RunCommandLine(commands, asked, streams);
+  }
   if (IsOneOf(name, {"-h", "-help", "--help"})) {
     streams.out << Usage(commands);
     return kExitOk;
@@ -74,11 +80,14 @@ std::optional<int> ReadCommandFlags(std::string_view usage, std::span<const Flag
     parsed = *std::move(result);
     return std::nullopt;
   }
-  std::ostream& target = result.ok() ? streams.out : streams.err;
-  if (!result.ok()) target << std::string(result.status().message()) << "\n";
-  target << usage << "\n";
-  if (!flags.empty()) target << "\nOptions:\n\n" << FlagsHelp(flags);
-  return result.ok() ? kExitOk : kExitError;
+  if (!result.ok()) {
+    streams.err << result.status().message() << "\n"
+                << usage.substr(0, usage.find("\n\n")) << "\nAdd -h to list the options.\n";
+    return kExitError;
+  }
+  streams.out << usage << "\n";
+  if (!flags.empty()) streams.out << "\nOptions:\n\n" << FlagsHelp(flags);
+  return kExitOk;
 }
 
 }  // namespace pharos::agent

@@ -4,6 +4,7 @@
 #include <optional>
 
 #include "absl/strings/str_format.h"
+#include "base/nearest_word.h"
 #include "base/text.h"
 
 namespace pharos::agent {
@@ -66,8 +67,12 @@ absl::StatusOr<ParsedFlags> ParseFlags(std::span<const Flag> flags,
       return parsed;
     }
     if (flag == nullptr) {
+      std::vector<std::string_view> names;
+      for (const Flag& each : flags) names.push_back(each.name);
+      const std::string_view nearest = NearestWord(name, names);
       return absl::InvalidArgumentError(
-          absl::StrFormat("flag provided but not defined: -%s", name));
+          absl::StrFormat("flag provided but not defined: -%s%s", name,
+                          nearest.empty() ? "" : absl::StrFormat("; did you mean -%s?", nearest)));
     }
     if (flag->is_bool()) {
       if (absl::Status stored = StoreBool(*flag, value, parsed); !stored.ok()) return stored;

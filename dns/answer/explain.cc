@@ -182,9 +182,10 @@ void ExplainCandidates(const Lookup& lookup, const Candidates& candidates) {
       absl::StrAppendFormat(&text, ": excluded, does not have the tag \"%s\"", lookup.question.tag);
     } else if (!registry::IsIncluded(instance.health, candidates.include)) {
       absl::StrAppend(&text, ": excluded, ", FailingChecks(lookup.snapshot, instance));
-    } else if (lookup.query.qtype == RrType::kSrv
-                   ? instance.srv_target == registry::SrvTarget::kNone
-                   : KindFor(instance.dns, lookup.query.qtype) == registry::AddressKind::kNone) {
+    } else if (instance.srv_target == registry::SrvTarget::kNone) {
+      absl::StrAppend(&text, ": healthy, but its address is not an IP address or host name");
+    } else if (lookup.query.qtype != RrType::kSrv &&
+               KindFor(instance.dns, lookup.query.qtype) == registry::AddressKind::kNone) {
       absl::StrAppend(&text, ": healthy, but has no address for this record type");
     } else {
       absl::StrAppend(&text, ": included");

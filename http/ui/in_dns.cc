@@ -36,14 +36,15 @@ InDns::InDns(const dns::AnswerConfig& config, const SeenService& service,
 }
 
 bool InDns::Has(const registry::Instance& instance) const {
-  if (instance.srv_target == registry::SrvTarget::kNone || !WhyHidden(instance).empty())
-    return false;
-  return registry::IsIncluded(instance.health, include_);
+  return WhyHidden(instance).empty() && registry::IsIncluded(instance.health, include_);
 }
 
 std::string_view InDns::WhyHidden(const registry::Instance& instance) const {
   if (!is_label_)
     return "A service name that contains a dot or exceeds 63 bytes cannot be queried through DNS";
+  if (instance.srv_target == registry::SrvTarget::kNone)
+    return "The address is not an IP address or host name. Register it without a port or URL "
+           "scheme";
   if (questions_ == nullptr || acl::Sees(*questions_, instance)) return {};
   return "The agent's DNS token (acl.tokens.dns, or default) cannot read the service or its node";
 }

@@ -6,7 +6,7 @@ import { clock } from './format';
 import { retryNow, type PageState, type Read } from './live';
 import { LogIn, logInLink } from './login';
 import { Button, Mark, Nothing, Top } from './parts';
-import { withoutLeader } from './words';
+import { WithoutLeader } from './leaderless';
 
 interface Props<T> {
   read: Read<T>;
@@ -45,7 +45,7 @@ export function Notice({ page, dc, clusterLink }: { page: PageState; dc: string;
         <Mark state="critical" /><strong>{remote ? `Datacenter ${dc} is not responding.` : headlines[fault.kind]}</strong>
         <span>
           {page.at && `Showing data from ${clock(page.at)}. `}
-          {fault.kind === 'leaderless' ? <>{withoutLeader}; writes are unavailable. <a href={clusterLink}>Cluster</a></> : `${fault.message} `}
+          {fault.kind === 'leaderless' ? <><WithoutLeader dc={dc} /><a href={clusterLink}>Cluster</a></> : `${fault.message} `}
           {fault.kind === 'expired' ? <a href={logInLink(dc)}>Log in again</a> : fault.kind !== 'leaderless' && <Button class="plain" onClick={retryNow}>Retry now</Button>}
         </span>
       </div>

@@ -9,8 +9,6 @@ export function nameOf(service: string, dc: string, tag = ''): string {
   return `${tag ? `${tag}.` : ''}${service}.service.${dc === agent.Datacenter ? '' : `${dc}.`}${agent.Domain}`;
 }
 
-export const withoutLeader = `DNS keeps serving the last known data${agent.OnDemand ? ' for names that this on-demand agent has cached, and returns SERVFAIL for others' : ''}`;
-
 /** What clients get of what is wrong: a word in front, which may be loud, and the rest. */
 export function gets(problem: Problem, partial?: boolean): [string, string, boolean] {
   const [front, rest, loud] = getsOfAll(problem);

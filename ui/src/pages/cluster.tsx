@@ -10,7 +10,6 @@ import { to, type Route } from '../route';
 import type { Health, Member, PageOf, InstanceRow } from '../shapes';
 import { Shown } from '../shown';
 import { useTitle } from '../title';
-import { withoutLeader } from '../words';
 import { Datacenters } from './datacenters';
 
 const statuses: Record<number, 'alive' | 'leaving' | 'left' | 'failed'> = { 1: 'alive', 2: 'leaving', 3: 'left', 4: 'failed' };
@@ -114,7 +113,7 @@ export function Cluster({ route }: { route: Route }) {
   return (
     <>
       <Top title={title} actions={actions}>
-        {leaderless && `Unless an election is in progress, quorum is lost. Writes fail, and ${withoutLeader}.`}
+        {leaderless && 'Unless an election is in progress, the servers have no quorum.'}
         {leader && `Fault tolerance: ${tolerance}. Without a quorum, writes fail and DNS keeps serving the last known data. ${mayRun ? '' : whyNot}`}
       </Top>
       {leaderless && <QuorumLost />}

@@ -1,0 +1,42 @@
+"""A new user's mistakes get a short answer that names the cause."""
+import unittest
+
+from tests import support
+from tests.support import Agent
+
+
+class Mistakes(unittest.TestCase):
+    @classmethod
+    def setUpClass(cls):
+        cls.agent = cls.enterClassContext(Agent(mode="server"))
+
+    def test_commands_and_options(self):
+        self.assertEqual(self.agent.cli("help"), self.agent.cli("-h"))
+        self.assertEqual(self.agent.cli("help", "agent"), self.agent.cli("agent", "-h"))
+        self.assertIn('did you mean "pharos agent"', self.agent.cli("start")[1])
+        self.assertEqual(self.agent.cli("agent", "-datadir=x"), (1, "flag provided but not defined: -datadir; did you mean -data-dir?\n"
+                                                                    "Usage: pharos agent [options]\nAdd -h to list the options.\n"))
+
+    def test_an_empty_token_file(self):
+        self.agent.write("token", "\n")
+        status, said = self.agent.cli("members", f"-token-file={self.agent.folder}/token")
+        self.assertEqual(status, 0)
+        self.assertIn(f"the empty token file {self.agent.folder}/token", said)
+
+    def test_the_web_interface_is_off(self):
+        status, said = self.agent.ask("GET", "/ui/")
+        self.assertEqual(status, 404)
+        self.assertIn("with -ui", said)
+
+    def test_an_address_with_a_port_or_scheme(self):
+        for address in "10.0.0.8:25", "http://10.0.0.7":
+            self.agent.register("mail", address)
+            self.agent.wait_for_log(f'service mail is "{address}"')
+            row, = self.agent.get("ui/problems")["Rows"]
+            self.assertEqual((row["Hidden"], row["Critical"]), (1, 0))
+            for said in row["Output"], self.agent.cli("explain", "mail.service.consul", one_line=True)[1]:
+                self.assertIn("is not an IP address or host name", said)
+
+
+if __name__ == "__main__":
+    support.main()
