@@ -5,14 +5,12 @@
 #include <iostream>
 #include <string>
 #include <string_view>
-#include <utility>
 #include <vector>
 
 #include "base/deadlock_detection.h"
 #include "base/process_arguments.h"
 #include "cli/client/command.h"
 #include "cli/completion.h"
-#include "cli/image_entry.h"
 #include "cli/process_one.h"
 
 namespace pharos::agent {
@@ -75,12 +73,8 @@ int main(int argc, char** argv) {
   pharos::DisableDeadlockDetection();
   pharos::TakeProcessArguments(argc, argv);
   const std::vector<std::string>& all = pharos::ProcessArguments();
-  std::vector<std::string> words(all.begin() + (all.empty() ? 0 : 1), all.end());
-  if (!all.empty() && pharos::agent::IsImageEntry(all[0])) {
-    words = pharos::agent::ImageArguments(std::move(words));
-  }
-  if (!words.empty() && words[0] == "agent") pharos::agent::ForkIfProcessOne();
-  const std::vector<std::string_view> arguments(words.begin(), words.end());
+  const std::vector<std::string_view> arguments(all.begin() + (all.empty() ? 0 : 1), all.end());
+  if (!arguments.empty() && arguments[0] == "agent") pharos::agent::ForkIfProcessOne();
   return pharos::agent::RunCommandLine(pharos::agent::kCommands, arguments,
                                        {.out = std::cout, .err = std::cerr});
 }

@@ -6,9 +6,13 @@ cd "$(dirname "${BASH_SOURCE[0]}")/.."
 # An ordinary user's PATH lacks the servers and network tools that tests run.
 PATH=$PATH:/usr/sbin
 
+# macOS has no such file.
+# shellcheck disable=SC1091
+os_release() { [ ! -r /etc/os-release ] || (. /etc/os-release && echo "${!1:-}"); }
+system_name=$(os_release PRETTY_NAME)
+system_name=${system_name:-$(uname -s)}
 # The Debian release, and the version of LLVM that is used on it.
-# shellcheck disable=SC1091,SC2034
-debian=$(. /etc/os-release && echo "${VERSION_CODENAME:-}")
+debian=$(os_release VERSION_CODENAME)
 # shellcheck disable=SC2034
 if [ "$debian" = trixie ]; then llvm=19; else llvm=14; fi
 
@@ -21,10 +25,16 @@ die() {
   exit 2
 }
 
+is_debian() { [ "$debian" = bookworm ] || [ "$debian" = trixie ]; }
+require_debian() {
+  is_debian || die "this is $system_name; expected Debian 12 or 13. To build in a container, see docs/guides/containers.md"
+}
+
 # Chooses what to build for; without an argument, this machine. For a cross build it sets the suffix of its folders,
 # the prefix of its tools, and the Debian root with its libraries. All three are empty otherwise.
 # shellcheck disable=SC2034
 choose_architecture() {
+  require_debian
   architecture=${1:-$(dpkg --print-architecture)} cross='' tools='' sysroot=''
   [ "$architecture" != "$(dpkg --print-architecture)" ] || return 0
   [ "$architecture" = arm64 ] || die "the architecture is \"$architecture\"; expected arm64 or that of this machine"

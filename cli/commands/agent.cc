@@ -260,6 +260,7 @@ absl::Status AgentRun::Start(const LoadedConfig& loaded) {
   restart_.Finish();
   if (is_restart) manager_.ExtendWatchdog(absl::ZeroDuration());
   agent_->LogStarted();
+  PHAROS_LOG(kInfo, "agent", "Consul agent running! (Pharos logs this for tools that wait for it)");
   WriteToStandardOutput("==> Pharos agent running!\n");
   ShowStatus();
   manager_.Ready();

@@ -226,7 +226,7 @@ Runner CertCreateCommand() {
 }
 
 // Where the files belong, and the configuration that names them there, as in the guide
-// docs/guides/first-cluster.md. `server` and `client` name the first new certificate of each kind,
+// docs/guides/secure-cluster.md. `server` and `client` name the first new certificate of each kind,
 // or are empty.
 std::string Advice(const Holder& holder, const std::string& server, const std::string& client) {
   const std::string authority = AuthorityName(holder.domain);

@@ -4,6 +4,9 @@ x-server: &server
   image: pharos
   read_only: true
   cap_drop: [ALL]
+  healthcheck:
+    test: [CMD, curl, -fsS, "http://127.0.0.1:8500/v1/dns/ready"]
+    interval: 5s
   command:
     - agent
     - -data-dir=/data

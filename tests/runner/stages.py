@@ -26,7 +26,7 @@ RELEASE = ["agent/pharos", "bench/catalog_agent/catalog_agent", "bench/instructi
 # Tests start in this order once their builds are done: the unit tests, then those that wait longest for a build.
 STAGES = ["unit", "races", "system", "sanitized", "instructions", "everything", "chaos", "failures", "kubernetes", "kubelets",
           "consul", "slow", "e2e", "conformance", "bpf", "static", "lint", "analyze", "asan", "tsan", "fuzz", "arm64", "soak",
-          "released", "deadlines"]
+          "image", "released", "deadlines"]
 # Those that stretch the agent's fixed timeouts; see base/timeout_factor.h.
 STRETCHED_STAGES = ["slow", "e2e", "conformance", "bpf", "sanitized"]
 DEFAULT_STAGES = ["unit", "conformance", "e2e"]
@@ -73,7 +73,7 @@ class Plan:
 
     @functools.cached_property
     def tools(self):
-        return Job("setup", "setup/packages", ["scripts/setup", "system-packages" if {"system", "released"} & set(self.stages) else "test"])
+        return Job("setup", "setup/packages", ["scripts/setup", "system-packages" if {"system", "image", "released"} & set(self.stages) else "test"])
 
     @functools.cached_property
     def programs(self):
@@ -135,7 +135,7 @@ class Plan:
         scripts = [str(path) for folder in (".ci", "scripts") for path in sorted((ROOT / folder).iterdir())
                    if path.is_file() and any(mark in path.read_text().partition("\n")[0] for mark in ("bash", "shellcheck shell"))]
         checks = {"format": ["scripts/format", "--check"], "ui": ["ui/lint"],
-                  "scripts": ["shellcheck", "-x", "-P", "SCRIPTDIR", *scripts, "debian/service-hook"],
+                  "scripts": ["shellcheck", "-x", "-P", "SCRIPTDIR", *scripts, "debian/service-hook", "cli/image/docker-entrypoint.sh"],
                   **{name: [f"scripts/check-{name}"] for name in ("file-access", "includes", "lifetimes", "proto", "python")}}
         # The build installs the packages of ui/ too, which must not happen twice at once.
         needs = [self.tools if self.stages == ["static"] else self.programs]
@@ -230,6 +230,10 @@ class Plan:
                       [self.tools], slots=1)
         return self.agent_files("system", [self.machines, browser, self.packages, self.real_consul, self.libraries], slots=2,
                                 env={"PACKAGES": str(PACKAGES)})
+
+    def image(self):
+        # Unlike the tests, the build has the machine's network.
+        return self.files("image", [Job("build", "build/image", [*IDLE, *PYTHON, "tests.image.engine"], [self.tools])], slots=2)
 
     def released(self):
         prepared = Job("setup", "setup/released", [*PYTHON, "tests.released.checkouts"], [self.libraries], slots=1)

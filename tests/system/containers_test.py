@@ -28,7 +28,6 @@ class Image(unittest.TestCase):
             root = pathlib.Path(folder)
             os.chmod(folder, 0o755)
             subprocess.run([support.ROOT / "scripts" / "image-root", support.PHAROS, root], check=True)
-            self.assertFalse((root / "bin" / "sh").exists())
             for command in (["mount", "--bind", root, root], ["mount", "-t", "tmpfs", "tmpfs", root / "data"],
                             ["chown", "10001", root / "data"],
                             ["mount", "-o", "remount,bind,ro", root, root]):
@@ -57,6 +56,10 @@ class AsConsulsImage(unittest.TestCase):
         self.root = pathlib.Path(self.enterContext(tempfile.TemporaryDirectory(prefix="pharos-image-")))
         self.root.chmod(0o755)
         subprocess.run([support.ROOT / "scripts" / "image-root", support.PHAROS, self.root], check=True)
+
+    def inside(self, *words, prefix=(), **variables):
+        return subprocess.run([*prefix, "chroot", "--userspec=10001:10001", self.root, "/usr/local/bin/docker-entrypoint.sh", *words],
+                              env={**os.environ, **variables}, stdout=subprocess.PIPE, stderr=subprocess.STDOUT, text=True, check=False, timeout=60)
 
     def start(self, *arguments, **variables):
         """The entry point as process 1, on one core. Returns what waits for it, and its PID."""
@@ -96,6 +99,37 @@ class AsConsulsImage(unittest.TestCase):
         self.start("agent", "-config-dir=/etc/pharos.d", "-bind=127.0.0.1")
         self.assertEqual(self.ready(), 503)
         self.assertTrue((self.root / "data/node-id").exists())
+
+    def test_has_a_shell_the_tools_of_health_checks_and_a_temporary_folder(self):
+        self.start()
+        done = self.inside("sh", "-ec", "curl -fsS 127.0.0.1:8500/v1/agent/self | jq -r .Config.Datacenter\n"
+                                        "wget -q --spider http://127.0.0.1:8500/v1/status/leader\nconsul snapshot save /tmp/a")
+        self.assertRegex(done.stdout, r"^dc1\nSaved")
+
+    def test_no_other_program_hides_a_command(self):
+        names = re.findall(r"^    (\S+)", self.inside("help").stdout, re.MULTILINE)
+        self.assertIn("watch", names)
+        for name in names:
+            self.assertIn(f"Usage: pharos {name}", self.inside(name, "-h").stdout)
+
+    def privileges(self, pid):
+        return re.findall(r"^(?:Uid|CapPrm):\t(.*)", pathlib.Path(f"/proc/{pid}/status").read_text(), re.MULTILINE)
+
+    def test_takes_a_data_directory_of_another_user_and_keeps_no_privilege(self):
+        os.chown(self.root / "consul/data", 1000, 1000)
+        os.chown(self.root / "consul/config", 1000, 1000)
+        command = "agent", "-server", "-bootstrap", "-bind=127.0.0.1"
+        for done in self.inside(*command, prefix=["setpriv", "--no-new-privs"]), self.inside(*command, CONSUL_DISABLE_PERM_MGMT=""):
+            self.assertRegex(done.stdout, r"/consul/data.*user 10001")
+            self.assertEqual(done.returncode, 1)
+        _, first = self.start(*command)
+        self.assertEqual([(self.root / "consul" / name).stat().st_uid for name in ("data", "config")], [10001, 1000])
+        self.assertEqual(self.privileges(first), ["\t".join(["10001"] * 4), "0000000000000000"])
+
+    def test_grants_port_53_and_nothing_else(self):
+        _, first = self.start("agent", "-dev", "-dns-port=53", CONSUL_ALLOW_PRIVILEGED_PORTS="")
+        until(lambda: support.answers(53), "it answers", 30)
+        self.assertEqual(self.privileges(first), ["\t".join(["10001"] * 4), "0000000000000400"])
 
     def test_reaps_orphans(self):
         _, first = self.start()
