@@ -1,4 +1,4 @@
-"""The first cluster on three machines: docs/guides/first-cluster.md, command by command (a block says for whom
+"""The first cluster on three machines: docs/guides/secure-cluster.md, command by command (a block says for whom
 it is behind its language: `sh first`, `sh each`), and examples/ansible."""
 import concurrent.futures
 import os
@@ -49,7 +49,7 @@ class ThreeMachines(unittest.TestCase):
 
     def test_every_command_of_the_document(self):
         nodes = start(self, machine.packages()["pharos"])
-        guide = Guide("first-cluster")
+        guide = Guide("secure-cluster")
         self.assertGreaterEqual(len(guide.blocks), 8)
         said = run_procedure(guide, dict(zip(NAMES, map(MachineShell, nodes))),
                              steps={"list-peers": lambda: wait_for_voters(nodes[0])}, may_fail=["pharos doctor"])

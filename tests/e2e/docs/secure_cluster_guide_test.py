@@ -10,7 +10,7 @@ from tests.support import SERVER, Cluster, namespace, until
 from tests.support.guide import Guide
 from tests.support.secured import CLIENT_IP, SERVER_IP
 
-COMMANDS = Guide("first-cluster").block("pharos tls create")
+COMMANDS = Guide("secure-cluster").block("pharos tls create")
 
 
 def configuration(text):
