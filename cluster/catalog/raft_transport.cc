@@ -78,12 +78,13 @@ void RaftTransport::SendSnapshot(uint64_t to, peer::v1::InstallSnapshot info,
   const auto verified = std::make_shared<absl::Status>();
   const auto send = [this, to, info = std::move(info), image, verified] {
     const std::string address = AddressOf(to);
-    if (!verified->ok()) {
+    if (!verified->ok()) node_.ReplaceSnapshot();
+    // In memory, it is the empty snapshot of a server that was alone.
+    if (!verified->ok() && !options_.data_dir.empty()) {
       PHAROS_LOG(
           kError, "agent.raft",
           "The snapshot on this server's disk is damaged; writing a new one. Check the disk: %s",
           std::string(verified->message()));
-      node_.ReplaceSnapshot();
     }
     if (!verified->ok() || address.empty()) {
       return node_.SnapshotSent(to);

@@ -108,7 +108,12 @@ absl::Status ServerCatalog::MakeNode(const StoredServer& stored) {
   options.hold = options_.hold;
   options.autopilot = options_.autopilot;
   options.seed = SecureRandomU64();
-  options.makes_images = storage_.is_read();
+  options.makes_images = storage_.has_files();
+  if (storage_.keeps_log_in_memory()) {
+    constexpr uint64_t kLogBytes = 2 << 20;
+    options.engine.snapshot_bytes = std::min(options_.snapshot_bytes, kLogBytes);
+    options.engine.trailing_bytes = std::min(options_.trailing_bytes, kLogBytes);
+  }
   RaftNodeHost& host = *this;
   node_ = std::make_unique<RaftNode>(options, storage_.disk(), host);
   node_->state_machine().SetTemporaryDirectory(options_.data_dir);

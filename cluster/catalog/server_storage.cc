@@ -28,7 +28,7 @@ absl::StatusOr<StoredServer> ServerStorage::Open(Loop& loop) {
   if (options_.data_dir.empty()) {
     stored.raft_id = NewRaftId();
     disk_ = std::make_unique<MemoryDisk>(
-        is_read() ? &memory_ : nullptr, NowMs,
+        keeps_log_in_memory() ? &memory_ : nullptr, NowMs,
         [&loop](std::function<void()> work) { loop.Post(std::move(work)); });
   } else {
     auto files = std::make_unique<FileDisk>(options_.data_dir, MakeSelf(NewRaftId()), loop);
@@ -250,7 +250,7 @@ void ServerStorage::SetClusterId(const std::string& cluster_id) {
 absl::Status ServerStorage::OnClusterId(const std::string& cluster_id) {
   // A recovery that could not be carried out has left the former log.
   if (IsLaterRecovery(cluster_id_, cluster_id)) return absl::OkStatus();
-  if (files_ == nullptr && cluster_id_.empty() && is_read()) SetClusterId(cluster_id);
+  if (keeps_log_in_memory() && cluster_id_.empty()) SetClusterId(cluster_id);
   if (files_ == nullptr || cluster_id == cluster_id_) return absl::OkStatus();
   if (!cluster_id_.empty()) {
     // Others' messages are compared before, so this is what the server's own log has begun again.

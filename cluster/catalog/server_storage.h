@@ -47,8 +47,10 @@ class ServerStorage {
 
   RaftDisk& disk() { return *disk_; }
   bool has_files() const { return files_ != nullptr; }
-  // Whether a later start or another server may read the log and its snapshots.
-  bool is_read() const { return has_files() || (!options_.alone && !options_.listen.empty()); }
+  // For other servers that may join. Otherwise a server without files keeps no entries.
+  bool keeps_log_in_memory() const {
+    return !has_files() && !options_.alone && !options_.listen.empty();
+  }
   uint64_t disk_bytes() const { return has_files() ? files_->total_bytes() : UINT64_MAX; }
   bool has_started() const { return engine_started_; }  // Also if the engine has stopped since.
   bool has_catalog() const { return node_->state_machine().last_index() > 1; }

@@ -25,7 +25,7 @@ struct RaftNodeOptions {
   uint32_t peak_size = 0;  // What peak_size() was when this server last ran.
   // Where ids of requests begin: an answer to an earlier life of this server must fit none.
   uint64_t seed = 1;
-  // Off where nobody will ever read one: snapshots then only shorten the log.
+  // If off, snapshots are empty while the server is alone, and only shorten the log.
   bool makes_images = true;
 };
 

@@ -362,7 +362,8 @@ ImageMaker RaftNode::StreamImage(int64_t time_unix_ms, registry::Secrets secrets
 }
 
 ImageMaker RaftNode::TakeImage() {
-  if (!options_.makes_images) return [](Blob&) { return absl::OkStatus(); };
+  if (!options_.makes_images && engine_.configuration().size() == 1)
+    return [](Blob&) { return absl::OkStatus(); };
   return state_machine_.is_restoring() ? nullptr : StreamImage(0);
 }
 

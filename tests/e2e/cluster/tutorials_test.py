@@ -37,6 +37,16 @@ class Tutorials(unittest.TestCase):
         # Each was the leader of its own cluster at first.
         self.assertGreater(sum(each.metric("consul_raft_state_leader") for each in others), 2)
 
+    def test_a_dev_agent_joins_one_that_has_shortened_its_log(self):
+        first = self.start(2, "-dev")
+        until(first.leader, "a leader")
+        for number in range(20):
+            self.assertEqual(first.ask("PUT", f"kv/{number}", "x" * 400_000).status, 200)
+        second = self.start(3, "-dev", "-join", first.address)
+        self.expect_one_cluster(first, second)
+        self.assertEqual(len(second.get("kv/?keys&stale")), 20)
+        self.assertNotIn("damaged", first.log() + second.log())
+
     def test_a_server_with_a_disk_keeps_its_data_beside_an_older_dev_agent(self):
         dev = self.start(2, "-dev")
         until(dev.leader, "a leader")
