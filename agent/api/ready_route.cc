@@ -56,11 +56,12 @@ void AnswerStatusReady(http::Api& api, const AgentApi& agent,
     LoopMailbox::Post(mailbox, [exchange, why] { exchange->Respond(ReadyUnless(why)); });
   };
   const auto on_read = [&catalog, respond,
-                        is_server = agent.replica == nullptr](const absl::Status& read) {
+                        needs_vote = agent.replica == nullptr &&
+                                     !agent.config.dev_mode](const absl::Status& read) {
     if (!read.ok()) return respond("the agent has not caught up with the leader");
     catalog.WithStatus(cluster::CatalogAccess::View::kLeaders,
-                       [respond, is_server](const cluster::ConsensusStatus& status) {
-                         respond(is_server ? WhyServerIsNotReady(status) : "");
+                       [respond, needs_vote](const cluster::ConsensusStatus& status) {
+                         respond(needs_vote ? WhyServerIsNotReady(status) : "");
                        });
   };
   catalog.WhenReadable(cluster::ReadMode::kDefault, on_read);

@@ -57,6 +57,8 @@ peer::v1::Server ServerStorage::MakeSelf(uint64_t raft_id) const {
   self.set_raft_id(raft_id != 0 ? raft_id : NewRaftId());
   self.set_is_observer(raft_id == 0);
   self.set_has_feed(true);
+  self.set_storage(options_.data_dir.empty() ? peer::v1::Server::STORAGE_MEMORY
+                                             : peer::v1::Server::STORAGE_DISK);
   self.set_name(options_.node_name);
   self.set_node_id(options_.node_id);
   self.set_address(options_.address);
@@ -90,7 +92,10 @@ Membership::Host ServerStorage::MakeMembershipHost() {
       .yield_raft_id =
           [this](const auto& why) { Observe(Exclusion::kSharedIdentity, cluster_id_, why); },
       .merge_into =
-          has_files() ? nullptr : std::function([this](const std::string& id) { MergeInto(id); }),
+          [this](const auto& cluster_id) {
+            MergeInto(cluster_id);
+            Tick();
+          },
       .leaderless = nullptr};
 }
 

@@ -108,7 +108,6 @@ peer::v1::IntroduceResponse Membership::Answer(const peer::v1::IntroduceRequest&
   if (fits) Meet(request.from(), true);
   peer::v1::IntroduceResponse answer = joining_.Answer(NowMs(), own, request);
   answer.set_age_ms(absl::ToInt64Milliseconds(AgeOfId(own.cluster_id, WallTime::Now())));
-  answer.set_is_in_memory(host_.merge_into != nullptr);
   answer.set_commit_index(node_.engine().known_commit_index());
   answer.set_commit_term(node_.engine().log().TermAt(answer.commit_index()));
   return answer;
@@ -179,12 +178,12 @@ void Membership::NoticeCluster(const peer::v1::IntroduceResponse& answer) {
     of_other_clusters_.erase(who);
     return;
   }
-  // Each -dev agent starts as a cluster of its own. When they are joined, a cluster with disks
-  // remains, or else the oldest: IDs sort by time.
-  const bool yields = host_.merge_into != nullptr &&
-                      (!answer.is_in_memory() || answer.cluster_id() < host_.cluster_id());
-  if (yields && answer.leader() != 0) return host_.merge_into(answer.cluster_id());
-  if (answer.is_in_memory()) return;
+  if (MergesInto(node_.self(), host_.cluster_id(), host_.leaderless(), answer)) {
+    of_other_clusters_.clear();
+    return host_.merge_into(answer.cluster_id());
+  }
+  // One of the two clusters is about to merge into the other.
+  if (answer.self().storage() == peer::v1::Server::STORAGE_MEMORY) return;
   of_other_clusters_[who] = NowMs();
   PHAROS_LOG(
       kError, "agent.server",

@@ -39,7 +39,7 @@ class Membership {
     std::function<void()> return_to_former;
     // Another server keeps the Raft ID that both have.
     std::function<void(const std::string& why)> yield_raft_id;
-    // Only for a server in memory, else null: it discards its catalog and joins that cluster.
+    // This server, which is in memory, is to discard its catalog and join that cluster.
     std::function<void(const std::string& cluster_id)> merge_into;
     // Since this server last knew of a leader, also before its start.
     std::function<absl::Duration()> leaderless;

@@ -13,7 +13,9 @@ constexpr absl::Duration kBehindMax = absl::Seconds(5);
 constexpr absl::Duration kSilentAfter = absl::Seconds(2);
 
 std::string WhyUnhealthy(const AutopilotServer& server) {
-  if (server.healthy) return server.role == RaftRole::kVoter ? "" : "is not a voter yet";
+  const bool needs_vote = server.server.storage() != peer::v1::Server::STORAGE_MEMORY;
+  if (server.healthy)
+    return needs_vote && server.role != RaftRole::kVoter ? "is not a voter yet" : "";
   if (!IsSilent(server) && !server.disk_fault.empty())
     return "cannot store its log: " + server.disk_fault;
   if (IsSilent(server) || server.last_term == 0) return "does not answer the leader";

@@ -8,8 +8,22 @@ namespace pharos::cluster {
 namespace {
 
 constexpr size_t kHeardMax = 256;
+constexpr absl::Duration kQuorumLostAfter = absl::Seconds(10);  // Longer than any election.
 
 }  // namespace
+
+bool MergesInto(const peer::v1::Server& self, const std::string& cluster_id,
+                absl::Duration leaderless, const peer::v1::IntroduceResponse& other) {
+  using Server = peer::v1::Server;
+  // A follower may name a leader that is gone.
+  if (self.storage() != Server::STORAGE_MEMORY || other.leader() != other.self().raft_id())
+    return false;
+  // An older leader would give this server a vote.
+  if (other.self().storage() != Server::STORAGE_MEMORY)
+    return other.self().storage() == Server::STORAGE_DISK;
+  // IDs sort by time. A quorum in memory that is lost does not return.
+  return other.cluster_id() < cluster_id || leaderless > kQuorumLostAfter;
+}
 
 std::vector<Joining::Ask> Joining::Due(uint64_t now_ms, const Own& own) {
   // A leader adds the servers that had no data, so their last answers say nothing of a later
@@ -107,7 +121,10 @@ std::string Joining::WhyNoElection(uint64_t now_ms, const Own& own) const {
   for (const auto& [id, heard] : heard_) {
     if (!IsFresh(now_ms, heard)) continue;
     if (heard.awaits_leader) waiting += (waiting.empty() ? "" : ", ") + heard.server.name();
-    if (heard.server.bootstrap_expect() == expected || heard.server.bootstrap_expect() == 0) {
+    // Before 0.5.0, a server without bootstrap_expect refuses to be counted.
+    if (heard.server.bootstrap_expect() == expected ||
+        (heard.server.bootstrap_expect() == 0 &&
+         heard.server.storage() != peer::v1::Server::STORAGE_UNSPECIFIED)) {
       ++found;
       names += ", " + heard.server.name();
     } else {

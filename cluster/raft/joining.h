@@ -14,9 +14,15 @@
 #include <string>
 #include <vector>
 
+#include "absl/time/time.h"
 #include "proto/peer.pb.h"
 
 namespace pharos::cluster {
+
+// Each -dev agent starts as a cluster of its own. Whether this server gives up its cluster for that
+// of `other`, which is in its pool. `leaderless` is the time since it last had a leader.
+bool MergesInto(const peer::v1::Server& self, const std::string& cluster_id,
+                absl::Duration leaderless, const peer::v1::IntroduceResponse& other);
 
 class Joining {
  public:

@@ -61,6 +61,34 @@ TEST(Joining, DoesNotBlameAServerThatHadNoDataBeforeTheLastLeader) {
   EXPECT_EQ(joining.WhyNoElection(3000, own), "");
 }
 
+TEST(MergesInto, OnlyAServerInMemoryGivesUpItsCluster) {
+  constexpr auto kOld = peer::v1::Server::STORAGE_UNSPECIFIED,
+                 kDisk = peer::v1::Server::STORAGE_DISK, kMemory = peer::v1::Server::STORAGE_MEMORY;
+  const struct {
+    const char *shows, *other_cluster;
+    peer::v1::Server::Storage own, other;
+    int leaderless_s;
+    bool other_leads, merges;
+  } kRows[] = {{"an older cluster", "a", kMemory, kMemory, 0, true, true},
+               {"its follower", "a", kMemory, kMemory, 0, false, false},
+               {"a newer cluster during an election", "c", kMemory, kMemory, 3, true, false},
+               {"a newer cluster after a lost quorum", "c", kMemory, kMemory, 11, true, true},
+               {"a newer cluster with disks", "c", kMemory, kDisk, 0, true, true},
+               {"an earlier version", "a", kMemory, kOld, 11, true, false},
+               {"a server with a disk", "a", kDisk, kDisk, 11, true, false}};
+  for (const auto& row : kRows) {
+    peer::v1::Server self = ServerOf(1, 0);
+    self.set_storage(row.own);
+    peer::v1::IntroduceResponse other;
+    *other.mutable_self() = ServerOf(2, 0);
+    other.mutable_self()->set_storage(row.other);
+    other.set_cluster_id(row.other_cluster);
+    other.set_leader(row.other_leads ? 2 : 3);
+    EXPECT_EQ(MergesInto(self, "b", absl::Seconds(row.leaderless_s), other), row.merges)
+        << row.shows;
+  }
+}
+
 // Servers that ask each other in turn, one second after the other.
 class World {
  public:

@@ -1,6 +1,7 @@
 #include "cluster/raft/membership_planner.h"
 
 #include <algorithm>
+#include <functional>
 
 #include "absl/strings/match.h"
 #include "absl/strings/str_format.h"
@@ -42,6 +43,17 @@ AutopilotState WithVoter(AutopilotState state, uint64_t id) {
 
 bool IsRunning(const AutopilotServer& member) {
   return member.last_term != 0 && member.last_contact < kRunningWithin;
+}
+
+// A server in memory loses its vote when it restarts. That must end neither the quorum of servers
+// with disks nor a quorum of two.
+bool MayVote(const AutopilotState& state, const AutopilotServer& member) {
+  const auto is_in_memory = [](const AutopilotServer& each) {
+    return each.server.storage() == peer::v1::Server::STORAGE_MEMORY;
+  };
+  return !is_in_memory(member) ||
+         (std::ranges::count_if(state.servers, std::not_fn(IsSilent)) > 2 &&
+          std::ranges::all_of(state.servers, is_in_memory));
 }
 
 bool HasIdentityOf(const peer::v1::Server& a, const peer::v1::Server& b) {
@@ -201,6 +213,7 @@ std::vector<MembershipChange> MembershipPlanner::WantedChanges(const Input& inpu
                              member.last_term != 0 && !member.trails;
       if (member.role == RaftRole::kSpare) want(ChangeKind::kFollow);
       if (member.role == RaftRole::kStandby && (is_stable || is_needed) &&
+          MayVote(input.state, member) &&
           !WaitsForRemoval(input, {member.server, member.last_contact})) {
         want(ChangeKind::kVote);
       }

@@ -13,6 +13,7 @@ NAMES = {
     "cli/import_safety_test",
     "cluster/catching_up_test",
     "cluster/damaged_log_test",
+    "cluster/tutorials_test",
     "dns/dnssec_answers_test",
     "dns/dnssec_keys_test",
     "dns/dnssec_rollover_test",

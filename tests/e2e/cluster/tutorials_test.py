@@ -1,4 +1,6 @@
 """The clusters that Consul's tutorials start."""
+import datetime
+import time
 import unittest
 
 from tests import support
@@ -18,9 +20,21 @@ class Tutorials(unittest.TestCase):
         return agent.start()
 
     def expect_one_cluster(self, *agents):
-        self.cluster.wait_for_voters(agents)
         until(lambda: all(agent.addresses(f"{other.name}.service.consul") == [other.address] for agent in agents for other in agents),
-              "all services resolve everywhere", 40)
+              "all services resolve everywhere", 90)
+        if len(agents) > 2:
+            self.cluster.wait_for_voters(agents)
+
+    def expect_restart_keeps_the_key(self, first, dev):
+        # A server with a disk would be a voter by then.
+        until(lambda: any(each["Name"] == dev.name and each["Healthy"] and
+                          time.time() - datetime.datetime.fromisoformat(each["StableSince"]).timestamp() > 3
+                          for each in first.get("operator/autopilot/health")["Servers"]), "it has been stable", 60)
+        until(lambda: dev.ask("GET", "status/ready").status == 200, "it is ready")
+        dev.kill()
+        until(lambda: first.ask("PUT", "kv/b", 8).status == 200, "a write without it")
+        dev.start(retry_join=[first.address])
+        until(lambda: dev.get("kv/b?raw") == 8, "it has joined again", 90)
 
     def test_only_one_server_has_bootstrap_expect(self):
         self.expect_one_cluster(self.start(2, bootstrap_expect=3), *(self.start(n, retry_join=["127.0.0.2"]) for n in (3, 4)))
@@ -47,6 +61,14 @@ class Tutorials(unittest.TestCase):
         self.assertEqual(len(second.get("kv/?keys&stale")), 20)
         self.assertNotIn("damaged", first.log() + second.log())
 
+    def test_either_of_two_dev_agents_restarts(self):
+        first = self.start(2, "-dev")
+        until(first.leader, "a leader")
+        second = self.start(3, "-dev", retry_join=[first.address])
+        self.expect_restart_keeps_the_key(first, second)
+        first.kill()
+        self.expect_one_cluster(first.start(), second)
+
     def test_a_server_with_a_disk_keeps_its_data_beside_an_older_dev_agent(self):
         dev = self.start(2, "-dev")
         until(dev.leader, "a leader")
@@ -55,6 +77,7 @@ class Tutorials(unittest.TestCase):
         self.assertEqual(server.cli("join", dev.address)[0], 0)
         self.expect_one_cluster(server, dev)
         until(lambda: dev.get("kv/a?raw") == 7, "the key")
+        self.expect_restart_keeps_the_key(server, dev)
 
 
 if __name__ == "__main__":
