@@ -15,7 +15,7 @@ COPY scripts/static-libraries scripts/
 RUN scripts/static-libraries
 COPY . .
 # The number of compilers that run at a time; by default, one for each processor.
-ARG JOBS
+ARG JOBS=""
 RUN scripts/package /packages \
  && tar -xf /packages/pharos_*_linux_*.tar.gz -C /packages --strip-components=1 --wildcards '*/pharos' '*/THIRD-PARTY-NOTICES' \
  && scripts/image-root /packages/pharos /image \

@@ -15,6 +15,7 @@
 #include "base/file.h"
 #include "base/status_macros.h"
 #include "cli/client/api_command.h"
+#include "config/syntax/source_text.h"
 #include "registry/acl_state.h"
 
 namespace pharos::agent {
@@ -281,6 +282,7 @@ absl::Status AddRules(const ParsedFlags& parsed, json& policy) {
   std::string rules = values.back();
   if (rules == "-" || rules.starts_with('@')) {
     ASSIGN_OR_RETURN(rules, ReadAclInput(rules == "-" ? rules : rules.substr(1)));
+    ASSIGN_OR_RETURN(rules, DecodeSourceText(std::move(rules)));
   }
   policy["Rules"] = std::move(rules);
   return absl::OkStatus();

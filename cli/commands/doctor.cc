@@ -224,9 +224,10 @@ void LookAtTlsFiles(const Config& config, Evidence& seen) {
 
 void LookAtConfiguration(const ParsedFlags& parsed, bool agent_answers, Evidence& seen) {
   const ConfigRequest request = RequestedFiles(parsed);
-  // An agent that runs without this folder has another configuration, which is fine.
-  if (agent_answers && request.paths[0] == kDefaultConfigDir &&
-      !std::filesystem::exists(kDefaultConfigDir))
+  // An agent that runs without files in this folder has another configuration, which is fine.
+  if (std::error_code unknown; agent_answers && request.paths[0] == kDefaultConfigDir &&
+                               (!std::filesystem::exists(kDefaultConfigDir) ||
+                                std::filesystem::is_empty(kDefaultConfigDir, unknown)))
     return;
   seen.config_path = request.paths[0];
   const absl::StatusOr<LoadedConfig> loaded = LoadNodeConfig(request);

@@ -27,7 +27,8 @@ case $1 in
     [ -z "$CONSUL_BIND_INTERFACE" ] || set -- "-bind={{ GetInterfaceIP \"$CONSUL_BIND_INTERFACE\" }}" "$@"
     [ -z "$CONSUL_CLIENT_INTERFACE" ] || set -- "-client={{ GetInterfaceIP \"$CONSUL_CLIENT_INTERFACE\" }}" "$@"
     [ -z "$CONSUL_LOCAL_CONFIG" ] || set -- "-hcl=$CONSUL_LOCAL_CONFIG" "$@"
-    set -- agent "$data" "-config-dir=$CONSUL_CONFIG_DIR" "$@"
+    [ ! -d "$CONSUL_CONFIG_DIR" ] || set -- "-config-dir=$CONSUL_CONFIG_DIR" "$@"  # A mount at /consul may lack it.
+    set -- agent "$data" "$@"
     ;;
   consul | pharos) shift ;;
   -*) ;;

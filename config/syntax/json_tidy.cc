@@ -35,6 +35,9 @@ std::string BlankExtras(std::string_view json) {
     const char c = json[at];
     if (c == ' ' || c == '\t' || c == '\r' || c == '\n') {
       ++at;
+    } else if (json.substr(at).starts_with("\u00a0")) {  // A no-break space, as from a web page.
+      tidy[at++] = ' ';
+      tidy[at++] = ' ';
     } else if (const size_t end = EndOfComment(json, at); end > at) {
       for (; at < end; ++at) {
         if (json[at] != '\n') tidy[at] = ' ';

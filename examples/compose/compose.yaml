@@ -3,6 +3,7 @@
 x-server: &server
   image: pharos
   read_only: true
+  tmpfs: [/tmp]
   cap_drop: [ALL]
   healthcheck:
     test: [CMD, curl, -fsS, "http://127.0.0.1:8500/v1/dns/ready"]

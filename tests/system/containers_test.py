@@ -106,6 +106,13 @@ class AsConsulsImage(unittest.TestCase):
                                         "wget -q --spider http://127.0.0.1:8500/v1/status/leader\nconsul snapshot save /tmp/a")
         self.assertRegex(done.stdout, r"^dc1\nSaved")
 
+    def test_doctor_accepts_an_agent_without_configuration_files(self):
+        (self.root / "consul/config").rmdir()  # As under a mount at /consul.
+        self.start()
+        until(lambda: self.ready() == 200, "it is ready", 30)
+        done = self.inside("doctor")
+        self.assertIn(done.returncode, (0, 1), done.stdout)
+
     def test_no_other_program_hides_a_command(self):
         names = re.findall(r"^    (\S+)", self.inside("help").stdout, re.MULTILINE)
         self.assertIn("watch", names)
