@@ -187,7 +187,7 @@ class Bench:
         self.agent = callgrind.Counted(
             [self.binary, "agent", "-dev", "-config-file", self.file, "-config-file", self.extra], place)
         stack.callback(self.agent.close)
-        until(lambda: self.agent.process.poll() is not None or "agent running" in self.agent.log.read_text(),
+        until(lambda: self.agent.process.poll() is not None or "Pharos agent running" in self.agent.log.read_text(),
                   "the agent starts", callgrind.WAIT_SECONDS, pause=0.1)
         if self.agent.process.poll() is not None:
             sys.exit(f"the agent does not start:\n{self.agent.log.read_text()}")

@@ -84,7 +84,7 @@ class Agent:
         self.counted = callgrind.Counted(
             [place / "pharos", "agent", "-dev", "-config-file", file, "-config-file", self.extra], place)
         stack.callback(self.counted.close)
-        self.wait(lambda: "agent running" in self.counted.log.read_text(), "the agent starts")
+        self.wait(lambda: "Pharos agent running" in self.counted.log.read_text(), "the agent starts")
         self.wait(lambda: wire.addresses(self.ports["dns"], "consul.service.consul"), "the token exists")
         self.api = Api(self.ports["http"])
         self.api.call("PUT", "catalog/register", [registration(shape, i) for shape in SHAPES for i in range(size)])

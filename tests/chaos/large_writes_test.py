@@ -95,9 +95,9 @@ class LargeWrites(unittest.TestCase):
         # In some starts it hears the leader before it registers itself, which it cannot complete.
         for _ in range(5):
             self.follower.kill()
-            starts = self.follower.log().count("agent running!")
+            starts = self.follower.log().count("Pharos agent running!")
             self.follower.start()
-            until(lambda: self.follower.log().count("agent running!") > starts, "it starts without catching up", 40)
+            until(lambda: self.follower.log().count("Pharos agent running!") > starts, "it starts without catching up", 40)
 
     def test_memory_levels_off_while_a_server_comes_and_goes(self):
         small = {"raft_snapshot_bytes": 4 << 20, "raft_trailing_bytes": 2 << 20} if WRITES < 300 else {}

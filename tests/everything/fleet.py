@@ -164,7 +164,7 @@ class FleetAgent(Agent):
 
     def count_starts(self):
         """The completed ones of this process."""
-        return self._read_log(self._log_offset).count("agent running!")
+        return self._read_log(self._log_offset).count("Pharos agent running!")
 
     def start(self):
         self.life += 1

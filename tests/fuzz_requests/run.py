@@ -43,7 +43,7 @@ class Fuzzer:
         self.http.spared.add(self.http.ask("GET", "/v1/acl/token/self", seconds=PATIENCE_SECONDS)[1]["AccessorID"])
 
     def starts(self):
-        return self.agent.log().count("agent running!")
+        return self.agent.log().count("Pharos agent running!")
 
     def stop(self):
         status = self.agent.stop(seconds=support.STOP_SECONDS)

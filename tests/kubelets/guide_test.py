@@ -41,7 +41,7 @@ class Procedures(ChartTest):
 
     def check_logs(self, secrets):
         logs = self.cluster.pod_logs()
-        self.assertIn("agent running!", logs)
+        self.assertIn("Pharos agent running!", logs)
         for name in ("management-token", "agent-token", "dns-token", "sync-token", "gossip-key"):
             self.assertNotIn(secrets["pharos-root"][name], logs, name)
 

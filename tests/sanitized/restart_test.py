@@ -82,9 +82,9 @@ class EndUnderLoad(unittest.TestCase):
         self.assertEqual(support.sanitizer_report(agent.log()), "")
 
     def restart(self, agent):
-        starts = agent.log().count("agent running!")
+        starts = agent.log().count("Pharos agent running!")
         self.assertEqual(agent.cli("reload", "-restart")[0], 0)
-        until(lambda: not agent.running or agent.log().count("agent running!") > starts, "it is back", 60)
+        until(lambda: not agent.running or agent.log().count("Pharos agent running!") > starts, "it is back", 60)
         self.assertTrue(agent.running, support.sanitizer_report(agent.log()) or agent.process.returncode)
 
     def stop_and_start(self, agent):

@@ -91,9 +91,9 @@ class Soak(unittest.TestCase):
             agent.stop()
             agent.start()
         elif step == 8:
-            starts = agent.log().count("agent running!")
+            starts = agent.log().count("Pharos agent running!")
             agent.signal(signal.SIGUSR2)
-            until(lambda: agent.log().count("agent running!") > starts, f"{agent.name} has restarted", HANG_S, pause=0.2)
+            until(lambda: agent.log().count("Pharos agent running!") > starts, f"{agent.name} has restarted", HANG_S, pause=0.2)
         elif step == 11:
             retried(self.agents[0], "PUT", "operator/raft/transfer-leader")
 

@@ -100,9 +100,9 @@ class AgentShell(Shell):
         if words[0] in ("stop", "restart") and agent.process is not None:
             agent.stop()
         if words[0] in ("start", "restart") and agent.process is None:
-            starts = agent.log().count("agent running!")
+            starts = agent.log().count("Pharos agent running!")
             agent.start()
-            until(lambda: agent.log().count("agent running!") > starts, lambda: f"{agent.name} starts\n{agent.log(30)}")
+            until(lambda: agent.log().count("Pharos agent running!") > starts, lambda: f"{agent.name} starts\n{agent.log(30)}")
 
     def _log(self):
         return self.agent.log(30)

@@ -46,7 +46,7 @@ def log_of(agent):
 
 def log_once_running(agent):
     """With all that it says when it starts, which may come after its first answers."""
-    until(lambda: "agent running!" in log_of(agent), "the agent is running")
+    until(lambda: "Pharos agent running!" in log_of(agent), "the agent is running")
     return log_of(agent)
 
 

@@ -38,7 +38,7 @@ class FullDisk(unittest.TestCase):
     def start(self, agent):
         self.addCleanup(agent.close)
         agent.start()
-        until(lambda: not agent.running or "agent running!" in agent.log(), "the start ends")
+        until(lambda: not agent.running or "Pharos agent running!" in agent.log(), "the start ends")
         self.assertTrue(agent.running, agent.log(5))
         return agent
 

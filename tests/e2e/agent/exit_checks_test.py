@@ -20,7 +20,7 @@ class UnexpectedExits(unittest.TestCase):
                                (f"echo {REPORT}; exit 1", REPORT)):
             with self.subTest(commands), self.assertRaisesRegex(AssertionError, said):
                 with Agent(prefix=on_stop(commands)) as agent:
-                    until(lambda: "agent running!" in agent.log(), "it has started")
+                    until(lambda: "Pharos agent running!" in agent.log(), "it has started")
 
     def test_a_crash_that_the_test_did_not_notice(self):
         for end in Agent.kill, lambda agent: None:

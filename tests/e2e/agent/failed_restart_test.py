@@ -27,7 +27,7 @@ class RestartTest(unittest.TestCase):
         return self.agent
 
     def wait_for_start(self, count):
-        until(lambda: self.agent.log().count("agent running!") == count, lambda: f"start {count}\n{self.agent.log(20)}")
+        until(lambda: self.agent.log().count("Pharos agent running!") == count, lambda: f"start {count}\n{self.agent.log(20)}")
 
     def keep_asking(self):
         return self.enterContext(askers.Askers({"dns": lambda: wire.addresses(self.agent.dns_port, WEB) == [ADDRESS]}))

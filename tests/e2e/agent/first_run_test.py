@@ -28,7 +28,7 @@ class FirstRun(unittest.TestCase):
 
     def start(self, **config):
         self.launch(**config)
-        until(lambda: "agent running" in self.agent.log(), "the agent runs", 20)
+        until(lambda: "Pharos agent running" in self.agent.log(), "the agent runs", 20)
         return self.agent.log()
 
     def stop(self):

@@ -59,7 +59,7 @@ def restarting(agent, **config):
     yield
     reader = os.open(pipe, os.O_RDONLY | os.O_NONBLOCK)
     try:
-        until(lambda: not agent.running or agent.log().count("agent running!") == 2, "the new program serves")
+        until(lambda: not agent.running or agent.log().count("Pharos agent running!") == 2, "the new program serves")
     finally:
         os.close(reader)
 
@@ -70,7 +70,7 @@ class StandIn(unittest.TestCase):
 
     def start(self, name, address, **config):
         agent = self.cluster.start(name, address, **config)
-        agent.wait_for_log("agent running!")
+        agent.wait_for_log("Pharos agent running!")
         return agent
 
     def test_answers_are_marked_stale_until_the_new_program_serves(self):
@@ -155,7 +155,7 @@ class InFlight(unittest.TestCase):
     def restart(self, agent):
         until(lambda: self.recursor.asked(NAME), "the query is forwarded")
         agent.signal(signal.SIGUSR2)
-        until(lambda: agent.log().count("agent running!") == 2, "the new program serves")
+        until(lambda: agent.log().count("Pharos agent running!") == 2, "the new program serves")
         self.assertEqual(wire.addresses(agent.dns_port, "agent-1.node.consul"), ["127.0.0.1"], "UDP is served meanwhile")
 
     def test_a_udp_query_gets_the_answer_of_the_recursor(self):

@@ -30,7 +30,7 @@ class Priority(unittest.TestCase):
         for prefix in [], ["unshare", "--user", "prlimit", "--nice=0"]:
             lowered = int(subprocess.run([*prefix, "nice", "-n", "-10", "nice"], capture_output=True, check=True).stdout) - os.nice(0)
             with self.subTest(prefix), Agent({"dns_config": {"threads": 2}, "recursors": ["127.0.0.1:9"]}, prefix=prefix) as agent:
-                agent.wait_for_log("agent running!")
+                agent.wait_for_log("Pharos agent running!")
                 values = until(lambda: nice_values(agent), "the threads are listed")
                 self.assertEqual([values.pop(name) for name in ("dns-0", "dns-1", "resolver")], [lowered] * 3)
                 self.assertEqual(set(values.values()), {0})

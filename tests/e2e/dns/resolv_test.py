@@ -67,7 +67,7 @@ class HostResolver(unittest.TestCase):
         cls.enterClassContext(process(cls.inside(
             sys.executable, "-m", "http.server", "8080", "--bind", "127.0.0.1", "--directory",
             cls.folder / "www"), stdout=subprocess.DEVNULL, stderr=subprocess.DEVNULL))
-        until(lambda: "agent running!" in cls.log.read_text(), "the agent runs", strict=True)
+        until(lambda: "Pharos agent running!" in cls.log.read_text(), "the agent runs", strict=True)
         until(lambda: cls.run_inside("curl", "-sf", "http://127.0.0.1:8080/").stdout == PAGE,
                    "the HTTP server answers", strict=True)
 

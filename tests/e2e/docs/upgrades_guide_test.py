@@ -14,7 +14,7 @@ NOTES = Guide("versions", (support.ROOT / "docs/reference/versions.md").read_tex
 class Rolling(GuideTest):
     def roll(self, section, shells):
         def all_have_restarted():
-            return all(server.log().count("agent running!") == 2 for server in self.servers)
+            return all(server.log().count("Pharos agent running!") == 2 for server in self.servers)
         return self.follow(GUIDE.section(section), {"": shells[0], "each": shells}, invariants=[all_have_restarted])
 
     def test_upgrade(self):
