@@ -127,7 +127,10 @@ class Agent:
 
     def is_ready(self):
         # DNS answers a moment before the metrics and the cache's API are connected to it.
-        return dns_client.answers(self.dns_port) and ("==> Starting Pharos" not in self.log() or "==> Pharos agent running!" in self.log())
+        def is_starting():
+            return "==> Starting Pharos" in self.log() and "==> Pharos agent running!" not in self.log()
+        # Queries during that moment would count against a rate limit.
+        return not is_starting() and dns_client.answers(self.dns_port) and not is_starting()
 
     def __enter__(self):
         self.log_path.unlink(missing_ok=True)

@@ -115,9 +115,9 @@ class Servers(Broken):
         first, _, app = start(2, 3), start(3, 3), self.client(follows=False)
         for agent in first, app:
             self.explained(agent, "web.service.consul", "the cluster is not bootstrapped", "= 3", "server-2", "server-3")
-        third = start(4, 0)
-        self.explained(first, "web.service.consul", "the cluster is not bootstrapped", "server-4 has bootstrap_expect = 0")
-        self.explained(third, "web.service.consul", "the cluster is not bootstrapped", "is not set on server-4")
+        third = start(4, 5)
+        self.explained(first, "web.service.consul", "the cluster is not bootstrapped", "server-4 has bootstrap_expect = 5")
+        self.explained(third, "web.service.consul", "the cluster is not bootstrapped", "= 5 servers, found server-4")
         until(lambda: "the cluster is not bootstrapped" in first.log(), "the log says so")
         third.kill()
         third.start(bootstrap_expect=3)
