@@ -1,4 +1,4 @@
-{{- /* The image has no shell, so each command is a container. All of them can be repeated. */}}
+{{- /* Older images have no shell, so each command is a container. All of them can be repeated. */}}
 {{- define "pharos.tokensPod" -}}
 {{- $release := include "pharos.name" . -}}
 spec:
