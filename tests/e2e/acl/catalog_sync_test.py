@@ -38,6 +38,7 @@ class Sync(unittest.TestCase):
 
     def test_a_result_overtakes_the_registration_of_its_service(self):
         client = self.start_client(MANAGER)
+        until(lambda: client.addresses("app.node.consul") and client.addresses("consul.service.consul"), "the client has the catalog")
         self.server.kill()
         registration = secured.begin(client, "PUT", "agent/service/register", {"Name": "web", "Check": {"TTL": "1h"}}, MANAGER)
         self.addCleanup(registration.close)
