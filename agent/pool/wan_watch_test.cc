@@ -59,6 +59,15 @@ TEST(NamesakeWatch, SaysThatAnotherClusterHasTheName) {
   EXPECT_THAT(watch.Watch(pools, later), IsEmpty());
 }
 
+TEST(NamesakeWatch, IgnoresTheFormerNameAndAddressOfAServer) {
+  const Members lan = {{"new", MakeServer("1", "dc1", "10.0.0.2", 8301)}};
+  const Members wan = {{"old.dc1", MakeServer("1", "dc1", "10.0.0.1", 8302)}};
+  NamesakeWatch watch;
+  const PoolsView pools{"dc1", "new", lan, wan};
+  watch.Watch(pools, kStart);
+  EXPECT_THAT(watch.Watch(pools, kStart + NamesakeWatch::kPatience), IsEmpty());
+}
+
 TEST(NamesakeWatch, AServerOfTheSameNameWithAnotherIdIsAStranger) {
   const Members lan = {{"one", MakeServer("1", "dc1", "10.0.0.1", 8301)}};
   const Members wan = {{"one.dc1", MakeServer("9", "dc1", "10.9.0.1", 8302)}};
