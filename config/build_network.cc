@@ -114,6 +114,17 @@ void BuildAddresses(const Settings& settings, Config& config) {
   // A server has this port by default, and opens it only with a certificate.
   const bool grpc_tls = settings.Has("ports.grpc_tls") || settings.Has("addresses.grpc_tls");
   read("addresses.grpc_tls", grpc_tls ? config.ports.grpc_tls : -1, config.addresses.grpc_tls);
+  // The default gives way to a listener that is configured at the same address and port.
+  const auto clashes = [&](int port, const std::vector<ListenAddress>& at) {
+    return port == config.ports.grpc_tls &&
+           std::ranges::find_first_of(at, client, [](const auto& a, const auto& b) {
+             return a.ip == b.ip && a.unix_path == b.unix_path;
+           }) != at.end();
+  };
+  if (!grpc_tls && (clashes(config.ports.grpc, config.addresses.grpc) ||
+                    clashes(config.ports.http, config.addresses.http) ||
+                    clashes(config.ports.https, config.addresses.https)))
+    config.ports.grpc_tls = -1;
   for (const ListenAddress& listen : dns) {
     if (listen.unix_path.empty()) {
       config.addresses.dns.push_back(listen.ip);
@@ -309,12 +320,6 @@ bool ReadIp(const Settings& settings, std::string_view path, IpAddress& target) 
 }
 
 void BuildNetwork(const Settings& settings, Config& config) {
-  // A port that is only a default gives way to one that is configured.
-  Ports& ports = config.ports;
-  if (!settings.Has("ports.grpc_tls") && !settings.Has("addresses.grpc_tls") &&
-      (ports.grpc_tls == ports.grpc || ports.grpc_tls == ports.http ||
-       ports.grpc_tls == ports.https))
-    ports.grpc_tls = -1;
   BuildAddresses(settings, config);
   WarnOfIpv6Alone(settings, config);
   BuildAdvertised(settings, config);

@@ -604,6 +604,13 @@ TEST(LoadConfig, AcceptsWhatStartsConsul) {
   EXPECT_THAT(config.checks, ElementsAre(testing::Field(&CheckDefinition::name, "only-id")));
 }
 
+TEST(LoadConfig, KeepsTheDefaultGrpcTlsPortBesideAListenerAtAnotherAddress) {
+  const auto loaded =
+      LoadHcl({R"(ports { grpc = 8503 } addresses { grpc = "127.0.0.2" })"}, /*dev_mode=*/true);
+  ASSERT_TRUE(loaded.ok()) << loaded.status();
+  EXPECT_EQ(loaded->config.ports.grpc_tls, 8503);
+}
+
 TEST(LoadConfig, AsksWhichOfSeveralPrivateAddressesToUse) {
   Machine machine = FakeMachine();
   machine.interfaces.push_back({.name = "eth1", .address = *IpAddress::Parse("192.168.0.1")});
