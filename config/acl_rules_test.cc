@@ -55,8 +55,8 @@ TEST(AclRules, NoLineEndingHidesOne) {
 }
 
 TEST(AclRules, NoInvisibleCharacterHidesOne) {
-  EXPECT_EQ(ReadRules("{\u00a0\"acl\": \"deny\"}"), "acl deny");
   for (const char* blank : {"\u00a0", "\u2003", "\u200b", "\u202f", "\u3000", "\ufeff"}) {
+    EXPECT_EQ(ReadRules(absl::StrCat("{", blank, R"("acl": "deny"})")), "acl deny");
     EXPECT_EQ(ReadRules(absl::StrCat("\n", blank, "key", blank, "\"a", blank,
                                      R"(" { policy = "deny" })")),
               absl::StrCat("key a", blank, " deny"));

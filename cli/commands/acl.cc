@@ -271,8 +271,9 @@ void AddText(const ParsedFlags& parsed, std::string_view flag, const char* membe
 
 // `-` is standard input.
 absl::StatusOr<std::string> ReadAclInput(const std::string& path) {
-  if (path == "-") return std::string(std::istreambuf_iterator<char>(std::cin), {});
-  return ReadFile(path, kRulesOctetsMax);
+  if (path == "-") return DecodeSourceText({std::istreambuf_iterator<char>(std::cin), {}});
+  ASSIGN_OR_RETURN(std::string text, ReadFile(path, kRulesOctetsMax));
+  return DecodeSourceText(std::move(text));
 }
 
 // Rules stand in the option itself, in a file (`@FILE`), or on standard input (`-`).
@@ -282,7 +283,6 @@ absl::Status AddRules(const ParsedFlags& parsed, json& policy) {
   std::string rules = values.back();
   if (rules == "-" || rules.starts_with('@')) {
     ASSIGN_OR_RETURN(rules, ReadAclInput(rules == "-" ? rules : rules.substr(1)));
-    ASSIGN_OR_RETURN(rules, DecodeSourceText(std::move(rules)));
   }
   policy["Rules"] = std::move(rules);
   return absl::OkStatus();

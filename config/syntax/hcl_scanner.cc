@@ -11,21 +11,12 @@
 #include "base/status_macros.h"
 #include "base/text.h"
 #include "base/utf8.h"
+#include "config/syntax/source_text.h"
 
 namespace pharos::agent {
 namespace {
 
 bool IsBlank(char c) { return c == ' ' || c == '\t' || c == '\r' || c == '\n'; }
-
-// The length of the Unicode space or invisible character that `text` begins with, or 0. Text that
-// is copied from a web page has them.
-size_t UnicodeBlankLength(std::string_view text) {
-  if (text.starts_with("\u00a0")) return 2;
-  const std::string_view first = text.substr(0, 3);
-  const bool is_blank = (first >= "\u2000" && first <= "\u200d") ||
-                        IsOneOf(first, {"\u202f", "\u205f", "\u2060", "\u3000", "\ufeff"});
-  return is_blank ? first.size() : 0;
-}
 
 bool IsWordOctet(char c) {
   return absl::ascii_isalnum(static_cast<unsigned char>(c)) || c == '_' || c == '-' || c == '.' ||

@@ -3,6 +3,8 @@
 #include <algorithm>
 #include <optional>
 
+#include "config/syntax/source_text.h"
+
 namespace pharos::agent {
 namespace {
 
@@ -35,9 +37,9 @@ std::string BlankExtras(std::string_view json) {
     const char c = json[at];
     if (c == ' ' || c == '\t' || c == '\r' || c == '\n') {
       ++at;
-    } else if (json.substr(at).starts_with("\u00a0")) {  // A no-break space, as from a web page.
-      tidy[at++] = ' ';
-      tidy[at++] = ' ';
+    } else if (const size_t length = UnicodeBlankLength(json.substr(at)); length > 0) {
+      tidy.replace(at, length, length, ' ');
+      at += length;
     } else if (const size_t end = EndOfComment(json, at); end > at) {
       for (; at < end; ++at) {
         if (json[at] != '\n') tidy[at] = ' ';

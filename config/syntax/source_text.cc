@@ -3,6 +3,7 @@
 #include <optional>
 
 #include "absl/status/status.h"
+#include "base/text.h"
 #include "base/utf8.h"
 
 namespace pharos::agent {
@@ -75,6 +76,15 @@ absl::StatusOr<std::string> DecodeSourceText(std::string text) {
   while (text.starts_with(kByteOrderMark)) text.erase(0, kByteOrderMark.size());
   EndLinesInLf(text);
   return text;
+}
+
+size_t UnicodeBlankLength(std::string_view text) {
+  if (text.empty() || OctetAt(text, 0) < 0x80) return 0;
+  if (text.starts_with("\u00a0")) return 2;
+  const std::string_view first = text.substr(0, 3);
+  const bool is_blank = (first >= "\u2000" && first <= "\u200d") ||
+                        IsOneOf(first, {"\u202f", "\u205f", "\u2060", "\u3000", "\ufeff"});
+  return is_blank ? first.size() : 0;
 }
 
 }  // namespace pharos::agent

@@ -18,4 +18,8 @@ namespace pharos::agent {
 // for UTF-32.
 absl::StatusOr<std::string> DecodeSourceText(std::string text);
 
+// The length of the Unicode space or invisible character that `text` begins with, or 0. Text that
+// is copied from a web page has them.
+size_t UnicodeBlankLength(std::string_view text);
+
 }  // namespace pharos::agent

@@ -23,6 +23,15 @@ class Mistakes(unittest.TestCase):
         self.assertEqual(status, 0)
         self.assertIn(f"the empty token file {self.agent.folder}/token", said)
 
+    def test_a_secret_and_rules_that_powershell_wrote(self):
+        secret, rules = "0b6f1c1e-8d0e-4c57-9d4c-3f1a5a7e2b90", 'key "a" { policy = "deny" }'
+        with Agent({"acl": {"enabled": True, "default_policy": "deny"}}) as agent:
+            for name, text in ("secret", secret), ("rules", rules):
+                (agent.folder / name).write_text(text + "\r\n", "utf-16")
+            self.assertIn(secret, agent.cli("acl", "bootstrap", agent.folder / "secret")[1])
+            self.assertIn(rules, agent.cli("acl", "policy", "create", "-name=a", f"-rules=@{agent.folder}/rules",
+                                           f"-token-file={agent.folder}/secret")[1])
+
     def test_the_web_interface_is_off(self):
         status, said = self.agent.ask("GET", "/ui/")
         self.assertEqual(status, 404)
