@@ -222,15 +222,21 @@ void LookAtTlsFiles(const Config& config, Evidence& seen) {
   }
 }
 
-void LookAtConfiguration(const ParsedFlags& parsed, bool agent_answers, Evidence& seen) {
-  const ConfigRequest request = RequestedFiles(parsed);
+void LookAtConfiguration(const ParsedFlags& parsed, bool agent_answers,
+                         const std::string& data_dir_in_use, Evidence& seen) {
+  ConfigRequest request = RequestedFiles(parsed);
   // An agent that runs without files in this folder has another configuration, which is fine.
   if (std::error_code unknown; agent_answers && request.paths[0] == kDefaultConfigDir &&
                                (!std::filesystem::exists(kDefaultConfigDir) ||
                                 std::filesystem::is_empty(kDefaultConfigDir, unknown)))
     return;
   seen.config_path = request.paths[0];
-  const absl::StatusOr<LoadedConfig> loaded = LoadNodeConfig(request);
+  absl::StatusOr<LoadedConfig> loaded = LoadNodeConfig(request);
+  // Outside the unit, as in the container image, the data directory may come from a flag.
+  if (!loaded.ok() && !seen.unit.in_use && !data_dir_in_use.empty()) {
+    request.flags.push_back({"-data-dir", "data_dir", Value::Text({}, data_dir_in_use)});
+    loaded = LoadNodeConfig(request);
+  }
   if (!loaded.ok()) {
     seen.config_error = std::string(loaded.status().message());
     return;
@@ -535,7 +541,7 @@ Evidence Look(const ApiClient& client, const ParsedFlags& parsed) {
   }
   // The unit runs with the package's configuration, and no other.
   if (RequestedFiles(parsed).paths[0] == kDefaultConfigDir) LookAtService(seen);
-  LookAtConfiguration(parsed, seen.agent_error.empty(), seen);
+  LookAtConfiguration(parsed, seen.agent_error.empty(), Text(self, "DebugConfig", "DataDir"), seen);
   if (seen.agent_error.empty()) {
     const json leader = Ask(client, "status/leader");
     seen.leader_asked = leader.is_string();

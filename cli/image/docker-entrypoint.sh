@@ -22,12 +22,16 @@ case $1 in
     done
     # Data that an earlier version stored in spite of this variable stays in use.
     [ -z "$CONSUL_DATA_DIR" ] || [ -e /consul/data/node-id ] || data=-data-dir=$CONSUL_DATA_DIR
-    [ -d "$CONSUL_CONFIG_DIR" ] || CONSUL_CONFIG_DIR=/consul/config
     # The given options come last, and so take precedence.
     [ -z "$CONSUL_BIND_INTERFACE" ] || set -- "-bind={{ GetInterfaceIP \"$CONSUL_BIND_INTERFACE\" }}" "$@"
     [ -z "$CONSUL_CLIENT_INTERFACE" ] || set -- "-client={{ GetInterfaceIP \"$CONSUL_CLIENT_INTERFACE\" }}" "$@"
     [ -z "$CONSUL_LOCAL_CONFIG" ] || set -- "-hcl=$CONSUL_LOCAL_CONFIG" "$@"
-    [ ! -d "$CONSUL_CONFIG_DIR" ] || set -- "-config-dir=$CONSUL_CONFIG_DIR" "$@"  # A mount at /consul may lack it.
+    if [ -d "$CONSUL_CONFIG_DIR" ]; then
+      [ "${CONSUL_CONFIG_DIR%/}" = /consul/config ] || set -- "-config-dir=$CONSUL_CONFIG_DIR" "$@"
+    elif [ -n "$CONSUL_CONFIG_DIR" ]; then
+      echo "==> Ignoring CONSUL_CONFIG_DIR=$CONSUL_CONFIG_DIR; expected a directory" >&2
+    fi
+    [ ! -d /consul/config ] || set -- -config-dir=/consul/config "$@"  # A mount at /consul may lack it.
     set -- agent "$data" "$@"
     ;;
   consul | pharos) shift ;;

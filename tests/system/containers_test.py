@@ -84,7 +84,8 @@ class AsConsulsImage(unittest.TestCase):
 
     def test_reads_its_folders_and_variables(self):
         (self.root / "consul/config/web.hcl").write_text('service { name = "web" }')
-        outer, first = self.start("agent", "-server", "-bootstrap-expect=1", CONSUL_BIND_INTERFACE="lo",
+        (self.root / "tmp/server.hcl").write_text("server = true")
+        outer, first = self.start("agent", "-bootstrap-expect=1", CONSUL_BIND_INTERFACE="lo", CONSUL_CONFIG_DIR="/tmp",
                                   CONSUL_LOCAL_CONFIG='{"datacenter": "east", "leave_on_terminate": true}')
         until(lambda: support.dig(8600, "web.service.east.consul").rdata() == ["127.0.0.1"], "the service resolves", 30)
         self.assertEqual(self.ready(), 200)
@@ -112,6 +113,14 @@ class AsConsulsImage(unittest.TestCase):
         until(lambda: self.ready() == 200, "it is ready", 30)
         done = self.inside("doctor")
         self.assertIn(done.returncode, (0, 1), done.stdout)
+
+    def test_doctor_accepts_files_without_the_data_directory(self):
+        (self.root / "etc/pharos.d/a.hcl").write_text('server = true bootstrap = true bind_addr = "127.0.0.1"')
+        self.start()
+        until(lambda: self.ready() == 200, "it is ready", 30)
+        self.assertNotIn("data_dir", self.inside("doctor").stdout)
+        (self.root / "etc/pharos.d/b.hcl").write_text("sever = true")
+        self.assertIn("sever", self.inside("doctor").stdout)
 
     def test_no_other_program_hides_a_command(self):
         names = re.findall(r"^    (\S+)", self.inside("help").stdout, re.MULTILINE)
