@@ -1,5 +1,6 @@
 """The clusters that Consul's tutorials start."""
 import datetime
+import signal
 import time
 import unittest
 
@@ -68,6 +69,17 @@ class Tutorials(unittest.TestCase):
         self.expect_restart_keeps_the_key(first, second)
         first.kill()
         self.expect_one_cluster(first.start(), second)
+
+    def test_a_paused_dev_agent_keeps_its_data_although_its_follower_has_joined_another(self):
+        first = self.start(2, "-dev")
+        until(lambda: first.ask("PUT", "kv/a", 7).status == 200, "a write")
+        second = self.start(3, "-dev", retry_join=[first.address])
+        self.expect_one_cluster(first, second)
+        first.signal(signal.SIGSTOP)
+        third = self.start(4, "-dev", retry_join=[second.address])
+        self.expect_one_cluster(second, third)
+        first.signal(signal.SIGCONT)
+        until(lambda: all(each.get("kv/a?raw") == 7 for each in (first, second, third)), "all have the key", 120)
 
     def test_a_server_with_a_disk_keeps_its_data_beside_an_older_dev_agent(self):
         dev = self.start(2, "-dev")
