@@ -7,7 +7,7 @@ import yaml
 
 from tests import support
 from tests.image import engine
-from tests.support import namespace
+from tests.support import namespace, podman
 from tests.support.guide import Guide
 from tests.support.transcript import Terminal
 
@@ -20,7 +20,7 @@ class Containers(unittest.TestCase):
     def setUpClass(cls):
         folder = namespace.put_empty_over("/run") / "example"
         namespace.put_empty_over("/dev/shm")
-        variables = engine.configure(folder, "bridge")
+        variables = podman.configure(folder)
         shutil.copy(EXAMPLE, folder)
         cls.terminal = cls.enterClassContext(Terminal(folder, DOCKER_HOST=f"unix://{folder}/socket", **variables))
         cls.terminal.run(f"podman load -i {engine.ARCHIVE}")

@@ -4,11 +4,34 @@ import ipaddress
 import json
 import os
 import pathlib
+import resource
 import shutil
 import subprocess
 
 from tests.support import namespace
 from tests.support.paths import PHAROS, ROOT
+
+
+def configure(folder, network="bridge", driver="vfs"):
+    """The variables that make Podman keep all its state in the folder."""
+    (folder / "networks").mkdir(parents=True, exist_ok=True)
+    files = resource.getrlimit(resource.RLIMIT_NOFILE)[1]
+    (folder / "containers.conf").write_text(f"""
+        [containers]
+        default_ulimits = ["nofile={files}:{files}", "nproc=4096:4096"]
+        log_driver = "k8s-file"
+        netns = "{network}"
+        [network]
+        network_backend = "netavark"
+        network_config_dir = "{folder}/networks"
+        [engine]
+        cgroup_manager = "cgroupfs"
+        events_logger = "none"
+        runtime = "runc"
+        tmp_dir = "{folder}/tmp"
+        """)
+    (folder / "storage.conf").write_text(f'[storage]\ndriver = "{driver}"\ngraphroot = "{folder}/store"\nrunroot = "{folder}/run"\n')
+    return {"CONTAINERS_CONF": str(folder / "containers.conf"), "CONTAINERS_STORAGE_CONF": str(folder / "storage.conf")}
 
 
 class Podman:
@@ -17,10 +40,7 @@ class Podman:
     def __enter__(self):
         self._folder = namespace.put_empty_over("/run") / "podman"
         namespace.put_empty_over("/dev/shm")
-        (self._folder / "networks").mkdir(parents=True)
-        self._command = ["podman", f"--root={self._folder}/store", f"--runroot={self._folder}/run", "--storage-driver=vfs",
-                         f"--network-config-dir={self._folder}/networks", "--network-backend=netavark", "--runtime=runc",
-                         "--cgroup-manager=cgroupfs", "--events-backend=none"]
+        self._command = ["env", *map("=".join, configure(self._folder).items()), "podman"]
         return self
 
     def __exit__(self, *unused):
@@ -41,7 +61,6 @@ class Podman:
         root.mkdir()
         node = pathlib.Path(shutil.which("node")).resolve().parent
         folders = {"/usr", "/bin", "/lib", "/lib64", str(ROOT), str(PHAROS.parent), str(node)}
-        self._run("run", "--detach", f"--name={name}", "--ulimit=nofile=4096:4096", "--ulimit=nproc=4096:4096", "--log-driver=none",
-                  "--http-proxy=false", f"--env=PATH={node}:/usr/bin:/bin",
+        self._run("run", "--detach", f"--name={name}", "--http-proxy=false", f"--env=PATH={node}:/usr/bin:/bin",
                   *(f"--volume={each}:{each}:ro" for each in folders if os.path.exists(each)), *options, "--rootfs", root, "sleep", "1200")
         return [*self._command, "exec", "--interactive", "--env=CONSUL_*", "--env=PYTHON*", name]
