@@ -9,7 +9,7 @@ import unittest
 import zlib
 
 from tests import support
-from tests.support import Cluster, until, wire
+from tests.support import Cluster, secured, until
 
 ROOT_TOKEN = "8f3b2a1c-0000-4000-8000-000000000001"
 REPAIRED = "f\ufffdr"
@@ -105,9 +105,10 @@ class InvalidText(unittest.TestCase):
                 self.assertEqual(leader.ask("PUT", "/v1/catalog/register", {
                     "Node": name, "Address": "10.0.0.1", "Service": {"Service": "web"},
                     "Check": {"Name": "c", "Notes": note, "Status": "passing"}}).status, 200)
-            for server in dc.servers:
-                until(lambda server=server: wire.addresses(server.ports["dns"], "after.node.consul"),
-                        "every server has the entries")
+            # A server may apply an entry before its own disk has it. A write is complete once the next has begun.
+            for marker in "first-marker", "second-marker":
+                self.assertEqual(leader.ask("PUT", f"kv/{marker}", 1).status, 200)
+                until(lambda: all(secured.stores(server, marker) for server in dc.servers), "every server has the entries")
             for server in dc.servers:
                 server.kill()
                 self.assertEqual(replace_in_log(server, b"f#%r", b"f\xfc\xfcr"), 2)
