@@ -186,4 +186,6 @@ class Cluster:
 
     @staticmethod
     def follows(client):
-        return client.metric("pharos_replica_connected") == 1 and client.leader()
+        """A client knows the leader, and the tokens, a moment before a newly elected server confirms the catalog."""
+        return (client.metric("pharos_replica_connected") == 1 and client.leader()
+                and "no catalog yet" not in client.ask("GET", "dns/ready").text)
