@@ -11,6 +11,8 @@ ALL = [
     ("examples/ansible/roles/pharos/defaults/main.yml", r"pharos_\d[\d.]+_", f"pharos_{VERSION}_"),
     # They count starts by a part of the start line, which the line for Testcontainers also has.
     *((path, '"agent running!', '"Pharos agent running!') for path in ("tests/support/shell.py", "tests/e2e/docs/upgrades_guide_test.py")),
+    # The entry point is a part of the image, which users upgrade as a whole.
+    ("tests/system/containers_test.py", r'support.ROOT / "scripts" / "image-root"', f'"{ROOT}/scripts/image-root"'),
     # It compares two files of one checkout.
     (CHART_TEST, r"def test_(the_example_is_the_output)", r"def \1"),
 ]
