@@ -13,6 +13,8 @@ ALL = [
     *((path, '"agent running!', '"Pharos agent running!') for path in ("tests/support/shell.py", "tests/e2e/docs/upgrades_guide_test.py")),
     # The entry point is a part of the image, which users upgrade as a whole.
     ("tests/system/containers_test.py", r'support.ROOT / "scripts" / "image-root"', f'"{ROOT}/scripts/image-root"'),
+    # The image has gained a shell for health checks.
+    ("tests/system/containers_test.py", r'assertFalse(\(\(root / "bin" / "sh"\))', r"assertTrue\1"),
     # It compares two files of one checkout.
     (CHART_TEST, r"def test_(the_example_is_the_output)", r"def \1"),
 ]
