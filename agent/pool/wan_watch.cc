@@ -50,12 +50,14 @@ std::vector<std::string> NamesakeWatch::Watch(const PoolsView& pools, MonotonicT
   for (const auto& [wan_name, member] : pools.wan) {
     if (member.status != MemberStatus::kAlive || member.Tag("dc") != pools.datacenter) continue;
     const std::string name(absl::StripSuffix(wan_name, ending));
-    // The WAN pool is slower to notice that one of ours has failed, moved or been renamed.
-    const auto has_id = [id = member.Tag("id")](const auto& each) {
-      return each.second.Tag("id") == id;
-    };
     const auto here = pools.lan.find(name);
-    if ((here != pools.lan.end() && has_id(*here)) || std::ranges::any_of(pools.lan, has_id))
+    // One of ours that failed here a moment ago is alive there for a little longer.
+    if (here != pools.lan.end() && here->second.Tag("id") == member.Tag("id")) continue;
+    // So is the former self of one that was renamed.
+    if (std::ranges::any_of(pools.wan, [&former = member](const auto& each) {
+          return &each.second != &former && each.second.address == former.address &&
+                 each.second.Tag("id") == former.Tag("id");
+        }))
       continue;
     const auto before = strangers_.find(wan_name);
     strangers[wan_name] = before == strangers_.end() ? now : before->second;

@@ -59,13 +59,16 @@ TEST(NamesakeWatch, SaysThatAnotherClusterHasTheName) {
   EXPECT_THAT(watch.Watch(pools, later), IsEmpty());
 }
 
-TEST(NamesakeWatch, IgnoresTheFormerNameAndAddressOfAServer) {
-  const Members lan = {{"new", MakeServer("1", "dc1", "10.0.0.2", 8301)}};
-  const Members wan = {{"old.dc1", MakeServer("1", "dc1", "10.0.0.1", 8302)}};
+TEST(NamesakeWatch, ReportsACopyOfAServerButNotItsFormerName) {
+  const Members lan = {{"new", MakeServer("1", "dc1", "10.0.0.1", 8301)}};
+  const Members wan = {{"new.dc1", MakeServer("1", "dc1", "10.0.0.1", 8302)},
+                       {"old.dc1", MakeServer("1", "dc1", "10.0.0.1", 8302)},
+                       {"copy.dc1", MakeServer("1", "dc1", "10.0.0.2", 8302)}};
   NamesakeWatch watch;
   const PoolsView pools{"dc1", "new", lan, wan};
   watch.Watch(pools, kStart);
-  EXPECT_THAT(watch.Watch(pools, kStart + NamesakeWatch::kPatience), IsEmpty());
+  EXPECT_THAT(watch.Watch(pools, kStart + NamesakeWatch::kPatience),
+              ElementsAre(HasSubstr("server copy at 10.0.0.2")));
 }
 
 TEST(NamesakeWatch, AServerOfTheSameNameWithAnotherIdIsAStranger) {
