@@ -114,11 +114,12 @@ void BuildAddresses(const Settings& settings, Config& config) {
   // A server has this port by default, and opens it only with a certificate.
   const bool grpc_tls = settings.Has("ports.grpc_tls") || settings.Has("addresses.grpc_tls");
   read("addresses.grpc_tls", grpc_tls ? config.ports.grpc_tls : -1, config.addresses.grpc_tls);
-  // The default gives way to a listener that is configured at the same address and port.
+  // The default gives way to a listener that is configured on that port at an overlapping address.
   const auto clashes = [&](int port, const std::vector<ListenAddress>& at) {
     return port == config.ports.grpc_tls &&
            std::ranges::find_first_of(at, client, [](const auto& a, const auto& b) {
-             return a.ip == b.ip && a.unix_path == b.unix_path;
+             return a.unix_path == b.unix_path && a.ip.is_v4() == b.ip.is_v4() &&
+                    (a.ip == b.ip || a.ip.IsUnspecified() || b.ip.IsUnspecified());
            }) != at.end();
   };
   if (!grpc_tls && (clashes(config.ports.grpc, config.addresses.grpc) ||

@@ -604,11 +604,16 @@ TEST(LoadConfig, AcceptsWhatStartsConsul) {
   EXPECT_THAT(config.checks, ElementsAre(testing::Field(&CheckDefinition::name, "only-id")));
 }
 
-TEST(LoadConfig, KeepsTheDefaultGrpcTlsPortBesideAListenerAtAnotherAddress) {
-  const auto loaded =
-      LoadHcl({R"(ports { grpc = 8503 } addresses { grpc = "127.0.0.2" })"}, /*dev_mode=*/true);
-  ASSERT_TRUE(loaded.ok()) << loaded.status();
-  EXPECT_EQ(loaded->config.ports.grpc_tls, 8503);
+TEST(LoadConfig, KeepsTheDefaultGrpcTlsPortUnlessAnotherListenerOverlaps) {
+  for (const auto& [addresses, port] :
+       {std::pair(R"(addresses { grpc = "127.0.0.2" })", 8503),
+        std::pair(R"(addresses { grpc = "::" })", 8503),
+        std::pair(R"(addresses { grpc = "0.0.0.0" })", -1),
+        std::pair(R"(client_addr = "0.0.0.0" addresses { grpc = "127.0.0.2" })", -1)}) {
+    const auto loaded = LoadHcl({"ports { grpc = 8503 }", addresses}, /*dev_mode=*/true);
+    ASSERT_TRUE(loaded.ok()) << loaded.status();
+    EXPECT_EQ(loaded->config.ports.grpc_tls, port) << addresses;
+  }
 }
 
 TEST(LoadConfig, AsksWhichOfSeveralPrivateAddressesToUse) {
