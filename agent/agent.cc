@@ -5,7 +5,6 @@
 
 #include <algorithm>
 #include <future>
-#include <latch>
 #include <optional>
 #include <utility>
 
@@ -627,9 +626,9 @@ absl::Status Agent::Reload(const LoadedConfig& fresh) {
   change_tls();
   ReloadOwnTokens(loaded_.config, next, *access_);
   if (visible_ != nullptr) {
-    std::latch counts(1);
-    visible_->LookAgain([&counts] { counts.count_down(); });
-    counts.wait();
+    std::promise<void> counts;
+    visible_->LookAgain([&counts] { counts.set_value(); });
+    counts.get_future().wait();
   }
   role_->Reload(next);
   local_->Reload(next);

@@ -2,7 +2,6 @@
 #pragma once
 
 #include <functional>
-#include <latch>
 
 namespace pharos {
 
@@ -18,14 +17,7 @@ class Executor {
   virtual bool Post(std::function<void()> work) = 0;
 
   // Must not be called by the executor's own work.
-  void PostAndWait(const std::function<void()>& work) {
-    std::latch done(1);
-    const bool is_posted = Post([&] {
-      work();
-      done.count_down();
-    });
-    if (is_posted) done.wait();
-  }
+  void PostAndWait(const std::function<void()>& work);
 };
 
 }  // namespace pharos

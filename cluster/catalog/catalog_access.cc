@@ -1,7 +1,7 @@
 #include "cluster/catalog/catalog_access.h"
 
 #include <algorithm>
-#include <latch>
+#include <future>
 #include <utility>
 
 #include "registry/topic.h"
@@ -10,13 +10,13 @@ namespace pharos::cluster {
 
 absl::StatusOr<uint64_t> CatalogAccess::ProposeAndWait(catalog::v1::Command command,
                                                        Author author) {
-  std::latch finished(1);
+  std::promise<void> finished;
   absl::StatusOr<uint64_t> result;
   Propose(std::move(command), std::move(author), [&](absl::StatusOr<uint64_t> outcome) {
     result = std::move(outcome);
-    finished.count_down();
+    finished.set_value();
   });
-  finished.wait();
+  finished.get_future().wait();
   return result;
 }
 

@@ -3,8 +3,8 @@
 #include <unistd.h>
 #include <uv.h>
 
+#include <future>
 #include <iostream>
-#include <latch>
 #include <utility>
 
 #include "base/check.h"
@@ -210,9 +210,9 @@ void ServerCatalog::StopNode() {
       loop_->PostAndWait([&] { pending = has_changed() && engine.is_taking_snapshot(); });
     }
   }
-  std::latch closed(1);
+  std::promise<void> closed;
   loop_->PostAndWait([&] {
-    if (node_ == nullptr) return closed.count_down();
+    if (node_ == nullptr) return closed.set_value();
     Drain();
     if (node_->engine().is_storing() && freshness().was_current())
       last_contact_.StoreStop(freshness_.current_at(), PositionOf(node_->engine()));
@@ -221,9 +221,9 @@ void ServerCatalog::StopNode() {
     if (membership_ != nullptr) membership_->Stop();
     prepare_.Close();
     check_.Close();
-    node_->Close([&] { closed.count_down(); });
+    node_->Close([&] { closed.set_value(); });
   });
-  closed.wait();
+  closed.get_future().wait();
   if (transport_ != nullptr) transport_->Stop();
 }
 

@@ -2,7 +2,6 @@
 
 #include <algorithm>
 #include <future>
-#include <latch>
 #include <map>
 #include <optional>
 #include <utility>
@@ -345,12 +344,12 @@ absl::Status Membership::Leave(absl::Duration timeout) {
     } else {
       request.set_remove(raft_id_);
     }
-    std::latch finished(1);
+    std::promise<void> finished;
     Change(std::move(request), [&](const absl::Status& status) {
       outcome = status;
-      finished.count_down();
+      finished.set_value();
     });
-    finished.wait();
+    finished.get_future().wait();
     // The removal of a server is not told to it: it hears of nothing any more.
     if (next == Next::kRemove && (outcome.ok() || absl::IsNotFound(outcome))) {
       loop_.PostAndWait([this] { node_.Retire(); });

@@ -1,6 +1,6 @@
 #include "dns/forward/shared_resolver.h"
 
-#include <latch>
+#include <future>
 #include <optional>
 #include <utility>
 
@@ -71,9 +71,9 @@ void SharedResolver::Close(std::function<void()> closed) {
 
 SharedResolver::~SharedResolver() {
   if (own_loop_ == nullptr) return;
-  std::latch closed(1);
-  own_loop_->Post([&] { Close([&] { closed.count_down(); }); });
-  closed.wait();
+  std::promise<void> closed;
+  own_loop_->Post([&] { Close([&] { closed.set_value(); }); });
+  closed.get_future().wait();
   own_loop_->Stop([&] { resolver_.reset(); });
 }
 

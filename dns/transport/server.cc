@@ -5,7 +5,7 @@
 
 #include <algorithm>
 #include <cerrno>
-#include <latch>
+#include <future>
 #include <optional>
 #include <utility>
 
@@ -214,16 +214,16 @@ Server::~Server() {
   // The first thread may host the resolver.
   for (size_t i = threads_.size(); i > 0; --i) {
     const std::unique_ptr<Thread>& thread = threads_[i - 1];
-    std::latch closed(1);
+    std::promise<void> closed;
     thread->loop->Post([&] {
       if (!thread->handler) {
-        closed.count_down();
+        closed.set_value();
         return;
       }
       // The handler first: answers that it still gives go out through the listeners.
-      thread->handler->Close([&] { closed.count_down(); });
+      thread->handler->Close([&] { closed.set_value(); });
     });
-    closed.wait();
+    closed.get_future().wait();
     thread->loop->PostAndWait([&] {
       thread->listeners.clear();
       thread->encryption.reset();
