@@ -45,6 +45,8 @@ class Migration(unittest.TestCase):
         acl = deny(default=make_token(self.old, READS + writes("service", "web"))) | {"enable_token_persistence": True}
         self.node = self.cluster.add("web-1", NODE, kind=Consul, retry_join=[OLD], acl=acl, **settings)
         self.node.write("conf.d/web.json", {"service": {"name": "web", "port": 8080, "check": tcp}})
+        # With ACLs, a client of Consul 1.7 panics at start if another thread runs monitorACLMode before the router exists.
+        self.node.env = {"GOMAXPROCS": "1"}
         self.node.start()
         until(lambda: call(self.node, "PUT", "agent/token/agent", {"Token": agent_token}, MANAGER)[0] == 200, "Consul runs", 60)
         self.register("orders", Check=tcp, Tags=["blue"], Meta={"a": "b"})
