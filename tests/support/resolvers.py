@@ -150,6 +150,11 @@ class Unbound(behind.Resolver):
         super().__init__(zone, outside)
         self.server = server
 
+    def add_agent(self, port, other_port):
+        """Also omits a setting, as the guide says."""
+        super().add_agent(port, other_port)
+        self.zone = self.zone.replace("  infra-host-ttl: 1\n", "")
+
     def arguments(self, config_path):
         return ["-d", "-p", "-c", config_path]
 
