@@ -15,6 +15,8 @@ OLD, NEW, NODE = "127.0.0.2", "127.0.0.3", "127.0.0.10"
 NEW_MANAGER = "5ec5ec5e-0000-4000-8000-0000000000bb"
 GOSSIP_KEY = "pUqJrVyVRj5jsiYEkM/tFQYfWyJIv4s3XkvDwy7Cu5s="
 NAMES = ["web-1.node.consul", "web.service.consul", "orders.service.consul", "worker.service.consul"]
+# With ACLs, a client of Consul 1.7 sometimes panics here as it starts. Only that is retried.
+CONSUL_PANIC = "consul.(*Client).monitorACLMode("
 
 
 class Migration(unittest.TestCase):
@@ -45,10 +47,14 @@ class Migration(unittest.TestCase):
         acl = deny(default=make_token(self.old, READS + writes("service", "web"))) | {"enable_token_persistence": True}
         self.node = self.cluster.add("web-1", NODE, kind=Consul, retry_join=[OLD], acl=acl, **settings)
         self.node.write("conf.d/web.json", {"service": {"name": "web", "port": 8080, "check": tcp}})
-        # With ACLs, a client of Consul 1.7 panics at start if another thread runs monitorACLMode before the router exists.
-        self.node.env = {"GOMAXPROCS": "1"}
         self.node.start()
-        until(lambda: call(self.node, "PUT", "agent/token/agent", {"Token": agent_token}, MANAGER)[0] == 200, "Consul runs", 60)
+
+        def takes_token():
+            if not self.node.running and CONSUL_PANIC in self.node.log(10):
+                self.node.process = None
+                self.node.start()
+            return call(self.node, "PUT", "agent/token/agent", {"Token": agent_token}, MANAGER)[0] == 200
+        until(takes_token, lambda: f"Consul runs\n{self.node.log(30)}", 60)
         self.register("orders", Check=tcp, Tags=["blue"], Meta={"a": "b"})
         self.register("worker", Check={"TTL": "10m"})
         self.register("old")
@@ -84,6 +90,14 @@ class Migration(unittest.TestCase):
         self.assertEqual(self.held(), before)
         self.assertEqual(must(self.node, "GET", "agent/checks")["service:worker"]["Output"], "busy")
 
+    def go_back(self, retries=2):
+        try:
+            self.assertIn("runs Consul again", self.run_block("Going back", "-undo"))
+        except AssertionError as error:
+            if not (retries and CONSUL_PANIC in str(error) and "runs Pharos again" in str(error)):
+                raise
+            self.go_back(retries - 1)
+
     def follows_health(self, server):
         for status, addresses in ("fail", []), ("pass", [NODE]):
             must(self.node, "PUT", f"agent/check/{status}/service:worker", token=self.token)
@@ -103,7 +117,7 @@ class Migration(unittest.TestCase):
             before = self.held()
             until(lambda: self.old.addresses("added.service.consul"), "Consul has the new service", 60)
             self.run_block("Going back", "-overwrite")
-            self.assertIn("runs Consul again", self.run_block("Going back", "-undo"))
+            self.go_back()
             self.assertNotIn("pharos", must(self.node, "GET", "agent/self")["Config"]["Version"])
             self.assertEqual(self.held(), before)
         self.assertEqual(denials.found, [])
