@@ -27,7 +27,8 @@ case $1 in
     [ -z "$CONSUL_CLIENT_INTERFACE" ] || set -- "-client={{ GetInterfaceIP \"$CONSUL_CLIENT_INTERFACE\" }}" "$@"
     [ -z "$CONSUL_LOCAL_CONFIG" ] || set -- "-hcl=$CONSUL_LOCAL_CONFIG" "$@"
     if [ -d "$CONSUL_CONFIG_DIR" ]; then
-      [ "$(readlink -f "$CONSUL_CONFIG_DIR")" = "$(readlink -f /consul/config)" ] || set -- "-config-dir=$CONSUL_CONFIG_DIR" "$@"
+      # shellcheck disable=SC3013  # BusyBox and dash have -ef.
+      [ "$CONSUL_CONFIG_DIR" -ef /consul/config ] || set -- "-config-dir=$CONSUL_CONFIG_DIR" "$@"
     elif [ -n "$CONSUL_CONFIG_DIR" ]; then
       echo "==> Ignoring CONSUL_CONFIG_DIR=$CONSUL_CONFIG_DIR; expected a directory" >&2
     fi
