@@ -103,7 +103,8 @@ grpc_event grpc_completion_queue_pluck(grpc_completion_queue* cq, void* tag, gpr
   return Acquire(Invoke<grpc_event>(replaced, cq, tag, deadline, reserved));
 }
 
-// A call is done after all its callbacks, and a server has shut down after all its calls.
+// A call is cancelled after its handler has returned the reactor, and is done after all its
+// callbacks. A server has shut down after all its calls.
 
 void grpc::internal::ServerCallbackCall::ScheduleOnDone(bool inline_ondone) {
   static void* const replaced = FindReplaced();
@@ -113,6 +114,7 @@ void grpc::internal::ServerCallbackCall::ScheduleOnDone(bool inline_ondone) {
 
 void grpc::internal::ServerCallbackCall::CallOnCancel(ServerReactor* reactor) {
   static void* const replaced = FindReplaced();
+  __tsan_acquire(&on_cancel_conditions_remaining_);
   Invoke<void>(replaced, this, new CancelOnce(reactor, &callbacks_outstanding_));
 }
 
