@@ -27,9 +27,14 @@ def use_real_timeouts():
 
 
 def sanitizer_report(log):
-    """The first report of a sanitizer in an agent's log; empty if there is none."""
+    """The first report of a sanitizer in an agent's log, with its summary first; empty if there is none."""
     found = re.search(r"^.*((ERROR|WARNING|FATAL): \w+Sanitizer|: runtime error: )", log, re.MULTILINE)
-    return "\n".join(line[:220] for line in log[found.start():].splitlines()[:90]) if found else ""
+    if not found:
+        return ""
+    # Other threads go on logging during the report.
+    lines = [line[:220] for line in log[found.start():].splitlines() if not re.match(r" *\d{4}-\d\d-\d\dT", line)]
+    summaries = [line for line in lines if line.startswith("SUMMARY: ")]
+    return "\n".join(summaries[:1] + lines[:90])
 
 
 class Agent:

@@ -22,6 +22,11 @@ class UnexpectedExits(unittest.TestCase):
                 with Agent(prefix=on_stop(commands)) as agent:
                     until(lambda: "Pharos agent running!" in agent.log(), "it has started")
 
+    def test_a_long_report_keeps_its_summary_and_omits_log_lines(self):
+        frame, summary = "    #0 Cancel()", "SUMMARY: ThreadSanitizer: data race in Cancel()"
+        log = "\n".join([REPORT, *["    2026-01-01T00:00:00.000Z [DEBUG] agent: error: none", frame] * 100, summary])
+        self.assertEqual(support.sanitizer_report(log).splitlines()[:4], [summary, REPORT, frame, frame])
+
     def test_a_crash_that_the_test_did_not_notice(self):
         for end in Agent.kill, lambda agent: None:
             with self.assertRaisesRegex(AssertionError, "server-0 ended by itself with -11"):
