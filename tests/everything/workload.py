@@ -12,7 +12,7 @@ from proto import discovery_pb2, discovery_pb2_grpc
 
 from tests.support import wire
 from . import credentials, crowd
-from .fleet import MIXED, OWNERS, PORTS, addresses_in, extended_error
+from .fleet import HANG_S, MIXED, OWNERS, PORTS, addresses_in, extended_error
 
 OUTSIDE = {"Node": "outside", "Address": "192.0.2.1"}  # A node without an agent, which never fails.
 NARROW_SEES = {"narrow", "outside"}
@@ -158,7 +158,8 @@ class Workload:
         agent, dc = self._any_agent(), self.random.choice((1, 2))
         checks = [{"Name": f"c{i}", "Status": "passing", "Output": str(self.serial).ljust(4000)} for i in range(70)]
         body = {"Node": "busy", "Address": "192.0.2.2", "Checks": checks, "Datacenter": f"dc{dc}"}
-        status, text = agent.call("PUT", "catalog/register", body)
+        # It takes seconds under TSan. During faults, a long wait would hold up the other operations.
+        status, text = agent.call("PUT", "catalog/register", body, seconds=HANG_S if self.fleet.calm_since else 5)
         self.counts["large", "acknowledged" if status == 200 else "failed"] += 1
         if status == 413:
             self.report(f"{agent.name} refuses a body of 300 KB: {text}")
