@@ -29,13 +29,13 @@ from tests.support import Agent, namespace, until, wire
 
 RECORD = ROOT / "bench" / "agent_instructions.json"
 TOLERANCE = 0.03
-# Rows with external names count up to 4 % more on a busy machine: some of their work, such as
-# replacing source ports, is done by age and not per query.
-EXTERNAL_TOLERANCE = 0.08
-EXTERNAL_ROWS = "mix node", "mix pod", "external, uncached"
+# Uncached names count more on a slow machine, because source ports are replaced by age.
+UNCACHED_TOLERANCE = 0.08
+# A timer collects the DNS thread's metrics, which costs as much as 200 queries. That is not counted.
+WITHOUT_METRICS = "--toggle-collect=*pharos::agent::CollectDns*::_M_invoke*", "--collect-atstart=yes"
 FAST_SHARE_MIN = 0.95
 BURST = 64
-# The lower count is taken: a timer that fires during a round only adds to it.
+# Rounds do equal work, and the lower count is taken: a timer that fires during one only adds to it.
 ROUNDS = 2
 ROUND_QUERIES = 1280
 ROUND_BLOCKS = 10
@@ -58,8 +58,9 @@ class Row:
 
 
 def mix_row(mix: traffic.Mix) -> Row:
-    return Row(lambda: traffic.every_group(mix), lambda n: list(traffic.draw(mix, ROUND_BLOCKS, seed=n)),
-               recorded=True)
+    groups = list(traffic.draw(mix, ROUND_BLOCKS, seed=1))
+    # The fourth hit on a cache entry schedules its renewal, once. The warm-up goes beyond that hit.
+    return Row(lambda: traffic.every_group(mix) + 2 * list(dict.fromkeys(groups)), lambda _: groups, recorded=True)
 
 
 def query_row(pattern: str, names: int, qtype: str, answers: int, rcode: int = wire.NOERROR, *,
@@ -185,7 +186,7 @@ class Bench:
         self.extra = place / "row.json"
         self.extra.write_text("{}")
         self.agent = callgrind.Counted(
-            [self.binary, "agent", "-dev", "-config-file", self.file, "-config-file", self.extra], place)
+            [self.binary, "agent", "-dev", "-config-file", self.file, "-config-file", self.extra], place, WITHOUT_METRICS)
         stack.callback(self.agent.close)
         until(lambda: self.agent.process.poll() is not None or "Pharos agent running" in self.agent.log.read_text(),
                   "the agent starts", callgrind.WAIT_SECONDS, pause=0.1)
@@ -271,7 +272,7 @@ def check(counted: Sequence[tuple[str, int, float | None]]) -> bool:
     failed = 0
     for name, instructions, fast in counted:
         known = recorded.get(name)
-        tolerance = EXTERNAL_TOLERANCE if name in EXTERNAL_ROWS else TOLERANCE
+        tolerance = UNCACHED_TOLERANCE if ROWS[name].uncached else TOLERANCE
         good = known is not None and abs(instructions - known) <= tolerance * known
         good = good and (not name.startswith("mix") or (fast or 0) >= FAST_SHARE_MIN)
         failed += not good

@@ -12,15 +12,18 @@ WAIT_SECONDS = 120
 
 
 class Counted:
-    """Runs until `close`. It is not instrumented, and so several times as fast, until `instrument`."""
+    """Runs until `close`. It is not instrumented, and so several times as fast, until `instrument`.
 
-    def __init__(self, command: Sequence[str | pathlib.Path], folder: pathlib.Path) -> None:
+    `options` are further ones for callgrind.
+    """
+
+    def __init__(self, command: Sequence[str | pathlib.Path], folder: pathlib.Path, options: Sequence[str] = ()) -> None:
         self.folder, self.log = folder, folder / "log"
         self.task = pathlib.Path()
         self.thread_number = self.dumps = 0
         with self.log.open("wb") as log:
             self.process = subprocess.Popen(
-                ["valgrind", "--tool=callgrind", "--instr-atstart=no", "--separate-threads=yes",
+                ["valgrind", "--tool=callgrind", "--instr-atstart=no", "--separate-threads=yes", *options,
                  f"--callgrind-out-file={folder}/profile", f"--vgdb-prefix={folder}/vgdb", *command],
                 stdin=subprocess.DEVNULL, stdout=log, stderr=log)
 

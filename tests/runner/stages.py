@@ -153,9 +153,11 @@ class Plan:
         return [Job("unit", "unit", ["scripts/count-tests", "build"], [self.programs], 6, True)]
 
     def instructions(self):
-        return [Job("instructions", f"instructions/{name}", [*PYTHON, *command], [self.release], 2, True) for name, command in (
-            ("agent", ["bench.agent_instructions", "-check", "build-release/agent/pharos"]),
-            ("growth", ["bench.growth"]), ("queries", ["bench.instructions"]))]
+        commands = {"agent": ["bench.agent_instructions", "-check", "build-release/agent/pharos"],
+                    "growth": ["bench.growth"], "queries": ["bench.instructions"]}
+        # The agent's count for uncached names depends on the rate of queries.
+        return [Job("instructions", f"instructions/{name}", [*PYTHON, *command], [self.release], 2, True, alone=name == "agent")
+                for name, command in commands.items()]
 
     def conformance(self):
         return self.files("conformance", [self.programs])
