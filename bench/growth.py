@@ -113,8 +113,11 @@ class Agent:
     def change(self, shape: str) -> None:
         """Adds an instance, fails and passes a check, and removes the instance again."""
         added = registration(shape, self.size)
-        self.api.call("PUT", "catalog/register", [added, registration(shape, 1, "critical"), registration(shape, 1)])
+        for body in added, registration(shape, 1, "critical"), registration(shape, 1):
+            self.api.call("PUT", "catalog/register", [body])
+            self.counted.wait_for_pool()  # Or a busy machine would merge some of the updates.
         self.api.call("PUT", "catalog/deregister", [{"Node": added["Node"], "ServiceID": f"{shape}-{self.size}"}])
+        self.counted.wait_for_pool()
 
     def change_local(self) -> None:
         self.api.call("PUT", "agent/service/register", [local_service(self.size)])
@@ -222,7 +225,6 @@ def count(agent: Agent, row: Row) -> int:
         for _ in range(row.times):
             row.step(agent)
         if row.thread == "pool":
-            agent.counted.wait_for_pool()
             counts.append(agent.counted.dump_all("VisibleCatalog::Update"))
         else:
             counts.append(agent.counted.dump()[0] if row.thread else agent.counted.dump_all())
