@@ -31,8 +31,9 @@ def sanitizer_report(log):
     found = re.search(r"^.*((ERROR|WARNING|FATAL): \w+Sanitizer|: runtime error: )", log, re.MULTILINE)
     if not found:
         return ""
+    first, *rest = (line[:220] for line in log[found.start():].splitlines())
     # Other threads go on logging during the report.
-    lines = [line[:220] for line in log[found.start():].splitlines() if not re.match(r" *\d{4}-\d\d-\d\dT", line)]
+    lines = [first] + [line for line in rest if not re.match(r" *\d{4}-\d\d-\d\dT", line)]
     summaries = [line for line in lines if line.startswith("SUMMARY: ")]
     return "\n".join(summaries[:1] + lines[:90])
 

@@ -27,6 +27,9 @@ class UnexpectedExits(unittest.TestCase):
         log = "\n".join([REPORT, *["    2026-01-01T00:00:00.000Z [DEBUG] agent: error: none", frame] * 100, summary])
         self.assertEqual(support.sanitizer_report(log).splitlines()[:4], [summary, REPORT, frame, frame])
 
+    def test_a_report_that_begins_in_a_log_line(self):
+        self.assertIn(REPORT, support.sanitizer_report(f"    2026-01-01T00:00:00.000Z [DEBUG] agent: {REPORT}"))
+
     def test_a_crash_that_the_test_did_not_notice(self):
         for end in Agent.kill, lambda agent: None:
             with self.assertRaisesRegex(AssertionError, "server-0 ended by itself with -11"):
