@@ -4,7 +4,6 @@
 #include <google/protobuf/text_format.h>
 
 #include <memory>
-#include <set>
 #include <string>
 #include <vector>
 
@@ -26,10 +25,6 @@ class TestCatalog {
   }
   const registry::Snapshot& now() const { return *kept_.back(); }
   const registry::Snapshot& before() const { return *kept_[kept_.size() - 2]; }
-  // The nodes that the last command changed.
-  std::set<std::string> changed() const {
-    return {catalog_.changes().node_names.begin(), catalog_.changes().node_names.end()};
-  }
 
  private:
   registry::Catalog catalog_{"dc1"};

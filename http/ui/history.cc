@@ -1,6 +1,7 @@
 #include "http/ui/history.h"
 
 #include <algorithm>
+#include <map>
 #include <utility>
 #include <vector>
 
@@ -79,15 +80,18 @@ std::string_view WordOf(Change::What what) {
 }
 
 void History::Compare(const registry::Snapshot& before, const registry::Snapshot& after,
-                      const std::set<std::string>& nodes, absl::Time now) {
+                      absl::Time now) {
   // The first catalog of all is what there was before, as is what a log repeats after a start.
   if (before.index() == 0 || after.changed_unix_s() < absl::ToUnixSeconds(started_)) return;
   now_ = now;
   index_ = after.index();
-  for (const std::string& name : nodes) {
-    const NodeEntry* const old = before.FindNode(name);
-    const NodeEntry* const next = after.FindNode(name);
-    if (old == next) continue;
+  std::map<std::string, std::pair<const NodeEntry*, const NodeEntry*>> by_name;
+  after.ForEachChangedNode(
+      before, [&](const std::string& name, const NodeEntry* old, const NodeEntry* next) {
+        by_name.try_emplace(name, old, next);
+      });
+  for (const auto& [name, entries] : by_name) {
+    const auto [old, next] = entries;
     if (old != nullptr && next != nullptr) {
       CompareNode(*old, *next);
       continue;

@@ -55,9 +55,8 @@ class History {
   // What was proposed before `started` was so already, and is no news.
   explicit History(absl::Time started) : started_(started) {}
 
-  // Notes what differs between the two in the nodes named (in lower case).
-  void Compare(const registry::Snapshot& before, const registry::Snapshot& after,
-               const std::set<std::string>& nodes, absl::Time now);
+  // Notes what differs between the two. The cost depends on the differences.
+  void Compare(const registry::Snapshot& before, const registry::Snapshot& after, absl::Time now);
 
   // The newest last.
   const std::deque<Change>& changes() const { return changes_; }

@@ -9,17 +9,17 @@ HistoryKeeper::HistoryKeeper(cluster::CatalogAccess& catalog, const Clock& clock
       clock_(clock),
       history_(clock.Now()),
       seen_(PinCurrent()),
-      subscription_(catalog.Subscribe([this](const registry::Changes& changes) {
-        const MutexLock lock(changed_mutex_);
-        changed_.insert(changes.node_names.begin(), changes.node_names.end());
-        latest_ = PinCurrent();  // On the thread that publishes, so it is that of the changes.
+      subscription_(catalog.Subscribe([this](const registry::Changes&) {
+        const MutexLock lock(timer_mutex_);
+        has_changed_ = true;
         if (!std::exchange(is_scheduled_, true)) work_.Post([this] { OnTimer(); }, kInterval);
       })) {}
 
 void HistoryKeeper::OnTimer() {
-  MutexLock lock(changed_mutex_);
+  MutexLock lock(timer_mutex_);
   // While changes keep coming, they need not wake the pool.
-  is_scheduled_ = latest_ && work_.Post([this] { OnTimer(); }, kInterval);
+  is_scheduled_ =
+      std::exchange(has_changed_, false) && work_.Post([this] { OnTimer(); }, kInterval);
   lock.Unlock();
   With([](const History&) {});
 }
@@ -30,15 +30,9 @@ HistoryKeeper::Pin HistoryKeeper::PinCurrent() const {
 }
 
 void HistoryKeeper::CatchUp() {
-  std::set<std::string> changed;
-  Pin latest;
-  {
-    const MutexLock lock(changed_mutex_);
-    if (!latest_) return;
-    changed.swap(changed_);
-    latest = std::exchange(latest_, Pin());
-  }
-  history_.Compare(*seen_, *latest, changed, clock_.Now());
+  // A reader may have a snapshot of which the observers have not been told yet.
+  Pin latest = PinCurrent();
+  history_.Compare(*seen_, *latest, clock_.Now());
   seen_ = std::move(latest);
 }
 

@@ -1,9 +1,6 @@
 // Keeps the history of the catalog as this agent has it, from its start on.
 #pragma once
 
-#include <set>
-#include <string>
-
 #include "base/clock.h"
 #include "base/mutex.h"
 #include "base/published.h"
@@ -46,12 +43,9 @@ class HistoryKeeper {
   Mutex mutex_;
   History history_ ABSL_GUARDED_BY(mutex_);
   Pin seen_ ABSL_GUARDED_BY(mutex_);  // All up to it is in the history.
-  // The nodes that changed since, and the catalog that has it all. The catalog's thread adds to
-  // them, and waits for nothing else.
-  Mutex changed_mutex_;
-  std::set<std::string> changed_ ABSL_GUARDED_BY(changed_mutex_);
-  Pin latest_ ABSL_GUARDED_BY(changed_mutex_);  // Empty: nothing has changed.
-  bool is_scheduled_ ABSL_GUARDED_BY(changed_mutex_) = false;
+  Mutex timer_mutex_;                 // The only lock that the catalog's thread takes here.
+  bool has_changed_ ABSL_GUARDED_BY(timer_mutex_) = false;  // Since the timer last fired.
+  bool is_scheduled_ ABSL_GUARDED_BY(timer_mutex_) = false;
   WorkQueue work_;
   Subscription subscription_;
 };

@@ -21,8 +21,7 @@ class HistoryTest : public testing::Test {
   std::string After(const std::string& command, int64_t second = kStart) {
     const uint64_t known = history_.changes().empty() ? 0 : history_.changes().back().sequence;
     catalog_.Apply(command);
-    history_.Compare(catalog_.before(), catalog_.now(), catalog_.changed(),
-                     absl::FromUnixSeconds(second));
+    history_.Compare(catalog_.before(), catalog_.now(), absl::FromUnixSeconds(second));
     std::string text;
     for (const Change& change : history_.changes()) {
       if (change.sequence <= known) continue;
@@ -84,8 +83,7 @@ TEST_F(HistoryTest, TellsTheReasonOfAMaintenance) {
 TEST_F(HistoryTest, KnowsNothingOfBeforeItsStart) {
   History later(absl::FromUnixSeconds(kStart + 1000));
   catalog_.Apply(Web("1", "PASSING", ""));
-  later.Compare(catalog_.before(), catalog_.now(), catalog_.changed(),
-                absl::FromUnixSeconds(kStart + 1000));
+  later.Compare(catalog_.before(), catalog_.now(), absl::FromUnixSeconds(kStart + 1000));
   EXPECT_TRUE(later.changes().empty());
   EXPECT_EQ(later.ServiceSince("web"), std::nullopt);
 }
