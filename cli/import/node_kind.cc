@@ -1,5 +1,8 @@
 // Nodes with their services and checks, for `pharos import`.
 
+#include <algorithm>
+#include <array>
+
 #include "absl/strings/ascii.h"
 #include "base/url.h"
 #include "cli/import/agent_copy.h"
@@ -262,7 +265,12 @@ std::vector<json> Registrations(json node, const json& before) {
       changed_checks[service].push_back(check);
     }
   }
+  // Writing the node's own record would remove an ID that an agent or a takeover has just set.
   std::vector<json> bodies(1, node);
+  bodies[0]["SkipNodeUpdate"] =
+      std::ranges::all_of(std::array{"Node", "Address", "TaggedAddresses", "NodeMeta"},
+                          [&](auto name) { return FieldOf(node, name) == FieldOf(before, name); });
+  node["SkipNodeUpdate"] = true;
   bodies[0]["Checks"] = changed_checks[""];
   for (const auto& [id, service] : services.items()) {
     if (is_unchanged(id) && !changed_checks.contains(id)) continue;

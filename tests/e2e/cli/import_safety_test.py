@@ -32,6 +32,20 @@ class Safety(TwoClusters):
         self.assertEqual(self.keys(self.target, "vault/"), {**self.keys(self.source, "vault/"), "vault/own": "new"})
         self.copy("-verify", "-exclude=vault/own")
 
+    def test_a_changed_service_leaves_the_id_of_its_node(self):
+        # `takeover -undo` sets an ID to hold back Consul's reports, possibly while an import is about to write.
+        self.copy()
+        node_id = "40e4a748-2192-161a-0510-9bf59fe950b5"
+        must(self.target, "PUT", "catalog/register", {**EXTERNAL, "ID": node_id})
+        must(self.source, "PUT", "catalog/register", {**EXTERNAL, "Service": {**EXTERNAL["Service"], "Port": 5433}})
+        self.copy()
+        copy = must(self.target, "GET", "catalog/node/db")
+        self.assertEqual((copy["Node"]["ID"], copy["Services"]["sql"]["Port"]), (node_id, 5433))
+        for change in {"Address": "10.0.0.6"}, {"TaggedAddresses": {"wan": "192.0.2.1"}}, {"NodeMeta": {"rack": "a"}}, {"NodeMeta": {}}:
+            must(self.source, "PUT", "catalog/register", {**EXTERNAL, **change})
+            self.copy()
+            self.copy("-verify")
+
     def test_it_stops_before_it_deletes_much(self):
         self.write(self.source, {f"many/{i}": "x" for i in range(30)})
         follower, only_keys = self.follow(), self.follow("-only=keys")
