@@ -95,6 +95,12 @@ class AsConsulsImage(unittest.TestCase):
         os.kill(first, signal.SIGTERM)
         self.assertEqual(outer.wait(30), 0)
 
+    def test_loads_its_configuration_once_if_the_variable_links_to_it(self):
+        (self.root / "etc/consul.d").symlink_to("../consul/config")
+        _, first = self.start("agent", "-dev", CONSUL_CONFIG_DIR="/etc/consul.d")
+        arguments = pathlib.Path(f"/proc/{children(first)[0]}/cmdline").read_text().split("\0")
+        self.assertEqual([each for each in arguments if each.startswith("-config-dir")], ["-config-dir=/consul/config"])
+
     def test_keeps_a_configured_data_directory_and_is_not_ready_without_a_catalog(self):
         (self.root / "etc/pharos.d/a.hcl").write_text('data_dir = "/data"')
         self.start("agent", "-config-dir=/etc/pharos.d", "-bind=127.0.0.1")
