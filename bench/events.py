@@ -154,7 +154,7 @@ def add_agent(cluster: Cluster, binary: pathlib.Path, address: str, core: int, *
     """With the default timeouts."""
     agent = cluster.add(f"node-{address.rpartition('.')[2]}", address, measure.pin(core), **config)
     agent.binary = binary
-    for key in "gossip_lan", "gossip_wan", "performance":
+    for key in "gossip_lan", "gossip_wan":
         agent.settings.pop(key, None)
     if binary.name == "pharos":
         agent.settings["dns_config"] = {"dnssec": {"enabled": True}}

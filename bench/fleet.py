@@ -53,7 +53,7 @@ def elections(servers: Sequence[Agent]) -> int:
 def start_servers(cluster: Cluster, tls: dict[str, Any]) -> list[Agent]:
     """With the default Raft timing. All followers come from one address and do not gossip."""
     servers = [cluster.start(f"server-{address[-1]}", address, server=True, bootstrap_expect=3, retry_join=ADDRESSES,
-                             performance={}, gossip_lan={}, log_level="warn", limits={"rpc_max_conns_per_client": 0},
+                             gossip_lan={}, log_level="warn", limits={"rpc_max_conns_per_client": 0},
                              **tls) for address in ADDRESSES]
     until(lambda: (servers[0].get("operator/autopilot/health") or {}).get("FailureTolerance"), "three voters", 60)
     for i in range(INSTANCES):

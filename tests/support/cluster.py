@@ -75,7 +75,7 @@ class Cluster:
         """An agent that is not started yet. `kind` is its class."""
         agent = self.add_plain(name, {
             "node_name": name, "bind_addr": address, "client_addr": address, "ports": {**PORTS, "grpc": -1, "grpc_tls": -1},
-            "performance": {"raft_multiplier": 1}, "leave_on_terminate": False, **QUICK_GOSSIP, **config}, kind, prefix=prefix)
+            "leave_on_terminate": False, **QUICK_GOSSIP, **config}, kind, prefix=prefix)
         agent.name, agent.address, agent.ports = name, address, PORTS | agent.ports
         return agent
 
@@ -85,7 +85,6 @@ class Cluster:
     def start_three_servers(self, token="", **config):
         """At 127.0.0.2 to 4; returns them once all vote."""
         addresses = [f"127.0.0.{i}" for i in (2, 3, 4)]
-        config.setdefault("performance", {"raft_multiplier": 5})  # With less, a short stall starts an election.
         three = [self.start(f"server-{address[-1]}", address, server=True, bootstrap_expect=3, retry_join=addresses, **config)
                  for address in addresses]
         self.wait_for_voters(three, token)

@@ -24,7 +24,8 @@ class Consul(Agent):
     def __init__(self, config, **options):
         for key in "ports", "leave_on_terminate", *(key for key, value in QUICK_GOSSIP.items() if config[key] == value and "gossip" in key):
             del config[key]
-        super().__init__(config | {"disable_update_check": True}, binary=CONSUL, **options)
+        # With its default, even an only server takes 5 to 10 seconds to lead.
+        super().__init__({"performance": {"raft_multiplier": 1}, **config, "disable_update_check": True}, binary=CONSUL, **options)
         self.etc = self.folder / "pharos.d"
 
     def command(self):

@@ -38,8 +38,7 @@ class GuideTest(unittest.TestCase):
     def add_agent(self, name, address, role, folder=None, in_datacenter="dc1", **config):
         """Not started yet. Agents with the same name need a `folder`."""
         tls = {**VERIFY, **self.authority.issue(f"{role}.{in_datacenter}.consul")}
-        agent = self.cluster.add(folder or name, address, kind=Node, node_name=name, encrypt=GOSSIP_KEY, **tls,
-                                 performance={"raft_multiplier": 5}, **config)
+        agent = self.cluster.add(folder or name, address, kind=Node, node_name=name, encrypt=GOSSIP_KEY, **tls, **config)
         agent.name = name
         return agent
 

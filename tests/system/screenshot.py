@@ -42,8 +42,7 @@ def main():
     with Cluster() as cluster, upstream.Upstream(53, "127.0.0.53") as recursor:
         recursor.add("www.example", "A", wire.record("www.example", "A", 30, socket.inet_aton("192.0.2.9")))
         servers = [cluster.start(f"server-{address[-1]}", address, server=True, bootstrap_expect=3, retry_join=addresses,
-                                 recursors=["127.0.0.53"], ui_config={"enabled": True}, gossip_lan={"profile": "lan"},
-                                 performance={"raft_multiplier": 5}) for address in addresses]
+                                 recursors=["127.0.0.53"], ui_config={"enabled": True}, gossip_lan={"profile": "lan"}) for address in addresses]
         until(lambda: servers[0].get("status/leader"), "a leader", 60)
         for service in SERVICES:
             for instance in range(INSTANCES):

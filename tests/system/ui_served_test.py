@@ -19,7 +19,7 @@ def main():
         subprocess.run([support.PHAROS, "tls", "create", "-servers=1"], cwd=folder, check=True,
                        stdout=subprocess.DEVNULL)
         certificate = folder / "dc1-server-consul-0"
-        both = {"server": True, "bootstrap_expect": 2, "retry_join": [SERVER, OTHER]}
+        both = {"server": True, "bootstrap_expect": 2, "retry_join": [SERVER, OTHER], "performance": {"raft_multiplier": 10}}
         server = cluster.start("server", SERVER, **both)
         other = cluster.start("other", OTHER, **both)
         far = cluster.start("far", FAR, datacenter="dc2", retry_join_wan=[SERVER], **support.SERVER)

@@ -24,7 +24,7 @@ def main():
             acl = secured.deny(agent=MANAGER, dns=MANAGER, replication=MANAGER, **tokens)
             return cluster.start(
                 name, address, primary_datacenter="dc1", acl={**acl, "enable_token_replication": True},
-                ui_config={"enabled": True}, performance={"raft_multiplier": 5}, gossip_lan={}, gossip_wan={},
+                ui_config={"enabled": True}, gossip_lan={}, gossip_wan={},
                 **{**authority.issue(certificate, name), "verify_outgoing": True}, **config)
         servers = [start(f"server-{i}", address, "server.dc1.consul", server=True, bootstrap_expect=3, retry_join=SERVERS)
                    for i, address in enumerate(SERVERS, 1)]

@@ -49,10 +49,9 @@ class Guides(unittest.TestCase):
         until(lambda: node.dig("later.service.consul").status == "NXDOMAIN", "the restored catalog")
 
     def test_servers(self):
-        node = self.start(performance={"raft_multiplier": 5})
+        node = self.start()
         for number in 2, 3:
-            self.cluster.start(f"server-{number}", f"127.0.0.{number}", server=True, retry_join=[LOCAL],
-                               performance={"raft_multiplier": 5})
+            self.cluster.start(f"server-{number}", f"127.0.0.{number}", server=True, retry_join=[LOCAL])
         until(lambda: (node.get("operator/autopilot/health") or {}).get("FailureTolerance") == 1, "three healthy voters", 60)
         self.assertRegex(self.run_shell(block("servers", "list-peers\n")), r"(?s)server-3.*Healthy: +true")
         leader = node.get("status/leader")

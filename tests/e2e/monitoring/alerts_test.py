@@ -56,7 +56,7 @@ class Alerts(unittest.TestCase):
 
     def add(self, name, address, datacenter="dc1", **config):
         """With its certificate where `pharos setup secure` puts it, and like there for the server port only."""
-        agent = self.cluster.add(name, address, kind=Node, datacenter=datacenter, performance={"raft_multiplier": 5}, **config)
+        agent = self.cluster.add(name, address, kind=Node, datacenter=datacenter, **config)
         issued = self.authority.issue(f"{'server' if config.get('server') else 'client'}.{datacenter}.consul")
         (agent.etc / "secure").mkdir()
         agent.configure(tls={"internal_rpc": VERIFY | {
