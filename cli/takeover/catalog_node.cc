@@ -99,6 +99,24 @@ absl::Status RestoreNodeId(const ApiClient& cluster, const CatalogNode& entry,
   return RegisterAs(cluster, entry.node, id);
 }
 
+absl::Status PruneCopy(const ApiClient& cluster, const std::string& name,
+                       const CatalogNode& original) {
+  if (original.node.is_null()) return absl::OkStatus();
+  ASSIGN_OR_RETURN(const CatalogNode copy, ReadCatalogNode(cluster, name));
+  const auto remove = [&](const char* field, const std::string& id) {
+    return cluster.Put("catalog/deregister", {}, json({{"Node", name}, {field, id}}).dump());
+  };
+  for (const auto& [id, service] : copy.services.items()) {
+    if (!original.services.contains(id)) RETURN_IF_ERROR(remove("ServiceID", id));
+  }
+  for (const json& check : copy.checks) {
+    const std::string id = TextField(check, "CheckID"), service = TextField(check, "ServiceID");
+    const bool remains = service.empty() ? id != kAgentCheck : original.services.contains(service);
+    if (remains && original.StatusOf(id).empty()) RETURN_IF_ERROR(remove("CheckID", id));
+  }
+  return absl::OkStatus();
+}
+
 absl::Status BlockReports(const ApiClient& consul, const std::string& name, const std::string& id) {
   ASSIGN_OR_RETURN(const CatalogNode entry, ReadCatalogNode(consul, name));
   if (entry.node.is_null()) return absl::OkStatus();

@@ -38,6 +38,11 @@ absl::Status HandToImport(const ApiClient& cluster, const std::string& name);
 absl::Status RestoreNodeId(const ApiClient& cluster, const CatalogNode& entry,
                            const std::string& id);
 
+// Removes the services and checks that `original` no longer has. An import may not have done so
+// yet, and with ACLs, Consul's agent may lack the permission.
+absl::Status PruneCopy(const ApiClient& cluster, const std::string& name,
+                       const CatalogNode& original);
+
 // Consul starts with all checks critical, and reports that at once. It cannot while a live node
 // with another ID has the name, so these give the node such an ID, and take it away again.
 absl::Status BlockReports(const ApiClient& consul, const std::string& name, const std::string& id);

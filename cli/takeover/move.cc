@@ -401,6 +401,9 @@ absl::StatusOr<bool> Move::ToConsul() {
       Read(consul_).value_or(CatalogNode()).StatusOf(kAgentCheck) == "passing")
     context_.Warn(HandToImport(context_.pharos, node_));
   if (!IsAgentRunning(consul_.process)) {
+    // Only after a finished move is Pharos's entry the original.
+    if (!journal_.is_copied() && journal_.instances().empty())
+      context_.Warn(PruneCopy(context_.consul, node_, Read(pharos_).value_or(CatalogNode())));
     context_.Warn(CopyState(pharos_, consul_, [this](AgentState state) {
       const AgentState all = WithConfigured(state, consul_.config);
       std::erase_if(state.results, [&all](const auto& result) {

@@ -1,5 +1,7 @@
 """docs/guides/migration.md against a real Consul, with ACLs, TLS and a shared gossip key."""
+import concurrent.futures
 import shlex
+import signal
 import socket
 import unittest
 
@@ -112,12 +114,20 @@ class Migration(unittest.TestCase):
             self.move()
             self.assertEqual(self.new.addresses("consul.service.consul"), [OLD])
             self.register("added", Check={"TTL": "10m", "Status": "passing"})
-            must(self.node, "PUT", "agent/service/deregister/old", token=self.token)
             must(self.node, "PUT", "kv/app/color", "green", self.token)
-            before = self.held()
             until(lambda: self.old.addresses("added.service.consul"), "Consul has the new service", 60)
             self.run_block("Going back", "-overwrite")
-            self.go_back()
+            # The reverse import is too late for the last change.
+            support.send_signal(imports[1], signal.SIGSTOP)
+            must(self.node, "PUT", "agent/service/deregister/old", token=self.token)
+            until(lambda: not self.new.get("catalog/service/old", NEW_MANAGER), "Pharos has removed the service")
+            before = self.held()
+            with concurrent.futures.ThreadPoolExecutor() as pool:
+                going_back = pool.submit(self.go_back)
+                until(lambda: going_back.done() or self.old.get("catalog/node/web-1", MANAGER)["Node"]["ID"], "the move has begun", 60)
+                imports[1].send_signal(signal.SIGCONT)
+                going_back.result()
+            self.assertEqual(self.old.get("catalog/service/old", MANAGER), [])
             self.assertNotIn("pharos", must(self.node, "GET", "agent/self")["Config"]["Version"])
             self.assertEqual(self.held(), before)
         self.assertEqual(denials.found, [])
