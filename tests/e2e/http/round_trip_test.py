@@ -168,7 +168,12 @@ class RoundTrip(unittest.TestCase):
         cluster = self.enterContext(Cluster())
         server = secured.start_server(cluster)
         client = cluster.start("client", CLIENT_IP, retry_join=[SERVER_IP], acl=secured.deny(agent=MANAGER))
-        until(lambda: must(client, "GET", "health/node/client"), "the client is registered")
+
+        def wait_for_client():
+            # A client answers from its catalog a moment before it forwards ACL requests.
+            until(lambda: must(client, "GET", "health/node/client?consistent") and must(client, "GET", "acl/token/self"), "the client is ready")
+
+        wait_for_client()
         objects = Objects(client, Key(cluster.folder, "key").pem)
         written = [(name, *getattr(objects, name)()) for name in dir(objects) if name.startswith("write_") for _ in range(ROUNDS)]
         written.append(("autopilot", *objects.autopilot()))
@@ -183,7 +188,7 @@ class RoundTrip(unittest.TestCase):
         for agent in server, client:
             agent.kill()
             agent.start()
-        until(lambda: must(client, "GET", "health/node/client?consistent"), "both are back")
+        wait_for_client()
         check()
 
 
