@@ -270,12 +270,17 @@ void ServerCatalog::Settle() {
   if (!is_leader_.exchange(leads, std::memory_order_release) && leads) ++counters_.became_leader;
   const bool is_candidate = node_->engine().state() == RaftState::kCandidate;
   if (!std::exchange(is_candidate_, is_candidate) && is_candidate) ++counters_.became_candidate;
-  has_leader_.store(node_->engine().leader() != 0, std::memory_order_release);
+  const bool has_leader = node_->announced_leader() != 0;
+  // Client agents hold their requests until they hear of a leader.
+  if (!has_leader_.exchange(has_leader, std::memory_order_release) && has_leader) next_pulse_ = {};
   lease_end_.store(node_->reads().lease_end());
   is_blocked_.store(node_->lag().is_blocked() || !node_->engine().is_storing(),
                     std::memory_order_relaxed);
   const uint64_t leader = node_->engine().leader();
-  if (leader != 0 && std::exchange(last_leader_, leader) != leader) ++counters_.leader_changes;
+  if (leader != 0 && std::exchange(last_leader_, leader) != leader) {
+    ++counters_.leader_changes;
+    next_pulse_ = {};
+  }
   current_at_.store(CurrentAt());
   if (!freshness_.is_fresh()) CatchUp();
   if (discards) on_caught_up_.Emit();

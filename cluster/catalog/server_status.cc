@@ -14,7 +14,7 @@ ConsensusStatus MakeServerStatus(const RaftNode& node, const Membership& members
   const RaftEngine& engine = node.engine();
   status.is_leader = engine.is_leader();
   status.is_voter = node.is_voter();
-  if (engine.leader() != 0) {
+  if (node.announced_leader() != 0) {
     status.leader = node.servers().Find(engine.leader()).value_or(peer::v1::Server());
     status.leader.set_raft_id(engine.leader());
   }

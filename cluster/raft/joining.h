@@ -4,9 +4,9 @@
 //
 // Servers that expect a number of others begin a cluster when that many, all blank and of the same
 // expectation, know each other: the one with the lowest Raft id begins it alone and takes the
-// others in. Before it does, as many as it needs must give it their word to begin none with anybody
-// else, so that two overlapping groups cannot both begin. As in Consul, empty servers without
-// bootstrap_expect count towards the number.
+// others in (ServerChanges::FormCluster). Before it does, as many as it needs must give it their
+// word to begin none with anybody else, so that two overlapping groups cannot both begin. As in
+// Consul, empty servers without bootstrap_expect count towards the number.
 #pragma once
 
 #include <cstdint>

@@ -74,6 +74,7 @@ struct NodeContext {
     return led_term != 0 && engine.is_leader() && engine.term() == led_term &&
            engine.last_applied() >= ready_index;
   }
+  bool may_confirm_reads() const { return is_ready_leader() && !is_forming; }
   std::set<uint64_t> Voters() const {
     std::set<uint64_t> voters;
     for (const RaftServer& server : engine.configuration()) {
@@ -90,6 +91,8 @@ struct NodeContext {
   uint64_t next_request_id = options.seed;
   uint64_t led_term = 0;     // 0: this server does not lead.
   uint64_t ready_index = 0;  // The end of the log when that term began.
+  // It leads a new cluster whose other servers do not vote yet. Reads and writes wait.
+  bool is_forming = false;
 };
 
 }  // namespace pharos::cluster

@@ -59,12 +59,13 @@ void RaftNode::Settle() {
   if (closing_) return;
   NoticeLeadership();
   ProposeClusterId();
+  changes_.FormCluster();
   PublishApplied();
   if (node_.led_term != 0) lag_.OnCommit(engine_.last_applied(), node_.Now());
   lag_.OnApplied(engine_.last_applied());
   node_.pending.OnApplied(engine_.last_applied());
   feed_.Pump();
-  leader_writes_.Pump();
+  if (!node_.is_forming) leader_writes_.Pump();
   if (!engine_.is_leader()) forwarded_.Pump();
   reads_.Pump();
   Hint();
@@ -122,6 +123,7 @@ void RaftNode::NoticeLeadership() {
     health_.OnLeadershipChanged();
     history_.OnLeadershipChanged();
     reads_.OnLeadershipChanged();
+    changes_.OnLeadershipChanged();
     PHAROS_LOG(kInfo, "agent.server", "cluster leadership %s", led_term == 0 ? "lost" : "acquired");
     if (led_term != 0)
       PHAROS_LOG(kInfo, "agent.server", "New leader elected: payload=%s", options_.self.name());

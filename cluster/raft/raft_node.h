@@ -89,6 +89,8 @@ class RaftNode : private RaftEngineHost {
   uint32_t peak_size() const { return changes_.planner().peak_size(); }
   bool is_voter() const { return node_.Voters().contains(engine_.id()); }
   bool is_ready() const { return node_.is_ready_leader(); }
+  // The leader as clients are told it; 0 if there is none, or while the cluster is forming.
+  uint64_t announced_leader() const { return node_.is_forming ? 0 : engine_.leader(); }
   struct Counters {
     uint64_t forwarded, unknown_outcomes, confirm_rounds, expired_sessions;
   };

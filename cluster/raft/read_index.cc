@@ -13,7 +13,8 @@ void ReadIndex::Read(ReadMode mode, StatusDone done) {
 
 MonotonicTime ReadIndex::lease_end() const {
   if (node_.engine.has_final_state()) return MonotonicTime::InfiniteFuture();
-  if (!node_.is_ready_leader() || node_.engine.transferring()) return MonotonicTime::InfinitePast();
+  if (!node_.may_confirm_reads() || node_.engine.transferring())
+    return MonotonicTime::InfinitePast();
   const std::set<uint64_t> voters = node_.Voters();
   if (voters.size() == 1 && voters.contains(node_.engine.id()))
     return MonotonicTime::InfiniteFuture();
@@ -24,7 +25,7 @@ MonotonicTime ReadIndex::lease_end() const {
 void ReadIndex::Pump() {
   if (node_.pending.unasked().empty()) return;
   const uint64_t leader = node_.engine.leader();
-  if (node_.is_ready_leader() || node_.engine.has_final_state()) {
+  if (node_.may_confirm_reads() || node_.engine.has_final_state()) {
     PumpAsLeader();
   } else if (leader != 0 && leader != node_.engine.id()) {
     AskLeader(leader);
@@ -62,7 +63,7 @@ void ReadIndex::AskLeader(uint64_t leader) {
 void ReadIndex::StartRound() {
   if (node_.led_term == 0) return;
   ConfirmRounds::Reads reads;
-  while (node_.is_ready_leader() && !node_.pending.unasked().empty()) {
+  while (node_.may_confirm_reads() && !node_.pending.unasked().empty()) {
     const uint64_t id = node_.pending.unasked().begin()->first;
     reads[id] = node_.engine.commit_index();
     node_.pending.MarkAsked(id);

@@ -12,6 +12,14 @@ namespace pharos::cluster {
 namespace {
 
 constexpr absl::Duration kAutopilotInterval = absl::Milliseconds(500);
+// A new cluster starts without a server that fails meanwhile. Less than the default
+// rpc_hold_timeout, so that the first write succeeds then too.
+constexpr absl::Duration kFormingStalledAfter = absl::Seconds(5);
+
+// The first entry of a cluster sets its ID and its Autopilot options.
+bool HasOnlyFirstEntry(const StateMachine& state) {
+  return state.applied_index() <= std::max<uint64_t>(state.autopilot().create_index(), 1);
+}
 
 // Whether a change of the voters is not committed yet.
 bool IsChangingVoters(const RaftEngine& engine) {
@@ -49,11 +57,33 @@ void ServerChanges::RunAutopilot() {
              change->server.name(), change->server.address());
   const auto done = [this, change = *change](const absl::Status& status) {
     planner_.OnResult(change, status, node_.Now().millis());
-    if (status.ok()) return;
+    if (status.ok()) {
+      changed_at_ = node_.Now();
+      return;
+    }
     PHAROS_LOG(kWarn, "agent.server", "membership change failed: server=%s: %s",
                change.server.name(), std::string(status.message()));
   };
   if (const absl::Status started = StartChange(*change, done); !started.ok()) done(started);
+}
+
+void ServerChanges::FormCluster() {
+  const int expected = node_.options.self.bootstrap_expect();
+  const bool was_forming = std::exchange(node_.is_forming, false);
+  if (expected < 2 || node_.led_term == 0 || !HasOnlyFirstEntry(node_.state)) return;
+  if (std::cmp_greater_equal(node_.Voters().size(), expected) && !IsChangingVoters(node_.engine))
+    return;
+  node_.is_forming = node_.Now() - changed_at_ < kFormingStalledAfter;
+  if (was_forming && !node_.is_forming) {
+    PHAROS_LOG(kWarn, "agent.server",
+               "Accepting writes although some servers do not vote yet: voters=%d "
+               "bootstrap_expect=%d",
+               node_.Voters().size(), expected);
+  }
+  // Other servers refuse a connection that has no cluster ID.
+  if (!node_.is_forming || node_.state.cluster_id().empty()) return;
+  next_run_ = MonotonicTime::InfinitePast();
+  RunAutopilot();
 }
 
 void ServerChanges::Describe(AutopilotState& state) const {

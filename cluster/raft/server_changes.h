@@ -26,8 +26,12 @@ class ServerChanges {
   const MembershipPlanner& planner() const { return planner_; }
   // The node IDs of the servers that have left the gossip pool. The leader removes them.
   void SetDeparted(std::set<std::string> node_ids) { departed_ = std::move(node_ids); }
+  void OnLeadershipChanged() { changed_at_ = node_.Now(); }
   // On each tick.
   void RunAutopilot();
+  // After each event. Sets NodeContext::is_forming, and meanwhile makes each change as soon as the
+  // previous one is committed.
+  void FormCluster();
   // Adds the planner's view to the leader's state.
   void Describe(AutopilotState& state) const;
 
@@ -49,6 +53,7 @@ class ServerChanges {
   MembershipPlanner planner_;
   std::set<std::string> departed_;
   MonotonicTime next_run_ = MonotonicTime::InfinitePast();
+  MonotonicTime changed_at_;                   // The last committed change, or else the election.
   DeadlineQueue<uint64_t, StatusDone> asked_;  // By request ID.
 };
 
