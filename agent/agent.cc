@@ -31,6 +31,7 @@
 #include "base/status_macros.h"
 #include "base/times.h"
 #include "cluster/catalog/freshness_stamp.h"
+#include "http/api/forward.h"
 #include "http/routes/routes.h"
 #include "registry/records.h"
 #include "rpc/tls_failures.h"
@@ -376,7 +377,8 @@ http::ApiContext Agent::MakeApiContext() {
                 RemoveLocalToken(snapshot->acl(), request);
               }
             }
-            return remote.Http(std::move(request), std::move(done));
+            const cluster::Hold hold = http::HoldOf(request, access_->options().datacenter);
+            return remote.Http(std::move(request), std::move(done), hold);
           },
       .remote = &remote,
       .coordinates = [this] { return gossip_ == nullptr ? nullptr : gossip_->coordinates(); },
@@ -540,6 +542,7 @@ absl::Status Agent::PrepareRestart(const LoadedConfig& next) {
 }
 
 void Agent::StopForRestart(HandedSockets& sockets) {
+  role_->HandOver();
   dns_.HandOver(sockets, config());
   StopParts();
 }

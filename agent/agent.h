@@ -77,6 +77,8 @@ class Agent {
   // Moves DNS to a child process if possible, and otherwise stops it.
   void ForkStandIn() { dns_.FinishHandOver(); }
 
+  // Before a stop without Leave; as Role::HandOver.
+  void HandOver() { role_->HandOver(); }
   bool leave_wanted() const { return leave_wanted_; }
   bool left() const { return left_; }
   // Leaves the servers' cluster and the pools, and waits until that is done.

@@ -107,6 +107,7 @@ cluster::PartCacheOptions MakePartCacheOptions(const Config& config, const clust
   options.translate = config.translate_wan_addrs;
   options.max_stale = config.dns.max_stale;
   options.idle = config.cluster.parts.idle_timeout;
+  options.hold = config.cluster.hold_timeout;
   options.connect_early = config.server;
   const PoolConfig& wan = config.gossip.wan;
   if (config.server && !(wan.retry_join.empty() && wan.start_join.empty())) {

@@ -55,6 +55,8 @@ class Role {
   // `context` does not know. The token ends before what they use.
   virtual Subscription Answer(const http::ApiContext& context,
                               std::function<void(http::Api&)> add_routes) = 0;
+  // Before a planned stop: a server passes its work on to the others, if they keep a quorum.
+  virtual void HandOver() {}
   // Takes a server out of its cluster, for at most `timeout`; what fails is said in the log.
   virtual absl::Status Leave(absl::Duration timeout) = 0;
   // Takes the keys of a new configuration that concern it, except those of TLS.

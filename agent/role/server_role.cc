@@ -69,6 +69,8 @@ absl::StatusOr<std::unique_ptr<Role>> ServerRole::Start(Loop& control, const Con
                    cluster::PartCache::Start(control, MakePartCacheOptions(config, role->tls()),
                                              role->wan_paths_, clock));
   role->serving_remote_ = role->catalog_->ServeRemote(*role->remote_);
+  role->announcing_datacenters_ =
+      role->remote_->OnDatacenters([&catalog = *role->catalog_] { catalog.PulseSoon(); });
   return std::unique_ptr<Role>(std::move(role));
 }
 
@@ -183,6 +185,7 @@ void ServerRole::Reload(const Config& config) {
 }
 
 void ServerRole::Stop() {
+  announcing_datacenters_.End();
   serving_remote_.End();
   remote_->Stop();
   catalog_->Stop();
@@ -191,7 +194,7 @@ void ServerRole::Stop() {
 absl::Status ServerRole::Leave(absl::Duration timeout) {
   if (!in_cluster_) return absl::OkStatus();
   PHAROS_LOG(kInfo, "agent.server", "server starting leave");
-  absl::Status left = catalog_->membership().Leave(timeout);
+  absl::Status left = catalog_->Leave(timeout);
   if (!left.ok()) {
     PHAROS_LOG(kError, "agent.server", "This server could not leave the cluster: %s",
                std::string(left.message()));

@@ -27,6 +27,7 @@ class ServerRole : public Role {
   Subscription Begin(const Config& config, LocalAgent& local, Pools* gossip) override;
   Subscription Answer(const http::ApiContext& context,
                       std::function<void(http::Api&)> add_routes) override;
+  void HandOver() override { catalog_->HandOver(/*leaves=*/false); }
   absl::Status Leave(absl::Duration timeout) override;
   void Reload(const Config& config) override;
   void Stop() override;
@@ -49,7 +50,7 @@ class ServerRole : public Role {
   cluster::MemberAddresses members_;  // Of both pools.
   std::unique_ptr<cluster::ServerCatalog> catalog_;
   std::unique_ptr<cluster::PartCache> remote_;
-  Subscription serving_remote_;
+  Subscription serving_remote_, announcing_datacenters_;
   // Between Begin and the end of its token.
   std::unique_ptr<TokenKeeper> token_keeper_;
   std::unique_ptr<cluster::GossipCatalog> gossip_catalog_;

@@ -409,6 +409,7 @@ absl::Status AgentRun::Run(bool& left) {
         }
         left = agent_->left();
         EndIfStopTakesTooLong();
+        if (!left) agent_->HandOver();
         return absl::OkStatus();
     }
   }

@@ -30,13 +30,15 @@ void AgentDesk::Tell(peer::v1::Pulse pulse) {
   {
     const MutexLock lock(mutex_);
     if (remote_ != nullptr) {
-      pulse.set_complete(remote_->is_complete());
+      datacenters_.Clear();
+      datacenters_.set_complete(remote_->is_complete());
       for (const std::string& name : remote_->paths().Datacenters()) {
         // Names come from gossip. One that is not UTF-8 would make the message unreadable.
-        if (IsUtf8(name)) pulse.add_datacenters(name);
+        if (IsUtf8(name)) datacenters_.add_datacenters(name);
       }
     }
   }
+  pulse.MergeFrom(datacenters_);
   stream_.SetPulse(pulse);
   if (stream_.counters().followers > 0) Wake();
 }
@@ -82,20 +84,15 @@ Subscription AgentDesk::ServeHttp(HttpHandler handler) {
   });
 }
 
-std::function<void()> AgentDesk::OnHttp(
+std::optional<std::function<void()>> AgentDesk::OnHttp(
     peer::v1::HttpRequest request, bool only_direct,
     std::function<void(absl::StatusOr<peer::v1::HttpResponse>)> done) {
-  {
-    // Held until the request is handed over, so that who takes it is there.
-    const MutexLock lock(mutex_);
-    const bool ours = request.datacenter() == server_.datacenter;
-    if (ours && http_) return http_(std::move(request), std::move(done));
-    if (!ours && remote_ != nullptr) {
-      return remote_->Http(std::move(request), std::move(done), only_direct);
-    }
-  }
-  done(absl::UnavailableError("this server is not accepting forwarded requests"));
-  return nullptr;
+  // Held until the request is handed over, so that who takes it is there.
+  const MutexLock lock(mutex_);
+  const bool ours = request.datacenter() == server_.datacenter;
+  if (ours && http_) return http_(std::move(request), std::move(done));
+  if (ours || remote_ == nullptr) return std::nullopt;
+  return remote_->Http(std::move(request), std::move(done), Hold::kNever, only_direct);
 }
 
 bool AgentDesk::MayServe(const registry::Topic& topic) const {

@@ -8,6 +8,7 @@
 #include <cstdint>
 #include <functional>
 #include <memory>
+#include <optional>
 #include <string>
 
 #include "absl/status/statusor.h"
@@ -51,8 +52,10 @@ class AgentDesk : private CatalogEvents {
 
   // To be added to a gRPC server, which ends before this.
   std::unique_ptr<grpc::Service> MakeService() {
-    return MakeCatalogService(stream_, *this, server_.policy);
+    return MakeCatalogService(stream_, *this, calls_, server_.datacenter, server_.policy);
   }
+  // As OpenCalls::Drain. Not from the catalog's thread.
+  void SendAgentsAway(MonotonicTime deadline) { calls_.Drain(deadline); }
 
   // As ServerCatalog has them. From any thread.
   Subscription ServeRemote(PartCache& remote);
@@ -79,7 +82,7 @@ class AgentDesk : private CatalogEvents {
 
  private:
   // CatalogEvents; on gRPC's threads.
-  std::function<void()> OnHttp(
+  std::optional<std::function<void()>> OnHttp(
       peer::v1::HttpRequest request, bool only_direct,
       std::function<void(absl::StatusOr<peer::v1::HttpResponse>)> done) override;
   absl::StatusOr<std::unique_ptr<PartWatcher>> OnWatch(const peer::v1::WatchRequest& request,
@@ -97,6 +100,9 @@ class AgentDesk : private CatalogEvents {
   const Server server_;
   CatalogStream stream_;
   LocalParts parts_;
+  OpenCalls calls_;
+  // What was last known of other datacenters; it holds while the server stops. Catalog's thread.
+  peer::v1::Pulse datacenters_;
   Mutex mutex_;
   PartCache* remote_ ABSL_GUARDED_BY(mutex_) = nullptr;
   HttpHandler http_ ABSL_GUARDED_BY(mutex_);

@@ -132,6 +132,8 @@ void ReplicaCatalog::Tick() {
   tick_at_ = MonotonicTime::InfiniteFuture();
   link_.Tick(follower_.pulse().index() > 1);
   const MonotonicTime now = MonotonicTime::Now();
+  // The back-off could outlast a request, although a server is back.
+  if (now - wanted_at_.load() < options_.hold) link_.choice().RetrySoon();
   // A move to another server takes a moment. It makes nothing stale, and this agent's own changes
   // would appear, disappear and reappear.
   if (behind_since_ && (!freshness_.is_fresh() || now - freshness_.current_at() >= kFindServer))
@@ -259,16 +261,21 @@ void ReplicaCatalog::OnPulse(const peer::v1::Pulse& pulse) {
     WhenReadable(ReadMode::kConsistent, [](const absl::Status&) {});
   }
   const MutexLock lock(mutex_);
+  if (complete_ != pulse.complete() || !std::ranges::equal(datacenters_, pulse.datacenters()))
+    datacenters_changed_.Emit();
   datacenters_.assign(pulse.datacenters().begin(), pulse.datacenters().end());
   complete_ = pulse.complete();
   followed_ = link_.server()->address;
+  followed_has_leader_ = pulse.leader().raft_id() != 0;
 }
 
 void ReplicaCatalog::OnServerLost() {
   StoreClusterId();
-  has_leader_ = false;
   if (!behind_since_) behind_since_ = MonotonicTime::Now();
   ScheduleTick();
+  // The cluster keeps its leader, and the stopping server still answers or refuses requests.
+  if (link_.is_moving()) return;
+  has_leader_ = false;
   const MutexLock lock(mutex_);
   followed_.clear();
 }
@@ -296,8 +303,11 @@ void ReplicaCatalog::Publish() {
 bool ReplicaCatalog::IsLed() const { return MonotonicTime::Now() - led_at_ < kStaleAfter; }
 
 void ReplicaCatalog::Drain() {
-  for (ProposalQueue::Proposal& proposal : proposals_.TakeAll())
+  for (ProposalQueue::Proposal& proposal : proposals_.TakeAll()) {
+    // The agent repeats its own changes throughout an outage.
+    if (!IsOwn(proposal.command)) OnPathWanted();
     requests_.Write(std::move(proposal));
+  }
   // What the agent has stored, such as maintenance, holds from its first answer on.
   if (!freshness().was_current()) {
     requests_.OfferWaiting([this](const auto& command) { return ApplyLocally(command); });
@@ -344,6 +354,8 @@ void ReplicaCatalog::WhenReadable(ReadMode mode, StatusDone done) {
   };
   const bool posted = loop_.Post([this, mode, answer] {
     if (is_closing_) return answer(Stopping());
+    // Until it was current, the agent itself keeps reading.
+    if (freshness().was_current()) OnPathWanted();
     requests_.Read(mode, answer);
     Settle();
   });
@@ -354,6 +366,7 @@ void ReplicaCatalog::OnServer(const std::string& address, bool alive,
                               const std::string& cluster_id) {
   loop_.Post([this, address, alive, cluster_id] {
     link_.choice().SetAlive(address, alive, NowMs());
+    if (alive) link_.choice().RetrySoon();  // It may have restarted.
     link_.clusters().SetCluster(address, cluster_id);
     Settle();
   });
@@ -399,7 +412,7 @@ bool ReplicaCatalog::HasLeft(const std::string& datacenter) const {
 std::optional<Path> ReplicaCatalog::PathTo(const std::string&, const std::string& except) {
   const MutexLock lock(mutex_);
   if (followed_.empty() || followed_ == except) return std::nullopt;
-  return Path{.address = followed_};
+  return Path{.address = followed_, .has_leader = followed_has_leader_};
 }
 
 ReplicaCatalog::Reach ReplicaCatalog::reach() const {
@@ -414,7 +427,7 @@ ReplicaCatalog::Reach ReplicaCatalog::reach() const {
 ConsensusStatus ReplicaCatalog::MakeStatus() const {
   ConsensusStatus status;
   const peer::v1::Pulse& pulse = follower_.pulse();
-  if (link_.is_following()) {
+  if (link_.is_following() || link_.is_moving()) {
     status.leader = pulse.leader();
     for (const peer::v1::Server& server : pulse.servers()) {
       status.autopilot.servers.emplace_back().server = server;

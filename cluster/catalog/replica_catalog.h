@@ -86,6 +86,8 @@ class ReplicaCatalog : public CatalogAccess, public PathFinder {
   void OnFailed(const std::string&, const std::string&) override {}
   void OnGood(const std::string&, const std::string&) override {}
   uint64_t cluster_changes() const override { return cluster_changes_; }
+  bool uses_own_servers() const override { return true; }
+  void OnPathWanted() override { wanted_at_.store(MonotonicTime::Now()); }
 
   // CatalogAccess. Changes of this agent's own node are seen here also while no server takes them.
   using CatalogAccess::Propose;
@@ -142,12 +144,14 @@ class ReplicaCatalog : public CatalogAccess, public PathFinder {
   ReplicaCounters replica_counters_;
   FreshnessTracker freshness_{"agent.client", options_.max_stale};
   AtomicTime leader_contact_{MonotonicTime::Now()};  // Of the followed server.
+  AtomicTime wanted_at_;                             // When a request last needed a server.
   std::atomic<bool> has_leader_{false}, refuses_servers_{false};
   std::atomic<uint64_t> cluster_changes_{0};
   mutable Mutex mutex_;
   std::vector<std::string> datacenters_ ABSL_GUARDED_BY(mutex_);
   bool complete_ ABSL_GUARDED_BY(mutex_) = false;  // There are no others.
   std::string followed_ ABSL_GUARDED_BY(mutex_);   // The address; empty: nobody.
+  bool followed_has_leader_ ABSL_GUARDED_BY(mutex_) = false;
   std::string cluster_id_ ABSL_GUARDED_BY(mutex_);
   PeerCalls calls_;
   mutable net::CallLoop loop_{"replica"};

@@ -22,6 +22,9 @@ namespace {
 
 constexpr absl::Duration kLastSnapshotMax = absl::Seconds(4);
 constexpr absl::Duration kPulseInterval = absl::Seconds(1);
+// The two steps of a handover end so long after its start.
+constexpr absl::Duration kStepDownMax = absl::Milliseconds(1500);
+constexpr absl::Duration kHandOverMax = absl::Milliseconds(2800);
 
 ServerCatalogOptions InMemory(std::string datacenter) {
   ServerCatalogOptions options;
@@ -171,6 +174,28 @@ Subscription ServerCatalog::ServeRemote(PartCache& remote) {
 
 Subscription ServerCatalog::ServeHttp(AgentDesk::HttpHandler handler) {
   return desk_ == nullptr ? Subscription() : desk_->ServeHttp(std::move(handler));
+}
+
+void ServerCatalog::PulseSoon() {
+  loop_->Post([this] {
+    if (desk_ != nullptr) Pulse();
+  });
+}
+
+void ServerCatalog::HandOver(bool leaves) {
+  const MonotonicTime began = MonotonicTime::Now();
+  if (desk_ != nullptr && membership_->StepDown(leaves, began + kStepDownMax * TimeoutFactor()))
+    desk_->SendAgentsAway(began + kHandOverMax * TimeoutFactor());
+}
+
+absl::Status ServerCatalog::Leave(absl::Duration timeout) {
+  HandOver(/*leaves=*/true);
+  RETURN_IF_ERROR(membership_->Leave(timeout));
+  bool is_removed = false;
+  loop_->PostAndWait([&] { is_removed = node_->is_retired(); });
+  // The handover is skipped during an election, but the removal waits for its end.
+  if (is_removed && desk_ != nullptr) desk_->SendAgentsAway(MonotonicTime::Now());
+  return absl::OkStatus();
 }
 
 void ServerCatalog::OnEngineStarted(bool is_complete) {

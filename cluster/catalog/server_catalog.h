@@ -80,6 +80,13 @@ class ServerCatalog : public CatalogAccess, private RaftNodeHost {
   // one it is refused. `remote` outlives its token. From any thread.
   Subscription ServeRemote(PartCache& remote);
   Subscription ServeHttp(AgentDesk::HttpHandler handler);
+  // Tells client agents now, instead of within a second, how this server stands. From any thread.
+  void PulseSoon();
+  // Before a planned stop, or with `leaves` before the server leaves its cluster. If a quorum
+  // remains, it transfers the leadership and sends other agents elsewhere. Takes less than 3 s.
+  void HandOver(bool leaves);
+  // HandOver, and then Membership::Leave.
+  absl::Status Leave(absl::Duration timeout);
 
   // Empty if it has none yet. From any thread.
   std::string cluster_id() const { return transport_->cluster_id(); }

@@ -8,6 +8,7 @@
 #include "base/log.h"
 #include "cluster/follow/catalog_service.h"
 #include "cluster/follow/older_follower.h"
+#include "cluster/follow/refusal.h"
 #include "net/grpc/grpc_status.h"
 
 namespace pharos::cluster {
@@ -131,7 +132,7 @@ void ServerLink::Read(const std::shared_ptr<Stream>& stream, bool is_open) {
   if (is_open) return stream->reader->Read(&stream->response, net::CallLoop::Then(on_read));
   const auto on_end = [this, stream](bool) {
     calls_.End(&stream->context);
-    if (stream == stream_) OnEnded(net::FromGrpc(stream->status));
+    if (stream == stream_) OnEnded(stream->status);
   };
   stream->reader->Finish(&stream->status, net::CallLoop::Then(on_end));
 }
@@ -140,6 +141,7 @@ void ServerLink::Leave() {
   std::exchange(stream_, nullptr)->context.TryCancel();
   ++stream_number_;
   counters_.connected = 0;
+  is_moving_ = false;
   events_.on_lost();
 }
 
@@ -165,6 +167,7 @@ void ServerLink::OnResponse(const peer::v1::FollowResponse& response) {
     PHAROS_LOG(kInfo, "agent.client", "Following the catalog of a server: address=%s",
                server_->address);
     slow_.clear();
+    is_moving_ = false;
     led_at_ = MonotonicTime::Now();
     const auto& metadata = stream_->context.GetServerInitialMetadata();
     const auto found = metadata.find(kAclPolicyKey);
@@ -203,7 +206,23 @@ void ServerLink::OnPulse(const peer::v1::Pulse& pulse, bool is_led, bool is_own)
     choice_.SetOutsider(address, std::ranges::count(members, address) == 0);
 }
 
-void ServerLink::OnEnded(const absl::Status& why) {
+bool ServerLink::MoveToAnother() {
+  const std::string stopping = server_->address;
+  const std::optional<std::string> next = choice_.Pick(NowMs(), stopping);
+  if (!next) return false;
+  PHAROS_LOG(kInfo, "agent.client", "Server is stopping, switching to another: from=%s to=%s",
+             stopping, *next);
+  const std::shared_ptr<Stream> ended = stream_;
+  choice_.OnFailed(stopping, NowMs());
+  Open(*next);
+  is_moving_ = stream_ != ended;
+  if (is_moving_) events_.on_lost();
+  return is_moving_;
+}
+
+void ServerLink::OnEnded(const grpc::Status& status) {
+  if (IsRefusal(status) && has_responded_ && MoveToAnother()) return;
+  const absl::Status why = net::FromGrpc(status);
   // The connection was made before auto_encrypt had a certificate.
   needs_new_channel_ = absl::IsUnauthenticated(why);
   slow_.erase(server_->address);
@@ -211,6 +230,7 @@ void ServerLink::OnEnded(const absl::Status& why) {
              has_responded_ ? "stopped streaming the catalog" : "is unavailable",
              net::LastCause(why));
   Fail(net::LastCause(why));
+  if (absl::IsUnavailable(why)) choice_.OnDown(server_->address, NowMs());
   Connect();
 }
 

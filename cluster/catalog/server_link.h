@@ -76,6 +76,8 @@ class ServerLink {
   std::optional<acl::Policy> TakePolicy() { return std::exchange(policy_, std::nullopt); }
 
   bool is_following() const { return stream_ != nullptr && has_responded_; }
+  // A stopping server has sent this agent to another, which has neither responded nor failed yet.
+  bool is_moving() const { return is_moving_; }
   // The one that is followed, or was last. Calls in progress share it.
   const std::shared_ptr<Server>& server() const { return server_; }
   // Changes with each stream.
@@ -88,10 +90,12 @@ class ServerLink {
 
   void LeaveIfSilent(MonotonicTime now);
   void Open(const std::string& address);
+  // Returns false, with the stream unchanged, if there is no other server to try.
+  bool MoveToAnother();
   // The next message is read only after the last was taken, so a fast server has to wait.
   void Read(const std::shared_ptr<Stream>& stream, bool is_open);
   void OnResponse(const peer::v1::FollowResponse& response);
-  void OnEnded(const absl::Status& why);
+  void OnEnded(const grpc::Status& status);
   void AddUnreached(std::string_view why);
 
   net::CallLoop& loop_;
@@ -108,6 +112,7 @@ class ServerLink {
   uint64_t stream_number_ = 0;
   std::optional<acl::Policy> policy_;
   bool has_responded_ = false, needs_new_channel_ = false, is_closed_ = false;
+  bool is_moving_ = false;
   MonotonicTime heard_at_, led_at_, balanced_at_, seek_at_;
   std::map<std::string, std::string> unreached_;  // By address.
 };

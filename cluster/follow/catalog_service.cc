@@ -10,8 +10,11 @@
 #include "base/mutex.h"
 #include "base/status_macros.h"
 #include "cluster/compat/log_version.h"
+#include "cluster/follow/http_relay.h"
 #include "cluster/follow/older_follower.h"
+#include "cluster/follow/refusal.h"
 #include "cluster/peer/peer_grpc.h"
+#include "cluster/raft/peer_status.h"
 #include "net/grpc/grpc_status.h"
 
 namespace pharos::cluster {
@@ -70,6 +73,22 @@ bool IsOverTls(const grpc::CallbackServerContext& context) {
   return !types.empty() && (types[0] == "ssl" || types[0] == "tls");
 }
 
+// Adds calls of one kind to OpenCalls.
+struct Admission {
+  // If the call is refused, returns false and leaves it to the caller to end it.
+  template <typename Call>
+  bool Admit(const std::shared_ptr<Call>& call) const {
+    call->open_ = calls.Add(kind, [weak = std::weak_ptr<Call>(call), &status = refusal] {
+      if (const auto alive = weak.lock()) alive->End(status);
+    });
+    return call->open_.has_value();
+  }
+
+  OpenCalls& calls;
+  OpenCalls::Kind kind;
+  const grpc::Status& refusal;
+};
+
 // A call that is written to for as long as it lasts: by a follower of the catalog, or who watches a
 // part. It is written to from gRPC's threads and from those that wake it; it owns
 // itself until it is done, and those who may wake it hold it weakly.
@@ -78,9 +97,13 @@ class StreamCall : public grpc::ServerWriteReactor<grpc::ByteBuffer> {
  public:
   // `begin` makes the source of a request, given what it is to call once there is something.
   template <typename Begin>
-  static StreamCall* Make(grpc::ByteBuffer given, Begin begin) {
+  static StreamCall* Make(const Admission& admission, grpc::ByteBuffer given, Begin begin) {
     auto call = std::make_shared<StreamCall>();
     call->self_ = call;
+    if (!admission.Admit(call)) {
+      call->End(admission.refusal);
+      return call.get();
+    }
     Request request;
     if (const grpc::Status read = grpc::SerializationTraits<Request>::Deserialize(&given, &request);
         !read.ok()) {
@@ -104,14 +127,13 @@ class StreamCall : public grpc::ServerWriteReactor<grpc::ByteBuffer> {
   }
 
   void OnWriteDone(bool ok) override {
-    bool ended = false;
+    std::optional<grpc::Status> ended;
     {
       const MutexLock lock(mutex_);
       writing_ = false;
       ended = ended_;
     }
-    // Only a cancellation ends it during a write.
-    if (ended) return Finish(grpc::Status::CANCELLED);
+    if (ended) return Finish(*ended);
     if (ok) {
       Send();
     } else {
@@ -126,10 +148,13 @@ class StreamCall : public grpc::ServerWriteReactor<grpc::ByteBuffer> {
       source = std::move(source_);
     }
     source.reset();
+    open_.reset();
     self_.reset();
   }
 
  private:
+  friend Admission;
+
   // Writes what is next unless something is being written, whose end then does.
   void Send() {
     const MutexLock lock(mutex_);
@@ -144,17 +169,20 @@ class StreamCall : public grpc::ServerWriteReactor<grpc::ByteBuffer> {
   void End(const grpc::Status& status) {
     {
       const MutexLock lock(mutex_);
+      if (ended_) return;
+      ended_ = status;
       // gRPC forbids Finish while a write is in flight.
-      if (std::exchange(ended_, true) || writing_) return;
+      if (writing_) return;
     }
     Finish(status);
   }
 
   std::shared_ptr<StreamCall> self_;
+  std::optional<Subscription> open_;
   Mutex mutex_;
   std::unique_ptr<Source> source_ ABSL_GUARDED_BY(mutex_);
   bool writing_ ABSL_GUARDED_BY(mutex_) = false;
-  bool ended_ ABSL_GUARDED_BY(mutex_) = false;
+  std::optional<grpc::Status> ended_ ABSL_GUARDED_BY(mutex_);
   grpc::ByteBuffer buffer_;  // Of the one who writes.
 };
 
@@ -190,7 +218,9 @@ class AnswerCall : public grpc::ServerUnaryReactor {
     }
     on_gone();
   }
-  void OnCancel() override {
+  void OnCancel() override { End(grpc::Status::CANCELLED); }
+  // Without an answer.
+  void End(const grpc::Status& status) {
     std::function<void()> on_gone;
     {
       const MutexLock lock(mutex_);
@@ -198,13 +228,19 @@ class AnswerCall : public grpc::ServerUnaryReactor {
       gone_ = true;
       on_gone = std::move(on_gone_);
     }
-    this->Finish(grpc::Status::CANCELLED);
+    this->Finish(status);
     if (on_gone) on_gone();
   }
-  void OnDone() override { self_.reset(); }
+  void OnDone() override {
+    open_.reset();
+    self_.reset();
+  }
 
  private:
+  friend Admission;
+
   std::shared_ptr<AnswerCall> self_;
+  std::optional<Subscription> open_;
   Mutex mutex_;
   Response* const response_;
   std::function<void()> on_gone_ ABSL_GUARDED_BY(mutex_);
@@ -220,8 +256,13 @@ using Methods = Rpc::WithRawCallbackMethod_Follow<
 
 class CatalogService : public Methods {
  public:
-  CatalogService(CatalogStream& stream, CatalogEvents& events, acl::Policy policy)
-      : stream_(stream), events_(events), policy_(policy) {}
+  CatalogService(CatalogStream& stream, CatalogEvents& events, OpenCalls& calls,
+                 const std::string& datacenter, acl::Policy policy)
+      : stream_(stream),
+        events_(events),
+        calls_(calls),
+        refusal_(Refusal(datacenter)),
+        policy_(policy) {}
 
   grpc::ServerWriteReactor<grpc::ByteBuffer>* Follow(grpc::CallbackServerContext* context,
                                                      const grpc::ByteBuffer* request) override {
@@ -231,7 +272,7 @@ class CatalogService : public Methods {
     }
     if (version < kLoginsLogVersion) return FollowOlder(*context, *request, version);
     return StreamCall<peer::v1::FollowRequest, CatalogStream::Follower>::Make(
-        *request, [&](const peer::v1::FollowRequest& asked, std::function<void()> ready) {
+        streams_, *request, [&](const peer::v1::FollowRequest& asked, std::function<void()> ready) {
           return stream_.Follow(asked, std::move(ready), context->peer());
         });
   }
@@ -239,7 +280,7 @@ class CatalogService : public Methods {
       const grpc::CallbackServerContext& context, const grpc::ByteBuffer& request,
       uint32_t version) {
     return StreamCall<peer::v1::FollowRequest, OlderFollower>::Make(
-        request,
+        streams_, request,
         [&](const peer::v1::FollowRequest& asked,
             std::function<void()> ready) -> absl::StatusOr<std::unique_ptr<OlderFollower>> {
           ASSIGN_OR_RETURN(auto follower, stream_.Follow(asked, std::move(ready), context.peer()));
@@ -249,7 +290,7 @@ class CatalogService : public Methods {
   grpc::ServerWriteReactor<grpc::ByteBuffer>* Watch(grpc::CallbackServerContext* context,
                                                     const grpc::ByteBuffer* request) override {
     return StreamCall<peer::v1::WatchRequest, PartWatcher>::Make(
-        *request, [&](const peer::v1::WatchRequest& asked, std::function<void()> ready) {
+        watches_, *request, [&](const peer::v1::WatchRequest& asked, std::function<void()> ready) {
           auto watcher = events_.OnWatch(asked, WantsOnlyDirect(*context), std::move(ready));
           if (watcher.ok() && asked.log_version() < kLoginsLogVersion) {
             watcher = WatchForOlder(*std::move(watcher));
@@ -267,16 +308,28 @@ class CatalogService : public Methods {
           "with ACLs, servers send private keys only over TLS; set verify_outgoing"));
       return call.get();
     }
-    call->SetOnGone(events_.OnHttp(*request, WantsOnlyDirect(*context),
-                                   [call](absl::StatusOr<peer::v1::HttpResponse> result) {
-                                     call->Answer(std::move(result));
-                                   }));
+    std::optional<std::function<void()>> on_gone;
+    if ((IsBlockingQuery(*request) ? watches_ : requests_).Admit(call)) {
+      on_gone = events_.OnHttp(*request, WantsOnlyDirect(*context),
+                               [call](absl::StatusOr<peer::v1::HttpResponse> result) {
+                                 call->Answer(std::move(result));
+                               });
+    }
+    on_gone ? call->SetOnGone(*std::move(on_gone)) : call->End(refusal_);
     return call.get();
   }
   grpc::ServerUnaryReactor* Write(grpc::CallbackServerContext* context,
                                   const peer::v1::WriteRequest* request,
                                   peer::v1::WriteResult* response) override {
     const auto call = AnswerCall<peer::v1::WriteResult>::Make(response);
+    if (!requests_.Admit(call)) {
+      // Agents of all versions send a command with this outcome again.
+      peer::v1::WriteResult result;
+      for (int i = 0; i < request->commands_size(); ++i)
+        *result.add_outcomes()->mutable_status() = ToProto(Stopping());
+      call->Answer(std::move(result));
+      return call.get();
+    }
     events_.OnClientWrite(*request, [&events = events_, call,
                                      connection = context->peer()](peer::v1::WriteResult result) {
       events.OnClientWaits(connection);
@@ -288,6 +341,10 @@ class CatalogService : public Methods {
                                       const peer::v1::ReadIndexRequest* request,
                                       peer::v1::ReadIndexResult* response) override {
     const auto call = AnswerCall<peer::v1::ReadIndexResult>::Make(response);
+    if (!requests_.Admit(call)) {
+      call->End(refusal_);
+      return call.get();
+    }
     events_.OnClientRead(
         request->consistent(),
         [&events = events_, call, connection = context->peer()](peer::v1::ReadIndexResult result) {
@@ -300,14 +357,20 @@ class CatalogService : public Methods {
  private:
   CatalogStream& stream_;
   CatalogEvents& events_;
+  OpenCalls& calls_;
+  const grpc::Status refusal_;
+  const Admission streams_{calls_, OpenCalls::Kind::kCatalogStream, refusal_};
+  const Admission watches_{calls_, OpenCalls::Kind::kWatch, refusal_};
+  const Admission requests_{calls_, OpenCalls::Kind::kRequest, refusal_};
   const acl::Policy policy_;
 };
 
 }  // namespace
 
 std::unique_ptr<grpc::Service> MakeCatalogService(CatalogStream& stream, CatalogEvents& events,
+                                                  OpenCalls& calls, const std::string& datacenter,
                                                   acl::Policy policy) {
-  return std::make_unique<CatalogService>(stream, events, policy);
+  return std::make_unique<CatalogService>(stream, events, calls, datacenter, policy);
 }
 
 }  // namespace pharos::cluster

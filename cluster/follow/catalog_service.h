@@ -4,10 +4,13 @@
 
 #include <functional>
 #include <memory>
+#include <optional>
+#include <string>
 
 #include "absl/status/statusor.h"
 #include "acl/policy.h"
 #include "cluster/follow/catalog_stream.h"
+#include "cluster/follow/open_calls.h"
 #include "cluster/follow/part_watcher.h"
 #include "proto/peer.pb.h"
 
@@ -40,8 +43,8 @@ class CatalogEvents {
   // The agent on this connection is about to wait for an index of its catalog stream.
   virtual void OnClientWaits(const std::string& connection) = 0;
   // What is returned is called when who asked has gone: at most once, on any thread; null: nobody
-  // needs to know.
-  virtual std::function<void()> OnHttp(
+  // needs to know. nullopt: the server is starting or stopping, and does not call `done`.
+  virtual std::optional<std::function<void()>> OnHttp(
       peer::v1::HttpRequest request, bool only_direct,
       std::function<void(absl::StatusOr<peer::v1::HttpResponse>)> done) = 0;
   // `ready` may be called on any thread.
@@ -51,6 +54,7 @@ class CatalogEvents {
 
 // To be added to a gRPC server, which ends before what is borrowed.
 std::unique_ptr<grpc::Service> MakeCatalogService(CatalogStream& stream, CatalogEvents& events,
+                                                  OpenCalls& calls, const std::string& datacenter,
                                                   acl::Policy policy);
 
 }  // namespace pharos::cluster

@@ -53,6 +53,11 @@ absl::StatusOr<std::unique_ptr<PartCache>> PartCache::Start(Loop& loop, PartCach
     catalog->ticker_ = std::make_unique<LoopTimer>(catalog->loop_.uv());
     catalog->ticker_->Once(kCacheTick, [&catalog = *catalog] { catalog.Tick(); });
   });
+  catalog->following_paths_ = paths.OnDatacenters([&cache = *catalog] {
+    cache.loop_.Post([&cache] {
+      if (cache.UpdateKnown()) cache.Publish();
+    });
+  });
   return catalog;
 }
 
@@ -61,7 +66,10 @@ PartCache::PartCache(Loop& loop, PartCacheOptions options, PathFinder& paths, co
       paths_(paths),
       clock_(clock),
       servers_(options_.tls),
-      http_(paths_, servers_, counters_.http_bytes, options_.forwarded_bytes_max),
+      http_(paths_, servers_, counters_.http_bytes,
+            {.datacenter = options_.datacenter,
+             .hold = options_.hold,
+             .bytes_max = options_.forwarded_bytes_max}),
       published_(std::make_unique<registry::RemoteCatalogs>()),
       own_published_(std::make_unique<registry::Snapshot>()),
       started_ms_(NowMs()),
@@ -69,6 +77,7 @@ PartCache::PartCache(Loop& loop, PartCacheOptions options, PathFinder& paths, co
 
 void PartCache::Stop() {
   if (std::exchange(stopped_, true)) return;
+  following_paths_.End();
   loop_.PostAndWait([this] {
     closing_ = true;
     ticker_.reset();
@@ -445,7 +454,9 @@ bool PartCache::UpdateKnown() {
   const bool same = known == known_;
   known_ = std::move(known);
   const bool complete = IsComplete();
-  return complete_.exchange(complete) != complete || !same;
+  const bool has_changed = complete_.exchange(complete) != complete || !same;
+  if (has_changed) datacenters_changed_.Emit();
+  return has_changed;
 }
 
 bool PartCache::IsComplete() const {

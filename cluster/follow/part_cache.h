@@ -60,6 +60,7 @@ struct PartCacheOptions {
   DnsCatalog* dns = nullptr;                          // With `own`. Borrowed; may be null.
   std::string data_dir;                               // Where parts are kept; empty: nowhere.
   uint64_t forwarded_bytes_max = kDefaultQueueBytes;  // Of the bodies of HTTP requests.
+  absl::Duration hold = absl::Seconds(7);             // As in HttpRelay::Options.
 };
 
 struct PartCacheCounters {
@@ -89,6 +90,10 @@ class PartCache {
   const PartCacheCounters& counters() const { return counters_; }
   // Whether all datacenters that there are have been heard of. Ask before listing them.
   bool is_complete() const { return complete_.load(std::memory_order_acquire); }
+  // Calls `listener` on the control loop when that, or the list of datacenters, has changed.
+  Subscription OnDatacenters(std::function<void()> listener) {
+    return datacenters_changed_.Add(std::move(listener));
+  }
   int64_t now_ns() const { return clock_.Monotonic().nanos(); }
   PathFinder& paths() { return paths_; }
 
@@ -128,10 +133,10 @@ class PartCache {
   // gives the request up, on any thread and at any time; null: there is nothing to give up.
   using HttpDone = HttpRelay::Done;
   // `only_direct`: not by way of another server of this datacenter.
-  std::function<void()> Http(peer::v1::HttpRequest request, HttpDone done,
+  std::function<void()> Http(peer::v1::HttpRequest request, HttpDone done, Hold hold = Hold::kNever,
                              bool only_direct = false) {
     ++counters_.http;
-    return http_.Send(std::move(request), std::move(done), only_direct);
+    return http_.Send(std::move(request), std::move(done), hold, only_direct);
   }
 
  private:
@@ -230,7 +235,7 @@ class PartCache {
   uint64_t cluster_changes_ = 0;  // Of `paths_`, at the last tick.
   registry::SharedFreshness own_freshness_{registry::Freshness::kFresh};
   Signal<const registry::Changes&> own_changes_;
-  Signal<> caught_up_;
+  Signal<> caught_up_, datacenters_changed_;
   std::map<std::string, Datacenter> datacenters_;
   size_t part_count_ = 0, part_octets_ = 0;
   bool unkept_ = false;  // Something has changed since it was last written.
@@ -246,6 +251,7 @@ class PartCache {
   std::unique_ptr<LoopTimer> ticker_;
   Loop& loop_;
   const std::shared_ptr<LoopMailbox> mailbox_ = std::make_shared<LoopMailbox>(loop_);
+  Subscription following_paths_;
   bool stopped_ = false;
 };
 

@@ -2,11 +2,14 @@
 #pragma once
 
 #include <cstdint>
+#include <functional>
 #include <optional>
 #include <string>
+#include <utility>
 #include <vector>
 
 #include "absl/status/status.h"
+#include "base/subscription.h"
 
 namespace pharos::cluster {
 
@@ -15,6 +18,7 @@ struct Path {
   // It is of the agent's own datacenter, and asks on: this agent itself has no way there.
   bool by_neighbour = false;
   std::string datacenter{};  // Of that server; empty: this agent's.
+  bool has_leader = true;    // False if that server is known to have none.
   bool operator==(const Path& other) const {
     return address == other.address && by_neighbour == other.by_neighbour;
   }
@@ -40,6 +44,17 @@ class PathFinder {
   virtual void OnConnected(const std::string& /*datacenter*/, const std::string& /*address*/) {}
   // Grows when another cluster takes the place of a datacenter's. Earlier paths are wrong then.
   virtual uint64_t cluster_changes() const { return 0; }
+  // Whether every path is a server of this datacenter, as on a client agent.
+  virtual bool uses_own_servers() const { return false; }
+  // A request has found no path, so servers that were down should be tried again soon.
+  virtual void OnPathWanted() {}
+  // Calls `listener`, on any thread, when Datacenters or IsComplete may have changed.
+  Subscription OnDatacenters(std::function<void()> listener) {
+    return datacenters_changed_.Add(std::move(listener));
+  }
+
+ protected:
+  Signal<> datacenters_changed_;
 };
 
 // Why nothing comes of a question about a datacenter to which there is no path.

@@ -68,6 +68,17 @@ void ServerChoice::OnFailed(const std::string& address, uint64_t now_ms) {
   ++failure.count;
   // Not all agents at the same moment.
   failure.until_ms = now_ms + wait + RankOf(address) % (wait / 4 + 1);
+  failure.earliest_ms = UINT64_MAX;
+}
+
+void ServerChoice::OnDown(const std::string& address, uint64_t now_ms) {
+  if (const auto found = failures_.find(address); found != failures_.end())
+    found->second.earliest_ms = now_ms + kRetrySoonMs;
+}
+
+void ServerChoice::RetrySoon() {
+  for (auto& [address, failure] : failures_)
+    failure.until_ms = std::min(failure.until_ms, failure.earliest_ms);
 }
 
 void ServerChoice::Forget(const std::string& address) {

@@ -15,6 +15,7 @@ class ServerChoice {
  public:
   static constexpr uint64_t kRetryFirstMs = 100;
   static constexpr uint64_t kRetryMaxMs = 5'000;
+  static constexpr uint64_t kRetrySoonMs = 500;
   // A server has to be alive for so long before agents leave another for it.
   static constexpr uint64_t kSettledMs = 60'000;
   // Further servers are not heard of.
@@ -38,6 +39,10 @@ class ServerChoice {
   // there meanwhile, as all that goes over one connection does, counts as the same failure.
   void OnFailed(const std::string& address, uint64_t now_ms);
   void OnGood(const std::string& address);
+  // After OnFailed, if the server was down, rather than overloaded or of another cluster.
+  void OnDown(const std::string& address, uint64_t now_ms);
+  // Shortens the current back-off of such servers to kRetrySoonMs.
+  void RetrySoon();
 
   // The one to follow now, but not `except`; none: all are left alone, or there are none. Those
   // that gossip holds for dead come last.
@@ -60,6 +65,7 @@ class ServerChoice {
   };
   struct Failure {
     uint64_t count = 0, until_ms = 0;
+    uint64_t earliest_ms = UINT64_MAX;  // What RetrySoon makes of until_ms.
   };
   uint64_t RankOf(const std::string& address) const;
   bool IsLeftAlone(const std::string& address, uint64_t now_ms) const;

@@ -35,6 +35,7 @@ void WanPaths::SetServer(const std::string& datacenter, const std::string& name,
   const uint64_t now = NowMs();
   if (added) {
     for (const std::string& neighbour : neighbours_) of.neighbours.SetAlive(neighbour, true, now);
+    datacenters_changed_.Emit();
   }
   of.cluster.Set(name, RemoteCluster::Server{address, cluster_id, alive, confirmed},
                  MonotonicTime::Now());

@@ -42,7 +42,9 @@ class WanPaths : public PathFinder {
   // How far it is to the servers of a datacenter.
   void SetDistance(const std::string& datacenter, absl::Duration round_trip);
   // Whether the WAN pool has told of all. Without such a pool there is nothing to be told.
-  void SetComplete(bool complete) { complete_ = complete; }
+  void SetComplete(bool complete) {
+    if (complete_.exchange(complete) != complete) datacenters_changed_.Emit();
+  }
 
   std::vector<std::string> Datacenters() const override;
   bool IsComplete() const override { return complete_; }

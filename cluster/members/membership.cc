@@ -1,6 +1,7 @@
 #include "cluster/members/membership.h"
 
 #include <algorithm>
+#include <atomic>
 #include <future>
 #include <map>
 #include <optional>
@@ -10,6 +11,7 @@
 #include "absl/strings/str_format.h"
 #include "absl/strings/str_join.h"
 #include "base/log.h"
+#include "base/timeout_factor.h"
 #include "base/times.h"
 #include "cluster/raft/cluster_id.h"
 #include "cluster/raft/shared_identity.h"
@@ -18,6 +20,8 @@ namespace pharos::cluster {
 namespace {
 
 constexpr absl::Duration kSeekInterval = absl::Milliseconds(250);
+// A server that has answered the leader so recently counts towards the quorum at a stop.
+constexpr absl::Duration kAnswersWithin = absl::Milliseconds(500);
 constexpr uint64_t kWatchPoolMs = 1000;
 // Servers seldom start at the same moment.
 constexpr uint64_t kFirstWarningMs = 10'000, kNextWarningMs = 60'000;
@@ -318,6 +322,33 @@ void Membership::Change(peer::v1::MembershipRequest request, StatusDone done) {
     if (request.has_transfer_to() && to == 0) request.set_transfer_to(FindSuccessor(state, pool));
     node_.ChangeMembership(request, done);
   });
+}
+
+bool Membership::StepDown(bool leaves, MonotonicTime deadline) {
+  struct Progress {
+    std::atomic<bool> has_quorum = false;
+    std::promise<void> ended;
+  };
+  const auto progress = std::make_shared<Progress>();
+  const std::future<void> ended = progress->ended.get_future();
+  const auto on_state = [this, leaves, progress](AutopilotState state) {
+    const absl::Duration timeout = kAnswersWithin * TimeoutFactor();
+    progress->has_quorum = state.known && (leaves ? HasQuorumWithout(state, raft_id_, timeout)
+                                                  : HasQuorumWhileDown(state, raft_id_, timeout));
+    if (!progress->has_quorum || !node_.engine().is_leader()) return progress->ended.set_value();
+    PHAROS_LOG(kInfo, "agent.server", "Transferring leadership before stopping");
+    std::ranges::stable_partition(state.servers, &AutopilotServer::healthy);
+    node_.StepDown(FindSuccessor(state, pool_view()), [progress](const absl::Status& status) {
+      if (!status.ok()) {
+        PHAROS_LOG(kWarn, "agent.server", "Leadership transfer failed: %s",
+                   std::string(status.message()));
+      }
+      progress->ended.set_value();
+    });
+  };
+  loop_.Post([this, on_state] { node_.AskAutopilot(on_state); });
+  ended.wait_for(absl::ToChronoNanoseconds(deadline - MonotonicTime::Now()));
+  return progress->has_quorum;
 }
 
 absl::Status Membership::Leave(absl::Duration timeout) {

@@ -84,6 +84,9 @@ class Membership {
   // Asks the leader for a change of the servers. From any thread; `done` on the raft thread.
   // Unavailable without a leader, NotFound for a server that is no member.
   void Change(peer::v1::MembershipRequest request, StatusDone done);
+  // Returns whether a quorum is known to remain after this server stops, or with `leaves` after its
+  // removal. If so, a leader first transfers the leadership. From any thread but the raft thread.
+  bool StepDown(bool leaves, MonotonicTime deadline);
   // Hands the lead over and takes this server out of the cluster; the only server stays. Waits for
   // at most `timeout`. From any thread but the raft thread.
   absl::Status Leave(absl::Duration timeout);

@@ -34,6 +34,20 @@ VoterCount CountVoters(const AutopilotState& state) {
   return count;
 }
 
+uint32_t CountOtherVoters(const AutopilotState& state, uint64_t id) {
+  return std::ranges::count_if(state.servers, [id](const AutopilotServer& member) {
+    return member.id != id && member.role == RaftRole::kVoter;
+  });
+}
+
+// The voters other than `id` that can store, and have answered the leader within `timeout`.
+uint32_t CountAnswering(const AutopilotState& state, uint64_t id, absl::Duration timeout) {
+  return std::ranges::count_if(state.servers, [&](const AutopilotServer& member) {
+    return member.id != id && member.role == RaftRole::kVoter && member.disk_fault.empty() &&
+           (member.leader || (member.last_term != 0 && member.last_contact < timeout));
+  });
+}
+
 AutopilotState WithVoter(AutopilotState state, uint64_t id) {
   for (AutopilotServer& member : state.servers) {
     if (member.id == id) member.role = RaftRole::kVoter;
@@ -106,14 +120,11 @@ const char* Describe(MembershipChange::Kind kind) {
 }
 
 bool HasQuorumWithout(const AutopilotState& state, uint64_t id, absl::Duration timeout) {
-  int voters = 0, answering = 0;
-  for (const AutopilotServer& member : state.servers) {
-    if (member.id == id || member.role != RaftRole::kVoter) continue;
-    ++voters;
-    if (!member.disk_fault.empty()) continue;
-    if (member.leader || (member.last_term != 0 && member.last_contact < timeout)) ++answering;
-  }
-  return answering > voters / 2;
+  return CountAnswering(state, id, timeout) > CountOtherVoters(state, id) / 2;
+}
+
+bool HasQuorumWhileDown(const AutopilotState& state, uint64_t id, absl::Duration timeout) {
+  return CountAnswering(state, id, timeout) > CountVoters(state).voters / 2;
 }
 
 std::vector<std::string> DescribeSharedIdentities(const AutopilotState& state) {
@@ -183,10 +194,7 @@ void MembershipPlanner::NoteSize(const AutopilotState& state) {
 }
 
 void MembershipPlanner::ScaleDown(const AutopilotState& state, uint64_t id) {
-  const auto remaining = std::ranges::count_if(state.servers, [id](const AutopilotServer& member) {
-    return member.id != id && member.role == RaftRole::kVoter;
-  });
-  peak_size_ = std::min(peak_size_, static_cast<uint32_t>(remaining));
+  peak_size_ = std::min(peak_size_, CountOtherVoters(state, id));
 }
 
 uint32_t MembershipPlanner::ExpectedVoters(const Input& input) const {

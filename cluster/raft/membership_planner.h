@@ -39,6 +39,8 @@ const char* Describe(MembershipChange::Kind kind);
 // Whether a majority of the other voters has answered the leader within `timeout`. If not, the
 // removal of `id` would take effect at once and never be committed.
 bool HasQuorumWithout(const AutopilotState& state, uint64_t id, absl::Duration timeout);
+// The same if `id` stops, but stays a member.
+bool HasQuorumWhileDown(const AutopilotState& state, uint64_t id, absl::Duration timeout);
 
 // Pairs of running members that have one name or node ID, in words for operators.
 std::vector<std::string> DescribeSharedIdentities(const AutopilotState& state);

@@ -65,7 +65,8 @@ void RaftNode::Settle() {
   lag_.OnApplied(engine_.last_applied());
   node_.pending.OnApplied(engine_.last_applied());
   feed_.Pump();
-  if (!node_.is_forming) leader_writes_.Pump();
+  if (step_down_ && leader_writes_.is_idle()) std::exchange(step_down_, nullptr)();
+  if (!node_.is_forming && !step_down_) leader_writes_.Pump();
   if (!engine_.is_leader()) forwarded_.Pump();
   reads_.Pump();
   Hint();
@@ -171,6 +172,13 @@ void RaftNode::Read(ReadMode mode, StatusDone done) {
 void RaftNode::ChangeMembership(peer::v1::MembershipRequest request, StatusDone done) {
   if (closing_) return done(Stopping());
   changes_.Request(std::move(request), std::move(done));
+}
+
+void RaftNode::StepDown(uint64_t successor, StatusDone done) {
+  step_down_ = [this, successor, done = std::move(done)] {
+    if (const absl::Status started = engine_.Transfer(successor, done); !started.ok())
+      done(started);
+  };
 }
 
 void RaftNode::AskAutopilot(ServerHealth::Done done) {

@@ -70,6 +70,10 @@ class RaftNode : private RaftEngineHost {
   // This server has left, and its engine is not told so: from now on it sends no Raft messages,
   // which a leader would take for the wish to come back.
   void Retire() { retired_ = true; }
+  bool is_retired() const { return retired_; }
+  // Transfers the leadership once the writes in flight are committed, as their outcome would be
+  // unknown otherwise. New writes wait for the next leader.
+  void StepDown(uint64_t successor, StatusDone done);
 
   void RequestSnapshot() { engine_.RequestSnapshot(); }
   void ReplaceSnapshot() { engine_.ReplaceSnapshot(); }
@@ -153,6 +157,7 @@ class RaftNode : private RaftEngineHost {
   uint64_t last_leader_ = 0;  // The last that was known.
   bool is_proposing_cluster_id_ = false;
   std::map<uint64_t, uint64_t> commit_sent_;  // The newest commit index that a server was told.
+  std::function<void()> step_down_;           // While StepDown waits.
   bool closing_ = false;
   bool retired_ = false;
 };

@@ -4,7 +4,6 @@
 #include <nlohmann/json.hpp>
 #include <utility>
 
-#include "cluster/follow/http_relay.h"
 #include "http/api/forward.h"
 #include "http/api/key_watchers.h"
 #include "http/api/snapshot_transfer.h"
@@ -120,7 +119,7 @@ void Api::Handle(std::shared_ptr<Exchange> exchange) {
   if (!datacenter && ReadsHiddenQueryToken(request)) datacenter = context_.defaults.datacenter;
   if (!datacenter || IsKeptHere(request, *datacenter)) return Route(exchange);
   if (!router_.Admits(exchange)) return;
-  if (request.path != kSnapshotPath) return Forward(exchange, *datacenter, std::nullopt);
+  if (request.path != kSnapshotPath) return Forward(exchange, *datacenter);
   ForwardSnapshot(*this, exchange, MakeForwarded(request, *datacenter));
 }
 
@@ -151,10 +150,7 @@ peer::v1::HttpRequest Api::MakeForwarded(const Request& request,
   return message;
 }
 
-void Api::Forward(const std::shared_ptr<Exchange>& exchange, const std::string& datacenter,
-                  std::optional<Retry> retry) {
-  const MonotonicTime sent = context_.clock.Monotonic();
-  constexpr absl::Duration kRetryDelay = absl::Milliseconds(200);
+void Api::Forward(const std::shared_ptr<Exchange>& exchange, const std::string& datacenter) {
   const bool is_own = datacenter == context_.defaults.datacenter;
   const bool of_keys = IsKeyPath(exchange->request().path);
   // This agent's `translate_wan_addrs` decides, not the answering agent's.
@@ -162,13 +158,6 @@ void Api::Forward(const std::shared_ptr<Exchange>& exchange, const std::string& 
   const auto take = [=, this](absl::StatusOr<peer::v1::HttpResponse> response) {
     const Request& request = exchange->request();
     if (!response.ok()) {
-      const MonotonicTime now = context_.clock.Monotonic();
-      const Retry next = retry.value_or(Retry{sent, now + context_.keys.hold});
-      if (of_keys && is_own && now < next.until &&
-          cluster::MayBeSentAgain(request.method_name, request.path, response.status())) {
-        After(exchange, kRetryDelay, [=, this] { Forward(exchange, datacenter, next); });
-        return;
-      }
       return exchange->Respond(ErrorResponse(absl::InternalError(response.status().message())));
     }
     // A client would take a server's 404 for an unknown route to mean that the key is missing.
@@ -189,10 +178,8 @@ void Api::Forward(const std::shared_ptr<Exchange>& exchange, const std::string& 
     }
     exchange->Respond(std::move(answer));
   };
-  peer::v1::HttpRequest message = MakeForwarded(exchange->request(), datacenter);
-  if (retry) cluster::ShortenWait(message, sent - retry->first_sent);
   std::function<void()> give_up = context_.forward(
-      std::move(message),
+      MakeForwarded(exchange->request(), datacenter),
       [mailbox = mailbox_, take](absl::StatusOr<peer::v1::HttpResponse> response) {
         LoopMailbox::Post(mailbox, [take, response = std::move(response)]() mutable {
           take(std::move(response));

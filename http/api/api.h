@@ -139,12 +139,7 @@ class Api : public ThreadHandler {
   bool ReadsHiddenQueryToken(const Request& request) const;
   void Route(const std::shared_ptr<Exchange>& exchange);
   void RouteNow(const std::shared_ptr<Exchange>& exchange);
-  // For a request about keys, which is sent again while no server can be reached.
-  struct Retry {
-    MonotonicTime first_sent, until;
-  };
-  void Forward(const std::shared_ptr<Exchange>& exchange, const std::string& datacenter,
-               std::optional<Retry> retry);
+  void Forward(const std::shared_ptr<Exchange>& exchange, const std::string& datacenter);
   // As Router::Gate.
   bool Admit(const std::shared_ptr<Exchange>& exchange, const Right& right);
   // Counts a request with an invalid token. Returns `why`, or that there were too many.

@@ -152,6 +152,25 @@ std::optional<std::string> AnsweredElsewhere(const Request& request, const std::
   return std::nullopt;
 }
 
+cluster::Hold HoldOf(const peer::v1::HttpRequest& request, const std::string& own) {
+  const std::string& path = request.path();
+  const auto has = [&request](const char* name) {
+    return std::ranges::count(request.parameters(), name, &peer::v1::HttpPair::name) > 0;
+  };
+  const bool is_own = absl::EqualsIgnoreCase(request.datacenter(), own);
+  // Probes and dashboards are there to report an outage.
+  if (path.starts_with("/v1/status/") || path.starts_with("/v1/dns/") ||
+      path.starts_with("/v1/ui/") || path == "/v1/internal/acl/authorize" ||
+      path == "/v1/operator/autopilot/health" || path == "/v1/operator/autopilot/state") {
+    return cluster::Hold::kNever;
+  }
+  if ((request.method() == "GET" || path == "/v1/txn") && (has("stale") || has("cached"))) {
+    // An error in the watch of a key can make a program give up its lock.
+    return is_own && IsKeyPath(path) ? cluster::Hold::kForServer : cluster::Hold::kNever;
+  }
+  return is_own ? cluster::Hold::kForLeader : cluster::Hold::kForServer;
+}
+
 peer::v1::HttpRequest ToMessage(const Request& request, std::string datacenter,
                                 const std::string& node_name) {
   peer::v1::HttpRequest message;

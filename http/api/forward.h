@@ -11,6 +11,7 @@
 #include "absl/status/statusor.h"
 #include "base/loop.h"
 #include "base/loop_mailbox.h"
+#include "cluster/follow/http_relay.h"
 #include "http/api/api.h"
 #include "http/api/snapshot_transfer.h"
 #include "http/server/message.h"
@@ -27,6 +28,9 @@ std::optional<std::string> AnsweredElsewhere(const Request& request, const std::
 
 // For a request whose body has not arrived yet.
 bool MayBeForAnotherDatacenter(const Request& head, const std::string& own);
+
+// What the request waits for at a client agent of the datacenter `own`.
+cluster::Hold HoldOf(const peer::v1::HttpRequest& request, const std::string& own);
 
 // Whom `near=_agent` means is said by the name of this agent's node.
 peer::v1::HttpRequest ToMessage(const Request& request, std::string datacenter,

@@ -57,6 +57,13 @@ class SnapshotForwarder : public std::enable_shared_from_this<SnapshotForwarder>
   }
 
  private:
+  // Once, because the agent may have moved to a server that does not know this transfer.
+  bool StartAgain() {
+    if (std::exchange(has_started_again_, true)) return false;
+    Start();
+    return true;
+  }
+
   peer::v1::HttpRequest WithId() const {
     peer::v1::HttpRequest message = message_;
     AddHeader(message, kTransferHeader, id_);
@@ -99,6 +106,7 @@ class SnapshotForwarder : public std::enable_shared_from_this<SnapshotForwarder>
     if (!piece.ok()) return Fail(piece.status());
     Send(ForPiece(offset, *std::move(piece)), [this, offset](Response response) {
       if (response.status == 200) return Upload(offset + kTransferPieceBytes);
+      if (offset > 0 && StartAgain()) return;
       response.status == 405 ? UploadWhole() : exchange_->Respond(std::move(response));
     });
   }
@@ -124,6 +132,7 @@ class SnapshotForwarder : public std::enable_shared_from_this<SnapshotForwarder>
   void Download() {
     if (download_->size() >= size_) return exchange_->Respond(std::move(response_));
     Send(ForPiece(download_->size(), ""), [this](const Response& piece) {
+      if (piece.status != 200 && StartAgain()) return;
       if (piece.status != 200 || piece.body == nullptr) return Fail(Interrupted());
       const absl::Status stored = download_->Append(piece.body->plain());
       stored.ok() ? Download() : Fail(stored);
@@ -137,6 +146,7 @@ class SnapshotForwarder : public std::enable_shared_from_this<SnapshotForwarder>
   Response response_;
   std::shared_ptr<Blob> download_;
   uint64_t size_ = 0;
+  bool has_started_again_ = false;
 };
 
 }  // namespace
