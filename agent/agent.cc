@@ -23,6 +23,7 @@
 #include "agent/node_id.h"
 #include "agent/role/cluster_setup.h"
 #include "agent/start_check.h"
+#include "agent/startup_wait.h"
 #include "agent/tokens/own_tokens.h"
 #include "base/fault.h"
 #include "base/file.h"
@@ -212,6 +213,8 @@ absl::Status Agent::StartParts(HandedSockets* sockets, const Opened& opened) {
   } else if (!config.watches.empty()) {
     PHAROS_LOG(kWarn, "agent", "Watches are disabled: they require the HTTP API, which is off");
   }
+  // After a restart in place, DNS has waited already.
+  if (!goes_on) WaitForCurrentCatalog(*local_, *access_, visible_.get(), dns_);
   return absl::OkStatus();
 }
 

@@ -48,7 +48,7 @@ class Agent {
   // Registers this node and its services. Once DNS or HTTP answers, all ports are open. On
   // error, everything is stopped again. `sockets`: what a process before this one has left open;
   // borrowed until Start returns. `opened` is called when all ports are open, before DNS answers;
-  // its error fails the start.
+  // its error fails the start. It ends with WaitForCurrentCatalog.
   using Opened = std::function<absl::Status(const Agent&)>;
   static absl::StatusOr<std::unique_ptr<Agent>> Start(LoadedConfig loaded,
                                                       HandedSockets* sockets = nullptr,

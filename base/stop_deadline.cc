@@ -11,12 +11,6 @@ namespace {
 
 constexpr absl::Duration kSignalPoll = absl::Milliseconds(100);
 
-bool IsStopSignalPending() {
-  sigset_t pending;
-  sigpending(&pending);
-  return sigismember(&pending, SIGINT) == 1 || sigismember(&pending, SIGTERM) == 1;
-}
-
 [[noreturn]] void EndOverdueProcess() {
   alarm(1);  // The output may be what hangs.
   WriteToStandardOutput("==> The agent did not stop in time and is exiting now. Check its disk\n");
@@ -24,6 +18,12 @@ bool IsStopSignalPending() {
 }
 
 }  // namespace
+
+bool IsStopSignalPending() {
+  sigset_t pending;
+  sigpending(&pending);
+  return sigismember(&pending, SIGINT) == 1 || sigismember(&pending, SIGTERM) == 1;
+}
 
 void StopSignalWatch::PollLater() {
   const auto poll = [this] {

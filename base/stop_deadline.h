@@ -11,6 +11,8 @@ namespace pharos {
 
 inline constexpr absl::Duration kStopMax = absl::Seconds(9);
 
+bool IsStopSignalPending();
+
 // For the time in which the main thread does not wait for signals. Ends the process with status 1
 // once one has been pending for kStopMax. Both must be blocked in all threads.
 class StopSignalWatch {

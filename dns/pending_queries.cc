@@ -1,5 +1,6 @@
 #include "dns/pending_queries.h"
 
+#include <map>
 #include <utility>
 
 #include "absl/container/inlined_vector.h"
@@ -62,6 +63,7 @@ struct PendingQueries::Waiting {
   bool forwarded = false;  // Its own name is external.
   bool can_relay = false;
   bool is_unsigned = false;  // It waits only for a signature, and not within its client's limit.
+  std::optional<MonotonicTime> held_at;  // By Hold. The infinite future after AnswerHeld.
   absl::Time asked;
   uint64_t number = 0;                  // In waiting_.
   std::list<uint64_t>::iterator place;  // In by_client_.
@@ -163,7 +165,20 @@ void PendingQueries::SignNext() {
 void PendingQueries::Hold(const Query& query, const Random& random_before, const ReplyPath& path) {
   const std::shared_ptr<Waiting> waiting = BeginWaiting(query, random_before, path, {});
   waiting->can_relay = true;
+  waiting->held_at = sources_.Monotonic();
   Leave(*waiting);
+}
+
+void PendingQueries::AnswerHeld(MonotonicTime held_before) {
+  std::map<uint64_t, std::shared_ptr<Waiting>> due;  // In the order of arrival.
+  for (const auto& [number, waiting] : waiting_) {
+    if (waiting->held_at && *waiting->held_at < held_before) due.emplace(number, waiting);
+  }
+  for (const auto& [number, waiting] : due) {
+    waiting->held_at = MonotonicTime::InfiniteFuture();
+    waiting->can_relay = false;
+    if (waiting_.contains(number)) AnswerResolved(waiting);
+  }
 }
 
 std::vector<PendingQueries::Relayed> PendingQueries::ListRelayed() const {
@@ -463,8 +478,9 @@ void PendingQueries::Deliver(const std::shared_ptr<Waiting>& waiting, size_t rep
     return;
   }
   EndWaiting(*waiting);
-  const size_t octets =
-      finish(waiting->is_unsigned ? AnswerSource::kZone : AnswerSource::kUpstream, late_reply_);
+  const size_t octets = finish(
+      waiting->is_unsigned || waiting->held_at ? AnswerSource::kZone : AnswerSource::kUpstream,
+      late_reply_);
   if (octets > 0) {
     waiting->path.listener->Send(waiting->path, Octets(late_reply_).first(octets));
   }

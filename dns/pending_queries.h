@@ -63,8 +63,10 @@ class PendingQueries {
     Transport transport = Transport::kUdp;
     std::vector<uint8_t> message;
   };
-  // Makes a query wait to be relayed.
+  // Makes a query wait to be relayed, or for AnswerHeld.
   void Hold(const Query& query, const Random& random_before, const ReplyPath& path);
+  // Answers those from the catalog as it is now.
+  void AnswerHeld(MonotonicTime held_before);
   // The held queries, and those that wait for data of another datacenter.
   std::vector<Relayed> ListRelayed() const;
   // Sends the finished reply, if the query still waits.

@@ -5,6 +5,7 @@
 #include <algorithm>
 #include <utility>
 
+#include "dns/answer/alias.h"
 #include "dns/answer/handler.h"
 #include "dns/answer/reverse_name.h"
 #include "dns/transfer/transfer.h"
@@ -15,6 +16,12 @@ namespace {
 
 // Reading the clock twice for every batch of one would be felt.
 constexpr uint64_t kBatchesPerSample = 16;
+
+bool HoldsFailure(const WorkerSettings& settings, const Query& query) {
+  const AnswerConfig& config = *settings.config;
+  return settings.holds_failures || (settings.is_starting && (IsInZones(config, query.qname) ||
+                                                              !config.CanForward(query.qname)));
+}
 
 }  // namespace
 
@@ -133,7 +140,8 @@ std::optional<size_t> Worker::HandleAhead(size_t i, Octets request, const ReplyP
         pending_.SignLater(query, random_before, path);
         return std::nullopt;
       }
-      if (settings_.holds_failures && static_cast<Rcode>(reply[3] & 0x0f) == Rcode::kServFail) {
+      if (static_cast<Rcode>(reply[3] & 0x0f) == Rcode::kServFail &&
+          HoldsFailure(settings_, query)) {
         pending_.Hold(query, random_before, path);
         return std::nullopt;
       }

@@ -47,6 +47,8 @@ struct WorkerSettings {
   std::shared_ptr<NameSample> names = nullptr;  // Gets a sample of the answered names.
   // For a stand-in: a query that would get SERVFAIL from the catalog waits instead.
   bool holds_failures = false;
+  // The same until the agent has a current catalog, except for names that may be external.
+  bool is_starting = false;
 };
 
 class Worker : public ThreadHandler {

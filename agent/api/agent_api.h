@@ -61,7 +61,7 @@ struct AgentApi {
   std::function<bool()> dns_has_predecessor;
   // Of the catalog; null: it is always as new as it gets.
   const registry::SharedFreshness* freshness;
-  const VisibleCatalog* visible;           // What questions see; null: all of the catalog.
+  VisibleCatalog* visible;                 // What questions see; null: all of the catalog.
   const cluster::ReplicaCatalog* replica;  // Null: this agent is a server.
   // Of a server whose access control is another datacenter's; else null.
   const AclReplication* acl_replication;

@@ -8,6 +8,7 @@
 #include "agent/api/agent_api.h"
 #include "agent/listen/visible_catalog.h"
 #include "base/fault.h"
+#include "cluster/catalog/replica_catalog.h"
 #include "registry/freshness.h"
 
 namespace pharos::agent {
@@ -41,6 +42,25 @@ std::string WhyServerIsNotReady(const cluster::ConsensusStatus& status) {
   return status.is_replacing ? "the server that this one replaces is still a voter" : "";
 }
 
+constexpr const char* kNotCaughtUp = "the agent has not caught up with the leader";
+
+// Reads succeed a moment before DNS may use the catalog, and before it sees its token there.
+void RespondOnceDnsIsCurrent(http::Api& api, const AgentApi& agent,
+                             const std::shared_ptr<http::Exchange>& exchange) {
+  const auto is_loading = [](const registry::SharedFreshness& shared) {
+    const registry::Freshness freshness = shared.load();
+    return freshness == registry::Freshness::kAbsent ||
+           freshness == registry::Freshness::kCatchingUp;
+  };
+  if (agent.replica != nullptr && is_loading(agent.replica->freshness()))
+    return exchange->Respond(ReadyUnless(kNotCaughtUp));
+  if (agent.visible == nullptr || !is_loading(*agent.visible->source().freshness))
+    return exchange->Respond(ReadyUnless(""));
+  agent.visible->LookAgain([mailbox = api.mailbox(), exchange] {
+    LoopMailbox::Post(mailbox, [exchange] { exchange->Respond(ReadyUnless("")); });
+  });
+}
+
 // It depends on the other servers only through the leader, so one failure does not fail all probes.
 void AnswerStatusReady(http::Api& api, const AgentApi& agent,
                        const std::shared_ptr<http::Exchange>& exchange) {
@@ -52,13 +72,16 @@ void AnswerStatusReady(http::Api& api, const AgentApi& agent,
   }
   if (!catalog.has_leader()) return exchange->Respond(ReadyUnless("no leader is known"));
   if (agent.dns_has_predecessor()) return exchange->Respond(ReadyUnless("DNS is restarting"));
-  const auto respond = [mailbox = api.mailbox(), exchange](const std::string& why) {
-    LoopMailbox::Post(mailbox, [exchange, why] { exchange->Respond(ReadyUnless(why)); });
+  const auto respond = [&api, &agent, mailbox = api.mailbox(), exchange](const std::string& why) {
+    LoopMailbox::Post(mailbox, [&api, &agent, exchange, why] {
+      why.empty() ? RespondOnceDnsIsCurrent(api, agent, exchange)
+                  : exchange->Respond(ReadyUnless(why));
+    });
   };
   const auto on_read = [&catalog, respond,
                         needs_vote = agent.replica == nullptr &&
                                      !agent.config.dev_mode](const absl::Status& read) {
-    if (!read.ok()) return respond("the agent has not caught up with the leader");
+    if (!read.ok()) return respond(kNotCaughtUp);
     catalog.WithStatus(cluster::CatalogAccess::View::kLeaders,
                        [respond, needs_vote](const cluster::ConsensusStatus& status) {
                          respond(needs_vote ? WhyServerIsNotReady(status) : "");

@@ -131,6 +131,7 @@ absl::Status DnsListener::Serve(const Config& config) {
   if (sources_->visible != nullptr) source_ = sources_->visible->OnSource(take);
   MutexLock lock(*starting);
   const VisibleCatalog::Source source = ShownSource();
+  serves_since_ = MonotonicTime::Now();
   ASSIGN_OR_RETURN(server_, dns::Server::Start(options, [&](Loop& loop, int thread) {
                      return MakeWorker(config, source, loop, thread);
                    }));
@@ -159,6 +160,19 @@ absl::Status DnsListener::Serve(const Config& config) {
                          }};
   });
   return absl::OkStatus();
+}
+
+void DnsListener::AnswerHeldQueries(MonotonicTime held_before) {
+  if (server_ == nullptr || held_before < serves_since_) return;
+  server_->ForEachThread([held_before](dns::ThreadHandler& handler, int) {
+    WorkerOf(handler).pending().AnswerHeld(held_before);
+  });
+}
+
+void DnsListener::StopHoldingQueries() {
+  if (server_ == nullptr) return;
+  ChangeWorkers([](dns::WorkerSettings& settings) { settings.is_starting = false; });
+  AnswerHeldQueries(MonotonicTime::InfiniteFuture());
 }
 
 dns::KernelCatalog DnsListener::KernelCatalogOf(const VisibleCatalog::Source& source) const {
@@ -281,7 +295,8 @@ std::unique_ptr<dns::Worker> DnsListener::MakeWorker(const Config& config,
                           .rights = source.rights,
                           .remote = MakeRemoteSource(loop),
                           .options = MakeWorkerOptions(config),
-                          .names = names_[static_cast<size_t>(thread)]},
+                          .names = names_[static_cast<size_t>(thread)],
+                          .is_starting = !has_predecessor_},
       std::make_unique<dns::ResolverClient>(*resolver_, loop), sources_->clock, SecureRandomU64());
   worker->pending().DeferSigningOn(loop.uv());
   worker->SetObservers(taps_->MakeObservers(thread));

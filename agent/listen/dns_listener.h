@@ -66,8 +66,11 @@ class DnsListener {
   // Opens the ports; queries wait there until Serve. The configuration is one that CheckCanStart
   // finds right. An error says what cannot be listened on or written to.
   absl::Status Open(const LoadedConfig& loaded, Sources sources);
-  // Answers from now on. Once, with the configuration of Open.
+  // Answers from now on. Once, with the configuration of Open. Without a predecessor, it holds the
+  // queries that would get SERVFAIL from the catalog, until one of the next two calls answers them.
   absl::Status Serve(const Config& config);
+  void AnswerHeldQueries(MonotonicTime held_before);
+  void StopHoldingQueries();
 
   // Does all of a reload that can fail, and changes nothing yet; the function that it returns does
   // the rest, and cannot fail.
@@ -144,6 +147,7 @@ class DnsListener {
   std::shared_ptr<TlsSource> certificates_;  // Shared with the server.
   bool has_room_for_stand_in_ = false;
   HandedSockets sockets_;  // From Open until Serve.
+  MonotonicTime serves_since_;
   std::atomic<bool> wants_zone_{false};
   std::string observer_;  // As in dns::KernelCacheConfig. After Serve, on the control loop.
   std::optional<Predecessor> predecessor_;  // Until Serve.
