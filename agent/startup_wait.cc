@@ -16,7 +16,7 @@ namespace {
 // The manual promises 2 s and 1.5 s; the rest is a margin.
 constexpr absl::Duration kStartupWaitMax = absl::Milliseconds(1900);
 constexpr absl::Duration kQueryHeldMax = absl::Milliseconds(1400);
-// An agent that lacks a token or its gossip pool would wait for its registration in vain.
+// An agent outside its gossip pool would wait for its registration in vain.
 constexpr absl::Duration kRegistrationWaitMax = absl::Milliseconds(500);
 constexpr absl::Duration kStartupPollMin = absl::Microseconds(200);
 constexpr absl::Duration kStartupPollMax = absl::Milliseconds(10);
@@ -51,7 +51,7 @@ void WaitForCurrentCatalog(LocalAgent& local, const acl::AccessControl& access,
     };
     const auto progress = std::make_shared<Progress>();
     local.loop().Post([&local, progress] {
-      local.WhenServed("", [progress](const auto&) { progress->is_registered = true; });
+      local.WhenFirstSynced([progress] { progress->is_registered = true; });
     });
     PollAtStartup(dns, std::min(deadline, MonotonicTime::Now() + kRegistrationWaitMax),
                   [&] { return progress->is_registered.load(); });

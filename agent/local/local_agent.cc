@@ -526,6 +526,14 @@ void LocalAgent::WhenServed(const std::string& service_id, Indexed done) {
   });
 }
 
+void LocalAgent::WhenFirstSynced(std::function<void()> done) {
+  const auto on_synced = [this, done = std::move(done)](const absl::Status& status) {
+    status.ok() ? sync_->WhenResolvable("", done) : done();
+  };
+  last_sync() == MonotonicTime::InfinitePast() ? sync_->Sync(on_synced)
+                                               : on_synced(absl::OkStatus());
+}
+
 void LocalAgent::SetMaintenance(const std::string& service_id, bool enable,
                                 const std::string& reason, Done done) {
   if (sync_->leaving()) return done(Leaving());

@@ -118,6 +118,8 @@ class LocalAgent {
   void WhenInStep(Indexed done) { sync_->WhenInStep(std::move(done)); }
   // The same, and then until DNS at this agent can answer with the service.
   void WhenServed(const std::string& service_id, Indexed done);
+  // Calls `done` once the first sync has ended and the node counts as alive, or that has failed.
+  void WhenFirstSynced(std::function<void()> done);
   uint64_t catalog_index() const { return sync_->index(); }
 
   // An instance that a lease holds (agent/local/leases.h), and how it does.
