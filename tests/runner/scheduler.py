@@ -18,6 +18,8 @@ PERSONAL_SETTING = re.compile(r"CONSUL_.*|PHAROS_(HTTP_|GRPC_|CACERT|CAPATH|CLIE
 BUILDS_AT_ONCE = 2
 AGENTS_PER_SLOT = 2
 COUNT_AGENTS_SECONDS = 1
+NINJA_STEP = re.compile(r"^\[(\d+)/(\d+)\]", re.MULTILINE)
+PROGRESS_SECONDS = 15
 
 
 @dataclasses.dataclass(eq=False)
@@ -54,8 +56,18 @@ class Outcome:
     log: pathlib.Path
 
 
+def log_of(job, logs):
+    return logs / f"{job.name.replace('/', '-')}.log"
+
+
+def describe_progress(job, logs):
+    """The job's name, and for a build how far Ninja has come."""
+    steps = NINJA_STEP.findall(log_of(job, logs).read_text(errors="replace")) if job.stage == "build" and job.pid else []
+    return f"{job.name} (step {' of '.join(steps[-1])})" if steps else job.name
+
+
 def run_job(job, logs):
-    log, began = logs / f"{job.name.replace('/', '-')}.log", time.monotonic()
+    log, began = log_of(job, logs), time.monotonic()
     env = {name: value for name, value in os.environ.items() if not (job.counts and PERSONAL_SETTING.fullmatch(name))}
     with log.open("w") as output, subprocess.Popen(job.command, stdin=subprocess.DEVNULL, stdout=output,
                                                    stderr=subprocess.STDOUT, env=env | job.env) as process:
@@ -103,8 +115,9 @@ def interrupt(jobs):
 
 
 def run_all(jobs, logs, slots):
-    """Yields the Outcome of each job as it ends. Those that need one that has failed do not run."""
-    waiting, running, succeeded = list(jobs), {}, set()
+    """Yields the Outcome of each job as it ends. Those that need one that has failed do not run.
+    While no job ends, it prints what is running."""
+    waiting, running, succeeded, silent_since = list(jobs), {}, set(), time.monotonic()
     with concurrent.futures.ThreadPoolExecutor(slots + BUILDS_AT_ONCE) as pool, contextlib.ExitStack() as stack:
         stack.callback(interrupt, jobs)
         while True:
@@ -117,7 +130,11 @@ def run_all(jobs, logs, slots):
             agents = load.agents_by_ancestor()
             for job in running.values():
                 job.agents = max(job.agents, agents[job.pid])
+            if not done and time.monotonic() - silent_since >= PROGRESS_SECONDS:
+                print("...  ", ", ".join(describe_progress(job, logs) for job in running.values()), flush=True)
+                silent_since = time.monotonic()
             for run in done:
+                silent_since = time.monotonic()
                 job, outcome = running.pop(run), run.result()
                 if outcome.failed == 0:
                     succeeded.add(job)

@@ -2,6 +2,7 @@
 import concurrent.futures
 import os
 import pathlib
+import re
 import shlex
 import sys
 import tempfile
@@ -40,6 +41,12 @@ class Stages(unittest.TestCase):
         self.assertEqual(first.name, "unit")
         self.assertTrue(all(set(first.needs) <= set(job.needs) for job in others))
 
+    def test_check_has_every_stage_and_the_guide_says_when_to_run_it(self):
+        in_check = re.search(r"stages=\((.*?)\)", (support.ROOT / "scripts/check").read_text(), re.DOTALL)[1].split()
+        self.assertCountEqual(in_check, stages.STAGES)
+        guide = (support.ROOT / "CONTRIBUTING.md").read_text().partition("## Which checks to run")[2].partition("\n## ")[0]
+        self.assertEqual(set(stages.STAGES).difference(re.findall(r"\w+", guide)), set())
+
     def test_each_slow_file_exists(self):
         self.assertEqual({job.name.removeprefix("slow/") for job in arguments.plan_for(["slow"]).jobs() if job.counts}, slow_files.NAMES)
 
@@ -61,6 +68,11 @@ class Load(unittest.TestCase):
             support.until(lambda: job.agents == 3, "three agents", 120)
             (self.folder / "counted").touch()
         self.assertEqual([outcome.failed for outcome in outcomes.result()], [0])
+
+    def test_a_build_shows_its_last_step(self):
+        job = Job("build", "build/programs", [], pid=1)
+        scheduler.log_of(job, self.folder).write_text("[1/20] Compiling a\n[2/20] Compiling b\na warning\n")
+        self.assertEqual(scheduler.describe_progress(job, self.folder), "build/programs (step 2 of 20)")
 
     def test_only_setup_gets_the_developers_proxy_and_token(self):
         with unittest.mock.patch.dict(os.environ, {"https_proxy": "proxy", "CONSUL_HTTP_TOKEN": "token"}):
