@@ -337,5 +337,28 @@ TEST_F(WorkerTest, TellsObserversWhereEachAnswerCameFrom) {
   EXPECT_EQ(told.queries, 5u);
 }
 
+TEST_F(WorkerTest, AtTheStartOnlyQueriesThatWouldFailWait) {
+  registry::SharedFreshness freshness(registry::Freshness::kCatchingUp);
+  worker_->Change([&](WorkerSettings& settings) {
+    settings.freshness = &freshness;
+    settings.is_starting = true;
+  });
+  resolver_->at_once = true;
+  resolver_->answer.rcode = Rcode::kServFail;
+  EXPECT_FALSE(Ask("a.example.").empty());
+  EXPECT_FALSE(Ask("node-1.node.consul.").empty());
+  EXPECT_TRUE(Ask("early.node.consul.").empty());
+  clock_.Advance(absl::Seconds(1));
+  EXPECT_TRUE(Ask("late.node.consul.").empty());
+
+  worker_->pending().AnswerHeld(clock_.Monotonic());
+  ASSERT_EQ(listener_.sent.size(), 1u);
+  EXPECT_EQ(listener_.sent[0].rcode, Rcode::kServFail);
+  freshness.Set(registry::Freshness::kFresh);
+  worker_->pending().AnswerHeld(MonotonicTime::InfiniteFuture());
+  ASSERT_EQ(listener_.sent.size(), 2u);
+  EXPECT_EQ(listener_.sent[1].rcode, Rcode::kNxDomain);
+}
+
 }  // namespace
 }  // namespace pharos::dns

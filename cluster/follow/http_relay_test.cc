@@ -4,6 +4,8 @@
 
 #include <string>
 
+#include "cluster/follow/refusal.h"
+
 namespace pharos::cluster {
 namespace {
 
@@ -19,6 +21,22 @@ TEST(ShortenWait, LeavesWhatRemainsAndNeverZero) {
   EXPECT_EQ(after_seven_seconds("5s"), "1ms");
   EXPECT_EQ(after_seven_seconds("0s"), "0s");
   EXPECT_EQ(after_seven_seconds("soon"), "soon");
+}
+
+TEST(MayBeSentAgain, AWriteOnlyIfItHadNoEffect) {
+  const grpc::Status lost(grpc::StatusCode::UNAVAILABLE, "Socket closed");
+  peer::v1::HttpRequest request;
+  request.set_path("/v1/kv/a");
+  request.set_method("PUT");
+  EXPECT_FALSE(MayBeSentAgain(request, lost));
+  EXPECT_TRUE(MayBeSentAgain(request, {grpc::StatusCode::UNAVAILABLE, "any text", kRefusedCode}));
+  request.set_method("GET");
+  EXPECT_TRUE(MayBeSentAgain(request, lost));
+  EXPECT_FALSE(MayBeSentAgain(request, grpc::Status::CANCELLED));
+}
+
+TEST(Refusal, HasTheTextThatOlderAgentsMatch) {
+  EXPECT_TRUE(Refusal("dc1").error_message().starts_with("no server in datacenter"));
 }
 
 }  // namespace

@@ -79,5 +79,19 @@ TEST(ServerChoice, ReturnsOnceToAServerThatGossipNeverSawFail) {
   EXPECT_EQ(choice.Better(second, 100 * kSettled), std::nullopt);
 }
 
+TEST(ServerChoice, ARequestShortensOnlyTheBackOffOfAServerThatWasDown) {
+  const std::string address = "10.0.0.1:8300";
+  for (const bool was_down : {true, false}) {
+    ServerChoice choice("client", {address}, 0);
+    uint64_t now = 0;
+    for (int i = 0; i < 10; ++i) choice.OnFailed(address, now += 10'000);
+    if (was_down) choice.OnDown(address, now);
+    EXPECT_EQ(choice.Pick(now + ServerChoice::kRetrySoonMs), std::nullopt);
+    choice.RetrySoon();
+    EXPECT_EQ(choice.Pick(now + ServerChoice::kRetrySoonMs - 1), std::nullopt);
+    EXPECT_EQ(choice.Pick(now + ServerChoice::kRetrySoonMs).has_value(), was_down);
+  }
+}
+
 }  // namespace
 }  // namespace pharos::cluster

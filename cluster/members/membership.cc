@@ -337,7 +337,7 @@ bool Membership::StepDown(bool leaves, MonotonicTime deadline) {
                                                   : HasQuorumWhileDown(state, raft_id_, timeout));
     if (!progress->has_quorum || !node_.engine().is_leader()) return progress->ended.set_value();
     PHAROS_LOG(kInfo, "agent.server", "Transferring leadership before stopping");
-    std::ranges::stable_partition(state.servers, &AutopilotServer::healthy);
+    std::ranges::stable_sort(state.servers, std::greater(), &AutopilotServer::healthy);
     node_.StepDown(FindSuccessor(state, pool_view()), [progress](const absl::Status& status) {
       if (!status.ok()) {
         PHAROS_LOG(kWarn, "agent.server", "Leadership transfer failed: %s",

@@ -239,5 +239,15 @@ TEST_F(MembershipPlannerTest, AFailingChangeBlocksNoOtherAndIsReported) {
   EXPECT_THAT(planner_.DescribeFailures(), testing::IsEmpty());
 }
 
+TEST_F(MembershipPlannerTest, AServerThatOnlyStopsStillCountsTowardsTheQuorum) {
+  StartCluster(2, 2);
+  EXPECT_TRUE(HasQuorumWithout(input_.state, 2, input_.election_timeout));
+  EXPECT_FALSE(HasQuorumWhileDown(input_.state, 2, input_.election_timeout));
+  StartCluster(3, 3);
+  EXPECT_TRUE(HasQuorumWhileDown(input_.state, 1, input_.election_timeout));
+  Kill(3);
+  EXPECT_FALSE(HasQuorumWhileDown(input_.state, 1, input_.election_timeout));
+}
+
 }  // namespace
 }  // namespace pharos::cluster

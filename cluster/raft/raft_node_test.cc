@@ -29,11 +29,14 @@ class Trio {
   // What becomes of what is sent to a server that is down.
   enum class Down : uint8_t { kNot, kRefuses, kSwallows };
 
-  Trio() {
-    for (uint64_t id = 1; id <= kServers; ++id) at(id).Start(*this, id);
+  // Returns before any message is delivered.
+  explicit Trio(int bootstrap_expect) {
+    for (uint64_t id = 1; id <= kServers; ++id) at(id).Start(*this, id, bootstrap_expect);
     for (Server& server : servers_) {
       for (Server& other : servers_) server.node->Learn(other.node->self(), true);
     }
+  }
+  Trio() : Trio(0) {
     for (int i = 0; i < 300 && !IsComplete(); ++i) Beat();
     CHECK(IsComplete());
   }
@@ -90,7 +93,7 @@ class Trio {
   static constexpr uint64_t kServers = 3;
 
   struct Server : RaftNodeHost {
-    void Start(Trio& of, uint64_t as) {
+    void Start(Trio& of, uint64_t as, int bootstrap_expect) {
       trio = &of;
       id = as;
       disk = std::make_unique<MemoryDisk>(
@@ -101,6 +104,7 @@ class Trio {
       options.self.set_name(absl::StrCat("server-", id));
       options.self.set_address(absl::StrCat("10.0.0.", id, ":8300"));
       options.self.set_datacenter("dc1");
+      options.self.set_bootstrap_expect(bootstrap_expect);
       options.engine = {.id = id, .election_timeout_ms = kElectionMs, .heartbeat_ms = kHeartbeatMs};
       options.hold = absl::Milliseconds(kHoldMs);
       options.seed = id;
@@ -524,6 +528,57 @@ TEST(RaftNode, AReadThatDoesNotReachTheDeadLeaderIsTheNextOnes) {
   while (!read && trio.now_ms() < began + kHoldMs) trio.Beat();
   ASSERT_TRUE(read.has_value());
   EXPECT_TRUE(read->ok()) << *read;
+}
+
+TEST(RaftNode, TheFirstAcknowledgedWriteSurvivesTheLossOfAnyServer) {
+  for (const uint64_t lost : {1, 2, 3}) {
+    Trio trio(3);
+    EXPECT_EQ(trio.node(1).announced_leader(), 0u);
+    std::optional<absl::StatusOr<uint64_t>> first, second;
+    Proposal proposal = Change(first);
+    proposal.done = [&](const absl::StatusOr<uint64_t>& outcome) {
+      first = outcome;
+      trio.TakeDown(lost, Trio::Down::kSwallows);
+    };
+    trio.node(1).Propose(std::move(proposal));
+    for (int i = 0; i < 5; ++i) trio.Beat();
+    ASSERT_TRUE(first && first->ok());
+    for (int i = 0; i < 50; ++i) trio.Beat();
+    ASSERT_NE(trio.leader(), 0u) << lost;
+    RaftNode& leader = trio.node(trio.leader());
+    EXPECT_NE(Published<registry::Snapshot>::ReadGuard(leader.state_machine().published())
+                  ->FindNode("alpha"),
+              nullptr);
+    leader.Propose(Change(second));
+    while (!second) trio.Beat();
+    EXPECT_TRUE(second->ok()) << second->status();
+  }
+}
+
+TEST(RaftNode, ANewClusterStartsWithoutAServerThatFailsMeanwhile) {
+  Trio trio(3);
+  trio.TakeDown(3, Trio::Down::kRefuses);
+  std::optional<absl::StatusOr<uint64_t>> outcome;
+  trio.node(1).Propose(Change(outcome));
+  while (!outcome) trio.Beat();
+  EXPECT_TRUE(outcome->ok()) << outcome->status();
+  EXPECT_TRUE(trio.node(2).is_voter());
+}
+
+TEST(RaftNode, ALeaderThatStepsDownLosesNoWrite) {
+  Trio trio;
+  ASSERT_EQ(trio.leader(), 1u);
+  std::array<std::optional<absl::StatusOr<uint64_t>>, 3> outcomes;
+  trio.node(1).Propose(Change(outcomes[0]));
+  trio.node(1).Settle();
+  std::optional<absl::Status> stepped_down;
+  trio.node(1).StepDown(2, [&](const absl::Status& status) { stepped_down = status; });
+  trio.node(1).Propose(Change(outcomes[1]));
+  trio.node(3).Propose(Change(outcomes[2]));
+  for (int i = 0; i < 3; ++i) trio.Beat();
+  EXPECT_EQ(stepped_down, absl::OkStatus());
+  EXPECT_EQ(trio.leader(), 2u);
+  for (const auto& outcome : outcomes) EXPECT_TRUE(outcome && outcome->ok());
 }
 
 }  // namespace

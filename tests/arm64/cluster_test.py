@@ -30,7 +30,7 @@ class BothArchitectures(unittest.TestCase):
         self.names = []
         for server in self.servers:
             server.start()
-        until(lambda: len(self.cluster.voters(self.x86, MANAGER)) == 3, "three voters", SECONDS)
+        self.cluster.wait_ready(self.servers, SECONDS)
         self.token = secured.make_token(self.x86, secured.READS + 'key_prefix "" { policy = "read" }')
 
     def write(self, server, count):

@@ -104,7 +104,7 @@ def main():
         with cluster:
             for server in cluster:
                 server.start()
-            cluster.wait_ready(30)
+            cluster.wait_ready(seconds=30)
             cut_and_heal(cluster)
     finally:
         for number in range(3):

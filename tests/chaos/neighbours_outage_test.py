@@ -66,7 +66,7 @@ class Outage(unittest.TestCase):
             server.start()
             until(lambda: support.answers(server.ports["dns"]), "it has started")
             self.assertEqual(neighbours.failures_of(30), [], f"{server.name} is back")
-        until(lambda: cluster.follows(asked), "the agent follows a server again")
+        cluster.wait_ready([asked])
         self.assertEqual(neighbours.failures_of(40), [], "with all servers")
 
 

@@ -145,9 +145,7 @@ class PowerCuts(unittest.TestCase):
                                     bootstrap_expect=3, retry_join=addresses, autopilot={"cleanup_dead_servers": False})
                    for address in addresses]
         self.start_whole(*servers)
-        self.cluster.wait_for_voters(servers)
-        # A server lists a new voter before it has stored that change. A later write commits it.
-        until(lambda: self.write(servers[0]), "it takes a write", 30)
+        self.cluster.wait_ready(servers, 60)
         for _ in range(CUTS):
             leader = until(lambda: {each.raft_address: each for each in servers}[servers[0].leader()], "a leader")
             followers = [each for each in servers if each is not leader]

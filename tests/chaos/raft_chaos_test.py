@@ -207,7 +207,7 @@ class Load:
 
 class Chaos(unittest.TestCase):
     def end(self, cluster, load):
-        cluster.wait_ready(30)
+        cluster.wait_ready(seconds=30)
         for server in cluster:
             load.wait_for_dns(server)
         load.stop()
@@ -238,7 +238,7 @@ class Chaos(unittest.TestCase):
                     load.wait_for_writes(WRITERS)
                     gaps.append(time.monotonic() - began)
                     leader.start()
-                    cluster.wait_ready(30)
+                    cluster.wait_ready(seconds=30)
                     load.wait_for_writes(chance.randrange(10 * WRITERS))
                 gaps.sort()
                 print(f"  {len(gaps)} kills; until {WRITERS} more changes were acknowledged: median "
@@ -260,12 +260,12 @@ class Chaos(unittest.TestCase):
                       "another leader accepts a change", HANG_SECONDS)
                 paused.signal(signal.SIGCONT)
                 load.wait_for_writes(10 * WRITERS)
-                cluster.wait_ready(30)
+                cluster.wait_ready(seconds=30)
                 for server in cluster:
                     load.kill(server)
                 for server in cluster:
                     server.start()
-                cluster.wait_ready(30)
+                cluster.wait_ready(seconds=30)
                 load.wait_for_writes(10 * WRITERS)
                 self.end(cluster, load)
             finally:

@@ -124,7 +124,7 @@ class Migration(unittest.TestCase):
             before = self.held()
             with concurrent.futures.ThreadPoolExecutor() as pool:
                 going_back = pool.submit(self.go_back)
-                until(lambda: going_back.done() or self.old.get("catalog/node/web-1", MANAGER)["Node"]["ID"], "the move has begun", 60)
+                until(lambda: going_back.done() or (self.old.get("catalog/node/web-1", MANAGER) or {})["Node"]["ID"], "the move has begun", 60)
                 imports[1].send_signal(signal.SIGCONT)
                 going_back.result()
             self.assertEqual(self.old.get("catalog/service/old", MANAGER), [])

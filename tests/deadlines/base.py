@@ -34,8 +34,9 @@ class DeadlineTest(unittest.TestCase):
         config["retry_join"] = [f"127.0.0.{2 + i}" for i in range(servers)]
         agents = [self.start(2 + i, server=True, bootstrap_expect=servers, **config) for i in range(servers)]
         agents += [self.start(10 + i, **config) for i in range(clients)]
-        until(lambda: len(self.cluster.voters(agents[0])) == servers and all(
-            self.resolves(agent, owner.service_name, owner.address) for agent in agents for owner in agents), "a cluster", SETUP_SECONDS)
+        self.cluster.wait_ready(agents, SETUP_SECONDS)
+        until(lambda: all(self.resolves(agent, owner.service_name, owner.address) for agent in agents for owner in agents),
+              "all services resolve", SETUP_SECONDS)
         return agents
 
     def resolve(self, agent, name, seconds=AT_ONCE):

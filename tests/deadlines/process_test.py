@@ -6,10 +6,13 @@ from tests.support import namespace
 namespace.enter()
 from tests import support
 from tests.deadlines.base import AT_ONCE, SETUP_SECONDS, DeadlineTest
-from tests.support import Agent, askers, until, wire
+from tests.support import Agent, askers, secured, until, wire
+from tests.support.secured import MANAGER, READS, SERVER_IP, deny, must
 
 START_SECONDS = 2
 RESTART_SECONDS = 5
+CATALOG_WAIT_SECONDS, HELD_QUERY_SECONDS = 2, 1.5
+HANDOVER_SECONDS = 3
 LEAVE_SECONDS = 10  # Docker then sends SIGKILL.
 
 
@@ -21,6 +24,38 @@ class Process(DeadlineTest):
                 until(lambda: agent.leader() and agent.get("catalog/nodes"), "it is ready")
             with self.within(AT_ONCE, f"it stops on {how.name}"):
                 agent.stop(how)
+
+    def test_a_new_client_answers_at_ready(self):
+        server = secured.start_server(self.cluster)
+        secured.register(server, "web", "192.0.2.7")
+        narrow = secured.make_token(server, READS + 'service "hidden" { policy = "deny" }')
+        for number, replica in (10, "full"), (11, "on-demand"):
+            client = self.cluster.start(replica, f"127.0.0.{number}", retry_join=[SERVER_IP], catalog_replica=replica,
+                                        acl=deny(agent=MANAGER, dns=narrow), services=[{"name": replica}])
+            self.assertEqual(client.addresses("web.service.consul"), ["192.0.2.7"])
+            self.assertEqual(client.addresses(f"{replica}.service.consul"), [client.address])
+            self.assertEqual(must(client, "GET", "acl/token/self")["SecretID"], MANAGER)
+
+    def test_an_agent_without_a_quorum_starts(self):
+        for number, role in (2, {}), (3, {"server": True, "bootstrap_expect": 3}):
+            with self.within(CATALOG_WAIT_SECONDS + AT_ONCE, "it reports READY"):
+                agent = self.start(number, retry_join=["127.0.0.99"], **role)
+                until(lambda: self.resolve(agent, "example.org"), "it answers")
+                self.assertEqual(self.resolve(agent, "web.service.consul", HELD_QUERY_SECONDS + 0.25).rcode, wire.SERVFAIL)
+                agent.wait_started()
+            self.assertEqual(self.resolve(agent, "web.service.consul").rcode, wire.SERVFAIL)
+
+    def test_a_stop_does_not_wait_for_the_first_catalog(self):
+        agent = self.start(2, retry_join=["127.0.0.99"])
+        until(lambda: agent.get("agent/self"), "its port is open")
+        with self.within(AT_ONCE, "it stops"):
+            agent.stop()
+
+    def test_servers_stop_with_and_without_a_quorum(self):
+        *servers, client = self.start_datacenter(3, 1, leave_on_terminate=False)
+        for server in sorted(servers, key=lambda each: each.raft_address != client.leader()):
+            with self.within(HANDOVER_SECONDS + AT_ONCE, f"{server.name} stops"):
+                server.stop()
 
     def test_a_stop_waits_for_no_query_connection_or_script(self):
         server, = self.start_datacenter(1, 0, enable_script_checks=True)

@@ -10,7 +10,7 @@ import grpc
 from proto import discovery_pb2, discovery_pb2_grpc
 
 from tests.failures.base import OLD, SECONDS
-from tests.support import PORTS, Agent, Cluster, disks, dnssec, lookups, secured, until, upstream
+from tests.support import PORTS, Agent, Cluster, disks, dnssec, lookups, secured, until, upstream, wait_ready
 from tests.support.echo_clock import EchoClock
 from tests.support.secured import MANAGER
 from tests.support.wall_clock import HOUR, WallClock
@@ -184,7 +184,7 @@ class Deployment(Members):
     def start(self):
         for agent in self.agents:
             agent.start()
-        until(lambda: len(Cluster.voters(self.servers[0], MANAGER)) == len(self.servers), "all servers vote", SECONDS, pause=0.1)
+        wait_ready(self.servers, SECONDS)
         for agent in self.agents:
             self._populate(agent)
 

@@ -8,7 +8,7 @@ import subprocess
 from tests.failures.availability import AvailabilityMonitor
 from tests.failures.base import OLD, SECONDS
 from tests.failures.deployment import RELOADED_TTL, Members
-from tests.support import Cluster, namespace, until, use_real_timeouts
+from tests.support import namespace, until, use_real_timeouts, wait_ready
 from tests.support.secured import MANAGER
 
 ROUTER = "10.97.0.254"
@@ -181,7 +181,7 @@ def run(event):
         site = Site(stack, event)
         for agent in site.running:
             agent.start()
-        site.wait(lambda: len(Cluster.voters(site.servers[0], MANAGER)) == event.servers, "all servers vote")
+        wait_ready(site.servers, SECONDS)
         names = [client.name_of("file") for client in site.clients]
         for agent, name in itertools.product(site.running, names):
             site.wait_for_name(agent, name)

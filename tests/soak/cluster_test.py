@@ -64,7 +64,7 @@ class Soak(unittest.TestCase):
             agent.start(tls=self.new_certificate(agent))
         self.agents = self.cluster.agents
         self.restarted = [agent for agent in self.agents if agent.name.startswith("restarted")]
-        until(lambda: len(self.cluster.voters(self.agents[0], MANAGER)) == 3, "three voters", HANG_S)
+        self.cluster.wait_ready(self.agents, HANG_S)
         secured.register(self.agents[0], "steady", "192.0.2.9")
 
     def new_certificate(self, agent):

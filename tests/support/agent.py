@@ -40,7 +40,7 @@ def sanitizer_report(log):
 
 class Agent:
     """`with Agent()` runs one until the end of the block; entering again after stop() or kill() restarts it with an
-    empty log. The members of a Cluster are run by start(), which does not wait and appends to the log.
+    empty log. start() appends to the log, and does not wait; wait_started() does.
 
     `mode` is one of:
       "dev"     `agent -dev`. `config` is laid over a configuration with a free port for everything.
@@ -132,20 +132,21 @@ class Agent:
         return self
 
     def is_ready(self):
-        # DNS answers a moment before the metrics and the cache's API are connected to it.
-        def is_starting():
-            return "==> Starting Pharos" in self.log() and "==> Pharos agent running!" not in self.log()
-        # Queries during that moment would count against a rate limit.
-        return not is_starting() and dns_client.answers(self.dns_port) and not is_starting()
+        """The agent prints this line when it sends READY=1 to systemd."""
+        return re.search("==> (Pharos|Consul) agent running!", self._read_log(self._log_offset)) is not None
+
+    def wait_started(self):
+        until(lambda: not self.running or self.is_ready(), lambda: f"{self.name} has started\n{self.log(50)}",
+              self.ready_seconds, pause=0.01)
+        self._expect_running()
+        return self
 
     def __enter__(self):
         self.log_path.unlink(missing_ok=True)
         self.start()
         with contextlib.ExitStack() as on_failure:
             on_failure.callback(self.close)
-            until(lambda: not self.running or self.is_ready(), lambda: f"{self.name} answers\n{self.log(50)}",
-                  self.ready_seconds, pause=0.01)
-            self._expect_running()
+            self.wait_started()
             if self._xdp:
                 self._xdp.begin()
                 self._xdp_began = True

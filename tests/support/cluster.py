@@ -14,6 +14,11 @@ QUICK_GOSSIP = {"gossip_lan": {"profile": "local"}, "gossip_wan": {"profile": "l
                 "retry_interval": "1s", "retry_interval_wan": "1s"}
 
 
+def wait_ready(agents, seconds=SECONDS):
+    """Until each passes /v1/status/ready."""
+    until(lambda: all(agent.http.must("status/ready") for agent in agents), "the agents are ready", seconds, pause=0.05)
+
+
 class Cluster:
     """For use in `with`, which stops all agents at the end and checks how each ended. Their data stays from start
     to start. There are two layouts:
@@ -36,9 +41,9 @@ class Cluster:
             try:
                 for agent in self.servers + self.clients:
                     agent.start()
-                self.wait_ready()
-                for client in self.clients:
-                    until(lambda: self.follows(client), f"{client.name} follows a server")
+                for agent in self.servers + self.clients:
+                    agent.wait_started()
+                self.wait_ready(self.servers + self.clients)
             except BaseException as error:
                 self.__exit__(error)
                 raise
@@ -80,14 +85,15 @@ class Cluster:
         return agent
 
     def start(self, name, address, prefix=(), kind=Agent, **config):
-        return self.add(name, address, prefix, kind, **config).start()
+        """Returns at READY, as `systemctl start` does."""
+        return self.add(name, address, prefix, kind, **config).start().wait_started()
 
-    def start_three_servers(self, token="", **config):
-        """At 127.0.0.2 to 4; returns them once all vote."""
+    def start_three_servers(self, **config):
+        """At 127.0.0.2 to 4; returns them once all are ready."""
         addresses = [f"127.0.0.{i}" for i in (2, 3, 4)]
-        three = [self.start(f"server-{address[-1]}", address, server=True, bootstrap_expect=3, retry_join=addresses, **config)
+        three = [self.add(f"server-{address[-1]}", address, server=True, bootstrap_expect=3, retry_join=addresses, **config).start()
                  for address in addresses]
-        self.wait_for_voters(three, token)
+        self.wait_ready([server.wait_started() for server in three], 60)
         return three
 
     # Free ports for each agent.
@@ -172,19 +178,6 @@ class Cluster:
     def voters(server, token="", query=""):
         return sorted(each["Node"] for each in server.get(f"operator/raft/configuration{query}", token)["Servers"] if each["Voter"])
 
-    def wait_for_voters(self, servers, token="", seconds=60):
-        """The leader lists a new voter before the others have that change, and until then the cluster cannot lose the leader."""
-        until(lambda: all(len(self.voters(each, token, "?stale")) == len(servers) for each in servers), "all servers vote", seconds)
-
-    def wait_ready(self, seconds=SECONDS):
-        """Until every running server votes, and each knows the leader."""
-        names = sorted(server.name for server in self.running())
-        until(lambda: all(server.leader() and self.voters(server) == self.voters(server, query="?stale") == names
-                          for server in self.running()),
-              "all servers vote", seconds, pause=0.05)
-
-    @staticmethod
-    def follows(client):
-        """A client knows the leader, and the tokens, a moment before a newly elected server confirms the catalog."""
-        return (client.metric("pharos_replica_connected") == 1 and client.leader()
-                and "no catalog yet" not in client.ask("GET", "dns/ready").text)
+    def wait_ready(self, agents=None, seconds=SECONDS):
+        """As wait_ready(), by default for the running servers."""
+        wait_ready(self.running() if agents is None else agents, seconds)

@@ -24,7 +24,7 @@ class GuideTest(unittest.TestCase):
         self.servers = []
         self.start_servers()
         first = self.servers[0]
-        self.cluster.wait_for_voters(self.servers, MANAGER)
+        self.cluster.wait_ready(self.servers, 60)
         token = make_token(first, READS + writes("node", "client"))
         self.client = self.add_agent("client", "127.0.0.10", "client", retry_join=SERVER_IPS, acl=deny(agent=token, dns=token)).start()
         register(first, "web", ADDRESS)

@@ -85,7 +85,7 @@ class Sync:
         return self._log.read_text(errors="replace")
 
     def metric(self, name):
-        return int(re.search(rf"^pharos_sync_{name} (\d+)$", self.http.get("/metrics").text, re.MULTILINE)[1])
+        return int(re.findall(rf"^pharos_sync_{name} (\d+)$", self.http.get("/metrics").text, re.MULTILINE)[0])
 
     def health(self):
         return self.http.get("/health/ready")

@@ -76,7 +76,7 @@ def start_server(cluster, **config):
     """One that denies by default unless `acl` is given; returned once it leads."""
     config.setdefault("acl", deny(initial_management=MANAGER, dns=MANAGER))
     server = cluster.start("server", SERVER_IP, **support.SERVER, **config)
-    until(lambda: call(server, "GET", "catalog/nodes?consistent", token=MANAGER)[1][0]["Node"], "the server leads")
+    cluster.wait_ready([server])
     return server
 
 

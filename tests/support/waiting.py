@@ -1,12 +1,13 @@
 """Waiting for a condition."""
+import json
 import os
 import resource
 import signal
 import time
 
 SECONDS = 20
-# What a condition raises while a server is down, or while its answer is not yet the expected one.
-_NOT_YET = (AssertionError, AttributeError, LookupError, OSError, TypeError, ValueError)
+# What a condition raises while a server is down, replies with an error text, or lacks the expected entry.
+_NOT_YET = (AssertionError, json.JSONDecodeError, LookupError, OSError)
 
 
 def _cpu_of_programs():
@@ -17,8 +18,8 @@ def _cpu_of_programs():
 def until(condition, what, seconds=SECONDS, pause=0.02, strict=False, now=time.monotonic):
     """Returns the first true result of `condition`, or fails with the last result or error.
 
-    An error of the condition counts as a false result. With `strict` it fails the wait at once: use that
-    if the server must answer throughout. `what` describes the condition; a function is called on failure.
+    The errors in _NOT_YET count as a false result; any other is a mistake in the test. With `strict` all fail the wait at once:
+    use that if the server must answer throughout. `what` describes the condition; a function is called on failure.
 
     `seconds` only ends a hang: the last attempt begins after it has passed, so that one slow attempt fails nothing.
     For a real deadline, pass the `now` of an EchoClock.

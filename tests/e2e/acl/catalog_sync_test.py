@@ -17,7 +17,7 @@ class Sync(unittest.TestCase):
 
     def start_client(self, token, name="app", address=CLIENT_IP, **config):
         client = self.cluster.start(name, address, retry_join=[SERVER_IP], acl=deny(agent=token, default=token), **config)
-        until(lambda: must(client, "GET", "agent/self"), "the client knows the tokens")
+        self.cluster.wait_ready([client])
         return client
 
     def health(self, client):
@@ -38,7 +38,6 @@ class Sync(unittest.TestCase):
 
     def test_a_result_overtakes_the_registration_of_its_service(self):
         client = self.start_client(MANAGER)
-        until(lambda: client.addresses("app.node.consul") and client.addresses("consul.service.consul"), "the client has the catalog")
         self.server.kill()
         registration = secured.begin(client, "PUT", "agent/service/register", {"Name": "web", "Check": {"TTL": "1h"}}, MANAGER)
         self.addCleanup(registration.close)
@@ -69,7 +68,7 @@ class Sync(unittest.TestCase):
         self.assertIn('service "db" is not synced', client.cli("status", "-token", MANAGER, one_line=True)[1])
         must(client, "PUT", "agent/token/agent", {"Token": secured.make_token(self.server, writes("node", "app"))})
         self.wait_for(client, {})
-        until(lambda: must(self.server, "GET", "catalog/node/app")["Node"]["Meta"].get("rack"), "the node's metadata", SECONDS)
+        until(lambda: (must(self.server, "GET", "catalog/node/app") or {})["Node"]["Meta"].get("rack"), "the node's metadata", SECONDS)
         until(lambda: client.cli("status", "-token", MANAGER)[0] == 0, "the agent is healthy", SECONDS, pause=0.2)
 
 

@@ -20,9 +20,10 @@ class DnsToken(unittest.TestCase):
         must(self.server, "PUT", f"acl/token/{ANONYMOUS}", {"Policies": [{"ID": policy["ID"]}]})
 
     def start_clients(self, **acl):
-        return [self.cluster.start(name, address, retry_join=[SERVER_IP], catalog_replica=replica,
-                                   performance={"rpc_hold_timeout": "1s"},
-                                   acl={**deny(agent=MANAGER, agent_recovery=RECOVERY), **acl})
+        """It does not wait, as the first answers count too."""
+        return [self.cluster.add(name, address, retry_join=[SERVER_IP], catalog_replica=replica,
+                                 performance={"rpc_hold_timeout": "1s"},
+                                 acl={**deny(agent=MANAGER, agent_recovery=RECOVERY), **acl}).start()
                 for name, address, replica in REPLICAS]
 
     def wait_for(self, agent, wanted, name="db.service.consul"):
@@ -68,8 +69,8 @@ class DnsToken(unittest.TestCase):
 
     def test_a_second_datacenter_before_its_acls_are_replicated(self):
         far = {"datacenter": "dc2", "primary_datacenter": "dc1", "acl": deny(agent_recovery=RECOVERY)}
-        agents = [self.cluster.start("far", "127.0.0.20", **support.SERVER, **far, retry_join_wan=[SERVER_IP])]
-        agents += [self.cluster.start(name, address, **far, retry_join=["127.0.0.20"], catalog_replica=replica)
+        agents = [self.cluster.add("far", "127.0.0.20", **support.SERVER, **far, retry_join_wan=[SERVER_IP]).start()]
+        agents += [self.cluster.add(name, address, **far, retry_join=["127.0.0.20"], catalog_replica=replica).start()
                    for name, address, replica in REPLICAS]
         for agent in agents:
             until(agent.leader, f"{agent.name} has a leader")
@@ -83,8 +84,8 @@ class DnsToken(unittest.TestCase):
             self.assertEqual(agent.ask("GET", "dns/ready").status, 200)
 
     def test_no_zone_lacks_names_while_a_new_token_is_unknown(self):
-        client = self.cluster.start("app", CLIENT_IP, retry_join=[SERVER_IP], dns_config={"zone_transfer": {"allow": ["127.0.0.0/8"]}},
-                                    acl=deny(default=MANAGER, agent_recovery=RECOVERY))
+        client = self.cluster.add("app", CLIENT_IP, retry_join=[SERVER_IP], dns_config={"zone_transfer": {"allow": ["127.0.0.0/8"]}},
+                                  acl=deny(default=MANAGER, agent_recovery=RECOVERY)).start()
         incomplete = []
 
         def has_zone():

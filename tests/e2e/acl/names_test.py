@@ -11,7 +11,7 @@ class Names(unittest.TestCase):
     @classmethod
     def setUpClass(cls):
         cluster = cls.enterClassContext(Cluster())
-        cls.servers = cluster.start_three_servers(MANAGER, acl=secured.deny(initial_management=MANAGER, agent=MANAGER))
+        cls.servers = cluster.start_three_servers(acl=secured.deny(initial_management=MANAGER, agent=MANAGER))
         cls.server = cls.servers[0]
         for server in cls.servers:
             until(lambda: must(server, "GET", "acl/token/self"), "the first token")

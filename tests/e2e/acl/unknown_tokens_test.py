@@ -46,7 +46,7 @@ class Tokens(unittest.TestCase):
         self.assertEqual(call(agents[2], "GET", "agent/services", token=token)[0], 200)
 
     def test_servers_that_come_back_refuse_no_token(self):
-        servers = self.cluster.start_three_servers(MANAGER, acl=deny(initial_management=MANAGER), **QUICK)
+        servers = self.cluster.start_three_servers(acl=deny(initial_management=MANAGER), **QUICK)
         token = secured.make_token(servers[0], READS, *servers)
         for server in servers:
             server.kill()

@@ -68,7 +68,6 @@ class Start(unittest.TestCase):
             for number in range(3, 23):
                 client = cluster.start(f"client-{number}", f"127.0.0.{number}", retry_join=[server.address], acl=acl,
                                        catalog_replica="on-demand", dns_config={"threads": 8 * number})
-                client.wait_for_log("Pharos agent running!")
                 found = until(lambda client=client: client.addresses("consul.service.consul"), "the client answers", SECONDS)
                 self.assertEqual(found, [server.address])
                 client.kill()

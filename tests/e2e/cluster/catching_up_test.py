@@ -87,7 +87,7 @@ class CatchingUp(unittest.TestCase):
                 configure(client, retry_join=[dc.lan[0]],
                           catalog_replica="on-demand" if number % 2 else "full")
                 dc.clients.append(client.start())
-                until(lambda client=client: dc.follows(client), "it follows a server")
+                dc.wait_ready([client])
                 ask(client, client.name)  # An on-demand agent now has the empty answer.
                 self.put(client, "service/register", {"Name": client.name})
                 self.assertEqual(ask(client, client.name), wire.NOERROR, client.name)

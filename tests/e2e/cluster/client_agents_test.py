@@ -128,8 +128,7 @@ class ClientAgents(unittest.TestCase):
                 for server in dc.servers:
                     server.kill()
                     left = dc.wait_leader()
-                    until(lambda: all(dc.follows(client) for client in dc.clients),
-                            "clients follow another server")
+                    dc.wait_ready(dc.clients)
                     self.assertEqual(two.catalog_register(f"after-{server.number}", 1), 200)
                     self.assertEqual(one.port_of(f"after-{server.number}"), 1)
                     server.start()

@@ -34,7 +34,7 @@ class DamagedLog(unittest.TestCase):
         """Leaves entries in each of the log's files, and kills the server."""
         def has_recent_snapshot():
             """A snapshot empties the WAL, so none must be due during the last writes."""
-            index = max(int(path.name.split("-")[2]) for path in server.folder.glob("data/raft/log/snapshot-*"))
+            index = sorted(int(path.name.split("-")[2]) for path in server.folder.glob("data/raft/log/snapshot-*"))[-1]
             since = writer.metric("pharos_raft_applied_index") - index
             if 20 <= since <= THRESHOLD:
                 self.write(writer, 1)

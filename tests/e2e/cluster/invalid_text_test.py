@@ -56,7 +56,7 @@ class InvalidText(unittest.TestCase):
                 server.kill()
                 server.start()
                 client.start()
-                until(lambda: dc.follows(client), "both start again")
+                dc.wait_ready([server, client])
                 for agent in server, client:
                     until(lambda agent=agent: notes(client, agent.name)["_node_maintenance"]
                             == REPAIRED, "the reason outlasts the restart")

@@ -92,7 +92,7 @@ class OnDemand(unittest.TestCase):
                     "what was never asked for, but prefetched")
             self.assertIn("EDE: 3", one.dig("web.service.consul").text)
             dc.servers[0].start()
-            until(lambda: dc.follows(one), "the server is followed again")
+            dc.wait_ready([one])
             until(lambda: "EDE" not in one.dig("web.service.consul").text, "a fresh answer")
             until(lambda: addresses(one, "unheard.service.consul") == set(), "and others")
 

@@ -36,7 +36,7 @@ class FailingDisk(unittest.TestCase):
                 self.assertEqual(failing.ask("GET", "status/ready").status, 503)
                 flag.unlink()
                 until(lambda: failing.ask("GET", "status/ready").status == 200, "it stores again", 90)
-                cluster.wait_ready(30)
+                cluster.wait_ready(seconds=30)
                 self.assertEqual(failing.port_of("web"), 19)
                 self.assertIn("reloaded", failing.get("agent/services"))
 

@@ -222,7 +222,7 @@ class ThreeServers(unittest.TestCase):
                 self.assertEqual(cluster[0].catalog_register(f"s-{i}", i + 1), 200)
             late = cluster.add_server().start()
             until(lambda: late.port_of("s-119", "stale") == 120, "it has all", 30)
-            cluster.wait_ready(30)
+            cluster.wait_ready(seconds=30)
             self.assertEqual(late.catalog_register("from-late", 9), 200)
             self.assertEqual(cluster[0].port_of("from-late"), 9)
             late.wait_for_log("Received a snapshot")
@@ -247,7 +247,7 @@ class ThreeServers(unittest.TestCase):
             until(lambda: cluster.voters(others[0]) == names, "it is gone")
             self.assertEqual(others[0].catalog_register("web", 2), 200)
             leader.start()
-            cluster.wait_ready(40)
+            cluster.wait_ready(seconds=40)
             self.assertEqual(leader.port_of("web"), 2)
 
     def test_recovers_from_the_loss_of_the_majority(self):

@@ -24,7 +24,8 @@ class Tutorials(unittest.TestCase):
         until(lambda: all(agent.addresses(f"{other.name}.service.consul") == [other.address] for agent in agents for other in agents),
               "all services resolve everywhere", 90)
         if len(agents) > 2:
-            self.cluster.wait_for_voters(agents)
+            # A -dev agent is ready without a vote.
+            until(lambda: all(len(self.cluster.voters(each, query="?stale")) == len(agents) for each in agents), "all servers vote", 60)
 
     def expect_restart_keeps_the_key(self, first, dev):
         # A server with a disk would be a voter by then.

@@ -151,8 +151,7 @@ class OneDatacenter(unittest.TestCase):
     def start(self, hcl, **config):
         node = self.cluster.add("server", LOCAL, kind=secured.Node, **support.SERVER, **config)
         (node.folder / "etc/zone.hcl").write_text(hcl)
-        node.start()
-        until(lambda: secured.call(node, "GET", "catalog/nodes?consistent", token=MANAGER)[1][0]["Node"], "a leader")
+        self.cluster.wait_ready([node.start().wait_started()])
         return node
 
     def test_a_hosted_secondary_gets_only_what_is_published(self):

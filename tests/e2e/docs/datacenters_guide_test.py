@@ -19,7 +19,7 @@ class Datacenters(GuideTest):
 
     def test_join_and_remove_a_datacenter(self):
         down, *others = [self.start_remote_server(*each) for each in enumerate(REMOTE_IPS, 1)]
-        self.cluster.wait_for_voters([down, *others], MANAGER)
+        self.cluster.wait_ready([down, *others], 60)
         register(down, "redis", "192.0.2.9")
         until(lambda: self.servers[0].addresses("redis.service.us-east-1.consul"), "the datacenters have met", 60)
         said = self.follow(GUIDE.section("Join datacenters"), shell(self.servers[0]))

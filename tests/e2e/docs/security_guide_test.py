@@ -158,7 +158,7 @@ class Tokens(SecurityTest):
         restart(client)
         for service in "web", "db", "cache":
             until(lambda: client.addresses(f"{service}.service.consul") == [CLIENT_IP], f"{service} resolves", 60)
-        until(lambda: server.get("catalog/node/web-1", manager)["Node"]["Meta"]["restarted"], "the agent updates its node")
+        until(lambda: (server.get("catalog/node/web-1", manager) or {})["Node"]["Meta"]["restarted"], "the agent updates its node")
 
     def start_pair(self, **acl):
         """A server, a client agent, and the token in that agent's configuration."""
@@ -215,7 +215,7 @@ class Certificates(SecurityTest):
             self.ca.equip(agent)
             agent.start()
         self.serial = itertools.count(1)
-        until(lambda: len(self.cluster.voters(self.servers[0])) == 3, "three voters", 60)
+        self.cluster.wait_ready(self.servers, 60)
         until(lambda: register(self.servers[0], "web", ADDRESS) is None, "a write", 60)
 
     def wait_until_all_are_connected(self):

@@ -219,7 +219,7 @@ class CutOff(ClusterTest):
     def test_an_election_is_not_reported_and_a_lost_quorum_is(self):
         join = [f"127.0.0.{number}" for number in (2, 3, 4)]
         servers = [self.start(f"s{number}", number, server=True, bootstrap_expect=3, retry_join=join) for number in (2, 3, 4)]
-        self.cluster.wait_for_voters(servers, seconds=SECONDS)
+        self.cluster.wait_ready(servers, SECONDS)
         address = until(servers[0].leader, "a leader", SECONDS)
         leader, follower, last = sorted(servers, key=lambda server: server.raft_address != address)
         watch = Caller(self, last).watch()
@@ -302,8 +302,6 @@ class Datacenters(ClusterTest):
             until(lambda caller=caller: caller.lookup_code(datacenter="DC2") == grpc.StatusCode.OK, "a lookup in dc2", SECONDS)
             (far,) = caller.lookup(datacenter="dc2").instances
             self.assertEqual((far.datacenter, far.address, far.port), ("dc2", *want))
-            # Until it has the complete list of datacenters, an agent cannot tell.
-            until(lambda caller=caller: caller.lookup_code(datacenter="dc3") != grpc.StatusCode.UNAVAILABLE, "a verdict on dc3", SECONDS)
             self.assertEqual(caller.lookup_code(datacenter="dc3"), grpc.StatusCode.NOT_FOUND)
             self.assertEqual(caller.watch(datacenter="dc3").end(), grpc.StatusCode.NOT_FOUND)
             self.assertEqual(caller.check(name), Status.SERVING)

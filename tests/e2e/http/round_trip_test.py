@@ -6,7 +6,7 @@ import unittest
 import uuid
 
 from tests import support
-from tests.support import Cluster, namespace, secured, until
+from tests.support import Cluster, namespace, secured
 from tests.support.issuers import Key
 from tests.support.secured import CLIENT_IP, MANAGER, SERVER_IP, must
 from tests.support.seeds import seed
@@ -168,12 +168,6 @@ class RoundTrip(unittest.TestCase):
         cluster = self.enterContext(Cluster())
         server = secured.start_server(cluster)
         client = cluster.start("client", CLIENT_IP, retry_join=[SERVER_IP], acl=secured.deny(agent=MANAGER))
-
-        def wait_for_client():
-            # A client answers from its catalog a moment before it forwards ACL requests.
-            until(lambda: must(client, "GET", "health/node/client?consistent") and must(client, "GET", "acl/token/self"), "the client is ready")
-
-        wait_for_client()
         objects = Objects(client, Key(cluster.folder, "key").pem)
         written = [(name, *getattr(objects, name)()) for name in dir(objects) if name.startswith("write_") for _ in range(ROUNDS)]
         written.append(("autopilot", *objects.autopilot()))
@@ -188,7 +182,7 @@ class RoundTrip(unittest.TestCase):
         for agent in server, client:
             agent.kill()
             agent.start()
-        wait_for_client()
+        cluster.wait_ready([server, client])
         check()
 
 

@@ -48,7 +48,7 @@ class Alerts(unittest.TestCase):
         self.addCleanup(namespace.take_off, self.disk)
         for agent in self.cluster.agents:
             agent.start()
-        until(lambda: len(self.cluster.voters(self.servers[0], MANAGER)) == 3, "three voters", SECONDS)
+        self.cluster.wait_ready(self.servers, SECONDS)
         token = make_token(self.servers[0], READS + writes("node", "client"))
         self.client = self.add("client", "127.0.0.10", retry_join=SERVER_IPS, acl=deny(agent=token, dns=token)).start()
         self.prometheus = self.enterContext(files.Prometheus(self.follow_the_guide()))
