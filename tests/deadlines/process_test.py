@@ -31,7 +31,7 @@ class Process(DeadlineTest):
         narrow = secured.make_token(server, READS + 'service "hidden" { policy = "deny" }')
         for number, replica in (10, "full"), (11, "on-demand"):
             client = self.cluster.start(replica, f"127.0.0.{number}", retry_join=[SERVER_IP], catalog_replica=replica,
-                                        acl=deny(agent=MANAGER, dns=narrow), services=[{"name": replica}])
+                                        acl=deny(agent=MANAGER, dns=narrow), services=[{"name": replica, "token": MANAGER}])
             self.assertEqual(client.addresses("web.service.consul"), ["192.0.2.7"])
             self.assertEqual(client.addresses(f"{replica}.service.consul"), [client.address])
             self.assertEqual(must(client, "GET", "acl/token/self")["SecretID"], MANAGER)
