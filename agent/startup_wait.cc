@@ -50,9 +50,7 @@ void WaitForCurrentCatalog(LocalAgent& local, const acl::AccessControl& access,
       std::atomic<bool> is_registered = false, is_visible = false;
     };
     const auto progress = std::make_shared<Progress>();
-    local.loop().Post([&local, progress] {
-      local.WhenFirstSynced([progress] { progress->is_registered = true; });
-    });
+    local.WhenFirstSynced([progress] { progress->is_registered = true; });
     PollAtStartup(dns, std::min(deadline, MonotonicTime::Now() + kRegistrationWaitMax),
                   [&] { return progress->is_registered.load(); });
     if (visible != nullptr) {

@@ -530,8 +530,10 @@ void LocalAgent::WhenFirstSynced(std::function<void()> done) {
   const auto on_synced = [this, done = std::move(done)](const absl::Status& status) {
     status.ok() ? sync_->WhenResolvable("", done) : done();
   };
-  last_sync() == MonotonicTime::InfinitePast() ? sync_->Sync(on_synced)
-                                               : on_synced(absl::OkStatus());
+  LoopMailbox::Post(mailbox_, [this, on_synced] {
+    if (last_sync() == MonotonicTime::InfinitePast()) return sync_->Sync(on_synced);
+    on_synced(absl::OkStatus());
+  });
 }
 
 void LocalAgent::SetMaintenance(const std::string& service_id, bool enable,

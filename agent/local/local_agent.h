@@ -64,6 +64,9 @@ class LocalAgent {
   // From any thread: the catalog is compared with what is registered here as soon as can be, as it
   // may have missed something.
   void SyncSoon();
+  // From any thread: calls `done` on the control loop once the first sync has ended and the node
+  // counts as alive, or that has failed.
+  void WhenFirstSynced(std::function<void()> done);
 
   // From another thread: calls `tick` every `interval` on the control loop, at once for the
   // first time. The token ends before this, on another thread.
@@ -118,8 +121,6 @@ class LocalAgent {
   void WhenInStep(Indexed done) { sync_->WhenInStep(std::move(done)); }
   // The same, and then until DNS at this agent can answer with the service.
   void WhenServed(const std::string& service_id, Indexed done);
-  // Calls `done` once the first sync has ended and the node counts as alive, or that has failed.
-  void WhenFirstSynced(std::function<void()> done);
   uint64_t catalog_index() const { return sync_->index(); }
 
   // An instance that a lease holds (agent/local/leases.h), and how it does.

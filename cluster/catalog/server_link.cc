@@ -1,5 +1,7 @@
 #include "cluster/catalog/server_link.h"
 
+#include <grpcpp/channel.h>
+
 #include <algorithm>
 #include <vector>
 
