@@ -84,6 +84,7 @@ void AnswerStatusReady(http::Api& api, const AgentApi& agent,
     if (!read.ok()) return respond(kNotCaughtUp);
     catalog.WithStatus(cluster::CatalogAccess::View::kLeaders,
                        [respond, needs_vote](const cluster::ConsensusStatus& status) {
+                         if (status.is_stopping) return respond("this server is stopping");
                          respond(needs_vote ? WhyServerIsNotReady(status) : "");
                        });
   };

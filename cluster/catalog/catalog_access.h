@@ -66,6 +66,7 @@ struct ReplicaCounters {
 struct ConsensusStatus {
   bool is_leader = false;
   bool is_voter = false;
+  bool is_stopping = false;
   bool is_replacing = false;  // As in AutopilotState::replacement. Only in the leader's view.
   peer::v1::Server leader;    // Its raft_id is 0 while there is none.
   uint64_t term = 0, commit_index = 0, applied_index = 0, last_index = 0, snapshot_index = 0;

@@ -14,6 +14,7 @@ ConsensusStatus MakeServerStatus(const RaftNode& node, const Membership& members
   const RaftEngine& engine = node.engine();
   status.is_leader = engine.is_leader();
   status.is_voter = node.is_voter();
+  status.is_stopping = node.is_stopping();
   if (node.announced_leader() != 0) {
     status.leader = node.servers().Find(engine.leader()).value_or(peer::v1::Server());
     status.leader.set_raft_id(engine.leader());

@@ -346,7 +346,10 @@ bool Membership::StepDown(bool leaves, MonotonicTime deadline) {
       progress->ended.set_value();
     });
   };
-  loop_.Post([this, on_state] { node_.AskAutopilot(on_state); });
+  loop_.Post([this, on_state] {
+    node_.SetStopping();
+    node_.AskAutopilot(on_state);
+  });
   ended.wait_for(absl::ToChronoNanoseconds(deadline - MonotonicTime::Now()));
   return progress->has_quorum;
 }

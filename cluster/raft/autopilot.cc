@@ -19,6 +19,7 @@ std::string WhyUnhealthy(const AutopilotServer& server) {
   if (!IsSilent(server) && !server.disk_fault.empty())
     return "cannot store its log: " + server.disk_fault;
   if (IsSilent(server) || server.last_term == 0) return "does not answer the leader";
+  if (server.is_stopping) return "is stopping";
   if (server.trails || server.behind_for > kBehindMax) return "has not caught up";
   return "answers slowly or is outside the gossip pool";
 }
@@ -64,6 +65,7 @@ peer::v1::AutopilotResult ToProto(const AutopilotState& state) {
     member.set_last_term(server.last_term);
     member.set_behind_ms(absl::ToInt64Milliseconds(server.behind_for));
     member.set_disk_fault(server.disk_fault);
+    member.set_is_stopping(server.is_stopping);
     member.set_stable_ms(absl::ToInt64Milliseconds(server.stable_for));
   }
   result.mutable_joining()->Assign(state.joining.begin(), state.joining.end());
@@ -91,6 +93,7 @@ AutopilotState FromProto(const peer::v1::AutopilotResult& result) {
     server.last_term = member.last_term();
     server.behind_for = absl::Milliseconds(member.behind_ms());
     server.disk_fault = member.disk_fault();
+    server.is_stopping = member.is_stopping();
     server.stable_for = absl::Milliseconds(member.stable_ms());
     state.servers.push_back(std::move(server));
   }
@@ -106,7 +109,7 @@ void JudgeHealth(const AutopilotOptions& options, AutopilotState& state) {
   const uint64_t last_index = leader == state.servers.end() ? 0 : leader->last_index;
   for (AutopilotServer& server : state.servers) {
     server.trails = server.last_index + options.max_trailing_logs < last_index;
-    server.healthy = state.known && server.disk_fault.empty() &&
+    server.healthy = state.known && server.disk_fault.empty() && !server.is_stopping &&
                      (server.leader || (server.last_term != 0 &&
                                         server.last_contact <= options.last_contact_threshold &&
                                         server.behind_for <= kBehindMax && !server.trails));

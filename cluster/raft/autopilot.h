@@ -42,6 +42,7 @@ struct AutopilotServer {
   // For how long it has lacked an entry that the leader has. Few entries may be many bytes.
   absl::Duration behind_for;
   std::string disk_fault = {};  // Why it cannot store its log; empty if it can.
+  bool is_stopping = false;     // It still answers, but only to hand over.
   bool trails = false;          // By more than max_trailing_logs.
   bool healthy = false;
   absl::Duration stable_for;

@@ -48,6 +48,7 @@ void FollowerProgress::Describe(uint64_t match_index, MonotonicTime now,
   server.last_index = std::max(follower.last_index, match_index);
   server.last_term = follower.term;
   server.disk_fault = follower.disk_fault;
+  server.is_stopping = follower.is_stopping;
   const auto lacked = committed_.upper_bound(server.last_index);
   if (lacked != committed_.end()) server.behind_for = now - lacked->second;
 }

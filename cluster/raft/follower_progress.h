@@ -23,6 +23,7 @@ class FollowerProgress {
   // gone on for longer than a reordering of messages explains.
   bool OnDenial(uint64_t id, bool denies, MonotonicTime now);
   void OnDiskFault(uint64_t id, const std::string& fault) { followers_[id].disk_fault = fault; }
+  void OnStopping(uint64_t id, bool is_stopping) { followers_[id].is_stopping = is_stopping; }
   void OnHealth(uint64_t id, bool is_healthy, MonotonicTime now);
   // To be called regularly.
   void OnCommit(uint64_t commit_index, MonotonicTime now);
@@ -36,6 +37,7 @@ class FollowerProgress {
     uint64_t last_index = 0, term = 0;
     std::optional<MonotonicTime> denies_since = {}, healthy_since = {};
     std::string disk_fault = {};
+    bool is_stopping = false;
   };
 
   std::map<uint64_t, Follower> followers_;

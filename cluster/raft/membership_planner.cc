@@ -124,7 +124,9 @@ bool HasQuorumWithout(const AutopilotState& state, uint64_t id, absl::Duration t
 }
 
 bool HasQuorumWhileDown(const AutopilotState& state, uint64_t id, absl::Duration timeout) {
-  return CountAnswering(state, id, timeout) > CountVoters(state).voters / 2;
+  AutopilotState staying = state;
+  std::erase_if(staying.servers, std::mem_fn(&AutopilotServer::is_stopping));
+  return CountAnswering(staying, id, timeout) > CountVoters(state).voters / 2;
 }
 
 std::vector<std::string> DescribeSharedIdentities(const AutopilotState& state) {

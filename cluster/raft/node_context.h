@@ -93,6 +93,7 @@ struct NodeContext {
   uint64_t ready_index = 0;  // The end of the log when that term began.
   // It leads a new cluster whose other servers do not vote yet. Reads and writes wait.
   bool is_forming = false;
+  bool is_stopping = false;
 };
 
 }  // namespace pharos::cluster

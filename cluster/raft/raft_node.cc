@@ -277,6 +277,7 @@ void RaftNode::OnConfirm(uint64_t from, const peer::v1::Confirm& confirm) {
   result.set_state_max_bytes(state_limit_.own().bytes);
   result.set_state_max_cause(state_limit_.own().cause);
   result.set_disk_fault(ToUtf8(std::string(engine_.WhyNotStoring().message())));
+  result.set_is_stopping(node_.is_stopping);
   if (follows) {
     lag_.SetBlocked(confirm.is_blocked());
     state_limit_.OnLeaderLimit({confirm.state_max_bytes(), confirm.state_max_cause()});
@@ -293,6 +294,7 @@ void RaftNode::OnConfirmResult(uint64_t from, const peer::v1::ConfirmResult& res
   if (node_.led_term == 0) return;
   health_.progress().OnHeard(from, node_.Now());
   health_.progress().OnDiskFault(from, result.disk_fault());
+  health_.progress().OnStopping(from, result.is_stopping());
   divergence_.OnReport(node_.Now().millis(), from, result);
   history_.OnReport(from, result);
   state_limit_.OnFollowerLimit(from, {result.state_max_bytes(), result.state_max_cause()});

@@ -71,6 +71,9 @@ class RaftNode : private RaftEngineHost {
   // which a leader would take for the wish to come back.
   void Retire() { retired_ = true; }
   bool is_retired() const { return retired_; }
+  // From now on this server counts as unhealthy, so that no other is stopped too.
+  void SetStopping() { node_.is_stopping = true; }
+  bool is_stopping() const { return node_.is_stopping; }
   // Transfers the leadership once the writes in flight are committed, as their outcome would be
   // unknown otherwise. New writes wait for the next leader.
   void StepDown(uint64_t successor, StatusDone done);

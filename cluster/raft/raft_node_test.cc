@@ -565,6 +565,21 @@ TEST(RaftNode, ANewClusterStartsWithoutAServerThatFailsMeanwhile) {
   EXPECT_TRUE(trio.node(2).is_voter());
 }
 
+TEST(RaftNode, AStoppingServerIsUnhealthyButCanCommitARemoval) {
+  for (const uint64_t stopping : {1, 2}) {
+    Trio trio;
+    trio.node(stopping).SetStopping();
+    trio.Beat();
+    AutopilotState state;
+    trio.node(3).AskAutopilot([&](AutopilotState answer) { state = std::move(answer); });
+    trio.Run();
+    EXPECT_EQ(WhyUnhealthy(state),
+              std::vector{absl::StrCat("server server-", stopping, " is stopping")});
+    EXPECT_FALSE(HasQuorumWhileDown(state, 3, absl::Seconds(1)));
+    EXPECT_TRUE(HasQuorumWithout(state, 3, absl::Seconds(1)));
+  }
+}
+
 TEST(RaftNode, ALeaderThatStepsDownLosesNoWrite) {
   Trio trio;
   ASSERT_EQ(trio.leader(), 1u);

@@ -6,15 +6,16 @@
 
 #include "absl/strings/str_format.h"
 #include "base/log.h"
+#include "base/timeout_factor.h"
 #include "cluster/raft/peer_status.h"
 
 namespace pharos::cluster {
 namespace {
 
 constexpr absl::Duration kAutopilotInterval = absl::Milliseconds(500);
-// A new cluster starts without a server that fails meanwhile. Less than the default
-// rpc_hold_timeout, so that the first write succeeds then too.
-constexpr absl::Duration kFormingStalledAfter = absl::Seconds(5);
+// A new cluster starts without a server that fails meanwhile. Less than the usual timeouts
+// of clients, so that the first write succeeds then too.
+constexpr absl::Duration kFormingStalledAfter = absl::Seconds(3);
 
 // The first entry of a cluster sets its ID and its Autopilot options.
 bool HasOnlyFirstEntry(const StateMachine& state) {
@@ -73,7 +74,7 @@ void ServerChanges::FormCluster() {
   if (expected < 2 || node_.led_term == 0 || !HasOnlyFirstEntry(node_.state)) return;
   if (std::cmp_greater_equal(node_.Voters().size(), expected) && !IsChangingVoters(node_.engine))
     return;
-  node_.is_forming = node_.Now() - changed_at_ < kFormingStalledAfter;
+  node_.is_forming = node_.Now() - changed_at_ < kFormingStalledAfter * TimeoutFactor();
   if (was_forming && !node_.is_forming) {
     PHAROS_LOG(kWarn, "agent.server",
                "Accepting writes although some servers do not vote yet: voters=%d "

@@ -49,6 +49,7 @@ AutopilotState ServerHealth::State() const {
     server.last_index = engine.last_index();
     server.last_term = engine.term();
     server.last_contact = last_contact();
+    server.is_stopping = node_.is_stopping;
     server.disk_fault = ToUtf8(std::string(engine.WhyNotStoring().message()));
   }
   if (state.known) {

@@ -1,11 +1,12 @@
 """No request at another agent fails while servers stop, restart or leave, one at a time."""
 import concurrent.futures
 import functools
+import signal
 import unittest
 import uuid
 
 from tests import support
-from tests.support import SERVER, Cluster, namespace, until
+from tests.support import PORTS, SERVER, Cluster, namespace, until
 from tests.support.askers import Askers
 from tests.support.secured import must
 
@@ -57,6 +58,19 @@ class PlannedStop(unittest.TestCase):
                 self.assertEqual(askers.failures_of(2), [], step.__name__)
         must(servers[0], "PUT", "kv/watched", 2)
         self.assertEqual([watch.result() for watch in watches], [2, 2, 2])
+
+    def test_a_server_is_not_ready_while_it_hands_over(self):
+        cluster = self.enterContext(Cluster())
+        servers = cluster.start_three_servers(**PATIENT)
+        leader, = [server for server in servers if server.leader() == server.raft_address]
+        # A client agent makes the handover last. Without gossip, it follows the server that it is given.
+        client = cluster.start("app", "127.0.0.10", retry_join=[leader.address], ports={**PORTS, "serf_lan": -1, "grpc": -1, "grpc_tls": -1})
+        cluster.wait_ready([client])
+        leader.signal(signal.SIGTERM)
+        client.wait_for_log("Server is stopping")
+        with self.assertRaises(OSError):
+            leader.http.must("status/ready")
+        self.assertEqual(leader.wait_exit(), 1)
 
 
 if __name__ == "__main__":
