@@ -369,8 +369,8 @@ http::ApiContext Agent::MakeApiContext() {
       .primary_datacenter = AclDatacenter(),
       .datacenters = [&remote] { return remote.paths().Datacenters(); },
       .forward =
-          [this, &remote, primary = AclDatacenter()](peer::v1::HttpRequest request,
-                                                     cluster::PartCache::HttpDone done) {
+          [this, &remote, primary = AclDatacenter(), defaults = MakeReadDefaults(config)](
+              peer::v1::HttpRequest request, cluster::PartCache::HttpDone done) {
             if (access_->enabled()) {
               const Published<registry::Snapshot>::ReadGuard snapshot(role_->catalog().published());
               if (!primary.empty() && IsForPrimary(request, snapshot->acl())) {
@@ -380,7 +380,7 @@ http::ApiContext Agent::MakeApiContext() {
                 RemoveLocalToken(snapshot->acl(), request);
               }
             }
-            const cluster::Hold hold = http::HoldOf(request, access_->options().datacenter);
+            const cluster::Hold hold = http::HoldOf(request, defaults);
             return remote.Http(std::move(request), std::move(done), hold);
           },
       .remote = &remote,

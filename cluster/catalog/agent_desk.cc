@@ -92,7 +92,7 @@ std::optional<std::function<void()>> AgentDesk::OnHttp(
   const bool ours = request.datacenter() == server_.datacenter;
   if (ours && http_) return http_(std::move(request), std::move(done));
   if (ours || remote_ == nullptr) return std::nullopt;
-  return remote_->Http(std::move(request), std::move(done), Hold::kNever, only_direct);
+  return remote_->Http(std::move(request), std::move(done), Hold(), only_direct);
 }
 
 bool AgentDesk::MayServe(const registry::Topic& topic) const {

@@ -9,6 +9,7 @@
 #include "absl/strings/match.h"
 #include "base/go_duration.h"
 #include "base/mutex.h"
+#include "base/utf8.h"
 #include "cluster/follow/catalog_service.h"
 #include "cluster/follow/refusal.h"
 #include "cluster/follow/server_connection.h"
@@ -64,7 +65,7 @@ struct HttpRelay::Call {
   peer::v1::HttpRequest request;
   Done done;
   bool only_direct = false;
-  Hold hold = Hold::kNever;
+  Hold hold;
   int attempts = 0;
   MonotonicTime sent_at = MonotonicTime::Now();  // The request's `wait` counts from here.
   std::optional<MonotonicTime> held_until;
@@ -76,7 +77,7 @@ struct HttpRelay::Call {
 std::function<void()> HttpRelay::Send(peer::v1::HttpRequest request, Done done, Hold hold,
                                       bool only_direct) {
   // A client agent leaves that to its server, whose list is newer.
-  if (!paths_.uses_own_servers() && !IsKnown(request.datacenter())) {
+  if (paths_.uses_own_servers() ? !IsUtf8(request.datacenter()) : !IsKnown(request.datacenter())) {
     done(UnknownDatacenter());
     return nullptr;
   }
@@ -150,8 +151,9 @@ void HttpRelay::Try(const std::shared_ptr<Call>& call, const std::string& except
 
 void HttpRelay::OnNoPath(const std::shared_ptr<Call>& call) {
   const std::string& datacenter = call->request.datacenter();
-  const absl::Status why = IsKnown(datacenter) ? NoPathTo(datacenter) : UnknownDatacenter();
-  if (call->hold == Hold::kNever) return call->done(why);
+  const bool is_known = IsKnown(datacenter);
+  const absl::Status why = is_known ? NoPathTo(datacenter) : UnknownDatacenter();
+  if (!call->hold.for_server || (!is_known && paths_.IsComplete())) return call->done(why);
   paths_.OnPathWanted();
   HoldOrFail(call, why);
 }
@@ -166,14 +168,16 @@ void HttpRelay::OnFailure(const std::shared_ptr<Call>& call, const std::string& 
     call->held_until = *call->held_until + (MonotonicTime::Now() - call->sent_at);
   if (call->attempts < kAttemptsMax && paths_.PathTo(datacenter, address))
     return Try(call, address);
+  if (IsRefusal(status)) call->hold.is_unlimited = true;  // That wait is short.
   // If another datacenter is down, the caller may want to fail over at once.
-  if (IsRefusal(status) || (call->hold != Hold::kNever && datacenter == options_.datacenter))
+  if (IsRefusal(status) || (call->hold.for_server && datacenter == options_.datacenter))
     return HoldOrFail(call, net::FromGrpc(status));
   call->done(net::FromGrpc(status));
 }
 
 void HttpRelay::HoldOrFail(const std::shared_ptr<Call>& call, const absl::Status& why) {
   const MonotonicTime now = MonotonicTime::Now();
+  const bool is_limited = !call->held_until && !call->hold.is_unlimited;
   if (!call->held_until) call->held_until = now + options_.hold;
   bool is_over = now >= *call->held_until;
   {
@@ -181,7 +185,8 @@ void HttpRelay::HoldOrFail(const std::shared_ptr<Call>& call, const absl::Status
     is_over = is_over || call->given_up;
   }
   MutexLock lock(mutex_);
-  if (is_over || is_stopped_) {
+  const bool is_full = held_.size() + retrying_ >= options_.held_max;
+  if (is_over || is_stopped_ || (is_limited && is_full)) {
     lock.Unlock();
     return call->done(why);
   }
@@ -191,17 +196,19 @@ void HttpRelay::HoldOrFail(const std::shared_ptr<Call>& call, const absl::Status
 
 std::vector<std::shared_ptr<HttpRelay::Call>> HttpRelay::TakeHeld() {
   const MutexLock lock(mutex_);
+  retrying_ = held_.size();
   return std::exchange(held_, {});
 }
 
 void HttpRelay::RetryHeld() {
   for (const std::shared_ptr<Call>& call : TakeHeld()) {
     const std::optional<Path> path = paths_.PathTo(call->request.datacenter());
-    if (call->hold == Hold::kForLeader && path && !path->has_leader) {
+    if (call->hold.for_leader && path && !path->has_leader) {
       HoldOrFail(call, NoLeader());
     } else {
       Try(call, "");
     }
+    --retrying_;
   }
 }
 

@@ -34,10 +34,10 @@ bool MayBeSentAgain(const peer::v1::HttpRequest& request, const grpc::Status& fa
 
 // What a request waits for at a client agent that has no server. One that a server has refused
 // (cluster/follow/refusal.h) is sent again in any case.
-enum class Hold : uint8_t {
-  kNever,
-  kForServer,
-  kForLeader,  // A server without one would hold the request for as long again.
+struct Hold {
+  bool for_server = false;
+  bool for_leader = false;    // A server without one would hold the request for as long again.
+  bool is_unlimited = false;  // HttpRelay::Options::held_max does not apply.
 };
 
 class HttpRelay {
@@ -47,6 +47,8 @@ class HttpRelay {
   struct Options {
     std::string datacenter;  // This agent's.
     absl::Duration hold;     // From the first failure of a request.
+    // Each held request occupies one of the connections that local programs may have.
+    size_t held_max = 0;
     uint64_t bytes_max = 0;  // Beyond it, only small bodies are accepted.
   };
   // `bytes` counts the bodies that are in flight or held. The references are borrowed.
@@ -67,7 +69,7 @@ class HttpRelay {
   void OnNoPath(const std::shared_ptr<Call>& call);
   void OnFailure(const std::shared_ptr<Call>& call, const std::string& address,
                  const grpc::Status& status);
-  // Holds the call, or ends it with `why` if its time is over.
+  // Holds the call, or ends it with `why` if its time is over or too many are held.
   void HoldOrFail(const std::shared_ptr<Call>& call, const absl::Status& why);
   std::vector<std::shared_ptr<Call>> TakeHeld();
   void RetryHeld();
@@ -80,6 +82,7 @@ class HttpRelay {
   std::atomic<size_t> running_{0}, waiting_{0};
   Mutex mutex_;
   std::vector<std::shared_ptr<Call>> held_ ABSL_GUARDED_BY(mutex_);
+  std::atomic<size_t> retrying_{0};  // Taken from held_, and not yet sent or put back.
   bool is_stopped_ ABSL_GUARDED_BY(mutex_) = false;
   WorkQueue retries_;
 };

@@ -60,7 +60,8 @@ struct PartCacheOptions {
   DnsCatalog* dns = nullptr;                          // With `own`. Borrowed; may be null.
   std::string data_dir;                               // Where parts are kept; empty: nowhere.
   uint64_t forwarded_bytes_max = kDefaultQueueBytes;  // Of the bodies of HTTP requests.
-  absl::Duration hold = absl::Seconds(7);             // As in HttpRelay::Options.
+  absl::Duration hold = absl::Seconds(7);             // Both as in HttpRelay::Options.
+  size_t held_max = SIZE_MAX;
 };
 
 struct PartCacheCounters {
@@ -133,7 +134,7 @@ class PartCache {
   // gives the request up, on any thread and at any time; null: there is nothing to give up.
   using HttpDone = HttpRelay::Done;
   // `only_direct`: not by way of another server of this datacenter.
-  std::function<void()> Http(peer::v1::HttpRequest request, HttpDone done, Hold hold = Hold::kNever,
+  std::function<void()> Http(peer::v1::HttpRequest request, HttpDone done, Hold hold = {},
                              bool only_direct = false) {
     ++counters_.http;
     return http_.Send(std::move(request), std::move(done), hold, only_direct);

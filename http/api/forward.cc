@@ -152,23 +152,28 @@ std::optional<std::string> AnsweredElsewhere(const Request& request, const std::
   return std::nullopt;
 }
 
-cluster::Hold HoldOf(const peer::v1::HttpRequest& request, const std::string& own) {
+cluster::Hold HoldOf(const peer::v1::HttpRequest& request, const ReadDefaults& defaults) {
   const std::string& path = request.path();
   const auto has = [&request](const char* name) {
     return std::ranges::count(request.parameters(), name, &peer::v1::HttpPair::name) > 0;
   };
-  const bool is_own = absl::EqualsIgnoreCase(request.datacenter(), own);
+  const bool is_own = absl::EqualsIgnoreCase(request.datacenter(), defaults.datacenter);
   // Probes and dashboards are there to report an outage.
   if (path.starts_with("/v1/status/") || path.starts_with("/v1/dns/") ||
       path.starts_with("/v1/ui/") || path == "/v1/internal/acl/authorize" ||
       path == "/v1/operator/autopilot/health" || path == "/v1/operator/autopilot/state") {
-    return cluster::Hold::kNever;
+    return {};
   }
-  if ((request.method() == "GET" || path == "/v1/txn") && (has("stale") || has("cached"))) {
-    // An error in the watch of a key can make a program give up its lock.
-    return is_own && IsKeyPath(path) ? cluster::Hold::kForServer : cluster::Hold::kNever;
-  }
-  return is_own ? cluster::Hold::kForLeader : cluster::Hold::kForServer;
+  const bool is_discovery = path.starts_with("/v1/catalog/") || path.starts_with("/v1/health/") ||
+                            path.starts_with("/v1/query");
+  const bool is_stale =
+      (request.method() == "GET" || path == "/v1/txn") &&
+      (has("stale") || has("cached") || (defaults.stale && is_discovery && !has("consistent")));
+  // An error can make a program give up its lock.
+  const bool is_about_keys = is_own && IsKeyPath(path);
+  return {.for_server = !is_stale || is_about_keys,
+          .for_leader = is_own && !is_stale,
+          .is_unlimited = is_about_keys};
 }
 
 peer::v1::HttpRequest ToMessage(const Request& request, std::string datacenter,

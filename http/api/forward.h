@@ -29,8 +29,8 @@ std::optional<std::string> AnsweredElsewhere(const Request& request, const std::
 // For a request whose body has not arrived yet.
 bool MayBeForAnotherDatacenter(const Request& head, const std::string& own);
 
-// What the request waits for at a client agent of the datacenter `own`.
-cluster::Hold HoldOf(const peer::v1::HttpRequest& request, const std::string& own);
+// What the request waits for at a client agent.
+cluster::Hold HoldOf(const peer::v1::HttpRequest& request, const ReadDefaults& defaults);
 
 // Whom `near=_agent` means is said by the name of this agent's node.
 peer::v1::HttpRequest ToMessage(const Request& request, std::string datacenter,

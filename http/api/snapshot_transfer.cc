@@ -18,6 +18,8 @@ namespace {
 constexpr char kTransferHeader[] = "x-pharos-transfer";
 constexpr char kOffsetHeader[] = "x-pharos-transfer-offset";
 constexpr char kSizeHeader[] = "x-pharos-transfer-size";
+// In the response to a restore that has had no effect.
+constexpr char kUnknownTransferHeader[] = "x-pharos-transfer-unknown";
 constexpr size_t kTransferPieceBytes = size_t{1} << 20;
 constexpr size_t kTransfersMax = 64;
 constexpr int kIdleSecondsMax = 60;
@@ -95,8 +97,11 @@ class SnapshotForwarder : public std::enable_shared_from_this<SnapshotForwarder>
   }
 
   void SendLast(peer::v1::HttpRequest message) {
-    Send(std::move(message),
-         [this](Response response) { exchange_->Respond(std::move(response)); });
+    Send(std::move(message), [this](Response response) {
+      const bool is_unknown = std::ranges::count(response.headers, kUnknownTransferHeader,
+                                                 &TextPairs::value_type::first) > 0;
+      if (!is_unknown || !StartAgain()) exchange_->Respond(std::move(response));
+    });
   }
 
   void Upload(uint64_t offset) {
@@ -162,7 +167,10 @@ std::optional<Response> SnapshotTransfers::OnRequest(Request& request) {
   if (request.method == Method::kPut) {
     const auto transfer = transfers_.extract(id);
     if (transfer) request.file = transfer.mapped().upload;
-    return request.file != nullptr ? std::nullopt : std::optional(ErrorResponse(Interrupted()));
+    if (request.file != nullptr) return std::nullopt;
+    Response unknown = ErrorResponse(Interrupted());
+    unknown.headers.emplace_back(kUnknownTransferHeader, "true");
+    return unknown;
   }
   uint64_t offset = 0;
   if (!absl::SimpleAtoi(std::string(request.Header(kOffsetHeader).value_or("")), &offset)) {

@@ -9,7 +9,7 @@ from tests.support.secured import CLIENT_IP, MANAGER, SERVER_IP, deny, must
 
 class HeldRequests(unittest.TestCase):
     def start(self, hold, **config):
-        self.pool = self.enterContext(concurrent.futures.ThreadPoolExecutor(8))
+        self.pool = self.enterContext(concurrent.futures.ThreadPoolExecutor(16))
         self.cluster = self.enterContext(Cluster())
         self.server = secured.start_server(self.cluster)
         self.client = self.cluster.start("app", CLIENT_IP, retry_join=[SERVER_IP], acl=deny(agent=MANAGER),
@@ -41,10 +41,10 @@ class HeldRequests(unittest.TestCase):
         self.assertEqual([token["Description"] for token in must(self.server, "GET", "acl/tokens")].count("held"), 1)
 
     def test_probes_and_stale_reads_do_not_wait(self):
-        self.start("10m", catalog_replica="on-demand")
+        self.start("10m", catalog_replica="on-demand", discovery_max_stale="1h")
         self.lose_server()
         for path, status in {"status/leader": 200, "status/ready": 503, "operator/autopilot/health": 500,
-                             "operator/raft/configuration?stale": 500, "catalog/nodes?stale": 500}.items():
+                             "operator/raft/configuration?stale": 500, "catalog/nodes": 500}.items():
             self.assertEqual(self.client.ask("GET", path, token=MANAGER).status, status, path)
         self.assertIn("NOT healthy", self.client.cli("status", "-token", MANAGER)[1])
 
@@ -55,7 +55,20 @@ class HeldRequests(unittest.TestCase):
         self.assertEqual([node["Node"] for node in must(self.client, "GET", "catalog/nodes?dc=dc2")], ["far"])
         far.kill()
         self.assertEqual(self.client.ask("GET", "catalog/nodes?dc=dc2").status, 500)
+        for name in "dc3", "%ff":
+            self.assertEqual(tuple(self.client.ask("GET", f"catalog/nodes?dc={name}")), (500, "No path to datacenter"))
+        self.lose_server()
         self.assertEqual(tuple(self.client.ask("GET", "catalog/nodes?dc=dc3")), (500, "No path to datacenter"))
+
+    def test_they_leave_connections_for_other_programs(self):
+        self.start("10m", limits={"http_max_conns_per_client": 20})
+        self.lose_server()
+        replies = self.send(*[("GET", "acl/policies")] * 12)
+        until(lambda: sum(reply.done() for reply in replies) >= 2, "two fail")
+        of_key, = self.send(("PUT", "kv/a", "1"))
+        self.server.start()
+        self.assertEqual({reply.result().status for reply in replies}, {200, 500})
+        self.assertEqual(of_key.result().status, 200)
 
     def test_they_fail_after_the_timeout(self):
         self.start("1s")
