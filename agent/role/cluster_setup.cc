@@ -108,8 +108,6 @@ cluster::PartCacheOptions MakePartCacheOptions(const Config& config, const clust
   options.max_stale = config.dns.max_stale;
   options.idle = config.cluster.parts.idle_timeout;
   options.hold = config.cluster.hold_timeout;
-  if (config.http.connections_per_client_max > 0)
-    options.held_max = static_cast<size_t>(config.http.connections_per_client_max / 2);
   options.connect_early = config.server;
   const PoolConfig& wan = config.gossip.wan;
   if (config.server && !(wan.retry_join.empty() && wan.start_join.empty())) {

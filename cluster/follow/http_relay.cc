@@ -168,7 +168,6 @@ void HttpRelay::OnFailure(const std::shared_ptr<Call>& call, const std::string& 
     call->held_until = *call->held_until + (MonotonicTime::Now() - call->sent_at);
   if (call->attempts < kAttemptsMax && paths_.PathTo(datacenter, address))
     return Try(call, address);
-  if (IsRefusal(status)) call->hold.is_unlimited = true;  // That wait is short.
   // If another datacenter is down, the caller may want to fail over at once.
   if (IsRefusal(status) || (call->hold.for_server && datacenter == options_.datacenter))
     return HoldOrFail(call, net::FromGrpc(status));
@@ -177,7 +176,6 @@ void HttpRelay::OnFailure(const std::shared_ptr<Call>& call, const std::string& 
 
 void HttpRelay::HoldOrFail(const std::shared_ptr<Call>& call, const absl::Status& why) {
   const MonotonicTime now = MonotonicTime::Now();
-  const bool is_limited = !call->held_until && !call->hold.is_unlimited;
   if (!call->held_until) call->held_until = now + options_.hold;
   bool is_over = now >= *call->held_until;
   {
@@ -185,8 +183,7 @@ void HttpRelay::HoldOrFail(const std::shared_ptr<Call>& call, const absl::Status
     is_over = is_over || call->given_up;
   }
   MutexLock lock(mutex_);
-  const bool is_full = held_.size() + retrying_ >= options_.held_max;
-  if (is_over || is_stopped_ || (is_limited && is_full)) {
+  if (is_over || is_stopped_) {
     lock.Unlock();
     return call->done(why);
   }
@@ -196,7 +193,6 @@ void HttpRelay::HoldOrFail(const std::shared_ptr<Call>& call, const absl::Status
 
 std::vector<std::shared_ptr<HttpRelay::Call>> HttpRelay::TakeHeld() {
   const MutexLock lock(mutex_);
-  retrying_ = held_.size();
   return std::exchange(held_, {});
 }
 
@@ -208,7 +204,6 @@ void HttpRelay::RetryHeld() {
     } else {
       Try(call, "");
     }
-    --retrying_;
   }
 }
 

@@ -36,8 +36,7 @@ bool MayBeSentAgain(const peer::v1::HttpRequest& request, const grpc::Status& fa
 // (cluster/follow/refusal.h) is sent again in any case.
 struct Hold {
   bool for_server = false;
-  bool for_leader = false;    // A server without one would hold the request for as long again.
-  bool is_unlimited = false;  // HttpRelay::Options::held_max does not apply.
+  bool for_leader = false;  // A server without one would hold the request for as long again.
 };
 
 class HttpRelay {
@@ -47,8 +46,6 @@ class HttpRelay {
   struct Options {
     std::string datacenter;  // This agent's.
     absl::Duration hold;     // From the first failure of a request.
-    // Each held request occupies one of the connections that local programs may have.
-    size_t held_max = 0;
     uint64_t bytes_max = 0;  // Beyond it, only small bodies are accepted.
   };
   // `bytes` counts the bodies that are in flight or held. The references are borrowed.
@@ -69,7 +66,7 @@ class HttpRelay {
   void OnNoPath(const std::shared_ptr<Call>& call);
   void OnFailure(const std::shared_ptr<Call>& call, const std::string& address,
                  const grpc::Status& status);
-  // Holds the call, or ends it with `why` if its time is over or too many are held.
+  // Holds the call, or ends it with `why` if its time is over.
   void HoldOrFail(const std::shared_ptr<Call>& call, const absl::Status& why);
   std::vector<std::shared_ptr<Call>> TakeHeld();
   void RetryHeld();
@@ -82,7 +79,6 @@ class HttpRelay {
   std::atomic<size_t> running_{0}, waiting_{0};
   Mutex mutex_;
   std::vector<std::shared_ptr<Call>> held_ ABSL_GUARDED_BY(mutex_);
-  std::atomic<size_t> retrying_{0};  // Taken from held_, and not yet sent or put back.
   bool is_stopped_ ABSL_GUARDED_BY(mutex_) = false;
   WorkQueue retries_;
 };

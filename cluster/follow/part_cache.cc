@@ -69,7 +69,6 @@ PartCache::PartCache(Loop& loop, PartCacheOptions options, PathFinder& paths, co
       http_(paths_, servers_, counters_.http_bytes,
             {.datacenter = options_.datacenter,
              .hold = options_.hold,
-             .held_max = options_.held_max,
              .bytes_max = options_.forwarded_bytes_max}),
       published_(std::make_unique<registry::RemoteCatalogs>()),
       own_published_(std::make_unique<registry::Snapshot>()),

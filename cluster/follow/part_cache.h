@@ -60,8 +60,7 @@ struct PartCacheOptions {
   DnsCatalog* dns = nullptr;                          // With `own`. Borrowed; may be null.
   std::string data_dir;                               // Where parts are kept; empty: nowhere.
   uint64_t forwarded_bytes_max = kDefaultQueueBytes;  // Of the bodies of HTTP requests.
-  absl::Duration hold = absl::Seconds(7);             // Both as in HttpRelay::Options.
-  size_t held_max = SIZE_MAX;
+  absl::Duration hold = absl::Seconds(7);             // As in HttpRelay::Options.
 };
 
 struct PartCacheCounters {

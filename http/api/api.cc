@@ -178,8 +178,11 @@ void Api::Forward(const std::shared_ptr<Exchange>& exchange, const std::string& 
     }
     exchange->Respond(std::move(answer));
   };
+  peer::v1::HttpRequest message = MakeForwarded(exchange->request(), datacenter);
+  if (exchange->IsNearConnectionLimit())
+    message.add_headers()->set_name(kNearConnectionLimitHeader);
   std::function<void()> give_up = context_.forward(
-      MakeForwarded(exchange->request(), datacenter),
+      std::move(message),
       [mailbox = mailbox_, take](absl::StatusOr<peer::v1::HttpResponse> response) {
         LoopMailbox::Post(mailbox, [take, response = std::move(response)]() mutable {
           take(std::move(response));

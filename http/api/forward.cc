@@ -171,9 +171,10 @@ cluster::Hold HoldOf(const peer::v1::HttpRequest& request, const ReadDefaults& d
       (has("stale") || has("cached") || (defaults.stale && is_discovery && !has("consistent")));
   // An error can make a program give up its lock.
   const bool is_about_keys = is_own && IsKeyPath(path);
-  return {.for_server = !is_stale || is_about_keys,
-          .for_leader = is_own && !is_stale,
-          .is_unlimited = is_about_keys};
+  const bool is_crowded = std::ranges::count(request.headers(), kNearConnectionLimitHeader,
+                                             &peer::v1::HttpPair::name) > 0;
+  return {.for_server = is_about_keys || (!is_stale && !is_crowded),
+          .for_leader = is_own && !is_stale};
 }
 
 peer::v1::HttpRequest ToMessage(const Request& request, std::string datacenter,

@@ -29,6 +29,8 @@ std::optional<std::string> AnsweredElsewhere(const Request& request, const std::
 // For a request whose body has not arrived yet.
 bool MayBeForAnotherDatacenter(const Request& head, const std::string& own);
 
+// Marks a request that is not held, because its connection may be needed for a TTL update.
+inline constexpr const char* kNearConnectionLimitHeader = "x-pharos-near-connection-limit";
 // What the request waits for at a client agent.
 cluster::Hold HoldOf(const peer::v1::HttpRequest& request, const ReadDefaults& defaults);
 

@@ -70,6 +70,9 @@ class ConnectionExchange : public Exchange {
 
   const Request& request() const override { return request_; }
   Loop& loop() override { return loop_; }
+  bool IsNearConnectionLimit() const override {
+    return connection_ != nullptr && connection_->thread_.IsNearConnectionLimit(*connection_);
+  }
   void Respond(Response response) override {
     if (connection_ != nullptr) connection_->Respond(response);
   }

@@ -41,6 +41,8 @@ class Exchange {
 
   // Whether nobody is there any more to answer.
   virtual bool gone() const = 0;
+  // Whether the client's address has more than three quarters of the connections that it may have.
+  virtual bool IsNearConnectionLimit() const { return false; }
   // For who keeps a request for long and knows what it asks: all but its path and its query may be
   // forgotten, so that many can be held.
   virtual void ForgetTheRest() {}

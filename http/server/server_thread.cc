@@ -51,6 +51,13 @@ void ConnectionCounts::Remove(const IpAddress* client) {
   if (--found->second == 0) by_client_.erase(found);
 }
 
+bool ConnectionCounts::IsNearLimit(const IpAddress& client) {
+  const MutexLock lock(mutex_);
+  const auto found = by_client_.find(client);
+  return per_client_max_ > 0 && found != by_client_.end() &&
+         found->second > per_client_max_ - per_client_max_ / 4;
+}
+
 void ConnectionCounts::SetPerClientMax(int max) {
   const MutexLock lock(mutex_);
   per_client_max_ = max;
@@ -184,6 +191,11 @@ bool ServerThread::CloseLongestIdle() {
   ++counters_.closed_at_cap;
   longest->Close();
   return true;
+}
+
+bool ServerThread::IsNearConnectionLimit(const Connection& connection) {
+  const auto client = clients_.find(connection.id());
+  return client != clients_.end() && counts_.IsNearLimit(client->second);
 }
 
 void ServerThread::Forget(Connection& connection) {

@@ -35,6 +35,7 @@ class ConnectionCounts {
   Verdict Add(const IpAddress* client);
   void Remove(const IpAddress* client);
   void SetPerClientMax(int max);
+  bool IsNearLimit(const IpAddress& client);
 
  private:
   Mutex mutex_;
@@ -92,6 +93,7 @@ class ServerThread {
   // apart, as one of them may exceed the limit of all others.
   size_t& arriving_bytes(bool large_path) { return arriving_bytes_[large_path ? 1 : 0]; }
   void Forget(Connection& connection);
+  bool IsNearConnectionLimit(const Connection& connection);
 
  private:
   struct Listener;

@@ -9,7 +9,7 @@ from tests.support.secured import CLIENT_IP, MANAGER, SERVER_IP, deny, must
 
 class HeldRequests(unittest.TestCase):
     def start(self, hold, **config):
-        self.pool = self.enterContext(concurrent.futures.ThreadPoolExecutor(16))
+        self.pool = self.enterContext(concurrent.futures.ThreadPoolExecutor(8))
         self.cluster = self.enterContext(Cluster())
         self.server = secured.start_server(self.cluster)
         self.client = self.cluster.start("app", CLIENT_IP, retry_join=[SERVER_IP], acl=deny(agent=MANAGER),
@@ -61,14 +61,17 @@ class HeldRequests(unittest.TestCase):
         self.assertEqual(tuple(self.client.ask("GET", "catalog/nodes?dc=dc3")), (500, "No path to datacenter"))
 
     def test_they_leave_connections_for_other_programs(self):
-        self.start("10m", limits={"http_max_conns_per_client": 20})
+        self.start("10m", limits={"http_max_conns_per_client": 40})
         self.lose_server()
-        replies = self.send(*[("GET", "acl/policies")] * 12)
-        until(lambda: sum(reply.done() for reply in replies) >= 2, "two fail")
+        early, = self.send(("GET", "acl/policies"))
+        for _ in range(30):
+            idle = secured.begin(self.client, "GET", "status/leader")
+            self.addCleanup(idle.close)
+            idle.getresponse().read()
+        self.assertEqual(self.client.ask("GET", "acl/policies", token=MANAGER).status, 500)
         of_key, = self.send(("PUT", "kv/a", "1"))
         self.server.start()
-        self.assertEqual({reply.result().status for reply in replies}, {200, 500})
-        self.assertEqual(of_key.result().status, 200)
+        self.assertEqual((early.result().status, of_key.result().status), (200, 200))
 
     def test_they_fail_after_the_timeout(self):
         self.start("1s")
