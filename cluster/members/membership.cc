@@ -346,8 +346,8 @@ bool Membership::StepDown(bool leaves, MonotonicTime deadline) {
       progress->ended.set_value();
     });
   };
-  loop_.Post([this, on_state] {
-    node_.SetStopping();
+  loop_.Post([this, leaves, on_state] {
+    node_.SetStopping(leaves);
     node_.AskAutopilot(on_state);
   });
   ended.wait_for(absl::ToChronoNanoseconds(deadline - MonotonicTime::Now()));

@@ -2,6 +2,7 @@
 
 #include <algorithm>
 #include <optional>
+#include <string_view>
 
 #include "absl/strings/str_format.h"
 #include "base/check.h"
@@ -12,6 +13,9 @@
 namespace pharos::cluster {
 
 using peer::v1::Message;
+
+// A leader before 0.6.0 ignores is_stopping, but counts a server with a disk fault as unhealthy.
+constexpr std::string_view kStoppingAsDiskFault = "it is stopping";
 
 RaftNode::RaftNode(RaftNodeOptions options, RaftDisk& disk, RaftNodeHost& host)
     : options_(std::move(options)),
@@ -278,6 +282,8 @@ void RaftNode::OnConfirm(uint64_t from, const peer::v1::Confirm& confirm) {
   result.set_state_max_cause(state_limit_.own().cause);
   result.set_disk_fault(ToUtf8(std::string(engine_.WhyNotStoring().message())));
   result.set_is_stopping(node_.is_stopping);
+  // Two servers that leave at once must count towards each other's removal.
+  if (node_.is_stopping && !leaves_) result.set_disk_fault(std::string(kStoppingAsDiskFault));
   if (follows) {
     lag_.SetBlocked(confirm.is_blocked());
     state_limit_.OnLeaderLimit({confirm.state_max_bytes(), confirm.state_max_cause()});
@@ -293,7 +299,7 @@ void RaftNode::OnConfirm(uint64_t from, const peer::v1::Confirm& confirm) {
 void RaftNode::OnConfirmResult(uint64_t from, const peer::v1::ConfirmResult& result) {
   if (node_.led_term == 0) return;
   health_.progress().OnHeard(from, node_.Now());
-  health_.progress().OnDiskFault(from, result.disk_fault());
+  if (!result.is_stopping()) health_.progress().OnDiskFault(from, result.disk_fault());
   health_.progress().OnStopping(from, result.is_stopping());
   divergence_.OnReport(node_.Now().millis(), from, result);
   history_.OnReport(from, result);

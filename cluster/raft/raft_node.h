@@ -72,7 +72,10 @@ class RaftNode : private RaftEngineHost {
   void Retire() { retired_ = true; }
   bool is_retired() const { return retired_; }
   // From now on this server counts as unhealthy, so that no other is stopped too.
-  void SetStopping() { node_.is_stopping = true; }
+  void SetStopping(bool leaves) {
+    node_.is_stopping = true;
+    leaves_ = leaves;
+  }
   bool is_stopping() const { return node_.is_stopping; }
   // Transfers the leadership once the writes in flight are committed, as their outcome would be
   // unknown otherwise. New writes wait for the next leader.
@@ -162,7 +165,7 @@ class RaftNode : private RaftEngineHost {
   std::map<uint64_t, uint64_t> commit_sent_;  // The newest commit index that a server was told.
   std::function<void()> step_down_;           // While StepDown waits.
   bool closing_ = false;
-  bool retired_ = false;
+  bool leaves_ = false, retired_ = false;
 };
 
 }  // namespace pharos::cluster

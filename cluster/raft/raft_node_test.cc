@@ -568,7 +568,7 @@ TEST(RaftNode, ANewClusterStartsWithoutAServerThatFailsMeanwhile) {
 TEST(RaftNode, AStoppingServerIsUnhealthyButCanCommitARemoval) {
   for (const uint64_t stopping : {1, 2}) {
     Trio trio;
-    trio.node(stopping).SetStopping();
+    trio.node(stopping).SetStopping(/*leaves=*/false);
     trio.Beat();
     AutopilotState state;
     trio.node(3).AskAutopilot([&](AutopilotState answer) { state = std::move(answer); });
