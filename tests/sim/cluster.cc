@@ -261,7 +261,7 @@ ClusterReport Cluster::Run() {
   const uint64_t end_us = calm_us + options_.peace_ms * kMs;
   while (report_.failure.empty() && now_us_ < end_us &&
          (now_us_ < calm_us || settled_ticks_ < 20 || agent_.cluster_id != cluster_id_ ||
-          HasSessionTimers() || HasUnappliedEntries())) {
+          HasSessionTimers() || HasUnappliedEntries() || !WhyUnsettled().empty())) {
     const auto first = events_.begin();
     now_us_ = first->first.first;
     const std::function<void()> event = std::move(first->second);
