@@ -119,8 +119,9 @@ def serf_health(agent, node):
 @unittest.skipUnless(shutil.which("serf"), "Debian's package serf is not installed")
 class WithSerf(unittest.TestCase):
     def test_a_pool_of_both_in_all_it_does(self):
-        with Serf("alpha", tags=["role=web", "rack=r1"]) as alpha, \
-                Serf("beta", join=alpha.port) as beta, \
+        # With the profile `local`, a member sends a query only twice, which can miss another.
+        with Serf("alpha", tags=["role=web", "rack=r1"], profile="lan") as alpha, \
+                Serf("beta", join=alpha.port, profile="lan") as beta, \
                 agent("ours", {"encrypt": KEY},
                       args=["-join", f"127.0.0.1:{alpha.port}"]) as ours:
             self.check_members(alpha, beta, ours)
