@@ -113,6 +113,20 @@ struct TestServer {
   std::unique_ptr<Server> server;
 };
 
+TEST(Server, ADrainedUdpListenerHasSentItsLateReplies) {
+  const TestServer test;
+  Client udp(test.address(), SOCK_DGRAM);
+  udp.Send("late, until the drain");
+  udp.Send("the query behind it");
+  ASSERT_EQ(udp.Receive(), "the query behind it");
+  test.server->RunOnThread(0, [&](const Server::Thread& thread) {
+    const auto& [path, text] = test.echo->late.at(0);
+    path.listener->Send(path, AsOctets(text));
+    for (const auto& listener : thread.listeners) listener->Drain();
+    EXPECT_EQ(udp.Receive(), "late, until the drain");
+  });
+}
+
 TEST(Server, AnswersOverUdpAndTcpOnTheSamePort) {
   for (const char* ip : {"127.0.0.1", "::1"}) {
     const TestServer test(ip);

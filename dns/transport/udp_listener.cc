@@ -141,6 +141,7 @@ UdpListener::~UdpListener() {
 
 bool UdpListener::Drain() {
   uv_poll_stop(poll_.get());
+  replies_.Flush();  // The process may exit before the loop's next turn.
   return true;
 }
 
