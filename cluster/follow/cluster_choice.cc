@@ -2,6 +2,7 @@
 
 #include <algorithm>
 
+#include "cluster/follow/cluster_rule.h"
 #include "cluster/raft/cluster_id.h"
 
 namespace pharos::cluster {
@@ -96,23 +97,27 @@ absl::Status ClusterChoice::Admit(const std::string& current, const Offer& offer
   // That machine no longer runs a server of this agent's cluster.
   if (has_own_answered_ && own_.erase(offer.servers.front()) > 0 && own_.empty())
     was_own_removed_ = true;
+  using enum ClusterFacts::Own;
+  const ClusterVerdict verdict = JudgeCluster({
+      .own = !HasTriedAll(now)      ? kMayHaveLeader
+             : !leaderless_.empty() ? kLeaderless
+             : was_own_removed_     ? kRemoved
+                                    : kSilent,
+      .relation = RelationOf(offer.cluster_id, current),
+      .has_leader = offer.has_leader,
+      .is_named = is_named,
+      .is_only_named =
+          has([configured = FindConfigured(current)](const auto& at) { return at == configured; }),
+      .is_joined = has([this](const auto& at) { return named_.WasJoined(at); }),
+      .is_newer_than_loss = offer.age && *offer.age - kMessageDelayMax < now - led_at_,
+      .is_new_in_pool =
+          !offer.age || (others_ && !has([this](const auto& at) { return others_->contains(at); })),
+  });
+  if (verdict == ClusterVerdict::kMove) return absl::OkStatus();
   if (!offer.has_leader)
     return absl::FailedPreconditionError("it belongs to another cluster, which has no leader");
-  if (has([configured = FindConfigured(current)](const auto& at) { return at == configured; }))
-    return absl::OkStatus();
-  // A recovery leaves servers without a leader behind. A new cluster is no substitute for them.
-  if (!HasTriedAll(now) || (!leaderless_.empty() && !IsLaterRecovery(offer.cluster_id, current)))
+  if (verdict == ClusterVerdict::kStay)
     return absl::FailedPreconditionError("it belongs to another cluster");
-
-  const bool is_confirmed = was_own_removed_ ||
-                            has([this](const auto& at) { return named_.WasJoined(at); }) ||
-                            (offer.age && *offer.age - kMessageDelayMax < now - led_at_);
-  const bool is_new =
-      !offer.age || (others_ && !has([this](const auto& at) { return others_->contains(at); }));
-  // retry_join still names the servers that a recovery has left out, and they may return at any
-  // time.
-  const bool is_former = IsLaterRecovery(current, offer.cluster_id);
-  if (is_confirmed || (!is_former && (is_named || is_new))) return absl::OkStatus();
   refused_ = offer.cluster_id;
   return absl::FailedPreconditionError(
       "it belongs to another cluster, which ran beside this agent's. To move to it, run `pharos "

@@ -4,6 +4,7 @@
 #include <utility>
 
 #include "absl/strings/str_cat.h"
+#include "cluster/follow/cluster_rule.h"
 #include "cluster/raft/cluster_id.h"
 
 namespace pharos::cluster {
@@ -86,20 +87,27 @@ bool RemoteCluster::Choose(MonotonicTime now) {
 
 bool RemoteCluster::ShouldMoveTo(const Server& other, MonotonicTime now) const {
   const auto remains = [this](const auto& each) { return each.second.cluster_id == cluster_id_; };
-  if (!cluster_id_.empty() && std::ranges::none_of(servers_, remains)) return true;
+  const bool is_removed = !cluster_id_.empty() && std::ranges::none_of(servers_, remains);
+  const bool is_down = cluster_id_.empty() || IsDown(now);
   const auto seen = bystanders_.find(other.cluster_id);
   const bool is_bystander = seen != bystanders_.end() && other.confirmed <= seen->second;
-  // retry_join_wan still names the servers that a recovery has left out.
-  const bool is_former = IsLaterRecovery(cluster_id_, other.cluster_id);
-  if (cluster_id_.empty() || IsDown(now)) {
-    return named_.WasJoined(other.address) || (seen != bystanders_.end() && !is_bystander) ||
-           (!is_former && (!is_bystander || named_.IsNamed(other.address, heard_at_)));
-  }
-  if (was_configured_) return false;
   // Of two clusters that a new server finds, the older one is less likely to be a test.
-  const bool is_older = UnixMsOfId(other.cluster_id) < UnixMsOfId(cluster_id_);
-  return (!is_former && named_.IsConfigured(other.address)) ||
-         (!is_bystander && is_older && now - found_at_ < kFirstNewsMax);
+  if (!is_down && !was_configured_ && !is_bystander && now - found_at_ < kFirstNewsMax &&
+      UnixMsOfId(other.cluster_id) < UnixMsOfId(cluster_id_))
+    return true;
+  using enum ClusterFacts::Own;
+  return ClusterVerdict::kMove ==
+         JudgeCluster({
+             .own = is_removed ? kRemoved
+                    : is_down  ? kSilent
+                               : kMayHaveLeader,
+             .relation = RelationOf(other.cluster_id, cluster_id_),
+             .is_named = named_.IsNamed(other.address, heard_at_),
+             .is_only_named = !is_down && !was_configured_ && named_.IsConfigured(other.address),
+             .is_joined = named_.WasJoined(other.address),
+             .is_newer_than_loss = seen != bystanders_.end() && !is_bystander,
+             .is_new_in_pool = !is_bystander,
+         });
 }
 
 bool RemoteCluster::IsOfCluster(const Server& server) const {
