@@ -1,5 +1,6 @@
 #include "agent/restart_state.h"
 
+#include <exception>
 #include <msgpack/adaptor/bool.hpp>
 #include <msgpack/adaptor/cpp11/tuple.hpp>
 #include <msgpack/adaptor/float.hpp>
@@ -11,6 +12,7 @@
 #include <msgpack/sbuffer.hpp>
 #include <msgpack/unpack.hpp>
 #include <nlohmann/json.hpp>
+#include <optional>
 #include <string_view>
 #include <tuple>
 #include <vector>
@@ -24,6 +26,7 @@ namespace pharos::agent {
 namespace {
 
 // The state is a line of JSON that all versions read, and then the configuration in MessagePack.
+// Other versions skip its first object, and read the settings.
 std::string_view FirstLineOf(std::string_view state) { return state.substr(0, state.find('\n')); }
 
 auto ScalarsOf(auto& value) {
@@ -62,7 +65,32 @@ void UnpackSettings(std::string_view& in, Value& value) {
   }
 }
 
+std::optional<Value> SavedSettingsOf(std::string_view state) {
+  if (FirstLineOf(state) == state) return std::nullopt;
+  std::string_view in = state.substr(FirstLineOf(state).size() + 1);
+  try {
+    UnpackNext(in, msgpack::object());
+    Value settings;
+    UnpackSettings(in, settings);
+    return settings;
+  } catch (const std::exception&) {
+    return std::nullopt;
+  }
+}
+
 }  // namespace
+
+void MarkRestartInPlace(const std::string& state, LoadedConfig& loaded) {
+  const std::optional<Value> saved = SavedSettingsOf(state);
+  const auto is_unchanged = [&](const char* key) {
+    if (!saved) return true;
+    const Value *const before = saved->FindPath(key), *const now = loaded.settings.FindPath(key);
+    return before == nullptr || now == nullptr ? before == now : SameContent(*before, *now);
+  };
+  GossipConfig& pools = loaded.config.gossip;
+  pools.lan.is_restart_in_place = is_unchanged("retry_join") && is_unchanged("start_join");
+  pools.wan.is_restart_in_place = is_unchanged("retry_join_wan") && is_unchanged("start_join_wan");
+}
 
 std::string SaveRestartState(const LoadedConfig& running, const std::string& node_id) {
   std::vector<std::string> pools_without_keys = {"local", "remote"};

@@ -13,6 +13,9 @@ std::string SaveRestartState(const LoadedConfig& running, const std::string& nod
 
 // Before the agent starts. Any version may have saved the state, and it may be empty.
 void RestoreTokens(const std::string& state, const Config& config);
+// After a restart in place: sets PoolConfig::is_restart_in_place. Any version may have saved the
+// state. If it cannot be read, the addresses to join count as unchanged.
+void MarkRestartInPlace(const std::string& state, LoadedConfig& loaded);
 // Only for the program that saved the state. Also undoes what the new configuration has left in the
 // data directory that would override this one: its node ID and its gossip key.
 absl::StatusOr<LoadedConfig> RestoreConfig(const std::string& state);

@@ -251,6 +251,8 @@ struct PoolConfig {
   int retry_max = 0;  // 0: for ever.
   absl::Duration reconnect_timeout = absl::Hours(72);
   std::vector<Cidr> allowed;  // Empty: everybody.
+  // Not a setting: the agent has restarted in place, and the addresses to join are unchanged.
+  bool is_restart_in_place = false;
 };
 
 struct GossipConfig {

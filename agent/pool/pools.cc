@@ -8,6 +8,7 @@
 #include "absl/strings/match.h"
 #include "absl/strings/numbers.h"
 #include "absl/strings/str_cat.h"
+#include "agent/pool/joined_cluster.h"
 #include "agent/pool/key_repair.h"
 #include "base/fault.h"
 #include "base/go_duration.h"
@@ -204,6 +205,16 @@ absl::Status Pools::StartPools(const Config& config, const std::string& node_id,
     };
     return options;
   };
+  const auto announcing = [this](const std::unique_ptr<Pool>& pool, const auto& joined) {
+    return [this, &pool, joined](const gossip::Serf& serf, gossip::JoinReason reason,
+                                 const gossip::JoinedAddresses& addresses) {
+      if (joined) joined(serf, reason, addresses);
+      if (reason != gossip::JoinReason::kCommand) return;
+      const std::string id = FindJoinedCluster(serf.members(), addresses);
+      if (id.empty()) return;
+      LoopMailbox::Post(mailbox_, [&pool, id] { pool->SetTag(cluster::kJoinedTag, id); });
+    };
+  };
   // The WAN pool first: who hears of this server in the LAN pool brings it into the other at once.
   if (config.server && config.ports.serf_wan > 0) {
     wan_complete_ = events.wan_complete;
@@ -214,8 +225,9 @@ absl::Status Pools::StartPools(const Config& config, const std::string& node_id,
     };
     PoolOptions options = complete(MakeWanOptions(config, node_id), events.wants_wan_join);
     options.serf.tags[cluster::kConfirmedTag] = absl::StrCat(events.confirmed_unix_ms());
-    ASSIGN_OR_RETURN(wan_, Pool::Start(*loop_, std::move(options),
-                                       {.member = on_member, .joined = events.wan_joined}));
+    ASSIGN_OR_RETURN(
+        wan_, Pool::Start(*loop_, std::move(options),
+                          {.member = on_member, .joined = announcing(wan_, events.wan_joined)}));
     distance_ = events.distance;
   }
   ASSIGN_OR_RETURN(
@@ -236,7 +248,7 @@ absl::Status Pools::StartPools(const Config& config, const std::string& node_id,
                              },
                          .user_event = events.user_event,
                          .failed = events.failed,
-                         .joined = events.joined}));
+                         .joined = announcing(lan_, events.joined)}));
   loop_->PostAndWait([this, &events] {
     publish_timer_ = std::make_unique<LoopTimer>(loop_->uv());
     publish_timer_->Every(kPublishEvery, [this, events] {
@@ -252,6 +264,8 @@ absl::Status Pools::StartPools(const Config& config, const std::string& node_id,
         RepairKeys(*wan_, std::exchange(joined_wan_, {}), is_leader_(), mailbox_);
       TellWanComplete();
       WatchNamesakes();
+      ReportFault(FaultKind::kJoinedOtherCluster,
+                  CheckNoOtherClusterJoined(lan_->serf().members(), events.cluster_id()));
     });
     Publish();
     TellServers();

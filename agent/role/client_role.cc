@@ -92,16 +92,20 @@ void ClientRole::Hear(Pools::Events& events) {
   events.joined = [this](const auto&... join) {
     replica_->OnJoin(FindJoinedServers(join..., server_port_));
   };
-  events.wants_join = [this] { return replica_->refuses_servers(); };
+  events.wants_join = [this] { return replica_->needs_names(); };
   events.cluster_id = [this] { return replica_->cluster_id(); };
 }
 
 void ClientRole::OnMember(const gossip::MemberEvent& event) {
   dns_catalog().OnMember(event, MonotonicTime::Now());
-  const auto address = ServerAddressOf(event.member);
-  if (!address) return;
   const bool gone = IsGone(event);
   const std::string& name = event.member.name;
+  replica_->OnMember({.name = name,
+                      .address = event.member.address.ToString(),
+                      .cluster_id = gone ? "" : event.member.Tag(cluster::kClusterIdTag),
+                      .joined_cluster_id = gone ? "" : event.member.Tag(cluster::kJoinedTag)});
+  const auto address = ServerAddressOf(event.member);
+  if (!address) return;
   if (const auto left = gone ? servers_.Remove(name) : servers_.Set(name, *address)) {
     replica_->OnServerGone(*left);
     if (renewal_ != nullptr) renewal_->OnServer(*left, false);

@@ -92,6 +92,7 @@ cluster::ReplicaOptions MakeReplicaOptions(const Config& config, const cluster::
     options.join.push_back(JoinAddress(join, config.ports));
   }
   options.join_after = config.ports.serf_lan > 0 ? kGossipTakes : absl::ZeroDuration();
+  options.is_restart_in_place = config.gossip.lan.is_restart_in_place;
   options.tls = tls;
   options.hold = config.cluster.hold_timeout;
   options.max_stale = config.dns.max_stale;
@@ -207,12 +208,15 @@ cluster::JoinResult FindJoinedServers(const gossip::Serf& serf, gossip::JoinReas
     const bool may_be_any = member == nullptr && has_answered && !address.ip.IsLoopback() &&
                             !ServerAddressOf(serf.self());
     const std::string id = member == nullptr ? "" : member->Tag(cluster::kClusterIdTag);
+    const bool is_client = member != nullptr && !ServerAddressOf(*member);
     for (const auto& [server_address, server] : servers) {
       if (may_be_any || server == member ||
           (!id.empty() && server->Tag(cluster::kClusterIdTag) == id))
-        join.servers.insert(server_address);
+        (is_client ? join.via_clients : join.servers).insert(server_address);
     }
   }
+  std::erase_if(join.via_clients,
+                [&join](const auto& each) { return !join.servers.insert(each).second; });
   return join;
 }
 

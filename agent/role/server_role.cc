@@ -40,7 +40,8 @@ ServerRole::ServerRole(const Config& config, std::string node_id, const Clock& c
       node_id_(std::move(node_id)),
       clock_(clock),
       access_(access),
-      wan_paths_(config.datacenter, config.node_name, config.data_dir) {
+      wan_paths_(config.datacenter, config.node_name, config.data_dir,
+                 config.gossip.wan.is_restart_in_place) {
   // Until the WAN pool says otherwise, a datacenter that is not known may still exist.
   wan_paths_.SetComplete(!config.server || config.ports.serf_lan <= 0 ||
                          config.ports.serf_wan <= 0);
@@ -100,7 +101,7 @@ void ServerRole::Hear(Pools::Events& events) {
     confirm(join...);
     wan_paths_.OnJoin(FindJoinedServers(join..., server_port_));
   };
-  events.wants_wan_join = [this] { return wan_paths_.HasLostDatacenter(); };
+  events.wants_wan_join = [this] { return wan_paths_.NeedsNames(); };
   events.is_leader = [this] { return catalog_->is_leader(); };
 }
 
@@ -118,6 +119,7 @@ void ServerRole::OnWanMember(const gossip::MemberEvent& event) {
   if (!address) return;
   const std::string datacenter = event.member.Tag("dc");
   const std::string& name = event.member.name;
+  wan_paths_.SetMemberJoin(name, IsGone(event) ? "" : event.member.Tag(cluster::kJoinedTag));
   if (IsGone(event)) {
     wan_paths_.RemoveServer(datacenter, name);
   } else {

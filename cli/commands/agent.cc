@@ -442,6 +442,8 @@ absl::Status Run(const ParsedFlags& parsed, ProcessRestart& restart, ServiceMana
       PHAROS_LOG(kWarn, "agent", "%s", std::string(given.message()));
     }
   };
+  if (!restart.sockets().empty() || !restart.state().empty())
+    MarkRestartInPlace(restart.state(), loaded);
   AgentRun run(request, std::move(files), taken, manager, restart);
   RETURN_IF_ERROR(run.Start(LoadedConfig(std::move(loaded))));
   return run.Run(left);

@@ -8,13 +8,16 @@
 namespace pharos::cluster {
 namespace {
 
-DataFile FollowedClusterFile(const std::string& data_dir) { return {data_dir, "replica/cluster"}; }
+DataFile FollowedClusterFile(FollowedCluster::Kind kind, const std::string& data_dir) {
+  return {data_dir,
+          kind == FollowedCluster::Kind::kCurrent ? "replica/cluster" : "replica/former-cluster"};
+}
 
 }  // namespace
 
-std::optional<FollowedCluster> FollowedCluster::Load(const std::string& data_dir,
+std::optional<FollowedCluster> FollowedCluster::Load(Kind kind, const std::string& data_dir,
                                                      const std::string& datacenter) {
-  std::istringstream words(FollowedClusterFile(data_dir).Read().value_or(""));
+  std::istringstream words(FollowedClusterFile(kind, data_dir).Read().value_or(""));
   std::string stored_datacenter, id;
   int64_t unix_ms = 0;
   if (!(words >> stored_datacenter >> id >> unix_ms) || stored_datacenter != datacenter)
@@ -22,9 +25,10 @@ std::optional<FollowedCluster> FollowedCluster::Load(const std::string& data_dir
   return FollowedCluster{id, absl::FromUnixMillis(unix_ms)};
 }
 
-void FollowedCluster::Store(const std::string& data_dir, const std::string& datacenter) const {
-  StoreLater(FollowedClusterFile(data_dir),
-             absl::StrCat(datacenter, " ", id, " ", absl::ToUnixMillis(led_at), "\n"),
+void FollowedCluster::Store(Kind kind, const std::string& data_dir,
+                            const std::string& datacenter) const {
+  StoreLater(FollowedClusterFile(kind, data_dir),
+             absl::StrCat(datacenter, " ", id, " ", absl::ToUnixMillis(followed_at), "\n"),
              {FaultKind::kNotSaved, "the cluster ID"});
 }
 

@@ -12,8 +12,25 @@
 #include "cluster/catalog/followed_cluster.h"
 #include "cluster/follow/freshness_limits.h"
 #include "cluster/raft/peer_status.h"
+#include "registry/server_service.h"
 
 namespace pharos::cluster {
+namespace {
+
+ClusterChoice::NodeIds ServersInCatalog(const registry::Snapshot& catalog) {
+  ClusterChoice::NodeIds ids;
+  const registry::ServiceEntry* const servers = catalog.FindService(registry::kServerService);
+  if (servers == nullptr) return ids;
+  for (const auto& server : servers->instances) {
+    if (const auto ip = IpAddress::Parse(server->node->address.str())) {
+      const SocketAddress address{*ip, static_cast<uint16_t>(server->service->port)};
+      ids[address.ToString()] = server->node->id.str();
+    }
+  }
+  return ids;
+}
+
+}  // namespace
 
 absl::StatusOr<std::unique_ptr<ReplicaCatalog>> ReplicaCatalog::Start(ReplicaOptions options,
                                                                       const Clock& clock) {
@@ -65,11 +82,14 @@ ReplicaCatalog::ReplicaCatalog(ReplicaOptions options, const Clock& clock)
 }
 
 void ReplicaCatalog::Open() {
+  using enum FollowedCluster::Kind;
+  link_.clusters().SetRestartInPlace(options_.is_restart_in_place);
   if (!options_.pulses_only) {
     if (options_.dns != nullptr) feeding_dns_ = options_.dns->Follow(published());
-  } else if (const auto stored = FollowedCluster::Load(options_.data_dir, options_.datacenter)) {
+  } else if (const auto stored =
+                 FollowedCluster::Load(kCurrent, options_.data_dir, options_.datacenter)) {
     SetClusterId(stored->id);
-    link_.clusters().OnLoaded(clock_.FromDate(stored->led_at));
+    link_.clusters().OnLoaded(clock_.FromDate(stored->followed_at));
   }
   if (const auto current_at = saver_ == nullptr ? std::nullopt : saver_->Load()) {
     SetClusterId(follower_.cluster_id());
@@ -77,9 +97,15 @@ void ReplicaCatalog::Open() {
     link_.clusters().OnLoaded(*current_at);
     replica_counters_.has_catalog = 1;
     Publish();
+    link_.clusters().SetOwnNodeIds(
+        ServersInCatalog(*Published<registry::Snapshot>::ReadGuard(published())));
     freshness_.OnLoaded(*current_at, true, MonotonicTime::Now());
     malloc_trim(0);  // The image took as much memory as the catalog.
   }
+  const auto former = FollowedCluster::Load(kFormer, options_.data_dir, options_.datacenter);
+  if (former && former->id != cluster_id())
+    link_.clusters().SetFormer(
+        {former->id, std::min(clock_.FromDate(former->followed_at), MonotonicTime::Now())});
   Tick();
 }
 
@@ -146,7 +172,9 @@ void ReplicaCatalog::Tick() {
     options_.dns->OnCurrentAt(freshness_.current_at(), now);
     if (!options_.pulses_only) options_.dns->Refresh(published(), now);
   }
-  refuses_servers_ = !link_.clusters().refused().empty();
+  refuses_servers_ = link_.clusters().refuses_servers();
+  needs_names_ = link_.clusters().NeedsNames(now);
+  RecordFormerCluster(now);
   requests_.Expire();
   Settle();
   if (saver_ == nullptr) return;
@@ -169,13 +197,28 @@ void ReplicaCatalog::SetClusterId(const std::string& id) {
   const std::string former = std::exchange(cluster_id_, id);
   if (former.empty() || former == id) return;
   ++cluster_changes_;
+  link_.clusters().OnMoved(former, MonotonicTime::Now());
   PHAROS_LOG(kWarn, "agent.client", "Moved to another cluster: from=%s to=%s", former, id);
 }
 
 void ReplicaCatalog::StoreClusterId() const {
   if (!options_.pulses_only || behind_since_ || cluster_id().empty()) return;
-  FollowedCluster{cluster_id(), clock_.ToDate(freshness_.current_at())}.Store(options_.data_dir,
-                                                                              options_.datacenter);
+  FollowedCluster{cluster_id(), clock_.ToDate(freshness_.current_at())}.Store(
+      FollowedCluster::Kind::kCurrent, options_.data_dir, options_.datacenter);
+}
+
+void ReplicaCatalog::RecordFormerCluster(MonotonicTime now) {
+  const FormerCluster& former = link_.clusters().former();
+  const std::string id = former.MayReturn(now) ? former.id : "";
+  if (std::exchange(recorded_former_id_, id) == id) return;
+  FollowedCluster{id, clock_.ToDate(former.left_at)}.Store(FollowedCluster::Kind::kFormer,
+                                                           options_.data_dir, options_.datacenter);
+  ReportFault(FaultKind::kMovedToCluster,
+              id.empty() ? absl::OkStatus()
+                         : absl::UnavailableError(
+                               absl::StrCat("the servers of its former cluster, ", id,
+                                            ", did not answer. It returns if, within an hour, that "
+                                            "cluster has a leader and retry_join leads there")));
 }
 
 absl::Status ReplicaCatalog::Admit(const std::string& offered_id) {
@@ -186,6 +229,7 @@ absl::Status ReplicaCatalog::Admit(const std::string& offered_id) {
 // Of a server before 0.4.0, only the catalog itself shows the cluster.
 absl::Status ReplicaCatalog::CheckPulse(const peer::v1::Pulse& pulse) {
   offer_.servers = link_.MembersOf(pulse);
+  offer_.node_ids = ServerLink::NodeIdsOf(pulse);
   offer_.has_leader = pulse.leader().raft_id() != 0;
   if (pulse.cluster_id().empty()) {
     const bool is_first = cluster_id().empty() && !freshness().was_current() && offer_.has_leader;
@@ -240,7 +284,7 @@ void ReplicaCatalog::OnResponse(const peer::v1::FollowResponse& response) {
     caught_up_.Emit();
   }
   if (!response.has_pulse()) return;
-  link_.SeekConfigured(cluster_id());
+  link_.SeekPreferred(cluster_id());
   Tick();
 }
 
@@ -381,6 +425,11 @@ void ReplicaCatalog::OnServerGone(const std::string& address) {
 
 void ReplicaCatalog::OnJoin(const JoinResult& join) {
   loop_.Post([this, join] { link_.clusters().OnJoin(join, MonotonicTime::Now()); });
+}
+
+void ReplicaCatalog::OnMember(const ClusterChoice::Member& member) {
+  loop_.Post(
+      [this, member] { link_.clusters().OnMember(cluster_id(), member, MonotonicTime::Now()); });
 }
 
 Subscription ReplicaCatalog::OnCaughtUp(std::function<void()> listener) {

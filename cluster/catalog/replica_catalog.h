@@ -29,6 +29,7 @@ struct ReplicaOptions {
   std::vector<std::string> join;  // Servers, HOST:PORT, for while none is known otherwise.
   // So long after the start, who tells of servers (gossip) has had the time to.
   absl::Duration join_after;
+  bool is_restart_in_place = false;  // As in ClusterFacts.
   PeerTls tls;
   absl::Duration hold =
       absl::Seconds(7);  // That changes and reads wait for a server with a leader.
@@ -58,8 +59,10 @@ class ReplicaCatalog : public CatalogAccess, public PathFinder {
   void OnServer(const std::string& address, bool alive, const std::string& cluster_id);
   void OnServerGone(const std::string& address);
   void OnJoin(const JoinResult& join);
-  // Whether it has lost its servers, and knows others that it would follow if they were named.
+  void OnMember(const ClusterChoice::Member& member);
+  // Both as in ClusterChoice.
   bool refuses_servers() const { return refuses_servers_; }
+  bool needs_names() const { return needs_names_; }
   // Empty if it has none yet. From any thread.
   std::string cluster_id() const;
   // Without a copy: calls `apply` on the replica's thread with changes of this agent's own node
@@ -128,6 +131,8 @@ class ReplicaCatalog : public CatalogAccess, public PathFinder {
   absl::Status Admit(const std::string& offered_id);
   void SetClusterId(const std::string& id);
   void StoreClusterId() const;
+  // Stores and reports the start or end of a provisional move.
+  void RecordFormerCluster(MonotonicTime now);
   // Acts on an error of `follower_`, or of CheckPulse. `is_new_divergence`: the whole is wanted.
   void LeaveServer(const absl::Status& why, bool is_new_divergence);
   void Publish();
@@ -145,7 +150,7 @@ class ReplicaCatalog : public CatalogAccess, public PathFinder {
   FreshnessTracker freshness_{"agent.client", options_.max_stale};
   AtomicTime leader_contact_{MonotonicTime::Now()};  // Of the followed server.
   AtomicTime wanted_at_;                             // When a request last needed a server.
-  std::atomic<bool> has_leader_{false}, refuses_servers_{false};
+  std::atomic<bool> has_leader_{false}, refuses_servers_{false}, needs_names_{false};
   std::atomic<uint64_t> cluster_changes_{0};
   mutable Mutex mutex_;
   std::vector<std::string> datacenters_ ABSL_GUARDED_BY(mutex_);
@@ -162,6 +167,7 @@ class ReplicaCatalog : public CatalogAccess, public PathFinder {
   MonotonicTime led_at_ = MonotonicTime::InfinitePast();  // The last pulse with a recent leader.
   // Nothing while the server has a leader, and the copy has all that the server has announced.
   std::optional<MonotonicTime> behind_since_ = MonotonicTime::Now() + options_.join_after;
+  std::string recorded_former_id_;
   ServerLink link_;
   ServerRequests requests_;
   std::unique_ptr<ReplicaSaver> saver_;  // Null: there is no copy on disk.

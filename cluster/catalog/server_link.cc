@@ -19,7 +19,7 @@ namespace {
 // A server that has had no leader for longer is left for another.
 constexpr absl::Duration kElectionMax = absl::Seconds(15);
 constexpr absl::Duration kBalanceInterval = absl::Seconds(10);
-constexpr absl::Duration kSeekConfiguredInterval = absl::Seconds(30);
+constexpr absl::Duration kSeekPreferredInterval = absl::Seconds(30);
 // Pulses show that a followed server is alive, so pings are only for the other connections.
 constexpr PeerChannelOptions kLinkChannel = {.connect_timeout = kConnectBusy,
                                              .ping_after = absl::Seconds(10),
@@ -38,7 +38,7 @@ struct ServerLink::Stream {
 
 void ServerLink::Connect() {
   if (stream_ != nullptr || is_closed_) return;
-  if (const auto address = choice_.Pick(NowMs())) Open(*address);
+  if (const auto address = clusters_.NextServer(MonotonicTime::Now())) Open(*address);
 }
 
 // An overloaded server looks like a frozen one. So the agent tries others, but keeps the
@@ -77,17 +77,24 @@ void ServerLink::Tick(bool has_catalog) {
   }
 }
 
-void ServerLink::SeekConfigured(const std::string& cluster_id) {
-  const std::optional<std::string> address = clusters_.FindConfigured(cluster_id);
+void ServerLink::SeekPreferred(const std::string& cluster_id) {
+  const std::optional<std::string> address =
+      clusters_.FindPreferred(cluster_id, MonotonicTime::Now());
+  const std::optional<std::string> configured = clusters_.FindConfigured(cluster_id);
   ReportFault(
       FaultKind::kWrongCluster,
-      address ? absl::FailedPreconditionError(absl::StrCat(
-                    "this agent still answers from its former cluster, and is trying ", *address))
-              : absl::OkStatus());
+      configured && address
+          ? absl::FailedPreconditionError(absl::StrCat(
+                "this agent still answers from its former cluster, and is trying ", *address))
+          : absl::OkStatus());
+  ReportFault(FaultKind::kMovesAtNextStart,
+              configured && !address ? absl::FailedPreconditionError(absl::StrCat(
+                                           "retry_join leads only to that of ", *configured))
+                                     : absl::OkStatus());
   if (!address || !is_following() || *address == server_->address ||
       MonotonicTime::Now() < seek_at_)
     return;
-  seek_at_ = MonotonicTime::Now() + kSeekConfiguredInterval;
+  seek_at_ = MonotonicTime::Now() + kSeekPreferredInterval;
   Leave();
   Open(*address);
 }
@@ -195,6 +202,12 @@ std::vector<std::string> ServerLink::MembersOf(const peer::v1::Pulse& pulse) con
   return members;
 }
 
+ClusterChoice::NodeIds ServerLink::NodeIdsOf(const peer::v1::Pulse& pulse) {
+  ClusterChoice::NodeIds ids;
+  for (const peer::v1::Server& server : pulse.servers()) ids[server.address()] = server.node_id();
+  return ids;
+}
+
 void ServerLink::OnPulse(const peer::v1::Pulse& pulse, bool is_led, bool is_own) {
   const std::vector<std::string> members = MembersOf(pulse);
   choice_.SetKnown(members, heard_at_.millis());
@@ -203,6 +216,7 @@ void ServerLink::OnPulse(const peer::v1::Pulse& pulse, bool is_led, bool is_own)
   if (!is_led) return AddUnreached(kKnowsNoLeader);
   led_at_ = heard_at_;
   if (!is_own) return;
+  clusters_.SetOwnNodeIds(NodeIdsOf(pulse));
   unreached_.clear();
   for (const std::string& address : choice_.Addresses())
     choice_.SetOutsider(address, std::ranges::count(members, address) == 0);

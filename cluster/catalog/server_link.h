@@ -56,8 +56,8 @@ class ServerLink {
   void Connect();
   // `has_catalog`: the server has one, so an election is worth waiting for.
   void Tick(bool has_catalog);
-  // Tries the cluster that retry_join names, if that is not `cluster_id`.
-  void SeekConfigured(const std::string& cluster_id);
+  // Tries the cluster that ClusterChoice prefers to `cluster_id`, if there is one.
+  void SeekPreferred(const std::string& cluster_id);
   // Ends the stream. Fail also avoids the server for a while.
   void Leave();
   void Fail(std::string_view why);
@@ -71,6 +71,7 @@ class ServerLink {
   void OnPulse(const peer::v1::Pulse& pulse, bool is_led, bool is_own);
   // Of the followed server and those that it lists.
   std::vector<std::string> MembersOf(const peer::v1::Pulse& pulse) const;
+  static ClusterChoice::NodeIds NodeIdsOf(const peer::v1::Pulse& pulse);
 
   // Once for each stream that has responded: the server's ACL policy, if it has named one.
   std::optional<acl::Policy> TakePolicy() { return std::exchange(policy_, std::nullopt); }

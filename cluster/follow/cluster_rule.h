@@ -7,8 +7,14 @@
 #include <string>
 
 #include "absl/time/time.h"
+#include "base/times.h"
 
 namespace pharos::cluster {
+
+// A shorter outage moves no agent to a cluster that is merely named.
+inline constexpr absl::Duration kMoveAfter = absl::Seconds(30);
+// For so long, a provisional move can be undone.
+inline constexpr absl::Duration kReturnWithin = absl::Hours(1);
 
 struct ClusterFacts {
   enum class Own : uint8_t {
@@ -43,7 +49,21 @@ struct ClusterFacts {
 enum class ClusterVerdict : uint8_t {
   kStay,
   kRefuse,  // The agent has lost its servers, and only the operator can move it.
+  kWait,    // It moves if its servers stay away.
+  kMoveProvisionally,
   kMove,
+};
+
+// A cluster that an agent has left provisionally.
+struct FormerCluster {
+  // As ClusterFacts::left_ago.
+  absl::Duration LeftAgo(const std::string& cluster_id, MonotonicTime now) const {
+    return !id.empty() && cluster_id == id ? now - left_at : absl::InfiniteDuration();
+  }
+  bool MayReturn(MonotonicTime now) const { return LeftAgo(id, now) <= kReturnWithin; }
+
+  std::string id;  // Empty: there is none.
+  MonotonicTime left_at;
 };
 
 ClusterFacts::Relation RelationOf(const std::string& other_id, const std::string& own_id);

@@ -13,6 +13,7 @@
 #include "cluster/follow/catalog_service.h"
 #include "cluster/follow/freshness_limits.h"
 #include "cluster/follow/kept_parts.h"
+#include "cluster/follow/leader_probe.h"
 #include "cluster/follow/server_choice.h"
 #include "cluster/follow/server_connection.h"
 #include "cluster/members/dns_catalog.h"
@@ -477,6 +478,7 @@ void PartCache::Tick() {
     adopted_ms_ = now;
     AddWatched();
     if (options_.connect_early) ConnectEarly();
+    ProbeLeaders(paths_, servers_, calls_);
   }
   for (auto& [name, of] : datacenters_) {
     const registry::Freshness before = of.freshness;

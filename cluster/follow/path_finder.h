@@ -42,6 +42,10 @@ class PathFinder {
   virtual void OnGood(const std::string& datacenter, const std::string& address) = 0;
   // There is a working connection to that server, which need not have a leader.
   virtual void OnConnected(const std::string& /*datacenter*/, const std::string& /*address*/) {}
+  // Servers of clusters that may take the place of a datacenter's. They are to be asked about every
+  // second whether they have a leader, and OnLeaderFound is called for those that have.
+  virtual std::vector<Path> PathsToProbe() const { return {}; }
+  virtual void OnLeaderFound(const Path& /*path*/) {}
   // Grows when another cluster takes the place of a datacenter's. Earlier paths are wrong then.
   virtual uint64_t cluster_changes() const { return 0; }
   // Whether every path is a server of this datacenter, as on a client agent.

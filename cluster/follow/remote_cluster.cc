@@ -53,6 +53,25 @@ void RemoteCluster::OnConnection(const std::string& address, bool works, Monoton
   for (auto& [name, server] : servers_) server.has_failed = false;
 }
 
+std::vector<std::string> RemoteCluster::ToProbe(MonotonicTime now) const {
+  std::vector<std::string> addresses;
+  for (const auto& [name, other] : servers_) {
+    if (other.is_alive && !IsOfCluster(other) &&
+        (IsDown(now) || former_.LeftAgo(other.cluster_id, now) <= kReturnWithin))
+      addresses.push_back(other.address);
+  }
+  return addresses;
+}
+
+void RemoteCluster::OnLeaderFound(const std::string& address, MonotonicTime now) {
+  std::erase_if(reached_,
+                [now](const auto& each) { return now - each.second.until > kConnectionLossMax; });
+  for (const auto& [name, other] : servers_) {
+    if (other.is_alive && other.address == address)
+      reached_.try_emplace(other.cluster_id, Reached{now, now}).first->second.until = now;
+  }
+}
+
 bool RemoteCluster::IsDown(MonotonicTime now) const {
   // Failed connections prove nothing where only other servers of this datacenter have a path.
   const bool was_heard = heard_at_ != MonotonicTime::InfinitePast();
@@ -66,12 +85,17 @@ bool RemoteCluster::IsDown(MonotonicTime now) const {
 
 bool RemoteCluster::Choose(MonotonicTime now) {
   for (const auto& [name, server] : servers_) {
-    was_configured_ |= !cluster_id_.empty() && server.cluster_id == cluster_id_ &&
-                       named_.IsConfigured(server.address);
+    if (cluster_id_.empty() || server.cluster_id != cluster_id_) continue;
+    was_configured_ |= named_.IsConfigured(server.address);
+    if (named_.WasJoined(server.address)) former_ = {};
+    named_.ForgetCommand(server.address);
   }
+  if (named_.HasMemberJoined(cluster_id_, former_.left_at)) former_ = {};
   for (const auto& [name, other] : servers_) {
     if (!other.is_alive || IsOfCluster(other)) continue;
-    if (ShouldMoveTo(other, now)) {
+    const ClusterVerdict verdict = Judge(other, now);
+    if (verdict == ClusterVerdict::kMove || verdict == ClusterVerdict::kMoveProvisionally) {
+      former_ = {verdict == ClusterVerdict::kMove ? "" : cluster_id_, now};
       bystanders_.erase(other.cluster_id);
       heard_at_ = MonotonicTime::InfinitePast();
       return !std::exchange(cluster_id_, other.cluster_id).empty();
@@ -85,29 +109,60 @@ bool RemoteCluster::Choose(MonotonicTime now) {
   return false;
 }
 
-bool RemoteCluster::ShouldMoveTo(const Server& other, MonotonicTime now) const {
-  const auto remains = [this](const auto& each) { return each.second.cluster_id == cluster_id_; };
-  const bool is_removed = !cluster_id_.empty() && std::ranges::none_of(servers_, remains);
-  const bool is_down = cluster_id_.empty() || IsDown(now);
+bool RemoteCluster::IsBystander(const Server& other) const {
   const auto seen = bystanders_.find(other.cluster_id);
-  const bool is_bystander = seen != bystanders_.end() && other.confirmed <= seen->second;
-  // Of two clusters that a new server finds, the older one is less likely to be a test.
-  if (!is_down && !was_configured_ && !is_bystander && now - found_at_ < kFirstNewsMax &&
-      UnixMsOfId(other.cluster_id) < UnixMsOfId(cluster_id_))
-    return true;
+  return seen != bystanders_.end() && other.confirmed <= seen->second;
+}
+
+ClusterFacts RemoteCluster::FactsOf(const Server& other, MonotonicTime now) const {
   using enum ClusterFacts::Own;
-  return ClusterVerdict::kMove ==
-         JudgeCluster({
-             .own = is_removed ? kRemoved
-                    : is_down  ? kSilent
-                               : kMayHaveLeader,
-             .relation = RelationOf(other.cluster_id, cluster_id_),
-             .is_named = named_.IsNamed(other.address, heard_at_),
-             .is_only_named = !is_down && !was_configured_ && named_.IsConfigured(other.address),
-             .is_joined = named_.WasJoined(other.address),
-             .is_newer_than_loss = seen != bystanders_.end() && !is_bystander,
-             .is_new_in_pool = !is_bystander,
-         });
+  const std::string& id = other.cluster_id;
+  const bool is_first = cluster_id_.empty(), is_bystander = IsBystander(other);
+  const MonotonicTime ever = MonotonicTime::InfinitePast();
+  ClusterFacts facts;
+  if (is_first || IsDown(now)) facts.own = kSilent;
+  const auto remains = [this](const auto& each) { return each.second.cluster_id == cluster_id_; };
+  if (!is_first && std::ranges::none_of(servers_, remains)) facts.own = kRemoved;
+  // Only the bystanders are stored, so any other cluster may have been in use before the restart.
+  facts.is_restart_in_place = is_restart_in_place_ && is_bystander;
+  facts.relation = RelationOf(id, cluster_id_);
+  const auto reached = reached_.find(id);
+  if (reached != reached_.end() && now - reached->second.until <= kConnectionLossMax) {
+    facts.reached_for = reached->second.until - std::max(reached->second.since, heard_at_);
+    facts.left_ago = former_.LeftAgo(id, now);
+  }
+  const bool is_former = facts.left_ago <= kReturnWithin;
+  facts.is_named = named_.IsNamed(other.address, is_former ? ever : heard_at_) ||
+                   named_.HasMemberJoined(id, is_former ? former_.left_at : ever);
+  facts.is_only_named = (is_first || facts.own == kMayHaveLeader) && !was_configured_ &&
+                        named_.IsConfigured(other.address);
+  // After an outage of the WAN, the datacenter's own servers get the time to answer too.
+  facts.is_joined = (named_.WasJoined(other.address) ||
+                     (heard_at_ != ever && named_.HasMemberJoined(id, heard_at_))) &&
+                    (is_first || !is_bystander || facts.reached_for >= kConnectionLossMax);
+  const bool is_recent = heard_at_ == ever || other.confirmed_at >= heard_at_ - kConnectionLossMax;
+  facts.is_newer_than_loss = bystanders_.contains(id)
+                                 ? !is_bystander
+                                 : is_recent && facts.relation != ClusterFacts::Relation::kLeftOut;
+  facts.is_new_in_pool = !is_bystander;
+  return facts;
+}
+
+ClusterVerdict RemoteCluster::Judge(const Server& other, MonotonicTime now) const {
+  const ClusterFacts facts = FactsOf(other, now);
+  // Of two clusters that a new server finds, the older one is less likely to be a test.
+  const bool is_better_first = facts.own == ClusterFacts::Own::kMayHaveLeader && !was_configured_ &&
+                               !IsBystander(other) && now - found_at_ < kFirstNewsMax &&
+                               UnixMsOfId(other.cluster_id) < UnixMsOfId(cluster_id_);
+  return is_better_first ? ClusterVerdict::kMove : JudgeCluster(facts);
+}
+
+bool RemoteCluster::IsIgnoredJoined() const {
+  return std::ranges::any_of(servers_, [this](const auto& each) {
+    const Server& other = each.second;
+    return other.is_alive && !IsOfCluster(other) &&
+           (named_.WasJoined(other.address) || named_.HasMemberJoined(other.cluster_id));
+  });
 }
 
 bool RemoteCluster::IsOfCluster(const Server& server) const {

@@ -10,6 +10,7 @@
 
 #include "absl/time/time.h"
 #include "base/times.h"
+#include "cluster/follow/cluster_rule.h"
 #include "cluster/follow/named_servers.h"
 
 namespace pharos::cluster {
@@ -20,19 +21,30 @@ class RemoteCluster {
     std::string address;     // IP:PORT.
     std::string cluster_id;  // Empty: it has none yet, or is older than 0.4.0.
     bool is_alive = true;
-    int64_t confirmed = 0;    // Grows with each restore or `join` command there.
+    int64_t confirmed = 0;  // Grows with each restore or `join` command there.
+    // When its cluster was last founded, recovered, restored or told to join, by its own clock.
+    MonotonicTime confirmed_at = MonotonicTime::InfinitePast();
     bool has_failed = false;  // A connection to it, since its cluster last answered.
   };
   // The clusters that ran beside a datacenter's own, by ID, with their `confirmed` at that time.
   using Bystanders = std::map<std::string, int64_t>;
 
-  // Both are borrowed, and shared by all datacenters.
-  RemoteCluster(const NamedServers& named, Bystanders& bystanders, MonotonicTime now)
-      : named_(named), bystanders_(bystanders), found_at_(now) {}
+  // Both are borrowed, and shared by all datacenters. The last is as in ClusterFacts.
+  RemoteCluster(NamedServers& named, Bystanders& bystanders, MonotonicTime now,
+                bool is_restart_in_place = false)
+      : named_(named),
+        bystanders_(bystanders),
+        found_at_(now),
+        is_restart_in_place_(is_restart_in_place) {}
 
   // What the WAN pool says of the server with that name; nothing if it has left.
   void Set(const std::string& name, std::optional<Server> server, MonotonicTime now);
   void OnConnection(const std::string& address, bool works, MonotonicTime now);
+  // The addresses of the servers of other clusters to ask whether they have a leader. The WAN pool
+  // takes minutes to notice a failure, so it cannot tell which are reached.
+  std::vector<std::string> ToProbe(MonotonicTime now) const;
+  // One of them has answered that it has.
+  void OnLeaderFound(const std::string& address, MonotonicTime now);
   // After each input. Returns whether another cluster has replaced the former one.
   bool Choose(MonotonicTime now);
 
@@ -43,14 +55,27 @@ class RemoteCluster {
   std::map<std::string, bool> Usable() const;
   // `NAME at ADDRESS` of the running servers that are not asked.
   std::vector<std::string> Ignored() const;
+  // Whether a `join` has named one of those.
+  bool IsIgnoredJoined() const;
+  const FormerCluster& former() const { return former_; }
 
  private:
-  bool IsOfCluster(const Server& server) const;
-  bool ShouldMoveTo(const Server& other, MonotonicTime now) const;
+  struct Reached {
+    MonotonicTime since, until;
+  };
 
-  const NamedServers& named_;
+  bool IsOfCluster(const Server& server) const;
+  bool IsBystander(const Server& other) const;
+  ClusterFacts FactsOf(const Server& other, MonotonicTime now) const;
+  ClusterVerdict Judge(const Server& other, MonotonicTime now) const;
+
+  NamedServers& named_;
   Bystanders& bystanders_;
   const MonotonicTime found_at_;
+  const bool is_restart_in_place_;
+  FormerCluster former_;
+  std::map<std::string, Reached>
+      reached_;  // By cluster ID: without interruption, and with a leader.
   std::map<std::string, Server> servers_;  // By name.
   std::map<std::string, MonotonicTime>
       appeared_at_;  // By name: with its present ID and `confirmed`.

@@ -65,7 +65,13 @@ TEST_F(RemoteClusterTest, ASuccessorOfAnyAgeIsAskedOnceTheFormerServersStopAnswe
   Asked(3600, true);
   Set("green", NewTimedId(absl::FromUnixSeconds(1)));
   EXPECT_EQ(Asked(1), "real");
-  EXPECT_EQ(Asked(5), "green");
+  EXPECT_EQ(Asked(60), "real") << "it is not known to be reachable";
+  EXPECT_THAT(remote_->ToProbe(now_), testing::ElementsAre("green"));
+  for (int seconds = 0; seconds <= 30; ++seconds) {
+    EXPECT_EQ(Asked(1), "real");
+    remote_->OnLeaderFound("green", now_);
+  }
+  EXPECT_EQ(Asked(), "green");
 }
 
 TEST_F(RemoteClusterTest, AServerThatIsRebuiltInPlaceIsAskedAtOnce) {

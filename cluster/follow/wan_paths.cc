@@ -9,12 +9,15 @@
 #include "base/fault.h"
 #include "base/store_later.h"
 #include "base/times.h"
+#include "cluster/raft/cluster_id.h"
 
 namespace pharos::cluster {
 
-WanPaths::WanPaths(std::string datacenter, std::string node, const std::string& data_dir)
+WanPaths::WanPaths(std::string datacenter, std::string node, const std::string& data_dir,
+                   bool is_restart_in_place)
     : datacenter_(std::move(datacenter)),
       node_(std::move(node)),
+      is_restart_in_place_(is_restart_in_place),
       bystanders_file_(data_dir, "serf/ignored-clusters") {
   std::istringstream words(bystanders_file_.Read().value_or(""));
   std::string id;
@@ -30,15 +33,20 @@ void WanPaths::SetServer(const std::string& datacenter, const std::string& name,
   if (datacenters_.size() >= kDatacentersMax && !datacenters_.contains(datacenter)) return;
   left_.erase(datacenter);
   const auto [at, added] = datacenters_.try_emplace(
-      datacenter, node_, RemoteCluster(named_, bystanders_, MonotonicTime::Now()));
+      datacenter, node_,
+      RemoteCluster(named_, bystanders_, MonotonicTime::Now(), is_restart_in_place_));
   Datacenter& of = at->second;
   const uint64_t now = NowMs();
   if (added) {
     for (const std::string& neighbour : neighbours_) of.neighbours.SetAlive(neighbour, true, now);
     datacenters_changed_.Emit();
   }
-  of.cluster.Set(name, RemoteCluster::Server{address, cluster_id, alive, confirmed},
-                 MonotonicTime::Now());
+  const absl::Duration age = absl::Milliseconds(absl::ToUnixMillis(WallTime::Now()) -
+                                                std::max(confirmed, UnixMsOfId(cluster_id)));
+  of.cluster.Set(
+      name,
+      RemoteCluster::Server{address, cluster_id, alive, confirmed, MonotonicTime::Now() - age},
+      MonotonicTime::Now());
   Update(datacenter);
 }
 
@@ -48,10 +56,34 @@ void WanPaths::OnJoin(JoinResult join) {
   for (const auto& [name, of] : datacenters_) Update(name);
 }
 
-bool WanPaths::HasLostDatacenter() const {
+void WanPaths::SetMemberJoin(const std::string& name, const std::string& cluster_id) {
+  const MutexLock lock(mutex_);
+  named_.SetMemberJoin(name, cluster_id, MonotonicTime::Now());
+}
+
+std::vector<Path> WanPaths::PathsToProbe() const {
+  const MutexLock lock(mutex_);
+  std::vector<Path> paths;
+  for (const auto& [name, of] : datacenters_) {
+    for (const std::string& address : of.cluster.ToProbe(MonotonicTime::Now()))
+      paths.push_back({.address = address, .datacenter = name});
+  }
+  return paths;
+}
+
+void WanPaths::OnLeaderFound(const Path& path) {
+  const MutexLock lock(mutex_);
+  const auto found = datacenters_.find(path.datacenter);
+  if (found == datacenters_.end()) return;
+  found->second.cluster.OnLeaderFound(path.address, MonotonicTime::Now());
+  Update(path.datacenter);
+}
+
+bool WanPaths::NeedsNames() const {
   const MutexLock lock(mutex_);
   return std::ranges::any_of(datacenters_, [](const auto& each) {
-    return each.second.cluster.IsDown(MonotonicTime::Now());
+    const RemoteCluster& cluster = each.second.cluster;
+    return cluster.IsDown(MonotonicTime::Now()) || cluster.former().MayReturn(MonotonicTime::Now());
   });
 }
 
@@ -69,12 +101,24 @@ void WanPaths::Update(const std::string& datacenter) {
   }
   for (const auto& [address, is_alive] : usable) of.servers.SetAlive(address, is_alive, NowMs());
   const std::vector<std::string> ignored = of.cluster.Ignored();
+  const char* const advice =
+      of.cluster.IsIgnoredJoined()
+          ? ". A `join -wan` has named it, so it is used once the present servers stop answering. "
+            "To take that back, run `pharos reload -restart` on the server that ran the command"
+          : ". To use it instead, stop the former servers, and run `pharos join -wan` with its IP "
+            "address";
   ReportFault({FaultKind::kOtherWanCluster, datacenter},
-              ignored.empty() ? absl::OkStatus()
-                              : absl::FailedPreconditionError(absl::StrCat(
-                                    absl::StrJoin(ignored, ", "),
-                                    ". To use it instead, stop the former servers, "
-                                    "and run `pharos join -wan` with its IP address")));
+              ignored.empty()
+                  ? absl::OkStatus()
+                  : absl::FailedPreconditionError(absl::StrJoin(ignored, ", ") + advice));
+  const FormerCluster& former = of.cluster.former();
+  ReportFault({FaultKind::kMovedToWanCluster, datacenter},
+              former.MayReturn(MonotonicTime::Now()) && !of.cluster.empty()
+                  ? absl::UnavailableError(
+                        absl::StrCat("the servers of the former cluster, ", former.id,
+                                     ", did not answer. It is used again if, within an hour, it "
+                                     "has a leader and retry_join_wan leads there"))
+                  : absl::OkStatus());
 }
 
 void WanPaths::RemoveServer(const std::string& datacenter, const std::string& name) {

@@ -25,8 +25,9 @@ class WanPaths : public PathFinder {
   // Further datacenters are not heard of.
   static constexpr size_t kDatacentersMax = 1024;
 
-  // `node` makes the order in which servers are preferred.
-  WanPaths(std::string datacenter, std::string node, const std::string& data_dir = "");
+  // `node` makes the order in which servers are preferred. The last is as in ClusterFacts.
+  WanPaths(std::string datacenter, std::string node, const std::string& data_dir = "",
+           bool is_restart_in_place = false);
 
   // That the pool has a server, by its name there, of a datacenter at the address (IP:PORT). What
   // was known of it at another address is forgotten. The last two are as in RemoteCluster.
@@ -35,8 +36,10 @@ class WanPaths : public PathFinder {
   // That it has left for good. A datacenter without servers has left, too.
   void RemoveServer(const std::string& datacenter, const std::string& name);
   void OnJoin(JoinResult join);
-  // Whether no server of some datacenter answers.
-  bool HasLostDatacenter() const;
+  // As NamedServers::SetMemberJoin.
+  void SetMemberJoin(const std::string& name, const std::string& cluster_id);
+  // Whether the choice of some datacenter's cluster depends on what retry_join_wan resolves to now.
+  bool NeedsNames() const;
   // The other servers of this datacenter that live (IP:PORT).
   void SetNeighbours(const std::vector<std::string>& addresses);
   // How far it is to the servers of a datacenter.
@@ -53,6 +56,8 @@ class WanPaths : public PathFinder {
   void OnFailed(const std::string& datacenter, const std::string& address) override;
   void OnGood(const std::string& datacenter, const std::string& address) override;
   void OnConnected(const std::string& datacenter, const std::string& address) override;
+  std::vector<Path> PathsToProbe() const override;
+  void OnLeaderFound(const Path& path) override;
   uint64_t cluster_changes() const override { return cluster_changes_; }
 
  private:
@@ -72,6 +77,7 @@ class WanPaths : public PathFinder {
       ABSL_EXCLUSIVE_LOCKS_REQUIRED(mutex_);
 
   const std::string datacenter_, node_;
+  const bool is_restart_in_place_;
   std::atomic<bool> complete_{true};
   std::atomic<uint64_t> cluster_changes_{0};
   const DataFile bystanders_file_;
