@@ -1,5 +1,6 @@
 #include "config/syntax/hcl_scanner.h"
 
+#include <algorithm>
 #include <charconv>
 #include <optional>
 #include <vector>
@@ -152,7 +153,7 @@ absl::StatusOr<std::string> HclScanner::TakeQuoted() {
       RETURN_IF_ERROR(TakeEscape(text));
       continue;
     }
-    if (c == '{' && (braces > 0 || text.ends_with('$'))) ++braces;
+    if (c == '{' && (braces > 0 || text_[offset_ - 1] == '$')) ++braces;
     if (c == '}' && braces > 0) --braces;
     text.push_back(c);
     Advance();
@@ -216,7 +217,7 @@ absl::StatusOr<std::string> HclScanner::TakeHeredoc() {
   std::vector<std::string_view> lines;
   while (!AtEnd()) {
     const std::string_view line = rest().substr(0, rest().find('\n'));
-    const size_t indent = LeadingBlanks(line);
+    const size_t indent = std::min(line.find_first_not_of(" \t\r\v\f"), line.size());
     std::string_view word = line.substr(indent);
     while (word.ends_with('\r')) word.remove_suffix(1);
     if (word == marker) {
