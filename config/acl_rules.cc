@@ -1,5 +1,7 @@
 #include "config/acl_rules.h"
 
+#include <optional>
+#include <set>
 #include <string>
 #include <utility>
 
@@ -10,9 +12,9 @@
 #include "absl/strings/str_replace.h"
 #include "absl/strings/strip.h"
 #include "base/status_macros.h"
+#include "config/acl_text.h"
 #include "config/syntax/hcl.h"
 #include "config/syntax/json_reader.h"
-#include "config/syntax/source_text.h"
 #include "registry/acl_rule.h"
 
 namespace pharos::agent {
@@ -20,14 +22,9 @@ namespace {
 
 constexpr char kSource[] = "rules";
 
-absl::StatusOr<Value> Read(std::string_view given) {
-  ASSIGN_OR_RETURN(std::string text, DecodeSourceText(std::string(given)));
-  // Whatever an editor may show as a line break ends a comment, which would otherwise hide rules.
-  absl::StrReplaceAll(
-      {{"\v", "\n"}, {"\f", "\n"}, {"\u0085", "\n"}, {"\u2028", "\n"}, {"\u2029", "\n"}}, &text);
-  const absl::string_view begin = absl::StripLeadingAsciiWhitespace(text);
+absl::StatusOr<Value> Read(std::string_view text) {
   absl::StatusOr<Value> tree =
-      absl::StartsWith(begin, "{") ? ReadJson(text, kSource, 0) : ReadHcl(text, kSource, 0);
+      IsJsonPolicy(text) ? ReadJson(text, kSource, 0) : ReadHcl(text, kSource, 0);
   if (tree.ok()) return tree;
   return absl::InvalidArgumentError(
       absl::StrCat("Failed to parse ACL rules: ", std::string(tree.status().message())));
@@ -58,10 +55,16 @@ const Value* FindIgnoringCase(const Value& map, absl::string_view key) {
   return nullptr;
 }
 
+bool IsDenial(const acl::v1::Rule& rule) {
+  return acl::ParseLevel(rule.level()) == acl::Level::kDeny;
+}
+
 class RuleReader {
  public:
   absl::Status Add(const Entry& entry) {
-    word_ = absl::AsciiStrToLower(entry.key);
+    // Consul ignores case by Unicode's rules, which include the long s and the Kelvin sign.
+    word_ =
+        absl::AsciiStrToLower(absl::StrReplaceAll(entry.key, {{"\u017f", "s"}, {"\u212a", "k"}}));
     absl::string_view resource_word = word_;
     prefix_ = absl::ConsumeSuffix(&resource_word, "_prefix");
     const std::optional<acl::Resource> resource =
@@ -81,6 +84,11 @@ class RuleReader {
 
  private:
   absl::Status AddWithoutName(const Value& value) {
+    // As in Consul, a grant gives way to a later spelling of its resource, and "" is not a rule.
+    std::erase_if(rules_, [this](const acl::v1::Rule& rule) {
+      return rule.resource() == word_ && !IsDenial(rule);
+    });
+    if (value.is(Value::Kind::kText) && value.text.empty()) return absl::OkStatus();
     const std::optional<acl::Level> level = LevelOf(&value, resource_);
     if (!level) {
       return absl::InvalidArgumentError(
@@ -118,13 +126,43 @@ class RuleReader {
   std::vector<acl::v1::Rule> rules_;
 };
 
-}  // namespace
-
-absl::StatusOr<std::vector<acl::v1::Rule>> ParseAclRules(std::string_view text) {
+absl::StatusOr<std::vector<acl::v1::Rule>> ParseReading(std::string_view text) {
   ASSIGN_OR_RETURN(const Value tree, Read(text));
   RuleReader reader;
   for (const Entry& entry : tree.map) RETURN_IF_ERROR(reader.Add(entry));
   return reader.Take();
+}
+
+// Only a denial is safe to add: even `read` could override a denial in another of a token's
+// policies.
+void AddDenials(const std::vector<acl::v1::Rule>& others, std::vector<acl::v1::Rule>& rules) {
+  std::set<std::string> known;
+  for (const acl::v1::Rule& rule : rules) known.insert(rule.SerializeAsString());
+  for (const acl::v1::Rule& rule : others) {
+    if (IsDenial(rule) && known.insert(rule.SerializeAsString()).second) rules.push_back(rule);
+  }
+}
+
+}  // namespace
+
+absl::StatusOr<std::vector<acl::v1::Rule>> ParseAclRules(std::string_view text) {
+  ASSIGN_OR_RETURN(const std::vector<AclReading> readings, AclReadings(text));
+  std::optional<std::vector<acl::v1::Rule>> rules;
+  std::vector<acl::v1::Rule> others;
+  absl::Status first_error;
+  for (const AclReading& reading : readings) {
+    absl::StatusOr<std::vector<acl::v1::Rule>> parsed = ParseReading(reading.text);
+    if (!parsed.ok()) {
+      first_error.Update(parsed.status());
+    } else if (!rules && reading.may_grant) {
+      rules = *std::move(parsed);
+    } else {
+      others.insert(others.end(), parsed->begin(), parsed->end());
+    }
+  }
+  if (!rules) return first_error;
+  AddDenials(others, *rules);
+  return *std::move(rules);
 }
 
 }  // namespace pharos::agent

@@ -13,6 +13,9 @@ namespace pharos::agent {
 // read in any case, names are not changed. Resources and attributes that this version does not know
 // are passed over, as policies name many that are no business of ours. InvalidArgument, in Consul's
 // words, for a level that is none and for what cannot be read.
+//
+// A text with several readings (acl_text.h) has the grants of the first valid one, and the denials
+// of all.
 absl::StatusOr<std::vector<acl::v1::Rule>> ParseAclRules(std::string_view text);
 
 }  // namespace pharos::agent

@@ -6,6 +6,7 @@
 #include <string_view>
 
 #include "absl/strings/str_cat.h"
+#include "absl/strings/str_replace.h"
 
 namespace pharos::agent {
 namespace {
@@ -52,6 +53,61 @@ TEST(AclRules, NoLineEndingHidesOne) {
     EXPECT_EQ(ReadRules("# a" + end + R"(acl = "deny")"), "acl deny");
     EXPECT_EQ(ReadRules("{ // a" + end + "\"acl\": \"deny\"\n}"), "acl deny");
   }
+}
+
+// `~` stands for each character that an editor may show as a line break, but Consul does not.
+void ExpectWithEachBreak(const char* text, const char* want) {
+  for (const char* each : {"\r", "\v", "\f", "\u0085", "\u2028", "\u2029"}) {
+    const std::string given = absl::StrReplaceAll(text, {{"~", each}, {"'", "\""}});
+    EXPECT_EQ(ReadRules(given), absl::StrReplaceAll(want, {{"~", each}})) << given;
+  }
+}
+
+TEST(AclRules, KeepTheDenialsOfBothReadingsOfAComment) {
+  ExpectWithEachBreak("# All~but one\nkey 'a' { policy = 'deny' }", "key a deny");
+  ExpectWithEachBreak("# All but one~key 'a' { policy = 'deny' }", "key a deny");
+  ExpectWithEachBreak("# a~(b)\nacl = 'deny' // c~d!~operator = 'deny'", "acl deny, operator deny");
+  ExpectWithEachBreak("# a~/*\nacl = 'deny' # */", "acl deny");
+  ExpectWithEachBreak("acl = 'deny' # a~acl = 'write'", "acl deny");
+  ExpectWithEachBreak("acl = 'write' # a~acl = 'deny'", "acl write, acl deny");
+  ExpectWithEachBreak("acl = 'read'~# a~b\nkey 'a' { policy = 'deny' }", "acl read, key a deny");
+}
+
+TEST(AclRules, GrantWhatConsulGrants) {
+  ExpectWithEachBreak("# a~b\nkey 'a' { policy = 'read' }", "key a read");
+  ExpectWithEachBreak("# a b~key 'a' { policy = 'read' }", "");
+  ExpectWithEachBreak("# a~b = c\nacl = 'read'", "acl read");
+  ExpectWithEachBreak("/* a~acl = 'deny' */ acl = 'read'", "acl read");
+  ExpectWithEachBreak("key '#a~b' { policy = 'read' }", "key #a~b read");
+  ExpectWithEachBreak("acl = '' # a~acl = 'write'", "");
+  EXPECT_EQ(ReadRules("\u212aeyring = \"write\" keyring = \"read\""), "keyring read");
+  EXPECT_EQ(ReadRules("x = <<-E\nE\nacl = \"read\"\ny = <<-E\n E\n"), "");
+  EXPECT_EQ(ReadRules("x = <<-E\nE\nacl = \"read\"\n"), "acl read");
+  EXPECT_FALSE(ParseAclRules("acl = # a\r\"write\"").ok());
+}
+
+TEST(AclRules, AreReadAsShownIfConsulRefusesThem) {
+  ExpectWithEachBreak("key 'a' {~# b~policy = 'read'~}", "key a read");
+  ExpectWithEachBreak("\ufeff# a~acl = 'read'", "acl read");
+  ExpectWithEachBreak("\ufeff# a~b = c\nacl = 'read'", "acl read");
+  ExpectWithEachBreak("{ // a~'acl': 'read'\n}", "acl read");
+  ExpectWithEachBreak("x = <<E~a~E~acl = 'read'", "acl read");
+  EXPECT_EQ(ReadRules("\u2028# a\u2028acl = \"read\""), "acl read");
+  EXPECT_FALSE(ParseAclRules("\u2028# a\u2028acl = deny").ok());
+}
+
+TEST(AclRules, NoStringOrHeredocHidesADenial) {
+  EXPECT_EQ(ReadRules(R"(x = "\x24{" acl = "deny" y = "}")"), "acl deny");
+  EXPECT_EQ(ReadRules("x = <<E\n\fE\nacl = \"read\"\ny = <<E\nE\n"), "acl read");
+  ExpectWithEachBreak("x = <<E\na~E\ny = <<F\nE\nacl = 'deny'\nz = <<F\nF\n", "acl deny");
+}
+
+TEST(AclRules, NoCharacterDisguisesADeniedResource) {
+  for (const char* word : {"\u212aey", "\u200ekey", "k\u00adey", "k\u200bey", "\u1680\nkey"}) {
+    EXPECT_EQ(ReadRules(absl::StrCat(word, R"( "a" { policy = "deny" })")), "key a deny") << word;
+  }
+  EXPECT_EQ(ReadRules("\u017fervice \"a\" { policy = \"read\" }"), "service a read");
+  EXPECT_EQ(ReadRules("key\u00e9 \"a\" { policy = \"read\" }"), "");
 }
 
 TEST(AclRules, NoInvisibleCharacterHidesOne) {

@@ -88,11 +88,12 @@ class Sources {
   }
 
   void LayText(const std::string& text, uint32_t source, bool is_json) {
-    const absl::StatusOr<std::string> decoded = DecodeSourceText(text);
+    absl::StatusOr<std::string> decoded = DecodeSourceText(text);
     if (!decoded.ok()) {
       return AddUnread(
           absl::StrFormat("%s: %s", names_[source], std::string(decoded.status().message())));
     }
+    EndLinesInLf(*decoded);
     // HCL readers take JSON too, whatever the file is called.
     const size_t first = decoded->find_first_not_of(" \t\r\n");
     is_json |= first != std::string::npos && (*decoded)[first] == '{';

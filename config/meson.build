@@ -1,5 +1,6 @@
 config_lib = static_library('config',
   'acl_rules.cc',
+  'acl_text.cc',
   'address_template.cc',
   'build.cc',
   'build_dns.cc',

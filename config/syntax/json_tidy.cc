@@ -8,14 +8,6 @@
 namespace pharos::agent {
 namespace {
 
-// The offset behind the text in quotes that begins at `at`.
-size_t EndOfText(std::string_view json, size_t at) {
-  for (++at; at < json.size() && json[at] != '"'; ++at) {
-    if (json[at] == '\\') ++at;
-  }
-  return std::min(at + 1, json.size());
-}
-
 // The offset behind the comment that begins at `at`; `at` itself if none does, or if it does not
 // end.
 size_t EndOfComment(std::string_view json, size_t at) {
@@ -28,6 +20,13 @@ size_t EndOfComment(std::string_view json, size_t at) {
 }
 
 }  // namespace
+
+size_t EndOfJsonString(std::string_view json, size_t at) {
+  for (++at; at < json.size() && json[at] != '"'; ++at) {
+    if (json[at] == '\\') ++at;
+  }
+  return std::min(at + 1, json.size());
+}
 
 std::string BlankExtras(std::string_view json) {
   std::string tidy(json);
@@ -49,7 +48,7 @@ std::string BlankExtras(std::string_view json) {
       const bool behind_element = c == ',' && before != '{' && before != '[' && before != ',';
       comma = behind_element ? std::optional(at) : std::nullopt;
       before = c;
-      at = c == '"' ? EndOfText(json, at) : at + 1;
+      at = c == '"' ? EndOfJsonString(json, at) : at + 1;
     }
   }
   return tidy;

@@ -51,13 +51,6 @@ absl::StatusOr<std::string> FromUtf16(std::string_view text, Utf16 order) {
   return decoded;
 }
 
-// Old editors of the Macintosh end lines so.
-void EndLinesInLf(std::string& text) {
-  for (size_t at = text.find('\r'); at != std::string::npos; at = text.find('\r', at + 1)) {
-    if (at + 1 >= text.size() || text[at + 1] != '\n') text[at] = '\n';
-  }
-}
-
 }  // namespace
 
 absl::StatusOr<std::string> DecodeSourceText(std::string text) {
@@ -74,8 +67,13 @@ absl::StatusOr<std::string> DecodeSourceText(std::string text) {
   }
   constexpr std::string_view kByteOrderMark = "\xef\xbb\xbf";
   while (text.starts_with(kByteOrderMark)) text.erase(0, kByteOrderMark.size());
-  EndLinesInLf(text);
   return text;
+}
+
+void EndLinesInLf(std::string& text) {
+  for (size_t at = text.find('\r'); at != std::string::npos; at = text.find('\r', at + 1)) {
+    if (at + 1 >= text.size() || text[at + 1] != '\n') text[at] = '\n';
+  }
 }
 
 size_t UnicodeBlankLength(std::string_view text) {

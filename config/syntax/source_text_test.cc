@@ -22,14 +22,19 @@ TEST(DecodeSourceText, TakesWhatEditorsAndShellsWrite) {
       {"UTF-16 without a mark", "{\0\xfc\0}\0"s, "{\u00fc}"},
       {"the other order without a mark", "\0{\0\xfc\0}"s, "{\u00fc}"},
       {"a character beyond 16 bits", "\xff\xfe\x3d\xd8\x00\xde"s, "\U0001f600"},
-      {"line ends of old editors", "# x\ra = 1\r", "# x\na = 1\n"},
-      {"line ends of all kinds", "a\r\nb\rc\n\r\n", "a\r\nb\nc\n\r\n"},
+      {"line ends of all kinds", "a\r\nb\rc\n\r\n", "a\r\nb\rc\n\r\n"},
   };
   for (const auto& row : kRows) {
     const auto got = DecodeSourceText(row.given);
     ASSERT_TRUE(got.ok()) << row.shows << ": " << got.status();
     EXPECT_EQ(*got, row.want) << row.shows;
   }
+}
+
+TEST(EndLinesInLf, ReplacesOnlyALoneCr) {
+  std::string text = "a\r\nb\rc\n\r\n\r";
+  EndLinesInLf(text);
+  EXPECT_EQ(text, "a\r\nb\nc\n\r\n\n");
 }
 
 TEST(DecodeSourceText, SaysWhatItCannotRead) {
