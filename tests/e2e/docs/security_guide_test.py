@@ -112,6 +112,22 @@ class SecurityTest(unittest.TestCase):
             self.assertEqual(askers.failures_of(2), [])
 
 
+class Policies(SecurityTest):
+    def test_find_and_save_policies_with_unusual_characters(self):
+        server = start_server(self.cluster)
+        rules = 'key_prefix "" { policy = "read" }\n# All keys%sbut one\nkey "secret" { policy = "deny" }\n'
+        unusual = ["\r", "\v", "\f", "\x85", "\u2028", "\u2029", "\xa0"]
+        tokens = {each: make_token(server, rules % each) for each in (*unusual, " ", "\t", "\r\n# ")}
+        ids = {each: must(server, "GET", "acl/token/self", token=token)["Policies"][0]["ID"] for each, token in tokens.items()}
+        output = run_procedure(GUIDE.section("Repairing policies with unusual characters"), shell(server),
+                               values={"POLICY_ID": ids["\r"]})
+        self.assertCountEqual(re.findall(r"(?m)^[-0-9a-f]{36}$", output), [ids[each] for each in unusual])
+        saved = must(server, "GET", "acl/policy/" + ids["\r"])
+        self.assertGreater(saved["ModifyIndex"], saved["CreateIndex"])
+        self.assertEqual(saved["Rules"].strip(), (rules % "\r").strip())
+        self.assertEqual([call(server, "GET", f"kv/{key}", token=tokens["\r"])[0] for key in ("other", "secret")], [404, 403])
+
+
 class Tokens(SecurityTest):
     SECTION = GUIDE.section("Tokens")
 
