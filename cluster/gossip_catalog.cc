@@ -25,6 +25,11 @@ bool SaysAlive(const registry::HealthCheck& check) {
   return check.status == registry::Health::kPassing;
 }
 
+bool IsFailedInCatalog(const NodeEntry& entry) {
+  const registry::HealthCheck* const check = FindSerfHealth(entry);
+  return check != nullptr && !SaysAlive(*check);
+}
+
 // What the agent itself has registered of its node stays: it knows more of it than the pool does.
 void FillNode(const Member& member, const std::string& datacenter, const NodeEntry* entry,
               catalog::v1::Node& node) {
@@ -54,7 +59,7 @@ std::optional<Command> Register(const Member& member, bool alive, const std::str
       ParseGoDuration(member.Tag(gossip::kReconnectTimeoutTag));
   const std::string timeout = kept.ok() ? FormatGoDuration(*kept) : "";
   if (same_node && check != nullptr && SaysAlive(*check) == alive &&
-      check->timeout.get() == timeout)
+      check->timeout.get() == timeout && !SaysAgentIsRunning(*check))
     return std::nullopt;
   Command command = SerfHealthCommand(member.name, alive);
   catalog::v1::Register& change = *command.mutable_register_();
@@ -84,10 +89,12 @@ bool HasNewAgent(const CatalogAccess& catalog, const registry::Changes& changes)
 }  // namespace
 
 struct GossipCatalogPlanner::Round {
-  bool IsInContact(const NodeEntry& entry) const {
+  std::optional<Contact> ContactOf(const NodeEntry& entry) const {
     const registry::Node& node = *entry.node;
-    return contacts.nodes.contains(NodeKey(node.name, node.id.str(), node.address.str()));
+    return FindContact(NodeKey(node.name, node.id.str(), node.address.str()),
+                       [this](uint64_t key) { return contacts.nodes.contains(key); });
   }
+  bool IsInContact(const NodeEntry& entry) const { return ContactOf(entry).has_value(); }
 
   // Whether the server with that ID takes part in Raft under another name now.
   bool IsRenamedServer(const std::string& key, const std::string& id) const {
@@ -99,14 +106,18 @@ struct GossipCatalogPlanner::Round {
            });
   }
 
-  // For a node that is alive, or no member of the pool.
-  void SetAlive(const NodeEntry& entry, bool is_alive) {
+  // `why_not` is the output if the node is not alive.
+  void SetAlive(const NodeEntry& entry, bool is_alive, std::string_view why_not = kUnknownOutput) {
     const registry::HealthCheck* const before = FindSerfHealth(entry);
-    if (before == nullptr || SaysAlive(*before) == is_alive) return;
+    if (before == nullptr) return;
+    // A failed node keeps its output when the pool forgets it.
+    const bool has_output =
+        why_not == kUnknownOutput ? !SaysAgentIsRunning(*before) : before->output.get() == why_not;
+    if (SaysAlive(*before) == is_alive && has_output) return;
     commands.push_back(SerfHealthCommand(entry.node->name, is_alive));
     catalog::v1::HealthCheck& check = *commands.back().mutable_register_()->mutable_checks(0);
     check.set_timeout(before->timeout.get());
-    if (!is_alive) check.set_output(kUnknownOutput);
+    if (!is_alive) check.set_output(std::string(why_not));
   }
 
   void Remove(const NodeEntry& entry) {
@@ -181,8 +192,13 @@ std::vector<Command> GossipCatalogPlanner::Plan(const std::vector<Member>& membe
   return std::move(round.commands);
 }
 
-void GossipCatalogPlanner::KeepAlive(Round& round, const NodeEntry& entry,
-                                     MonotonicTime absent_since) {
+void GossipCatalogPlanner::PlanInContact(Round& round, const NodeEntry& entry, Contact contact,
+                                         MonotonicTime absent_since) {
+  if (contact == Contact::kUnreachable) {
+    if (receives_gossip_ || IsFailedInCatalog(entry))
+      return round.SetAlive(entry, false, kUnreachableOutput);
+    next_due_ = std::min(next_due_, round.now + absl::Seconds(2));
+  }
   round.SetAlive(entry, true);
   if (HasPassed(absent_since + options_.settling, round.now))
     missing_from_gossip_.push_back(entry.node->name);
@@ -191,6 +207,10 @@ void GossipCatalogPlanner::KeepAlive(Round& round, const NodeEntry& entry,
 void GossipCatalogPlanner::PlanMember(Round& round, const Member& member, const NodeEntry* entry) {
   const bool is_alive =
       member.status == MemberStatus::kAlive || member.status == MemberStatus::kLeaving;
+  const std::optional<Contact> contact = entry == nullptr ? std::nullopt : round.ContactOf(*entry);
+  // Such a node keeps joining again, and then counts as alive until its probes have failed.
+  if (contact == Contact::kUnreachable && IsFailedInCatalog(*entry))
+    return round.SetAlive(*entry, false, kUnreachableOutput);
   if (!is_alive) {
     if (entry == nullptr) return;
     const bool has_left = member.status == MemberStatus::kLeft;
@@ -199,7 +219,11 @@ void GossipCatalogPlanner::PlanMember(Round& round, const Member& member, const 
       if (!member.disputed) round.Remove(*entry);
       return;
     }
-    if (round.IsInContact(*entry)) return KeepAlive(round, *entry, member.gone_since);
+    // A member has had the pool's key, but another machine with its name may not have.
+    if (contact == Contact::kWrongKey && entry->node->id != member.Tag("id") &&
+        FindSerfHealth(*entry) != nullptr)
+      return PlanUnknown(round, registry::LowerCase(member.name), *entry);
+    if (contact) return PlanInContact(round, *entry, *contact, member.gone_since);
     if (!round.contacts.is_complete) return;
     if (has_left) return round.Remove(*entry);
     const auto [first, last] = round.living.equal_range(member.Tag("id"));
@@ -220,12 +244,16 @@ void GossipCatalogPlanner::PlanUnknown(Round& round, const std::string& key,
   const auto before = unknown_.find(key);
   Absence& absence = round.unknown[key] =
       before == unknown_.end() ? Absence{round.now, round.now} : before->second;
-  if (round.IsInContact(entry)) {
+  if (const std::optional<Contact> contact = round.ContactOf(entry)) {
     absence.talked_at = round.now;
-    return KeepAlive(round, entry, absence.since);
+    // One that is alive may have missed a rotation that came before these servers.
+    if (contact == Contact::kWrongKey && (IsFailedInCatalog(entry) || reaped_.contains(key)))
+      return round.SetAlive(entry, false, kWrongKeyOutput);
+    return PlanInContact(round, entry, *contact, absence.since);
   }
   if (!round.contacts.is_complete) return;
   const registry::HealthCheck& check = *FindSerfHealth(entry);
+  if (SaysAgentIsRunning(check)) round.SetAlive(entry, false);
   const std::string id = entry.node->id.str();
   if (entry.FindService(registry::kServerService) != nullptr && round.IsRenamedServer(key, id))
     return round.RemoveRenamed(entry);
@@ -313,6 +341,7 @@ void GossipCatalog::Apply(const std::vector<Member>& members) {
   std::vector<Command> commands;
   {
     const Published<registry::Snapshot>::ReadGuard snapshot(catalog_.published());
+    planner_.SetReceivesGossip(sources_.receives_gossip());
     commands = planner_.Plan(members, *sources_.contacts(), *snapshot, MonotonicTime::Now());
   }
   const auto missing = absl::MakeSpan(planner_.missing_from_gossip());

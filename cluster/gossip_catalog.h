@@ -1,6 +1,6 @@
 // Keeps the check `serfHealth` of each agent's node: it passes while the node is alive in the
-// gossip pool or talks to a server. A node that has left is removed. Only the leader does this
-// (docs/decisions/0059-when-a-node-is-alive.md). Start reading at Plan.
+// gossip pool, or talks to a server as a reachable member. A node that has left is removed. Only
+// the leader does this (docs/decisions/0059-when-a-node-is-alive.md). Start reading at Plan.
 #pragma once
 
 #include <functional>
@@ -17,6 +17,7 @@
 #include "cluster/gossip/serf.h"
 #include "cluster/members/node_claims.h"
 #include "cluster/members/node_contacts.h"
+#include "cluster/peer/contact.h"
 #include "registry/snapshot.h"
 
 namespace pharos::cluster {
@@ -43,6 +44,8 @@ class GossipCatalogPlanner {
       : options_(std::move(options)), start_(start) {}
 
   void OnEvent(const gossip::MemberEvent& event);
+  // While the leader receives no gossip, it says nothing about a node that it receives none either.
+  void SetReceivesGossip(bool value) { receives_gossip_ = value; }
   // The commands that bring the catalog in step with the members.
   std::vector<catalog::v1::Command> Plan(const std::vector<gossip::Member>& members,
                                          const Contacts& contacts,
@@ -62,12 +65,15 @@ class GossipCatalogPlanner {
   void PlanMember(Round& round, const gossip::Member& member, const registry::NodeEntry* entry);
   // For an agent's node that is no member of the pool.
   void PlanUnknown(Round& round, const std::string& key, const registry::NodeEntry& entry);
-  void KeepAlive(Round& round, const registry::NodeEntry& entry, MonotonicTime absent_since);
+  // For a node that talks to a server, but is not alive in the pool.
+  void PlanInContact(Round& round, const registry::NodeEntry& entry, Contact contact,
+                     MonotonicTime absent_since);
   // If not, it becomes next_due().
   bool HasPassed(MonotonicTime due, MonotonicTime now);
 
   GossipCatalogOptions options_;
   MonotonicTime start_;
+  bool receives_gossip_ = true;
   // Both by lower-case name.
   std::set<std::string> reaped_;
   std::map<std::string, Absence> unknown_;
@@ -84,6 +90,7 @@ class GossipCatalog {
     std::function<void(std::function<void(std::vector<gossip::Member>)>)> read_members;
     std::function<bool()> is_leader = [] { return true; };
     std::function<std::shared_ptr<const Contacts>()> contacts;
+    std::function<bool()> receives_gossip;
   };
   GossipCatalog(Loop& loop, CatalogAccess& catalog, Sources sources, GossipCatalogOptions options);
   // Not from the loop's thread.

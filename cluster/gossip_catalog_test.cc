@@ -74,6 +74,36 @@ TEST_F(GossipCatalogTest, FollowsAMemberThroughItsLife) {
   EXPECT_EQ(Snapshot().FindNode("a"), nullptr);
 }
 
+TEST_F(GossipCatalogTest, AnUnreachableNodeFailsWithGossipAndStaysFailed) {
+  const Member alive = MakeMember("a", MemberStatus::kAlive),
+               failed = MakeMember("a", MemberStatus::kFailed);
+  const uint64_t key = NodeKey("a", "id-of-a", "10.0.0.7");
+  contacts_.nodes = {ContactKey(key, Contact::kUnreachable)};
+  Reconcile({alive});
+  EXPECT_THAT(Reconcile({alive}), IsEmpty()) << "its own word is not enough";
+  planner_.SetReceivesGossip(false);
+  EXPECT_THAT(Reconcile({failed}), IsEmpty()) << "the port may be closed everywhere";
+  planner_.SetReceivesGossip(true);
+  EXPECT_THAT(Reconcile({failed}), ElementsAre("a failed"));
+  EXPECT_THAT(Reconcile({alive}), IsEmpty()) << "it has only joined again";
+  EXPECT_THAT(Reconcile({}), IsEmpty());
+  contacts_.nodes = {key};
+  EXPECT_THAT(Reconcile({failed}), ElementsAre("a alive"));
+}
+
+TEST_F(GossipCatalogTest, ContactWithAnotherKeyKeepsAMemberAndAdmitsNobody) {
+  Reconcile({MakeMember("a", MemberStatus::kAlive)});
+  contacts_.nodes = {ContactKey(NodeKey("a", "id-of-a", "10.0.0.7"), Contact::kWrongKey)};
+  EXPECT_THAT(Reconcile({}), IsEmpty());
+  ASSERT_TRUE(catalog_.Apply(++index_, SerfHealthCommand("a", false)).ok());
+  EXPECT_THAT(Reconcile({}), ElementsAre("a failed"));
+  EXPECT_EQ(Snapshot().FindNode("a")->checks[0]->output.get(), kWrongKeyOutput);
+  Member namesake = MakeMember("a", MemberStatus::kFailed);
+  namesake.tags["id"] = "another";
+  EXPECT_THAT(Reconcile({namesake}), IsEmpty());
+  EXPECT_THAT(Reconcile({MakeMember("a", MemberStatus::kFailed)}), ElementsAre("a alive"));
+}
+
 TEST_F(GossipCatalogTest, LeavesAloneWhoIsNoneOfOurs) {
   Member elsewhere = MakeMember("b", MemberStatus::kAlive);
   elsewhere.tags["dc"] = "dc2";

@@ -14,6 +14,7 @@
 #include "base/filter/schema.h"
 #include "base/json_body.h"
 #include "base/text.h"
+#include "base/timeout_factor.h"
 #include "cluster/members/gossip_tags.h"
 #include "cluster/members/node_claims.h"
 
@@ -139,30 +140,73 @@ absl::StatusOr<std::string> FindAgentNode(const cluster::CatalogAccess& catalog,
   return entry->node->name;
 }
 
-void AnswerForceLeave(http::Api& api, const AgentApi& agent, const Shared& exchange,
-                      const std::string& node) {
+// An error if the node's agent still talks to a server, and so would stay in the catalog. `member`
+// is null if the pool does not have it.
+absl::Status CheckAgentIsGone(const cluster::CatalogAccess& catalog, const std::string& node,
+                              const Member* member) {
+  const Published<registry::Snapshot>::ReadGuard snapshot(catalog.published());
+  const registry::NodeEntry* const entry = snapshot->FindNode(registry::LowerCase(node));
+  const registry::HealthCheck* const check =
+      entry == nullptr ? nullptr : cluster::FindSerfHealth(*entry);
+  if (check == nullptr || entry->node->name != node || !catalog.has_leader())
+    return absl::OkStatus();
+  const bool is_kept_alive = member != nullptr && member->status == gossip::MemberStatus::kFailed &&
+                             entry->node->id == member->Tag("id") &&
+                             check->status == registry::Health::kPassing;
+  if (!is_kept_alive && !cluster::SaysAgentIsRunning(*check)) return absl::OkStatus();
+  return absl::FailedPreconditionError(
+      absl::StrFormat("agent: Node '%s' is still in contact with the cluster, and would register "
+                      "again. Stop its agent first. Its check %s says: %s",
+                      node, cluster::kSerfHealth, check->output.get()));
+}
+
+// On the HTTP thread. A refusal is sent only after `deadline`.
+void TryForceLeave(http::Api& api, const AgentApi& agent, const Shared& exchange,
+                   const std::string& node, MonotonicTime deadline) {
   Pool* const pool = ChoosePool(agent, exchange);
   if (pool == nullptr) return;
-  const bool prune = exchange->request().HasParameter("prune");
-  const auto remove = [pool, prune,
-                       answer = Answer(api, exchange)](const absl::StatusOr<std::string>& name) {
-    if (!name.ok()) return answer(http::TextResponse(500, std::string(name.status().message())));
+  cluster::CatalogAccess& catalog = api.context().catalog;
+  const bool is_wan = WantsWan(exchange->request());
+  const auto retry = [&api, &agent, exchange, node, deadline] {
+    api.After(exchange, absl::Milliseconds(100), [&api, &agent, exchange, node, deadline] {
+      TryForceLeave(api, agent, exchange, node, deadline);
+    });
+  };
+  const auto remove = [=, &catalog, prune = exchange->request().HasParameter("prune"),
+                       to_http = api.mailbox(),
+                       answer = Answer(api, exchange)](const absl::Status& fetched) {
+    const auto found = pool->serf().members().find(node);
+    const Member* const member = found == pool->serf().members().end() ? nullptr : &found->second;
+    absl::StatusOr<std::string> name = node;
+    // An agent does not learn of the members that failed before its start.
+    if (member == nullptr)
+      name = is_wan ? NoSuchMember(node) : fetched.ok() ? FindAgentNode(catalog, node) : fetched;
+    const absl::Status status =
+        name.ok() && !is_wan ? CheckAgentIsGone(catalog, *name, member) : name.status();
+    if (name.ok() && !status.ok() && MonotonicTime::Now() < deadline) {
+      LoopMailbox::Post(to_http, retry);
+      return;
+    }
+    if (!status.ok()) return answer(http::TextResponse(500, std::string(status.message())));
     pool->Run([&](gossip::Serf& serf, MonotonicTime now) { serf.ForceLeave(*name, prune, now); });
     answer(http::EmptyResponse(200));
   };
-  LoopMailbox::Post(
-      agent.to_gossip, [pool, node, remove, &catalog = api.context().catalog,
-                        mailbox = agent.to_gossip, is_wan = WantsWan(exchange->request())] {
-        if (pool->serf().members().contains(node)) return remove(node);
-        if (is_wan) return remove(NoSuchMember(node));
-        // An agent does not learn of the members that failed before its start.
-        catalog.Fetch({registry::Topic::WholeNode(registry::LowerCase(node))},
-                      [&catalog, mailbox, node, remove](const absl::Status& fetched) {
-                        LoopMailbox::Post(mailbox, [&catalog, node, remove, fetched] {
-                          remove(fetched.ok() ? FindAgentNode(catalog, node) : fetched);
-                        });
-                      });
-      });
+  LoopMailbox::Post(agent.to_gossip, [=, &catalog, to_gossip = agent.to_gossip] {
+    if (is_wan || (!catalog.has_leader() && pool->serf().members().contains(node)))
+      return remove(absl::OkStatus());
+    catalog.Fetch({registry::Topic::WholeNode(registry::LowerCase(node))},
+                  [to_gossip, remove](const absl::Status& fetched) {
+                    LoopMailbox::Post(to_gossip, [remove, fetched] { remove(fetched); });
+                  });
+  });
+}
+
+void AnswerForceLeave(http::Api& api, const AgentApi& agent, const Shared& exchange,
+                      const std::string& node) {
+  // The catalog shows within this time that an agent has stopped.
+  constexpr absl::Duration kNoticedWithin = absl::Milliseconds(4500);
+  TryForceLeave(api, agent, exchange, node,
+                MonotonicTime::Now() + kNoticedWithin * TimeoutFactor());
 }
 
 }  // namespace

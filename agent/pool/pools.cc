@@ -13,7 +13,9 @@
 #include "base/fault.h"
 #include "base/go_duration.h"
 #include "base/log.h"
+#include "base/random.h"
 #include "base/status_macros.h"
+#include "base/text.h"
 #include "base/thread_priority.h"
 #include "base/times.h"
 #include "base/version.h"
@@ -119,6 +121,16 @@ bool IsOfWanPool(const std::string& name, uint16_t port, const Tags& tags) {
 
 }  // namespace
 
+std::vector<uint64_t> KeyFingerprints(const Config& config) {
+  if (config.ports.serf_lan <= 0) return {};
+  const GossipConfig& settings = config.gossip;
+  std::vector<uint64_t> keys = {
+      StableHash(gossip::DigestOfKey(gossip::ParseKey(settings.encrypt).value_or("")))};
+  if (!settings.verify_incoming || !settings.verify_outgoing)
+    keys.push_back(StableHash(gossip::DigestOfKey("")));
+  return keys;
+}
+
 PoolOptions MakeLanOptions(const Config& config, const std::string& node_id) {
   PoolOptions options = MakeOptions(config, config.gossip.lan, "lan", "local");
   const auto port = static_cast<uint16_t>(config.ports.serf_lan);
@@ -196,6 +208,8 @@ absl::Status Pools::StartPools(const Config& config, const std::string& node_id,
   on_servers_ = events.servers;
   is_leader_ = events.is_leader;
   is_server_ = config.server;
+  // Without `encrypt`, the keyring file decides whether the pool is encrypted.
+  if (!config.gossip.encrypt.empty()) configured_keys_ = KeyFingerprints(config);
   mailbox_ = std::make_shared<LoopMailbox>(*loop_);
   const auto complete = [id = events.cluster_id()](PoolOptions options,
                                                    const std::function<bool()>& wants_join) {
@@ -243,6 +257,9 @@ absl::Status Pools::StartPools(const Config& config, const std::string& node_id,
                                  loop_->Post([this] {
                                    TellServers();
                                    Flood();
+                                   if (!is_server_ && publish_timer_ != nullptr &&
+                                       !lan_->was_address_confirmed())
+                                     TestAddress(/*at_servers=*/true, /*also_tcp=*/false);
                                  });
                                }
                              },
@@ -264,11 +281,15 @@ absl::Status Pools::StartPools(const Config& config, const std::string& node_id,
         RepairKeys(*wan_, std::exchange(joined_wan_, {}), is_leader_(), mailbox_);
       TellWanComplete();
       WatchNamesakes();
+      TellKeys(events);
+      CheckAddress(events);
       ReportFault(FaultKind::kJoinedOtherCluster,
                   CheckNoOtherClusterJoined(lan_->serf().members(), events.cluster_id()));
     });
     Publish();
     TellServers();
+    TellKeys(events);
+    CheckAddress(events);
     if (wan_ == nullptr) return;
     flood_timer_ = std::make_unique<LoopTimer>(loop_->uv());
     Flood();
@@ -377,6 +398,63 @@ void Pools::TellServers() {
     }
   }
   on_servers_(servers);
+}
+
+void Pools::TellKeys(const Events& events) {
+  const gossip::Keyring& keyring = lan_->keyring();
+  if (keyring.empty()) return;
+  std::vector<uint64_t> keys = configured_keys_;
+  for (const std::string& key : keyring.keys())
+    keys.push_back(StableHash(gossip::DigestOfKey(key)));
+  for (const std::string& digest : keyring.removed()) keys.push_back(StableHash(digest));
+  if (std::exchange(told_keys_, keys) != keys) events.keys(keys);
+}
+
+void Pools::CheckAddress(const Events& events) {
+  const gossip::Serf& serf = lan_->serf();
+  const uint64_t received = serf.swim().counters().messages_received + lan_->counters().streams_in;
+  const bool has_received = std::exchange(received_, received) != received;
+  receiving_rounds_ = has_received ? receiving_rounds_ + 1 : 0;
+  // A server that the leader does not reach has no leader, and so reports no contact.
+  if (is_server_ || serf.leaving()) return;
+  const bool was_confirmed = lan_->was_address_confirmed();
+  const bool was_unreachable = address_check_.is_unreachable();
+  const auto stays = [](const auto& each) {
+    return each.second.status != gossip::MemberStatus::kLeft;
+  };
+  const bool is_silent =
+      address_check_.Next({.has_received = has_received,
+                           .was_confirmed = was_confirmed,
+                           .has_server = events.has_server(),
+                           .has_third_member = std::ranges::count_if(serf.members(), stays) > 2,
+                           .has_other_key = lan_->has_met_other_key()});
+  if (is_silent || !was_confirmed) TestAddress(/*at_servers=*/true, /*also_tcp=*/is_silent);
+  if (is_silent) TestAddress(/*at_servers=*/false, /*also_tcp=*/false);
+  if (address_check_.is_unreachable() == was_unreachable) return;
+  events.unreachable(!was_unreachable);
+  ReportFault(FaultKind::kAddressUnreachable,
+              was_unreachable ? absl::OkStatus()
+                              : absl::UnavailableError(absl::StrCat(
+                                    "nothing arrives at its advertised address, ",
+                                    serf.self().address.ToString(),
+                                    ", although it reaches a server. Check advertise_addr, and the "
+                                    "firewall for ports.serf_lan (TCP and UDP)")));
+}
+
+void Pools::TestAddress(bool at_servers, bool also_tcp) {
+  constexpr size_t kMembersPinged = 3;
+  lan_->Run([&](gossip::Serf& serf, MonotonicTime) {
+    std::vector<const Member*> members;
+    for (const auto& [name, member] : serf.members()) {
+      if (name != node_name_ && member.status != gossip::MemberStatus::kLeft &&
+          IsServer(member) == at_servers)
+        members.push_back(&member);
+    }
+    for (size_t i = 0; i < std::min(members.size(), kMembersPinged); ++i) {
+      std::swap(members[i], members[i + SecureRandomU64() % (members.size() - i)]);
+      serf.TestAddress(*members[i], also_tcp);
+    }
+  });
 }
 
 void Pools::TellDistances() const {

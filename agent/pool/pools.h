@@ -2,6 +2,7 @@
 // servers of all datacenters. Owns the thread `gossip`.
 #pragma once
 
+#include <atomic>
 #include <functional>
 #include <map>
 #include <memory>
@@ -12,6 +13,7 @@
 #include "absl/status/status.h"
 #include "absl/status/statusor.h"
 #include "agent/metrics/gossip_metrics.h"
+#include "agent/pool/address_check.h"
 #include "agent/pool/wan_watch.h"
 #include "base/loop.h"
 #include "base/loop_mailbox.h"
@@ -28,6 +30,9 @@ using http::Coordinates;
 // How the pool is set up for this agent.
 gossip::PoolOptions MakeLanOptions(const Config& config, const std::string& node_id);
 gossip::PoolOptions MakeWanOptions(const Config& config, const std::string& node_id);
+
+// Of the gossip keys that the agent has or has had, as in FollowRequest. Empty without gossip.
+std::vector<uint64_t> KeyFingerprints(const Config& config);
 
 // A server of the datacenter as the pool knows it.
 struct PoolServer {
@@ -59,6 +64,12 @@ class Pools {
     // On the thread `gossip`: as in PoolEvents, and whether retry_join is to be resolved again.
     decltype(gossip::PoolEvents::joined) joined = nullptr, wan_joined = nullptr;
     std::function<bool()> wants_join = [] { return false; }, wants_wan_join = [] { return false; };
+    // On the thread `gossip`, after each change: KeyFingerprints, with those of the LAN keyring.
+    std::function<void(const std::vector<uint64_t>&)> keys = [](const std::vector<uint64_t>&) {};
+    // Of a client agent, on the thread `gossip`: AddressCheck's input, and each change of its
+    // result.
+    std::function<bool()> has_server = [] { return false; };
+    std::function<void(bool)> unreachable = [](bool) {};
     // The agent cannot go on; in words for the operator.
     std::function<void(const absl::Status&)> failed = [](const absl::Status&) {};
   };
@@ -85,6 +96,8 @@ class Pools {
   uint64_t coordinates_index() const;
   // What the pools counted, not more than a few seconds old.
   std::vector<PoolFigures> figures() const;
+  // Whether LAN gossip has been arriving for longer than an AddressCheck takes.
+  bool receives_steadily() const { return receiving_rounds_ > AddressCheck::kRoundsMax; }
   // Keeps the coordinate of a node that does not gossip; at most kOtherCoordinatesMax.
   void SetCoordinate(const std::string& node, const gossip::Coordinate& coordinate);
 
@@ -96,6 +109,10 @@ class Pools {
   void Publish();
   void TellServers();
   void TellDistances() const;
+  void TellKeys(const Events& events);
+  void CheckAddress(const Events& events);
+  // Pings a few random members that have not left.
+  void TestAddress(bool at_servers, bool also_tcp);
   std::shared_ptr<const Coordinates> ReadCoordinates() const ABSL_EXCLUSIVE_LOCKS_REQUIRED(mutex_);
   // Brings the servers of the LAN pool into the WAN pool.
   void Flood();
@@ -111,6 +128,10 @@ class Pools {
   bool flooding_ = false;
   absl::Duration flood_wait_;  // After a failure.
   NamesakeWatch namesakes_;
+  AddressCheck address_check_;
+  uint64_t received_ = 0;  // LAN messages and connections, at the last check.
+  std::atomic<int64_t> receiving_rounds_ = 0;
+  std::vector<uint64_t> configured_keys_, told_keys_;
   MonotonicTime started_ = MonotonicTime::InfinitePast();
   std::string datacenter_, node_name_;
   std::function<void(const std::vector<PoolServer>&)> on_servers_;

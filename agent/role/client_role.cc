@@ -23,6 +23,7 @@ absl::StatusOr<std::unique_ptr<Role>> ClientRole::Start(Loop& control, const Con
   LoadServersPolicy(config.data_dir, access);
   cluster::ReplicaOptions options = MakeReplicaOptions(config, role->tls());
   options.node_key = cluster::NodeKey(config.node_name, node_id, config.advertise_addr.ToString());
+  options.key_fingerprints = KeyFingerprints(config);
   options.dns = &role->dns_catalog();
   options.on_policy = [&access, data_dir = config.data_dir](acl::Policy policy) {
     TakeServersPolicy(policy, data_dir, access);
@@ -92,6 +93,9 @@ void ClientRole::Hear(Pools::Events& events) {
   events.joined = [this](const auto&... join) {
     replica_->OnJoin(FindJoinedServers(join..., server_port_));
   };
+  events.keys = [this](const auto& keys) { replica_->SetKeyFingerprints(keys); };
+  events.has_server = [this] { return replica_->replica_counters()->connected != 0; };
+  events.unreachable = [this](bool is_unreachable) { replica_->SetUnreachable(is_unreachable); };
   events.wants_join = [this] { return replica_->needs_names(); };
   events.cluster_id = [this] { return replica_->cluster_id(); };
 }

@@ -55,6 +55,7 @@ absl::StatusOr<std::unique_ptr<Role>> ServerRole::Start(Loop& control, const Con
   cluster::ServerCatalogOptions options = MakeServerCatalogOptions(config, node_id, role->tls());
   if (ExpectsOtherServers(config)) RETURN_IF_ERROR(cluster::SetUnusedClusterAside(options, clock));
   options.access = &access;
+  options.key_fingerprints = KeyFingerprints(config);
   options.dns = &role->dns_catalog();
   options.is_node_id_temporary = CurrentFaults().contains(FaultKind::kNodeIdUnknown);
   options.runs_without_data = !config.bootstrap || !config.dns.recursors.empty();
@@ -89,6 +90,7 @@ void ServerRole::Hear(Pools::Events& events) {
   events.wan_complete = [this](bool complete) { wan_paths_.SetComplete(complete); };
   if (!in_cluster_) return;
   events.servers = [this](const std::vector<PoolServer>& servers) { OnServers(servers); };
+  events.keys = [this](const auto& keys) { catalog_->SetKeyFingerprints(keys); };
   events.cluster_id = [this] { return catalog_->cluster_id(); };
   events.confirmed_unix_ms = [this] { return catalog_->confirmed_at(); };
   events.joined = [this](const auto&, gossip::JoinReason reason,
@@ -159,7 +161,8 @@ Subscription ServerRole::Begin(const Config& config, LocalAgent& local, Pools* g
             .read_members =
                 [gossip](auto done) { gossip->ReadMembers(*gossip->lan(), std::move(done)); },
             .is_leader = [this] { return catalog_->is_leader() && catalog_->sees_pool(); },
-            .contacts = [this] { return catalog_->contacts(); }},
+            .contacts = [this] { return catalog_->contacts(); },
+            .receives_gossip = [gossip] { return gossip->receives_steadily(); }},
         cluster::GossipCatalogOptions{.node_name = config.node_name,
                                       .datacenter = config.datacenter,
                                       .failed_kept = config.gossip.lan.reconnect_timeout});

@@ -60,6 +60,7 @@ class AgentDesk : private CatalogEvents {
   // As ServerCatalog has them. From any thread.
   Subscription ServeRemote(PartCache& remote);
   Subscription ServeHttp(HttpHandler handler);
+  void SetKeyFingerprints(const std::vector<uint64_t>& keys) { stream_.SetKeyFingerprints(keys); }
 
   // What happens to the catalog; on its thread.
   void SetClusterId(const std::string& cluster_id) { stream_.SetClusterId(cluster_id); }

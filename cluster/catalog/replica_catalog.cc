@@ -54,7 +54,9 @@ ReplicaCatalog::ReplicaCatalog(ReplicaOptions options, const Clock& clock)
                    offer_.servers = {link_.server()->address};
                    peer::v1::FollowRequest request = follower_.Begin();
                    request.set_pulses_only(options_.pulses_only);
-                   request.set_node_key(options_.node_key);
+                   request.set_node_key(ContactKey(options_.node_key, contact_));
+                   request.mutable_key_fingerprints()->Add(key_fingerprints_.begin(),
+                                                           key_fingerprints_.end());
                    request.set_refused_cluster_id(link_.clusters().refused());
                    return request;
                  },
@@ -430,6 +432,17 @@ void ReplicaCatalog::OnJoin(const JoinResult& join) {
 void ReplicaCatalog::OnMember(const ClusterChoice::Member& member) {
   loop_.Post(
       [this, member] { link_.clusters().OnMember(cluster_id(), member, MonotonicTime::Now()); });
+}
+
+void ReplicaCatalog::SetKeyFingerprints(const std::vector<uint64_t>& keys) {
+  loop_.Post([this, keys] { key_fingerprints_ = keys; });
+}
+
+void ReplicaCatalog::SetUnreachable(bool is_unreachable) {
+  loop_.Post([this, is_unreachable] {
+    contact_ = is_unreachable ? Contact::kUnreachable : Contact::kMember;
+    link_.Reopen();
+  });
 }
 
 Subscription ReplicaCatalog::OnCaughtUp(std::function<void()> listener) {

@@ -134,6 +134,7 @@ absl::Status ServerCatalog::MakeNode(const StoredServer& stored) {
   storage_.Attach(*node_, *transport_, *membership_, stored);
   admin_ = std::make_unique<ServerAdmin>(*loop_, *node_, *membership_, clock_);
   if (!options_.listen.empty()) desk_ = MakeDesk();
+  SetKeyFingerprints(options_.key_fingerprints);
   return absl::OkStatus();
 }
 
@@ -270,6 +271,9 @@ void ServerCatalog::Drain() {
       if (may.ok())
         may = claims_.Admit(*snapshot, clock_.Monotonic(), proposal.command, may_remove);
       if (!may.ok()) proposal.done(may);
+      if (may.ok() && proposal.author && desk_ != nullptr)
+        CorrectSerfHealth(
+            *snapshot, [this] { return desk_->Contacts(); }, proposal.command);
       if (may.ok() && is_own && storage_.has_started()) own_changes_.Add(proposal.command);
       return !may.ok();
     });

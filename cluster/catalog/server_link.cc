@@ -154,6 +154,13 @@ void ServerLink::Leave() {
   events_.on_lost();
 }
 
+void ServerLink::Reopen() {
+  if (stream_ == nullptr) return;
+  const std::string address = server_->address;
+  Leave();
+  Open(address);
+}
+
 void ServerLink::Fail(std::string_view why) {
   AddUnreached(why);
   choice_.OnFailed(server_->address, NowMs());

@@ -58,6 +58,8 @@ class ServerLink {
   void Tick(bool has_catalog);
   // Tries the cluster that ClusterChoice prefers to `cluster_id`, if there is one.
   void SeekPreferred(const std::string& cluster_id);
+  // Replaces the stream, if there is one, to send a new request.
+  void Reopen();
   // Ends the stream. Fail also avoids the server for a while.
   void Leave();
   void Fail(std::string_view why);

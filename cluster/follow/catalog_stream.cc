@@ -9,6 +9,7 @@
 #include "base/log.h"
 #include "cluster/compat/log_version.h"
 #include "cluster/follow/image_messages.h"
+#include "cluster/peer/contact.h"
 #include "cluster/raft/cluster_id.h"
 
 namespace pharos::cluster {
@@ -22,6 +23,7 @@ constexpr uint64_t kSearchesPerInterval = 16;
 // An agent that refuses a server tries it again more often than this.
 constexpr absl::Duration kRefusalReportedFor = absl::Seconds(30);
 constexpr uint64_t kHeartbeatLateMs = 500;
+constexpr int kKeyFingerprintsMax = 16;  // Of one follower.
 
 // A server gets at most 250 a second, up to 2,000 followers. Gossip takes longer still to declare a
 // member of such a pool failed.
@@ -122,6 +124,9 @@ absl::StatusOr<std::unique_ptr<CatalogStream::Follower>> CatalogStream::Follow(
   follower->resume_at_ = request.index();
   follower->connection_ = std::move(connection);
   follower->node_key_ = request.node_key();
+  const auto& keys = request.key_fingerprints();
+  follower->key_fingerprints_.assign(keys.begin(),
+                                     keys.begin() + std::min(keys.size(), kKeyFingerprintsMax));
   follower->heard_ms_ = now_ms_();
   if (request.pulses_only()) follower->phase_ = Follower::Phase::kPulses;
   const MutexLock lock(mutex_);
@@ -142,14 +147,23 @@ absl::StatusOr<std::unique_ptr<CatalogStream::Follower>> CatalogStream::Follow(
   return follower;
 }
 
+void CatalogStream::SetKeyFingerprints(const std::vector<uint64_t>& keys) {
+  const MutexLock lock(mutex_);
+  key_fingerprints_ = {keys.begin(), keys.end()};
+}
+
 std::vector<uint64_t> CatalogStream::Contacts() const {
   const MutexLock lock(mutex_);
   const uint64_t now_ms = now_ms_(),
                  silence_max_ms = HeartbeatMs(followers_.size()) + kHeartbeatLateMs;
   std::vector<uint64_t> keys;
   for (const Follower* const follower : followers_) {
-    if (follower->node_key_ != 0 && now_ms - follower->heard_ms_ <= silence_max_ms)
-      keys.push_back(follower->node_key_);
+    if (follower->node_key_ == 0 || now_ms - follower->heard_ms_ > silence_max_ms) continue;
+    bool has_key = key_fingerprints_.empty() || follower->key_fingerprints_.empty();
+    for (const uint64_t key : follower->key_fingerprints_)
+      has_key = has_key || key_fingerprints_.contains(key);
+    keys.push_back(has_key ? follower->node_key_
+                           : ContactKey(follower->node_key_, Contact::kWrongKey));
   }
   return keys;
 }

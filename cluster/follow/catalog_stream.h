@@ -76,6 +76,7 @@ class CatalogStream {
     uint64_t resume_at_ = 0;  // The index of the catalog that it came with; 0: none, or unusable.
     std::string connection_;
     uint64_t node_key_ = 0, heard_ms_ = 0;
+    std::vector<uint64_t> key_fingerprints_;
     uint64_t due_ms_ = 0;  // Changes and pulses wait until then.
     std::shared_ptr<StreamedImage> image_;
     size_t image_at_ = 0;
@@ -111,7 +112,9 @@ class CatalogStream {
   // milliseconds it is to be called again for those whose interval has not ended.
   std::optional<uint64_t> Wake();
 
-  // Any thread: the node keys of the followers whose heartbeat is not overdue.
+  // Any thread: the fingerprints of this server's gossip keys, as in FollowRequest.
+  void SetKeyFingerprints(const std::vector<uint64_t>& keys);
+  // Any thread: the contact keys of the followers whose heartbeat is not overdue.
   std::vector<uint64_t> Contacts() const;
 
   const CatalogStreamCounters& counters() const { return counters_; }
@@ -145,6 +148,7 @@ class CatalogStream {
   std::set<std::pair<std::string_view, Follower*>> by_connection_ ABSL_GUARDED_BY(mutex_);
   std::vector<std::function<void()>> woken_ ABSL_GUARDED_BY(mutex_);  // For Wake to call.
   uint64_t next_search_ms_ ABSL_GUARDED_BY(mutex_) = 0;
+  absl::flat_hash_set<uint64_t> key_fingerprints_ ABSL_GUARDED_BY(mutex_);
   SharedOctets pulse_ ABSL_GUARDED_BY(mutex_);
   uint64_t pulse_number_ ABSL_GUARDED_BY(mutex_) = 0;
   // The newest image, for all who need one while the ring has what follows it.

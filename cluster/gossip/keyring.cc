@@ -35,12 +35,6 @@ const uint8_t* Bytes(std::string_view text) {
   return reinterpret_cast<const uint8_t*>(text.data());
 }
 
-std::string DigestOfKey(std::string_view key) {
-  std::array<uint8_t, 32> digest{};
-  CHECK(EVP_Digest(key.data(), key.size(), digest.data(), nullptr, EVP_sha256(), nullptr) == 1);
-  return absl::BytesToHexString(std::string(AsText(digest)));
-}
-
 int Int(size_t octets) { return static_cast<int>(octets); }
 
 std::optional<std::string> DecryptWith(std::string_view key, Octets nonce, Octets cipher_text,
@@ -65,6 +59,12 @@ std::optional<std::string> DecryptWith(std::string_view key, Octets nonce, Octet
 }
 
 }  // namespace
+
+std::string DigestOfKey(std::string_view key) {
+  std::array<uint8_t, 32> digest{};
+  CHECK(EVP_Digest(key.data(), key.size(), digest.data(), nullptr, EVP_sha256(), nullptr) == 1);
+  return absl::BytesToHexString(std::string(AsText(digest)));
+}
 
 absl::StatusOr<std::string> ParseKey(std::string_view base64) {
   std::string key;

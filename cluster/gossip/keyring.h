@@ -28,6 +28,8 @@ inline constexpr size_t kRemovedKeysMax = 256;
 // 16, 24 or 32 octets; the message does not show the key.
 absl::StatusOr<std::string> ParseKey(std::string_view base64);
 std::string FormatKey(std::string_view key);
+// SHA-256, in hexadecimal.
+std::string DigestOfKey(std::string_view key);
 
 // Distinct keys in order; the first, primary one encrypts, all decrypt. One thread.
 class Keyring {

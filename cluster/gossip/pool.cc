@@ -527,7 +527,15 @@ void Pool::FlushSnapshot() {
   if (!serf_->leaving()) {
     snapshot_->SetClocks(serf_->clock(), serf_->event_clock(), serf_->query_clock());
   }
+  if (serf_->swim().is_address_confirmed())
+    snapshot_->SetConfirmedAddress(serf_->self().address.ToString());
   snapshot_->Flush();
+}
+
+bool Pool::was_address_confirmed() const {
+  return serf_->swim().is_address_confirmed() ||
+         (snapshot_ != nullptr &&
+          snapshot_->memory().confirmed_address == serf_->self().address.ToString());
 }
 
 void Pool::Run(const std::function<void(Serf& serf, MonotonicTime now)>& work) {

@@ -124,6 +124,10 @@ class Pool {
   const PoolCounters& counters() const { return counters_; }
   // Why nobody of retry_join was joined last; empty once somebody was.
   const std::string& join_error() const { return join_error_; }
+  // As Swim::is_address_confirmed, but also before a restart with the same address.
+  bool was_address_confirmed() const;
+  // Whether a response could recently not be decrypted.
+  bool has_met_other_key() const { return !other_keys_.empty(); }
   // Whether somebody is known who may be in the pool, and nobody was joined yet.
   bool seeks_others() const;
   // Tries those of retry_join at once, if nobody else is in the pool or it lacks members.

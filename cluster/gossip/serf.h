@@ -166,6 +166,10 @@ class Serf final : public SwimDelegate {
   // Takes a failed member for one that left; `prune` forgets it at once. Tells the others,
   // also if it is no member here.
   void ForceLeave(const std::string& name, bool prune, MonotonicTime now);
+  // As Swim::TestAddress.
+  void TestAddress(const Member& member, bool also_tcp) {
+    swim_->TestAddress(member.name, member.address, also_tcp);
+  }
   // InvalidArgument if it is too long.
   absl::Status FireEvent(const std::string& name, const std::string& payload, bool coalesce,
                          MonotonicTime now);

@@ -40,6 +40,8 @@ void ReadLine(std::string_view line, bool rejoin_after_leave, PoolMemory& memory
     ReadClock(*event_clock, memory.event_clock);
   } else if (const auto query_clock = Behind(line, "query-clock: ")) {
     ReadClock(*query_clock, memory.query_clock);
+  } else if (const auto address = Behind(line, "confirmed-address: ")) {
+    memory.confirmed_address = *address;
   } else if (line == "leave" && !rejoin_after_leave) {
     memory = {};
   }
@@ -94,6 +96,10 @@ void SnapshotFile::SetClocks(LamportTime clock, LamportTime event_clock, Lamport
   is_changed_ |= std::exchange(memory_.query_clock, query_clock) != query_clock;
 }
 
+void SnapshotFile::SetConfirmedAddress(const std::string& address) {
+  is_changed_ |= std::exchange(memory_.confirmed_address, address) != address;
+}
+
 void SnapshotFile::SetLeft() { has_left_ = is_changed_ = true; }
 
 void SnapshotFile::Flush() {
@@ -106,6 +112,9 @@ void SnapshotFile::Flush() {
   }
   absl::StrAppend(&text, "clock: ", memory_.clock, "\nevent-clock: ", memory_.event_clock,
                   "\nquery-clock: ", memory_.query_clock, "\n", has_left_ ? "leave\n" : "");
+  // After "leave", which clears all that comes before it. Older versions skip the line.
+  if (!memory_.confirmed_address.empty())
+    absl::StrAppend(&text, "confirmed-address: ", memory_.confirmed_address, "\n");
   StoreLater(file_, std::move(text), {FaultKind::kMembersNotSaved, file_.path()});
 }
 

@@ -15,6 +15,7 @@ namespace pharos::gossip {
 struct PoolMemory {
   std::map<std::string, std::string> alive;  // Names and addresses with ports.
   LamportTime clock = 0, event_clock = 0, query_clock = 0;
+  std::string confirmed_address;  // Of this node, as in Swim::is_address_confirmed.
 };
 
 // Lines of others and what is malformed are passed over. `rejoin_after_leave`: what was known
@@ -37,6 +38,7 @@ class SnapshotFile {
   void SetAlive(const std::string& name, const std::string& address);
   void SetGone(const std::string& name);
   void SetClocks(LamportTime clock, LamportTime event_clock, LamportTime query_clock);
+  void SetConfirmedAddress(const std::string& address);
   // This node leaves on purpose: who was alive is forgotten.
   void SetLeft();
   // Has the DiskWriter store what was set since the last time.

@@ -181,6 +181,9 @@ class Swim {
   // Exchanges state with a node, which joins its pool; delegate.OnExchanged tells of the end.
   // With a `name`, only if that node still has the address: another might be of another cluster.
   uint64_t Join(const SocketAddress& address, MonotonicTime now, const std::string& name = "");
+  // Asks any node, even a dead one, for an ack at this node's advertised address. The ping carries
+  // no news, and its outcome changes no node's state. `also_tcp` shows whether the keys differ.
+  void TestAddress(const std::string& name, const SocketAddress& address, bool also_tcp);
   // New metadata of this node.
   void SetMeta(std::string meta, MonotonicTime now);
   // Says that this node leaves; it does not come back. The id is of BroadcastQueue.
@@ -198,6 +201,8 @@ class Swim {
   bool is_copy() const { return former_place_ && former_place_->taken; }
   // Whether another node has probed this one, and so has accepted its name and address.
   bool is_in_pool() const { return is_in_pool_; }
+  // Whether an ack for TestAddress has arrived.
+  bool is_address_confirmed() const { return is_address_confirmed_; }
   const SwimNode& self() const { return *self_; }
   const SwimNode* Find(std::string_view name) const;
   // Alive, suspected, and dead ones that are not yet forgotten.
@@ -221,6 +226,8 @@ class Swim {
   uint64_t broadcasts_dropped() const { return broadcasts_.dropped(); }
 
  private:
+  static constexpr uint32_t kAddressTestSequence = UINT32_MAX;
+
   struct Probe {
     uint32_t sequence = 0;
     std::string node;
@@ -349,7 +356,7 @@ class Swim {
     bool taken = false;  // Somebody answered: this node is a copy of that one.
   };
   std::optional<FormerPlace> former_place_;
-  bool is_in_pool_ = false;
+  bool is_in_pool_ = false, is_address_confirmed_ = false;
   bool is_name_taken_ = false;  // By a node with another ID, at some time since the start.
   DeadlineQueue<uint32_t, Relay> relays_;  // By our own sequence number.
   uint64_t next_dial_ = 1;

@@ -102,6 +102,17 @@ void Swim::FailProbe(MonotonicTime now) {
       {.incarnation = found->second->incarnation, .node = probe.node, .from = options_.name}, now);
 }
 
+void Swim::TestAddress(const std::string& name, const SocketAddress& address, bool also_tcp) {
+  // Without the source's name, since a node joins the pool of an unknown source.
+  const std::string ping =
+      EncodeMessage(MessageType::kPing, Ping{.sequence = kAddressTestSequence,
+                                             .node = name,
+                                             .source_address = PackAddress(options_.address.ip),
+                                             .source_port = options_.address.port});
+  Send(address, {ping}, false);
+  if (also_tcp) AddDial(DialKind::kPing, address, ping, options_.profile.tcp_timeout);
+}
+
 void Swim::EndProbe(int health_delta) {
   AddHealth(health_delta);
   probe_.reset();

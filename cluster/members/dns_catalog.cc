@@ -35,7 +35,7 @@ std::vector<std::string> DnsCatalog::FindMisjudged(const registry::Snapshot& cat
     const registry::NodeEntry* const entry = catalog.FindNode(name);
     const registry::HealthCheck* const check = entry == nullptr ? nullptr : FindSerfHealth(*entry);
     if (check != nullptr && check->status == registry::Health::kCritical &&
-        entry->node->address == address)
+        entry->node->address == address && check->output.get() != kUnreachableOutput)
       names.push_back(entry->node->name);
   };
   add_if_failed(lower_name_, address_);

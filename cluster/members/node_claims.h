@@ -40,6 +40,16 @@ inline constexpr const char* kFailedOutput = "Agent not live or unreachable";
 inline constexpr const char* kUnknownOutput =
     "Agent not in the gossip pool of the servers: it is down, or cannot join because of its gossip "
     "key (encrypt), gossip port (serf_lan, TCP and UDP) or node name; check its log";
+// Of a failed node, for as long as its agent talks to a server.
+inline constexpr const char* kUnreachableOutput =
+    "Agent is running, but nobody reaches its advertised address any more; check advertise_addr "
+    "and the firewall";
+inline constexpr const char* kWrongKeyOutput =
+    "Agent is running, but does not have the gossip key of this cluster; check encrypt and "
+    "retry_join";
+inline bool SaysAgentIsRunning(const registry::HealthCheck& check) {
+  return check.output.get() == kUnreachableOutput || check.output.get() == kWrongKeyOutput;
+}
 
 // The check of the node itself by which the pool judges it; null where it has none, as nodes have
 // that were registered by hand.

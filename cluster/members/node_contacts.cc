@@ -1,16 +1,43 @@
 #include "cluster/members/node_contacts.h"
 
+#include <algorithm>
+#include <optional>
 #include <utility>
 
 #include "absl/strings/str_format.h"
 #include "base/text.h"
 #include "cluster/gossip/serf.h"
+#include "cluster/members/node_claims.h"
+#include "cluster/peer/contact.h"
 #include "registry/records.h"
 
 namespace pharos::cluster {
 
 uint64_t NodeKey(std::string_view name, std::string_view id, std::string_view address) {
   return StableHash(registry::LowerCase(absl::StrFormat("%s %s %s", id, address, name)));
+}
+
+void CorrectSerfHealth(const registry::Snapshot& catalog,
+                       const std::function<std::vector<uint64_t>()>& contact_keys,
+                       catalog::v1::Command& command) {
+  if (command.has_batch()) {
+    for (catalog::v1::Command& each : *command.mutable_batch()->mutable_commands())
+      CorrectSerfHealth(catalog, contact_keys, each);
+  }
+  if (!command.has_register_()) return;
+  const catalog::v1::Node& node = command.register_().node();
+  for (catalog::v1::HealthCheck& check : *command.mutable_register_()->mutable_checks()) {
+    if (check.id() != kSerfHealth) continue;
+    const registry::NodeEntry* const entry = catalog.FindNode(registry::LowerCase(node.name()));
+    const registry::HealthCheck* const before = entry == nullptr ? nullptr : FindSerfHealth(*entry);
+    if (before != nullptr && before->status == registry::Health::kPassing) return;
+    const std::optional<Contact> contact = FindContact(
+        NodeKey(node.name(), node.id(), node.address()),
+        [keys = contact_keys()](uint64_t key) { return std::ranges::count(keys, key) > 0; });
+    if (!contact || contact == Contact::kMember) return;
+    check.set_status(catalog::v1::HEALTH_STATUS_CRITICAL);
+    check.set_output(contact == Contact::kWrongKey ? kWrongKeyOutput : kUnreachableOutput);
+  }
 }
 
 bool NodeContacts::TakeReportTurn(uint64_t leader, MonotonicTime now) {

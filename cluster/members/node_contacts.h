@@ -3,28 +3,37 @@
 #pragma once
 
 #include <cstdint>
+#include <functional>
 #include <map>
 #include <memory>
 #include <string>
 #include <string_view>
+#include <vector>
 
 #include "absl/container/flat_hash_map.h"
 #include "absl/container/flat_hash_set.h"
 #include "base/mutex.h"
 #include "base/times.h"
 #include "proto/peer.pb.h"
+#include "registry/snapshot.h"
 
 namespace pharos::cluster {
 
 // A machine that shares only some of the three with a node does not keep that node alive.
 uint64_t NodeKey(std::string_view name, std::string_view id, std::string_view address);
 
+// An agent registers its node as alive. This makes that check critical if `contact_keys` show that
+// the agent is unreachable or has the wrong key, unless the node is alive already.
+void CorrectSerfHealth(const registry::Snapshot& catalog,
+                       const std::function<std::vector<uint64_t>()>& contact_keys,
+                       catalog::v1::Command& command);
+
 struct Contacts {
   using ServerIds = std::map<std::string, std::string>;  // Node IDs, by lower-case name.
 
-  absl::flat_hash_set<uint64_t> nodes;
-  ServerIds servers;         // The members of Raft.
-  bool is_complete = false;  // The other servers have had time to report to this leader.
+  absl::flat_hash_set<uint64_t> nodes;  // By ContactKey.
+  ServerIds servers;                    // The members of Raft.
+  bool is_complete = false;             // The other servers have had time to report to this leader.
 };
 
 // On the raft thread, except for contacts().

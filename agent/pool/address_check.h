@@ -1,0 +1,36 @@
+// Finds out whether a client agent's advertised address has become unreachable
+// (docs/decisions/0059-when-a-node-is-alive.md). It does no I/O, and counts rounds instead of time,
+// so that a pause of the process proves nothing.
+#pragma once
+
+#include <algorithm>
+
+namespace pharos::agent {
+
+class AddressCheck {
+ public:
+  // The rounds of unanswered pings after which the address is unreachable.
+  static constexpr int kRoundsMax = 4;
+
+  struct Round {
+    bool has_received = false;      // Any gossip, since the last round.
+    bool was_confirmed = false;     // A server has reached this address at some time.
+    bool has_server = false;        // The agent follows one now, so its network is up.
+    bool has_third_member = false;  // Otherwise the fault may as well be the server's.
+    bool has_other_key = false;     // Which would explain the silence.
+  };
+
+  // Returns whether members are to be pinged in this round.
+  bool Next(const Round& round) {
+    const bool is_explained = round.has_received || !round.was_confirmed || round.has_other_key;
+    const bool can_tell = is_unreachable() || (round.has_server && round.has_third_member);
+    silent_rounds_ = is_explained || !can_tell ? 0 : std::min(silent_rounds_, kRoundsMax) + 1;
+    return silent_rounds_ > 0;
+  }
+  bool is_unreachable() const { return silent_rounds_ > kRoundsMax; }
+
+ private:
+  int silent_rounds_ = 0;
+};
+
+}  // namespace pharos::agent

@@ -1,0 +1,31 @@
+// What it means that a node talks to a server (docs/decisions/0059-when-a-node-is-alive.md).
+#pragma once
+
+#include <cstdint>
+#include <initializer_list>
+#include <optional>
+
+namespace pharos::cluster {
+
+enum class Contact : uint8_t {
+  kMember = 0,
+  kUnreachable = 1,  // The agent has found that nobody reaches its advertised address.
+  kWrongKey = 2,     // It has no gossip key that the server has or has had.
+};
+
+// What FollowRequest and ContactReport carry for a NodeKey. A server of 0.5.0 passes any value on,
+// and as the leader recognizes only a member's.
+inline uint64_t ContactKey(uint64_t node_key, Contact contact) {
+  return node_key + static_cast<uint64_t>(contact);
+}
+
+// `has` tells whether a ContactKey is reported. Nothing if the node talks to no server.
+template <typename Has>
+std::optional<Contact> FindContact(uint64_t node_key, Has has) {
+  for (const Contact contact : {Contact::kMember, Contact::kUnreachable, Contact::kWrongKey}) {
+    if (has(ContactKey(node_key, contact))) return contact;
+  }
+  return std::nullopt;
+}
+
+}  // namespace pharos::cluster
