@@ -35,7 +35,7 @@ struct AccessOptions {
   Down down = Down::kAsKnown;
   std::string datacenter;
   std::string node_name;         // This agent's.
-  bool follows_servers = false;  // It is a client agent: the servers' policy counts, too.
+  bool follows_servers = false;  // The other servers' policy may count, too.
   bool is_secondary = false;     // Its datacenter replicates the ACLs of another.
 };
 
@@ -67,7 +67,7 @@ class AccessControl {
   bool enabled() const { return policy() != Policy::kOff; }
   // Whether ACLs are on, or can come on while the agent runs.
   bool may_be_enabled() const { return options_.enabled || options_.follows_servers; }
-  // Unset until a server has said it, and on servers.
+  // Unset until a server has said it. On a server, it is the inherited one.
   std::optional<Policy> servers_policy() const;
   // Returns when all listeners have taken it.
   void SetServersPolicy(Policy policy);

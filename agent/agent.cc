@@ -105,7 +105,7 @@ absl::Status Agent::StartParts(HandedSockets* sockets, const Opened& opened) {
   // In the pool or the catalog, a substitute for an unreadable ID would replace the real one.
   node_id_ = CurrentFaults().contains(FaultKind::kNodeIdUnknown) ? "" : own_id;
   acl::AccessOptions access = MakeAccessOptions(config);
-  access.follows_servers = IsClient(config);
+  access.follows_servers = MayJoinCluster(config);
   access_ = std::make_unique<acl::AccessControl>(std::move(access));
   TakeOwnTokens(config, *access_);
   const auto while_starting_or_stopping = [](const acl::State&) { return false; };

@@ -160,7 +160,7 @@ std::span<const FaultType> FaultTypes() {
        "This server applies its cluster's ACLs instead of its own settings",
        {"acl-settings", "Its requests, registrations and DNS answers need tokens.",
         "grep -rn acl {config}  # use the acl block of the other servers"}},
-      {kAclsNotEnforced,
+      {kAclSettingsDiffer,
        "agent.server",
        kWarning,
        "The servers' ACL settings differ",

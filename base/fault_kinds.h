@@ -54,7 +54,7 @@ enum class FaultKind : uint8_t {
   kJoinedOtherCluster,
   kPeersFileIgnored,
   kAclsInherited,
-  kAclsNotEnforced,
+  kAclSettingsDiffer,
   kOtherWanCluster,
   kSharedDatacenterName,
   kAclReplication,

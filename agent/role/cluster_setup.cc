@@ -185,6 +185,12 @@ cluster::ServerCatalogOptions MakeServerCatalogOptions(const Config& config,
   return options;
 }
 
+bool MayJoinCluster(const Config& config) {
+  if (!config.server) return IsClient(config);
+  return config.ports.server > 0 &&
+         (config.data_dir.empty() ? config.ports.serf_lan > 0 : !config.bootstrap);
+}
+
 bool IsGone(const gossip::MemberEvent& event) {
   using Kind = gossip::MemberEvent::Kind;
   return event.kind == Kind::kLeave || event.kind == Kind::kReap;

@@ -41,4 +41,7 @@ std::string JoinAddress(const std::string& given, const Ports& ports);
 cluster::JoinResult FindJoinedServers(const gossip::Serf& serf, gossip::JoinReason reason,
                                       const gossip::JoinedAddresses& addresses, int server_port);
 
+// Whether the agent can come to serve the data of a cluster that others have started.
+bool MayJoinCluster(const Config& config);
+
 }  // namespace pharos::agent

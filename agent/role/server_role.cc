@@ -5,6 +5,7 @@
 
 #include "absl/strings/numbers.h"
 #include "agent/role/cluster_setup.h"
+#include "agent/tokens/servers_policy.h"
 #include "base/fault.h"
 #include "base/log.h"
 #include "base/status_macros.h"
@@ -22,7 +23,8 @@ bool LetsInByAddress(const Config& config) {
   const ClusterConfig& peers = config.cluster;
   const bool shows_certificates =
       peers.verify_incoming && !peers.tls.cert_file.empty() && !peers.tls.key_file.empty();
-  return config.acl.enabled && config.acl.deny && config.ports.serf_lan > 0 && !shows_certificates;
+  const bool may_deny = (config.acl.enabled && config.acl.deny) || MayJoinCluster(config);
+  return may_deny && config.ports.serf_lan > 0 && !shows_certificates;
 }
 
 bool ExpectsOtherServers(const Config& config) {
@@ -50,11 +52,17 @@ ServerRole::ServerRole(const Config& config, std::string node_id, const Clock& c
 absl::StatusOr<std::unique_ptr<Role>> ServerRole::Start(Loop& control, const Config& config,
                                                         const std::string& node_id,
                                                         const Clock& clock,
-                                                        const acl::AccessControl& access) {
+                                                        acl::AccessControl& access) {
   std::unique_ptr<ServerRole> role(new ServerRole(config, node_id, clock, access));
   cluster::ServerCatalogOptions options = MakeServerCatalogOptions(config, node_id, role->tls());
   if (ExpectsOtherServers(config)) RETURN_IF_ERROR(cluster::SetUnusedClusterAside(options, clock));
   options.access = &access;
+  if (MayJoinCluster(config)) {
+    LoadServersPolicy(config.data_dir, access);
+    options.inherit_policy = [&access, data_dir = config.data_dir](acl::Policy policy) {
+      TakeServersPolicy(policy, data_dir, access);
+    };
+  }
   options.key_fingerprints = KeyFingerprints(config);
   options.dns = &role->dns_catalog();
   options.is_node_id_temporary = CurrentFaults().contains(FaultKind::kNodeIdUnknown);
@@ -62,7 +70,7 @@ absl::StatusOr<std::unique_ptr<Role>> ServerRole::Start(Loop& control, const Con
   if (LetsInByAddress(config)) {
     role->members_.Set("self", config.advertise_addr);
     options.admits = [role = role.get()](const IpAddress& address) {
-      return role->members_.Has(address);
+      return role->access_.policy() != acl::Policy::kDeny || role->members_.Has(address);
     };
   }
   ASSIGN_OR_RETURN(role->catalog_, cluster::ServerCatalog::Start(std::move(options), clock));

@@ -18,7 +18,7 @@ class ServerRole : public Role {
  public:
   static absl::StatusOr<std::unique_ptr<Role>> Start(Loop& control, const Config& config,
                                                      const std::string& node_id, const Clock& clock,
-                                                     const acl::AccessControl& access);
+                                                     acl::AccessControl& access);
 
   cluster::CatalogAccess& catalog() override { return *catalog_; }
   cluster::PartCache& remote() override { return *remote_; }

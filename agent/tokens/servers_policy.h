@@ -1,4 +1,4 @@
-// A client agent's memory of its servers' ACL policy, in `acl-policy` of the data directory. The
+// An agent's memory of its servers' ACL policy, in `acl-policy` of the data directory. The
 // stored copy of the catalog is served before any server is reached, and the policy has to hold
 // then.
 #pragma once

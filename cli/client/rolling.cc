@@ -143,7 +143,7 @@ absl::Status CheckSafeToStop(const json& state, const std::string& node) {
       is_working = works;
     } else if (works) {
       ++remaining;
-    } else {
+    } else if (server.value("NodeType", "") != "read-replica") {
       waited_for.push_back(name);
     }
   }

@@ -39,7 +39,7 @@ class AgentDesk : private CatalogEvents {
     // Whether disks are why it is stale, so that another server is unlikely to do better. Any
     // thread.
     std::function<bool()> is_held_up_by_disks;
-    acl::Policy policy = acl::Policy::kOff;
+    std::function<acl::Policy()> policy;  // Any thread.
     // Makes an image of the catalog without secrets, and calls back on any thread.
     std::function<void(CatalogStream::ImageDone)> make_image;
     // Calls back on any thread with the index that a read in this mode has to see.
@@ -54,6 +54,8 @@ class AgentDesk : private CatalogEvents {
   std::unique_ptr<grpc::Service> MakeService() {
     return MakeCatalogService(stream_, *this, calls_, server_.datacenter, server_.policy);
   }
+  // A stream tells the policy only at its start, so the client agents must open new ones.
+  void OnPolicyChanged() { calls_.End(OpenCalls::Kind::kCatalogStream); }
   // As OpenCalls::Drain. Not from the catalog's thread.
   void SendAgentsAway(MonotonicTime deadline) { calls_.Drain(deadline); }
 

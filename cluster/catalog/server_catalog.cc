@@ -8,6 +8,7 @@
 #include <utility>
 
 #include "base/check.h"
+#include "base/fault.h"
 #include "base/log.h"
 #include "base/random.h"
 #include "base/status_macros.h"
@@ -155,7 +156,10 @@ std::unique_ptr<AgentDesk> ServerCatalog::MakeDesk() {
       .catalog = *this,
       .freshness = freshness(),
       .is_held_up_by_disks = [this] { return is_blocked_.load(std::memory_order_relaxed); },
-      .policy = options_.access == nullptr ? acl::Policy::kOff : options_.access->policy(),
+      .policy =
+          [access = options_.access] {
+            return access == nullptr ? acl::Policy::kOff : access->policy();
+          },
       .make_image = [this](CatalogStream::ImageDone done) { admin_->TakeImage(std::move(done)); },
       .read_index =
           [this](ReadMode mode, const std::function<void(absl::StatusOr<uint64_t>)>& done) {
@@ -291,6 +295,7 @@ void ServerCatalog::Drain() {
 
 void ServerCatalog::Settle() {
   if (node_ == nullptr) return;
+  if (is_joining_ || !node_->engine().has_configuration()) UpdateInheritedAcls();
   // The agent proposes its own changes again when it is told that the catalog is the leader's.
   const bool discards = IsLed() && own_changes_.Discard(node_->state_machine());
   node_->Settle();
@@ -415,6 +420,34 @@ void ServerCatalog::ReportContacts() {
   contacts_.Update(std::move(servers), MonotonicTime::Now());
 }
 
+void ServerCatalog::UpdateInheritedAcls() {
+  if (options_.access == nullptr) return;
+  const bool has_members = node_->engine().has_configuration();
+  is_joining_ = is_joining_ || !has_members;
+  // Its log may begin with servers that are long gone.
+  InheritedAcls::Servers servers;
+  if (is_joining_) {
+    servers = node_->servers().known().All();
+  } else {
+    for (const AutopilotServer& each : node_->servers().State().servers)
+      servers.push_back(each.server);
+    ReportFault(FaultKind::kAclSettingsDiffer, acls_.CheckAgree(servers));
+  }
+  const acl::Policy before = options_.access->servers_policy().value_or(acl::Policy::kOff);
+  const acl::Policy next = acls_.Next(node_->self(), before, is_joining_, servers);
+  const auto is_self = [this](const RaftServer& each) { return each.id == node_->engine().id(); };
+  if (IsLed() && std::ranges::any_of(node_->engine().configuration(), is_self)) is_joining_ = false;
+  if (options_.inherit_policy == nullptr) return;
+  ReportFault(FaultKind::kAclsInherited,
+              next == acl::Policy::kOff
+                  ? absl::OkStatus()
+                  : absl::FailedPreconditionError("the default policy is " +
+                                                  std::string(acl::PolicyWord(next))));
+  if (next == before) return;
+  options_.inherit_policy(next);
+  if (desk_ != nullptr) desk_->OnPolicyChanged();
+}
+
 void ServerCatalog::OnApplied(uint64_t index, Octets entry) {
   if (desk_ == nullptr) return;
   desk_->OnApplied(index, entry, node_->state_machine().previous_fingerprint());
@@ -436,6 +469,7 @@ void ServerCatalog::Tick() {
   const bool is_pulse_due = MonotonicTime::Now() >= next_pulse_;
   if (is_pulse_due) next_pulse_ = MonotonicTime::Now() + kPulseInterval;
   if (is_pulse_due && desk_ != nullptr) Pulse();
+  if (is_pulse_due || is_joining_) UpdateInheritedAcls();
   storage_.Tick();
   if (!storage_.has_started()) return;
   membership_->WatchPool();
@@ -520,6 +554,7 @@ void ServerCatalog::OnPublished(const registry::Changes& changes) {
 }
 
 void ServerCatalog::OnClusterId(const std::string& cluster_id) {
+  if (is_joining_) UpdateInheritedAcls();  // Before the data that follow are published.
   if (desk_ != nullptr) desk_->SetClusterId(cluster_id);
   if (const absl::Status stored = storage_.OnClusterId(cluster_id); !stored.ok())
     OnFatal(std::string(stored.message()));

@@ -25,6 +25,7 @@
 #include "cluster/catalog/server_status.h"
 #include "cluster/catalog/server_storage.h"
 #include "cluster/catalog/state_limit_watch.h"
+#include "cluster/members/inherited_acls.h"
 #include "cluster/members/membership.h"
 #include "cluster/members/node_claims.h"
 #include "cluster/members/node_contacts.h"
@@ -97,7 +98,10 @@ class ServerCatalog : public CatalogAccess, private RaftNodeHost {
   std::shared_ptr<const Contacts> contacts() const { return contacts_.contacts(); }
   Membership& membership() { return *membership_; }
   // Tells what becomes of a member of the datacenter's pool. From any thread.
-  void OnMember(const gossip::MemberEvent& event) { claims_.OnMember(event, clock_.Monotonic()); }
+  void OnMember(const gossip::MemberEvent& event) {
+    claims_.OnMember(event, clock_.Monotonic());
+    acls_.OnMember(event);
+  }
   void SetKeyFingerprints(const std::vector<uint64_t>& keys) {
     if (desk_ != nullptr) desk_->SetKeyFingerprints(keys);
   }
@@ -162,6 +166,7 @@ class ServerCatalog : public CatalogAccess, private RaftNodeHost {
   // Tells followers of the catalog how this server stands, about once a second.
   void Pulse();
   void ReportContacts();
+  void UpdateInheritedAcls();
 
   const ServerCatalogOptions options_;
   StateLimitWatch state_limit_watch_{options_.state_bytes_max};
@@ -185,6 +190,8 @@ class ServerCatalog : public CatalogAccess, private RaftNodeHost {
   Signal<> on_caught_up_;
   NodeClaims claims_;
   NodeContacts contacts_;
+  InheritedAcls acls_;
+  bool is_joining_ = false;  // It has had no Raft configuration, and is no member yet.
   ServerStorage storage_{options_, clock_,
                          [this](bool is_complete) { OnEngineStarted(is_complete); }};
   std::unique_ptr<RaftNode> node_;

@@ -60,6 +60,8 @@ struct ServerCatalogOptions {
   AutopilotOptions autopilot;
   // Who may change what. Borrowed; null: everybody everything.
   const acl::AccessControl* access = nullptr;
+  // Sets the servers' policy in `access`, on the raft thread. Null: this server joins no cluster.
+  std::function<void(acl::Policy)> inherit_policy = nullptr;
 };
 
 }  // namespace pharos::cluster

@@ -257,18 +257,18 @@ using Methods = Rpc::WithRawCallbackMethod_Follow<
 class CatalogService : public Methods {
  public:
   CatalogService(CatalogStream& stream, CatalogEvents& events, OpenCalls& calls,
-                 const std::string& datacenter, acl::Policy policy)
+                 const std::string& datacenter, std::function<acl::Policy()> policy)
       : stream_(stream),
         events_(events),
         calls_(calls),
         refusal_(Refusal(datacenter)),
-        policy_(policy) {}
+        policy_(std::move(policy)) {}
 
   grpc::ServerWriteReactor<grpc::ByteBuffer>* Follow(grpc::CallbackServerContext* context,
                                                      const grpc::ByteBuffer* request) override {
     const uint32_t version = LogVersionOfCaller(*context);
     if (version > 1) {
-      context->AddInitialMetadata(kAclPolicyKey, std::string(acl::PolicyWord(policy_)));
+      context->AddInitialMetadata(kAclPolicyKey, std::string(acl::PolicyWord(policy_())));
     }
     if (version < kLoginsLogVersion) return FollowOlder(*context, *request, version);
     return StreamCall<peer::v1::FollowRequest, CatalogStream::Follower>::Make(
@@ -302,7 +302,7 @@ class CatalogService : public Methods {
                                  const peer::v1::HttpRequest* request,
                                  peer::v1::HttpResponse* response) override {
     const auto call = AnswerCall<peer::v1::HttpResponse>::Make(response);
-    if (request->path().starts_with(kSecretsPath) && policy_ != acl::Policy::kOff &&
+    if (request->path().starts_with(kSecretsPath) && policy_() != acl::Policy::kOff &&
         !IsOverTls(*context)) {
       call->Answer(absl::PermissionDeniedError(
           "with ACLs, servers send private keys only over TLS; set verify_outgoing"));
@@ -362,15 +362,15 @@ class CatalogService : public Methods {
   const Admission streams_{calls_, OpenCalls::Kind::kCatalogStream, refusal_};
   const Admission watches_{calls_, OpenCalls::Kind::kWatch, refusal_};
   const Admission requests_{calls_, OpenCalls::Kind::kRequest, refusal_};
-  const acl::Policy policy_;
+  const std::function<acl::Policy()> policy_;
 };
 
 }  // namespace
 
 std::unique_ptr<grpc::Service> MakeCatalogService(CatalogStream& stream, CatalogEvents& events,
                                                   OpenCalls& calls, const std::string& datacenter,
-                                                  acl::Policy policy) {
-  return std::make_unique<CatalogService>(stream, events, calls, datacenter, policy);
+                                                  std::function<acl::Policy()> policy) {
+  return std::make_unique<CatalogService>(stream, events, calls, datacenter, std::move(policy));
 }
 
 }  // namespace pharos::cluster

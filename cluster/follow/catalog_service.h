@@ -55,6 +55,6 @@ class CatalogEvents {
 // To be added to a gRPC server, which ends before what is borrowed.
 std::unique_ptr<grpc::Service> MakeCatalogService(CatalogStream& stream, CatalogEvents& events,
                                                   OpenCalls& calls, const std::string& datacenter,
-                                                  acl::Policy policy);
+                                                  std::function<acl::Policy()> policy);
 
 }  // namespace pharos::cluster

@@ -40,8 +40,15 @@ void OpenCalls::Drain(MonotonicTime deadline) {
 }
 
 bool OpenCalls::Refuse(Kind kind) {
+  {
+    const MutexLock lock(mutex_);
+    Of(kind).are_refused = true;
+  }
+  return End(kind);
+}
+
+bool OpenCalls::End(Kind kind) {
   MutexLock lock(mutex_);
-  Of(kind).are_refused = true;
   const auto open = std::exchange(Of(kind).open, {});
   lock.Unlock();
   for (const auto& [number, refuse] : open) refuse();

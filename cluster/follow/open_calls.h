@@ -29,6 +29,8 @@ class OpenCalls {
   // Ends the catalog streams, and lets their agents move. Then refuses all calls, and waits for the
   // requests in flight. Returns by `deadline`.
   void Drain(MonotonicTime deadline);
+  // Ends the open calls, and admits new ones. Returns whether any were open.
+  bool End(Kind kind);
 
  private:
   struct Calls {

@@ -134,7 +134,9 @@ void WriteState(const ConsensusStatus& status, absl::Time now, JsonWriter& json)
     json.BeginObject(IdOf(server));
     WriteServerHealth(status, server, "NodeStatus", now, json);
     json.Field("Status", server.leader ? "leader" : voter ? "voter" : "non-voter");
-    json.Field("NodeType", "voter");
+    // Consul's term for a server that is not expected to get a vote.
+    const bool is_replica = !voter && server.server.storage() == peer::v1::Server::STORAGE_MEMORY;
+    json.Field("NodeType", is_replica ? "read-replica" : "voter");
     json.EndObject();
   }
   json.EndObject();
