@@ -98,6 +98,12 @@ Membership::Host ServerStorage::MakeMembershipHost() {
             MergeInto(cluster_id);
             Tick();
           },
+      .recover_in_memory =
+          [this] {
+            is_recovering_ = true;
+            node_->Stop(absl::UnavailableError("this server is recovering its cluster"));
+            Tick();
+          },
       .leaderless = nullptr};
 }
 
@@ -139,8 +145,12 @@ void ServerStorage::StartEngine(bool bootstrap) {
 
 void ServerStorage::Tick() {
   if (is_stopping_) return;
-  if (files_ == nullptr) return FinishMerge();
   const RaftEngine& engine = node_->engine();
+  if (files_ == nullptr) {
+    // Another server has recovered the cluster without some of this one's entries.
+    if (engine.has_other_history() && to_observe_.empty()) MergeInto(cluster_id_);
+    return is_recovering_ ? FinishRecoveryInMemory() : FinishMerge();
+  }
   const bool is_unloaded = node_->Unload();
   if (is_unloaded && std::exchange(is_disk_open_, false)) files_->Close();
   if (engine.has_other_history()) {
@@ -221,7 +231,24 @@ void ServerStorage::Observe(CatalogSource::Exclusion exclusion, const std::strin
   Tick();
 }
 
+// The cluster keeps its ID, since no former quorum can return.
+void ServerStorage::FinishRecoveryInMemory() {
+  if (!node_->Unload()) return;
+  is_recovering_ = false;
+  PHAROS_LOG(kWarn, "agent.server",
+             "Most of the joined -dev agents have restarted or left. Continuing with the data of "
+             "this one");
+  const peer::v1::Server self = node_->self();
+  memory_.vote = {.term = memory_.vote.term + 1};
+  memory_.entries.push_back(LogEntry::Make(
+      ++memory_.last_index, memory_.vote.term, EntryType::kConfiguration,
+      EncodeConfiguration({{self.raft_id(), EncodeServerAddress(self), RaftRole::kVoter}})));
+  ResetNode(self, {});
+  StartEngine(false);
+}
+
 void ServerStorage::MergeInto(const std::string& cluster_id) {
+  is_recovering_ = false;
   to_observe_ = cluster_id;
   node_->Stop(absl::UnavailableError("this server is joining another cluster"));
 }

@@ -65,6 +65,7 @@ class ServerStorage {
   // A server in memory becomes a new, empty member of that cluster.
   void MergeInto(const std::string& cluster_id);
   void FinishMerge();
+  void FinishRecoveryInMemory();
   void SetClusterId(const std::string& cluster_id);
 
   const ServerCatalogOptions& options_;
@@ -82,6 +83,7 @@ class ServerStorage {
   std::string to_observe_;  // The ID of a cluster, until the engine has let go of the log.
   uint32_t stored_peak_size_ = 0;
   bool engine_started_ = false, is_disk_open_ = false, is_stopping_ = false;
+  bool is_recovering_ = false;  // In memory, until the engine has let go of the log.
 };
 
 }  // namespace pharos::cluster

@@ -22,6 +22,8 @@ namespace {
 constexpr absl::Duration kSeekInterval = absl::Milliseconds(250);
 // A server that has answered the leader so recently counts towards the quorum at a stop.
 constexpr absl::Duration kAnswersWithin = absl::Milliseconds(500);
+// By then, the answers of other servers no longer date from the time of the last leader.
+constexpr absl::Duration kRecoverAfter = absl::Seconds(3);
 constexpr uint64_t kWatchPoolMs = 1000;
 // Servers seldom start at the same moment.
 constexpr uint64_t kFirstWarningMs = 10'000, kNextWarningMs = 60'000;
@@ -112,6 +114,7 @@ peer::v1::IntroduceResponse Membership::Answer(const peer::v1::IntroduceRequest&
   peer::v1::IntroduceResponse answer = joining_.Answer(NowMs(), own, request);
   answer.set_age_ms(absl::ToInt64Milliseconds(AgeOfId(own.cluster_id, WallTime::Now())));
   answer.set_commit_index(node_.engine().known_commit_index());
+  answer.set_last_index(node_.engine().last_index());
   answer.set_commit_term(node_.engine().log().TermAt(answer.commit_index()));
   return answer;
 }
@@ -165,6 +168,8 @@ void Membership::Learn(const std::string& address) {
 void Membership::NoticeCluster(const peer::v1::IntroduceResponse& answer) {
   NoticeSharedRaftId(answer);
   NoticeRecovery(answer);
+  const bool is_in_memory = IsInMemory(node_.servers().State().servers);
+  if (is_in_memory) memory_quorum_.OnAnswer(answer, MonotonicTime::Now());
   std::string who = absl::StrCat(answer.self().name(), " at ", answer.self().address());
   if (IsLaterRecovery(answer.cluster_id(), host_.cluster_id())) {
     absl::StrAppend(
@@ -181,7 +186,8 @@ void Membership::NoticeCluster(const peer::v1::IntroduceResponse& answer) {
     of_other_clusters_.erase(who);
     return;
   }
-  if (MergesInto(node_.self(), host_.cluster_id(), host_.leaderless(), answer)) {
+  if (MergesInto(node_.self(), host_.cluster_id(),
+                 is_in_memory ? absl::ZeroDuration() : host_.leaderless(), answer)) {
     of_other_clusters_.clear();
     return host_.merge_into(answer.cluster_id());
   }
@@ -241,6 +247,7 @@ void Membership::Seek() {
     Introduce({.address = address}, [this](const auto& answer) { NoticeSharedRaftId(answer); });
   }
   KeepPeers();
+  RecoverInMemoryIfDue();
   if (NowMs() >= warn_at_ms_) {
     warn_at_ms_ = NowMs() + kNextWarningMs;
     const std::string why = WhyNoElection();
@@ -254,9 +261,23 @@ void Membership::Seek() {
   host_.start(bootstrap);
 }
 
+void Membership::RecoverInMemoryIfDue() {
+  if (node_.self().storage() != peer::v1::Server::STORAGE_MEMORY || !node_.engine().is_storing() ||
+      host_.leaderless() < kRecoverAfter)
+    return;
+  if (memory_quorum_.ShouldRecover(Answer({}), node_.servers().State().servers,
+                                   MonotonicTime::Now()))
+    host_.recover_in_memory();
+}
+
 std::string Membership::WhyNoElection() const {
   const RaftEngine& engine = node_.engine();
   if (!engine.is_storing()) return "";  // Its disk is then the cause, and is reported.
+  if (engine.leader() == 0 && host_.leaderless() > kRecoverAfter &&
+      IsInMemory(node_.servers().State().servers)) {
+    return "this -dev agent keeps its data, and waits for the others. Start them with their former "
+           "names or addresses, or remove them with `pharos force-leave`";
+  }
   std::string why = joining_.WhyNoElection(NowMs(), OwnState());
   if (!why.empty() || engine.leader() != 0 || engine.MayLeadWith(engine.last_index())) return why;
   return absl::StrFormat(
@@ -304,7 +325,10 @@ void Membership::WatchPool() {
 }
 
 void Membership::SetDeparted(std::set<std::string> node_ids) {
-  loop_.Post([this, node_ids = std::move(node_ids)] { node_.SetDeparted(node_ids); });
+  loop_.Post([this, node_ids = std::move(node_ids)] {
+    node_.SetDeparted(node_ids);
+    memory_quorum_.SetDeparted(node_ids);
+  });
 }
 
 void Membership::Change(peer::v1::MembershipRequest request, StatusDone done) {

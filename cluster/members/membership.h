@@ -18,6 +18,7 @@
 #include "cluster/members/pool_watch.h"
 #include "cluster/peer/peer_client.h"
 #include "cluster/raft/joining.h"
+#include "cluster/raft/memory_quorum.h"
 #include "cluster/raft/raft_node.h"
 
 namespace pharos::cluster {
@@ -41,6 +42,8 @@ class Membership {
     std::function<void(const std::string& why)> yield_raft_id;
     // This server, which is in memory, is to discard its catalog and join that cluster.
     std::function<void(const std::string& cluster_id)> merge_into;
+    // This server, which is in memory, is to keep its catalog and become the only member.
+    std::function<void()> recover_in_memory;
     // Since this server last knew of a leader, also before its start.
     std::function<absl::Duration()> leaderless;
   };
@@ -96,6 +99,7 @@ class Membership {
 
   Joining::Own OwnState() const;
   void Seek();
+  void RecoverInMemoryIfDue();
   // If the server answers, calls `on_answer` on the raft thread.
   void Introduce(const Joining::Ask& ask, OnAnswer on_answer);
   void NoticeCluster(const peer::v1::IntroduceResponse& answer);
@@ -112,6 +116,7 @@ class Membership {
   const Host host_;
   uint64_t raft_id_;
   Joining joining_;
+  MemoryQuorum memory_quorum_;
   PoolWatch pool_watch_;
   uint64_t pool_watched_ms_ = 0;
   uint64_t warn_at_ms_ = 0;         // Of WhyNoElection.

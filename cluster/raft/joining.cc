@@ -21,7 +21,7 @@ bool MergesInto(const peer::v1::Server& self, const std::string& cluster_id,
   // An older leader would give this server a vote.
   if (other.self().storage() != Server::STORAGE_MEMORY)
     return other.self().storage() == Server::STORAGE_DISK;
-  // IDs sort by time. A quorum in memory that is lost does not return.
+  // IDs sort by time.
   return other.cluster_id() < cluster_id || leaderless > kQuorumLostAfter;
 }
 

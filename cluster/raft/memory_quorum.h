@@ -1,0 +1,48 @@
+// When a -dev agent recovers its cluster (docs/decisions/0064-the-image-and-dev-clusters.md). A
+// server in memory that restarts has lost its vote for good. It does no I/O and reads no clock.
+#pragma once
+
+#include <cstdint>
+#include <map>
+#include <set>
+#include <string>
+#include <utility>
+#include <vector>
+
+#include "base/times.h"
+#include "cluster/raft/autopilot.h"
+#include "proto/peer.pb.h"
+
+namespace pharos::cluster {
+
+// Whether there are members, and all are -dev agents.
+bool IsInMemory(const std::vector<AutopilotServer>& members);
+
+class MemoryQuorum {
+ public:
+  // Of any server, whatever its cluster.
+  void OnAnswer(const peer::v1::IntroduceResponse& answer, MonotonicTime now);
+  // The node IDs of the servers that have left the gossip pool.
+  void SetDeparted(std::set<std::string> node_ids) { departed_ = std::move(node_ids); }
+
+  // Whether `members` can never elect a leader again, and this server is the one to continue as the
+  // only voter. `own` is what it answers itself. A member that is merely silent may be in a
+  // partition.
+  bool ShouldRecover(const peer::v1::IntroduceResponse& own,
+                     const std::vector<AutopilotServer>& members, MonotonicTime now);
+
+ private:
+  struct Heard {
+    peer::v1::IntroduceResponse answer;
+    MonotonicTime at;
+  };
+
+  void Expire(MonotonicTime now);
+  bool Answers(uint64_t raft_id) const;
+  bool IsGone(const peer::v1::Server& member) const;
+
+  std::map<std::string, Heard> heard_;  // The latest answer from each address.
+  std::set<std::string> departed_;
+};
+
+}  // namespace pharos::cluster
