@@ -65,9 +65,25 @@ void Joining::OnAnswer(uint64_t now_ms, const Own& own, const std::string& addre
   heard.is_led = own.leader == 0 && answer.leader() != 0 && answer.cluster_id() == own.cluster_id;
 }
 
+// Otherwise both could count different servers that have no bootstrap_expect.
+bool Joining::YieldsToSmallerGroup(uint64_t now_ms) const {
+  std::map<int, int> counts;  // By bootstrap_expect.
+  int unset = 0;
+  for (const auto& [id, heard] : heard_) {
+    // Servers before 0.5.0 neither count the unset ones nor are counted.
+    if (!IsFresh(now_ms, heard) || heard.awaits_leader ||
+        heard.server.storage() != peer::v1::Server::STORAGE_DISK)
+      continue;
+    ++(heard.server.bootstrap_expect() == 0 ? unset : counts[heard.server.bootstrap_expect()]);
+  }
+  return std::ranges::any_of(counts, [&](const auto& group) {
+    return group.first < self_.bootstrap_expect() && group.second + unset >= group.first;
+  });
+}
+
 bool Joining::IsFirst(uint64_t now_ms) const {
   const int expected = self_.bootstrap_expect();
-  if (expected < 2) return false;
+  if (expected < 2 || YieldsToSmallerGroup(now_ms)) return false;
   int count = 1;
   for (const auto& [id, heard] : heard_) {
     if (!IsFresh(now_ms, heard) || !heard.blank) continue;

@@ -83,6 +83,8 @@ class Joining {
   }
   // The blank servers that this one would begin a cluster with are enough, and it is to begin it.
   bool IsFirst(uint64_t now_ms) const;
+  // Another server has a lower bootstrap_expect, and enough servers for it.
+  bool YieldsToSmallerGroup(uint64_t now_ms) const;
   // It has met a cluster, whose servers may only be down for a while, so it begins no other.
   bool AwaitsLeader(const Own& own) const;
   bool GaveWord(uint64_t now_ms) const { return word_to_ != 0 && now_ms - word_ms_ < kWordMs; }

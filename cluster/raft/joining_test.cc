@@ -61,6 +61,25 @@ TEST(Joining, DoesNotBlameAServerThatHadNoDataBeforeTheLastLeader) {
   EXPECT_EQ(joining.WhyNoElection(3000, own), "");
 }
 
+TEST(Joining, YieldsToALowerBootstrapExpectThatHasEnoughServers) {
+  const auto bootstraps = [](int own, const std::vector<int>& others) {
+    Joining joining(ServerOf(1, own), {}, false);
+    uint64_t id = 1;
+    for (const int expect : others) {
+      peer::v1::IntroduceResponse answer;
+      *answer.mutable_self() = ServerOf(++id, expect);
+      answer.mutable_self()->set_storage(peer::v1::Server::STORAGE_DISK);
+      answer.set_claim_granted(expect == 0 || expect == own);
+      joining.OnAnswer(1000, {}, answer.self().address(), answer);
+    }
+    return joining.Decide(1000, {}) == Joining::Verdict::kBootstrap;
+  };
+  EXPECT_TRUE(bootstraps(2, {3, 0, 0, 0}));
+  EXPECT_FALSE(bootstraps(3, {2, 0, 0, 0}));
+  EXPECT_FALSE(bootstraps(3, {2, 2, 3, 3}));
+  EXPECT_TRUE(bootstraps(3, {2, 3, 3}));
+}
+
 TEST(MergesInto, OnlyAServerInMemoryGivesUpItsCluster) {
   constexpr auto kOld = peer::v1::Server::STORAGE_UNSPECIFIED,
                  kDisk = peer::v1::Server::STORAGE_DISK, kMemory = peer::v1::Server::STORAGE_MEMORY;
