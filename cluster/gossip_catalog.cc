@@ -106,6 +106,15 @@ struct GossipCatalogPlanner::Round {
            });
   }
 
+  // Whether a server with this member's ID could be a copy on another machine. Gossip decides then.
+  bool MayBeOriginal(const Member& member) const {
+    const auto [first, last] = living.equal_range(member.Tag("id"));
+    return member.status == MemberStatus::kAlive && contacts.servers.size() > 1 &&
+           std::count_if(first, last, [&](const auto& other) {
+             return other.second->address == member.address;
+           }) == 1;
+  }
+
   // `why_not` is the output if the node is not alive.
   void SetAlive(const NodeEntry& entry, bool is_alive, std::string_view why_not = kUnknownOutput) {
     const registry::HealthCheck* const before = FindSerfHealth(entry);
@@ -175,7 +184,8 @@ std::vector<Command> GossipCatalogPlanner::Plan(const std::vector<Member>& membe
     if (member->name == options_.node_name) {
       // It registers itself, but an earlier leader may have found it failed.
       if (entry != nullptr) round.SetAlive(*entry, true);
-    } else if (member->Tag(kServerTag) == "1" && round.IsRenamedServer(key, member->Tag("id"))) {
+    } else if (member->Tag(kServerTag) == "1" && !round.MayBeOriginal(*member) &&
+               round.IsRenamedServer(key, member->Tag("id"))) {
       if (entry != nullptr && !round.IsInContact(*entry)) round.RemoveRenamed(*entry);
     } else if (member->Tag(kRoleTag) == kRole && member->Tag("dc") == options_.datacenter) {
       PlanMember(round, *member, entry);

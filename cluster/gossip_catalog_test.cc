@@ -104,6 +104,20 @@ TEST_F(GossipCatalogTest, ContactWithAnotherKeyKeepsAMemberAndAdmitsNobody) {
   EXPECT_THAT(Reconcile({MakeMember("a", MemberStatus::kFailed)}), ElementsAre("a alive"));
 }
 
+TEST_F(GossipCatalogTest, ACopyOfAServerDoesNotRemoveTheRunningOriginal) {
+  Member original = MakeMember("original", MemberStatus::kAlive);
+  original.tags["server"] = "1";
+  Member copy = original;
+  copy.name = "copy";
+  copy.address.ip = IpAddress::V4({10, 0, 0, 8});
+  Reconcile({original, copy});
+  contacts_.servers = {{"copy", "id-of-original"}, {"self", "id-of-self"}};
+  contacts_.nodes = {NodeKey("copy", "id-of-original", "10.0.0.8")};
+  EXPECT_THAT(Reconcile({original, copy}), IsEmpty());
+  original.status = MemberStatus::kFailed;
+  EXPECT_THAT(Reconcile({original, copy}), ElementsAre("remove original"));
+}
+
 TEST_F(GossipCatalogTest, LeavesAloneWhoIsNoneOfOurs) {
   Member elsewhere = MakeMember("b", MemberStatus::kAlive);
   elsewhere.tags["dc"] = "dc2";
