@@ -116,6 +116,10 @@ absl::Status CheckCanReturn(const json& self) {
     const bool has_expired = fault.kind == FaultKind::kCertificateInvalid &&
                              absl::StrContains(fault.subject, "tls.internal_rpc.");
     if (!has_expired && fault.kind != FaultKind::kNoServerCertificate) continue;
+    // A client agent shares only the CA with the servers.
+    if (!MemberOf(self, "Config").value("Server", false) &&
+        !absl::StrContains(fault.subject, "tls.internal_rpc.ca_"))
+      continue;
     return absl::UnavailableError(
         absl::StrCat("the server may be unable to return. ", fault.title(), ": ", cause));
   }
@@ -177,8 +181,7 @@ absl::StatusOr<int> WaitUntilSafeToStop(const ApiClient& client, const ParsedFla
       RETURN_IF_ERROR(self.status());
       node = MemberOf(*self, "Config").value("NodeName", "");
     }
-    if (self.ok() && MemberOf(*self, "Config").value("Server", false))
-      RETURN_IF_ERROR(CheckCanReturn(*self));
+    if (self.ok()) RETURN_IF_ERROR(CheckCanReturn(*self));
     ASSIGN_OR_RETURN(const json state, poller.Get("operator/autopilot/state"));
     return CheckSafeToStop(state, node);
   };

@@ -15,6 +15,7 @@
 #include "absl/strings/str_format.h"
 #include "base/blob.h"
 #include "base/data_file.h"
+#include "base/fault.h"
 #include "base/file.h"
 #include "base/json_body.h"
 #include "base/log.h"
@@ -278,6 +279,8 @@ absl::Status DataDirectory::ReadConsulPeersFile() {
     PHAROS_LOG(kError, "agent.server",
                "Ignoring %s: %s. To recover from a lost quorum, see docs/guides/recovery.md", path,
                std::string(begun.message()));
+    // A file that was renamed had nothing to recover.
+    if (Exists(path)) ReportFault(FaultKind::kPeersFileIgnored, begun);
     return absl::OkStatus();
   }
   return SavePeers({});
