@@ -23,8 +23,9 @@ namespace {
 constexpr char kSource[] = "rules";
 
 absl::StatusOr<Value> Read(std::string_view text) {
-  absl::StatusOr<Value> tree =
-      IsJsonPolicy(text) ? ReadJson(text, kSource, 0) : ReadHcl(text, kSource, 0);
+  absl::StatusOr<Value> tree = IsJsonPolicy(text)
+                                   ? ReadJson(text, kSource, 0, RepeatedBlocks::kAllAreKept)
+                                   : ReadHcl(text, kSource, 0);
   if (tree.ok()) return tree;
   return absl::InvalidArgumentError(
       absl::StrCat("Failed to parse ACL rules: ", std::string(tree.status().message())));
@@ -49,10 +50,11 @@ std::optional<acl::Level> LevelOf(const Value* value, acl::Resource resource) {
 }
 
 const Value* FindIgnoringCase(const Value& map, absl::string_view key) {
+  const Value* last = nullptr;  // As in Consul.
   for (const Entry& entry : map.map) {
-    if (absl::EqualsIgnoreCase(entry.key, key)) return &entry.value;
+    if (absl::EqualsIgnoreCase(entry.key, key)) last = &entry.value;
   }
-  return nullptr;
+  return last;
 }
 
 bool IsDenial(const acl::v1::Rule& rule) {

@@ -83,8 +83,9 @@ class TokenCursor {
 // What nlohmann's parser calls; each call returns whether to go on.
 class TreeMaker : public nlohmann::json_sax<nlohmann::json> {
  public:
-  TreeMaker(std::string_view text, std::string_view source_name, uint32_t source)
-      : text_(text), source_name_(source_name), cursor_(text, source) {}
+  TreeMaker(std::string_view text, std::string_view source_name, uint32_t source,
+            RepeatedBlocks repeated)
+      : text_(text), source_name_(source_name), cursor_(text, source), repeated_(repeated) {}
 
   bool null() override { return Put(Value::Null(cursor_.Next())); }
   bool boolean(bool value) override { return Put(Value::Bool(cursor_.Next(), value)); }
@@ -167,6 +168,7 @@ class TreeMaker : public nlohmann::json_sax<nlohmann::json> {
       root_ = std::move(value);
     } else if (open_.back().is_object) {
       Container& object = open_.back();
+      if (repeated_ == RepeatedBlocks::kAllAreKept) object.map.KeepBlock(object.key);
       object.map.Set(std::move(object.key), object.key_at, std::move(value));
     } else {
       open_.back().list.list.push_back(std::move(value));
@@ -274,12 +276,13 @@ class TreeMaker : public nlohmann::json_sax<nlohmann::json> {
   std::vector<Container> open_;
   Value root_;
   absl::Status status_;
+  const RepeatedBlocks repeated_;
 };
 
 }  // namespace
 
-absl::StatusOr<Value> ReadJson(std::string_view text, std::string_view source_name,
-                               uint32_t source) {
+absl::StatusOr<Value> ReadJson(std::string_view text, std::string_view source_name, uint32_t source,
+                               RepeatedBlocks repeated) {
   const Position start{source, 1, 1};
   if (text.size() > kConfigOctetsMax) {
     return absl::InvalidArgumentError(AtPosition(
@@ -288,7 +291,7 @@ absl::StatusOr<Value> ReadJson(std::string_view text, std::string_view source_na
   }
   if (text.find_first_not_of(" \t\r\n") == std::string_view::npos) return Value::Map(start);
   const std::string tidy = BlankExtras(text);
-  TreeMaker maker(tidy, source_name, source);
+  TreeMaker maker(tidy, source_name, source, repeated);
   nlohmann::json::sax_parse(tidy.begin(), tidy.end(), &maker);
   return std::move(maker).Result();
 }

@@ -9,14 +9,17 @@
 
 namespace pharos::agent {
 
+// What happens to an object or a list whose key is given again.
+enum class RepeatedBlocks : uint8_t { kLastCounts, kAllAreKept };
+
 // Reads a whole file, which holds one object (RFC 8259); a file of nothing but blanks is an empty
 // one, as a file that is filled later (and then reloaded) starts out like that. Comments and a
 // comma behind the last element are passed over, as people write them. Of a key given twice the
-// last one counts. Numbers beyond 64 bits become floats.
+// last one counts, by default. Numbers beyond 64 bits become floats.
 //
 // InvalidArgument, `NAME:LINE:COLUMN: what was given, what was expected`, for anything else and
 // beyond kConfigOctetsMax or kConfigDepthMax (hcl.h). No input makes it crash.
-absl::StatusOr<Value> ReadJson(std::string_view text, std::string_view source_name,
-                               uint32_t source);
+absl::StatusOr<Value> ReadJson(std::string_view text, std::string_view source_name, uint32_t source,
+                               RepeatedBlocks repeated = RepeatedBlocks::kLastCounts);
 
 }  // namespace pharos::agent

@@ -93,6 +93,11 @@ class PolicyText(unittest.TestCase):
     def test_mixed_line_breaks_grant_no_more(self):
         self.assert_no_more_grants(list(mixtures(2000)))
 
+    def test_repeated_keys_grant_the_same(self):
+        for text in (JSON[:-1] + ', "key":{"b":{"policy":"write"}}}', '{"key":{"a":{"policy":"deny"}, "a":{"policy":"write"}}}',
+                     OPEN + 'key "a" {policy="write" Policy="deny"}', OPEN + 'key "a" {Policy="deny" policy="write"}'):
+            self.assertSetEqual(self.pharos.grants(text), self.consul.grants(text), text)
+
     def test_a_break_in_prose_or_in_a_name_grants_the_same(self):
         for each in BREAKS:
             text = f'{OPEN}# a{each}b\n{DENY}\n// c{each}(d)\nkey "a{each}" {{policy="write"}}'
