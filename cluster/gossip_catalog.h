@@ -17,7 +17,6 @@
 #include "cluster/gossip/serf.h"
 #include "cluster/members/node_claims.h"
 #include "cluster/members/node_contacts.h"
-#include "cluster/peer/contact.h"
 #include "registry/snapshot.h"
 
 namespace pharos::cluster {

@@ -19,6 +19,12 @@ nlohmann::json AutopilotStateOf(std::string_view servers, bool healthy) {
   return state;
 }
 
+TEST(CheckSafeToStop, DoesNotWaitForADevAgentToVote) {
+  nlohmann::json state = AutopilotStateOf("VVVN", true);
+  state["Servers"]["d"]["NodeType"] = "read-replica";
+  EXPECT_TRUE(CheckSafeToStop(state, "b").ok());
+}
+
 TEST(CheckSafeToStop, WaitsForAllOtherServersAndAQuorum) {
   using enum absl::StatusCode;
   const struct {

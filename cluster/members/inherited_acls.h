@@ -1,5 +1,5 @@
 // The ACL policy that a server takes over from its cluster
-// (docs/decisions/0067-a-server-inherits-acls.md). It does no I/O.
+// (docs/decisions/0065-a-server-inherits-acls.md). It does no I/O.
 #pragma once
 
 #include <map>

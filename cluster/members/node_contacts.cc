@@ -8,7 +8,6 @@
 #include "base/text.h"
 #include "cluster/gossip/serf.h"
 #include "cluster/members/node_claims.h"
-#include "cluster/peer/contact.h"
 #include "registry/records.h"
 
 namespace pharos::cluster {
@@ -21,8 +20,8 @@ void CorrectSerfHealth(const registry::Snapshot& catalog,
                        const std::function<std::vector<uint64_t>()>& contact_keys,
                        catalog::v1::Command& command) {
   if (command.has_batch()) {
-    for (catalog::v1::Command& each : *command.mutable_batch()->mutable_commands())
-      CorrectSerfHealth(catalog, contact_keys, each);
+    auto& commands = *command.mutable_batch()->mutable_commands();
+    for (catalog::v1::Command& each : commands) CorrectSerfHealth(catalog, contact_keys, each);
   }
   if (!command.has_register_()) return;
   const catalog::v1::Node& node = command.register_().node();

@@ -14,6 +14,7 @@
 #include "absl/container/flat_hash_set.h"
 #include "base/mutex.h"
 #include "base/times.h"
+#include "cluster/peer/contact.h"
 #include "proto/peer.pb.h"
 #include "registry/snapshot.h"
 

@@ -7,6 +7,7 @@
 #include <fstream>
 
 #include "base/data_file.h"
+#include "base/fault.h"
 #include "base/file.h"
 
 namespace pharos::cluster {
@@ -79,6 +80,8 @@ TEST_F(DataDirectoryTest, RecoversFromConsulsPeersFileOnlyIfItNamesThisServerAlo
                               R"([{"id": "node-1"}, {"id": "node-2"}])"}) {
     Put("peers.json", ignored);
     EXPECT_FALSE((*Open())->is_recovering()) << ignored;
+    EXPECT_TRUE(CurrentFaults().contains(FaultKind::kPeersFileIgnored)) << ignored;
+    ForgetFault(FaultKind::kPeersFileIgnored);
   }
   Put("peers.json", R"([{"id": "node-1", "address": "10.0.0.1:8300"}])");
   const std::string recovered = (*Open())->cluster_id();

@@ -9,9 +9,13 @@
 namespace pharos::cluster {
 
 bool IsInMemory(const std::vector<AutopilotServer>& members) {
-  return !members.empty() && std::ranges::all_of(members, [](const AutopilotServer& member) {
-    return member.server.storage() == peer::v1::Server::STORAGE_MEMORY;
-  });
+  bool has_voter_in_memory = false;
+  for (const AutopilotServer& member : members) {
+    if (member.server.storage() == peer::v1::Server::STORAGE_DISK) return false;
+    has_voter_in_memory |= member.role == RaftRole::kVoter &&
+                           member.server.storage() == peer::v1::Server::STORAGE_MEMORY;
+  }
+  return has_voter_in_memory;
 }
 
 void MemoryQuorum::OnAnswer(const peer::v1::IntroduceResponse& answer, MonotonicTime now) {

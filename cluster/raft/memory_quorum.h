@@ -15,7 +15,7 @@
 
 namespace pharos::cluster {
 
-// Whether there are members, and all are -dev agents.
+// Whether these are the members of a cluster of -dev agents. Some may never have been heard from.
 bool IsInMemory(const std::vector<AutopilotServer>& members);
 
 class MemoryQuorum {

@@ -7,6 +7,7 @@ import collections
 import shutil
 
 from tests.failures.base import CONFIGURATIONS, FOREIGN
+from tests.support.secured import MANAGER
 
 # How agents find their servers. With the last two, retry_join stays as it is, and `join` is run once.
 FINDERS = ["address", "host_name", "discovery", "join", "join_on_server"]
@@ -64,6 +65,38 @@ def maintenance_beside_another_cluster(site):
     site.wait_for_report(staging, "do not follow this cluster")
     site.retire(staging)
     site.servers[0].start()
+
+
+@event(FINDERS[1:3], has_remote=True)
+def outages_beside_a_named_cluster(site):
+    """A short one moves nobody, and the move after a long one is undone."""
+    green, server = _prepare_green(site), site.servers[0]
+    site.publish([server.address, green.address])
+    site.join_pools_from(green)
+    site.let_pass(OVERLAP_SECONDS)
+    server.stop()
+    site.let_pass(OVERLAP_SECONDS)
+    for agent in *site.clients, *site.remotes:
+        assert "oved to another cluster" not in agent.log(), f"{agent.name} has moved"
+    for agent in *site.clients, *site.remotes:
+        site.wait_for_report(agent, "has moved to another cluster")
+    site.clients[0].kill()
+    site.clients[0].start()
+    server.start()
+    site.expect_changes()
+    site.retire(green)
+
+
+@event(FINDERS[1:3])
+def restart_in_place_beside_a_rebuilt_seed(site):
+    """retry_join now leads only to an empty cluster."""
+    seed = site.start_other_cluster("seed")
+    site.publish([seed.address])
+    for client in site.clients:
+        assert client.cli("reload", "-restart", "-token", MANAGER)[0] == 0
+        site.wait_for_report(client, "at its next full restart")
+    site.expect_changes()
+    site.retire(seed)
 
 
 @event(servers=3, has_remote=True)
@@ -186,7 +219,35 @@ def gossip_port_closed(site):
     site.mend("")
 
 
+@event()
+def address_changed(site):
+    """Unlike in the last one, nobody reaches the node. It stays out of DNS until it advertises its new address."""
+    server, moved = site.servers[0], site.add_client("moved", leave_on_terminate=False)
+    moved.start(bind_addr="0.0.0.0", client_addr="0.0.0.0", advertise_addr=moved.address)
+    site.wait_for_name(server, moved.name_of("file"))
+    session = moved.must_eventually("PUT", "session/create", {}).json["ID"]
+    moved.must_eventually("PUT", f"kv/lock?acquire={session}")
+    site.renumber(moved)
+    site.wait_for_health(server, [moved], "critical")
+    assert not server.must_eventually("GET", "kv/lock").json[0].get("Session")
+    if not site.has_everything:
+        moved.kill()
+        moved.start()
+        site.wait_for_report(moved, "nothing arrives at its advertised address")
+        assert moved.cli("status")[0] != 0
+        site.wait(lambda: "nobody reaches" in str(server.get("health/node/moved")), "the check says why")
+        status, text = server.cli("force-leave", "moved")
+        assert status != 0 and "Stop its agent first" in text, text
+        assert not any(agent.resolve(moved.name_of("file")).addresses for agent in (server, moved))
+    moved.kill()
+    moved.start(advertise_addr=moved.address)
+    site.wait_for_health(server, [moved], "passing")
+
+
 IN_CI = [
+    "outages_beside_a_named_cluster-host_name-defaults",
+    "restart_in_place_beside_a_rebuilt_seed-host_name-defaults",
+    "address_changed-address-defaults",
     "blue_green-discovery-everything",
     "blue_green-join-defaults",
     "blue_green_in_one_pool-host_name-defaults",

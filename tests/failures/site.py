@@ -34,7 +34,7 @@ class Site(Members):
         self._hosts, self._tagged = (pathlib.Path(self.cluster.folder, name) for name in ("hosts", "tagged"))
         self._set_up_network(stack)
         self._first_servers = [self.new_machine() for _ in range(event.servers)]
-        self._publish(self._first_servers)
+        self.publish(self._first_servers)
         self.servers = [self._add(f"server-{i + 1}", address, server=True, bootstrap_expect=event.servers, retry_join=self._first_servers)
                         for i, address in enumerate(self._first_servers)]
         self.running += self.servers
@@ -97,7 +97,7 @@ class Site(Members):
     def retry_join(self):
         return {"host_name": ["servers.test"], "discovery": [f"exec=cat {self._tagged}"]}.get(self.finder, self._first_servers)
 
-    def _publish(self, addresses):
+    def publish(self, addresses):
         self._hosts.write_text("".join(f"{address} servers.test\n" for address in addresses))
         self._tagged.write_text(" ".join(addresses))
 
@@ -115,7 +115,7 @@ class Site(Members):
                 agent.must_eventually("PUT", f"agent/join/{server.address}{'?wan=1' if agent.is_server else ''}")
         elif self.finder == "join_on_server":
             self.join_pools_from(server)
-        self._publish([server.address])
+        self.publish([server.address])
         self.servers, self.running = [server], [*{*self.running, server}]
 
     # The network.
@@ -124,6 +124,14 @@ class Site(Members):
     def cut(these, those, match=""):
         sides = ["{" + ",".join(agent.address for agent in side) + "}" for side in (these, those)]
         _nft(*(f"add rule ip site forward ip saddr {a} ip daddr {b} {match} drop" for a, b in (sides, sides[::-1])))
+
+    @staticmethod
+    def renumber(agent):
+        """Its machine gets another address, as from DHCP. The agent keeps advertising the former one."""
+        link = subprocess.check_output(["ip", "route", "show", agent.address], text=True).split()[2]
+        agent.address, former = agent.address.replace("10.97.", "10.98."), agent.address
+        _ip(f"route add {agent.address} dev {link} src {ROUTER}")
+        _ip(f"address add {agent.address}/32 dev eth0", f"address del {former}/32 dev eth0", options=["-n", former])
 
     @staticmethod
     def mend(*matches):

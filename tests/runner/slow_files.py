@@ -28,6 +28,7 @@ NAMES = {
     "cli/import_safety_test",
     "cli/import_servers_test",
     "cli/import_test",
+    "cluster/admission_test",
     "cluster/catching_up_test",
     "cluster/client_agents_test",
     "cluster/cloud_join_test",

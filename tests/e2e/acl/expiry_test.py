@@ -37,6 +37,9 @@ class Expiry(unittest.TestCase):
         self.assertRegex(server.ask("GET", "agent/metrics?format=prometheus", token=MANAGER).text,
                          r"(?m)^consul_\w*agent_tls_cert_expiry \d")
 
+        client = self.cluster.start("client", secured.CLIENT_IP, retry_join=[server.address], **VERIFY, **self.ca.issue("client.dc1.consul", "client"))
+        self.cluster.wait_ready([client])
+
         # The same CA, expired. A valid one beside it does not help the certificate that it has signed.
         valid = self.ca.pem.read_text()
         expired = subprocess.run(["openssl", "x509", "-in", self.ca.pem, "-key", self.ca.key, "-days", "-1"], check=True,
@@ -47,6 +50,9 @@ class Expiry(unittest.TestCase):
         self.assertTrue(doctor(server)["certificate"])
         self.assertLess(server.metric('pharos_tls_ca_expiry_seconds{key="tls.internal_rpc.ca_file"}', MANAGER), 0)
         server.wait_for_log("Not valid: the CA")
+        client.wait_for_log("Not valid: the CA")
+        _, said = client.cli("operator", "autopilot", "safe-to-stop", "-node=server", "-timeout=2s", "-token", MANAGER, one_line=True)
+        self.assertIn("the server may be unable to return. Not valid: the CA", said)
         self.ca.pem.write_text(valid)
         until(lambda: status(server)[0] == 0, "the server is healthy again", pause=0.2)
 

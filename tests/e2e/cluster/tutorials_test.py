@@ -70,15 +70,31 @@ class Tutorials(unittest.TestCase):
         self.expect_restart_keeps_the_key(first, second)
         first.kill()
         self.expect_one_cluster(first.start(), second)
+        self.assertEqual(first.get("kv/b?raw"), 8)
 
-    def test_a_paused_dev_agent_keeps_its_data_although_its_follower_has_joined_another(self):
+    def test_a_dev_agent_keeps_its_data_when_both_others_restart(self):
+        agents = [self.start(n, "-dev", retry_join=["127.0.0.2", "127.0.0.3", "127.0.0.4"]) for n in (2, 3, 4)]
+        self.expect_one_cluster(*agents)
+        for survivor in agents[:2]:
+            until(lambda: survivor.ask("PUT", f"kv/{survivor.name}", 7).status == 200, "a write")
+            others = [each for each in agents if each is not survivor]
+            for each in others:
+                each.kill()
+            for each in others:
+                each.start()
+            until(lambda: all(each.get(f"kv/{survivor.name}?raw&consistent") == 7 for each in agents), "all have the key", 90)
+            self.expect_one_cluster(*agents)
+
+    def test_a_new_dev_agent_displaces_neither_a_paused_one_nor_its_follower(self):
         first = self.start(2, "-dev")
         until(lambda: first.ask("PUT", "kv/a", 7).status == 200, "a write")
         second = self.start(3, "-dev", retry_join=[first.address])
         self.expect_one_cluster(first, second)
         first.signal(signal.SIGSTOP)
         third = self.start(4, "-dev", retry_join=[second.address])
-        self.expect_one_cluster(second, third)
+        until(lambda: int(second.ask("GET", "kv/a?stale").headers["X-Consul-LastContact"]) > 15_000, "it has long had no leader", 60)
+        self.assertEqual(second.get("kv/a?raw&stale"), 7)
+        self.assertIn("waits for the others", second.cli("status", one_line=True)[1])
         first.signal(signal.SIGCONT)
         until(lambda: all(each.get("kv/a?raw") == 7 for each in (first, second, third)), "all have the key", 120)
 
