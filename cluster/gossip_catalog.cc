@@ -205,7 +205,7 @@ std::vector<Command> GossipCatalogPlanner::Plan(const std::vector<Member>& membe
 void GossipCatalogPlanner::PlanInContact(Round& round, const NodeEntry& entry, Contact contact,
                                          MonotonicTime absent_since) {
   if (contact == Contact::kUnreachable) {
-    if (receives_gossip_ || IsFailedInCatalog(entry))
+    if (gossip_works_ || IsFailedInCatalog(entry))
       return round.SetAlive(entry, false, kUnreachableOutput);
     next_due_ = std::min(next_due_, round.now + absl::Seconds(2));
   }
@@ -257,13 +257,16 @@ void GossipCatalogPlanner::PlanUnknown(Round& round, const std::string& key,
   if (const std::optional<Contact> contact = round.ContactOf(entry)) {
     absence.talked_at = round.now;
     // One that is alive may have missed a rotation that came before these servers.
-    if (contact == Contact::kWrongKey && (IsFailedInCatalog(entry) || reaped_.contains(key)))
+    if (contact == Contact::kWrongKey && IsFailedInCatalog(entry))
       return round.SetAlive(entry, false, kWrongKeyOutput);
     return PlanInContact(round, entry, *contact, absence.since);
   }
   if (!round.contacts.is_complete) return;
   const registry::HealthCheck& check = *FindSerfHealth(entry);
-  if (SaysAgentIsRunning(check)) round.SetAlive(entry, false);
+  // Its registration may arrive before the report of its contact.
+  if (SaysAgentIsRunning(check) &&
+      HasPassed(absence.since + NodeContacts::kRememberedFor, round.now))
+    round.SetAlive(entry, false);
   const std::string id = entry.node->id.str();
   if (entry.FindService(registry::kServerService) != nullptr && round.IsRenamedServer(key, id))
     return round.RemoveRenamed(entry);
@@ -351,7 +354,7 @@ void GossipCatalog::Apply(const std::vector<Member>& members) {
   std::vector<Command> commands;
   {
     const Published<registry::Snapshot>::ReadGuard snapshot(catalog_.published());
-    planner_.SetReceivesGossip(sources_.receives_gossip());
+    planner_.SetGossipWorks(sources_.gossip_works());
     commands = planner_.Plan(members, *sources_.contacts(), *snapshot, MonotonicTime::Now());
   }
   const auto missing = absl::MakeSpan(planner_.missing_from_gossip());

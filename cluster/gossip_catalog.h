@@ -43,8 +43,8 @@ class GossipCatalogPlanner {
       : options_(std::move(options)), start_(start) {}
 
   void OnEvent(const gossip::MemberEvent& event);
-  // While the leader receives no gossip, it says nothing about a node that it receives none either.
-  void SetReceivesGossip(bool value) { receives_gossip_ = value; }
+  // Whether any member answers the leader's probes. If none does, the fault may be everyone's.
+  void SetGossipWorks(bool value) { gossip_works_ = value; }
   // The commands that bring the catalog in step with the members.
   std::vector<catalog::v1::Command> Plan(const std::vector<gossip::Member>& members,
                                          const Contacts& contacts,
@@ -72,7 +72,7 @@ class GossipCatalogPlanner {
 
   GossipCatalogOptions options_;
   MonotonicTime start_;
-  bool receives_gossip_ = true;
+  bool gossip_works_ = true;
   // Both by lower-case name.
   std::set<std::string> reaped_;
   std::map<std::string, Absence> unknown_;
@@ -89,7 +89,7 @@ class GossipCatalog {
     std::function<void(std::function<void(std::vector<gossip::Member>)>)> read_members;
     std::function<bool()> is_leader = [] { return true; };
     std::function<std::shared_ptr<const Contacts>()> contacts;
-    std::function<bool()> receives_gossip;
+    std::function<bool()> gossip_works;
   };
   GossipCatalog(Loop& loop, CatalogAccess& catalog, Sources sources, GossipCatalogOptions options);
   // Not from the loop's thread.

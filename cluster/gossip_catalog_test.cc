@@ -81,9 +81,9 @@ TEST_F(GossipCatalogTest, AnUnreachableNodeFailsWithGossipAndStaysFailed) {
   contacts_.nodes = {ContactKey(key, Contact::kUnreachable)};
   Reconcile({alive});
   EXPECT_THAT(Reconcile({alive}), IsEmpty()) << "its own word is not enough";
-  planner_.SetReceivesGossip(false);
+  planner_.SetGossipWorks(false);
   EXPECT_THAT(Reconcile({failed}), IsEmpty()) << "the port may be closed everywhere";
-  planner_.SetReceivesGossip(true);
+  planner_.SetGossipWorks(true);
   EXPECT_THAT(Reconcile({failed}), ElementsAre("a failed"));
   EXPECT_THAT(Reconcile({alive}), IsEmpty()) << "it has only joined again";
   EXPECT_THAT(Reconcile({}), IsEmpty());

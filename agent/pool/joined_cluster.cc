@@ -4,11 +4,19 @@
 #include <utility>
 
 #include "absl/strings/str_format.h"
+#include "absl/strings/str_split.h"
 #include "agent/pool/wan_watch.h"
 #include "cluster/members/gossip_tags.h"
 
 namespace pharos::agent {
 namespace {
+
+cluster::MemberJoin ParseJoinedTag(const gossip::Member& member) {
+  if (member.status == gossip::MemberStatus::kLeft) return {};
+  const std::pair<std::string, std::string> ids =
+      absl::StrSplit(member.Tag(cluster::kJoinedTag), ' ');
+  return {ids.first, ids.second};
+}
 
 const gossip::Member* FindRunningServer(const std::map<std::string, gossip::Member>& members,
                                         const std::string& cluster_id) {
@@ -22,6 +30,13 @@ const gossip::Member* FindRunningServer(const std::map<std::string, gossip::Memb
 }
 
 }  // namespace
+
+cluster::MemberJoin JoinOf(const gossip::MemberEvent& event) {
+  if (event.kind == gossip::MemberEvent::Kind::kReap) return {};
+  cluster::MemberJoin join = ParseJoinedTag(event.member);
+  join.is_recent = event.kind == gossip::MemberEvent::Kind::kUpdate;
+  return join;
+}
 
 std::string FindJoinedCluster(const std::map<std::string, gossip::Member>& members,
                               const gossip::JoinedAddresses& addresses) {
@@ -41,10 +56,10 @@ std::string FindJoinedCluster(const std::map<std::string, gossip::Member>& membe
 absl::Status CheckNoOtherClusterJoined(const std::map<std::string, gossip::Member>& members,
                                        const std::string& cluster_id) {
   for (const auto& [name, member] : members) {
-    const std::string joined = member.Tag(cluster::kJoinedTag);
-    if (cluster_id.empty() || joined == cluster_id || member.status == gossip::MemberStatus::kLeft)
-      continue;
-    if (const gossip::Member* const server = FindRunningServer(members, joined)) {
+    if (!member.tags.contains(cluster::kJoinedTag)) continue;
+    const cluster::MemberJoin join = ParseJoinedTag(member);
+    if (join.from != cluster_id || join.to == cluster_id) continue;
+    if (const gossip::Member* const server = FindRunningServer(members, join.to)) {
       return absl::FailedPreconditionError(absl::StrFormat(
           "%s has joined the cluster of %s at %s, and client agents move there when their own "
           "servers stop answering. To take that back, run `pharos reload -restart` on %s",

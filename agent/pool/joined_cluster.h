@@ -5,16 +5,20 @@
 #include <string>
 
 #include "absl/status/status.h"
+#include "cluster/follow/named_servers.h"
 #include "cluster/gossip/pool.h"
 
 namespace pharos::agent {
 
-// The value of the tag after a command has joined those addresses. Empty if the pool has no choice
+// What the tag of the event's member says.
+cluster::MemberJoin JoinOf(const gossip::MemberEvent& event);
+
+// The cluster of the addresses that a command has joined. Empty if the pool has no choice
 // of clusters, or the joined one has no running server.
 std::string FindJoinedCluster(const std::map<std::string, gossip::Member>& members,
                               const gossip::JoinedAddresses& addresses);
 
-// An error, for operators, if a member's tag names a running cluster other than `cluster_id`.
+// An error, for operators, if a member of `cluster_id` has joined another running cluster.
 absl::Status CheckNoOtherClusterJoined(const std::map<std::string, gossip::Member>& members,
                                        const std::string& cluster_id);
 

@@ -219,14 +219,18 @@ absl::Status Pools::StartPools(const Config& config, const std::string& node_id,
     };
     return options;
   };
-  const auto announcing = [this](const std::unique_ptr<Pool>& pool, const auto& joined) {
-    return [this, &pool, joined](const gossip::Serf& serf, gossip::JoinReason reason,
-                                 const gossip::JoinedAddresses& addresses) {
+  const auto announcing = [this, &events](const std::unique_ptr<Pool>& pool, const auto& joined) {
+    return [this, &pool, joined, own_id = events.cluster_id](
+               const gossip::Serf& serf, gossip::JoinReason reason,
+               const gossip::JoinedAddresses& addresses) {
+      const std::string from = own_id();
       if (joined) joined(serf, reason, addresses);
       if (reason != gossip::JoinReason::kCommand) return;
       const std::string id = FindJoinedCluster(serf.members(), addresses);
-      if (id.empty()) return;
-      LoopMailbox::Post(mailbox_, [&pool, id] { pool->SetTag(cluster::kJoinedTag, id); });
+      if (id.empty() || from.empty()) return;
+      LoopMailbox::Post(mailbox_, [&pool, tag = absl::StrCat(from, " ", id)] {
+        pool->SetTag(cluster::kJoinedTag, tag);
+      });
     };
   };
   // The WAN pool first: who hears of this server in the LAN pool brings it into the other at once.
@@ -282,6 +286,7 @@ absl::Status Pools::StartPools(const Config& config, const std::string& node_id,
       TellWanComplete();
       WatchNamesakes();
       TellKeys(events);
+      CountAnsweredRounds();
       CheckAddress(events);
       ReportFault(FaultKind::kJoinedOtherCluster,
                   CheckNoOtherClusterJoined(lan_->serf().members(), events.cluster_id()));
@@ -410,11 +415,23 @@ void Pools::TellKeys(const Events& events) {
   if (std::exchange(told_keys_, keys) != keys) events.keys(keys);
 }
 
+void Pools::CountAnsweredRounds() {
+  const gossip::Swim& swim = lan_->serf().swim();
+  const uint64_t acks = swim.counters().acks_received + swim.counters().tcp_only;
+  const MonotonicTime now = MonotonicTime::Now();
+  if (std::exchange(acks_, acks) != acks) acked_at_ = now;
+  // Some probes go to the members that are failing.
+  const bool is_answered =
+      now - acked_at_ <= kPublishEvery + 3 * swim.options().profile.probe_interval;
+  answered_rounds_ = is_answered ? answered_rounds_ + 1 : 0;
+}
+
 void Pools::CheckAddress(const Events& events) {
   const gossip::Serf& serf = lan_->serf();
-  const uint64_t received = serf.swim().counters().messages_received + lan_->counters().streams_in;
+  const uint64_t received =
+      serf.swim().counters().messages_received + serf.swim().counters().streams_received;
   const bool has_received = std::exchange(received_, received) != received;
-  receiving_rounds_ = has_received ? receiving_rounds_ + 1 : 0;
+
   // A server that the leader does not reach has no leader, and so reports no contact.
   if (is_server_ || serf.leaving()) return;
   const bool was_confirmed = lan_->was_address_confirmed();

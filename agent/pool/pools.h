@@ -96,8 +96,8 @@ class Pools {
   uint64_t coordinates_index() const;
   // What the pools counted, not more than a few seconds old.
   std::vector<PoolFigures> figures() const;
-  // Whether LAN gossip has been arriving for longer than an AddressCheck takes.
-  bool receives_steadily() const { return receiving_rounds_ > AddressCheck::kRoundsMax; }
+  // Whether members of the LAN pool have been answering for longer than an AddressCheck takes.
+  bool is_answered_steadily() const { return answered_rounds_ > AddressCheck::kRoundsMax; }
   // Keeps the coordinate of a node that does not gossip; at most kOtherCoordinatesMax.
   void SetCoordinate(const std::string& node, const gossip::Coordinate& coordinate);
 
@@ -110,6 +110,7 @@ class Pools {
   void TellServers();
   void TellDistances() const;
   void TellKeys(const Events& events);
+  void CountAnsweredRounds();
   void CheckAddress(const Events& events);
   // Pings a few random members that have not left.
   void TestAddress(bool at_servers, bool also_tcp);
@@ -129,8 +130,10 @@ class Pools {
   absl::Duration flood_wait_;  // After a failure.
   NamesakeWatch namesakes_;
   AddressCheck address_check_;
-  uint64_t received_ = 0;  // LAN messages and connections, at the last check.
-  std::atomic<int64_t> receiving_rounds_ = 0;
+  uint64_t received_ = 0;  // LAN messages, at the last check.
+  uint64_t acks_ = 0;
+  MonotonicTime acked_at_ = MonotonicTime::InfinitePast();
+  std::atomic<int64_t> answered_rounds_ = 0;
   std::vector<uint64_t> configured_keys_, told_keys_;
   MonotonicTime started_ = MonotonicTime::InfinitePast();
   std::string datacenter_, node_name_;

@@ -2,6 +2,7 @@
 
 #include <utility>
 
+#include "agent/pool/joined_cluster.h"
 #include "agent/role/cluster_setup.h"
 #include "agent/tokens/servers_policy.h"
 #include "base/loop_mailbox.h"
@@ -106,8 +107,9 @@ void ClientRole::OnMember(const gossip::MemberEvent& event) {
   const std::string& name = event.member.name;
   replica_->OnMember({.name = name,
                       .address = event.member.address.ToString(),
-                      .cluster_id = gone ? "" : event.member.Tag(cluster::kClusterIdTag),
-                      .joined_cluster_id = gone ? "" : event.member.Tag(cluster::kJoinedTag)});
+                      .cluster_id = event.member.Tag(cluster::kClusterIdTag),
+                      .join = JoinOf(event),
+                      .has_left = gone});
   const auto address = ServerAddressOf(event.member);
   if (!address) return;
   if (const auto left = gone ? servers_.Remove(name) : servers_.Set(name, *address)) {

@@ -218,11 +218,17 @@ cluster::JoinResult FindJoinedServers(const gossip::Serf& serf, gossip::JoinReas
     for (const auto& [server_address, server] : servers) {
       if (may_be_any || server == member ||
           (!id.empty() && server->Tag(cluster::kClusterIdTag) == id))
-        (is_client ? join.via_clients : join.servers).insert(server_address);
+        (may_be_any  ? join.guessed
+         : is_client ? join.via_clients
+                     : join.servers)
+            .insert(server_address);
     }
   }
-  std::erase_if(join.via_clients,
-                [&join](const auto& each) { return !join.servers.insert(each).second; });
+  const auto is_known = [&join](const std::string& each) {
+    return !join.servers.insert(each).second;
+  };
+  std::erase_if(join.via_clients, is_known);
+  std::erase_if(join.guessed, is_known);
   return join;
 }
 

@@ -4,6 +4,7 @@
 #include <utility>
 
 #include "absl/strings/numbers.h"
+#include "agent/pool/joined_cluster.h"
 #include "agent/role/cluster_setup.h"
 #include "agent/tokens/servers_policy.h"
 #include "base/fault.h"
@@ -129,7 +130,7 @@ void ServerRole::OnWanMember(const gossip::MemberEvent& event) {
   if (!address) return;
   const std::string datacenter = event.member.Tag("dc");
   const std::string& name = event.member.name;
-  wan_paths_.SetMemberJoin(name, IsGone(event) ? "" : event.member.Tag(cluster::kJoinedTag));
+  wan_paths_.SetMemberJoin(name, JoinOf(event));
   if (IsGone(event)) {
     wan_paths_.RemoveServer(datacenter, name);
   } else {
@@ -170,7 +171,7 @@ Subscription ServerRole::Begin(const Config& config, LocalAgent& local, Pools* g
                 [gossip](auto done) { gossip->ReadMembers(*gossip->lan(), std::move(done)); },
             .is_leader = [this] { return catalog_->is_leader() && catalog_->sees_pool(); },
             .contacts = [this] { return catalog_->contacts(); },
-            .receives_gossip = [gossip] { return gossip->receives_steadily(); }},
+            .gossip_works = [gossip] { return gossip->is_answered_steadily(); }},
         cluster::GossipCatalogOptions{.node_name = config.node_name,
                                       .datacenter = config.datacenter,
                                       .failed_kept = config.gossip.lan.reconnect_timeout});

@@ -9,6 +9,7 @@ namespace pharos::cluster {
 namespace {
 
 DataFile FollowedClusterFile(FollowedCluster::Kind kind, const std::string& data_dir) {
+  if (kind == FollowedCluster::Kind::kInPool) return {data_dir, "serf/cluster"};
   return {data_dir,
           kind == FollowedCluster::Kind::kCurrent ? "replica/cluster" : "replica/former-cluster"};
 }

@@ -13,6 +13,7 @@ struct FollowedCluster {
   enum class Kind : uint8_t {
     kCurrent,  // Of an on-demand agent, which has no catalog to remember it by.
     kFormer,   // As FormerCluster.
+    kInPool,   // As FollowRequest.pool_cluster_id.
   };
 
   // Nothing if none is stored for that datacenter, or it cannot be read. Only at the start.

@@ -54,7 +54,9 @@ ReplicaCatalog::ReplicaCatalog(ReplicaOptions options, const Clock& clock)
                    offer_.servers = {link_.server()->address};
                    peer::v1::FollowRequest request = follower_.Begin();
                    request.set_pulses_only(options_.pulses_only);
-                   request.set_node_key(ContactKey(options_.node_key, contact_));
+                   request.set_node_key(options_.node_key);
+                   request.set_is_unreachable(is_unreachable_);
+                   request.set_pool_cluster_id(pool_cluster_id_);
                    request.mutable_key_fingerprints()->Add(key_fingerprints_.begin(),
                                                            key_fingerprints_.end());
                    request.set_refused_cluster_id(link_.clusters().refused());
@@ -104,6 +106,8 @@ void ReplicaCatalog::Open() {
     freshness_.OnLoaded(*current_at, true, MonotonicTime::Now());
     malloc_trim(0);  // The image took as much memory as the catalog.
   }
+  if (const auto pool = FollowedCluster::Load(kInPool, options_.data_dir, options_.datacenter))
+    pool_cluster_id_ = pool->id;
   const auto former = FollowedCluster::Load(kFormer, options_.data_dir, options_.datacenter);
   if (former && former->id != cluster_id())
     link_.clusters().SetFormer(
@@ -177,6 +181,7 @@ void ReplicaCatalog::Tick() {
   refuses_servers_ = link_.clusters().refuses_servers();
   needs_names_ = link_.clusters().NeedsNames(now);
   RecordFormerCluster(now);
+  RecordPoolCluster();
   requests_.Expire();
   Settle();
   if (saver_ == nullptr) return;
@@ -221,6 +226,14 @@ void ReplicaCatalog::RecordFormerCluster(MonotonicTime now) {
                                absl::StrCat("the servers of its former cluster, ", id,
                                             ", did not answer. It returns if, within an hour, that "
                                             "cluster has a leader and retry_join leads there")));
+}
+
+void ReplicaCatalog::RecordPoolCluster() {
+  const std::string id = cluster_id();
+  if (id == pool_cluster_id_ || !link_.clusters().IsInPool(id)) return;
+  pool_cluster_id_ = id;
+  FollowedCluster{id, clock_.ToDate(MonotonicTime::Now())}.Store(
+      FollowedCluster::Kind::kInPool, options_.data_dir, options_.datacenter);
 }
 
 absl::Status ReplicaCatalog::Admit(const std::string& offered_id) {
@@ -440,7 +453,7 @@ void ReplicaCatalog::SetKeyFingerprints(const std::vector<uint64_t>& keys) {
 
 void ReplicaCatalog::SetUnreachable(bool is_unreachable) {
   loop_.Post([this, is_unreachable] {
-    contact_ = is_unreachable ? Contact::kUnreachable : Contact::kMember;
+    is_unreachable_ = is_unreachable;
     link_.Reopen();
   });
 }

@@ -17,7 +17,6 @@
 #include "cluster/catalog/server_requests.h"
 #include "cluster/follow/path_finder.h"
 #include "cluster/members/dns_catalog.h"
-#include "cluster/peer/contact.h"
 
 namespace pharos::cluster {
 
@@ -138,6 +137,7 @@ class ReplicaCatalog : public CatalogAccess, public PathFinder {
   void StoreClusterId() const;
   // Stores and reports the start or end of a provisional move.
   void RecordFormerCluster(MonotonicTime now);
+  void RecordPoolCluster();
   // Acts on an error of `follower_`, or of CheckPulse. `is_new_divergence`: the whole is wanted.
   void LeaveServer(const absl::Status& why, bool is_new_divergence);
   void Publish();
@@ -174,7 +174,8 @@ class ReplicaCatalog : public CatalogAccess, public PathFinder {
   std::optional<MonotonicTime> behind_since_ = MonotonicTime::Now() + options_.join_after;
   std::string recorded_former_id_;
   std::vector<uint64_t> key_fingerprints_ = options_.key_fingerprints;
-  Contact contact_ = Contact::kMember;
+  std::string pool_cluster_id_;
+  bool is_unreachable_ = false;
   ServerLink link_;
   ServerRequests requests_;
   std::unique_ptr<ReplicaSaver> saver_;  // Null: there is no copy on disk.

@@ -16,6 +16,7 @@
 #include "base/utf8.h"
 #include "cluster/catalog/server_port.h"
 #include "cluster/follow/freshness_limits.h"
+#include "cluster/follow/policy_probe.h"
 #include "cluster/members/dns_catalog.h"
 
 namespace pharos::cluster {
@@ -420,6 +421,15 @@ void ServerCatalog::ReportContacts() {
   contacts_.Update(std::move(servers), MonotonicTime::Now());
 }
 
+void ServerCatalog::AskOlderServer(const InheritedAcls::Servers& servers) {
+  const peer::v1::Server* const next = acls_.NextToAsk(servers, MonotonicTime::Now());
+  if (next == nullptr) return;
+  const auto policy = std::make_shared<std::optional<acl::Policy>>();
+  RunElsewhere(
+      [policy, server = *next, tls = options_.tls] { *policy = AskAclPolicy(server, tls); },
+      [this, policy, server = *next] { acls_.OnAsked(server, *policy); });
+}
+
 void ServerCatalog::UpdateInheritedAcls() {
   if (options_.access == nullptr) return;
   const bool has_members = node_->engine().has_configuration();
@@ -435,8 +445,13 @@ void ServerCatalog::UpdateInheritedAcls() {
   }
   const acl::Policy before = options_.access->servers_policy().value_or(acl::Policy::kOff);
   const acl::Policy next = acls_.Next(node_->self(), before, is_joining_, servers);
+  if (options_.access->own_policy() != acl::Policy::kDeny &&
+      (is_joining_ || next != acl::Policy::kOff))
+    AskOlderServer(servers);
   const auto is_self = [this](const RaftServer& each) { return each.id == node_->engine().id(); };
-  if (IsLed() && std::ranges::any_of(node_->engine().configuration(), is_self)) is_joining_ = false;
+  if (IsLed() && !acls_.is_asking() &&
+      std::ranges::any_of(node_->engine().configuration(), is_self))
+    is_joining_ = false;
   if (options_.inherit_policy == nullptr) return;
   ReportFault(FaultKind::kAclsInherited,
               next == acl::Policy::kOff

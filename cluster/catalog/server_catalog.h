@@ -167,6 +167,7 @@ class ServerCatalog : public CatalogAccess, private RaftNodeHost {
   void Pulse();
   void ReportContacts();
   void UpdateInheritedAcls();
+  void AskOlderServer(const InheritedAcls::Servers& servers);
 
   const ServerCatalogOptions options_;
   StateLimitWatch state_limit_watch_{options_.state_bytes_max};

@@ -235,9 +235,10 @@ void ServerStorage::Observe(CatalogSource::Exclusion exclusion, const std::strin
 void ServerStorage::FinishRecoveryInMemory() {
   if (!node_->Unload()) return;
   is_recovering_ = false;
-  PHAROS_LOG(kWarn, "agent.server",
-             "Most of the joined -dev agents have restarted or left. Continuing with the data of "
-             "this one");
+  PHAROS_LOG(
+      kWarn, "agent.server",
+      "Too many of the joined -dev agents have restarted or left. Continuing with the data of "
+      "this one");
   const peer::v1::Server self = node_->self();
   memory_.vote = {.term = memory_.vote.term + 1};
   memory_.entries.push_back(LogEntry::Make(

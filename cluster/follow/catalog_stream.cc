@@ -124,6 +124,8 @@ absl::StatusOr<std::unique_ptr<CatalogStream::Follower>> CatalogStream::Follow(
   follower->resume_at_ = request.index();
   follower->connection_ = std::move(connection);
   follower->node_key_ = request.node_key();
+  follower->pool_cluster_id_ = request.pool_cluster_id();
+  follower->is_unreachable_ = request.is_unreachable();
   const auto& keys = request.key_fingerprints();
   follower->key_fingerprints_.assign(keys.begin(),
                                      keys.begin() + std::min(keys.size(), kKeyFingerprintsMax));
@@ -159,11 +161,14 @@ std::vector<uint64_t> CatalogStream::Contacts() const {
   std::vector<uint64_t> keys;
   for (const Follower* const follower : followers_) {
     if (follower->node_key_ == 0 || now_ms - follower->heard_ms_ > silence_max_ms) continue;
-    bool has_key = key_fingerprints_.empty() || follower->key_fingerprints_.empty();
+    bool has_key = key_fingerprints_.empty() || follower->key_fingerprints_.empty() ||
+                   (!cluster_id_.empty() && follower->pool_cluster_id_ == cluster_id_);
     for (const uint64_t key : follower->key_fingerprints_)
       has_key = has_key || key_fingerprints_.contains(key);
-    keys.push_back(has_key ? follower->node_key_
-                           : ContactKey(follower->node_key_, Contact::kWrongKey));
+    keys.push_back(follower->node_key_);
+    if (!has_key) keys.push_back(ContactKey(follower->node_key_, Contact::kWrongKey));
+    if (follower->is_unreachable_)
+      keys.push_back(ContactKey(follower->node_key_, Contact::kUnreachable));
   }
   return keys;
 }

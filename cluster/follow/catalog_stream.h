@@ -77,6 +77,8 @@ class CatalogStream {
     std::string connection_;
     uint64_t node_key_ = 0, heard_ms_ = 0;
     std::vector<uint64_t> key_fingerprints_;
+    std::string pool_cluster_id_;
+    bool is_unreachable_ = false;
     uint64_t due_ms_ = 0;  // Changes and pulses wait until then.
     std::shared_ptr<StreamedImage> image_;
     size_t image_at_ = 0;

@@ -34,17 +34,27 @@ void ClusterChoice::OnAttempt(const std::string& address) {
 }
 
 void ClusterChoice::OnMember(const std::string& current, const Member& member, MonotonicTime now) {
-  named_.SetMemberJoin(member.name, member.joined_cluster_id, now);
-  if (named_.HasMemberJoined(current, former_.left_at)) former_ = {};
-  const bool has_own_address = std::ranges::any_of(own_node_ids_, [&](const auto& own) {
-    return WithoutPort(own.first) == WithoutPort(member.address);
-  });
-  if (has_own_address && at_own_addresses_.size() < ServerChoice::kServersMax)
+  named_.SetMemberJoin(member.name, member.join, now);
+  const auto has_its_address = [&member](const auto& server) {
+    return WithoutPort(server.first) == WithoutPort(member.address);
+  };
+  const bool is_former_removed = member.has_left && member.cluster_id == former_.id &&
+                                 std::erase_if(former_node_ids_, has_its_address) > 0 &&
+                                 former_node_ids_.empty();
+  if (is_former_removed || named_.HasMemberJoined(current, current, former_.left_at)) former_ = {};
+  if (!member.has_left && std::ranges::any_of(own_node_ids_, has_its_address) &&
+      at_own_addresses_.size() < ServerChoice::kServersMax)
     at_own_addresses_.insert(member.cluster_id);
+}
+
+bool ClusterChoice::IsInPool(const std::string& cluster_id) const {
+  return std::ranges::any_of(cluster_ids_,
+                             [&](const auto& each) { return each.second == cluster_id; });
 }
 
 void ClusterChoice::OnMoved(const std::string& former_id, MonotonicTime now) {
   former_ = {is_admitted_provisionally_ ? former_id : "", now};
+  former_node_ids_ = own_node_ids_;
 }
 
 void ClusterChoice::OnOwnServer(const Addresses& members, std::optional<MonotonicTime> led_at) {
@@ -130,15 +140,17 @@ std::optional<std::string> ClusterChoice::FindPreferred(const std::string& curre
   return std::nullopt;
 }
 
-bool ClusterChoice::IsNamed(const Offer& offer, MonotonicTime now) const {
+bool ClusterChoice::IsNamed(const std::string& current, const Offer& offer,
+                            MonotonicTime now) const {
   // After a provisional move, retry_join is resolved regularly, and earlier commands are outdated.
   const bool is_former = former_.LeftAgo(offer.cluster_id, now) <= kReturnWithin;
   const MonotonicTime ever = MonotonicTime::InfinitePast();
   const bool reuses_address = at_own_addresses_.contains(offer.cluster_id);
-  return named_.HasMemberJoined(offer.cluster_id, is_former ? former_.left_at : ever) ||
+  return named_.HasMemberJoined(current, offer.cluster_id, is_former ? former_.left_at : ever) ||
          std::ranges::any_of(offer.servers, [&](const std::string& address) {
            return IsListed(address) || (named_.IsNamed(address, is_former ? ever : led_at_) &&
-                                        !(reuses_address && named_.IsViaClient(address)));
+                                        !(reuses_address && named_.IsViaClient(address)) &&
+                                        !(is_former && named_.IsGuessed(address)));
          });
 }
 
@@ -171,7 +183,7 @@ ClusterFacts ClusterChoice::FactsOf(const std::string& current, const Offer& off
   facts.is_restart_in_place = is_restart_in_place_;
   facts.relation = RelationOf(id, current);
   facts.has_leader = offer.has_leader;
-  facts.is_named = IsNamed(offer, now);
+  facts.is_named = IsNamed(current, offer, now);
   if (has_own_answered_) {
     facts.is_only_named =
         has([only = FindConfigured(current)](const auto& at) { return at == only; });
@@ -180,7 +192,7 @@ ClusterFacts ClusterChoice::FactsOf(const std::string& current, const Offer& off
                           !MayOwnBeConfigured(current, offer);
   }
   facts.is_joined = has([this](const auto& at) { return named_.WasJoined(at); }) ||
-                    (has_own_answered_ && named_.HasMemberJoined(id, led_at_));
+                    (has_own_answered_ && named_.HasMemberJoined(current, id, led_at_));
   // Servers before 0.4.0 do not tell their age.
   facts.is_newer_than_loss = offer.age ? *offer.age - kMessageDelayMax < now - led_at_
                                        : facts.relation != ClusterFacts::Relation::kLeftOut;

@@ -27,10 +27,12 @@ class ClusterChoice {
     std::optional<absl::Duration> age;  // As in Pulse. Servers before 0.4.0 do not say.
     NodeIds node_ids = {};
   };
-  // A server or client agent in the pool. The IDs are empty once it has left.
+  // A server or client agent in the pool.
   struct Member {
     std::string name, address;  // IP:PORT, with any port.
-    std::string cluster_id, joined_cluster_id;
+    std::string cluster_id;
+    MemberJoin join = {};
+    bool has_left = false;
   };
 
   // `servers` is borrowed.
@@ -71,6 +73,8 @@ class ClusterChoice {
   const std::string& refused() const { return refused_; }
   // Whether it has lost its servers, and refuses another cluster or waits before it moves there.
   bool refuses_servers() const { return is_waiting_ || !refused_.empty(); }
+  // Whether a server of that cluster is alive in the gossip pool.
+  bool IsInPool(const std::string& cluster_id) const;
   const FormerCluster& former() const { return former_; }
   // Whether its next decision depends on what retry_join resolves to now.
   bool NeedsNames(MonotonicTime now) const { return !reached_.empty() || former_.MayReturn(now); }
@@ -89,7 +93,7 @@ class ClusterChoice {
   ClusterFacts FactsOf(const std::string& current, const Offer& offer, MonotonicTime now) const;
   ClusterFacts::Own OwnState(MonotonicTime now) const;
   bool IsListed(const std::string& address) const;
-  bool IsNamed(const Offer& offer, MonotonicTime now) const;
+  bool IsNamed(const std::string& current, const Offer& offer, MonotonicTime now) const;
   bool IsOwnConfigured() const;
   // For an agent that has not reached its cluster since the start.
   bool MayOwnBeConfigured(const std::string& current, const Offer& offer) const;
@@ -108,7 +112,7 @@ class ClusterChoice {
   std::map<std::string, Reached> reached_;       // Since then, by cluster ID.
   std::set<std::string>
       at_own_addresses_;  // Since then: clusters with a member at such an address.
-  NodeIds own_node_ids_;
+  NodeIds own_node_ids_, former_node_ids_;
   bool is_restart_in_place_ = false;
   std::string retry_;  // The address of that first answer, until it is tried again.
   std::string refused_;

@@ -89,12 +89,32 @@ TEST_F(ClusterChoiceTest, AClusterThatRanBesideItsOwnMustBeNamedNow) {
 }
 
 TEST_F(ClusterChoiceTest, AJoinOnAnyMemberNamesAClusterUntilItIsTakenBack) {
-  clusters_->OnMember(current_, {"neighbor", "there", "ours", "green"}, now_ - kOld);
+  clusters_->OnMember(current_, {"neighbor", "there", "ours", {"ours", "green", true}},
+                      now_ - kOld);
   EXPECT_EQ(MovesAfter("green", kOld), 30);
-  clusters_->OnMember(current_, {"neighbor", "there", "ours", ""}, now_);
+  clusters_->OnMember(current_, {"neighbor", "there", "ours"}, now_);
   EXPECT_FALSE(Offer("green", kOld));
-  clusters_->OnMember(current_, {"neighbor", "there", "ours", "blue"}, now_);
+  clusters_->OnMember(current_, {"neighbor", "there", "ours", {"ours", "blue", true}}, now_);
   EXPECT_EQ(MovesAfter("blue", kOld), 0);
+}
+
+TEST_F(ClusterChoiceTest, AJoinWithinTheOtherClusterNamesNothing) {
+  clusters_->OnMember(current_, {"theirs", "there", "staging", {"staging", "staging", true}}, now_);
+  EXPECT_EQ(MovesAfter("staging", kOld), std::nullopt);
+}
+
+TEST_F(ClusterChoiceTest, ItReturnsOnlyToServersThatAreCertainlyNamedAndNotRemoved) {
+  clusters_->SetOwnNodeIds({{"own-1", "our ID"}});
+  ASSERT_EQ(MovesAfter("green", kOld, "listed"), 30);
+  MoveTo("green", "listed");
+  clusters_->SetCluster("own-1", "ours");
+  clusters_->OnMember(current_, {"green-1", "listed", "green", {"green", "ours", false}}, now_);
+  clusters_->OnJoin({.servers = {"own-1"}, .guessed = {"own-1"}}, now_);
+  EXPECT_EQ(clusters_->FindPreferred(current_, now_), std::nullopt);
+  clusters_->OnJoin({{"own-1"}}, now_);
+  EXPECT_EQ(clusters_->FindPreferred(current_, now_), "own-1");
+  clusters_->OnMember(current_, {"server-1", "own-1", "ours", {}, true}, now_);
+  EXPECT_EQ(clusters_->FindPreferred(current_, now_), std::nullopt);
 }
 
 TEST_F(ClusterChoiceTest, AJoinMakesAProvisionalMoveFinal) {
@@ -103,13 +123,13 @@ TEST_F(ClusterChoiceTest, AJoinMakesAProvisionalMoveFinal) {
   clusters_->SetCluster("own-1", "ours");
   clusters_->OnJoin({{"own-1", "listed"}}, now_);
   EXPECT_EQ(clusters_->FindPreferred(current_, now_), "own-1");
-  clusters_->OnMember(current_, {"neighbor", "there", "green", "green"}, now_);
+  clusters_->OnMember(current_, {"neighbor", "there", "green", {"green", "green", true}}, now_);
   EXPECT_EQ(clusters_->FindPreferred(current_, now_), std::nullopt);
 }
 
 TEST_F(ClusterChoiceTest, AClientAgentAtTheAddressOfItsServerNamesNothing) {
   clusters_->SetOwnNodeIds({{"own-1:8300", "our ID"}});
-  clusters_->OnMember(current_, {"staging-web", "own-1:8301", "staging", ""}, now_);
+  clusters_->OnMember(current_, {"staging-web", "own-1:8301", "staging"}, now_);
   clusters_->OnJoin({.servers = {"new"}, .via_clients = {"new"}}, now_);
   EXPECT_EQ(MovesAfter("staging", kOld, "new"), std::nullopt);
 }

@@ -17,6 +17,13 @@ struct JoinResult {
   std::set<std::string> servers;  // IP:PORT of their server ports.
   bool is_command = false;
   std::set<std::string> via_clients = {};  // Those to which only a client agent has led.
+  std::set<std::string> guessed = {};  // Those to which only a load balancer or NAT may have led.
+};
+
+// The last `join` command on a member of the pool.
+struct MemberJoin {
+  std::string from, to;    // Cluster IDs: the member's own at that time, and the joined one.
+  bool is_recent = false;  // Otherwise the member was found with it, and its age is unknown.
 };
 
 class NamedServers {
@@ -28,15 +35,18 @@ class NamedServers {
     }
     configured_ = std::move(join.servers);
     via_clients_ = std::move(join.via_clients);
+    guessed_ = std::move(join.guessed);
     resolved_at_ = now;
   }
-  // The cluster that a `join` on that member of the pool has led to; empty if there is none.
-  void SetMemberJoin(const std::string& member, const std::string& cluster_id, MonotonicTime now) {
+  // `join` is empty if there is none.
+  void SetMemberJoin(const std::string& member, const MemberJoin& join, MonotonicTime now) {
     const auto known = member_joins_.find(member);
-    if (known != member_joins_.end() && known->second.first == cluster_id) return;
+    if (known != member_joins_.end() && known->second.first.from == join.from &&
+        known->second.first.to == join.to)
+      return;
     member_joins_.erase(member);
-    if (!cluster_id.empty() && member_joins_.size() < kJoinedMax)
-      member_joins_[member] = {cluster_id, now};
+    if (!join.to.empty() && member_joins_.size() < kJoinedMax)
+      member_joins_[member] = {join, join.is_recent ? now : MonotonicTime::InfinitePast()};
   }
   // A command is used up once it has been followed.
   void ForgetCommand(const std::string& address) { joined_.erase(address); }
@@ -44,24 +54,27 @@ class NamedServers {
   bool IsConfigured(const std::string& address) const { return configured_.contains(address); }
   const std::set<std::string>& configured() const { return configured_; }
   bool IsViaClient(const std::string& address) const { return via_clients_.contains(address); }
+  bool IsGuessed(const std::string& address) const { return guessed_.contains(address); }
   bool WasJoined(const std::string& address) const { return joined_.contains(address); }
   // What retry_join resolved to before `since` does not count.
   bool IsNamed(const std::string& address, MonotonicTime since) const {
     return WasJoined(address) || (resolved_at_ >= since && IsConfigured(address));
   }
-  // Whether this agent has learned, at `since` or later, of a `join` of that cluster on any member.
-  bool HasMemberJoined(const std::string& cluster_id,
+  // Whether a member of the cluster `from` has joined `to`, at `since` or later. An empty `from`
+  // stands for any cluster but `to`.
+  bool HasMemberJoined(const std::string& from, const std::string& to,
                        MonotonicTime since = MonotonicTime::InfinitePast()) const {
     return std::ranges::any_of(member_joins_, [&](const auto& each) {
-      return each.second.first == cluster_id && each.second.second >= since;
+      const auto& [join, at] = each.second;
+      return (from.empty() ? join.from != to : join.from == from) && join.to == to && at >= since;
     });
   }
 
  private:
   static constexpr size_t kJoinedMax = 1024;
 
-  std::set<std::string> configured_, via_clients_, joined_;
-  std::map<std::string, std::pair<std::string, MonotonicTime>> member_joins_;  // By member.
+  std::set<std::string> configured_, via_clients_, guessed_, joined_;
+  std::map<std::string, std::pair<MemberJoin, MonotonicTime>> member_joins_;  // By member.
   MonotonicTime resolved_at_ = MonotonicTime::InfinitePast();
 };
 

@@ -38,6 +38,10 @@ void RemoteCluster::Set(const std::string& name, std::optional<Server> server, M
     servers_[name] = *std::move(server);
   } else {
     servers_.erase(name);
+    const auto is_former = [this](const auto& each) {
+      return each.second.cluster_id == former_.id;
+    };
+    if (std::ranges::none_of(servers_, is_former)) former_ = {};
   }
   std::erase_if(appeared_at_, [this](const auto& each) { return !servers_.contains(each.first); });
 }
@@ -90,7 +94,7 @@ bool RemoteCluster::Choose(MonotonicTime now) {
     if (named_.WasJoined(server.address)) former_ = {};
     named_.ForgetCommand(server.address);
   }
-  if (named_.HasMemberJoined(cluster_id_, former_.left_at)) former_ = {};
+  if (named_.HasMemberJoined("", cluster_id_, former_.left_at)) former_ = {};
   for (const auto& [name, other] : servers_) {
     if (!other.is_alive || IsOfCluster(other)) continue;
     const ClusterVerdict verdict = Judge(other, now);
@@ -123,8 +127,13 @@ ClusterFacts RemoteCluster::FactsOf(const Server& other, MonotonicTime now) cons
   if (is_first || IsDown(now)) facts.own = kSilent;
   const auto remains = [this](const auto& each) { return each.second.cluster_id == cluster_id_; };
   if (!is_first && std::ranges::none_of(servers_, remains)) facts.own = kRemoved;
+  // A server has no stored answers for other datacenters, so it does not wait for servers that
+  // fail.
+  const bool may_answer = heard_at_ != ever || std::ranges::any_of(servers_, [&](const auto& each) {
+                            return remains(each) && !each.second.has_failed;
+                          });
   // Only the bystanders are stored, so any other cluster may have been in use before the restart.
-  facts.is_restart_in_place = is_restart_in_place_ && is_bystander;
+  facts.is_restart_in_place = is_restart_in_place_ && is_bystander && may_answer;
   facts.relation = RelationOf(id, cluster_id_);
   const auto reached = reached_.find(id);
   if (reached != reached_.end() && now - reached->second.until <= kConnectionLossMax) {
@@ -133,12 +142,12 @@ ClusterFacts RemoteCluster::FactsOf(const Server& other, MonotonicTime now) cons
   }
   const bool is_former = facts.left_ago <= kReturnWithin;
   facts.is_named = named_.IsNamed(other.address, is_former ? ever : heard_at_) ||
-                   named_.HasMemberJoined(id, is_former ? former_.left_at : ever);
+                   named_.HasMemberJoined("", id, is_former ? former_.left_at : ever);
   facts.is_only_named = (is_first || facts.own == kMayHaveLeader) && !was_configured_ &&
                         named_.IsConfigured(other.address);
   // After an outage of the WAN, the datacenter's own servers get the time to answer too.
   facts.is_joined = (named_.WasJoined(other.address) ||
-                     (heard_at_ != ever && named_.HasMemberJoined(id, heard_at_))) &&
+                     (heard_at_ != ever && named_.HasMemberJoined("", id, heard_at_))) &&
                     (is_first || !is_bystander || facts.reached_for >= kConnectionLossMax);
   const bool is_recent = heard_at_ == ever || other.confirmed_at >= heard_at_ - kConnectionLossMax;
   facts.is_newer_than_loss = bystanders_.contains(id)
@@ -161,7 +170,7 @@ bool RemoteCluster::IsIgnoredJoined() const {
   return std::ranges::any_of(servers_, [this](const auto& each) {
     const Server& other = each.second;
     return other.is_alive && !IsOfCluster(other) &&
-           (named_.WasJoined(other.address) || named_.HasMemberJoined(other.cluster_id));
+           (named_.WasJoined(other.address) || named_.HasMemberJoined("", other.cluster_id));
   });
 }
 

@@ -56,9 +56,9 @@ void WanPaths::OnJoin(JoinResult join) {
   for (const auto& [name, of] : datacenters_) Update(name);
 }
 
-void WanPaths::SetMemberJoin(const std::string& name, const std::string& cluster_id) {
+void WanPaths::SetMemberJoin(const std::string& name, const MemberJoin& join) {
   const MutexLock lock(mutex_);
-  named_.SetMemberJoin(name, cluster_id, MonotonicTime::Now());
+  named_.SetMemberJoin(name, join, MonotonicTime::Now());
 }
 
 std::vector<Path> WanPaths::PathsToProbe() const {

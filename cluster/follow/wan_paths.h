@@ -37,7 +37,7 @@ class WanPaths : public PathFinder {
   void RemoveServer(const std::string& datacenter, const std::string& name);
   void OnJoin(JoinResult join);
   // As NamedServers::SetMemberJoin.
-  void SetMemberJoin(const std::string& name, const std::string& cluster_id);
+  void SetMemberJoin(const std::string& name, const MemberJoin& join);
   // Whether the choice of some datacenter's cluster depends on what retry_join_wan resolves to now.
   bool NeedsNames() const;
   // The other servers of this datacenter that live (IP:PORT).

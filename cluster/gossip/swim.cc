@@ -171,6 +171,7 @@ void Swim::ReceiveIndirectPing(const SocketAddress& from, const IndirectPing& pi
 }
 
 void Swim::ReceiveAck(const Ack& ack, MonotonicTime now) {
+  ++counters_.acks_received;
   is_address_confirmed_ |= ack.sequence == kAddressTestSequence;
   if (former_place_ && former_place_->sequences.contains(ack.sequence)) {
     former_place_->sequences.clear();

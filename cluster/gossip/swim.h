@@ -139,6 +139,7 @@ struct SwimCounters {
   uint64_t dead_by_us = 0;  // Suspicions of ours that ran out.
   uint64_t flaps = 0;
   uint64_t messages_malformed = 0, messages_unknown = 0, messages_received = 0;
+  uint64_t streams_received = 0, acks_received = 0;
   uint64_t relays_refused = 0;
   uint64_t exchanges_in = 0, exchanges_out = 0, exchanges_refused = 0;
   uint64_t conflicts = 0;

@@ -66,6 +66,7 @@ std::string Swim::EncodeState(bool join) {
 
 absl::StatusOr<std::string> Swim::ReceiveStream(Octets message, MonotonicTime now) {
   NoticeStall(now);
+  ++counters_.streams_received;
   const bool has_envelope =
       uses_envelopes_ && message.size() > 1 && TypeOf(message) == MessageType::kEnvelope;
   if (has_envelope) message = message.subspan(1);

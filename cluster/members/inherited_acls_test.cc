@@ -19,6 +19,29 @@ peer::v1::Server ServerWithPolicy(const std::string& word) {
   return server;
 }
 
+TEST(InheritedAcls, TheSettingsOfADevAgentCountOnlyWithoutServersWithDisks) {
+  peer::v1::Server dev = ServerWithPolicy("dev"), other = ServerWithPolicy("off");
+  const peer::v1::Server self = other;
+  dev.set_acl_policy("deny");
+  other.set_raft_id(2);
+  EXPECT_EQ(InheritedAcls().Next(self, acl::Policy::kOff, true, {self, dev}), acl::Policy::kDeny);
+  EXPECT_EQ(InheritedAcls().Next(self, acl::Policy::kOff, true, {self, dev, other}),
+            acl::Policy::kOff);
+}
+
+TEST(InheritedAcls, AnOlderServerIsAskedOnceAfterEachOfItsStarts) {
+  InheritedAcls acls;
+  InheritedAcls::Servers servers = {ServerWithPolicy("off"), ServerWithPolicy("old")};
+  MonotonicTime now;
+  for (const acl::Policy policy : {acl::Policy::kDeny, acl::Policy::kAllow}) {
+    servers[1].set_started_unix_ms(servers[1].started_unix_ms() + 1);
+    ASSERT_EQ(acls.NextToAsk(servers, now), &servers[1]);
+    acls.OnAsked(servers[1], policy);
+    EXPECT_EQ(acls.NextToAsk(servers, now += absl::Minutes(1)), nullptr);
+    EXPECT_EQ(acls.Next(servers[0], acl::Policy::kDeny, false, servers), policy);
+  }
+}
+
 TEST(InheritedAcls, ANewServerInheritsAndAMemberKeepsItsSettings) {
   using enum acl::Policy;
   struct Row {

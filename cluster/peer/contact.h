@@ -13,8 +13,8 @@ enum class Contact : uint8_t {
   kWrongKey = 2,     // It has no gossip key that the server has or has had.
 };
 
-// What FollowRequest and ContactReport carry for a NodeKey. A server of 0.5.0 passes any value on,
-// and as the leader recognizes only a member's.
+// What ContactReport carries for a NodeKey. A member's key is reported in any case, since a leader
+// of 0.5.0 recognizes no other.
 inline uint64_t ContactKey(uint64_t node_key, Contact contact) {
   return node_key + static_cast<uint64_t>(contact);
 }
@@ -22,7 +22,7 @@ inline uint64_t ContactKey(uint64_t node_key, Contact contact) {
 // `has` tells whether a ContactKey is reported. Nothing if the node talks to no server.
 template <typename Has>
 std::optional<Contact> FindContact(uint64_t node_key, Has has) {
-  for (const Contact contact : {Contact::kMember, Contact::kUnreachable, Contact::kWrongKey}) {
+  for (const Contact contact : {Contact::kUnreachable, Contact::kWrongKey, Contact::kMember}) {
     if (has(ContactKey(node_key, contact))) return contact;
   }
   return std::nullopt;

@@ -185,6 +185,12 @@ class Nodes(Broken):
         server = self.server(encrypt=KEY)
         app = self.client(encrypt=OLD_KEY)
         app.register("web", "10.0.0.1")
+        self.explained(server, "web.service.consul", "does not have the gossip key", "encrypt")
+        # Now it becomes like a member that has missed a rotation. It must not join meanwhile.
+        app.kill()
+        for option in "-install", "-remove":
+            self.assertEqual(server.cli("keyring", option, OLD_KEY)[0], 0)
+        app.start()
         until(lambda: "gossip-disagrees" in server.cli("doctor")[1], "the server reports it", 60, pause=1)
         self.assertEqual(server.addresses("web.service.consul"), ["10.0.0.1"])
         app.kill()

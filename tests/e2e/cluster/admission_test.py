@@ -90,6 +90,19 @@ class GossipKeys(unittest.TestCase):
         self.start_client(encrypt=KEY)
         self.assertEqual(self.server.addresses("web.service.consul"), [CLIENT_IP])
 
+    def test_a_former_member_is_in_dns_although_the_server_has_forgotten_its_key(self):
+        client = self.start_client(encrypt=KEY, leave_on_terminate=True)
+        until((client.data_dir / "serf/cluster").exists, "it has been in the pool")
+        client.stop()
+        until(lambda: not self.server.get("catalog/service/web"), "it has left")
+        self.server.stop()
+        for path in list(self.server.data_dir.rglob("*.keyring*")):
+            path.unlink()
+        self.server.start(encrypt=OTHER_KEY).wait_started()
+        client.start()
+        until(lambda: self.server.addresses("web.service.consul") == [CLIENT_IP], "it is in DNS")
+        self.assertEqual(len(self.server.get("agent/members")), 1)
+
     def test_an_agent_without_gossip_is_in_dns(self):
         self.start_client(ports={"serf_lan": -1, "grpc": -1})
         self.assertEqual(self.server.addresses("web.service.consul"), [CLIENT_IP])
