@@ -228,7 +228,7 @@ class Simulation {
     } else {
       agent_.OnJoin({{world_.other.servers.front()}, true});
     }
-    Pass(15);
+    Pass(20);  // Each attempt takes a second, also at the servers of retired clusters.
     std::swap(world_.kept, world_.other);
     Stay(10);
     // That is not undone when the former servers return.

@@ -92,11 +92,11 @@ class GossipKeys(unittest.TestCase):
 
     def test_a_former_member_is_in_dns_although_the_server_has_forgotten_its_key(self):
         client = self.start_client(encrypt=KEY, leave_on_terminate=True)
-        until((client.data_dir / "serf/cluster").exists, "it has been in the pool")
+        until((client.folder / "data/serf/cluster").exists, "it has been in the pool")
         client.stop()
         until(lambda: not self.server.get("catalog/service/web"), "it has left")
         self.server.stop()
-        for path in list(self.server.data_dir.rglob("*.keyring*")):
+        for path in list(self.server.folder.rglob("*.keyring*")):
             path.unlink()
         self.server.start(encrypt=OTHER_KEY).wait_started()
         client.start()
