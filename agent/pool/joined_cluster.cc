@@ -1,10 +1,11 @@
 #include "agent/pool/joined_cluster.h"
 
 #include <algorithm>
+#include <sstream>
 #include <utility>
 
+#include "absl/strings/str_cat.h"
 #include "absl/strings/str_format.h"
-#include "absl/strings/str_split.h"
 #include "agent/pool/wan_watch.h"
 #include "cluster/members/gossip_tags.h"
 
@@ -13,9 +14,9 @@ namespace {
 
 cluster::MemberJoin ParseJoinedTag(const gossip::Member& member) {
   if (member.status == gossip::MemberStatus::kLeft) return {};
-  const std::pair<std::string, std::string> ids =
-      absl::StrSplit(member.Tag(cluster::kJoinedTag), ' ');
-  return {ids.first, ids.second};
+  cluster::MemberJoin join;
+  std::istringstream(member.Tag(cluster::kJoinedTag)) >> join.from >> join.to >> join.number;
+  return join;
 }
 
 const gossip::Member* FindRunningServer(const std::map<std::string, gossip::Member>& members,
@@ -36,6 +37,14 @@ cluster::MemberJoin JoinOf(const gossip::MemberEvent& event) {
   cluster::MemberJoin join = ParseJoinedTag(event.member);
   join.is_recent = event.kind == gossip::MemberEvent::Kind::kUpdate;
   return join;
+}
+
+std::string MakeJoinedTag(const gossip::Member& self, const std::string& from,
+                          const std::string& to) {
+  const cluster::MemberJoin last = ParseJoinedTag(self);
+  // This agent has moved since its last command, but others of its former cluster may not have.
+  const bool is_repeated = last.to == to && from == to;
+  return absl::StrCat(is_repeated ? last.from : from, " ", to, " ", last.number + 1);
 }
 
 std::string FindJoinedCluster(const std::map<std::string, gossip::Member>& members,

@@ -18,6 +18,10 @@ cluster::MemberJoin JoinOf(const gossip::MemberEvent& event);
 std::string FindJoinedCluster(const std::map<std::string, gossip::Member>& members,
                               const gossip::JoinedAddresses& addresses);
 
+// The next tag of `self`, which is in the cluster `from` and has joined `to`.
+std::string MakeJoinedTag(const gossip::Member& self, const std::string& from,
+                          const std::string& to);
+
 // An error, for operators, if a member of `cluster_id` has joined another running cluster.
 absl::Status CheckNoOtherClusterJoined(const std::map<std::string, gossip::Member>& members,
                                        const std::string& cluster_id);

@@ -228,7 +228,7 @@ absl::Status Pools::StartPools(const Config& config, const std::string& node_id,
       if (reason != gossip::JoinReason::kCommand) return;
       const std::string id = FindJoinedCluster(serf.members(), addresses);
       if (id.empty() || from.empty()) return;
-      LoopMailbox::Post(mailbox_, [&pool, tag = absl::StrCat(from, " ", id)] {
+      LoopMailbox::Post(mailbox_, [&pool, tag = MakeJoinedTag(serf.self(), from, id)] {
         pool->SetTag(cluster::kJoinedTag, tag);
       });
     };
@@ -420,7 +420,10 @@ void Pools::CountAnsweredRounds() {
   const uint64_t acks = swim.counters().acks_received + swim.counters().tcp_only;
   const MonotonicTime now = MonotonicTime::Now();
   if (std::exchange(acks_, acks) != acks) acked_at_ = now;
-  // Some probes go to the members that are failing.
+  // The probes may all have gone to members that are failing.
+  if (is_server_ && acked_at_ != now && swim.alive_count() > 1) {
+    for (const bool at_servers : {true, false}) TestAddress(at_servers, /*also_tcp=*/false);
+  }
   const bool is_answered =
       now - acked_at_ <= kPublishEvery + 3 * swim.options().profile.probe_interval;
   answered_rounds_ = is_answered ? answered_rounds_ + 1 : 0;

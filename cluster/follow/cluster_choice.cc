@@ -41,7 +41,9 @@ void ClusterChoice::OnMember(const std::string& current, const Member& member, M
   const bool is_former_removed = member.has_left && member.cluster_id == former_.id &&
                                  std::erase_if(former_node_ids_, has_its_address) > 0 &&
                                  former_node_ids_.empty();
-  if (is_former_removed || named_.HasMemberJoined(current, current, former_.left_at)) former_ = {};
+  if (is_former_removed || named_.HasMemberJoined(current, current, former_.left_at) ||
+      named_.HasMemberJoined(former_.id, current, former_.left_at))
+    former_ = {};
   if (!member.has_left && std::ranges::any_of(own_node_ids_, has_its_address) &&
       at_own_addresses_.size() < ServerChoice::kServersMax)
     at_own_addresses_.insert(member.cluster_id);

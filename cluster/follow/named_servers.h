@@ -3,6 +3,7 @@
 #pragma once
 
 #include <algorithm>
+#include <cstdint>
 #include <map>
 #include <set>
 #include <string>
@@ -24,6 +25,7 @@ struct JoinResult {
 struct MemberJoin {
   std::string from, to;    // Cluster IDs: the member's own at that time, and the joined one.
   bool is_recent = false;  // Otherwise the member was found with it, and its age is unknown.
+  uint64_t number = 0;     // Counts the commands, so that a repeated one is news.
 };
 
 class NamedServers {
@@ -42,7 +44,7 @@ class NamedServers {
   void SetMemberJoin(const std::string& member, const MemberJoin& join, MonotonicTime now) {
     const auto known = member_joins_.find(member);
     if (known != member_joins_.end() && known->second.first.from == join.from &&
-        known->second.first.to == join.to)
+        known->second.first.to == join.to && known->second.first.number == join.number)
       return;
     member_joins_.erase(member);
     if (!join.to.empty() && member_joins_.size() < kJoinedMax)

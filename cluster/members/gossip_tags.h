@@ -15,8 +15,8 @@ inline constexpr const char* kSegment = "pharos";
 inline constexpr const char* kServerTag = "server";
 // In the WAN pool since 0.4.0, and on all agents since 0.5.0.
 inline constexpr const char* kClusterIdTag = "cluster_id";
-// `FROM TO`: the IDs of the agent's cluster at its last `join` command, and of the one that this
-// has led to. Only if the pool has another cluster of that datacenter. Since 0.6.0.
+// `FROM TO NUMBER`: the IDs of the agent's cluster at its last `join` command, and of the one that
+// this has led to. Only if the pool has another cluster of that datacenter. Since 0.6.0.
 inline constexpr const char* kJoinedTag = "joined";
 // In the WAN pool: ServerCatalog::confirmed_at, in Unix milliseconds.
 inline constexpr const char* kConfirmedTag = "confirmed";

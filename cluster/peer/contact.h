@@ -21,7 +21,7 @@ inline uint64_t ContactKey(uint64_t node_key, Contact contact) {
 
 // `has` tells whether a ContactKey is reported. Nothing if the node talks to no server.
 template <typename Has>
-std::optional<Contact> FindContact(uint64_t node_key, Has has) {
+std::optional<Contact> FindContact(uint64_t node_key, const Has& has) {
   for (const Contact contact : {Contact::kUnreachable, Contact::kWrongKey, Contact::kMember}) {
     if (has(ContactKey(node_key, contact))) return contact;
   }

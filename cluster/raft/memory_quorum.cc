@@ -1,7 +1,6 @@
 #include "cluster/raft/memory_quorum.h"
 
 #include <algorithm>
-#include <iterator>
 #include <tuple>
 
 #include "absl/time/time.h"
@@ -50,42 +49,30 @@ bool MemoryQuorum::ShouldRecover(const peer::v1::IntroduceResponse& own,
                                  const std::vector<AutopilotServer>& members, MonotonicTime now) {
   if (!IsInMemory(members)) return false;
   OnAnswer(own, now);
-  const absl::Duration wait = WaitBeforeRecovery(own, members);
-  if (wait == absl::InfiniteDuration()) return false;
-  if (now - std::exchange(held_at_, now) > absl::Seconds(3)) holds_since_ = now;
-  return now - holds_since_ >= wait;
-}
-
-absl::Duration MemoryQuorum::WaitBeforeRecovery(const peer::v1::IntroduceResponse& own,
-                                                const std::vector<AutopilotServer>& members) const {
-  std::set<uint64_t> voters, gone, silent;
+  std::set<uint64_t> voters, gone;
   for (const AutopilotServer& member : members) {
     if (member.role == RaftRole::kVoter) voters.insert(member.id);
-    if (!Answers(member.id)) (IsGone(member.server) ? gone : silent).insert(member.id);
+    if (IsGone(member.server)) gone.insert(member.id);
   }
-  const uint64_t own_id = own.self().raft_id();
   const auto is_gone = [&gone](uint64_t id) { return gone.contains(id); };
-  if (!voters.contains(own_id) && !silent.empty()) return absl::InfiniteDuration();
-  std::erase_if(silent, [&voters](uint64_t id) { return !voters.contains(id); });
-  const size_t missing = silent.size() + std::ranges::count_if(voters, is_gone);
-  if (2 * silent.size() >= voters.size() || 2 * missing < voters.size())
-    return absl::InfiniteDuration();
+  if (2 * std::ranges::count_if(voters, is_gone) < std::ssize(voters)) return false;
 
+  // Every member that could outrank this one must have answered, so that only one recovers.
+  const bool is_voter = voters.contains(own.self().raft_id());
+  for (const AutopilotServer& member : members) {
+    if (!is_gone(member.id) && !Answers(member.id) && (voters.contains(member.id) || !is_voter))
+      return false;
+  }
   const auto rank = [&voters](const peer::v1::IntroduceResponse& answer) {
     const uint64_t id = answer.self().raft_id();
     return std::tuple(voters.contains(id), answer.last_index(), id);
   };
-  const bool yields = std::ranges::any_of(heard_, [&](const auto& each) {
+  return std::ranges::none_of(heard_, [&](const auto& each) {
     const peer::v1::IntroduceResponse& answer = each.second.answer;
     const bool has_leader = answer.leader() != 0 && !is_gone(answer.leader());
     return answer.cluster_id() == own.cluster_id() && answer.has_state() &&
            (has_leader || rank(answer) > rank(own));
   });
-  if (yields) return absl::InfiniteDuration();
-  if (silent.empty()) return absl::ZeroDuration();
-  // A silent voter may reach the restarted agents too. The higher ID goes first, and the other
-  // server then learns from those agents that there is a leader.
-  return absl::Seconds(10) * (1 + std::distance(silent.upper_bound(own_id), silent.end()));
 }
 
 }  // namespace pharos::cluster

@@ -25,9 +25,9 @@ class MemoryQuorum {
   // The node IDs of the servers that have left the gossip pool.
   void SetDeparted(std::set<std::string> node_ids) { departed_ = std::move(node_ids); }
 
-  // Whether this server is to continue as the only voter: most voters either answer or are gone,
-  // but too few answer for an election. One that is merely silent may be in a partition. `own` is
-  // what this server answers itself.
+  // Whether `members` can never elect a leader again, and this server is the one to continue as the
+  // only voter. `own` is what it answers itself. A member that is merely silent may be in a
+  // partition.
   bool ShouldRecover(const peer::v1::IntroduceResponse& own,
                      const std::vector<AutopilotServer>& members, MonotonicTime now);
 
@@ -38,15 +38,11 @@ class MemoryQuorum {
   };
 
   void Expire(MonotonicTime now);
-  // How long ShouldRecover's condition must have held; infinite if it does not hold.
-  absl::Duration WaitBeforeRecovery(const peer::v1::IntroduceResponse& own,
-                                    const std::vector<AutopilotServer>& members) const;
   bool Answers(uint64_t raft_id) const;
   bool IsGone(const peer::v1::Server& member) const;
 
   std::map<std::string, Heard> heard_;  // The latest answer from each address.
   std::set<std::string> departed_;
-  MonotonicTime holds_since_, held_at_ = MonotonicTime::InfinitePast();  // That condition.
 };
 
 }  // namespace pharos::cluster

@@ -13,8 +13,7 @@ namespace {
 // A letter for each member, of which the first decides and the last `voters` vote. `a`: it answers,
 // `m`: with more entries, `l`: with a leader, `d`: with a disk. `s`: it is silent. `r`: it has
 // restarted, `n`: at a new address. `f`: it was forced to leave.
-bool RecoversAmong(std::string_view states, size_t voters, int seconds = 0) {
-  std::vector<peer::v1::IntroduceResponse> answers;
+bool RecoversAmong(std::string_view states, size_t voters) {
   MemoryQuorum quorum;
   std::vector<AutopilotServer> members;
   peer::v1::IntroduceResponse own;
@@ -42,14 +41,10 @@ bool RecoversAmong(std::string_view states, size_t voters, int seconds = 0) {
     if (state == 'r') answer.mutable_self()->set_name("another");
     if (state == 'n') answer.mutable_self()->set_address("another");
     if (state == 'f') quorum.SetDeparted({member.server.node_id()});
-    if (state != 's' && state != 'f') answers.push_back(answer);
+    if (state != 's' && state != 'f') quorum.OnAnswer(answer, MonotonicTime());
     if (i == 0) own = answer;
   }
-  for (MonotonicTime now; seconds >= 0; --seconds, now += absl::Seconds(1)) {
-    for (const peer::v1::IntroduceResponse& answer : answers) quorum.OnAnswer(answer, now);
-    if (quorum.ShouldRecover(own, members, now)) return true;
-  }
-  return false;
+  return quorum.ShouldRecover(own, members, MonotonicTime());
 }
 
 TEST(MemoryQuorum, RecoversOnlyIfTheQuorumIsKnownToBeGone) {
@@ -57,13 +52,6 @@ TEST(MemoryQuorum, RecoversOnlyIfTheQuorumIsKnownToBeGone) {
   for (const char* states : {"ass", "ars", "aar"}) EXPECT_FALSE(RecoversAmong(states, 3)) << states;
   EXPECT_TRUE(RecoversAmong("ar", 1));
   EXPECT_FALSE(RecoversAmong("as", 1));
-}
-
-TEST(MemoryQuorum, OnlyTheMajorityOfTheMachinesDoesWithoutASilentVoter) {
-  EXPECT_FALSE(RecoversAmong("ars", 3, 9));
-  EXPECT_TRUE(RecoversAmong("ars", 3, 10));
-  for (const std::string_view states : {"ass", "arss", "arsss", "as"})
-    EXPECT_FALSE(RecoversAmong(states, states.size(), 100)) << states;
 }
 
 TEST(MemoryQuorum, OnlyOneOfSeveralSurvivorsRecovers) {
