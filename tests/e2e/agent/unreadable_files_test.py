@@ -20,7 +20,8 @@ def unreadable(data):
         path.symlink_to("/proc/self/mem")
     yield
     for path in files:
-        assert path.is_symlink() or path.name == "local.snapshot", f"{path} was replaced or removed"
+        # The agent learns these two from gossip again.
+        assert path.is_symlink() or path.name in ("local.snapshot", "cluster"), f"{path} was replaced or removed"
     # A TTL check that is loaded before its state would start as critical.
     for path in sorted(files, key=lambda path: path.parent.name != "state"):
         aside[path].rename(path)
