@@ -104,7 +104,10 @@ size_t FastPath::Answer(ReadQuery& read, const AnswerContext& context, MutableOc
     question.qname.AssignLower(host);
     if (!cache_now_) cache_now_ = cache_reader_->Now();
     entry = cache_->FindFresh(CacheKey::Of(question, question.qname), *cache_now_);
-    return entry == nullptr ? Octets() : entry->plain_reply();
+    const bool is_complete =
+        entry != nullptr &&
+        !(entry->has_alias_end() && IsOpenAlias(context.config, host, entry->alias_end()));
+    return is_complete ? entry->plain_reply() : Octets();
   };
   const size_t octets =
       ReadyAnswers::AnswerHostName(read.query, read.service, context, find, reply);

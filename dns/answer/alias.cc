@@ -35,7 +35,8 @@ bool IsOpenAlias(const AnswerConfig& config, const Name& qname, const AliasEnd& 
   if (IsInZones(config, end.name)) return end.was_looked_for || asked_zone != nullptr;
   if (!config.CanForward(end.name)) return false;
   const auto* const zone = config.forward_zones.Find(end.name);
-  const bool others_know = zone != nullptr && zone != asked_zone;
+  // After NODATA from a zone's server, the target exists there, and the recursors might deny it.
+  const bool others_know = zone != asked_zone && (zone != nullptr || end.is_nxdomain);
   return others_know || !end.was_looked_for;
 }
 

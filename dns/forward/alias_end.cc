@@ -40,18 +40,26 @@ std::optional<AliasEnd> FindAliasEnd(const UpstreamQuestion& question,
   if (!end || *end == question.qname) return std::nullopt;
   // An authoritative server may add its NS records, which say nothing about the target.
   const bool has_soa = std::ranges::count(answer.authority, RrType::kSoa, &Record::type) > 0;
-  return AliasEnd{*end, answer.rcode == Rcode::kNxDomain || has_soa};
+  const bool is_nxdomain = answer.rcode == Rcode::kNxDomain;
+  return AliasEnd{*end, is_nxdomain || has_soa, is_nxdomain};
 }
 
 void CutAlias(const UpstreamQuestion& question, UpstreamAnswer& answer,
               absl::FunctionRef<bool(const Name& target)> is_elsewhere) {
-  if (answer.answer.size() < 2 || !FollowsAliases(question)) return;
+  if (answer.answer.empty() || answer.answer.front().type == question.qtype ||
+      !FollowsAliases(question))
+    return;
   // KeepChain has put each alias before its target.
   const auto rest = std::ranges::find_if(answer.answer, [&](const Record& record) {
     return RrsetType(record) != kTypeDname && record.owner != question.qname &&
            is_elsewhere(record.owner);
   });
   answer.answer.erase(rest, answer.answer.end());
+  const std::optional<AliasEnd> end = FindAliasEnd(question, answer);
+  if (!end || !is_elsewhere(end->name)) return;
+  answer.rcode = Rcode::kNoError;
+  std::erase_if(answer.authority,
+                [](const Record& record) { return RrsetType(record) == RrType::kSoa; });
 }
 
 }  // namespace pharos::dns

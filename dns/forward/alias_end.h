@@ -13,14 +13,15 @@ struct AliasEnd {
   Name name;
   // The recursor says that nothing is there. One that does not follow aliases says nothing of it.
   bool was_looked_for = false;
+  bool is_nxdomain = false;
 };
 
 // nullopt: the answer has no such chain, or the client follows aliases itself.
 std::optional<AliasEnd> FindAliasEnd(const UpstreamQuestion& question,
                                      const UpstreamAnswer& answer);
 
-// Drops the records from the first CNAME target on for which `is_elsewhere` is true, so
-// that the target's own servers are asked about it.
+// Drops the records or the denial from the first CNAME target on for which `is_elsewhere` is true,
+// so that the target's own servers are asked about it.
 void CutAlias(const UpstreamQuestion& question, UpstreamAnswer& answer,
               absl::FunctionRef<bool(const Name& target)> is_elsewhere);
 

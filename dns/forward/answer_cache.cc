@@ -14,6 +14,9 @@ bool IsSoa(const Record& record) { return record.type == RrType::kSoa; }
 bool IsNegative(const UpstreamQuestion& question, const UpstreamAnswer& answer) {
   if (answer.rcode == Rcode::kNxDomain) return true;
   if (question.qtype == RrType::kAny) return answer.answer.empty();
+  // An alias whose target is still to be resolved denies nothing.
+  if (const std::optional<AliasEnd> end = FindAliasEnd(question, answer))
+    return end->was_looked_for;
   return std::ranges::none_of(
       answer.answer, [&question](const Record& record) { return record.type == question.qtype; });
 }
@@ -223,24 +226,19 @@ void AnswerCache::EvictToFit() {
 size_t AnswerCache::Flush() { return Flush(Name()); }
 
 size_t AnswerCache::Flush(const Name& domain) {
-  const size_t flushed =
-      FlushIf([&domain](const Name& qname, RrType) { return qname.IsAtOrBelow(domain); });
+  const auto is_in_domain = [&domain](const Name& name) { return name.IsAtOrBelow(domain); };
+  const size_t flushed = FlushIf([&](const CacheEntry& entry) {
+    return is_in_domain(*Name::FromWire(entry.qname())) || entry.AnyAliasTarget(is_in_domain);
+  });
   counters_.flushed.Add(flushed);
   return flushed;
 }
 
-size_t AnswerCache::FlushIf(const std::function<bool(const Name& qname, RrType qtype)>& condition) {
-  return RemoveIf([&condition](const CacheEntry& entry) {
-    return condition(*Name::FromWire(entry.qname()), entry.key().qtype());
-  });
-}
-
 size_t AnswerCache::FlushDenials() {
-  return RemoveIf(
-      [](const CacheEntry& entry) { return entry.IsDenial() || entry.has_alias_end(); });
+  return FlushIf([](const CacheEntry& entry) { return entry.IsDenial() || entry.has_alias_end(); });
 }
 
-size_t AnswerCache::RemoveIf(absl::FunctionRef<bool(const CacheEntry&)> condition) {
+size_t AnswerCache::FlushIf(absl::FunctionRef<bool(const CacheEntry&)> condition) {
   size_t flushed = 0;
   for (CacheEntry* entry = answers_.oldest; entry != nullptr;) {
     CacheEntry* const newer = entry->newer;

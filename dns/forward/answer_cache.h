@@ -117,10 +117,11 @@ class AnswerCache {
   void Insert(const UpstreamQuestion& question, const UpstreamAnswer& answer, MonotonicTime now,
               std::optional<MonotonicTime> fallback_until = std::nullopt);
 
-  // Forgets everything, or all about a name and those below it; returns how many entries that were.
+  // Forgets everything, or a name, those below it and the aliases of these. Returns the number of
+  // entries.
   size_t Flush();
   size_t Flush(const Name& domain);
-  size_t FlushIf(const std::function<bool(const Name& qname, RrType qtype)>& condition);
+  size_t FlushIf(absl::FunctionRef<bool(const CacheEntry&)> condition);
   // Forgets negative answers.
   size_t FlushDenials();
 
@@ -163,7 +164,6 @@ class AnswerCache {
   static bool MayServeStale(const CacheEntry& entry, MonotonicTime now);
   // Replaces `before`, which may be null.
   void Add(CacheEntry::Owned entry, CacheEntry* before);
-  size_t RemoveIf(absl::FunctionRef<bool(const CacheEntry&)> condition);
   void Remove(CacheEntry* entry);
   void EvictToFit();
   // Makes room by one answer: the oldest that nobody has asked for since it was last looked at.

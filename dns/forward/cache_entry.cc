@@ -20,7 +20,7 @@ namespace {
 // Its share of the table.
 constexpr size_t kIndexOctets = 16;
 // Offsets from a record's TTL.
-constexpr size_t kTtlToRdlength = 4, kTtlToRdata = 6;
+constexpr size_t kTypeToTtl = 4, kTtlToRdlength = 4, kTtlToRdata = 6;
 
 std::array<const std::vector<Record>*, 3> SectionsOf(const UpstreamAnswer& answer) {
   return {&answer.answer, &answer.authority, &answer.additional};
@@ -134,6 +134,7 @@ AliasEnd CacheEntry::alias_end() const {
   AliasEnd end;
   CHECK(ReadName(alias_name(), 0, end.name).has_value());
   end.was_looked_for = alias_was_looked_for_;
+  end.is_nxdomain = IsNxDomain();
   return end;
 }
 
@@ -147,6 +148,15 @@ bool CacheEntry::AnyAddress(absl::FunctionRef<bool(Octets address)> test) const 
     if (test({ttl + kTtlToRdata, LoadU16(ttl + kTtlToRdlength)})) return true;
   }
   return false;
+}
+
+bool CacheEntry::AnyAliasTarget(absl::FunctionRef<bool(const Name& target)> test) const {
+  return std::ranges::any_of(places(), [&](const RecordPlace& place) {
+    const auto type = static_cast<RrType>(LoadU16(data() + place.ttl_offset - kTypeToTtl));
+    Name target;
+    return type == RrType::kCname && ReadName(message(), place.ttl_offset + kTtlToRdata, target) &&
+           test(target);
+  });
 }
 
 void CacheEntry::Decode(const UpstreamQuestion& question, absl::Duration age, uint32_t ttl_min_s,

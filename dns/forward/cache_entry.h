@@ -52,6 +52,8 @@ class CacheEntry {
   }
   // Whether `test` is true of the RDATA of any A or AAAA record.
   bool AnyAddress(absl::FunctionRef<bool(Octets address)> test) const;
+  // The same for the target of any CNAME record.
+  bool AnyAliasTarget(absl::FunctionRef<bool(const Name& target)> test) const;
 
   // The reply, owners spelled as `question` spells its QNAME, TTLs less the `age`, but at least
   // `ttl_min_s` and at most `ttl_max_s`.

@@ -97,7 +97,14 @@ void Forwarder::DropOutdated(const UpstreamList& before) {
   const auto is_outdated = [&](const Name& qname, RrType qtype) {
     return !before.AsksTheSame(upstreams_, qname, qtype);
   };
-  cache_.FlushIf(is_outdated);
+  cache_.FlushIf([&](const CacheEntry& entry) {
+    const UpstreamQuestion question{*Name::FromWire(entry.qname()), entry.key().qtype()};
+    return is_outdated(question.qname, question.qtype) ||
+           entry.AnyAliasTarget([&](const Name& target) {
+             return upstreams_.HasOtherZone(target, question) &&
+                    !before.HasOtherZone(target, question);
+           });
+  });
   for (Flight* const flight : ListFlights()) {
     if (!is_outdated(flight->question.qname, flight->question.qtype)) continue;
     flight->cacheable = false;
