@@ -37,7 +37,7 @@ void WriteUpstream(const dns::UpstreamHealth& health, MonotonicTime now, JsonWri
   const dns::UpstreamCounters& counters = health.counters();
   json.BeginObject();
   json.Field("Address", health.upstream().ToString());
-  json.Field("State", health.looping() ? "looping" : health.down() ? "down" : "up");
+  json.Field("State", counters.looping.value() != 0 ? "looping" : health.down() ? "down" : "up");
   json.Key("RoundTripMs");
   if (health.RoundTrip() == absl::ZeroDuration()) {
     json.Null();
@@ -48,6 +48,14 @@ void WriteUpstream(const dns::UpstreamHealth& health, MonotonicTime now, JsonWri
   json.UintField("Replies", counters.replies.value());
   json.UintField("Failures", counters.failures.value());
   json.StringsField("Lacks", health.Lacks(now));
+  json.EndObject();
+}
+
+void WriteZone(const dns::ZoneStatus& zone, JsonWriter& json) {
+  json.BeginObject();
+  json.Field("Domain", zone.domain);
+  json.StringsField("Servers", zone.servers);
+  json.Field("Problem", zone.problem);
   json.EndObject();
 }
 
@@ -84,6 +92,10 @@ std::string DnsCache::Stats(JsonWriter json) {
       for (const dns::UpstreamHandle& upstream : forwarder.upstreams()) {
         WriteUpstream(*upstream, MonotonicTime::Now(), json);
       }
+      json.EndArray();
+      json.BeginArray("ForwardZones");
+      for (const dns::ZoneStatus& zone : forwarder.ListZones(MonotonicTime::Now()))
+        WriteZone(zone, json);
       json.EndArray();
     });
   } else {

@@ -486,6 +486,11 @@ void LookAtAgent(const ApiClient& client, const json& self, Evidence& seen) {
   LookAtChecks(client, seen);
   const json cache = Ask(client, "dns/cache");
   if (cache.is_object()) {
+    for (const json& zone : cache.value("ForwardZones", json::array())) {
+      seen.forward_zones.push_back({zone.value("Domain", ""),
+                                    zone.value("Servers", std::vector<std::string>()),
+                                    zone.value("Problem", "")});
+    }
     for (const json& upstream : cache.value("Upstreams", json::array())) {
       const std::string address = upstream.value("Address", "");
       seen.recursors.push_back(address);

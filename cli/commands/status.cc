@@ -161,6 +161,16 @@ void ShowRecursors(const json& cache, std::ostream& out, Reasons& reasons) {
   if (down == upstreams.size()) reasons.emplace_back("no recursor is responding");
 }
 
+// Only a warning: scripts wait for a healthy node, also while the VPN to a zone is down.
+void ShowForwardZones(const json& cache, std::ostream& out) {
+  for (const json& zone : cache.value("ForwardZones", json::array())) {
+    const std::string problem = zone.value("Problem", "");
+    if (problem.empty()) continue;
+    out << FormatProse({{"Warning:", absl::StrFormat("Forward zone %s is failing: %s",
+                                                     zone.value("Domain", ""), problem)}});
+  }
+}
+
 absl::StatusOr<int> ShowStatus(const ApiClient& client, const ParsedFlags&, std::ostream& out) {
   ASSIGN_OR_RETURN(const json self, client.GetJson("agent/self"));
   ASSIGN_OR_RETURN(const json leader, client.GetJson("status/leader"));
@@ -198,6 +208,7 @@ absl::StatusOr<int> ShowStatus(const ApiClient& client, const ParsedFlags&, std:
   out << absl::StrFormat("DNS:      port %d, zone %s\n", debug.value("DNSPort", -1),
                          debug.value("DNSDomain", ""));
   ShowRecursors(cache, out, reasons);
+  ShowForwardZones(cache, out);
   out << absl::StrFormat("Services: %d\n", services.size());
 
   const json statistics = self.value("Stats", json::object());

@@ -204,11 +204,11 @@ void JudgeMachine(const Evidence& seen, bool down, Findings& findings) {
 }
 
 // Shows why a recursor fails. dig would not verify a certificate as the agent does.
-std::string CommandForRecursor(const std::string& text, const char* options = "") {
+std::string CommandForRecursor(const std::string& text, const std::string& query = "debian.org") {
   const absl::StatusOr<dns::Upstream> recursor = dns::ParseUpstream(text);
   if (!recursor.ok() || recursor->tls) return "journalctl -u pharos | grep agent.dns | tail";
-  return absl::StrFormat("dig @%s -p %d debian.org%s", recursor->address.ip.ToString(),
-                         recursor->address.port, options);
+  return absl::StrFormat("dig @%s -p %d %s", recursor->address.ip.ToString(),
+                         recursor->address.port, query);
 }
 
 void JudgeDns(const Evidence& seen, Findings& findings) {
@@ -230,16 +230,29 @@ void JudgeDns(const Evidence& seen, Findings& findings) {
   }
   if (!seen.recursors_down.empty()) {
     const bool all = seen.recursors_down.size() >= seen.recursors.size();
+    const char* const effect =
+        seen.forward_zones.empty()
+            ? "The remaining recursors answer, but queries may take longer."
+            : "Names that have no other server resolve only if they are cached.";
     findings.push_back(
         {all, "recursors-down",
          absl::StrCat("Recursors not responding: ", absl::StrJoin(seen.recursors_down, ", ")),
-         all ? "External names resolve only if they are cached."
-             : "The remaining recursors answer, but queries may take longer.",
+         all ? "External names resolve only if they are cached." : effect,
          CommandForRecursor(seen.recursors_down[0])});
+  }
+  for (const dns::ZoneStatus& zone : seen.forward_zones) {
+    if (zone.problem.empty()) continue;
+    findings.push_back(
+        {false, "forward-zone",
+         absl::StrFormat("Forward zone %s is failing: %s", zone.domain, zone.problem),
+         "Its names may resolve only if they are cached.",
+         CommandForRecursor(zone.servers.empty() ? "" : zone.servers[0],
+                            ShellWord(zone.domain) + " SOA")});
   }
   for (const std::string& address : seen.recursors_without_tcp) {
     findings.push_back({false, "recursor-tcp", "Recursor not responding over TCP: " + address,
-                        "Large answers are truncated.", CommandForRecursor(address, " +tcp")});
+                        "Large answers are truncated.",
+                        CommandForRecursor(address, "debian.org +tcp")});
   }
   if (!seen.unresolved_service.empty()) {
     findings.push_back(

@@ -10,6 +10,7 @@
 
 #include "base/fault.h"
 #include "cli/doctor/service_unit.h"
+#include "dns/forward/zone_status.h"
 #include "dns/kernel_cache/status.h"
 #include "dns/xdp/status.h"
 
@@ -104,6 +105,7 @@ struct Evidence {
   std::string catalog_why;       // Why the catalog is not fresh; empty: it is.
   bool refuses_servers = false;  // It reaches only servers of another cluster.
   std::vector<std::string> recursors_down, recursors_without_tcp;
+  std::vector<dns::ZoneStatus> forward_zones;
   // A service whose address is a host name: this machine resolves the host, but not the service.
   std::string unresolved_service, unresolved_host;
   bool node_in_maintenance = false;

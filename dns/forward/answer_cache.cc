@@ -105,9 +105,28 @@ MonotonicTime AnswerCache::RenewalTime(const UpstreamQuestion& question) const {
 }
 
 bool AnswerCache::FindStale(const UpstreamQuestion& question, MonotonicTime now,
-                            UpstreamAnswer& answer) {
+                            UpstreamAnswer& answer, MonotonicTime preferred_fails_since) {
   const CacheEntry* const entry = Lookup(question);
-  return entry != nullptr && GiveStale(*entry, question, now, answer, counters_);
+  if (entry == nullptr || !MayServeStale(*entry, now, preferred_fails_since)) return false;
+  GiveStale(*entry, question, now, answer, counters_);
+  return true;
+}
+
+bool AnswerCache::IsChangedBy(const UpstreamQuestion& question, const UpstreamAnswer& fallback,
+                              MonotonicTime now) const {
+  const CacheEntry* const entry = Lookup(question);
+  if (entry == nullptr) return true;
+  if (fallback.rcode == Rcode::kNxDomain || fallback.answer.empty())
+    return !entry->IsDenial() && !HasPreferredRecords(question, now);
+  UpstreamAnswer cached;
+  entry->Decode(question, absl::ZeroDuration(), 0, 0, cached);
+  return cached.answer.empty() ||
+         std::ranges::count(fallback.answer, cached.answer.back().rdata, &Record::rdata) == 0;
+}
+
+bool AnswerCache::IsKnownToFallback(const UpstreamQuestion& question) const {
+  const CacheEntry* const entry = Lookup(question);
+  return entry != nullptr && entry->known_to_fallback;
 }
 
 bool AnswerCache::FindAtAnyAge(const UpstreamQuestion& question, MonotonicTime now,
@@ -116,7 +135,9 @@ bool AnswerCache::FindAtAnyAge(const UpstreamQuestion& question, MonotonicTime n
   const CacheEntry* const entry = Lookup(question);
   if (entry == nullptr) return false;
   if (now >= entry->expires) {
-    return GiveStale(*entry, question, now, answer, counters);
+    if (!MayServeStale(*entry, now)) return false;
+    GiveStale(*entry, question, now, answer, counters);
+    return true;
   }
   counters.hits.Add();
   entry->Decode(question, now - entry->stored, 0, std::numeric_limits<uint32_t>::max(), answer);
@@ -129,15 +150,17 @@ bool AnswerCache::HasPreferredRecords(const UpstreamQuestion& question, Monotoni
          MayServeStale(*entry, now);
 }
 
-bool AnswerCache::MayServeStale(const CacheEntry& entry, MonotonicTime now) {
-  // A fallback upstream may not know internal names, so its NXDOMAIN is no better than SERVFAIL.
-  return now < entry.expires + kStaleLifetime && !(entry.from_fallback && entry.IsNxDomain());
+bool AnswerCache::MayServeStale(const CacheEntry& entry, MonotonicTime now,
+                                MonotonicTime preferred_fails_since) {
+  // A fallback upstream may not know internal names, so its NXDOMAIN from an earlier failure is no
+  // better than SERVFAIL.
+  return now < entry.expires + kStaleLifetime &&
+         !(entry.from_fallback && entry.IsNxDomain() && entry.stored < preferred_fails_since);
 }
 
-bool AnswerCache::GiveStale(const CacheEntry& entry, const UpstreamQuestion& question,
+void AnswerCache::GiveStale(const CacheEntry& entry, const UpstreamQuestion& question,
                             MonotonicTime now, UpstreamAnswer& answer,
                             CacheCounters& counters) const {
-  if (!MayServeStale(entry, now)) return false;
   NoteUsed(entry);
   entry.Decode(question, now - entry.stored, kStaleTtl_s, kStaleTtl_s, answer);
   answer.stale = true;
@@ -145,7 +168,6 @@ bool AnswerCache::GiveStale(const CacheEntry& entry, const UpstreamQuestion& que
   answer.extended_error = {no_name ? InfoCode::kStaleNxDomain : InfoCode::kStaleAnswer};
   answer.error_text.clear();
   counters.stale.Add();
-  return true;
 }
 
 void AnswerCache::Insert(const UpstreamQuestion& question, const UpstreamAnswer& answer,

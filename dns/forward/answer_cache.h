@@ -25,9 +25,6 @@ namespace pharos::dns {
 
 // However long the TTL: a mistake upstream is forgotten in a day.
 inline constexpr absl::Duration kPositiveLifetimeMax = absl::Hours(24);
-// What a failed query causes (a later upstream's answer, a stale answer, SERVFAIL) lasts at most
-// this long from when the query was sent.
-inline constexpr absl::Duration kFailureLifetime = absl::Seconds(5);
 // RFC 8767 section 5: how long past its TTL an answer may serve (1 to 3 days).
 inline constexpr absl::Duration kStaleLifetime = absl::Hours(24);
 // The least that RFC 8767 allows. With more, it would outlast the failure in the clients' caches.
@@ -103,7 +100,14 @@ class AnswerCache {
     return Find(question, now, answer, counters_);
   }
   // When all upstreams have failed: an answer past its TTL, with the TTLs of RFC 8767 section 4.
-  bool FindStale(const UpstreamQuestion& question, MonotonicTime now, UpstreamAnswer& answer);
+  // A fallback upstream's NXDOMAIN counts only if it was stored after `preferred_fails_since`.
+  bool FindStale(const UpstreamQuestion& question, MonotonicTime now, UpstreamAnswer& answer,
+                 MonotonicTime preferred_fails_since = MonotonicTime::InfiniteFuture());
+  // Whether a fallback upstream's answer would replace the cached one with something else.
+  bool IsChangedBy(const UpstreamQuestion& question, const UpstreamAnswer& fallback,
+                   MonotonicTime now) const;
+  // Whether a fallback upstream has given records for the question.
+  bool IsKnownToFallback(const UpstreamQuestion& question) const;
   // Whether FindStale would find records, and only the preferred upstream has ever given any.
   bool HasPreferredRecords(const UpstreamQuestion& question, MonotonicTime now) const;
   // When the answer that is there is to be renewed; infinite future where it is not worth while.
@@ -161,14 +165,15 @@ class AnswerCache {
       entry.used.store(true, std::memory_order_relaxed);
     }
   }
-  static bool MayServeStale(const CacheEntry& entry, MonotonicTime now);
+  static bool MayServeStale(const CacheEntry& entry, MonotonicTime now,
+                            MonotonicTime preferred_fails_since = MonotonicTime::InfiniteFuture());
   // Replaces `before`, which may be null.
   void Add(CacheEntry::Owned entry, CacheEntry* before);
   void Remove(CacheEntry* entry);
   void EvictToFit();
   // Makes room by one answer: the oldest that nobody has asked for since it was last looked at.
   void EvictAnswer();
-  bool GiveStale(const CacheEntry& entry, const UpstreamQuestion& question, MonotonicTime now,
+  void GiveStale(const CacheEntry& entry, const UpstreamQuestion& question, MonotonicTime now,
                  UpstreamAnswer& answer, CacheCounters& counters) const;
   void PublishSize();
 

@@ -40,9 +40,34 @@ MonotonicTime Attempt::FailsAt(const Step& step) const {
   return std::min(hopeless_at(), waiting_since_ + upstream_->Patience(step.context.timeout));
 }
 
-MonotonicTime Attempt::YieldsAt(const Step& step) const {
-  if (upstream_->missed_answer()) return FailsAt(step);
-  return std::min(hopeless_at(), waiting_since_ + step.context.timeout);
+MonotonicTime Attempt::YieldsAt(const UpstreamAnswer& later, const Step& step) const {
+  // Most names lack the other types.
+  const bool denies =
+      later.rcode == Rcode::kNxDomain || (later.answer.empty() && question_->qtype == RrType::kA);
+  return std::min(hopeless_at(),
+                  waiting_since_ + upstream_->PatienceBeforeFallback(
+                                       question_->qname, denies, step.context.timeout, step.now));
+}
+
+MonotonicTime Attempt::GivesUpAt(const Step& step) const {
+  // A stub resolver tries twice, so no longer failure can be bridged.
+  const absl::Duration bridged = step.context.deadline * 2;
+  const absl::Duration timeout = step.context.timeout;
+  const Name& qname = question_->qname;
+  const MonotonicTime for_domain =
+      std::max(upstream_->ignored().FailingSince(qname, step.now) + bridged,
+               std::max(started_, waiting_since_) + timeout);
+  if (!upstream_->down() || upstream_->IsRunning(step.now))
+    return std::min(hopeless_at(), for_domain);
+  const MonotonicTime for_upstream =
+      std::max(upstream_->down_since() + bridged,
+               waiting_since_ + upstream_->PatienceWhenGone(qname, timeout, step.now));
+  return std::min({hopeless_at(), for_domain, for_upstream});
+}
+
+bool Attempt::MayStillBeServed(const Step& step) const {
+  return state_ == State::kAsked && step.now < started_ + step.context.timeout &&
+         upstream_->MayStillServe(question_->qname, step.now);
 }
 
 void Attempt::Restart(Transport transport, Step& step) {
@@ -72,7 +97,9 @@ void Attempt::Open(Exchange::Style style, Step& step) {
   state_ = State::kAsked;
   const Exchange& exchange = exchange_.emplace(flight_, *upstream_, *question_, style, step);
   hopeless_at_ = MonotonicTime::InfiniteFuture();
-  if (exchange.transport == Transport::kUdp) {
+  if (loops_ && !exchange.IsTcpFallback()) {
+    timer_ = step.now + upstream_->ShortPatience(step.context.timeout);
+  } else if (exchange.transport == Transport::kUdp) {
     timer_ = step.now + upstream_->Usual();
   } else if (!exchange.IsTcpFallback()) {
     timer_ = step.now + std::max(upstream_->Usual(), kTlsRetransmitAfter);
@@ -87,6 +114,7 @@ void Attempt::OnTimer(Step& step) {
   timer_ = MonotonicTime::InfiniteFuture();
   // Without a reply to the check, the first reply stands.
   if (checked_ != nullptr) return Settle(std::move(*checked_), step);
+  if (loops_) return Stop(step);
   if (state_ == State::kRefused) return Restart(Transport::kUdp, step);
   if (state_ != State::kAsked) return;
   if (exchange_->IsTcpFallback()) return OnTcpFailure(step);
@@ -124,11 +152,29 @@ void Attempt::OnRecovery(Step& step) {
   if (state_ == State::kRefused || IsStalled(step.now)) Open(StyleFor(Transport::kUdp, step), step);
 }
 
+void Attempt::OnLoop(Step& step) {
+  loops_ = true;
+  if (state_ != State::kAsked) return;
+  timer_ = started_ + upstream_->ShortPatience(step.context.timeout);
+  if (step.now >= timer_) Stop(step);
+}
+
+void Attempt::StopIfReturned(const Name& qname, Step& step) {
+  const auto is_spelled_as = [&qname](const Name& other) {
+    return AsText(qname.wire()) == AsText(other.wire());
+  };
+  // Another client would use one of the last two spellings.
+  if (loops_ && exchange_ && is_spelled_as(exchange_->query.spelled) &&
+      !is_spelled_as(question_->qname) && !is_spelled_as(qname.Lower()))
+    Stop(step);
+}
+
 void Attempt::CountTimeout(Step& step) {
   if (state_ != State::kAsked || timed_out_ || step.now < started_ + step.context.timeout) return;
   timed_out_ = true;
   step.context.counters.timeouts.Add();
   upstream_->NoteTimeout();
+  if (IsStalled(step.now)) upstream_->ignored().NoteTimeout(question_->qname, started_);
 }
 
 void Attempt::Stop(Step& step) {
@@ -247,6 +293,7 @@ void Attempt::OnAnswer(UpstreamAnswer&& answer, bool has_edns, Step& step, Upstr
     return Restart(exchange.transport, step);
   }
   if (IsGood(answer.rcode)) {
+    upstream.NoteAnswer(question_->qname, exchange.sent, step.now);
     if (exchange.query.edns) upstream.NoteAcceptedEdns();
     if (silent_to_edns_ && !has_edns) upstream.NoteSilentToEdns(step.now);
   }
@@ -300,7 +347,7 @@ UpstreamNews Attempt::OnSocketError(uint64_t exchange, Step& step) {
     OnTcpFailure(step);
     return news;
   }
-  news.went_down = upstream_->NoteFailure();
+  news.went_down = upstream_->NoteFailure(step.now);
   if (exchange_->sent >= started_) waiting_since_ = MonotonicTime::InfinitePast();
   exchange_->Close(step);
   exchange_.reset();

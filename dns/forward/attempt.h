@@ -50,13 +50,19 @@ class Attempt {
   UpstreamNews OnSocketError(uint64_t exchange, Step& step);
   // The upstream was down and is back. A query that it may have missed is sent again.
   void OnRecovery(Step& step);
-  // Counts it in the metrics, once, if it has timed out.
+  // The upstream sends names like this one back to us. It gets only the time to answer one that it
+  // serves itself.
+  void OnLoop(Step& step);
+  // Stops it if it loops, and `qname` has the random letter case of its query.
+  void StopIfReturned(const Name& qname, Step& step);
+  // Records it in the metrics and the upstream's health, once, if it has timed out.
   void CountTimeout(Step& step);
   // Closes all exchanges. An attempt without an answer has then failed.
   void Stop(Step& step);
 
   const UpstreamHandle& upstream() const { return upstream_; }
   State state() const { return state_; }
+  bool loops() const { return loops_; }
   bool Has(uint64_t exchange) const;
   // Whether `qname` has the random letter case of one of its queries.
   bool HasSpelling(const Name& qname) const;
@@ -69,7 +75,12 @@ class Attempt {
   // When a forwarder that asks in order would give up on this upstream. A reply is still used.
   MonotonicTime FailsAt(const Step& step) const;
   // The same if a later upstream has an answer, which takes more evidence that this one is down.
-  MonotonicTime YieldsAt(const Step& step) const;
+  MonotonicTime YieldsAt(const UpstreamAnswer& later, const Step& step) const;
+  // The same for a client without any answer, which waits longer to bridge a restart or a slow
+  // answer. The infinite future until the upstream or the name's domain has failed.
+  MonotonicTime GivesUpAt(const Step& step) const;
+  // Its upstream is down, but may still answer this name within the timeout.
+  bool MayStillBeServed(const Step& step) const;
   // From then on no reply is expected, although one is still used.
   MonotonicTime hopeless_at() const {
     return state_ == State::kFailed ? MonotonicTime::InfinitePast() : hopeless_at_;
@@ -81,6 +92,7 @@ class Attempt {
 
   // In state kAnswered.
   UpstreamAnswer& answer() { return *answer_; }
+  const UpstreamAnswer& answer() const { return *answer_; }
   // Whether the name was sent as the client spelled it.
   bool client_spelling() const { return client_spelling_; }
   // What there is without an answer; each may be null. A denial that is still being checked for
@@ -129,6 +141,7 @@ class Attempt {
   std::vector<Exchange> earlier_;
 
   bool timed_out_ = false;
+  bool loops_ = false;
   bool without_edns_ = false;    // It answered badly with EDNS.
   bool silent_to_edns_ = false;  // The query was retransmitted without EDNS.
   // Its UDP reply was unreadable. If TCP fails too, it is asked over UDP without EDNS.

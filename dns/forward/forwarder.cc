@@ -94,6 +94,7 @@ void Forwarder::Configure(const ResolverOptions& options) {
 }
 
 void Forwarder::DropOutdated(const UpstreamList& before) {
+  zone_failures_ = {};
   const auto is_outdated = [&](const Name& qname, RrType qtype) {
     return !before.AsksTheSame(upstreams_, qname, qtype);
   };
@@ -141,6 +142,7 @@ void Forwarder::Ask(const UpstreamQuestion& question, MonotonicTime now, Resolve
   const bool joins = same != by_question_.end();
   Flight& flight = joins ? *same->second : Start(key, step);
   if (joins) {
+    for (Attempt& attempt : flight.race.attempts()) attempt.StopIfReturned(question.qname, step);
     const auto is_own = [&](const Attempt& each) { return each.HasSpelling(question.qname); };
     if (std::ranges::any_of(flight.race.attempts(), is_own)) {
       // It would wait for itself. SERVFAIL goes back the way it came, so that each server in the
@@ -168,6 +170,10 @@ void Forwarder::Renew(const UpstreamQuestion& question, Step& step) {
   // It may have been renewed already, or be gone.
   const QuestionKey key(question);
   if (cache_.RenewalTime(question) > step.now || by_question_.contains(key)) return;
+  // An upstream that loops would get the answer from our cache, and return it as its own.
+  const UpstreamPlan plan = Plan(question, step);
+  if (!plan.looping.empty() && (!plan.ordered || plan.looping.front() == plan.usable.front()))
+    return;
   MakeRoom(step);
   context_.counters.renewed.Add();
   Advance(Start(key, step), step);
@@ -191,8 +197,15 @@ void Forwarder::MakeRoom(Step& step) {
 
 UpstreamPlan Forwarder::Plan(const UpstreamQuestion& question, Step& step) {
   UpstreamPlan plan = upstreams_.Plan(question.qname, question.qtype, step.now);
+  if (plan.looping.empty()) return plan;
   for (const UpstreamHandle& upstream : plan.looping)
     loops_.Recheck(upstream, question.qname, step);
+  // This name has looped before.
+  if (plan.ordered && plan.usable.size() > 1 && plan.usable.front() == plan.looping.front() &&
+      cache_.IsKnownToFallback(question)) {
+    plan.usable.erase(plan.usable.begin());
+    plan.skips_preferred = true;
+  }
   return plan;
 }
 
@@ -205,7 +218,7 @@ Flight& Forwarder::Start(const QuestionKey& key, Step& step) {
   flight.question = *key.question;
   flight.question_hash = key.hash;
   flight.number = context_.next_number++;
-  flight.race.Begin(&flight, flight.question, Plan(flight.question, step));
+  flight.race.Begin(&flight, flight.question, Plan(flight.question, step), step);
   flight.started = flight.asked = step.now;
   flight.failed_until = MonotonicTime::InfinitePast();
   flight.failed = flight.hopeless = flight.answered = false;
@@ -216,6 +229,12 @@ Flight& Forwarder::Start(const QuestionKey& key, Step& step) {
 
 void Forwarder::RepeatIfDue(Flight& flight, Step& step) {
   if (!flight.failed || step.now < flight.asked + kRepeatAfter) return;
+  // Otherwise new clients could keep the attempts from ever timing out.
+  if (flight.has_clients() && step.now < flight.asked + context_.timeout) return;
+  Repeat(flight, step);
+}
+
+void Forwarder::Repeat(Flight& flight, Step& step) {
   flight.failed = false;
   flight.asked = step.now;
   flight.race.Repeat(&flight, flight.question, Plan(flight.question, step), step);
@@ -247,6 +266,10 @@ void Forwarder::AnswerClients(Flight& flight, UpstreamAnswer&& answer, Step& ste
 void Forwarder::Advance(Flight& flight, Step& step) {
   const MonotonicTime now = step.now;
   UpstreamRace& race = flight.race;
+  const auto recheck_at = [&] {
+    return flight.asked + std::max(kRecheckInterval, context_.timeout);
+  };
+  if (flight.IsRechecked(now) && flight.failed && now >= recheck_at()) Repeat(flight, step);
   const MonotonicTime asks_until = flight.asked + context_.deadline;
   if (!flight.answered && now < asks_until) {
     race.Ask(step);
@@ -258,14 +281,23 @@ void Forwarder::Advance(Flight& flight, Step& step) {
   if (!flight.answered) HandleFailure(flight, step);
 
   MonotonicTime wake = flight.has_clients() ? flight.deadline : EndTime(flight, step);
+  if (flight.IsRechecked(now) && flight.failed && !flight.has_clients())
+    wake = std::max(recheck_at(), now + kRepeatPatience);
   if (now >= wake) return Finish(flight, step);
   if (!flight.answered && now < asks_until) {
     wake = std::min({wake, asks_until, race.NextTime(step)});
-    if (now < flight.failed_until && now < flight.asked + kRepeatPatience) {
-      wake = std::min(wake, flight.asked + kRepeatPatience);
-    }
+    if (flight.has_clients()) wake = std::min(wake, NextFallbackTime(flight, step));
   }
   SetWake(flight, wake);
+}
+
+MonotonicTime Forwarder::NextFallbackTime(const Flight& flight, const Step& step) {
+  const auto if_ahead = [&step](MonotonicTime time) {
+    return time > step.now ? time : MonotonicTime::InfiniteFuture();
+  };
+  if (flight.failed) return if_ahead(flight.race.GivesUpAt(step));
+  return if_ahead(flight.asked +
+                  (flight.HasFailedRecently(step.now) ? kRepeatPatience : kStalePatience));
 }
 
 MonotonicTime Forwarder::EndTime(const Flight& flight, const Step& step) {
@@ -290,7 +322,9 @@ void Forwarder::ProbeUpstreams(Flight& flight, Step& step) {
     }
     const bool answers_others = !upstream->down() && upstream->last_reply() > attempt.started();
     if (answers_others && step.now - attempt.late_at() >= attempt.late_at() - attempt.started()) {
-      loops_.SuspectDomains(upstream, flight.question.qname, step);
+      const UpstreamQuestion& question = flight.question;
+      loops_.SuspectDomains(upstream, question.qname,
+                            upstreams_.ZoneOf(question.qname, question.qtype), step);
     }
   }
 }
@@ -302,11 +336,17 @@ void Forwarder::Accept(Flight& flight, Attempt& winner, Step& step) {
   CutAlias(question, answer,
            [&](const Name& target) { return upstreams_.HasOtherZone(target, question); });
   std::optional<MonotonicTime> fallback_until;
+  zone_failures_.NoteAnswer(question, upstreams_);
   if (flight.race.IsFallback(winner)) {
+    for (const Attempt& ahead : flight.race.attempts()) {
+      if (&ahead == &winner) break;
+      if (ahead.upstream()->last_reply() <= ahead.started()) ahead.upstream()->NoteMissedAnswer();
+    }
     // A fallback upstream may not know internal names, so its denial counts as a failure.
     if (IsDenial(answer) && cache_.HasPreferredRecords(question, step.now)) {
       return flight.race.KeepAheadOf(winner, step);
     }
+    KeepNameIfKnown(question, answer, step.now);
     fallback_until = std::max(flight.asked + kFailureLifetime, step.now + absl::Seconds(1));
   }
   // The cache ignores case. A recursor that does not may know the name in another spelling.
@@ -318,15 +358,22 @@ void Forwarder::Accept(Flight& flight, Attempt& winner, Step& step) {
     cache_.Insert(question, answer, step.now, fallback_until);
   }
   if (fallback_until) LimitTtls(*fallback_until - step.now, answer);
-  const bool has_records = !IsDenial(answer);
   AnswerClients(flight, std::move(answer), step);
   flight.race.KeepAheadOf(winner, step);
-  for (const Attempt& ahead : flight.race.attempts()) {
-    UpstreamHealth& upstream = *ahead.upstream();
-    if (has_records && upstream.last_reply() <= ahead.started()) upstream.NoteMissedAnswer();
-  }
   flight.answered = true;
   StopJoining(flight);
+}
+
+void Forwarder::KeepNameIfKnown(const UpstreamQuestion& question, UpstreamAnswer& answer,
+                                MonotonicTime now) const {
+  if (answer.rcode != Rcode::kNxDomain) return;
+  UpstreamQuestion addresses = question;
+  for (const RrType type : {RrType::kA, RrType::kAaaa}) {
+    addresses.qtype = type;
+    if (!cache_.HasPreferredRecords(addresses, now)) continue;
+    answer.rcode = Rcode::kNoError;
+    answer.authentic_data = false;
+  }
 }
 
 void Forwarder::HandleFailure(Flight& flight, Step& step) {
@@ -335,20 +382,28 @@ void Forwarder::HandleFailure(Flight& flight, Step& step) {
   const bool was_hopeless = flight.hopeless && now < flight.failed_until;
   flight.failed = now >= std::min(race.FailsAt(step), flight.asked + context_.deadline);
   if (flight.failed) {
-    flight.failed_until = flight.asked + kFailureLifetime;
+    flight.failed_until = std::max(flight.asked, race.AllAskedAt()) + kFailureLifetime;
     // An upstream that is slow or restarting is worth waiting for, but a dead name is not.
     flight.hopeless = race.IsHopeless(now) ||
-                      (race.IsAnyUp() && now >= flight.started + context_.deadline + kLateAnswers);
+                      (race.IsAnyUp() && now >= flight.started + context_.deadline +
+                                                    std::min(kLateAnswers, context_.deadline));
     // These are not cached as failures: a client repeats a truncated query over TCP at once.
     if (race.attempts().empty() || race.Truncated() != nullptr) StopJoining(flight);
   }
   if (!flight.has_clients()) return;
   const bool is_late = now >= flight.deadline;
-  const bool fails_again = now < flight.failed_until && now >= flight.asked + kRepeatPatience;
-  if (!flight.failed && !fails_again && !is_late) return;
+  const bool fails_again = flight.HasFailedRecently(now) && now >= flight.asked + kRepeatPatience;
+  if (!flight.failed && !fails_again && !is_late) {
+    if (now >= flight.asked + kStalePatience) AnswerStale(flight, step);
+    return;
+  }
 
   UpstreamAnswer answer = MakeFallback(flight, now);
-  const bool ends_waiting = answer.stale || flight.hopeless || is_late;
+  const auto may_be_served = [&step](const Attempt& each) { return each.MayStillBeServed(step); };
+  if (!answer.stale && !is_late && std::ranges::any_of(race.attempts(), may_be_served)) return;
+  const bool gives_up =
+      flight.failed && !flight.hopeless && !answer.stale && now >= race.GivesUpAt(step);
+  const bool ends_waiting = answer.stale || flight.hopeless || gives_up || is_late;
   if (!ends_waiting && flight.optional_clients.empty()) return;
   if (was_hopeless && answer.rcode == Rcode::kServFail) {
     context_.counters.cached_failures.Add();
@@ -358,7 +413,37 @@ void Forwarder::HandleFailure(Flight& flight, Step& step) {
   } else if (!race.attempts().empty()) {
     context_.counters.unanswered.Add();
   }
+  if (answer.stale) KeepRechecking(flight, now);
+  if (!answer.truncated) zone_failures_.NoteFailure(flight.question, upstreams_, now);
+  // The name is not to blame, so the next client must find an upstream that has just returned.
+  if (gives_up && !race.IsAnyUp() && !flight.clients.empty()) StopJoining(flight);
   AnswerClients(flight, std::move(answer), step, /*only_optional=*/!ends_waiting);
+}
+
+void Forwarder::AnswerStale(Flight& flight, Step& step) {
+  const UpstreamQuestion& question = flight.question;
+  const UpstreamAnswer* const held = flight.race.HeldAnswer();
+  if (held != nullptr && cache_.IsChangedBy(question, *held, step.now)) return;
+  UpstreamAnswer answer;
+  if (!cache_.FindStale(question, step.now, answer,
+                        flight.race.PreferredFailsSince(question.qname, step.now)))
+    return;
+  if (held == nullptr) {
+    context_.counters.unanswered.Add();
+    zone_failures_.NoteFailure(question, upstreams_, step.now);
+  }
+  KeepRechecking(flight, step.now);
+  AnswerClients(flight, std::move(answer), step);
+}
+
+void Forwarder::KeepRechecking(Flight& flight, MonotonicTime now) {
+  // Clients do not wait long for errors, or for upstreams that are down.
+  if (!flight.race.IsAnyUp() || flight.race.IsHopeless(now)) return;
+  if (!flight.rechecked_until) {
+    if (recheck_count_ == kRechecksMax) return;
+    ++recheck_count_;
+  }
+  flight.rechecked_until = now + kRecheckFor;
 }
 
 UpstreamAnswer Forwarder::MakeFallback(const Flight& flight, MonotonicTime now) {
@@ -367,9 +452,12 @@ UpstreamAnswer Forwarder::MakeFallback(const Flight& flight, MonotonicTime now) 
   const UpstreamAnswer* const truncated = race.Truncated();
   if (truncated != nullptr && !truncated->answer.empty()) return *truncated;
   UpstreamAnswer answer;
-  if (cache_.FindStale(question, now, answer)) return answer;
+  if (cache_.FindStale(question, now, answer, race.PreferredFailsSince(question.qname, now)))
+    return answer;
   if (upstreams_.IsOursAlone(question.qname, question.qtype, now)) {
-    return MakeDenial(question.qname, false, 0);
+    answer = MakeDenial(question.qname, false, 0);
+    KeepNameIfKnown(question, answer, now);
+    return answer;
   }
   if (race.attempts().empty()) {
     answer.extended_error = {InfoCode::kNoReachableAuthority, "no recursor available"};
@@ -442,7 +530,10 @@ void Forwarder::OnNews(const UpstreamHandle& upstream, UpstreamNews news, Flight
     if (attempt == nullptr) continue;
     const bool is_asking = !each->answered && step.now < each->asked + context_.deadline;
     if (news.recovered && is_asking) attempt->OnRecovery(step);
-    if (news.loops && kept->LoopsFor(each->question.qname, step.now)) attempt->Stop(step);
+    const Name& qname = each->question.qname;
+    if (news.loops &&
+        kept->LoopsFor(qname, upstreams_.ZoneOf(qname, each->question.qtype), step.now))
+      attempt->OnLoop(step);
     Advance(*each, step);
   }
 }
@@ -498,6 +589,7 @@ void Forwarder::StopJoining(Flight& flight) {
 
 void Forwarder::Finish(Flight& flight, Step& step) {
   flight.race.End(step);
+  if (std::exchange(flight.rechecked_until, std::nullopt)) --recheck_count_;
   StopJoining(flight);
   SetWake(flight, MonotonicTime::InfiniteFuture());
   spare_flights_.splice(spare_flights_.begin(), background_, flight.place);

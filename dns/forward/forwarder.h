@@ -13,6 +13,7 @@
 #include <cstdint>
 #include <list>
 #include <map>
+#include <optional>
 #include <span>
 #include <string>
 #include <utility>
@@ -24,6 +25,7 @@
 #include "dns/forward/loop_detector.h"
 #include "dns/forward/resolv_conf.h"
 #include "dns/forward/upstream_race.h"
+#include "dns/forward/zone_failures.h"
 #include "net/tls/tls_client.h"
 
 namespace pharos::dns {
@@ -32,6 +34,14 @@ namespace pharos::dns {
 // then wait only briefly, until the failure is kFailureLifetime old.
 inline constexpr absl::Duration kRepeatAfter = absl::Seconds(2);
 inline constexpr absl::Duration kRepeatPatience = absl::Milliseconds(100);
+// The longest wait for a stale answer. Many clients give up after 2 seconds (RFC 8767 section 5).
+inline constexpr absl::Duration kStalePatience = absl::Milliseconds(1800);
+// If working upstreams ignore a question with a stale answer, it is asked again in the background
+// until kRecheckFor after its last client. Its clients then wait only kRepeatPatience, and yet the
+// end of the failure is noticed. The limit bounds that traffic.
+inline constexpr absl::Duration kRecheckInterval = absl::Seconds(3);
+inline constexpr absl::Duration kRecheckFor = absl::Seconds(30);
+inline constexpr size_t kRechecksMax = 128;
 // How long a question stays in flight after its client has given up, so that a late reply can
 // answer the client's next try.
 inline constexpr absl::Duration kLateAnswers = absl::Seconds(5);
@@ -68,6 +78,11 @@ struct Flight {
 
   bool has_clients() const { return !clients.empty() || !optional_clients.empty(); }
 
+  bool IsRechecked(MonotonicTime now) const {
+    return rechecked_until && joinable && now < *rechecked_until;
+  }
+  bool HasFailedRecently(MonotonicTime now) const { return now < failed_until || IsRechecked(now); }
+
   UpstreamQuestion question;
   size_t question_hash = 0;
   uint64_t number = 0;
@@ -78,9 +93,10 @@ struct Flight {
   MonotonicTime asked;         // When the race last began.
   MonotonicTime deadline;      // Of the clients that wait now.
   MonotonicTime failed_until;  // Until then, the last failure counts.
-  bool failed = false;         // In the current race, each upstream has failed or timed out.
-  bool hopeless = false;       // Even a client without a stale answer need not wait.
-  bool answered = false;       // It only listens for an upstream ahead of the one that answered.
+  std::optional<MonotonicTime> rechecked_until;
+  bool failed = false;    // In the current race, each upstream has failed or timed out.
+  bool hopeless = false;  // Even a client without a stale answer need not wait.
+  bool answered = false;  // It only listens for an upstream ahead of the one that answered.
   bool joinable = true;
   bool cacheable = true;  // False once a reload has changed its upstreams.
 
@@ -99,11 +115,15 @@ class Forwarder {
   void Configure(const ResolverOptions& options);
   bool has_upstreams() const { return !upstreams_.empty(); }
   std::span<const UpstreamHandle> upstreams() const { return upstreams_.all(); }
+  std::vector<ZoneStatus> ListZones(MonotonicTime now) const {
+    return zone_failures_.Describe(forward_zones_, upstreams_, now);
+  }
   AnswerCache& cache() { return cache_; }
   const AnswerCache& cache() const { return cache_; }
 
   // `done` gets an answer within the deadline. Once each upstream has failed or timed out, it
-  // gets a stale one if there is one, and otherwise with `optional` SERVFAIL.
+  // gets a stale one if there is one, and otherwise with `optional` SERVFAIL. See also
+  // kStalePatience.
   void Ask(const UpstreamQuestion& question, MonotonicTime now, Resolver::Done done,
            ForwarderOutput& out, bool optional = false);
   // The cached answer is popular, and is to be refreshed before it expires.
@@ -151,18 +171,29 @@ class Forwarder {
   // Advance must follow.
   Flight& Start(const QuestionKey& key, Step& step);
   void RepeatIfDue(Flight& flight, Step& step);
+  void Repeat(Flight& flight, Step& step);
   void AddClient(Flight& flight, ForwarderOutput::Waiter&& client, bool optional);
   // Makes room for one more client and question.
   void MakeRoom(Step& step);
 
   // Does what follows from the state of a flight and the time. May end the flight.
   void Advance(Flight& flight, Step& step);
+  // When HandleFailure may next answer the clients, apart from changes in the race.
+  static MonotonicTime NextFallbackTime(const Flight& flight, const Step& step);
   // For a flight without clients.
   static MonotonicTime EndTime(const Flight& flight, const Step& step);
   void ProbeUpstreams(Flight& flight, Step& step);
   void Accept(Flight& flight, Attempt& winner, Step& step);
   // Answers the clients for which it is no longer worth waiting.
   void HandleFailure(Flight& flight, Step& step);
+  // Answers the clients if there is a stale answer, and no other one is about to be accepted.
+  void AnswerStale(Flight& flight, Step& step);
+  // For a flight whose clients get a stale answer.
+  void KeepRechecking(Flight& flight, MonotonicTime now);
+  // Turns an NXDOMAIN that is not the preferred upstream's into NODATA if that one has given
+  // addresses. musl would discard those addresses.
+  void KeepNameIfKnown(const UpstreamQuestion& question, UpstreamAnswer& answer,
+                       MonotonicTime now) const;
   // The best that a client can get without an accepted answer.
   UpstreamAnswer MakeFallback(const Flight& flight, MonotonicTime now);
   void AnswerClients(Flight& flight, UpstreamAnswer&& answer, Step& step,
@@ -186,6 +217,8 @@ class Forwarder {
   LoopDetector loops_;
   std::list<Flight> awaited_, background_;  // With clients and without; oldest first.
   size_t client_count_ = 0;
+  size_t recheck_count_ = 0;
+  ZoneFailures zone_failures_;
   absl::flat_hash_map<QuestionKey, Flight*, HashQuestion> by_question_;  // The joinable ones.
   Flight::Timers timers_;
   // Finished flights and nodes of timers_, at most kSparesMax of each. Reusing them saves a fifth

@@ -18,13 +18,19 @@ void LivenessProbes::Watch(const UpstreamHandle& upstream, Step& step) {
 }
 
 void LivenessProbes::Send(Watched& watched, Step& step) {
-  if (watched.probes.size() == kOpenProbesMax) {
-    watched.probes.front().Close(step);
-    watched.probes.erase(watched.probes.begin());
-  }
-  const UpstreamQuestion root{.qname = {}, .qtype = RrType::kNs, .recursion_desired = false};
-  watched.probes.emplace_back(nullptr, *watched.upstream, root, Exchange::Style{.edns = false},
-                              step);
+  static const Name kIdentity = *Name::FromText("id.server.");
+  const auto send = [&](const UpstreamQuestion& question) {
+    if (watched.probes.size() == kOpenProbesMax) {
+      watched.probes.front().Close(step);
+      watched.probes.erase(watched.probes.begin());
+    }
+    watched.probes.emplace_back(nullptr, *watched.upstream, question,
+                                Exchange::Style{.edns = false, .client_spelling = true}, step);
+  };
+  // A probe that was refused is no longer open.
+  const bool asks_identity = watched.rounds++ % kProbesPerIdentity == 1 && !watched.probes.empty();
+  send({.qname = {}, .qtype = RrType::kNs, .recursion_desired = false});
+  if (asks_identity) send({.qname = kIdentity, .qtype = RrType::kTxt, .qclass = RrClass::kChaos});
   watched.next_probe = step.now + std::max(kProbeInterval, watched.upstream->Usual());
 }
 
@@ -38,7 +44,7 @@ ProbeResult LivenessProbes::OnTimer(std::span<const UpstreamHandle> configured, 
   }
   if (step.now >= watched->down_at) {
     watched->down_at = MonotonicTime::InfiniteFuture();
-    return {watched->upstream, {.went_down = upstream.NoteSilence()}};
+    return {watched->upstream, {.went_down = upstream.NoteSilence(step.now)}};
   }
   // The connection or its handshake may be stuck while the server is fine.
   if (upstream.upstream().tls) upstream.ReplaceConnection();
@@ -53,6 +59,11 @@ ProbeResult LivenessProbes::OnReply(uint64_t exchange, const SocketAddress& sour
   UpstreamAnswer answer;
   ReplyTraits traits;
   if (probe.Read(source, message, answer, traits, step) == ReplyKind::kMismatch) return {};
+  if (probe.query.question.qclass == RrClass::kChaos) {
+    watched->upstream->NoteRunning(step.now);
+    Close(*watched, exchange, step);
+    return {};
+  }
   ProbeResult result{watched->upstream, {.recovered = probe.NoteReply(step.now)}};
   End(watched, step);
   return result;
@@ -60,11 +71,15 @@ ProbeResult LivenessProbes::OnReply(uint64_t exchange, const SocketAddress& sour
 
 ProbeResult LivenessProbes::OnSocketError(uint64_t exchange, Step& step) {
   const Position watched = OwnerOf(exchange);
-  const auto probe = std::ranges::find(watched->probes, exchange, &Exchange::number);
-  probe->Close(step);
-  watched->probes.erase(probe);
+  Close(*watched, exchange, step);
   step.context.counters.failures.Add();
-  return {watched->upstream, {.went_down = watched->upstream->NoteFailure()}};
+  return {watched->upstream, {.went_down = watched->upstream->NoteFailure(step.now)}};
+}
+
+void LivenessProbes::Close(Watched& watched, uint64_t exchange, Step& step) {
+  const auto probe = std::ranges::find(watched.probes, exchange, &Exchange::number);
+  probe->Close(step);
+  watched.probes.erase(probe);
 }
 
 bool LivenessProbes::Has(uint64_t exchange) const {

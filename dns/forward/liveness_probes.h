@@ -1,6 +1,10 @@
 // Finds out whether an upstream answers nothing at all, and when it is back. A query that times out
 // proves nothing, since the name's own servers may be down. A probe asks for the root's NS records
-// without recursion, which needs no other server, and any reply counts. One thread.
+// without recursion, which needs no other server, and any reply counts.
+//
+// A forwarder such as dnsmasq passes that probe on, so without its uplink it counts as down. It
+// does answer a query for its identity (RFC 4892) itself, which tells it from a dead one. One
+// thread.
 #pragma once
 
 #include <cstdint>
@@ -31,7 +35,9 @@ class LivenessProbes {
 
  private:
   // Earlier probes stay open, so that a slow reply counts too.
-  static constexpr size_t kOpenProbesMax = 6;
+  static constexpr size_t kOpenProbesMax = 8;
+  // The identity probe accompanies the second probe, and then one in this many.
+  static constexpr uint64_t kProbesPerIdentity = 5;
 
   struct Watched {
     bool Has(uint64_t exchange) const;
@@ -40,11 +46,13 @@ class LivenessProbes {
     UpstreamHandle upstream;
     MonotonicTime since, down_at;
     MonotonicTime next_probe = {};
+    uint64_t rounds = 0;
     std::vector<Exchange> probes = {};  // Oldest first.
   };
   using Position = std::vector<Watched>::iterator;
 
   static void Send(Watched& watched, Step& step);
+  static void Close(Watched& watched, uint64_t exchange, Step& step);
   Position OwnerOf(uint64_t exchange);
   void End(Position watched, Step& step);
 

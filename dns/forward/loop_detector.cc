@@ -5,14 +5,11 @@
 #include <utility>
 
 namespace pharos::dns {
-namespace {
 
 // The root stands for all names too, since some resolvers answer `test.` themselves.
-bool StandsForAllNames(const Name& domain) {
-  return domain == LoopProbe::AnyDomain() || domain == Name();
+bool LoopDetector::Test::StandsForAllNames() const {
+  return forward_zone.is_root() && (domain == LoopProbe::AnyDomain() || domain.is_root());
 }
-
-}  // namespace
 
 void LoopDetector::Suspect(const UpstreamHandle& upstream, Step& step) {
   if (!probe_.enabled() || !upstream->TakeLoopProbe(step.now)) return;
@@ -21,17 +18,24 @@ void LoopDetector::Suspect(const UpstreamHandle& upstream, Step& step) {
        step);
 }
 
-void LoopDetector::SuspectDomains(const UpstreamHandle& upstream, const Name& qname, Step& step) {
+void LoopDetector::SuspectDomains(const UpstreamHandle& upstream, const Name& qname,
+                                  const Name& forward_zone, Step& step) {
   if (!probe_.enabled() || !upstream->TakeZoneProbe(step.now)) return;
   // A loop of all names must not pass for that of one domain, whose names would be denied.
   Send({upstream, Name()}, step);
-  for (const Name& domain : DomainsThatMayLoop(qname)) Send({upstream, domain}, step);
+  const auto test = [&](const Name& domain) {
+    Send({upstream, domain, kLoopProofs, forward_zone}, step);
+  };
+  if (!forward_zone.is_root()) test(forward_zone);
+  for (const Name& domain : DomainsThatMayLoop(qname)) {
+    if (domain.size() > forward_zone.size()) test(domain);
+  }
 }
 
 void LoopDetector::Recheck(const UpstreamHandle& upstream, const Name& qname, Step& step) {
-  if (upstream->looping()) return Suspect(upstream, step);
+  if (upstream->looping()) Suspect(upstream, step);
   if (const std::optional<Name> zone = upstream->TakeLoopingZoneProbe(qname, step.now)) {
-    Send({upstream, *zone, 1}, step);
+    Send({upstream, *zone, 1, *zone}, step);
   }
 }
 
@@ -57,7 +61,7 @@ LoopDetector::Test LoopDetector::Take(uint64_t exchange, Step& step) {
 
 bool LoopDetector::MayLoopAltogether(const UpstreamHandle& upstream) const {
   const auto is_returning = [&upstream](uint64_t /*exchange*/, const Test& test) {
-    return test.upstream == upstream && StandsForAllNames(test.domain) &&
+    return test.upstream == upstream && test.StandsForAllNames() &&
            test.proofs_needed < kLoopProofs;
   };
   return !tests_.KeysIf(is_returning).empty();
@@ -73,14 +77,15 @@ ProbeResult LoopDetector::OnReply(uint64_t exchange, const SocketAddress& source
   Test test = Take(exchange, step);
   UpstreamHealth& upstream = *test.upstream;
   ProbeResult result{test.upstream, {.recovered = test.exchange.NoteReply(step.now)}};
-  const bool all_names = StandsForAllNames(test.domain);
+  const bool all_names = test.StandsForAllNames();
   if (!probe_.IsOwnAnswer(answer)) {
     upstream.NoteNoLoop(test.domain);
   } else if (--test.proofs_needed > 0 || (!all_names && MayLoopAltogether(test.upstream))) {
     Send(std::move(test), step);
   } else {
-    result.news.loops = all_names ? upstream.NoteLoop(test.domain)
-                                  : upstream.NoteLoopingZone(test.domain, step.now);
+    result.news.loops = all_names
+                            ? upstream.NoteLoop(test.domain)
+                            : upstream.NoteLoopingZone(test.domain, test.forward_zone, step.now);
     if (result.news.loops) step.context.counters.loops.Add();
   }
   return result;
@@ -90,7 +95,7 @@ ProbeResult LoopDetector::OnSocketError(uint64_t exchange, Step& step) {
   const Test test = Take(exchange, step);
   step.context.counters.failures.Add();
   test.upstream->NoteNoLoop(test.domain);
-  return {test.upstream, {.went_down = test.upstream->NoteFailure()}};
+  return {test.upstream, {.went_down = test.upstream->NoteFailure(step.now)}};
 }
 
 void LoopDetector::OnTimer(Step& step) {

@@ -25,9 +25,11 @@ class LoopDetector {
 
   // The upstream fails or stalls. Tests for a loop of all names, at a limited rate.
   void Suspect(const UpstreamHandle& upstream, Step& step);
-  // The upstream answers other names, but not this one. Tests its domains, at a limited rate.
-  void SuspectDomains(const UpstreamHandle& upstream, const Name& qname, Step& step);
-  // The upstream is skipped for this name because of a loop. Tests whether that has ended, at a
+  // The upstream answers other names, but not this one. Tests its domains within its forward zone,
+  // at a limited rate.
+  void SuspectDomains(const UpstreamHandle& upstream, const Name& qname, const Name& forward_zone,
+                      Step& step);
+  // The upstream loops for this name. Tests whether that has ended, at a
   // limited rate.
   void Recheck(const UpstreamHandle& upstream, const Name& qname, Step& step);
 
@@ -43,9 +45,12 @@ class LoopDetector {
  private:
   // A series of probes below one domain, each from a new port.
   struct Test {
+    bool StandsForAllNames() const;
+
     UpstreamHandle upstream;
     Name domain;
     int proofs_needed = kLoopProofs;
+    Name forward_zone = {};
     Exchange exchange = {};
   };
 

@@ -15,6 +15,10 @@
 
 namespace pharos::dns {
 
+// What a failed query causes (a later upstream's answer, a stale answer, SERVFAIL) lasts at most
+// this long from when the query was last sent.
+inline constexpr absl::Duration kFailureLifetime = absl::Seconds(5);
+
 // A resource record in uncompressed form: names inside RDATA are spelled out.
 struct Record {
   Name owner;

@@ -18,6 +18,8 @@ bool UpstreamHealth::NoteReply(std::optional<absl::Duration> round_trip, Monoton
   counters_.replies.Add();
   const bool was_down = down();
   if (was_down) {
+    down_since_ = MonotonicTime::InfiniteFuture();
+    if (!IsRunning(now)) ignored_.Clear();  // The domains were not to blame.
     PHAROS_LOG(kInfo, "agent.dns", "Recursor is responding again: address=%s",
                upstream_.ToString());
   }
@@ -44,26 +46,50 @@ void UpstreamHealth::SetRoundTrip(int64_t round_trip_ns) {
   }
 }
 
-bool UpstreamHealth::NoteFailure() {
+bool UpstreamHealth::NoteFailure(MonotonicTime now) {
+  last_failure_ = now;
   counters_.failures.Add();
   if (down() || ++failures_in_row_ < kFailuresToAvoid) return false;
-  GoDown();
+  GoDown(now);
   return true;
 }
 
-bool UpstreamHealth::NoteSilence() {
+bool UpstreamHealth::NoteSilence(MonotonicTime now) {
   counters_.failures.Add();
   if (down()) return false;
-  GoDown();
+  GoDown(now);
   return true;
 }
 
-void UpstreamHealth::GoDown() {
+void UpstreamHealth::GoDown(MonotonicTime now) {
+  down_since_ = now;
   failures_in_row_ = kFailuresToAvoid;
   counters_.down.Set(1);
   PHAROS_LOG(kWarn, "agent.dns",
              "Recursor not responding, not waiting for it until it recovers: address=%s",
              upstream_.ToString());
+}
+
+absl::Duration UpstreamHealth::LongPatience(absl::Duration timeout) const {
+  return std::clamp(std::max(kUsualMin, slowest_answer_) * 2, ShortPatience(timeout), timeout);
+}
+
+absl::Duration UpstreamHealth::PatienceBeforeFallback(const Name& qname, bool denies,
+                                                      absl::Duration timeout,
+                                                      MonotonicTime now) const {
+  if (!down() || !missed_answer_) return timeout;
+  if (IsStopped(now) || ignored_.Contains(qname, last_reply_)) return ShortPatience(timeout);
+  // Each of the two suggests an internal name, which it can answer without an uplink.
+  const bool is_running = IsRunning(now);
+  if (is_running && denies) return timeout;
+  const bool is_unsure = (is_running || denies) && ignored_.Count(last_reply_) < kManyDomains;
+  return is_unsure ? LongPatience(timeout) : ShortPatience(timeout);
+}
+
+absl::Duration UpstreamHealth::PatienceWhenGone(const Name& qname, absl::Duration timeout,
+                                                MonotonicTime now) const {
+  if (IsStopped(now)) return ShortPatience(timeout);
+  return ignored_.Contains(qname, now - kFailureLifetime) ? LongPatience(timeout) : timeout;
 }
 
 void UpstreamHealth::NoteEdns() {
@@ -123,20 +149,30 @@ std::vector<std::string> UpstreamHealth::Lacks(MonotonicTime now) const {
   return lacks;
 }
 
+void UpstreamHealth::SetIsRecursor(bool is_recursor) {
+  if (std::exchange(is_recursor_, is_recursor) != is_recursor) ForgetLoops();
+}
+
+void UpstreamHealth::PublishLooping() {
+  counters_.looping.Set(looping() && (is_recursor_ || !looping_zones_.empty()) ? 1 : 0);
+}
+
 bool UpstreamHealth::NoteLoop(const Name& domain) {
   if (looping()) return false;
-  PHAROS_LOG(kWarn, "agent.dns",
-             "Forwarding loop detected, skipping the recursor while the loop persists: address=%s",
-             upstream_.ToString());
   loop_domain_ = domain;
-  looping_zones_.clear();
-  counters_.looping.Set(1);
+  PublishLooping();
+  if (!is_recursor_) return false;
+  PHAROS_LOG(kWarn, "agent.dns",
+             "Forwarding loop detected, skipping the recursor for the names that it does not "
+             "answer itself: address=%s",
+             upstream_.ToString());
   return true;
 }
 
 void UpstreamHealth::NoteNoLoop(const Name& domain) {
   if (loop_domain_ == domain) return ForgetLoops();
   std::erase_if(looping_zones_, [&](const LoopingZone& known) { return known.zone == domain; });
+  PublishLooping();
 }
 
 void UpstreamHealth::ForgetLoops() {
@@ -153,7 +189,8 @@ bool UpstreamHealth::TakeLoopProbe(MonotonicTime now) {
   return true;
 }
 
-bool UpstreamHealth::NoteLoopingZone(const Name& zone, MonotonicTime now) {
+bool UpstreamHealth::NoteLoopingZone(const Name& zone, const Name& forward_zone,
+                                     MonotonicTime now) {
   if (const auto known = std::ranges::find(looping_zones_, zone, &LoopingZone::zone);
       known != looping_zones_.end() && now < known->until) {
     known->until = now + kLoopingZoneLifetime;
@@ -162,12 +199,13 @@ bool UpstreamHealth::NoteLoopingZone(const Name& zone, MonotonicTime now) {
   std::erase_if(looping_zones_, [&](const LoopingZone& known) {
     return now >= known.until || known.zone.IsAtOrBelow(zone);
   });
-  if (LoopsFor(zone, now) || looping_zones_.size() >= kLoopingZonesMax) return false;
+  if (LoopsFor(zone, forward_zone, now) || looping_zones_.size() >= kLoopingZonesMax) return false;
   PHAROS_LOG(kWarn, "agent.dns",
-             "Forwarding loop detected for a domain, skipping the recursor for that domain while "
-             "the loop persists: address=%s domain=%s",
+             "Forwarding loop detected for a domain, skipping the recursor for the names that it "
+             "does not answer itself: address=%s domain=%s",
              upstream_.ToString(), zone.ToText());
   looping_zones_.push_back({zone, now + kLoopingZoneLifetime, now + kLoopingZoneRecheck});
+  PublishLooping();
   return true;
 }
 
@@ -180,10 +218,13 @@ std::optional<Name> UpstreamHealth::TakeLoopingZoneProbe(const Name& qname, Mono
   return std::nullopt;
 }
 
-bool UpstreamHealth::LoopsFor(const Name& qname, MonotonicTime now) const {
-  return looping() || std::ranges::any_of(looping_zones_, [&](const LoopingZone& known) {
-           return now < known.until && qname.IsAtOrBelow(known.zone);
-         });
+bool UpstreamHealth::LoopsFor(const Name& qname, const Name& forward_zone,
+                              MonotonicTime now) const {
+  if (looping() && forward_zone.is_root()) return true;
+  return std::ranges::any_of(looping_zones_, [&](const LoopingZone& known) {
+    return now < known.until && qname.IsAtOrBelow(known.zone) &&
+           known.zone.IsAtOrBelow(forward_zone);
+  });
 }
 
 bool UpstreamHealth::TakeZoneProbe(MonotonicTime now) {

@@ -12,6 +12,7 @@
 #include "base/counter.h"
 #include "base/times.h"
 #include "dns/forward/case_sensitivity.h"
+#include "dns/forward/ignored_domains.h"
 #include "dns/forward/resolver.h"
 #include "dns/forward/upstream.h"
 
@@ -22,7 +23,7 @@ struct UpstreamCounters {
   Counter replies;   // Messages from it that match their query.
   Counter failures;  // No reply in time, refused, or the connection broke.
   Counter down;      // 1 while it answers nothing at all.
-  Counter looping;   // 1 while it is not asked because it asks us.
+  Counter looping;   // 1 while it forwards names back to us.
   DurationHistogram round_trips;
 };
 
@@ -56,6 +57,10 @@ class UpstreamHealth {
   static constexpr int kSilencesToBelieve = 2;
   // Replies with REFUSED in a row before it is reported.
   static constexpr int kRefusalsToReport = 8;
+  // How long a reply to the identity probe shows that it runs. One probe may be lost.
+  static constexpr absl::Duration kRunningLifetime = absl::Seconds(8);
+  // After ignoring this many domains, it is expected to ignore others too.
+  static constexpr size_t kManyDomains = 8;
 
   explicit UpstreamHealth(Upstream upstream) : upstream_(std::move(upstream)) {}
 
@@ -65,16 +70,27 @@ class UpstreamHealth {
   // nullopt: it is not known which of two messages was answered (Karn's rule). True: it was down.
   bool NoteReply(std::optional<absl::Duration> round_trip, MonotonicTime now);
   // Refused, or broken off. True: it is down from now on.
-  bool NoteFailure();
+  bool NoteFailure(MonotonicTime now);
   // It has answered neither probes nor queries. True: it is down from now on.
-  bool NoteSilence();
+  bool NoteSilence(MonotonicTime now);
+  // It has answered the identity probe. If it is down, it has lost its uplink or ignores the other
+  // probe.
+  void NoteRunning(MonotonicTime now) { running_until_ = now + kRunningLifetime; }
+  bool IsRunning(MonotonicTime now) const { return now < running_until_; }
+  // It has given a usable answer to a client's query that began at `sent`.
+  void NoteAnswer(const Name& qname, MonotonicTime sent, MonotonicTime now) {
+    slowest_answer_ = std::max(slowest_answer_, now - sent);
+    ignored_.NoteAnswer(qname, now);
+  }
+  IgnoredDomains& ignored() { return ignored_; }
   // One query got no reply in time, which may be the name's fault.
   void NoteTimeout() { counters_.failures.Add(); }
-  // Since its last reply, it has ignored a name that another upstream resolved. Until then, it may
+  // Since its last reply, it has ignored a name that another upstream answered. Until then, it may
   // count as down only because it ignores probes and was asked for dead names.
   void NoteMissedAnswer() { missed_answer_ = true; }
-  bool missed_answer() const { return missed_answer_; }
   bool down() const { return failures_in_row_ >= kFailuresToAvoid; }
+  // The infinite future unless it is down.
+  MonotonicTime down_since() const { return down_since_; }
   MonotonicTime last_reply() const { return last_reply_; }
 
   // The number of its current TLS connection.
@@ -88,9 +104,22 @@ class UpstreamHealth {
   // How long a query waits for it. One that is down is still asked and gets a moment: it may have
   // lost only its uplink, and answer its own zones.
   absl::Duration Patience(absl::Duration timeout) const {
-    if (!down()) return timeout;
+    return down() ? ShortPatience(timeout) : timeout;
+  }
+  absl::Duration ShortPatience(absl::Duration timeout) const {
     const int handshake_factor = upstream_.tls ? 2 : 1;
     return std::min(std::max(kUsualMin / 2, RoundTrip() * 2) * handshake_factor, timeout);
+  }
+
+  // How long a later upstream's answer waits for it. `denies`: that one does not know the name.
+  absl::Duration PatienceBeforeFallback(const Name& qname, bool denies, absl::Duration timeout,
+                                        MonotonicTime now) const;
+  // How long SERVFAIL waits for it, once it has been down for longer than a restart takes.
+  absl::Duration PatienceWhenGone(const Name& qname, absl::Duration timeout,
+                                  MonotonicTime now) const;
+  // It is down, but it runs and has not ignored the name's domain.
+  bool MayStillServe(const Name& qname, MonotonicTime now) const {
+    return down() && IsRunning(now) && !ignored_.Contains(qname, last_reply_);
   }
 
   // One that only answers REFUSED is reported. It is still asked, as it may serve other names.
@@ -119,9 +148,13 @@ class UpstreamHealth {
   // "refuses queries".
   std::vector<std::string> Lacks(MonotonicTime now) const;
 
-  // Probes below `domain` have proved a loop of all names. True if that is new.
+  // False for a server of forward zones alone, which may well send all other names to us.
+  void SetIsRecursor(bool is_recursor);
+  // Probes below `domain` have proved a loop of all names that it does not serve itself. True if
+  // that is new and a fault.
   bool NoteLoop(const Name& domain);
   bool looping() const { return loop_domain_.has_value(); }
+  bool HasAnyLoop() const { return looping() || !looping_zones_.empty(); }
   const std::optional<Name>& loop_domain() const { return loop_domain_; }
   // A probe below `domain` did not come back, which ends a loop that such probes had proved.
   void NoteNoLoop(const Name& domain);
@@ -129,17 +162,25 @@ class UpstreamHealth {
   // Whether it is time to look for a loop again; true once an interval.
   bool TakeLoopProbe(MonotonicTime now);
   // The same of what it is asked below one domain alone.
-  bool NoteLoopingZone(const Name& zone, MonotonicTime now);
+  bool NoteLoopingZone(const Name& zone, const Name& forward_zone, MonotonicTime now);
   bool TakeZoneProbe(MonotonicTime now);
   // The looping zone of the name, if it is time to probe that again.
   std::optional<Name> TakeLoopingZoneProbe(const Name& qname, MonotonicTime now);
-  // Whether all names loop, or this one's zone.
-  bool LoopsFor(const Name& qname, MonotonicTime now) const;
+  // Whether a loop was proved for a domain of the name within its forward zone, which is the root
+  // for the recursors.
+  bool LoopsFor(const Name& qname, const Name& forward_zone, MonotonicTime now) const;
 
   const UpstreamCounters& counters() const { return counters_; }
 
  private:
-  void GoDown();
+  void GoDown(MonotonicTime now);
+  // Its host has just refused a packet. That may not happen to each, since hosts limit ICMP errors.
+  bool IsStopped(MonotonicTime now) const {
+    return last_failure_ > last_reply_ && now < last_failure_ + kFailureLifetime;
+  }
+  // Enough for the slowest answer that it has given.
+  absl::Duration LongPatience(absl::Duration timeout) const;
+  void PublishLooping();
   void SetRoundTrip(int64_t round_trip_ns);
 
   const Upstream upstream_;
@@ -147,6 +188,11 @@ class UpstreamHealth {
   bool missed_answer_ = false;
   uint32_t connection_ = 0;
   MonotonicTime last_reply_ = MonotonicTime::InfinitePast();
+  MonotonicTime last_failure_ = MonotonicTime::InfinitePast();
+  MonotonicTime down_since_ = MonotonicTime::InfiniteFuture();
+  MonotonicTime running_until_ = MonotonicTime::InfinitePast();
+  IgnoredDomains ignored_;
+  absl::Duration slowest_answer_;
   int64_t round_trip_ns_ = 0;
   absl::Duration usual_ = kUsualUnknown;
 
@@ -160,6 +206,7 @@ class UpstreamHealth {
   bool loses_case_ = false;
   CaseSensitivity case_sensitivity_;
 
+  bool is_recursor_ = true;
   std::optional<Name> loop_domain_;
   MonotonicTime loop_probed_ = MonotonicTime::InfinitePast();
   MonotonicTime zone_probe_at_ = MonotonicTime::InfinitePast();

@@ -30,22 +30,26 @@ void UpstreamList::Set(std::span<const Upstream> recursors, std::span<const Forw
   recursors_ = make_group(recursors);
   SuffixMap<Zone> groups;
   for (const ForwardZone& zone : zones) {
-    groups.Set(zone.domain, Zone{make_group(zone.upstreams), zone.awaits_file});
+    groups.Set(zone.domain, Zone{make_group(zone.upstreams), zone.awaits_file, zone.domain});
   }
   zones_ = std::move(groups);
   all_ = std::move(all);
+  for (const UpstreamHandle& upstream : all_) {
+    upstream->SetIsRecursor(std::ranges::count(GroupOf(Name(), RrType::kA), upstream) > 0);
+  }
 }
 
-const UpstreamList::Group& UpstreamList::GroupOf(const Name& qname, RrType qtype) const {
-  const auto group_of = [this](const Name& name) -> const Group& {
-    const Zone* zone = zones_.Find(name);
-    return zone != nullptr ? zone->group : recursors_;
-  };
+const UpstreamList::Zone* UpstreamList::FindZone(const Name& qname, RrType qtype) const {
   if (qtype == kTypeDs) {
-    const Group& of_parent = group_of(qname.Parent());
-    if (!of_parent.empty()) return of_parent;
+    const Zone* const parent = zones_.Find(qname.Parent());
+    if (!(parent != nullptr ? parent->group : recursors_).empty()) return parent;
   }
-  return group_of(qname);
+  return zones_.Find(qname);
+}
+
+Name UpstreamList::ZoneOf(const Name& qname, RrType qtype) const {
+  const Zone* const zone = FindZone(qname, qtype);
+  return zone != nullptr ? zone->domain : Name();
 }
 
 bool UpstreamList::HasOtherZone(const Name& target, const UpstreamQuestion& question) const {
@@ -64,9 +68,9 @@ bool UpstreamList::AsksTheSame(const UpstreamList& other, const Name& qname, RrT
 UpstreamPlan UpstreamList::Plan(const Name& qname, RrType qtype, MonotonicTime now) {
   UpstreamPlan plan;
   for (const UpstreamHandle& upstream : GroupOf(qname, qtype)) {
-    const bool loops = upstream->LoopsFor(qname, now);
-    if (loops && plan.usable.empty()) plan.skips_preferred = true;
-    (loops ? plan.looping : plan.usable).push_back(upstream);
+    plan.usable.push_back(upstream);
+    if (upstream->HasAnyLoop() && upstream->LoopsFor(qname, ZoneOf(qname, qtype), now))
+      plan.looping.push_back(upstream);
   }
   if (strategy_ == RecursorStrategy::kRandom) {
     plan.ordered = false;
@@ -84,7 +88,7 @@ bool UpstreamList::IsOursAlone(const Name& qname, RrType qtype, MonotonicTime no
     return zone != nullptr && !zone->awaits_file;
   }
   return std::ranges::all_of(group, [&](const UpstreamHandle& upstream) {
-    return !upstream->looping() && upstream->LoopsFor(qname, now);
+    return !upstream->looping() && upstream->LoopsFor(qname, ZoneOf(qname, qtype), now);
   });
 }
 

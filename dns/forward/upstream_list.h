@@ -24,9 +24,9 @@ using UpstreamHandle = std::shared_ptr<UpstreamHealth>;
 struct UpstreamPlan {
   using Upstreams = absl::InlinedVector<UpstreamHandle, 4>;
   Upstreams usable;              // In the order of preference.
-  Upstreams looping;             // Skipped, because they lead back to us.
+  Upstreams looping;             // Those that may send the name back to us.
   bool ordered = true;           // False if one answer is as good as another.
-  bool skips_preferred = false;  // The first of the configured list is looping.
+  bool skips_preferred = false;  // The first of the configured list is left out.
 };
 
 class UpstreamList {
@@ -47,10 +47,15 @@ class UpstreamList {
   bool empty() const { return all_.empty(); }
 
   UpstreamPlan Plan(const Name& qname, RrType qtype, MonotonicTime now);
-  // Whether no plan has anybody because nobody else knows the name: its zone was given no servers,
+  // The forward zone whose servers are asked, or the root if the recursors are.
+  Name ZoneOf(const Name& qname, RrType qtype) const;
+  // Whether nobody else knows the name: its zone was given no servers,
   // or those there are ask us about it.
   bool IsOursAlone(const Name& qname, RrType qtype, MonotonicTime now) const;
 
+  std::span<const UpstreamHandle> ServersOf(const Name& zone) const {
+    return GroupOf(zone, RrType::kSoa);
+  }
   // Each once, though several zones have it.
   std::span<const UpstreamHandle> all() const { return all_; }
 
@@ -59,9 +64,14 @@ class UpstreamList {
   struct Zone {
     Group group;
     bool awaits_file = false;
+    Name domain;
   };
-  // A DS query goes to the servers of the parent name, if there are any.
-  const Group& GroupOf(const Name& qname, RrType qtype) const;
+  // Null for the recursors. A DS query goes to the servers of the parent name, if there are any.
+  const Zone* FindZone(const Name& qname, RrType qtype) const;
+  const Group& GroupOf(const Name& qname, RrType qtype) const {
+    const Zone* const zone = zones_.empty() ? nullptr : FindZone(qname, qtype);
+    return zone != nullptr ? zone->group : recursors_;
+  }
 
   std::vector<UpstreamHandle> all_;
   Group recursors_;

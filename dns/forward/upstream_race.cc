@@ -10,19 +10,23 @@ using AttemptState = Attempt::State;
 
 }  // namespace
 
-void UpstreamRace::Begin(Flight* flight, const UpstreamQuestion& question, UpstreamPlan&& plan) {
+void UpstreamRace::Begin(Flight* flight, const UpstreamQuestion& question, UpstreamPlan&& plan,
+                         Step& step) {
   ordered_ = plan.ordered;
   skips_preferred_ = plan.skips_preferred;
   attempts_.reserve(plan.usable.size());
   for (UpstreamHandle& upstream : plan.usable) {
     attempts_.emplace_back(flight, question, std::move(upstream));
   }
+  for (const UpstreamHandle& upstream : plan.looping) {
+    if (Attempt* const attempt = AttemptAt(*upstream)) attempt->OnLoop(step);
+  }
 }
 
 void UpstreamRace::Repeat(Flight* flight, const UpstreamQuestion& question, UpstreamPlan&& plan,
                           Step& step) {
   UpstreamRace before = std::exchange(*this, {});
-  Begin(flight, question, std::move(plan));
+  Begin(flight, question, std::move(plan), step);
   for (Attempt& attempt : attempts_) {
     if (Attempt* const earlier = before.AttemptAt(*attempt.upstream())) attempt.Adopt(*earlier);
     attempt.Start(step);
@@ -50,16 +54,30 @@ void UpstreamRace::Ask(Step& step) {
     if (attempt.state() == AttemptState::kAnswered) return;
     if (attempt.state() == AttemptState::kNotAsked) attempt.Start(step);
     const bool is_due = attempt.state() == AttemptState::kAsked && step.now < attempt.late_at();
-    if (is_due && !attempt.upstream()->down()) return;
+    if (is_due && !attempt.upstream()->down() && !attempt.loops()) return;
   }
 }
 
 Attempt* UpstreamRace::Winner(bool urgent, const Step& step) {
-  for (Attempt& attempt : attempts_) {
-    if (attempt.state() == AttemptState::kAnswered) return &attempt;
-    if (ordered_ && !urgent && step.now < attempt.YieldsAt(step)) break;
-  }
-  return nullptr;
+  const auto answered = std::ranges::find(attempts_, AttemptState::kAnswered, &Attempt::state);
+  if (answered == attempts_.end()) return nullptr;
+  const auto holds_back = [&](const Attempt& ahead) {
+    return step.now < ahead.YieldsAt(answered->answer(), step);
+  };
+  return ordered_ && !urgent && std::ranges::any_of(attempts_.begin(), answered, holds_back)
+             ? nullptr
+             : &*answered;
+}
+
+const UpstreamAnswer* UpstreamRace::HeldAnswer() const {
+  const auto answered = std::ranges::find(attempts_, AttemptState::kAnswered, &Attempt::state);
+  return answered == attempts_.end() ? nullptr : &answered->answer();
+}
+
+MonotonicTime UpstreamRace::GivesUpAt(const Step& step) const {
+  MonotonicTime last = MonotonicTime::InfinitePast();
+  for (const Attempt& attempt : attempts_) last = std::max(last, attempt.GivesUpAt(step));
+  return last;
 }
 
 MonotonicTime UpstreamRace::FailsAt(const Step& step) const {
@@ -88,7 +106,10 @@ MonotonicTime UpstreamRace::NextTime(const Step& step) const {
   for (const Attempt& attempt : attempts_) {
     consider(attempt.timer());
     consider(attempt.FailsAt(step));
-    if (attempt.upstream()->down()) consider(attempt.YieldsAt(step));
+    if (attempt.upstream()->down()) {
+      consider(attempt.started() + step.context.timeout);
+      if (const UpstreamAnswer* const held = HeldAnswer()) consider(attempt.YieldsAt(*held, step));
+    }
     if (attempt.state() != AttemptState::kAsked) continue;
     // The second time is for LoopDetector::Suspect.
     const MonotonicTime late = attempt.late_at();
@@ -101,6 +122,19 @@ MonotonicTime UpstreamRace::RepliesDueBy(const Step& step) const {
   MonotonicTime sent = MonotonicTime::InfinitePast();
   for (const Attempt& attempt : attempts_) sent = std::max(sent, attempt.last_sent());
   return sent + step.context.timeout;
+}
+
+MonotonicTime UpstreamRace::AllAskedAt() const {
+  MonotonicTime first = MonotonicTime::InfiniteFuture();
+  for (const Attempt& attempt : attempts_) first = std::min(first, attempt.last_sent());
+  return attempts_.empty() ? MonotonicTime::InfinitePast() : first;
+}
+
+MonotonicTime UpstreamRace::PreferredFailsSince(const Name& qname, MonotonicTime now) const {
+  if (attempts_.empty() || skips_preferred_ || attempts_[0].state() == AttemptState::kFailed)
+    return MonotonicTime::InfinitePast();
+  UpstreamHealth& preferred = *attempts_[0].upstream();
+  return std::min(preferred.last_reply(), preferred.ignored().FailingSince(qname, now));
 }
 
 bool UpstreamRace::IsAnyUp() const {

@@ -19,7 +19,7 @@ inline bool IsDenial(const UpstreamAnswer& answer) {
 class UpstreamRace {
  public:
   // The question is borrowed until End.
-  void Begin(Flight* flight, const UpstreamQuestion& question, UpstreamPlan&& plan);
+  void Begin(Flight* flight, const UpstreamQuestion& question, UpstreamPlan&& plan, Step& step);
   // Begins again, with all upstreams at once. Replies to the earlier queries still count.
   void Repeat(Flight* flight, const UpstreamQuestion& question, UpstreamPlan&& plan, Step& step);
   // Ends the winner's attempt, and all others that cannot give a better answer.
@@ -31,18 +31,28 @@ class UpstreamRace {
   void Ask(Step& step);
   // Null if there is no answer to accept yet. With `urgent`, none is held.
   Attempt* Winner(bool urgent, const Step& step);
+  // The answer that waits for an upstream ahead of its own; null if there is none.
+  const UpstreamAnswer* HeldAnswer() const;
   // Whether the winner replaces an upstream ahead of it, which may have another answer.
   bool IsFallback(const Attempt& winner) const {
     return ordered_ && (skips_preferred_ || &winner != attempts_.data());
   }
   // When each upstream will have failed or timed out.
   MonotonicTime FailsAt(const Step& step) const;
+  // When no upstream is worth waiting for any more (Attempt::GivesUpAt).
+  MonotonicTime GivesUpAt(const Step& step) const;
   // An upstream has answered with an error, and so have all others that are up.
   bool IsHopeless(MonotonicTime now) const;
   // When Ask, Winner or IsHopeless can next change without a reply, or FailsAt is reached.
   MonotonicTime NextTime(const Step& step) const;
   // When the last reply that is still due would be overdue.
   MonotonicTime RepliesDueBy(const Step& step) const;
+
+  // Each upstream has an unanswered query of this time or later; otherwise the infinite past.
+  MonotonicTime AllAskedAt() const;
+  // Since when the first upstream has not answered for the name's domain. The infinite past if it
+  // has returned an error.
+  MonotonicTime PreferredFailsSince(const Name& qname, MonotonicTime now) const;
 
   // Whether an upstream is reachable, so that the name is to blame for a missing answer.
   bool IsAnyUp() const;
@@ -53,6 +63,7 @@ class UpstreamRace {
   const UpstreamAnswer* Error() const;
 
   std::span<const Attempt> attempts() const { return attempts_; }
+  std::span<Attempt> attempts() { return attempts_; }
   // Null if there is none.
   Attempt* AttemptWith(uint64_t exchange);
   Attempt* AttemptAt(const UpstreamHealth& upstream);
