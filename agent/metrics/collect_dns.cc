@@ -169,7 +169,7 @@ void CollectUpstream(const dns::UpstreamHealth& health, Families& families) {
   families.Gauge("pharos_upstream_down", "1 if the recursor is not responding.",
                  counters.down.value() == 0 ? 0 : 1, upstream);
   families.Gauge("pharos_upstream_looping",
-                 "1 if the recursor is skipped because it forwards to this agent.",
+                 "1 if the recursor forwards queries back to this agent.",
                  counters.looping.value() == 0 ? 0 : 1, upstream);
   families.Histogram("pharos_upstream_round_trip_seconds", "Round-trip time, by recursor.",
                      counters.round_trips, upstream);

@@ -73,6 +73,11 @@ TEST(Diagnose, NamesEachFaultAndWhatMendsIt) {
        },
        "pharos tls cert create -server"},
       {"dns-silent", true, [](Evidence& seen) { seen.dns_error = "no answer"; }, "pharos info"},
+      {"forward-zone", false,
+       [](Evidence& seen) {
+         seen.forward_zones = {{"lan", {"10.0.0.2:53"}, "it fails"}, {"corp", {}, ""}};
+       },
+       "dig @10.0.0.2 -p 53 lan SOA"},
       {"dns-loop", true, [](Evidence& seen) { seen.recursors_error = "recursors: ourselves"; },
        "grep -rn recursors"},
       {"recursors-down", false, [](Evidence& seen) { seen.recursors_down = {"10.0.0.53:53"}; },

@@ -59,6 +59,16 @@ TEST(FindOpenAlias, LeadsToWhatTheRecursorsDoNotKnow) {
   }
 }
 
+TEST(IsOpenAlias, OnlyNxdomainFromAZonesServerLeadsToTheRecursors) {
+  AnswerConfig config;
+  config.recursion_available = true;
+  config.forward_zones.Set(*Name::FromText("corp.test."), {});
+  const Name inside = *Name::FromText("www.corp.test."), outside = *Name::FromText("www.example.");
+  EXPECT_TRUE(
+      IsOpenAlias(config, inside, {.name = outside, .was_looked_for = true, .is_nxdomain = true}));
+  EXPECT_FALSE(IsOpenAlias(config, inside, {.name = outside, .was_looked_for = true}));
+}
+
 TEST(FindOpenAlias, ReadsChainsInAnyOrder) {
   AnswerConfig config;
   config.recursion_available = true;

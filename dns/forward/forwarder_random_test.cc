@@ -30,8 +30,9 @@ enum class Condition : uint8_t {
 constexpr std::array kConditionNames = {"healthy", "slow",     "lossy",   "stray",    "looping",
                                         "silent",  "refusing", "failing", "no uplink"};
 
-// The rule's own figure, so that a change of the forwarder's constants does not change the test.
+// The rule's own figures, so that a change of the forwarder's constants does not change the test.
 constexpr absl::Duration kFailureEnds = absl::Seconds(5);
+constexpr absl::Duration kStaleAllowedAfter = absl::Milliseconds(1800);
 // Names are in `site0.example.` to `site2.example.`.
 constexpr int kSites = 3, kLoopingSite = 0, kForwardZoneSite = 2;
 std::string SiteDomain(int site) { return absl::StrFormat("site%d.example.", site); }
@@ -348,6 +349,24 @@ class RandomWorld {
     });
   }
 
+  // Whether the reference could have taken so long that a stale answer is allowed.
+  bool CouldBeSlowSince(MonotonicTime since, const SimulatedName& name) const {
+    absl::Duration took;
+    for (const size_t recursor : name.recursors) {
+      absl::Duration longest;
+      for (const Phase& phase : phases_) {
+        if (phase.ends < since) continue;
+        const RecursorReply reply = ReplyOf(phase, recursor, name);
+        const bool times_out = reply.kind == RecursorReply::kSilence || reply.may_be_lost ||
+                               simulation_->last_stall(recursor) >= since;
+        longest = std::max(longest, times_out ? options_.upstream_timeout : reply.delay);
+      }
+      took += longest;
+      if (ordered_ && !CouldFailSince(since, recursor, name)) break;
+    }
+    return took > kStaleAllowedAfter;
+  }
+
   // Whether the reference could have given this result: an answer within its TTL, and anything that
   // takes a failure within kFailureEnds of it.
   bool CouldReferenceGive(const Lookup& lookup) const {
@@ -357,6 +376,7 @@ class RandomWorld {
     const MonotonicTime failed = now() +
                                  std::max(lookup.ttl - absl::Seconds(1), absl::ZeroDuration()) -
                                  std::max(kFailureEnds, options_.deadline);
+    if (lookup.stale && CouldBeSlowSince(failed, name)) return true;
     bool all_fail = true;
     for (const size_t recursor : name.recursors) {
       if (!all_fail && ordered_) return false;
@@ -463,6 +483,12 @@ class RandomWorld {
       name.heard_from = arrival.upstream;
       return;
     }
+    // After a loop, a recursor is not waited for until a probe has shown its end.
+    if (AnyPhaseSince(arrival.sent - UpstreamHealth::kLoopingZoneLifetime, [&](const Phase& phase) {
+          return phase.recursors[arrival.upstream].condition == Condition::kLooping &&
+                 name.site == kLoopingSite;
+        }))
+      return;
     // The refusal of a retransmission closes the port.
     if (AnyPhaseSince(arrival.sent, [&](const Phase& phase) {
           return phase.recursors[arrival.upstream].condition == Condition::kRefusing;

@@ -225,7 +225,7 @@ TEST(Forwarder, AnUpstreamByTlsIsAskedByTlsOnly) {
   EXPECT_TRUE(simulation.forwarder().upstreams()[0]->down());
 }
 
-TEST(Forwarder, AnUpstreamThatAsksUsIsFoundOutAndNotAsked) {
+TEST(Forwarder, AnUpstreamThatAsksUsIsFoundOutAndHardlyWaitedFor) {
   ResolverOptions options;
   options.loop_token = "0123456789abcdef";
   Simulation simulation({{Does::kForwardToUs}, {}}, options);
@@ -237,11 +237,11 @@ TEST(Forwarder, AnUpstreamThatAsksUsIsFoundOutAndNotAsked) {
   EXPECT_TRUE(simulation.forwarder().upstreams()[0]->looping());
   EXPECT_EQ(simulation.forwarder().counters().loops.value(), 1u);
   simulation.AskAndRun(Ask("b.example."));
-  EXPECT_EQ(simulation.TakeSent(), "2u");
+  EXPECT_EQ(simulation.TakeSent(), "1u 2u");
 
   simulation.upstream(0).udp = Does::kNxDomain;  // To the probe, too.
   simulation.Wait(UpstreamHealth::kLoopProbeInterval);
-  simulation.AskAndRun(Ask("c.example."));
+  simulation.AskAndRun(Ask("b.example."));
   EXPECT_EQ(simulation.TakeSent(), "1u 2u") << "the probe goes beside the question";
   simulation.AskAndRun(Ask("d.example."));
   EXPECT_EQ(simulation.TakeSent(), "1u 1u") << "it asks us no more; the second checks the case";
@@ -272,7 +272,7 @@ TEST(Forwarder, OnlyUpstreamThatAsksUsMeansServFail) {
   const MonotonicTime asked = simulation.now();
   const auto next = simulation.AskAndRun(Ask("b.example."));
   EXPECT_EQ(next.answer->rcode, Rcode::kServFail);
-  EXPECT_EQ(next.when, asked) << "at once";
+  EXPECT_EQ(next.when - asked, absl::Milliseconds(100)) << "time for a name that it serves itself";
 }
 
 TEST(Forwarder, AQuestionInOurOwnLettersIsNotMadeToWaitForItself) {
@@ -353,7 +353,7 @@ TEST(Forwarder, AZoneWithoutServersIsAskedOfNobody) {
   EXPECT_EQ(simulation.TakeSent(), "");
 }
 
-TEST(Forwarder, AnUpstreamThatAsksUsAboutOneZoneIsNotAskedAboutThat) {
+TEST(Forwarder, AnUpstreamThatAsksUsAboutOneZoneIsHardlyWaitedForThere) {
   ResolverOptions options;
   options.loop_token = "0123456789abcdef";
   Simulation simulation({{.loops_below = "10.in-addr.arpa."}}, options);
@@ -363,7 +363,7 @@ TEST(Forwarder, AnUpstreamThatAsksUsAboutOneZoneIsNotAskedAboutThat) {
   const MonotonicTime asked = simulation.now();
   const auto next = simulation.AskAndRun(Ask("3.1.2.10.in-addr.arpa.", RrType::kPtr));
   EXPECT_EQ(next.answer->rcode, Rcode::kNxDomain);
-  EXPECT_EQ(next.when, asked) << "at once";
+  EXPECT_EQ(next.when - asked, absl::Milliseconds(100)) << "time for a name that it serves itself";
   EXPECT_EQ(simulation.AskAndRun(Ask("other.example.")).answer->rcode, Rcode::kNoError);
 }
 

@@ -1,4 +1,5 @@
 """Names outside our zones: whom the agent asks, for whom, and what it keeps of the answers."""
+import re
 import signal
 import socket
 import subprocess
@@ -8,6 +9,11 @@ from tests import support
 from tests.support import Agent, secured, until, upstream, wire
 
 WWW, CORP = "www.example.com", "db.corp.example"
+ALIAS = "alias.example.com"
+
+
+def cname(name, target):
+    return wire.record(name, "CNAME", 60, wire.name(target))
 
 
 def a(name, address, ttl=60):
@@ -63,6 +69,52 @@ class ForwardZones(RecursionTest):
         corp.rcode = wire.SERVFAIL
         agent = self.start_agent(recursor, zones={"corp.example": [corp.address]})
         self.assertEqual(agent.dig("alias.example.com").status, "SERVFAIL")
+
+    def test_an_alias_into_a_zone_is_cached_whatever_the_recursor_says_about_its_target(self):
+        recursor, corp = self.start_upstream(), self.start_upstream("10.0.0.7")
+        recursor.add(ALIAS, "A", cname(ALIAS, CORP), a(CORP, "192.0.2.1"))
+        recursor.add("denied.example", "A", cname("denied.example", CORP), rcode=wire.NXDOMAIN)
+        agent = self.start_agent(recursor, zones={"corp.example": [corp.address]},
+                                 definitions={"db.hcl": f'service {{ name = "db" address = "{ALIAS}" }}'})
+        for recursor.rcode in None, wire.SERVFAIL:
+            for name in ALIAS, "denied.example", "db.service.consul":
+                self.assertEqual(agent.dig(name).rdata()[:1], ["10.0.0.7"], name)
+
+    def test_a_flush_and_a_new_zone_evict_the_aliases_of_their_names(self):
+        recursor, corp = self.start_upstream(), self.start_upstream("10.0.0.7")
+        agent = self.start_agent(recursor)
+        for address in "192.0.2.1", "192.0.2.2":
+            recursor.add(ALIAS, "A", cname(ALIAS, CORP), a(CORP, address))
+            self.assertEqual(agent.cli("cache", "flush", "corp.example")[0], 0)
+            self.assertEqual(agent.dig(ALIAS).rdata(), [address, CORP + "."])
+        self.reload(agent, self.config(recursor, zones={"corp.example": [corp.address]}),
+                    lambda: agent.dig(CORP).rdata() == ["10.0.0.7"])
+        self.assertEqual(agent.dig(ALIAS).rdata(), ["10.0.0.7", CORP + "."])
+
+    def test_an_alias_out_of_a_zone_is_followed_unless_its_server_knows_the_target(self):
+        recursor, corp = self.start_upstream(), self.start_upstream()
+        corp.add("out.corp.example", "A", cname("out.corp.example", WWW), rcode=wire.NXDOMAIN)
+        corp.add("own.corp.example", "A", cname("own.corp.example", WWW), a(WWW, "10.0.0.7"))
+        agent = self.start_agent(recursor, zones={"corp.example": [corp.address]})
+        for _ in range(2):
+            self.assertEqual(agent.dig("out.corp.example").rdata(), ["192.0.2.1", WWW + "."])
+            self.assertEqual(agent.dig("own.corp.example").rdata(), ["10.0.0.7", WWW + "."])
+
+    def test_status_and_doctor_name_a_failing_zone_until_it_answers(self):
+        recursor, corp = self.start_upstream(), self.start_upstream()
+        agent = self.start_agent(recursor, zones={"corp.example": [corp.address], "empty.example": []})
+
+        def reported():
+            return [re.findall(r"Forward zone (\S+) is failing", agent.cli(command)[1]) for command in ("status", "doctor")]
+
+        corp.rcode = wire.SERVFAIL
+        for name in "a.corp.example", "b.corp.example", "a.empty.example", "b.empty.example":
+            agent.dig(name)
+        self.assertEqual(reported(), [["corp.example"]] * 2)
+        self.assertEqual(agent.cli("status")[0], 0)
+        corp.rcode = None
+        self.assertEqual(agent.dig(CORP).status, "NOERROR")
+        self.assertEqual(reported(), [[], []])
 
     def test_alone_they_are_all_that_is_forwarded(self):
         corp = self.start_upstream("10.0.0.7")

@@ -1,0 +1,223 @@
+// Pairs of situations that look alike to the forwarder, and need different results.
+#include <gtest/gtest.h>
+
+#include "dns/testing/forwarder_simulation.h"
+
+namespace pharos::dns {
+namespace {
+
+// The result and its delay, such as "stale 1 100ms". A number is the upstream that gave the
+// address.
+std::string Timed(Simulation& simulation, const std::string& qname, RrType type = RrType::kA) {
+  const MonotonicTime asked = simulation.now();
+  const Simulation::Result result = simulation.AskAndRun(Ask(qname, type));
+  const UpstreamAnswer& answer = *result.answer;
+  std::string what = answer.rcode == Rcode::kNoError ? "NODATA" : "SERVFAIL";
+  if (answer.rcode == Rcode::kNxDomain) what = "NXDOMAIN";
+  if (!answer.answer.empty()) what = std::to_string(answer.answer.back().rdata.back());
+  return (answer.stale ? "stale " : "") + what + " " + absl::FormatDuration(result.when - asked);
+}
+
+// Answers the names that end with one of the suffixes.
+Simulated Serving(const std::vector<std::string>& suffixes, Does otherwise) {
+  return {.zone = [=](const std::string& qname, Transport, uint32_t&) {
+    const auto matches = [&qname](const std::string& suffix) { return qname.ends_with(suffix); };
+    return std::ranges::any_of(suffixes, matches) ? Does::kAnswer : otherwise;
+  }};
+}
+
+ResolverOptions WithLoopDetection(const char* zone = nullptr) {
+  ResolverOptions options;
+  options.loop_token = "0123456789abcdef";
+  if (zone != nullptr)
+    options.forward_zones = {{*Name::FromText(zone), {{Simulation::AddressOf(1)}}}};
+  return options;
+}
+
+void KeepOnlyFirstRecursor(Simulation& simulation) {
+  simulation.options().upstreams.resize(1);
+  simulation.forwarder().Configure(simulation.options());
+}
+
+TEST(ForwarderOutage, AStoppedRecursorIsWaitedForAsLongAsAClientTries) {
+  Simulation simulation({{Does::kRefuseConnection}});
+  for (int i = 0; i < 2; ++i) EXPECT_EQ(Timed(simulation, "a.example."), "SERVFAIL 4.5s");
+  simulation.Wait(absl::Seconds(1));
+  for (int i = 0; i < 2; ++i) EXPECT_EQ(Timed(simulation, "b.example."), "SERVFAIL 10ms");
+  simulation.upstream(0).udp = Does::kNothing;
+  EXPECT_EQ(Timed(simulation, "b.example."), "SERVFAIL 100ms") << "its host limits ICMP errors";
+  simulation.upstream(0).udp = Does::kAnswer;
+  EXPECT_EQ(Timed(simulation, "b.example."), "1 10ms");
+  simulation.upstream(0).udp = Does::kRefuseConnection;
+  EXPECT_EQ(Timed(simulation, "c.example."), "SERVFAIL 4.5s") << "the next restart is bridged";
+}
+
+TEST(ForwarderOutage, ASilentRecursorThatIsLongGoneGetsOneTimeoutForADomain) {
+  Simulation simulation({{Does::kNothing}});
+  EXPECT_EQ(Timed(simulation, "a.example."), "SERVFAIL 4.5s");
+  simulation.Wait(absl::Minutes(1));
+  EXPECT_EQ(Timed(simulation, "web.corp.example."), "SERVFAIL 2s");
+  EXPECT_EQ(Timed(simulation, "db.corp.example."), "SERVFAIL 400ms");
+}
+
+TEST(ForwarderOutage, ADeadDomainGetsTheTimeoutAndASlowOneTheDeadline) {
+  Simulation simulation({{.silent_about = "dead"}});
+  EXPECT_EQ(Timed(simulation, "a.dead.example."), "SERVFAIL 4.5s");
+  simulation.Wait(absl::Minutes(1));
+  EXPECT_EQ(Timed(simulation, "b.dead.example."), "SERVFAIL 2s");
+  simulation.upstream(0).delay = absl::Seconds(3);
+  for (int i = 0; i < 10; ++i)
+    EXPECT_EQ(Timed(simulation, absl::StrFormat("n%d.slow.example.", i)), "1 3s");
+}
+
+TEST(ForwarderOutage, ADeadNameThatIsAskedAgainAndAgainSoonFailsQuickly) {
+  Simulation simulation({{.silent_about = "dead"}});
+  for (int i = 0; i < 30; ++i) {
+    const MonotonicTime asked = simulation.now();
+    EXPECT_LE(simulation.AskAndRun(Ask("dead.example.")).when - asked,
+              i < 2 ? ResolverOptions().deadline : kRepeatPatience)
+        << i;
+    simulation.Wait(absl::Seconds(1));
+  }
+}
+
+TEST(ForwarderOutage, ARecursorWithoutUplinkIsWaitedForAndADeadOneIsNot) {
+  for (const bool is_running : {true, false}) {
+    Simulation simulation({is_running ? Serving({"id.server.", "corp.example.com."}, Does::kNothing)
+                                      : Simulated{Does::kNothing},
+                           Serving({"org."}, Does::kNxDomain)});
+    EXPECT_EQ(Timed(simulation, "a.example.com."), "NXDOMAIN 2s");
+    simulation.Wait(absl::Minutes(1));
+    EXPECT_EQ(Timed(simulation, "b.example.com."), "NXDOMAIN 100ms");
+    EXPECT_EQ(Timed(simulation, "example.org."), is_running ? "2 400ms" : "2 100ms");
+    simulation.upstream(0).delay = absl::Milliseconds(1500);
+    EXPECT_EQ(Timed(simulation, "db.corp.example.com."), is_running ? "1 1.5s" : "NXDOMAIN 400ms");
+  }
+}
+
+TEST(ForwarderOutage, ALaterRecursorsErrorWaitsForOneWithoutUplink) {
+  Simulation simulation(
+      {Serving({"id.server.", "corp.example."}, Does::kNothing), {Does::kServFail}});
+  Timed(simulation, "example.org.");
+  simulation.Wait(absl::Minutes(1));
+  simulation.upstream(0).delay = absl::Milliseconds(1500);
+  EXPECT_EQ(Timed(simulation, "db.corp.example."), "1 1.5s");
+}
+
+TEST(ForwarderOutage, AStaleAnswerIsQuickAndEndsWithTheFailure) {
+  Simulation simulation({Simulated{}});
+  Timed(simulation, "api.example.");
+  simulation.Wait(absl::Seconds(100));
+  simulation.upstream(0).silent_about = "api";
+  EXPECT_EQ(Timed(simulation, "api.example."), "stale 1 1.8s");
+  for (int i = 0; i < 10; ++i) {
+    simulation.Wait(absl::Seconds(20));
+    const MonotonicTime asked = simulation.now();
+    EXPECT_LE(simulation.AskAndRun(Ask("api.example.")).when - asked, kRepeatPatience);
+  }
+  simulation.upstream(0) = {.delay = absl::Seconds(1)};
+  simulation.Wait(absl::Seconds(5));
+  EXPECT_EQ(Timed(simulation, "api.example."), "1 0");
+}
+
+TEST(ForwarderOutage, QueriesInTheBackgroundAreLimitedAndEnd) {
+  Simulation simulation({Simulated{}});
+  for (const char* const silent_about : {"", "example", "example"}) {
+    simulation.upstream(0).silent_about = silent_about;
+    for (size_t i = 0; i < kRechecksMax + 10; ++i)
+      simulation.Ask(Ask(absl::StrFormat("n%d.example.", i)), [](const UpstreamAnswer&) {});
+    simulation.Wait(absl::Seconds(20));
+    EXPECT_EQ(simulation.forwarder().in_flight(), *silent_about == 0 ? 0 : kRechecksMax);
+    simulation.Wait(absl::Seconds(50));
+    EXPECT_EQ(simulation.forwarder().in_flight(), 0u);
+  }
+}
+
+TEST(ForwarderOutage, AStaleAnswerWaitsForALaterRecursorsNewAddress) {
+  for (const Does second : {Does::kAnswer, Does::kNxDomain}) {
+    Simulation simulation({{}, {second}});
+    Timed(simulation, "api.example.");
+    simulation.Wait(absl::Seconds(100));
+    simulation.upstream(0).udp = Does::kNothing;
+    EXPECT_EQ(Timed(simulation, "api.example."), second == Does::kAnswer ? "2 2s" : "stale 1 1.8s");
+  }
+}
+
+TEST(ForwarderOutage, ALaterRecursorsDenialIsServedStaleOnlyInTheSameFailure) {
+  for (const bool recovers : {false, true}) {
+    Simulation simulation({{Does::kRefused}, {Does::kNxDomain}});
+    Timed(simulation, "web.corp.example.");
+    simulation.Wait(absl::Seconds(100));
+    if (recovers) {
+      simulation.upstream(0).udp = Does::kAnswer;
+      Timed(simulation, "other.example.");
+      simulation.upstream(0).udp = Does::kNothing;
+    }
+    simulation.upstream(1).udp = Does::kNothing;
+    EXPECT_EQ(Timed(simulation, "web.corp.example."),
+              recovers ? "SERVFAIL 4.5s" : "stale NXDOMAIN 1.8s");
+  }
+}
+
+TEST(ForwarderOutage, ANameThatKeepsItsAddressIsNotDeniedForAnotherType) {
+  Simulation simulation({{}, {Does::kNxDomain}});
+  Timed(simulation, "db.corp.example.");
+  simulation.Wait(absl::Seconds(100));
+  simulation.upstream(0).udp = Does::kRefuseConnection;
+  EXPECT_EQ(Timed(simulation, "db.corp.example.", RrType::kAaaa), "NODATA 30ms");
+  EXPECT_EQ(Timed(simulation, "db.corp.example."), "stale 1 30ms");
+  EXPECT_EQ(simulation.AskAndRun(Ask("no.corp.example.", RrType::kAaaa)).answer->rcode,
+            Rcode::kNxDomain);
+}
+
+TEST(ForwarderOutage, AZonesServerMayForwardOtherNamesToUs) {
+  Simulation simulation({{}, Serving({"cluster.local."}, Does::kForwardToUs)},
+                        WithLoopDetection("cluster.local."));
+  KeepOnlyFirstRecursor(simulation);
+  simulation.upstream(1).silent_about = "lost";
+  Timed(simulation, "lost.cluster.local.");
+  simulation.upstream(1).delay = absl::Seconds(1);
+  EXPECT_EQ(Timed(simulation, "web.cluster.local."), "2 1s");
+  EXPECT_EQ(simulation.forwarder().upstreams()[1]->counters().looping.value(), 0u);
+  EXPECT_EQ(simulation.forwarder().ListZones(simulation.now()).at(0).problem, "");
+}
+
+TEST(ForwarderOutage, ALoopWithinAZoneEndsAndSparesTheNamesThatItsServerKnows) {
+  Simulation simulation({{}, Serving({"known.lan."}, Does::kForwardToUs)},
+                        WithLoopDetection("lan."));
+  KeepOnlyFirstRecursor(simulation);
+  Timed(simulation, "a.lan.");
+  EXPECT_LT(simulation.now() - kStartTime, absl::Seconds(1));
+  EXPECT_EQ(Timed(simulation, "b.lan."), "SERVFAIL 100ms");
+  EXPECT_TRUE(simulation.forwarder()
+                  .ListZones(simulation.now())
+                  .at(0)
+                  .problem.ends_with("back to this agent"));
+  EXPECT_EQ(simulation.forwarder().upstreams()[1]->counters().looping.value(), 1u);
+  EXPECT_EQ(Timed(simulation, "known.lan."), "2 10ms");
+}
+
+TEST(ForwarderOutage, ARecursorThatLoopsAnswersItsOwnNames) {
+  Simulation simulation({Serving({"lan."}, Does::kForwardToUs), {}}, WithLoopDetection());
+  Timed(simulation, "a.example.");
+  ASSERT_TRUE(simulation.forwarder().upstreams()[0]->looping());
+  EXPECT_EQ(Timed(simulation, "db.lan."), "1 10ms");
+  EXPECT_EQ(Timed(simulation, "b.example."), "2 100ms");
+  simulation.Wait(absl::Seconds(10));
+  EXPECT_EQ(Timed(simulation, "b.example."), "2 10ms") << "it is known to loop";
+}
+
+TEST(ForwarderOutage, AQueryThatReturnsInItsOwnSpellingEndsAtOnce) {
+  Simulation simulation({{Does::kForwardToUs}}, WithLoopDetection());
+  Timed(simulation, "a.example.");
+  Simulation::Result client, other, returned;
+  simulation.Ask(kWwwHost, client);
+  const UpstreamQuestion sent{simulation.last_sent_qname()};
+  simulation.Ask(kWwwHost, other);
+  EXPECT_EQ(client.calls + other.calls, 0);
+  simulation.Ask(sent, returned);
+  EXPECT_EQ(client.calls + other.calls + returned.calls, 3);
+}
+
+}  // namespace
+}  // namespace pharos::dns
