@@ -4,10 +4,12 @@
 #include <gtest/gtest.h>
 
 #include <algorithm>
+#include <cstdlib>
 #include <map>
 #include <string>
 #include <vector>
 
+#include "absl/strings/numbers.h"
 #include "absl/strings/str_format.h"
 #include "base/random.h"
 #include "dns/forward/forwarder.h"
@@ -58,6 +60,9 @@ struct Simulated {
   // Replaces kAnswer for a name, which is in lower case. Sets the TTL of its answer.
   std::function<Does(const std::string& qname, Transport transport, uint32_t& ttl_s)> zone = {};
   uint8_t version = 100;  // The third byte of its addresses. The fourth is its own number.
+  // Replaces all of the above. It may respond later or never; null refuses the connection.
+  using Respond = std::function<void(const UpstreamAnswer*)>;
+  std::function<void(const UpstreamQuestion&, const Respond&)> serve = {};
 };
 
 // A complete reply that reaches the forwarder's sockets.
@@ -184,6 +189,9 @@ class Simulation {
   uint64_t last_exchange() const { return last_exchange_; }
   size_t open() const { return open_.size(); }
   void Wait(absl::Duration by) { Run(now_ + by); }
+  void After(absl::Duration delay, std::function<void()> happen) {
+    events_.emplace(now_ + delay, [happen = std::move(happen)](ForwarderOutput&) { happen(); });
+  }
   // The upstream's TLS connection stops carrying data without being closed, as when a NAT forgets
   // it.
   void StallConnection(size_t index) { connections_[index].stalled = true; }
@@ -220,6 +228,7 @@ class Simulation {
 
   void Happen(const ForwarderOutput::Send& send, bool again) {
     const Simulated& upstream = upstreams_[IndexOf(send.upstream.address)];
+    if (upstream.serve) return Serve(upstream, send);
     Name qname;
     ReadName(send.message, kHeaderOctets, qname);
     Does does = send.transport == Transport::kUdp ? upstream.udp : upstream.tcp;
@@ -247,12 +256,7 @@ class Simulation {
     const uint64_t exchange = send.exchange;
     const MonotonicTime when =
         now_ + handshake + upstream.delay + upstream.jitter * random_.Below(1001) / 1000;
-    if (does == Does::kRefuseConnection) {
-      events_.emplace(when, [this, exchange](ForwarderOutput& out) {
-        forwarder_->OnFailure(exchange, now_, out);
-      });
-      return;
-    }
+    if (does == Does::kRefuseConnection) return Refuse(exchange, when);
     SocketAddress source = send.upstream.address;
     if (does == Does::kForwardToUs) return ForwardBack(send, when);
     if (does == Does::kOtherSource) source.port = 54;
@@ -266,6 +270,19 @@ class Simulation {
       });
     }
     Reply(exchange, source, Answer(send, does, ttl_s), when);
+  }
+
+  void Serve(const Simulated& upstream, const ForwarderOutput::Send& send) {
+    upstream.serve(QuestionIn(send.message), [this, send](const UpstreamAnswer* answer) {
+      if (answer == nullptr) return Refuse(send.exchange, now_);
+      Reply(send.exchange, send.upstream.address, EncodeReply(send.message, *answer), now_);
+    });
+  }
+
+  void Refuse(uint64_t exchange, MonotonicTime when) {
+    events_.emplace(when, [this, exchange](ForwarderOutput& out) {
+      forwarder_->OnFailure(exchange, now_, out);
+    });
   }
 
   // What an upstream does whose recursor is the forwarder.
@@ -367,6 +384,13 @@ class Simulation {
   Name last_sent_qname_;
   uint64_t last_exchange_ = 0;
 };
+
+// How many random worlds a test runs.
+inline int ForwarderSeeds(int by_default) {
+  const char* const given = std::getenv("PHAROS_FORWARDER_SEEDS");
+  int count = 0;
+  return given != nullptr && absl::SimpleAtoi(given, &count) ? count : by_default;
+}
 
 inline const UpstreamQuestion kWwwHost = Ask("www.host.example.");
 

@@ -40,6 +40,38 @@ std::vector<uint8_t> MakeReply(Octets query, const TestReply& reply) {
   return message;
 }
 
+std::vector<uint8_t> EncodeReply(Octets query, const UpstreamAnswer& answer) {
+  std::vector<uint8_t> message;
+  const auto append = [&](Octets part) { message.insert(message.end(), part.begin(), part.end()); };
+  const size_t past_question = kHeaderOctets + QuestionIn(query).qname.size() + 4;
+  append(query.first(past_question));
+  StoreU16(&message[2], kFlagQr | kFlagRd | kFlagRa | static_cast<uint16_t>(answer.rcode));
+  StoreU16(&message[6], static_cast<uint16_t>(answer.answer.size()));
+  StoreU16(&message[8], static_cast<uint16_t>(answer.authority.size()));
+  for (const std::vector<Record>* section : {&answer.answer, &answer.authority}) {
+    for (const Record& record : *section) {
+      std::array<uint8_t, 10> fields;
+      StoreU16(fields.data(), static_cast<uint16_t>(record.type));
+      StoreU16(&fields[2], static_cast<uint16_t>(record.rr_class));
+      StoreU32(&fields[4], record.ttl_s);
+      StoreU16(&fields[8], static_cast<uint16_t>(record.rdata.size()));
+      for (const Octets part : {record.owner.wire(), Octets(fields), Octets(record.rdata)})
+        append(part);
+    }
+  }
+  append(query.subspan(past_question));
+  return message;
+}
+
+UpstreamQuestion QuestionIn(Octets query) {
+  UpstreamQuestion question;
+  const size_t past = *ReadName(query, kHeaderOctets, question.qname);
+  question.qtype = static_cast<RrType>(LoadU16(&query[past]));
+  question.qclass = static_cast<RrClass>(LoadU16(&query[past + 2]));
+  question.recursion_desired = (LoadU16(&query[2]) & kFlagRd) != 0;
+  return question;
+}
+
 Record MakeRecord(const std::string& text) {
   const OwnedPtr<ldns_rr, ldns_rr_free> parsed(Parse(text));
   uint8_t* wire = nullptr;

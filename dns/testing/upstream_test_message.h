@@ -21,6 +21,11 @@ struct TestReply {
 // The reply to a query in wire form: its id and question, spelled as there, and the records.
 std::vector<uint8_t> MakeReply(Octets query, const TestReply& reply);
 
+// The same for an answer's rcode, answer section and authority section. Echoes the OPT record.
+std::vector<uint8_t> EncodeReply(Octets query, const UpstreamAnswer& answer);
+
+UpstreamQuestion QuestionIn(Octets query);
+
 // A record from a zone file's line, as a Record.
 Record MakeRecord(const std::string& text);
 
