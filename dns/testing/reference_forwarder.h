@@ -15,6 +15,7 @@ struct RecursorReply {
   enum Kind : uint8_t { kRecords, kDenial, kError, kSilence };
 
   bool is_usable() const { return kind == kRecords || kind == kDenial; }
+  absl::Duration Costs(absl::Duration timeout) const { return kind == kSilence ? timeout : delay; }
 
   Kind kind = kSilence;
   absl::Duration delay = {};  // At most; less than the timeout for each message.
@@ -30,7 +31,7 @@ struct ReferenceResult {
 inline ReferenceResult AskInOrder(std::span<const RecursorReply> replies, absl::Duration timeout) {
   ReferenceResult result;
   for (size_t i = 0; i < replies.size() && !result.source; ++i) {
-    result.took += replies[i].kind == RecursorReply::kSilence ? timeout : replies[i].delay;
+    result.took += replies[i].Costs(timeout);
     if (replies[i].may_be_lost) result.is_certain = false;
     if (replies[i].is_usable()) result.source = i;
   }
