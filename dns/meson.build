@@ -222,6 +222,7 @@ dns_test = executable('dns_test',
 test('dns', dns_test, protocol: 'gtest')
 
 forwarder_test = executable('forwarder_test',
+  'forward/forwarder_lookups_test.cc',
   'forward/forwarder_outage_test.cc',
   'forward/forwarder_random_test.cc',
   'forward/forwarder_test.cc',

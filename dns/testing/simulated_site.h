@@ -35,6 +35,8 @@ struct Site {
       kLosesPacket,   // Only one, and none of the reference's.
     };
 
+    bool is_dead() const { return kind == kStopped || kind == kSilent; }
+
     Server server;
     Kind kind;
     absl::Duration from = {}, until = absl::InfiniteDuration();

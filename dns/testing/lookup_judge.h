@@ -1,0 +1,259 @@
+// For tests: runs each lookup of a site's programs through the agent and through the reference, and
+// judges the two. The figures are the rules' own, so that they do not follow the forwarder's.
+#pragma once
+
+#include <deque>
+#include <set>
+
+#include "absl/strings/str_replace.h"
+#include "dns/testing/simulated_node.h"
+#include "dns/testing/simulated_site.h"
+#include "dns/testing/stub_resolver.h"
+
+namespace pharos::dns {
+
+struct SimulatedProgram {
+  std::string name;  // A `*` stands for a new number in each lookup.
+  absl::Duration pause = absl::Seconds(6);
+  Stub stub = {};
+  absl::Duration from = {};
+  bool behind_dnsmasq = false;
+  bool overlaps = false;  // The pause counts from a lookup's beginning, not from its end.
+};
+
+class LookupJudge {
+ public:
+  explicit LookupJudge(Site site, uint64_t seed = 0)
+      : site_(std::move(site)),
+        simulation_({{}, {}, {}}, {}, seed),
+        node_(simulation_, {{"web", "198.51.100.1"}, {"files", "files.cloud.example"}}) {
+    ResolverOptions& options = simulation_.options();
+    ForwardZone& zone = options.forward_zones.emplace_back();
+    zone.domain = *Name::FromText("lan.");
+    zone.upstreams = {options.upstreams[Site::kZoneServer]};
+    options.upstreams.resize(site_.has_second ? 2 : 1);
+    options.upstream_timeout = Site::kTimeout;
+    options.loop_token = "0123456789abcdef";
+    simulation_.forwarder().Configure(options);
+    for (const Site::Server server : {Site::kFirst, Site::kSecond, Site::kZoneServer}) {
+      simulation_.upstream(server).serve = std::bind_front(&LookupJudge::Serve, this, server);
+    }
+  }
+
+  // Fails the test once for each rule that is broken. Returns how many lookups found no address.
+  int Run(const std::vector<SimulatedProgram>& programs, absl::Duration length) {
+    length_ = length;
+    for (const SimulatedProgram& program : programs) Schedule(program, program.from);
+    while (now() < length || running_ > 0) simulation_.Wait(absl::Seconds(1));
+    simulation_.Finish();
+    EXPECT_EQ(node_.waiting(), 0u) << "clients without an answer";
+    int failed = 0;
+    for (const Lookup& lookup : lookups_) {
+      Judge(lookup);
+      failed += lookup.ours.address.empty();
+    }
+    return failed;
+  }
+
+ private:
+  using Fault = Site::Fault;
+
+  struct Lookup {
+    std::string name;
+    absl::Duration began;
+    bool was_cached = false;  // The program has resolved the name, with an answer to every query.
+    StubLookup::Result ours = {}, reference = {};
+    int unanswered = 0;
+    bool bridges = false;
+    absl::Duration case_checks =
+        {};  // What it may cost to repeat denials in the client's spelling.
+    std::string trace = {};
+  };
+
+  void Judge(const Lookup& lookup) {
+    const StubLookup::Result &ours = lookup.ours, &reference = lookup.reference;
+    const auto require = [&](bool holds, const std::string& rule) {
+      if (holds || !broken_.insert(rule).second) return;
+      ADD_FAILURE() << "Broken rule: " << rule << "\n"
+                    << lookup.name << " at " << lookup.began << " took " << ours.took
+                    << ", and with the reference " << reference.took << lookup.trace;
+    };
+    require(!lookup.was_cached || !ours.address.empty(), "a cached name resolves");
+    if (lookup.bridges || MeetsChange(lookup)) return;
+    require(reference.address.empty() || ours.address == reference.address,
+            "a lookup finds what the reference finds");
+    absl::Duration took = ours.took - lookup.case_checks;
+    for (const auto& [fault, when] : lost_) {
+      if (when + Site::kTimeout >= lookup.began && when <= lookup.began + ours.took)
+        took -= Site::kTimeout;
+    }
+    if (!reference.address.empty()) {
+      require(took <= reference.took, "a lookup succeeds no later");
+    } else if (ours.address.empty() && ours.names_tried <= reference.names_tried) {
+      require(took <= reference.took, "a lookup fails no later");
+    }
+    require(
+        !IsOnlyFirstLongDead(lookup.began) || took <= absl::Milliseconds(550) * ours.names_tried,
+        "a dead first recursor costs little");
+  }
+
+  // A fault that begins during a lookup may hit only one side. Its effect may outlast it by 5 s.
+  bool MeetsChange(const Lookup& lookup) const {
+    const absl::Duration ended = lookup.began + lookup.ours.took;
+    return std::ranges::any_of(site_.faults, [&](const Fault& fault) {
+      return fault.kind != Fault::kLosesPacket &&
+             ((lookup.began < fault.from && fault.from <= ended) ||
+              (fault.until <= lookup.began + std::max(lookup.ours.took, lookup.reference.took) &&
+               lookup.began < fault.until + absl::Seconds(5)));
+    });
+  }
+
+  bool IsOnlyFirstLongDead(absl::Duration when) const {
+    bool is_dead = false;
+    for (const Fault& fault : site_.faults) {
+      if (when < fault.from || when >= fault.until) continue;
+      if (fault.server != Site::kFirst && fault.kind != Fault::kForwardsBack) return false;
+      is_dead |= fault.is_dead() && when - FailingSince(fault, Name()) >= absl::Seconds(6);
+    }
+    return is_dead && site_.has_second;
+  }
+
+  // A dead server fails as a whole, and any other for each domain.
+  using Failure = std::pair<const Fault*, std::string>;
+  static Failure FailureOf(const Fault& fault, const Name& qname) {
+    return {&fault, fault.is_dead() ? "" : qname.Parent().Lower().ToText()};
+  }
+  absl::Duration FailingSince(const Fault& fault, const Name& qname) const {
+    const auto found = failing_since_.find(FailureOf(fault, qname));
+    return found == failing_since_.end() ? now() : found->second;
+  }
+
+  // Where the reference gives up, the agent may wait for a server that has only just begun to fail.
+  void NoteExceptions(Lookup& lookup, const UpstreamQuestion& question) {
+    const Site::Reference reference = site_.AskReference(question, now());
+    for (const auto& [qname, reply] : reference.replies) {
+      if (question.qtype == RrType::kA && reply.kind != Site::Reply::kRecords)
+        lookup.case_checks += reply.delay;
+      if (reply.is_usable() || reference.replies.back().second.is_usable() ||
+          reply.fault->kind == Fault::kRefusesNames)
+        continue;
+      const absl::Duration limit = absl::Seconds(reply.kind == Site::Reply::kSilence ? 12 : 10);
+      if (now() - FailingSince(*reply.fault, qname) > limit) continue;
+      lookup.bridges = true;
+      bridges_until_ = now() + absl::Milliseconds(4500);
+    }
+  }
+
+  // An answer of the preferred server is held from the end of its check for letter case until it
+  // may be prefetched. That of another server is an effect of a failure.
+  void JudgeUpstreamQuery(Site::Server server, const UpstreamQuestion& question,
+                          const Site::Reply& reply) {
+    auto& [from, until] = held_[QuestionText(question)];
+    if (from < now() && now() < until && broken_.insert("held").second) {
+      ADD_FAILURE() << "Broken rule: a held answer is not asked for again\n"
+                    << QuestionText(question) << " at " << now() << ", held since " << from;
+    }
+    if (now() < until || !reply.is_usable() || server == Site::kSecond) return;
+    // A server that stops before it has replied leaves us nothing to hold.
+    if (!site_.ReplyOf(server, question, now() + reply.delay).is_usable()) return;
+    const absl::Duration ttl = absl::Seconds(site_.ttl_s);
+    from = now() + reply.delay * 2;
+    until = now() + ttl - std::max(ttl / 10, absl::Seconds(2));
+  }
+
+  void Serve(Site::Server server, const UpstreamQuestion& question,
+             const Simulated::Respond& respond) {
+    for (const Fault& fault : site_.faults) {
+      const bool may_lose = fault.kind == Fault::kLosesPacket && fault.server == server;
+      if (may_lose && now() >= fault.from && lost_.emplace(&fault, now()).second) return;
+    }
+    const Site::Reply reply = site_.ReplyOf(server, question, now());
+    if (question.qtype == RrType::kA || question.qtype == RrType::kAaaa) {
+      JudgeUpstreamQuery(server, question, reply);
+      if (reply.fault != nullptr)
+        failing_since_.emplace(FailureOf(*reply.fault, question.qname), now());
+    }
+    if (reply.kind != Site::Reply::kSilence) {
+      const bool is_stopped = reply.fault != nullptr && reply.fault->kind == Fault::kStopped;
+      simulation_.After(reply.delay, [=] { respond(is_stopped ? nullptr : &reply.answer); });
+    } else if (reply.fault->kind == Fault::kForwardsBack) {
+      simulation_.After(absl::Milliseconds(1), [=, this] {
+        agent_(question, [respond](const UpstreamAnswer& answer) { respond(&answer); });
+      });
+    }
+  }
+
+  void Schedule(const SimulatedProgram& program, absl::Duration delay) {
+    if (now() + delay < length_) simulation_.After(delay, [this, &program] { LookUp(program); });
+  }
+
+  void LookUp(const SimulatedProgram& program) {
+    const std::string name =
+        absl::StrReplaceAll(program.name, {{"*", absl::StrCat(lookups_.size())}});
+    Lookup& lookup = lookups_.emplace_back(Lookup{name, now(), cached_.contains({&program, name})});
+    const auto begin = [&](const NameServer& server, const StubLookup::Done& done) {
+      ++running_;
+      std::make_shared<StubLookup>(simulation_, program.stub, server, done)->Begin(name);
+    };
+    begin(program.behind_dnsmasq ? reference_dnsmasq_ : reference_,
+          [this, &lookup](const auto& result) {
+            --running_;
+            lookup.reference = result;
+          });
+    begin(Observed(program.behind_dnsmasq ? agent_dnsmasq_ : agent_, lookup),
+          [this, &lookup, &program](const auto& result) {
+            --running_;
+            lookup.ours = result;
+            if (!result.address.empty() && lookup.unanswered == 0)
+              cached_.emplace(&program, lookup.name);
+            if (!program.overlaps) Schedule(program, program.pause);
+          });
+    if (program.overlaps) Schedule(program, program.pause);
+  }
+
+  NameServer Observed(const NameServer& server, Lookup& lookup) {
+    return [this, &server, &lookup](const UpstreamQuestion& question, const Resolver::Done& done) {
+      NoteExceptions(lookup, question);
+      ++lookup.unanswered;
+      server(question, [=, this, &lookup, asked = now()](const UpstreamAnswer& answer) {
+        lookup.unanswered -= IsUsable(answer);
+        // The queries that wait have filled dnsmasq.
+        if (answer.rcode == Rcode::kRefused && now() <= bridges_until_) {
+          lookup.bridges = true;
+          lookup.was_cached = false;
+        }
+        absl::StrAppendFormat(&lookup.trace, "\n  %s from %s to %s: rcode %d, %d records%s",
+                              QuestionText(question), absl::FormatDuration(asked),
+                              absl::FormatDuration(now()), static_cast<int>(answer.rcode),
+                              answer.answer.size(), answer.stale ? ", stale" : "");
+        done(answer);
+      });
+    };
+  }
+
+  static std::string QuestionText(const UpstreamQuestion& question) {
+    return absl::StrCat(question.qname.Lower().ToText(), "/", static_cast<int>(question.qtype));
+  }
+
+  absl::Duration now() const { return simulation_.now() - kStartTime; }
+
+  const Site site_;
+  Simulation simulation_;
+  SimulatedNode node_;
+  NameServer agent_ = std::bind_front(&SimulatedNode::Ask, &node_);
+  NameServer reference_ = [this](const UpstreamQuestion& question, const Resolver::Done& done) {
+    const Site::Reference result = site_.AskReference(question, now());
+    simulation_.After(result.took, std::bind_front(done, result.answer));
+  };
+  NameServer agent_dnsmasq_ = DnsmasqBefore(agent_), reference_dnsmasq_ = DnsmasqBefore(reference_);
+  absl::Duration length_, bridges_until_;
+  std::deque<Lookup> lookups_;
+  int running_ = 0;
+  std::set<std::pair<const SimulatedProgram*, std::string>> cached_;
+  std::map<std::string, std::pair<absl::Duration, absl::Duration>> held_;  // By question.
+  std::map<Failure, absl::Duration> failing_since_;                        // Probes do not count.
+  std::map<const Fault*, absl::Duration> lost_;  // When each packet was lost.
+  std::set<std::string> broken_;
+};
+
+}  // namespace pharos::dns
