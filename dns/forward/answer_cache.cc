@@ -155,7 +155,8 @@ bool AnswerCache::MayServeStale(const CacheEntry& entry, MonotonicTime now,
   // A fallback upstream may not know internal names, so its NXDOMAIN from an earlier failure is no
   // better than SERVFAIL.
   return now < entry.expires + kStaleLifetime &&
-         !(entry.from_fallback && entry.IsNxDomain() && entry.stored < preferred_fails_since);
+         !(entry.from_fallback && entry.IsNxDomain() && !entry.disowned &&
+           entry.stored < preferred_fails_since);
 }
 
 void AnswerCache::GiveStale(const CacheEntry& entry, const UpstreamQuestion& question,
@@ -171,7 +172,8 @@ void AnswerCache::GiveStale(const CacheEntry& entry, const UpstreamQuestion& que
 }
 
 void AnswerCache::Insert(const UpstreamQuestion& question, const UpstreamAnswer& answer,
-                         MonotonicTime now, std::optional<MonotonicTime> fallback_until) {
+                         MonotonicTime now, std::optional<MonotonicTime> fallback_until,
+                         bool disowned) {
   const auto is_fresh_and_preferred = [now](const CacheEntry* entry) {
     return entry != nullptr && now < entry->expires && !entry->from_fallback;
   };
@@ -189,6 +191,9 @@ void AnswerCache::Insert(const UpstreamQuestion& question, const UpstreamAnswer&
   CacheEntry* const before = Lookup(entry->key());
   if (fallback_until && is_fresh_and_preferred(before)) return;
   entry->from_fallback = fallback_until.has_value();
+  entry->disowned =
+      disowned || (fallback_until && before != nullptr &&
+                   (before->disowned || (!before->from_fallback && before->IsNxDomain())));
   entry->known_to_fallback =
       (fallback_until && !entry->IsDenial()) || (before != nullptr && before->known_to_fallback);
   const int64_t hits_in_life = absl::ToInt64Seconds(lifetime) / kSecondsAPopularHit;

@@ -100,7 +100,8 @@ class AnswerCache {
     return Find(question, now, answer, counters_);
   }
   // When all upstreams have failed: an answer past its TTL, with the TTLs of RFC 8767 section 4.
-  // A fallback upstream's NXDOMAIN counts only if it was stored after `preferred_fails_since`.
+  // A fallback upstream's NXDOMAIN counts only if it was stored after `preferred_fails_since`, or
+  // the name is disowned.
   bool FindStale(const UpstreamQuestion& question, MonotonicTime now, UpstreamAnswer& answer,
                  MonotonicTime preferred_fails_since = MonotonicTime::InfiniteFuture());
   // Whether a fallback upstream's answer would replace the cached one with something else.
@@ -119,7 +120,7 @@ class AnswerCache {
   // fallback upstream expires at `fallback_until` at the latest, and does not replace a fresh one
   // from the preferred upstream.
   void Insert(const UpstreamQuestion& question, const UpstreamAnswer& answer, MonotonicTime now,
-              std::optional<MonotonicTime> fallback_until = std::nullopt);
+              std::optional<MonotonicTime> fallback_until = std::nullopt, bool disowned = false);
 
   // Forgets everything, or a name, those below it and the aliases of these. Returns the number of
   // entries.

@@ -98,7 +98,7 @@ void Attempt::Open(Exchange::Style style, Step& step) {
   const Exchange& exchange = exchange_.emplace(flight_, *upstream_, *question_, style, step);
   hopeless_at_ = MonotonicTime::InfiniteFuture();
   if (loops_ && !exchange.IsTcpFallback()) {
-    timer_ = step.now + upstream_->ShortPatience(step.context.timeout);
+    timer_ = step.now + upstream_->PatienceInLoop(step.context.timeout, step.now);
   } else if (exchange.transport == Transport::kUdp) {
     timer_ = step.now + upstream_->Usual();
   } else if (!exchange.IsTcpFallback()) {
@@ -114,7 +114,10 @@ void Attempt::OnTimer(Step& step) {
   timer_ = MonotonicTime::InfiniteFuture();
   // Without a reply to the check, the first reply stands.
   if (checked_ != nullptr) return Settle(std::move(*checked_), step);
-  if (loops_) return Stop(step);
+  if (loops_) {
+    if (state_ == State::kAsked && !has_returned_) upstream_->NoteHiddenLoop(step.now);
+    return Stop(step);
+  }
   if (state_ == State::kRefused) return Restart(Transport::kUdp, step);
   if (state_ != State::kAsked) return;
   if (exchange_->IsTcpFallback()) return OnTcpFailure(step);
@@ -154,19 +157,25 @@ void Attempt::OnRecovery(Step& step) {
 
 void Attempt::OnLoop(Step& step) {
   loops_ = true;
-  if (state_ != State::kAsked) return;
-  timer_ = started_ + upstream_->ShortPatience(step.context.timeout);
-  if (step.now >= timer_) Stop(step);
+  if (state_ != State::kAsked || checked_ != nullptr) return;
+  timer_ = started_ + upstream_->PatienceInLoop(step.context.timeout, step.now);
+  if (has_returned_) return Stop(step);
+  if (step.now >= timer_) OnTimer(step);
 }
 
-void Attempt::StopIfReturned(const Name& qname, Step& step) {
+void Attempt::OnSameQuestion(const Name& qname, Step& step) {
   const auto is_spelled_as = [&qname](const Name& other) {
     return AsText(qname.wire()) == AsText(other.wire());
   };
-  // Another client would use one of the last two spellings.
-  if (loops_ && exchange_ && is_spelled_as(exchange_->query.spelled) &&
-      !is_spelled_as(question_->qname) && !is_spelled_as(qname.Lower()))
+  if (!exchange_ || !is_spelled_as(exchange_->query.spelled)) return;
+  const bool may_be_a_client = is_spelled_as(question_->qname) || is_spelled_as(qname.Lower());
+  if (may_be_a_client && !loops_) return;
+  has_returned_ = true;
+  if (may_be_a_client) {
+    timer_ = std::min(timer_, exchange_->sent + upstream_->ShortPatience(step.context.timeout));
+  } else if (loops_) {
     Stop(step);
+  }
 }
 
 void Attempt::CountTimeout(Step& step) {
@@ -293,6 +302,11 @@ void Attempt::OnAnswer(UpstreamAnswer&& answer, bool has_edns, Step& step, Upstr
     return Restart(exchange.transport, step);
   }
   if (IsGood(answer.rcode)) {
+    // Without an uplink it also recovers with each internal name, but not with one that it has
+    // ignored.
+    if (news.recovered &&
+        upstream.ignored().Contains(question_->qname, MonotonicTime::InfinitePast()))
+      upstream.ignored().Clear();
     upstream.NoteAnswer(question_->qname, exchange.sent, step.now);
     if (exchange.query.edns) upstream.NoteAcceptedEdns();
     if (silent_to_edns_ && !has_edns) upstream.NoteSilentToEdns(step.now);
@@ -301,7 +315,9 @@ void Attempt::OnAnswer(UpstreamAnswer&& answer, bool has_edns, Step& step, Upstr
     if (!CaseSensitivity::Differs(*checked_, answer)) return Settle(std::move(*checked_), step);
     news.case_sensitive = upstream.NoteCaseDifference(step.now);
   } else if (exchange.number == respelled_) {
-    if (IsGood(answer.rcode)) news.case_sensitive = upstream.NoteCaseDifference(step.now);
+    // At the end of an outage, all queries that were waiting look like this, so they count once.
+    if (IsGood(answer.rcode) && !upstream.case_sensitivity().HasDifferedSince(started_))
+      news.case_sensitive = upstream.NoteCaseDifference(step.now);
   } else if (!client_spelling_ &&
              AsText(exchange.query.spelled.wire()) != AsText(question_->qname.wire())) {
     CaseSensitivity& sensitivity = upstream.case_sensitivity();

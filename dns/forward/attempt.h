@@ -53,8 +53,8 @@ class Attempt {
   // The upstream sends names like this one back to us. It gets only the time to answer one that it
   // serves itself.
   void OnLoop(Step& step);
-  // Stops it if it loops, and `qname` has the random letter case of its query.
-  void StopIfReturned(const Name& qname, Step& step);
+  // Its question has arrived again. With the letter case of its query, that has come back.
+  void OnSameQuestion(const Name& qname, Step& step);
   // Records it in the metrics and the upstream's health, once, if it has timed out.
   void CountTimeout(Step& step);
   // Closes all exchanges. An attempt without an answer has then failed.
@@ -63,6 +63,10 @@ class Attempt {
   const UpstreamHandle& upstream() const { return upstream_; }
   State state() const { return state_; }
   bool loops() const { return loops_; }
+  // The upstream does not serve this name.
+  bool Disowns() const {
+    return loops_ || has_returned_ || (error_ != nullptr && error_->rcode == Rcode::kRefused);
+  }
   bool Has(uint64_t exchange) const;
   // Whether `qname` has the random letter case of one of its queries.
   bool HasSpelling(const Name& qname) const;
@@ -142,6 +146,7 @@ class Attempt {
 
   bool timed_out_ = false;
   bool loops_ = false;
+  bool has_returned_ = false;
   bool without_edns_ = false;    // It answered badly with EDNS.
   bool silent_to_edns_ = false;  // The query was retransmitted without EDNS.
   // Its UDP reply was unreadable. If TCP fails too, it is asked over UDP without EDNS.

@@ -79,7 +79,9 @@ class CacheEntry {
   mutable std::atomic<bool> used{false};  // Since the writer last looked.
 
   bool from_fallback = false;  // An upstream ahead of its source did not answer.
-  // A fallback upstream gave the records of this entry, or of one that it has replaced.
+  bool disowned =
+      false;  // The preferred upstream last refused or denied the name, or sent it back.
+              // A fallback upstream gave the records of this entry, or of one that it has replaced.
   bool known_to_fallback = false;
 
  private:

@@ -31,6 +31,7 @@ class CaseSensitivity {
   static bool Differs(const UpstreamAnswer& checked, const UpstreamAnswer& check);
   // The client's spelling got a better reply. True: the recursor counts as sensitive from now on.
   bool NoteDifference(MonotonicTime now);
+  bool HasDifferedSince(MonotonicTime since) const { return last_difference_ > since; }
   bool IsSensitive(MonotonicTime now) const { return now < sensitive_until_; }
 
   // It answered a query in random case with records. Its silence and its SERVFAIL then have other

@@ -142,7 +142,7 @@ void Forwarder::Ask(const UpstreamQuestion& question, MonotonicTime now, Resolve
   const bool joins = same != by_question_.end();
   Flight& flight = joins ? *same->second : Start(key, step);
   if (joins) {
-    for (Attempt& attempt : flight.race.attempts()) attempt.StopIfReturned(question.qname, step);
+    for (Attempt& attempt : flight.race.attempts()) attempt.OnSameQuestion(question.qname, step);
     const auto is_own = [&](const Attempt& each) { return each.HasSpelling(question.qname); };
     if (std::ranges::any_of(flight.race.attempts(), is_own)) {
       // It would wait for itself. SERVFAIL goes back the way it came, so that each server in the
@@ -230,7 +230,9 @@ Flight& Forwarder::Start(const QuestionKey& key, Step& step) {
 void Forwarder::RepeatIfDue(Flight& flight, Step& step) {
   if (!flight.failed || step.now < flight.asked + kRepeatAfter) return;
   // Otherwise new clients could keep the attempts from ever timing out.
-  if (flight.has_clients() && step.now < flight.asked + context_.timeout) return;
+  if (flight.has_clients() &&
+      (step.now < flight.asked + context_.timeout || step.now >= flight.race.GivesUpAt(step)))
+    return;
   Repeat(flight, step);
 }
 
@@ -355,7 +357,8 @@ void Forwarder::Accept(Flight& flight, Attempt& winner, Step& step) {
       (!context_.randomize_case || winner.upstream()->case_sensitivity().IsSensitive(step.now)) &&
       AsText(question.qname.wire()) != AsText(question.qname.Lower().wire());
   if (flight.cacheable && !denies_spelling) {
-    cache_.Insert(question, answer, step.now, fallback_until);
+    cache_.Insert(question, answer, step.now, fallback_until,
+                  fallback_until && flight.race.attempts().front().Disowns());
   }
   if (fallback_until) LimitTtls(*fallback_until - step.now, answer);
   AnswerClients(flight, std::move(answer), step);
@@ -416,7 +419,10 @@ void Forwarder::HandleFailure(Flight& flight, Step& step) {
   if (answer.stale) KeepRechecking(flight, now);
   if (!answer.truncated) zone_failures_.NoteFailure(flight.question, upstreams_, now);
   // The name is not to blame, so the next client must find an upstream that has just returned.
-  if (gives_up && !race.IsAnyUp() && !flight.clients.empty()) StopJoining(flight);
+  if (gives_up && !race.IsAnyUp() && !flight.clients.empty()) {
+    StopJoining(flight);
+    flight.answered = true;
+  }
   AnswerClients(flight, std::move(answer), step, /*only_optional=*/!ends_waiting);
 }
 
@@ -425,9 +431,10 @@ void Forwarder::AnswerStale(Flight& flight, Step& step) {
   const UpstreamAnswer* const held = flight.race.HeldAnswer();
   if (held != nullptr && cache_.IsChangedBy(question, *held, step.now)) return;
   UpstreamAnswer answer;
-  if (!cache_.FindStale(question, step.now, answer,
-                        flight.race.PreferredFailsSince(question.qname, step.now)))
-    return;
+  const MonotonicTime fails_since = held != nullptr
+                                        ? MonotonicTime::InfinitePast()
+                                        : flight.race.PreferredFailsSince(question.qname, step.now);
+  if (!cache_.FindStale(question, step.now, answer, fails_since)) return;
   if (held == nullptr) {
     context_.counters.unanswered.Add();
     zone_failures_.NoteFailure(question, upstreams_, step.now);

@@ -96,7 +96,7 @@ struct Flight {
   std::optional<MonotonicTime> rechecked_until;
   bool failed = false;    // In the current race, each upstream has failed or timed out.
   bool hopeless = false;  // Even a client without a stale answer need not wait.
-  bool answered = false;  // It only listens for an upstream ahead of the one that answered.
+  bool answered = false;  // It only listens for a better answer than its clients got.
   bool joinable = true;
   bool cacheable = true;  // False once a reload has changed its upstreams.
 

@@ -55,7 +55,7 @@ TEST_F(Lookups, OutlastALostPacketToAZoneServerThatForwardsBack) {
 }
 
 TEST_F(Lookups, FindInternalNamesAtARecursorThatForwardsBack) {
-  site_.has_second = true;
+  site_ = {.has_second = true, .internal_delay = absl::Milliseconds(250)};
   Add(Site::kFirst, Fault::kForwardsBack, 0);
   Judge({{"db*.corp.example"}, {"www*.public.example"}});
 }
@@ -161,8 +161,12 @@ class LookupsSeed : public Lookups, public testing::WithParamInterface<int> {
                kind, from_s, until_s);
     }
     for (const Site::Server server : {Site::kFirst, Site::kZoneServer}) {
-      if (random_.Below(3) == 0)
-        AddFault(server, Pick({Fault::kForwardsBack, Fault::kRefusesNames}), 0, 3600);
+      if (random_.Below(3) != 0) continue;
+      const Fault::Kind kind = Pick({Fault::kForwardsBack, Fault::kRefusesNames});
+      // A documented limit: after a lost query, a recursor that loops has only 100 ms for its own
+      // names.
+      const bool is_slow = server == Site::kFirst && site_.internal_delay > absl::Milliseconds(100);
+      AddFault(server, is_slow ? Fault::kRefusesNames : kind, 0, 3600);
     }
     // A server needs no uplink to refuse a name or to forward it back.
     std::stable_partition(site_.faults.begin(), site_.faults.end(), [](const Fault& fault) {

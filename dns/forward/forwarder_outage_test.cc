@@ -145,7 +145,7 @@ TEST(ForwarderOutage, AStaleAnswerWaitsForALaterRecursorsNewAddress) {
 
 TEST(ForwarderOutage, ALaterRecursorsDenialIsServedStaleOnlyInTheSameFailure) {
   for (const bool recovers : {false, true}) {
-    Simulation simulation({{Does::kRefused}, {Does::kNxDomain}});
+    Simulation simulation({{Does::kServFail}, {Does::kNxDomain}});
     Timed(simulation, "web.corp.example.");
     simulation.Wait(absl::Seconds(100));
     if (recovers) {

@@ -3,12 +3,10 @@
 // --gtest_filter repeats a failure. PHAROS_FORWARDER_SEEDS sets the number of seeds.
 #include <gtest/gtest.h>
 
-#include <cstdlib>
 #include <map>
 #include <string>
 #include <vector>
 
-#include "absl/strings/numbers.h"
 #include "base/log.h"
 #include "dns/testing/reference_forwarder.h"
 #include "dns/testing/simulated_node.h"
@@ -517,12 +515,6 @@ class RandomWorld {
   int timed_ = 0;
 };
 
-int SeedCount() {
-  const char* const given = std::getenv("PHAROS_FORWARDER_SEEDS");
-  int count = 0;
-  return given != nullptr && absl::SimpleAtoi(given, &count) ? count : 16;
-}
-
 class ForwarderSeed : public testing::TestWithParam<int> {};
 
 TEST_P(ForwarderSeed, KeepsItsPromisesWhateverRecursorsDo) {
@@ -531,7 +523,7 @@ TEST_P(ForwarderSeed, KeepsItsPromisesWhateverRecursorsDo) {
   SetLogLevel(LogLevel::kInfo);
 }
 
-INSTANTIATE_TEST_SUITE_P(Random, ForwarderSeed, testing::Range(0, SeedCount()));
+INSTANTIATE_TEST_SUITE_P(Random, ForwarderSeed, testing::Range(0, ForwarderSeeds(16)));
 
 }  // namespace
 }  // namespace pharos::dns

@@ -65,6 +65,7 @@ ProbeResult LivenessProbes::OnReply(uint64_t exchange, const SocketAddress& sour
     return {};
   }
   ProbeResult result{watched->upstream, {.recovered = probe.NoteReply(step.now)}};
+  if (result.news.recovered) result.upstream->ignored().Clear();  // They were not to blame.
   End(watched, step);
   return result;
 }

@@ -19,7 +19,6 @@ bool UpstreamHealth::NoteReply(std::optional<absl::Duration> round_trip, Monoton
   const bool was_down = down();
   if (was_down) {
     down_since_ = MonotonicTime::InfiniteFuture();
-    if (!IsRunning(now)) ignored_.Clear();  // The domains were not to blame.
     PHAROS_LOG(kInfo, "agent.dns", "Recursor is responding again: address=%s",
                upstream_.ToString());
   }
@@ -92,6 +91,12 @@ absl::Duration UpstreamHealth::PatienceWhenGone(const Name& qname, absl::Duratio
   return ignored_.Contains(qname, now - kFailureLifetime) ? LongPatience(timeout) : timeout;
 }
 
+absl::Duration UpstreamHealth::PatienceInLoop(absl::Duration timeout, MonotonicTime now) const {
+  if (!looping()) return ShortPatience(timeout);
+  if (now >= hides_loop_until_) return LongPatience(timeout);
+  return std::clamp(std::min(kUsualMin, slowest_answer_) * 2, ShortPatience(timeout), timeout);
+}
+
 void UpstreamHealth::NoteEdns() {
   edns_ = true;
   silences_ = 0;
@@ -162,6 +167,7 @@ bool UpstreamHealth::NoteLoop(const Name& domain) {
   loop_domain_ = domain;
   PublishLooping();
   if (!is_recursor_) return false;
+  slowest_answer_ = absl::ZeroDuration();  // It may have passed on our own answers.
   PHAROS_LOG(kWarn, "agent.dns",
              "Forwarding loop detected, skipping the recursor for the names that it does not "
              "answer itself: address=%s",

@@ -80,8 +80,10 @@ class UpstreamHealth {
   // It has given a usable answer to a client's query that began at `sent`.
   void NoteAnswer(const Name& qname, MonotonicTime sent, MonotonicTime now) {
     slowest_answer_ = std::max(slowest_answer_, now - sent);
+    last_answer_ = now;
     ignored_.NoteAnswer(qname, now);
   }
+  MonotonicTime last_answer() const { return last_answer_; }
   IgnoredDomains& ignored() { return ignored_; }
   // One query got no reply in time, which may be the name's fault.
   void NoteTimeout() { counters_.failures.Add(); }
@@ -159,6 +161,12 @@ class UpstreamHealth {
   // A probe below `domain` did not come back, which ends a loop that such probes had proved.
   void NoteNoLoop(const Name& domain);
   void ForgetLoops();
+  // While it loops, how long it has to answer a name that it serves itself. That is brief once a
+  // query has not visibly come back, because then every name that loops may wait that long.
+  absl::Duration PatienceInLoop(absl::Duration timeout, MonotonicTime now) const;
+  void NoteHiddenLoop(MonotonicTime now) {
+    if (now >= hides_loop_until_) hides_loop_until_ = now + kLoopProbeInterval;
+  }
   // Whether it is time to look for a loop again; true once an interval.
   bool TakeLoopProbe(MonotonicTime now);
   // The same of what it is asked below one domain alone.
@@ -188,6 +196,7 @@ class UpstreamHealth {
   bool missed_answer_ = false;
   uint32_t connection_ = 0;
   MonotonicTime last_reply_ = MonotonicTime::InfinitePast();
+  MonotonicTime last_answer_ = MonotonicTime::InfinitePast();
   MonotonicTime last_failure_ = MonotonicTime::InfinitePast();
   MonotonicTime down_since_ = MonotonicTime::InfiniteFuture();
   MonotonicTime running_until_ = MonotonicTime::InfinitePast();
@@ -208,6 +217,7 @@ class UpstreamHealth {
 
   bool is_recursor_ = true;
   std::optional<Name> loop_domain_;
+  MonotonicTime hides_loop_until_ = MonotonicTime::InfinitePast();
   MonotonicTime loop_probed_ = MonotonicTime::InfinitePast();
   MonotonicTime zone_probe_at_ = MonotonicTime::InfinitePast();
   struct LoopingZone {

@@ -134,7 +134,7 @@ MonotonicTime UpstreamRace::PreferredFailsSince(const Name& qname, MonotonicTime
   if (attempts_.empty() || skips_preferred_ || attempts_[0].state() == AttemptState::kFailed)
     return MonotonicTime::InfinitePast();
   UpstreamHealth& preferred = *attempts_[0].upstream();
-  return std::min(preferred.last_reply(), preferred.ignored().FailingSince(qname, now));
+  return std::min(preferred.last_answer(), preferred.ignored().FailingSince(qname, now));
 }
 
 bool UpstreamRace::IsAnyUp() const {

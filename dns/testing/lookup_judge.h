@@ -148,6 +148,10 @@ class LookupJudge {
   // may be prefetched. That of another server is an effect of a failure.
   void JudgeUpstreamQuery(Site::Server server, const UpstreamQuestion& question,
                           const Site::Reply& reply) {
+    // Denials are evicted when a recursor seems to be case-sensitive.
+    for (const UpstreamHandle& upstream : simulation_.forwarder().upstreams()) {
+      if (upstream->case_sensitivity().IsSensitive(simulation_.now())) return;
+    }
     auto& [from, until] = held_[QuestionText(question)];
     if (from < now() && now() < until && broken_.insert("held").second) {
       ADD_FAILURE() << "Broken rule: a held answer is not asked for again\n"
@@ -165,7 +169,10 @@ class LookupJudge {
              const Simulated::Respond& respond) {
     for (const Fault& fault : site_.faults) {
       const bool may_lose = fault.kind == Fault::kLosesPacket && fault.server == server;
-      if (may_lose && now() >= fault.from && lost_.emplace(&fault, now()).second) return;
+      if (may_lose && now() >= fault.from && lost_.emplace(&fault, now()).second) {
+        held_.erase(QuestionText(question));  // It may be the check that is lost.
+        return;
+      }
     }
     const Site::Reply reply = site_.ReplyOf(server, question, now());
     if (question.qtype == RrType::kA || question.qtype == RrType::kAaaa) {
