@@ -175,6 +175,35 @@ void AddReverseSoa(PendingReply& reply, const ReverseName& reverse) {
                reply.config.zones.front(), reply.context);
 }
 
+// nsupdate finds a name's zone and primary server by an SOA query, so a registered address in a
+// forward zone gets NODATA with that zone's SOA record. The query is not simply forwarded: a
+// resolver would apply an NXDOMAIN or a CNAME to our PTR record too. nullopt: use our own SOA
+// record.
+std::optional<Handled> AnswerForwardZoneSoa(PendingReply& reply) {
+  const Name& qname = reply.query.qname;
+  if (!reply.query.recursion_desired || reply.config.forward_zones.Find(qname) == nullptr ||
+      !reply.config.MayRecurse(reply.context.client)) {
+    return std::nullopt;
+  }
+  const UpstreamQuestion question{.qname = qname, .qtype = RrType::kSoa};
+  const auto known = std::ranges::find(reply.context.external, question, &ExternalAnswer::question);
+  if (known == reply.context.external.end()) {
+    if (!reply.context.may_resolve) return std::nullopt;
+    return Handled{.outcome = Outcome::kResolve, .needed = {question}};
+  }
+  // Above the name: a zone without servers denies a name with an SOA record of that name.
+  const auto soa = std::ranges::find_if(known->answer.authority, [&](const Record& record) {
+    return record.type == RrType::kSoa && qname.Parent().IsAtOrBelow(record.owner);
+  });
+  if (soa == known->answer.authority.end() ||
+      !reply.writer.AddRecord(Section::kAuthority, RrType::kSoa,
+                              reply.writer.QnameSuffix(qname.size() - soa->owner.size()),
+                              std::min(soa->ttl_s, reply.config.soa.minimum_s), soa->rdata)) {
+    return std::nullopt;
+  }
+  return reply.FinishWith(Rcode::kNoError);
+}
+
 }  // namespace
 
 Handled AnswerApex(PendingReply& reply) {
@@ -313,6 +342,9 @@ Handled AnswerReverse(PendingReply& reply) {
     if (wants_ptr) AddReverseTarget(reply, holders);
     if (reply.writer.answer_count() > 0) return reply.Positive();
     if (wants_ptr && may_forward()) return {.outcome = Outcome::kForward};
+    if (reply.query.qtype == RrType::kSoa) {
+      if (std::optional<Handled> handled = AnswerForwardZoneSoa(reply)) return *std::move(handled);
+    }
   } else if (may_forward()) {
     return {.outcome = Outcome::kForward};
   }
