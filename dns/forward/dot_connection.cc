@@ -1,16 +1,14 @@
 #include "dns/forward/dot_connection.h"
 
+#include <algorithm>
 #include <utility>
 
-#include "base/log.h"
 #include "base/times.h"
 #include "base/uv_handle.h"
 #include "dns/wire/types.h"
 
 namespace pharos::dns {
 namespace {
-
-constexpr absl::Duration kLogInterval = absl::Minutes(1);
 
 struct WriteRequest {
   uv_write_t request;
@@ -29,8 +27,8 @@ struct DotConnection::Link {
   static Link* Of(const uv_stream_t* stream) { return static_cast<Link*>(stream->data); }
 };
 
-DotConnection::DotConnection(uv_loop_t* loop, TlsClient& tls, UpstreamSocketOwner& owner,
-                             DotCounters& counters, Upstream upstream)
+DotConnection::DotConnection(uv_loop_t* loop, TlsClient& tls, Owner& owner, DotCounters& counters,
+                             Upstream upstream)
     : loop_(loop),
       tls_(tls),
       owner_(owner),
@@ -42,7 +40,7 @@ DotConnection::~DotConnection() { Drop(); }
 
 bool DotConnection::Send(uint64_t exchange, Octets message) {
   if (message.size() < kHeaderOctets || pending_.size() >= kPendingMax) return false;
-  if (link_ == nullptr && !Connect()) return false;
+  if (!Open()) return false;
   // Nobody off the way can answer, so ids need not be hard to guess; counting up keeps a late reply
   // from being taken for another's.
   while (pending_.contains(next_id_)) ++next_id_;
@@ -53,7 +51,7 @@ bool DotConnection::Send(uint64_t exchange, Octets message) {
              .message = {message.begin(), message.end()}};
   ids_[exchange] = id;
   StoreU16(pending.message.data(), id);
-  if (session_ == nullptr || !session_->connected()) return true;
+  if (!is_connected()) return true;
   timer_.Cancel();
   SendQuery(pending);
   Flush();
@@ -65,7 +63,11 @@ void DotConnection::Cancel(uint64_t exchange) {
   if (id.empty()) return;
   pending_.erase(id.mapped());
   // A handshake goes on for the next query.
-  if (pending_.empty() && session_ != nullptr && session_->connected()) BecomeIdle();
+  if (pending_.empty() && is_connected()) BecomeIdle();
+}
+
+bool DotConnection::IsQueued(uint64_t exchange) const {
+  return !is_connected() || pending_.at(ids_.at(exchange)).position > passed_;
 }
 
 bool DotConnection::Connect() {
@@ -137,14 +139,16 @@ void DotConnection::TakeWire(Octets wire) {
   }
   TakeMessages();
   if (!taken.ok() && link_ == link) Break(std::string(taken.message()));
+  owner_.OnProgress();
 }
 
 void DotConnection::SendPending() {
-  for (const auto& [id, pending] : pending_) SendQuery(pending);
+  for (auto& [id, pending] : pending_) SendQuery(pending);
   Flush();
 }
 
-void DotConnection::SendQuery(const Pending& pending) {
+void DotConnection::SendQuery(Pending& pending) {
+  pending.position = written_++;
   // Length and message at once, so that they are in one record (RFC 7766 section 8).
   std::string framed = {static_cast<char>(pending.message.size() >> 8),
                         static_cast<char>(pending.message.size())};
@@ -178,51 +182,50 @@ void DotConnection::TakeMessages() {
     plain_.erase(0, kLengthOctets + octets);
     if (message.size() < kHeaderOctets) continue;
     const auto at = pending_.find(LoadU16(message.data()));
-    if (at == pending_.end()) continue;  // Nobody waits for it any more.
+    if (at == pending_.end()) {  // Nobody waits for it any more.
+      passed_ = std::min(passed_ + 1, written_);
+      continue;
+    }
+    const bool overtook = at->second.position > passed_;
+    passed_ = std::max(passed_, at->second.position + 1);
     useless_ = 0;
     const uint64_t exchange = at->second.exchange;
     StoreU16(message.data(), at->second.id);
     pending_.erase(at);
     ids_.erase(exchange);
     if (pending_.empty()) BecomeIdle();
-    owner_.OnMessage(exchange, upstream_.address, message);
+    owner_.OnReply(*this, exchange, message, overtook);
   }
 }
 
 void DotConnection::BecomeIdle() {
-  timer_.Once(kIdleMax, [this] {
-    if (pending_.empty()) Drop();
-  });
+  timer_.Once(kIdleMax, [this] { CloseIfIdle(); });
 }
 
 void DotConnection::Break(const std::string& why) {
-  const bool was_good = session_ != nullptr && session_->connected();
+  const bool was_good = is_connected();
   Drop();
-  if (pending_.empty()) return;  // The usual end of a connection that idled.
+  if (was_good && pending_.empty()) return;  // The usual end of a connection that idled.
   // A server may close at any time, after so many queries for one (RFC 7766 section 6.2.4).
   if (was_good && ++useless_ < kUselessMax && Connect()) return;
   useless_ = 0;
-  counters_.failures.Add();
-  if (MonotonicTime::Now() >= logged_ + kLogInterval) {
-    logged_ = MonotonicTime::Now();
-    PHAROS_LOG(kWarn, "agent.dns", "DNS over TLS failed: address=%s error=\"%s\"",
-               upstream_.ToString(), why);
-  }
-  FailAll();
+  if (!pending_.empty()) counters_.failures.Add();
+  FailAll(why);
 }
 
-void DotConnection::FailAll() {
+void DotConnection::FailAll(const std::string& why) {
   std::vector<uint64_t> exchanges;
   exchanges.reserve(pending_.size());
   for (const auto& [id, pending] : pending_) exchanges.push_back(pending.exchange);
   pending_.clear();
   ids_.clear();
-  for (const uint64_t exchange : exchanges) owner_.OnError(exchange);
+  owner_.OnFailure(*this, exchanges, why);
 }
 
 void DotConnection::Drop() {
   timer_.Cancel();
   session_.reset();
+  written_ = passed_ = 0;
   if (link_ == nullptr) return;
   counters_.open.Set(counters_.open.value() - 1);
   link_->owner = nullptr;

@@ -7,6 +7,7 @@
 
 #include <cstdint>
 #include <memory>
+#include <span>
 #include <string>
 #include <vector>
 
@@ -16,7 +17,6 @@
 #include "base/octets.h"
 #include "base/times.h"
 #include "dns/forward/upstream.h"
-#include "dns/forward/upstream_socket.h"
 #include "net/tls/tls_client.h"
 
 namespace pharos::dns {
@@ -40,21 +40,50 @@ class DotConnection {
   // queries do not block others.
   static constexpr size_t kPendingMax = 60'000;
 
-  // All but the upstream is borrowed. `owner` is told as by a socket. What is
-  // left on the loop frees itself.
-  DotConnection(uv_loop_t* loop, TlsClient& tls, UpstreamSocketOwner& owner, DotCounters& counters,
+  // May send from within a call, but must not destroy the connection. Send and Open never call it.
+  class Owner {
+   public:
+    // `overtook`: the reply came before that to an earlier query.
+    virtual void OnReply(DotConnection& from, uint64_t exchange, MutableOctets message,
+                         bool overtook) = 0;
+    // The connection is closed. There are no exchanges if none waited for its handshake.
+    virtual void OnFailure(DotConnection& from, std::span<const uint64_t> exchanges,
+                           const std::string& why) = 0;
+    // After each read, which may have ended the handshake or the last query.
+    virtual void OnProgress() = 0;
+    virtual MutableOctets ReadBuffer() = 0;
+
+   protected:
+    ~Owner() = default;
+  };
+
+  // All but the upstream is borrowed. What is left on the loop frees itself.
+  DotConnection(uv_loop_t* loop, TlsClient& tls, Owner& owner, DotCounters& counters,
                 Upstream upstream);
   // Tells nobody.
   ~DotConnection();
   DotConnection(const DotConnection&) = delete;
   DotConnection& operator=(const DotConnection&) = delete;
 
+  // Connects, unless it is open. False if it cannot.
+  bool Open() { return is_open() || Connect(); }
+  void CloseIfIdle() {
+    if (pending_.empty()) Drop();
+  }
   // Sends a query now or as soon as the connection stands. It has an id of this connection's on the
   // way; the reply comes with the one it has here. False: there is no way to.
   bool Send(uint64_t exchange, Octets message);
   // No reply is waited for any more.
   void Cancel(uint64_t exchange);
-  bool idle() const { return pending_.empty(); }
+
+  bool is_open() const { return link_ != nullptr; }
+  bool is_connected() const { return session_ != nullptr && session_->connected(); }
+  // Since the last handshake.
+  bool has_replied() const { return passed_ > 0; }
+  // The server has answered the last query, even if that was canceled.
+  bool is_free() const { return is_connected() && passed_ == written_; }
+  // Whether a pending query waits for the handshake, or may be waiting for an earlier query.
+  bool IsQueued(uint64_t exchange) const;
 
  private:
   struct Link;
@@ -62,6 +91,7 @@ class DotConnection {
     uint64_t exchange = 0;
     uint16_t id = 0;  // As whoever asks knows it.
     std::vector<uint8_t> message;
+    uint64_t position = 0;  // Queries written before it.
   };
 
   bool Connect();
@@ -71,19 +101,19 @@ class DotConnection {
   // Hands on the whole messages that have come.
   void TakeMessages();
   void SendPending();
-  void SendQuery(const Pending& pending);
+  void SendQuery(Pending& pending);
   // Writes what TLS wants written.
   void Flush();
   // The connection is of no use any more: what is under way begins anew on another, or fails if
   // that has been of no use either.
   void Break(const std::string& why);
   void Drop();
-  void FailAll();
+  void FailAll(const std::string& why);
   void BecomeIdle();
 
   uv_loop_t* loop_;
   TlsClient& tls_;
-  UpstreamSocketOwner& owner_;
+  Owner& owner_;
   DotCounters& counters_;
   const Upstream upstream_;
   Link* link_ = nullptr;  // Owns itself once it is closing.
@@ -93,8 +123,9 @@ class DotConnection {
   absl::flat_hash_map<uint16_t, Pending> pending_;  // By the id on the way.
   absl::flat_hash_map<uint64_t, uint16_t> ids_;     // Of the pending exchanges.
   int useless_ = 0;                                 // Connections since the last reply.
-  MonotonicTime logged_ = MonotonicTime::InfinitePast();
-  LoopTimer timer_;  // The handshake's, then for idleness.
+  uint64_t written_ = 0;                            // Queries since the handshake.
+  uint64_t passed_ = 0;                             // Those up to the latest one that was answered.
+  LoopTimer timer_;                                 // The handshake's, then for idleness.
 };
 
 }  // namespace pharos::dns

@@ -7,7 +7,7 @@
 #include <memory>
 
 #include "absl/container/flat_hash_map.h"
-#include "dns/forward/dot_connection.h"
+#include "dns/forward/dot_pool.h"
 #include "dns/forward/exchange.h"
 #include "dns/forward/upstream_socket.h"
 
@@ -39,20 +39,21 @@ class UpstreamConnections {
  private:
   bool SendByTls(const ForwarderOutput::Send& send);
 
-  // One of the two is set. A TLS connection that was replaced lasts as long as its exchanges.
+  // One of the two is set. A pool that was replaced lasts as long as its exchanges.
   struct Entry {
     UpstreamSocket::Owned socket;
-    std::shared_ptr<DotConnection> dot;
+    std::shared_ptr<DotPool> dot;
   };
   struct CurrentDot {
     uint32_t number = 0;  // As in ForwarderOutput::Send.
-    std::shared_ptr<DotConnection> connection;
+    std::shared_ptr<DotPool> pool;
   };
 
   uv_loop_t* loop_;
   UpstreamSocketOwner& owner_;
   size_t tcp_sockets_ = 0;
   Counter tcp_refused_;  // Queries that found kTcpSocketsMax reached.
+  MonotonicTime tcp_refusal_logged_ = MonotonicTime::InfinitePast();
   TlsClient tls_{TlsSettings()};
   DotCounters dot_counters_;
   absl::flat_hash_map<Upstream, CurrentDot> dot_;

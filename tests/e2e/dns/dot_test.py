@@ -1,5 +1,6 @@
 """Recursors by DNS over TLS (RFC 7858): one connection for many questions, certificates verified,
 and what happens when the connection breaks."""
+import itertools
 import pathlib
 import signal
 import socket
@@ -15,6 +16,12 @@ from tests.support import Agent, until, upstream, wire
 
 WWW = "www.example.com"
 SILENCE_SECONDS = 0.7  # LivenessProbes::kProbeInterval: a silent connection is replaced after this long, and no sooner.
+TRIAL_SECONDS = 0.3  # kTrialAfter: a query that is held up is copied to another connection after this long, and no sooner.
+
+
+def connections_allowed(began):
+    seconds = time.monotonic() - began
+    return 1 + seconds // SILENCE_SECONDS + seconds // TRIAL_SECONDS
 
 
 def make_certificate(folder, name, subject_alternatives):
@@ -41,9 +48,13 @@ class TlsUpstream(upstream.Upstream):
         self.messages = []
         self.backwards = set()    # The replies for these names are gathered and sent in the opposite order.
         self.stalled_handshakes = 0
+        self.connections_max = None  # Further ones are closed before the handshake.
         self.on_query = None      # Called with the connection before each reply; false drops the query.
 
     def _serve_connection(self, connection):
+        if self.connections == self.connections_max:
+            connection.close()
+            return
         if self.stalled_handshakes:
             self.stalled_handshakes -= 1
             with connection:
@@ -130,7 +141,7 @@ class Dot(unittest.TestCase):
                     asker.send(wire.query(f"n{number}.example.com", ident=number))
                 self.assertEqual(sorted((wire.Head(reply).ident, reply[-4:]) for reply in [asker.recv(512) for _ in range(10)]),
                                  [(number, bytes([10, 0, 1, number])) for number in range(first, first + 10)])
-        self.assertLessEqual(server.connections, 1 + (time.monotonic() - began) / SILENCE_SECONDS)
+        self.assertLessEqual(server.connections, connections_allowed(began))
         self.assertEqual(server.udp_count, 0)
 
     def test_replies_may_come_in_another_order(self):
@@ -143,6 +154,60 @@ class Dot(unittest.TestCase):
             for _ in range(10):
                 reply = asker.recv(512)
                 self.assertEqual(reply[-1], wire.Head(reply).ident)
+
+    def send_names(self, agent, numbers):
+        asker = self.enterContext(wire.udp(agent.dns_port))
+        for number in numbers:
+            asker.send(wire.query(f"n{number}.example.com", ident=number))
+        return asker
+
+    def check_replies(self, asker, numbers):
+        replies = [asker.recv(512) for _ in numbers]
+        self.assertEqual(sorted((wire.Head(reply).ident, reply[-4:]) for reply in replies),
+                         [(number, bytes([10, 0, 1, number])) for number in numbers])
+
+    def test_a_serial_recursor_gets_more_connections(self):
+        server = self.start_server(self.named)
+        agent = self.start_agent(server, self.named, "#dns.example", **upstream.PATIENT)
+        busy, parallel = set(), threading.Event()
+
+        def work(tls):
+            busy.add(tls)
+            if len(busy) >= 8:
+                parallel.set()
+            parallel.wait(0.1)
+            busy.remove(tls)
+            return True
+
+        server.on_query = work
+        self.check_replies(self.send_names(agent, range(150)), range(150))
+        self.assertTrue(parallel.is_set())
+
+    def test_a_serial_recursor_with_one_connection_loses_nothing_and_is_logged(self):
+        server = self.start_server(self.named)
+        server.connections_max = 1
+        agent = self.start_agent(server, self.named, "#dns.example", **upstream.PATIENT)
+        warning = f"cannot keep up with the queries over TLS: address=tls://{server.address}"
+        logged = threading.Event()
+        server.on_query = lambda tls: logged.wait(0.1) or True
+        asker = self.send_names(agent, range(150))
+        agent.wait_for_log(warning)
+        logged.set()
+        self.check_replies(asker, range(150))
+        self.assertEqual(agent.log().count(warning), 1)
+
+    def test_dead_names_do_not_cost_a_pipelining_recursor_more_connections(self):
+        server = self.start_server(self.named)
+        agent = self.start_agent(server, self.named, "#dns.example", **upstream.PATIENT)
+        server.on_query = lambda tls: b"dead" not in server.messages[-1].lower()
+        began, numbers = time.monotonic(), itertools.count()
+        with wire.udp(agent.dns_port) as asker:
+            for number in range(20):
+                asker.send(wire.query(f"dead{number}.example.com"))
+            until(lambda: wire.ask(agent.dns_port, wire.query(f"n{next(numbers)}.example.com")) and
+                  sum(b"dead0" in each.lower() for each in server.messages) > 1, "a retransmission")
+        self.assertLessEqual(server.connections, 1 + (time.monotonic() - began) / SILENCE_SECONDS)
+        self.assertNotIn("cannot keep up", agent.log())
 
     def test_certificates_are_verified(self):
         cases = (("by its name", self.named, self.named, "#dns.example", True),
@@ -202,7 +267,7 @@ class Dot(unittest.TestCase):
         until(lambda: server.connections >= 2, "a new connection")
         server.hold.set()
         self.assertEqual(agent.dig("n2.example.com", seconds=20).rdata(), ["10.0.1.2"])
-        self.assertLessEqual(server.connections, 1 + (time.monotonic() - began) / SILENCE_SECONDS)
+        self.assertLessEqual(server.connections, connections_allowed(began))
 
     def test_a_reply_is_used_after_its_connection_was_replaced(self):
         server = self.start_server(self.named)
