@@ -256,12 +256,16 @@ void PendingQueries::FailAll() {
 void PendingQueries::AskFor(const std::shared_ptr<Waiting>& waiting,
                             const UpstreamQuestion& question) {
   ++questions_;
-  resolver_.Resolve(question, sources_.Monotonic(),
-                    [this, number = waiting->number](const UpstreamAnswer& answer) {
-                      const std::shared_ptr<Waiting> found = TakeCallback(number);
-                      if (found == nullptr) return;
-                      OnForwarded(found, answer);
-                    });
+  const auto done = [this, number = waiting->number](const UpstreamAnswer& answer) {
+    const std::shared_ptr<Waiting> found = TakeCallback(number);
+    if (found == nullptr) return;
+    OnForwarded(found, answer);
+  };
+  // The NXDOMAIN of a zone's server is an answer if the recursors fail.
+  const bool is_optional = waiting->chain != nullptr && waiting->chain->rcode == Rcode::kNxDomain &&
+                           sources_.config().forward_zones.Find(question.qname) == nullptr;
+  if (is_optional) return resolver_.ResolveOptional(question, sources_.Monotonic(), done);
+  resolver_.Resolve(question, sources_.Monotonic(), done);
 }
 
 void PendingQueries::OnForwarded(const std::shared_ptr<Waiting>& waiting,
@@ -272,7 +276,7 @@ void PendingQueries::OnForwarded(const std::shared_ptr<Waiting>& waiting,
     }
     waiting->chain = std::make_unique<UpstreamAnswer>(answer);
   } else if (answer.rcode == Rcode::kNoError || answer.rcode == Rcode::kNxDomain ||
-             waiting->chain->rcode == Rcode::kNxDomain || !waiting->chain->authority.empty() ||
+             (waiting->chain->rcode != Rcode::kNxDomain && !waiting->chain->authority.empty()) ||
              sources_.config().forward_zones.Find(waiting->chain_end) != nullptr) {
     // A failure replaces only the word of a server that does not know the target.
     JoinAnswers(answer, *waiting->chain);

@@ -31,10 +31,12 @@ bool IsInZones(const AnswerConfig& config, const Name& name) {
 
 bool IsOpenAlias(const AnswerConfig& config, const Name& qname, const AliasEnd& end) {
   const auto* const asked_zone = config.forward_zones.Find(qname);
-  // If a recursor leaves one of our names to the client, so do we, as Consul does.
-  if (IsInZones(config, end.name)) return end.was_looked_for || asked_zone != nullptr;
-  if (!config.CanForward(end.name)) return false;
   const auto* const zone = config.forward_zones.Find(end.name);
+  // If a recursor leaves one of our names to the client, so do we, as Consul does. If that name is
+  // also below a forward zone, CutAlias has removed what the recursor said about it.
+  if (IsInZones(config, end.name))
+    return end.was_looked_for || asked_zone != nullptr || zone != nullptr;
+  if (!config.CanForward(end.name)) return false;
   // After NODATA from a zone's server, the target exists there, and the recursors might deny it.
   const bool others_know = zone != asked_zone && (zone != nullptr || end.is_nxdomain);
   return others_know || !end.was_looked_for;

@@ -57,6 +57,7 @@ void CutAlias(const UpstreamQuestion& question, UpstreamAnswer& answer,
   answer.answer.erase(rest, answer.answer.end());
   const std::optional<AliasEnd> end = FindAliasEnd(question, answer);
   if (!end || !is_elsewhere(end->name)) return;
+  answer.ends_in_other_zone = true;
   answer.rcode = Rcode::kNoError;
   std::erase_if(answer.authority,
                 [](const Record& record) { return RrsetType(record) == RrType::kSoa; });

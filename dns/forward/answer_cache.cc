@@ -14,9 +14,7 @@ bool IsSoa(const Record& record) { return record.type == RrType::kSoa; }
 bool IsNegative(const UpstreamQuestion& question, const UpstreamAnswer& answer) {
   if (answer.rcode == Rcode::kNxDomain) return true;
   if (question.qtype == RrType::kAny) return answer.answer.empty();
-  // An alias whose target is still to be resolved denies nothing.
-  if (const std::optional<AliasEnd> end = FindAliasEnd(question, answer))
-    return end->was_looked_for;
+  if (answer.ends_in_other_zone) return false;
   return std::ranges::none_of(
       answer.answer, [&question](const Record& record) { return record.type == question.qtype; });
 }
@@ -148,6 +146,19 @@ bool AnswerCache::HasPreferredRecords(const UpstreamQuestion& question, Monotoni
   const CacheEntry* const entry = Lookup(question);
   return entry != nullptr && !entry->known_to_fallback && !entry->IsDenial() &&
          MayServeStale(*entry, now);
+}
+
+bool AnswerCache::HasPreferredAddresses(UpstreamQuestion question, MonotonicTime now) const {
+  const CacheEntry* const own = Lookup(question);
+  const bool may_be_deleted =
+      own != nullptr && own->IsNxDomain() && (!own->from_fallback || own->disowned);
+  for (const RrType type : {RrType::kA, RrType::kAaaa}) {
+    question.qtype = type;
+    if (!HasPreferredRecords(question, now)) continue;
+    const CacheEntry& entry = *Lookup(question);
+    if (!entry.has_alias_end() && (!may_be_deleted || now < entry.expires)) return true;
+  }
+  return false;
 }
 
 bool AnswerCache::MayServeStale(const CacheEntry& entry, MonotonicTime now,

@@ -111,6 +111,8 @@ class AnswerCache {
   bool IsKnownToFallback(const UpstreamQuestion& question) const;
   // Whether FindStale would find records, and only the preferred upstream has ever given any.
   bool HasPreferredRecords(const UpstreamQuestion& question, MonotonicTime now) const;
+  // The same for the addresses of the question's name, whatever its type.
+  bool HasPreferredAddresses(UpstreamQuestion question, MonotonicTime now) const;
   // When the answer that is there is to be renewed; infinite future where it is not worth while.
   MonotonicTime RenewalTime(const UpstreamQuestion& question) const;
 

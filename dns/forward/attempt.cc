@@ -55,8 +55,10 @@ MonotonicTime Attempt::GivesUpAt(const Step& step) const {
   const absl::Duration timeout = step.context.timeout;
   const Name& qname = question_->qname;
   const MonotonicTime for_domain =
-      std::max(upstream_->ignored().FailingSince(qname, step.now) + bridged,
-               std::max(started_, waiting_since_) + timeout);
+      state_ == State::kRefused
+          ? MonotonicTime::InfiniteFuture()
+          : std::max(upstream_->ignored().FailingSince(qname, step.now) + bridged,
+                     std::max(started_, waiting_since_) + timeout);
   if (!upstream_->down() || upstream_->IsRunning(step.now))
     return std::min(hopeless_at(), for_domain);
   const MonotonicTime for_upstream =

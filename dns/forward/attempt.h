@@ -57,6 +57,8 @@ class Attempt {
   void OnSameQuestion(const Name& qname, Step& step);
   // Records it in the metrics and the upstream's health, once, if it has timed out.
   void CountTimeout(Step& step);
+  // Its answer is not to be used.
+  void Discard() { state_ = State::kFailed; }
   // Closes all exchanges. An attempt without an answer has then failed.
   void Stop(Step& step);
 
@@ -74,6 +76,9 @@ class Attempt {
   MonotonicTime timer() const { return timer_; }
   // From then on it has taken longer than the upstream usually does.
   MonotonicTime late_at() const { return late_at_; }
+  bool IsDue(MonotonicTime now) const {
+    return state_ == State::kAsked && now < late_at_ && !upstream_->down();
+  }
   // Late, and its query to the upstream's usual port has no reply.
   bool IsStalled(MonotonicTime now) const;
   // When a forwarder that asks in order would give up on this upstream. A reply is still used.

@@ -28,12 +28,13 @@ struct DotConnection::Link {
 };
 
 DotConnection::DotConnection(uv_loop_t* loop, TlsClient& tls, Owner& owner, DotCounters& counters,
-                             Upstream upstream)
+                             Upstream upstream, absl::Duration idle_max)
     : loop_(loop),
       tls_(tls),
       owner_(owner),
       counters_(counters),
       upstream_(std::move(upstream)),
+      idle_max_(idle_max),
       timer_(loop) {}
 
 DotConnection::~DotConnection() { Drop(); }
@@ -199,7 +200,7 @@ void DotConnection::TakeMessages() {
 }
 
 void DotConnection::BecomeIdle() {
-  timer_.Once(kIdleMax, [this] { CloseIfIdle(); });
+  timer_.Once(idle_max_, [this] { CloseIfIdle(); });
 }
 
 void DotConnection::Break(const std::string& why) {

@@ -31,8 +31,6 @@ class DotConnection {
  public:
   // To the end of the handshake.
   static constexpr absl::Duration kConnectPatience = absl::Seconds(5);
-  // Without a query under way.
-  static constexpr absl::Duration kIdleMax = absl::Seconds(20);
   // Connections in a row that were made and broke without a single reply; then what is under way
   // fails.
   static constexpr int kUselessMax = 3;
@@ -59,7 +57,7 @@ class DotConnection {
 
   // All but the upstream is borrowed. What is left on the loop frees itself.
   DotConnection(uv_loop_t* loop, TlsClient& tls, Owner& owner, DotCounters& counters,
-                Upstream upstream);
+                Upstream upstream, absl::Duration idle_max);
   // Tells nobody.
   ~DotConnection();
   DotConnection(const DotConnection&) = delete;
@@ -116,6 +114,7 @@ class DotConnection {
   Owner& owner_;
   DotCounters& counters_;
   const Upstream upstream_;
+  const absl::Duration idle_max_;
   Link* link_ = nullptr;  // Owns itself once it is closing.
   std::unique_ptr<TlsSession> session_;
   std::string plain_;  // What has come and is not yet a whole message.

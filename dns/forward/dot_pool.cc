@@ -23,6 +23,9 @@ constexpr absl::Duration kOrderLifetime = absl::Minutes(5);
 // A query that is later than this is not copied, or an overloaded recursor would answer none in
 // time.
 constexpr absl::Duration kCopyWithin = absl::Milliseconds(1500);
+// Further connections close soon, since a recursor may have only 20 for all its clients.
+constexpr absl::Duration kFirstIdleMax = absl::Seconds(20);
+constexpr absl::Duration kFurtherIdleMax = absl::Seconds(1);
 // After a connection has failed.
 constexpr absl::Duration kGrowthPause = absl::Seconds(1);
 // A recursor cannot keep up if this many queries are queued, and the oldest is this late.
@@ -59,7 +62,8 @@ DotConnection& DotPool::ClosedConnection() {
   if (auto* const closed = Find([](const auto& each) { return !each->is_open(); })) return *closed;
   Owner& self = *this;
   return *connections_.emplace_back(
-      std::make_unique<DotConnection>(loop_, tls_, self, counters_, upstream_));
+      std::make_unique<DotConnection>(loop_, tls_, self, counters_, upstream_,
+                                      connections_.empty() ? kFirstIdleMax : kFurtherIdleMax));
 }
 
 DotConnection& DotPool::Choose(MonotonicTime now) {

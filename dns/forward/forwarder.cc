@@ -83,7 +83,7 @@ void Forwarder::Configure(const ResolverOptions& options) {
   ForgetFailures();
   // That reads the whole cache, while other threads may be waiting.
   if (recursors_ != options.upstreams || forward_zones_ != options.forward_zones)
-    DropOutdated(before);
+    DropOutdated(before, forward_zones_ != options.forward_zones);
   recursors_ = options.upstreams;
   forward_zones_ = options.forward_zones;
   // Without probes nobody would find out that a loop has ended.
@@ -93,18 +93,17 @@ void Forwarder::Configure(const ResolverOptions& options) {
   cache_.SetOctetsMax(options.cache_octets);
 }
 
-void Forwarder::DropOutdated(const UpstreamList& before) {
+void Forwarder::DropOutdated(const UpstreamList& before, bool zones_changed) {
   zone_failures_ = {};
   const auto is_outdated = [&](const Name& qname, RrType qtype) {
     return !before.AsksTheSame(upstreams_, qname, qtype);
   };
   cache_.FlushIf([&](const CacheEntry& entry) {
     const UpstreamQuestion question{*Name::FromWire(entry.qname()), entry.key().qtype()};
-    return is_outdated(question.qname, question.qtype) ||
-           entry.AnyAliasTarget([&](const Name& target) {
-             return upstreams_.HasOtherZone(target, question) &&
-                    !before.HasOtherZone(target, question);
-           });
+    if (is_outdated(question.qname, question.qtype)) return true;
+    return zones_changed && entry.AnyAliasTarget([&](const Name& target) {
+      return upstreams_.HasOtherZone(target, question) && !before.HasOtherZone(target, question);
+    });
   });
   for (Flight* const flight : ListFlights()) {
     if (!is_outdated(flight->question.qname, flight->question.qtype)) continue;
@@ -335,6 +334,7 @@ void Forwarder::Accept(Flight& flight, Attempt& winner, Step& step) {
   const UpstreamQuestion& question = flight.question;
   UpstreamAnswer& answer = winner.answer();
   LimitNegativeTtl(negative_ttl_max_, answer);
+  const bool denies = IsDenial(answer);
   CutAlias(question, answer,
            [&](const Name& target) { return upstreams_.HasOtherZone(target, question); });
   std::optional<MonotonicTime> fallback_until;
@@ -345,7 +345,7 @@ void Forwarder::Accept(Flight& flight, Attempt& winner, Step& step) {
       if (ahead.upstream()->last_reply() <= ahead.started()) ahead.upstream()->NoteMissedAnswer();
     }
     // A fallback upstream may not know internal names, so its denial counts as a failure.
-    if (IsDenial(answer) && cache_.HasPreferredRecords(question, step.now)) {
+    if (denies && cache_.HasPreferredRecords(question, step.now)) {
       return flight.race.KeepAheadOf(winner, step);
     }
     KeepNameIfKnown(question, answer, step.now);
@@ -369,14 +369,9 @@ void Forwarder::Accept(Flight& flight, Attempt& winner, Step& step) {
 
 void Forwarder::KeepNameIfKnown(const UpstreamQuestion& question, UpstreamAnswer& answer,
                                 MonotonicTime now) const {
-  if (answer.rcode != Rcode::kNxDomain) return;
-  UpstreamQuestion addresses = question;
-  for (const RrType type : {RrType::kA, RrType::kAaaa}) {
-    addresses.qtype = type;
-    if (!cache_.HasPreferredRecords(addresses, now)) continue;
-    answer.rcode = Rcode::kNoError;
-    answer.authentic_data = false;
-  }
+  if (answer.rcode != Rcode::kNxDomain || !cache_.HasPreferredAddresses(question, now)) return;
+  answer.rcode = Rcode::kNoError;
+  answer.authentic_data = false;
 }
 
 void Forwarder::HandleFailure(Flight& flight, Step& step) {
@@ -431,9 +426,7 @@ void Forwarder::AnswerStale(Flight& flight, Step& step) {
   const UpstreamAnswer* const held = flight.race.HeldAnswer();
   if (held != nullptr && cache_.IsChangedBy(question, *held, step.now)) return;
   UpstreamAnswer answer;
-  const MonotonicTime fails_since = held != nullptr
-                                        ? MonotonicTime::InfinitePast()
-                                        : flight.race.PreferredFailsSince(question.qname, step.now);
+  const MonotonicTime fails_since = flight.race.PreferredFailsSince(question.qname, step.now);
   if (!cache_.FindStale(question, step.now, answer, fails_since)) return;
   if (held == nullptr) {
     context_.counters.unanswered.Add();
@@ -529,6 +522,7 @@ void Forwarder::OnNews(const UpstreamHandle& upstream, UpstreamNews news, Flight
     if (flight != nullptr) Advance(*flight, step);
     return;
   }
+  if (news.recovered) zone_failures_.NoteRecovery(upstream, upstreams_);
   if (news.went_down) liveness_.Watch(upstream, step);
   // The handle may belong to a flight that ends here.
   const std::shared_ptr<const UpstreamHealth> kept = upstream;

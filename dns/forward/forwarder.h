@@ -165,7 +165,7 @@ class Forwarder {
   };
 
   // Drops what other upstreams than the present ones have answered.
-  void DropOutdated(const UpstreamList& before);
+  void DropOutdated(const UpstreamList& before, bool zones_changed);
   void Renew(const UpstreamQuestion& question, Step& step);
   UpstreamPlan Plan(const UpstreamQuestion& question, Step& step);
   // Advance must follow.

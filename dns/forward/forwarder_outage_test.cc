@@ -52,19 +52,21 @@ TEST(ForwarderOutage, AStoppedRecursorIsWaitedForAsLongAsAClientTries) {
   EXPECT_EQ(Timed(simulation, "c.example."), "SERVFAIL 4.5s") << "the next restart is bridged";
 }
 
-TEST(ForwarderOutage, ASilentRecursorThatIsLongGoneGetsOneTimeoutForADomain) {
+TEST(ForwarderOutage, ASilentRecursorThatIsLongGoneGetsOneTimeoutForAName) {
   Simulation simulation({{Does::kNothing}});
   EXPECT_EQ(Timed(simulation, "a.example."), "SERVFAIL 4.5s");
   simulation.Wait(absl::Minutes(1));
   EXPECT_EQ(Timed(simulation, "web.corp.example."), "SERVFAIL 2s");
-  EXPECT_EQ(Timed(simulation, "db.corp.example."), "SERVFAIL 400ms");
+  EXPECT_EQ(Timed(simulation, "web.corp.example."), "SERVFAIL 400ms");
 }
 
 TEST(ForwarderOutage, ADeadDomainGetsTheTimeoutAndASlowOneTheDeadline) {
   Simulation simulation({{.silent_about = "dead"}});
   EXPECT_EQ(Timed(simulation, "a.dead.example."), "SERVFAIL 4.5s");
   simulation.Wait(absl::Minutes(1));
-  EXPECT_EQ(Timed(simulation, "b.dead.example."), "SERVFAIL 2s");
+  EXPECT_EQ(Timed(simulation, "a.dead.example."), "SERVFAIL 2s");
+  EXPECT_EQ(Timed(simulation, "b.dead.example."), "SERVFAIL 4.5s") << "one name is not a domain";
+  EXPECT_EQ(Timed(simulation, "c.dead.example."), "SERVFAIL 2s");
   simulation.upstream(0).delay = absl::Seconds(3);
   for (int i = 0; i < 10; ++i)
     EXPECT_EQ(Timed(simulation, absl::StrFormat("n%d.slow.example.", i)), "1 3s");
@@ -88,7 +90,11 @@ TEST(ForwarderOutage, ARecursorWithoutUplinkIsWaitedForAndADeadOneIsNot) {
                            Serving({"org."}, Does::kNxDomain)});
     EXPECT_EQ(Timed(simulation, "a.example.com."), "NXDOMAIN 2s");
     simulation.Wait(absl::Minutes(1));
-    EXPECT_EQ(Timed(simulation, "b.example.com."), "NXDOMAIN 100ms");
+    EXPECT_EQ(Timed(simulation, "a.example.com."), "NXDOMAIN 100ms");
+    for (const char* const name : {"b.example.com.", "c.example.com."})
+      EXPECT_EQ(Timed(simulation, name), is_running ? "NXDOMAIN 2s" : "NXDOMAIN 400ms");
+    simulation.Wait(absl::Seconds(5));
+    EXPECT_EQ(Timed(simulation, "d.example.com."), "NXDOMAIN 100ms");
     EXPECT_EQ(Timed(simulation, "example.org."), is_running ? "2 400ms" : "2 100ms");
     simulation.upstream(0).delay = absl::Milliseconds(1500);
     EXPECT_EQ(Timed(simulation, "db.corp.example.com."), is_running ? "1 1.5s" : "NXDOMAIN 400ms");
@@ -170,6 +176,27 @@ TEST(ForwarderOutage, ANameThatKeepsItsAddressIsNotDeniedForAnotherType) {
             Rcode::kNxDomain);
 }
 
+TEST(ForwarderOutage, ADeletedNameStaysDeniedDespiteItsOldAddress) {
+  Simulation simulation({{}, {Does::kNxDomain}});
+  Timed(simulation, "db.corp.example.");
+  for (const Does first : {Does::kNxDomain, Does::kRefuseConnection, Does::kRefuseConnection}) {
+    simulation.Wait(absl::Seconds(100));
+    simulation.upstream(0).udp = first;
+    EXPECT_EQ(simulation.AskAndRun(Ask("db.corp.example.", RrType::kAaaa)).answer->rcode,
+              Rcode::kNxDomain);
+  }
+}
+
+TEST(ForwarderOutage, AZoneIsReportedUntilItsServerIsBack) {
+  Simulation simulation({{}, {Does::kRefuseConnection}}, WithLoopDetection("lan."));
+  for (const char* const name : {"a.lan.", "b.lan."}) Timed(simulation, name);
+  EXPECT_EQ(simulation.forwarder().ListZones(simulation.now()).at(0).problem,
+            "none of its servers is responding");
+  simulation.upstream(1).udp = Does::kAnswer;
+  simulation.Wait(absl::Seconds(1));
+  EXPECT_EQ(simulation.forwarder().ListZones(simulation.now()).at(0).problem, "");
+}
+
 TEST(ForwarderOutage, AZonesServerMayForwardOtherNamesToUs) {
   Simulation simulation({{}, Serving({"cluster.local."}, Does::kForwardToUs)},
                         WithLoopDetection("cluster.local."));
@@ -198,13 +225,34 @@ TEST(ForwarderOutage, ALoopWithinAZoneEndsAndSparesTheNamesThatItsServerKnows) {
 }
 
 TEST(ForwarderOutage, ARecursorThatLoopsAnswersItsOwnNames) {
-  Simulation simulation({Serving({"lan."}, Does::kForwardToUs), {}}, WithLoopDetection());
+  Simulation simulation({Serving({"lan.", "cached.example."}, Does::kForwardToUs),
+                         Serving({"example."}, Does::kNxDomain)},
+                        WithLoopDetection());
   Timed(simulation, "a.example.");
   ASSERT_TRUE(simulation.forwarder().upstreams()[0]->looping());
-  EXPECT_EQ(Timed(simulation, "db.lan."), "1 10ms");
+  EXPECT_EQ(Timed(simulation, "db.lan."), "1 20ms");
+  EXPECT_EQ(Timed(simulation, "cached.example."), "2 10ms") << "the first may have it from us";
   EXPECT_EQ(Timed(simulation, "b.example."), "2 100ms");
   simulation.Wait(absl::Seconds(10));
   EXPECT_EQ(Timed(simulation, "b.example."), "2 10ms") << "it is known to loop";
+}
+
+TEST(ForwarderOutage, ARestartIsBridgedBesideARecursorThatLoops) {
+  Simulation simulation({{Does::kForwardToUs}, {}}, WithLoopDetection());
+  Timed(simulation, "a.example.");
+  simulation.upstream(1).udp = Does::kRefuseConnection;
+  simulation.After(absl::Seconds(2), [&] { simulation.upstream(1).udp = Does::kAnswer; });
+  EXPECT_EQ(simulation.AskAndRun(kWwwHost).answer->rcode, Rcode::kNoError);
+}
+
+TEST(ForwarderOutage, ADenialFromAnEarlierOutageDoesNotBeatASlowRecursor) {
+  Simulation simulation({{Does::kRefuseConnection}, {Does::kNxDomain}});
+  Timed(simulation, "db.corp.example.");
+  simulation.upstream(0).udp = Does::kAnswer;
+  simulation.Wait(absl::Seconds(100));
+  Timed(simulation, "web.corp.example.");
+  simulation.upstream(0).delay = absl::Milliseconds(1900);
+  EXPECT_EQ(Timed(simulation, "db.corp.example."), "1 1.9s");
 }
 
 TEST(ForwarderOutage, AQueryThatReturnsInItsOwnSpellingEndsAtOnce) {

@@ -19,16 +19,19 @@ size_t HashOfDomain(Name name) {
 }  // namespace
 
 void IgnoredDomains::NoteTimeout(const Name& qname, MonotonicTime sent) {
-  const Domain added{HashOfDomain(qname), sent, sent};
-  const auto known = std::ranges::find(domains_, added.hash, &Domain::hash);
-  if (known != domains_.end()) {
-    if (sent > known->last + kGapMax) known->first = sent;
-    known->last = std::max(known->last, sent);
-  } else if (domains_.size() < kDomainsMax) {
-    domains_.push_back(added);
-  } else {
-    *std::ranges::min_element(domains_, {}, &Domain::last) = added;
+  const size_t hash = HashOfDomain(qname), name_hash = absl::HashOf(qname);
+  auto domain = std::ranges::find(domains_, hash, &Domain::hash);
+  if (domain == domains_.end()) {
+    domain = domains_.size() < kDomainsMax ? domains_.emplace(domain)
+                                           : std::ranges::min_element(domains_, {}, &Domain::last);
+    *domain = {hash, sent};
   }
+  auto& names = domain->names;
+  if (sent > domain->last + kGapMax) names.clear();
+  domain->last = std::max(domain->last, sent);
+  if (names.size() < kNamesOfDomain &&
+      std::ranges::count(names, name_hash, &IgnoredName::hash) == 0)
+    names.push_back({name_hash, sent});
 }
 
 void IgnoredDomains::Remove(const Name& qname, MonotonicTime now) {
@@ -37,15 +40,13 @@ void IgnoredDomains::Remove(const Name& qname, MonotonicTime now) {
   });
 }
 
-MonotonicTime IgnoredDomains::FailingSince(const Name& qname, MonotonicTime now) const {
-  const auto known = std::ranges::find(domains_, HashOfDomain(qname), &Domain::hash);
-  const bool fails = known != domains_.end() && now <= known->last + kGapMax;
-  return fails ? known->first : MonotonicTime::InfiniteFuture();
-}
-
-bool IgnoredDomains::Contains(const Name& qname, MonotonicTime since) const {
-  const auto known = std::ranges::find(domains_, HashOfDomain(qname), &Domain::hash);
-  return known != domains_.end() && known->last >= since;
+MonotonicTime IgnoredDomains::Find(const Name& qname, MonotonicTime oldest) const {
+  const auto domain = std::ranges::find(domains_, HashOfDomain(qname), &Domain::hash);
+  if (domain == domains_.end() || domain->last < oldest) return MonotonicTime::InfiniteFuture();
+  if (domain->names.size() == kNamesOfDomain) return domain->names.front().since;
+  const auto* const name =
+      std::ranges::find(domain->names, absl::HashOf(qname), &IgnoredName::hash);
+  return name == domain->names.end() ? MonotonicTime::InfiniteFuture() : name->since;
 }
 
 size_t IgnoredDomains::Count(MonotonicTime since) const {

@@ -5,6 +5,7 @@
 #include <cstddef>
 #include <vector>
 
+#include "absl/container/inlined_vector.h"
 #include "base/times.h"
 #include "dns/wire/name.h"
 
@@ -17,6 +18,9 @@ class IgnoredDomains {
   // Timeouts that are further apart belong to different failures.
   static constexpr absl::Duration kGapMax = absl::Minutes(2);
 
+  // This many names stand for their domain. Fewer may be dead names in a working domain.
+  static constexpr size_t kNamesOfDomain = 3;
+
   // `sent` is when the query began.
   void NoteTimeout(const Name& qname, MonotonicTime sent);
   void NoteAnswer(const Name& qname, MonotonicTime now) {
@@ -24,18 +28,30 @@ class IgnoredDomains {
   }
   void Clear() { domains_.clear(); }
 
-  // When the present failure of the name's domain began; the infinite future if there is none.
-  MonotonicTime FailingSince(const Name& qname, MonotonicTime now) const;
-  // Whether a query in the name's domain that began at `since` or later has timed out.
-  bool Contains(const Name& qname, MonotonicTime since) const;
-  // The number of such domains.
+  // When the present failure of the name or its domain began; the infinite future if there is none.
+  MonotonicTime FailingSince(const Name& qname, MonotonicTime now) const {
+    return Find(qname, now - kGapMax);
+  }
+  // Whether the name or its domain fails, with a timeout of a query that began at `since` or later.
+  bool Contains(const Name& qname, MonotonicTime since) const {
+    return Find(qname, since) != MonotonicTime::InfiniteFuture();
+  }
+  // The number of domains with such a timeout.
   size_t Count(MonotonicTime since) const;
 
  private:
+  struct IgnoredName {
+    size_t hash = 0;
+    MonotonicTime since;
+  };
   struct Domain {
     size_t hash = 0;
-    MonotonicTime first, last;
+    MonotonicTime last;
+    absl::InlinedVector<IgnoredName, kNamesOfDomain> names = {};  // The first ones.
   };
+
+  // As FailingSince, if the domain's last timeout is no older than `oldest`.
+  MonotonicTime Find(const Name& qname, MonotonicTime oldest) const;
 
   // Also removes the failures that are over.
   void Remove(const Name& qname, MonotonicTime now);

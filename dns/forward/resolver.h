@@ -48,6 +48,8 @@ struct UpstreamAnswer {
   bool cached = false;
   bool stale = false;      // From the cache past its TTL, as no upstream answered (RFC 8767).
   bool truncated = false;  // Not all of it could be had.
+  bool ends_in_other_zone =
+      false;  // Set by CutAlias: it denies nothing, although it ends with a CNAME.
   std::optional<ExtendedError> extended_error;        // For the client's eyes.
   std::string error_text;                             // Of that error, where a recursor gave it.
   std::vector<Record> answer, authority, additional;  // Without OPT. TTLs as of now.

@@ -61,6 +61,8 @@ class UpstreamHealth {
   static constexpr absl::Duration kRunningLifetime = absl::Seconds(8);
   // After ignoring this many domains, it is expected to ignore others too.
   static constexpr size_t kManyDomains = 8;
+  // Its slowest answer counts until it has given this many quicker ones.
+  static constexpr int kAnswersToForget = 128;
 
   explicit UpstreamHealth(Upstream upstream) : upstream_(std::move(upstream)) {}
 
@@ -79,7 +81,10 @@ class UpstreamHealth {
   bool IsRunning(MonotonicTime now) const { return now < running_until_; }
   // It has given a usable answer to a client's query that began at `sent`.
   void NoteAnswer(const Name& qname, MonotonicTime sent, MonotonicTime now) {
-    slowest_answer_ = std::max(slowest_answer_, now - sent);
+    if (now - sent >= slowest_answer_ || ++answers_since_slowest_ == kAnswersToForget) {
+      slowest_answer_ = now - sent;
+      answers_since_slowest_ = 0;
+    }
     last_answer_ = now;
     ignored_.NoteAnswer(qname, now);
   }
@@ -202,6 +207,7 @@ class UpstreamHealth {
   MonotonicTime running_until_ = MonotonicTime::InfinitePast();
   IgnoredDomains ignored_;
   absl::Duration slowest_answer_;
+  int answers_since_slowest_ = 0;
   int64_t round_trip_ns_ = 0;
   absl::Duration usual_ = kUsualUnknown;
 

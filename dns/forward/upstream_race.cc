@@ -53,12 +53,29 @@ void UpstreamRace::Ask(Step& step) {
   for (Attempt& attempt : attempts_) {
     if (attempt.state() == AttemptState::kAnswered) return;
     if (attempt.state() == AttemptState::kNotAsked) attempt.Start(step);
-    const bool is_due = attempt.state() == AttemptState::kAsked && step.now < attempt.late_at();
-    if (is_due && !attempt.upstream()->down() && !attempt.loops()) return;
+    if (attempt.IsDue(step.now) && !attempt.loops()) return;
   }
 }
 
+bool UpstreamRace::DiscardEchoes(MonotonicTime now) {
+  for (Attempt& attempt : attempts_) {
+    if (!attempt.loops() || attempt.state() != AttemptState::kAnswered ||
+        attempt.answer().authoritative)
+      continue;
+    for (const Attempt& other : attempts_) {
+      if (other.loops()) continue;
+      if (other.state() == AttemptState::kAnswered) {
+        if (!CaseSensitivity::Differs(other.answer(), attempt.answer())) attempt.Discard();
+        break;
+      }
+      if (other.IsDue(now)) return false;
+    }
+  }
+  return true;
+}
+
 Attempt* UpstreamRace::Winner(bool urgent, const Step& step) {
+  if (!DiscardEchoes(step.now) && !urgent) return nullptr;
   const auto answered = std::ranges::find(attempts_, AttemptState::kAnswered, &Attempt::state);
   if (answered == attempts_.end()) return nullptr;
   const auto holds_back = [&](const Attempt& ahead) {
@@ -87,10 +104,10 @@ MonotonicTime UpstreamRace::FailsAt(const Step& step) const {
 }
 
 bool UpstreamRace::IsHopeless(MonotonicTime now) const {
-  bool failed = attempts_.empty();
+  bool failed = std::ranges::all_of(attempts_, &Attempt::loops);
   for (const Attempt& attempt : attempts_) {
     if (now >= attempt.hopeless_at()) {
-      failed = true;
+      failed = failed || !attempt.loops();
     } else if (!attempt.upstream()->down()) {
       return false;
     }
@@ -139,7 +156,8 @@ MonotonicTime UpstreamRace::PreferredFailsSince(const Name& qname, MonotonicTime
 
 bool UpstreamRace::IsAnyUp() const {
   return std::ranges::any_of(attempts_, [](const Attempt& attempt) {
-    return attempt.state() != AttemptState::kRefused && !attempt.upstream()->down();
+    return attempt.state() != AttemptState::kRefused && !attempt.upstream()->down() &&
+           !attempt.loops();
   });
 }
 

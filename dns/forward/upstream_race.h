@@ -70,6 +70,10 @@ class UpstreamRace {
 
  private:
   void KeepFirst(size_t count, Step& step);
+  // An upstream that loops may answer from its cache what it got from us, which would then never
+  // change. So its answer must be authoritative, or say more than another upstream's. False while
+  // that one is due.
+  bool DiscardEchoes(MonotonicTime now);
 
   std::vector<Attempt> attempts_;  // In the order of preference.
   bool ordered_ = true;

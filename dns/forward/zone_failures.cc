@@ -10,8 +10,15 @@ void ZoneFailures::NoteFailure(const UpstreamQuestion& question, const UpstreamL
                                MonotonicTime now) {
   if (!upstreams.HasZone(question.qname) || upstreams.ServersOf(question.qname).empty()) return;
   Failures& failures = by_zone_[upstreams.ZoneOf(question.qname, question.qtype)];
-  ++failures.count;
+  if (failures.count++ == 0) failures.first = question.qname;
+  if (question.qname != failures.first) failures.has_other_name = true;
   failures.last = now;
+}
+
+void ZoneFailures::NoteRecovery(const UpstreamHandle& upstream, const UpstreamList& upstreams) {
+  absl::erase_if(by_zone_, [&](const auto& each) {
+    return std::ranges::count(upstreams.ServersOf(each.first), upstream) > 0;
+  });
 }
 
 std::string ZoneFailures::ProblemOf(const ForwardZone& zone, const UpstreamList& upstreams,
@@ -25,7 +32,7 @@ std::string ZoneFailures::ProblemOf(const ForwardZone& zone, const UpstreamList&
   const auto found = by_zone_.find(zone.domain);
   if (found == by_zone_.end()) return "";
   const Failures& failures = found->second;
-  if (failures.count < kFailuresToReport || now >= failures.last + kReportFor) return "";
+  if (!failures.has_other_name || now >= failures.last + kReportFor) return "";
   const bool loops = std::ranges::all_of(servers, [&](const UpstreamHandle& each) {
     return each->LoopsFor(zone.domain, zone.domain, now);
   });

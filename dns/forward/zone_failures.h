@@ -14,8 +14,7 @@ namespace pharos::dns {
 
 class ZoneFailures {
  public:
-  // Failed queries in a row before a zone is reported, and for how long after the last one.
-  static constexpr uint64_t kFailuresToReport = 2;
+  // After its last failed query.
   static constexpr absl::Duration kReportFor = absl::Minutes(5);
 
   void NoteFailure(const UpstreamQuestion& question, const UpstreamList& upstreams,
@@ -23,12 +22,15 @@ class ZoneFailures {
   void NoteAnswer(const UpstreamQuestion& question, const UpstreamList& upstreams) {
     if (!by_zone_.empty()) by_zone_.erase(upstreams.ZoneOf(question.qname, question.qtype));
   }
+  void NoteRecovery(const UpstreamHandle& upstream, const UpstreamList& upstreams);
   std::vector<ZoneStatus> Describe(std::span<const ForwardZone> zones,
                                    const UpstreamList& upstreams, MonotonicTime now) const;
 
  private:
   struct Failures {
     uint64_t count = 0;
+    Name first;
+    bool has_other_name = false;  // One name may fail in a working zone.
     MonotonicTime last;
   };
 

@@ -118,14 +118,21 @@ class LookupJudge {
     return is_dead && site_.has_second;
   }
 
-  // A dead server fails as a whole, and any other for each domain.
+  // A dead server fails as a whole, and any other for a name, or for a domain with three such
+  // names.
   using Failure = std::pair<const Fault*, std::string>;
   static Failure FailureOf(const Fault& fault, const Name& qname) {
     return {&fault, fault.is_dead() ? "" : qname.Parent().Lower().ToText()};
   }
   absl::Duration FailingSince(const Fault& fault, const Name& qname) const {
     const auto found = failing_since_.find(FailureOf(fault, qname));
-    return found == failing_since_.end() ? now() : found->second;
+    if (found == failing_since_.end()) return now();
+    absl::Duration since = now();
+    for (const auto& [name, first] : found->second) {
+      if (fault.is_dead() || found->second.size() >= 3 || name == qname)
+        since = std::min(since, first);
+    }
+    return since;
   }
 
   // Where the reference gives up, the agent may wait for a server that has only just begun to fail.
@@ -178,7 +185,7 @@ class LookupJudge {
     if (question.qtype == RrType::kA || question.qtype == RrType::kAaaa) {
       JudgeUpstreamQuery(server, question, reply);
       if (reply.fault != nullptr)
-        failing_since_.emplace(FailureOf(*reply.fault, question.qname), now());
+        failing_since_[FailureOf(*reply.fault, question.qname)].emplace(question.qname, now());
     }
     if (reply.kind != Site::Reply::kSilence) {
       const bool is_stopped = reply.fault != nullptr && reply.fault->kind == Fault::kStopped;
@@ -258,7 +265,8 @@ class LookupJudge {
   int running_ = 0;
   std::set<std::pair<const SimulatedProgram*, std::string>> cached_;
   std::map<std::string, std::pair<absl::Duration, absl::Duration>> held_;  // By question.
-  std::map<Failure, absl::Duration> failing_since_;                        // Probes do not count.
+  std::map<Failure, absl::flat_hash_map<Name, absl::Duration>>
+      failing_since_;                            // Probes do not count.
   std::map<const Fault*, absl::Duration> lost_;  // When each packet was lost.
   std::set<std::string> broken_;
 };

@@ -131,6 +131,7 @@ struct Site {
                         is("www", "partner.example.") || is("web", "service.consul.") ||
                         (is_own && (is("db", "corp.example.") || is("host", "lan.")));
     UpstreamAnswer answer = MakeDenial(Name(), exists, ttl_s);
+    answer.authoritative = is_own;
     if (is_alias) {
       owner = *Name::FromText(is_own ? "files.cloud.example." : "host.lan.");
       answer.answer.push_back({question.qname,

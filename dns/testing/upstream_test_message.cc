@@ -45,7 +45,8 @@ std::vector<uint8_t> EncodeReply(Octets query, const UpstreamAnswer& answer) {
   const auto append = [&](Octets part) { message.insert(message.end(), part.begin(), part.end()); };
   const size_t past_question = kHeaderOctets + QuestionIn(query).qname.size() + 4;
   append(query.first(past_question));
-  StoreU16(&message[2], kFlagQr | kFlagRd | kFlagRa | static_cast<uint16_t>(answer.rcode));
+  StoreU16(&message[2], kFlagQr | kFlagRd | kFlagRa | (answer.authoritative ? kFlagAa : 0) |
+                            static_cast<uint16_t>(answer.rcode));
   StoreU16(&message[6], static_cast<uint16_t>(answer.answer.size()));
   StoreU16(&message[8], static_cast<uint16_t>(answer.authority.size()));
   for (const std::vector<Record>* section : {&answer.answer, &answer.authority}) {

@@ -100,6 +100,28 @@ class ForwardZones(RecursionTest):
             self.assertEqual(agent.dig("out.corp.example").rdata(), ["192.0.2.1", WWW + "."])
             self.assertEqual(agent.dig("own.corp.example").rdata(), ["10.0.0.7", WWW + "."])
 
+    def test_a_zones_denial_of_an_alias_stands_if_the_recursors_fail(self):
+        recursor, corp = self.start_upstream(), self.start_upstream()
+        corp.add("out.corp.example", "A", cname("out.corp.example", WWW), rcode=wire.NXDOMAIN)
+        agent = self.start_agent(recursor, zones={"corp.example": [corp.address]})
+        recursor.stop()
+        self.assertEqual(agent.dig("out.corp.example").status, "NXDOMAIN")
+
+    def test_an_alias_without_addresses_or_an_soa_record_is_not_cached(self):
+        corp = self.start_upstream()
+        agent = self.start_agent(zones={"corp.example": [corp.address]})
+        for addresses in [], ["10.0.0.7"]:
+            corp.add(CORP, "A", cname(CORP, WWW), *(a(WWW, each) for each in addresses))
+            self.assertEqual(agent.dig(CORP).rdata(), [*addresses, WWW + "."])
+
+    def test_an_alias_leads_to_our_own_domain_below_a_zone(self):
+        recursor, corp = self.start_upstream(), self.start_upstream()
+        recursor.add(ALIAS, "A", cname(ALIAS, "agent-1.node.consul.corp.example"), rcode=wire.NXDOMAIN)
+        config = self.config(recursor, zones={"corp.example": [corp.address]})
+        agent = self.enterContext(Agent({**config, "alt_domain": "consul.corp.example"}))
+        for _ in range(2):
+            self.assertIn("127.0.0.1", agent.dig(ALIAS).rdata())
+
     def test_status_and_doctor_name_a_failing_zone_until_it_answers(self):
         recursor, corp = self.start_upstream(), self.start_upstream()
         agent = self.start_agent(recursor, zones={"corp.example": [corp.address], "empty.example": []})
@@ -108,7 +130,10 @@ class ForwardZones(RecursionTest):
             return [re.findall(r"Forward zone (\S+) is failing", agent.cli(command)[1]) for command in ("status", "doctor")]
 
         corp.rcode = wire.SERVFAIL
-        for name in "a.corp.example", "b.corp.example", "a.empty.example", "b.empty.example":
+        for kind in "A", "AAAA":
+            agent.dig("a.corp.example", kind)
+        self.assertEqual(reported(), [[], []])
+        for name in "b.corp.example", "a.empty.example", "b.empty.example":
             agent.dig(name)
         self.assertEqual(reported(), [["corp.example"]] * 2)
         self.assertEqual(agent.cli("status")[0], 0)
