@@ -114,7 +114,7 @@ bool AnswerCache::IsChangedBy(const UpstreamQuestion& question, const UpstreamAn
                               MonotonicTime now) const {
   const CacheEntry* const entry = Lookup(question);
   if (entry == nullptr) return true;
-  if (fallback.rcode == Rcode::kNxDomain || fallback.answer.empty())
+  if ((fallback.rcode == Rcode::kNxDomain && !entry->has_alias_end()) || fallback.answer.empty())
     return !entry->IsDenial() && !HasPreferredRecords(question, now);
   UpstreamAnswer cached;
   entry->Decode(question, absl::ZeroDuration(), 0, 0, cached);

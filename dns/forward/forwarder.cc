@@ -334,7 +334,7 @@ void Forwarder::Accept(Flight& flight, Attempt& winner, Step& step) {
   const UpstreamQuestion& question = flight.question;
   UpstreamAnswer& answer = winner.answer();
   LimitNegativeTtl(negative_ttl_max_, answer);
-  const bool denies = IsDenial(answer);
+  const bool was_denial = IsDenial(answer);
   CutAlias(question, answer,
            [&](const Name& target) { return upstreams_.HasOtherZone(target, question); });
   std::optional<MonotonicTime> fallback_until;
@@ -345,6 +345,9 @@ void Forwarder::Accept(Flight& flight, Attempt& winner, Step& step) {
       if (ahead.upstream()->last_reply() <= ahead.started()) ahead.upstream()->NoteMissedAnswer();
     }
     // A fallback upstream may not know internal names, so its denial counts as a failure.
+    // An alias whose target it denies may replace another alias, but no addresses.
+    const bool denies =
+        IsDenial(answer) || (was_denial && cache_.HasPreferredAddresses(question, step.now));
     if (denies && cache_.HasPreferredRecords(question, step.now)) {
       return flight.race.KeepAheadOf(winner, step);
     }

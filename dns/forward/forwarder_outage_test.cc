@@ -45,9 +45,9 @@ TEST(ForwarderOutage, AStoppedRecursorIsWaitedForAsLongAsAClientTries) {
   simulation.Wait(absl::Seconds(1));
   for (int i = 0; i < 2; ++i) EXPECT_EQ(Timed(simulation, "b.example."), "SERVFAIL 10ms");
   simulation.upstream(0).udp = Does::kNothing;
-  EXPECT_EQ(Timed(simulation, "b.example."), "SERVFAIL 100ms") << "its host limits ICMP errors";
-  simulation.upstream(0).udp = Does::kAnswer;
-  EXPECT_EQ(Timed(simulation, "b.example."), "1 10ms");
+  EXPECT_EQ(Timed(simulation, "b.example."), "SERVFAIL 400ms") << "its host limits ICMP errors";
+  simulation.upstream(0) = {.delay = absl::Milliseconds(300)};
+  EXPECT_EQ(Timed(simulation, "b.example."), "1 300ms");
   simulation.upstream(0).udp = Does::kRefuseConnection;
   EXPECT_EQ(Timed(simulation, "c.example."), "SERVFAIL 4.5s") << "the next restart is bridged";
 }

@@ -87,8 +87,9 @@ absl::Duration UpstreamHealth::PatienceBeforeFallback(const Name& qname, bool de
 
 absl::Duration UpstreamHealth::PatienceWhenGone(const Name& qname, absl::Duration timeout,
                                                 MonotonicTime now) const {
-  if (IsStopped(now)) return ShortPatience(timeout);
-  return ignored_.Contains(qname, now - kFailureLifetime) ? LongPatience(timeout) : timeout;
+  // A query that is not refused may have found it just started, with an empty cache.
+  const bool has_just_failed = IsStopped(now) || ignored_.Contains(qname, now - kFailureLifetime);
+  return has_just_failed ? LongPatience(timeout) : timeout;
 }
 
 absl::Duration UpstreamHealth::PatienceInLoop(absl::Duration timeout, MonotonicTime now) const {

@@ -80,6 +80,15 @@ class ForwardZones(RecursionTest):
             for name in ALIAS, "denied.example", "db.service.consul":
                 self.assertEqual(agent.dig(name).rdata()[:1], ["10.0.0.7"], name)
 
+    def test_an_alias_into_a_zone_moves_while_the_first_recursor_fails(self):
+        first, second, corp = self.start_upstream(), self.start_upstream(), self.start_upstream("10.0.0.7")
+        first.add(ALIAS, "A", wire.record(ALIAS, "CNAME", 1, wire.name("old.corp.example")), rcode=wire.NXDOMAIN)
+        second.add(ALIAS, "A", cname(ALIAS, CORP), rcode=wire.NXDOMAIN)
+        agent = self.start_agent(first, second, zones={"corp.example": [corp.address]})
+        self.assertEqual(agent.dig(ALIAS).rdata(), ["old.corp.example."])
+        first.rcode = wire.SERVFAIL
+        until(lambda: "10.0.0.7" in agent.dig(ALIAS).rdata(), "the new target")
+
     def test_a_flush_and_a_new_zone_evict_the_aliases_of_their_names(self):
         recursor, corp = self.start_upstream(), self.start_upstream("10.0.0.7")
         agent = self.start_agent(recursor)
