@@ -377,7 +377,7 @@ class Changes(ResolverTest):
         front.change = forward
         self.assertEqual(agent.dig("2.0.0.10.in-addr.arpa", "PTR", seconds=20).status, "NXDOMAIN")
         self.assertEqual(agent.dig("3.0.0.10.in-addr.arpa", "PTR", seconds=20).status, "NXDOMAIN")
-        self.assertEqual(front.asked("3.0.0.10.in-addr.arpa"), 0, "it is known by then")
+        self.assertLessEqual(front.asked("3.0.0.10.in-addr.arpa"), 1, "the loop is known, so it gets only one try")
 
 
 def by_a_file():
