@@ -239,7 +239,10 @@ absl::Status Pools::StartPools(const Config& config, const std::string& node_id,
     const auto on_member = [this, member = events.wan_member](const gossip::MemberEvent& event) {
       member(event);
       if (MayHaveRestarted(event)) joined_wan_.insert(event.member.name);
-      if (publish_timer_ != nullptr) loop_->Post([this] { TellWanComplete(); });
+      if (publish_timer_ == nullptr) return;
+      loop_->Post([this] {
+        if (publish_timer_ != nullptr) TellWanComplete();
+      });
     };
     PoolOptions options = complete(MakeWanOptions(config, node_id), events.wants_wan_join);
     options.serf.tags[cluster::kConfirmedTag] = absl::StrCat(events.confirmed_unix_ms());
@@ -259,10 +262,10 @@ absl::Status Pools::StartPools(const Config& config, const std::string& node_id,
                                // Not at once: this is a call of the pool itself.
                                if (server && publish_timer_ != nullptr) {
                                  loop_->Post([this] {
+                                   if (publish_timer_ == nullptr) return;  // Stop has begun.
                                    TellServers();
                                    Flood();
-                                   if (!is_server_ && publish_timer_ != nullptr &&
-                                       !lan_->was_address_confirmed())
+                                   if (!is_server_ && !lan_->was_address_confirmed())
                                      TestAddress(/*at_servers=*/true, /*also_tcp=*/false);
                                  });
                                }
