@@ -1,7 +1,7 @@
 """Usage: python3 -m bench.footprint [-seconds N] [-build FOLDER]
 Measures what a client agent with default settings costs its node, beside Consul's. Both clusters run at once, each with three
 servers and five client agents that have a service with a check. They are idle for N (60) seconds, and then take five changes a
-second on another node for as long. A replica is saved every 10 minutes, so use a multiple of 600 for the disk. Needs root.
+second on another node for as long. Needs root.
 """
 import argparse
 import contextlib
@@ -40,6 +40,17 @@ def status_field(process: pathlib.Path, name: str) -> int:
     return 0
 
 
+def start_agent(cluster: Cluster, binary: pathlib.Path, network: str, number: int, **config: object) -> Agent:
+    """With a configuration that Consul accepts too."""
+    address = f"{network}.{number}"
+    agent: Agent = cluster.add_plain(f"node-{number}", {
+        "node_name": f"node-{number}", "bind_addr": address, "client_addr": address, "ports": {"dns": 8600, "http": 8500},
+        "disable_update_check": True, **config}, binary=binary)
+    agent.address = address
+    agent.start()
+    return agent
+
+
 class Fleet:
     """Its first client agent is measured."""
 
@@ -54,13 +65,8 @@ class Fleet:
         until(lambda: len(self.server.get("health/service/web?passing") or []) == CLIENTS, "all services pass", 120, pause=0.5)
 
     def start(self, number: int, **config: object) -> Agent:
-        address = f"{self.network}.{number}"
-        agent: Agent = self.cluster.add_plain(f"node-{number}", {
-            "node_name": f"node-{number}", "bind_addr": address, "client_addr": address, "ports": {"dns": 8600, "http": 8500},
-            "retry_join": [f"{self.network}.{each}" for each in (1, 2, 3)], "disable_update_check": True, **config}, binary=self.binary)
-        agent.address = address
-        agent.start()
-        return agent
+        servers = [f"{self.network}.{each}" for each in (1, 2, 3)]
+        return start_agent(self.cluster, self.binary, self.network, number, retry_join=servers, **config)
 
     def change(self, step: int) -> None:
         name = f"job-{step % 20}"
