@@ -15,19 +15,17 @@
 namespace pharos::agent {
 namespace {
 
-void AnswerFromAclState(http::Api& api, const AclRouter::Shared& exchange,
-                        const AclRouter::Write& write, const std::string& argument) {
-  JsonWriter json = api.MakeJson(exchange->request());
-  absl::Status written;
-  uint64_t index = 0;
-  {
-    const Published<registry::Snapshot>::ReadGuard snapshot(api.context().catalog.published());
-    index = std::max<uint64_t>(snapshot->acl().index(), 1);
-    written = write(snapshot->acl(), *exchange, argument, json);
-  }
+using AclCatalog = Published<registry::Snapshot>;
+
+// Any thread.
+http::Response MakeAclResponse(cluster::CatalogAccess& catalog, const AclRouter::Shared& exchange,
+                               const AclRouter::Write& write, const std::string& argument,
+                               JsonWriter json) {
+  const AclCatalog::Pin snapshot{AclCatalog::ReadGuard(catalog.published())};
+  const uint64_t index = std::max<uint64_t>(snapshot->acl().index(), 1);
+  const absl::Status written = write(snapshot->acl(), *exchange, argument, json);
   // Clients read the headers of a 404 too.
-  if (!written.ok() && !absl::IsNotFound(written))
-    return exchange->Respond(http::ErrorResponse(written));
+  if (!written.ok() && !absl::IsNotFound(written)) return http::ErrorResponse(written);
   http::Response response =
       written.ok() ? http::JsonResponse(json.Take()) : http::ErrorResponse(written);
   http::ReadStyle style;
@@ -35,8 +33,22 @@ void AnswerFromAclState(http::Api& api, const AclRouter::Shared& exchange,
   if (exchange->request().HasParameter("consistent")) {
     style.consistency = http::Consistency::kConsistent;
   }
-  response.headers = http::ReadHeaders(style, index, api.context().catalog);
-  exchange->Respond(std::move(response));
+  response.headers = http::ReadHeaders(style, index, catalog);
+  return response;
+}
+
+void AnswerFromAclState(http::Api& api, const AclRouter::Shared& exchange,
+                        const AclRouter::Write& write, const std::string& argument) {
+  cluster::CatalogAccess& catalog = api.context().catalog;
+  // Logins create tokens, so that list grows with the number of workloads.
+  const size_t records = exchange->request().path == "/v1/acl/tokens"
+                             ? AclCatalog::ReadGuard(catalog.published())->acl().token_count()
+                             : 0;
+  api.large_reads().Respond(
+      exchange, records * http::kWrittenRecordBytes,
+      [&catalog, exchange, write, argument, json = api.MakeJson(exchange->request())] {
+        return MakeAclResponse(catalog, exchange, write, argument, json);
+      });
 }
 
 }  // namespace

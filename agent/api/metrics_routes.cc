@@ -110,9 +110,10 @@ void WriteTarget(const registry::NodeEntry& node, const registry::Instance& inst
 
 // https://prometheus.io/docs/prometheus/latest/http_sd/
 void WriteTargets(http::Api& api, const Shared& exchange) {
-  JsonWriter json = api.MakeJson(exchange->request());
-  {
-    const Published<registry::Snapshot>::ReadGuard snapshot(api.context().catalog.published());
+  using Catalog = Published<registry::Snapshot>;
+  const Catalog& catalog = api.context().catalog.published();
+  const auto make = [&catalog, exchange, json = api.MakeJson(exchange->request())]() mutable {
+    const Catalog::Pin snapshot{Catalog::ReadGuard(catalog)};
     json.BeginArray();
     snapshot->ForEachService([&](const registry::ServiceEntry& service) {
       for (const auto& instance : service.instances) {
@@ -122,8 +123,11 @@ void WriteTargets(http::Api& api, const Shared& exchange) {
       }
     });
     json.EndArray();
-  }
-  exchange->Respond(http::JsonResponse(json.Take()));
+    return http::JsonResponse(json.Take());
+  };
+  const size_t cost = http::CostOfScan(*Catalog::ReadGuard(catalog)) *
+                      (http::kWrittenRecordBytes / http::kExaminedRecordBytes);
+  api.large_reads().Respond(exchange, cost, make);
 }
 
 // Prometheus keeps the targets that it has when it gets an error, and drops those that it is not

@@ -8,7 +8,6 @@
 #include <utility>
 
 #include "absl/strings/ascii.h"
-#include "base/cores.h"
 #include "base/descriptors.h"
 #include "http/api/api.h"
 
@@ -42,9 +41,7 @@ http::ServerOptions MakeHttpOptions(const Config& config) {
   options.unix_sockets = {.user = config.http.unix_user,
                           .group = config.http.unix_group,
                           .mode = config.http.unix_mode};
-  // A client agent shares its cores with the programs that call it.
-  const int default_threads = IsClient(config) && UsableCores() <= 2 ? 1 : 2;
-  options.threads = config.http.threads > 0 ? config.http.threads : default_threads;
+  if (config.http.threads > 0) options.threads = config.http.threads;
   options.handshake_timeout = config.http.https_handshake_timeout;
   options.head_octets_max = static_cast<size_t>(config.http.head_octets_max);
   options.body_octets_max = static_cast<size_t>(config.http.body_bytes_max);

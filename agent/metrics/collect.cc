@@ -170,6 +170,9 @@ void CollectHttp(http::Server& http, Families& families) {
                    counters.octets_in);
   families.Counter("pharos_http_sent_bytes_total", "Bytes sent to HTTP clients.",
                    counters.octets_out);
+  families.Gauge("pharos_http_pool_queue_bytes",
+                 "Size of the queues of responses to encode or compress, and of TLS handshakes.",
+                 http::PoolTasks::QueuedBytes());
   http.ForEachThread([&families](http::ThreadHandler& handler, int) {
     const http::WatcherCounters watchers = static_cast<http::Api&>(handler).watchers().counters();
     families.Gauge("pharos_http_blocking_queries", "Blocking queries in progress.",

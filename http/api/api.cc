@@ -37,7 +37,8 @@ Api::Api(Loop& loop, const ApiContext& context)
       mailbox_(std::make_shared<LoopMailbox>(loop)),
       random_(SecureRandomU64()),
       router_(context.router),
-      watchers_(loop, context.catalog, context.cache_marks, SecureRandomU64()),
+      large_reads_(std::make_unique<LargeReads>(loop, context.results)),
+      watchers_(loop, context.catalog, context.cache_marks, *large_reads_, SecureRandomU64()),
       delays_(loop, SecureRandomU64(),
               {.expired =
                    [this](const std::vector<uint64_t>& ids) {
@@ -45,7 +46,8 @@ Api::Api(Loop& loop, const ApiContext& context)
                    },
                .gone = [this](uint64_t id) { delayed_.erase(id); }}) {
   if (context.catalog.keys() != nullptr) {
-    key_watchers_ = std::make_unique<KeyWatchers>(loop, context.catalog, context.keys.hold);
+    key_watchers_ =
+        std::make_unique<KeyWatchers>(loop, context.catalog, *large_reads_, context.keys.hold);
   }
   router_.SetGate(
       [this](const auto& exchange, const Right& right) { return Admit(exchange, right); });
@@ -54,7 +56,10 @@ Api::Api(Loop& loop, const ApiContext& context)
   }
 }
 
-Api::~Api() { mailbox_->Close(); }
+Api::~Api() {
+  mailbox_->Close();
+  large_reads_.reset();  // Its work may use any member.
+}
 
 // A client that is refused gives up its lock, so a restarted server must not go by old policies.
 bool Api::MustCatchUpFor(const Request& request) const {
@@ -168,11 +173,18 @@ void Api::Forward(const std::shared_ptr<Exchange>& exchange, const std::string& 
           "The server runs a version of Pharos without keys and sessions, or has no such "
           "route. Upgrade all servers first; nothing was changed"));
     }
-    if (translate) response->set_body(WithWanAddresses(response->body()));
     Response answer = FromMessage(*std::move(response));
     std::erase_if(answer.headers,
                   [](const auto& header) { return header.first == kTranslateHeader; });
     if (translate) answer.headers.emplace_back(kTranslateHeader, "true");
+    if (translate && answer.body != nullptr) {
+      constexpr size_t kParsingCost = 8;  // Relative to encoding.
+      return large_reads_->Respond(
+          exchange, kParsingCost * answer.body->plain().size(), [answer]() mutable {
+            answer.body = std::make_shared<const Body>(WithWanAddresses(answer.body->plain()));
+            return answer;
+          });
+    }
     if (is_own && request.path == "/v1/acl/login" && answer.status == 200) {
       return RespondOnceTokenIsKnown(exchange, answer, AccessorOf(answer), absl::Milliseconds(2));
     }

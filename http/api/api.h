@@ -68,6 +68,7 @@ struct ApiContext {
   std::function<std::shared_ptr<const Coordinates>()> coordinates = [] { return nullptr; };
   KeyOptions keys = {};
   std::string spool_directory = {};  // For snapshots, as for Blob::Spool.
+  std::shared_ptr<SharedResults> results = std::make_shared<SharedResults>();
 
   // From the node that `near` names, `_agent` being this agent's.
   Distances DistancesFrom(const std::string& near) const;
@@ -86,6 +87,7 @@ class Api : public ThreadHandler {
   Loop& loop() { return loop_; }
   Router& router() { return router_; }
   Watchers& watchers() { return watchers_; }
+  LargeReads& large_reads() { return *large_reads_; }
   KeyWatchers* key_watchers() { return key_watchers_.get(); }  // Null on a client agent.
   const ApiContext& context() const { return context_; }
   // Whether it may read what is about this agent itself.
@@ -158,6 +160,7 @@ class Api : public ThreadHandler {
   ServiceQueryCounts service_queries_;
   FailedLogins failed_logins_;
   Router router_;
+  std::unique_ptr<LargeReads> large_reads_;
   Watchers watchers_;
   std::unique_ptr<KeyWatchers> key_watchers_;
   WaitList delays_;

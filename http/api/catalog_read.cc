@@ -126,6 +126,21 @@ std::vector<const registry::Instance*> IngressInstancesWith(const registry::Snap
   return instances;
 }
 
+size_t CostOf(const registry::ServiceEntry* service) {
+  return service == nullptr ? 0 : service->instances.size() * kWrittenRecordBytes;
+}
+
+size_t CostOf(const registry::NodeEntry* node) {
+  return node == nullptr
+             ? 0
+             : std::max(node->services.size(), node->checks.size()) * kWrittenRecordBytes;
+}
+
+size_t CostOfScan(const registry::Snapshot& snapshot) {
+  const auto& [passing, warning, critical] = snapshot.instance_counts();
+  return (passing + warning + critical + snapshot.node_count()) * kExaminedRecordBytes;
+}
+
 void CountServiceQuery(Api& api, AskedIn asked_in, const std::string& service,
                        const ReadScope& scope) {
   bool found = false;

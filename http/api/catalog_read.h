@@ -35,6 +35,11 @@ std::vector<const registry::Instance*> ConnectInstancesWith(const registry::Snap
 std::vector<const registry::Instance*> IngressInstancesWith(const registry::Snapshot& snapshot,
                                                             const std::string& lower_service,
                                                             const ReadScope& scope);
+// For Reading::cost: of writing what belongs to a service or a node (null: none), and of examining
+// every instance and node.
+size_t CostOf(const registry::ServiceEntry* service);
+size_t CostOf(const registry::NodeEntry* node);
+size_t CostOfScan(const registry::Snapshot& snapshot);
 // Counts a read of a service's instances.
 void CountServiceQuery(Api& api, AskedIn asked_in, const std::string& service,
                        const ReadScope& scope);

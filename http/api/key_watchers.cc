@@ -1,5 +1,7 @@
 #include "http/api/key_watchers.h"
 
+#include <algorithm>
+
 #include "absl/strings/str_cat.h"
 #include "base/random.h"
 #include "cluster/catalog/key_access.h"
@@ -12,13 +14,47 @@ namespace {
 constexpr absl::Duration kLeaderPoll = absl::Milliseconds(500);
 constexpr absl::Duration kLoadingPoll = absl::Milliseconds(20);
 
+// As large_reads.h estimates it. Locks depend on reads of one key, so those never queue.
+size_t CostOf(const KeyReading& reading, const kv::Store& store) {
+  constexpr size_t kEntryBytes = 256, kSampledMax = kLargeReadBytes / kEntryBytes;
+  if (reading.kind == KeyReading::Kind::kKey || reading.is_one_session) return 0;
+  if (reading.kind == KeyReading::Kind::kSessions) return store.sessions.size() * kEntryBytes;
+  const kv::EntryList::Span span = store.keys.WithPrefix(reading.name);
+  size_t sampled = 0, bytes = 0;
+  for (const kv::EntryRef& entry : store.keys.In(span)) {
+    bytes += kEntryBytes + entry->value().size();
+    if (++sampled == kSampledMax) return bytes / sampled * span.size();
+  }
+  return bytes;
+}
+
+// Requests with the same key may share a response, except a refusal, which names the token.
+std::string SharingKey(const Exchange& exchange, const ReadStyle& style) {
+  const Access& access = *exchange.access();
+  return absl::StrCat(RequestKey(exchange.request(), style.pretty), " ",
+                      static_cast<int>(style.consistency), access.secret().empty() ? "-" : "+",
+                      access.authorizer().fingerprint());
+}
+
+Response WithReadHeaders(ReadResult result, const ReadStyle& style,
+                         const cluster::CatalogAccess& catalog) {
+  Response response = std::move(result.response);
+  for (auto& header : ReadHeaders(style, result.index, catalog))
+    response.headers.push_back(std::move(header));
+  if (result.has_cut) response.headers.emplace_back(kCutHeader, "true");
+  return response;
+}
+
 }  // namespace
 
 class KeyWatchers::Round {
  public:
   // A pin, because a long list takes too long for a guard.
-  explicit Round(cluster::CatalogAccess& catalog)
-      : catalog_(catalog), store_(Published<kv::Store>::ReadGuard(catalog.keys()->published())) {}
+  explicit Round(KeyWatchers& owner) : owner_(owner), catalog_(owner.catalog_) {
+    const auto pin = std::make_shared<const Published<kv::Store>::Pin>(
+        Published<kv::Store>::ReadGuard(catalog_.keys()->published()));
+    store_ = {pin, &**pin};
+  }
 
   const kv::Store& store() const { return *store_; }
 
@@ -36,8 +72,10 @@ class KeyWatchers::Round {
     return known->second;
   }
 
-  void Respond(Exchange& exchange, const KeyReading& reading, const ReadStyle& style) {
-    exchange.Respond(MakeResponse(*exchange.access(), reading, style));
+  void Respond(const std::shared_ptr<Exchange>& exchange, const KeyReading& reading,
+               const ReadStyle& style) {
+    if (!RespondIfLarge(exchange, reading, style))
+      exchange->Respond(MakeResponse(*exchange->access(), reading, style));
   }
 
   // For a request that has waited, during which its token may have changed.
@@ -47,13 +85,10 @@ class KeyWatchers::Round {
     const absl::Status known =
         access.Refresh(*Published<registry::Snapshot>::ReadGuard(catalog_.published()));
     if (!known.ok()) return exchange.Respond(ErrorResponse(known));
-    // A refusal names the token, so it is not shared.
-    const std::string key =
-        absl::StrCat(RequestKey(exchange.request(), waiter.style.pretty), " ",
-                     static_cast<int>(waiter.style.consistency),
-                     access.secret().empty() ? "-" : "+", access.authorizer().fingerprint());
+    const std::string key = SharingKey(exchange, waiter.style);
     const auto found = responses_.find(key);
     if (found != responses_.end()) return exchange.Respond(found->second);
+    if (RespondIfLarge(waiter.exchange, waiter.reading, waiter.style)) return;
     Response response = MakeResponse(access, waiter.reading, waiter.style);
     if (response.status != 403) responses_.emplace(key, response);
     exchange.Respond(std::move(response));
@@ -63,21 +98,51 @@ class KeyWatchers::Round {
   Response MakeResponse(const Access& access, const KeyReading& reading, const ReadStyle& style) {
     Response response = reading.respond(*store_, access);
     if (response.status == 403) return response;
-    for (auto& header : ReadHeaders(style, StateOf(reading).index, catalog_)) {
-      response.headers.push_back(std::move(header));
-    }
-    if (access.TakeHasCut()) response.headers.emplace_back(kCutHeader, "true");
-    return response;
+    return WithReadHeaders({std::move(response), access.TakeHasCut(), StateOf(reading).index, {}},
+                           style, catalog_);
   }
 
+  bool RespondIfLarge(const std::shared_ptr<Exchange>& exchange, const KeyReading& reading,
+                      const ReadStyle& style) {
+    const size_t cost = CostOf(reading, *store_);
+    // Whether a list is refused does not depend on the store.
+    if (cost < kLargeReadBytes || reading.respond({}, *exchange->access()).status == 403)
+      return false;
+    const ResponseCache::Version version(store_->restore_index,
+                                         std::max(store_->keys_index, store_->sessions_index));
+    owner_.large_reads_.Run(
+        {.exchange = exchange,
+         .key = SharingKey(*exchange, style),
+         .version = version,
+         .cost = cost,
+         .make =
+             [store = store_, access = exchange->access(), reading, version] {
+               const uint64_t index = reading.kind == KeyReading::Kind::kSessions
+                                          ? store->sessions_index
+                                          : store->PrefixIndex(reading.name);
+               return ReadResult{reading.respond(*store, *access), access->TakeHasCut(), index,
+                                 version};
+             },
+         .done =
+             [&catalog = catalog_, exchange, style](const ReadResult& result) {
+               exchange->Respond(WithReadHeaders(result, style, catalog));
+             },
+         .retry = [&owner = owner_,
+                   waiter = Waiter{exchange, reading, style}] { owner.RespondToAll({waiter}); }});
+    return true;
+  }
+
+  KeyWatchers& owner_;
   cluster::CatalogAccess& catalog_;
-  const Published<kv::Store>::Pin store_;
+  std::shared_ptr<const kv::Store> store_;
   absl::flat_hash_map<std::string, State> prefixes_;
   absl::flat_hash_map<std::string, Response> responses_;
 };
 
-KeyWatchers::KeyWatchers(Loop& loop, cluster::CatalogAccess& catalog, absl::Duration hold)
+KeyWatchers::KeyWatchers(Loop& loop, cluster::CatalogAccess& catalog, LargeReads& large_reads,
+                         absl::Duration hold)
     : catalog_(catalog),
+      large_reads_(large_reads),
       hold_(hold),
       wait_list_(loop, SecureRandomU64(),
                  {.expired = [this](const std::vector<uint64_t>& ids) { WakeExpired(ids); },
@@ -99,19 +164,19 @@ void KeyWatchers::Answer(const std::shared_ptr<Exchange>& exchange, const ReadOp
   if (exchange->gone()) return;
   // Before the store is read, so that no change is missed.
   if (options.index != 0) SetWanted(true);
-  Round round(catalog_);
+  Round round(*this);
   if (round.store().is_loading) {
     SetWanted(!waiters_.empty());
     return RetrySoon([=, this] { Answer(exchange, options, reading); });
   }
-  if (options.index == 0) return round.Respond(*exchange, reading, options);
+  if (options.index == 0) return round.Respond(exchange, reading, options);
   const State state = round.StateOf(reading);
   // A restore can take an index back.
   const bool is_from_before_restore =
       options.index < round.store().restore_index && options.index != state.index;
   if (state.index > options.index || is_from_before_restore) {
     SetWanted(!waiters_.empty());
-    return round.Respond(*exchange, reading, options);
+    return round.Respond(exchange, reading, options);
   }
   if (waiters_.empty()) leader_timer_.Every(kLeaderPoll, [this] { EndWithoutLeader(); });
   exchange->ForgetTheRest();
@@ -126,7 +191,7 @@ void KeyWatchers::Answer(const std::shared_ptr<Exchange>& exchange, const ReadOp
 }
 
 void KeyWatchers::WithStore(std::function<void(const kv::Store&)> read) {
-  const Round round(catalog_);
+  const Round round(*this);
   if (!round.store().is_loading) return read(round.store());
   RetrySoon([this, read = std::move(read)] { WithStore(read); });
 }
@@ -211,7 +276,7 @@ void KeyWatchers::WakeChanged() {
     const MutexLock lock(mutex_);
     std::swap(changes, changes_);
   }
-  Round round(catalog_);
+  Round round(*this);
   if (round.store().is_loading) return;  // The next publication concerns all waiters.
   for (const uint64_t id : Concerned(changes)) {
     const auto found = waiters_.find(id);
@@ -235,7 +300,7 @@ void KeyWatchers::WakeExpired(const std::vector<uint64_t>& ids) {
 }
 
 void KeyWatchers::RespondToAll(std::vector<Waiter> waiters) {
-  Round round(catalog_);
+  Round round(*this);
   if (round.store().is_loading) {
     return RetrySoon([this, waiters = std::move(waiters)] { RespondToAll(waiters); });
   }

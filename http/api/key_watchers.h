@@ -16,6 +16,7 @@
 #include "base/mutex.h"
 #include "base/subscription.h"
 #include "cluster/catalog/catalog_access.h"
+#include "http/api/large_reads.h"
 #include "http/api/read_options.h"
 #include "http/api/wait_list.h"
 #include "kv/store.h"
@@ -27,17 +28,19 @@ struct KeyReading {
   Kind kind = Kind::kKey;
   std::string name;  // The key or the prefix.
   // The response, without the headers that all reads have. It may depend only on its arguments and
-  // on the request's path and query.
+  // on the request's path and query. For a long list, it is called in the pool.
   std::function<Response(const kv::Store&, const Access&)> respond;
   // Optional, if the index also moves for other changes: a read waits until this changes too.
   std::function<uint64_t(const kv::Store&)> digest = nullptr;
+  bool is_one_session = false;
 };
 
 class KeyWatchers {
  public:
-  // On the loop's thread. What is borrowed outlives this; `catalog` has keys(). Reads that are not
-  // stale end once there has been no leader for `hold`.
-  KeyWatchers(Loop& loop, cluster::CatalogAccess& catalog, absl::Duration hold);
+  // On the loop's thread. `catalog` has keys() and outlives this; `large_reads` ends first. Reads
+  // that are not stale end once there has been no leader for `hold`.
+  KeyWatchers(Loop& loop, cluster::CatalogAccess& catalog, LargeReads& large_reads,
+              absl::Duration hold);
   ~KeyWatchers();
   KeyWatchers(const KeyWatchers&) = delete;
   KeyWatchers& operator=(const KeyWatchers&) = delete;
@@ -78,6 +81,7 @@ class KeyWatchers {
   void SetWanted(bool wanted);
 
   cluster::CatalogAccess& catalog_;
+  LargeReads& large_reads_;
   const absl::Duration hold_;
   WaitList wait_list_;
   LoopTimer leader_timer_, retry_timer_;

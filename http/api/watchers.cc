@@ -5,12 +5,22 @@
 
 #include "absl/strings/str_cat.h"
 #include "absl/strings/str_replace.h"
-#include "base/status_macros.h"
 #include "http/api/read_response.h"
 #include "http/server/errors.h"
 
 namespace pharos::http {
 namespace {
+
+// One change can wake many different small reads. Past this cost, the rest go to the pool.
+constexpr size_t kRoundCostMax = size_t{2} << 20;
+
+std::atomic<uint64_t> last_round_id = 0;
+
+ResponseCache::Version VersionOf(const Reading& reading, const registry::Snapshot& snapshot,
+                                 uint64_t index) {
+  if (reading.sharing == Sharing::kWhileSameIndex) return {snapshot.epoch(), index};
+  return {snapshot.identity(), 0};
+}
 
 // Whether an answer names nothing at all, however it is indented.
 bool IsNothing(std::string_view json) {
@@ -26,13 +36,21 @@ bool IsNothing(std::string_view json) {
 }  // namespace
 
 Watchers::Watchers(Loop& loop, cluster::CatalogAccess& catalog, CacheMarks& cache_marks,
-                   uint64_t seed)
+                   LargeReads& large_reads, uint64_t seed)
     : catalog_(catalog),
       cache_marks_(cache_marks),
+      large_reads_(large_reads),
       feed_(loop, catalog, [this](const std::set<Topic>& topics) { WakeChanged(topics); }),
       wait_list_(loop, seed,
                  {.expired = [this](const std::vector<uint64_t>& ids) { WakeExpired(ids); },
                   .gone = [this](uint64_t id) { Remove(id); }}) {}
+
+WatcherCounters Watchers::counters() const {
+  WatcherCounters counters = counters_;
+  counters.encoded = encoded_;
+  counters.cached_bytes = cache_.bytes();
+  return counters;
+}
 
 void Watchers::Answer(const std::shared_ptr<Exchange>& exchange, const ReadOptions& options,
                       Reading reading) {
@@ -44,11 +62,10 @@ void Watchers::Answer(const std::shared_ptr<Exchange>& exchange, const ReadOptio
   }
   uint64_t read_index = 0;
   {
-    const Published<registry::Snapshot>::ReadGuard snapshot(catalog_.published());
-    if (options.index > 0) read_index = reading.index(*snapshot);
+    Round round(catalog_);
+    if (options.index > 0) read_index = reading.index(*round.snapshot);
     if (options.index == 0 || read_index > options.index) {
-      Encoded encoded;
-      return Respond(*exchange, reading, options, *snapshot, encoded);
+      return Respond(exchange, reading, options, round);
     }
   }
   exchange->ForgetTheRest();
@@ -82,78 +99,109 @@ void Watchers::WakeChanged(const std::set<Topic>& topics) {
     const auto found = by_topic_.find(topic);
     if (found != by_topic_.end()) ids.insert(found->second.begin(), found->second.end());
   }
-  const Published<registry::Snapshot>::ReadGuard snapshot(catalog_.published());
-  Encoded encoded;
+  Round round(catalog_);
   for (const uint64_t id : ids) {
     const auto found = waiters_.find(id);
     if (found == waiters_.end()) continue;
     const Waiter& waiter = *found->second;
-    const uint64_t index = waiter.reading.index(*snapshot);
+    const uint64_t index = waiter.reading.index(*round.snapshot);
     if (index >= waiter.read_index && index <= waiter.index) continue;
     ++counters_.woken;
     const Waiter woken = waiter;
     Remove(id);
-    Respond(*woken.exchange, woken.reading, woken.style, *snapshot, encoded);
+    Respond(woken.exchange, woken.reading, woken.style, round);
   }
 }
 
 void Watchers::WakeExpired(const std::vector<uint64_t>& ids) {
-  const Published<registry::Snapshot>::ReadGuard snapshot(catalog_.published());
-  Encoded encoded;
+  Round round(catalog_);
   for (const uint64_t id : ids) {
     const Waiter waiter = *waiters_.at(id);
     ++counters_.timed_out;
     Remove(id);
-    Respond(*waiter.exchange, waiter.reading, waiter.style, *snapshot, encoded);
+    Respond(waiter.exchange, waiter.reading, waiter.style, round);
   }
 }
 
-absl::StatusOr<EncodedBody> Watchers::Encode(const Request& request, const Reading& reading,
-                                             const ReadStyle& style,
-                                             const registry::Snapshot& snapshot, Encoded& encoded) {
-  const Access& access = *reading.access;
-  // Distances change without a change of the catalog.
-  const Sharing sharing = request.HasParameter("near") ? Sharing::kNone : reading.sharing;
+void Watchers::Respond(const std::shared_ptr<Exchange>& exchange, const Reading& reading,
+                       const ReadStyle& style, Round& round) {
+  const registry::Snapshot& snapshot = *round.snapshot;
+  Access& access = *reading.access;
+  if (const absl::Status known = access.Refresh(snapshot); !known.ok()) {
+    return exchange->Respond(ErrorResponse(known));
+  }
+  const Request& request = exchange->request();
   // Only a request with a token is told that something was left out.
-  const std::string viewer = sharing == Sharing::kNone ? "token " + access.secret()
+  const std::string viewer = reading.sharing == Sharing::kNone ? "token " + access.secret()
                              : access.secret().empty() ? "- " + access.authorizer().fingerprint()
                                                        : "+ " + access.authorizer().fingerprint();
   const std::string key = absl::StrCat(RequestKey(request, style.pretty), " ", viewer);
-  if (const auto found = encoded.find(key); found != encoded.end()) return found->second;
-  const ResponseCache::Version version =
-      sharing == Sharing::kWhileSameIndex
-          ? ResponseCache::Version(snapshot.epoch(), reading.index(snapshot))
-          : ResponseCache::Version(snapshot.identity(), 0);
-  if (const EncodedBody* const cached = cache_.Find(key, version)) return *cached;
+  const uint64_t index = reading.index(snapshot);
+  const ResponseCache::Version version = VersionOf(reading, snapshot, index);
+  const auto found = round.encoded.find(key);
+  if (const EncodedBody* const known =
+          found != round.encoded.end() ? &found->second : cache_.Find(key, version)) {
+    return Send(*exchange, style,
+                {{200, "application/json", {}, known->body}, known->has_cut, index, version});
+  }
 
-  JsonWriter json(style.pretty ? JsonWriter::Style::kIndented : JsonWriter::Style::kCompact);
-  RETURN_IF_ERROR(reading.write(snapshot, json));
-  ++counters_.encoded;
-  const EncodedBody body{std::make_shared<const Body>(json.Take()), access.TakeHasCut()};
-  if (sharing != Sharing::kNone) cache_.Insert(key, version, body);
-  counters_.cached_bytes = cache_.bytes();
-  return encoded[key] = body;
+  // Distances change without a change of the catalog.
+  const bool may_cache = reading.sharing != Sharing::kNone && !request.HasParameter("near");
+  const size_t cost = reading.cost == nullptr ? 0 : reading.cost(snapshot);
+  if (cost < kLargeReadBytes && round.cost + cost <= kRoundCostMax) {
+    round.cost += cost;
+    ReadResult result = Encode(reading, style.pretty, snapshot);
+    if (result.response.status == 200) round.encoded[key] = {result.response.body, result.has_cut};
+    if (may_cache) Cache(key, result);
+    return Send(*exchange, style, std::move(result));
+  }
+  if (round.id == 0) round.id = ++last_round_id;
+  const auto pin = std::make_shared<const Published<registry::Snapshot>::Pin>(round.snapshot);
+  large_reads_.Run({.exchange = exchange,
+                    .key = absl::StrCat(may_cache ? 0 : round.id, " ", key),
+                    .version = version,
+                    .cost = cost,
+                    .make = [this, reading, pretty = style.pretty,
+                             pin] { return Encode(reading, pretty, **pin); },
+                    .done =
+                        [this, exchange, style, key, may_cache](const ReadResult& result) {
+                          if (may_cache) Cache(key, result);
+                          Send(*exchange, style, result);
+                        },
+                    .retry =
+                        [this, exchange, reading, style] {
+                          Round next(catalog_);
+                          Respond(exchange, reading, style, next);
+                        }});
 }
 
-void Watchers::Respond(Exchange& exchange, const Reading& reading, const ReadStyle& style,
-                       const registry::Snapshot& snapshot, Encoded& encoded) {
-  if (const absl::Status known = reading.access->Refresh(snapshot); !known.ok()) {
-    return exchange.Respond(ErrorResponse(known));
-  }
-  const absl::StatusOr<EncodedBody> written =
-      Encode(exchange.request(), reading, style, snapshot, encoded);
+ReadResult Watchers::Encode(const Reading& reading, bool pretty,
+                            const registry::Snapshot& snapshot) {
+  JsonWriter json(pretty ? JsonWriter::Style::kIndented : JsonWriter::Style::kCompact);
+  const absl::Status written = reading.write(snapshot, json);
+  if (written.ok()) ++encoded_;
+  const uint64_t index = reading.index(snapshot);
+  return {.response = written.ok() ? JsonResponse(json.Take()) : ErrorResponse(written),
+          .has_cut = reading.access->TakeHasCut(),
+          .index = index,
+          .version = VersionOf(reading, snapshot, index)};
+}
+
+void Watchers::Cache(const std::string& key, const ReadResult& result) {
+  if (result.response.status != 200) return;
+  cache_.Insert(key, result.version, {result.response.body, result.has_cut});
+}
+
+void Watchers::Send(Exchange& exchange, const ReadStyle& style, ReadResult result) {
+  Response& response = result.response;
   // Whoever has heard of no leader since the start cannot say that there is nothing.
   if (!catalog_.has_leader() && !catalog_.freshness().was_current() &&
-      (written.ok() ? IsNothing(written->body->plain()) : absl::IsNotFound(written.status()))) {
+      (response.status == 200 ? IsNothing(response.body->plain()) : response.status == 404)) {
     return exchange.Respond(ErrorResponse(absl::UnavailableError("No cluster leader")));
   }
-  if (!written.ok()) return exchange.Respond(ErrorResponse(written.status()));
-  const auto& [body, has_cut] = *written;
-  Response response{.status = 200,
-                    .content_type = "application/json",
-                    .headers = ReadHeaders(style, reading.index(snapshot), catalog_),
-                    .body = body};
-  if (has_cut) response.headers.emplace_back(kCutHeader, "true");
+  if (response.status != 200) return exchange.Respond(std::move(response));
+  response.headers = ReadHeaders(style, result.index, catalog_);
+  if (result.has_cut) response.headers.emplace_back(kCutHeader, "true");
   if (style.cached) {
     const bool cut_off = !catalog_.has_leader();
     const std::string key = RequestKey(exchange.request(), style.pretty);

@@ -2,6 +2,7 @@
 // wakes those it concerns and no others, and what many of them wait for is encoded once.
 #pragma once
 
+#include <atomic>
 #include <cstdint>
 #include <functional>
 #include <memory>
@@ -19,6 +20,7 @@
 #include "cluster/catalog/catalog_access.h"
 #include "cluster/catalog/change_feed.h"
 #include "http/api/cache_marks.h"
+#include "http/api/large_reads.h"
 #include "http/api/read_options.h"
 #include "http/api/response_cache.h"
 #include "http/api/wait_list.h"
@@ -49,6 +51,8 @@ struct Reading {
   // The answer as JSON; an error is answered as such (http/server/errors.h).
   std::function<absl::Status(const registry::Snapshot&, JsonWriter&)> write;
   Sharing sharing = Sharing::kNone;
+  // An estimate for `write` (large_reads.h). If it is high, `write` runs in the pool. Null: low.
+  std::function<size_t(const registry::Snapshot&)> cost = nullptr;
   // Of the request it is for; Watchers::Answer sees to it.
   std::shared_ptr<Access> access = nullptr;
 };
@@ -59,8 +63,9 @@ struct WatcherCounters {
 
 class Watchers {
  public:
-  // On the loop's thread; what is borrowed outlives this.
-  Watchers(Loop& loop, cluster::CatalogAccess& catalog, CacheMarks& cache_marks, uint64_t seed);
+  // On the loop's thread; what is borrowed outlives this, except that `large_reads` ends first.
+  Watchers(Loop& loop, cluster::CatalogAccess& catalog, CacheMarks& cache_marks,
+           LargeReads& large_reads, uint64_t seed);
   // On the loop's thread, or once it has ended, this ends; those who wait are forgotten.
   Watchers(const Watchers&) = delete;
   Watchers& operator=(const Watchers&) = delete;
@@ -70,7 +75,7 @@ class Watchers {
   void Answer(const std::shared_ptr<Exchange>& exchange, const ReadOptions& options,
               Reading reading);
 
-  WatcherCounters counters() const { return counters_; }
+  WatcherCounters counters() const;
 
  private:
   struct Waiter {
@@ -80,27 +85,36 @@ class Watchers {
     uint64_t index;       // What the client has.
     uint64_t read_index;  // The reading's when the wait began.
   };
-  // Bodies made in one round, by what was asked.
-  using Encoded = absl::flat_hash_map<std::string, EncodedBody>;
+  // Requests that are answered together, from one snapshot.
+  struct Round {
+    explicit Round(cluster::CatalogAccess& catalog) : snapshot(catalog.published()) {}
+
+    const Published<registry::Snapshot>::ReadGuard snapshot;
+    absl::flat_hash_map<std::string, EncodedBody> encoded;  // By what was asked.
+    size_t cost = 0;                                        // Of these.
+    uint64_t id = 0;  // Unique in the process; 0 until it is needed.
+  };
 
   void WakeChanged(const std::set<Topic>& topics);
   void WakeExpired(const std::vector<uint64_t>& ids);
   void Remove(uint64_t id);
-  // From `encoded` or the cache if it is there.
-  absl::StatusOr<EncodedBody> Encode(const Request& request, const Reading& reading,
-                                     const ReadStyle& style, const registry::Snapshot& snapshot,
-                                     Encoded& encoded);
-  void Respond(Exchange& exchange, const Reading& reading, const ReadStyle& style,
-               const registry::Snapshot& snapshot, Encoded& encoded);
+  void Respond(const std::shared_ptr<Exchange>& exchange, const Reading& reading,
+               const ReadStyle& style, Round& round);
+  // Any thread.
+  ReadResult Encode(const Reading& reading, bool pretty, const registry::Snapshot& snapshot);
+  void Cache(const std::string& key, const ReadResult& result);
+  void Send(Exchange& exchange, const ReadStyle& style, ReadResult result);
 
   cluster::CatalogAccess& catalog_;
   CacheMarks& cache_marks_;
+  LargeReads& large_reads_;
   cluster::ChangeFeed feed_;
   WaitList wait_list_;
   absl::flat_hash_map<uint64_t, std::unique_ptr<Waiter>> waiters_;
   absl::flat_hash_map<Topic, absl::flat_hash_set<uint64_t>> by_topic_;
   ResponseCache cache_;
   WatcherCounters counters_;
+  std::atomic<uint64_t> encoded_ = 0;
 };
 
 }  // namespace pharos::http

@@ -17,8 +17,9 @@ namespace {
 class WatchersTest : public testing::Test {
  protected:
   WatchersTest() : catalog_("dc1", clock_), loop_("http-test") {
-    loop_.PostAndWait(
-        [this] { watchers_ = std::make_unique<Watchers>(loop_, catalog_, marks_, 1); });
+    loop_.PostAndWait([this] {
+      watchers_ = std::make_unique<Watchers>(loop_, catalog_, marks_, large_reads_, 1);
+    });
   }
   ~WatchersTest() override {
     loop_.PostAndWait([this] { watchers_.reset(); });
@@ -80,6 +81,7 @@ class WatchersTest : public testing::Test {
   cluster::ServerCatalog catalog_;
   CacheMarks marks_;
   Loop loop_;
+  LargeReads large_reads_{loop_, std::make_shared<SharedResults>()};
   std::unique_ptr<Watchers> watchers_;
 };
 
@@ -169,6 +171,27 @@ TEST_F(WatchersTest, AnswersUnchangedWhenTheWaitIsOver) {
   EXPECT_EQ(Answers(exchange), 1U);
   EXPECT_EQ(Header(*exchange, "X-Consul-Index"), std::to_string(web));
   EXPECT_EQ(Counters().timed_out, 1U);
+}
+
+TEST_F(WatchersTest, AnswersOthersWhileALargeReadIsEncoded) {
+  const uint64_t index = Register("web", 80);
+  std::latch released(1), answered(1);
+  const auto large = std::make_shared<TestExchange>();
+  large->on_response = [&](const Response&) { answered.count_down(); };
+  Reading reading = PortOf("web");
+  reading.cost = [](const registry::Snapshot&) { return kLargeReadBytes; };
+  reading.write = [&released, write = reading.write](const auto& snapshot, JsonWriter& json) {
+    released.wait();
+    return write(snapshot, json);
+  };
+  loop_.PostAndWait([&] { watchers_->Answer(large, {}, reading); });
+  Register("web", 81);
+  EXPECT_EQ(Answers(Ask("web", 0)), 1U);
+  released.count_down();
+  answered.wait();
+  ASSERT_EQ(Answers(large), 1U);
+  EXPECT_EQ(large->responses[0].body->plain(), "80");
+  EXPECT_EQ(Header(*large, "X-Consul-Index"), std::to_string(index));
 }
 
 TEST_F(WatchersTest, ForgetsWhoLeaves) {

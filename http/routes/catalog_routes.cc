@@ -24,22 +24,24 @@ constexpr size_t kNodeIdOctets = 36;  // A UUID in text.
 
 absl::StatusOr<Reading> ReadNodes(Api& api, const ReadOptions& options) {
   ASSIGN_OR_RETURN(const auto filter, ParseReadFilter(options.filter, kNodeSchema));
-  return Reading{.topics = {Topic::Nodes()},
-                 .index = [](const Snapshot& snapshot) { return snapshot.nodes_index(); },
-                 .write =
-                     [&api, filter, near = options.near, scope = ReadScope(options)](
-                         const Snapshot& snapshot, JsonWriter& json) {
-                       std::vector<const registry::NodeEntry*> nodes = NodesWith(snapshot, scope);
-                       api.context().DistancesFrom(near).Sort(
-                           nodes, [](const auto* entry) -> const auto& { return *entry->node; });
-                       json.BeginArray();
-                       for (const registry::NodeEntry* entry : nodes) {
-                         if (PassesFilter(filter, *entry->node)) WriteNode(*entry->node, json);
-                       }
-                       json.EndArray();
-                       return absl::OkStatus();
-                     },
-                 .sharing = Sharing::kWhileSameIndex};
+  return Reading{
+      .topics = {Topic::Nodes()},
+      .index = [](const Snapshot& snapshot) { return snapshot.nodes_index(); },
+      .write =
+          [&api, filter, near = options.near, scope = ReadScope(options)](const Snapshot& snapshot,
+                                                                          JsonWriter& json) {
+            std::vector<const registry::NodeEntry*> nodes = NodesWith(snapshot, scope);
+            api.context().DistancesFrom(near).Sort(
+                nodes, [](const auto* entry) -> const auto& { return *entry->node; });
+            json.BeginArray();
+            for (const registry::NodeEntry* entry : nodes) {
+              if (PassesFilter(filter, *entry->node)) WriteNode(*entry->node, json);
+            }
+            json.EndArray();
+            return absl::OkStatus();
+          },
+      .sharing = Sharing::kWhileSameIndex,
+      .cost = [](const Snapshot& snapshot) { return snapshot.node_count() * kWrittenRecordBytes; }};
 }
 
 // Every name with all tags that any of its instances has, of those that fit.
@@ -79,6 +81,7 @@ absl::StatusOr<Reading> ReadServices(const Request&, const ReadOptions& options,
   const bool by_node = !options.node_meta.empty() || filter != nullptr;
   Reading reading;
   reading.sharing = Sharing::kWhileSameIndex;
+  reading.cost = CostOfScan;
   reading.topics = {Topic::Services()};
   if (by_node) reading.topics.push_back(Topic::Nodes());
   reading.index = [by_node](const Snapshot& snapshot) {
@@ -130,7 +133,12 @@ absl::StatusOr<Reading> ReadService(Api& api, const ReadOptions& options, const 
             json.EndArray();
             return absl::OkStatus();
           },
-      .sharing = Sharing::kWhileSameIndex};
+      .sharing = Sharing::kWhileSameIndex,
+      .cost =
+          [lower_name, connect](const Snapshot& snapshot) {
+            return CostOf(connect ? snapshot.FindConnect(lower_name)
+                                  : snapshot.FindService(lower_name));
+          }};
 }
 
 enum class ServicesAs { kMap, kList };
@@ -186,7 +194,11 @@ Api::MakeReading ReadNode(ServicesAs as) {
                                            json);
                          return absl::OkStatus();
                        },
-                   .sharing = Sharing::kWhileSameSnapshot};
+                   .sharing = Sharing::kWhileSameSnapshot,
+                   .cost =
+                       [name](const Snapshot& snapshot) {
+                         return CostOf(FindNodeByNameOrId(snapshot, name));
+                       }};
   };
 }
 

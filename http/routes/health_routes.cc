@@ -3,6 +3,7 @@
 #include <algorithm>
 #include <string>
 
+#include "acl/sees.h"
 #include "base/status_macros.h"
 #include "base/text.h"
 #include "http/api/api.h"
@@ -66,7 +67,9 @@ absl::StatusOr<Reading> ReadNodeChecks(const Request&, const ReadOptions& option
             json.EndArray();
             return absl::OkStatus();
           },
-      .sharing = Sharing::kWhileSameSnapshot};
+      .sharing = Sharing::kWhileSameSnapshot,
+      .cost =
+          [lower_name](const Snapshot& snapshot) { return CostOf(snapshot.FindNode(lower_name)); }};
 }
 
 absl::StatusOr<Reading> ReadServiceChecks(const Api& api, const ReadOptions& options,
@@ -96,7 +99,9 @@ absl::StatusOr<Reading> ReadServiceChecks(const Api& api, const ReadOptions& opt
             json.EndArray();
             return absl::OkStatus();
           },
-      .sharing = Sharing::kWhileSameIndex};
+      .sharing = Sharing::kWhileSameIndex,
+      .cost = [lower_name](
+                  const Snapshot& snapshot) { return CostOf(snapshot.FindService(lower_name)); }};
 }
 
 // Which instances of a service are meant.
@@ -150,6 +155,12 @@ uint64_t IndexOf(const InstanceQuery& query, const Snapshot& snapshot) {
   return snapshot.ServiceIndex(query.lower_name);
 }
 
+size_t CostOfQuery(const InstanceQuery& query, const Snapshot& snapshot) {
+  if (query.source == InstanceSource::kIngress) return 0;  // There are few gateways.
+  return CostOf(query.source == InstanceSource::kConnect ? snapshot.FindConnect(query.lower_name)
+                                                         : snapshot.FindService(query.lower_name));
+}
+
 void WriteInstances(Api& api, const InstanceQuery& query, const Snapshot& snapshot,
                     JsonWriter& json) {
   // In the order of /v1/catalog/service, which clients compare it with.
@@ -184,48 +195,62 @@ Api::MakeReading ReadInstances(Api& api, InstanceSource source) {
     const auto query = std::make_shared<const InstanceQuery>(
         InstanceQuery{std::move(filter), registry::LowerCase(name), options, *only_passing, source,
                       options.near});
-    return Reading{.topics = TopicsOf(*query),
-                   .index = [query](const Snapshot& snapshot) { return IndexOf(*query, snapshot); },
-                   .write =
-                       [query, &api](const Snapshot& snapshot, JsonWriter& json) {
-                         WriteInstances(api, *query, snapshot, json);
-                         return absl::OkStatus();
-                       },
-                   .sharing = Sharing::kWhileSameIndex};
+    return Reading{
+        .topics = TopicsOf(*query),
+        .index = [query](const Snapshot& snapshot) { return IndexOf(*query, snapshot); },
+        .write =
+            [query, &api](const Snapshot& snapshot, JsonWriter& json) {
+              WriteInstances(api, *query, snapshot, json);
+              return absl::OkStatus();
+            },
+        .sharing = Sharing::kWhileSameIndex,
+        .cost = [query](const Snapshot& snapshot) { return CostOfQuery(*query, snapshot); }};
   };
+}
+
+size_t CostOfState(const std::string& state, const Access& access, const Snapshot& snapshot) {
+  const auto& [passing, warning, critical] = snapshot.check_counts();
+  const size_t failing = (warning + critical) * kWrittenRecordBytes;
+  const size_t nodes = snapshot.node_count() * kExaminedRecordBytes;
+  if (state == "any" || state == "passing") return failing + nodes + passing * kWrittenRecordBytes;
+  return acl::SeesAll(access.authorizer()) ? failing
+                                           : failing + nodes + passing * kExaminedRecordBytes;
 }
 
 absl::StatusOr<Reading> ReadState(const Api& api, const ReadOptions& options,
                                   const std::string& state) {
   if (state.empty()) return absl::InvalidArgumentError("Missing check state");
   ASSIGN_OR_RETURN(const auto filter, ParseReadFilter(options.filter, kCheckSchema));
-  return Reading{.topics = {Topic::Checks(), Topic::Nodes()},
-                 .index =
-                     [](const Snapshot& snapshot) {
-                       return std::max(snapshot.checks_index(), snapshot.nodes_index());
-                     },
-                 .write =
-                     [&api, filter, state, near = options.near, scope = ReadScope(options)](
-                         const Snapshot& snapshot, JsonWriter& json) {
-                       std::vector<const NodeEntry*> nodes =
-                           state == "any" || state == "passing" ? NodesWith(snapshot, scope)
-                                                                : FailingNodesWith(snapshot, scope);
-                       api.context().DistancesFrom(near).Sort(
-                           nodes, [](const auto* entry) -> const auto& { return *entry->node; });
-                       json.BeginArray();
-                       for (const NodeEntry* node : nodes) {
-                         WriteChecksOf(
-                             *node, filter,
-                             [&](const HealthCheck& check) {
-                               return scope.access->Sees(check, node->node->name) &&
-                                      (state == "any" || HealthName(check.status) == state);
-                             },
-                             json);
-                       }
-                       json.EndArray();
-                       return absl::OkStatus();
-                     },
-                 .sharing = Sharing::kWhileSameSnapshot};
+  return Reading{
+      .topics = {Topic::Checks(), Topic::Nodes()},
+      .index =
+          [](const Snapshot& snapshot) {
+            return std::max(snapshot.checks_index(), snapshot.nodes_index());
+          },
+      .write =
+          [&api, filter, state, near = options.near, scope = ReadScope(options)](
+              const Snapshot& snapshot, JsonWriter& json) {
+            std::vector<const NodeEntry*> nodes = state == "any" || state == "passing"
+                                                      ? NodesWith(snapshot, scope)
+                                                      : FailingNodesWith(snapshot, scope);
+            api.context().DistancesFrom(near).Sort(
+                nodes, [](const auto* entry) -> const auto& { return *entry->node; });
+            json.BeginArray();
+            for (const NodeEntry* node : nodes) {
+              WriteChecksOf(
+                  *node, filter,
+                  [&](const HealthCheck& check) {
+                    return scope.access->Sees(check, node->node->name) &&
+                           (state == "any" || HealthName(check.status) == state);
+                  },
+                  json);
+            }
+            json.EndArray();
+            return absl::OkStatus();
+          },
+      .sharing = Sharing::kWhileSameSnapshot,
+      .cost = [state, access = options.access](
+                  const Snapshot& snapshot) { return CostOfState(state, *access, snapshot); }};
 }
 
 }  // namespace

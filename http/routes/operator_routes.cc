@@ -11,6 +11,7 @@
 #include "base/status_macros.h"
 #include "cluster/catalog/server_admin.h"
 #include "http/api/api.h"
+#include "http/api/catalog_read.h"
 #include "http/routes/routes.h"
 #include "http/server/errors.h"
 
@@ -320,10 +321,13 @@ void AddOperatorRoutes(Api& api) {
               [&api](const Request&, const ReadOptions&, const std::string&) {
                 return Reading{.topics = {Topic::Nodes(), Topic::Services()},
                                .index = UsageIndex,
-                               .write = [&api](const Snapshot& snapshot, JsonWriter& json) {
-                                 WriteUsage(api.context().defaults.datacenter, snapshot, json);
-                                 return absl::OkStatus();
-                               }};
+                               .write =
+                                   [datacenter = api.context().defaults.datacenter](
+                                       const Snapshot& snapshot, JsonWriter& json) {
+                                     WriteUsage(datacenter, snapshot, json);
+                                     return absl::OkStatus();
+                                   },
+                               .cost = CostOfScan};
               });
 }
 

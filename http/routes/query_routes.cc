@@ -129,7 +129,7 @@ std::string_view ConsistencyName(Consistency consistency) {
 // `snapshot` has the query, `from` the instances that it chooses from: of this datacenter, or of
 // the one that is asked after so many others had none.
 absl::Status WriteExecution(Api& api, const Execution& execution, const Snapshot& snapshot,
-                            const Snapshot& from, int failovers, JsonWriter& json) {
+                            const Snapshot& from, int failovers, Random random, JsonWriter& json) {
   const auto resolved = registry::ResolveQuery(snapshot, execution.name_or_id);
   if (absl::IsNotFound(resolved.status())) return NotFound();
   // The words are the server's, which come with 500.
@@ -142,7 +142,7 @@ absl::Status WriteExecution(Api& api, const Execution& execution, const Snapshot
   });
   const std::string& near = execution.near.empty() ? selection.near() : execution.near;
   const std::string near_node = NearNode(from, near, execution.peer, api.context().node_name);
-  Arrange(instances, api.context().DistancesFrom(near_node), api.random());
+  Arrange(instances, api.context().DistancesFrom(near_node), random);
   instances.resize(std::min(instances.size(), execution.limit));
 
   json.BeginObject();
@@ -186,15 +186,23 @@ absl::StatusOr<Execution> MakeExecution(const Request& request, const ReadOption
 absl::StatusOr<Reading> ReadExecution(Api& api, const Request& request, const ReadOptions& options,
                                       const std::string& name_or_id) {
   ASSIGN_OR_RETURN(const Execution execution, MakeExecution(request, options, name_or_id));
-  return Reading{.topics = {},
-                 .index =
-                     [execution](const Snapshot& snapshot) {
-                       return std::max(snapshot.queries_index(), snapshot.services_index());
-                     },
-                 .write =
-                     [execution, &api](const Snapshot& snapshot, JsonWriter& json) {
-                       return WriteExecution(api, execution, snapshot, snapshot, 0, json);
-                     }};
+  return Reading{
+      .topics = {},
+      .index =
+          [execution](const Snapshot& snapshot) {
+            return std::max(snapshot.queries_index(), snapshot.services_index());
+          },
+      .write =
+          [execution, &api, seed = api.random().Next()](const Snapshot& snapshot,
+                                                        JsonWriter& json) {
+            return WriteExecution(api, execution, snapshot, snapshot, 0, Random(seed), json);
+          },
+      .cost = [name_or_id](const Snapshot& snapshot) -> size_t {
+        const auto resolved = registry::ResolveQuery(snapshot, name_or_id);
+        if (!resolved.ok()) return 0;
+        return CostOf(
+            snapshot.FindService(registry::LowerCase(resolved->definition().service().service())));
+      }};
 }
 
 Reading ReadExplanation(const SharedAccess& access, const std::string& name_or_id) {
@@ -269,7 +277,7 @@ void AskNext(Api& api, const std::shared_ptr<FailOver>& job) {
           {
             const Published<Snapshot>::ReadGuard snapshot(api.context().catalog.published());
             written = WriteExecution(api, job->execution, *snapshot, *known->snapshot,
-                                     static_cast<int>(job->at), json);
+                                     static_cast<int>(job->at), Random(api.random().Next()), json);
           }
           if (!written.ok()) return job->exchange->Respond(ErrorResponse(written));
           Response response = JsonResponse(json.Take());

@@ -174,6 +174,7 @@ void ListSessions(Api& api, const SessionExchange& exchange, const std::string& 
     return JsonResponse(json.Take());
   };
   KeyReading reading{KeyReading::Kind::kSessions, "", respond};
+  reading.is_one_session = !id.empty();
   if (!id.empty() || !node.empty()) {
     reading.digest = [id, node](const kv::Store& store) {
       uint64_t sum = 0;  // A session never changes.

@@ -33,6 +33,7 @@ absl::Status Access::Refresh(const registry::Snapshot& catalog) {
   const std::shared_ptr<const acl::Authorizer> now = found.value_or(acl::Authorizer::Nothing());
   if (owned_.empty() || (now != owned_.back() && !now->IsLike(*owned_.back()))) {
     owned_.push_back(now);
+    ++changes_;
     authorizer_.store(now.get(), std::memory_order_release);
   }
   return found.status();

@@ -74,11 +74,13 @@ class Access {
   }
   // Whether something was left out since it was last asked, of an answer to a token: one without
   // is not told.
-  bool TakeHasCut() const { return std::exchange(has_cut_, false) && !secret_.empty(); }
+  bool TakeHasCut() const { return !secret_.empty() && std::exchange(has_cut_, false); }
 
   // A request may wait for minutes, and its token may be gone by then (an error, and it sees
   // nothing any more), or be allowed something else. Always on the same thread.
   absl::Status Refresh(const registry::Snapshot& catalog);
+  // How often Refresh has changed the permissions. Any thread.
+  uint32_t changes() const { return changes_; }
   // What this is to a server that is asked for a change.
   acl::v1::Author author() const;
   const Lookup& lookup() const { return lookup_; }
@@ -105,6 +107,7 @@ class Access {
   std::atomic<const acl::Authorizer*> authorizer_;
   // All that it has been, as another thread may still read an earlier one.
   std::vector<std::shared_ptr<const acl::Authorizer>> owned_;
+  std::atomic<uint32_t> changes_ = 0;
   mutable bool has_cut_ = false;
 };
 

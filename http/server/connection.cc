@@ -34,7 +34,8 @@ constexpr size_t kParsedFactor = 8;
 constexpr size_t kArrivingFactor = 4;
 // What stays in memory of a body for the large path, when the disk has no room for it.
 constexpr size_t kUnspooledBodyBytesMax = size_t{512} << 20;
-constexpr size_t kFilePieceBytes = size_t{256} << 10;
+// A larger response is sent in pieces, between which other connections get their turn.
+constexpr size_t kPieceBytes = size_t{256} << 10;
 // The buffer that a connection keeps between its requests.
 constexpr size_t kKeptOctets = 4096;
 constexpr std::string_view kContinue = "HTTP/1.1 100 Continue\r\n\r\n";
@@ -91,6 +92,7 @@ class ConnectionExchange : public Exchange {
     streams_ ? EndStream() : Respond(std::move(response));
     if (on_gone) on_gone();
   }
+  bool accepts_gzip() const override { return connection_ != nullptr && connection_->gzip_; }
   bool gone() const override { return connection_ == nullptr; }
   void OnGone(std::function<void()> callback) override { on_gone_ = std::move(callback); }
 
@@ -120,7 +122,17 @@ class ConnectionExchange : public Exchange {
   std::function<void()> on_gone_;
 };
 
-Connection::Connection(ServerThread& thread, uint64_t id, bool is_pipe, const TlsContext& tls)
+struct Connection::Handshake {
+  // These belong to the pool while a step runs.
+  std::unique_ptr<TlsStream> tls;
+  std::string plain;
+  bool is_open = true;
+
+  std::optional<uint64_t> step_since_ms;  // Set while a step runs or waits.
+  std::atomic<bool> is_abandoned = false;
+};
+
+Connection::Connection(ServerThread& thread, uint64_t id, bool is_pipe, bool is_tls)
     : thread_(thread),
       id_(id),
       handle_{},
@@ -133,7 +145,7 @@ Connection::Connection(ServerThread& thread, uint64_t id, bool is_pipe, const Tl
     CHECK(uv_tcp_init(thread.loop().uv(), &handle_.tcp) == 0);
   }
   handle_.handle.data = this;
-  if (tls != nullptr) tls_ = std::make_unique<TlsStream>(tls);
+  if (is_tls) handshake_ = std::make_shared<Handshake>();
   waiting_since_ms_ = progress_ms_ = uv_now(thread.loop().uv());
 }
 
@@ -170,6 +182,7 @@ void Connection::OnRead(uv_stream_t* stream, ssize_t octets, const uv_buf_t* buf
 }
 
 void Connection::Receive(std::string_view octets) {
+  if (handshake_ != nullptr) return ContinueHandshake(octets);
   if (tls_ == nullptr) {
     input_ += octets;
     return Parse();
@@ -185,6 +198,44 @@ void Connection::Receive(std::string_view octets) {
   Parse();
 }
 
+void Connection::ContinueHandshake(std::string_view bytes) {
+  uv_read_stop(&handle_.stream);
+  reading_ = false;
+  handshake_->step_since_ms = uv_now(thread_.loop().uv());
+  // The first step makes the signature. A client that is past it need not wait for new ones.
+  thread_.handshakes().Run(
+      handshake_->tls == nullptr ? PoolTasks::Length::kLong : PoolTasks::Length::kShort,
+      [&source = thread_.tls(), role = thread_.options().tls_role(), step = handshake_,
+       bytes = std::string(bytes)] {
+        if (step->is_abandoned) return;
+        // This may read files.
+        if (step->tls == nullptr) step->tls = std::make_unique<TlsStream>(*source.ContextFor(role));
+        step->is_open = step->tls->Receive(bytes, step->plain);
+      },
+      [this, step = handshake_] {
+        if (!step->is_abandoned) OnHandshakeStep();
+      });
+}
+
+void Connection::OnHandshakeStep() {
+  Handshake& step = *handshake_;
+  // The time limit is for the client, not for the queue.
+  waiting_since_ms_ +=
+      uv_now(thread_.loop().uv()) - *std::exchange(step.step_since_ms, std::nullopt);
+  if (const std::string output = step.tls->TakeOutput(); !output.empty()) SendRaw(output, {});
+  if (closing_) return;
+  if (!step.is_open) {
+    if (!step.tls->handshake_done()) ++thread_.counters().tls_failed;
+    return Close();
+  }
+  StartReading();
+  if (!step.tls->handshake_done()) return;
+  tls_ = std::move(step.tls);
+  input_ = std::move(step.plain);
+  handshake_.reset();
+  Parse();
+}
+
 // The client sends no more. One that has asked, and whose answer is under way without anybody
 // wanting to know of its end, is answered still: it may have closed its half only.
 void Connection::OnEnd() {
@@ -193,7 +244,7 @@ void Connection::OnEnd() {
   if (half_closed || (exchange_ == nullptr && close_when_sent_ && !lingering_)) {
     uv_read_stop(&handle_.stream);
     reading_ = false;
-    close_after_ = true;
+    close_after_ = close_after_ || input_.empty();
     return;
   }
   Close();
@@ -234,6 +285,7 @@ void Connection::Parse() {
     uv_read_stop(&handle_.stream);
     reading_ = false;
   } else if (exchange_ == nullptr) {
+    if (client_ended_ && !close_when_sent_) return CloseWhenSent(false);
     StartReading();
     if (input_.capacity() > kKeptOctets && input_.empty()) std::string().swap(input_);
   } else if (input_.empty()) {
@@ -321,7 +373,7 @@ void Connection::Dispatch() {
   continued_ = false;
   SetArrivingBytes(0);
   SetWaiting(Waiting::kForHandler);
-  close_after_ = client_ended_ || !parser_.keeps_alive();
+  close_after_ = (client_ended_ && input_.empty()) || !parser_.keeps_alive();
   dispatched_ns_ = uv_hrtime();
   Request request = parser_.TakeRequest();
   request.file = std::move(spool_);
@@ -355,12 +407,40 @@ Delivery Connection::MakeDelivery(const Request& request, bool stream) const {
 void Connection::Respond(const Response& response) {
   if (closing_ || streaming_ || file_ != nullptr) return;
   Count(response.status);
+  if (response.file == nullptr) exchange_->Detach();
+  if (!gzip_ || !NeedsLongCompression(response)) return SendResponse(response);
+  thread_.compression().Run(
+      PoolTasks::LengthOf(response.body->plain().size()),
+      [body = response.body] { body->gzipped(); },
+      [&thread = thread_, id = id_, response] {
+        if (Connection* const connection = thread.Find(id)) connection->SendResponse(response);
+      });
+}
+
+void Connection::SendResponse(const Response& response) {
   const Encoded encoded = EncodeResponse(response, MakeDelivery(exchange_->request(), false),
                                          thread_.Date(), thread_.options().added_headers());
   if (exchange_->request().method != Method::kHead) file_ = response.file;
   file_offset_ = 0;
+  if (encoded.body.size() > kPieceBytes) {
+    Send(encoded.head, {});
+    body_ = response.body;
+    body_rest_ = encoded.body;
+    return SendBodyPiece();
+  }
   Send(encoded.head, encoded.body);
   if (file_ == nullptr) FinishExchange();
+}
+
+void Connection::SendBodyPiece() {
+  if (closing_) return;
+  if (body_rest_.empty()) {
+    body_.reset();
+    return FinishExchange();
+  }
+  const std::string_view piece = body_rest_.substr(0, kPieceBytes);
+  body_rest_.remove_prefix(piece.size());
+  tls_ == nullptr ? QueueWrite(piece, body_) : Send(piece, {});
 }
 
 // Called whenever everything before has been sent.
@@ -369,7 +449,7 @@ void Connection::SendFilePiece() {
     file_.reset();
     return FinishExchange();
   }
-  const absl::StatusOr<std::string> piece = file_->Read(file_offset_, kFilePieceBytes);
+  const absl::StatusOr<std::string> piece = file_->Read(file_offset_, kPieceBytes);
   if (!piece.ok()) {
     PHAROS_LOG(kError, "agent.http", "Cannot send a response: %s",
                std::string(piece.status().message()));
@@ -436,15 +516,17 @@ void Connection::Send(std::string_view head, std::string_view body) {
   if (tls_ == nullptr) return SendRaw(head, body);
   tls_->Send(head);
   tls_->Send(body);
-  SendRaw(tls_->TakeOutput(), {});
+  const std::string output = tls_->TakeOutput();
+  if (output.empty()) return Close();  // The TLS connection has failed.
+  SendRaw(output, {});
 }
 
 void Connection::SendRaw(std::string_view head, std::string_view body) {
   if (closing_) return;
   size_t sent = 0;
   if (unsent_octets_ == 0) progress_ms_ = uv_now(thread_.loop().uv());
-  // Each piece of a file ends in OnSent, so that other connections get their turn.
-  if (unsent_octets_ == 0 && file_ == nullptr) {
+  // Each piece ends in OnSent, which sends the next.
+  if (unsent_octets_ == 0 && file_ == nullptr && body_ == nullptr) {
     // libuv's buffers are not const; it does not write to them.
     const uv_buf_t buffers[] = {
         uv_buf_init(const_cast<char*>(head.data()), static_cast<unsigned>(head.size())),
@@ -455,23 +537,27 @@ void Connection::SendRaw(std::string_view head, std::string_view body) {
     thread_.counters().octets_out += sent;
   }
   if (sent == head.size() + body.size()) return;
+  const auto rest = std::make_shared<std::string>(head.substr(std::min(sent, head.size())));
+  *rest += body.substr(sent > head.size() ? sent - head.size() : 0);
+  QueueWrite(*rest, rest);
+}
 
+void Connection::QueueWrite(std::string_view bytes, std::shared_ptr<const void> owner) {
   struct Write {
     uv_write_t request;
-    std::string octets;
+    size_t size;
+    std::shared_ptr<const void> owner;
   };
-  auto* write = new Write;
+  auto* write = new Write{.request = {}, .size = bytes.size(), .owner = std::move(owner)};
   write->request.data = write;
-  write->octets = head.substr(std::min(sent, head.size()));
-  write->octets += body.substr(sent > head.size() ? sent - head.size() : 0);
-  unsent_octets_ += write->octets.size();
+  unsent_octets_ += bytes.size();
   const uv_buf_t buffer =
-      uv_buf_init(write->octets.data(), static_cast<unsigned>(write->octets.size()));
+      uv_buf_init(const_cast<char*>(bytes.data()), static_cast<unsigned>(bytes.size()));
   const int error =
       uv_write(&write->request, &handle_.stream, &buffer, 1, [](uv_write_t* request, int status) {
         const std::unique_ptr<Write> done(static_cast<Write*>(request->data));
         auto& self = *static_cast<Connection*>(request->handle->data);
-        self.OnSent(status, done->octets.size());
+        self.OnSent(status, done->size);
       });
   if (error != 0) {
     delete write;
@@ -486,6 +572,7 @@ void Connection::OnSent(int status, size_t octets) {
   if (status != 0) return Close();
   thread_.counters().octets_out += octets;
   if (unsent_octets_ == 0 && file_ != nullptr) return SendFilePiece();
+  if (unsent_octets_ == 0 && body_ != nullptr) return SendBodyPiece();
   if (unsent_octets_ == 0 && close_when_sent_) CloseWhenSent(lingering_);
 }
 
@@ -511,7 +598,7 @@ void Connection::CloseWhenSent(bool linger) {
 }
 
 void Connection::CloseIfOverdue(uint64_t now_ms) {
-  if (closing_) return;
+  if (closing_ || (handshake_ != nullptr && handshake_->step_since_ms)) return;
   const ServerOptions& options = thread_.options();
   const uint64_t waited_ms = now_ms - waiting_since_ms_;
   if (unsent_octets_ > 0 && now_ms - progress_ms_ > ToMs(options.write_timeout)) {
@@ -522,7 +609,7 @@ void Connection::CloseIfOverdue(uint64_t now_ms) {
     if (unsent_octets_ == 0 && waited_ms > kLingerMs) Close();
     return;
   }
-  const bool in_handshake = tls_ != nullptr && !tls_->handshake_done();
+  const bool in_handshake = handshake_ != nullptr;
   if (refusal_ != nullptr && waited_ms > kLingerMs) {
     return in_handshake ? Close() : RefuseAndClose(TextResponse(429, refusal_));
   }
@@ -552,6 +639,7 @@ void Connection::CloseIfOverdue(uint64_t now_ms) {
 
 void Connection::Close() {
   if (std::exchange(closing_, true)) return;
+  if (handshake_ != nullptr) handshake_->is_abandoned = true;
   SetArrivingBytes(0);
   thread_.Forget(*this);
   if (exchange_ != nullptr) std::exchange(exchange_, nullptr)->Leave();

@@ -23,9 +23,9 @@ class ServerThread;
 // Confined to its thread. Deletes itself when it is closed; ServerThread keeps the list.
 class Connection {
  public:
-  // Takes a handle that accepted the client. `tls` null: plain text. `peer` is empty on a Unix
+  // Takes a handle that accepted the client.  `peer` is empty on a Unix
   // socket.
-  Connection(ServerThread& thread, uint64_t id, bool is_pipe, const TlsContext& tls);
+  Connection(ServerThread& thread, uint64_t id, bool is_pipe, bool is_tls);
   Connection(const Connection&) = delete;
   Connection& operator=(const Connection&) = delete;
 
@@ -57,8 +57,12 @@ class Connection {
 
   enum class Waiting : uint8_t { kForRequest, kForHead, kForBody, kForHandler };
 
+  struct Handshake;
+
   static void OnRead(uv_stream_t* stream, ssize_t octets, const uv_buf_t* buffer);
   void Receive(std::string_view octets);
+  void ContinueHandshake(std::string_view bytes);
+  void OnHandshakeStep();
   void OnEnd();
   void Parse();
   void SetWaiting(Waiting waiting);
@@ -73,6 +77,8 @@ class Connection {
 
   // From the exchange.
   void Respond(const Response& response);
+  void SendResponse(const Response& response);
+  void SendBodyPiece();
   void SendFilePiece();
   void BeginStream(const Response& head);
   bool WritePiece(std::string_view piece);
@@ -83,6 +89,8 @@ class Connection {
   Delivery MakeDelivery(const Request& request, bool stream) const;
   void Send(std::string_view head, std::string_view body);
   void SendRaw(std::string_view head, std::string_view body);
+  // Writes `bytes`, which `owner` keeps alive, and calls OnSent in a later turn of the loop.
+  void QueueWrite(std::string_view bytes, std::shared_ptr<const void> owner);
   void OnSent(int status, size_t octets);
   // Ends the connection once everything is sent. `linger`: the client may be sending still; wait
   // for its end a moment, so that it reads the answer before it learns that we are gone.
@@ -98,13 +106,16 @@ class Connection {
   } handle_;
   std::string peer_;
   RequestParser parser_;
-  std::unique_ptr<TlsStream> tls_;
-  const char* refusal_ = nullptr;  // Of RefuseRequest.
-  std::string input_;              // Plain octets that are not parsed yet.
+  std::shared_ptr<Handshake> handshake_;  // Set until the TLS handshake is done.
+  std::unique_ptr<TlsStream> tls_;        // Set from then on.
+  const char* refusal_ = nullptr;         // Of RefuseRequest.
+  std::string input_;                     // Plain octets that are not parsed yet.
   std::shared_ptr<ConnectionExchange> exchange_;
   std::shared_ptr<Blob> spool_;       // Of the request that is arriving.
   std::shared_ptr<const Blob> file_;  // Of the response that is being sent.
   uint64_t file_offset_ = 0;
+  std::shared_ptr<const Body> body_;  // Of a response that is being sent in pieces.
+  std::string_view body_rest_;
   Waiting waiting_ = Waiting::kForRequest;
   uint64_t waiting_since_ms_ = 0;
   uint64_t progress_ms_ = 0;    // When octets last went out.

@@ -39,6 +39,7 @@ class Exchange {
   // told as if the client had left.
   virtual void Abort(Response response) { Respond(std::move(response)); }
 
+  virtual bool accepts_gzip() const { return false; }
   // Whether nobody is there any more to answer.
   virtual bool gone() const = 0;
   // Whether the client's address has more than three quarters of the connections that it may have.

@@ -1,11 +1,10 @@
 #include "http/server/message.h"
 
-#include <zlib.h>
-
 #include <algorithm>
 #include <array>
 
 #include "base/check.h"
+#include "base/gzip.h"
 #include "base/text.h"
 
 namespace pharos::http {
@@ -34,21 +33,15 @@ std::optional<std::string_view> Request::Parameter(std::string_view name) const 
 }
 
 const std::string& Body::gzipped() const {
-  if (!gzipped_.empty()) return gzipped_;
-  constexpr int kGzipWindowBits = 15 + 16;  // zlib's way to ask for the gzip format.
-  constexpr int kMemoryLevel = 8;
-  z_stream stream{};
-  CHECK(deflateInit2(&stream, Z_BEST_SPEED, Z_DEFLATED, kGzipWindowBits, kMemoryLevel,
-                     Z_DEFAULT_STRATEGY) == Z_OK);
-  gzipped_.resize(deflateBound(&stream, plain_.size()));
-  std::string input = plain_;  // zlib's input is not const.
-  stream.next_in = reinterpret_cast<Bytef*>(input.data());
-  stream.avail_in = static_cast<uInt>(input.size());
-  stream.next_out = reinterpret_cast<Bytef*>(gzipped_.data());
-  stream.avail_out = static_cast<uInt>(gzipped_.size());
-  CHECK(deflate(&stream, Z_FINISH) == Z_STREAM_END);
-  gzipped_.resize(stream.total_out);
-  deflateEnd(&stream);
+  if (is_gzipped_) return gzipped_;
+  const MutexLock lock(compressing_);
+  if (is_gzipped_) return gzipped_;
+  const ByteSink append = [this](std::string_view piece) {
+    gzipped_ += piece;
+    return absl::OkStatus();
+  };
+  CHECK(Gzip(SourceOf(plain_), append).ok());
+  is_gzipped_ = true;
   return gzipped_;
 }
 

@@ -1,6 +1,7 @@
 // An HTTP request that was read and a response to be written, as values (RFC 9110).
 #pragma once
 
+#include <atomic>
 #include <cstdint>
 #include <memory>
 #include <optional>
@@ -9,6 +10,7 @@
 #include <utility>
 
 #include "base/blob.h"
+#include "base/mutex.h"
 #include "base/text_pairs.h"
 
 namespace pharos::http {
@@ -36,18 +38,21 @@ struct Request {
   bool HasParameter(std::string_view name) const { return Parameter(name).has_value(); }
 };
 
-// A body that any number of responses on one thread may share, so that what many clients wait for
+// A body that any number of responses may share, so that what many clients wait for
 // is encoded, and compressed, once.
 class Body {
  public:
   explicit Body(std::string plain) : plain_(std::move(plain)) {}
 
   const std::string& plain() const { return plain_; }
-  // The same compressed (RFC 1952), made at the first call. One thread at a time.
+  // The same compressed (RFC 1952), made at the first call. Any thread.
   const std::string& gzipped() const;
+  bool is_gzipped() const { return is_gzipped_; }
 
  private:
   std::string plain_;
+  mutable Mutex compressing_;
+  mutable std::atomic<bool> is_gzipped_ = false;
   mutable std::string gzipped_;
 };
 

@@ -95,6 +95,12 @@ bool AcceptsGzip(std::string_view accept_encoding) {
   return false;
 }
 
+bool NeedsLongCompression(const Response& response) {
+  constexpr size_t kLongBytes = size_t{64} << 10;
+  return response.body != nullptr && response.body->plain().size() > kLongBytes &&
+         !response.body->is_gzipped();
+}
+
 Encoded EncodeResponse(const Response& response, const Delivery& delivery, std::string_view date,
                        const TextPairs& added) {
   Encoded encoded;

@@ -21,6 +21,9 @@ struct Delivery {
 // Whether a client with this Accept-Encoding header takes gzip (RFC 9110 section 12.5.3).
 bool AcceptsGzip(std::string_view accept_encoding);
 
+// Whether its body is not compressed yet, and too large to be compressed on an event loop.
+bool NeedsLongCompression(const Response& response);
+
 // What is sent: the head, and then the body, borrowed from the response.
 struct Encoded {
   std::string head;

@@ -26,6 +26,7 @@ class ThreadedServer final : public Server {
   TlsSource& tls() override { return tls_; }
   void SetConnectionsPerClientMax(int max) override { counts_.SetPerClientMax(max); }
   ServerCounters counters() const override;
+  void HoldUntilDrained(const std::shared_ptr<void>& token) override;
   void ForEachEndpoint(const VisitEndpoint& visit) const override;
   void ForEachThread(const std::function<void(ThreadHandler&, int)>& work) override;
 
@@ -136,6 +137,14 @@ void ThreadedServer::ForEachEndpoint(const VisitEndpoint& visit) const {
     for (size_t i = 0; i < endpoints.size(); ++i) {
       visit(i < kEndpointGroups.size() ? kEndpointGroups[i] : "other", endpoints[i]);
     }
+  }
+}
+
+void ThreadedServer::HoldUntilDrained(const std::shared_ptr<void>& token) {
+  for (Thread& thread : threads_) {
+    thread.loop->Post([&thread, token] {
+      if (thread.server != nullptr) thread.server->HoldUntilDrained(token);
+    });
   }
 }
 

@@ -93,6 +93,9 @@ class Server {
   using VisitEndpoint =
       std::function<void(std::string_view group, const EndpointCounters& counters)>;
   virtual void ForEachEndpoint(const VisitEndpoint& visit) const = 0;
+  // Any thread: keeps a copy of `token` until the requests that have arrived by now are with their
+  // handlers, or the server has stopped.
+  virtual void HoldUntilDrained(const std::shared_ptr<void>& token) = 0;
   // Runs `work` on each thread with its handler, and waits.
   virtual void ForEachThread(const std::function<void(ThreadHandler&, int)>& work) = 0;
 };

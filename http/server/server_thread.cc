@@ -126,9 +126,7 @@ absl::Status ServerThread::StartAccepting(Listener& listener, int error, const s
 }
 
 void ServerThread::Accept(Listener& listener) {
-  auto* connection =
-      new Connection(*this, ++last_id_, listener.is_pipe,
-                     listener.tls ? *tls_->ContextFor(options().tls_role()) : nullptr);
+  auto* connection = new Connection(*this, ++last_id_, listener.is_pipe, listener.tls);
   if (!std::exchange(is_sweeping_, true))
     sweep_.Every(SweepInterval(options_), [this] { Sweep(); });
   connections_.emplace(connection->id(), connection);
@@ -196,6 +194,28 @@ bool ServerThread::CloseLongestIdle() {
 bool ServerThread::IsNearConnectionLimit(const Connection& connection) {
   const auto client = clients_.find(connection.id());
   return client != clients_.end() && counts_.IsNearLimit(client->second);
+}
+
+Connection* ServerThread::Find(uint64_t id) {
+  const auto found = connections_.find(id);
+  return found == connections_.end() ? nullptr : found->second;
+}
+
+void ServerThread::HoldUntilDrained(std::shared_ptr<void> token) {
+  if (drains_ == decltype(drains_){})
+    drain_timer_.Every(absl::Milliseconds(1), [this] { AdvanceDrains(); });
+  drains_.front().push_back(std::move(token));
+}
+
+void ServerThread::AdvanceDrains() {
+  std::rotate(drains_.begin(), drains_.end() - 1, drains_.end());
+  const std::vector<std::shared_ptr<void>> tokens = std::exchange(drains_.front(), {});
+  if (drains_ == decltype(drains_){}) drain_timer_.Cancel();
+  if (tokens.empty() || handshakes_.empty()) return;
+  for (const auto length : {PoolTasks::Length::kShort, PoolTasks::Length::kLong}) {
+    handshakes_.Run(
+        length, [] {}, [tokens] {});
+  }
 }
 
 void ServerThread::Forget(Connection& connection) {

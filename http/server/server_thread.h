@@ -19,6 +19,7 @@
 #include "base/mutex.h"
 #include "base/socket.h"
 #include "http/server/connection.h"
+#include "http/server/pool_tasks.h"
 #include "http/server/server.h"
 
 namespace pharos::http {
@@ -81,7 +82,13 @@ class ServerThread {
   // Borrowed; it has given a context before.
   void SetTls(TlsSource& tls) { tls_ = &tls; }
 
+  // As Server::HoldUntilDrained.
+  void HoldUntilDrained(std::shared_ptr<void> token);
+
   Loop& loop() { return loop_; }
+  TlsSource& tls() { return *tls_; }
+  PoolTasks& handshakes() { return handshakes_; }
+  PoolTasks& compression() { return compression_; }
   const ServerOptions& options() const { return options_; }
   ThreadHandler& handler() { return *handler_; }
   ThreadCounters& counters() { return counters_; }
@@ -92,6 +99,7 @@ class ServerThread {
   // Of the large bodies that its connections are receiving. Those for `large_path` are counted
   // apart, as one of them may exceed the limit of all others.
   size_t& arriving_bytes(bool large_path) { return arriving_bytes_[large_path ? 1 : 0]; }
+  Connection* Find(uint64_t id);  // Null once it is closed.
   void Forget(Connection& connection);
   bool IsNearConnectionLimit(const Connection& connection);
 
@@ -103,6 +111,7 @@ class ServerThread {
   // Makes room for who has just come; false when all of this thread's are at work.
   bool CloseLongestIdle();
   void Sweep();
+  void AdvanceDrains();
 
   Loop& loop_;
   const ServerOptions& options_;
@@ -123,6 +132,11 @@ class ServerThread {
   int64_t date_s_ = 0;
   std::string date_;
   ThreadCounters counters_;
+  // The tokens of HoldUntilDrained, by the turns that they have waited. A request may need two
+  // whole turns: one accepts its connection, and one reads it.
+  std::array<std::vector<std::shared_ptr<void>>, 3> drains_;
+  LoopTimer drain_timer_{loop_.uv()};
+  PoolTasks handshakes_{loop_, "http-tls"}, compression_{loop_, "http-gzip"};
 };
 
 }  // namespace pharos::http

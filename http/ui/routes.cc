@@ -9,6 +9,7 @@
 #include "absl/strings/str_join.h"
 #include "acl/sees.h"
 #include "base/status_macros.h"
+#include "http/api/catalog_read.h"
 #include "registry/records.h"
 
 namespace pharos::http {
@@ -56,10 +57,11 @@ uint64_t AllIndex(const Snapshot& snapshot) {
 
 // Of a whole catalog, or of what the request's token sees.
 Reading MakeReading(const UiSources& sources, const std::shared_ptr<Access>& access, Write write) {
-  return {.topics = AllTopics(),
-          .index = AllIndex,
-          .write = [&sources, access, write = std::move(write)](const Snapshot& snapshot,
-                                                                JsonWriter& json) {
+  return {
+      .topics = AllTopics(),
+      .index = AllIndex,
+      .write =
+          [&sources, access, write = std::move(write)](const Snapshot& snapshot, JsonWriter& json) {
             static const dns::AnswerConfig kUsual;
             const std::shared_ptr<const dns::AnswerConfig> config = sources.answer_config();
             const bool all =
@@ -72,7 +74,9 @@ Reading MakeReading(const UiSources& sources, const std::shared_ptr<Access>& acc
                     json);
             });
             return absl::OkStatus();
-          }};
+          },
+      // The same for all lists, so that none waits on the loop for the lock of the history.
+      .cost = CostOfScan};
 }
 
 absl::StatusOr<Reading> ReadServices(const UiSources& sources, const Request& request,
