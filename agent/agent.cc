@@ -178,8 +178,11 @@ absl::Status Agent::StartParts(HandedSockets* sockets, const Opened& opened) {
                                       .handed = sockets}));
   PrepareDnssec();
   WatchListenAddresses();
+  heartbeat_ = std::make_unique<LoopHeartbeat>(control_);
+  stops_.AddStopOf(*heartbeat_);
   RETURN_IF_ERROR(StartGrpc());
   RETURN_IF_ERROR(StartHttp());
+  local_->SetDrain([this](std::function<void()> done) { DrainRequests(std::move(done)); });
   if (opened) RETURN_IF_ERROR(opened(*this));
   if (goes_on && config.server) WaitForDatacenters(role_->remote());
   RETURN_IF_ERROR(dns_.Serve(config));
@@ -216,6 +219,15 @@ absl::Status Agent::StartParts(HandedSockets* sockets, const Opened& opened) {
   // After a restart in place, DNS has waited already.
   if (!goes_on) WaitForCurrentCatalog(*local_, *access_, visible_.get(), dns_);
   return absl::OkStatus();
+}
+
+void Agent::DrainRequests(std::function<void()> done) {
+  // Requests reach the control loop in order, so `done` follows those that the servers have passed
+  // on.
+  const auto token = std::make_shared<Subscription>(
+      [mailbox = to_control_, done = std::move(done)] { LoopMailbox::Post(mailbox, done); });
+  if (http_ != nullptr) http_->HoldUntilDrained(token);
+  if (grpc_ != nullptr) grpc_->HoldUntilDrained(token);
 }
 
 void Agent::PrepareDnssec() {
@@ -435,6 +447,7 @@ absl::Status Agent::StartHttp() {
       .local = *local_,
       .to_control = to_control_,
       .to_gossip = to_gossip_,
+      .control_heartbeat = *heartbeat_,
       .access = *access_,
       .config = config,
       .node_id = node_id_,

@@ -28,6 +28,7 @@
 #include "base/clock.h"
 #include "base/handed_sockets.h"
 #include "base/ip_address.h"
+#include "base/loop_heartbeat.h"
 #include "base/mutex.h"
 #include "base/store_later.h"
 #include "base/subscription.h"
@@ -136,6 +137,8 @@ class Agent {
   // On the control loop, every few seconds: says in the log why the others take this node for
   // dead, or for another.
   void WatchStanding();
+  // As CheckRunner::Drain.
+  void DrainRequests(std::function<void()> done);
   void StopParts();
   // On the thread `gossip`.
   void OnUserEvent(const gossip::UserEvent& event);
@@ -177,6 +180,7 @@ class Agent {
   std::unique_ptr<GrpcRegistrar> registrar_;
   std::unique_ptr<rpc::Server> grpc_;
   std::unique_ptr<ExpiryWatch> expiry_;
+  std::unique_ptr<LoopHeartbeat> heartbeat_;
   std::unique_ptr<Watches> watches_;
   // Each part is added when it starts. This must stay the last member.
   StopList stops_;

@@ -69,6 +69,11 @@ class Server {
   void Stop();
   ~Server();
 
+  // Any thread: keeps a copy of `token` until the thread `grpc` has handled what waits for it.
+  void HoldUntilDrained(const std::shared_ptr<void>& token) {
+    loop_->Post([token] {});
+  }
+
   // Null without TLS.
   TlsSource* tls() const { return tls_.get(); }
   const RpcCounters& counters() const { return counters_; }

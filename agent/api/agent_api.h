@@ -13,6 +13,7 @@
 #include "agent/pool/pools.h"
 #include "agent/pool/user_events.h"
 #include "agent/tokens/acl_replication.h"
+#include "base/loop_heartbeat.h"
 #include "base/times.h"
 #include "config/config.h"
 #include "dns/answer/answer_config.h"
@@ -46,6 +47,7 @@ struct AgentApi {
   // For work on the threads `control` and `gossip` (null without a pool). Both are closed before
   // any Api ends, so such work may use its Api.
   std::shared_ptr<LoopMailbox> to_control, to_gossip;
+  const LoopHeartbeat& control_heartbeat;
   acl::AccessControl& access;  // Who may do what, and the tokens that this agent has.
   Config config;               // As started: what a reload may change is asked of `local`.
   std::string node_id;

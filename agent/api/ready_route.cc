@@ -5,6 +5,7 @@
 #include <string>
 #include <utility>
 
+#include "absl/strings/str_format.h"
 #include "agent/api/agent_api.h"
 #include "agent/listen/visible_catalog.h"
 #include "base/fault.h"
@@ -64,6 +65,12 @@ void RespondOnceDnsIsCurrent(http::Api& api, const AgentApi& agent,
 // It depends on the other servers only through the leader, so one failure does not fail all probes.
 void AnswerStatusReady(http::Api& api, const AgentApi& agent,
                        const std::shared_ptr<http::Exchange>& exchange) {
+  constexpr absl::Duration kStuck = absl::Seconds(30);
+  if (const absl::Duration age = agent.control_heartbeat.age(); age >= kStuck) {
+    return exchange->Respond(ReadyUnless(absl::StrFormat(
+        "the control loop has been stuck for %d s, so health checks and registrations have stopped",
+        absl::ToInt64Seconds(age))));
+  }
   cluster::CatalogAccess& catalog = api.context().catalog;
   for (const auto& [fault, cause] : CurrentFaults()) {
     // A leader stays only if no server can do better, and deletions must reach it.

@@ -21,6 +21,12 @@ namespace {
 
 constexpr absl::Duration kTimeoutDefault = absl::Seconds(10);
 constexpr absl::Duration kCommandTimeoutDefault = absl::Seconds(30);
+// If the agent gets to a deadline this late, it may also have held up what it is waiting for. The
+// check then gets one extension.
+constexpr absl::Duration kLate = absl::Milliseconds(100);
+constexpr absl::Duration kExtensionMax = absl::Seconds(1);
+// A dead service must leave DNS even if an API thread is stuck.
+constexpr absl::Duration kDrainMax = absl::Seconds(30);
 
 absl::Duration TimeoutOf(const CheckDefinition& definition, CheckRun run) {
   if (definition.timeout > absl::ZeroDuration()) return definition.timeout;
@@ -53,6 +59,8 @@ struct CheckRunner::Check {
   std::string output;  // As last reported.
   bool reported = false;
   MonotonicTime ttl_deadline = MonotonicTime::InfinitePast();
+  uint64_t drain = 0;        // Identifies the drain that its expiry waits for; 0: none.
+  bool is_extended = false;  // Its current TTL or run.
 
   // The next run, or the end of this one by timeout; for a TTL check its deadline.
   LoopTimer timer;
@@ -112,8 +120,7 @@ void CheckRunner::Schedule(Check& check, MonotonicTime ttl_deadline) {
     const MonotonicTime now = clock_.Monotonic();
     // Never later than after a report now: a stored deadline may come from a wrong clock.
     const MonotonicTime latest = now + check.definition.ttl;
-    check.ttl_deadline = ttl_deadline > now ? std::min(ttl_deadline, latest) : latest;
-    check.timer.Once(check.ttl_deadline - now, [this, &check] { ExpireTtl(check); });
+    StartTtl(check, ttl_deadline > now ? std::min(ttl_deadline, latest) : latest);
     return;
   }
   check.timeout = TimeoutOf(check.definition, check.run);
@@ -181,7 +188,12 @@ void CheckRunner::Begin(Check& check) {
   ++check.lane->running;
   tls_.ForgetChangedFiles();
   check.probe = MakeProbe(check);
-  check.timer.Once(check.timeout, [this, &check] { TakeTimeout(check); });
+  check.is_extended = false;
+  uv_update_time(loop_.uv());
+  check.timer.Once(check.timeout, [this, &check, deadline = clock_.Monotonic() + check.timeout] {
+    const auto time_out = [this, &check] { TakeTimeout(check); };
+    if (!ExtendIfLate(check, deadline, check.timeout, time_out)) time_out();
+  });
   std::optional<ProbeResult> result = check.probe->Start([this, &check](ProbeResult done) {
     TakeResult(check, std::move(done), /*timed_out=*/false);
   });
@@ -265,13 +277,49 @@ absl::Status CheckRunner::UpdateTtl(std::string_view id, Health status, std::str
     return absl::FailedPreconditionError(
         absl::StrFormat("CheckID \"%s\" does not have associated TTL", id));
   }
-  check.ttl_deadline = clock_.Monotonic() + check.definition.ttl;
-  check.timer.Once(check.definition.ttl, [this, &check] { ExpireTtl(check); });
+  StartTtl(check, clock_.Monotonic() + check.definition.ttl);
   Tell(check, status, CutTtlOutput(std::move(output), check.output_octets_max));
   return absl::OkStatus();
 }
 
+void CheckRunner::StartTtl(Check& check, MonotonicTime deadline) {
+  check.ttl_deadline = deadline;
+  check.drain = 0;
+  check.is_extended = false;
+  // Otherwise the timer would count from the start of this turn of the loop.
+  uv_update_time(loop_.uv());
+  check.timer.Once(deadline - clock_.Monotonic(), [this, &check] { OnTtlDeadline(check); });
+}
+
+void CheckRunner::OnTtlDeadline(Check& check) {
+  if (drain_ == nullptr) return OnDrained(check);
+  check.drain = ++last_drain_;
+  uv_update_time(loop_.uv());
+  check.timer.Once(kDrainMax, [this, &check] { ExpireTtl(check); });
+  drain_([this, id = check.definition.id, drain = check.drain] {
+    const auto found = checks_.find(id);
+    if (found != checks_.end() && found->second->drain == drain) OnDrained(*found->second);
+  });
+}
+
+void CheckRunner::OnDrained(Check& check) {
+  if (!ExtendIfLate(check, check.ttl_deadline, check.definition.ttl,
+                    [this, &check] { OnTtlDeadline(check); })) {
+    ExpireTtl(check);
+  }
+}
+
+bool CheckRunner::ExtendIfLate(Check& check, MonotonicTime deadline, absl::Duration limit,
+                               std::function<void()> then) {
+  if (clock_.Monotonic() - deadline < kLate || std::exchange(check.is_extended, true)) return false;
+  uv_update_time(loop_.uv());
+  check.timer.Once(std::min(limit, kExtensionMax), std::move(then));
+  return true;
+}
+
 void CheckRunner::ExpireTtl(Check& check) {
+  check.drain = 0;
+  check.timer.Cancel();
   Tell(check, Health::kCritical,
        check.output.empty()
            ? "TTL expired"

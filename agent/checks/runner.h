@@ -10,6 +10,7 @@
 #include <optional>
 #include <string>
 #include <string_view>
+#include <utility>
 
 #include "absl/container/flat_hash_map.h"
 #include "absl/status/status.h"
@@ -87,6 +88,10 @@ class CheckRunner {
   // Takes what a TTL check was told, and begins its TTL anew. Output beyond the check's bound is
   // cut, which it says. NotFound: no check has this id; FailedPrecondition: it is no TTL check.
   absl::Status UpdateTtl(std::string_view id, registry::Health status, std::string output);
+  // Calls its argument on the loop, after the renewals that have reached this agent by now, and not
+  // once the runner has ended. A TTL check waits for that before it expires.
+  using Drain = std::function<void(std::function<void()>)>;
+  void SetDrain(Drain drain) { drain_ = std::move(drain); }
   // When the TTL of a TTL check passes (or passed, if it has); nullopt for every other id.
   std::optional<MonotonicTime> TtlDeadline(std::string_view id) const;
 
@@ -121,6 +126,11 @@ class CheckRunner {
   void TakeTimeout(Check& check);
   void Complete(Check& check, ProbeResult result, bool timed_out);
   void EndRun(Check& check);
+  void StartTtl(Check& check, MonotonicTime deadline);
+  void OnTtlDeadline(Check& check);
+  void OnDrained(Check& check);
+  bool ExtendIfLate(Check& check, MonotonicTime deadline, absl::Duration limit,
+                    std::function<void()> then);
   void ExpireTtl(Check& check);
   void ReadAliases();
   void Tell(Check& check, registry::Health status, std::string output);
@@ -130,6 +140,8 @@ class CheckRunner {
   RunnerOptions options_;
   const Report report_;
   const AliasState alias_state_;
+  Drain drain_;
+  uint64_t last_drain_ = 0;
   Random random_;
   net::CurlMulti curl_;
   TlsClient tls_;

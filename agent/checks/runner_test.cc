@@ -50,6 +50,37 @@ TEST(CheckRunner, TakesWhatATtlCheckIsToldUntilItsTtlPasses) {
   EXPECT_EQ(report.output, "TTL expired (last output before timeout follows): fine");
 }
 
+TEST(CheckRunner, ARenewalThatComesBeforeTheEndOfTheDrainPreventsTheExpiry) {
+  TestRunner test;
+  test.Do([](CheckRunner& runner) {
+    runner.SetDrain([&runner, is_first = true](const std::function<void()>& done) mutable {
+      if (!std::exchange(is_first, false)) return done();
+      EXPECT_TRUE(runner.UpdateTtl("short", Health::kPassing, "queued").ok());
+      done();
+      EXPECT_TRUE(runner.UpdateTtl("short", Health::kPassing, "next").ok());
+    });
+  });
+  test.Set(Ttl("short", absl::Milliseconds(5)));
+  EXPECT_EQ(test.Next("short").output, "queued");
+  EXPECT_EQ(test.Next("short").output, "next");
+  EXPECT_EQ(test.Next("short").status, Health::kCritical);
+}
+
+TEST(CheckRunner, AnAgentThatIsAlwaysLateExtendsATtlOnlyOnce) {
+  int drains = 0;
+  TestRunner test;
+  test.Do([&drains](CheckRunner& runner) {
+    runner.SetDrain([&drains](const std::function<void()>& done) {
+      ++drains;
+      absl::SleepFor(absl::Milliseconds(120));
+      done();
+    });
+  });
+  test.Set(Ttl("short", absl::Milliseconds(5)));
+  EXPECT_EQ(test.Next("short").output, "TTL expired");
+  EXPECT_EQ(drains, 2);
+}
+
 TEST(CheckRunner, KeepsATtlDeadlineOfBefore) {
   TestRunner test;
   const MonotonicTime deadline = MonotonicTime::Now() + absl::Hours(1);

@@ -61,6 +61,11 @@ class LocalAgent {
     loop_.PostAndWait([&] { sync_->AcknowledgeVia(dns); });
   }
 
+  // From another thread; as CheckRunner::SetDrain.
+  void SetDrain(CheckRunner::Drain drain) {
+    loop_.PostAndWait([&] { runner_->SetDrain(std::move(drain)); });
+  }
+
   // From any thread: the catalog is compared with what is registered here as soon as can be, as it
   // may have missed something.
   void SyncSoon();

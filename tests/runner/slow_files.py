@@ -20,6 +20,7 @@ NAMES = {
     "agent/footprint_test",
     "agent/registration_test",
     "agent/restart_in_place_test",
+    "agent/stuck_thread_test",
     "agent/unwell_machine_test",
     "cli/broken_clusters_test",
     "cli/conflicts_test",
