@@ -1,10 +1,13 @@
 #include "cluster/catalog/replica_files.h"
 
 #include <fcntl.h>
+#include <google/protobuf/unknown_field_set.h>
 #include <unistd.h>
 
+#include <algorithm>
 #include <array>
 #include <cerrno>
+#include <vector>
 
 #include "absl/cleanup/cleanup.h"
 #include "base/crc32.h"
@@ -12,23 +15,46 @@
 #include "base/log.h"
 #include "base/status_macros.h"
 #include "cluster/catalog/freshness_stamp.h"
+#include "cluster/raft/image_file.h"
 
 namespace pharos::cluster {
 namespace {
 
 constexpr size_t kRecordHeaderBytes = 8;
 
-absl::Status AppendDurably(const std::string& path, std::string_view data) {
-  const int fd = open(path.c_str(), O_WRONLY | O_CREAT | O_APPEND | O_CLOEXEC, 0600);
-  if (fd < 0) return absl::ErrnoToStatus(errno, "cannot open " + path);
+absl::Status AppendDurably(const std::string& path, bool is_new, std::string_view data,
+                           absl::Time stamp) {
+  const int fd = open(path.c_str(), O_WRONLY | O_APPEND | O_CLOEXEC | (is_new ? O_CREAT : 0), 0600);
+  if (fd < 0) return FileError("open", path, errno);
   const absl::Cleanup closes = [fd] { close(fd); };
-  while (!data.empty()) {
-    const ssize_t written = write(fd, data.data(), data.size());
-    if (written < 0 && errno == EINTR) continue;
-    if (written < 0) return absl::ErrnoToStatus(errno, "cannot write " + path);
-    data.remove_prefix(static_cast<size_t>(written));
-  }
-  return fdatasync(fd) == 0 ? absl::OkStatus() : absl::ErrnoToStatus(errno, "cannot sync " + path);
+  RETURN_IF_ERROR(WriteAll(fd, data, path));
+  WriteStamp(path, stamp);  // After the sync, it would cost a second journal commit.
+  if (fdatasync(fd) != 0) return FileError("sync", path, errno);
+  return is_new ? SyncDirectoryOf(path) : absl::OkStatus();
+}
+
+// Adds a chunk with only an unknown field, which every version skips.
+absl::StatusOr<std::string> PadImage(std::string_view image, size_t bytes) {
+  constexpr int kPaddingField = 2047;
+  std::vector<std::string> blocks;
+  RETURN_IF_ERROR(ReadImageFile(AsOctets(image), [&blocks](std::string_view block) {
+    blocks.emplace_back(block);
+    return absl::OkStatus();
+  }));
+  google::protobuf::UnknownFieldSet padding;
+  padding.AddLengthDelimited(kPaddingField)->resize(bytes - image.size());
+  padding.SerializeToString(&blocks.emplace_back());
+  return MakeImageFile(blocks);
+}
+
+// When the last of the changes was proposed; the infinite past if they do not say.
+absl::Time TimeOfLastChange(std::string_view changes) {
+  peer::v1::FollowResponse response;
+  if (!response.ParseFromString(std::string(changes)) || response.changes().empty())
+    return absl::InfinitePast();
+  const auto entry = DecodeEntry(AsOctets(response.changes().rbegin()->entry()));
+  if (!entry.ok() || entry->commands().empty()) return absl::InfinitePast();
+  return absl::FromUnixMillis(entry->commands(0).time_unix_ms());
 }
 
 }  // namespace
@@ -48,36 +74,45 @@ absl::StatusOr<std::optional<absl::Time>> ReplicaFiles::Load(CatalogFollower& fo
     image_bytes_ = image.size();
   }
   const std::optional<absl::Time> changes_time = ReadStamp(changes_path_);
-  intact_ = !changes_time || LoadChanges(follower);
+  absl::Time changed_at = absl::InfinitePast();
+  intact_ = !changes_time || LoadChanges(follower, changed_at);
   if (!intact_) {
     PHAROS_LOG(kWarn, "agent.client",
                "Ignoring changes in %s that are damaged or do not follow the stored replica: "
                "index=%d",
                changes_path_, follower.index());
+    // The file's time belongs to the lost changes, and the image may be weeks older.
+    return std::max(*image_time, std::min(changed_at, *changes_time));
   }
-  return intact_ && change_bytes_ > 0 ? changes_time : image_time;
+  return change_bytes_ > 0 ? changes_time : image_time;
 }
 
-bool ReplicaFiles::LoadChanges(CatalogFollower& follower) {
+bool ReplicaFiles::LoadChanges(CatalogFollower& follower, absl::Time& changed_at) {
   const absl::StatusOr<std::string> file = ReadFile(changes_path_, image_bytes_);
   if (!file.ok()) return false;
-  for (std::string_view rest = *file; !rest.empty();) {
-    if (rest.size() < kRecordHeaderBytes) return false;
+  std::string_view rest = *file, last;
+  while (rest.size() >= kRecordHeaderBytes) {
     const uint8_t* const header = AsOctets(rest).data();
     const std::string_view changes = rest.substr(kRecordHeaderBytes, LoadU32(header));
-    if (changes.size() != LoadU32(header) || Crc32(changes) != LoadU32(header + 4) ||
-        !follower.LoadChanges(changes).ok()) {
-      return false;
+    // A power cut can leave zeros, which look like an empty record.
+    if (changes.empty() || changes.size() != LoadU32(header) ||
+        Crc32(changes) != LoadU32(header + 4) || !follower.LoadChanges(changes).ok()) {
+      break;
     }
+    last = changes;
     rest.remove_prefix(kRecordHeaderBytes + changes.size());
+  }
+  if (!rest.empty()) {
+    changed_at = TimeOfLastChange(last);
+    return false;
   }
   change_bytes_ = file->size();
   return true;
 }
 
-bool ReplicaFiles::CanAppend(size_t bytes) const {
-  return intact_ && image_bytes_ >= kSmallImageBytes &&
-         change_bytes_ + kRecordHeaderBytes + bytes <= image_bytes_ / 2;
+bool ReplicaFiles::CanAppend(size_t bytes, bool is_urgent) const {
+  const size_t limit = is_urgent ? image_bytes_ : image_bytes_ / 2;
+  return intact_ && change_bytes_ + kRecordHeaderBytes + bytes <= limit;
 }
 
 absl::Status ReplicaFiles::Append(std::string_view changes, absl::Time current_at) {
@@ -85,15 +120,21 @@ absl::Status ReplicaFiles::Append(std::string_view changes, absl::Time current_a
   StoreU32(header.data(), static_cast<uint32_t>(changes.size()));
   StoreU32(header.data() + 4, Crc32(changes));
   intact_ = false;
-  RETURN_IF_ERROR(AppendDurably(changes_path_, std::string(AsText(header)).append(changes)));
+  if (access(image_path_.c_str(), F_OK) != 0) return FileError("find", image_path_, errno);
+  RETURN_IF_ERROR(AppendDurably(changes_path_, change_bytes_ == 0,
+                                std::string(AsText(header)).append(changes), current_at));
   intact_ = true;
   change_bytes_ += header.size() + changes.size();
-  SetCurrentAt(current_at);
   return absl::OkStatus();
 }
 
 absl::Status ReplicaFiles::WriteImage(std::string_view image, absl::Time current_at) {
   intact_ = false;
+  std::string padded;
+  if (image.size() < kImageBytesMin) {
+    ASSIGN_OR_RETURN(padded, PadImage(image, kImageBytesMin));
+    image = padded;
+  }
   RETURN_IF_ERROR(image_file_.Write(image));
   WriteStamp(image_path_, current_at);
   if (ReadStamp(changes_path_)) RETURN_IF_ERROR(RemoveFile(changes_path_));

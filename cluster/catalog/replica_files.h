@@ -21,8 +21,9 @@ namespace pharos::cluster {
 // One thread at a time.
 class ReplicaFiles {
  public:
-  // A smaller image is always rewritten.
-  static constexpr size_t kSmallImageBytes = size_t{32} << 10;
+  // A smaller image is padded to this size. That leaves room for changes, because no version reads
+  // a `changes` file that is larger than the image.
+  static constexpr size_t kImageBytesMin = size_t{64} << 10;
 
   explicit ReplicaFiles(const std::string& data_dir);
 
@@ -33,15 +34,16 @@ class ReplicaFiles {
   // current; nullopt if there is no image.
   absl::StatusOr<std::optional<absl::Time>> Load(CatalogFollower& follower);
   // False if an image must be written instead. Changes are limited to half the size of the image.
-  bool CanAppend(size_t bytes) const;
+  // Urgent ones may use the other half, since a large image takes seconds to write.
+  bool CanAppend(size_t bytes, bool is_urgent = false) const;
   // `changes` is from CatalogFollower::TakeUnsaved.
   absl::Status Append(std::string_view changes, absl::Time current_at);
   absl::Status WriteImage(std::string_view image, absl::Time current_at);
   void SetCurrentAt(absl::Time time) const;
 
  private:
-  // False unless all of them were applied.
-  bool LoadChanges(CatalogFollower& follower);
+  // False unless all of them were applied. `changed_at` is then the time of the last that was.
+  bool LoadChanges(CatalogFollower& follower, absl::Time& changed_at);
 
   const DataFile image_file_;
   const std::string image_path_, changes_path_;

@@ -16,8 +16,9 @@ absl::Time At(int64_t seconds) { return absl::FromUnixSeconds(1'700'000'000 + se
 
 class ReplicaFilesTest : public testing::Test {
  protected:
-  void SetUp() override {
-    ChangeOnServer(1000);
+  void SetUp() override { SaveImage(1000); }
+  void SaveImage(int changes) {
+    ChangeOnServer(changes);
     ASSERT_TRUE(follower_.Load(AsOctets(ServerImage())).ok());
     ASSERT_TRUE(files_.WriteImage(ServerImage(), At(0)).ok());
   }
@@ -29,6 +30,7 @@ class ReplicaFilesTest : public testing::Test {
       log::v1::Entry entry;
       entry.set_batch(random_.Next());
       *entry.add_commands() = registry::RandomChange("web", 1000, 0, random_);
+      entry.mutable_commands(0)->set_time_unix_ms(absl::ToUnixMillis(server_time_));
       EXPECT_TRUE(server_.Apply(server_.last_index() + 1, entry).ok());
       peer::v1::Change& change = *response.add_changes();
       change.set_index(server_.last_index());
@@ -60,6 +62,7 @@ class ReplicaFilesTest : public testing::Test {
 
   const std::string directory_ = testing::TempDir() + "replica-" + std::to_string(getpid());
   const std::string changes_path_ = directory_ + "/replica/changes";
+  absl::Time server_time_ = At(0);
   Random random_{1};
   StateMachine server_{"dc1"};
   CatalogFollower follower_{"dc1", "client"};
@@ -94,6 +97,40 @@ TEST_F(ReplicaFilesTest, ADamagedRecordEndsTheChangesAndTheirTimeIsNotBelieved) 
     flipped[at] ^= 1;
     ASSERT_TRUE(ReplaceFileLoosely(changes_path_, flipped).ok());
     EXPECT_EQ(Restart(), expected) << "changed at " << at;
+  }
+}
+
+class SmallReplicaFilesTest : public ReplicaFilesTest {
+  void SetUp() override { SaveImage(1); }
+};
+
+TEST_F(SmallReplicaFilesTest, ChangesAreAppendedButNeverOutgrowTheImage) {
+  SaveChanges(100, At(10));
+  EXPECT_EQ(Restart(), (Loaded{server_.last_index(), At(10), true}));
+  const size_t rest = std::filesystem::file_size(files_.image_path()) -
+                      std::filesystem::file_size(changes_path_) - 8;
+  EXPECT_FALSE(files_.CanAppend(rest));
+  EXPECT_TRUE(files_.CanAppend(rest, true));
+  EXPECT_FALSE(files_.CanAppend(rest + 1, true));
+}
+
+TEST_F(SmallReplicaFilesTest, AfterATornAppendTheCopyIsAsOldAsItsLastChange) {
+  server_time_ = At(5000);
+  SaveChanges(1, At(5005));
+  const std::string whole = ReadFile(changes_path_, 10'000).value();
+  for (const std::string& tail : {whole.substr(0, 20), std::string(64, '\0')}) {
+    ASSERT_TRUE(ReplaceFileLoosely(changes_path_, whole + tail).ok());
+    EXPECT_EQ(Restart(), (Loaded{server_.last_index(), At(5000), false}));
+  }
+}
+
+TEST_F(SmallReplicaFilesTest, AnAppendFailsIfAFileWasRemoved) {
+  for (const std::string& path : {changes_path_, files_.image_path()}) {
+    SaveImage(1);
+    SaveChanges(1, At(10));
+    std::filesystem::remove(path);
+    EXPECT_FALSE(files_.Append("more", At(20)).ok());
+    EXPECT_FALSE(files_.CanAppend(1));
   }
 }
 

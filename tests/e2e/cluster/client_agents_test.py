@@ -8,7 +8,7 @@ import time
 import unittest
 
 from tests import support
-from tests.support import Cluster, until, wire
+from tests.support import Cluster, secured, until, wire
 
 RIGHT = {"10.1.1.1", "10.1.1.2"}
 
@@ -175,7 +175,7 @@ class ClientAgents(unittest.TestCase):
             dc.wait_ready()
             self.assertEqual(server.catalog_register("written-while-running", 81), 200)
             copy = client.folder / "data" / "replica" / "catalog"
-            until(lambda: b"written-while-running" in copy.read_bytes(), "it is written", 60)
+            until(lambda: secured.stores(client, "written-while-running"), "it is written", 60)
             client.kill()
             server.kill()
             client.start()
