@@ -152,7 +152,7 @@ void ReplicaCatalog::ScheduleTick() {
   constexpr absl::Duration kPulseIsLate = absl::Milliseconds(1500);
   const MonotonicTime now = MonotonicTime::Now();
   MonotonicTime next = now + kBusyTick;
-  if (!behind_since_ && requests_.is_idle())
+  if (!behind_since_ && requests_.is_idle() && (saver_ == nullptr || !saver_->has_revocation()))
     next = std::max(next, std::min(freshness_.current_at() + kPulseIsLate,
                                    requests_.NextHeartbeat(follower_.pulse())));
   if (is_closing_ || next >= tick_at_) return;
@@ -292,6 +292,8 @@ void ReplicaCatalog::OnResponse(const peer::v1::FollowResponse& response) {
   } else if (!freshness_.is_fresh()) {
     freshness_.OnBehind(has_leader_, now);
   }
+  if (in_step && saver_ != nullptr && saver_->has_revocation())
+    saver_->Save(freshness_.current_at(), SaveUrgency::kSoon);
   Settle();
   if (took_image) malloc_trim(0);
   if (begins) {
@@ -353,7 +355,7 @@ void ReplicaCatalog::LeaveServer(const absl::Status& why, bool is_new_divergence
 
 void ReplicaCatalog::Publish() {
   if (!follower_.has_unpublished()) return;
-  const registry::Changes& changes = follower_.Publish();
+  const registry::Changes& changes = saver_ != nullptr ? saver_->Publish() : follower_.Publish();
   ++counters_.publications;
   replica_counters_.index = follower_.index();
   published_changes_.Emit(changes);

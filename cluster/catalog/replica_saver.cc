@@ -82,6 +82,19 @@ std::optional<MonotonicTime> ReplicaSaver::Load() {
   return current_at;
 }
 
+const registry::Changes& ReplicaSaver::Publish() {
+  if (is_replaced_) {  // A pin would keep the whole former catalog in memory.
+    unsaved_ = SaveUrgency::kNow;
+    return follower_.Publish();
+  }
+  using Catalog = Published<registry::Snapshot>;
+  const Catalog::Pin before{Catalog::ReadGuard(follower_.published())};
+  const registry::Changes& changes = follower_.Publish();
+  const Catalog::ReadGuard after(follower_.published());
+  unsaved_ = std::max(unsaved_, SaveUrgencyOf(changes, *before, *after));
+  return changes;
+}
+
 void ReplicaSaver::Save(MonotonicTime current_at, SaveUrgency urgency) {
   if (shared_->is_writing || !follower_.has_catalog()) return;
   if (std::exchange(is_replaced_, false)) shared_->saved_index = 0;
@@ -92,12 +105,15 @@ void ReplicaSaver::Save(MonotonicTime current_at, SaveUrgency urgency) {
   }
   const bool has_changed = follower_.index() != shared_->saved_index;
   const MonotonicTime now = MonotonicTime::Now();
+  if (!has_changed) unsaved_ = SaveUrgency::kRoutine;  // Local changes are not saved.
   if (!has_changed && current_at == saved_current_at_) return;
   // The stored copy is missing, or may be another cluster's.
-  if (shared_->saved_index == 0 || shared_->needs_image)
-    urgency = std::max(urgency, SaveUrgency::kSoon);
-  schedule_.OnIndex(follower_.index(), now);
-  if (!schedule_.TakeTurn(has_changed, urgency, now)) return;
+  if (shared_->saved_index == 0) urgency = std::max(urgency, SaveUrgency::kSoon);
+  // While writes fail, each attempt encodes the whole catalog, so not even a revocation adds one.
+  if (shared_->needs_image) unsaved_ = SaveUrgency::kSoon;
+  urgency = std::max(urgency, unsaved_);
+  if (!schedule_.TakeTurn(has_changed, urgency, current_at, now)) return;
+  const bool is_revocation = std::exchange(unsaved_, SaveUrgency::kRoutine) == SaveUrgency::kNow;
   saved_current_at_ = current_at;
   const absl::Time date = clock_.ToDate(current_at);
   const std::string& path = shared_->files.image_path();
@@ -109,7 +125,8 @@ void ReplicaSaver::Save(MonotonicTime current_at, SaveUrgency urgency) {
     return DiskWriter::Shared().Write({.path = path, .run = stamp});
   }
   std::optional<std::string> changes = follower_.TakeUnsaved();
-  if (changes && (shared_->needs_image || !shared_->files.CanAppend(changes->size())))
+  if (changes &&
+      (shared_->needs_image || !shared_->files.CanAppend(changes->size(), is_revocation)))
     changes.reset();
   const size_t bytes = changes ? changes->size() : 0;
   if (!changes) {

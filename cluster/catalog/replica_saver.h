@@ -21,6 +21,10 @@ class ReplicaSaver {
 
   // Returns when the stored copy was current; nullopt if there is none that can be read.
   std::optional<MonotonicTime> Load();
+  // CatalogFollower::Publish, which also notes how soon the changes must be saved.
+  const registry::Changes& Publish();
+  // Whether a possible revocation waits for Save, as it does while an earlier write is in flight.
+  bool has_revocation() const { return unsaved_ == SaveUrgency::kNow; }
   // Saves the changes, or else only `current_at`. It does nothing until that is due.
   // All that the follower has must be published.
   void Save(MonotonicTime current_at, SaveUrgency urgency);
@@ -38,6 +42,7 @@ class ReplicaSaver {
   const Clock& clock_;
   ReplicaCounters& counters_;
   bool is_replaced_ = false, is_first_save_ = true;
+  SaveUrgency unsaved_ = SaveUrgency::kRoutine;  // Of the most urgent unsaved change.
   SaveSchedule schedule_;
   MonotonicTime saved_current_at_;
 };
