@@ -125,7 +125,7 @@ absl::StatusOr<std::unique_ptr<LocalAgent>> LocalAgent::Start(
   agent->loop_.PostAndWait([&] { agent->Open(goes_on); });
   agent->Reload(config);
   agent->loop_.PostAndWait([&] {
-    agent->registry_->SetEarlierChecks(nullptr, false);
+    agent->registry_->SetEarlierChecks(nullptr);
     agent->ReadStoreLater();
   });
   // It may have missed something while this agent was cut off.
@@ -184,7 +184,10 @@ void LocalAgent::Open(bool goes_on) {
       .clock = clock_,
       .on_service = [this](const std::string& id) { OnServiceChanged(id); },
       .on_taken_from_lease = [this](const std::string& id) { leases_->OnTaken(id); }});
-  registry_->SetEarlierChecks([this](const std::string& id) { return FindInCatalog(id); }, goes_on);
+  using enum LocalRegistry::Earlier;
+  const auto earlier = catalog_.freshness().was_current() ? kCurrent : kUnconfirmed;
+  registry_->SetEarlierChecks([this](const std::string& id) { return FindInCatalog(id); },
+                              goes_on ? kAdopted : earlier);
   sync_ = std::make_unique<CatalogSync>(
       CatalogSync::Parts{.loop = loop_,
                          .catalog = catalog_,
@@ -323,7 +326,8 @@ void LocalAgent::ReadStoreLater() {
 
 void LocalAgent::RestoreLate() {
   // Until a check has run, it keeps its status in the catalog.
-  registry_->SetEarlierChecks([this](const std::string& id) { return FindInCatalog(id); }, true);
+  registry_->SetEarlierChecks([this](const std::string& id) { return FindInCatalog(id); },
+                              LocalRegistry::Earlier::kAdopted);
   maintenance_.Load();
   maintenance_.Resume("");
   for (ServiceDefinition& service : LoadStoredServices(store_, remote_scripts_)) {
@@ -341,7 +345,7 @@ void LocalAgent::RestoreLate() {
     registry_->AddCheck(check, Source::kApi);
   }
   maintenance_.ResumeAll();
-  registry_->SetEarlierChecks(nullptr, false);
+  registry_->SetEarlierChecks(nullptr);
   sync_->Wake();
 }
 

@@ -17,6 +17,8 @@ namespace {
 // Until the first run of a check whose result was carried over from Consul. The check may depend on
 // this agent's DNS or API, which open after it has been added.
 constexpr absl::Duration kCarriedCheckDelay = absl::Seconds(3);
+// Checks that are known to have been healthy go first, since the others may hang and fill the pool.
+constexpr absl::Duration kUnconfirmedCheckDelay = absl::Milliseconds(100);
 
 // The addresses of a service as each family's tagged ones, unless they were given.
 void FillTaggedAddresses(ServiceDefinition& service) {
@@ -141,7 +143,7 @@ void LocalRegistry::AddCheck(const CheckDefinition& definition, Source source) {
     }
     first_run = kCarriedCheckDelay;
   } else if (const auto known = find_earlier_ ? find_earlier_(id) : std::nullopt) {
-    if (adopts_earlier_) {
+    if (earlier_ == Earlier::kAdopted) {
       check.status = known->status;
       check.output = known->output.get();
     }
@@ -149,6 +151,9 @@ void LocalRegistry::AddCheck(const CheckDefinition& definition, Source source) {
     if (known->status != registry::Health::kCritical && check.status == registry::Health::kCritical)
       first_run = absl::ZeroDuration();
   }
+  if (!first_run && earlier_ == Earlier::kUnconfirmed && before == state_.checks.end() &&
+      check.status == registry::Health::kCritical)
+    first_run = kUnconfirmedCheckDelay;
   if (check.status == registry::Health::kCritical) check.critical_since = parts_.clock.Monotonic();
   alias_checks_ += check.type == "alias" ? 1 : 0;
   check.definition = definition;

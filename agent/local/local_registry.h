@@ -35,11 +35,15 @@ class LocalRegistry {
 
   explicit LocalRegistry(Parts parts) : parts_(std::move(parts)) {}
 
-  // While `find` is set, a check that was healthy runs at once. With `adopt`, it also begins with
-  // its earlier status.
-  void SetEarlierChecks(FindEarlier find, bool adopt) {
+  enum class Earlier : uint8_t {
+    kCurrent,
+    kUnconfirmed,  // No leader has confirmed the catalog, so any check may have been healthy.
+    kAdopted,      // A check also begins with its earlier status.
+  };
+  // While `find` is set, a check that was healthy runs at once.
+  void SetEarlierChecks(FindEarlier find, Earlier earlier = Earlier::kCurrent) {
     find_earlier_ = std::move(find);
-    adopts_earlier_ = adopt;
+    earlier_ = earlier;
   }
   // Replaces what came from configuration files. Without a data directory, what came through the
   // API goes too.
@@ -64,7 +68,7 @@ class LocalRegistry {
   const Parts parts_;
   LocalState& state_ = parts_.state;
   FindEarlier find_earlier_;
-  bool adopts_earlier_ = false;
+  Earlier earlier_ = Earlier::kCurrent;
   bool has_definitions_ = false;  // TakeDefinitions has run, so the start is over.
   // Those of the files that stand outside of a service; one whose service is not there waits.
   std::vector<CheckDefinition> file_checks_;

@@ -1,0 +1,41 @@
+"""What a client agent knows and does after a crash, before it reaches a server."""
+import socket
+import unittest
+
+from tests import support
+from tests.support import Cluster, secured, until
+from tests.support.secured import CLIENT_IP, MANAGER, SERVER_IP, call, must
+
+
+class CrashedClient(unittest.TestCase):
+    def setUp(self):
+        cluster = self.enterContext(Cluster())
+        self.server = secured.start_server(cluster)
+        self.client = cluster.start("client", CLIENT_IP, retry_join=[SERVER_IP], acl=secured.deny(agent=MANAGER, dns=MANAGER))
+        cluster.wait_ready([self.client])
+        until(lambda: self.client.metric("pharos_replica_kept_total", MANAGER), "the first save")
+
+    def test_revocations_are_appended_and_hold(self):
+        changes = self.client.folder / "data/replica/changes"
+        tokens = [must(self.server, "PUT", "acl/token", {}) for _ in range(4)]
+        for token in tokens[1:]:
+            secured.revoke(self.server, token["SecretID"])
+            until(lambda: changes.exists() and changes.read_bytes().count(token["AccessorID"].encode()) == 2, "the deletion is saved")
+        self.client.kill()
+        self.server.kill()
+        self.client.start(performance={"rpc_hold_timeout": "100ms"})
+        until(lambda: call(self.client, "GET", "agent/services", token=tokens[0]["SecretID"])[0] == 200, "the remaining token")
+        for token in tokens[1:]:
+            self.assertIn("Cannot verify the ACL token", call(self.client, "GET", "agent/services", token=token["SecretID"])[1])
+
+    def test_a_check_that_the_copy_lacks_runs_at_once(self):
+        service = self.enterContext(socket.create_server(("127.0.0.1", 0)))
+        self.client.kill()
+        self.server.kill()
+        self.client.start(services=[{"name": "web", "token": MANAGER,
+                                     "check": {"tcp": f"127.0.0.1:{service.getsockname()[1]}", "interval": "1000h"}}])
+        until(lambda: self.client.addresses("web.service.consul") == [CLIENT_IP], "the service is in DNS")
+
+
+if __name__ == "__main__":
+    support.main()
