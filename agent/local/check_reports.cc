@@ -1,8 +1,10 @@
 #include "agent/local/check_reports.h"
 
 #include <algorithm>
+#include <optional>
 
 #include "absl/strings/str_format.h"
+#include "agent/local/registration.h"
 #include "base/log.h"
 #include "base/random.h"
 #include "registry/check_output.h"
@@ -14,6 +16,14 @@ constexpr absl::Duration kFirstOutputDelay = absl::Seconds(3);
 constexpr size_t kCheckUpdateBytes = 256;  // Without the output.
 
 }  // namespace
+
+size_t CountAgents(const registry::Snapshot& catalog) {
+  size_t agents = 0;
+  catalog.ForEachNode([&agents](const registry::NodeEntry& node) {
+    if (node.FindCheck(kSerfHealth) != nullptr) ++agents;
+  });
+  return agents;
+}
 
 void CheckReports::OnReport(CheckReport report) {
   const auto found = state_.checks.find(report.id);
@@ -43,6 +53,8 @@ void CheckReports::OnReport(CheckReport report) {
   }
   if (!new_output) return;
   state_.changed_outputs.insert(report.id);
+  if (const auto limit = limits_.find(report.id); limit != limits_.end())
+    limit->second.changed_at = clock_.Monotonic();
   if (!is_first_output) return PushWithin(config_.update_interval);
   // A new check that fails from the start should soon say why.
   first_outputs_.insert(report.id);
@@ -59,25 +71,28 @@ void CheckReports::PushWithin(absl::Duration limit) {
 
 void CheckReports::PushOutputs() {
   outputs_due_ = MonotonicTime::InfiniteFuture();
-  const bool is_limited = config_.limits_output_rate && clock_.Monotonic() < limited_until_;
-  size_t bytes = 0;
+  const MonotonicTime now = clock_.Monotonic();
+  const absl::Duration interval = config_.update_interval;
+  std::erase_if(limits_, [now](const auto& limit) { return limit.second.until <= now; });
+  std::optional<size_t> agents;
   for (const std::string& id : std::exchange(state_.changed_outputs, {})) {
     const auto found = state_.checks.find(id);
-    const bool counts = found != state_.checks.end() &&
-                        found->second.status == registry::Health::kPassing &&
-                        !first_outputs_.contains(id);
-    if (counts && is_limited) {
-      state_.changed_outputs.insert(id);
-      continue;
+    if (config_.limits_output_rate && found != state_.checks.end() &&
+        found->second.status == registry::Health::kPassing && !first_outputs_.contains(id)) {
+      const auto limit = limits_.find(id);
+      if (limit != limits_.end() && now - limit->second.changed_at < interval / 2) {
+        state_.changed_outputs.insert(id);
+        PushWithin(limit->second.changed_at + interval - now);  // That change may be its last.
+        continue;
+      }
+      if (!agents) agents = count_agents_();
+      const size_t bytes = kCheckUpdateBytes + found->second.output.size();
+      const absl::Duration pause = absl::Seconds(bytes * *agents) / kFleetBytesPerSecond;
+      limits_[id].until = now + std::min(pause, kOutputDelayMax - interval);
     }
-    if (counts) bytes += kCheckUpdateBytes + found->second.output.size();
     state_.changed.insert(RecordKey::Check(id));
   }
   first_outputs_.clear();
-  if (bytes > 0)
-    limited_until_ =
-        clock_.Monotonic() + absl::Seconds(bytes * count_nodes_()) / kFleetBytesPerSecond;
-  if (!state_.changed_outputs.empty()) PushWithin(config_.update_interval);
   push_();
 }
 

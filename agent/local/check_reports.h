@@ -2,11 +2,13 @@
 // once. New output alone waits for check_update_interval, because some checks print something else
 // on each run. On the loop's thread.
 //
-// Every agent receives every output. So the output of passing checks also has a rate limit, which
-// is this node's share of kFleetBytesPerSecond.
+// Every agent receives every output. So a passing check whose output keeps changing also has a rate
+// limit of its own: kFleetBytesPerSecond divided by the number of agents. Output that then stays
+// the same is still sent within check_update_interval, and any other within kOutputDelayMax.
 #pragma once
 
 #include <functional>
+#include <map>
 #include <set>
 #include <string>
 #include <utility>
@@ -16,38 +18,47 @@
 #include "base/clock.h"
 #include "base/loop.h"
 #include "config/config.h"
+#include "registry/snapshot.h"
 
 namespace pharos::agent {
+
+// The nodes that run an agent. It visits every node.
+size_t CountAgents(const registry::Snapshot& catalog);
 
 class CheckReports {
  public:
   static constexpr int64_t kFleetBytesPerSecond = 1024;
+  static constexpr absl::Duration kOutputDelayMax = absl::Hours(1);
 
   // Called after checks were added to LocalState::changed.
   using Push = std::function<void()>;
 
   CheckReports(Loop& loop, const Clock& clock, LocalState& state, Push push,
-               std::function<size_t()> count_nodes)
+               std::function<size_t()> count_agents)
       : clock_(clock),
         state_(state),
         push_(std::move(push)),
-        count_nodes_(std::move(count_nodes)),
+        count_agents_(std::move(count_agents)),
         timer_(loop.uv()) {}
 
   void Configure(const ChecksConfig& config) { config_ = config; }
   void OnReport(CheckReport report);
 
  private:
+  struct Limit {
+    MonotonicTime until, changed_at;
+  };
+
   void PushWithin(absl::Duration limit);
   void PushOutputs();
 
   const Clock& clock_;
   LocalState& state_;
   const Push push_;
-  const std::function<size_t()> count_nodes_;
+  const std::function<size_t()> count_agents_;
   ChecksConfig config_;
   std::set<std::string> first_outputs_;  // By check ID. They are exempt from the limit.
-  MonotonicTime limited_until_ = MonotonicTime::InfinitePast();
+  std::map<std::string, Limit> limits_;  // By check ID.
   MonotonicTime outputs_due_ = MonotonicTime::InfiniteFuture();
   LoopTimer timer_;
 };

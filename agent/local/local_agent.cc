@@ -167,7 +167,7 @@ void LocalAgent::Open(bool goes_on) {
   reports_ = std::make_unique<CheckReports>(
       loop_, clock_, state_, [this] { sync_->Wake(); },
       [this] {
-        return Published<registry::Snapshot>::ReadGuard(catalog_.published())->node_count();
+        return CountAgents(*Published<registry::Snapshot>::ReadGuard(catalog_.published()));
       });
   runner_ = std::make_unique<CheckRunner>(
       loop_, clock_, runner_options_,
