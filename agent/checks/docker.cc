@@ -65,7 +65,9 @@ class DockerProbe : public Probe {
   void TakeInspected(const net::HttpReply& reply) {
     const Json answer = Json::parse(reply.body, nullptr, /*allow_exceptions=*/false);
     const auto code = answer.is_object() ? answer.find("ExitCode") : answer.end();
-    if (code == answer.end() || !code->is_number_integer()) {
+    // Some daemons report the code 0 for a command that is still running.
+    if (code == answer.end() || !code->is_number_integer() ||
+        (!cut_.empty() && answer.value("Running", Json()) == Json(true))) {
       FinishCritical("the daemon returned no exit code for the command");
       return;
     }
@@ -99,11 +101,11 @@ class DockerProbe : public Probe {
         [this, want, then = std::move(next)](const absl::StatusOr<net::HttpReply>& reply) {
           if (!reply.ok()) {
             FinishCritical(reply.status().message());
-          } else if (!reply->cut.empty()) {
-            FinishCritical(reply->cut);
           } else if (reply->code != want) {
             FinishCritical(absl::StrFormat("%s: %s", reply->status, reply->body));
           } else {
+            // The daemon may end a complete reply with a reset, so the content decides.
+            if (!reply->cut.empty()) cut_ = reply->cut;
             then(*reply);
           }
         });
@@ -111,12 +113,14 @@ class DockerProbe : public Probe {
 
   void FinishCritical(absl::string_view why) {
     output_.Add(absl::StrFormat("Docker at %s: %s", context_.options.docker_socket, why));
+    if (!cut_.empty()) output_.Add(absl::StrFormat(" (%s)", cut_));
     Finish({Health::kCritical, output_.Text()});
   }
 
   const ProbeContext& context_;
   const CheckDefinition& definition_;
   std::string exec_id_;
+  std::string cut_;  // The last HttpReply::cut that was not empty.
   OutputTail output_;
   std::unique_ptr<net::HttpTransfer> transfer_, last_transfer_;
 };

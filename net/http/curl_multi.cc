@@ -14,11 +14,11 @@ namespace {
 struct SocketPoll {
   CurlMulti* owner;
   curl_socket_t socket;
+  int wanted;  // libuv's events.
   UvHandle<uv_poll_t> poll;
 };
 
-int CurlEvents(int status, int events) {
-  if (status < 0) return CURL_CSELECT_ERR;
+int CurlEvents(int events) {
   return ((events & UV_READABLE) != 0 ? CURL_CSELECT_IN : 0) |
          ((events & UV_WRITABLE) != 0 ? CURL_CSELECT_OUT : 0);
 }
@@ -74,11 +74,20 @@ int CurlMulti::OnSocket(CURL*, curl_socket_t socket, int what, void* self, void*
     kept = added.release();
     curl_multi_assign(owner->multi_, socket, kept);
   }
-  uv_poll_start(kept->poll.get(), PollEvents(what), [](uv_poll_t* handle, int status, int events) {
-    const auto* ready = static_cast<const SocketPoll*>(handle->data);
-    ready->owner->Act(ready->socket, CurlEvents(status, events));
-  });
+  kept->wanted = PollEvents(what);
+  uv_poll_start(kept->poll.get(), kept->wanted, &CurlMulti::OnReady);
   return 0;
+}
+
+void CurlMulti::OnReady(uv_poll_t* handle, int status, int events) {
+  const auto* ready = static_cast<const SocketPoll*>(handle->data);
+  if (status < 0) {
+    // With CURL_CSELECT_ERR, libcurl would drop what arrived before a reset. This way it reads
+    // that, and then the error. It may take several calls, and libuv has stopped polling.
+    events = ready->wanted;
+    uv_poll_start(handle, events, &CurlMulti::OnReady);
+  }
+  ready->owner->Act(ready->socket, CurlEvents(events));
 }
 
 int CurlMulti::OnTimer(CURLM*, long timeout_ms, void* self) {

@@ -31,6 +31,7 @@ class CurlMulti {
 
  private:
   static int OnSocket(CURL* easy, curl_socket_t socket, int what, void* self, void* poll);
+  static void OnReady(uv_poll_t* handle, int status, int events);
   static int OnTimer(CURLM* multi, long timeout_ms, void* self);
   void Open();
   void Act(curl_socket_t socket, int events);

@@ -1,6 +1,7 @@
 """Docker checks: an agent with a daemon that does what the test says."""
 import http.server
 import json
+import os
 import socketserver
 import struct
 import threading
@@ -72,6 +73,25 @@ class Handler(http.server.BaseHTTPRequestHandler):
         pass
 
 
+class ResettingHandler(Handler):
+    """Leaves the request's body unread, so that closing the connection resets it."""
+
+    rbufsize = 0
+
+    def do_POST(self):
+        if not self.path.endswith("/start"):
+            return super().do_POST()
+        self.rfile.read(1)
+        printed = b"x" * 100_000 + b"the end"
+        self.wfile.write(b"HTTP/1.1 200 OK\r\n\r\n" + struct.pack("!BxxxI", 1, len(printed)) + printed)
+        self.close_connection = True
+        return os.close(self.connection.detach())
+
+    def do_GET(self):
+        code = self.server.containers["web"]
+        self.reply(200, {"ExitCode": code or 0, "Running": code is None})
+
+
 class DaemonOverTcp(unittest.TestCase):
     def test_is_asked_where_the_environment_says(self):
         daemon = self.enterContext(http.server.ThreadingHTTPServer(("127.0.0.1", 0), Handler))
@@ -111,6 +131,14 @@ class DockerCheck(unittest.TestCase):
         except AssertionError as late:
             raise AssertionError(f"{late}: {self.check()}") from None
         until(lambda: self.is_in_dns() == (status != "critical"), "DNS follows", strict=True)
+
+    def test_after_a_reset_the_exit_code_decides(self):
+        with Daemon(self.socket) as daemon:
+            daemon.RequestHandlerClass = ResettingHandler
+            daemon.containers["web"] = 0
+            self.wait_for("passing", "the end")
+            daemon.containers["web"] = None
+            self.wait_for("critical", "no exit code", "reset")
 
     def test_follows_the_container_and_the_daemon(self):
         self.wait_for("critical", f"Docker at {self.socket}: ", "connect to server")
