@@ -196,17 +196,18 @@ void Watches::Watch::Call() { definition_.args.empty() ? CallEndpoint() : CallCo
 void Watches::Watch::CallCommand() {
   command_ = std::make_unique<CheckCommand>(state_.loop.uv(), state_.children, kOutputOctetsMax);
   ChildInput input;
-  input.text = input_;
+  input.text = std::move(input_);
   input.environment = {definition_.by_hash ? "CONSUL_HASH=" + last_.hash
                                            : absl::StrCat("CONSUL_INDEX=", last_.index)};
   const absl::Status started = command_->Start(
       definition_.args,
-      [this](int code) {
+      [this](const absl::StatusOr<int>& code) {
+        if (!code.ok()) return TakeEnd(std::string(code.status().message()));
         PHAROS_LOG(kDebug, "agent.watch", "Watch handler output: path=%s output=%s",
                    definition_.path, command_->Output());
-        TakeEnd(code == 0 ? "" : absl::StrFormat("exited with status %d", code));
+        TakeEnd(*code == 0 ? "" : absl::StrFormat("exited with status %d", *code));
       },
-      input);
+      std::move(input));
   if (!started.ok()) TakeEnd(std::string(started.message()));
 }
 
@@ -215,7 +216,7 @@ void Watches::Watch::CallEndpoint() {
   net::HttpRequest request{.url = http.url,
                            .method = http.method,
                            .headers = http.headers,
-                           .body = input_,
+                           .body = std::move(input_),
                            .tls_skip_verify = http.tls_skip_verify,
                            .reply_bytes_max = kOutputOctetsMax,
                            .truncates_reply = true};

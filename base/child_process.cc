@@ -6,6 +6,7 @@
 
 #include <algorithm>
 #include <cstring>
+#include <fstream>
 #include <optional>
 
 #include "base/capabilities.h"
@@ -52,6 +53,11 @@ int Spawn(const std::vector<std::string>& arguments, const SpawnOptions& options
   posix_spawn_file_actions_destroy(&files);
   posix_spawnattr_destroy(&attributes);
   return error;
+}
+
+void KillChildOfThread(pid_t thread) {
+  std::ifstream children("/proc/self/task/" + std::to_string(thread) + "/children");
+  if (pid_t child = 0; children >> child && child > 0) kill(child, SIGKILL);
 }
 
 }  // namespace pharos

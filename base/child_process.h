@@ -31,6 +31,12 @@ std::vector<char*> PointersTo(const Strings& strings) {
 }
 
 // Searches PATH for arguments[0]. Returns 0, or an errno, including that of execve(2).
+// It waits until the program's file is open, so an event loop must not call it. The child closes
+// the descriptors that it does not inherit before it opens that file.
 int Spawn(const std::vector<std::string>& arguments, const SpawnOptions& options, pid_t& child);
+
+// Ends that wait of another thread, which has no other child, by killing the child. Does nothing
+// if the child does not exist yet, or if /proc does not list it.
+void KillChildOfThread(pid_t thread);
 
 }  // namespace pharos

@@ -1,7 +1,6 @@
 #include "net/host_lookup.h"
 
 #include <netdb.h>
-#include <pthread.h>
 
 #include <cstring>
 #include <map>
@@ -9,6 +8,7 @@
 #include <utility>
 
 #include "absl/strings/match.h"
+#include "base/detached_thread.h"
 #include "base/mutex.h"
 
 namespace pharos {
@@ -26,26 +26,6 @@ addrinfo* LookUpWithoutFinalDot(const std::string& name, addrinfo hints) {
   if (absl::EqualsIgnoreCase(found->ai_canonname, relative)) return found;
   freeaddrinfo(found);
   return nullptr;
-}
-
-// Not std::thread, which has no stack size and throws when there are too many threads.
-bool RunDetached(std::function<void()> work) {
-  pthread_attr_t attributes;
-  pthread_attr_init(&attributes);
-  pthread_attr_setdetachstate(&attributes, PTHREAD_CREATE_DETACHED);
-  pthread_attr_setstacksize(&attributes, kLookupStackBytes);
-  auto* const given = new std::function<void()>(std::move(work));
-  const auto run = [](void* argument) -> void* {
-    const std::unique_ptr<std::function<void()>> own(static_cast<std::function<void()>*>(argument));
-    pthread_setname_np(pthread_self(), "host-lookup");
-    (*own)();
-    return nullptr;
-  };
-  pthread_t thread{};
-  const bool started = pthread_create(&thread, &attributes, run, given) == 0;
-  pthread_attr_destroy(&attributes);
-  if (!started) delete given;
-  return started;
 }
 
 }  // namespace
@@ -90,9 +70,10 @@ HostLookup::HostLookup(uv_loop_t* loop, const std::string& name, Done done)
       });
   Table& table = TheTable();
   const MutexLock lock(table.mutex);
-  if (table.waiting.contains(name) || (table.waiting.size() < kNamesMax && RunDetached([name] {
-                                         Deliver(name, LookUpHostNow(name));
-                                       }))) {
+  if (table.waiting.contains(name) ||
+      (table.waiting.size() < kNamesMax && RunDetached("host-lookup", kLookupStackBytes, [name] {
+         Deliver(name, LookUpHostNow(name));
+       }))) {
     table.waiting[name].insert(this);
     return;
   }

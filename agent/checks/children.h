@@ -4,20 +4,28 @@
 #include <sys/types.h>
 
 #include <list>
+#include <memory>
 #include <string>
 #include <vector>
 
 #include "absl/status/statusor.h"
 #include "base/loop.h"
+#include "base/times.h"
 #include "base/uv_handle.h"
 
 namespace pharos::agent {
 
-// A running child. Its two descriptors are owned by whoever holds it, until Children::Kill or
-// Children::Leave.
+class ChildRun;
+
+// A child that is starting, running or has ended, until Children::Kill or Children::Leave.
 struct Child {
-  pid_t pid = -1;
-  int pid_fd = -1;     // Readable once the child has ended (pidfd_open(2)).
+  // False while it waits for its program's file.
+  bool HasStarted() const;
+  // Once it has ended: its exit code, -1 if a signal ended it, or why it could not be started.
+  absl::StatusOr<int> Result() const;
+
+  std::shared_ptr<ChildRun> run;
+  int ended_fd = -1;   // Readable once the child has ended.
   int output_fd = -1;  // What it writes to its standard output and error. Does not block.
 };
 
@@ -41,16 +49,16 @@ class Children {
 
   // Starts `args` (its first is looked for in PATH) in a session of its own, with our environment,
   // one pipe as standard output and error, no other descriptor, and the default action for every
-  // signal. An error says why it could not be started.
-  absl::StatusOr<Child> Start(const std::vector<std::string>& args, const ChildInput& input = {});
+  // signal. Does not wait for the start. Refuses a command of which several killed runs remain.
+  absl::StatusOr<Child> Start(const std::vector<std::string>& args, ChildInput input = {});
 
   // Kills the child and what it started, with SIGKILL, and takes its end when it comes. Processes
   // that left its process group (setsid(1)) go on.
-  void Kill(Child child);
+  void Kill(const Child& child);
   // Takes the end of a child that has ended by itself. What it left running goes on, and what that
   // prints is read and dropped: else its next word would end it (SIGPIPE). Of more than 64 such
   // outputs the oldest is closed.
-  void Leave(Child child);
+  void Leave(const Child& child);
 
   // Children that were started and have not ended.
   size_t count() const { return running_ + ending_.size(); }
@@ -63,15 +71,20 @@ class Children {
     UvHandle<uv_poll_t> poll;
   };
 
-  void Reap(Child child);
-  void ReapEnded();
+  struct Killed {
+    std::shared_ptr<ChildRun> run;
+    MonotonicTime at;
+  };
+
+  // Repeats until all have ended, since a child may not exist yet when it is first killed.
+  void KillRemaining();
   void Drop(LeftOutput& output);
 
   uv_loop_t* loop_;
   LoopTimer timer_;
   std::list<LeftOutput> left_;  // The oldest first.
   size_t running_ = 0;
-  std::vector<int> ending_;  // Their pid_fd.
+  std::vector<Killed> ending_;
 };
 
 }  // namespace pharos::agent

@@ -1,6 +1,5 @@
 #include "agent/checks/command.h"
 
-#include <sys/wait.h>
 #include <unistd.h>
 
 #include <array>
@@ -18,12 +17,12 @@ CheckCommand::CheckCommand(uv_loop_t* loop, Children& children, size_t octets_ma
     : loop_(loop), children_(children), output_(octets_max) {}
 
 CheckCommand::~CheckCommand() {
-  if (child_.pid >= 0) children_.Kill(TakeChild());
+  if (child_.run != nullptr) children_.Kill(TakeChild());
 }
 
 absl::Status CheckCommand::Start(const std::vector<std::string>& args, Ended ended,
-                                 const ChildInput& input) {
-  absl::StatusOr<Child> child = children_.Start(args, input);
+                                 ChildInput input) {
+  absl::StatusOr<Child> child = children_.Start(args, std::move(input));
   if (!child.ok()) return child.status();
   child_ = *child;
   ended_ = std::move(ended);
@@ -31,7 +30,7 @@ absl::Status CheckCommand::Start(const std::vector<std::string>& args, Ended end
       this, [&](uv_poll_t* poll) { return uv_poll_init(loop_, poll, child_.output_fd); });
   if (error == 0) {
     error = end_poll_.Open(
-        this, [&](uv_poll_t* poll) { return uv_poll_init(loop_, poll, child_.pid_fd); });
+        this, [&](uv_poll_t* poll) { return uv_poll_init(loop_, poll, child_.ended_fd); });
   }
   if (error != 0) {
     children_.Kill(TakeChild());
@@ -62,14 +61,10 @@ void CheckCommand::ReadOutput() {
 
 void CheckCommand::TakeEnd() {
   ReadOutput();  // What it wrote just before.
-  siginfo_t info{};
-  // WNOWAIT: reaping is for Children.
-  const bool exited =
-      waitid(P_PIDFD, static_cast<id_t>(child_.pid_fd), &info, WEXITED | WNOHANG | WNOWAIT) == 0 &&
-      info.si_code == CLD_EXITED;
+  const absl::StatusOr<int> code = child_.Result();
   children_.Leave(TakeChild());
   const Ended ended = std::move(ended_);
-  ended(exited ? info.si_status : -1);
+  ended(code);
 }
 
 Child CheckCommand::TakeChild() {

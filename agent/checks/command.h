@@ -17,8 +17,8 @@ namespace pharos::agent {
 // All calls are on the loop's thread.
 class CheckCommand {
  public:
-  // `code` is the exit code, or -1 if a signal ended it. The command may be destroyed within.
-  using Ended = std::function<void(int code)>;
+  // `code` is as in Child::Result. The command may be destroyed within.
+  using Ended = std::function<void(const absl::StatusOr<int>& code)>;
 
   // Keeps at most `octets_max` octets, the last, of what the command prints.
   CheckCommand(uv_loop_t* loop, Children& children, size_t octets_max);
@@ -29,9 +29,9 @@ class CheckCommand {
 
   // Runs `args` (Children::Start) and calls `ended` once its first process has ended; what that
   // left running goes on. Once.
-  absl::Status Start(const std::vector<std::string>& args, Ended ended,
-                     const ChildInput& input = {});
+  absl::Status Start(const std::vector<std::string>& args, Ended ended, ChildInput input = {});
 
+  bool IsStarting() const { return child_.run != nullptr && !child_.HasStarted(); }
   std::string Output() const { return output_.Text(); }
 
  private:

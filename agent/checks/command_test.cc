@@ -203,6 +203,7 @@ TEST(OsServiceCheck, IsWhatSystemdSaysOfTheUnit) {
   CheckDefinition check;
   check.os_service = "web";
   const CheckReport report = runner.RunOnce(check);
+  runner.Destroy();  // Another run may be reading the environment.
   setenv("PATH", path.c_str(), 1);
   EXPECT_EQ(report.status, Health::kWarning);
   if (IsInEmulator()) GTEST_SKIP() << "QEMU hides the errors of posix_spawn";

@@ -25,8 +25,11 @@ class OsServiceProbe : public Probe {
 
  protected:
   std::optional<ProbeResult> Begin() override {
-    const absl::Status started = command_.Start({"systemctl", "is-active", "--", name_},
-                                                [this](int code) { TakeEnd(code); });
+    const absl::Status started = command_.Start(
+        {"systemctl", "is-active", "--", name_}, [this](const absl::StatusOr<int>& code) {
+          if (code.ok()) return TakeEnd(*code);
+          Finish(Unknown(std::string(code.status().message())));
+        });
     if (started.ok()) return std::nullopt;
     return Unknown(std::string(started.message()));
   }

@@ -18,13 +18,20 @@ class ScriptProbe : public Probe {
     std::string output = absl::StrFormat("Timed out (%s) running check", FormatGoDuration(timeout));
     const std::string printed = command_.Output();
     if (!printed.empty()) output += "\n\n" + printed;
+    if (printed.empty() && command_.IsStarting()) {
+      absl::StrAppendFormat(&output, "\n\n\"%s\" did not start; its file system may be hanging",
+                            definition_.args.front());
+    }
     return {Health::kCritical, std::move(output)};
   }
 
  protected:
   std::optional<ProbeResult> Begin() override {
     const absl::Status started =
-        command_.Start(definition_.args, [this](int code) { TakeEnd(code); });
+        command_.Start(definition_.args, [this](const absl::StatusOr<int>& code) {
+          if (code.ok()) return TakeEnd(*code);
+          Finish({Health::kCritical, std::string(code.status().message())});
+        });
     if (started.ok()) return std::nullopt;
     return ProbeResult{Health::kCritical, std::string(started.message())};
   }

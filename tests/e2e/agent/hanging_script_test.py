@@ -1,0 +1,52 @@
+"""A script whose file hangs affects only its own check."""
+import os
+import pathlib
+import unittest
+
+from tests import support
+from tests.support import Agent, hanging_files, until
+
+
+class HangingScript(unittest.TestCase):
+    def setUp(self):
+        self.agent = self.enterContext(Agent({"enable_script_checks": True}))
+        self.script = hanging_files.script(self.agent.folder / "script")
+
+    def add(self, name, *args, timeout="10m"):
+        self.agent.write(f"{name}.json", {"check": {"name": name, "args": list(map(str, args)), "interval": "1s", "timeout": timeout}})
+        self.assertEqual(self.agent.ask("PUT", "agent/reload").status, 200)
+
+    def wait_for(self, name, field, text):
+        until(lambda: text in self.agent.get("agent/checks")[name][field], f"{name} has {text}")
+
+    def wait_for_child(self):
+        tasks = pathlib.Path(f"/proc/{self.agent.process.pid}/task")
+        children = until(lambda: [pid for file in tasks.glob("*/children") for pid in file.read_text().split()], "a child exists")
+        return pathlib.Path("/proc", children[0])
+
+    def test_it_times_out_is_reaped_and_recovers(self):
+        with hanging_files.leased(self.script):
+            self.add("hanging", self.script, timeout="1s")
+            child = self.wait_for_child()
+            self.wait_for("hanging", "Output", f'Timed out (1s) running check\n\n"{self.script}" did not start')
+            until(lambda: not child.exists(), "the child is reaped")
+        self.wait_for("hanging", "Status", "passing")
+
+    def test_other_scripts_a_reload_and_the_stop_do_not_wait(self):
+        with hanging_files.leased(self.script):
+            self.add("hanging", self.script)
+            child = self.wait_for_child()
+            until(lambda: sorted(os.listdir(child / "fd")) == ["0", "1", "2"], "it has none of the agent's descriptors")
+            self.add("other", "true")
+            self.wait_for("other", "Status", "passing")
+            self.assertTrue(child.exists())
+            self.agent.stop()
+            self.assertFalse(child.exists())
+
+    def test_a_script_that_dies_with_its_parent_runs_to_its_end(self):
+        self.add("bound", "setpriv", "--pdeathsig", "KILL", "sleep", "0.2")
+        self.wait_for("bound", "Status", "passing")
+
+
+if __name__ == "__main__":
+    support.main()
