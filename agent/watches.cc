@@ -228,7 +228,6 @@ void Watches::Watch::CallEndpoint() {
     const std::optional<net::HttpReply> reply = transfer_->ReplySoFar();
     TakeEnd(reply ? ProblemOf(*reply) : "timed out");
   });
-  state_.tls.ForgetChangedFiles();
   transfer_ =
       std::make_unique<net::HttpTransfer>(state_.curl, std::move(request), state_.tls,
                                           [this](const absl::StatusOr<net::HttpReply>& reply) {

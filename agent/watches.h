@@ -13,7 +13,7 @@
 #include "http/api/api.h"
 #include "http/server/server.h"
 #include "net/http/curl_multi.h"
-#include "net/tls/tls_client.h"
+#include "net/http/tls_loader.h"
 
 namespace pharos::agent {
 
@@ -43,7 +43,7 @@ class Watches {
     std::shared_ptr<LoopMailbox> asked;  // Of the API.
     Children children;
     net::CurlMulti curl;
-    TlsClient tls{TlsSettings()};  // With the system's authorities.
+    net::TlsLoader tls{loop, TlsSettings()};  // With the system's authorities.
     std::vector<std::unique_ptr<Watch>> watches;
   };
 

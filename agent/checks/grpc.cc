@@ -137,7 +137,7 @@ class GrpcProbe : public Probe {
     const std::string service =
         slash == std::string::npos ? "" : definition_.grpc.substr(slash + 1);
     const absl::StatusOr<Credentials> credentials =
-        CredentialsFor(definition_, target, context_.tls);
+        CredentialsFor(definition_, target, context_.tls.client());
     if (!credentials.ok()) return Failure(credentials.status().message());
     call_ = std::make_shared<Call>(
         context_.loop, MakeChannel(target, timeout_, definition_, context_.options, *credentials),
@@ -174,7 +174,8 @@ class GrpcProbe : public Probe {
 
 std::unique_ptr<Probe> MakeGrpcProbe(const ProbeContext& context, const CheckDefinition& definition,
                                      absl::Duration timeout) {
-  return std::make_unique<GrpcProbe>(context, definition, timeout);
+  return AfterTlsFiles(context, definition.grpc_use_tls,
+                       std::make_unique<GrpcProbe>(context, definition, timeout));
 }
 
 }  // namespace pharos::agent

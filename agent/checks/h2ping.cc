@@ -75,7 +75,7 @@ class H2PingProbe : public Probe {
  public:
   H2PingProbe(const ProbeContext& context, const CheckDefinition& definition)
       : definition_(definition),
-        stream_(context.loop.uv(), context.tls,
+        stream_(context.loop.uv(), context.tls.client(),
                 {.connected = [this] { stream_.Send(session_.TakeOutput()); },
                  .received = [this](std::string_view octets) { TakeOctets(octets); },
                  .failed = [this](const std::string& why) { Finish(Failure(why)); }}) {}
@@ -122,7 +122,8 @@ class H2PingProbe : public Probe {
 
 std::unique_ptr<Probe> MakeH2PingProbe(const ProbeContext& context,
                                        const CheckDefinition& definition) {
-  return std::make_unique<H2PingProbe>(context, definition);
+  return AfterTlsFiles(context, definition.h2ping_use_tls,
+                       std::make_unique<H2PingProbe>(context, definition));
 }
 
 }  // namespace pharos::agent

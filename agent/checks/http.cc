@@ -31,6 +31,7 @@ class HttpProbe : public Probe {
         octets_max_(octets_max) {}
 
   ProbeResult TimedOut(absl::Duration) override {
+    if (transfer_->waits_for_tls_files()) return Failure(kTlsFilesTimedOut);
     // The status is what is judged: a body that comes slowly, or never ends, changes nothing in it.
     const std::optional<net::HttpReply> reply = transfer_->ReplySoFar();
     if (reply) return Judge(*reply);

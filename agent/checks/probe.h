@@ -16,6 +16,7 @@
 #include "base/loop.h"
 #include "config/definition.h"
 #include "net/http/curl_multi.h"
+#include "net/http/tls_loader.h"
 #include "registry/types.h"
 
 namespace pharos::agent {
@@ -59,10 +60,16 @@ class Probe {
 struct ProbeContext {
   Loop& loop;
   net::CurlMulti& curl;
-  TlsClient& tls;
+  net::TlsLoader& tls;
   Children& children;
   const RunnerOptions& options;
 };
+
+inline constexpr char kTlsFilesTimedOut[] = "TLS: timed out reading the CA and certificate files";
+
+// With `uses_tls`, a probe that starts `probe` once `context.tls` is loaded. Otherwise `probe`.
+std::unique_ptr<Probe> AfterTlsFiles(const ProbeContext& context, bool uses_tls,
+                                     std::unique_ptr<Probe> probe);
 
 // A run of a check of the type of its name. `definition` outlives the probe; `octets_max` bounds
 // what is kept of its output.

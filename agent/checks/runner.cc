@@ -79,7 +79,7 @@ CheckRunner::CheckRunner(Loop& loop, const Clock& clock, RunnerOptions options, 
       alias_state_(std::move(alias_state)),
       random_(options_.seed),
       curl_(loop.uv()),
-      tls_(options_.tls),
+      tls_(loop, options_.tls),
       children_(loop.uv()),
       context_{loop_, curl_, tls_, children_, options_},
       aliases_timer_(loop.uv()) {
@@ -149,9 +149,7 @@ void CheckRunner::RunAfter(std::string_view id, absl::Duration delay) {
   check.timer.Once(delay, [this, &check] { WaitForTurn(check); });
 }
 
-void CheckRunner::SetTlsFiles(const TlsSettings& files) {
-  tls_ = TlsClient(files);  // Which reads them anew.
-}
+void CheckRunner::SetTlsFiles(const TlsSettings& files) { tls_.SetFiles(files); }
 
 void CheckRunner::Remove(std::string_view id) {
   const auto found = checks_.find(std::string(id));
@@ -186,7 +184,6 @@ void CheckRunner::StartWaiting(Pool& pool) {
 void CheckRunner::Begin(Check& check) {
   ++runs_;
   ++check.lane->running;
-  tls_.ForgetChangedFiles();
   check.probe = MakeProbe(check);
   check.is_extended = false;
   uv_update_time(loop_.uv());

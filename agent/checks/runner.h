@@ -144,7 +144,7 @@ class CheckRunner {
   uint64_t last_drain_ = 0;
   Random random_;
   net::CurlMulti curl_;
-  TlsClient tls_;
+  net::TlsLoader tls_;
   Children children_;
   ProbeContext context_;
   LoopTimer aliases_timer_;

@@ -13,7 +13,7 @@ class TcpProbe : public Probe {
  public:
   TcpProbe(const ProbeContext& context, const CheckDefinition& definition)
       : definition_(definition),
-        stream_(context.loop.uv(), context.tls,
+        stream_(context.loop.uv(), context.tls.client(),
                 {.connected = [this] { TakeConnected(); },
                  .received = [](std::string_view) {},
                  .failed =
@@ -52,7 +52,8 @@ class TcpProbe : public Probe {
 
 std::unique_ptr<Probe> MakeTcpProbe(const ProbeContext& context,
                                     const CheckDefinition& definition) {
-  return std::make_unique<TcpProbe>(context, definition);
+  return AfterTlsFiles(context, definition.tcp_use_tls,
+                       std::make_unique<TcpProbe>(context, definition));
 }
 
 }  // namespace pharos::agent

@@ -24,6 +24,7 @@ class HttpExchange {
   HttpExchange(const HttpExchange&) = delete;
   HttpExchange& operator=(const HttpExchange&) = delete;
 
+  const std::string& url() const { return request_.url; }
   // Ready to be performed.
   CURL* handle() const { return handle_; }
   // Takes libcurl's result. nullopt: the handle must be performed again, for a redirect. An error

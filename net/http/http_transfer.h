@@ -8,7 +8,7 @@
 #include "net/http/curl_multi.h"
 #include "net/http/http_exchange.h"
 #include "net/http/http_request.h"
-#include "net/tls/tls_client.h"
+#include "net/http/tls_loader.h"
 
 namespace pharos::net {
 
@@ -18,20 +18,25 @@ class HttpTransfer {
   using Done = std::function<void(absl::StatusOr<HttpReply>)>;
 
   // `done` is called once, later. `curl` and `tls` outlive the transfer.
-  HttpTransfer(CurlMulti& curl, HttpRequest request, TlsClient& tls, Done done);
+  HttpTransfer(CurlMulti& curl, HttpRequest request, TlsLoader& tls, Done done);
   // Cancels it.
   ~HttpTransfer() { curl_.Remove(exchange_.handle()); }
   HttpTransfer(const HttpTransfer&) = delete;
   HttpTransfer& operator=(const HttpTransfer&) = delete;
 
   std::optional<HttpReply> ReplySoFar() const { return exchange_.ReplySoFar(); }
+  bool waits_for_tls_files() const { return waits_for_tls_files_; }
 
  private:
+  void Begin();
   void Perform();
 
   CurlMulti& curl_;
+  TlsLoader& tls_;
   HttpExchange exchange_;
   Done done_;
+  bool waits_for_tls_files_ = false;
+  Subscription loading_;
 };
 
 }  // namespace pharos::net

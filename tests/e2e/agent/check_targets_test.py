@@ -17,7 +17,7 @@ namespace.enter()
 import grpc
 
 from tests import support
-from tests.support import Cluster, until
+from tests.support import Cluster, hanging_files, until
 
 SERVING = b"\x08\x01"  # A HealthCheckResponse.
 
@@ -108,6 +108,18 @@ class CheckTargets(unittest.TestCase):
             self.start(system, enable_agent_tls_for_checks=True, cert_file=str(own / "dc1-server-consul-0.pem"),
                        key_file=str(own / "dc1-server-consul-0-key.pem"), **trust)
             self.assertEqual([self.first_status(f"c{i}", HTTP=url) for i, url in enumerate(urls)], ["passing", "critical"])
+
+    def test_checks_keep_their_authorities_while_the_file_hangs(self):
+        folder, context = self.authority()
+        target, ca = f"localhost:{self.serve(tls=context)}", folder / "consul-agent-ca.pem"
+        self.start({"SSL_CERT_FILE": str(ca)})
+        with hanging_files.leased(ca):
+            self.assertEqual(self.first_status("first", TCP=target, TCPUseTLS=True, Timeout="1s"), "critical")
+            self.assertEqual(self.check("first")["Output"], "TLS: timed out reading the CA and certificate files")
+        until(lambda: self.check("first")["Status"] == "passing", "the file is read")
+        with hanging_files.replaced_by_a_pipe(ca):
+            self.assertEqual(self.agent.ask("PUT", "/v1/agent/reload").status, 200)  # It is read again.
+            self.assertEqual(self.first_status("later", HTTP=f"https://{target}/"), "passing")
 
     def test_a_grpc_check_shows_the_agents_certificate_also_when_it_does_not_verify(self):
         own, _ = self.authority()
