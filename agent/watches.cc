@@ -12,6 +12,7 @@
 #include "absl/strings/str_format.h"
 #include "agent/checks/command.h"
 #include "base/log.h"
+#include "base/work_queue.h"
 #include "net/http/http_transfer.h"
 #include "net/http/url.h"
 
@@ -156,20 +157,26 @@ void Watches::Watch::Ask() {
   if (!definition_.by_hash && last_.index > 0) {
     request.query.emplace_back("index", absl::StrCat(last_.index));
   }
-  asked_ = std::make_shared<OwnExchange>(
-      std::move(request), state_.api.loop(), [this, mailbox = mailbox_](WatchResponse answer) {
-        LoopMailbox::Post(
-            mailbox, [this, answer = std::move(answer)]() mutable { Take(std::move(answer)); });
-      });
+  const auto take = [this, mailbox = mailbox_](WatchResponse answer) {
+    LoopMailbox::Post(mailbox,
+                      [this, answer = std::move(answer)]() mutable { Take(std::move(answer)); });
+  };
+  const auto convert = [take, keys = definition_.keys](WatchResponse answer) {
+    if (keys == WatchedKeys::kNone || (answer.status != 200 && answer.status != 404))
+      return take(std::move(answer));
+    // A prefix may have many megabytes of entries.
+    RunInPool([take, keys, answer = std::move(answer)]() mutable {
+      answer.body = WatchedEntries(answer.body, keys);
+      answer.status = 200;
+      take(std::move(answer));
+    });
+  };
+  asked_ = std::make_shared<OwnExchange>(std::move(request), state_.api.loop(), convert);
   LoopMailbox::Post(state_.asked, [&api = state_.api, exchange = asked_] { api.Handle(exchange); });
 }
 
 void Watches::Watch::Take(WatchResponse answer) {
   asked_ = nullptr;
-  if (definition_.keys != WatchedKeys::kNone && (answer.status == 200 || answer.status == 404)) {
-    answer.body = WatchedEntries(answer.body, definition_.keys);
-    answer.status = 200;
-  }
   if (answer.status != 200) return Retry(absl::StrFormat("%d (%s)", answer.status, answer.body));
   retry_ = kWatchRetryMin;
   const bool first = last_.status == 0;
