@@ -110,7 +110,7 @@ absl::Status Agent::StartParts(HandedSockets* sockets, const Opened& opened) {
   TakeOwnTokens(config, *access_);
   const auto while_starting_or_stopping = [](const acl::State&) { return false; };
   access_->SetCompletenessTest(while_starting_or_stopping);
-  ASSIGN_OR_RETURN(role_, Role::Start(control_, config, own_id, clock_, *access_));
+  ASSIGN_OR_RETURN(role_, Role::Start(config, own_id, clock_, *access_));
   stops_.AddStopOf(*role_);
   cluster::CatalogAccess& catalog = role_->catalog();
   const bool goes_on = sockets != nullptr && !sockets->empty();

@@ -268,7 +268,8 @@ TEST_F(FastPathTest, AnswersFromAStaleCatalogButNotFromAMissingOne) {
 
 TEST_F(FastPathTest, AnOnDemandAgentAnswersOnlyForServicesThatItHasFetched) {
   const auto web = std::make_shared<registry::PartUse>();
-  const registry::PartUses parts = {{registry::Topic::Service("web"), web}};
+  registry::PartUses parts;
+  parts.Set(registry::Topic::Service("web"), web);
   parts_ = &parts;
   const std::vector<Message> fetched = Requests({"v1.web.service.consul."}, usual_types_);
   EXPECT_EQ(Count(Compare(Requests({"big.service.consul."}, usual_types_))), 0u);

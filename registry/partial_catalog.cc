@@ -82,18 +82,27 @@ void PartialCatalog::Deregister(const std::string& node, const std::string& serv
   Apply(DeregisterOf(node, service, check));
 }
 
+void PartialCatalog::UpdateIndex(const Topic& name, const Part& before, const Part& now) {
+  for (const auto& [node, services] : now.services) parts_by_node_[node].insert(name);
+  for (const auto& [node, services] : before.services) {
+    if (now.services.contains(node)) continue;
+    std::set<Topic>& parts = parts_by_node_[node];
+    parts.erase(name);
+    if (parts.empty()) parts_by_node_.erase(node);
+  }
+}
+
 bool PartialCatalog::HasNode(const Topic& except, const std::string& node) const {
-  return std::any_of(parts_.begin(), parts_.end(), [&](const auto& part) {
-    return part.first != except && part.second.services.contains(node);
-  });
+  const auto found = parts_by_node_.find(node);
+  return found != parts_by_node_.end() && found->second.size() > found->second.count(except);
 }
 
 bool PartialCatalog::HasService(const Topic& except, const std::string& node,
                                 const std::string& service) const {
-  return std::any_of(parts_.begin(), parts_.end(), [&](const auto& part) {
-    if (part.first == except) return false;
-    const auto found = part.second.services.find(node);
-    return found != part.second.services.end() && found->second.contains(service);
+  const auto found = parts_by_node_.find(node);
+  if (found == parts_by_node_.end()) return false;
+  return std::ranges::any_of(found->second, [&](const Topic& part) {
+    return part != except && parts_.at(part).services.at(node).contains(service);
   });
 }
 
@@ -105,6 +114,7 @@ bool PartialCatalog::ApplyLocally(const catalog::v1::Command& command) {
     const std::string node = LowerCase(change.node().name());
     Part& part = parts_[Topic::WholeNode(node)];
     std::set<std::string>& services = part.services[node];
+    parts_by_node_[node].insert(Topic::WholeNode(node));
     for (const auto& service : change.services()) {
       services.insert(service.id().empty() ? service.name() : service.id());
     }
@@ -227,6 +237,7 @@ size_t PartialCatalog::Set(const Topic& part, const catalog::v1::ImageChunk& rec
   Part queries_done = before;
   queries_done.queries.clear();
   Prune(part, queries_done, now);
+  UpdateIndex(part, before, now);
   parts_[part] = std::move(now);
   return left_out;
 }
@@ -237,6 +248,7 @@ void PartialCatalog::Remove(const Topic& part) {
   if (found == parts_.end()) return;
   const Part before = std::move(found->second);
   parts_.erase(found);
+  UpdateIndex(part, before, {});
   Prune(part, before, {});
 }
 

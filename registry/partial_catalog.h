@@ -47,6 +47,7 @@ class PartialCatalog {
   bool AddNode(catalog::v1::ImageNode node, Part& part);
   // Takes away what the part had and `kept` has not.
   void Prune(const Topic& name, const Part& before, const Part& kept);
+  void UpdateIndex(const Topic& name, const Part& before, const Part& now);
   bool HasNode(const Topic& except, const std::string& node) const;
   bool HasService(const Topic& except, const std::string& node, const std::string& service) const;
 
@@ -54,6 +55,7 @@ class PartialCatalog {
   Catalog catalog_;
   uint64_t index_ = 1;
   std::map<Topic, Part> parts_;
+  std::map<std::string, std::set<Topic>> parts_by_node_;  // An index of `parts_`.
   // Of each node (lower case), the services of its checks (empty: its own ones), by their ids.
   std::map<std::string, std::map<std::string, std::string>> checks_;
 };

@@ -10,7 +10,7 @@
 #include <string_view>
 #include <vector>
 
-#include "absl/container/flat_hash_map.h"
+#include "base/persistent_map.h"
 #include "registry/freshness.h"
 #include "registry/snapshot.h"
 #include "registry/topic.h"
@@ -23,7 +23,7 @@ struct PartUse {
   std::atomic<int64_t> used_ns{0};
   std::atomic<Freshness> freshness{Freshness::kFresh};
 };
-using PartUses = absl::flat_hash_map<Topic, std::shared_ptr<PartUse>>;
+using PartUses = PersistentMap<Topic, std::shared_ptr<PartUse>>;
 
 // Published as a whole (base/published.h); made and freed on one thread. Shared are those parts of
 // it that did not change from one to the next.
@@ -37,9 +37,9 @@ struct RemoteCatalogs {
     Freshness FreshnessOf(const Topic& part) const {
       if (freshness == Freshness::kExpired) return freshness;
       if (parts == nullptr) return Freshness::kAbsent;
-      const auto found = parts->find(part);
-      if (found == parts->end()) return Freshness::kAbsent;
-      return std::max(freshness, found->second->freshness.load(std::memory_order_relaxed));
+      const auto* const found = parts->Find(part);
+      if (found == nullptr) return Freshness::kAbsent;
+      return std::max(freshness, (*found)->freshness.load(std::memory_order_relaxed));
     }
   };
   // In lower case; those that are known to exist. This agent's own is among them only where it has

@@ -24,7 +24,7 @@ absl::StatusOr<const registry::Snapshot*> Catalogs::Find(const Subject& subject)
     return UnknownDatacenter(subject.datacenter);
   }
   if (datacenter == nullptr || datacenter->parts == nullptr ||
-      !datacenter->parts->contains(subject.topic)) {
+      datacenter->parts->Find(subject.topic) == nullptr) {
     return absl::UnavailableError(
         absl::StrFormat("no answer from datacenter \"%s\" yet", Excerpt(subject.datacenter)));
   }

@@ -147,7 +147,7 @@ absl::Status DnsListener::Serve(const Config& config) {
                                                           .catalog = KernelCatalogOf(source),
                                                           .config = {answer_config(), observer_}});
   }
-  // The control loop may be waiting for a change of the source, and the next steps wait for it.
+  // Other loops may be waiting for a change of the source, and the next steps wait for loops.
   lock.Unlock();
   shown_cache_ = cache_.Serve(*server_, *resolver_, kernel_cache_.get());
   FollowNetwork();

@@ -41,10 +41,19 @@ VisibleCatalog::VisibleCatalog(cluster::CatalogAccess& catalog, Source whole,
   whole_freshness_ = whole_.freshness->OnChange(look_soon);
   work_->PostAndWait([this] { Look(); });
   caught_up_ = catalog_.OnCaughtUp(look_soon);
+  if (parts_ == nullptr) return;
+  // An on-demand agent acknowledges a registration once it is published. `whole_` has it earlier.
+  publishing_ = catalog_.published().BeforeReplacing([this](const auto&, const auto&) {
+    if (!access_.enabled()) return;
+    work_->PostAndWait([this] {
+      if (has_token_ && !acl::SeesAll(*authorizer_)) Update();
+    });
+  });
 }
 
 void VisibleCatalog::Stop() {
   policy_.End();
+  publishing_.End();
   caught_up_.End();
   whole_freshness_.End();
   subscription_.End();

@@ -93,7 +93,7 @@ class VisibleCatalog {
   registry::SharedFreshness freshness_{registry::Freshness::kAbsent};
   Signal<const Source&> chosen_;
   uint64_t last_tick_ = 0;  // Ticks with a lower number are canceled.
-  Subscription subscription_, caught_up_, policy_, whole_freshness_;
+  Subscription subscription_, caught_up_, publishing_, policy_, whole_freshness_;
 
   mutable Mutex mutex_;
   Source source_ ABSL_GUARDED_BY(mutex_);

@@ -16,7 +16,7 @@ namespace pharos::agent {
 ClientRole::ClientRole(const Config& config)
     : Role(config), on_demand_(IsOnDemand(config)), server_port_(config.ports.server) {}
 
-absl::StatusOr<std::unique_ptr<Role>> ClientRole::Start(Loop& control, const Config& config,
+absl::StatusOr<std::unique_ptr<Role>> ClientRole::Start(const Config& config,
                                                         const std::string& node_id,
                                                         const Clock& clock,
                                                         acl::AccessControl& access) {
@@ -37,8 +37,7 @@ absl::StatusOr<std::unique_ptr<Role>> ClientRole::Start(Loop& control, const Con
   role->replica_ = replica.get();
   cluster::PartCacheOptions parts = MakePartCacheOptions(config, role->tls());
   if (role->on_demand_) parts.dns = options.dns;
-  ASSIGN_OR_RETURN(role->remote_,
-                   cluster::PartCache::Start(control, std::move(parts), *replica, clock));
+  ASSIGN_OR_RETURN(role->remote_, cluster::PartCache::Start(std::move(parts), *replica, clock));
   if (role->on_demand_) {
     role->catalog_ = std::make_unique<cluster::OnDemandCatalog>(config.datacenter,
                                                                 std::move(replica), role->remote_);

@@ -15,7 +15,7 @@ namespace pharos::agent {
 
 class ClientRole : public Role {
  public:
-  static absl::StatusOr<std::unique_ptr<Role>> Start(Loop& control, const Config& config,
+  static absl::StatusOr<std::unique_ptr<Role>> Start(const Config& config,
                                                      const std::string& node_id, const Clock& clock,
                                                      acl::AccessControl& access);
 

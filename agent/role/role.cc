@@ -10,11 +10,10 @@ Role::Role(const Config& config)
     : tls_(MakePeerTls(config)),
       dns_catalog_(config.node_name, config.advertise_addr.ToString(), MonotonicTime::Now()) {}
 
-absl::StatusOr<std::unique_ptr<Role>> Role::Start(Loop& control, const Config& config,
-                                                  const std::string& node_id, const Clock& clock,
-                                                  acl::AccessControl& access) {
-  if (IsClient(config)) return ClientRole::Start(control, config, node_id, clock, access);
-  return ServerRole::Start(control, config, node_id, clock, access);
+absl::StatusOr<std::unique_ptr<Role>> Role::Start(const Config& config, const std::string& node_id,
+                                                  const Clock& clock, acl::AccessControl& access) {
+  if (IsClient(config)) return ClientRole::Start(config, node_id, clock, access);
+  return ServerRole::Start(config, node_id, clock, access);
 }
 
 }  // namespace pharos::agent

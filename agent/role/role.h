@@ -26,9 +26,9 @@ namespace pharos::agent {
 // On the main thread, unless it says otherwise.
 class Role {
  public:
-  // That of the configuration. `control`, `clock` and `access` outlive it. An error leaves nothing
+  // That of the configuration. `clock` and `access` outlive it. An error leaves nothing
   // running.
-  static absl::StatusOr<std::unique_ptr<Role>> Start(Loop& control, const Config& config,
+  static absl::StatusOr<std::unique_ptr<Role>> Start(const Config& config,
                                                      const std::string& node_id, const Clock& clock,
                                                      acl::AccessControl& access);
   virtual ~Role() = default;

@@ -50,7 +50,7 @@ ServerRole::ServerRole(const Config& config, std::string node_id, const Clock& c
                          config.ports.serf_wan <= 0);
 }
 
-absl::StatusOr<std::unique_ptr<Role>> ServerRole::Start(Loop& control, const Config& config,
+absl::StatusOr<std::unique_ptr<Role>> ServerRole::Start(const Config& config,
                                                         const std::string& node_id,
                                                         const Clock& clock,
                                                         acl::AccessControl& access) {
@@ -77,7 +77,7 @@ absl::StatusOr<std::unique_ptr<Role>> ServerRole::Start(Loop& control, const Con
   ASSIGN_OR_RETURN(role->catalog_, cluster::ServerCatalog::Start(std::move(options), clock));
   if (config.ports.serf_lan > 0) role->catalog_->ExpectPool();
   ASSIGN_OR_RETURN(role->remote_,
-                   cluster::PartCache::Start(control, MakePartCacheOptions(config, role->tls()),
+                   cluster::PartCache::Start(MakePartCacheOptions(config, role->tls()),
                                              role->wan_paths_, clock));
   role->serving_remote_ = role->catalog_->ServeRemote(*role->remote_);
   role->announcing_datacenters_ =

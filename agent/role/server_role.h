@@ -16,7 +16,7 @@ namespace pharos::agent {
 
 class ServerRole : public Role {
  public:
-  static absl::StatusOr<std::unique_ptr<Role>> Start(Loop& control, const Config& config,
+  static absl::StatusOr<std::unique_ptr<Role>> Start(const Config& config,
                                                      const std::string& node_id, const Clock& clock,
                                                      acl::AccessControl& access);
 

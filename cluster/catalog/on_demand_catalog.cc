@@ -45,7 +45,12 @@ Subscription OnDemandCatalog::OnCaughtUp(std::function<void()> listener) {
 }
 
 void OnDemandCatalog::Propose(catalog::v1::Command command, Author author, Done done) {
-  replica_->Propose(std::move(command), std::move(author), std::move(done));
+  // Without a server, the change is applied locally, and must be visible before its outcome.
+  replica_->Propose(
+      std::move(command), std::move(author),
+      [&parts = *parts_, done = std::move(done)](const absl::StatusOr<uint64_t>& outcome) {
+        parts.AfterLocalChanges([done, outcome] { done(outcome); });
+      });
 }
 
 void OnDemandCatalog::WhenReadable(ReadMode mode, StatusDone done) {
@@ -66,9 +71,9 @@ void OnDemandCatalog::Fetch(const std::vector<registry::Topic>& topics, StatusDo
     const Published<registry::RemoteCatalogs>::ReadGuard catalogs(parts_->published());
     const auto* const own = catalogs->Find(datacenter_);
     const auto is_there = [&](const registry::Topic& topic) {
-      const auto part = own->parts->find(topic);
-      if (part == own->parts->end()) return false;
-      part->second->used_ns = parts_->now_ns();
+      const auto* const part = own->parts->Find(topic);
+      if (part == nullptr) return false;
+      (*part)->used_ns = parts_->now_ns();
       return true;
     };
     const bool there = own != nullptr && own->parts != nullptr &&

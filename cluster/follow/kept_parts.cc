@@ -1,5 +1,8 @@
 #include "cluster/follow/kept_parts.h"
 
+#include <algorithm>
+
+#include "absl/container/flat_hash_set.h"
 #include "base/status_macros.h"
 #include "cluster/raft/image_file.h"
 
@@ -27,6 +30,18 @@ absl::StatusOr<std::vector<peer::v1::KeptPart>> DecodeKeptParts(Octets file) {
     return absl::OkStatus();
   }));
   return parts;
+}
+
+bool MayRevoke(const std::string& before, const peer::v1::WatchResponse& now) {
+  peer::v1::WatchResponse earlier;
+  if (!earlier.ParseFromString(before)) return true;
+  absl::flat_hash_set<std::string> records;
+  for (const auto& record : now.part().records()) records.insert(record.SerializeAsString());
+  const auto& had = earlier.part().records();
+  return std::any_of(had.begin(), had.end(), [&records](const auto& record) {
+    // That record carries the index of the whole state.
+    return !record.acl().has_bootstrap_index() && !records.contains(record.SerializeAsString());
+  });
 }
 
 }  // namespace pharos::cluster

@@ -24,4 +24,7 @@ std::string EncodeKeptParts(const std::vector<ToldPart>& parts);
 // DataLoss for what is no such file or a damaged one.
 absl::StatusOr<std::vector<peer::v1::KeptPart>> DecodeKeptParts(Octets file);
 
+// Whether an ACL record of the serialized response `before` is missing or changed in `now`.
+bool MayRevoke(const std::string& before, const peer::v1::WatchResponse& now);
+
 }  // namespace pharos::cluster

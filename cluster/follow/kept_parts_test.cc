@@ -36,5 +36,23 @@ TEST(KeptParts, NotesThatAnOctetWasChanged) {
   EXPECT_FALSE(DecodeKeptParts(AsOctets(file.substr(0, file.size() - 8))).ok());
 }
 
+TEST(KeptParts, OnlyADeletedOrChangedAclRecordMayRevoke) {
+  const auto with_tokens = [](const std::vector<std::string>& secrets) {
+    peer::v1::WatchResponse response;
+    auto& state = *response.mutable_part()->add_records()->mutable_acl();
+    state.set_bootstrap_index(1);
+    state.set_modify_index(secrets.size());
+    for (const std::string& secret : secrets) {
+      response.mutable_part()->add_records()->mutable_acl()->mutable_token()->set_secret(secret);
+    }
+    return response;
+  };
+  const std::string before = with_tokens({"a", "b"}).SerializeAsString();
+  EXPECT_FALSE(MayRevoke(before, with_tokens({"b", "a"})));
+  EXPECT_FALSE(MayRevoke(before, with_tokens({"a", "b", "c"})));
+  EXPECT_TRUE(MayRevoke(before, with_tokens({"a"})));
+  EXPECT_TRUE(MayRevoke(before, with_tokens({"a", "c"})));
+}
+
 }  // namespace
 }  // namespace pharos::cluster

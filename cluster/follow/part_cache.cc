@@ -3,6 +3,7 @@
 #include <algorithm>
 #include <utility>
 
+#include "absl/cleanup/cleanup.h"
 #include "base/disk_writer.h"
 #include "base/log.h"
 #include "base/status_macros.h"
@@ -42,10 +43,10 @@ const auto kMoveMs = static_cast<uint64_t>(absl::ToInt64Milliseconds(kFindServer
 
 }  // namespace
 
-absl::StatusOr<std::unique_ptr<PartCache>> PartCache::Start(Loop& loop, PartCacheOptions options,
+absl::StatusOr<std::unique_ptr<PartCache>> PartCache::Start(PartCacheOptions options,
                                                             PathFinder& paths, const Clock& clock) {
   RETURN_IF_ERROR(CheckPeerTls(options.tls));
-  std::unique_ptr<PartCache> catalog(new PartCache(loop, std::move(options), paths, clock));
+  std::unique_ptr<PartCache> catalog(new PartCache(std::move(options), paths, clock));
   catalog->kept_file_ = {catalog->options_.data_dir,
                          "replica/parts",
                          {.bytes_max = kKeptOctetsMax, .repairable = false}};
@@ -62,7 +63,7 @@ absl::StatusOr<std::unique_ptr<PartCache>> PartCache::Start(Loop& loop, PartCach
   return catalog;
 }
 
-PartCache::PartCache(Loop& loop, PartCacheOptions options, PathFinder& paths, const Clock& clock)
+PartCache::PartCache(PartCacheOptions options, PathFinder& paths, const Clock& clock)
     : options_(std::move(options)),
       paths_(paths),
       clock_(clock),
@@ -73,8 +74,7 @@ PartCache::PartCache(Loop& loop, PartCacheOptions options, PathFinder& paths, co
              .bytes_max = options_.forwarded_bytes_max}),
       published_(std::make_unique<registry::RemoteCatalogs>()),
       own_published_(std::make_unique<registry::Snapshot>()),
-      started_ms_(NowMs()),
-      loop_(loop) {}
+      started_ms_(NowMs()) {}
 
 void PartCache::Stop() {
   if (std::exchange(stopped_, true)) return;
@@ -100,6 +100,7 @@ void PartCache::Stop() {
   });
   FlushWritesAtStop();
   mailbox_->Close();
+  loop_.Stop();
 }
 
 // What is asked -----------------------------------------------------------------------------------
@@ -158,8 +159,12 @@ PartCache::Part& PartCache::Add(const std::string& datacenter, const registry::T
     of.uses = std::make_shared<const registry::PartUses>();
     of.snapshot = of.catalog->MakeSnapshot();
   }
-  Part& part = of.parts[topic];
+  const auto [at, is_new] = of.parts.try_emplace(topic);
+  Part& part = at->second;
   part.use->used_ns = clock_.Monotonic().nanos();
+  if (is_new)
+    part.in_use_order = use_order_.insert({part.use->used_ns.load(), {datacenter, topic}});
+  of.is_current = false;
   return part;
 }
 
@@ -171,10 +176,13 @@ PartCache::Parts::iterator PartCache::LetGo(const std::string& datacenter, Datac
     waiter.done(absl::NotFoundError("No path to datacenter"));
   }
   if (part.stream != nullptr) part.stream->TryCancel();
+  use_order_.erase(part.in_use_order);
+  if (part.counted) of.Count(*part.counted, -1);
+  if (!part.there) of.is_current = false;  // The next tick may reset `lost`.
   of.catalog->Remove(topic);
   of.snapshot = of.catalog->MakeSnapshot();
   auto uses = std::make_shared<registry::PartUses>(*of.uses);
-  uses->erase(topic);
+  uses->Erase(topic);
   of.uses = std::move(uses);
   relay_->Forget({datacenter, topic});
   // First that it is not there, then what is left.
@@ -190,23 +198,26 @@ PartCache::Parts::iterator PartCache::LetGo(const std::string& datacenter, Datac
 }
 
 bool PartCache::LetOldestGo() {
-  std::string datacenter;
-  Datacenter* from = nullptr;
-  Parts::iterator oldest;
-  for (auto& [name, of] : datacenters_) {
-    for (auto at = of.parts.begin(); at != of.parts.end(); ++at) {
-      const Part& part = at->second;
-      if (part.always || !part.waiters.empty() || relay_->IsWatched({name, at->first})) continue;
-      if (from != nullptr && part.use->used_ns >= oldest->second.use->used_ns) continue;
-      datacenter = name;
-      from = &of;
-      oldest = at;
+  // A part that was used since moves to its right place, and one that is needed to the end.
+  for (size_t step = 0; step < 2 * use_order_.size(); ++step) {
+    const auto [datacenter, topic] = use_order_.begin()->second;
+    Datacenter& of = datacenters_[datacenter];
+    const auto at = of.parts.find(topic);
+    Part& part = at->second;
+    const bool is_needed =
+        part.always || !part.waiters.empty() || relay_->IsWatched({datacenter, topic});
+    const int64_t used_ns = part.use->used_ns;
+    // The second round ignores further uses, so that busy readers cannot prevent an eviction.
+    if (!is_needed && (used_ns <= part.in_use_order->first || step >= use_order_.size())) {
+      ++counters_.evicted;
+      LetGo(datacenter, of, at);
+      return true;
     }
+    const int64_t next = is_needed ? clock_.Monotonic().nanos() : used_ns;
+    use_order_.erase(part.in_use_order);
+    part.in_use_order = use_order_.insert({next, {datacenter, topic}});
   }
-  if (from == nullptr) return false;
-  ++counters_.evicted;
-  LetGo(datacenter, *from, oldest);
-  return true;
+  return false;
 }
 
 bool PartCache::MakeRoom() {
@@ -281,10 +292,13 @@ void PartCache::OnResponse(uint64_t number, const std::string& datacenter,
   part.heard_ms = NowMs();
   Take(datacenter, topic, of, part, response);
   if (begins) Publish();  // Readers see a part's freshness at once, so its data has to come first.
-  SetFreshness(datacenter, of);
+  SetFreshness(datacenter, topic, of, part);
   Publish();
   for (const Waiter& waiter : std::exchange(part.waiters, {})) waiter.done(absl::OkStatus());
+  const SharedOctets acls =
+      topic == registry::Topic::Acl() ? relay_->Last({datacenter, topic}) : nullptr;
   relay_->Set({datacenter, topic}, !part.path.by_neighbour, response);
+  if (acls != nullptr && kept_file_.is_stored() && MayRevoke(*acls, response)) Keep(true);
   if (begins && part.always && !part.stale) caught_up_.Emit();
 }
 
@@ -303,7 +317,7 @@ void PartCache::Take(const std::string& datacenter, const registry::Topic& topic
   unkept_ = true;
   if (!std::exchange(part.there, true)) {
     auto uses = std::make_shared<registry::PartUses>(*of.uses);
-    (*uses)[topic] = part.use;
+    uses->Set(topic, part.use);
     of.uses = std::move(uses);
   }
 }
@@ -316,6 +330,7 @@ void PartCache::OnEnded(uint64_t number, const std::string& datacenter,
   if (at == found->second.parts.end() || at->second.stream_number != number) return;
   Part& part = at->second;
   part.stream = nullptr;
+  found->second.is_current = false;
   if (closing_) return;
   ++counters_.failed;
   PHAROS_LOG(kDebug, "agent.remote", "Watch on a catalog entry ended: datacenter=%s topic=%s: %s",
@@ -397,37 +412,42 @@ int64_t PartCache::AgeMs(const Part& part, uint64_t now) {
   return part.since_ms == 0 ? 0 : part.age_ms + static_cast<int64_t>(now - part.since_ms);
 }
 
-void PartCache::SetFreshness(const std::string& datacenter, Datacenter& of) {
+void PartCache::Datacenter::Count(registry::Freshness of_part, int change) {
+  counts[of_part] += change;
+  if (counts[of_part] == 0) counts.erase(of_part);
+  freshness = counts.empty() ? registry::Freshness::kFresh : counts.begin()->first;
+}
+
+void PartCache::SetFreshness(const std::string& datacenter, const registry::Topic& topic,
+                             Datacenter& of, Part& part) {
   using registry::Freshness;
+  if (!part.is_current()) of.is_current = false;
+  if (!part.there) return;
   const uint64_t now = NowMs();
-  bool any = false;
-  Freshness newest = Freshness::kExpired;
-  for (auto& [topic, part] : of.parts) {
-    if (!part.there) continue;
-    const Freshness before = part.use->freshness.load(std::memory_order_relaxed);
-    Freshness freshness = Freshness::kFresh;
-    if (part.stream != nullptr && part.heard_ms > 0 && !part.stale) {
-      part.since_ms = 0;
-    } else {
-      if (part.since_ms == 0) part.since_ms = now;
-      freshness = before;
-      if (part.age_ms > 0 || now - part.since_ms >= kMoveMs) {
-        // A part from disk, while a server may be about to answer for the first time.
-        const bool expects_news = part.heard_ms == 0 && now - started_ms_ < kMoveMs;
-        freshness = expects_news ? Freshness::kCatchingUp : Freshness::kStale;
-        if (absl::Milliseconds(AgeMs(part, now)) > options_.max_stale) {
-          freshness = Freshness::kExpired;
-        }
+  const Freshness before = part.use->freshness.load(std::memory_order_relaxed);
+  Freshness freshness = Freshness::kFresh;
+  if (part.is_current()) {
+    part.since_ms = 0;
+  } else {
+    if (part.since_ms == 0) part.since_ms = now;
+    freshness = before;
+    if (part.age_ms > 0 || now - part.since_ms >= kMoveMs) {
+      // A part from disk, while a server may be about to answer for the first time.
+      const bool expects_news = part.heard_ms == 0 && now - started_ms_ < kMoveMs;
+      freshness = expects_news ? Freshness::kCatchingUp : Freshness::kStale;
+      if (absl::Milliseconds(AgeMs(part, now)) > options_.max_stale) {
+        freshness = Freshness::kExpired;
       }
     }
-    part.use->freshness.store(freshness, std::memory_order_relaxed);
-    // That it is as new as it gets again, a response of a server has said, which is told as it is.
-    const bool aged = before == Freshness::kFresh || now - part.told_ms >= kTellAgeMs;
-    if (freshness != Freshness::kFresh && aged) TellAge(datacenter, topic, part);
-    any = true;
-    newest = std::min(newest, freshness);
   }
-  of.freshness = any ? newest : Freshness::kFresh;
+  part.use->freshness.store(freshness, std::memory_order_relaxed);
+  // That it is as new as it gets again, a response of a server has said, which is told as it is.
+  const bool aged = before == Freshness::kFresh || now - part.told_ms >= kTellAgeMs;
+  if (freshness != Freshness::kFresh && aged) TellAge(datacenter, topic, part);
+  if (part.counted == freshness) return;
+  if (part.counted) of.Count(*part.counted, -1);
+  of.Count(freshness, 1);
+  part.counted = freshness;
 }
 
 void PartCache::AddWatched() {
@@ -474,7 +494,8 @@ void PartCache::Tick() {
   const uint64_t cluster_changes = paths_.cluster_changes();
   const bool reopens = std::exchange(cluster_changes_, cluster_changes) != cluster_changes;
   if (UpdateKnown()) changed = true;
-  if (now - adopted_ms_ >= kRetryMs) {
+  const bool is_sweep = now - adopted_ms_ >= kRetryMs;
+  if (is_sweep) {
     adopted_ms_ = now;
     AddWatched();
     if (options_.connect_early) ConnectEarly();
@@ -485,6 +506,8 @@ void PartCache::Tick() {
     const bool is_known =
         std::any_of(known_.begin(), known_.end(),
                     [&name = name](const auto& each) { return each.first == name; });
+    if (of.is_current && is_known && !reopens && !is_sweep) continue;
+    of.is_current = true;  // Until SetFreshness finds otherwise.
     ExpireWaiters(name, of);
     for (auto at = of.parts.begin(); at != of.parts.end();) {
       const registry::Topic& topic = at->first;
@@ -498,8 +521,10 @@ void PartCache::Tick() {
       } else if (now >= part.retry_ms) {
         Open(name, topic, part);
       }
-      const bool needed = part.always || !part.waiters.empty() || relay_->IsWatched({name, topic});
-      if (part.always || (is_known && (needed || part.use->used_ns > idle_since))) {
+      const bool is_used = part.use->used_ns > idle_since || !part.waiters.empty() ||
+                           relay_->IsWatched({name, topic});
+      if (part.always || (is_known && is_used)) {
+        SetFreshness(name, topic, of, part);
         ++at;
         continue;
       }
@@ -507,7 +532,6 @@ void PartCache::Tick() {
       at = LetGo(name, of, at);
       changed = true;
     }
-    SetFreshness(name, of);
     if (of.freshness != before) changed = true;
   }
   // What is told may have grown.
@@ -538,6 +562,7 @@ void PartCache::ExpireWaiters(const std::string& datacenter, Datacenter& of) {
   // Only attempts that go on can find it again.
   if (!lacking) of.lost = false;
   for (auto& [topic, part] : of.parts) {
+    if (part.waiters.empty()) continue;
     std::vector<Waiter> late;
     for (Waiter& waiter : std::exchange(part.waiters, {})) {
       const bool waits = !of.lost && now < waiter.deadline_ms;
@@ -583,7 +608,9 @@ void PartCache::PublishOwn(Datacenter& of) {
 }
 
 void PartCache::ApplyLocally(catalog::v1::Command command) {
+  ++local_changes_;
   loop_.Post([this, command = std::move(command)] {
+    const absl::Cleanup published = [this] { --local_changes_; };
     const auto found = datacenters_.find(options_.datacenter);
     if (closing_ || found == datacenters_.end()) return;
     Datacenter& of = found->second;
@@ -591,6 +618,10 @@ void PartCache::ApplyLocally(catalog::v1::Command command) {
     of.snapshot = of.catalog->MakeSnapshot();
     PublishOwn(of);
   });
+}
+
+void PartCache::AfterLocalChanges(const std::function<void()>& then) {
+  if (local_changes_ == 0 || !loop_.Post(then)) then();
 }
 
 // The copy on disk --------------------------------------------------------------------------------
@@ -613,7 +644,9 @@ void PartCache::LoadKept() {
     Part& part = found == of.parts.end() ? Add(options_.datacenter, topic) : found->second;
     part.always = true;
   }
-  for (auto& [name, of] : datacenters_) SetFreshness(name, of);
+  for (auto& [name, of] : datacenters_) {
+    for (auto& [topic, part] : of.parts) SetFreshness(name, topic, of, part);
+  }
   // Those that parts were kept of are known from before.
   for (const auto& [name, of] : datacenters_) known_.emplace_back(name, 0);
   UpdateKnown();
@@ -638,12 +671,12 @@ void PartCache::TakeKept(const peer::v1::KeptPart& kept) {
   relay_->Set({kept.datacenter(), topic}, true, response);
 }
 
-void PartCache::Keep(bool last) {
+void PartCache::Keep(bool at_once) {
   if (!kept_file_.is_stored() || (part_count_ == 0 && !unkept_)) return;
   const uint64_t now = NowMs();
   // After a crash, parts count as being as old as the file. A short `max_stale` would notice.
   const bool is_urgent = unkept_ || options_.max_stale < absl::Milliseconds(10 * kStampMs);
-  if (!last && now - kept_ms_ < (is_urgent ? kKeepMs : kStampMs)) return;
+  if (!at_once && now - kept_ms_ < (is_urgent ? kKeepMs : kStampMs)) return;
   std::vector<ToldPart> parts;
   const int64_t now_unix_ms = absl::ToUnixMillis(clock_.Now());
   for (const auto& [name, of] : datacenters_) {

@@ -1,7 +1,7 @@
 // Parts of datacenters' catalogs, asked for when they are first needed and told from then on
 // whenever they change, until nobody has used them for a while. Keeps them while the datacenter
 // cannot be reached. Of other datacenters every agent has no more than that; of its own, one that
-// was set up so (`own`). Runs on the control loop. Start reading at Want.
+// was set up so (`own`). Runs on its own loop, `remote`. Start reading at Want.
 #pragma once
 
 #include <atomic>
@@ -75,11 +75,12 @@ class PartCache {
   // How often those who watch what is stale are told how old it is.
   static constexpr uint64_t kTellAgeMs = 30'000;
   // How often what is kept on disk is written at most, and at least while it may be believed.
-  static constexpr uint64_t kKeepMs = 10'000;
+  // A change is on disk within 10 s, which includes the write.
+  static constexpr uint64_t kKeepMs = 9'000;
   static constexpr uint64_t kStampMs = 60'000;
 
-  // `loop`, `paths` and `clock` are borrowed. What was kept on disk is there from the beginning.
-  static absl::StatusOr<std::unique_ptr<PartCache>> Start(Loop& loop, PartCacheOptions options,
+  // `paths` and `clock` are borrowed. What was kept on disk is there from the beginning.
+  static absl::StatusOr<std::unique_ptr<PartCache>> Start(PartCacheOptions options,
                                                           PathFinder& paths, const Clock& clock);
   // Answers all that waits with Unavailable, and stores the parts.
   void Stop();
@@ -90,7 +91,7 @@ class PartCache {
   const PartCacheCounters& counters() const { return counters_; }
   // Whether all datacenters that there are have been heard of. Ask before listing them.
   bool is_complete() const { return complete_.load(std::memory_order_acquire); }
-  // Calls `listener` on the control loop when that, or the list of datacenters, has changed.
+  // Calls `listener` on the cache's loop when that, or the list of datacenters, has changed.
   Subscription OnDatacenters(std::function<void()> listener) {
     return datacenters_changed_.Add(std::move(listener));
   }
@@ -101,7 +102,7 @@ class PartCache {
   // why; empty once one was.
   std::map<std::string, std::string> Unreached(const std::string& datacenter) const;
 
-  // Has a part (registry/remote_catalogs.h) in what is published, and calls `done` on the control
+  // Has a part (registry/remote_catalogs.h) in what is published, and calls `done` on the cache's
   // loop once it is, or why it is not: NotFound for a datacenter that is not known, Unavailable
   // for one that cannot be reached within `wait`, and at once for as long as it stays so;
   // ResourceExhausted when all that is kept is watched.
@@ -109,25 +110,27 @@ class PartCache {
   void Want(const std::string& datacenter, const registry::Topic& topic, const Done& done);
 
   // For who passes a part on: what it is now, and `ready` whenever it is another.
-  // `ready` is called on the control loop, also after the watcher has ended, which may be after
+  // `ready` is called on the cache's loop, also after the watcher has ended, which may be after
   // this has. With `only_direct` the part is told while it comes from that datacenter itself; when
   // it no longer does, that is told as a stale part, once.
   std::unique_ptr<PartWatcher> Watch(const std::string& datacenter, const registry::Topic& topic,
                                      bool only_direct, std::function<void()> ready);
 
   // With `own`: what is there of the own datacenter, as a catalog; how far that may be believed;
-  // who is told, on the control loop, of each publication of it; and a change that is seen in it
+  // who is told, on the cache's loop, of each publication of it; and a change that is seen in it
   // before a server says so.
   const Published<registry::Snapshot>& own_published() const { return own_published_; }
   const registry::SharedFreshness& own_freshness() const { return own_freshness_; }
   using Observer = std::function<void(const registry::Changes&)>;
   Subscription Subscribe(Observer observer) { return own_changes_.Add(std::move(observer)); }
-  // Calls `listener` on the control loop whenever a server has told of what is always there
+  // Calls `listener` on the cache's loop whenever a server has told of what is always there
   // after nobody did.
   Subscription OnCaughtUp(std::function<void()> listener) {
     return caught_up_.Add(std::move(listener));
   }
   void ApplyLocally(catalog::v1::Command command);
+  // Calls `then` on any thread, once the changes of earlier ApplyLocally calls are published.
+  void AfterLocalChanges(const std::function<void()>& then);
 
   // Has a request answered there. `done` on any thread; errors as those of Want. What is returned
   // gives the request up, on any thread and at any time; null: there is nothing to give up.
@@ -144,8 +147,13 @@ class PartCache {
     Done done;
     uint64_t deadline_ms;
   };
+  // By PartUse::used_ns as last seen. Readers only raise that, so eviction corrects it lazily.
+  using UseOrder = std::multimap<int64_t, PartRelay::Key>;
   // On the thread, but for what says otherwise.
   struct Part {
+    bool is_current() const { return stream != nullptr && heard_ms > 0 && !stale; }
+
+    UseOrder::iterator in_use_order;
     std::shared_ptr<registry::PartUse> use = std::make_shared<registry::PartUse>();
     bool there = false;                           // In the catalog.
     std::shared_ptr<grpc::ClientContext> stream;  // Of its call; null: there is none.
@@ -155,6 +163,7 @@ class PartCache {
     uint64_t patience_ms = 0;  // That it gets before another path is tried.
     uint64_t retry_ms = 0;
     std::vector<Waiter> waiters;
+    std::optional<registry::Freshness> counted;  // In Datacenter::counts.
     bool always = false;
     size_t octets = 0;
     // Nobody says that it is as it was: since when, how old it was by then, and when who watches it
@@ -175,13 +184,18 @@ class PartCache {
     uint64_t heard_ms = 0;                                        // When it last said anything.
     // Somebody has waited for it in vain, and it has said nothing since.
     bool lost = false;
+    std::map<registry::Freshness, int> counts;  // Of the parts that are there; none is 0.
+    bool is_current = false;                    // All parts are, so none has a deadline.
+
+    // Changes `counts`, and derives `freshness` from them.
+    void Count(registry::Freshness of_part, int change);
   };
 
-  PartCache(Loop& loop, PartCacheOptions options, PathFinder& paths, const Clock& clock);
+  PartCache(PartCacheOptions options, PathFinder& paths, const Clock& clock);
 
   void LoadKept();
   void TakeKept(const peer::v1::KeptPart& kept);
-  void Keep(bool last);
+  void Keep(bool at_once);
   static int64_t AgeMs(const Part& part, uint64_t now);
   void Tick();
   // Notes which datacenters there are; true if that has changed.
@@ -213,8 +227,9 @@ class PartCache {
   void OnEnded(uint64_t number, const std::string& datacenter, const registry::Topic& topic,
                const absl::Status& why);
   void TellAge(const std::string& datacenter, const registry::Topic& topic, Part& part);
-  // Of each part, and of all together.
-  void SetFreshness(const std::string& datacenter, Datacenter& of);
+  // Of the part, and with it of its datacenter.
+  void SetFreshness(const std::string& datacenter, const registry::Topic& topic, Datacenter& of,
+                    Part& part);
   void Publish();
   void PublishOwn(Datacenter& of);
   void SetUnreached(const std::string& datacenter, const Path& path, const absl::Status& why);
@@ -237,6 +252,8 @@ class PartCache {
   Signal<const registry::Changes&> own_changes_;
   Signal<> caught_up_, datacenters_changed_;
   std::map<std::string, Datacenter> datacenters_;
+  UseOrder use_order_;
+  std::atomic<size_t> local_changes_{0};  // Posted, and not yet published.
   size_t part_count_ = 0, part_octets_ = 0;
   bool unkept_ = false;  // Something has changed since it was last written.
   uint64_t kept_ms_ = 0;
@@ -249,7 +266,7 @@ class PartCache {
   uint64_t adopted_ms_ = 0;
   const uint64_t started_ms_;
   std::unique_ptr<LoopTimer> ticker_;
-  Loop& loop_;
+  Loop loop_{"remote"};
   const std::shared_ptr<LoopMailbox> mailbox_ = std::make_shared<LoopMailbox>(loop_);
   Subscription following_paths_;
   bool stopped_ = false;

@@ -253,12 +253,12 @@ const AnswerConfig* OtherDatacenters::ConfigFor(const AnswerConfig& own,
 
 std::optional<registry::Freshness> UsePart(const AnswerContext& context,
                                            const registry::Topic& part) {
-  const auto found = context.parts->find(part);
-  if (found == context.parts->end()) return std::nullopt;
+  const auto* const found = context.parts->Find(part);
+  if (found == nullptr) return std::nullopt;
   if (context.clock != nullptr) {
-    found->second->used_ns.store(context.clock->Monotonic().nanos(), std::memory_order_relaxed);
+    (*found)->used_ns.store(context.clock->Monotonic().nanos(), std::memory_order_relaxed);
   }
-  return found->second->freshness.load(std::memory_order_relaxed);
+  return (*found)->freshness.load(std::memory_order_relaxed);
 }
 
 }  // namespace pharos::dns

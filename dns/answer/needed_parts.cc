@@ -76,7 +76,8 @@ Handled NeededParts::Request(std::span<const std::string> next_datacenters) {
   const registry::Topic& part = handled.part->part;
   for (const std::string& name : next_datacenters) {
     const auto* const known = context_.others->catalogs.Find(name);
-    if (known == nullptr || (known->parts != nullptr && known->parts->contains(part))) continue;
+    if (known == nullptr || (known->parts != nullptr && known->parts->Find(part) != nullptr))
+      continue;
     handled.next_parts.push_back({name, part});
   }
   return handled;

@@ -50,7 +50,7 @@ class Parts : public testing::Test {
     }
     auto uses = std::make_shared<registry::PartUses>();
     for (const Topic& part : parts) {
-      uses->emplace(part, std::make_shared<registry::PartUse>());
+      uses->Set(part, std::make_shared<registry::PartUse>());
     }
     return {.snapshot = catalog.MakeSnapshot(), .parts = uses};
   }
@@ -344,7 +344,7 @@ TEST_F(Parts, AQueryIsDeniedOnlyIfEveryDatacenterWasAsked) {
     RemoteCatalogs::Datacenter& other = catalogs_.datacenters["dc2"];
     for (const Freshness freshness : {Freshness::kStale, Freshness::kExpired}) {
       other = Of("dc2", "", {web});
-      other.parts->at(web)->freshness = freshness;
+      (*other.parts->Find(web))->freshness = freshness;
       EXPECT_THAT(status(), StartsWith("SERVFAIL"));
       other = Of("dc2", "", {web});
       other.freshness = freshness;
@@ -361,8 +361,8 @@ TEST_F(Parts, StaleDataOfAnotherDatacenterIsServedButDeniesNothing) {
   config_.any_datacenter = true;
   own_ = Of("dc1", "", {}).snapshot;
   Know("dc2", Of("dc2", "10.2.0.1", {Topic::Service("web"), Topic::Service("none")}));
-  for (const auto& [part, use] : *catalogs_.datacenters["dc2"].parts)
-    use->freshness = Freshness::kStale;
+  catalogs_.datacenters["dc2"].parts->ForEach(
+      [](const Topic&, const auto& use) { use->freshness = Freshness::kStale; });
   for (const std::string suffix : {".service.dc2.consul.", ".service.any.consul."}) {
     EXPECT_EQ(Ask("web" + suffix).answer.size(), 1u) << suffix;
     EXPECT_THAT(Ask("none" + suffix).Status(), StartsWith("SERVFAIL")) << suffix;

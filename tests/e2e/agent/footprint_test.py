@@ -42,9 +42,10 @@ class Footprint(unittest.TestCase):
             names = [file.read_text().strip() for file in process.glob("task/*/comm")]
             return [name for name in names if not name.startswith(("grpc_", "event_engine", "timer_manager")) and "-execut" not in name]
 
-        until(lambda: len(own_threads()) <= 9, "the pool has shrunk", SECONDS)
-        self.assertEqual(set(own_threads()) - {"pool", "disk-writer"}, {"pharos", "control", "replica", "gossip", "dns-0", "dns-1", "http-0"})
-        until(lambda: len(os.listdir(process / "fd")) <= 50, "at most 50 descriptors are open", SECONDS)
+        until(lambda: len(own_threads()) <= 10, "the pool has shrunk", SECONDS)
+        self.assertEqual(set(own_threads()) - {"pool", "disk-writer", "child"},
+                         {"pharos", "control", "remote", "replica", "gossip", "dns-0", "dns-1", "http-0"})
+        until(lambda: len(os.listdir(process / "fd")) <= 56, "at most 56 descriptors are open", SECONDS)
         self.assertGreater(client.metric("pharos_control_longest_callback_seconds"), 0)
 
     def test_it_keeps_the_handshake_with_a_slow_server(self):

@@ -69,6 +69,17 @@ class OnDemand(unittest.TestCase):
             self.assertEqual(one.ask("PUT", "/v1/agent/service/deregister/web-10.1.1.1").status, 200)
             until(lambda: "10.1.1.1" not in addresses(two, "web.service.consul"), "one less")
 
+    def test_a_full_cache_keeps_the_name_that_is_in_use(self):
+        with Cluster.datacenter(server_count=1, client_config=ON_DEMAND) as dc:
+            agent = dc.clients[0]
+            addresses(agent, "popular.service.consul")
+            fetched = agent.metric("pharos_dns_remote_total")
+            for i in range(30):
+                addresses(agent, f"rare-{i}.service.consul")
+                addresses(agent, "popular.service.consul")
+            self.assertEqual(agent.metric("pharos_dns_remote_total"), fetched + 30)
+            self.assertEqual(agent.metric("pharos_parts"), 8)
+
     def test_without_servers_what_is_there_is_answered_as_stale_also_after_a_restart(self):
         with Cluster.datacenter(server_count=1, client_config=ON_DEMAND) as dc:
             one, two = dc.clients
