@@ -120,7 +120,7 @@ absl::Status Agent::StartParts(HandedSockets* sockets, const Opened& opened) {
   to_control_ = std::make_shared<LoopMailbox>(control_);
   if (!AclDatacenter().empty() && role_->replica() == nullptr) {
     acl_replication_ = std::make_unique<AclReplication>(
-        control_, catalog, role_->remote(), *access_, clock_,
+        catalog, role_->remote(), *access_, clock_,
         AclReplication::Options{.primary = AclDatacenter(),
                                 .tokens_stay = config.acl.replicate_tokens});
     stops_.AddResetOf(acl_replication_);

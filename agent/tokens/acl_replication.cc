@@ -104,17 +104,16 @@ bool IsForPrimary(const peer::v1::HttpRequest& request, const acl::State& state)
   return token == nullptr || !token->definition.local();
 }
 
-AclReplication::AclReplication(Loop& loop, cluster::CatalogAccess& catalog,
-                               cluster::PartCache& remote, const acl::AccessControl& access,
-                               const Clock& clock, Options options)
-    : loop_(loop),
-      catalog_(catalog),
+AclReplication::AclReplication(cluster::CatalogAccess& catalog, cluster::PartCache& remote,
+                               const acl::AccessControl& access, const Clock& clock,
+                               Options options)
+    : catalog_(catalog),
       remote_(remote),
       access_(access),
       clock_(clock),
       options_(std::move(options)),
       last_contact_(clock.Monotonic()),
-      mailbox_(std::make_shared<LoopMailbox>(loop)) {
+      mailbox_(std::make_shared<LoopMailbox>(loop_)) {
   loop_.PostAndWait([this] {
     timer_ = std::make_unique<LoopTimer>(loop_.uv());
     timer_->Every(kInterval, [this] { Look(); });
@@ -123,7 +122,7 @@ AclReplication::AclReplication(Loop& loop, cluster::CatalogAccess& catalog,
 
 AclReplication::~AclReplication() {
   mailbox_->Close();
-  loop_.PostAndWait([this] { timer_.reset(); });
+  loop_.Stop([this] { timer_.reset(); });
 }
 
 AclReplication::Status AclReplication::status() const {

@@ -56,9 +56,9 @@ class AclReplication {
     std::string error;  // The last one.
   };
 
-  // Asks every second, on the loop's thread, at every server; the one that leads makes the changes.
+  // Asks every second, on its own loop, at every server; the one that leads makes the changes.
   // What is borrowed outlives this.
-  AclReplication(Loop& loop, cluster::CatalogAccess& catalog, cluster::PartCache& remote,
+  AclReplication(cluster::CatalogAccess& catalog, cluster::PartCache& remote,
                  const acl::AccessControl& access, const Clock& clock, Options options);
   // From another thread.
   ~AclReplication();
@@ -83,7 +83,7 @@ class AclReplication {
   void LogDeletions(const std::vector<acl::v1::Change>& changes) const;
   void Fail(const std::string& why);
 
-  Loop& loop_;
+  Loop loop_{"acl-replication"};  // Each change takes a comparison of all tokens.
   cluster::CatalogAccess& catalog_;
   cluster::PartCache& remote_;
   const acl::AccessControl& access_;
