@@ -3,11 +3,12 @@ import collections
 import itertools
 import re
 
-from tests.failures import credential_faults, faults, recursor_faults, server_faults, stranger_faults
+from tests.failures import check_faults, credential_faults, faults, recursor_faults, server_faults, stranger_faults
 from tests.failures.base import ANY_AGENTS, CONFIGURATIONS, TIMES, NoFault
 from tests.support import ROOT
 
-FAULTS = [NoFault, *faults.FAULTS, *server_faults.FAULTS, *stranger_faults.FAULTS, *recursor_faults.FAULTS, *credential_faults.FAULTS]
+FAULTS = [NoFault, *faults.FAULTS, *server_faults.FAULTS, *stranger_faults.FAULTS, *recursor_faults.FAULTS, *credential_faults.FAULTS,
+          *check_faults.FAULTS]
 WITH_AUTO_ENCRYPT = "restarted_with_auto_encrypt"  # A narrower time, for the table.
 # What a cell may lose, and what it then loses too.
 LOSSES = {"new_data": [], "stored_registrations": [], "fresh_answers": [], "writes": ["new_data"], "catalog_names": [],
@@ -59,6 +60,8 @@ EACH_FAULT_ONCE = [
     "missing_signing_keys-client_agent-restarted-everything",
     "expired_certificate-on_demand_agent-restarted-everything",
     "old_gossip_key-client_agent-restarted-everything",
+    "hanging_script-on_demand_agent-running-defaults",
+    "hanging_system_cas-client_agent-running-defaults",
 ]
 # Add each cell that finds a bug which the cells of CI miss.
 HAVE_FAILED = [
