@@ -10,10 +10,12 @@ from tests.support import Agent, hanging_files, until
 class HangingScript(unittest.TestCase):
     def setUp(self):
         self.agent = self.enterContext(Agent({"enable_script_checks": True}))
+        self.checks = []
         self.script = hanging_files.script(self.agent.folder / "script")
 
     def add(self, name, *args, timeout="10m"):
-        self.agent.write(f"{name}.json", {"check": {"name": name, "args": list(map(str, args)), "interval": "1s", "timeout": timeout}})
+        self.checks.append({"name": name, "args": list(map(str, args)), "interval": "1s", "timeout": timeout})
+        self.agent.configure(checks=self.checks)
         self.assertEqual(self.agent.ask("PUT", "agent/reload").status, 200)
 
     def wait_for(self, name, field, text):
