@@ -441,6 +441,8 @@ void PartCache::SetFreshness(const std::string& datacenter, const registry::Topi
     }
   }
   part.use->freshness.store(freshness, std::memory_order_relaxed);
+  // Saves when it was last current.
+  if (before == Freshness::kFresh && freshness != before) unkept_ = true;
   // That it is as new as it gets again, a response of a server has said, which is told as it is.
   const bool aged = before == Freshness::kFresh || now - part.told_ms >= kTellAgeMs;
   if (freshness != Freshness::kFresh && aged) TellAge(datacenter, topic, part);
@@ -675,8 +677,9 @@ void PartCache::Keep(bool at_once) {
   if (!kept_file_.is_stored() || (part_count_ == 0 && !unkept_)) return;
   const uint64_t now = NowMs();
   // After a crash, parts count as being as old as the file. A short `max_stale` would notice.
-  const bool is_urgent = unkept_ || options_.max_stale < absl::Milliseconds(10 * kStampMs);
-  if (!at_once && now - kept_ms_ < (is_urgent ? kKeepMs : kStampMs)) return;
+  const uint64_t stamp_ms =
+      std::clamp<uint64_t>(absl::ToInt64Milliseconds(options_.max_stale / 10), kKeepMs, kStampMs);
+  if (!at_once && now - kept_ms_ < (unkept_ ? kKeepMs : stamp_ms)) return;
   std::vector<ToldPart> parts;
   const int64_t now_unix_ms = absl::ToUnixMillis(clock_.Now());
   for (const auto& [name, of] : datacenters_) {
@@ -694,8 +697,10 @@ void PartCache::Keep(bool at_once) {
   size_t bytes = 0;
   for (const auto& [datacenter, topic, fresh_unix_ms, response] : parts) bytes += response->size();
   const auto done = [this, mailbox = mailbox_](const absl::Status& kept) {
-    LoopMailbox::Post(mailbox,
-                      [this, kept] { ++(kept.ok() ? counters_.kept : counters_.keep_failures); });
+    LoopMailbox::Post(mailbox, [this, kept] {
+      ++(kept.ok() ? counters_.kept : counters_.keep_failures);
+      if (!kept.ok()) unkept_ = true;
+    });
   };
   DiskWriter::Shared().Write(
       {.path = kept_file_.path(),

@@ -77,7 +77,7 @@ class PartCache {
   // How often what is kept on disk is written at most, and at least while it may be believed.
   // A change is on disk within 10 s, which includes the write.
   static constexpr uint64_t kKeepMs = 9'000;
-  static constexpr uint64_t kStampMs = 60'000;
+  static constexpr uint64_t kStampMs = 3'600'000;
 
   // `paths` and `clock` are borrowed. What was kept on disk is there from the beginning.
   static absl::StatusOr<std::unique_ptr<PartCache>> Start(PartCacheOptions options,
