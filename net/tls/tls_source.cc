@@ -3,13 +3,17 @@
 #include <algorithm>
 
 #include "base/fault.h"
+#include "base/log.h"
 #include "base/status_macros.h"
+#include "base/timeout_factor.h"
 #include "base/times.h"
+#include "base/work_queue.h"
 
 namespace pharos {
 namespace {
 
 constexpr uint64_t kCheckFilesMs = 1000;
+constexpr std::chrono::milliseconds kFilesWaitMax{500};
 
 }  // namespace
 
@@ -17,18 +21,44 @@ absl::StatusOr<TlsContext> TlsSource::ContextFor(const TlsRole& role) {
   const MutexLock lock(mutex_);
   auto made = std::ranges::find(made_, role, &Made::role);
   if (made == made_.end()) made = made_.insert(made, {.role = role});
-  if (NowMs() < made->check_at_ms) return made->context;
+  const auto wait = [&](std::chrono::milliseconds limit) {
+    if (made->reading.wait_for(limit) == std::future_status::ready) Use(made->reading.get(), *made);
+  };
+  if (made->reading.valid()) wait({});
+  if (made->reading.valid() || NowMs() < made->check_at_ms) return made->context;
   made->check_at_ms = NowMs() + kCheckFilesMs;
-  std::string stamp = StampOfTlsFiles(settings_);
-  if (stamp == made->stamp) return made->context;
-  absl::StatusOr<TlsContext> context = MakeTlsContext(settings_, role);
-  if (role.shows_certificate) {
-    ReportFault({FaultKind::kTlsFilesUnread, use_}, context.status());
+  if (!made->context.ok()) {
+    Use(Read(settings_, role, made->stamp), *made);
+    return made->context;
   }
-  // After a failure they are read again, as a file that was unreadable has the same stamp.
-  made->stamp = context.ok() ? std::move(stamp) : "";
-  if (context.ok() || !made->context.ok()) made->context = std::move(context);
+  const auto read = std::make_shared<std::promise<Files>>();
+  made->reading = read->get_future();
+  RunInPool([read, settings = settings_, role, stamp = made->stamp] {
+    read->set_value(Read(settings, role, stamp));
+  });
+  wait(kFilesWaitMax * TimeoutFactor());
+  if (made->reading.valid()) {
+    PHAROS_LOG(kWarn, "agent.tls",
+               "Reading the TLS files for %s is slow; using the previous ones meanwhile", use_);
+  }
   return made->context;
+}
+
+TlsSource::Files TlsSource::Read(const TlsSettings& settings, const TlsRole& role,
+                                 const std::string& stamp) {
+  Files files{StampOfTlsFiles(settings), std::nullopt};
+  if (files.stamp != stamp) files.context = MakeTlsContext(settings, role);
+  return files;
+}
+
+void TlsSource::Use(Files files, Made& made) const {
+  if (!files.context) return;
+  absl::StatusOr<TlsContext>& context = *files.context;
+  if (made.role.shows_certificate)
+    ReportFault({FaultKind::kTlsFilesUnread, use_}, context.status());
+  // After a failure they are read again, as a file that was unreadable has the same stamp.
+  made.stamp = context.ok() ? std::move(files.stamp) : "";
+  if (context.ok() || !made.context.ok()) made.context = std::move(context);
 }
 
 TlsSettings TlsSource::settings() const {
@@ -37,8 +67,11 @@ TlsSettings TlsSource::settings() const {
 }
 
 absl::Status TlsSource::Check(const TlsSettings& settings) const {
-  const MutexLock lock(mutex_);
-  for (const Made& made : made_) RETURN_IF_ERROR(MakeTlsContext(settings, made.role).status());
+  MutexLock lock(mutex_);
+  std::vector<TlsRole> roles(made_.size());
+  std::ranges::transform(made_, roles.begin(), &Made::role);
+  lock.Unlock();
+  for (const TlsRole& role : roles) RETURN_IF_ERROR(MakeTlsContext(settings, role).status());
   return absl::OkStatus();
 }
 
@@ -54,6 +87,7 @@ void TlsSource::ReadAgain() {
   const MutexLock lock(mutex_);
   for (Made& made : made_) {
     made.stamp.clear();
+    made.reading = {};
     made.check_at_ms = 0;
   }
 }

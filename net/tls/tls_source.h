@@ -3,6 +3,8 @@
 #pragma once
 
 #include <cstdint>
+#include <future>
+#include <optional>
 #include <string>
 #include <utility>
 #include <vector>
@@ -22,7 +24,8 @@ class TlsSource {
       : use_(std::move(use)), settings_(std::move(settings)) {}
 
   // While the files cannot be used, such as a new certificate beside the old key, the last context
-  // stays. An error only if there never was one.
+  // stays. An error only if there never was one. It also stays while they hang, which
+  // delays callers once, by half a second.
   absl::StatusOr<TlsContext> ContextFor(const TlsRole& role);
 
   TlsSettings settings() const;
@@ -35,12 +38,19 @@ class TlsSource {
   const RejectionCount& rejections() const { return rejections_; }
 
  private:
+  struct Files {
+    std::string stamp;
+    std::optional<absl::StatusOr<TlsContext>> context;  // Unset if they have not changed.
+  };
   struct Made {
     TlsRole role;
     absl::StatusOr<TlsContext> context{};
     std::string stamp{};
     uint64_t check_at_ms = 0;
+    std::future<Files> reading{};  // In the pool.
   };
+  static Files Read(const TlsSettings& settings, const TlsRole& role, const std::string& stamp);
+  void Use(Files files, Made& made) const;
 
   const std::string use_;
   const RejectionCount rejections_ = std::make_shared<std::atomic<uint64_t>>(0);

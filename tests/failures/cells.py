@@ -62,6 +62,7 @@ EACH_FAULT_ONCE = [
     "old_gossip_key-client_agent-restarted-everything",
     "hanging_script-on_demand_agent-running-defaults",
     "hanging_system_cas-client_agent-running-defaults",
+    "hanging_key_file-only_server-running-everything",
 ]
 # Add each cell that finds a bug which the cells of CI miss.
 HAVE_FAILED = [

@@ -1,6 +1,9 @@
 """Tokens, certificates and keys that are no longer valid, and wrong clocks."""
+import pathlib
+import subprocess
+
 from tests.failures.base import CLIENTS, ONE_AGENT, ONE_SERVER, SECONDS, NoFault
-from tests.support import until
+from tests.support import hanging_files, until
 from tests.support.secured import MANAGER, READS, writes
 from tests.support.wall_clock import HOUR, WallClock
 
@@ -133,6 +136,25 @@ class ExpiredCertificate(CredentialFault):
         self.reload(tls=self.valid)
 
 
+class HangingKeyFile(CredentialFault):
+    """The TLS key has been renewed, but the file cannot be opened."""
+
+    name = "hanging_key_file"
+    roles = ONE_SERVER
+    times = ["running"]
+
+    def begin(self):
+        key = pathlib.Path(self.victim.settings["tls"]["defaults"]["key_file"])
+        self.enter_context(hanging_files.leased(key))
+        key.touch()
+
+        def has_tried_it():
+            subprocess.run(["openssl", "s_client", "-connect", self.victim.raft_address], input=b"", capture_output=True,
+                           timeout=SECONDS, check=False)
+            return "using the previous ones" in self.victim.log()
+        until(has_tried_it, "a handshake makes the agent read the file", SECONDS, pause=0.3)
+
+
 class OldGossipKey(CredentialFault):
     """The key is rotated, and the victim starts with only the one in its configuration."""
 
@@ -159,4 +181,5 @@ class OldGossipKey(CredentialFault):
         self.start_victim(encrypt=NEW_GOSSIP_KEY)
 
 
-FAULTS = [ClockAhead, ClockBehind, DeletedAgentToken, DeletedDnsToken, MissingSigningKeys, ExpiredCertificate, OldGossipKey]
+FAULTS = [ClockAhead, ClockBehind, DeletedAgentToken, DeletedDnsToken, MissingSigningKeys, ExpiredCertificate, HangingKeyFile,
+          OldGossipKey]

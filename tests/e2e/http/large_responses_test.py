@@ -1,7 +1,8 @@
-"""Responses that are encoded and compressed in the pool, and sent in pieces."""
+"""What HTTP threads leave to the pool: large responses and TLS handshakes."""
 import gzip
 import http.client
 import json
+import pathlib
 import socket
 import ssl
 import subprocess
@@ -9,7 +10,7 @@ import tempfile
 import unittest
 
 from tests import support
-from tests.support import Agent, secured, until
+from tests.support import Agent, hanging_files, secured, until
 from tests.support.secured import MANAGER, must
 
 CHECKS, OUTPUT, SECONDS = 300, "x" * 3000, 60
@@ -22,6 +23,7 @@ class LargeResponses(unittest.TestCase):
         folder = cls.enterClassContext(tempfile.TemporaryDirectory())
         subprocess.run("openssl req -x509 -newkey ec -pkeyopt ec_paramgen_curve:P-256 -nodes -keyout key -out cert -subj /CN=test "
                        "-addext subjectAltName=IP:127.0.0.1".split(), cwd=folder, check=True, capture_output=True)
+        cls.key = pathlib.Path(folder, "key")
         cls.context, cls.https = ssl.create_default_context(cafile=f"{folder}/cert"), support.free_ports(1)[0]
         cls.agent = cls.enterClassContext(Agent({
             "ports": {"https": cls.https}, "tls": {"https": {"cert_file": f"{folder}/cert", "key_file": f"{folder}/key"}},
@@ -45,6 +47,14 @@ class LargeResponses(unittest.TestCase):
             for encoding, decode in ("identity", bytes), ("gzip", gzip.decompress), ("identity", bytes):
                 connection.request("GET", PATH, headers={"X-Consul-Token": MANAGER, "Accept-Encoding": encoding})
                 self.assertEqual([check["Output"] for check in json.loads(decode(connection.getresponse().read()))], [OUTPUT] * CHECKS)
+
+    def test_handshakes_continue_while_a_renewed_key_file_hangs(self):
+        def connect_and_read_log():
+            self.connect(is_tls=True).connect()
+            return self.agent.log()
+        with hanging_files.leased(self.key):
+            self.key.touch()
+            until(lambda: "using the previous ones" in connect_and_read_log(), "the agent has tried the file", SECONDS, pause=0.3)
 
     def test_a_client_that_has_ended_its_side_gets_all_pipelined_responses(self):
         with socket.create_connection(("127.0.0.1", self.agent.ports["http"]), SECONDS) as link, link.makefile("rb") as stream:
