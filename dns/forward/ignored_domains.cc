@@ -24,7 +24,9 @@ void IgnoredDomains::NoteTimeout(const Name& qname, MonotonicTime sent) {
   if (domain == domains_.end()) {
     domain = domains_.size() < kDomainsMax ? domains_.emplace(domain)
                                            : std::ranges::min_element(domains_, {}, &Domain::last);
-    *domain = {hash, sent};
+    domain->hash = hash;
+    domain->last = sent;
+    domain->names.clear();
   }
   auto& names = domain->names;
   if (sent > domain->last + kGapMax) names.clear();
