@@ -55,9 +55,11 @@ int Spawn(const std::vector<std::string>& arguments, const SpawnOptions& options
   return error;
 }
 
-void KillChildOfThread(pid_t thread) {
+void KillChildOfThread(pid_t thread, const std::vector<pid_t>& spared) {
   std::ifstream children("/proc/self/task/" + std::to_string(thread) + "/children");
-  if (pid_t child = 0; children >> child && child > 0) kill(child, SIGKILL);
+  for (pid_t child = 0; children >> child && child > 0;) {
+    if (std::ranges::count(spared, child) == 0) kill(child, SIGKILL);
+  }
 }
 
 }  // namespace pharos

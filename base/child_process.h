@@ -35,8 +35,8 @@ std::vector<char*> PointersTo(const Strings& strings) {
 // the descriptors that it does not inherit before it opens that file.
 int Spawn(const std::vector<std::string>& arguments, const SpawnOptions& options, pid_t& child);
 
-// Ends that wait of another thread, which has no other child, by killing the child. Does nothing
-// if the child does not exist yet, or if /proc does not list it.
-void KillChildOfThread(pid_t thread);
+// Ends that wait of another thread by killing its child, but none of the `spared` ones. Does
+// nothing if the child does not exist yet, or if /proc does not list it.
+void KillChildOfThread(pid_t thread, const std::vector<pid_t>& spared);
 
 }  // namespace pharos

@@ -9,13 +9,12 @@
 #include <vector>
 
 #include "absl/status/statusor.h"
+#include "agent/checks/child_starter.h"
 #include "base/loop.h"
 #include "base/times.h"
 #include "base/uv_handle.h"
 
 namespace pharos::agent {
-
-class ChildRun;
 
 // A child that is starting, running or has ended, until Children::Kill or Children::Leave.
 struct Child {
@@ -29,15 +28,6 @@ struct Child {
   int output_fd = -1;  // What it writes to its standard output and error. Does not block.
 };
 
-// What a child is given beside its arguments.
-struct ChildInput {
-  std::string text{};                      // On its standard input; empty: /dev/null is there.
-  std::vector<std::string> environment{};  // `NAME=value`, beside ours.
-};
-
-// A file in memory with the text, to be read from its beginning; -1 with errno: there is no room.
-int MakeInputFile(const std::string& text);
-
 // All calls are on the loop's thread.
 class Children {
  public:
@@ -49,7 +39,8 @@ class Children {
 
   // Starts `args` (its first is looked for in PATH) in a session of its own, with our environment,
   // one pipe as standard output and error, no other descriptor, and the default action for every
-  // signal. Does not wait for the start. Refuses a command of which several killed runs remain.
+  // signal. Does not wait for the start. Refuses a command of which several starts hang despite a
+  // kill.
   absl::StatusOr<Child> Start(const std::vector<std::string>& args, ChildInput input = {});
 
   // Kills the child and what it started, with SIGKILL, and takes its end when it comes. Processes
@@ -82,6 +73,7 @@ class Children {
 
   uv_loop_t* loop_;
   LoopTimer timer_;
+  ChildStarter starter_;
   std::list<LeftOutput> left_;  // The oldest first.
   size_t running_ = 0;
   std::vector<Killed> ending_;

@@ -27,6 +27,9 @@ constexpr absl::Duration kLate = absl::Milliseconds(100);
 constexpr absl::Duration kExtensionMax = absl::Seconds(1);
 // A dead service must leave DNS even if an API thread is stuck.
 constexpr absl::Duration kDrainMax = absl::Seconds(30);
+constexpr size_t kEarlyProcessesMax = 8;
+// Checks that are due at once go before the early ones.
+constexpr absl::Duration kEarlyDelay = absl::Milliseconds(100);
 
 absl::Duration TimeoutOf(const CheckDefinition& definition, CheckRun run) {
   if (definition.timeout > absl::ZeroDuration()) return definition.timeout;
@@ -82,9 +85,12 @@ CheckRunner::CheckRunner(Loop& loop, const Clock& clock, RunnerOptions options, 
       tls_(loop, options_.tls),
       children_(loop.uv()),
       context_{loop_, curl_, tls_, children_, options_},
-      aliases_timer_(loop.uv()) {
+      aliases_timer_(loop.uv()),
+      early_timer_(loop.uv()) {
   network_.runs_max = options_.network_runs_max;
   processes_.runs_max = options_.process_runs_max;
+  network_.early_runs_max = network_.runs_max / 4;
+  processes_.early_runs_max = std::min(processes_.runs_max, kEarlyProcessesMax);
 }
 
 CheckRunner::~CheckRunner() = default;
@@ -149,6 +155,19 @@ void CheckRunner::RunAfter(std::string_view id, absl::Duration delay) {
   check.timer.Once(delay, [this, &check] { WaitForTurn(check); });
 }
 
+void CheckRunner::RunEarly(const std::string& id, bool goes_first) {
+  const auto found = checks_.find(id);
+  if (found == checks_.end() || found->second->pool == nullptr) return;
+  std::deque<std::string>& early = found->second->pool->early;
+  goes_first ? early.push_front(id) : early.push_back(id);
+  holds_early_runs_ = true;
+  early_timer_.Once(kEarlyDelay, [this] {
+    holds_early_runs_ = false;
+    StartWaiting(network_);
+    StartWaiting(processes_);
+  });
+}
+
 void CheckRunner::SetTlsFiles(const TlsSettings& files) { tls_.SetFiles(files); }
 
 void CheckRunner::Remove(std::string_view id) {
@@ -176,6 +195,15 @@ void CheckRunner::StartWaiting(Pool& pool) {
     Check& next = *lane.waiting.front();
     lane.waiting.pop_front();
     next.waiting.reset();
+    Begin(next);
+  }
+  while (!holds_early_runs_ && pool.running() < pool.early_runs_max && !pool.early.empty()) {
+    const auto found = checks_.find(pool.early.front());
+    pool.early.pop_front();
+    if (found == checks_.end()) continue;
+    Check& next = *found->second;
+    if (next.pool != &pool || next.reported || next.probe != nullptr || next.waiting) continue;
+    next.pause = RandomPart(next.interval);
     Begin(next);
   }
   starting_ = false;

@@ -4,6 +4,7 @@
 
 #include <array>
 #include <cstdint>
+#include <deque>
 #include <functional>
 #include <list>
 #include <memory>
@@ -80,6 +81,9 @@ class CheckRunner {
   // Runs a timed check after `delay`, once its pool has room, and then within one interval, so that
   // checks stay spread. Nothing for any other id.
   void RunAfter(std::string_view id, absl::Duration delay);
+  // Runs a timed check ahead of its schedule, while few others are running. So any number of them
+  // cause no burst of processes, and leave room for the checks that are due.
+  void RunEarly(const std::string& id, bool goes_first);
   // What checks show and trust over TLS from their next run on, in place of that in the options.
   void SetTlsFiles(const TlsSettings& files);
   // Ends the check, its run too; nothing if there is none.
@@ -114,6 +118,8 @@ class CheckRunner {
     size_t waiting() const { return prompt.waiting.size() + hanging.waiting.size(); }
     size_t runs_max = 0;
     Lane prompt, hanging;
+    size_t early_runs_max = 0;
+    std::deque<std::string> early;  // Check IDs.
   };
 
   void Schedule(Check& check, MonotonicTime ttl_deadline);
@@ -147,8 +153,9 @@ class CheckRunner {
   net::TlsLoader tls_;
   Children children_;
   ProbeContext context_;
-  LoopTimer aliases_timer_;
+  LoopTimer aliases_timer_, early_timer_;
   Pool network_, processes_;
+  bool holds_early_runs_ = false;
   bool starting_ = false;  // In StartWaiting.
   uint64_t runs_ = 0;
   uint64_t timeouts_ = 0;

@@ -81,6 +81,23 @@ TEST(CheckRunner, AnAgentThatIsAlwaysLateExtendsATtlOnlyOnce) {
   EXPECT_EQ(drains, 2);
 }
 
+TEST(CheckRunner, EarlyRunsThatHangLeaveRoomForChecksThatAreDue) {
+  TestRunner test;
+  CheckDefinition check;
+  check.interval = check.timeout = absl::Hours(1'000'000);
+  test.Do([&check](CheckRunner& runner) {
+    for (int i = 0; i <= 70; ++i) {
+      check.id = std::to_string(i);
+      check.args = {"sleep", i == 70 ? "0" : "600"};
+      EXPECT_TRUE(runner.Set(check, Health::kCritical).ok());
+      runner.RunEarly(check.id, /*goes_first=*/i == 70);
+    }
+  });
+  EXPECT_EQ(test.Next("70").status, Health::kPassing);
+  EXPECT_EQ(test.RunOnce(check).status, Health::kPassing);
+  EXPECT_EQ(test.Counts().running, 8U);
+}
+
 TEST(CheckRunner, KeepsATtlDeadlineOfBefore) {
   TestRunner test;
   const MonotonicTime deadline = MonotonicTime::Now() + absl::Hours(1);

@@ -17,8 +17,6 @@ namespace {
 // Until the first run of a check whose result was carried over from Consul. The check may depend on
 // this agent's DNS or API, which open after it has been added.
 constexpr absl::Duration kCarriedCheckDelay = absl::Seconds(3);
-// Checks that are known to have been healthy go first, since the others may hang and fill the pool.
-constexpr absl::Duration kUnconfirmedCheckDelay = absl::Milliseconds(100);
 
 // The addresses of a service as each family's tagged ones, unless they were given.
 void FillTaggedAddresses(ServiceDefinition& service) {
@@ -151,9 +149,9 @@ void LocalRegistry::AddCheck(const CheckDefinition& definition, Source source) {
     if (known->status != registry::Health::kCritical && check.status == registry::Health::kCritical)
       first_run = absl::ZeroDuration();
   }
-  if (!first_run && earlier_ == Earlier::kUnconfirmed && before == state_.checks.end() &&
-      check.status == registry::Health::kCritical)
-    first_run = kUnconfirmedCheckDelay;
+  const bool runs_early = !first_run && earlier_ == Earlier::kUnconfirmed &&
+                          before == state_.checks.end() &&
+                          check.status == registry::Health::kCritical;
   if (check.status == registry::Health::kCritical) check.critical_since = parts_.clock.Monotonic();
   alias_checks_ += check.type == "alias" ? 1 : 0;
   check.definition = definition;
@@ -165,6 +163,8 @@ void LocalRegistry::AddCheck(const CheckDefinition& definition, Source source) {
                std::string(started.message()));
   }
   if (first_run) parts_.runner.RunAfter(id, *first_run);
+  // One that was critical is the more likely to hang.
+  if (runs_early) parts_.runner.RunEarly(id, /*goes_first=*/!find_earlier_(id));
 }
 
 void LocalRegistry::RemoveCheck(const std::string& id) {

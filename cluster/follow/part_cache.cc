@@ -3,7 +3,6 @@
 #include <algorithm>
 #include <utility>
 
-#include "absl/cleanup/cleanup.h"
 #include "base/disk_writer.h"
 #include "base/log.h"
 #include "base/status_macros.h"
@@ -298,7 +297,7 @@ void PartCache::OnResponse(uint64_t number, const std::string& datacenter,
   const SharedOctets acls =
       topic == registry::Topic::Acl() ? relay_->Last({datacenter, topic}) : nullptr;
   relay_->Set({datacenter, topic}, !part.path.by_neighbour, response);
-  if (acls != nullptr && kept_file_.is_stored() && MayRevoke(*acls, response)) Keep(true);
+  if (acls != nullptr && kept_file_.is_stored() && MayRevoke(*acls, response)) SaveRevocation();
   if (begins && part.always && !part.stale) caught_up_.Emit();
 }
 
@@ -610,9 +609,7 @@ void PartCache::PublishOwn(Datacenter& of) {
 }
 
 void PartCache::ApplyLocally(catalog::v1::Command command) {
-  ++local_changes_;
   loop_.Post([this, command = std::move(command)] {
-    const absl::Cleanup published = [this] { --local_changes_; };
     const auto found = datacenters_.find(options_.datacenter);
     if (closing_ || found == datacenters_.end()) return;
     Datacenter& of = found->second;
@@ -623,7 +620,7 @@ void PartCache::ApplyLocally(catalog::v1::Command command) {
 }
 
 void PartCache::AfterLocalChanges(const std::function<void()>& then) {
-  if (local_changes_ == 0 || !loop_.Post(then)) then();
+  if (!loop_.Post(then)) then();
 }
 
 // The copy on disk --------------------------------------------------------------------------------
@@ -671,6 +668,15 @@ void PartCache::TakeKept(const peer::v1::KeptPart& kept) {
   part.since_ms = NowMs();
   Take(kept.datacenter(), topic, datacenters_[kept.datacenter()], part, response);
   relay_->Set({kept.datacenter(), topic}, true, response);
+}
+
+// Each save writes the whole cache, so a stream of logouts must not cause one each.
+void PartCache::SaveRevocation() {
+  constexpr uint64_t kBurst = 10;
+  const uint64_t now = NowMs();
+  if (revocations_paid_ms_ > now + (kBurst - 1) * kKeepMs) return;
+  revocations_paid_ms_ = std::max(revocations_paid_ms_, now) + kKeepMs;
+  Keep(true);
 }
 
 void PartCache::Keep(bool at_once) {

@@ -129,7 +129,7 @@ class PartCache {
     return caught_up_.Add(std::move(listener));
   }
   void ApplyLocally(catalog::v1::Command command);
-  // Calls `then` on any thread, once the changes of earlier ApplyLocally calls are published.
+  // Calls `then` on any thread, once earlier local changes and responses are published.
   void AfterLocalChanges(const std::function<void()>& then);
 
   // Has a request answered there. `done` on any thread; errors as those of Want. What is returned
@@ -196,6 +196,7 @@ class PartCache {
   void LoadKept();
   void TakeKept(const peer::v1::KeptPart& kept);
   void Keep(bool at_once);
+  void SaveRevocation();
   static int64_t AgeMs(const Part& part, uint64_t now);
   void Tick();
   // Notes which datacenters there are; true if that has changed.
@@ -253,7 +254,7 @@ class PartCache {
   Signal<> caught_up_, datacenters_changed_;
   std::map<std::string, Datacenter> datacenters_;
   UseOrder use_order_;
-  std::atomic<size_t> local_changes_{0};  // Posted, and not yet published.
+  uint64_t revocations_paid_ms_ = 0;  // When the rate limit of SaveRevocation is fully restored.
   size_t part_count_ = 0, part_octets_ = 0;
   bool unkept_ = false;  // Something has changed since it was last written.
   uint64_t kept_ms_ = 0;

@@ -45,8 +45,17 @@ class HangingScript(unittest.TestCase):
             self.agent.stop()
             self.assertFalse(child.exists())
 
+    def test_killing_it_spares_a_script_that_is_running(self):
+        self.add("running", "sleep", "600")
+        running = self.wait_for_child()
+        with hanging_files.leased(self.script):
+            self.add("hanging", self.script, timeout="1s")
+            self.wait_for("hanging", "Output", "did not start")
+        self.wait_for("hanging", "Status", "passing")
+        self.assertTrue(running.exists())
+
     def test_a_script_that_dies_with_its_parent_runs_to_its_end(self):
-        self.add("bound", "setpriv", "--pdeathsig", "KILL", "sleep", "0.2")
+        self.add("bound", "setpriv", "--pdeathsig", "KILL", "sleep", "1.5")
         self.wait_for("bound", "Status", "passing")
 
 

@@ -1,0 +1,83 @@
+#include "agent/checks/child_starter.h"
+
+#include <algorithm>
+#include <cerrno>
+#include <condition_variable>
+#include <deque>
+#include <map>
+#include <utility>
+
+#include "base/detached_thread.h"
+#include "base/times.h"
+
+namespace pharos::agent {
+
+struct ChildStarter::State : std::enable_shared_from_this<State> {
+  static constexpr size_t kStackBytes = size_t{256} << 10;
+  static constexpr std::chrono::seconds kIdleMax{1};
+
+  bool AddThread() ABSL_EXCLUSIVE_LOCKS_REQUIRED(mutex) {
+    if (!RunDetached("child", kStackBytes, [self = shared_from_this()] { self->Work(); }))
+      return false;
+    ++threads;
+    return true;
+  }
+
+  // The thread outlives its children, as its end would kill one that uses PR_SET_PDEATHSIG.
+  void Work() {
+    std::map<pid_t, std::weak_ptr<ChildRun>> children;
+    MutexLock lock(mutex);
+    do {
+      added.wait_for(mutex, kIdleMax,
+                     [this]() ABSL_EXCLUSIVE_LOCKS_REQUIRED(mutex) { return !queue.empty(); });
+      std::erase_if(children, [](const auto& child) { return child.second.expired(); });
+      if (queue.empty()) continue;
+      const std::shared_ptr<ChildRun> run = std::move(queue.front());
+      queue.pop_front();
+      ++busy;
+      taken_at = MonotonicTime::Now();
+      lock.Unlock();
+      std::vector<pid_t> siblings(children.size());
+      std::ranges::transform(children, siblings.begin(),
+                             [](const auto& child) { return child.first; });
+      if (const pid_t pid = run->Start(std::move(siblings)); pid > 0) children[pid] = run;
+      lock.Lock();
+      --busy;
+    } while (!children.empty() || !queue.empty());
+    --threads;
+  }
+
+  Mutex mutex;
+  std::condition_variable_any added;
+  std::deque<std::shared_ptr<ChildRun>> queue ABSL_GUARDED_BY(mutex);
+  MonotonicTime taken_at ABSL_GUARDED_BY(mutex);  // When a run last left the queue.
+  size_t threads ABSL_GUARDED_BY(mutex) = 0;
+  size_t busy ABSL_GUARDED_BY(mutex) = 0;
+};
+
+ChildStarter::ChildStarter(uv_loop_t* loop) : state_(std::make_shared<State>()), timer_(loop) {}
+
+void ChildStarter::Start(const std::shared_ptr<ChildRun>& run) {
+  State& state = *state_;
+  const MutexLock lock(state.mutex);
+  if (state.threads == 0 && !state.AddThread()) return run->Fail(EAGAIN);
+  if (state.queue.empty()) WatchQueue();
+  state.queue.push_back(run);
+  state.added.notify_one();
+}
+
+void ChildStarter::WatchQueue() {
+  static constexpr absl::Duration kHanging = absl::Milliseconds(50);
+  timer_.Once(kHanging / 2, [this] {
+    State& state = *state_;
+    const MutexLock lock(state.mutex);
+    if (state.queue.empty()) return;
+    WatchQueue();
+    if (state.busy < state.threads || MonotonicTime::Now() - state.taken_at < kHanging) return;
+    // Doubling gets past many scripts on the same file system in a few steps.
+    for (size_t more = std::min(state.threads, state.queue.size()); more > 0; --more)
+      state.AddThread();
+  });
+}
+
+}  // namespace pharos::agent
