@@ -188,7 +188,10 @@ void Api::Forward(const std::shared_ptr<Exchange>& exchange, const std::string& 
     if (is_own && request.path == "/v1/acl/login" && answer.status == 200) {
       return RespondOnceTokenIsKnown(exchange, answer, AccessorOf(answer), absl::Milliseconds(2));
     }
-    exchange->Respond(std::move(answer));
+    // Forwarded responses arrive however busy this thread is, so blocking it would save no memory.
+    const bool compresses = answer.body != nullptr && exchange->accepts_gzip();
+    large_reads_->Respond(exchange, compresses ? answer.body->plain().size() : 0,
+                          [answer] { return answer; });
   };
   peer::v1::HttpRequest message = MakeForwarded(exchange->request(), datacenter);
   if (exchange->IsNearConnectionLimit())

@@ -197,11 +197,13 @@ absl::StatusOr<Reading> ReadExecution(Api& api, const Request& request, const Re
                                                         JsonWriter& json) {
             return WriteExecution(api, execution, snapshot, snapshot, 0, Random(seed), json);
           },
-      .cost = [name_or_id](const Snapshot& snapshot) -> size_t {
+      .cost = [name_or_id, limit = execution.limit](const Snapshot& snapshot) -> size_t {
         const auto resolved = registry::ResolveQuery(snapshot, name_or_id);
         if (!resolved.ok()) return 0;
-        return CostOf(
-            snapshot.FindService(registry::LowerCase(resolved->definition().service().service())));
+        const auto* const service =
+            snapshot.FindService(registry::LowerCase(resolved->definition().service().service()));
+        const size_t count = service == nullptr ? 0 : service->instances.size();
+        return count * kExaminedRecordBytes + std::min(count, limit) * kWrittenRecordBytes;
       }};
 }
 

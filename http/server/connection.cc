@@ -35,6 +35,7 @@ constexpr size_t kArrivingFactor = 4;
 // What stays in memory of a body for the large path, when the disk has no room for it.
 constexpr size_t kUnspooledBodyBytesMax = size_t{512} << 20;
 // A larger response is sent in pieces, between which other connections get their turn.
+constexpr size_t kWholeBodyBytesMax = size_t{1} << 20;
 constexpr size_t kPieceBytes = size_t{256} << 10;
 // The buffer that a connection keeps between its requests.
 constexpr size_t kKeptOctets = 4096;
@@ -409,12 +410,15 @@ void Connection::Respond(const Response& response) {
   Count(response.status);
   if (response.file == nullptr) exchange_->Detach();
   if (!gzip_ || !NeedsLongCompression(response)) return SendResponse(response);
+  const size_t bytes = response.body->plain().size();
+  const bool is_first = response.body->ClaimCompression();
+  if (is_first && thread_.compression().is_full()) return SendResponse(response);
   thread_.compression().Run(
-      PoolTasks::LengthOf(response.body->plain().size()),
-      [body = response.body] { body->gzipped(); },
+      PoolTasks::LengthOf(bytes), [body = response.body] { body->gzipped(); },
       [&thread = thread_, id = id_, response] {
         if (Connection* const connection = thread.Find(id)) connection->SendResponse(response);
-      });
+      },
+      is_first ? bytes : 0);
 }
 
 void Connection::SendResponse(const Response& response) {
@@ -422,7 +426,7 @@ void Connection::SendResponse(const Response& response) {
                                          thread_.Date(), thread_.options().added_headers());
   if (exchange_->request().method != Method::kHead) file_ = response.file;
   file_offset_ = 0;
-  if (encoded.body.size() > kPieceBytes) {
+  if (encoded.body.size() > kWholeBodyBytesMax) {
     Send(encoded.head, {});
     body_ = response.body;
     body_rest_ = encoded.body;

@@ -34,6 +34,7 @@ std::optional<std::string_view> Request::Parameter(std::string_view name) const 
 
 const std::string& Body::gzipped() const {
   if (is_gzipped_) return gzipped_;
+  is_claimed_ = true;
   const MutexLock lock(compressing_);
   if (is_gzipped_) return gzipped_;
   const ByteSink append = [this](std::string_view piece) {

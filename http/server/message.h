@@ -48,11 +48,13 @@ class Body {
   // The same compressed (RFC 1952), made at the first call. Any thread.
   const std::string& gzipped() const;
   bool is_gzipped() const { return is_gzipped_; }
+  // For who is about to call gzipped(): false if that is already planned or under way.
+  bool ClaimCompression() const { return !is_claimed_.exchange(true); }
 
  private:
   std::string plain_;
   mutable Mutex compressing_;
-  mutable std::atomic<bool> is_gzipped_ = false;
+  mutable std::atomic<bool> is_claimed_ = false, is_gzipped_ = false;
   mutable std::string gzipped_;
 };
 

@@ -5,11 +5,11 @@
 namespace pharos::http {
 namespace {
 
-std::atomic<size_t> queued_pool_tasks = 0;
+std::atomic<size_t> queued_task_bytes = 0;
 
 }  // namespace
 
-size_t PoolTasks::QueuedBytes() { return queued_pool_tasks * kTaskBytes; }
+size_t PoolTasks::QueuedBytes() { return queued_task_bytes; }
 
 PoolTasks::PoolTasks(Loop& loop, const char* name)
     : mailbox_(std::make_shared<LoopMailbox>(loop)), queues_{WorkQueue(name), WorkQueue(name)} {}
@@ -18,19 +18,23 @@ PoolTasks::~PoolTasks() {
   is_stopping_ = true;
   mailbox_->Close();
   for (WorkQueue& queue : queues_) queue.Stop();
-  queued_pool_tasks -= tasks_.size();
+  queued_task_bytes -= bytes_;
 }
 
-void PoolTasks::Run(Length length, std::function<void()> work, std::function<void()> done) {
-  const auto task = tasks_.insert(tasks_.end(), {std::move(work), std::move(done)});
-  ++queued_pool_tasks;
+void PoolTasks::Run(Length length, std::function<void()> work, std::function<void()> done,
+                    size_t bytes) {
+  const auto task =
+      tasks_.insert(tasks_.end(), {std::move(work), std::move(done), kTaskBytes + bytes});
+  bytes_ += task->bytes;
+  queued_task_bytes += task->bytes;
   const auto run = [this, task] {
     if (is_stopping_) return;
     task->work();
     LoopMailbox::Post(mailbox_, [this, task] {
       const Task finished = std::move(*task);
       tasks_.erase(task);
-      --queued_pool_tasks;
+      bytes_ -= finished.bytes;
+      queued_task_bytes -= finished.bytes;
       finished.done();
     });
   };

@@ -2,18 +2,19 @@
 
 #include <algorithm>
 
+#include "base/detached_thread.h"
 #include "base/fault.h"
 #include "base/log.h"
 #include "base/status_macros.h"
 #include "base/timeout_factor.h"
 #include "base/times.h"
-#include "base/work_queue.h"
 
 namespace pharos {
 namespace {
 
 constexpr uint64_t kCheckFilesMs = 1000;
 constexpr std::chrono::milliseconds kFilesWaitMax{500};
+constexpr size_t kReaderStackBytes = size_t{1} << 20;
 
 }  // namespace
 
@@ -27,15 +28,13 @@ absl::StatusOr<TlsContext> TlsSource::ContextFor(const TlsRole& role) {
   if (made->reading.valid()) wait({});
   if (made->reading.valid() || NowMs() < made->check_at_ms) return made->context;
   made->check_at_ms = NowMs() + kCheckFilesMs;
-  if (!made->context.ok()) {
-    Use(Read(settings_, role, made->stamp), *made);
-    return made->context;
-  }
-  const auto read = std::make_shared<std::promise<Files>>();
-  made->reading = read->get_future();
-  RunInPool([read, settings = settings_, role, stamp = made->stamp] {
-    read->set_value(Read(settings, role, stamp));
-  });
+  const auto files = std::make_shared<std::promise<Files>>();
+  made->reading = files->get_future();
+  const auto read = [files, settings = settings_, role, stamp = made->stamp] {
+    files->set_value(Read(settings, role, stamp));
+  };
+  // Not in the pool, since the caller may occupy its only thread.
+  if (!made->context.ok() || !RunDetached("tls-files", kReaderStackBytes, read)) read();
   wait(kFilesWaitMax * TimeoutFactor());
   if (made->reading.valid()) {
     PHAROS_LOG(kWarn, "agent.tls",

@@ -47,7 +47,7 @@ class TlsSource {
     absl::StatusOr<TlsContext> context{};
     std::string stamp{};
     uint64_t check_at_ms = 0;
-    std::future<Files> reading{};  // In the pool.
+    std::future<Files> reading{};  // On another thread.
   };
   static Files Read(const TlsSettings& settings, const TlsRole& role, const std::string& stamp);
   void Use(Files files, Made& made) const;

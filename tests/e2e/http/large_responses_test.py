@@ -12,8 +12,9 @@ import unittest
 from tests import support
 from tests.support import Agent, hanging_files, secured, until
 from tests.support.secured import MANAGER, must
+from tests.support.threads import held
 
-CHECKS, OUTPUT, SECONDS = 300, "x" * 3000, 60
+CHECKS, OUTPUT, SECONDS = 400, "x" * 3000, 60
 PATH = "/v1/health/node/big"
 
 
@@ -77,6 +78,18 @@ class LargeResponses(unittest.TestCase):
             self.assertEqual((len(json.load(reply)), reply.headers["X-Consul-Results-Filtered-By-ACLs"]), expected)
             self.assertGreater(int(reply.headers["X-Consul-Index"]), int(index))
         self.assertEqual(self.agent.metric("pharos_http_encoded_total", MANAGER) - before, 2)
+
+    def test_bodies_that_wait_for_compression_are_limited(self):
+        def peak_megabytes():
+            return int(pathlib.Path(f"/proc/{self.agent.process.pid}/status").read_text().split("VmHWM:")[1].split()[0]) >> 10
+        must(self.agent, "PUT", "kv/one", "x" * 500_000)
+        readers, before = [self.connect() for _ in range(190)], peak_megabytes()
+        with held(self.agent, "http-0", "http-1"):
+            for connection in readers:
+                connection.request("GET", f"/v1/kv/one?raw&token={MANAGER}", headers={"Accept-Encoding": "gzip"})
+        for connection in readers:
+            self.assertEqual(json.loads(gzip.decompress(connection.getresponse().read())), "x" * 500_000)
+        self.assertLess(peak_megabytes() - before, 55)
 
     def test_a_list_of_keys_follows_its_token_and_its_changes(self):
         for name in "ab":
