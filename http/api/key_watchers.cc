@@ -15,7 +15,7 @@ constexpr absl::Duration kLeaderPoll = absl::Milliseconds(500);
 constexpr absl::Duration kLoadingPoll = absl::Milliseconds(20);
 
 // As large_reads.h estimates it. Locks depend on reads of one key, so the loop encodes those.
-size_t CostOf(const KeyReading& reading, bool has_values, const kv::Store& store) {
+size_t CostOfList(const KeyReading& reading, bool has_values, const kv::Store& store) {
   constexpr size_t kEntryBytes = 256, kSampledMax = kLargeReadBytes / kEntryBytes;
   if (reading.kind == KeyReading::Kind::kKey || reading.is_one_session) return 0;
   if (reading.kind == KeyReading::Kind::kSessions) return store.sessions.size() * kEntryBytes;
@@ -104,7 +104,7 @@ class KeyWatchers::Round {
 
   bool RespondIfLarge(const std::shared_ptr<Exchange>& exchange, const KeyReading& reading,
                       const ReadStyle& style) {
-    const size_t cost = CostOf(reading, !exchange->request().HasParameter("keys"), *store_);
+    const size_t cost = CostOfList(reading, !exchange->request().HasParameter("keys"), *store_);
     // Whether a list is refused does not depend on the store.
     if (cost < kLargeReadBytes || reading.respond({}, *exchange->access()).status == 403)
       return false;
