@@ -51,6 +51,11 @@ std::optional<absl::StatusOr<int>> ChildRun::Reap() {
   return result_;
 }
 
+absl::Duration ChildRun::QueuedFor() const {
+  const MutexLock lock(mutex_);
+  return taken_.value_or(MonotonicTime::Now()) - created_;
+}
+
 void ChildRun::Kill() {
   const MutexLock lock(mutex_);
   is_killed_ = true;
@@ -98,6 +103,7 @@ int ChildRun::SpawnUnlessKilled(std::vector<pid_t> siblings, pid_t& pid) {
     const MutexLock lock(mutex_);
     if (is_killed_) return ECANCELED;
     thread_ = gettid();
+    taken_ = MonotonicTime::Now();
     siblings_ = std::move(siblings);
   }
   return Spawn(args_,

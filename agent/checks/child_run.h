@@ -10,6 +10,7 @@
 #include "absl/status/statusor.h"
 #include "base/mutex.h"
 #include "base/socket.h"
+#include "base/times.h"
 
 namespace pharos::agent {
 
@@ -31,6 +32,8 @@ class ChildRun {
   // Readable once there is a result.
   int ended_fd() const { return ended_.fd(); }
   bool has_started() const;
+  // From its creation until Start, or until now.
+  absl::Duration QueuedFor() const;
   // Once it has ended: its exit code, -1 after a signal, or why it could not start. Reaps it.
   std::optional<absl::StatusOr<int>> Reap();
   // Also if it has not started yet. While it is starting, one call may come too early.
@@ -49,9 +52,11 @@ class ChildRun {
 
   const std::vector<std::string> args_;
   const Socket ended_;
+  const MonotonicTime created_ = MonotonicTime::Now();
   ChildInput input_;  // These three belong to the thread that starts it.
   Socket output_, pid_fd_;
   mutable Mutex mutex_;
+  std::optional<MonotonicTime> taken_ ABSL_GUARDED_BY(mutex_);
   pid_t thread_ ABSL_GUARDED_BY(mutex_) = 0;
   std::vector<pid_t> siblings_ ABSL_GUARDED_BY(mutex_);
   pid_t pid_ ABSL_GUARDED_BY(mutex_) = 0;

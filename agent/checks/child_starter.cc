@@ -5,6 +5,7 @@
 #include <condition_variable>
 #include <deque>
 #include <map>
+#include <thread>
 #include <utility>
 
 #include "base/detached_thread.h"
@@ -43,8 +44,14 @@ struct ChildStarter::State : std::enable_shared_from_this<State> {
       if (const pid_t pid = run->Start(std::move(siblings)); pid > 0) children[pid] = run;
       lock.Lock();
       --busy;
+      if (threads > busy + 1) break;  // Another thread is free.
     } while (!children.empty() || !queue.empty());
     --threads;
+    if (!queue.empty()) added.notify_one();
+    lock.Unlock();
+    for (const auto& [pid, run] : children) {
+      while (!run.expired()) std::this_thread::sleep_for(kIdleMax);
+    }
   }
 
   Mutex mutex;

@@ -33,8 +33,6 @@ absl::Status ErrnoStatus(std::string_view what, int error) {
 
 bool Child::HasStarted() const { return run->has_started(); }
 
-absl::StatusOr<int> Child::Result() const { return run->Reap().value_or(-1); }
-
 Children::Children(uv_loop_t* loop) : loop_(loop), timer_(loop), starter_(loop) {}
 
 Children::~Children() {

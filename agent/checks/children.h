@@ -20,8 +20,6 @@ namespace pharos::agent {
 struct Child {
   // False while it waits for its program's file.
   bool HasStarted() const;
-  // Once it has ended: its exit code, -1 if a signal ended it, or why it could not be started.
-  absl::StatusOr<int> Result() const;
 
   std::shared_ptr<ChildRun> run;
   int ended_fd = -1;   // Readable once the child has ended.

@@ -61,10 +61,11 @@ void CheckCommand::ReadOutput() {
 
 void CheckCommand::TakeEnd() {
   ReadOutput();  // What it wrote just before.
-  const absl::StatusOr<int> code = child_.Result();
+  const std::optional<absl::StatusOr<int>> code = child_.run->Reap();
+  if (!code) return;  // A tracer such as strace has yet to release it.
   children_.Leave(TakeChild());
   const Ended ended = std::move(ended_);
-  ended(code);
+  ended(*code);
 }
 
 Child CheckCommand::TakeChild() {

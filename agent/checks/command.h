@@ -32,6 +32,9 @@ class CheckCommand {
   absl::Status Start(const std::vector<std::string>& args, Ended ended, ChildInput input = {});
 
   bool IsStarting() const { return child_.run != nullptr && !child_.HasStarted(); }
+  absl::Duration QueuedFor() const {
+    return child_.run == nullptr ? absl::ZeroDuration() : child_.run->QueuedFor();
+  }
   std::string Output() const { return output_.Text(); }
 
  private:

@@ -23,6 +23,8 @@ class OsServiceProbe : public Probe {
     return Unknown(absl::StrFormat("no response within %s", FormatGoDuration(timeout)));
   }
 
+  absl::Duration QueuedFor() const override { return command_.QueuedFor(); }
+
  protected:
   std::optional<ProbeResult> Begin() override {
     const absl::Status started = command_.Start(

@@ -43,6 +43,8 @@ class Probe {
 
   // The result when `timeout` has passed and `done` was not called; the probe is destroyed next.
   virtual ProbeResult TimedOut(absl::Duration timeout) = 0;
+  // How long it has waited for other runs to start. That does not count toward its timeout.
+  virtual absl::Duration QueuedFor() const { return absl::ZeroDuration(); }
 
  protected:
   virtual std::optional<ProbeResult> Begin() = 0;

@@ -27,6 +27,7 @@ constexpr absl::Duration kLate = absl::Milliseconds(100);
 constexpr absl::Duration kExtensionMax = absl::Seconds(1);
 // A dead service must leave DNS even if an API thread is stuck.
 constexpr absl::Duration kDrainMax = absl::Seconds(30);
+constexpr absl::Duration kQueuedMax = absl::Seconds(30);
 constexpr size_t kEarlyProcessesMax = 8;
 // Checks that are due at once go before the early ones.
 constexpr absl::Duration kEarlyDelay = absl::Milliseconds(100);
@@ -216,8 +217,7 @@ void CheckRunner::Begin(Check& check) {
   check.is_extended = false;
   uv_update_time(loop_.uv());
   check.timer.Once(check.timeout, [this, &check, deadline = clock_.Monotonic() + check.timeout] {
-    const auto time_out = [this, &check] { TakeTimeout(check); };
-    if (!ExtendIfLate(check, deadline, check.timeout, time_out)) time_out();
+    OnRunDeadline(check, deadline);
   });
   std::optional<ProbeResult> result = check.probe->Start([this, &check](ProbeResult done) {
     TakeResult(check, std::move(done), /*timed_out=*/false);
@@ -257,6 +257,17 @@ void CheckRunner::TakeResult(Check& check, ProbeResult result, bool timed_out) {
   Pool& pool = *check.pool;
   Complete(check, std::move(result), timed_out);
   StartWaiting(pool);
+}
+
+void CheckRunner::OnRunDeadline(Check& check, MonotonicTime deadline) {
+  const MonotonicTime due = deadline + std::min(check.probe->QueuedFor(), kQueuedMax);
+  if (const absl::Duration left = due - clock_.Monotonic();
+      due > deadline && left >= absl::Milliseconds(1)) {
+    uv_update_time(loop_.uv());
+    return check.timer.Once(left, [this, &check, deadline] { OnRunDeadline(check, deadline); });
+  }
+  const auto time_out = [this, &check] { TakeTimeout(check); };
+  if (!ExtendIfLate(check, due, check.timeout, time_out)) time_out();
 }
 
 void CheckRunner::TakeTimeout(Check& check) {

@@ -129,6 +129,7 @@ class CheckRunner {
   void Begin(Check& check);
   std::unique_ptr<Probe> MakeProbe(const Check& check) const;
   void TakeResult(Check& check, ProbeResult result, bool timed_out);
+  void OnRunDeadline(Check& check, MonotonicTime deadline);
   void TakeTimeout(Check& check);
   void Complete(Check& check, ProbeResult result, bool timed_out);
   void EndRun(Check& check);

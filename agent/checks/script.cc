@@ -25,6 +25,8 @@ class ScriptProbe : public Probe {
     return {Health::kCritical, std::move(output)};
   }
 
+  absl::Duration QueuedFor() const override { return command_.QueuedFor(); }
+
  protected:
   std::optional<ProbeResult> Begin() override {
     const absl::Status started =

@@ -54,6 +54,16 @@ class HangingScript(unittest.TestCase):
         self.wait_for("hanging", "Status", "passing")
         self.assertTrue(running.exists())
 
+    def test_the_extra_threads_end_with_the_hang(self):
+        def threads():
+            return sum(file.read_text() == "child\n" for file in pathlib.Path(f"/proc/{self.agent.process.pid}/task").glob("*/comm"))
+        hanging_files.script(self.script, "exec sleep 1")
+        with hanging_files.leased(self.script):
+            for number in range(12):
+                self.add(f"hanging-{number}", self.script)
+            until(lambda: threads() >= 12, "each start has a thread")
+        until(lambda: threads() == 1, "one is left", 60)
+
     def test_a_script_that_dies_with_its_parent_runs_to_its_end(self):
         self.add("bound", "setpriv", "--pdeathsig", "KILL", "sleep", "1.5")
         self.wait_for("bound", "Status", "passing")
