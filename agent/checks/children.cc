@@ -31,8 +31,6 @@ absl::Status ErrnoStatus(std::string_view what, int error) {
 
 }  // namespace
 
-bool Child::HasStarted() const { return run->has_started(); }
-
 Children::Children(uv_loop_t* loop) : loop_(loop), timer_(loop), starter_(loop) {}
 
 Children::~Children() {
@@ -68,7 +66,7 @@ absl::StatusOr<Child> Children::Start(const std::vector<std::string>& args, Chil
       std::make_shared<ChildRun>(args, std::move(input), Socket(ends[1]), std::move(ended));
   starter_.Start(run);
   ++running_;
-  return Child{.run = run, .ended_fd = run->ended_fd(), .output_fd = ends[0]};
+  return Child{.run = run, .output_fd = ends[0]};
 }
 
 void Children::Kill(const Child& child) {

@@ -18,11 +18,7 @@ namespace pharos::agent {
 
 // A child that is starting, running or has ended, until Children::Kill or Children::Leave.
 struct Child {
-  // False while it waits for its program's file.
-  bool HasStarted() const;
-
   std::shared_ptr<ChildRun> run;
-  int ended_fd = -1;   // Readable once the child has ended.
   int output_fd = -1;  // What it writes to its standard output and error. Does not block.
 };
 

@@ -30,7 +30,7 @@ absl::Status CheckCommand::Start(const std::vector<std::string>& args, Ended end
       this, [&](uv_poll_t* poll) { return uv_poll_init(loop_, poll, child_.output_fd); });
   if (error == 0) {
     error = end_poll_.Open(
-        this, [&](uv_poll_t* poll) { return uv_poll_init(loop_, poll, child_.ended_fd); });
+        this, [&](uv_poll_t* poll) { return uv_poll_init(loop_, poll, child_.run->ended_fd()); });
   }
   if (error != 0) {
     children_.Kill(TakeChild());

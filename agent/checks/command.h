@@ -31,7 +31,7 @@ class CheckCommand {
   // left running goes on. Once.
   absl::Status Start(const std::vector<std::string>& args, Ended ended, ChildInput input = {});
 
-  bool IsStarting() const { return child_.run != nullptr && !child_.HasStarted(); }
+  bool IsStarting() const { return child_.run != nullptr && !child_.run->has_started(); }
   absl::Duration QueuedFor() const {
     return child_.run == nullptr ? absl::ZeroDuration() : child_.run->QueuedFor();
   }
