@@ -78,14 +78,15 @@ void Follow(http::Api& api, const std::shared_ptr<http::Exchange>& exchange) {
   const auto monitor = std::make_shared<Monitor>();
   monitor->as_json = request.HasParameter("logjson");
   monitor->exchange = exchange;
-  http::Response head;
-  head.content_type = "text/plain; charset=utf-8";
-  exchange->BeginStream(std::move(head));
   exchange->OnGone([monitor] { Stop(*monitor); });
   monitor->listener = AddLogListener(*level, [mailbox = api.mailbox(),
                                               monitor](std::string_view line) {
     LoopMailbox::Post(mailbox, [monitor, text = std::string(line)] { SendLine(*monitor, text); });
   });
+  // Last, so that a client that has the head misses no line.
+  http::Response head;
+  head.content_type = "text/plain; charset=utf-8";
+  exchange->BeginStream(std::move(head));
 }
 
 }  // namespace
