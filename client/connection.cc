@@ -5,6 +5,7 @@
 #include <grpcpp/completion_queue.h>
 #include <grpcpp/generic/generic_stub.h>
 #include <grpcpp/support/channel_arguments.h>
+#include <ifaddrs.h>
 #include <netdb.h>
 #include <sys/socket.h>
 
@@ -313,6 +314,22 @@ std::string Connection::OwnAddress() const {
     if (!other.empty()) return other;
   }
   return own;
+}
+
+std::vector<std::string> MachineAddresses() {
+  std::vector<std::string> found;
+  ifaddrs* first = nullptr;
+  if (getifaddrs(&first) != 0) return found;
+  for (const ifaddrs* each = first; each != nullptr && found.size() < 256; each = each->ifa_next) {
+    if (each->ifa_addr == nullptr) continue;
+    std::array<char, NI_MAXHOST> text{};
+    const socklen_t length = each->ifa_addr->sa_family == AF_INET ? sizeof(sockaddr_in) : sizeof(sockaddr_in6);
+    if (getnameinfo(each->ifa_addr, length, text.data(), text.size(), nullptr, 0, NI_NUMERICHOST) != 0) continue;
+    const std::string_view address = text.data();
+    found.emplace_back(address.substr(0, address.find('%')));
+  }
+  freeifaddrs(first);
+  return found;
 }
 
 }  // namespace pharos::client

@@ -129,4 +129,7 @@ class Connection {
   std::thread monitor_;
 };
 
+// Up to 256 IP addresses of this machine. Empty if a sandbox hides them.
+std::vector<std::string> MachineAddresses();
+
 }  // namespace pharos::client

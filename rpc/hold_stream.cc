@@ -103,17 +103,16 @@ void HoldStream::Take() {
 absl::Status HoldStream::Prepare() {
   RETURN_IF_ERROR(Validate(request_));
   if (const std::optional<IpAddress> own = HolderAddressOf(request_.open())) {
-    const HolderPlace place = context_.registrar.Locate(*own, PeerAddress(peer_));
-    defaults_ = {place.host, place.host};
-    if (place.is_container) {
-      HoldRequest other = request_;
-      other.mutable_open()->set_holder_address(own->ToString());
-      ApplyHolderAddress({place.host, own->ToString()}, held_, other);
-      if (Validate(other).ok()) with_own_ids_ = other.open();
+    std::vector<IpAddress> machine;
+    for (const std::string& text : request_.open().machine_addresses()) {
+      if (const std::optional<IpAddress> address = IpAddress::Parse(text))
+        machine.push_back(*address);
     }
+    place_ = context_.registrar.Locate(*own, PeerAddress(peer_), machine);
+    place_.own = own->ToString();
   }
-  if (defaults_.id_address.empty()) return absl::OkStatus();
-  ApplyHolderAddress(defaults_, held_, request_);
+  if (place_.is_container || place_.host.empty()) return absl::OkStatus();
+  ApplyHolderAddress(place_.host, held_, request_);
   return Validate(request_);  // An ID may have become too long.
 }
 
@@ -144,19 +143,16 @@ void HoldStream::OnAccessChanged(const absl::Status&) {
   if (const absl::Status may = RefreshAccess(); !may.ok()) End(may);
 }
 
-void HoldStream::SetHeld(const discovery::v1::HoldOpen& open) {
-  held_.clear();
-  for (const discovery::v1::InstanceSpec& instance : open.instances()) {
-    held_[registry::LowerCase(IdOf(instance))] = instance.service();
-  }
-}
-
 void HoldStream::Open() {
   reports_state_ = request_.open().report_agent_state();
-  SetHeld(request_.open());
+  for (const discovery::v1::InstanceSpec& instance : request_.open().instances()) {
+    held_[registry::LowerCase(IdOf(instance))] = instance.service();
+  }
   Registrar::Holder holder;
-  holder.with_own_ids = with_own_ids_;
-  if (const auto ip = PeerAddress(peer_)) holder.host = context_.registrar.Locate(*ip, ip).host;
+  holder.place = place_;
+  holder.token = access_->secret();
+  if (const auto ip = PeerAddress(peer_)) holder.host = context_.registrar.Locate(*ip, ip, {}).host;
+  if (place_.is_container && place_.host.empty()) holder.host.clear();
   holder.taken = [weak = weak_from_this()](const absl::Status& why) {
     if (const auto self = weak.lock()) {
       self->Post([why](HoldStream& stream) { stream.OnTaken(why); });
@@ -184,14 +180,9 @@ void HoldStream::OnOpened(const absl::StatusOr<Registrar::Opened>& opened) {
     return;
   }
   session_ = opened->session;
-  if (const auto open = std::exchange(with_own_ids_, std::nullopt); open && opened->has_own_ids) {
-    defaults_.id_address = open->holder_address();
-    SetHeld(*open);
-  }
   response_.Clear();
   response_.set_request_number(request_number_);
   *response_.mutable_opened() = opened->response;
-  if (!defaults_.address.empty()) response_.mutable_opened()->set_node_address(defaults_.address);
   Write();
 }
 

@@ -57,7 +57,6 @@ class HoldStream final
   void Change();
   // The change in `request_` was made.
   void NoteHeld();
-  void SetHeld(const discovery::v1::HoldOpen& open);
   void Release();
   void OnOpened(const absl::StatusOr<Registrar::Opened>& opened);
   void OnTaken(const absl::Status& why);
@@ -79,8 +78,7 @@ class HoldStream final
   discovery::v1::HoldResponse report_;                              // The last state that was sent.
   discovery::v1::HoldResponse maintenance_report_;                  // Likewise.
   std::optional<discovery::v1::MaintenanceState> maintenance_due_;  // The newest, until it is sent.
-  HolderDefaults defaults_;                              // Empty for a holder on this host.
-  std::optional<discovery::v1::HoldOpen> with_own_ids_;  // See Registrar::Holder.
+  HolderPlace place_;
   std::optional<Registrar::Session> session_;
   std::map<std::string, std::string> held_;  // The service of each id, which is in lower case.
   bool released_ = false;

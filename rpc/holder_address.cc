@@ -18,10 +18,8 @@ std::string IdAtAddress(const std::string& service, const std::string& address) 
   return service + "@" + address;
 }
 
-void ApplyHolderAddress(const HolderDefaults& defaults,
-                        const std::map<std::string, std::string>& held,
+void ApplyHolderAddress(const std::string& address, const std::map<std::string, std::string>& held,
                         discovery::v1::HoldRequest& request) {
-  const std::string& address = defaults.id_address;
   const auto is_held = [&](const std::string& id) {
     return held.contains(registry::LowerCase(id));
   };
@@ -34,7 +32,7 @@ void ApplyHolderAddress(const HolderDefaults& defaults,
       const bool is_new_default = instance.address().empty() && !is_held(id);
       instance.set_id(is_new_default ? IdAtAddress(instance.service(), address) : translate(id));
     }
-    if (instance.address().empty()) instance.set_address(defaults.address);
+    if (instance.address().empty()) instance.set_address(address);
   };
   if (request.has_open()) {
     for (auto& instance : *request.mutable_open()->mutable_instances()) set_defaults(instance);

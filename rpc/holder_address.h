@@ -19,19 +19,15 @@ std::string IdAtAddress(const std::string& service, const std::string& address);
 
 struct HolderPlace {
   std::string host;           // The IP address at which other machines reach it. Empty: the node's.
-  bool is_container = false;  // Its own address is known only on that host.
-};
-
-struct HolderDefaults {
-  std::string address;     // Empty: the node's.
-  std::string id_address;  // For IdAtAddress.
+  bool is_container = false;  // `host` is a guess, so the registrar sets the defaults.
+  std::string own = {};       // HoldOpen.holder_address.
+  bool is_own_ambiguous = false;  // From the agent, `own` may lead to another container or machine.
 };
 
 // Sets the defaults in a request, and replaces the holder's IDs by the agent's. The keys of `held`
 // are the agent's IDs of what the stream holds, in lower case. An instance that is held keeps its
 // ID when its address changes.
-void ApplyHolderAddress(const HolderDefaults& defaults,
-                        const std::map<std::string, std::string>& held,
+void ApplyHolderAddress(const std::string& address, const std::map<std::string, std::string>& held,
                         discovery::v1::HoldRequest& request);
 
 }  // namespace pharos::rpc

@@ -20,7 +20,7 @@ discovery::v1::HoldRequest ParseHoldRequest(const std::string& text) {
 void ExpectApplied(const std::map<std::string, std::string>& held, const std::string& given,
                    const std::string& expected) {
   discovery::v1::HoldRequest request = ParseHoldRequest(given);
-  ApplyHolderAddress({"10.0.0.9", "10.0.0.9"}, held, request);
+  ApplyHolderAddress("10.0.0.9", held, request);
   EXPECT_EQ(request.ShortDebugString(), ParseHoldRequest(expected).ShortDebugString());
 }
 

@@ -8,6 +8,7 @@
 #include <memory>
 #include <optional>
 #include <string>
+#include <vector>
 
 #include "absl/status/status.h"
 #include "absl/status/statusor.h"
@@ -40,7 +41,6 @@ class Registrar {
   struct Opened {
     Session session = 0;
     discovery::v1::HoldOpened response;
-    bool has_own_ids = false;  // Holder::with_own_ids was used.
   };
   using OpenDone = std::function<void(const absl::StatusOr<Opened>&)>;
   // The stream has lost its lease to another, or to the agent; Close need not be called any more.
@@ -49,8 +49,8 @@ class Registrar {
   struct Holder {
     // The IP address that it connects from; empty on the agent's host.
     std::string host;
-    // For a container: the same request, with default IDs that no other program on its host has.
-    std::optional<discovery::v1::HoldOpen> with_own_ids;
+    HolderPlace place;
+    std::string token;
     Taken taken;
     // Called for each change, also before `OpenDone`. Null if the holder has not asked.
     std::function<void(discovery::v1::MaintenanceState)> on_maintenance;
@@ -71,8 +71,9 @@ class Registrar {
   // Why DNS excludes every instance of this agent's node; empty if it does not. Answers at once.
   virtual std::string NodeFault(const registry::Snapshot& catalog) const = 0;
   // Of a program that has the address `own` and connects from `peer`, which is null for a Unix
-  // socket. Answers at once; for one thread only.
-  virtual HolderPlace Locate(const IpAddress& own, const std::optional<IpAddress>& peer) = 0;
+  // socket. `machine` is HoldOpen.machine_addresses. Answers at once; for one thread only.
+  virtual HolderPlace Locate(const IpAddress& own, const std::optional<IpAddress>& peer,
+                             const std::vector<IpAddress>& machine) = 0;
 };
 
 }  // namespace pharos::rpc

@@ -22,6 +22,7 @@
 #include "agent/api/lookup_message.h"
 #include "agent/dnssec/signing_status.h"
 #include "agent/listen/visible_catalog.h"
+#include "agent/local/leases.h"
 #include "agent/local/standing.h"
 #include "agent/pool/wan_watch.h"
 #include "base/ip_address.h"
@@ -49,6 +50,7 @@ namespace {
 using Shared = std::shared_ptr<http::Exchange>;
 
 constexpr uint32_t kUdpOctetsMax = 65535;
+constexpr size_t kExplainedAddressesMax = 64;
 
 // One question as somebody would ask it.
 struct Asked {
@@ -174,6 +176,8 @@ struct Job {
     std::string id, why_missing;
   };
   std::map<std::string, Registered> here;
+  // How those with a lease got their addresses, if the name mentions them.
+  std::multimap<std::string, std::string> addresses;
   // What keeps the servers from other datacenters: by datacenter, `10.0.0.1:8300 no answer`.
   std::map<std::string, std::string> unreached;
   bool knows_unreached = false;
@@ -397,6 +401,10 @@ absl::StatusOr<Explained> Explain(const http::ApiContext& api, const AgentApi& a
   }
   if (question.datacenter.empty() || question.datacenter == config.datacenter) {
     TellHidden(question, *snapshot, asker, questions, explanation);
+    for (const auto& [service, text] : job.addresses) {
+      if (question.form == dns::NameForm::kService && service == question.name)
+        explanation.Add("address", text);
+    }
   }
   dns::AnswerScratch scratch;
   Random random(SecureRandomU64());
@@ -565,9 +573,15 @@ void BeginExplain(http::Api& api, const AgentApi& agent, const std::shared_ptr<J
     // Nobody else looks at it before it is posted back.
     job->node = registry::LowerCase(agent.local.node_name());
     job->other_clusters = status.other_clusters;
+    const std::string asked = registry::LowerCase(job->asked.name);
     for (const auto& [id, service] : agent.local.state().services) {
       const std::string& name = service.definition.name;
       if (!job->exchange->access()->May(acl::Resource::kService, acl::Level::kRead, name)) continue;
+      if (service.source == Source::kLease &&
+          asked.find(registry::LowerCase(name)) != std::string::npos &&
+          job->addresses.count(registry::LowerCase(name)) < kExplainedAddressesMax) {
+        job->addresses.emplace(registry::LowerCase(name), agent.local.leases().ExplainAddress(id));
+      }
       const std::string refused = agent.local.tokens().WhyRefused(id);
       job->here[registry::LowerCase(name)] = {id,
                                               refused.empty() ? agent.local.sync_error() : refused};

@@ -10,6 +10,7 @@
 #include "absl/strings/str_format.h"
 #include "agent/api/agent_api.h"
 #include "agent/api/service_hash.h"
+#include "agent/local/leases.h"
 #include "agent/local/registration.h"
 #include "base/status_macros.h"
 #include "http/filter/read_filter.h"
@@ -183,7 +184,9 @@ absl::Status MaySee(const http::Access& access, const std::string& service) {
 
 Response HealthById(const LocalAgent& local, const http::Access& access, const std::string& id,
                     bool text, JsonWriter json) {
-  const LocalService* service = local.state().FindService(id);
+  const absl::StatusOr<std::string> exact = local.leases().ResolveId(id);
+  if (!exact.ok()) return http::ErrorResponse(exact.status());
+  const LocalService* service = local.state().FindService(*exact);
   if (service == nullptr) {
     const std::string reason = absl::StrFormat("ServiceId %s not found", id);
     if (text) return WithReason(http::TextResponse(404, reason), 404, reason);
@@ -197,7 +200,7 @@ Response HealthById(const LocalAgent& local, const http::Access& access, const s
   if (const absl::Status may = MaySee(access, service->definition.name); !may.ok()) {
     return http::ErrorResponse(may);
   }
-  const Aggregate aggregate = AggregateOf(local.state(), id);
+  const Aggregate aggregate = AggregateOf(local.state(), *exact);
   if (text) {
     return WithReason(http::TextResponse(200, aggregate.word), aggregate.status, aggregate.word);
   }
@@ -245,7 +248,9 @@ http::Router::Handler HealthRoute(http::Api& api, const AgentApi& agent, std::st
 
 Response OneService(const LocalAgent& local, const http::Access& access, const std::string& id,
                     JsonWriter json, std::string& hash) {
-  const LocalService* service = local.state().FindService(id);
+  const absl::StatusOr<std::string> exact = local.leases().ResolveId(id);
+  if (!exact.ok()) return http::ErrorResponse(exact.status());
+  const LocalService* service = local.state().FindService(*exact);
   if (service == nullptr) {
     return http::TextResponse(404, absl::StrFormat("unknown service ID: %s", id));
   }
@@ -272,9 +277,10 @@ void AnswerOther(LocalAgent& local, const std::shared_ptr<http::Access>& access,
   if (refused || hash.empty() || hash != now_hash || left <= absl::ZeroDuration()) {
     return answer(std::move(response));
   }
-  local.WaitForService(id, left, [&local, access, id, json, hash, deadline, answer] {
-    AnswerOther(local, access, id, json, hash, deadline, answer);
-  });
+  local.WaitForService(local.leases().ResolveId(id).value_or(id), left,
+                       [&local, access, id, json, hash, deadline, answer] {
+                         AnswerOther(local, access, id, json, hash, deadline, answer);
+                       });
 }
 
 void AnswerService(http::Api& api, const AgentApi& agent, const std::shared_ptr<Exchange>& exchange,

@@ -7,6 +7,7 @@
 #include "absl/strings/str_format.h"
 #include "agent/api/agent_api.h"
 #include "agent/local/body.h"
+#include "agent/local/leases.h"
 #include "agent/local/permissions.h"
 #include "agent/local/sidecars.h"
 #include "base/text.h"
@@ -122,15 +123,19 @@ void RegisterCheck(http::Api& api, const AgentApi& agent, const Shared& exchange
       ParseCheckBody(exchange->request().body, agent.config.enable_script_checks);
   if (!check.ok()) return exchange->Respond(http::ErrorResponse(check.status()));
   check->token = http::TokenOf(exchange->request());
-  const auto may = [given = *check](const Permissions& asker) { return asker.MayRegister(given); };
   auto kept = WithToken(exchange->request().body, check->token);
-  Write(api, agent, exchange,
-        IfAllowed(exchange, may,
-                  [body = std::move(kept), check = *std::move(check)](LocalAgent& local,
-                                                                      LocalAgent::Done done) {
-                    local.RegisterCheck(check, body, std::move(done));
-                  }),
-        InternalError);
+  Write(
+      api, agent, exchange,
+      [asker = exchange->access(), body = std::move(kept), check = *std::move(check)](
+          LocalAgent& local, LocalAgent::Done done) mutable {
+        const absl::StatusOr<std::string> id = local.leases().ResolveId(check.service_id);
+        if (!id.ok()) return done(id.status());
+        if (std::exchange(check.service_id, *id) != *id) body = WithServiceId(body, *id);
+        if (const absl::Status may = Permissions(*asker, local).MayRegister(check); !may.ok())
+          return done(may);
+        local.RegisterCheck(check, body, std::move(done));
+      },
+      InternalError);
 }
 
 void UpdateTtl(http::Api& api, const AgentApi& agent, const Shared& exchange, const std::string& id,
@@ -183,11 +188,13 @@ void SetMaintenance(http::Api& api, const AgentApi& agent, const Shared& exchang
   const std::string reason(request.Parameter("reason").value_or(""));
   Write(
       api, agent, exchange,
-      IfAllowed(
-          exchange, [service_id](const Permissions& asker) { return asker.MayChange(service_id); },
-          [service_id, enable = *enabled, reason](LocalAgent& local, LocalAgent::Done done) {
-            local.SetMaintenance(service_id, enable, reason, std::move(done));
-          }),
+      [asker = exchange->access(), service_id, enable = *enabled, reason](LocalAgent& local,
+                                                                          LocalAgent::Done done) {
+        const absl::StatusOr<std::string> id = local.leases().ResolveId(service_id);
+        const absl::Status may = id.ok() ? Permissions(*asker, local).MayChange(*id) : id.status();
+        if (!may.ok()) return done(may);
+        local.SetMaintenance(*id, enable, reason, std::move(done));
+      },
       NotFoundIs404);
 }
 

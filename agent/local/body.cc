@@ -134,6 +134,17 @@ std::string WithToken(const std::string& body, const std::string& token) {
   return value->dump(-1, ' ', false, json::error_handler_t::replace);
 }
 
+std::string WithServiceId(const std::string& body, const std::string& id) {
+  absl::StatusOr<json> value = ParseJsonBody(body);
+  if (!value.ok() || !value->is_object()) return body;
+  for (const auto& entry : value->items()) {
+    if (absl::EqualsIgnoreCase(entry.key(), "ServiceID") ||
+        absl::EqualsIgnoreCase(entry.key(), "service_id"))
+      entry.value() = id;
+  }
+  return value->dump(-1, ' ', false, json::error_handler_t::replace);
+}
+
 std::optional<CheckAsRead> ParseCheckAsRead(std::string_view body) {
   const absl::StatusOr<json> value = ParseJsonBody(body);
   if (!value.ok() || !value->is_object() || !value->contains("Type")) return std::nullopt;

@@ -21,6 +21,8 @@ absl::StatusOr<CheckDefinition> ParseCheckBody(std::string_view body, bool scrip
 std::optional<std::string> WithoutChecks(std::string_view service_body);
 // The body with the token that its registration goes by (empty: none), whatever it said itself.
 std::string WithToken(const std::string& body, const std::string& token);
+// The body of a check, for another service.
+std::string WithServiceId(const std::string& body, const std::string& id);
 
 // A check as reads return it, which does not say how it is run; nullopt for any other body.
 struct CheckAsRead {

@@ -16,9 +16,10 @@ namespace {
 constexpr std::string_view kNodePrefix = "Its node is in maintenance: ";
 
 // The same at every agent.
-std::string PortableId(const discovery::v1::InstanceSpec& instance) {
+std::string PortableId(const discovery::v1::InstanceSpec& instance, bool has_default_id) {
   const std::string& id = rpc::IdOf(instance);
-  const bool is_default = id == rpc::IdAtAddress(instance.service(), instance.address());
+  const bool is_default =
+      has_default_id || id == rpc::IdAtAddress(instance.service(), instance.address());
   return registry::LowerCase(is_default ? instance.service() : id);
 }
 
@@ -39,15 +40,16 @@ CarriedMaintenance::CarriedMaintenance(const discovery::v1::HoldOpen& open, bool
   }
 }
 
-std::optional<std::string> CarriedMaintenance::Take(const discovery::v1::InstanceSpec& instance) {
-  const std::string id = PortableId(instance);
+std::optional<std::string> CarriedMaintenance::Take(const discovery::v1::InstanceSpec& instance,
+                                                    bool has_default_id) {
+  const std::string id = PortableId(instance, has_default_id);
   if (not_taken_.erase(id) == 0) return std::nullopt;
   const std::string& reason = reasons_.at(id);
   if (!is_fallback_ && reason.starts_with(kNodePrefix)) return std::nullopt;
   return reason;
 }
 
-bool CarriedMaintenance::Update(const discovery::v1::InstanceSpec& instance,
+bool CarriedMaintenance::Update(const discovery::v1::InstanceSpec& instance, bool has_default_id,
                                 const LocalState& state) {
   std::string reason = ReasonOf(state, rpc::IdOf(instance));
   // A fallback agent's node is not the instance's.
@@ -56,7 +58,7 @@ bool CarriedMaintenance::Update(const discovery::v1::InstanceSpec& instance,
     reason = std::string(kNodePrefix) + of_node;
   }
   reason = ToUtf8(reason, kReasonBytesMax);
-  const std::string id = PortableId(instance);
+  const std::string id = PortableId(instance, has_default_id);
   const auto known = reasons_.find(id);
   if (known == reasons_.end() ? reason.empty() : known->second == reason) return false;
   // Makes room by dropping what was brought for an instance that has not been registered.
@@ -68,9 +70,9 @@ bool CarriedMaintenance::Update(const discovery::v1::InstanceSpec& instance,
   return true;
 }
 
-void CarriedMaintenance::Remove(const discovery::v1::InstanceSpec& instance) {
-  reasons_.erase(PortableId(instance));
-  not_taken_.erase(PortableId(instance));
+void CarriedMaintenance::Remove(const discovery::v1::InstanceSpec& instance, bool has_default_id) {
+  reasons_.erase(PortableId(instance, has_default_id));
+  not_taken_.erase(PortableId(instance, has_default_id));
 }
 
 discovery::v1::MaintenanceState CarriedMaintenance::ToMessage(const std::string& lease_id) const {

@@ -21,12 +21,15 @@ class CarriedMaintenance {
   // `resumed`: this agent still has the lease that `open` names.
   CarriedMaintenance(const discovery::v1::HoldOpen& open, bool resumed);
 
+  // `has_default_id`: as in Placement.
+
   // What the holder has brought for an instance that it registers: the reason for its maintenance,
   // or an empty string if an operator has ended that. Returns it only once.
-  std::optional<std::string> Take(const discovery::v1::InstanceSpec& instance);
+  std::optional<std::string> Take(const discovery::v1::InstanceSpec& instance, bool has_default_id);
   // Records the instance's maintenance at this agent. Returns whether that has changed the message.
-  bool Update(const discovery::v1::InstanceSpec& instance, const LocalState& state);
-  void Remove(const discovery::v1::InstanceSpec& instance);
+  bool Update(const discovery::v1::InstanceSpec& instance, bool has_default_id,
+              const LocalState& state);
+  void Remove(const discovery::v1::InstanceSpec& instance, bool has_default_id);
 
   discovery::v1::MaintenanceState ToMessage(const std::string& lease_id) const;
 

@@ -5,6 +5,7 @@
 
 #include "absl/strings/str_format.h"
 #include "agent/local/body.h"
+#include "agent/local/container_instances.h"
 #include "agent/local/leases.h"
 #include "agent/local/permissions.h"
 #include "agent/local/standing.h"
@@ -132,27 +133,25 @@ void GrpcRegistrar::Open(Caller caller, discovery::v1::HoldOpen request, Holder 
                          OpenDone done) {
   LoopMailbox::Post(mailbox_, [this, caller = std::move(caller), request = std::move(request),
                                holder = std::move(holder), done = std::move(done)]() mutable {
-    const auto other = std::exchange(holder.with_own_ids, std::nullopt);
-    const bool has_own_ids = other && local_.leases().NeedsOwnIds(request, *other, holder.host);
-    if (has_own_ids) request = *other;
+    const Placements placements = local_.containers().ApplyDefaults(request, holder);
     if (const absl::Status may = Admit(*caller, request); !may.ok()) return done(may);
-    local_.leases().Open(request, holder, [done, has_own_ids](absl::StatusOr<Opened> opened) {
-      if (opened.ok()) opened->has_own_ids = has_own_ids;
-      done(opened);
-    });
+    local_.leases().Open(request, holder, done, placements);
+    local_.containers().TestPorts(placements);
   });
 }
 
 void GrpcRegistrar::Change(Caller caller, Session session, discovery::v1::HoldRequest request,
                            Done done) {
   LoopMailbox::Post(mailbox_, [this, caller = std::move(caller), session,
-                               request = std::move(request), done = std::move(done)] {
+                               request = std::move(request), done = std::move(done)]() mutable {
+    const Placements placements = local_.containers().ApplyDefaults(request, session);
     // What else a stream asks for is about what it holds.
     if (request.has_register_()) {
       if (const absl::Status may = Admit(*caller, request.register_().instance()); !may.ok())
         return done(may);
     }
-    local_.leases().Change(session, request, done);
+    local_.leases().Change(session, request, done, placements);
+    local_.containers().TestPorts(placements);
   });
 }
 
@@ -170,14 +169,15 @@ std::string GrpcRegistrar::NodeFault(const registry::Snapshot& catalog) const {
   return WhyNotInStanding(catalog, node_);
 }
 
-rpc::HolderPlace GrpcRegistrar::Locate(const IpAddress& own, const std::optional<IpAddress>& peer) {
+rpc::HolderPlace GrpcRegistrar::Locate(const IpAddress& own, const std::optional<IpAddress>& peer,
+                                       const std::vector<IpAddress>& machine) {
   if (own.IsLoopback() || own == network_options_.node) return {};
   if (MonotonicTime::Now() >= networks_expire_) {
     networks_ = ReadHostNetworks(network_options_).value_or(networks_);
     // Less than a container needs to start, as its bridge may be new.
     networks_expire_ = MonotonicTime::Now() + absl::Milliseconds(50);
   }
-  return networks_.Locate(own, peer);
+  return networks_.Locate(own, peer, machine);
 }
 
 void GrpcRegistrar::Once(const std::string& key, const std::function<void(Done)>& work, Done done) {

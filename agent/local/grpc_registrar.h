@@ -35,7 +35,8 @@ class GrpcRegistrar final : public rpc::Registrar {
   void Release(Session session, Done done) override;
   void Lost(Session session) override;
   std::string NodeFault(const registry::Snapshot& catalog) const override;
-  rpc::HolderPlace Locate(const IpAddress& own, const std::optional<IpAddress>& peer) override;
+  rpc::HolderPlace Locate(const IpAddress& own, const std::optional<IpAddress>& peer,
+                          const std::vector<IpAddress>& machine) override;
 
  private:
   // A request by its method and request id, and who else waits for its answer.

@@ -11,14 +11,16 @@ namespace {
 // The bridges of Kubernetes network plugins. Pods are routed, and publish no ports.
 constexpr std::string_view kPodBridges[] = {"cni0", "cbr0", "kube-bridge", "weave"};
 
+bool IsSlirp4netns(const IpAddress& address) { return address == IpAddress::V4({10, 0, 2, 100}); }
+
 // Whether Docker or Podman assigns it by default. Data centers use 172.16.0.0/12 too, so only the
 // start of each of Docker's networks counts.
 bool IsUsualContainerAddress(const IpAddress& address) {
   const Octets octets = address.octets();
   const bool is_docker = octets[0] == 172 && octets[1] >= 17 && octets[1] <= 31 && octets[2] == 0;
   const bool is_podman = octets[0] == 10 && (octets[1] == 88 || octets[1] == 89);
-  const bool is_slirp4netns = address == IpAddress::V4({10, 0, 2, 100});
-  return address.is_v4() && (is_docker || is_podman || is_slirp4netns);
+
+  return address.is_v4() && (is_docker || is_podman || IsSlirp4netns(address));
 }
 
 // A bridge with a card, a tunnel or a virtual machine also leads to other machines.
@@ -62,15 +64,23 @@ bool HostNetworks::IsLocalContainer(const IpAddress& address) const {
                              [&](const Cidr& network) { return network.Contains(address); });
 }
 
-rpc::HolderPlace HostNetworks::Locate(const IpAddress& own,
-                                      const std::optional<IpAddress>& peer) const {
+rpc::HolderPlace HostNetworks::Locate(const IpAddress& own, const std::optional<IpAddress>& peer,
+                                      const std::vector<IpAddress>& machine) const {
   const bool is_from_here = !peer || IsLocal(*peer) || IsLocalContainer(*peer);
+  // The program runs on the host of the agent's container. Every host has the same bridge
+  // addresses.
+  if (uses_published_ports_ && !IsLocal(own) && std::ranges::count(machine, node_) > 0 &&
+      (is_from_here || !IsUsualContainerAddress(node_))) {
+    return {.host = "", .is_container = true};
+  }
   // A proxy changes the source address too, so that alone is no sign of a container.
   const bool is_masqueraded = peer != own && IsUsualContainerAddress(own) &&
                               !std::ranges::equal(own.octets().first(2), node_.octets().first(2));
   if (uses_published_ports_ && (IsLocalContainer(own) || is_masqueraded))
     return {.host = is_from_here ? "" : peer->ToString(),
-            .is_container = !is_from_here || !IsLocal(own)};
+            .is_container = !is_from_here || !IsLocal(own),
+            .is_own_ambiguous =
+                IsSlirp4netns(own) || (!is_from_here && (IsLocalContainer(own) || IsLocal(own)))};
   return {.host = IsLocal(own) ? "" : own.ToString()};
 }
 

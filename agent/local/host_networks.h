@@ -24,7 +24,8 @@ class HostNetworks {
                const std::vector<dns::Link>& links);
 
   // See rpc::Registrar::Locate.
-  rpc::HolderPlace Locate(const IpAddress& own, const std::optional<IpAddress>& peer) const;
+  rpc::HolderPlace Locate(const IpAddress& own, const std::optional<IpAddress>& peer,
+                          const std::vector<IpAddress>& machine = {}) const;
 
  private:
   bool IsLocal(const IpAddress& address) const;

@@ -60,6 +60,21 @@ TEST_F(HostNetworksTest, MachinesAndPodsOnABridgeKeepTheirAddresses) {
   EXPECT_EQ(Host("10.244.1.2"), "10.244.1.2");
 }
 
+TEST_F(HostNetworksTest, ARemoteContainerIsNotTestedAtALocalOnesAddress) {
+  Add("docker0", "bridge", "172.17.0.1/16");
+  const HostNetworks networks(options_, interfaces_, links_);
+  const IpAddress own = IpAddress::V4({172, 17, 0, 2});
+  EXPECT_TRUE(networks.Locate(own, IpAddress::V4({10, 7, 0, 2})).is_own_ambiguous);
+  EXPECT_FALSE(networks.Locate(own, own).is_own_ambiguous);
+}
+
+TEST_F(HostNetworksTest, TheNodesAddressIdentifiesAMachineUnlessAllHaveIt) {
+  const IpAddress own = IpAddress::V4({10, 8, 0, 2});
+  EXPECT_EQ(HostNetworks(options_, {}, {}).Locate(own, own, {options_.node}).host, "");
+  options_.node = IpAddress::V4({172, 17, 0, 1});
+  EXPECT_EQ(HostNetworks(options_, {}, {}).Locate(own, own, {options_.node}).host, "10.8.0.2");
+}
+
 TEST_F(HostNetworksTest, AProxyIsNotTheHost) {
   EXPECT_EQ(Host("10.8.0.2", "10.7.0.9"), "10.8.0.2");
   EXPECT_EQ(Host("10.8.0.2", "127.0.0.1"), "10.8.0.2");

@@ -34,6 +34,7 @@ constexpr char kOutputsKey[] = "outputs";
 // Likewise, the other fields of Holding, for instances that have changed.
 constexpr char kRevisionsKey[] = "revisions", kInitialsKey[] = "initials",
                kInitialRevisionsKey[] = "initial_revisions";
+constexpr char kPlacementsKey[] = "placements";
 
 size_t OctetsOf(const InstanceSpec& instance) { return instance.ByteSizeLong() + kFieldOctets; }
 
@@ -140,7 +141,8 @@ void Leases::Restore() {
           {instance, StoredValue(body, kOutputsKey, key, std::string()),
            StoredValue(body, kRevisionsKey, key, uint64_t{0}),
            StoredValue(body, kInitialsKey, key, FingerprintOf(instance)),
-           StoredValue(body, kInitialRevisionsKey, key, uint64_t{0})});
+           StoredValue(body, kInitialRevisionsKey, key, uint64_t{0}),
+           ParsePlacement(StoredValue(body, kPlacementsKey, key, nlohmann::json::object()))});
       restored.insert(key);
     }
     expiries_.Set(lease.id, absl::Milliseconds(lease.ttl_ms));
@@ -154,6 +156,11 @@ void Leases::Restore() {
     changes.set.push_back(MakeHeld(best.instance, best.output));
   }
   Apply(std::move(changes), nullptr);
+}
+
+const Leases::Lease* Leases::Find(const std::string& lease_id) const {
+  const auto found = leases_.find(lease_id);
+  return found == leases_.end() ? nullptr : found->second.get();
 }
 
 Leases::Lease* Leases::FindSession(Registrar::Session session) {
@@ -211,11 +218,21 @@ absl::Status Leases::CheckSize(const Lease& lease, const InstanceSpec& instance,
                          "LEASE_TOO_LARGE");
 }
 
+void Leases::CountAlias(const std::string& key, const Holding& holding, int change) {
+  if (!holding.has_default_id()) return;
+  const std::string alias =
+      Key(rpc::IdAtAddress(holding.instance.service(), holding.placement->own));
+  std::map<std::string, int>& counts = aliases_[alias];
+  if ((counts[key] += change) == 0) counts.erase(key);
+  if (counts.empty()) aliases_.erase(alias);
+}
+
 void Leases::Drop(Lease& lease, const std::string& key) {
   const auto dropped = lease.instances.extract(key);
   if (dropped.empty()) return;
   lease.octets -= OctetsOf(dropped.mapped().instance);
-  lease.maintenance.Remove(dropped.mapped().instance);
+  lease.maintenance.Remove(dropped.mapped().instance, dropped.mapped().has_default_id());
+  CountAlias(dropped.key(), dropped.mapped(), -1);
   --holdings_;
   const auto owners = owners_.find(dropped.key());
   std::erase(owners->second, &lease);
@@ -224,12 +241,14 @@ void Leases::Drop(Lease& lease, const std::string& key) {
 
 void Leases::Put(Lease& lease, const std::string& key, Holding holding) {
   lease.octets += OctetsOf(holding.instance);
+  CountAlias(key, holding, 1);
   const auto [at, is_new] = lease.instances.try_emplace(key);
   std::vector<Lease*>& owners = owners_[key];
   if (is_new) {
     ++holdings_;
   } else {
     lease.octets -= OctetsOf(at->second.instance);
+    CountAlias(key, at->second, -1);
     std::erase(owners, &lease);
   }
   const auto precedes = [&, is_last = is_new](const Lease* other) {
@@ -282,13 +301,17 @@ uint64_t Leases::NextRevision(const std::string& key, uint64_t fingerprint,
   return newest.revision + 1;
 }
 
-bool Leases::Hold(Lease& lease, InstanceSpec instance, Changes& changes) {
+bool Leases::Hold(Lease& lease, InstanceSpec instance, const Placements& placements,
+                  Changes& changes) {
   const std::string key = Key(rpc::IdOf(instance));
   const auto known = lease.instances.find(key);
   const bool is_new = known == lease.instances.end();
   const uint64_t fingerprint = FingerprintOf(instance);
   Holding holding;
   holding.initial = is_new ? fingerprint : known->second.initial;
+  if (const auto placed = placements.find(key); placed != placements.end())
+    holding.placement = placed->second;
+  if (!is_new && holding.placement != known->second.placement) KeepLater(lease);
   bool is_same = false, has_same_health = false;
   if (!is_new) {
     const Holding& before = known->second;
@@ -316,7 +339,8 @@ bool Leases::Hold(Lease& lease, InstanceSpec instance, Changes& changes) {
       KeepChange(*other);
     }
   }
-  std::optional<std::string> maintenance = lease.maintenance.Take(instance);
+  std::optional<std::string> maintenance =
+      lease.maintenance.Take(instance, holding.has_default_id());
   // The holders that are here already would know if it had ended.
   if (is_shared && maintenance == "") maintenance.reset();
   holding.instance = std::move(instance);
@@ -349,7 +373,8 @@ void Leases::Apply(Changes changes, Registrar::Done done) {
   agent_.ChangeHeld(std::move(changes.set), changes.removed, std::move(done));
 }
 
-void Leases::Open(HoldOpen request, Registrar::Holder holder, Registrar::OpenDone done) {
+void Leases::Open(HoldOpen request, Registrar::Holder holder, Registrar::OpenDone done,
+                  const Placements& placements) {
   const auto found = leases_.find(request.lease_id());
   Lease* lease = found == leases_.end() ? nullptr : found->second.get();
   const bool resumed = lease != nullptr;
@@ -394,7 +419,7 @@ void Leases::Open(HoldOpen request, Registrar::Holder holder, Registrar::OpenDon
   for (const auto& [key, holding] : lease->instances) unnamed.insert(key);
   for (InstanceSpec& instance : *request.mutable_instances()) {
     unnamed.erase(Key(rpc::IdOf(instance)));
-    has_changed |= Hold(*lease, std::move(instance), changes);
+    has_changed |= Hold(*lease, std::move(instance), placements, changes);
   }
   for (const std::string& key : unnamed) Unhold(*lease, key, changes);
   // After a restart of the agent many come back at once, and most of them as they were.
@@ -406,7 +431,7 @@ void Leases::Open(HoldOpen request, Registrar::Holder holder, Registrar::OpenDon
   opened.response.set_resumed(resumed);
   opened.response.set_ttl_ms(lease->ttl_ms);
   opened.response.set_grace_ms(lease->grace_ms);
-  opened.response.set_node_address(agent_.node().address());
+  opened.response.set_node_address(DefaultAddress(*lease));
   auto answer = [this, opened,
                  done = std::move(done)](const absl::StatusOr<uint64_t>& index) mutable {
     // A resumed lease goes on in a full state, or its running instances would leave DNS.
@@ -423,17 +448,21 @@ void Leases::Open(HoldOpen request, Registrar::Holder holder, Registrar::OpenDon
     done(opened);
   };
   Apply(std::move(changes), std::move(answer));
+  for (const auto& [key, placement] : placements) {
+    if (const Holding* const held = Best(key)) UpdateSubject(rpc::IdOf(held->instance));
+  }
   if (Lease* const open = FindSession(opened.session)) {
     ReportMaintenance(*open, request.maintenance().instances_size() > 0);
   }
 }
 
-void Leases::Change(Registrar::Session session, const HoldRequest& request, Registrar::Done done) {
+void Leases::Change(Registrar::Session session, const HoldRequest& request, Registrar::Done done,
+                    const Placements& placements) {
   Lease* lease = FindSession(session);
   if (lease == nullptr) return done(SessionOver());
   switch (request.request_case()) {
     case HoldRequest::kRegister:
-      return Register(*lease, request.register_().instance(), std::move(done));
+      return Register(*lease, request.register_().instance(), placements, std::move(done));
     case HoldRequest::kDeregister:
       return Deregister(*lease, request.deregister().id(), std::move(done));
     case HoldRequest::kHealth:
@@ -443,7 +472,8 @@ void Leases::Change(Registrar::Session session, const HoldRequest& request, Regi
   }
 }
 
-void Leases::Register(Lease& lease, InstanceSpec instance, Registrar::Done done) {
+void Leases::Register(Lease& lease, InstanceSpec instance, const Placements& placements,
+                      Registrar::Done done) {
   const std::string id = rpc::IdOf(instance);
   const std::string key = Key(id);
   const auto known = lease.instances.find(key);
@@ -457,7 +487,7 @@ void Leases::Register(Lease& lease, InstanceSpec instance, Registrar::Done done)
     return done(claimed);
   }
   Changes changes;
-  Hold(lease, std::move(instance), changes);
+  Hold(lease, std::move(instance), placements, changes);
   // Also if it is as before: the response says that the catalog has it.
   if (changes.set.empty()) changes.set.push_back(MakeHeld(Best(key)->instance, Best(key)->output));
   KeepChange(lease);
@@ -516,17 +546,98 @@ void Leases::Lost(Registrar::Session session) {
   expiries_.Set(lease->id, absl::Milliseconds(lease->grace_ms));
 }
 
-bool Leases::NeedsOwnIds(const HoldOpen& usual, const HoldOpen& own,
-                         const std::string& host) const {
-  const auto found = leases_.find(usual.lease_id());
-  const Lease* const lease = found == leases_.end() ? nullptr : found->second.get();
-  for (int i = 0; i < usual.instances_size(); ++i) {
-    const std::string& id = rpc::IdOf(usual.instances(i));
-    const std::string& own_id = rpc::IdOf(own.instances(i));
-    if (id == own_id || (lease != nullptr && lease->instances.contains(Key(id)))) continue;
-    if (Holds(own_id) || !Claim(usual.instances(i), lease, host).ok()) return true;
+void Leases::Move(const std::string& lease_id, const std::string& key, const InstanceSpec& instance,
+                  const Placement& placement) {
+  Lease& lease = *leases_.at(lease_id);
+  Holding holding = lease.instances.at(key);
+  const std::string old_id = rpc::IdOf(holding.instance), new_key = Key(rpc::IdOf(instance));
+  const uint64_t before = FingerprintOf(holding.instance), after = FingerprintOf(instance);
+  if (holding.initial == before) holding.initial = after;
+  holding.instance = instance;
+  holding.placement = placement;
+  Changes changes;
+  std::optional<std::string> maintenance;
+  if (new_key != key) {
+    const Maintenance::Subject* const drained = agent_.maintenance().SubjectOf(old_id);
+    if (drained != nullptr && drained->Includes(placement.own))
+      maintenance = agent_.maintenance().ReasonOf(old_id);
+    Unhold(lease, key, changes);
+    if (lease.session != 0) agent_.NoteToken(rpc::IdOf(instance), lease.holder.token);
   }
-  return false;
+  Put(lease, new_key, std::move(holding));
+  KeepLater(lease);
+  UpdateSubject(old_id);
+  if (before == after) return;
+  changes.set.push_back(MakeHeld(Best(new_key)->instance, Best(new_key)->output));
+  changes.set.back().maintenance = std::move(maintenance);
+  KeepChange(lease);
+  Apply(std::move(changes), nullptr);
+  if (lease.holder.on_maintenance != nullptr) SendMaintenance(lease);
+}
+
+std::vector<std::string> Leases::KeysOfAlias(const std::string& alias) const {
+  std::vector<std::string> keys;
+  if (const auto found = aliases_.find(Key(alias)); found != aliases_.end()) {
+    for (const auto& [key, count] : found->second) keys.push_back(key);
+  }
+  return keys;
+}
+
+absl::StatusOr<std::string> Leases::ResolveId(const std::string& id) const {
+  const size_t at = id.rfind('@');
+  if (at == std::string::npos || agent_.state().FindService(id) != nullptr) return id;
+  const std::string container = id.substr(at + 1);
+  std::vector<std::string> ids;
+  bool is_shared = false;
+  for (const std::string& key : KeysOfAlias(id)) {
+    ids.push_back(rpc::IdOf(Best(key)->instance));
+    for (const Lease* lease : OwnersOf(key)) {
+      const std::optional<Placement>& placement = lease->instances.at(key).placement;
+      is_shared |= lease->session != 0 && (!placement || placement->own != container);
+    }
+  }
+  // The maintenance of a stopped container can be ended too.
+  if (ids.empty() && !agent_.maintenance().ReasonOf(id)) {
+    for (const auto& [drained, subject] : agent_.maintenance().DefaultIdsOf(id.substr(0, at))) {
+      if (subject.containers.contains(container) && !Holds(drained)) ids.push_back(drained);
+    }
+  }
+  if (ids.size() <= 1 && !is_shared) return ids.empty() ? id : ids.front();
+  return absl::InvalidArgumentError(absl::StrFormat(
+      "service ID \"%s\" is ambiguous: it matches %s; expected an ID from /v1/agent/services",
+      rpc::Excerpt(id),
+      ids.size() > 1 ? "several instances" : "an instance that other containers share"));
+}
+
+std::string Leases::ExplainAddress(const std::string& id) const {
+  const Holding* const held = Best(Key(id));
+  if (held == nullptr) return "";
+  const std::string& address = held->instance.address();
+  std::string why = "which the program has set";
+  if (held->placement && held->placement->state != Placement::State::kExplicit) {
+    why = ExplainPlacement(*held->placement, address, held->instance.port());
+  } else if (address.empty()) {
+    why = "the node's address";
+  } else if (const Lease& lease = *OwnersOf(Key(id)).front(); lease.session == 0) {
+    why = "as before its program disconnected";
+  } else if (!held->placement && address == lease.holder.place.host) {
+    why = "the program's own address";
+  }
+  return absl::StrFormat("\"%s\" has %s, %s", id,
+                         address.empty() ? agent_.node().address() : address, why);
+}
+
+std::string Leases::DefaultAddress(const Lease& lease) const {
+  const rpc::HolderPlace& place = lease.holder.place;
+  bool has_own = false, has_host = false;
+  for (const auto& [key, held] : lease.instances) {
+    if (!held.placement || held.placement->state == Placement::State::kExplicit) continue;
+    const bool is_own = held.instance.address() == place.own;
+    has_own |= is_own;
+    has_host |= !is_own;
+  }
+  if (has_own && !has_host) return place.own;
+  return place.host.empty() ? agent_.node().address() : place.host;
 }
 
 std::vector<std::string> Leases::HeldBy(const std::string& lease_id) const {
@@ -568,25 +679,55 @@ void Leases::OnMaintenance(const std::vector<std::string>& ids) {
     if (id.empty()) {
       for (const auto& [session, lease] : sessions_) ReportMaintenance(*lease, false);
     }
+    UpdateSubject(id);
     const std::string key = Key(id);
     for (Lease* lease : OwnersOf(key)) {
+      const Holding& held = lease->instances.at(key);
       if (lease->holder.on_maintenance != nullptr &&
-          lease->maintenance.Update(lease->instances.at(key).instance, agent_.state())) {
+          lease->maintenance.Update(held.instance, held.has_default_id(), agent_.state())) {
         changed.insert(lease);
       }
     }
   }
-  for (Lease* lease : changed)
-    lease->holder.on_maintenance(lease->maintenance.ToMessage(lease->id));
+  for (Lease* lease : changed) SendMaintenance(*lease);
 }
 
 void Leases::ReportMaintenance(Lease& lease, bool always) {
   if (lease.holder.on_maintenance == nullptr) return;
   bool has_changed = false;
   for (const auto& [key, held] : lease.instances) {
-    has_changed |= lease.maintenance.Update(held.instance, agent_.state());
+    has_changed |= lease.maintenance.Update(held.instance, held.has_default_id(), agent_.state());
   }
-  if (has_changed || always) lease.holder.on_maintenance(lease.maintenance.ToMessage(lease.id));
+  if (has_changed || always) SendMaintenance(lease);
+}
+
+void Leases::SendMaintenance(const Lease& lease) const {
+  discovery::v1::MaintenanceState state = lease.maintenance.ToMessage(lease.id);
+  if (lease.holder.place.is_container) state.set_node_address(DefaultAddress(lease));
+  lease.holder.on_maintenance(std::move(state));
+}
+
+void Leases::UpdateSubject(const std::string& id) {
+  Maintenance& maintenance = agent_.maintenance();
+  if (!Holds(id) || !maintenance.ReasonOf(id)) return;
+  const Maintenance::Subject* const before = maintenance.SubjectOf(id);
+  Maintenance::Subject subject;
+  bool knows_containers = true;
+  for (const Lease* lease : OwnersOf(Key(id))) {
+    const Holding& held = lease->instances.at(Key(id));
+    const std::string container = held.placement ? held.placement->own : "";
+    // A container that arrived later may still turn out to be another instance.
+    if (before != nullptr && !before->Includes(container) && held.placement &&
+        !held.placement->is_final())
+      continue;
+    knows_containers &= held.placement || lease->session != 0;
+    if (subject.containers.empty())
+      subject = {held.instance.address(), held.instance.port(), held.has_default_id(), {}};
+    subject.containers.insert(container);
+  }
+  if (subject.containers.empty()) return;
+  if (!knows_containers) subject.containers.clear();
+  maintenance.SetSubject(id, subject);
 }
 
 void Leases::Erase(const std::string& lease_id, Changes& changes) {
@@ -609,6 +750,7 @@ void Leases::Keep(Lease& lease) {
   for (const auto& [key, held] : lease.instances) {
     *kept.add_instances() = held.instance;
     if (!held.output.empty()) tables[kOutputsKey][key] = held.output;
+    if (held.placement) tables[kPlacementsKey][key] = PlacementJson(*held.placement);
     if (held.revision == 0) continue;
     tables[kRevisionsKey][key] = held.revision;
     tables[kInitialsKey][key] = held.initial;

@@ -18,6 +18,7 @@
 #include "absl/time/time.h"
 #include "agent/local/carried_maintenance.h"
 #include "agent/local/local_agent.h"
+#include "agent/local/placement.h"
 #include "agent/local/store.h"
 #include "base/deadline_timer.h"
 #include "base/loop.h"
@@ -51,42 +52,6 @@ class Leases {
   // What is left to a holder whose stream ends because a file has taken one of its instances.
   static constexpr absl::Duration kReturnDelay = absl::Seconds(2);
 
-  // What is borrowed outlives this.
-  Leases(LocalAgent& agent, Store& store, Loop& loop, uint64_t seed);
-
-  // Takes up what an agent before this one kept; each lease waits for its holder.
-  void Restore();
-  // Stores the changes that are waiting for kKeepDelay.
-  void Flush();
-
-  // As rpc::Registrar has them.
-  void Open(discovery::v1::HoldOpen request, rpc::Registrar::Holder holder,
-            rpc::Registrar::OpenDone done);
-  void Change(rpc::Registrar::Session session, const discovery::v1::HoldRequest& request,
-              rpc::Registrar::Done done);
-  void Release(rpc::Registrar::Session session, rpc::Registrar::Done done);
-  void Lost(rpc::Registrar::Session session);
-
-  // Whether a container gets Holder::with_own_ids: it has them already, and maintenance mode goes
-  // by ID, or a usual one is taken.
-  bool NeedsOwnIds(const discovery::v1::HoldOpen& usual, const discovery::v1::HoldOpen& own,
-                   const std::string& host) const;
-  // The ids of the instances of a lease; none if there is no such lease.
-  std::vector<std::string> HeldBy(const std::string& lease_id) const;
-  // Whether a lease holds an instance of this id.
-  bool Holds(const std::string& id) const;
-  // Whether somebody else may register or deregister the id; AlreadyExists while its holder is
-  // there.
-  absl::Status CheckFree(const std::string& id) const;
-  // Something else has taken the place of what is held: a request while the holder was away, or a
-  // file, of which the holder is told by the end of its stream.
-  void OnTaken(const std::string& id);
-  // Tells holders if the maintenance of these instances has changed. An empty ID is the node.
-  void OnMaintenance(const std::vector<std::string>& ids);
-
-  LeaseCounts counts() const;
-
- private:
   // One lease's view of an instance.
   struct Holding {
     discovery::v1::InstanceSpec instance;  // With the health that this holder has reported.
@@ -94,6 +59,9 @@ class Leases {
     uint64_t revision = 0;  // Higher for a newer description of the instance.
     uint64_t initial = 0;   // The fingerprint of this holder's first description.
     uint64_t initial_revision = 0;
+    std::optional<Placement> placement;  // If the holder is in a container.
+
+    bool has_default_id() const { return placement && placement->has_default_id; }
   };
 
   struct Lease {
@@ -107,22 +75,67 @@ class Leases {
     CarriedMaintenance maintenance;
   };
 
+  // What is borrowed outlives this.
+  Leases(LocalAgent& agent, Store& store, Loop& loop, uint64_t seed);
+
+  // Takes up what an agent before this one kept; each lease waits for its holder.
+  void Restore();
+  // Stores the changes that are waiting for kKeepDelay.
+  void Flush();
+
+  // As rpc::Registrar has them.
+  void Open(discovery::v1::HoldOpen request, rpc::Registrar::Holder holder,
+            rpc::Registrar::OpenDone done, const Placements& placements = {});
+  void Change(rpc::Registrar::Session session, const discovery::v1::HoldRequest& request,
+              rpc::Registrar::Done done, const Placements& placements = {});
+  void Release(rpc::Registrar::Session session, rpc::Registrar::Done done);
+  void Lost(rpc::Registrar::Session session);
+
+  // The ids of the instances of a lease; none if there is no such lease.
+  std::vector<std::string> HeldBy(const std::string& lease_id) const;
+  // Whether a lease holds an instance of this id.
+  bool Holds(const std::string& id) const;
+  // Whether somebody else may register or deregister the id; AlreadyExists while its holder is
+  // there.
+  absl::Status CheckFree(const std::string& id) const;
+  // Something else has taken the place of what is held: a request while the holder was away, or a
+  // file, of which the holder is told by the end of its stream.
+  void OnTaken(const std::string& id);
+  // Tells holders if the maintenance of these instances has changed. An empty ID is the node.
+  void OnMaintenance(const std::vector<std::string>& ids);
+
+  // The ID that a request means by `id`. If no service has it, it may be an alias: SERVICE@ADDRESS,
+  // with the address of a container. InvalidArgument if that is ambiguous.
+  absl::StatusOr<std::string> ResolveId(const std::string& id) const;
+  // Says how a held instance got its address.
+  std::string ExplainAddress(const std::string& id) const;
+
+  LeaseCounts counts() const;
+
+  // For ContainerInstances. A key is an instance's ID in lower case.
+  const Lease* Find(const std::string& lease_id) const;
+  Lease* FindSession(rpc::Registrar::Session session);
+  // The leases that hold an instance. The highest revision is first, and within one, the latest
+  // report of health.
+  std::vector<Lease*> OwnersOf(const std::string& key) const;
+  // Whether the lease may hold the instance. `host` is that of its holder.
+  absl::Status Claim(const discovery::v1::InstanceSpec& instance, const Lease* lease,
+                     const std::string& host) const;
+  std::vector<std::string> KeysOfAlias(const std::string& alias) const;
+  // Changes the address or the ID of an instance without a request from its holder.
+  void Move(const std::string& lease_id, const std::string& key,
+            const discovery::v1::InstanceSpec& instance, const Placement& placement);
+
+ private:
   // The arguments of LocalAgent::ChangeHeld.
   struct Changes {
     std::vector<LocalAgent::Held> set;
     std::vector<std::string> removed;
   };
 
-  Lease* FindSession(rpc::Registrar::Session session);
   Lease& NewLease();
-  // The leases that hold an instance. The highest revision is first, and within one, the latest
-  // report of health.
-  std::vector<Lease*> OwnersOf(const std::string& key) const;
   // The first holding with the best health, which is the one in the catalog. Null if there is none.
   const Holding* Best(const std::string& key) const;
-  // Whether the lease may hold the instance. `host` is that of its holder.
-  absl::Status Claim(const discovery::v1::InstanceSpec& instance, const Lease* lease,
-                     const std::string& host) const;
   // For a description that a lease has not had so far.
   uint64_t NextRevision(const std::string& key, uint64_t fingerprint, bool is_new_holder) const;
   absl::Status CheckRoom(size_t more) const;
@@ -132,12 +145,15 @@ class Leases {
   // Only these two change what a lease holds.
   void Put(Lease& lease, const std::string& key, Holding holding);
   void Drop(Lease& lease, const std::string& key);
+  void CountAlias(const std::string& key, const Holding& holding, int change);
   // Adds or replaces an instance that Claim has allowed. Returns whether the lease has changed.
-  bool Hold(Lease& lease, discovery::v1::InstanceSpec instance, Changes& changes);
+  bool Hold(Lease& lease, discovery::v1::InstanceSpec instance, const Placements& placements,
+            Changes& changes);
   // Drops an instance, which stays registered if another lease holds it.
   void Unhold(Lease& lease, const std::string& key, Changes& changes);
   void Apply(Changes changes, rpc::Registrar::Done done);
-  void Register(Lease& lease, discovery::v1::InstanceSpec instance, rpc::Registrar::Done done);
+  void Register(Lease& lease, discovery::v1::InstanceSpec instance, const Placements& placements,
+                rpc::Registrar::Done done);
   void Deregister(Lease& lease, const std::string& id, rpc::Registrar::Done done);
   void Report(Lease& lease, const discovery::v1::HoldHealth& report, rpc::Registrar::Done done);
   // Ends the lease.
@@ -145,6 +161,11 @@ class Leases {
   void Disconnect(Lease& lease);
   // Sends the lease's maintenance to its holder: `always`, or if that of an instance has changed.
   void ReportMaintenance(Lease& lease, bool always);
+  void SendMaintenance(const Lease& lease) const;
+  // Updates the Maintenance::Subject of an instance, if it is in maintenance.
+  void UpdateSubject(const std::string& id);
+  // HoldOpened.node_address.
+  std::string DefaultAddress(const Lease& lease) const;
   void Keep(Lease& lease);
   void KeepChange(Lease& lease);
   void KeepLater(Lease& lease);
@@ -159,6 +180,8 @@ class Leases {
   absl::flat_hash_map<rpc::Registrar::Session, Lease*> sessions_;
   // By the instance's id in lower case; see OwnersOf.
   absl::flat_hash_map<std::string, std::vector<Lease*>> owners_;
+  // The number of holdings for each alias and key.
+  absl::flat_hash_map<std::string, std::map<std::string, int>> aliases_;
   size_t holdings_ = 0;           // Of all leases.
   std::set<std::string> unkept_;  // Ids of leases.
   rpc::Registrar::Session last_session_ = 0;

@@ -13,6 +13,7 @@
 #include "absl/strings/strip.h"
 #include "agent/local/alias.h"
 #include "agent/local/check_ids.h"
+#include "agent/local/container_instances.h"
 #include "agent/local/leases.h"
 #include "agent/local/registration.h"
 #include "agent/local/stored_registrations.h"
@@ -201,8 +202,10 @@ void LocalAgent::Open(bool goes_on) {
   reap_timer_->Every(kReapInterval, [this] {
     DeregisterLongCritical();
     maintenance_.ForgetOld();
+    maintenance_.ForgetSubjects();
   });
   leases_ = std::make_unique<Leases>(*this, store_, loop_, SecureRandomU64());
+  containers_ = std::make_unique<ContainerInstances>(*this);
   maintenance_.Load();
   maintenance_.Resume("");
   for (ServiceDefinition& service : LoadStoredServices(store_, remote_scripts_)) {
@@ -233,6 +236,7 @@ void LocalAgent::Close() {
   mailbox_->Close();
   sync_.reset();
   if (leases_ != nullptr) leases_->Flush();
+  containers_.reset();
   leases_.reset();
   registry_.reset();
   runner_.reset();
@@ -555,7 +559,7 @@ void LocalAgent::SetMaintenance(const std::string& service_id, bool enable,
   if (enable == (found != state_.checks.end())) {
     // The request may be repeated because the first was not stored.
     if (enable) {
-      store_.Put(Kept::kMaintenance, service_id, found->second.definition.notes);
+      maintenance_.Save(service_id);
     } else {
       store_.Remove(Kept::kMaintenance, service_id);
     }

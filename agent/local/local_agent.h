@@ -30,6 +30,7 @@
 
 namespace pharos::agent {
 
+class ContainerInstances;
 class Leases;
 
 class LocalAgent {
@@ -145,6 +146,8 @@ class LocalAgent {
   void ReportHeld(Held held, Indexed done);
   Leases& leases() { return *leases_; }
   const Leases& leases() const { return *leases_; }
+  ContainerInstances& containers() { return *containers_; }
+  Maintenance& maintenance() { return maintenance_; }
 
   // Calls `tell` once, when the service of that id has changed, come or gone, or after `wait`.
   void WaitForService(const std::string& id, absl::Duration wait, std::function<void()> tell);
@@ -204,6 +207,7 @@ class LocalAgent {
   std::unique_ptr<CheckRunner> runner_;
   std::unique_ptr<LocalRegistry> registry_;
   std::unique_ptr<Leases> leases_;
+  std::unique_ptr<ContainerInstances> containers_;
   std::unique_ptr<CatalogSync> sync_;
   std::unique_ptr<LoopTimer> reap_timer_, read_timer_;
   bool stopped_ = false;

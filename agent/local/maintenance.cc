@@ -1,13 +1,37 @@
 #include "agent/local/maintenance.h"
 
+#include <nlohmann/json.hpp>
 #include <utility>
 #include <vector>
 
 namespace pharos::agent {
+namespace {
+
+std::optional<Maintenance::Subject> ParseSubject(const std::string& text) {
+  nlohmann::json stored = nlohmann::json::parse(text, nullptr, false);
+  if (!stored.is_object() || !stored["address"].is_string() || !stored["port"].is_number_unsigned())
+    return std::nullopt;
+  Maintenance::Subject subject{stored["address"], stored["port"], stored["default_id"] == true, {}};
+  for (const nlohmann::json& container : stored["containers"]) {
+    if (container.is_string()) subject.containers.insert(container.get<std::string>());
+  }
+  return subject;
+}
+
+std::string SubjectText(const Maintenance::Subject& subject) {
+  const nlohmann::json stored = {{"address", subject.address},
+                                 {"port", subject.port},
+                                 {"default_id", subject.has_default_id},
+                                 {"containers", subject.containers}};
+  return stored.dump(-1, ' ', false, nlohmann::json::error_handler_t::replace);
+}
+
+}  // namespace
 
 void Maintenance::Load() {
   for (const KeptRegistration& kept : store_.Load(Kept::kMaintenance, &damaged_)) {
     remembered_[kept.id] = {kept.body, clock_.Monotonic()};
+    if (const auto subject = ParseSubject(kept.subject)) subjects_[kept.id] = *subject;
   }
   OnServiceAdded("");
 }
@@ -33,7 +57,43 @@ void Maintenance::ResumeAll() {
 }
 
 void Maintenance::Enter(const std::string& service_id, const std::string& reason) {
-  store_.Put(Kept::kMaintenance, service_id, AddCheck(service_id, reason).definition.notes);
+  subjects_.erase(service_id);
+  AddCheck(service_id, reason);
+  Save(service_id);
+}
+
+void Maintenance::Save(const std::string& service_id) {
+  const Subject* const subject = SubjectOf(service_id);
+  store_.Put(Kept::kMaintenance, service_id, ReasonOf(service_id).value_or(""),
+             subject == nullptr ? "" : SubjectText(*subject));
+}
+
+void Maintenance::SetSubject(const std::string& service_id, const Subject& subject) {
+  if (std::exchange(subjects_[service_id], subject) != subject) Save(service_id);
+}
+
+std::optional<std::string> Maintenance::ReasonOf(const std::string& service_id) const {
+  const auto check = state_.checks.find(MaintenanceCheckId(service_id));
+  if (check != state_.checks.end()) return check->second.definition.notes;
+  const auto past = remembered_.find(service_id);
+  return past == remembered_.end() ? std::nullopt : std::optional(past->second.reason);
+}
+
+const Maintenance::Subject* Maintenance::SubjectOf(const std::string& service_id) const {
+  const auto found = subjects_.find(service_id);
+  return found == subjects_.end() || !ReasonOf(service_id) ? nullptr : &found->second;
+}
+
+std::map<std::string, Maintenance::Subject> Maintenance::DefaultIdsOf(
+    const std::string& service_name) const {
+  std::map<std::string, Subject> found;
+  for (auto each = subjects_.lower_bound(service_name);
+       each != subjects_.end() && each->first.starts_with(service_name); ++each) {
+    const std::string& id = each->first;
+    const bool is_of_service = id == service_name || id.rfind('@') == service_name.size();
+    if (is_of_service && each->second.has_default_id && ReasonOf(id)) found.insert(*each);
+  }
+  return found;
 }
 
 void Maintenance::Suspend(const std::string& service_id) {
@@ -56,6 +116,10 @@ void Maintenance::OnServiceAdded(const std::string& service_id) {
 void Maintenance::Forget(const std::string& service_id) {
   if (remembered_.erase(service_id) == 0) return;
   store_.Remove(Kept::kMaintenance, service_id);
+}
+
+void Maintenance::ForgetSubjects() {
+  std::erase_if(subjects_, [this](const auto& each) { return !ReasonOf(each.first); });
 }
 
 void Maintenance::ForgetOld() {

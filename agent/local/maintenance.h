@@ -4,7 +4,9 @@
 // caller does. An empty service ID means the node. One thread.
 #pragma once
 
+#include <cstdint>
 #include <map>
+#include <optional>
 #include <set>
 #include <string>
 
@@ -20,6 +22,20 @@ class Maintenance {
   static constexpr absl::Duration kRememberedFor = absl::Minutes(10);
   static constexpr size_t kRememberedMax = 1024;
 
+  // The leased instance that was drained. Another container may ask for the same default ID.
+  struct Subject {
+    std::string address;
+    uint32_t port = 0;
+    bool has_default_id = false;
+    // The addresses of its holders' containers, with "" for other holders. Empty if unknown.
+    std::set<std::string> containers;
+
+    bool Includes(const std::string& container) const {
+      return containers.empty() || containers.contains(container);
+    }
+    bool operator==(const Subject&) const = default;
+  };
+
   Maintenance(LocalState& state, Store& store, const Clock& clock)
       : state_(state), store_(store), clock_(clock) {}
 
@@ -31,6 +47,13 @@ class Maintenance {
   void ResumeAll();
 
   void Enter(const std::string& service_id, const std::string& reason);
+  // Writes the file of a service that is in maintenance.
+  void Save(const std::string& service_id);
+  void SetSubject(const std::string& service_id, const Subject& subject);
+  // These cover active and remembered maintenance.
+  std::optional<std::string> ReasonOf(const std::string& service_id) const;
+  const Subject* SubjectOf(const std::string& service_id) const;
+  std::map<std::string, Subject> DefaultIdsOf(const std::string& service_name) const;
   // The service's lease has ended: moves its check to what is remembered, unless that is full.
   void Suspend(const std::string& service_id);
   // A damaged file counts as maintenance, once a service matches its name. Call it before Resume.
@@ -38,6 +61,8 @@ class Maintenance {
   // These drop what is remembered, with its file, and leave active maintenance alone.
   void Forget(const std::string& service_id);
   void ForgetOld();
+  // Frees the subjects of maintenance that has ended.
+  void ForgetSubjects();
 
  private:
   struct Remembered {
@@ -51,6 +76,7 @@ class Maintenance {
   Store& store_;
   const Clock& clock_;
   std::map<std::string, Remembered> remembered_;  // By service ID.
+  std::map<std::string, Subject> subjects_;       // Likewise.
   std::set<std::string> damaged_;                 // File names that no service has matched yet.
 };
 

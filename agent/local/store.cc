@@ -26,11 +26,12 @@ using nlohmann::json;
 constexpr size_t kStoredFileBytesMax = size_t{64} << 20;
 
 // {"ID": ..., "Body": ...}
-std::string Encode(const std::string& id, std::string_view body) {
+std::string Encode(const std::string& id, std::string_view body, std::string_view subject) {
   JsonWriter writer(JsonWriter::Style::kIndented);
   writer.BeginObject();
   writer.Field("ID", id);
   writer.Field("Body", body);
+  if (!subject.empty()) writer.Field("Subject", subject);
   writer.EndObject();
   return writer.Take();
 }
@@ -41,7 +42,9 @@ std::optional<KeptRegistration> Decode(std::string_view text) {
       !value.contains("Body") || !value["Body"].is_string()) {
     return std::nullopt;
   }
-  return KeptRegistration{value["ID"].get<std::string>(), value["Body"].get<std::string>()};
+  const bool has_subject = value.contains("Subject") && value["Subject"].is_string();
+  return KeptRegistration{value["ID"].get<std::string>(), value["Body"].get<std::string>(),
+                          has_subject ? value["Subject"].get<std::string>() : ""};
 }
 
 bool IsTtlState(std::string_view text) {
@@ -199,9 +202,9 @@ std::shared_ptr<PendingWrites> Store::TakeWrites() {
   return std::exchange(writes_, std::make_shared<PendingWrites>());
 }
 
-void Store::Put(Kept kept, const std::string& id, std::string_view body) {
+void Store::Put(Kept kept, const std::string& id, std::string_view body, std::string_view subject) {
   ReportLoss(kept, FileName(id), absl::OkStatus());
-  PutText(kept, id, Encode(id, body));
+  PutText(kept, id, Encode(id, body, subject));
 }
 
 void Store::PutText(Kept kept, const std::string& id, std::string text) {

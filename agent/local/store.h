@@ -28,8 +28,9 @@ namespace pharos::agent {
 enum class Kept { kService, kCheck, kMaintenance, kLease, kTtl };
 
 struct KeptRegistration {
-  std::string id;    // Of a maintenance, the service's; empty for the node's.
-  std::string body;  // As it was requested: JSON, or of a maintenance its reason.
+  std::string id;            // Of a maintenance, the service's; empty for the node's.
+  std::string body;          // As it was requested: JSON, or of a maintenance its reason.
+  std::string subject = {};  // Of a maintenance: Maintenance::Subject as JSON, if it has one.
 };
 
 struct KeptTtl {
@@ -72,7 +73,7 @@ class Store {
   // there is more to load now.
   bool AddRead(const Texts& texts);
 
-  void Put(Kept kept, const std::string& id, std::string_view body);
+  void Put(Kept kept, const std::string& id, std::string_view body, std::string_view subject = {});
   void Remove(Kept kept, const std::string& id) { RemoveByName(kept, FileName(id)); }
   // With `successor`, the path of a file that replaces this one, it stays until that is stored.
   void RemoveByName(Kept kept, const std::string& name, const std::string& successor = "");

@@ -223,6 +223,17 @@ func (a Agents) call(ctx context.Context, address string, use func(context.Conte
 	return use(ctx, conn)
 }
 
+// machineAddresses returns up to 256 IP addresses of this machine, or none if a sandbox hides them.
+func machineAddresses() (found []string) {
+	all, _ := net.InterfaceAddrs()
+	for _, each := range all {
+		if network, ok := each.(*net.IPNet); ok && len(found) < 256 {
+			found = append(found, network.IP.String())
+		}
+	}
+	return found
+}
+
 // localAddress returns this machine's address on the route to an agent, or on the default route if
 // the agent is at a loopback address or a Unix socket. It is empty if there is none.
 func localAddress(ctx context.Context, address string) string {

@@ -174,6 +174,7 @@ func (r *Registration) openRequest(ctx context.Context, agent int) *pb.HoldReque
 		ReportAgentState: true, Maintenance: r.maintenance, Fallback: agent != 0}
 	if agent == 0 {
 		open.HolderAddress = localAddress(ctx, r.agents.Addresses[agent])
+		open.MachineAddresses = machineAddresses()
 	}
 	if !r.oneByOne[agent] {
 		open.LeaseId = r.leaseIDs[agent]
@@ -211,6 +212,9 @@ func (r *Registration) follow(ctx context.Context, s *stream, conn *grpc.ClientC
 			r.setAgentState(s, kind.AgentState)
 		case *pb.HoldResponse_Maintenance:
 			r.maintenance = kind.Maintenance
+			if corrected := kind.Maintenance.NodeAddress; corrected != "" {
+				r.homeAddress = corrected
+			}
 		case *pb.HoldResponse_Opened:
 			r.leaseIDs[s.agent], r.oneByOne[s.agent] = kind.Opened.LeaseId, false
 			if s.agent == 0 {

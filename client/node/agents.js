@@ -100,6 +100,15 @@ async function localAddress(address) {
   return await addressTowards('192.0.2.1') || await addressTowards('2001:db8::1') || own;
 }
 
+/** The IP addresses of this machine. Empty if a sandbox hides them. */
+function machineAddresses() {
+  try {
+    return Object.values(os.networkInterfaces()).flatMap((each) => each ?? []).map((each) => each.address).slice(0, 256);
+  } catch {
+    return [];
+  }
+}
+
 /** @param {Agents} agents */
 function xdsBootstrap(agents = {}) {
   if (agents.tls) throw misconfigured('the tls option cannot be written to an xDS bootstrap; set the TLS variables instead');
@@ -113,4 +122,4 @@ function xdsBootstrap(agents = {}) {
   return JSON.stringify({ xds_servers: servers, node: { id: os.hostname(), locality: {}, metadata: tokenMetadata(agents) } });
 }
 
-module.exports = { addressesOf, endpointOf, localAddress, xdsBootstrap };
+module.exports = { addressesOf, endpointOf, localAddress, machineAddresses, xdsBootstrap };

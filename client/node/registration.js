@@ -1,6 +1,6 @@
 // Keeps instances registered.
 'use strict';
-const { localAddress } = require('./agents');
+const { localAddress, machineAddresses } = require('./agents');
 const { PharosError, status } = require('./error');
 const { Failover } = require('./failover');
 const { Lease } = require('./lease');
@@ -128,17 +128,18 @@ class Registration {
       leaseId: empty ? '' : this.#leaseIds.get(agent), ttlMs: this.#options.ttlMs,
       graceMs: Math.max(this.#options.graceMs ?? 0, fallback ? REMOTE_GRACE_MIN_MS : 0),
       instances: this.#lease.open(fallback ? own : '', empty), holderAddress: fallback ? '' : own,
-      reportAgentState: true, maintenance: this.#maintenance, fallback,
+      reportAgentState: true, maintenance: this.#maintenance, fallback, machineAddresses: fallback ? [] : machineAddresses(),
     } };
   }
 
   /**
    * @param {Stream} stream
-   * @param {{opened?: {leaseId: string, nodeAddress: string}, error?: {code: number, message: string}, maintenance?: object}} response
+   * @param {{opened?: {leaseId: string, nodeAddress: string}, error?: {code: number, message: string}, maintenance?: {nodeAddress: string}}} response
    */
   #receive(stream, { opened, error, maintenance }) {
     if (maintenance) {
       this.#maintenance = maintenance;
+      this.#homeAddress = maintenance.nodeAddress || this.#homeAddress;
     } else if (opened) {
       this.#leaseIds.set(stream.agent, opened.leaseId);
       this.#oneByOne.delete(stream.agent);

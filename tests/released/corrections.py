@@ -9,19 +9,22 @@ CHART_TEST = "tests/kubernetes/chart_test.py"
 ALL = [
     # Users name the package that they install.
     ("examples/ansible/roles/pharos/defaults/main.yml", r"pharos_\d[\d.]+_", f"pharos_{VERSION}_"),
-    # They count starts by a part of the start line, which the line for Testcontainers also has.
-    *((path, '"agent running!', '"Pharos agent running!') for path in ("tests/support/shell.py", "tests/e2e/docs/upgrades_guide_test.py")),
     # The entry point is a part of the image, which users upgrade as a whole.
     ("tests/system/containers_test.py", r'support.ROOT / "scripts" / "image-root"', f'"{ROOT}/scripts/image-root"'),
-    # The image has gained a shell for health checks.
-    ("tests/system/containers_test.py", r'assertFalse(\(\(root / "bin" / "sh"\))', r"assertTrue\1"),
     # It compares two files of one checkout.
     (CHART_TEST, r"def test_(the_example_is_the_output)", r"def \1"),
+]
+BEFORE_0_5 = [
+    *ALL,
+    # They count starts by a part of the start line, which the line for Testcontainers also has.
+    *((path, '"agent running!', '"Pharos agent running!') for path in ("tests/support/shell.py", "tests/e2e/docs/upgrades_guide_test.py")),
+    # The image has gained a shell for health checks.
+    ("tests/system/containers_test.py", r'assertFalse(\(\(root / "bin" / "sh"\))', r"assertTrue\1"),
 ]
 
 CORRECTIONS = {
     "0.3.0": [
-        *ALL,
+        *BEFORE_0_5,
         # The static release cannot load libfaketime.
         ("tests/support/dnssec.py", r"agent.env = self.clock.env", rf'\g<0>; agent.binary = pathlib.Path("{BUILD}/agent/pharos")'),
         # A recovery took over a cluster that had a leader, so a drill could roll production back.
@@ -33,9 +36,10 @@ CORRECTIONS = {
         (CHART_TEST, r'assertEqual\(list\(self.secrets\(\)\), \["pharos-root"\]\)', 'assertIn("pharos-root", self.secrets())'),
     ],
     "0.4.0": [
-        *ALL,
+        *BEFORE_0_5,
         # A secondary datacenter refused the ACLs of a primary that was restored from a disk backup.
         ("tests/e2e/cluster/replaced_primary_test.py", r'(?s)self.wait_for_fault\(second, "dc1 has older ACLs"\).*?knows\(newer\)\)',
          "forked = [make_token()]"),
     ],
+    "0.5.0": ALL,
 }

@@ -26,6 +26,7 @@ import subprocess
 import tempfile
 from collections.abc import Sequence
 
+from tests.support import releases
 from tests.support.grpc_client import DEBIAN_PYTHON
 from tests.support.paths import BUILD, ROOT
 
@@ -75,11 +76,11 @@ def _link_go_dependencies() -> None:
             (FOLDER / module / "go.mod").write_text(go_mod(module))
 
 
-def go(*arguments: str) -> None:
-    """Runs Go in a module that has the library of this checkout."""
+def go(*arguments: str, checkout: pathlib.Path = ROOT) -> None:
+    """Runs Go in a module that has the library of the checkout."""
     with tempfile.TemporaryDirectory(prefix="pharos-go-") as folder:
         pathlib.Path(folder, "go.mod").write_text(
-            go_mod("driver") + f"require {GO_MODULE} v0.0.0\nreplace {GO_MODULE} => {ROOT}/client/go\n")
+            go_mod("driver") + f"require {GO_MODULE} v0.0.0\nreplace {GO_MODULE} => {checkout}/client/go\n")
         done = subprocess.run(["go", *arguments], cwd=folder, env={**os.environ, **GO_ENVIRONMENT}, text=True,
                               stderr=subprocess.PIPE, check=False)
     assert done.returncode == 0, done.stderr
@@ -95,14 +96,25 @@ def prepare() -> None:
     go("build", "-o", DRIVERS["go"][0], str(ROOT / "tests/grpc/library_driver.go"))
 
 
+@functools.cache
+def released_drivers(version: str) -> dict[str, list[str]]:
+    """As DRIVERS, with the libraries of a release. C++ is left out, as it would need a build of that release."""
+    checkout = releases.extract(version, FOLDER / version, "client", "package.json", "proto", "tests/grpc")
+    driver = checkout / "tests/grpc/library_driver"
+    go("build", "-o", str(driver), f"{driver}.go", checkout=checkout)
+    return {"python": ["env", f"PYTHONPATH={checkout}/client/python", DEBIAN_PYTHON, f"{driver}.py"], "node": ["node", f"{driver}.mjs"],
+            "go": [str(driver)]}
+
+
 class Driver:
     """For use in `with`. Calling it sends a command, in which NAME stands for the language, and returns the answer."""
 
-    def __init__(self, language: str, prefix: Sequence[str] = (), **variables: str) -> None:
-        """`prefix` is a command that runs the driver elsewhere."""
+    def __init__(self, language: str, prefix: Sequence[str] = (), release: str = "", **variables: str) -> None:
+        """`prefix` is a command that runs the driver elsewhere. `release` is the version of the library, if not today's."""
         self.language = language
+        command = (released_drivers(release) if release else DRIVERS)[language]
         self._log = tempfile.NamedTemporaryFile("a")
-        self.process = subprocess.Popen([*prefix, *DRIVERS[language]], stdin=subprocess.PIPE, stdout=subprocess.PIPE, stderr=self._log,
+        self.process = subprocess.Popen([*prefix, *command], stdin=subprocess.PIPE, stdout=subprocess.PIPE, stderr=self._log,
                                         text=True, errors="surrogateescape", env=environment(**variables))
 
     def __call__(self, command: str) -> str:

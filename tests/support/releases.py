@@ -3,7 +3,7 @@ import subprocess
 
 from tests.support.paths import ROOT
 
-COMMITS = {"0.3.0": "f0c3893e", "0.4.0": "76ecda77"}
+COMMITS = {"0.3.0": "f0c3893e", "0.4.0": "76ecda77", "0.5.0": "c59cebd7"}
 
 
 def git(*words):

@@ -1,11 +1,12 @@
 """Without settings, each library registers an address that other machines reach, wherever the program and its agent run."""
 import contextlib
+import itertools
 import json
 import subprocess
 import unittest
 
 from tests import support
-from tests.support import libraries, namespace, until, veth
+from tests.support import libraries, namespace, releases, until, veth
 from tests.support.grpc_client import DEBIAN_PYTHON
 from tests.support.podman import Podman
 
@@ -13,12 +14,18 @@ HOST, MACHINE = veth.server_address(0), veth.client_address(0)
 # The bridge of each kind of container, and the start of its addresses. Only pods are routed.
 NETWORKS = {"published": ("podman", "10.88.0"), "shared": ("br-compose", "172.18.0"), "pod": ("cni0", "10.244.1")}
 PORTS = {"host": 8080, "published": 8081, "shared": 8082, "pod": 8083, "machine": 8084}
+UNPUBLISHED_PORT = 8085
+RELEASES = [*releases.COMMITS, ""]
 SERVER = """
 import socket, sys
 server = socket.create_server(("", int(sys.argv[1])))
 while True:
     server.accept()[0].sendall(sys.argv[1].encode())
 """
+
+
+def languages_of(release):
+    return libraries.released_drivers(release) if release else libraries.DRIVERS
 
 
 @unittest.skipUnless(support.is_real_root(), "containers need root")
@@ -38,6 +45,8 @@ class Layouts(unittest.TestCase):
         veth.sh("iptables -t nat -I POSTROUTING -s 10.244.0.0/16 -j ACCEPT")
         for place, port in PORTS.items():
             cls.start(cls.programs[place], DEBIAN_PYTHON, "-c", SERVER, str(port))
+        cls.programs["unpublished"] = cls.programs["shared"]
+        cls.start(cls.programs["unpublished"], DEBIAN_PYTHON, "-c", SERVER, str(UNPUBLISHED_PORT))
 
     @classmethod
     def prepare(cls, place, number, port):
@@ -53,8 +62,8 @@ class Layouts(unittest.TestCase):
         process = cls.enterClassContext(subprocess.Popen([*prefix, *command], stdin=subprocess.DEVNULL, stdout=subprocess.DEVNULL))
         cls.addClassCleanup(process.kill)
 
-    def start_agent(self, place, address, port, settings=""):
-        prefix = self.prepare(place, 20, port)
+    def start_agent(self, place, address, port, settings="", number=20):
+        prefix = self.prepare(place, number, port)
         self.start(prefix, support.PHAROS, "agent", "-dev", "-client=0.0.0.0", "-bind=0.0.0.0", f"-advertise={address}",
                    f"-hcl=ports {{ grpc={port} http={port + 1} serf_lan={port + 2} server={port + 3} dns={port + 4} serf_wan=-1 }} {settings}")
         self.catalog = [*prefix, "curl", "-sS", "--noproxy", "*", f"http://127.0.0.1:{port + 1}/v1/agent/services"]
@@ -64,10 +73,10 @@ class Layouts(unittest.TestCase):
         return {name: each["Address"] for name, each in json.loads(subprocess.check_output(self.catalog, stdin=subprocess.DEVNULL)).items()}
 
     @contextlib.contextmanager
-    def registered(self, place, agent, languages=libraries.DRIVERS):
+    def registered(self, place, agent, languages=libraries.DRIVERS, release=""):
         with contextlib.ExitStack() as stack:
-            drivers = [stack.enter_context(libraries.Driver(each, self.programs[place], CONSUL_GRPC_ADDR=agent)) for each in languages]
-            for command in f"register NAME {PORTS[place]}", "wait 90000":
+            drivers = [stack.enter_context(libraries.Driver(each, self.programs[place], release, CONSUL_GRPC_ADDR=agent)) for each in languages]
+            for command in f"register NAME {PORTS.get(place, UNPUBLISHED_PORT)}", "wait 90000":
                 self.assertEqual({driver(command) for driver in drivers}, {"OK"})
             yield
 
@@ -77,11 +86,14 @@ class Layouts(unittest.TestCase):
         is_shared = agent_place == "shared"
         # A cluster on a container network has its other nodes there.
         observer = self.prepare("shared", 30, port + 5) if is_shared else self.observer.prefix
-        for place in PORTS:
+        for place, release in itertools.product(PORTS, RELEASES):
             address, agent = expected[place], HOST if is_shared and place != "shared" else node
-            with self.subTest(program=place), self.registered(place, f"{agent}:{port}"):
+            # The libraries of 0.3.0 send no address, so they serve only where the node's is right.
+            if release == "0.3.0" and address != node:
+                continue
+            with self.subTest(program=place, release=release), self.registered(place, f"{agent}:{port}", languages_of(release), release):
                 self.assertEqual(self.instances(), dict(
-                    (each, "") if address == node else (f"{each}@{address}", address) for each in libraries.DRIVERS))
+                    (each, "") if address == node else (f"{each}@{address}", address) for each in languages_of(release)))
                 connect = [*observer, "timeout", "10", "bash", "-c", f"cat </dev/tcp/{address}/{PORTS[place]}"]
                 until(lambda: subprocess.run(connect, input="", capture_output=True, text=True, check=False).stdout == str(PORTS[place]),
                       f"another machine reaches {address}", 60)
@@ -102,6 +114,15 @@ class Layouts(unittest.TestCase):
 
     def test_an_agent_on_another_machine(self):
         self.expect("machine", MACHINE, 9040, host=HOST, published=HOST, shared=HOST, pod="10.244.1.10", machine=MACHINE)
+
+    def test_a_port_that_is_not_published(self):
+        for place, port in ("host", 9070), ("shared", 9080):
+            self.start_agent(place, HOST, port, number=21)
+            for release in RELEASES[1:]:
+                expected = dict.fromkeys(languages_of(release), "172.18.0.10")
+                with self.subTest(agent=place, release=release), self.registered("unpublished", f"{HOST}:{port}", expected, release):
+                    until(lambda expected=expected: self.instances() == expected, "they have their container's address", 60)
+                until(lambda: not self.instances(), "the instances are gone", 60)
 
     def test_two_containers_of_one_service_with_different_ports(self):
         self.start_agent("host", HOST, 9050)

@@ -8,6 +8,7 @@ import grpc
 
 from . import _agents, _messages, _process
 from ._failover import Code, Failover, Stream
+from ._interfaces import machine_addresses
 from ._lease import Entry, Lease
 from ._messages import Message
 from ._types import Error, Health, InstanceSpec, tag_list
@@ -103,7 +104,8 @@ class Registration(Failover):
                 "lease_id": "" if empty else self._lease_ids.get(stream.agent, ""), "ttl_ms": round(1000 * self._ttl),
                 "grace_ms": round(1000 * max(self._grace, REMOTE_GRACE_MIN if fallback else 0)),
                 "instances": self._lease.open(own if fallback else "", empty), "holder_address": "" if fallback else own,
-                "report_agent_state": True, "maintenance": self._maintenance, "fallback": fallback}))
+                "report_agent_state": True, "maintenance": self._maintenance, "fallback": fallback,
+                "machine_addresses": [] if fallback else machine_addresses()}))
         hold = channel.stream_stream(f"/{self._service}/Hold", _messages.HoldRequest.SerializeToString,
                                      _messages.HoldResponse.FromString)
         return hold(iter(self._requests.get, None), metadata=metadata)
@@ -111,6 +113,7 @@ class Registration(Failover):
     def _receive(self, stream: Stream, response: Message) -> None:
         if response.HasField("maintenance"):
             self._maintenance = response.maintenance
+            self._home_address = response.maintenance.node_address or self._home_address
             return
         error = None
         if response.HasField("error"):

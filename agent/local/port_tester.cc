@@ -1,0 +1,74 @@
+#include "agent/local/port_tester.h"
+
+#include <algorithm>
+#include <utility>
+
+#include "agent/checks/endpoint.h"
+
+namespace pharos::agent {
+namespace {
+
+constexpr absl::Duration kPortTimeout = absl::Milliseconds(1500);  // Allows for one lost SYN.
+constexpr absl::Duration kPortPauseMin = absl::Milliseconds(200), kPortPauseMax = absl::Minutes(1);
+
+}  // namespace
+
+void PortTester::Start(const std::string& name, Target target) {
+  connections_.erase(name);
+  const MonotonicTime now = MonotonicTime::Now();
+  const PortTest rule(target.preferred);
+  waiting_.Set(name, now, {std::move(target), rule, now});
+  Arm();
+}
+
+void PortTester::Arm() {
+  if (waiting_.empty() || connections_.size() >= kConnectionsMax) return timer_.Cancel();
+  const absl::Duration delay = waiting_.next_deadline() - MonotonicTime::Now();
+  timer_.Once(std::max(delay, absl::Milliseconds(1)), [this] {
+    const size_t room = kConnectionsMax - connections_.size();
+    for (auto& [name, test] : waiting_.TakeDue(MonotonicTime::Now(), room)) {
+      if (test.target.is_wanted()) Connect(name, std::move(test));
+    }
+    Arm();
+  });
+}
+
+void PortTester::Connect(const std::string& name, Test test) {
+  using enum PortTest::Reply;
+  const Endpoint endpoint{
+      test.rule.side() == PortTest::Side::kHost ? test.target.host : test.target.own,
+      test.target.port};
+  Connection& connection = connections_[name];
+  connection.test = std::move(test);
+  if (endpoint.host.empty()) return OnReply(name, kNone);
+  const auto failed = [this, name](const std::string& why) {
+    OnReply(name, why.ends_with(ErrorText(UV_ECONNREFUSED)) ? kRefused : kNone);
+  };
+  connection.timeout = std::make_unique<LoopTimer>(loop_.uv());
+  connection.timeout->Once(kPortTimeout, [this, name] { OnReply(name, kNone); });
+  connection.stream = std::make_unique<Stream>(
+      loop_.uv(), no_tls_,
+      Stream::Events{.connected = [this, name] { OnReply(name, kAccepted); },
+                     .received = [](std::string_view) {},
+                     .failed = failed});
+  if (const auto why = connection.stream->Start(endpoint, std::nullopt)) failed(*why);
+}
+
+void PortTester::OnReply(const std::string& name, PortTest::Reply reply) {
+  const auto connection = connections_.extract(name);
+  Test& test = connection.mapped().test;
+  const PortTest::Next next = test.rule.OnReply(reply);
+  const MonotonicTime now = MonotonicTime::Now();
+  if (next != PortTest::Next::kDecided) {
+    absl::Duration pause = next == PortTest::Next::kAtOnce ? absl::ZeroDuration() : kPortPauseMin;
+    // A program may need minutes to start, and one that serves only UDP never accepts.
+    if (next == PortTest::Next::kLater)
+      pause = std::clamp((now - test.start) / 20, kPortPauseMin, kPortPauseMax);
+    waiting_.Set(name, now + pause, std::move(test));
+  } else if (test.target.is_wanted()) {
+    test.target.done(test.rule.side());
+  }
+  Arm();
+}
+
+}  // namespace pharos::agent

@@ -1,0 +1,181 @@
+"""Programs in containers get an address at which their port answers, and keep their identity."""
+import json
+import socket
+import unittest
+
+from tests import support
+from tests.support import Agent, libraries, namespace, until, veth
+
+NODE, BRIDGE, FIRST, SECOND = "10.7.0.1", "172.17.0.1", "172.17.0.2", "172.17.0.3"
+WAIT = "wait 90000"
+
+
+class Containers(unittest.TestCase):
+    @classmethod
+    def setUpClass(cls):
+        libraries.prepare()
+        veth.sh(f"ip address add {NODE} dev lo; ip link add docker0 up type bridge; ip address add {BRIDGE}/16 dev docker0")
+        cls.containers = {address: cls.enterClassContext(veth.Network()) for address in (FIRST, SECOND)}
+        for number, (address, container) in enumerate(cls.containers.items()):
+            container.connect(f"box{number}", number)
+            veth.sh(f"ip link set box{number} master docker0")
+            container.sh(f"ip address add {address}/16 dev box{number}; ip route add default via {BRIDGE}")
+
+    def setUp(self):
+        self.agent = self.start_agent(8502)
+
+    def start_agent(self, port):
+        return self.enterContext(Agent({"advertise_addr": NODE, "ports": {"grpc": port}, "addresses": {"grpc": BRIDGE}}, mode="server"))
+
+    def command(self, driver, *commands):
+        for command in commands:
+            self.assertEqual(driver(command), "OK", command)
+        return driver
+
+    def register(self, container, port=80, language="go", service="web", agents=f"{BRIDGE}:8502"):
+        driver = self.enterContext(libraries.Driver(language, self.containers[container].prefix, CONSUL_GRPC_ADDR=agents))
+        return self.command(driver, f"register {service} {port}", WAIT)
+
+    def listen(self, address):
+        if address == NODE:
+            return self.enterContext(socket.create_server((NODE, 80)))
+        with self.containers[address].inside():
+            return self.enterContext(socket.create_server(("", 80)))
+
+    def passing(self, service="web"):
+        return {each["Service"]["ID"]: f"{each['Service']['Address'] or NODE}:{each['Service']['Port']}"
+                for each in self.agent.get(f"health/service/{service}?passing")}
+
+    def wait_for(self, expected, service="web"):
+        until(lambda: self.passing(service) == expected, lambda: f"{self.passing(service)} becomes {expected}", 60)
+
+    def explained(self):
+        return "\n".join(step["Text"] for step in self.agent.get("dns/explain?name=web.service.consul")["Steps"] if step["Topic"] == "address")
+
+    def wait_for_answer(self):
+        until(lambda: "because port 80 answered there" in self.explained(), self.explained)
+
+    def drain(self, name, enable="true"):
+        return self.agent.ask("PUT", f"agent/service/maintenance/{name}?enable={enable}").status
+
+    def restart(self, *drivers):
+        self.agent.kill()
+        self.agent.__enter__()
+        for driver in drivers:
+            self.command(driver, "health web passing back", WAIT)
+
+    def test_a_published_port_keeps_the_hosts_address(self):
+        self.listen(FIRST)
+        with self.listen(NODE):
+            driver = self.register(FIRST)
+            self.wait_for_answer()
+        self.agent.stop()
+        self.restart(driver)
+        self.assertEqual(self.explained(), f'"web" has {NODE}, the host of the program at {FIRST}, because port 80 answered there')
+
+    def test_a_late_listener_gets_its_own_address_and_keeps_it(self):
+        driver = self.register(FIRST)
+        self.assertEqual(self.passing(), {"web": f"{NODE}:80"})
+        self.assertIn("this is a guess", self.explained())
+        self.listen(FIRST)
+        self.wait_for({"web": f"{FIRST}:80"})
+        self.listen(NODE)
+        self.command(driver, "set web 80 key", WAIT)
+        self.restart(driver)
+        self.register(FIRST)
+        self.assertEqual(self.explained(), f'"web" has {FIRST}, the program\'s own address, because port 80 answered there')
+
+    def test_containers_are_separated_and_their_workers_are_not(self):
+        workers = [self.register(each) for each in (FIRST, SECOND, FIRST, SECOND)]
+        self.assertEqual(self.passing(), {"web": f"{NODE}:80"})
+        self.assertEqual(self.drain(f"web@{FIRST}"), 400, "it would also drain the other container")
+        self.listen(FIRST)
+        self.wait_for_answer()
+        self.listen(SECOND)
+        self.wait_for({"web": f"{FIRST}:80", f"web@{SECOND}": f"{SECOND}:80"})
+        self.command(workers[1], "health web critical", WAIT)
+        self.command(workers[3], "remove web", WAIT)
+        self.assertEqual(self.passing(), {"web": f"{FIRST}:80"})
+
+    def test_a_lease_of_an_earlier_version_keeps_an_address_that_works(self):
+        self.listen(FIRST)
+        driver = self.register(FIRST)
+        self.wait_for_answer()
+        self.agent.stop()
+        path, = (self.agent.folder / "data/leases").iterdir()
+        stored = json.JSONDecoder().raw_decode(path.read_text())[0]
+        lease = {"leaseId": stored["ID"], "ttlMs": 90000, "instances": [{"id": f"web@{FIRST}", "service": "web", "port": 80, "address": FIRST}]}
+        path.write_text(json.dumps({"ID": stored["ID"], "Body": json.dumps(lease)}))
+        self.listen(NODE)
+        self.restart(driver)
+        self.wait_for_answer()
+        self.wait_for({f"web@{FIRST}": f"{FIRST}:80"})
+
+    def test_maintenance_follows_the_published_port_when_addresses_are_swapped(self):
+        drivers = self.register(FIRST, 9001), self.register(SECOND, 9002)
+        self.assertEqual(self.drain("web"), 200)
+        for driver in drivers:
+            self.command(driver, "close")
+        self.restart()
+        self.register(FIRST, 9002)
+        self.register(SECOND, 9001)
+        self.assertEqual(self.passing(), {f"web@{FIRST}": f"{NODE}:9002"})
+        self.assertEqual(self.drain("web", "false"), 200)
+        self.assertEqual(self.passing()["web"], f"{NODE}:9001")
+
+    def test_maintenance_stays_with_a_container_without_a_published_port(self):
+        first = self.register(FIRST)
+        self.assertEqual(self.drain(f"web@{FIRST}"), 200)
+        self.listen(SECOND)
+        second, only_second = self.register(SECOND), {f"web@{SECOND}": f"{SECOND}:80"}
+        self.wait_for(only_second)
+        self.listen(FIRST)
+        until(lambda: self.agent.get("agent/service/web")["Address"] == FIRST, "the first has its own address")
+        for driver in first, second:
+            self.command(driver, "close")
+        self.register(SECOND)
+        self.register(FIRST)
+        self.wait_for(only_second)
+
+    def test_each_port_has_an_id_and_an_exact_id_wins(self):
+        drivers = [self.register(FIRST, port) for port in (1, 2, 3, 3)]
+        self.assertEqual(self.drain(f"web@{FIRST}"), 200)
+        self.assertEqual(self.passing(), {"web": f"{NODE}:1", f"web@{FIRST}:3": f"{NODE}:3"})
+        self.command(drivers[1], "close")
+        self.assertEqual(self.drain(f"web@{FIRST}"), 400)
+
+    def test_requests_may_name_the_containers_address(self):
+        driver = self.register(FIRST)
+        self.assertEqual(self.agent.get(f"agent/health/service/id/web@{FIRST}")["Service"]["ID"], "web")
+        self.assertEqual(self.drain(f"web@{SECOND}"), 404)
+        self.assertEqual(self.agent.ask("PUT", "agent/check/register", {"Name": "ttl", "TTL": "1h", "ServiceID": f"web@{FIRST}"}).status, 200)
+        self.restart(driver)
+        self.assertEqual(self.agent.get("agent/checks")["ttl"]["ServiceID"], "web")
+
+    def test_a_fallback_agent_gets_the_corrected_address(self):
+        fallback = self.start_agent(8503)
+        drivers = [self.register(FIRST, 80, each, each, f"{BRIDGE}:8502,{BRIDGE}:8503") for each in libraries.DRIVERS]
+        self.listen(FIRST)
+        for driver in drivers:
+            self.wait_for({driver.language: f"{FIRST}:80"}, driver.language)
+            self.command(driver, "health NAME passing told", WAIT)
+        self.agent.kill()
+        self.agent = fallback
+        for each in libraries.DRIVERS:
+            self.wait_for({f"{each}@{FIRST}": f"{FIRST}:80"}, each)
+
+    def test_a_program_on_the_host_of_the_agents_container_has_the_nodes_address(self):
+        other = "10.8.0.1"
+        veth.sh(f"ip address add {other} dev lo; ip route add {SECOND} dev docker0 src {other}")
+        self.addCleanup(veth.sh, f"ip address del {other} dev lo")
+        self.agent = self.enterContext(Agent({"advertise_addr": NODE, "client_addr": "0.0.0.0", "ports": {"grpc": 8502}},
+                                             prefix=self.containers[SECOND].prefix))
+        self.agent.address = SECOND
+        for each in libraries.DRIVERS:
+            self.command(self.enterContext(libraries.Driver(each, CONSUL_GRPC_ADDR=f"{SECOND}:8502")), "register NAME 80", WAIT)
+            self.assertEqual(self.passing(each), {each: f"{NODE}:80"})
+
+
+if __name__ == "__main__":
+    namespace.enter()
+    support.main()
