@@ -323,8 +323,11 @@ std::vector<std::string> MachineAddresses() {
   for (const ifaddrs* each = first; each != nullptr && found.size() < 256; each = each->ifa_next) {
     if (each->ifa_addr == nullptr) continue;
     std::array<char, NI_MAXHOST> text{};
-    const socklen_t length = each->ifa_addr->sa_family == AF_INET ? sizeof(sockaddr_in) : sizeof(sockaddr_in6);
-    if (getnameinfo(each->ifa_addr, length, text.data(), text.size(), nullptr, 0, NI_NUMERICHOST) != 0) continue;
+    const socklen_t length =
+        each->ifa_addr->sa_family == AF_INET ? sizeof(sockaddr_in) : sizeof(sockaddr_in6);
+    if (getnameinfo(each->ifa_addr, length, text.data(), text.size(), nullptr, 0, NI_NUMERICHOST) !=
+        0)
+      continue;
     const std::string_view address = text.data();
     found.emplace_back(address.substr(0, address.find('%')));
   }

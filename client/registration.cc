@@ -321,7 +321,7 @@ class Registration::Impl {
     }
     if (response.has_maintenance()) {
       maintenance_ = response.maintenance();
-if (!maintenance_.node_address().empty()) home_address_ = maintenance_.node_address();
+      if (!maintenance_.node_address().empty()) home_address_ = maintenance_.node_address();
       return;
     }
     const v1::HoldRequest& request = stream_->request_;
@@ -461,9 +461,10 @@ if (!maintenance_.node_address().empty()) home_address_ = maintenance_.node_addr
     *stream.request_.mutable_open() = MakeOpen();
     if (at_home) stream.request_.mutable_open()->set_holder_address(seen);
     if (at_home) {
-for (const std::string& address : client::MachineAddresses()) stream.request_.mutable_open()->add_machine_addresses(address);
-}
-stub->async()->Hold(&context, &stream);
+      for (const std::string& address : client::MachineAddresses())
+        stream.request_.mutable_open()->add_machine_addresses(address);
+    }
+    stub->async()->Hold(&context, &stream);
     writing_ = true;
     stream.StartWrite(&stream.request_);
     stream.StartRead(&stream.response_);

@@ -67,9 +67,16 @@ void ChildRun::Kill() {
   }
 }
 
-pid_t ChildRun::Start(std::vector<pid_t> siblings) {
+pid_t ChildRun::Start(std::vector<pid_t> siblings, const std::function<bool()>& may_retry) {
   pid_t pid = 0;
   int error = SpawnUnlessKilled(std::move(siblings), pid);
+  if (error == EAGAIN && may_retry()) {
+    const MutexLock lock(mutex_);
+    thread_ = 0;
+    taken_.reset();
+    return -1;
+  }
+  std::exchange(input_, {});  // A handler's input can be large.
   if (error == 0) {
     MutexLock lock(mutex_);
     // By its number: glibc 2.36 declares pidfd_open for C alone.
@@ -96,9 +103,8 @@ void ChildRun::Fail(int error) {
 }
 
 int ChildRun::SpawnUnlessKilled(std::vector<pid_t> siblings, pid_t& pid) {
-  ChildInput input = std::move(input_);
-  const Socket input_file(input.text.empty() ? -1 : MakeInputFile(input.text));
-  if (!input.text.empty() && input_file.fd() < 0) return errno;
+  const Socket input_file(input_.text.empty() ? -1 : MakeInputFile(input_.text));
+  if (!input_.text.empty() && input_file.fd() < 0) return errno;
   {
     const MutexLock lock(mutex_);
     if (is_killed_) return ECANCELED;
@@ -107,7 +113,7 @@ int ChildRun::SpawnUnlessKilled(std::vector<pid_t> siblings, pid_t& pid) {
     siblings_ = std::move(siblings);
   }
   return Spawn(args_,
-               {.variables = std::move(input.environment),
+               {.variables = input_.environment,
                 .input = input_file.fd(),
                 .output = output_.fd(),
                 .errors = output_.fd(),

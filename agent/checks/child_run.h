@@ -3,6 +3,7 @@
 
 #include <sys/types.h>
 
+#include <functional>
 #include <optional>
 #include <string>
 #include <vector>
@@ -40,8 +41,9 @@ class ChildRun {
   void Kill();
 
   // Waits until the program's file is open. `siblings` are the calling thread's other children.
-  // Returns the process ID, or 0.
-  pid_t Start(std::vector<pid_t> siblings);
+  // Returns the process ID, or 0. At the process limit, it returns -1 instead of failing if
+  // `may_retry()`.
+  pid_t Start(std::vector<pid_t> siblings, const std::function<bool()>& may_retry);
   // Instead of Start. `error` is an errno.
   void Fail(int error);
 

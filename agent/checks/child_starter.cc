@@ -24,6 +24,11 @@ struct ChildStarter::State : std::enable_shared_from_this<State> {
     return true;
   }
 
+  bool HasOtherThreads() {
+    const MutexLock lock(mutex);
+    return threads > 1;
+  }
+
   // The thread outlives its children, as its end would kill one that uses PR_SET_PDEATHSIG.
   void Work() {
     std::map<pid_t, std::weak_ptr<ChildRun>> children;
@@ -41,9 +46,14 @@ struct ChildStarter::State : std::enable_shared_from_this<State> {
       std::vector<pid_t> siblings(children.size());
       std::ranges::transform(children, siblings.begin(),
                              [](const auto& child) { return child.first; });
-      if (const pid_t pid = run->Start(std::move(siblings)); pid > 0) children[pid] = run;
+      const pid_t pid = run->Start(std::move(siblings), [this] { return HasOtherThreads(); });
+      if (pid > 0) children[pid] = run;
       lock.Lock();
       --busy;
+      if (pid < 0) {
+        queue.push_front(run);
+        if (threads > 1) break;  // That makes room for a process.
+      }
       if (threads > busy + 1) break;  // Another thread is free.
     } while (!children.empty() || !queue.empty());
     --threads;
@@ -68,7 +78,7 @@ void ChildStarter::Start(const std::shared_ptr<ChildRun>& run) {
   State& state = *state_;
   const MutexLock lock(state.mutex);
   if (state.threads == 0 && !state.AddThread()) return run->Fail(EAGAIN);
-  if (state.queue.empty()) WatchQueue();
+  if (!std::exchange(is_watching_, true)) WatchQueue();
   state.queue.push_back(run);
   state.added.notify_one();
 }
@@ -78,7 +88,8 @@ void ChildStarter::WatchQueue() {
   timer_.Once(kHanging / 2, [this] {
     State& state = *state_;
     const MutexLock lock(state.mutex);
-    if (state.queue.empty()) return;
+    is_watching_ = !state.queue.empty();
+    if (!is_watching_) return;
     WatchQueue();
     if (state.busy < state.threads || MonotonicTime::Now() - state.taken_at < kHanging) return;
     // Doubling gets past many scripts on the same file system in a few steps.

@@ -23,6 +23,7 @@ class ChildStarter {
 
   const std::shared_ptr<State> state_;  // Shared with the threads, which end by themselves.
   LoopTimer timer_;
+  bool is_watching_ = false;
 };
 
 }  // namespace pharos::agent

@@ -62,7 +62,10 @@ void CheckCommand::ReadOutput() {
 void CheckCommand::TakeEnd() {
   ReadOutput();  // What it wrote just before.
   const std::optional<absl::StatusOr<int>> code = child_.run->Reap();
-  if (!code) return;  // A tracer such as strace has yet to release it.
+  if (!code) {  // A tracer such as strace has yet to release it.
+    uv_poll_stop(end_poll_.get());
+    return reap_timer_.Once(absl::Milliseconds(50), [this] { TakeEnd(); });
+  }
   children_.Leave(TakeChild());
   const Ended ended = std::move(ended_);
   ended(*code);

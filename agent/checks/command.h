@@ -10,6 +10,7 @@
 #include "absl/status/status.h"
 #include "agent/checks/children.h"
 #include "agent/checks/output.h"
+#include "base/loop.h"
 #include "base/uv_handle.h"
 
 namespace pharos::agent {
@@ -17,7 +18,7 @@ namespace pharos::agent {
 // All calls are on the loop's thread.
 class CheckCommand {
  public:
-  // `code` is as in Child::Result. The command may be destroyed within.
+  // `code` is as in ChildRun::Reap. The command may be destroyed within.
   using Ended = std::function<void(const absl::StatusOr<int>& code)>;
 
   // Keeps at most `octets_max` octets, the last, of what the command prints.
@@ -49,6 +50,7 @@ class CheckCommand {
   OutputTail output_;
   Ended ended_;
   UvHandle<uv_poll_t> output_poll_, end_poll_;
+  LoopTimer reap_timer_{loop_};
 };
 
 }  // namespace pharos::agent

@@ -29,6 +29,10 @@ constexpr absl::Duration kExtensionMax = absl::Seconds(1);
 constexpr absl::Duration kDrainMax = absl::Seconds(30);
 constexpr absl::Duration kQueuedMax = absl::Seconds(30);
 constexpr size_t kEarlyProcessesMax = 8;
+// Scripts that all run at the agent's start compete for the CPU. Each gets this for every other
+// one.
+constexpr absl::Duration kBurstAllowance = absl::Milliseconds(100),
+                         kBurstAllowanceMax = absl::Seconds(5);
 // Checks that are due at once go before the early ones.
 constexpr absl::Duration kEarlyDelay = absl::Milliseconds(100);
 
@@ -62,6 +66,7 @@ struct CheckRunner::Check {
   Health status = Health::kCritical;
   std::string output;  // As last reported.
   bool reported = false;
+  bool is_in_burst = false;  // Its first run.
   MonotonicTime ttl_deadline = MonotonicTime::InfinitePast();
   uint64_t drain = 0;        // Identifies the drain that its expiry waits for; 0: none.
   bool is_extended = false;  // Its current TTL or run.
@@ -153,6 +158,8 @@ void CheckRunner::RunAfter(std::string_view id, absl::Duration delay) {
   Check& check = *found->second;
   if (check.pool == nullptr || check.probe != nullptr || check.waiting) return;
   check.pause = RandomPart(check.interval);
+  check.is_in_burst = check.pool == &processes_;
+  if (check.is_in_burst) ++burst_runs_;
   check.timer.Once(delay, [this, &check] { WaitForTurn(check); });
 }
 
@@ -260,7 +267,9 @@ void CheckRunner::TakeResult(Check& check, ProbeResult result, bool timed_out) {
 }
 
 void CheckRunner::OnRunDeadline(Check& check, MonotonicTime deadline) {
-  const MonotonicTime due = deadline + std::min(check.probe->QueuedFor(), kQueuedMax);
+  MonotonicTime due = deadline + std::min(check.probe->QueuedFor(), kQueuedMax);
+  if (check.is_in_burst && !check.reported)
+    due = due + std::min(kBurstAllowance * (burst_runs_ - 1), kBurstAllowanceMax);
   if (const absl::Duration left = due - clock_.Monotonic();
       due > deadline && left >= absl::Milliseconds(1)) {
     uv_update_time(loop_.uv());

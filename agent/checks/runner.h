@@ -157,7 +157,8 @@ class CheckRunner {
   LoopTimer aliases_timer_, early_timer_;
   Pool network_, processes_;
   bool holds_early_runs_ = false;
-  bool starting_ = false;  // In StartWaiting.
+  int64_t burst_runs_ = 0;  // Scripts that RunAfter has scheduled.
+  bool starting_ = false;   // In StartWaiting.
   uint64_t runs_ = 0;
   uint64_t timeouts_ = 0;
   absl::flat_hash_map<std::string, std::unique_ptr<Check>> checks_;

@@ -98,6 +98,22 @@ TEST(CheckRunner, EarlyRunsThatHangLeaveRoomForChecksThatAreDue) {
   EXPECT_EQ(test.Counts().running, 8U);
 }
 
+TEST(CheckRunner, ScriptsThatStartTogetherGetMoreTime) {
+  TestRunner test;
+  CheckDefinition check;
+  check.args = {"sleep", "0.3"};
+  check.interval = absl::Hours(1000);
+  check.timeout = absl::Milliseconds(10);
+  test.Do([&](CheckRunner& runner) {
+    for (int i = 0; i < 51; ++i) {
+      check.id = std::to_string(i);
+      EXPECT_TRUE(runner.Set(check, Health::kCritical).ok());
+      runner.RunAfter(check.id, i == 0 ? absl::ZeroDuration() : absl::Hours(1));
+    }
+  });
+  EXPECT_EQ(test.Next("0").status, Health::kPassing);
+}
+
 TEST(CheckRunner, KeepsATtlDeadlineOfBefore) {
   TestRunner test;
   const MonotonicTime deadline = MonotonicTime::Now() + absl::Hours(1);

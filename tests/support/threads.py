@@ -3,6 +3,7 @@ import contextlib
 import ctypes
 import os
 import pathlib
+import signal
 
 from tests.support import until
 
@@ -25,6 +26,18 @@ def _stop_if_idle(task):
         return True
     _ptrace(PTRACE_DETACH, thread)
     return False
+
+
+@contextlib.contextmanager
+def killed_under_a_tracer(pid):
+    """Its parent sees that it has ended, but cannot reap it until the block ends."""
+    _ptrace(PTRACE_SEIZE, pid)
+    os.kill(pid, signal.SIGKILL)
+    os.waitid(os.P_PID, pid, os.WEXITED | os.WNOWAIT)
+    try:
+        yield
+    finally:
+        os.waitpid(pid, WAIT_ALL)
 
 
 @contextlib.contextmanager

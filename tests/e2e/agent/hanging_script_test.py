@@ -5,6 +5,7 @@ import unittest
 
 from tests import support
 from tests.support import Agent, hanging_files, until
+from tests.support.threads import killed_under_a_tracer
 
 
 class HangingScript(unittest.TestCase):
@@ -63,6 +64,15 @@ class HangingScript(unittest.TestCase):
                 self.add(f"hanging-{number}", self.script)
             until(lambda: threads() >= 12, "each start has a thread")
         until(lambda: threads() == 1, "one is left", 60)
+
+    def test_a_script_that_a_debugger_holds_is_reaped_afterwards(self):
+        self.add("traced", "sleep", "600")
+        child = self.wait_for_child()
+        with killed_under_a_tracer(int(child.name)):
+            self.add("other", "true")
+            self.wait_for("other", "Status", "passing")
+            self.assertTrue(child.exists())
+        until(lambda: not child.exists(), "the child is reaped")
 
     def test_a_script_that_dies_with_its_parent_runs_to_its_end(self):
         self.add("bound", "setpriv", "--pdeathsig", "KILL", "sleep", "1.5")
