@@ -5,7 +5,7 @@ A driver (tests/grpc/library_driver.*) takes its agents, token and TLS files fro
 of its input with one line: OK, or a gRPC status as `NUMBER message`, unless noted. Only `wait` and `close` block.
 
   token SECRET                 sets the token option of later objects
-  register SERVICE PORT        creates the registration
+  register SERVICE PORT...     creates the registration
   set SERVICE PORT [META_KEY]  adds or changes an instance
   remove ID
   health ID STATE [OUTPUT]

@@ -103,7 +103,8 @@ class Containers(unittest.TestCase):
         self.wait_for_answer()
         self.agent.stop()
         path, = (self.agent.folder / "data/leases").iterdir()
-        stored = json.JSONDecoder().raw_decode(path.read_text())[0]
+        (self.agent.folder / "data/copies/leases" / path.name).unlink()
+        stored = json.loads(path.read_text())
         lease = {"leaseId": stored["ID"], "ttlMs": 90000, "instances": [{"id": f"web@{FIRST}", "service": "web", "port": 80, "address": FIRST}]}
         path.write_text(json.dumps({"ID": stored["ID"], "Body": json.dumps(lease)}))
         self.listen(NODE)
