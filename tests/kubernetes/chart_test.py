@@ -39,6 +39,10 @@ def identities(objects):
     return {(each["kind"], each["metadata"].get("namespace"), each["metadata"]["name"]) for each in objects}
 
 
+def images(objects):
+    return set(re.findall(r'"image": "(.*?)"', json.dumps(objects)))
+
+
 class Rendering(unittest.TestCase):
     maxDiff = None
 
@@ -61,6 +65,21 @@ class Rendering(unittest.TestCase):
             self.assertNotIn("Secret", [each["kind"] for each in objects])
             for each in map(json.dumps, objects):
                 self.assertFalse('"pharos:0.3.0"' in each and '"chart"' in each, each)
+
+    def test_only_the_tags_of_old_releases_are_old_unless_a_value_says_otherwise(self):
+        for tag in "0.1.17", "0.3.1", "0.3", "0.3.0-17-gabcdef", "v0.0.0-20270101-abcdef12", "0.3.0,image.legacy=false":
+            objects = render("--set", f"{EVERYTHING},image.tag={tag}")
+            self.assertEqual(images(objects), {"pharos:" + tag.split(",")[0]})
+            self.assertIn("stop-server", json.dumps(objects), tag)
+        for tag in "0.2.0", "v0.3.0", "0.3.0@sha256:00", "stable,image.legacy=true":
+            self.assertNotIn("stop-server", json.dumps(render("--set", f"image.tag={tag}")), tag)
+
+    def test_a_tag_may_be_a_number(self):
+        for option in "--set", "--set-json":
+            for tag in 0, 17, 20270101120000:
+                self.assertEqual(images(render(option, f"image.tag={tag}")), {f"pharos:{tag}"})
+        for inexact in "1.10", "123456789012345678":
+            self.assertIn("tag", helm("template", CHART, "--set-json", f"image.tag={inexact}").stderr)
 
     def test_other_values_make_other_jobs(self):
         first, second = (find(render("--set", f"server.replicas={count}"), "Job", "pharos-setup") for count in (3, 5))
@@ -219,6 +238,17 @@ class Installation(OnAControlPlane):
             self.deploy("edit", options)
             secrets.append([each["data"] for each in self.plane.get("/api/v1/namespaces/edit/secrets?fieldSelector=type=Opaque")["items"]])
         self.assertEqual((len(secrets[0]), secrets[0]), (5, secrets[1]))
+
+
+class Upgrades(OnAControlPlane):
+    def deploy(self, namespace, options):
+        """Patches objects as Helm 3 does."""
+        return self.shell(f"helm upgrade --install pharos {CHART} -n {namespace} --create-namespace --no-hooks --server-side=false {options}")
+
+    def test_a_variant_of_an_old_tag_stays_old_while_it_runs(self):
+        for tag, is_old in ("0.3.0-arm64,image.legacy=true", True), ("0.3.0-arm64", True), ("0.3.0-17", False), ("0.3.0-17", False):
+            self.deploy("variant", f"--set dns.clusterIP=10.96.0.54,image.tag={tag}")
+            self.assertEqual("stop-server" not in self.shell("helm get manifest pharos -n variant"), is_old, tag)
 
 
 if __name__ == "__main__":

@@ -54,6 +54,11 @@ namespace: {{ quote $own.namespace }}
 {{ include "pharos.labelsAndAnnotations" (list (first .) (index . 1) $labels $annotations) }}
 {{- end }}
 
+{{/* Takes the image's values. A tag of digits may be a float, which would be printed with an exponent. */}}
+{{- define "pharos.tag" -}}
+{{- if kindIs "string" .tag }}{{ .tag }}{{ else if not (kindIs "invalid" .tag) }}{{ int64 .tag }}{{ end }}
+{{- end }}
+
 {{/* Takes (list DEFAULTS GIVEN). */}}
 {{- define "pharos.securityContext" -}}
 {{- $all := first . }}
@@ -82,7 +87,7 @@ YAML has the template's own `annotations` and `spec`. Its containers get the ima
 {{- end }}
 {{- $locked := dict "readOnlyRootFilesystem" true "allowPrivilegeEscalation" false "capabilities" (dict "drop" (list "ALL")) }}
 {{- range concat $spec.containers ($spec.initContainers | default list) }}
-{{- $_ := set . "image" (printf "%s:%s" $image.repository ($image.tag | default $top.Chart.AppVersion)) }}
+{{- $_ := set . "image" (printf "%s:%s" $image.repository (include "pharos.tag" $image | default $top.Chart.AppVersion)) }}
 {{- if $image.digest }}{{ $_ := set . "image" (print .image "@" $image.digest) }}{{ end }}
 {{- if $image.pullPolicy }}{{ $_ := set . "imagePullPolicy" $image.pullPolicy }}{{ end }}
 {{- $_ := set . "securityContext" (include "pharos.securityContext" (list $locked $values.securityContext) | fromYaml) }}
@@ -215,9 +220,21 @@ still exists but is no longer rendered, so what the chart of 0.3.0 rendered stay
 {{- if dig "create" true (.Values.rbac | default dict) }}true{{ end }}
 {{- end }}
 
-{{/* Before 0.4.0 there was no `pharos chart`. */}}
+{{/*
+Before 0.4.0 there was no `pharos chart`. A tag such as 0.3.0-arm64 may be anyone's, so it counts only while the servers
+already run it without that command.
+*/}}
 {{- define "pharos.hasOldImage" -}}
-{{- if regexMatch `^v?0\.[0-3]([^0-9]|$)` (.Values.image.tag | default "") }}true{{ end }}
+{{- $tag := include "pharos.tag" .Values.image | splitList "@" | first }}
+{{- if kindIs "bool" .Values.image.legacy }}
+{{- if .Values.image.legacy }}true{{ end }}
+{{- else if regexMatch `^v?0\.[1-3]\.0$` $tag }}true
+{{- else if and .Release.IsUpgrade (not .Values.externalServers) (regexMatch `^v?0\.[1-3](\.0)?([-_]|$)` $tag) }}
+{{- with (lookup "apps/v1" "StatefulSet" .Release.Namespace (print (include "pharos.name" .) "-server")).spec }}
+{{- $running := (first .template.spec.containers).image | splitList "@" | first }}
+{{- if and (hasSuffix (print ":" $tag) $running) (not .template.spec.serviceAccountName) }}true{{ end }}
+{{- end }}
+{{- end }}
 {{- end }}
 
 {{- define "pharos.podsCanRunSteps" -}}
