@@ -85,6 +85,10 @@ class Installation(unittest.TestCase):
         self.follow_manual("Python", "python3", lambda project: self.shell(
             f"{DEBIAN_PYTHON} -m venv --system-site-packages --without-pip .", project), ". bin/activate\n")
 
+    def test_python_needs_only_the_modules_that_a_bundler_collects(self):
+        self.shell(f"mkdir pharos_client; cp $CHECKOUT/client/python/pharos_client/*.py pharos_client; {DEBIAN_PYTHON} -c 'import pharos_client'",
+                   tempfile.mkdtemp(dir=self.folder))
+
     def test_node(self):
         def create(project):
             (project / "package.json").write_text("{}")
