@@ -1,5 +1,6 @@
 #include "agent_settings.h"
 
+#include <arpa/inet.h>
 #include <fcntl.h>
 #include <grpcpp/create_channel.h>
 #include <unistd.h>
@@ -84,7 +85,31 @@ class FallbackToken final : public grpc::MetadataCredentialsPlugin {
   const std::string token_;
 };
 
+bool IsHostName(std::string_view name) {
+  constexpr std::string_view kAllowed =
+      "abcdefghijklmnopqrstuvwxyzABCDEFGHIJKLMNOPQRSTUVWXYZ0123456789-_.";
+  if (name.find_first_not_of(kAllowed) != name.npos) return false;
+  if (name.starts_with('.') || name.find("..") != name.npos) return false;
+  if (name.ends_with('.')) name.remove_suffix(1);
+  const size_t last = name.find_last_not_of("0123456789");
+  return last != name.npos && name[last] != '.';  // Otherwise it is a mistyped IPv4 address.
+}
+
+bool IsSpecificIp(const std::string& text) {
+  std::array<char, sizeof(in6_addr)> bytes = {};
+  const int family = text.find(':') == text.npos ? AF_INET : AF_INET6;
+  return inet_pton(family, text.c_str(), bytes.data()) == 1 && bytes != decltype(bytes){};
+}
+
 }  // namespace
+
+grpc::Status ReadServiceAddress(std::string& address) {
+  address = ReadExactVariable("PHAROS_SERVICE_ADDRESS").value;
+  if (address.empty() || IsSpecificIp(address) || IsHostName(address)) return grpc::Status::OK;
+  return Misconfigured(
+      "PHAROS_SERVICE_ADDRESS is \"" + address +
+      "\"; expected an IP address or a host name, without a port, and neither 0.0.0.0 nor ::");
+}
 
 AgentSettings::AgentSettings(Agents agents)
     : agents_(std::move(agents)),

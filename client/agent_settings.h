@@ -20,6 +20,9 @@ struct Variable {
   std::string value;  // Empty if it is not set.
 };
 
+// The address that the environment states for instances, or an empty string.
+grpc::Status ReadServiceAddress(std::string& address);
+
 // Variables are read by the constructor, and the files that they name at each use. Errors are
 // FAILED_PRECONDITION, and name the variable. Any thread may call.
 class AgentSettings {

@@ -14,6 +14,7 @@
 #include <tuple>
 #include <utility>
 
+#include "agent_settings.h"
 #include "base/mutex.h"
 #include "connection.h"
 #include "proto/discovery.grpc.pb.h"
@@ -109,6 +110,7 @@ class Registration::Impl {
         connection_(agents, v1::Registration::service_full_name(), options.backoff_min,
                     options.backoff_max),
         lease_ids_(connection_.size()) {
+    final_ = client::ReadServiceAddress(stated_address_);
     for (const InstanceSpec& instance : instances) {
       Entry& entry = entries_[IdOf(instance)];
       entry.accepted = entry.wanted = ToMessage(instance);
@@ -456,6 +458,7 @@ class Registration::Impl {
     Stream stream(*this);
     MutexLock lock(mutex_);
     own_address_ = at_home ? "" : home_address_.empty() ? seen : home_address_;
+    if (!stated_address_.empty()) own_address_ = stated_address_;
     stream_ = &stream;
     cut_off_ = false;
     *stream.request_.mutable_open() = MakeOpen();
@@ -540,6 +543,7 @@ class Registration::Impl {
   uint64_t asked_ ABSL_GUARDED_BY(mutex_) = 1, done_ ABSL_GUARDED_BY(mutex_) = 0;
   uint64_t index_ ABSL_GUARDED_BY(mutex_) = 0;
   std::vector<std::string> lease_ids_ ABSL_GUARDED_BY(mutex_);  // At each agent.
+  std::string stated_address_ ABSL_GUARDED_BY(mutex_);          // From the environment.
   // What the first agent's instances without an address have.
   std::string home_address_ ABSL_GUARDED_BY(mutex_);
   v1::MaintenanceState maintenance_ ABSL_GUARDED_BY(mutex_);  // The last report of any agent.
@@ -550,7 +554,7 @@ class Registration::Impl {
 
   // Of the current stream.
   Stream* stream_ ABSL_GUARDED_BY(mutex_) = nullptr;
-  std::string own_address_ ABSL_GUARDED_BY(mutex_);                  // Empty at the first agent.
+  std::string own_address_ ABSL_GUARDED_BY(mutex_);                  // Empty: the agent chooses.
   std::map<std::string, std::string> held_ ABSL_GUARDED_BY(mutex_);  // The agent's ID for each.
   std::map<std::string, grpc::Status> missing_ ABSL_GUARDED_BY(mutex_);  // To be retried, and why.
   std::deque<std::string> queue_ ABSL_GUARDED_BY(mutex_);  // IDs that may need a request.

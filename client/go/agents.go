@@ -24,6 +24,7 @@ const tokenKey = "x-consul-token"
 
 var (
 	addressPattern = regexp.MustCompile(`^(?:(https?)://)?([^/]+:(\d+))/?$`)
+	hostPattern    = regexp.MustCompile(`^([\w-]+\.)*\d*[A-Za-z_-][\w-]*\.?$`)
 	tokenPattern   = regexp.MustCompile(`^[ -~]*$`)
 )
 
@@ -93,6 +94,16 @@ func firstSet(names ...string) string {
 func variable(suffix string) string { return firstSet("PHAROS_"+suffix, "CONSUL_"+suffix) }
 
 func caVariable() string { return firstSet(variable("GRPC_CACERT"), variable("CACERT")) }
+
+// serviceAddress returns the address that the environment states for instances, or an empty string.
+func serviceAddress() (string, error) {
+	address := os.Getenv("PHAROS_SERVICE_ADDRESS")
+	if ip := net.ParseIP(address); address == "" || ip != nil && !ip.IsUnspecified() || hostPattern.MatchString(address) {
+		return address, nil
+	}
+	return "", misconfigured("PHAROS_SERVICE_ADDRESS is %q; "+
+		"expected an IP address or a host name, without a port, and neither 0.0.0.0 nor ::", address)
+}
 
 func readFile(name string) ([]byte, error) {
 	content, err := os.ReadFile(os.Getenv(name))

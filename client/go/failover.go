@@ -74,7 +74,7 @@ func (f *failover) start(service string, agents Agents, onError func(error), p p
 	f.random = rand.New(rand.NewSource(time.Now().UnixNano()))
 	var ctx context.Context
 	ctx, f.cancel = context.WithCancel(context.Background())
-	go f.run(ctx)
+	go f.run(ctx, f.final)
 }
 
 func (f *failover) stop() {
@@ -143,8 +143,12 @@ func sleep(ctx context.Context, d time.Duration) bool {
 	}
 }
 
-func (f *failover) run(ctx context.Context) {
+func (f *failover) run(ctx context.Context, misconfiguration error) {
 	defer close(f.done)
+	if misconfiguration != nil {
+		f.onError(misconfiguration)
+		return
+	}
 	agent, backoff := 0, backoffMin
 	reported := map[int]string{} // The last failure of each agent.
 	refusals := map[int]error{}  // By agent. They explain more than another agent's being down.

@@ -24,7 +24,7 @@ type InstanceSpec struct {
 	Service       string
 	ID            string // Default: the service's name.
 	Port          int
-	Address       string // Default: this machine's.
+	Address       string // Default: PHAROS_SERVICE_ADDRESS, else this machine's.
 	Tags          []string
 	Meta          map[string]string
 	Weight        int // Default: 1.

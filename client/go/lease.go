@@ -27,7 +27,7 @@ type lease struct {
 	accepted  map[string]*pb.InstanceSpec
 	missing   map[string]error // Accepted instances that the current agent refuses.
 	postponed map[string]bool
-	address   string // This machine's, while the agent is not the first.
+	address   string // The stated one, or this machine's while the agent is not the first.
 	inFlight  bool
 	sentKey   string
 	sent      entry // Without a spec for a deregistration.

@@ -38,6 +38,7 @@ type Registration struct {
 	lease       lease
 	leaseIDs    map[int]string // By agent.
 	oneByOne    map[int]bool   // Agents that refused the instances as a whole.
+	stated      string         // The address from the environment.
 	homeAddress string
 	maintenance *pb.MaintenanceState // The last report of any agent.
 	requests    chan *pb.HoldRequest // Nil unless there is a stream.
@@ -54,6 +55,7 @@ func Register(options RegistrationOptions, instances ...InstanceSpec) *Registrat
 		r.lease.put(instance.key(), entry{spec: spec, health: instance.Health})
 		r.lease.accepted[instance.key()] = spec
 	}
+	r.stated, r.final = serviceAddress()
 	r.start("Registration", options.Agents, options.OnError, r)
 	return r
 }
@@ -161,9 +163,12 @@ func (r *Registration) sendNext() {
 }
 
 func (r *Registration) openRequest(ctx context.Context, agent int) *pb.HoldRequest {
-	grace, address := r.options.Grace, ""
+	grace, address := r.options.Grace, r.stated
 	if agent != 0 {
-		if address = r.homeAddress; address == "" {
+		if address == "" {
+			address = r.homeAddress
+		}
+		if address == "" {
 			address = localAddress(ctx, r.agents.Addresses[agent])
 		}
 		if grace < remoteGraceMin {

@@ -46,6 +46,14 @@ function tokenMetadata(agents) {
   return token ? { 'x-consul-token': token } : {};
 }
 
+/** The address that the environment states for instances, or an empty string. */
+function serviceAddress() {
+  const address = value('PHAROS_SERVICE_ADDRESS');
+  const isValid = net.isIP(address) ? !/^[0:.]+$|%/.test(address) : /^([\w-]+\.)*\d*[A-Za-z_-][\w-]*\.?$/.test(address);
+  if (!address || isValid) return address;
+  throw misconfigured(`PHAROS_SERVICE_ADDRESS is "${address}"; expected an IP address or a host name, without a port, and neither 0.0.0.0 nor ::`);
+}
+
 /** @param {string} address */
 function parse(address) {
   if (address.startsWith('unix:')) return { target: address, host: '', port: 0, secure: false };
@@ -122,4 +130,4 @@ function xdsBootstrap(agents = {}) {
   return JSON.stringify({ xds_servers: servers, node: { id: os.hostname(), locality: {}, metadata: tokenMetadata(agents) } });
 }
 
-module.exports = { addressesOf, endpointOf, localAddress, machineAddresses, xdsBootstrap };
+module.exports = { addressesOf, endpointOf, localAddress, machineAddresses, serviceAddress, xdsBootstrap };

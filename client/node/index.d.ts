@@ -18,7 +18,7 @@ export interface InstanceSpec {
   /** Default: the service's name. */
   id?: string;
   port?: number;
-  /** Default: this machine's. */
+  /** Default: PHAROS_SERVICE_ADDRESS, else this machine's. */
   address?: string;
   tags?: string[];
   meta?: Record<string, string>;

@@ -22,7 +22,7 @@ class Lease {
   #postponed = new Set();
   /** Without an entry for a deregistration. @type {{key: string, entry?: Entry} | null} */
   #sent = null;
-  /** This machine's, while the agent is not the first. */
+  /** The stated one, or this machine's while the agent is not the first. */
   #address = '';
   /** The last refused change. @type {PharosError | null} */
   refused = null;

@@ -1,6 +1,6 @@
 // Keeps instances registered.
 'use strict';
-const { localAddress, machineAddresses } = require('./agents');
+const { localAddress, machineAddresses, serviceAddress } = require('./agents');
 const { PharosError, status } = require('./error');
 const { Failover } = require('./failover');
 const { Lease } = require('./lease');
@@ -50,6 +50,7 @@ class Registration {
   #leaseIds = new Map();
   /** Agents that refused the instances as a whole. @type {Set<number>} */
   #oneByOne = new Set();
+  #statedAddress = serviceAddress();
   #homeAddress = '';
   /** The last report of any agent. */
   #maintenance = {};
@@ -123,11 +124,12 @@ class Registration {
   async #openRequest({ agent }) {
     const fallback = agent !== 0;
     const own = (fallback && this.#homeAddress) || await localAddress(this.#failover.addresses[agent]);
+    const address = this.#statedAddress || (fallback ? own : '');
     const empty = this.#oneByOne.has(agent);
     return { open: {
       leaseId: empty ? '' : this.#leaseIds.get(agent), ttlMs: this.#options.ttlMs,
       graceMs: Math.max(this.#options.graceMs ?? 0, fallback ? REMOTE_GRACE_MIN_MS : 0),
-      instances: this.#lease.open(fallback ? own : '', empty), holderAddress: fallback ? '' : own,
+      instances: this.#lease.open(address, empty), holderAddress: fallback ? '' : own,
       reportAgentState: true, maintenance: this.#maintenance, fallback, machineAddresses: fallback ? [] : machineAddresses(),
     } };
   }

@@ -16,7 +16,7 @@ struct InstanceSpec {
   std::string service = {};  // The name that DNS finds it by.
   std::string id = {};       // Unique at the agent; empty: the service's name.
   uint16_t port = 0;
-  std::string address = {};  // Empty: this machine's, as its agent has it.
+  std::string address = {};  // Empty: PHAROS_SERVICE_ADDRESS, else this machine's.
   std::vector<std::string> tags = {};
   std::map<std::string, std::string> meta = {};
   uint32_t weight = 1;                 // While it passes, 1 to 65535,

@@ -35,7 +35,8 @@ struct RegistrationOptions {
 // Instances without an address are on this machine, whichever agent has them. At an agent on
 // another machine, those without an ID are `SERVICE@ADDRESS`, as that machine may run the same
 // service. The methods below still take the service's name. Processes that register the same
-// instance share it.
+// instance share it. The variable PHAROS_SERVICE_ADDRESS states the default address, and makes
+// `SERVICE@ADDRESS` the default ID at every agent.
 //
 // An instance that the agent no longer accepts, for example after a change of policy, is reported
 // and retried. The others stay registered.

@@ -1,6 +1,7 @@
 """Where the agents are and how to authenticate, from options and environment variables."""
 import contextlib
 import dataclasses
+import ipaddress
 import json
 import os
 import pathlib
@@ -67,6 +68,19 @@ def addresses(agents: Agents) -> list[str]:
     given = agents.addresses or os.environ.get(_variable("GRPC_ADDR"), "")
     listed = [each.strip() for each in (given.split(",") if isinstance(given, str) else given) if each.strip()]
     return listed or ["127.0.0.1:8503" if _variable("GRPC_CACERT") else "127.0.0.1:8502"]
+
+
+def service_address() -> str:
+    """The address that the environment states for instances, or an empty string."""
+    address = os.environ.get("PHAROS_SERVICE_ADDRESS", "")
+    try:
+        is_valid = not ipaddress.ip_address(address).is_unspecified and "%" not in address
+    except ValueError:
+        is_valid = bool(re.fullmatch(r"([\w-]+\.)*\d*[A-Za-z_-][\w-]*\.?", address, re.ASCII))
+    if address and not is_valid:
+        raise _misconfigured(f'PHAROS_SERVICE_ADDRESS is "{address}"; '
+                             "expected an IP address or a host name, without a port, and neither 0.0.0.0 nor ::")
+    return address
 
 
 def metadata(agents: Agents) -> Metadata:

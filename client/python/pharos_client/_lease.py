@@ -21,7 +21,7 @@ class Lease:
     def __init__(self, entries: dict[str, Entry]) -> None:
         self.wanted = entries  # The oldest change first.
         self.missing: dict[str, Error] = {}  # Accepted instances that the current agent refuses.
-        self.address = ""  # This machine's, while the agent is not the first.
+        self.address = ""  # The stated one, or this machine's while the agent is not the first.
         # `open` is refused as a whole, so it lists only versions that were accepted before, or given at the start.
         self._accepted = {key: entry.spec for key, entry in entries.items()}
         self._held: dict[str, Entry] = {}

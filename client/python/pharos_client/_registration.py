@@ -47,6 +47,7 @@ class Registration(Failover):
         self._lease = Lease(dict(map(_entry, instances)))
         self._lease_ids: dict[int, str] = {}  # By agent.
         self._one_by_one: set[int] = set()  # Agents that refused the instances as a whole.
+        self._stated_address = _agents.service_address()
         self._home_address = ""
         self._maintenance: Message = {}  # The last report of any agent.
         self._requests: queue.SimpleQueue[Message | None] = _process.new_queue()
@@ -97,13 +98,14 @@ class Registration(Failover):
     def _start_call(self, stream: Stream, channel: grpc.Channel, metadata: _agents.Metadata) -> Any:
         fallback = stream.agent != 0
         own = (self._home_address if fallback else "") or _agents.local_address(self._addresses[stream.agent])
+        address = self._stated_address or (own if fallback else "")
         with self._changed:
             empty = stream.agent in self._one_by_one
             self._requests = _process.new_queue()
             self._requests.put(_messages.HoldRequest(open={
                 "lease_id": "" if empty else self._lease_ids.get(stream.agent, ""), "ttl_ms": round(1000 * self._ttl),
                 "grace_ms": round(1000 * max(self._grace, REMOTE_GRACE_MIN if fallback else 0)),
-                "instances": self._lease.open(own if fallback else "", empty), "holder_address": "" if fallback else own,
+                "instances": self._lease.open(address, empty), "holder_address": "" if fallback else own,
                 "report_agent_state": True, "maintenance": self._maintenance, "fallback": fallback,
                 "machine_addresses": [] if fallback else machine_addresses()}))
         hold = channel.stream_stream(f"/{self._service}/Hold", _messages.HoldRequest.SerializeToString,

@@ -20,7 +20,7 @@ class InstanceSpec:
     port: int = 0
     _: dataclasses.KW_ONLY
     id: str = ""  # Default: the service's name.
-    address: str = ""  # Default: this machine's.
+    address: str = ""  # Default: PHAROS_SERVICE_ADDRESS, else this machine's.
     tags: Sequence[str] = ()
     meta: Mapping[str, str] = dataclasses.field(default_factory=dict)
     weight: int = 1

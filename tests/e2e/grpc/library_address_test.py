@@ -26,12 +26,12 @@ class Addresses(unittest.TestCase):
             "advertise_addr": NODE_ADDRESS, "ports": {"grpc": 8502}, "addresses": {
                 "grpc": f"127.0.0.1 {cls.socket} {veth.server_address(0)} {veth.server_address(1)} {veth.server_address(0, 6)}"}}))
 
-    def register(self, service, agents, host=None):
+    def register(self, service, agents, host=None, ports="80", **variables):
         if host is not None:
             with self.hosts[host].inside():
-                return self.register(service, agents)
-        drivers = [self.enterContext(libraries.Driver(language, CONSUL_GRPC_ADDR=agents)) for language in libraries.DRIVERS]
-        self.command(drivers, f"register {service}-NAME 80", WAIT)
+                return self.register(service, agents, None, ports, **variables)
+        drivers = [self.enterContext(libraries.Driver(language, CONSUL_GRPC_ADDR=agents, **variables)) for language in libraries.DRIVERS]
+        self.command(drivers, f"register {service}-NAME {ports}", WAIT)
         return drivers
 
     def command(self, drivers, *commands):
@@ -61,6 +61,24 @@ class Addresses(unittest.TestCase):
         self.expect("remote", instances[1])
         self.command(second, "remove remote-NAME", WAIT)
         self.expect("remote")
+
+    def test_a_variable_states_the_address(self):
+        agent = f"{veth.server_address(0)}:8502"
+        stated = {"203.0.113.9": agent, "2001:db8::9": agent, "web-1.example.com": f"127.0.0.1:1,{agent}"}
+        for address, agents in stated.items():
+            drivers = self.register("stated", agents, 0, PHAROS_SERVICE_ADDRESS=address)
+            self.expect("stated", (f"@{address}", address))
+            self.command(drivers, "health stated-NAME critical", WAIT)
+            self.expect("stated")
+        self.register("stated", agent, PHAROS_SERVICE_ADDRESS="", CONSUL_SERVICE_ADDRESS="203.0.113.9")
+        self.expect("stated", ("", NODE_ADDRESS))
+
+    def test_a_bad_variable_is_named(self):
+        for address in "203.0.113.9:80", "web:80", "[2001:db8::9]", "0.0.0.0", "::", "203.0.113.256", "a b", "a..b", "fe80::1%lo":
+            for language in libraries.DRIVERS:
+                with self.subTest(language), libraries.Driver(language, PHAROS_SERVICE_ADDRESS=address) as driver:
+                    answer = driver("register bad 80")
+                    self.assertIn(f'9 PHAROS_SERVICE_ADDRESS is "{address}"; expected', driver(WAIT) if answer == "OK" else answer)
 
     def test_ipv6(self):
         self.register("six", f"[{veth.server_address(0, 6)}]:8502", 0)
