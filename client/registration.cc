@@ -58,6 +58,27 @@ const std::string& IdOf(const InstanceSpec& instance) {
   return instance.id.empty() ? instance.service : instance.id;
 }
 
+// In the keys of siblings, and in no valid ID. A sibling is an initial instance whose default ID
+// went to a later one with another address or port.
+constexpr char kSiblingMark = '\0';
+
+bool IsSibling(const std::string& key) { return key.find(kSiblingMark) != std::string::npos; }
+
+std::string LowerCase(std::string text) {
+  for (char& c : text) {
+    if (c >= 'A' && c <= 'Z') c = static_cast<char>(c - 'A' + 'a');
+  }
+  return text;
+}
+
+std::string EndpointOf(const InstanceSpec& instance) {
+  return LowerCase(instance.address) + ":" + std::to_string(instance.port);
+}
+
+std::string SiblingKey(const InstanceSpec& instance) {
+  return instance.service + kSiblingMark + EndpointOf(instance);
+}
+
 // The agent ends the stream at a message that is too large or that it cannot parse.
 constexpr size_t kInstanceBytesMax = size_t{4} << 20;
 constexpr size_t kOutputBytesMax = size_t{1} << 20;
@@ -111,8 +132,12 @@ class Registration::Impl {
                     options.backoff_max),
         lease_ids_(connection_.size()) {
     final_ = client::ReadServiceAddress(stated_address_);
+    std::map<std::string, std::string> last;
+    for (const InstanceSpec& each : instances) last[LowerCase(IdOf(each))] = EndpointOf(each);
     for (const InstanceSpec& instance : instances) {
-      Entry& entry = entries_[IdOf(instance)];
+      const bool is_sibling =
+          instance.id.empty() && EndpointOf(instance) != last[LowerCase(instance.service)];
+      Entry& entry = entries_[is_sibling ? SiblingKey(instance) : IdOf(instance)];
       entry.accepted = entry.wanted = ToMessage(instance);
       if (final_.ok()) final_ = CheckSendable(entry.wanted);
     }
@@ -158,30 +183,34 @@ class Registration::Impl {
     const grpc::Status sendable = CheckSendable(message);
     const MutexLock lock(mutex_);
     if (!sendable.ok()) return Refuse(sendable);
-    Entry& entry = entries_[IdOf(instance)];
+    const bool is_sibling = instance.id.empty() && entries_.contains(SiblingKey(instance));
+    const std::string key = is_sibling ? SiblingKey(instance) : IdOf(instance);
+    Entry& entry = entries_[key];
     entry.wanted = std::move(message);
     entry.change = asked_ + 1;
-    Ask(IdOf(instance));
+    Ask(key);
   }
 
   void Remove(const std::string& id) {
     const MutexLock lock(mutex_);
-    if (entries_.erase(id) == 0) return;
-    missing_.erase(id);
-    Ask(id);
+    for (const std::string& key : KeysOf(id)) {
+      entries_.erase(key);
+      missing_.erase(key);
+      Ask(key);
+    }
   }
 
   void SetHealth(const std::string& id, Health health, const std::string& output) {
     const MutexLock lock(mutex_);
-    const auto found = entries_.find(id);
-    if (found == entries_.end()) return;
-    Entry& entry = found->second;
-    entry.wanted.set_health(ToMessage(health));
-    if (entry.accepted) entry.accepted->set_health(ToMessage(health));
-    entry.output = SendableOutput(output);
-    entry.report = asked_ + 1;
-    entry.report_due = true;
-    Ask(id);
+    for (const std::string& key : KeysOf(id)) {
+      Entry& entry = entries_.at(key);
+      entry.wanted.set_health(ToMessage(health));
+      if (entry.accepted) entry.accepted->set_health(ToMessage(health));
+      entry.output = SendableOutput(output);
+      entry.report = asked_ + 1;
+      entry.report_due = true;
+      Ask(key);
+    }
   }
 
   grpc::Status status() {
@@ -248,6 +277,17 @@ class Registration::Impl {
     return {grpc::StatusCode::UNAVAILABLE, "the stream has ended"};
   }
 
+  // The keys of the instance with this ID, and of its siblings.
+  std::vector<std::string> KeysOf(const std::string& id) const
+      ABSL_EXCLUSIVE_LOCKS_REQUIRED(mutex_) {
+    std::vector<std::string> keys;
+    for (auto at = entries_.lower_bound(id); at != entries_.end(); ++at) {
+      if (at->first != id && !at->first.starts_with(id + kSiblingMark)) break;
+      keys.push_back(at->first);
+    }
+    return keys;
+  }
+
   void Enqueue(const std::string& id) ABSL_EXCLUSIVE_LOCKS_REQUIRED(mutex_) {
     if (queued_.insert(id).second) queue_.push_back(id);
   }
@@ -292,7 +332,7 @@ class Registration::Impl {
       sent_instance_ = entry.wanted;
       sent_change_ = entry.change;
       v1::InstanceSpec& instance = *request.mutable_register_()->mutable_instance();
-      instance = ForAgent(entry.wanted);
+      instance = ForAgent(id, entry.wanted);
       if (held != held_.end()) instance.set_id(held->second);
     } else if (std::exchange(entry.report_due, false)) {
       request.mutable_health()->set_id(held->second);
@@ -330,6 +370,7 @@ class Registration::Impl {
     if (response.has_opened()) {
       lease_ids_[connection_.at()] = response.opened().lease_id();
       if (connection_.at() == 0) home_address_ = response.opened().node_address();
+      if (sibling_address_.empty()) sibling_address_ = response.opened().node_address();
       index_ = response.opened().index();
       open_ = opened_ = was_held_ = true;
       if (!singly_) connection_.Succeeded();
@@ -404,7 +445,17 @@ class Registration::Impl {
 
   // To an agent, the default address and ID mean its own machine's instance. Another machine's
   // agent has to be told ours.
-  v1::InstanceSpec ForAgent(v1::InstanceSpec instance) const ABSL_EXCLUSIVE_LOCKS_REQUIRED(mutex_) {
+  v1::InstanceSpec ForAgent(const std::string& key, v1::InstanceSpec instance) const
+      ABSL_EXCLUSIVE_LOCKS_REQUIRED(mutex_) {
+    if (instance.id().empty() && IsSibling(key)) {
+      // Neither address is unique alone: containers share their host's, and other hosts reuse
+      // theirs.
+      const std::string address =
+          instance.address().empty() ? sibling_address_ : instance.address();
+      const bool adds_origin = !sibling_origin_.empty() && sibling_origin_ != address;
+      instance.set_id(instance.service() + "@" + address + ":" + std::to_string(instance.port()) +
+                      (adds_origin ? "@" + sibling_origin_ : ""));
+    }
     if (instance.address().empty()) instance.set_address(own_address_);
     if (instance.id().empty()) {
       instance.set_id(instance.service() + (own_address_.empty() ? "" : "@" + own_address_));
@@ -428,10 +479,10 @@ class Registration::Impl {
     queued_.clear();
     queue_.clear();
     for (auto& [id, entry] : entries_) {
-      if (singly_) {
+      if (singly_ || (IsSibling(id) && sibling_address_.empty())) {
         missing_[id] = {grpc::StatusCode::UNAVAILABLE, "not all instances are registered yet"};
       } else if (entry.accepted) {
-        held_[id] = (*open.add_instances() = ForAgent(*entry.accepted)).id();
+        held_[id] = (*open.add_instances() = ForAgent(id, *entry.accepted)).id();
       }
       entry.report_due = !entry.output.empty();
       Enqueue(id);
@@ -459,6 +510,10 @@ class Registration::Impl {
     MutexLock lock(mutex_);
     own_address_ = at_home ? "" : home_address_.empty() ? seen : home_address_;
     if (!stated_address_.empty()) own_address_ = stated_address_;
+    if (home_address_.empty()) {
+      sibling_address_ = own_address_;
+      sibling_origin_ = own_address_.empty() ? seen : own_address_;
+    }
     stream_ = &stream;
     cut_off_ = false;
     *stream.request_.mutable_open() = MakeOpen();
@@ -546,6 +601,8 @@ class Registration::Impl {
   std::string stated_address_ ABSL_GUARDED_BY(mutex_);          // From the environment.
   // What the first agent's instances without an address have.
   std::string home_address_ ABSL_GUARDED_BY(mutex_);
+  // For the IDs of siblings: the default address, without which they wait, and the program's own.
+  std::string sibling_address_ ABSL_GUARDED_BY(mutex_), sibling_origin_ ABSL_GUARDED_BY(mutex_);
   v1::MaintenanceState maintenance_ ABSL_GUARDED_BY(mutex_);  // The last report of any agent.
   bool was_held_ ABSL_GUARDED_BY(mutex_) = false;             // Any agent has opened a lease.
   bool stopping_ ABSL_GUARDED_BY(mutex_) = false;

@@ -3,6 +3,7 @@
 package pharos
 
 import (
+	"fmt"
 	"strings"
 
 	pb "pharos.example/pharos.git/client/go/discovery"
@@ -52,6 +53,14 @@ func (s InstanceSpec) key() string {
 		return strings.ToLower(s.Service)
 	}
 	return strings.ToLower(s.ID)
+}
+
+// siblingMark is in the keys of siblings, and in no valid ID. A sibling is an initial instance whose
+// default ID went to a later one with another address or port.
+const siblingMark = "\x00"
+
+func (s InstanceSpec) siblingKey() string {
+	return fmt.Sprintf("%s%s%s:%d", s.key(), siblingMark, strings.ToLower(s.Address), s.Port)
 }
 
 func (s InstanceSpec) message() *pb.InstanceSpec {

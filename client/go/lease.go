@@ -1,6 +1,7 @@
 package pharos
 
 import (
+	"fmt"
 	"strings"
 
 	"google.golang.org/grpc/codes"
@@ -18,7 +19,7 @@ type entry struct {
 }
 
 // lease knows what the program wants, what the agent has, and which request comes next. It does no
-// I/O. The keys are those of InstanceSpec.key.
+// I/O. The keys are those of InstanceSpec.key and siblingKey.
 type lease struct {
 	wanted map[string]entry
 	held   map[string]entry
@@ -31,6 +32,27 @@ type lease struct {
 	inFlight  bool
 	sentKey   string
 	sent      entry // Without a spec for a deregistration.
+	// For the IDs of siblings: the default address, without which they wait, and the program's own.
+	siblingAddress, siblingOrigin string
+}
+
+// keysOf returns the key for an ID, and those of its siblings.
+func (l *lease) keysOf(id string) []string {
+	keys := []string{strings.ToLower(id)}
+	prefix := keys[0] + siblingMark
+	for key := range l.wanted {
+		if strings.HasPrefix(key, prefix) {
+			keys = append(keys, key)
+		}
+	}
+	return keys
+}
+
+func (l *lease) keyToReplace(instance InstanceSpec) string {
+	if _, ok := l.wanted[instance.siblingKey()]; ok && instance.ID == "" {
+		return instance.siblingKey()
+	}
+	return instance.key()
 }
 
 func (l *lease) put(key string, e entry) {
@@ -54,8 +76,11 @@ func (l *lease) open(address string, empty bool) (specs []*pb.InstanceSpec) {
 		return nil
 	}
 	for key, spec := range l.accepted {
+		if l.siblingAddress == "" && strings.Contains(key, siblingMark) {
+			continue
+		}
 		l.held[key] = entry{spec: spec, health: l.wanted[key].health}
-		specs = append(specs, l.forAgent(l.held[key]))
+		specs = append(specs, l.forAgent(key, l.held[key]))
 	}
 	return specs
 }
@@ -89,9 +114,9 @@ func (l *lease) nextRequest() *pb.HoldRequest {
 		return nil
 	}
 	for key, held := range l.held {
-		if e, ok := l.wanted[key]; !ok || !strings.EqualFold(l.id(e), l.id(held)) {
+		if e, ok := l.wanted[key]; !ok || !strings.EqualFold(l.id(key, e), l.id(key, held)) {
 			l.inFlight, l.sentKey, l.sent = true, key, entry{}
-			return &pb.HoldRequest{Request: &pb.HoldRequest_Deregister{Deregister: &pb.HoldDeregister{Id: l.id(held)}}}
+			return &pb.HoldRequest{Request: &pb.HoldRequest_Deregister{Deregister: &pb.HoldDeregister{Id: l.id(key, held)}}}
 		}
 	}
 	for key, e := range l.wanted {
@@ -100,11 +125,11 @@ func (l *lease) nextRequest() *pb.HoldRequest {
 		}
 		l.inFlight, l.sentKey, l.sent = true, key, e
 		if l.held[key].spec == e.spec {
-			report := &pb.HoldHealth{Id: l.id(e), Health: e.health.message(), Output: e.output}
+			report := &pb.HoldHealth{Id: l.id(key, e), Health: e.health.message(), Output: e.output}
 			return &pb.HoldRequest{Request: &pb.HoldRequest_Health{Health: report}}
 		}
 		l.sent.output = ""
-		return &pb.HoldRequest{Request: &pb.HoldRequest_Register{Register: &pb.HoldRegister{Instance: l.forAgent(e)}}}
+		return &pb.HoldRequest{Request: &pb.HoldRequest_Register{Register: &pb.HoldRegister{Instance: l.forAgent(key, e)}}}
 	}
 	return nil
 }
@@ -147,9 +172,20 @@ func (l *lease) answer(err error) error {
 	return err
 }
 
-func (l *lease) id(e entry) string {
+func (l *lease) id(key string, e entry) string {
 	if e.spec.Id != "" {
 		return e.spec.Id
+	}
+	if strings.Contains(key, siblingMark) {
+		// Neither address is unique alone: containers share their host's, and other hosts reuse theirs.
+		address, origin := e.spec.Address, ""
+		if address == "" {
+			address = l.siblingAddress
+		}
+		if l.siblingOrigin != "" && l.siblingOrigin != address {
+			origin = "@" + l.siblingOrigin
+		}
+		return fmt.Sprintf("%s@%s:%d%s", e.spec.Service, address, e.spec.Port, origin)
 	}
 	if l.address == "" {
 		return e.spec.Service
@@ -158,9 +194,9 @@ func (l *lease) id(e entry) string {
 	return e.spec.Service + "@" + l.address
 }
 
-func (l *lease) forAgent(e entry) *pb.InstanceSpec {
+func (l *lease) forAgent(key string, e entry) *pb.InstanceSpec {
 	spec := proto.Clone(e.spec).(*pb.InstanceSpec)
-	spec.Id, spec.Health = l.id(e), e.health.message()
+	spec.Id, spec.Health = l.id(key, e), e.health.message()
 	if spec.Address == "" {
 		spec.Address = l.address
 	}

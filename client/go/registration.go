@@ -50,10 +50,17 @@ func Register(options RegistrationOptions, instances ...InstanceSpec) *Registrat
 	r := &Registration{options: options, leaseIDs: map[int]string{}, oneByOne: map[int]bool{},
 		maintenance: &pb.MaintenanceState{},
 		lease:       lease{wanted: map[string]entry{}, accepted: map[string]*pb.InstanceSpec{}}}
+	last := map[string]InstanceSpec{}
 	for _, instance := range instances {
-		spec := instance.message()
-		r.lease.put(instance.key(), entry{spec: spec, health: instance.Health})
-		r.lease.accepted[instance.key()] = spec
+		last[instance.key()] = instance
+	}
+	for _, instance := range instances {
+		key, spec := instance.key(), instance.message()
+		if instance.ID == "" && instance.siblingKey() != last[key].siblingKey() {
+			key = instance.siblingKey()
+		}
+		r.lease.put(key, entry{spec: spec, health: instance.Health})
+		r.lease.accepted[key] = spec
 	}
 	r.stated, r.final = serviceAddress()
 	r.start("Registration", options.Agents, options.OnError, r)
@@ -83,13 +90,17 @@ func (r *Registration) Set(instance InstanceSpec) error {
 	} else if len(encoded) > specBytesMax {
 		return status.Errorf(codes.InvalidArgument, "the instance has %d bytes; expected at most %d", len(encoded), specBytesMax)
 	}
-	r.change(func() { r.lease.put(instance.key(), entry{spec: spec, health: instance.Health}) })
+	r.change(func() { r.lease.put(r.lease.keyToReplace(instance), entry{spec: spec, health: instance.Health}) })
 	return nil
 }
 
 // Remove deregisters one instance.
 func (r *Registration) Remove(id string) {
-	r.change(func() { r.lease.remove(strings.ToLower(id)) })
+	r.change(func() {
+		for _, key := range r.lease.keysOf(id) {
+			r.lease.remove(key)
+		}
+	})
 }
 
 // SetHealth reports the health of an instance. It fails if there is no such instance.
@@ -100,12 +111,13 @@ func (r *Registration) SetHealth(id string, health Health, output string) (err e
 	if len(output) > outputBytesMax {
 		output = output[:outputBytesMax]
 	}
-	key := strings.ToLower(id)
 	r.change(func() {
-		if e, ok := r.lease.wanted[key]; ok {
-			r.lease.put(key, entry{e.spec, health, strings.ToValidUTF8(output, "?")})
-		} else {
-			err = status.Errorf(codes.NotFound, "the registration has no instance %q", id)
+		for _, key := range r.lease.keysOf(id) {
+			if e, ok := r.lease.wanted[key]; ok {
+				r.lease.put(key, entry{e.spec, health, strings.ToValidUTF8(output, "?")})
+			} else {
+				err = status.Errorf(codes.NotFound, "the registration has no instance %q", id)
+			}
 		}
 	})
 	return err
@@ -184,7 +196,15 @@ func (r *Registration) openRequest(ctx context.Context, agent int) *pb.HoldReque
 	if !r.oneByOne[agent] {
 		open.LeaseId = r.leaseIDs[agent]
 	}
-	r.update(func() { open.Instances = r.lease.open(address, r.oneByOne[agent]) })
+	r.update(func() {
+		if r.homeAddress == "" {
+			r.lease.siblingAddress, r.lease.siblingOrigin = address, address
+			if address == "" {
+				r.lease.siblingOrigin = open.HolderAddress
+			}
+		}
+		open.Instances = r.lease.open(address, r.oneByOne[agent])
+	})
 	return &pb.HoldRequest{Request: &pb.HoldRequest_Open{Open: open}}
 }
 
@@ -226,6 +246,9 @@ func (r *Registration) follow(ctx context.Context, s *stream, conn *grpc.ClientC
 				r.homeAddress = kind.Opened.NodeAddress
 			}
 			r.change(func() {
+				if r.lease.siblingAddress == "" {
+					r.lease.siblingAddress = kind.Opened.NodeAddress
+				}
 				r.lease.inFlight = false
 				r.establish(s)
 			})

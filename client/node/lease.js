@@ -3,14 +3,21 @@
 const { PharosError, status } = require('./error');
 
 /**
- * @typedef {{id: string, service: string, address: string}} Spec An InstanceSpec message. Never modified; compared by identity.
+ * @typedef {{id: string, service: string, address: string, port: number}} Spec An InstanceSpec message. Never modified; compared by identity.
  * @typedef {{spec: Spec, health: number, output: string}} Entry
  */
 
 /** @param {Entry | undefined} a @param {Entry} b */
 const same = (a, b) => a?.spec === b.spec && a.health === b.health && a.output === b.output;
 
-/** Does no I/O. The keys are IDs in lower case, because agents ignore their case. */
+const SIBLING_MARK = '\0'; // In the keys of siblings. No valid ID has it.
+/** @param {string} key @param {Entry} entry */
+const siblingKey = (key, { spec }) => `${key}${SIBLING_MARK}${spec.address.toLowerCase()}:${Number(spec.port)}`;
+
+/**
+ * Does no I/O. The keys are IDs in lower case, because agents ignore their case.
+ * A sibling is an initial instance whose default ID went to a later one with another address or port.
+ */
 class Lease {
   /** `open` is refused as a whole, so it lists only versions that were accepted before, or given at the start. */
   #accepted;
@@ -24,6 +31,8 @@ class Lease {
   #sent = null;
   /** The stated one, or this machine's while the agent is not the first. */
   #address = '';
+  /** For the IDs of siblings: the default address, without which they wait, and the program's own. */
+  siblings = { address: '', origin: '' };
   /** The last refused change. @type {PharosError | null} */
   refused = null;
 
@@ -31,7 +40,23 @@ class Lease {
   constructor(entries) {
     /** The oldest change first. */
     this.wanted = new Map(entries);
-    this.#accepted = new Map(entries.map(([key, entry]) => [key, entry.spec]));
+    for (const [key, entry] of entries) {
+      const sibling = siblingKey(key, entry);
+      if (!entry.spec.id && sibling !== siblingKey(key, this.wanted.get(key) ?? entry)) this.wanted.set(sibling, entry);
+    }
+    this.#accepted = new Map([...this.wanted].map(([key, entry]) => [key, entry.spec]));
+  }
+
+  /** The key for an ID, and those of its siblings. @param {string} id */
+  keysOf(id) {
+    const prefix = id.toLowerCase() + SIBLING_MARK;
+    return [id.toLowerCase(), ...[...this.wanted.keys()].filter((key) => key.startsWith(prefix))];
+  }
+
+  /** @param {string} key @param {Entry} entry */
+  replace(key, entry) {
+    const sibling = siblingKey(key, entry);
+    this.put(!entry.spec.id && this.wanted.has(sibling) ? sibling : key, entry);
   }
 
   /** @param {string} key @param {Entry} entry */
@@ -57,9 +82,9 @@ class Lease {
     for (const table of [this.#held, this.#missing, this.#postponed]) table.clear();
     for (const [key, { health }] of empty ? [] : this.wanted) {
       const spec = this.#accepted.get(key);
-      if (spec) this.#held.set(key, { spec, health, output: '' });
+      if (spec && (this.siblings.address || !key.includes(SIBLING_MARK))) this.#held.set(key, { spec, health, output: '' });
     }
-    return [...this.#held.values()].map((entry) => this.#forAgent(entry));
+    return [...this.#held].map(([key, entry]) => this.#forAgent(key, entry));
   }
 
   /** Why an accepted instance is not registered at this agent. */
@@ -78,18 +103,18 @@ class Lease {
     if (this.#sent) return null;
     for (const [key, held] of this.#held) {
       const entry = this.wanted.get(key);
-      if (entry && this.#id(entry).toLowerCase() === this.#id(held).toLowerCase()) continue;
+      if (entry && this.#id(key, entry).toLowerCase() === this.#id(key, held).toLowerCase()) continue;
       this.#sent = { key };
-      return { deregister: { id: this.#id(held) } };
+      return { deregister: { id: this.#id(key, held) } };
     }
     for (const [key, entry] of this.wanted) {
       if (same(this.#held.get(key), entry) || this.#postponed.has(key)) continue;
       if (this.#held.get(key)?.spec === entry.spec) {
         this.#sent = { key, entry };
-        return { health: { id: this.#id(entry), health: entry.health, output: entry.output } };
+        return { health: { id: this.#id(key, entry), health: entry.health, output: entry.output } };
       }
       this.#sent = { key, entry: { ...entry, output: '' } };
-      return { register: { instance: this.#forAgent(entry) } };
+      return { register: { instance: this.#forAgent(key, entry) } };
     }
     return null;
   }
@@ -121,14 +146,19 @@ class Lease {
     return error;
   }
 
-  /** Another machine's agent may have its own instance under the default ID. @param {Entry} entry */
-  #id({ spec }) {
+  /** Another machine's agent may have its own instance under the default ID. @param {string} key @param {Entry} entry */
+  #id(key, { spec }) {
+    if (key.includes(SIBLING_MARK)) {
+      // Neither address is unique alone: containers share their host's, and other hosts reuse theirs.
+      const address = spec.address || this.siblings.address, { origin } = this.siblings;
+      return `${spec.service}@${address}:${Number(spec.port)}${origin && origin !== address ? `@${origin}` : ''}`;
+    }
     return spec.id || (this.#address ? `${spec.service}@${this.#address}` : spec.service);
   }
 
-  /** @param {Entry} entry */
-  #forAgent(entry) {
-    return { ...entry.spec, id: this.#id(entry), address: entry.spec.address || this.#address, health: entry.health };
+  /** @param {string} key @param {Entry} entry */
+  #forAgent(key, entry) {
+    return { ...entry.spec, id: this.#id(key, entry), address: entry.spec.address || this.#address, health: entry.health };
   }
 }
 

@@ -91,21 +91,23 @@ class Registration {
 
   /** @param {InstanceSpec} instance */
   set(instance) {
-    this.#lease.put(...entryOf(instance));
+    this.#lease.replace(...entryOf(instance));
     this.#sendNext();
   }
 
   /** @param {string} id */
   remove(id) {
-    this.#lease.remove(id.toLowerCase());
+    for (const key of this.#lease.keysOf(id)) this.#lease.remove(key);
     this.#sendNext();
   }
 
   /** @param {string} id @param {Health} health */
   setHealth(id, health, output = '') {
-    const spec = this.#lease.wanted.get(id.toLowerCase())?.spec;
-    if (!spec) throw new PharosError(status.NOT_FOUND, `the registration has no instance "${id}"`);
-    this.#lease.put(id.toLowerCase(), { spec, health: healthNumber(health), output: wellFormed(String(output).slice(0, OUTPUT_LENGTH_MAX)) });
+    for (const key of this.#lease.keysOf(id)) {
+      const spec = this.#lease.wanted.get(key)?.spec;
+      if (!spec) throw new PharosError(status.NOT_FOUND, `the registration has no instance "${id}"`);
+      this.#lease.put(key, { spec, health: healthNumber(health), output: wellFormed(String(output).slice(0, OUTPUT_LENGTH_MAX)) });
+    }
     this.#sendNext();
   }
 
@@ -125,6 +127,7 @@ class Registration {
     const fallback = agent !== 0;
     const own = (fallback && this.#homeAddress) || await localAddress(this.#failover.addresses[agent]);
     const address = this.#statedAddress || (fallback ? own : '');
+    if (!this.#homeAddress) this.#lease.siblings = { address, origin: address || own };
     const empty = this.#oneByOne.has(agent);
     return { open: {
       leaseId: empty ? '' : this.#leaseIds.get(agent), ttlMs: this.#options.ttlMs,
@@ -146,6 +149,7 @@ class Registration {
       this.#leaseIds.set(stream.agent, opened.leaseId);
       this.#oneByOne.delete(stream.agent);
       if (stream.agent === 0) this.#homeAddress = opened.nodeAddress;
+      this.#lease.siblings.address ||= opened.nodeAddress;
       this.#stream = stream;
       this.#failover.establish(stream);
     } else if (error?.code === status.UNAVAILABLE) {

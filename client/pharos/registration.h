@@ -38,6 +38,10 @@ struct RegistrationOptions {
 // instance share it. The variable PHAROS_SERVICE_ADDRESS states the default address, and makes
 // `SERVICE@ADDRESS` the default ID at every agent.
 //
+// If initial instances without an ID differ in address or port, the last has the default ID and the
+// others get longer ones. Remove and SetHealth apply to them all. Set replaces the one with the
+// same address and port, or else the last.
+//
 // An instance that the agent no longer accepts, for example after a change of policy, is reported
 // and retried. The others stay registered.
 //

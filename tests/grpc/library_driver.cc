@@ -92,8 +92,11 @@ class Driver {
     if (verb == "token") {
       agents_.token = Word(line);
     } else if (verb == "register") {
-      registration_ =
-          std::make_unique<pharos::Registration>(agents_, std::vector{ReadInstance(line)});
+      const std::string service = Word(line);
+      std::vector<pharos::InstanceSpec> instances;
+      for (uint16_t port = 0; line >> port;)
+        instances.push_back({.service = service, .port = port});
+      registration_ = std::make_unique<pharos::Registration>(agents_, instances);
     } else if (verb == "set") {
       registration_->Set(ReadInstance(line));
     } else if (verb == "remove") {

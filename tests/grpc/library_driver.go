@@ -44,8 +44,11 @@ func run(command string, words []string) string {
 	case "token":
 		agents.Token = words[0]
 	case "register":
-		instance := pharos.InstanceSpec{Service: words[0], Port: number(words[1])}
-		registration = pharos.Register(pharos.RegistrationOptions{Agents: agents}, instance)
+		var instances []pharos.InstanceSpec
+		for _, port := range words[1:] {
+			instances = append(instances, pharos.InstanceSpec{Service: words[0], Port: number(port)})
+		}
+		registration = pharos.Register(pharos.RegistrationOptions{Agents: agents}, instances...)
 	case "set":
 		meta := map[string]string{}
 		for _, key := range words[2:] {

@@ -15,7 +15,7 @@ const status = (error) => (error ? `${error.code} ${error.details}` : 'OK');
 /** Each returns its answer, or nothing for OK. @type {Record<string, (...words: string[]) => unknown>} */
 const commands = {
   token: (token) => void (agents = { token }),
-  register: (service, port) => void (registration = new Registration({ service, port: Number(port) }, { agents })),
+  register: (service, ...ports) => void (registration = new Registration(ports.map((port) => ({ service, port: Number(port) })), { agents })),
   set: (service, port, key) => registration?.set({ service, port: Number(port), meta: key ? { [key]: 'x' } : {} }),
   remove: (id) => registration?.remove(id),
   health: (id, health, ...output) => registration?.setHealth(id, /** @type {import('pharos-client').Health} */ (health), output.join(' ')),

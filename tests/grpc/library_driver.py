@@ -20,8 +20,8 @@ class Driver:
         match words:
             case ["token", secret]:
                 self.agents = Agents(token=secret)
-            case ["register", service, port]:
-                self.registration = Registration(InstanceSpec(service, int(port)), agents=self.agents)
+            case ["register", service, *ports]:
+                self.registration = Registration(*(InstanceSpec(service, int(port)) for port in ports), agents=self.agents)
                 self.opened.append(self.registration)
             case ["set", service, port, *keys]:
                 self.registration.set(InstanceSpec(service, int(port), meta=dict.fromkeys(keys, "x")))

@@ -7,6 +7,8 @@ from . import _messages
 from ._messages import Message
 from ._types import Error, Health
 
+SIBLING_MARK = "\0"  # In the keys of siblings. No valid ID has it.
+
 
 @dataclasses.dataclass(frozen=True)
 class Entry:
@@ -15,18 +17,40 @@ class Entry:
     output: str = ""
 
 
-class Lease:
-    """Does no I/O. The keys are IDs in lower case, because agents ignore their case."""
+def _sibling_key(key: str, spec: Message) -> str:
+    return f"{key}{SIBLING_MARK}{spec.address.lower()}:{spec.port}"
 
-    def __init__(self, entries: dict[str, Entry]) -> None:
+
+class Lease:
+    """Does no I/O. The keys are IDs in lower case, because agents ignore their case.
+
+    A sibling is an initial instance whose default ID went to a later one with another address or port.
+    """
+
+    def __init__(self, initial: list[tuple[str, Entry]]) -> None:
+        entries = dict(initial)
+        for key, entry in initial:
+            if not entry.spec.id and _sibling_key(key, entry.spec) != _sibling_key(key, entries[key].spec):
+                entries[_sibling_key(key, entry.spec)] = entry
         self.wanted = entries  # The oldest change first.
         self.missing: dict[str, Error] = {}  # Accepted instances that the current agent refuses.
         self.address = ""  # The stated one, or this machine's while the agent is not the first.
+        # For the IDs of siblings: the default address, without which they wait, and the program's own.
+        self.sibling_address = self.sibling_origin = ""
         # `open` is refused as a whole, so it lists only versions that were accepted before, or given at the start.
         self._accepted = {key: entry.spec for key, entry in entries.items()}
         self._held: dict[str, Entry] = {}
         self._postponed: set[str] = set()
         self._sent: tuple[str, Entry | None] | None = None
+
+    def keys_of(self, id: str) -> list[str]:
+        """The key for an ID, and those of its siblings."""
+        prefix = id.lower() + SIBLING_MARK
+        return [id.lower(), *(key for key in self.wanted if key.startswith(prefix))]
+
+    def replace(self, key: str, entry: Entry) -> None:
+        sibling = _sibling_key(key, entry.spec)
+        self.put(sibling if not entry.spec.id and sibling in self.wanted else key, entry)
 
     def put(self, key: str, entry: Entry) -> None:
         self.wanted.pop(key, None)
@@ -46,8 +70,9 @@ class Lease:
     def open(self, address: str, empty: bool) -> list[Message]:
         """Starts over for a new stream, and returns the instances for its first message."""
         self.address, self.missing, self._postponed, self._sent = address, {}, set(), None
-        self._held = {} if empty else {key: Entry(spec, self.wanted[key].health) for key, spec in self._accepted.items()}
-        return [self._for_agent(entry) for entry in self._held.values()]
+        self._held = {} if empty else {key: Entry(spec, self.wanted[key].health) for key, spec in self._accepted.items()
+                                       if self.sibling_address or SIBLING_MARK not in key}
+        return [self._for_agent(key, entry) for key, entry in self._held.items()]
 
     def unsent(self) -> bool:
         """Whether an accepted instance has yet to be registered at this agent."""
@@ -62,19 +87,19 @@ class Lease:
             return None
         for key in self._held.keys() - self.wanted.keys():
             self._sent = key, None
-            return _messages.HoldRequest(deregister={"id": self._id(self._held[key])})
+            return _messages.HoldRequest(deregister={"id": self._id(key, self._held[key])})
         for key, entry in self.wanted.items():
             held = self._held.get(key)
             if held == entry or key in self._postponed:
                 continue
             if held and held.spec == entry.spec:
                 self._sent = key, entry
-                return _messages.HoldRequest(health={"id": self._id(entry), "health": entry.health, "output": entry.output})
-            if held and self._id(held).lower() != self._id(entry).lower():
+                return _messages.HoldRequest(health={"id": self._id(key, entry), "health": entry.health, "output": entry.output})
+            if held and self._id(key, held).lower() != self._id(key, entry).lower():
                 self._sent = key, None
-                return _messages.HoldRequest(deregister={"id": self._id(held)})
+                return _messages.HoldRequest(deregister={"id": self._id(key, held)})
             self._sent = key, Entry(entry.spec, entry.health)
-            return _messages.HoldRequest(register={"instance": self._for_agent(entry)})
+            return _messages.HoldRequest(register={"instance": self._for_agent(key, entry)})
         return None
 
     def answer(self, error: Error | None) -> Error | None:
@@ -108,12 +133,17 @@ class Lease:
             entry = self._held[key]
         self.wanted[key] = dataclasses.replace(entry, spec=self._accepted[key])
 
-    def _id(self, entry: Entry) -> str:
+    def _id(self, key: str, entry: Entry) -> str:
         """Another machine's agent may have its own instance under the default ID."""
+        if SIBLING_MARK in key:
+            # Neither address is unique alone: containers share their host's, and other hosts reuse theirs.
+            address = entry.spec.address or self.sibling_address
+            origin = "" if self.sibling_origin in ("", address) else f"@{self.sibling_origin}"
+            return f"{entry.spec.service}@{address}:{entry.spec.port}{origin}"
         return str(entry.spec.id or entry.spec.service + (self.address and f"@{self.address}"))
 
-    def _for_agent(self, entry: Entry) -> Message:
+    def _for_agent(self, key: str, entry: Entry) -> Message:
         spec = _messages.InstanceSpec()
         spec.CopyFrom(entry.spec)
-        spec.id, spec.address, spec.health = self._id(entry), spec.address or self.address, entry.health
+        spec.id, spec.address, spec.health = self._id(key, entry), spec.address or self.address, entry.health
         return spec

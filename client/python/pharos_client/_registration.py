@@ -44,7 +44,7 @@ class Registration(Failover):
         if not (0 <= grace <= 86400 and 0 <= ttl <= 86400):
             raise ValueError(f"grace is {grace} and ttl is {ttl}; expected 0 to 86400 seconds")
         self._grace, self._ttl = grace, ttl
-        self._lease = Lease(dict(map(_entry, instances)))
+        self._lease = Lease(list(map(_entry, instances)))
         self._lease_ids: dict[int, str] = {}  # By agent.
         self._one_by_one: set[int] = set()  # Agents that refused the instances as a whole.
         self._stated_address = _agents.service_address()
@@ -71,19 +71,21 @@ class Registration(Failover):
     def set(self, instance: InstanceSpec) -> None:
         """Adds an instance, or replaces the one with its ID."""
         with self._lock():
-            self._lease.put(*_entry(instance))
+            self._lease.replace(*_entry(instance))
             self._send_next()
 
     def remove(self, id: str) -> None:
         with self._lock():
-            self._lease.remove(id.lower())
+            for key in self._lease.keys_of(id):
+                self._lease.remove(key)
             self._send_next()
 
     def set_health(self, id: str, health: Health, output: str = "") -> None:
         """Raises KeyError if there is no such instance."""
         output = output.encode(errors="replace")[:OUTPUT_BYTES_MAX].decode(errors="ignore")
         with self._lock():
-            self._lease.put(id.lower(), Entry(self._lease.wanted[id.lower()].spec, Health(health), output))
+            for key in self._lease.keys_of(id):
+                self._lease.put(key, Entry(self._lease.wanted[key].spec, Health(health), output))
             self._send_next()
 
     def _status(self) -> Error | None:
@@ -100,6 +102,8 @@ class Registration(Failover):
         own = (self._home_address if fallback else "") or _agents.local_address(self._addresses[stream.agent])
         address = self._stated_address or (own if fallback else "")
         with self._changed:
+            if not self._home_address:
+                self._lease.sibling_address, self._lease.sibling_origin = address, address or own
             empty = stream.agent in self._one_by_one
             self._requests = _process.new_queue()
             self._requests.put(_messages.HoldRequest(open={
@@ -129,6 +133,7 @@ class Registration(Failover):
                 self._one_by_one.discard(stream.agent)
                 if stream.agent == 0:
                     self._home_address = response.opened.node_address
+                self._lease.sibling_address = self._lease.sibling_address or response.opened.node_address
                 self._open = True
                 self._establish(stream)
             elif not self._closing.is_set():

@@ -80,6 +80,29 @@ class Addresses(unittest.TestCase):
                     answer = driver("register bad 80")
                     self.assertIn(f'9 PHAROS_SERVICE_ADDRESS is "{address}"; expected', driver(WAIT) if answer == "OK" else answer)
 
+    def test_two_ports_with_one_default_id_on_several_hosts_and_workers(self):
+        first, *_ = (self.register("two", f"{veth.server_address(host)}:8502", host, "80 81 80 81") for host in (0, 1, 1))
+        instances = [(f"@{address}{port}", address) for address in map(veth.client_address, (0, 1)) for port in ("", ":80")]
+        self.expect("two", *instances)
+        for command, left in ("health two-NAME critical", instances[2:]), ("health two-NAME passing", instances), ("remove two-NAME", instances[2:]):
+            self.command(first, command, WAIT)
+            self.expect("two", *left)
+
+    def test_set_replaces_the_instance_with_its_port_or_else_the_last(self):
+        drivers = self.register("pair", "127.0.0.1:8502", ports="80 81")
+        self.command(drivers, "set pair-NAME 82", "set pair-NAME 80 key", WAIT)
+        for name in (f"pair-{language}" for language in libraries.DRIVERS):
+            found = {each["ServiceID"]: (each["ServicePort"], list(each["ServiceMeta"])) for each in self.agent.get(f"catalog/service/{name}")}
+            self.assertEqual(found, {name: (82, []), f"{name}@{NODE_ADDRESS}:80@{veth.server_address(0)}": (80, ["key"])})
+
+    def test_two_ports_move_to_an_agent_that_has_the_same_program(self):
+        other, own = "198.51.100.8", veth.server_address(0)
+        self.register("both", "127.0.0.1:8502", ports="80 81")
+        with Agent({"advertise_addr": other, "ports": {"grpc": 8505}}):
+            self.register("both", "127.0.0.1:8505,127.0.0.1:8502", ports="80 81")
+        instances = ("", NODE_ADDRESS), (f"@{NODE_ADDRESS}:80@{own}", NODE_ADDRESS), (f"@{other}", other), (f"@{other}:80@{own}", other)
+        until(lambda: self.expect("both", *instances) or True, "they have moved", 90)
+
     def test_ipv6(self):
         self.register("six", f"[{veth.server_address(0, 6)}]:8502", 0)
         self.expect("six", (f"@{veth.client_address(0, 6)}", veth.client_address(0, 6)))
