@@ -16,6 +16,7 @@ namespace pharos::agent {
 struct ChildStarter::State : std::enable_shared_from_this<State> {
   static constexpr size_t kStackBytes = size_t{256} << 10;
   static constexpr std::chrono::seconds kIdleMax{1};
+  static constexpr std::chrono::milliseconds kRetryPause{50};
 
   bool AddThread() ABSL_EXCLUSIVE_LOCKS_REQUIRED(mutex) {
     if (!RunDetached("child", kStackBytes, [self = shared_from_this()] { self->Work(); }))
@@ -26,7 +27,7 @@ struct ChildStarter::State : std::enable_shared_from_this<State> {
 
   bool HasOtherThreads() {
     const MutexLock lock(mutex);
-    return threads > 1;
+    return threads + retired > 1;
   }
 
   // The thread outlives its children, as its end would kill one that uses PR_SET_PDEATHSIG.
@@ -53,15 +54,19 @@ struct ChildStarter::State : std::enable_shared_from_this<State> {
       if (pid < 0) {
         queue.push_front(run);
         if (threads > 1) break;  // That makes room for a process.
+        added.wait_for(mutex, kRetryPause);
       }
       if (threads > busy + 1) break;  // Another thread is free.
     } while (!children.empty() || !queue.empty());
     --threads;
+    ++retired;
     if (!queue.empty()) added.notify_one();
     lock.Unlock();
     for (const auto& [pid, run] : children) {
       while (!run.expired()) std::this_thread::sleep_for(kIdleMax);
     }
+    lock.Lock();
+    --retired;
   }
 
   Mutex mutex;
@@ -70,6 +75,8 @@ struct ChildStarter::State : std::enable_shared_from_this<State> {
   MonotonicTime taken_at ABSL_GUARDED_BY(mutex);  // When a run last left the queue.
   size_t threads ABSL_GUARDED_BY(mutex) = 0;
   size_t busy ABSL_GUARDED_BY(mutex) = 0;
+  size_t retired ABSL_GUARDED_BY(mutex) =
+      0;  // Further threads, which only wait for their children.
 };
 
 ChildStarter::ChildStarter(uv_loop_t* loop) : state_(std::make_shared<State>()), timer_(loop) {}

@@ -431,7 +431,9 @@ void Leases::Open(HoldOpen request, Registrar::Holder holder, Registrar::OpenDon
   opened.response.set_resumed(resumed);
   opened.response.set_ttl_ms(lease->ttl_ms);
   opened.response.set_grace_ms(lease->grace_ms);
-  opened.response.set_node_address(DefaultAddress(*lease));
+  // Libraries make IDs from a new lease's address, so all workers must get the same one.
+  const std::string address = DefaultAddress(*lease);
+  opened.response.set_node_address(resumed ? address : HostAddress(*lease));
   auto answer = [this, opened,
                  done = std::move(done)](const absl::StatusOr<uint64_t>& index) mutable {
     // A resumed lease goes on in a full state, or its running instances would leave DNS.
@@ -452,7 +454,8 @@ void Leases::Open(HoldOpen request, Registrar::Holder holder, Registrar::OpenDon
     if (const Holding* const held = Best(key)) UpdateSubject(rpc::IdOf(held->instance));
   }
   if (Lease* const open = FindSession(opened.session)) {
-    ReportMaintenance(*open, request.maintenance().instances_size() > 0);
+    ReportMaintenance(*open, request.maintenance().instances_size() > 0 ||
+                                 address != opened.response.node_address());
   }
 }
 
@@ -636,8 +639,11 @@ std::string Leases::DefaultAddress(const Lease& lease) const {
     has_own |= is_own;
     has_host |= !is_own;
   }
-  if (has_own && !has_host) return place.own;
-  return place.host.empty() ? agent_.node().address() : place.host;
+  return has_own && !has_host ? place.own : HostAddress(lease);
+}
+
+std::string Leases::HostAddress(const Lease& lease) const {
+  return lease.holder.place.host.empty() ? agent_.node().address() : lease.holder.place.host;
 }
 
 std::vector<std::string> Leases::HeldBy(const std::string& lease_id) const {

@@ -164,7 +164,8 @@ class Leases {
   void SendMaintenance(const Lease& lease) const;
   // Updates the Maintenance::Subject of an instance, if it is in maintenance.
   void UpdateSubject(const std::string& id);
-  // HoldOpened.node_address.
+  // HoldOpened.node_address, before and after any correction.
+  std::string HostAddress(const Lease& lease) const;
   std::string DefaultAddress(const Lease& lease) const;
   void Keep(Lease& lease);
   void KeepChange(Lease& lease);

@@ -145,6 +145,13 @@ class Containers(unittest.TestCase):
         self.command(drivers[1], "close")
         self.assertEqual(self.drain(f"web@{FIRST}"), 400)
 
+    def test_a_later_worker_shares_all_instances(self):
+        self.listen(FIRST)
+        self.register(FIRST, "81 80")
+        self.wait_for_answer()
+        self.register(FIRST, "81 80")
+        self.assertCountEqual(self.passing().values(), [f"{FIRST}:80", f"{NODE}:81"])
+
     def test_requests_may_name_the_containers_address(self):
         driver = self.register(FIRST)
         self.assertEqual(self.agent.get(f"agent/health/service/id/web@{FIRST}")["Service"]["ID"], "web")
