@@ -135,7 +135,8 @@ class Plan:
         scripts = [str(path) for folder in (".ci", "scripts") for path in sorted((ROOT / folder).iterdir())
                    if path.is_file() and any(mark in path.read_text().partition("\n")[0] for mark in ("bash", "shellcheck shell"))]
         checks = {"format": ["scripts/format", "--check"], "ui": ["ui/lint"],
-                  "scripts": ["shellcheck", "-x", "-P", "SCRIPTDIR", *scripts, "debian/service-hook", "cli/image/docker-entrypoint.sh"],
+                  "scripts": ["shellcheck", "-x", "-P", "SCRIPTDIR", *scripts, "debian/service-hook", "cli/image/docker-entrypoint.sh",
+                              *map(str, sorted((ROOT / "cli/image/tools").iterdir()))],
                   **{name: [f"scripts/check-{name}"] for name in ("file-access", "includes", "lifetimes", "proto", "python")}}
         # The build installs the packages of ui/ too, which must not happen twice at once.
         needs = [self.tools if self.stages == ["static"] else self.programs]
