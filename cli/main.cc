@@ -11,6 +11,7 @@
 #include "base/process_arguments.h"
 #include "cli/client/command.h"
 #include "cli/completion.h"
+#include "cli/image/agent_config.h"
 #include "cli/process_one.h"
 
 namespace pharos::agent {
@@ -72,8 +73,8 @@ int main(int argc, char** argv) {
   OPENSSL_init_crypto(OPENSSL_INIT_NO_ATEXIT, nullptr);
   pharos::DisableDeadlockDetection();
   pharos::TakeProcessArguments(argc, argv);
-  const std::vector<std::string>& all = pharos::ProcessArguments();
-  const std::vector<std::string_view> arguments(all.begin() + (all.empty() ? 0 : 1), all.end());
+  const std::vector<std::string> words = pharos::agent::CommandWords();
+  const std::vector<std::string_view> arguments(words.begin(), words.end());
   if (!arguments.empty() && arguments[0] == "agent") pharos::agent::ForkIfProcessOne();
   return pharos::agent::RunCommandLine(pharos::agent::kCommands, arguments,
                                        {.out = std::cout, .err = std::cerr});

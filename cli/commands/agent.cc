@@ -43,6 +43,7 @@
 #include "cli/client/command.h"
 #include "cli/client/moved_node.h"
 #include "cli/commands/banner.h"
+#include "cli/image/agent_config.h"
 #include "config/file_watch.h"
 #include "config/load.h"
 
@@ -317,7 +318,7 @@ void AgentRun::Reload() {
   manager_.Reloading();
   const auto waiting = agent_->TakeRequests(Agent::Action::kReload);
   const absl::Status status = [this]() -> absl::Status {
-    ASSIGN_OR_RETURN(const LoadedConfig fresh, LoadNodeConfig(request_));
+    ASSIGN_OR_RETURN(const LoadedConfig fresh, LoadAgentConfig(request_));
     LogNotes(fresh);
     return agent_->Reload(fresh);
   }();
@@ -336,7 +337,7 @@ void AgentRun::Reload() {
 }
 
 absl::Status AgentRun::PrepareRestart() {
-  ASSIGN_OR_RETURN(const LoadedConfig next, LoadNodeConfig(request_));
+  ASSIGN_OR_RETURN(const LoadedConfig next, LoadAgentConfig(request_));
   RETURN_IF_ERROR(CheckCanStart(next.config));
   RETURN_IF_ERROR(CheckProgramRuns(restart_.installed_program()));
   RETURN_IF_ERROR(agent_->PrepareRestart(next));
@@ -428,7 +429,7 @@ absl::Status Run(const ParsedFlags& parsed, ProcessRestart& restart, ServiceMana
   ConfigRequest watched = ResolveOverrides(request).value_or(request);
   if (watched.overrides) watched.paths.push_back(watched.overrides->front());
   ConfigFileWatch files(std::move(watched.paths));
-  ASSIGN_OR_RETURN(LoadedConfig loaded, restart.failure().empty() ? LoadNodeConfig(request)
+  ASSIGN_OR_RETURN(LoadedConfig loaded, restart.failure().empty() ? LoadAgentConfig(request)
                                                                   : RestoreConfig(restart.state()));
   if (loaded.config.ports.dns > 0) UseLongTimeSlices();
   const DnsConfig& dns = loaded.config.dns;

@@ -1,7 +1,14 @@
 #!/bin/sh
 # The container image's entry point. It takes the arguments and variables of Consul's.
-# scripts/image-root makes the files that it refers to.
+# scripts/image-root makes the files that it refers to. The agent itself reads CONSUL_LOCAL_CONFIG,
+# and has the last word on the data directory; see agent_config.h.
 set -e
+export PHAROS_IMAGE_DATA_OPTION=
+
+launcher=/usr/libexec/pharos-launcher
+[ -x $launcher ] && [ -z "${CONSUL_DISABLE_PERM_MGMT+set}" ] || launcher=
+# Makes the working directory writable. A WORKDIR would change what relative paths mean, also in derived images.
+[ -z "$launcher" ] || [ "$PWD" != / ] || [ -w / ] || "$launcher" || true
 
 if [ $# -eq 0 ]; then
   set -- agent -dev -client=0.0.0.0
@@ -25,7 +32,6 @@ case $1 in
     # The given options come last, and so take precedence.
     [ -z "$CONSUL_BIND_INTERFACE" ] || set -- "-bind={{ GetInterfaceIP \"$CONSUL_BIND_INTERFACE\" }}" "$@"
     [ -z "$CONSUL_CLIENT_INTERFACE" ] || set -- "-client={{ GetInterfaceIP \"$CONSUL_CLIENT_INTERFACE\" }}" "$@"
-    [ -z "$CONSUL_LOCAL_CONFIG" ] || set -- "-hcl=$CONSUL_LOCAL_CONFIG" "$@"
     if [ -d "$CONSUL_CONFIG_DIR" ]; then
       # shellcheck disable=SC3013  # BusyBox and dash have -ef.
       [ "$CONSUL_CONFIG_DIR" -ef /consul/config ] || set -- "-config-dir=$CONSUL_CONFIG_DIR" "$@"
@@ -34,16 +40,22 @@ case $1 in
     fi
     [ ! -d /consul/config ] || set -- -config-dir=/consul/config "$@"  # A mount at /consul may lack it.
     set -- agent "$data" "$@"
+    PHAROS_IMAGE_DATA_OPTION=$data
     ;;
-  consul | pharos) shift ;;
+  consul | pharos)
+    shift
+    for name in ${CONSUL_BIND_INTERFACE:+BIND_INTERFACE} ${CONSUL_CLIENT_INTERFACE:+CLIENT_INTERFACE} ${CONSUL_CONFIG_DIR:+CONFIG_DIR}; do
+      [ "$1" != agent ] || echo "==> Ignoring CONSUL_$name; it applies only if the command begins with \"agent\"" >&2
+    done
+    ;;
   -*) ;;
   help | login | sync | watch) ;;  # BusyBox has commands of these names too.
   *) [ -z "$(command -v "$1")" ] || exec "$@" ;;
 esac
 
-if [ "$1" = agent ] && [ -z "${CONSUL_DISABLE_PERM_MGMT+set}" ]; then
+if [ "$1" = agent ] && [ -n "$launcher" ]; then
   if [ ! -w /consul/data ] || [ ! -r /consul/config ] || [ -n "${CONSUL_ALLOW_PRIVILEGED_PORTS+set}" ]; then
-    exec /usr/libexec/pharos-launcher "$@"
+    exec "$launcher" "$@"
   fi
 fi
 exec /usr/bin/pharos "$@"

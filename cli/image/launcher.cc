@@ -1,12 +1,14 @@
 // The container image's only set-user-ID program. It takes the two steps for which Consul's image
 // starts as root, and then runs Pharos as the user that called it. Where the container forbids new
-// privileges, both steps fail, and the agent reports what it lacks.
+// privileges, both steps fail, and the agent reports what it lacks. Without arguments, it only
+// makes the working directory, /, writable. An image cannot set the mode of that directory.
 //
 // It is a program of its own so that no other code runs as root, and it reads no path from its
 // caller.
 #include <fcntl.h>
 #include <linux/capability.h>
 #include <sys/prctl.h>
+#include <sys/stat.h>
 #include <sys/syscall.h>
 #include <unistd.h>
 
@@ -25,6 +27,12 @@ void GiveToCaller(const char* folder, int permissions) {
   }
 }
 
+// As in /tmp, users can add files, but cannot replace those of root.
+bool MakeRootWritable() {
+  const bool is_in_image = access("/usr/libexec/pharos-launcher", F_OK) == 0;
+  return is_in_image && chmod("/", S_ISVTX | ACCESSPERMS) == 0;
+}
+
 // Only ambient capabilities remain after the next exec.
 void KeepPrivilegedPorts() {
   __user_cap_header_struct header = {.version = _LINUX_CAPABILITY_VERSION_3, .pid = 0};
@@ -39,6 +47,7 @@ void KeepPrivilegedPorts() {
 
 int main(int argc, char** argv) {
   if (argc < 1) return EXIT_FAILURE;
+  if (argc == 1) return MakeRootWritable() ? EXIT_SUCCESS : EXIT_FAILURE;
   GiveToCaller("/consul/data", W_OK | X_OK);
   GiveToCaller("/consul/config", R_OK | X_OK);
   const uid_t caller = getuid();

@@ -6,11 +6,14 @@ import json
 import os
 import pathlib
 import re
+import shutil
 import signal
+import socket
 import subprocess
 import tempfile
 import time
 import unittest
+import urllib.request
 
 from tests import support
 from tests.support import namespace, until
@@ -52,10 +55,15 @@ class Image(unittest.TestCase):
 
 
 class AsConsulsImage(unittest.TestCase):
+    @classmethod
+    def setUpClass(cls):
+        cls.image = cls.enterClassContext(tempfile.TemporaryDirectory(prefix="pharos-image-"))
+        os.chmod(cls.image, 0o755)
+        subprocess.run([support.ROOT / "scripts" / "image-root", support.PHAROS, cls.image], check=True)
+
     def setUp(self):
         self.root = pathlib.Path(self.enterContext(tempfile.TemporaryDirectory(prefix="pharos-image-")))
-        self.root.chmod(0o755)
-        subprocess.run([support.ROOT / "scripts" / "image-root", support.PHAROS, self.root], check=True)
+        subprocess.run(["cp", "-aT", self.image, self.root], check=True)
 
     def inside(self, *words, prefix=(), **variables):
         return subprocess.run([*prefix, "chroot", "--userspec=10001:10001", self.root, "/usr/local/bin/docker-entrypoint.sh", *words],
@@ -112,6 +120,103 @@ class AsConsulsImage(unittest.TestCase):
         done = self.inside("sh", "-ec", "curl -fsS 127.0.0.1:8500/v1/agent/self | jq -r .Config.Datacenter\n"
                                         "wget -q --spider http://127.0.0.1:8500/v1/status/leader\nconsul snapshot save /tmp/a")
         self.assertRegex(done.stdout, r"^dc1\nSaved")
+
+    def test_wget_has_a_timeout_and_nc_checks_a_port(self):
+        self.add_system_files()
+        self.start()
+        silent = self.enterContext(socket.create_server(("127.0.0.1", 0))).getsockname()[1]
+        url = "http://127.0.0.1:8500/v1/agent/self"
+        for command, status in {
+                f"wget -T 30 -q --spider {url}": 0, f"wget -nv -qT30 -O- --header 'A: b c' {url} | jq -e .Config": 0,
+                f"wget {url} --timeout=30 --tries=1 --spider": 0, f"busybox wget --spider {url}": 0,
+                f"wget -T 30 --spider {url}-not": 1, f"wget -T 1 --spider http://127.0.0.1:{silent}": 1,
+                "nc -z 127.0.0.1 8500": 0, f"timeout 30 nc -zvw3 127.0.0.1 {silent}": 0, "nc 127.0.0.1 8500 -z": 0,
+                "nc -z 127.0.0.1 1": 1, "nc 127.0.0.1 8500 -e true": 0}.items():
+            done = self.inside("sh", "-c", command)
+            self.assertEqual(done.returncode, status, f"{command}: {done.stdout}")
+
+    def test_pgrep_finds_the_agent_by_both_names(self):
+        self.add_system_files()
+        _, first = self.start()
+        for words in ["pharos"], ["-x", "consul"], ["-f", "consul agent"], ["-u", "consul"]:
+            self.assertEqual(self.inside("pgrep", f"-P{first}", *words).stdout, f"{children(first)[0]}\n")
+        self.assertEqual(self.inside("pgrep", f"-P{first}", "other").returncode, 1)
+
+    def mount(self, source, target):
+        subprocess.run(["mount", "--bind", source, target], check=True)
+        self.addCleanup(subprocess.run, ["umount", "--lazy", target], check=True)
+
+    def add_system_files(self):
+        for name in "proc", "dev":
+            (self.root / name).mkdir()
+        (self.root / "dev/null").touch()
+        for name in "proc", "dev/null":
+            self.mount(f"/{name}", self.root / name)
+
+    def settings(self, *arguments, **variables):
+        """Those of an agent that is started, reloaded and stopped. `ps` has its arguments."""
+        outer, first = self.start(*arguments, **variables)
+        done = self.inside("reload")
+        self.assertEqual(done.returncode, 0, done.stdout)
+        with urllib.request.urlopen("http://127.0.0.1:8500/v1/agent/self", timeout=30) as response:
+            found = {**json.load(response)["DebugConfig"], "ps": pathlib.Path(f"/proc/{first}/cmdline").read_text()}
+        os.kill(first, signal.SIGTERM)
+        outer.wait(30)
+        return found
+
+    def test_the_local_configuration_applies_once_under_any_command(self):
+        self.add_system_files()
+        (self.root / "consul/config/z.hcl").write_text('datacenter = "file"')
+        local = json.dumps({"datacenter": "east", "node_name": "variable", "retry_join": ["127.0.0.1:1"]})
+        command = 'agent -dev -config-dir=consul/config -hcl=node_name="option"'
+        script = "exec consul " + command.replace('"', r'\"')
+        for words in (command.split(), ["consul", *command.split()], ["env", "-u", "PHAROS_IMAGE_DATA_OPTION", "sh", "-c", script],
+                      ["sh", "-c", f"echo $CONSUL_LOCAL_CONFIG >/tmp/local.json; {script} -config-dir=/tmp"]):
+            found = self.settings(*words, CONSUL_LOCAL_CONFIG=local)
+            self.assertEqual([found[key] for key in ("Datacenter", "NodeName", "RetryJoinLAN")], ["east", "option", ["127.0.0.1:1"]], words)
+            self.assertNotIn("east", found["ps"])
+        self.assertEqual(os.listdir(self.root / "consul/config"), ["z.hcl"])
+
+    def test_the_local_configuration_does_not_apply_outside_the_image(self):
+        shutil.rmtree(self.root / "usr/share/pharos")
+        found = self.settings("env", "-i", 'CONSUL_LOCAL_CONFIG={"datacenter": "east"}', "/usr/bin/pharos", "agent", "-dev")
+        self.assertEqual(found["Datacenter"], "dc1")
+
+    def data_directory(self, configured, command="agent -config-dir=/consul/config", **variables):
+        (self.root / "consul/config/a.json").write_text(json.dumps({"data_dir": configured}))
+        return self.settings(*command.split(), "-server", "-bootstrap", "-bind=127.0.0.1", **variables)["DataDir"]
+
+    def test_only_a_directory_that_would_be_lost_gives_way_to_the_volume(self):
+        self.add_system_files()
+        self.inside("sh", "-c", "cd /tmp; mkdir -p 'a mount' used/other; ln -s 'a mount' link")
+        self.mount(self.root / "tmp/a mount", self.root / "tmp/a mount")
+        for kept in "/data", "/tmp/used", "/tmp/link/below":
+            self.assertEqual(self.data_directory(kept), kept)
+        self.assertEqual(self.data_directory("/tmp/new", 'agent -hcl=data_dir="/tmp/option"'), "/tmp/option")
+        self.assertEqual(self.data_directory("/tmp/new", "agent -config-dir=/consul/config -pid-file=/tmp/new/pid"), "/consul/data")
+        (self.root / "tmp/new/log").touch()
+        self.assertEqual(self.data_directory("/tmp/new"), "/consul/data")
+        self.assertEqual(self.data_directory("/tmp/used"), "/tmp/used")
+        (self.root / "consul/data/raft/raft.db").touch()  # Consul's.
+        self.assertEqual(self.data_directory("/tmp/other"), "/tmp/other")
+
+    def test_only_a_flag_leaves_a_directory_with_data(self):
+        self.assertEqual(self.data_directory("/data", CONSUL_DATA_DIR="/tmp/first"), "/tmp/first")
+        self.assertEqual(self.data_directory("/data"), "/data")
+        self.assertEqual(self.data_directory("/data", CONSUL_DATA_DIR="/tmp/first"), "/tmp/first")
+        self.assertEqual(self.data_directory("/data", "agent -log-file=/tmp/a.log", CONSUL_DATA_DIR="/tmp/new"), "/data")
+        self.assertIn("Ignoring CONSUL_DATA_DIR=/tmp/new: the data directory is /data", next(self.root.glob("tmp/a*.log")).read_text())
+        self.assertEqual(self.data_directory("/data", "consul agent -config-dir=/consul/config",
+                                             CONSUL_LOCAL_CONFIG='{"data_dir": "/tmp/new"}'), "/data")
+        self.assertEqual(self.data_directory("/data", "agent -data-dir=/consul/data"), "/consul/data")
+
+    def test_the_program_is_the_entry_point_of_an_old_image(self):
+        entry = self.root / "usr/local/bin/docker-entrypoint.sh"
+        entry.unlink()
+        entry.symlink_to("../../bin/pharos")
+        self.assertEqual(self.settings(CONSUL_LOCAL_CONFIG='{"datacenter": "east"}')["Datacenter"], "east")
+        self.assertEqual(self.data_directory("/data"), "/data")
+        self.assertEqual(self.data_directory("/tmp/new", "agent"), "/consul/data")
 
     def test_doctor_accepts_an_agent_without_configuration_files(self):
         (self.root / "consul/config").rmdir()  # As under a mount at /consul.

@@ -1,0 +1,197 @@
+#include "cli/image/agent_config.h"
+
+#include <unistd.h>
+
+#include <algorithm>
+#include <cstdlib>
+#include <filesystem>
+#include <string_view>
+#include <system_error>
+#include <utility>
+
+#include "absl/strings/ascii.h"
+#include "absl/strings/escaping.h"
+#include "absl/strings/str_cat.h"
+#include "absl/strings/str_format.h"
+#include "absl/strings/str_split.h"
+#include "base/file.h"
+#include "base/process_arguments.h"
+#include "base/status_macros.h"
+#include "cli/client/moved_node.h"
+#include "config/syntax/hcl.h"
+
+namespace pharos::agent {
+namespace {
+
+// Only the image has this file; see scripts/image-root.
+constexpr char kImageDefaults[] = "/usr/share/pharos/image.hcl";
+constexpr char kImageVolume[] = "/consul/data";
+// The entry point sets it, to the option that it has put first, if any.
+constexpr char kEntryVariable[] = "PHAROS_IMAGE_DATA_OPTION";
+constexpr size_t kMountTableBytesMax = 16 << 20;
+
+std::string ImageVariable(const char* name) {
+  const char* const value = std::getenv(name);
+  return value == nullptr ? "" : value;
+}
+
+// A user's own entry point may pass the text on, and lists must not get their elements twice.
+bool HasConfigText(const ConfigRequest& request, const std::string& text) {
+  std::vector<std::string> texts = request.hcl, files = request.paths;
+  for (const std::string& path : request.paths) {
+    for (const std::string& name : ListDirectory(path).value_or(std::vector<std::string>())) {
+      if (name.ends_with(".json") || name.ends_with(".hcl"))
+        files.push_back(absl::StrCat(path, "/", name));
+    }
+  }
+  for (const std::string& file : files) {
+    if (std::error_code error; std::filesystem::is_regular_file(file, error))
+      texts.push_back(ReadFile(file, kConfigOctetsMax).value_or(""));
+  }
+  const auto compact = [](std::string each) {
+    std::erase_if(each, absl::ascii_isspace);
+    return each;
+  };
+  return std::ranges::count(texts, compact(text), compact) > 0;
+}
+
+// With a slash at the end.
+std::string ResolvedFolder(const std::string& path) {
+  std::error_code error;
+  return std::filesystem::weakly_canonical(std::filesystem::absolute(path, error), error) / "";
+}
+
+// False if that is unknown.
+bool EndsWithContainer(const std::string& directory) {
+  const std::string path = ResolvedFolder(directory);
+  const absl::StatusOr<std::string> table = ReadFile("/proc/self/mountinfo", kMountTableBytesMax);
+  if (!table.ok() || path.empty() || path.starts_with("/data/")) return false;
+  for (const auto line : absl::StrSplit(*table, '\n')) {
+    const std::vector<std::string> fields = absl::StrSplit(line, ' ');
+    std::string mount;
+    if (fields.size() > 4 && absl::CUnescape(fields[4], &mount) && path.starts_with(mount + "/"))
+      return false;
+  }
+  return true;
+}
+
+bool HoldsAgentData(const std::string& directory) {
+  return Exists(directory + "/node-id") || Exists(directory + "/raft") ||
+         Exists(directory + "/serf");
+}
+
+// Not with the files of another user or of a Consul server.
+bool CanStartIn(const std::string& directory) {
+  const std::string id = directory + "/node-id";
+  return access(directory.c_str(), W_OK | X_OK) == 0 &&
+         (!Exists(id) || access(id.c_str(), R_OK) == 0) && !Exists(directory + "/raft/raft.db") &&
+         !Exists(directory + "/raft/wal");
+}
+
+// Empty if the request is invalid.
+std::string DataDirOf(const ConfigRequest& request) {
+  const absl::StatusOr<LoadedConfig> loaded = LoadNodeConfig(request);
+  return loaded.ok() ? loaded->config.data_dir : "";
+}
+
+// `first` has precedence over `overridden`.
+std::string ChooseDataDir(const std::string& first, const std::string& overridden,
+                          bool may_use_volume) {
+  if (HoldsAgentData(first)) return first;
+  if (!overridden.empty() && HoldsAgentData(overridden) && CanStartIn(overridden))
+    return overridden;
+  if (!may_use_volume || !EndsWithContainer(first) || !CanStartIn(kImageVolume)) return first;
+  std::error_code error;
+  if (Exists(first) && !std::filesystem::is_empty(first, error) && !HoldsAgentData(kImageVolume))
+    return first;
+  // The configuration may put a socket or a PID file there.
+  CreateDirectories(first).IgnoreError();
+  return kImageVolume;
+}
+
+void WarnOfDataDirs(const std::string& configured, LoadedConfig& loaded) {
+  const std::string& used = loaded.config.data_dir;
+  const auto differ = [](const std::string& one, const std::string& other) {
+    return !one.empty() && ResolvedFolder(one) != ResolvedFolder(other);
+  };
+  const auto warn = [&](const std::string& what) {
+    loaded.warnings.push_back(absl::StrFormat(
+        "Ignoring %s: the data directory is %s; pass -data-dir to choose another", what, used));
+  };
+  const std::string variable = ImageVariable("CONSUL_DATA_DIR");
+  if (differ(variable, used)) warn("CONSUL_DATA_DIR=" + variable);
+  if (differ(configured, used) && differ(configured, kImageVolume)) warn("data_dir " + configured);
+  if (!differ(used, kImageVolume)) return;
+  if (HoldsAgentData(kImageVolume)) warn(absl::StrCat("the data in ", kImageVolume));
+  if (EndsWithContainer(used)) {
+    loaded.warnings.push_back(absl::StrFormat(
+        "The data directory %s is on no volume, and is lost with the container", used));
+  }
+}
+
+bool NamesConfiguration(std::string_view argument) {
+  if (argument.starts_with("--")) argument.remove_prefix(1);
+  argument = argument.substr(0, argument.find('='));
+  return argument == "-config-dir" || argument == "-config-file" || argument == "-hcl";
+}
+
+}  // namespace
+
+absl::StatusOr<LoadedConfig> LoadAgentConfig(const ConfigRequest& given) {
+  if (std::getenv(kEntryVariable) == nullptr && !Exists(kImageDefaults))
+    return LoadNodeConfig(given);
+  const std::vector<std::string>& words = ProcessArguments();
+  const bool has_entry_option = words.size() > 2 && words[2] == ImageVariable(kEntryVariable);
+  const bool has_entry_flag = has_entry_option && words[2].starts_with("-data-dir=");
+
+  ConfigRequest request = given;
+  const std::string local = ImageVariable("CONSUL_LOCAL_CONFIG");
+  if (!local.empty() && (has_entry_option || !HasConfigText(given, local)))
+    request.hcl.insert(request.hcl.begin(), local);
+  ASSIGN_OR_RETURN(LoadedConfig loaded, LoadNodeConfig(request));
+  if (request.dev_mode) return loaded;
+
+  // The directory that would apply without the entry point's flag, or else without the variable.
+  ConfigRequest plain = has_entry_option ? request : given;
+  if (has_entry_flag) plain.flags.erase(plain.flags.begin());
+  const std::string first = loaded.config.data_dir, overridden = DataDirOf(plain);
+  const bool is_in_arguments =
+      std::ranges::count(request.flags, "data_dir", &FlagSetting::path) > 0 ||
+      std::ranges::any_of(given.hcl, [](const std::string& text) {
+        return text.find("data_dir") != std::string::npos;
+      });
+  const std::string chosen = ChooseDataDir(first, overridden, has_entry_option && !is_in_arguments);
+  if (chosen != first) {
+    request.flags.push_back({"-data-dir", "data_dir", Value::Text({}, chosen)});
+    ASSIGN_OR_RETURN(loaded, LoadNodeConfig(request));
+  }
+  WarnOfDataDirs(has_entry_flag ? overridden : first, loaded);
+  return loaded;
+}
+
+std::vector<std::string> CommandWords() {
+  const std::vector<std::string>& all = ProcessArguments();
+  if (all.empty()) return {};
+  std::vector<std::string> words(all.begin() + 1, all.end());
+  if (std::filesystem::path(all[0]).filename() != "docker-entrypoint.sh") return words;
+  if (std::error_code error; words.empty()) {
+    words = {"agent", "-dev", "-client=0.0.0.0"};
+    if (!std::filesystem::is_empty(kDefaultConfigDir, error) && !error)
+      words = {"agent", "-data-dir=/data", absl::StrCat("-config-dir=", kDefaultConfigDir)};
+  }
+  if (words[0] == "consul" || words[0] == "pharos") return {words.begin() + 1, words.end()};
+  if (words[0] != "agent") return words;
+  std::vector<std::string> added = {std::ranges::any_of(words, NamesConfiguration)
+                                        ? absl::StrCat("-config-file=", kImageDefaults)
+                                        : absl::StrCat("-data-dir=", kImageVolume),
+                                    "-config-dir=/consul/config"};
+  for (const auto& [flag, variable] : {std::pair("bind", "CONSUL_BIND_INTERFACE"),
+                                       std::pair("client", "CONSUL_CLIENT_INTERFACE")}) {
+    if (const std::string name = ImageVariable(variable); !name.empty())
+      added.push_back(absl::StrFormat("-%s={{ GetInterfaceIP \"%s\" }}", flag, name));
+  }
+  words.insert(words.begin() + 1, added.begin(), added.end());
+  return words;
+}
+
+}  // namespace pharos::agent
