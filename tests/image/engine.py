@@ -23,7 +23,7 @@ def build():
         rm -rf {ARCHIVE} {PACKAGES}
         {guide.block("-t pharos")}
         {replaced(guide.block("--target"), {"-o packages": f"-o {PACKAGES}"})}
-        podman save -o {ARCHIVE} pharos
+        podman save --multi-image-archive -o {ARCHIVE} pharos {BASE}
         """
     subprocess.run(["bash", "-eo", "pipefail", "-c", commands.replace("podman build", "podman build --network=host")],
                    cwd=ROOT, env={**os.environ, **configure(FOLDER, "host", "overlay")}, check=True)

@@ -22,6 +22,8 @@ class Containers(unittest.TestCase):
         namespace.put_empty_over("/dev/shm")
         variables = podman.configure(folder)
         shutil.copy(EXAMPLE, folder)
+        (folder / "own").mkdir()
+        (folder / "own/Containerfile").write_text(GUIDE.block("FROM", "dockerfile"))
         cls.terminal = cls.enterClassContext(Terminal(folder, DOCKER_HOST=f"unix://{folder}/socket", **variables))
         cls.terminal.run(f"podman load -i {engine.ARCHIVE}")
         cls.terminal.run("podman system service --time=0 $DOCKER_HOST &>/dev/null &")
@@ -41,6 +43,26 @@ class Containers(unittest.TestCase):
 
     def test_a_host_directory(self):
         self.terminal.follow(GUIDE.section("Keep the data in a host directory"))
+
+    def test_another_base_image(self):
+        self.terminal.follow(GUIDE.section("Use your own base image"))
+
+    def test_any_user_can_add_files_to_the_working_directory_but_replace_none(self):
+        self.terminal.run("podman run --user=1234 --cap-drop=all pharos sh -c 'consul tls ca create && ! mv etc old'")
+
+    def test_the_variable_applies_without_the_entry_point_or_a_writable_directory(self):
+        self.terminal.run("podman run -d --name=a --read-only --read-only-tmpfs=false --user=1234 --entrypoint=consul "
+                          """-e CONSUL_LOCAL_CONFIG='{"datacenter": "east"}' pharos agent -dev""")
+        self.terminal.expect("podman exec a consul catalog datacenters", "east")
+
+    def test_a_new_container_has_the_data_wherever_the_volume_is(self):
+        self.terminal.run("""mkdir config && echo 'data_dir = "/tmp/consul"' >config/a.hcl""")
+        for volume in "one:/consul/data", "two:/tmp":
+            for command, shown in ("put a 7", "Success..."), ("get a", "7"):
+                self.terminal.run(f"podman run -d --name=a -v {volume} -v $PWD/config:/config:ro --security-opt=no-new-privileges "
+                                  "pharos agent -server -bootstrap -node=a -config-dir=config")
+                self.terminal.expect(f"podman exec a consul kv {command}", shown)
+                self.terminal.run("podman rm -f a")
 
     def test_a_script_check_and_the_line_that_testcontainers_waits_for(self):
         config = {"enable_local_script_checks": True,
