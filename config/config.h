@@ -214,7 +214,8 @@ struct GrpcConfig {
   // Longer than a living program is silent. The death of one ends its connection anyway.
   absl::Duration keepalive_interval = absl::Seconds(10);
   absl::Duration keepalive_timeout = absl::Seconds(30);
-  bool use_container_addresses = false;  // Instead of their hosts', as the default of instances.
+  // Instead of their hosts', as the default of instances. Unset: where the port answers.
+  std::optional<bool> use_container_addresses;
 };
 
 struct ChecksConfig {

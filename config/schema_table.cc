@@ -315,7 +315,10 @@ const std::vector<Key>& KeysInOrderOfReading() {
           absl::Milliseconds(50)),
       Row("grpc_config.keepalive_timeout", kRestart, MEMBER(grpc.keepalive_timeout),
           absl::Milliseconds(50)),
-      Row("grpc_config.use_container_addresses", kRestart, MEMBER(grpc.use_container_addresses)),
+      Custom("grpc_config.use_container_addresses", kBool, kRestart,
+             [](auto& settings, auto key, Config& config) {
+               settings.Read(key, config.grpc.use_container_addresses.emplace());
+             }),
       Row("ui", kRestart, MEMBER(ui.enabled)),
       Row("ui_config.enabled", kRestart, MEMBER(ui.enabled)),
       Custom("ui_content_path", kText, kRestart, ReadContentPath),

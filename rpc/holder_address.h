@@ -22,6 +22,7 @@ struct HolderPlace {
   bool is_container = false;  // `host` is a guess, so the registrar sets the defaults.
   std::string own = {};       // HoldOpen.holder_address.
   bool is_own_ambiguous = false;  // From the agent, `own` may lead to another container or machine.
+  bool is_configured = false;     // The operator has chosen `host`, so it is not tested.
 };
 
 // Sets the defaults in a request, and replaces the holder's IDs by the agent's. The keys of `held`

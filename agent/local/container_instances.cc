@@ -43,11 +43,8 @@ std::string IdAtPort(const discovery::v1::InstanceSpec& instance, const std::str
   return absl::StrCat(IdAtAddress(instance.service(), address), ":", instance.port());
 }
 
-// Container addresses are reused, so a published port identifies an instance better.
-bool IsSameInstance(const Maintenance::Subject& subject, uint32_t port,
-                    const Placement& placement) {
-  return subject.port == port &&
-         (subject.address == placement.host || subject.address == placement.own);
+std::string UsualId(const discovery::v1::InstanceSpec& instance, const std::string& host) {
+  return host.empty() ? rpc::IdOf(instance) : IdAtAddress(instance.service(), host);
 }
 
 }  // namespace
@@ -55,13 +52,26 @@ bool IsSameInstance(const Maintenance::Subject& subject, uint32_t port,
 Placements ContainerInstances::ApplyDefaults(discovery::v1::HoldOpen& open,
                                              const rpc::Registrar::Holder& holder) const {
   if (!holder.place.is_container) return {};
-  std::set<std::string> reserved;
+  std::set<std::string> reserved, drained;
+  for (const auto& carried : open.maintenance().instances()) {
+    if (!carried.reason().empty()) drained.insert(carried.id());
+  }
+  const bool had_own = open.maintenance().node_address() == holder.place.own;
   for (const InstanceSpec& instance : open.instances())
     reserved.insert(LowerCase(rpc::IdOf(instance)));
   Placements placements;
   for (InstanceSpec& instance : *open.mutable_instances()) {
     reserved.erase(LowerCase(rpc::IdOf(instance)));
-    const Placement placement = Place(instance, leases_.Find(open.lease_id()), holder, reserved);
+    // It would drain a container that only seems to be the same instance.
+    if (drained.contains(LowerCase(rpc::IdOf(instance)))) {
+      const std::string usual = LowerCase(UsualId(instance, holder.place.host));
+      for (const Lease* other : leases_.OwnersOf(usual)) {
+        const std::optional<Placement>& known = other->instances.at(usual).placement;
+        if (known && !known->is_final() && known->own != holder.place.own) reserved.insert(usual);
+      }
+    }
+    const Placement placement =
+        Place(instance, leases_.Find(open.lease_id()), holder, reserved, had_own);
     placements[*reserved.insert(LowerCase(rpc::IdOf(instance))).first] = placement;
   }
   return placements;
@@ -79,13 +89,13 @@ Placements ContainerInstances::ApplyDefaults(discovery::v1::HoldRequest& request
   if (request.has_health()) translate(*request.mutable_health());
   if (!request.has_register_()) return {};
   InstanceSpec& instance = *request.mutable_register_()->mutable_instance();
-  const Placement placement = Place(instance, lease, lease->holder, {});
+  const Placement placement = Place(instance, lease, lease->holder, {}, false);
   return {{LowerCase(rpc::IdOf(instance)), placement}};
 }
 
 Placement ContainerInstances::Place(InstanceSpec& instance, const Lease* lease,
                                     const rpc::Registrar::Holder& holder,
-                                    const std::set<std::string>& reserved) const {
+                                    const std::set<std::string>& reserved, bool had_own) const {
   const std::string given = rpc::IdOf(instance);
   Placement placement{.own = holder.place.own,
                       .host = holder.place.host,
@@ -101,16 +111,17 @@ Placement ContainerInstances::Place(InstanceSpec& instance, const Lease* lease,
     placement.state = Placement::State::kExplicit;
     return placement;
   }
+  if (holder.place.is_configured) placement.state = Placement::State::kConfigured;
   if (held == nullptr && placement.has_default_id) {
     for (const std::string& id : DefaultIds(instance, placement)) {
       instance.set_id(id);
-      ChooseAddress(instance, lease, placement);
+      ChooseAddress(instance, lease, had_own, placement);
       if (!reserved.contains(LowerCase(id)) && Fits(instance, lease, holder, placement))
         return placement;
     }
     instance.set_id(given);
   }
-  ChooseAddress(instance, lease, placement);
+  ChooseAddress(instance, lease, had_own, placement);
   return placement;
 }
 
@@ -131,28 +142,30 @@ std::vector<std::string> ContainerInstances::DefaultIds(const InstanceSpec& inst
   }
   std::vector<std::string> of_other_containers;
   for (const auto& [id, subject] : agent_.maintenance().DefaultIdsOf(service)) {
-    if (!IsSameInstance(subject, instance.port(), placement)) continue;
+    if (!subject.Matches(instance.port(), placement)) continue;
     (subject.Includes(placement.own) ? ids : of_other_containers).push_back(id);
   }
   ids.insert(ids.end(), of_other_containers.begin(), of_other_containers.end());
   if (leases_.Holds(own) || agent_.maintenance().ReasonOf(own)) ids.push_back(own);
-  const bool is_here = placement.host.empty();
-  ids.insert(ids.end(), {is_here ? rpc::IdOf(instance) : IdAtAddress(service, placement.host), own,
-                         IdAtPort(instance, is_here ? placement.own : placement.host)});
+
+  ids.insert(ids.end(),
+             {UsualId(instance, placement.host), own,
+              IdAtPort(instance, placement.host.empty() ? placement.own : placement.host)});
   return ids;
 }
 
-void ContainerInstances::ChooseAddress(InstanceSpec& instance, const Lease* lease,
+void ContainerInstances::ChooseAddress(InstanceSpec& instance, const Lease* lease, bool had_own,
                                        Placement& placement) const {
   using enum Placement::State;
+  if (placement.state == kConfigured) return instance.set_address(placement.host);
   const std::string key = LowerCase(rpc::IdOf(instance));
   const Maintenance::Subject* const drained = agent_.maintenance().SubjectOf(rpc::IdOf(instance));
-  bool is_own = drained != nullptr && drained->address == placement.own;
+  bool is_own = had_own || (drained != nullptr && drained->address == placement.own);
   placement.state = kGuessed;
   for (const Lease* other : leases_.OwnersOf(key)) {
     const Leases::Holding& known = other->instances.at(key);
     const Placement::State state = known.placement ? known.placement->state : kInherited;
-    if (state == kExplicit) continue;
+    if (state == kExplicit || (!known.placement && !other->lacks_placements)) continue;
     const bool has_own = known.instance.address() == placement.own;
     is_own |= has_own;
     // This holder may be a new container with the address of one that is gone.
@@ -182,7 +195,11 @@ bool ContainerInstances::Fits(const InstanceSpec& instance, const Lease* lease,
     has_other_endpoint |= holding.instance.address() != instance.address();
   }
   const Maintenance::Subject* const drained = agent_.maintenance().SubjectOf(instance.id());
-  has_other_endpoint |= drained != nullptr && !IsSameInstance(*drained, instance.port(), placement);
+  if (drained != nullptr && !drained->Matches(instance.port(), placement)) {
+    // The successor of an only container gets its ID, which files and scripts name. The maintenance
+    // moves to another.
+    has_other_endpoint |= drained->has_neighbors || !drained->has_default_id || leases_.Holds(key);
+  }
   return (has_worker || !has_other_endpoint) && leases_.Claim(instance, lease, holder.host).ok();
 }
 

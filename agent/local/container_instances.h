@@ -30,14 +30,16 @@ class ContainerInstances {
   using Lease = Leases::Lease;
   using InstanceSpec = discovery::v1::InstanceSpec;
 
-  // `lease` is null for a new one. `reserved` has the other IDs of the request, in lower case.
+  // `lease` is null for a new one. `reserved` has IDs that it must not get, in lower case.
+  // `had_own`: the holder says that an agent gave it its container's address.
   Placement Place(InstanceSpec& instance, const Lease* lease, const rpc::Registrar::Holder& holder,
-                  const std::set<std::string>& reserved) const;
+                  const std::set<std::string>& reserved, bool had_own) const;
   // The best first.
   std::vector<std::string> DefaultIds(const InstanceSpec& instance,
                                       const Placement& placement) const;
   // Sets the address, from what is known about the instance's ID.
-  void ChooseAddress(InstanceSpec& instance, const Lease* lease, Placement& placement) const;
+  void ChooseAddress(InstanceSpec& instance, const Lease* lease, bool had_own,
+                     Placement& placement) const;
   // Whether the instance can have its ID without taking another's place or maintenance.
   bool Fits(const InstanceSpec& instance, const Lease* lease, const rpc::Registrar::Holder& holder,
             const Placement& placement) const;

@@ -68,11 +68,13 @@ absl::StatusOr<HostNetworks> ReadHostNetworks(const HostNetworks::Options& optio
 
 }  // namespace
 
-GrpcRegistrar::GrpcRegistrar(LocalAgent& local, bool uses_container_addresses)
-    : local_(local), mailbox_(std::make_shared<LoopMailbox>(local.loop())) {
+GrpcRegistrar::GrpcRegistrar(LocalAgent& local, std::optional<bool> uses_container_addresses)
+    : local_(local),
+      mailbox_(std::make_shared<LoopMailbox>(local.loop())),
+      is_configured_(uses_container_addresses.has_value()) {
   local.loop().PostAndWait([this] { node_ = local_.node(); });
   network_options_ = {.node = IpAddress::Parse(node_.address()).value_or(IpAddress()),
-                      .uses_container_addresses = uses_container_addresses,
+                      .uses_container_addresses = uses_container_addresses == true,
                       .is_in_pod = net::IsInPod()};
   networks_ = HostNetworks(network_options_, {}, {});
 }
@@ -177,7 +179,9 @@ rpc::HolderPlace GrpcRegistrar::Locate(const IpAddress& own, const std::optional
     // Less than a container needs to start, as its bridge may be new.
     networks_expire_ = MonotonicTime::Now() + absl::Milliseconds(50);
   }
-  return networks_.Locate(own, peer, machine);
+  rpc::HolderPlace place = networks_.Locate(own, peer, machine);
+  place.is_configured = is_configured_;
+  return place;
 }
 
 void GrpcRegistrar::Once(const std::string& key, const std::function<void(Done)>& work, Done done) {

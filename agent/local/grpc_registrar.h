@@ -23,7 +23,7 @@ class GrpcRegistrar final : public rpc::Registrar {
   static constexpr size_t kRequestIdsMax = 4096;
 
   // `local` is stopped before this ends, as it keeps callbacks that use this.
-  GrpcRegistrar(LocalAgent& local, bool uses_container_addresses);
+  GrpcRegistrar(LocalAgent& local, std::optional<bool> uses_container_addresses);
   ~GrpcRegistrar() override { mailbox_->Close(); }
 
   void Register(Caller caller, discovery::v1::RegisterRequest request, Done done) override;
@@ -61,7 +61,8 @@ class GrpcRegistrar final : public rpc::Registrar {
 
   LocalAgent& local_;
   const std::shared_ptr<LoopMailbox> mailbox_;
-  catalog::v1::Node node_;  // A copy for other threads; its name and ID never change.
+  const bool is_configured_;  // See rpc::HolderPlace.
+  catalog::v1::Node node_;    // A copy for other threads; its name and ID never change.
   HostNetworks::Options network_options_;
   // For Locate. Thousands of holders may connect at once, so this is cached.
   HostNetworks networks_{{}, {}, {}};

@@ -71,7 +71,7 @@ rpc::HolderPlace HostNetworks::Locate(const IpAddress& own, const std::optional<
   // addresses.
   if (uses_published_ports_ && !IsLocal(own) && std::ranges::count(machine, node_) > 0 &&
       (is_from_here || !IsUsualContainerAddress(node_))) {
-    return {.host = "", .is_container = true};
+    return {.host = "", .is_container = true, .is_own_ambiguous = IsLocalContainer(own)};
   }
   // A proxy changes the source address too, so that alone is no sign of a container.
   const bool is_masqueraded = peer != own && IsUsualContainerAddress(own) &&

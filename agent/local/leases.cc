@@ -28,6 +28,7 @@ using rpc::Registrar;
 constexpr absl::Duration kRetryDelay = absl::Seconds(10);
 // Around an instance in a message: its field's number and its length.
 constexpr size_t kFieldOctets = 6;
+constexpr size_t kMovesKeptAtOnceMax = 8;
 
 // In a stored lease, beside the fields of HoldOpen: the health outputs, by ID in lower case.
 constexpr char kOutputsKey[] = "outputs";
@@ -130,6 +131,7 @@ void Leases::Restore() {
     lease.id = kept.id;
     lease.ttl_ms = open.ttl_ms();
     lease.grace_ms = open.grace_ms();
+    lease.lacks_placements = !body.contains(kPlacementsKey);
     for (const InstanceSpec& instance : open.instances()) {
       const std::string key = Key(rpc::IdOf(instance));
       const Holding* const shared = Best(key);
@@ -273,8 +275,12 @@ absl::Status Leases::Claim(const InstanceSpec& instance, const Lease* lease,
   for (const Lease* other : owners_.at(key)) {
     // Whose holder is away has no say: a restarted process takes its place.
     if (other == lease || other->session == 0) continue;
-    // Without an address, programs on two hosts only seem to describe the same instance.
-    if (instance.address().empty() && other->holder.host != host) {
+    // Without an address, or with a container's, programs on two hosts only seem to describe the
+    // same instance.
+    const std::optional<Placement>& placement = other->instances.at(key).placement;
+    const bool is_containers = placement && placement->state != Placement::State::kExplicit &&
+                               placement->own == instance.address() && other->holder.host.empty();
+    if ((instance.address().empty() || is_containers) && other->holder.host != host) {
       return InUse(id, "a lease holder on another host");
     }
     is_shared = true;
@@ -312,6 +318,7 @@ bool Leases::Hold(Lease& lease, InstanceSpec instance, const Placements& placeme
   if (const auto placed = placements.find(key); placed != placements.end())
     holding.placement = placed->second;
   if (!is_new && holding.placement != known->second.placement) KeepLater(lease);
+  if (is_new && holding.has_default_id()) KeepMaintenanceApart(instance, *holding.placement);
   bool is_same = false, has_same_health = false;
   if (!is_new) {
     const Holding& before = known->second;
@@ -411,6 +418,8 @@ void Leases::Open(HoldOpen request, Registrar::Holder holder, Registrar::OpenDon
   lease->maintenance = CarriedMaintenance(request, resumed);
   const uint32_t ttl_ms = request.ttl_ms() == 0 ? rpc::kLeaseTtlDefaultMs : request.ttl_ms();
   bool has_changed = lease->ttl_ms != ttl_ms || lease->grace_ms != request.grace_ms();
+  if (std::exchange(lease->lacks_placements, false) && !lease->holder.place.host.empty())
+    KeepLater(*lease);
   lease->ttl_ms = ttl_ms;
   lease->grace_ms = request.grace_ms();
 
@@ -573,7 +582,8 @@ void Leases::Move(const std::string& lease_id, const std::string& key, const Ins
   if (before == after) return;
   changes.set.push_back(MakeHeld(Best(new_key)->instance, Best(new_key)->output));
   changes.set.back().maintenance = std::move(maintenance);
-  KeepChange(lease);
+  // All instances of a lease may move at once, and each write has them all.
+  if (lease.instances.size() <= kMovesKeptAtOnceMax) KeepChange(lease);
   Apply(std::move(changes), nullptr);
   if (lease.holder.on_maintenance != nullptr) SendMaintenance(lease);
 }
@@ -733,7 +743,29 @@ void Leases::UpdateSubject(const std::string& id) {
   }
   if (subject.containers.empty()) return;
   if (!knows_containers) subject.containers.clear();
+  const std::string& service = Best(Key(id))->instance.service();
+  const auto& services = agent_.state().services;
+  auto other = services.lower_bound(service + "@");
+  if (other != services.end() && other->first == id) ++other;
+  subject.has_neighbors = (before != nullptr && before->has_neighbors) ||
+                          (id != service && Holds(service)) ||
+                          (other != services.end() && other->first.starts_with(service + "@"));
   maintenance.SetSubject(id, subject);
+}
+
+void Leases::KeepMaintenanceApart(const InstanceSpec& instance, const Placement& placement) {
+  Maintenance& maintenance = agent_.maintenance();
+  for (auto [id, subject] : maintenance.DefaultIdsOf(instance.service())) {
+    const bool takes_id = id == rpc::IdOf(instance);
+    if (takes_id && (Holds(id) || subject.containers.empty() ||
+                     placement.state == Placement::State::kExplicit ||
+                     subject.Matches(instance.port(), placement)))
+      continue;
+    subject.has_neighbors = true;
+    maintenance.SetSubject(id, subject);
+    if (takes_id)
+      maintenance.Rename(id, rpc::IdAtAddress(instance.service(), *subject.containers.begin()));
+  }
 }
 
 void Leases::Erase(const std::string& lease_id, Changes& changes) {
@@ -756,6 +788,8 @@ void Leases::Keep(Lease& lease) {
   for (const auto& [key, held] : lease.instances) {
     *kept.add_instances() = held.instance;
     if (!held.output.empty()) tables[kOutputsKey][key] = held.output;
+    if (!lease.lacks_placements && !held.instance.address().empty())
+      tables.emplace(kPlacementsKey, nlohmann::json::object());
     if (held.placement) tables[kPlacementsKey][key] = PlacementJson(*held.placement);
     if (held.revision == 0) continue;
     tables[kRevisionsKey][key] = held.revision;

@@ -73,6 +73,7 @@ class Leases {
     rpc::Registrar::Session session = 0;  // 0: its holder is away.
     rpc::Registrar::Holder holder;
     CarriedMaintenance maintenance;
+    bool lacks_placements = false;  // A version before 0.6.0 may have stored it.
   };
 
   // What is borrowed outlives this.
@@ -164,6 +165,9 @@ class Leases {
   void SendMaintenance(const Lease& lease) const;
   // Updates the Maintenance::Subject of an instance, if it is in maintenance.
   void UpdateSubject(const std::string& id);
+  // For a container that is about to get a default ID.
+  void KeepMaintenanceApart(const discovery::v1::InstanceSpec& instance,
+                            const Placement& placement);
   // HoldOpened.node_address, before and after any correction.
   std::string HostAddress(const Lease& lease) const;
   std::string DefaultAddress(const Lease& lease) const;

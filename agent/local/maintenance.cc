@@ -11,7 +11,11 @@ std::optional<Maintenance::Subject> ParseSubject(const std::string& text) {
   nlohmann::json stored = nlohmann::json::parse(text, nullptr, false);
   if (!stored.is_object() || !stored["address"].is_string() || !stored["port"].is_number_unsigned())
     return std::nullopt;
-  Maintenance::Subject subject{stored["address"], stored["port"], stored["default_id"] == true, {}};
+  Maintenance::Subject subject{stored["address"],
+                               stored["port"],
+                               stored["default_id"] == true,
+                               {},
+                               stored["neighbors"] == true};
   for (const nlohmann::json& container : stored["containers"]) {
     if (container.is_string()) subject.containers.insert(container.get<std::string>());
   }
@@ -22,11 +26,18 @@ std::string SubjectText(const Maintenance::Subject& subject) {
   const nlohmann::json stored = {{"address", subject.address},
                                  {"port", subject.port},
                                  {"default_id", subject.has_default_id},
-                                 {"containers", subject.containers}};
+                                 {"containers", subject.containers},
+                                 {"neighbors", subject.has_neighbors}};
   return stored.dump(-1, ' ', false, nlohmann::json::error_handler_t::replace);
 }
 
 }  // namespace
+
+bool Maintenance::Subject::Matches(uint32_t given_port, const Placement& placement) const {
+  // Neighbors reuse each other's container addresses, so a published port identifies one better.
+  if (!has_neighbors && Includes(placement.own)) return true;
+  return port == given_port && (address == placement.host || address == placement.own);
+}
 
 void Maintenance::Load() {
   for (const KeptRegistration& kept : store_.Load(Kept::kMaintenance, &damaged_)) {
@@ -70,6 +81,16 @@ void Maintenance::Save(const std::string& service_id) {
 
 void Maintenance::SetSubject(const std::string& service_id, const Subject& subject) {
   if (std::exchange(subjects_[service_id], subject) != subject) Save(service_id);
+}
+
+void Maintenance::Rename(const std::string& service_id, const std::string& new_id) {
+  if (new_id == service_id || !remembered_.contains(service_id)) return;
+  if (!ReasonOf(new_id) && state_.FindService(new_id) == nullptr) {
+    remembered_[new_id] = remembered_.at(service_id);
+    subjects_[new_id] = subjects_.at(service_id);
+    Save(new_id);
+  }
+  Forget(service_id);
 }
 
 std::optional<std::string> Maintenance::ReasonOf(const std::string& service_id) const {

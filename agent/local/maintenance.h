@@ -10,6 +10,7 @@
 #include <set>
 #include <string>
 
+#include "agent/local/placement.h"
 #include "agent/local/state.h"
 #include "agent/local/store.h"
 #include "base/clock.h"
@@ -29,10 +30,13 @@ class Maintenance {
     bool has_default_id = false;
     // The addresses of its holders' containers, with "" for other holders. Empty if unknown.
     std::set<std::string> containers;
+    bool has_neighbors = false;  // The agent has had other instances of its service meanwhile.
 
     bool Includes(const std::string& container) const {
       return containers.empty() || containers.contains(container);
     }
+    // Whether a container that registers this port is that instance.
+    bool Matches(uint32_t given_port, const Placement& placement) const;
     bool operator==(const Subject&) const = default;
   };
 
@@ -50,6 +54,8 @@ class Maintenance {
   // Writes the file of a service that is in maintenance.
   void Save(const std::string& service_id);
   void SetSubject(const std::string& service_id, const Subject& subject);
+  // Moves remembered maintenance to another ID.
+  void Rename(const std::string& service_id, const std::string& new_id);
   // These cover active and remembered maintenance.
   std::optional<std::string> ReasonOf(const std::string& service_id) const;
   const Subject* SubjectOf(const std::string& service_id) const;

@@ -16,7 +16,7 @@ nlohmann::json PlacementJson(const Placement& placement) {
 std::optional<Placement> ParsePlacement(nlohmann::json stored) {
   if (!stored.is_object() || !stored["own"].is_string() || !stored["host"].is_string() ||
       !stored["default_id"].is_boolean() || !stored["state"].is_number_unsigned() ||
-      stored["state"] > Placement::State::kExplicit) {
+      stored["state"] > Placement::State::kConfigured) {
     return std::nullopt;
   }
   return Placement{stored["own"], stored["host"], stored["default_id"], stored["state"]};
@@ -27,6 +27,8 @@ std::string ExplainPlacement(const Placement& placement, const std::string& addr
   const std::string whose = address == placement.own
                                 ? "the program's own address"
                                 : "the host of the program at " + placement.own;
+  if (placement.state == Placement::State::kConfigured)
+    return whose + ", because grpc_config.use_container_addresses is false";
   if (placement.is_final())
     return absl::StrFormat("%s, because port %d answered there", whose, port);
   return absl::StrFormat(

@@ -16,7 +16,8 @@ struct Placement {
     kGuessed = 0,
     kInherited = 1,  // The lease had `own` before, and keeps it if the port answers there.
     kAnswered = 2,
-    kExplicit = 3,  // The program has set the address.
+    kExplicit = 3,    // The program has set the address.
+    kConfigured = 4,  // By grpc_config.use_container_addresses.
   };
 
   std::string own;   // The container's address.
@@ -24,7 +25,7 @@ struct Placement {
   bool has_default_id = false;
   State state = State::kGuessed;
 
-  bool is_final() const { return state == State::kAnswered || state == State::kExplicit; }
+  bool is_final() const { return state >= State::kAnswered; }
   bool operator==(const Placement&) const = default;
 };
 

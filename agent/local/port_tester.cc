@@ -10,6 +10,7 @@ namespace {
 
 constexpr absl::Duration kPortTimeout = absl::Milliseconds(1500);  // Allows for one lost SYN.
 constexpr absl::Duration kPortPauseMin = absl::Milliseconds(200), kPortPauseMax = absl::Minutes(1);
+constexpr absl::Duration kPortPausePerTest = absl::Milliseconds(5);  // Limits the rate of all.
 
 }  // namespace
 
@@ -62,8 +63,11 @@ void PortTester::OnReply(const std::string& name, PortTest::Reply reply) {
   if (next != PortTest::Next::kDecided) {
     absl::Duration pause = next == PortTest::Next::kAtOnce ? absl::ZeroDuration() : kPortPauseMin;
     // A program may need minutes to start, and one that serves only UDP never accepts.
-    if (next == PortTest::Next::kLater)
-      pause = std::clamp((now - test.start) / 20, kPortPauseMin, kPortPauseMax);
+    if (next == PortTest::Next::kLater) {
+      pause = std::max((now - test.start) / 20,
+                       kPortPausePerTest * static_cast<int64_t>(waiting_.size()));
+      pause = std::clamp(pause, kPortPauseMin, kPortPauseMax);
+    }
     waiting_.Set(name, now + pause, std::move(test));
   } else if (test.target.is_wanted()) {
     test.target.done(test.rule.side());

@@ -1,5 +1,6 @@
 #include "cli/image/agent_config.h"
 
+#include <re2/re2.h>
 #include <unistd.h>
 
 #include <algorithm>
@@ -35,7 +36,23 @@ std::string ImageVariable(const char* name) {
   return value == nullptr ? "" : value;
 }
 
-// A user's own entry point may pass the text on, and lists must not get their elements twice.
+// Whether `text` has the keys of the JSON `pattern`, and lacks a placeholder of it, such as @IP@.
+bool IsFilledIn(const std::string& pattern, const std::string& text) {
+  const re2::RE2 key(R"re(("\w+")\s*:)re");
+  const re2::RE2 placeholder(R"re((\$\{?[A-Z_]+|[@%<{_][A-Z][A-Z_]+[@%>}_"]))re");
+  std::string found;
+  size_t keys = 0;
+  for (re2::StringPiece rest = pattern; re2::RE2::FindAndConsume(&rest, key, &found); ++keys) {
+    if (text.find(found) == std::string::npos) return false;
+  }
+  for (re2::StringPiece rest = pattern; re2::RE2::FindAndConsume(&rest, placeholder, &found);) {
+    if (text.find(found) == std::string::npos) return keys > 0;
+  }
+  return false;
+}
+
+// A user's own entry point may pass the text on. Lists must not get their elements twice, and
+// placeholders must not replace their values.
 bool HasConfigText(const ConfigRequest& request, const std::string& text) {
   std::vector<std::string> texts = request.hcl, files = request.paths;
   for (const std::string& path : request.paths) {
@@ -52,7 +69,9 @@ bool HasConfigText(const ConfigRequest& request, const std::string& text) {
     std::erase_if(each, absl::ascii_isspace);
     return each;
   };
-  return std::ranges::count(texts, compact(text), compact) > 0;
+  return std::ranges::count(texts, compact(text), compact) > 0 ||
+         std::ranges::any_of(texts,
+                             [&text](const std::string& each) { return IsFilledIn(text, each); });
 }
 
 // With a slash at the end.
@@ -98,8 +117,12 @@ std::string DataDirOf(const ConfigRequest& request) {
 std::string ChooseDataDir(const std::string& first, const std::string& overridden,
                           bool may_use_volume) {
   if (HoldsAgentData(first)) return first;
-  if (!overridden.empty() && HoldsAgentData(overridden) && CanStartIn(overridden))
+  // An image may come with nothing but a node ID.
+  if (!overridden.empty() && HoldsAgentData(overridden) && CanStartIn(overridden) &&
+      (Exists(overridden + "/raft") || Exists(overridden + "/serf") ||
+       !EndsWithContainer(overridden))) {
     return overridden;
+  }
   if (!may_use_volume || !EndsWithContainer(first) || !CanStartIn(kImageVolume)) return first;
   std::error_code error;
   if (Exists(first) && !std::filesystem::is_empty(first, error) && !HoldsAgentData(kImageVolume))
@@ -146,9 +169,18 @@ absl::StatusOr<LoadedConfig> LoadAgentConfig(const ConfigRequest& given) {
 
   ConfigRequest request = given;
   const std::string local = ImageVariable("CONSUL_LOCAL_CONFIG");
-  if (!local.empty() && (has_entry_option || !HasConfigText(given, local)))
-    request.hcl.insert(request.hcl.begin(), local);
-  ASSIGN_OR_RETURN(LoadedConfig loaded, LoadNodeConfig(request));
+  // Decided once, as the copy may be edited before a reload.
+  static const bool kApplies = !local.empty() && (has_entry_option || !HasConfigText(given, local));
+  if (kApplies) request.hcl.insert(request.hcl.begin(), local);
+  absl::StatusOr<LoadedConfig> read = LoadNodeConfig(request);
+  if (!read.ok() && kApplies)
+    return absl::Status(
+        read.status().code(),
+        absl::StrCat(read.status().message(), " (CONSUL_LOCAL_CONFIG counts as the first -hcl)"));
+  ASSIGN_OR_RETURN(LoadedConfig loaded, std::move(read));
+  if (!local.empty() && !kApplies)
+    loaded.warnings.emplace_back(
+        "Ignoring CONSUL_LOCAL_CONFIG: a file or option was made from it, and applies instead");
   if (request.dev_mode) return loaded;
 
   // The directory that would apply without the entry point's flag, or else without the variable.
@@ -160,7 +192,11 @@ absl::StatusOr<LoadedConfig> LoadAgentConfig(const ConfigRequest& given) {
       std::ranges::any_of(given.hcl, [](const std::string& text) {
         return text.find("data_dir") != std::string::npos;
       });
-  const std::string chosen = ChooseDataDir(first, overridden, has_entry_option && !is_in_arguments);
+  const bool would_lose_data = !has_entry_option && !overridden.empty() && !HoldsAgentData(first) &&
+                               EndsWithContainer(first);
+  const std::string chosen =
+      would_lose_data ? overridden
+                      : ChooseDataDir(first, overridden, has_entry_option && !is_in_arguments);
   if (chosen != first) {
     request.flags.push_back({"-data-dir", "data_dir", Value::Text({}, chosen)});
     ASSIGN_OR_RETURN(loaded, LoadNodeConfig(request));

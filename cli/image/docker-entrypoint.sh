@@ -8,7 +8,8 @@ export PHAROS_IMAGE_DATA_OPTION=
 launcher=/usr/libexec/pharos-launcher
 [ -x $launcher ] && [ -z "${CONSUL_DISABLE_PERM_MGMT+set}" ] || launcher=
 # Makes the working directory writable. A WORKDIR would change what relative paths mean, also in derived images.
-[ -z "$launcher" ] || [ "$PWD" != / ] || [ -w / ] || "$launcher" || true
+# In such a directory, fs.protected_regular would forbid writes to a mounted file of another user.
+[ -z "$launcher" ] || [ "$PWD" != / ] || [ -w / ] || [ -n "$(find / -maxdepth 1 -type f ! -user 0)" ] || "$launcher" || true
 
 if [ $# -eq 0 ]; then
   set -- agent -dev -client=0.0.0.0

@@ -246,25 +246,16 @@ class Upgrades(OnAControlPlane):
         return self.shell(f"helm upgrade --install pharos {CHART} -n {namespace} --create-namespace --no-hooks --server-side=false {options}")
 
     def test_a_variant_of_an_old_tag_stays_old_while_it_runs(self):
-        for tag, is_old in ("0.3.0-arm64,image.legacy=true", True), ("0.3.0-arm64", True), ("0.3.0-17", False), ("0.3.0-17", False):
+        for tag, is_old in ("0.3.0-arm64,image.legacy=true", True), ("0.3.0-arm64", True), ("0.3.0-r2", True), ("0.3.17", False), ("0.3.0-17", False):
             self.deploy("variant", f"--set dns.clusterIP=10.96.0.54,image.tag={tag}")
             self.assertEqual("stop-server" not in self.shell("helm get manifest pharos -n variant"), is_old, tag)
 
     def dns_targets(self, namespace):
-        pod = self.plane.get(f"/apis/apps/v1/namespaces/{namespace}/daemonsets/pharos-agent")["spec"]["template"]["spec"]
-        named = {(each["name"], each["protocol"]): each["containerPort"] for each in pod["containers"][0]["ports"]}
-        return {each["protocol"]: named.get((each["targetPort"], each["protocol"]), each["targetPort"])
-                for each in self.plane.get(f"/api/v1/namespaces/{namespace}/services/pharos-dns")["spec"]["ports"]}
+        return {each["protocol"]: each["targetPort"] for each in self.plane.get(f"/api/v1/namespaces/{namespace}/services/pharos-dns")["spec"]["ports"]}
 
-    def test_both_protocols_follow_the_dns_port(self):
-        for port in 8600, 9600:
-            self.assertNotIn("patch", self.deploy("named", f"--set agent.config.ports.dns={port}"))
-            self.assertEqual(self.dns_targets("named"), {"UDP": port, "TCP": port})
-
-    def test_a_numeric_target_stays_and_the_notes_correct_it(self):
-        for is_on_host in "true", "false":
-            self.assertNotIn("patch", self.deploy("numeric", f"--set agent.hostNetwork={is_on_host}"))
-            self.assertEqual(self.dns_targets("numeric"), {"UDP": 8600, "TCP": 8600})
+    def test_the_notes_correct_the_tcp_target_of_a_changed_dns_port(self):
+        for _ in "install", "upgrade":
+            self.assertNotIn("patch", self.deploy("numeric", ""))
         self.shell(re.search("kubectl .* patch .*", self.deploy("numeric", "--set agent.config.ports.dns=9600"))[0])
         self.assertEqual(self.dns_targets("numeric"), {"UDP": 9600, "TCP": 9600})
 

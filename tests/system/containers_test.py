@@ -177,6 +177,17 @@ class AsConsulsImage(unittest.TestCase):
             self.assertNotIn("east", found["ps"])
         self.assertEqual(os.listdir(self.root / "consul/config"), ["z.hcl"])
 
+    def test_a_script_may_fill_in_the_local_configuration(self):
+        script = "echo $CONSUL_LOCAL_CONFIG | sed s/@DC@/east/ >/tmp/a.json; exec consul agent -dev -config-dir=/tmp"
+        self.assertEqual(self.settings("sh", "-c", script, CONSUL_LOCAL_CONFIG='{"datacenter": "@DC@"}')["Datacenter"], "east")
+
+    def test_neither_a_node_id_nor_the_variable_takes_data_off_the_volume(self):
+        self.add_system_files()
+        self.inside("sh", "-c", "mkdir /tmp/seeded; cat /proc/sys/kernel/random/uuid >/tmp/seeded/node-id")
+        self.assertEqual(self.data_directory("/tmp/seeded", "agent"), "/consul/data")
+        self.assertEqual(self.data_directory("/data", "consul agent -config-dir=/consul/config",
+                                             CONSUL_LOCAL_CONFIG='{"data_dir": "/tmp/new"}'), "/data")
+
     def test_the_local_configuration_does_not_apply_outside_the_image(self):
         shutil.rmtree(self.root / "usr/share/pharos")
         found = self.settings("env", "-i", 'CONSUL_LOCAL_CONFIG={"datacenter": "east"}', "/usr/bin/pharos", "agent", "-dev")

@@ -70,9 +70,6 @@ env:
       fieldRef: {fieldPath: status.podIP}
 ports:
   - {name: http, containerPort: {{ $http }}}
-  {{- if include "pharos.dnsTcpTarget" (first .) | eq "dns-tcp" }}
-  - {name: dns-tcp, containerPort: {{ (include "pharos.ports" . | fromYaml).dns }}}
-  {{- end }}
 readinessProbe:
   httpGet: {path: {{ ternary "/v1/status/ready" "/v1/dns/ready" $isServer }}, port: {{ $http }}}
   periodSeconds: 5

@@ -222,7 +222,7 @@ still exists but is no longer rendered, so what the chart of 0.3.0 rendered stay
 
 {{/*
 Before 0.4.0 there was no `pharos chart`. A tag such as 0.3.0-arm64 may be anyone's, so it counts only while the servers
-already run it without that command.
+already run such a tag without that command.
 */}}
 {{- define "pharos.hasOldImage" -}}
 {{- $tag := include "pharos.tag" .Values.image | splitList "@" | first }}
@@ -232,7 +232,7 @@ already run it without that command.
 {{- else if and .Release.IsUpgrade (not .Values.externalServers) (regexMatch `^v?0\.[1-3](\.0)?([-_]|$)` $tag) }}
 {{- with (lookup "apps/v1" "StatefulSet" .Release.Namespace (print (include "pharos.name" .) "-server")).spec }}
 {{- $running := (first .template.spec.containers).image | splitList "@" | first }}
-{{- if and (hasSuffix (print ":" $tag) $running) (not .template.spec.serviceAccountName) }}true{{ end }}
+{{- if and (regexMatch `:v?0\.[1-3](\.0)?([-_][^:/]*)?$` $running) (not .template.spec.serviceAccountName) }}true{{ end }}
 {{- end }}
 {{- end }}
 {{- end }}

@@ -29,25 +29,11 @@ same after a reinstallation. A forbidden lookup is an error, so none leaves a na
 {{- end }}
 {{- end }}
 
-{{/*
-Takes $. Returns the TCP target of the DNS Service as it is now, or as a new one gets it; nothing stands for the port's number.
-Helm 3 applies any change of the two ports 53 to the first. So the second refers to a name, which need not change, and a Service
-that has a number keeps a number. On the host's network, a named port would be reserved on all addresses of the node.
-*/}}
-{{- define "pharos.dnsTcpTarget" -}}
-{{- range (lookup "v1" "Service" .Release.Namespace (print (include "pharos.name" .) "-dns") | dig "spec" "ports" list) }}
-{{- if eq (toString .name) "dns-tcp" }}{{ .targetPort }}{{ end }}
-{{- else }}
-{{- if and (not (or .Values.agent.hostNetwork ((.Values.dns.service).spec).ports)) (include "pharos.seesCluster" .) }}dns-tcp{{ end }}
-{{- end }}
-{{- end }}
-
 {{- $dns := .Values.dns }}
 {{- $answering := list . (ternary "agent" "server" .Values.agent.enabled) }}
 {{- $port := (include "pharos.ports" $answering | fromYaml).dns }}
-{{- $tcp := include "pharos.dnsTcpTarget" . | eq "dns-tcp" | ternary "dns-tcp" $port }}
 {{- $spec := dict "selector" (include "pharos.selector" $answering | fromYaml) "ports" (list
-  (dict "name" "dns" "port" 53 "targetPort" $port "protocol" "UDP") (dict "name" "dns-tcp" "port" 53 "targetPort" $tcp "protocol" "TCP")) }}
+  (dict "name" "dns" "port" 53 "targetPort" $port "protocol" "UDP") (dict "name" "dns-tcp" "port" 53 "targetPort" $port "protocol" "TCP")) }}
 {{- $address := include "pharos.dnsAddress" . }}
 {{- with $address }}{{ $_ := set $spec "clusterIP" . }}{{ end }}
 {{ include "pharos.service" (list . "dns" $dns.service $spec) }}

@@ -1,5 +1,6 @@
 """Programs in containers get an address at which their port answers, and keep their identity."""
 import json
+import shutil
 import socket
 import unittest
 
@@ -137,6 +138,43 @@ class Containers(unittest.TestCase):
         self.register(SECOND)
         self.register(FIRST)
         self.wait_for(only_second)
+
+    def test_an_only_container_keeps_its_id_and_its_successor_gets_it(self):
+        driver = self.register(FIRST, 9001)
+        self.assertEqual(self.drain("web"), 200)
+        self.command(driver, "close", "register web 9002", WAIT)
+        self.assertEqual((list(self.agent.get("agent/services")), self.passing()), (["web"], {}))
+        self.command(driver, "close")
+        self.register(SECOND, 9003)
+        self.register(FIRST, 9002)
+        self.assertEqual(self.passing(), {"web": f"{NODE}:9003"})
+
+    def test_maintenance_stays_with_its_container_when_the_agent_loses_its_data(self):
+        drivers = [self.register(each) for each in (FIRST, SECOND)]
+        for each in FIRST, SECOND:
+            self.listen(each)
+        until(lambda: sorted(self.passing().values()) == [f"{FIRST}:80", f"{SECOND}:80"], "both have their addresses")
+        self.assertEqual(self.drain(f"web@{SECOND}"), 200)
+        self.command(drivers[1], "health web passing told", WAIT)
+        self.agent.kill()
+        shutil.rmtree(self.agent.folder / "data")
+        self.restart(*drivers)
+        self.assertEqual(list(self.passing().values()), [f"{FIRST}:80"])
+
+    def test_the_setting_applies_to_running_programs_in_both_directions(self):
+        def configure(expected, **settings):
+            self.agent.stop()
+            self.agent.configure(grpc_config=settings)
+            self.restart(driver)
+            until(lambda: list(self.passing().values()) == [f"{expected}:80"], self.explained)
+        self.listen(FIRST)
+        driver = self.register(FIRST)
+        self.wait_for_answer()
+        configure(NODE, use_container_addresses=False)
+        self.assertIn("use_container_addresses is false", self.explained())
+        configure(FIRST, use_container_addresses=True)
+        self.listen(NODE)
+        configure(NODE)
 
     def test_each_port_has_an_id_and_an_exact_id_wins(self):
         drivers = [self.register(FIRST, port) for port in (1, 2, 3, 3)]
