@@ -158,7 +158,7 @@ void CheckRunner::RunAfter(std::string_view id, absl::Duration delay) {
   Check& check = *found->second;
   if (check.pool == nullptr || check.probe != nullptr || check.waiting) return;
   check.pause = RandomPart(check.interval);
-  check.is_in_burst = check.pool == &processes_;
+  check.is_in_burst = check.pool == &processes_ && check.status == Health::kCritical;
   if (check.is_in_burst) ++burst_runs_;
   check.timer.Once(delay, [this, &check] { WaitForTurn(check); });
 }

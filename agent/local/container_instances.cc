@@ -56,7 +56,9 @@ Placements ContainerInstances::ApplyDefaults(discovery::v1::HoldOpen& open,
   for (const auto& carried : open.maintenance().instances()) {
     if (!carried.reason().empty()) drained.insert(carried.id());
   }
-  const bool had_own = open.maintenance().node_address() == holder.place.own;
+  // That address does not cover instances that were added later.
+  const bool had_own =
+      open.instances_size() == 1 && open.maintenance().node_address() == holder.place.own;
   for (const InstanceSpec& instance : open.instances())
     reserved.insert(LowerCase(rpc::IdOf(instance)));
   Placements placements;
@@ -143,6 +145,8 @@ std::vector<std::string> ContainerInstances::DefaultIds(const InstanceSpec& inst
   std::vector<std::string> of_other_containers;
   for (const auto& [id, subject] : agent_.maintenance().DefaultIdsOf(service)) {
     if (!subject.Matches(instance.port(), placement)) continue;
+    if (!subject.former_id.empty() && leases_.CheckFree(subject.former_id).ok())
+      ids.push_back(subject.former_id);
     (subject.Includes(placement.own) ? ids : of_other_containers).push_back(id);
   }
   ids.insert(ids.end(), of_other_containers.begin(), of_other_containers.end());
@@ -160,7 +164,8 @@ void ContainerInstances::ChooseAddress(InstanceSpec& instance, const Lease* leas
   if (placement.state == kConfigured) return instance.set_address(placement.host);
   const std::string key = LowerCase(rpc::IdOf(instance));
   const Maintenance::Subject* const drained = agent_.maintenance().SubjectOf(rpc::IdOf(instance));
-  bool is_own = had_own || (drained != nullptr && drained->address == placement.own);
+  bool is_own = had_own || (drained != nullptr && drained->address == placement.own &&
+                            drained->Includes(placement.own));
   placement.state = kGuessed;
   for (const Lease* other : leases_.OwnersOf(key)) {
     const Leases::Holding& known = other->instances.at(key);
@@ -198,7 +203,8 @@ bool ContainerInstances::Fits(const InstanceSpec& instance, const Lease* lease,
   if (drained != nullptr && !drained->Matches(instance.port(), placement)) {
     // The successor of an only container gets its ID, which files and scripts name. The maintenance
     // moves to another.
-    has_other_endpoint |= drained->has_neighbors || !drained->has_default_id || leases_.Holds(key);
+    has_other_endpoint |=
+        drained->has_neighbors || !drained->has_default_id || !leases_.CheckFree(key).ok();
   }
   return (has_worker || !has_other_endpoint) && leases_.Claim(instance, lease, holder.host).ok();
 }

@@ -744,27 +744,39 @@ void Leases::UpdateSubject(const std::string& id) {
   if (subject.containers.empty()) return;
   if (!knows_containers) subject.containers.clear();
   const std::string& service = Best(Key(id))->instance.service();
+  const auto is_neighbor = [&](const std::string& other) {
+    return other != id && Holds(other) && Best(Key(other))->has_default_id();
+  };
+  subject.has_neighbors = (before != nullptr && before->has_neighbors) || is_neighbor(service);
   const auto& services = agent_.state().services;
-  auto other = services.lower_bound(service + "@");
-  if (other != services.end() && other->first == id) ++other;
-  subject.has_neighbors = (before != nullptr && before->has_neighbors) ||
-                          (id != service && Holds(service)) ||
-                          (other != services.end() && other->first.starts_with(service + "@"));
+  for (auto other = services.lower_bound(service + "@");
+       !subject.has_neighbors && other != services.end() && other->first.starts_with(service + "@");
+       ++other) {
+    subject.has_neighbors = is_neighbor(other->first);
+  }
   maintenance.SetSubject(id, subject);
 }
 
 void Leases::KeepMaintenanceApart(const InstanceSpec& instance, const Placement& placement) {
   Maintenance& maintenance = agent_.maintenance();
-  for (auto [id, subject] : maintenance.DefaultIdsOf(instance.service())) {
-    const bool takes_id = id == rpc::IdOf(instance);
-    if (takes_id && (Holds(id) || subject.containers.empty() ||
-                     placement.state == Placement::State::kExplicit ||
-                     subject.Matches(instance.port(), placement)))
-      continue;
-    subject.has_neighbors = true;
+  const std::string& id = rpc::IdOf(instance);
+  const bool is_successor = CheckFree(id).ok() && placement.state != Placement::State::kExplicit;
+  if (const Maintenance::Subject* const drained = maintenance.SubjectOf(id);
+      is_successor && drained != nullptr && drained->has_default_id &&
+      !drained->containers.empty() && !drained->Matches(instance.port(), placement)) {
+    Maintenance::Subject subject = *drained;
+    subject.former_id = id;
+    maintenance.Suspend(id);
     maintenance.SetSubject(id, subject);
-    if (takes_id)
-      maintenance.Rename(id, rpc::IdAtAddress(instance.service(), *subject.containers.begin()));
+    maintenance.Rename(id, rpc::IdAtAddress(instance.service(), *subject.containers.begin()));
+  }
+  for (auto [other, subject] : maintenance.DefaultIdsOf(instance.service())) {
+    if (other == id) continue;
+    const bool has_returned =
+        is_successor && subject.former_id == id && subject.Matches(instance.port(), placement);
+    subject.has_neighbors = !has_returned;
+    maintenance.SetSubject(other, subject);
+    if (has_returned) maintenance.Rename(other, id);
   }
 }
 

@@ -547,6 +547,7 @@ void LocalAgent::WhenFirstSynced(std::function<void()> done) {
 void LocalAgent::SetMaintenance(const std::string& service_id, bool enable,
                                 const std::string& reason, Done done) {
   if (sync_->leaving()) return done(Leaving());
+  if (!enable && !service_id.empty()) maintenance_.ForgetRenamed(service_id);
   if (!service_id.empty() && state_.FindService(service_id) == nullptr) {
     if (state_.is_complete) maintenance_.Forget(service_id);
     return done(Unknown(absl::StrFormat("No service registered with ID \"%s\"", service_id)));

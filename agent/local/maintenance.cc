@@ -16,6 +16,7 @@ std::optional<Maintenance::Subject> ParseSubject(const std::string& text) {
                                stored["default_id"] == true,
                                {},
                                stored["neighbors"] == true};
+  if (stored["former_id"].is_string()) subject.former_id = stored["former_id"];
   for (const nlohmann::json& container : stored["containers"]) {
     if (container.is_string()) subject.containers.insert(container.get<std::string>());
   }
@@ -23,11 +24,10 @@ std::optional<Maintenance::Subject> ParseSubject(const std::string& text) {
 }
 
 std::string SubjectText(const Maintenance::Subject& subject) {
-  const nlohmann::json stored = {{"address", subject.address},
-                                 {"port", subject.port},
-                                 {"default_id", subject.has_default_id},
-                                 {"containers", subject.containers},
-                                 {"neighbors", subject.has_neighbors}};
+  const nlohmann::json stored = {
+      {"address", subject.address},           {"port", subject.port},
+      {"default_id", subject.has_default_id}, {"containers", subject.containers},
+      {"neighbors", subject.has_neighbors},   {"former_id", subject.former_id}};
   return stored.dump(-1, ' ', false, nlohmann::json::error_handler_t::replace);
 }
 
@@ -36,7 +36,8 @@ std::string SubjectText(const Maintenance::Subject& subject) {
 bool Maintenance::Subject::Matches(uint32_t given_port, const Placement& placement) const {
   // Neighbors reuse each other's container addresses, so a published port identifies one better.
   if (!has_neighbors && Includes(placement.own)) return true;
-  return port == given_port && (address == placement.host || address == placement.own);
+  return port == given_port &&
+         (address == placement.host || (address == placement.own && Includes(placement.own)));
 }
 
 void Maintenance::Load() {
@@ -137,6 +138,12 @@ void Maintenance::OnServiceAdded(const std::string& service_id) {
 void Maintenance::Forget(const std::string& service_id) {
   if (remembered_.erase(service_id) == 0) return;
   store_.Remove(Kept::kMaintenance, service_id);
+}
+
+void Maintenance::ForgetRenamed(const std::string& former_id) {
+  for (const auto& [id, subject] : DefaultIdsOf(former_id.substr(0, former_id.rfind('@')))) {
+    if (subject.former_id == former_id) Forget(id);
+  }
 }
 
 void Maintenance::ForgetSubjects() {

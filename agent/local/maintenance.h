@@ -30,7 +30,8 @@ class Maintenance {
     bool has_default_id = false;
     // The addresses of its holders' containers, with "" for other holders. Empty if unknown.
     std::set<std::string> containers;
-    bool has_neighbors = false;  // The agent has had other instances of its service meanwhile.
+    bool has_neighbors = false;  // The agent has had other containers of its service meanwhile.
+    std::string former_id = {};  // The ID under which it was drained, if a successor has got that.
 
     bool Includes(const std::string& container) const {
       return containers.empty() || containers.contains(container);
@@ -66,6 +67,7 @@ class Maintenance {
   void OnServiceAdded(const std::string& service_id);
   // These drop what is remembered, with its file, and leave active maintenance alone.
   void Forget(const std::string& service_id);
+  void ForgetRenamed(const std::string& former_id);
   void ForgetOld();
   // Frees the subjects of maintenance that has ended.
   void ForgetSubjects();

@@ -39,12 +39,14 @@ std::string ImageVariable(const char* name) {
 // Whether `text` has the keys of the JSON `pattern`, and lacks a placeholder of it, such as @IP@.
 bool IsFilledIn(const std::string& pattern, const std::string& text) {
   const re2::RE2 key(R"re(("\w+")\s*:)re");
-  const re2::RE2 placeholder(R"re((\$\{?[A-Z_]+|[@%<{_][A-Z][A-Z_]+[@%>}_"]))re");
+  const re2::RE2 placeholder(R"re((\$\{?\w+|\{\{ *[\w.]+ *\}\}|[@%<]\w+[@%>]|__\w+__))re");
   std::string found;
   size_t keys = 0;
   for (re2::StringPiece rest = pattern; re2::RE2::FindAndConsume(&rest, key, &found); ++keys) {
     if (text.find(found) == std::string::npos) return false;
   }
+  // A placeholder of any other form must not become a secret.
+  if (re2::RE2::PartialMatch(pattern, R"re((tokens?|"encrypt)"\s*:)re")) return true;
   for (re2::StringPiece rest = pattern; re2::RE2::FindAndConsume(&rest, placeholder, &found);) {
     if (text.find(found) == std::string::npos) return keys > 0;
   }
@@ -94,6 +96,11 @@ bool EndsWithContainer(const std::string& directory) {
   return true;
 }
 
+// Unless the user mounts one there, /data is an anonymous volume.
+bool MayEndWithContainer(const std::string& directory) {
+  return ResolvedFolder(directory).starts_with("/data/") || EndsWithContainer(directory);
+}
+
 bool HoldsAgentData(const std::string& directory) {
   return Exists(directory + "/node-id") || Exists(directory + "/raft") ||
          Exists(directory + "/serf");
@@ -120,7 +127,7 @@ std::string ChooseDataDir(const std::string& first, const std::string& overridde
   // An image may come with nothing but a node ID.
   if (!overridden.empty() && HoldsAgentData(overridden) && CanStartIn(overridden) &&
       (Exists(overridden + "/raft") || Exists(overridden + "/serf") ||
-       !EndsWithContainer(overridden))) {
+       !MayEndWithContainer(overridden))) {
     return overridden;
   }
   if (!may_use_volume || !EndsWithContainer(first) || !CanStartIn(kImageVolume)) return first;
@@ -193,7 +200,8 @@ absl::StatusOr<LoadedConfig> LoadAgentConfig(const ConfigRequest& given) {
         return text.find("data_dir") != std::string::npos;
       });
   const bool would_lose_data = !has_entry_option && !overridden.empty() && !HoldsAgentData(first) &&
-                               EndsWithContainer(first);
+                               MayEndWithContainer(first) &&
+                               (EndsWithContainer(first) || !EndsWithContainer(overridden));
   const std::string chosen =
       would_lose_data ? overridden
                       : ChooseDataDir(first, overridden, has_entry_option && !is_in_arguments);

@@ -176,6 +176,19 @@ class Containers(unittest.TestCase):
         self.listen(NODE)
         configure(NODE)
 
+    def test_a_deployment_script_can_alternate_between_two_containers(self):
+        def replace(driver, container, port):
+            self.assertEqual(self.drain("web"), 200)
+            self.command(driver, "close")
+            return self.register(container, port)
+        driver = self.register(FIRST, 1)
+        for container, port in (SECOND, 2), (FIRST, 1):
+            driver = replace(driver, container, port)
+            self.assertEqual((self.drain("web", "false"), self.passing()), (200, {"web": f"{NODE}:{port}"}))
+        replace(replace(driver, SECOND, 2), FIRST, 1)
+        self.assertEqual(self.passing(), {}, "after a rollback, it is still drained")
+        self.assertEqual((self.drain("web", "false"), self.passing()), (200, {"web": f"{NODE}:1"}))
+
     def test_each_port_has_an_id_and_an_exact_id_wins(self):
         drivers = [self.register(FIRST, port) for port in (1, 2, 3, 3)]
         self.assertEqual(self.drain(f"web@{FIRST}"), 200)
