@@ -598,7 +598,11 @@ std::vector<std::string> Leases::KeysOfAlias(const std::string& alias) const {
 
 absl::StatusOr<std::string> Leases::ResolveId(const std::string& id) const {
   const size_t at = id.rfind('@');
-  if (at == std::string::npos || agent_.state().FindService(id) != nullptr) return id;
+  if (id.empty() || agent_.state().FindService(id) != nullptr) return id;
+  for (const auto& [drained, subject] : agent_.maintenance().DefaultIdsOf(id.substr(0, at))) {
+    if (subject.former_id == id && Holds(drained)) return drained;
+  }
+  if (at == std::string::npos) return id;
   const std::string container = id.substr(at + 1);
   std::vector<std::string> ids;
   bool is_shared = false;
@@ -743,6 +747,7 @@ void Leases::UpdateSubject(const std::string& id) {
   }
   if (subject.containers.empty()) return;
   if (!knows_containers) subject.containers.clear();
+  if (before != nullptr && before->former_id != id) subject.former_id = before->former_id;
   const std::string& service = Best(Key(id))->instance.service();
   const auto is_neighbor = [&](const std::string& other) {
     return other != id && Holds(other) && Best(Key(other))->has_default_id();
@@ -768,7 +773,8 @@ void Leases::KeepMaintenanceApart(const InstanceSpec& instance, const Placement&
     subject.former_id = id;
     maintenance.Suspend(id);
     maintenance.SetSubject(id, subject);
-    maintenance.Rename(id, rpc::IdAtAddress(instance.service(), *subject.containers.begin()));
+    const std::string own = rpc::IdAtAddress(instance.service(), *subject.containers.begin());
+    Holds(own) ? maintenance.Forget(id) : maintenance.Rename(id, own);
   }
   for (auto [other, subject] : maintenance.DefaultIdsOf(instance.service())) {
     if (other == id) continue;

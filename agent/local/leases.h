@@ -106,7 +106,8 @@ class Leases {
   void OnMaintenance(const std::vector<std::string>& ids);
 
   // The ID that a request means by `id`. If no service has it, it may be an alias: SERVICE@ADDRESS,
-  // with the address of a container. InvalidArgument if that is ambiguous.
+  // with the address of a container. Or it is the ID under which an instance was drained.
+  // InvalidArgument if it is ambiguous.
   absl::StatusOr<std::string> ResolveId(const std::string& id) const;
   // Says how a held instance got its address.
   std::string ExplainAddress(const std::string& id) const;

@@ -86,7 +86,7 @@ void Maintenance::SetSubject(const std::string& service_id, const Subject& subje
 
 void Maintenance::Rename(const std::string& service_id, const std::string& new_id) {
   if (new_id == service_id || !remembered_.contains(service_id)) return;
-  if (!ReasonOf(new_id) && state_.FindService(new_id) == nullptr) {
+  if (!ReasonOf(new_id)) {
     remembered_[new_id] = remembered_.at(service_id);
     subjects_[new_id] = subjects_.at(service_id);
     Save(new_id);

@@ -36,17 +36,18 @@ std::string ImageVariable(const char* name) {
   return value == nullptr ? "" : value;
 }
 
-// Whether `text` has the keys of the JSON `pattern`, and lacks a placeholder of it, such as @IP@.
+// Whether `text` has the keys of `pattern`, and lacks a placeholder of it, such as @IP@.
 bool IsFilledIn(const std::string& pattern, const std::string& text) {
-  const re2::RE2 key(R"re(("\w+")\s*:)re");
-  const re2::RE2 placeholder(R"re((\$\{?\w+|\{\{ *[\w.]+ *\}\}|[@%<]\w+[@%>]|__\w+__))re");
+  const re2::RE2 key(R"re((\w+)(?:"\s*:|\s*=))re");
+  const re2::RE2 placeholder(
+      R"re((\$\{?\w+|\{\{ *[\w.]+ *\}\}|[@%<]\w+[@%>]|__\w+__|IP|ADDR|HOST|NAME))re");
   std::string found;
   size_t keys = 0;
   for (re2::StringPiece rest = pattern; re2::RE2::FindAndConsume(&rest, key, &found); ++keys) {
     if (text.find(found) == std::string::npos) return false;
   }
   // A placeholder of any other form must not become a secret.
-  if (re2::RE2::PartialMatch(pattern, R"re((tokens?|"encrypt)"\s*:)re")) return true;
+  if (re2::RE2::PartialMatch(pattern, R"re((tokens?|\bencrypt)"?\s*[:={])re")) return true;
   for (re2::StringPiece rest = pattern; re2::RE2::FindAndConsume(&rest, placeholder, &found);) {
     if (text.find(found) == std::string::npos) return keys > 0;
   }

@@ -189,6 +189,15 @@ class Containers(unittest.TestCase):
         self.assertEqual(self.passing(), {}, "after a rollback, it is still drained")
         self.assertEqual((self.drain("web", "false"), self.passing()), (200, {"web": f"{NODE}:1"}))
 
+    def test_maintenance_can_be_ended_after_an_overlapping_rollback(self):
+        first = self.register(FIRST, 1)
+        self.assertEqual(self.drain("web"), 200)
+        self.command(first, "close")
+        second = self.register(SECOND, 2)
+        self.register(FIRST, 1)
+        self.command(second, "close")
+        self.assertEqual((self.passing(), self.drain("web", "false"), self.passing()), ({}, 200, {f"web@{FIRST}": f"{NODE}:1"}))
+
     def test_each_port_has_an_id_and_an_exact_id_wins(self):
         drivers = [self.register(FIRST, port) for port in (1, 2, 3, 3)]
         self.assertEqual(self.drain(f"web@{FIRST}"), 200)
