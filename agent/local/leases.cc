@@ -225,7 +225,8 @@ void Leases::CountAlias(const std::string& key, const Holding& holding, int chan
   const std::string alias =
       Key(rpc::IdAtAddress(holding.instance.service(), holding.placement->own));
   std::map<std::string, int>& counts = aliases_[alias];
-  if ((counts[key] += change) == 0) counts.erase(key);
+  counts[key] += change;
+  if (counts[key] == 0) counts.erase(key);
   if (counts.empty()) aliases_.erase(alias);
 }
 
