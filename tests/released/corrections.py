@@ -27,6 +27,9 @@ CORRECTIONS = {
         *BEFORE_0_5,
         # The static release cannot load libfaketime.
         ("tests/support/dnssec.py", r"agent.env = self.clock.env", rf'\g<0>; agent.binary = pathlib.Path("{BUILD}/agent/pharos")'),
+        # It could take the age of the previous keys for a sign that its fake clock had been stepped.
+        ("tests/e2e/docs/dnssec_guide_test.py", r"cluster.skip_wait\(\)",
+         r'until(lambda: agent.metric("pharos_dnssec_key_expiry_seconds") > 720 * 3600 - 300, "the metric shows these keys"); \g<0>'),
         # A recovery took over a cluster that had a leader, so a drill could roll production back.
         ("tests/e2e/docs/recovery_guide_test.py", r'(?s) +for server in lost:\n +until\(lambda: "recovered without it".*?503\)\n', ""),
         # Its simulated kubelet cannot run servers that have a service account.
