@@ -44,5 +44,9 @@ CORRECTIONS = {
         ("tests/e2e/cluster/replaced_primary_test.py", r'(?s)self.wait_for_fault\(second, "dc1 has older ACLs"\).*?knows\(newer\)\)',
          "forked = [make_token()]"),
     ],
-    "0.5.0": ALL,
+    "0.5.0": [
+        *ALL,
+        # The checkout's build directory is a link, whose target its containers need.
+        ("tests/support/podman.py", r"str\(ROOT\)", f'"{ROOT}"'),
+    ],
 }
