@@ -75,8 +75,8 @@ struct ChildStarter::State : std::enable_shared_from_this<State> {
   MonotonicTime taken_at ABSL_GUARDED_BY(mutex);  // When a run last left the queue.
   size_t threads ABSL_GUARDED_BY(mutex) = 0;
   size_t busy ABSL_GUARDED_BY(mutex) = 0;
-  size_t retired ABSL_GUARDED_BY(mutex) =
-      0;  // Further threads, which only wait for their children.
+  // Further threads, which only wait for their children.
+  size_t retired ABSL_GUARDED_BY(mutex) = 0;
 };
 
 ChildStarter::ChildStarter(uv_loop_t* loop) : state_(std::make_shared<State>()), timer_(loop) {}

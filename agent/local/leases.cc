@@ -663,9 +663,9 @@ std::string Leases::HostAddress(const Lease& lease) const {
 
 std::vector<std::string> Leases::HeldBy(const std::string& lease_id) const {
   std::vector<std::string> ids;
-  const auto found = leases_.find(lease_id);
-  if (found == leases_.end()) return ids;
-  for (const auto& [key, held] : found->second->instances) ids.push_back(rpc::IdOf(held.instance));
+  const Lease* const lease = Find(lease_id);
+  if (lease == nullptr) return ids;
+  for (const auto& [key, held] : lease->instances) ids.push_back(rpc::IdOf(held.instance));
   return ids;
 }
 

@@ -36,7 +36,8 @@ std::string ImageVariable(const char* name) {
   return value == nullptr ? "" : value;
 }
 
-// Whether `text` has the keys of `pattern`, and lacks a placeholder of it, such as @IP@.
+// Whether `text` has the keys of `pattern`, and either lacks one of its placeholders, such as @IP@,
+// or sets a secret.
 bool IsFilledIn(const std::string& pattern, const std::string& text) {
   const re2::RE2 key(R"re((\w+)(?:"\s*:|\s*=))re");
   const re2::RE2 placeholder(
@@ -194,7 +195,9 @@ absl::StatusOr<LoadedConfig> LoadAgentConfig(const ConfigRequest& given) {
   // The directory that would apply without the entry point's flag, or else without the variable.
   ConfigRequest plain = has_entry_option ? request : given;
   if (has_entry_flag) plain.flags.erase(plain.flags.begin());
-  const std::string first = loaded.config.data_dir, overridden = DataDirOf(plain);
+  const bool is_plain = has_entry_option ? !has_entry_flag : !kApplies;
+  const std::string first = loaded.config.data_dir;
+  const std::string overridden = is_plain ? first : DataDirOf(plain);
   const bool is_in_arguments =
       std::ranges::count(request.flags, "data_dir", &FlagSetting::path) > 0 ||
       std::ranges::any_of(given.hcl, [](const std::string& text) {

@@ -11,7 +11,7 @@
 namespace pharos::agent {
 
 // LoadNodeConfig. In the image, it also applies CONSUL_LOCAL_CONFIG and chooses the data directory,
-// as docs/guides/containers.md describes. It may create a configured directory that it passes over.
+// as docs/guides/containers.md describes. It may create a configured directory that it ignores.
 absl::StatusOr<LoadedConfig> LoadAgentConfig(const ConfigRequest& given);
 
 // The process's arguments without the program. The images of 0.3.0 and 0.4.0 have no shell, and
