@@ -6,6 +6,7 @@
 #include <algorithm>
 #include <cstdlib>
 #include <filesystem>
+#include <set>
 #include <string_view>
 #include <system_error>
 #include <utility>
@@ -36,21 +37,28 @@ std::string ImageVariable(const char* name) {
   return value == nullptr ? "" : value;
 }
 
+std::set<std::string> KeysInText(std::string text) {
+  re2::RE2::GlobalReplace(&text, R"((?m)^\s*(#|//).*)", "");
+  const re2::RE2 key(R"re((\w+)(?:"\s*:|\s*=))re");
+  std::set<std::string> keys;
+  std::string found;
+  for (re2::StringPiece rest = text; re2::RE2::FindAndConsume(&rest, key, &found);)
+    keys.insert(found);
+  return keys;
+}
+
 // Whether `text` has the keys of `pattern`, and either lacks one of its placeholders, such as @IP@,
 // or sets a secret.
 bool IsFilledIn(const std::string& pattern, const std::string& text) {
-  const re2::RE2 key(R"re((\w+)(?:"\s*:|\s*=))re");
   const re2::RE2 placeholder(
       R"re((\$\{?\w+|\{\{ *[\w.]+ *\}\}|[@%<]\w+[@%>]|__\w+__|IP|ADDR|HOST|NAME))re");
-  std::string found;
-  size_t keys = 0;
-  for (re2::StringPiece rest = pattern; re2::RE2::FindAndConsume(&rest, key, &found); ++keys) {
-    if (text.find(found) == std::string::npos) return false;
-  }
+  const std::set<std::string> keys = KeysInText(pattern);
+  if (keys.empty() || !std::ranges::includes(KeysInText(text), keys)) return false;
   // A placeholder of any other form must not become a secret.
   if (re2::RE2::PartialMatch(pattern, R"re((tokens?|\bencrypt)"?\s*[:={])re")) return true;
+  std::string found;
   for (re2::StringPiece rest = pattern; re2::RE2::FindAndConsume(&rest, placeholder, &found);) {
-    if (text.find(found) == std::string::npos) return keys > 0;
+    if (text.find(found) == std::string::npos) return true;
   }
   return false;
 }

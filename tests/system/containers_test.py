@@ -181,6 +181,11 @@ class AsConsulsImage(unittest.TestCase):
         script = "echo $CONSUL_LOCAL_CONFIG | sed s/@DC@/east/ >/tmp/a.json; exec consul agent -dev -config-dir=/tmp"
         self.assertEqual(self.settings("sh", "-c", script, CONSUL_LOCAL_CONFIG='{"datacenter": "@DC@"}')["Datacenter"], "east")
 
+    def test_a_comment_or_a_similar_key_is_no_copy_of_the_local_configuration(self):
+        (self.root / "consul/config/a.hcl").write_text('datacenter = "west"\n# encrypt = ""\nencrypt_verify_incoming = true')
+        local = json.dumps({"datacenter": "east", "encrypt": "k" * 32})
+        self.assertEqual(self.settings("consul", "agent", "-dev", "-config-dir=/consul/config", CONSUL_LOCAL_CONFIG=local)["Datacenter"], "east")
+
     def test_neither_a_node_id_nor_the_variable_takes_data_off_the_volume(self):
         self.add_system_files()
         self.inside("sh", "-c", "mkdir /tmp/seeded; cat /proc/sys/kernel/random/uuid >/tmp/seeded/node-id")
