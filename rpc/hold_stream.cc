@@ -4,6 +4,7 @@
 
 #include <utility>
 
+#include "absl/strings/match.h"
 #include "base/status_macros.h"
 #include "registry/records.h"
 #include "rpc/errors.h"
@@ -13,6 +14,21 @@
 namespace pharos::rpc {
 
 using discovery::v1::HoldRequest;
+
+namespace {
+
+// The registrar may replace a container's default ID, which another service can then use. So such
+// an ID has a key that no other has, as those are in lower case.
+std::string DefaultIdKey(const std::string& id) { return registry::LowerCase(id) + "/DEFAULT"; }
+
+std::string HeldKey(const discovery::v1::InstanceSpec& instance, const HolderPlace& place) {
+  const std::string& id = IdOf(instance);
+  return place.is_container && absl::EqualsIgnoreCase(id, instance.service())
+             ? DefaultIdKey(id)
+             : registry::LowerCase(id);
+}
+
+}  // namespace
 
 HoldStream* HoldStream::Start(const Context& context, std::string token, std::string peer) {
   const auto stream = std::make_shared<HoldStream>(context, std::move(token), std::move(peer));
@@ -146,7 +162,7 @@ void HoldStream::OnAccessChanged(const absl::Status&) {
 void HoldStream::Open() {
   reports_state_ = request_.open().report_agent_state();
   for (const discovery::v1::InstanceSpec& instance : request_.open().instances()) {
-    held_[registry::LowerCase(IdOf(instance))] = instance.service();
+    held_[HeldKey(instance, place_)] = instance.service();
   }
   Registrar::Holder holder;
   holder.place = place_;
@@ -197,10 +213,13 @@ void HoldStream::Change() {
 }
 
 void HoldStream::NoteHeld() {
-  if (request_.has_deregister()) held_.erase(registry::LowerCase(request_.deregister().id()));
+  if (request_.has_deregister() &&
+      held_.erase(registry::LowerCase(request_.deregister().id())) == 0) {
+    held_.erase(DefaultIdKey(request_.deregister().id()));
+  }
   if (!request_.has_register_()) return;
   const discovery::v1::InstanceSpec& instance = request_.register_().instance();
-  held_[registry::LowerCase(IdOf(instance))] = instance.service();
+  held_[HeldKey(instance, place_)] = instance.service();
 }
 
 void HoldStream::Release() {

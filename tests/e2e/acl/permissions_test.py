@@ -196,8 +196,8 @@ class Effects(AclTest):
             stream.read()
             self.assertEqual((stream.status, stream.isclosed()), (200, True))
 
-    def hold(self, token, **opening):
-        requests = queue.Queue()
+    def hold(self, token, requests=None, **opening):
+        requests = requests or queue.Queue()
         self.addCleanup(requests.put, None)
         requests.put(pb.HoldRequest(open=pb.HoldOpen(**opening)))
         return stubs.RegistrationStub(self.channel(self.server)).Hold(
@@ -215,6 +215,19 @@ class Effects(AclTest):
         held = self.hold(web, instances=[pb.InstanceSpec(service="web")])
         next(held)
         secured.revoke(server, web)
+        self.assert_denied(next, held)
+
+    def test_a_containers_instance_needs_its_permission_when_another_service_has_its_default_id(self):
+        token, requests = make_token(self.server, writes("service", "web") + writes("service", "db")), queue.Queue()
+        neighbor = self.hold(token, holder_address="172.17.0.2", instances=[pb.InstanceSpec(service="web", port=1)])
+        next(neighbor)
+        held = self.hold(token, requests, holder_address="172.17.0.3", instances=[pb.InstanceSpec(service="web")])
+        next(held)
+        neighbor.cancel()
+        until(lambda: list(must(self.server, "GET", "agent/services")) == ["web@172.17.0.3"], "the default ID is free")
+        requests.put(pb.HoldRequest(register=pb.HoldRegister(instance=pb.InstanceSpec(service="db", id="web"))))
+        self.assertTrue(next(held).HasField("done"))
+        secured.set_rules(self.server, token, writes("service", "db"))
         self.assert_denied(next, held)
 
 
