@@ -544,10 +544,23 @@ void LocalAgent::WhenFirstSynced(std::function<void()> done) {
   });
 }
 
+// After a rollback, the drained container is back beside the one that has got its ID.
+void LocalAgent::EndRenamedMaintenance(const std::string& former_id) {
+  for (const std::string& id : maintenance_.RenamedFrom(former_id)) {
+    maintenance_.Forget(id);
+    const LocalService *const named = state_.FindService(former_id), *const drained =
+                                                                         state_.FindService(id);
+    // The request's token was checked only for the service that it names.
+    if (named != nullptr && drained != nullptr &&
+        named->definition.name == drained->definition.name)
+      SetMaintenance(id, false, "", [](const absl::Status&) {});
+  }
+}
+
 void LocalAgent::SetMaintenance(const std::string& service_id, bool enable,
                                 const std::string& reason, Done done) {
   if (sync_->leaving()) return done(Leaving());
-  if (!enable && !service_id.empty()) maintenance_.ForgetRenamed(service_id);
+  if (!enable && !service_id.empty()) EndRenamedMaintenance(service_id);
   if (!service_id.empty() && state_.FindService(service_id) == nullptr) {
     if (state_.is_complete) maintenance_.Forget(service_id);
     return done(Unknown(absl::StrFormat("No service registered with ID \"%s\"", service_id)));

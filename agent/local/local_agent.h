@@ -157,6 +157,7 @@ class LocalAgent {
              cluster::CatalogAccess& catalog, const Clock& clock, const acl::AccessControl* access);
 
   // On the thread.
+  void EndRenamedMaintenance(const std::string& former_id);
   void Open(bool goes_on);
   void Close();
   // Stored checks and maintenance, once all services are known. `entry` may be null.

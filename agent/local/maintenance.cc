@@ -140,10 +140,12 @@ void Maintenance::Forget(const std::string& service_id) {
   store_.Remove(Kept::kMaintenance, service_id);
 }
 
-void Maintenance::ForgetRenamed(const std::string& former_id) {
+std::vector<std::string> Maintenance::RenamedFrom(const std::string& former_id) const {
+  std::vector<std::string> ids;
   for (const auto& [id, subject] : DefaultIdsOf(former_id.substr(0, former_id.rfind('@')))) {
-    if (subject.former_id == former_id) Forget(id);
+    if (subject.former_id == former_id && id != former_id) ids.push_back(id);
   }
+  return ids;
 }
 
 void Maintenance::ForgetSubjects() {

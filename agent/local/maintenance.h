@@ -9,6 +9,7 @@
 #include <optional>
 #include <set>
 #include <string>
+#include <vector>
 
 #include "agent/local/placement.h"
 #include "agent/local/state.h"
@@ -61,13 +62,14 @@ class Maintenance {
   std::optional<std::string> ReasonOf(const std::string& service_id) const;
   const Subject* SubjectOf(const std::string& service_id) const;
   std::map<std::string, Subject> DefaultIdsOf(const std::string& service_name) const;
+  // The IDs that now have the maintenance that began under `former_id`.
+  std::vector<std::string> RenamedFrom(const std::string& former_id) const;
   // The service's lease has ended: moves its check to what is remembered, unless that is full.
   void Suspend(const std::string& service_id);
   // A damaged file counts as maintenance, once a service matches its name. Call it before Resume.
   void OnServiceAdded(const std::string& service_id);
   // These drop what is remembered, with its file, and leave active maintenance alone.
   void Forget(const std::string& service_id);
-  void ForgetRenamed(const std::string& former_id);
   void ForgetOld();
   // Frees the subjects of maintenance that has ended.
   void ForgetSubjects();

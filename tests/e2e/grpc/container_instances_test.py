@@ -198,6 +198,16 @@ class Containers(unittest.TestCase):
         self.command(second, "close")
         self.assertEqual((self.passing(), self.drain("web", "false"), self.passing()), ({}, 200, {f"web@{FIRST}": f"{NODE}:1"}))
 
+    def test_maintenance_can_be_ended_before_the_rejected_container_stops(self):
+        first = self.register(FIRST, 1)
+        self.assertEqual(self.drain("web"), 200)
+        self.command(first, "close")
+        second = self.register(SECOND, 2)
+        self.register(FIRST, 1)
+        self.assertEqual(self.drain("web", "false"), 200)
+        self.command(second, "close")
+        self.assertEqual(self.passing(), {f"web@{FIRST}": f"{NODE}:1"})
+
     def test_each_port_has_an_id_and_an_exact_id_wins(self):
         drivers = [self.register(FIRST, port) for port in (1, 2, 3, 3)]
         self.assertEqual(self.drain(f"web@{FIRST}"), 200)
