@@ -1,10 +1,12 @@
 #include "cli/image/agent_config.h"
 
 #include <re2/re2.h>
+#include <sys/stat.h>
 #include <unistd.h>
 
 #include <algorithm>
 #include <cstdlib>
+#include <ctime>
 #include <filesystem>
 #include <set>
 #include <string_view>
@@ -16,10 +18,12 @@
 #include "absl/strings/str_cat.h"
 #include "absl/strings/str_format.h"
 #include "absl/strings/str_split.h"
+#include "absl/time/time.h"
 #include "base/file.h"
 #include "base/process_arguments.h"
 #include "base/status_macros.h"
 #include "cli/client/moved_node.h"
+#include "cli/client/processes.h"
 #include "config/syntax/hcl.h"
 
 namespace pharos::agent {
@@ -39,7 +43,8 @@ std::string ImageVariable(const char* name) {
 
 std::set<std::string> KeysInText(std::string text) {
   re2::RE2::GlobalReplace(&text, R"((?m)^\s*(#|//).*)", "");
-  const re2::RE2 key(R"re((\w+)(?:"\s*:|\s*=))re");
+  const bool is_json = absl::StripLeadingAsciiWhitespace(text).substr(0, 1) == "{";
+  const re2::RE2 key(is_json ? R"re((\w+)"\s*:)re" : R"re((\w+)(?:"\s*:|\s*=))re");
   std::set<std::string> keys;
   std::string found;
   for (re2::StringPiece rest = text; re2::RE2::FindAndConsume(&rest, key, &found);)
@@ -47,13 +52,36 @@ std::set<std::string> KeysInText(std::string text) {
   return keys;
 }
 
-// Whether `text` has the keys of `pattern`, and either lacks one of its placeholders, such as @IP@,
-// or sets a secret.
-bool IsFilledIn(const std::string& pattern, const std::string& text) {
+// Whether the file is newer than the container's script, which has either become this process or
+// is process 1 and its parent.
+bool IsWrittenByScript(const std::string& path) {
+  const re2::RE2 fields(R"re((?s).*\) \S+ (\d+)(?: \S+){17} (\d+) .*)re");
+  std::string parent;
+  int64_t start_ticks = 0;
+  struct stat file {};
+  timespec uptime{}, now{};
+  if (!re2::RE2::FullMatch(ReadProcFile("self", "stat"), fields, &parent, &start_ticks) ||
+      (getppid() == 1 &&
+       !re2::RE2::FullMatch(ReadProcFile(parent, "stat"), fields, &parent, &start_ticks)) ||
+      stat(path.c_str(), &file) != 0 || clock_gettime(CLOCK_BOOTTIME, &uptime) != 0 ||
+      clock_gettime(CLOCK_REALTIME, &now) != 0) {
+    return false;
+  }
+  const absl::Duration file_age =
+      absl::TimeFromTimespec(now) - absl::TimeFromTimespec(file.st_mtim);
+  const absl::Duration started = absl::Seconds(start_ticks + 1) / sysconf(_SC_CLK_TCK);
+  return file_age >= absl::ZeroDuration() &&
+         file_age < absl::DurationFromTimespec(uptime) - started;
+}
+
+// Whether `text` has the keys of `pattern`, and is new, lacks one of its placeholders, such as
+// @IP@, or sets a secret.
+bool IsFilledIn(const std::string& pattern, const std::string& text, bool is_new) {
   const re2::RE2 placeholder(
       R"re((\$\{?\w+|\{\{ *[\w.]+ *\}\}|[@%<]\w+[@%>]|__\w+__|IP|ADDR|HOST|NAME))re");
   const std::set<std::string> keys = KeysInText(pattern);
   if (keys.empty() || !std::ranges::includes(KeysInText(text), keys)) return false;
+  if (is_new) return true;
   // A placeholder of any other form must not become a secret.
   if (re2::RE2::PartialMatch(pattern, R"re((tokens?|\bencrypt)"?\s*[:={])re")) return true;
   std::string found;
@@ -73,17 +101,25 @@ bool HasConfigText(const ConfigRequest& request, const std::string& text) {
         files.push_back(absl::StrCat(path, "/", name));
     }
   }
+  bool has_new_file = false;
   for (const std::string& file : files) {
-    if (std::error_code error; std::filesystem::is_regular_file(file, error))
-      texts.push_back(ReadFile(file, kConfigOctetsMax).value_or(""));
+    if (std::error_code error; !std::filesystem::is_regular_file(file, error)) continue;
+    texts.push_back(ReadFile(file, kConfigOctetsMax).value_or(""));
+    if (!IsWrittenByScript(file)) continue;
+    if (IsFilledIn(text, texts.back(), true)) return true;
+    has_new_file = true;
   }
+  // The script may also have decoded the text, or removed keys.
+  ConfigRequest with_text = request;
+  with_text.hcl.insert(with_text.hcl.begin(), text);
+  if (has_new_file && !LoadNodeConfig(with_text).ok() && LoadNodeConfig(request).ok()) return true;
   const auto compact = [](std::string each) {
     std::erase_if(each, absl::ascii_isspace);
     return each;
   };
   return std::ranges::count(texts, compact(text), compact) > 0 ||
-         std::ranges::any_of(texts,
-                             [&text](const std::string& each) { return IsFilledIn(text, each); });
+         std::ranges::any_of(
+             texts, [&text](const std::string& each) { return IsFilledIn(text, each, false); });
 }
 
 // With a slash at the end.
