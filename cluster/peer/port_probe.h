@@ -17,4 +17,8 @@ absl::StatusOr<bool> AnswersWithoutCertificate(const SocketAddress& server);
 // Over a connection with these settings.
 absl::StatusOr<bool> AnswersWith(const SocketAddress& server, const PeerTls& tls);
 
+// Whether the server closes a connection before anything is sent on it, as it does with a machine
+// that is not in its gossip pool.
+bool RefusesThisMachine(const SocketAddress& server);
+
 }  // namespace pharos::cluster
