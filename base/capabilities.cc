@@ -30,6 +30,14 @@ uint64_t EffectiveCapabilities() {
   return uint64_t{sets[1].effective} << 32 | sets[0].effective;
 }
 
+void RaiseCapability(int capability) {
+  __user_cap_header_struct header{.version = _LINUX_CAPABILITY_VERSION_3, .pid = 0};
+  std::array<__user_cap_data_struct, _LINUX_CAPABILITY_U32S_3> sets{};
+  if (syscall(SYS_capget, &header, sets.data()) != 0) return;
+  sets.at(CAP_TO_INDEX(capability)).effective |= CAP_TO_MASK(capability);
+  syscall(SYS_capset, &header, sets.data());
+}
+
 void KeepCapabilitiesFromChildren() { keeps_capabilities = true; }
 
 DropCapabilitiesForChild::DropCapabilitiesForChild() {

@@ -8,6 +8,10 @@ namespace pharos {
 // Bit N is set if the calling thread has capability N.
 uint64_t EffectiveCapabilities();
 
+// Makes a permitted capability effective for the calling thread. Does nothing if it is not
+// permitted.
+void RaiseCapability(int capability);
+
 // From now on, DropCapabilitiesForChild takes effect. Any thread.
 void KeepCapabilitiesFromChildren();
 

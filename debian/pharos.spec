@@ -33,6 +33,7 @@ if [ "$1" -eq 1 ] && [ ! -e /etc/pharos.d/consul.args ]; then
   install -d -g pharos -m 2750 /etc/pharos.d
   install -d -o pharos -g pharos -m 750 /var/lib/pharos
 fi
+[ ! -e /etc/pharos.d/consul.args ] || getcap /usr/bin/pharos 2>/dev/null | sed 's/^[^ ]* //' >/run/pharos-capabilities
 
 %post
 [ ! -d /run/systemd/system ] || systemctl daemon-reload || true
@@ -45,6 +46,8 @@ fi
 
 %preun
 if [ "$1" -eq 0 ]; then
+  [ ! -e /etc/pharos.d/consul.args ] ||
+    echo "Warning: Pharos runs in Consul's place, so this node will have no agent. Install Pharos again, and run: pharos takeover"
   pharos setup -uninstall || true
   systemctl --quiet disable --now pharos.service || true
 fi

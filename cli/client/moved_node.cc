@@ -1,5 +1,7 @@
 #include "cli/client/moved_node.h"
 
+#include <sys/auxv.h>
+
 #include <filesystem>
 #include <utility>
 
@@ -60,6 +62,21 @@ std::string ConsulCommandPath(const std::string& config_dir) {
 bool IsMovedNode(const std::string& config_dir) {
   std::error_code error;
   return std::filesystem::exists(ConsulCommandPath(config_dir), error);
+}
+
+std::string FindReplacedConsul() {
+  constexpr int kLinksMax = 8;
+  // NOLINTNEXTLINE(performance-no-int-to-ptr): getauxval returns addresses as integers.
+  const auto* const started_by = reinterpret_cast<const char*>(getauxval(AT_EXECFN));
+  std::filesystem::path path = started_by == nullptr ? "" : started_by;
+  std::error_code error;
+  for (int i = 0; i < kLinksMax && std::filesystem::is_symlink(path, error); ++i) {
+    if (const std::string kept = path.string() + kKeptConsulSuffix;
+        Exists(kept) && !std::filesystem::equivalent(kept, path, error))
+      return kept;
+    path = path.parent_path() / std::filesystem::read_symlink(path, error);
+  }
+  return "";
 }
 
 absl::StatusOr<ConfigRequest> ResolveOverrides(ConfigRequest request) {

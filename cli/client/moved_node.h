@@ -12,6 +12,8 @@
 namespace pharos::agent {
 
 inline constexpr char kDefaultConfigDir[] = "/etc/pharos.d";
+// Of Consul's program, while a link to Pharos takes its place.
+inline constexpr char kKeptConsulSuffix[] = ".before-pharos";
 
 struct ConsulCommand {
   std::string directory;             // The working directory.
@@ -27,6 +29,9 @@ struct ConsulCommand {
 
 std::string ConsulCommandPath(const std::string& config_dir);
 bool IsMovedNode(const std::string& config_dir = kDefaultConfigDir);
+
+// Consul's program, if this process was started by the link in its place. Otherwise empty.
+std::string FindReplacedConsul();
 
 // Recognizes such a directory as the last path. The recorded command applies unless the request has
 // other paths.

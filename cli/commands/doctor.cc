@@ -55,6 +55,7 @@
 #include "cli/setup/resolver_probe.h"
 #include "cli/setup/resolver_setup.h"
 #include "cli/setup/secure_steps.h"
+#include "cli/takeover/boot_findings.h"
 
 namespace pharos::agent {
 namespace {
@@ -592,6 +593,16 @@ void AdaptToMovedNode(const Evidence& seen, std::vector<Finding>& findings) {
   }
 }
 
+void AddBootFindings(const Evidence& seen, std::vector<Finding>& findings) {
+  for (Finding& finding : FindBootFindings(seen.config_path)) {
+    // Their remedies would end the node's only agent.
+    std::erase_if(findings, [&finding](const Finding& other) {
+      return finding.name == "consul-runs" && IsOneOf(other.name, {"port-taken", "agent-down"});
+    });
+    findings.insert(finding.critical ? findings.begin() : findings.end(), std::move(finding));
+  }
+}
+
 std::string LevelOf(const Finding& finding) {
   if (finding.is_note) return "note";
   return finding.critical ? "critical" : "warning";
@@ -620,6 +631,7 @@ absl::StatusOr<int> Examine(const ApiClient& client, const ParsedFlags& parsed, 
   std::vector<Finding> findings = Diagnose(seen);
   JudgeResolverConflict(seen, findings);
   if (IsMovedNode(seen.config_path)) AdaptToMovedNode(seen, findings);
+  AddBootFindings(seen, findings);
   const bool critical = !findings.empty() && findings[0].critical;
   const bool is_fine = std::ranges::all_of(findings, &Finding::is_note);
   if (*as_json) PrintJson(findings, out);

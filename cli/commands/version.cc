@@ -1,8 +1,14 @@
+#include <unistd.h>
+
 #include <string>
+#include <vector>
 
 #include "absl/strings/str_format.h"
+#include "base/child_process.h"
+#include "base/process_arguments.h"
 #include "base/version.h"
 #include "cli/client/command.h"
+#include "cli/client/moved_node.h"
 
 namespace pharos::agent {
 namespace {
@@ -42,6 +48,9 @@ std::string Json() {
 
 // Prints the version of this program and of the protocol it speaks.
 int RunVersion(Arguments arguments, const Streams& streams) {
+  // A role installs Consul again unless `consul version` shows the version that it wants.
+  if (const std::string consul = FindReplacedConsul(); !consul.empty())
+    execv(consul.c_str(), PointersTo(ProcessArguments()).data());
   ParsedFlags parsed;
   const auto done = ReadCommandFlags("Usage: pharos version [options]\n\n  Prints the version.",
                                      kVersionFlags, arguments, streams, parsed);

@@ -8,6 +8,7 @@
 #include "absl/strings/str_cat.h"
 #include "absl/strings/str_split.h"
 #include "absl/strings/strip.h"
+#include "base/text.h"
 #include "re2/re2.h"
 
 namespace pharos::agent {
@@ -61,14 +62,37 @@ ServiceUnit ParseServiceUnit(const std::string& properties) {
 std::vector<StartCommand> ParseStartCommands(std::string files) {
   RE2::GlobalReplace(&files, R"((?m)^[ \t]*[#;].*\n)", "");
   RE2::GlobalReplace(&files, R"(\\\r?\n)", " ");
-  const RE2 setting(R"re(\s*ExecStart\s*=\s*([-@:+!]*)(?:"[^"]*"|\S+)\s*(.*?)\s*)re");
+  const RE2 setting(R"re(\s*ExecStart\s*=\s*([-@:+!]*)("[^"]*"|\S+)\s*(.*?)\s*)re");
   std::vector<StartCommand> commands;
   for (const absl::string_view line : absl::StrSplit(files, '\n')) {
     StartCommand command;
-    if (RE2::FullMatch(std::string(line), setting, &command.prefix, &command.arguments))
-      commands.push_back(command);
+    if (!RE2::FullMatch(std::string(line), setting, &command.prefix, &command.program,
+                        &command.arguments))
+      continue;
+    std::erase(command.program, '"');
+    commands.push_back(command);
   }
   return commands;
+}
+
+std::vector<PathCondition> ParsePathConditions(const std::string& files) {
+  const RE2 setting(R"(\s*(Condition|Assert)(\w+)\s*=\s*(!?)(.*?)\s*)");
+  std::vector<PathCondition> conditions;
+  for (const absl::string_view line : absl::StrSplit(files, '\n')) {
+    std::string family, kind, negation, path;
+    if (!RE2::FullMatch(std::string(line), setting, &family, &kind, &negation, &path)) continue;
+    // An empty value removes all earlier ones of its family.
+    std::erase_if(conditions, [&](const PathCondition& each) {
+      return path.empty() && each.setting.starts_with(family);
+    });
+    if (path.starts_with('/') && path.find('%') == std::string::npos &&
+        IsOneOf(kind, {"PathExists", "PathIsDirectory", "FileNotEmpty", "DirectoryNotEmpty",
+                       "FileIsExecutable"})) {
+      conditions.push_back({absl::StrCat(family, kind, "=", negation, path), path,
+                            !negation.empty(), kind.ends_with("NotEmpty")});
+    }
+  }
+  return conditions;
 }
 
 bool SandboxHides(const ServiceUnit& unit, const std::string& path) {

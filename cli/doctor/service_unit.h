@@ -25,10 +25,20 @@ ServiceUnit ParseServiceUnit(const std::string& properties);
 // From the output of `systemctl cat`: each ExecStart that is not empty, also if a drop-in replaces
 // it.
 struct StartCommand {
-  std::string prefix;     // The special characters before the program.
+  std::string prefix;  // The special characters before the program.
+  std::string program;
   std::string arguments;  // As written, with their quotes, variables and specifiers.
 };
 std::vector<StartCommand> ParseStartCommands(std::string files);
+
+// Likewise, the conditions and assertions about a fixed path that each start must meet.
+struct PathCondition {
+  std::string setting;  // As written.
+  std::string path;
+  bool is_negated = false;
+  bool needs_content = false;
+};
+std::vector<PathCondition> ParsePathConditions(const std::string& files);
 
 // Whether the sandbox keeps the agent from seeing, or from writing to, an absolute path.
 bool SandboxHides(const ServiceUnit& unit, const std::string& path);

@@ -28,7 +28,20 @@ TEST(ServiceUnit, KeepsTheTextOfStartCommands) {
   ASSERT_EQ(commands.size(), 2U);
   EXPECT_EQ(commands[0].prefix, "-");
   EXPECT_EQ(commands[0].arguments, "agent -node=%H $MORE");
+  EXPECT_EQ(commands[1].program, "/a b/consul");
   EXPECT_EQ(commands[1].arguments, "agent '{{ x }}'");
+}
+
+TEST(ServiceUnit, FindsTheConditionsThatStillApply) {
+  const std::vector<PathCondition> conditions = ParsePathConditions(
+      "ConditionPathExists=/reset\nAssertPathExists = "
+      "!/a\r\nConditionHost=\n#ConditionPathExists=/b\n"
+      "ConditionPathExists=|/either\nConditionPathExists=/%i\nConditionFileNotEmpty=/c");
+  ASSERT_EQ(conditions.size(), 2U);
+  EXPECT_EQ(conditions[0].setting, "AssertPathExists=!/a");
+  EXPECT_TRUE(conditions[0].is_negated);
+  EXPECT_EQ(conditions[1].path, "/c");
+  EXPECT_TRUE(conditions[1].needs_content);
 }
 
 TEST(ServiceUnit, FindsTheErrorOfTheLastStart) {

@@ -1,11 +1,15 @@
 #include "cli/takeover/agent_process.h"
 
 #include <fcntl.h>
+#include <linux/capability.h>
+#include <sched.h>
 #include <signal.h>
+#include <sys/wait.h>
 #include <unistd.h>
 
 #include <algorithm>
 #include <cerrno>
+#include <climits>
 #include <filesystem>
 #include <fstream>
 #include <iterator>
@@ -14,11 +18,13 @@
 #include "absl/strings/numbers.h"
 #include "absl/strings/str_cat.h"
 #include "absl/strings/str_split.h"
+#include "base/capabilities.h"
 #include "base/check.h"
 #include "base/child_process.h"
 #include "base/file.h"
 #include "base/socket.h"
 #include "base/status_macros.h"
+#include "cli/client/child_command.h"
 #include "cli/client/processes.h"
 #include "cli/client/systemd.h"
 #include "cli/client/wait_for.h"
@@ -85,7 +91,7 @@ bool IsProcessOf(const AgentProcess& agent, const std::string& pid) {
   const std::vector<std::string> arguments = ReadProcList(pid, "cmdline");
   return (agent.is_linked() && IsCalledConsul(arguments)) ||
          (std::ranges::equal(arguments, agent.arguments()) &&
-          ReadProcLink(pid, "cwd") == agent.directory());
+          (ReadProcLink(pid, "cwd") == agent.directory() || !Exists(agent.directory())));
 }
 
 // 0 if it is not running.
@@ -96,12 +102,39 @@ pid_t PidOf(const AgentProcess& agent) {
   return 0;
 }
 
-}  // namespace
-
-// Not with Spawn, as posix_spawn cannot change the user.
-absl::Status StartDetached(const AgentProcess& agent) {
+// For a child, as it gives up root for good. Returns only after an error.
+absl::Status ExecuteAs(const AgentProcess& agent, int output) {
   const std::vector<char*> arguments = PointersTo(agent.arguments());
   const std::vector<char*> environment = PointersTo(agent.environment());
+  signal(SIGPIPE, SIG_DFL);
+  const ActAsAgent acting(agent);
+  if (setregid(getegid(), getegid()) == 0 && setreuid(geteuid(), geteuid()) == 0 && setsid() >= 0 &&
+      dup2(open("/dev/null", O_RDONLY | O_CLOEXEC), STDIN_FILENO) >= 0 &&
+      dup2(output, STDOUT_FILENO) >= 0 && dup2(output, STDERR_FILENO) >= 0) {
+    execve(agent.program().c_str(), arguments.data(), environment.data());
+  }
+  return FileError("start", agent.program(), errno);
+}
+
+// Not with Spawn, as posix_spawn cannot change the user. Returns once `execute` has run a program.
+absl::StatusOr<pid_t> ForkAndExecute(const std::function<absl::Status()>& execute) {
+  int ends[2];
+  if (pipe2(ends, O_CLOEXEC) != 0) return FileError("start", "a process", errno);
+  const Socket failures(ends[0]);
+  const pid_t child = fork();
+  if (child == 0) _exit(WriteAll(ends[1], std::string(execute().message()), "").ok() ? 1 : 2);
+  const int error = errno;
+  close(ends[1]);
+  if (child < 0) return FileError("start", "a process", error);
+  char failure[PIPE_BUF];
+  const ssize_t size = read(failures.fd(), failure, sizeof failure);
+  if (size <= 0) return child;
+  return absl::UnavailableError(std::string(failure, static_cast<size_t>(size)));
+}
+
+}  // namespace
+
+absl::Status StartDetached(const AgentProcess& agent) {
   const std::string output = agent.output().empty() ? "/dev/null" : agent.output();
   Socket log;
   {
@@ -110,33 +143,42 @@ absl::Status StartDetached(const AgentProcess& agent) {
     log = Socket(open(output.c_str(), O_WRONLY | O_APPEND | O_CREAT | O_CLOEXEC, 0640));
     if (log.fd() < 0) return FileError("open", output, errno);
   }
-  int ends[2];
-  if (pipe2(ends, O_CLOEXEC) != 0) return FileError("start", agent.program(), errno);
-  const Socket failures(ends[0]);
-  const pid_t child = fork();
-  if (child == 0) {
-    signal(SIGPIPE, SIG_DFL);
-    const ActAsAgent acting(agent);
-    const bool is_user = setregid(getegid(), getegid()) == 0 && setreuid(geteuid(), geteuid()) == 0;
-    if (is_user && setsid() >= 0 && chdir(agent.directory().c_str()) == 0 &&
-        dup2(open("/dev/null", O_RDONLY | O_CLOEXEC), STDIN_FILENO) >= 0 &&
-        dup2(log.fd(), STDOUT_FILENO) >= 0 && dup2(log.fd(), STDERR_FILENO) >= 0) {
-      execve(agent.program().c_str(), arguments.data(), environment.data());
-    }
-    const int error = errno;
-    _exit(write(ends[1], &error, sizeof error) < 0 ? 2 : 1);
-  }
-  int error = errno;
-  close(ends[1]);
-  if (child > 0 && read(failures.fd(), &error, sizeof error) == 0) return absl::OkStatus();
-  return FileError("start", agent.program(), error);
+  return ForkAndExecute([&] { return ExecuteAs(agent, log.fd()); }).status();
 }
 
-ActAsAgent::ActAsAgent(const AgentProcess& agent) : own_directory_(ReadProcLink("self", "cwd")) {
-  std::error_code error;
-  fs::current_path(agent.directory(), error);
+absl::Status TryProgram(const AgentProcess& agent, const AgentProcess& running,
+                        const std::function<absl::Status()>& check) {
+  AgentProcess trial = agent;
+  trial.clear_arguments();
+  trial.add_arguments(agent.program());
+  trial.add_arguments("version");
+  const std::string mounts =
+      running.unit().empty() ? "" : absl::StrCat("/proc/", PidOf(running), "/ns/mnt");
+  const auto execute = [&]() -> absl::Status {
+    const Socket discarded(open("/dev/null", O_WRONLY | O_CLOEXEC));
+    // If this fails, the trial has this process's mounts.
+    setns(Socket(open(mounts.c_str(), O_RDONLY | O_CLOEXEC)).fd(), CLONE_NEWNS);
+    RETURN_IF_ERROR(check());
+    return ExecuteAs(trial, discarded.fd());
+  };
+  ASSIGN_OR_RETURN(const pid_t child, ForkAndExecute(execute));
+  int status = 0;
+  if (waitpid(child, &status, 0) < 0) return FileError("wait for", agent.program(), errno);
+  if (status == 0) return absl::OkStatus();
+  return absl::UnavailableError(
+      absl::StrCat("`", agent.program(), " version` ends with status ", ExitStatusOf(status)));
+}
+
+ActAsAgent::ActAsAgent(const AgentProcess& agent, bool reads_all)
+    : own_directory_(ReadProcLink("self", "cwd")) {
+  // An agent may have inherited a directory that it cannot enter, or one that is gone.
+  std::error_code refused, ignored;
+  fs::current_path(agent.directory(), refused);
+  if (refused) fs::current_path("/", ignored);
   const std::vector<gid_t> groups(agent.user().groups().begin(), agent.user().groups().end());
   CHECK(user_.emplace(agent.user().uid(), agent.user().gid(), groups).ok());
+  if (refused) fs::current_path(agent.directory(), ignored);  // NFS may refuse only root.
+  if (reads_all) RaiseCapability(CAP_DAC_READ_SEARCH);
 }
 
 ActAsAgent::~ActAsAgent() {
@@ -187,8 +229,9 @@ ConsulCommand CommandOf(const AgentProcess& agent) {
 }
 
 absl::StatusOr<LoadedConfig> LoadAgentConfig(const AgentProcess& agent,
-                                             const std::vector<std::string>& overrides) {
-  const ActAsAgent acting(agent);
+                                             const std::vector<std::string>& overrides,
+                                             bool reads_all) {
+  const ActAsAgent acting(agent, reads_all);
   ASSIGN_OR_RETURN(ConfigRequest request, CommandOf(agent).ToRequest());
   request.overrides = overrides;
   ASSIGN_OR_RETURN(LoadedConfig loaded, LoadNodeConfig(request));

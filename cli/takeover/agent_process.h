@@ -1,6 +1,7 @@
 // Finds, kills and starts the processes of this machine's agents.
 #pragma once
 
+#include <functional>
 #include <optional>
 #include <string>
 #include <vector>
@@ -18,7 +19,8 @@ using AgentProcess = takeover::v1::Process;
 // the right owner, and a symbolic link among them leads nowhere that the agent could not go.
 class ActAsAgent {
  public:
-  explicit ActAsAgent(const AgentProcess& agent);
+  // `reads_all` stands in for the access to files that a move has yet to grant.
+  explicit ActAsAgent(const AgentProcess& agent, bool reads_all = false);
   ~ActAsAgent();
 
  private:
@@ -36,7 +38,8 @@ ConsulCommand CommandOf(const AgentProcess& agent);
 
 // With an absolute data_dir. `overrides` are more files, which are read last.
 absl::StatusOr<LoadedConfig> LoadAgentConfig(const AgentProcess& agent,
-                                             const std::vector<std::string>& overrides = {});
+                                             const std::vector<std::string>& overrides = {},
+                                             bool reads_all = false);
 
 bool IsAgentRunning(const AgentProcess& agent);
 
@@ -47,6 +50,11 @@ void ReloadAgent(const AgentProcess& agent);
 // Ends it, if it is running, without letting it leave its cluster.
 absl::Status KillAgent(const AgentProcess& agent);
 absl::Status StartDetached(const AgentProcess& agent);
+
+// Runs `PROGRAM version` in a child that has the agent's user, directory and environment, and the
+// mounts of `running` if that has a unit. The child first calls `check`, still as root.
+absl::Status TryProgram(const AgentProcess& agent, const AgentProcess& running,
+                        const std::function<absl::Status()>& check);
 
 // The end of its output, for an error message.
 std::string LastOutputOf(const AgentProcess& agent);

@@ -32,7 +32,7 @@ absl::Status ReadStoredTokens(const Config& config, AgentState& state);
 absl::Status WriteStoredTokens(const std::string& data_dir, const AgentState& state);
 
 absl::StatusOr<AgentState> ReadPharosState(const Config& config);
-// Into a data directory in which no agent has run.
+// Adds to what the directory has. No agent may be running in it.
 absl::Status WritePharosState(const std::string& data_dir, const AgentState& state);
 
 }  // namespace pharos::agent

@@ -12,9 +12,15 @@ namespace pharos::agent {
 absl::StatusOr<LoadedConfig> PlanOverrides(const TakeoverContext& context, const std::string& key,
                                            Journal& journal);
 
+// Where the package's unit lets the agent write. Only a node with the default configuration
+// directory gets them.
+inline constexpr char kLogDirectory[] = "/var/log/pharos", kRuntimeDirectory[] = "/run/pharos";
+
+// Also gives the agent's user access to what was meant for the user `pharos`.
 absl::Status WriteOverrides(const std::string& config_dir, const Journal& journal);
 absl::Status RemoveOverridesAndJournal(const std::string& config_dir, const Journal& journal);
 
+std::string JournalPath(const std::string& config_dir);
 // NotFound if the node has not moved, or has gone back.
 absl::StatusOr<Journal> LoadJournal(const std::string& config_dir);
 absl::Status SaveJournal(const std::string& config_dir, const Journal& journal);

@@ -148,17 +148,26 @@ absl::Status ParseConsulFile(std::string_view folder, std::string_view text, Age
   return folder == "checks" ? ParseConsulCheck(file, state) : ParseConsulResult(file, state);
 }
 
-absl::StatusOr<AgentState> ReadConsulState(const Config& config) {
+absl::StatusOr<AgentState> ReadConsulChanges(const Config& config,
+                                             std::filesystem::file_time_type since) {
   AgentState state;
-  RETURN_IF_ERROR(ForEachConsulFile(config.data_dir, [&state](std::string_view folder,
-                                                              const std::string& path,
-                                                              const std::string& text) {
+  RETURN_IF_ERROR(ForEachConsulFile(config.data_dir, [&](std::string_view folder,
+                                                         const std::string& path,
+                                                         const std::string& text) {
+    if (std::error_code error; std::filesystem::last_write_time(path, error) < since)
+      return absl::OkStatus();
     const absl::Status parsed = ParseConsulFile(folder, text, state);
     // Like Consul, skip what a crash has left. The catalog shows whether anything is lost with it.
     if (parsed.ok() || folder == "checks/state" || !json::accept(text)) return absl::OkStatus();
     return absl::DataLossError(absl::StrFormat(
         "cannot carry over %s: %s. Register it again, or remove the file", path, parsed.message()));
   }));
+  return state;
+}
+
+absl::StatusOr<AgentState> ReadConsulState(const Config& config) {
+  ASSIGN_OR_RETURN(AgentState state,
+                   ReadConsulChanges(config, std::filesystem::file_time_type::min()));
   RETURN_IF_ERROR(ReadStoredTokens(config, state));
   return state;
 }

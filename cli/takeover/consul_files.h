@@ -2,6 +2,7 @@
 // Consul 1.0; later versions have added fields, and name them by SHA-256 instead of MD5.
 #pragma once
 
+#include <filesystem>
 #include <string>
 #include <string_view>
 
@@ -16,6 +17,9 @@ inline constexpr const char* kConsulFolders[] = {"services", "checks", "checks/s
 absl::Status ParseConsulFile(std::string_view folder, std::string_view text, AgentState& state);
 
 absl::StatusOr<AgentState> ReadConsulState(const Config& config);
+// Only the registrations and results that Consul has written after `since`.
+absl::StatusOr<AgentState> ReadConsulChanges(const Config& config,
+                                             std::filesystem::file_time_type since);
 
 // Changes only the files that differ from `state`. Consul must not be running.
 absl::Status WriteConsulState(const Config& config, const AgentState& state);

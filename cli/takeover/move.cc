@@ -22,12 +22,17 @@
 #include "cli/client/systemd.h"
 #include "cli/client/wait_for.h"
 #include "cli/import/agent_copy.h"
+#include "cli/import/import_heartbeat.h"
 #include "cli/import/import_json.h"
+#include "cli/import/importer.h"
 #include "cli/takeover/agent_switch.h"
 #include "cli/takeover/answers.h"
 #include "cli/takeover/config_dir.h"
 #include "cli/takeover/consul_files.h"
+#include "cli/takeover/consul_program.h"
+#include "cli/takeover/next_boot.h"
 #include "cli/takeover/pool_client.h"
+#include "cli/takeover/switch_plan.h"
 
 namespace pharos::agent {
 namespace {
@@ -86,6 +91,7 @@ class Move {
 
   absl::Status ToPharos();
   absl::StatusOr<bool> ToConsul();
+  absl::Status Repair();
 
  private:
   absl::Status Save() const { return SaveJournal(context_.config_dir, journal_); }
@@ -111,6 +117,8 @@ class Move {
   absl::Status Confirm(const Side& next) const;
   absl::Status Release(const Side& old, const Side& next) const;
   absl::Status RemovePharosFiles() const;
+  absl::Status CopyConsulChanges() const;
+  absl::Status ConfirmRepair() const;
 
   const TakeoverContext& context_;
   Journal& journal_;
@@ -336,6 +344,7 @@ absl::Status Move::ToPharos() {
     RETURN_IF_ERROR(WriteOverrides(context_.config_dir, journal_));
     RETURN_IF_ERROR(MakeDataDir());
   }
+  if (journal_.needs_capability()) RETURN_IF_ERROR(AllowLowPorts(pharos_.process.program()));
   RETURN_IF_ERROR(Load(pharos_));
   RETURN_IF_ERROR(NoteWhatWorks(consul_));
   context_.Say("Replacing Consul by Pharos.");
@@ -352,7 +361,7 @@ absl::Status Move::ToPharos() {
   RETURN_IF_ERROR(WaitForReport(pharos_));
   RETURN_IF_ERROR(Confirm(pharos_));
   RETURN_IF_ERROR(Release(consul_, pharos_));
-  RETURN_IF_ERROR(FinishSwitch(journal_));
+  RETURN_IF_ERROR(FinishSwitch(context_, journal_));
   journal_.set_is_finished(true);
   journal_.clear_bound_units();
   journal_.clear_statuses();
@@ -420,7 +429,7 @@ absl::StatusOr<bool> Move::ToConsul() {
   context_.Warn(Save());
   RETURN_IF_ERROR(StartAgent(context_, journal_, consul_.process));
   RETURN_IF_ERROR(Retry([this] { return WaitForConsulChecks(); }));
-  RETURN_IF_ERROR(FinishSwitch(journal_));
+  RETURN_IF_ERROR(FinishSwitch(context_, journal_));
   RETURN_IF_ERROR(
       Retry([this] { return AllowReports(context_.consul, node_, journal_.node_id()); }));
   context_.Say("Waiting for Consul to report, which can take 30 seconds.");
@@ -434,7 +443,66 @@ absl::StatusOr<bool> Move::ToConsul() {
   return confirmed.ok();
 }
 
+// What programs have registered with a Consul that came back. Its older files are outdated.
+absl::Status Move::CopyConsulChanges() const {
+  std::error_code error;
+  auto since = std::filesystem::last_write_time(JournalPath(context_.config_dir), error);
+  if (error)
+    since = std::filesystem::last_write_time(ConsulCommandPath(context_.config_dir), error);
+  const auto read = [&] {
+    const ActAsAgent acting(consul_.process);
+    return ReadConsulChanges(consul_.config, since);
+  };
+  ASSIGN_OR_RETURN(const AgentState changes, read());
+  const ActAsAgent acting(pharos_.process);
+  return WritePharosState(journal_.data_dir(), changes);
+}
+
+absl::Status Move::ConfirmRepair() const {
+  absl::StatusOr<AclAccess> access;
+  const absl::Status asked = WaitWhileRunning(pharos_, context_.timeout, [&] {
+    access = FindAclAccess(context_.pharos);
+    return access.status();
+  });
+  if (absl::IsFailedPrecondition(asked)) return asked;
+  if (asked.ok() && *access != AclAccess::kLimited) return WaitForReport(pharos_);
+  context_.Warn(Because("cannot tell whether the node is back in its cluster",
+                        asked.ok() ? absl::PermissionDeniedError("-token-file is needed") : asked));
+  return absl::OkStatus();
+}
+
+absl::Status Move::Repair() {
+  const bool has_run = IsAgentRunning(pharos_.process);
+  const bool replaces_consul = IsAgentRunning(consul_.process) && Load(consul_).ok();
+  if (!has_run) RETURN_IF_ERROR(Load(pharos_));
+  if (journal_.needs_capability()) RETURN_IF_ERROR(AllowLowPorts(pharos_.process.program()));
+  if (IsAgentRunning(consul_.process)) context_.Say("Replacing Consul by Pharos.");
+  // It also keeps a Consul that an installer has put in the link's place.
+  if (IsAgentRunning(consul_.process) || consul_.process.is_linked())
+    RETURN_IF_ERROR(StopAgent(journal_, consul_.process));
+  const bool leaves_cluster = replaces_consul && context_.has_consul;
+  if (leaves_cluster) context_.Warn(Withdraw(consul_));
+  if (replaces_consul && !has_run)
+    context_.Warn(Because("what was registered with Consul is lost", CopyConsulChanges()));
+  const absl::Status started = StartAgent(context_, journal_, pharos_.process);
+  RETURN_IF_ERROR(FinishSwitch(context_, journal_));
+  RETURN_IF_ERROR(started);
+  // An inferred journal lacks what the way back needs.
+  if (Exists(JournalPath(context_.config_dir))) context_.Warn(Save());
+  // The unit of a script or supervisor may run other programs, which the operator has turned off.
+  if (const std::string& unit = pharos_.process.unit(); !unit.empty() && !StartsAtBoot(unit))
+    RETURN_IF_ERROR(RunSystemctl({"enable", unit}));
+  if (!has_run) RETURN_IF_ERROR(ConfirmRepair());
+  if (leaves_cluster && IsFollowingAgents(context_.consul).value_or(false))
+    context_.Warn(Release(consul_, pharos_));
+  return absl::OkStatus();
+}
+
 }  // namespace
+
+absl::Status RepairMove(const TakeoverContext& context, Journal& journal) {
+  return Move(context, journal).Repair();
+}
 
 absl::Status MoveToPharos(const TakeoverContext& context, Journal& journal) {
   return Move(context, journal).ToPharos();

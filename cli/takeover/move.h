@@ -13,4 +13,7 @@ absl::Status MoveToPharos(const TakeoverContext& context, Journal& journal);
 // Consul gives the same answers as before.
 absl::StatusOr<bool> MoveToConsul(const TakeoverContext& context, Journal& journal);
 
+// Makes Pharos the agent of a node that has moved, now and at boot. Consul's servers may be gone.
+absl::Status RepairMove(const TakeoverContext& context, Journal& journal);
+
 }  // namespace pharos::agent

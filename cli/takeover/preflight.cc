@@ -1,10 +1,7 @@
 #include "cli/takeover/preflight.h"
 
-#include <fcntl.h>
-#include <sys/xattr.h>
-#include <unistd.h>
-
-#include <cerrno>
+#include <algorithm>
+#include <array>
 #include <filesystem>
 #include <functional>
 #include <map>
@@ -18,11 +15,12 @@
 #include "absl/strings/str_join.h"
 #include "agent/local/state.h"
 #include "agent/role/cluster_setup.h"
-#include "agent/start_check.h"
 #include "base/file.h"
 #include "base/socket.h"
 #include "base/status_macros.h"
 #include "base/url.h"
+#include "cli/client/local_api.h"
+#include "cli/client/systemd.h"
 #include "cli/client/wait_for.h"
 #include "cli/doctor/security_probes.h"
 #include "cli/import/agent_copy.h"
@@ -34,7 +32,12 @@
 #include "cli/takeover/catalog_node.h"
 #include "cli/takeover/config_dir.h"
 #include "cli/takeover/consul_files.h"
+#include "cli/takeover/consul_package.h"
+#include "cli/takeover/consul_program.h"
+#include "cli/takeover/next_boot.h"
 #include "cli/takeover/pool_client.h"
+#include "cli/takeover/start_trial.h"
+#include "cli/takeover/switch_plan.h"
 #include "cluster/peer/port_probe.h"
 #include "registry/acl_state.h"
 
@@ -141,8 +144,9 @@ absl::Status CheckIsSameNode(const Config& consul, const Config& pharos, const J
       absl::StrFormat("a file in -config-dir changes %s; remove that setting", key));
 }
 
-absl::Status CheckPharosServers(const ApiClient& cluster, const Config& config,
-                                const AgentProcess& pharos) {
+absl::Status CheckPharosServers(const TakeoverContext& context, const Config& config,
+                                const Journal& journal) {
+  const ApiClient& cluster = context.pharos;
   ASSIGN_OR_RETURN(const PoolClient pool, PoolClient::For(cluster, config));
   RETURN_IF_ERROR(
       Because("Pharos could not join. If its cluster has another gossip key, set "
@@ -157,10 +161,15 @@ absl::Status CheckPharosServers(const ApiClient& cluster, const Config& config,
         "the node uses auto_encrypt; set auto_encrypt.allow_tls on the Pharos servers");
   }
   ASSIGN_OR_RETURN(const json members, ReadList(cluster, "agent/members"));
-  const ActAsAgent acting(pharos);
+  const ActAsAgent acting(journal.pharos(), !journal.shared_files().empty());
   for (const ProbedServer& server : LivingServersOf(members)) {
     const absl::StatusOr<bool> answers = cluster::AnswersWith(server.address, MakePeerTls(config));
     if (answers.value_or(false)) continue;
+    if (answers.ok() && cluster::RefusesThisMachine(server.address)) {
+      if (config.cluster.tls.has_authorities())
+        context.Say(server.address.ToString() + " admits only members, so TLS was not tried.");
+      continue;
+    }
     return absl::FailedPreconditionError(absl::StrFormat(
         "Pharos could not connect to the server at %s: %s. If its cluster has other certificates, "
         "name them in a file in -config-dir",
@@ -218,24 +227,36 @@ absl::Status CheckTokens(const ApiClient& cluster, const Config& config, const A
   return absl::OkStatus();
 }
 
-absl::Status CheckPharosStarts(const TakeoverContext& context, const Journal& journal,
-                               const Config& config) {
-  const ActAsAgent acting(journal.pharos());
-  for (const std::string& path : {journal.pharos().program(), context.config_dir}) {
-    if (faccessat(AT_FDCWD, path.c_str(), R_OK | X_OK, AT_EACCESS) != 0 && errno != ENOENT)
-      return FileError("use", path + " as Consul's user", errno);
-  }
-  const auto has_capabilities = [](const AgentProcess& agent) {
-    return getxattr(agent.program().c_str(), "security.capability", nullptr, 0) > 0;
-  };
-  if (config.ports.dns == 53 && !absl::StrContains(journal.drop_in(), "ExecStart=") &&
-      has_capabilities(journal.consul()) && !has_capabilities(journal.pharos()))
-    return absl::PermissionDeniedError("port 53 needs `setcap cap_net_bind_service=ep " +
-                                       journal.pharos().program() + "`");
-  return CheckCanStart(config);
+// The drop-in grants the capability too, but a script that changes the user drops it.
+bool NeedsFileCapability(const Journal& journal, const Config& config) {
+  const AgentProcess& consul = journal.consul();
+  const bool has_low_port =
+      std::ranges::any_of(std::array{config.ports.dns, config.ports.http, config.ports.https},
+                          [](int port) { return port > 0 && port < 1024; });
+  const bool is_granted = absl::StrContains(journal.drop_in(), "AmbientCapabilities=") &&
+                          (absl::StrContains(journal.drop_in(), "ExecStart=") ||
+                           UnitProperty(consul.unit(), "UID") == absl::StrCat(consul.user().uid()));
+  return has_low_port && consul.user().uid() != 0 && !is_granted &&
+         (HasFileCapabilities(consul.program()) || HasFileCapabilities(ConsulProgram(journal)));
 }
 
-using Losses = std::vector<std::string>;
+absl::Status CheckPharosStarts(const TakeoverContext& context, Journal& journal,
+                               const LoadedConfig& loaded) {
+  const std::string& unit = journal.pharos().unit();
+  if (const std::string obstacle = unit.empty() ? "" : FindStartObstacle(unit); !obstacle.empty())
+    return absl::FailedPreconditionError(obstacle);
+  if (NeedsFileCapability(journal, loaded.config)) {
+    journal.set_needs_capability(true);
+    context.Say(journal.pharos().program() + " will have cap_net_bind_service, as Consul has.");
+  }
+  return TryStart(context, journal, loaded);
+}
+
+struct Loss {
+  const char* kind;  // One of kLossKinds.
+  std::string text;
+};
+using Losses = std::vector<Loss>;
 
 // How the files differ from what the agent has reported.
 struct Mismatches {
@@ -300,7 +321,8 @@ absl::Status AddSessions(const ApiClient& cluster, const std::string& node, Loss
   if (sessions.empty()) return absl::OkStatus();
   const absl::StatusOr<ApiReply> reply = cluster.GetOrMissing("kv/", {{"recurse", ""}});
   if (!reply.ok())
-    losses.push_back("any locks, which cannot be listed: " + std::string(reply.status().message()));
+    losses.push_back(
+        {"locks", "any locks, which cannot be listed: " + std::string(reply.status().message())});
   std::map<std::string, std::string> locks;
   if (const json keys = json::parse(reply.ok() ? reply->body : "", nullptr, false);
       keys.is_array()) {
@@ -312,7 +334,7 @@ absl::Status AddSessions(const ApiClient& cluster, const std::string& node, Loss
   for (const json& session : sessions) {
     const std::string id = TextField(session, "ID");
     losses.push_back(
-        absl::StrFormat("session %s (%s)%s", id, TextField(session, "Name"), locks[id]));
+        {"locks", absl::StrFormat("session %s (%s)%s", id, TextField(session, "Name"), locks[id])});
   }
   return absl::OkStatus();
 }
@@ -323,32 +345,48 @@ absl::Status AddMissingFeatures(const TakeoverContext& context, const CatalogNod
   for (const auto& [id, service] : entry.services.items()) {
     if (!TextField(service, "Kind").empty() ||
         FieldOf(FieldOf(service, "Connect"), "Native") == true)
-      losses.push_back("the traffic of " + id + ", as Pharos has no service mesh");
+      losses.push_back({"mesh", "the traffic of " + id + ", as Pharos has no service mesh"});
   }
   for (const std::string key : {"telemetry.statsite_address", "telemetry.circonus_api_token"}) {
     const Value* const value = next.settings.FindPath(key);
-    if (value != nullptr && !value->text.empty()) losses.push_back("the metrics for " + key);
+    if (value != nullptr && !value->text.empty())
+      losses.push_back({"metrics", "the metrics for " + key});
   }
   if (next.config.tls.issued && next.config.ports.https > 0 &&
       FieldOf(context.pharos.GetJson("connect/ca/roots").value_or(json()), "Roots").empty())
-    losses.emplace_back(
-        "HTTPS with the certificate from auto_encrypt, as the Pharos servers have no "
-        "connect.ca_config");
+    losses.push_back({"https",
+                      "HTTPS with the certificate from auto_encrypt, as the Pharos servers have no "
+                      "connect.ca_config"});
   ASSIGN_OR_RETURN(const json before, ReadList(context.consul, "catalog/datacenters"));
   ASSIGN_OR_RETURN(const json after, ReadList(context.pharos, "catalog/datacenters"));
   for (const std::string name : before) {
     if (std::find(after.begin(), after.end(), name) == after.end() &&
         context.consul.GetJson("catalog/services", {{"dc", name}}).ok())
-      losses.push_back("the names of " + name + ", which the Pharos servers have not joined");
+      losses.push_back(
+          {"datacenters", "the names of " + name + ", which the Pharos servers have not joined"});
   }
   return absl::OkStatus();
 }
 
 absl::Status Confirm(const TakeoverContext& context, const Losses& losses) {
-  for (const std::string& loss : losses) context.Say("Would end: " + absl::Utf8SafeCEscape(loss));
-  if (losses.empty() || context.forces) return absl::OkStatus();
-  return absl::FailedPreconditionError(
-      "the move would end what is listed above. Resolve that first, or add -force");
+  std::set<std::string> refused;
+  for (const Loss& loss : losses) {
+    context.Say("Would end: " + absl::Utf8SafeCEscape(loss.text));
+    if (!context.accepted.contains(loss.kind)) refused.insert(loss.kind);
+  }
+  if (refused.empty()) return absl::OkStatus();
+  return absl::FailedPreconditionError(absl::StrFormat(
+      "the move would end what is listed above. Resolve that first, or add -accept=%s for these "
+      "losses, or add -force for any",
+      absl::StrJoin(refused, ",")));
+}
+
+// Also without a token.
+bool HasLeader(const Config& config) {
+  ApiOptions options;
+  options.timeout = absl::Seconds(5);
+  const json leader = LocalApi(config, options).GetJson("status/leader").value_or(json());
+  return leader.is_string() && !leader.get<std::string>().empty();
 }
 
 // Going back kills the process that the move has started, and empties its data directory.
@@ -386,6 +424,7 @@ absl::StatusOr<Journal> PlanTakeover(const TakeoverContext& context) {
   journal.set_data_dir(context.data_dir);
   *journal.mutable_consul() = consul.process;
   RETURN_IF_ERROR(PlanSwitch(context, journal));
+  WarnOfConsulPackage(context, journal);
   ASSIGN_OR_RETURN(const PoolClient pool, PoolClient::For(context.consul, old));
   const auto found = pool.FindMember(old.node_name);
   RETURN_IF_ERROR(Because(
@@ -413,11 +452,12 @@ absl::StatusOr<Journal> PlanTakeover(const TakeoverContext& context) {
   ASSIGN_OR_RETURN(const AgentState state, read_state());
   const absl::StatusOr<LoadedConfig> next =
       PlanOverrides(context, pool.key() == old.gossip.encrypt ? "" : pool.key(), journal);
-  RETURN_IF_ERROR(
-      Because("Pharos could not start",
-              next.ok() ? CheckPharosStarts(context, journal, next->config) : next.status()));
+  RETURN_IF_ERROR(Because("Pharos could not start",
+                          next.ok() ? CheckPharosStarts(context, journal, *next) : next.status()));
   RETURN_IF_ERROR(CheckIsSameNode(old, next->config, journal));
-  RETURN_IF_ERROR(CheckPharosServers(context.pharos, next->config, journal.pharos()));
+  context.Warn(Because("Consul could not come back if the move failed",
+                       TryProgram(journal.consul(), journal.consul(), absl::OkStatus)));
+  RETURN_IF_ERROR(CheckPharosServers(context, next->config, journal));
   RETURN_IF_ERROR(
       CheckTokens(context.pharos, next->config, state, !ResolvedNames(old, {}).empty()));
   const AgentState all = WithConfigured(state, next->config);
@@ -444,7 +484,8 @@ absl::StatusOr<Journal> PlanTakeover(const TakeoverContext& context) {
                         absl::StrJoin(mismatches.changed, ", the ")));
   }
   Losses losses;
-  for (const std::string& each : mismatches.missing) losses.push_back(each + ", which no file has");
+  for (const std::string& each : mismatches.missing)
+    losses.push_back({"registrations", each + ", which no file has"});
   RETURN_IF_ERROR(AddSessions(context.consul, old.node_name, losses));
   RETURN_IF_ERROR(AddMissingFeatures(context, entry, *next, losses));
   RETURN_IF_ERROR(Confirm(context, losses));
@@ -470,7 +511,8 @@ absl::Status CheckUndo(const TakeoverContext& context, const Journal& journal) {
   if (const auto own = LoadAgentConfig(journal.pharos());
       own.ok() && (own->config.ports.dns != config.ports.dns ||
                    (config.dns.recursors.empty() && !own->config.dns.recursors.empty())))
-    losses.emplace_back("the DNS port or recursors that Consul lacks; see `pharos setup -undo`");
+    losses.push_back(
+        {"dns", "the DNS port or recursors that Consul lacks; see `pharos setup -undo`"});
   const absl::StatusOr<Mismatches> mismatches =
       FindLastingMismatches([&]() -> absl::StatusOr<Mismatches> {
         // The import's copy stands in for a cluster that is down.
@@ -483,16 +525,46 @@ absl::Status CheckUndo(const TakeoverContext& context, const Journal& journal) {
       });
   if (mismatches.ok()) {
     for (const std::string& each : mismatches->missing)
-      losses.push_back(each + ", which Consul's files lack");
+      losses.push_back({"registrations", each + ", which Consul's files lack"});
     for (const std::string& each : mismatches->changed)
-      losses.push_back("the current state of the " + each +
-                       ", which Consul's files have otherwise");
+      losses.push_back({"registrations", "the current state of the " + each +
+                                             ", which Consul's files have otherwise"});
   } else {
-    losses.push_back("the changes since the move, as " +
-                     std::string(mismatches.status().message()));
+    losses.push_back({"registrations", "the changes since the move, as " +
+                                           std::string(mismatches.status().message())});
   }
   if (const absl::Status read = AddSessions(context.pharos, journal.node(), losses); !read.ok())
-    losses.push_back("any sessions, which cannot be listed: " + std::string(read.message()));
+    losses.push_back(
+        {"locks", "any sessions, which cannot be listed: " + std::string(read.message())});
+  return Confirm(context, losses);
+}
+
+absl::Status PlanRepair(TakeoverContext& context, Journal& journal) {
+  const AgentProcess& consul = journal.consul();
+  const bool shares_unit = !consul.unit().empty() && consul.unit() == journal.pharos().unit();
+  if (const std::string now = shares_unit ? ReadDropIn(consul.unit()) : ""; !now.empty())
+    journal.set_drop_in(now);
+  if (shares_unit && journal.drop_in().empty()) RETURN_IF_ERROR(PlanSwitch(context, journal));
+  const absl::StatusOr<LoadedConfig> next = LoadAgentConfig(journal.pharos());
+  if (next.ok() && NeedsFileCapability(journal, next->config)) journal.set_needs_capability(true);
+  if (!IsAgentRunning(consul)) return absl::OkStatus();
+
+  RETURN_IF_ERROR(Because("Pharos could not start",
+                          next.ok() ? CheckPharosStarts(context, journal, *next) : next.status()));
+  const absl::StatusOr<LoadedConfig> old = LoadAgentConfig(consul);
+  RETURN_IF_ERROR(Because("cannot read Consul's configuration", old.status()));
+  const absl::Status reached =
+      context.has_consul ? CheckCluster(context.consul, old->config, false)
+                         : absl::InvalidArgumentError("-from is missing; expected one of them");
+  context.has_consul = reached.ok();
+  if (!reached.ok()) {
+    // Their catalog would take the node for failed, and its locks would end unannounced.
+    const ActAsAgent acting(consul);
+    return HasLeader(old->config) ? Because("Consul's servers still run", reached)
+                                  : absl::OkStatus();
+  }
+  Losses losses;
+  RETURN_IF_ERROR(AddSessions(context.consul, journal.node(), losses));
   return Confirm(context, losses);
 }
 

@@ -7,12 +7,16 @@
 #include <sys/wait.h>
 #include <unistd.h>
 
+#include <algorithm>
 #include <cerrno>
 #include <filesystem>
+#include <set>
 #include <string>
 #include <utility>
 
 #include "absl/strings/str_format.h"
+#include "absl/strings/str_join.h"
+#include "absl/strings/str_split.h"
 #include "base/file.h"
 #include "base/go_duration.h"
 #include "base/socket.h"
@@ -21,8 +25,11 @@
 #include "cli/client/child_command.h"
 #include "cli/import/source_options.h"
 #include "cli/takeover/agent_process.h"
+#include "cli/takeover/agent_switch.h"
 #include "cli/takeover/config_dir.h"
 #include "cli/takeover/move.h"
+#include "cli/takeover/moved_journal.h"
+#include "cli/takeover/next_boot.h"
 #include "cli/takeover/preflight.h"
 
 namespace pharos::agent {
@@ -68,13 +75,50 @@ absl::StatusOr<int> Undo(const TakeoverContext& context, Journal journal, bool i
   const absl::StatusOr<bool> is_same = MoveToConsul(context, journal);
   if (!is_same.ok() && !IsAgentRunning(journal.consul())) {
     context.streams.err << "Going back has failed: " << is_same.status().message() << "\n";
-    RETURN_IF_ERROR(Because("neither agent works", MoveToPharos(context, journal)));
+    const absl::Status returned = MoveToPharos(context, journal);
+    if (!returned.ok()) StartAnyAgent(context, journal);
+    RETURN_IF_ERROR(Because("neither agent works", returned));
     return absl::AbortedError(journal.node() + " has not gone back, and runs Pharos again");
   }
   RETURN_IF_ERROR(
       Because("the node has not gone back completely; repeat the command", is_same.status()));
   context.Say(journal.node() + " runs Consul again.");
   return *is_same ? kExitOk : kExitError;
+}
+
+// Returns whether Pharos will start, or that is unknown.
+bool ReportNextBoot(const TakeoverContext& context, const Journal& journal) {
+  const NextBoot next = FindNextBoot(journal);
+  if (!next.is_wrong()) return true;
+  context.Say("Warning: " + next.Describe() + ".");
+  if (!next.remedy.empty()) context.Say("  $ " + next.remedy);
+  return false;
+}
+
+absl::StatusOr<int> Repair(TakeoverContext context, Journal journal, bool is_dry, pid_t command) {
+  const bool has_run = IsAgentRunning(journal.pharos());
+  const NextBoot before = FindNextBoot(journal);
+  if (before.is_wrong()) context.Say(before.Describe() + ".");
+  RETURN_IF_ERROR(PlanRepair(context, journal));
+  const bool is_intact = has_run && !before.is_wrong() && !IsAgentRunning(journal.consul());
+  if (is_dry) {
+    if (has_run) context.Say(journal.node() + " runs Pharos.");
+    if (!is_intact)
+      context.Say("Dry run: " + journal.node() + " has moved, and would be repaired.");
+    return has_run ? kExitOk : kExitError;
+  }
+  RETURN_IF_ERROR(Detach(command));
+  // An earlier version may have left out what makes a move last.
+  const absl::Status repaired =
+      is_intact ? FinishSwitch(context, journal) : RepairMove(context, journal);
+  if (!repaired.ok() && !has_run) {
+    StartAnyAgent(context, journal);
+    return Because(journal.node() + " has moved, but Pharos does not work", repaired);
+  }
+  context.Warn(repaired);
+  context.Say(journal.node() + " runs Pharos.");
+  if (ReportNextBoot(context, journal) && before.is_wrong()) context.Say("That is repaired.");
+  return kExitOk;
 }
 
 absl::StatusOr<int> Takeover(const TakeoverContext& context, const ParsedFlags& parsed,
@@ -91,15 +135,16 @@ absl::StatusOr<int> Takeover(const TakeoverContext& context, const ParsedFlags& 
                                                       context.node, context.config_dir,
                                                       journal->node()));
   }
+  if (!journal.ok() && !parsed.Has("undo")) {
+    journal = InferJournal(context.config_dir);
+    if (!absl::IsNotFound(journal.status())) RETURN_IF_ERROR(journal.status());
+  }
+  if (!parsed.Has("undo") && journal.ok() && journal->is_finished() && !journal->goes_back())
+    return Repair(context, *std::move(journal), is_dry, command);
+  if (!context.has_consul) return ReadSourceOptions(parsed).status();
   if (parsed.Has("undo")) {
     if (journal.ok()) return Undo(context, *std::move(journal), is_dry, command);
     context.Say("Nothing to undo: no move is recorded in " + context.config_dir + ".");
-    return kExitOk;
-  }
-  if (journal.ok() && journal->is_finished() && !journal->goes_back()) {
-    if (!IsAgentRunning(journal->pharos()))
-      return absl::UnavailableError(journal->node() + " has moved, but Pharos is not running");
-    context.Say(journal->node() + " runs Pharos.");
     return kExitOk;
   }
   if (journal.ok() && is_dry) {
@@ -121,12 +166,15 @@ absl::StatusOr<int> Takeover(const TakeoverContext& context, const ParsedFlags& 
   RETURN_IF_ERROR(SaveJournal(context.config_dir, *journal));
   const absl::Status moved = MoveToPharos(context, *journal);
   if (moved.ok()) {
+    ReportNextBoot(context, *journal);
     context.Say(journal->node() + " runs Pharos. Both clusters give the same answers as before.");
     return kExitOk;
   }
   context.streams.err << "The move has failed: " << moved.message() << "\n";
-  RETURN_IF_ERROR(Because("Consul is not back completely; repeat the command with -undo",
-                          MoveToConsul(context, *journal).status()));
+  const absl::Status returned = MoveToConsul(context, *journal).status();
+  if (!returned.ok()) StartAnyAgent(context, *journal);
+  RETURN_IF_ERROR(
+      Because("Consul is not back completely; repeat the command with -undo", returned));
   return absl::AbortedError(journal->node() + " has not moved, and runs Consul again");
 }
 
@@ -136,9 +184,28 @@ ApiClient ClusterClient(ApiOptions options) {
   return ApiClient(std::move(options));
 }
 
+absl::StatusOr<std::set<std::string>> ReadAcceptedLosses(const ParsedFlags& parsed) {
+  std::set<std::string> accepted;
+  if (parsed.Has("force")) accepted = {std::begin(kLossKinds), std::end(kLossKinds)};
+  for (const auto& [name, value] : parsed.values) {
+    if (name != "accept") continue;
+    for (const std::string& kind : std::vector<std::string>(absl::StrSplit(value, ','))) {
+      if (std::ranges::count(kLossKinds, kind) == 0)
+        return BadFlag(name, kind,
+                       "one of " + absl::StrJoin(kLossKinds, ", ", absl::StreamFormatter()));
+      accepted.insert(kind);
+    }
+  }
+  return accepted;
+}
+
 absl::StatusOr<int> StartTakeover(const ApiOptions& to, const ParsedFlags& parsed,
                                   const Streams& streams) {
-  ASSIGN_OR_RETURN(const ApiOptions from, ReadSourceOptions(parsed));
+  const std::string config_dir = AbsolutePath(parsed.Last("config-dir", kDefaultConfigDir));
+  const absl::StatusOr<ApiOptions> from = ReadSourceOptions(parsed);
+  if (!parsed.Last("from").empty() || !(IsMovedNode(config_dir) || Exists(JournalPath(config_dir))))
+    RETURN_IF_ERROR(from.status());
+  ASSIGN_OR_RETURN(const std::set<std::string> accepted, ReadAcceptedLosses(parsed));
   const absl::StatusOr<absl::Duration> timeout = ParseGoDuration(parsed.Last("timeout", "1m"));
   RETURN_IF_ERROR(Because("-timeout", timeout.status()));
   const pid_t command = getpid(), worker = fork();
@@ -147,15 +214,17 @@ absl::StatusOr<int> StartTakeover(const ApiOptions& to, const ParsedFlags& parse
     if (worker < 0 || waitpid(worker, &status, 0) < 0) return FileError("start", "the move", errno);
     return ExitStatusOf(status);
   }
-  const ApiClient consul = ClusterClient(from), pharos = ClusterClient(to);
+  umask(022);  // The agent's user must be able to read what the move writes.
+  const ApiClient consul = ClusterClient(from.value_or(ApiOptions())), pharos = ClusterClient(to);
   return Takeover({.consul = consul,
                    .pharos = pharos,
                    .streams = streams,
-                   .config_dir = AbsolutePath(parsed.Last("config-dir", kDefaultConfigDir)),
+                   .config_dir = config_dir,
                    .data_dir = AbsolutePath(parsed.Last("data-dir", "/var/lib/pharos")),
                    .node = std::string(parsed.Last("node")),
                    .timeout = *timeout,
-                   .forces = parsed.Has("force")},
+                   .accepted = accepted,
+                   .has_consul = from.ok()},
                   parsed, command);
 }
 
@@ -167,9 +236,12 @@ int RunTakeover(Arguments arguments, const Streams& streams) {
       "  Runs Pharos in place of this machine's Consul client agent: in the same unit,\n"
       "  with the same user, files, registrations and tokens. The node stays in the DNS\n"
       "  of both clusters. If the answers differ afterwards, Consul is put back. Both\n"
-      "  imports must be running. After an interruption, repeat the command.",
+      "  imports must be running. After an interruption, repeat the command. On a node\n"
+      "  that has moved, it makes Pharos run again, now and at boot.",
       WithSourceFlags(
-          {{"config-dir", "path",
+          {{"accept", "kinds",
+            "Go on despite listed losses of these kinds, such as metrics or locks."},
+           {"config-dir", "path",
             "Directory for settings that override Consul's. Default: /etc/pharos.d."},
            {"data-dir", "path", "Empty data directory for Pharos. Default: /var/lib/pharos."},
            {"dry-run", "", "Change nothing; check whether the node can move."},

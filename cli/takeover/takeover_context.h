@@ -1,6 +1,7 @@
 // What all parts of `pharos takeover` share.
 #pragma once
 
+#include <set>
 #include <string>
 
 #include "absl/time/time.h"
@@ -18,7 +19,8 @@ struct TakeoverContext {
   std::string config_dir, data_dir;  // Of Pharos; absolute.
   std::string node;                  // Empty: the only Consul agent of this machine.
   absl::Duration timeout;            // Of each wait for a cluster.
-  bool forces = false;
+  std::set<std::string> accepted;    // Kinds of losses.
+  bool has_consul = true;            // Only a repair can do without -from.
 
   void Say(const std::string& line) const { streams.out << line << "\n" << std::flush; }
   void Warn(const absl::Status& status) const {

@@ -7,7 +7,7 @@ import unittest
 
 from tests import support
 from tests.support import SERVER, Cluster, namespace, until
-from tests.support.consul import Consul, Denials, following
+from tests.support.consul import CONSUL_PANIC, Consul, Denials, following
 from tests.support.guide import Guide
 from tests.support.secured import MANAGER, READS, SERVER_NAME, VERIFY, Authority, call, deny, make_token, must, writes
 from tests.support.shell import AgentShell
@@ -17,8 +17,6 @@ OLD, NEW, NODE = "127.0.0.2", "127.0.0.3", "127.0.0.10"
 NEW_MANAGER = "5ec5ec5e-0000-4000-8000-0000000000bb"
 GOSSIP_KEY = "pUqJrVyVRj5jsiYEkM/tFQYfWyJIv4s3XkvDwy7Cu5s="
 NAMES = ["web-1.node.consul", "web.service.consul", "orders.service.consul", "worker.service.consul"]
-# With ACLs, a client of Consul 1.7 sometimes panics here as it starts. Only that is retried.
-CONSUL_PANIC = "consul.(*Client).monitorACLMode("
 
 
 class Migration(unittest.TestCase):

@@ -64,7 +64,9 @@ class Takeover(unittest.TestCase):
         self.assertIn("only client agents move", self.takeover("-node=consul-1", status=1))
         self.assertIn("expected a server of Pharos", self.takeover(f"-http-addr={OLD}:8500", status=1))
         for text, error in {'encrypt = "pUqJrVyVRj5jsiYEkM/tFQYfWyJIv4s3XkvDwy7Cu5s="': "another gossip key",
-                            'node_name = "other"': "changes node_name", "nonsense = 1": "own.hcl:1"}.items():
+                            'node_name = "other"': "changes node_name", "nonsense = 1": "own.hcl:1",
+                            'log_file = "/missing/log"': "log_file /missing/log", 'pid_file = "/missing/pid"': "pid_file /missing/pid",
+                            'addresses { http = "unix:///missing/api" }': "socket /missing/api"}.items():
             (self.node.etc / "own.hcl").write_text(text)
             self.assertIn(error, self.takeover(status=1))
         (self.node.etc / "own.hcl").unlink()
@@ -128,6 +130,16 @@ class Takeover(unittest.TestCase):
         self.assertRegex(self.takeover("-dry-run", status=1), r"traffic of api-sidecar-proxy.*\n.*traffic of native.*\n.*statsite_address")
         self.assertIn("can move", self.takeover("-dry-run", "-force"))
         self.assertIn("for Pharos alone", self.takeover("-dry-run", f"-config-dir={self.node.config_path.parent}", status=1))
+
+    def test_accepting_one_loss_ends_no_lock(self):
+        self.start_node(telemetry={"statsite_address": "127.0.0.1:1"})
+        self.assertIn("add -accept=metrics for", self.takeover("-dry-run", status=1))
+        self.assertIn("expected one of", self.takeover("-accept=metric", status=1))
+        session = must(self.node, "PUT", "session/create", {"Name": "job"}, "")["ID"]
+        self.assertIn("add -accept=locks for", self.takeover("-accept=metrics", status=1))
+        must(self.node, "PUT", f"session/destroy/{session}", token="")
+        self.takeover("-accept=metrics")
+        self.assert_runs("pharos")
 
     def test_pharos_is_put_back_if_consul_does_not_start(self):
         self.start_node()

@@ -16,6 +16,8 @@ from tests.support import PHAROS, Agent, until, wire
 from tests.support.cluster import QUICK_GOSSIP
 
 CONSUL = pathlib.Path(os.environ.get("PHAROS_CONSUL", support.ROOT / "build-packages/consul/bin/consul"))
+# With ACLs, a client of Consul 1.7 sometimes panics here as it starts. Only that is retried.
+CONSUL_PANIC = "consul.(*Client).monitorACLMode("
 
 
 class Consul(Agent):

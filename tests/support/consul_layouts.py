@@ -78,6 +78,11 @@ start) {DAEMON} --start --chuid consul --background --make-pidfile -- agent -con
 stop) {DAEMON} --stop --retry 20 ;;
 reload) {DAEMON} --stop --signal HUP ;;
 esac"""), "/etc/init.d/consul reload"),
+    "shell": Layout(*USUAL, LOCAL + unit(
+        "User=consul\nExecStart=/bin/sh -c 'exec /usr/local/bin/consul agent -config-dir=/etc/consul.d -node=$(hostname)'\n"
+        "ExecReload=/usr/bin/pkill -HUP -x consul"), "systemctl reload consul"),
+    "loop": Layout(*USUAL, LOCAL + script("/usr/local/bin/run-consul", "while true; do consul agent -config-dir=/etc/consul.d; done")
+                   + unit("User=consul\nExecStart=/usr/local/bin/run-consul"), "consul reload"),
     "wrapper": Layout(*USUAL, LOCAL + unit("User=consul\nExecStart=/bin/sh -c 'consul agent -config-dir=/etc/consul.d | cat'", name="discovery"),
                       "consul reload", unit="discovery"),
     "supervisor": Layout(*USUAL, LOCAL + unit(

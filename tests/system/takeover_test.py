@@ -9,14 +9,15 @@ import unittest
 from tests import support
 from tests.support import SERVER, Cluster, machine, namespace, until, veth
 from tests.support.consul import CONSUL, Consul, Denials, following
-from tests.support.consul_layouts import LAYOUTS, PACKAGES, unit
-from tests.support.guide import Guide
+from tests.support.consul_layouts import LAYOUTS, LOCAL, PACKAGES, USUAL, Layout, unit
+from tests.support.guide import Guide, replaced
 
 OLD, NEW = "10.0.0.1", "10.0.0.2"
 CLUSTERS = [f"-from={OLD}:8500", f"-http-addr={NEW}:8500"]
 TAKEOVER = "pharos takeover " + " ".join(CLUSTERS)
 PATIENT = {"gossip_lan": {"suspicion_mult": 100}}
 UPGRADE = "dpkg -i pharos.deb"
+AS_CONSUL = "setpriv --reuid consul --regid consul --clear-groups consul agent -config-dir=/etc/consul.d"
 
 
 class Node(machine.Machine):
@@ -50,11 +51,11 @@ class Node(machine.Machine):
         self.must(f"systemctl enable {layout.unit}; systemctl start {layout.unit} app bound")
         self.wait(f"consul services register -name={self.name}-api")
 
-    def wait_for_agent(self, is_pharos=True):
+    def wait_for_agent(self, is_pharos=True, port=8600):
         self.wait("curl -sf --unix-socket /var/lib/consul/http.sock localhost/v1/agent/self | grep -o '\"Version\":[^,]*' | head -n 1 | "
                   f"grep {'' if is_pharos else '-v'} pharos")
         for name in self.name, f"{self.name}-api":
-            self.wait(f"dig +short @::1 -p 8600 {name}.service.consul | grep -x {self.ip}")
+            self.wait(f"dig +short @::1 -p {port} {name}.service.consul | grep -x {self.ip}")
 
     def dependents(self):
         return self.must("systemctl start app bound; systemctl show -p MainPID app bound")
@@ -90,11 +91,11 @@ class Takeover(unittest.TestCase):
         for server in self.servers:
             until(lambda: node.ip in server.addresses(f"{name}.service.consul"), f"{server.name} has {name} of {node.name}", 60, pause=0.5)
 
-    def upgrade(self, node, command):
+    def upgrade(self, node, command, port=8600):
         pid = node.agent_pid()
         node.must(command)
         node.wait(f"[ /proc/{pid}/exe -ef /usr/bin/pharos ]")
-        node.wait_for_agent()
+        node.wait_for_agent(port=port)
 
     def move_reboot_and_go_back(self, layout, node):
         node.start_consul(layout)
@@ -109,7 +110,7 @@ class Takeover(unittest.TestCase):
         self.add_service(node, layout.folder, "pharos validate /etc/pharos.d; " + (
             "systemctl reload pharos" if layout.unit == "consul" else "pharos reload"), "later")
         node.wait(f"consul event -name={node.name} && grep {node.name} /var/lib/consul/event")
-        self.assertEqual(self.findings(node) & {"configuration", "data-dir", "unreadable", "sandbox", "unit-changed", "agent-down"}, set())
+        self.assertEqual(self.findings(node) & {"configuration", "data-dir", "unreadable", "sandbox", "unit-changed", "agent-down", "next-boot"}, set())
         self.undisturbed(node, TAKEOVER + " -undo")
         self.assertEqual(node.must(state), before)
         node.reboot()
@@ -155,8 +156,118 @@ class Takeover(unittest.TestCase):
         node.start_consul(LAYOUTS["puppet"])
         node.install()
         node.must("""echo 'pid_file = "/root/pid"' >/etc/pharos.d/own.hcl; systemctl stop bound; sed -i /BindsTo/d /etc/systemd/system/bound.service""")
-        self.assertRegex(self.undisturbed(node, f"systemctl daemon-reload; ! {TAKEOVER}"), "(?s)/root/pid.*runs Consul again")
+        self.assertIn("cannot write pid_file /root/pid", self.undisturbed(node, f"systemctl daemon-reload; ! {TAKEOVER} -dry-run"))
+        node.must("""echo 'ports { grpc = 8502 }' >/etc/pharos.d/own.hcl; systemd-run python3 -m http.server 8502""")
+        node.wait("curl -s localhost:8502")
+        self.assertRegex(self.undisturbed(node, f"! {TAKEOVER}"), "(?s)8502.*runs Consul again")
         node.wait_for_agent(is_pharos=False)
+
+    def lose_the_unit_during_the_move(self, node):
+        node.start_consul(LAYOUTS["puppet"])
+        node.install()
+        node.must("sed -i '/^User/a ExecStartPre=/bin/false' /etc/systemd/system/consul.service; systemctl daemon-reload")
+        self.assertIn("runs without a supervisor", node.must(f"! {TAKEOVER}"))
+        node.wait_for_agent()
+
+    def outlive_the_role(self, layout, node):
+        """Roles go by the version, or by the file's content."""
+        node.start_consul(LAYOUTS[layout])
+        node.install()
+        version, name = node.must("consul version"), LAYOUTS[layout].unit
+        self.undisturbed(node, TAKEOVER)
+        self.assertEqual(node.must("consul version"), version)
+        node.must(f"install consul /usr/local/bin; systemctl restart {name}")
+        node.wait_for_agent()
+        if layout == "shell":
+            node.must("systemctl stop consul; cp consul /usr/local/bin; systemctl start consul")
+            node.wait_for_agent()
+            node.must("ln -sf /usr/bin/pharos /usr/local/bin/consul; systemctl restart consul")
+            node.wait_for_agent()
+            self.upgrade(node, UPGRADE)
+        node.must("dpkg -r pharos; dpkg -i pharos.deb" + ("" if name == "consul" else f"; systemctl restart {name}"))
+        node.wait_for_agent()
+        self.assertNotIn("next-boot", self.findings(node))
+
+    def move_with_the_tarball(self, node):
+        """Under a strict umask, with files for the user `pharos` and the directories of its unit."""
+        node.start_consul(PACKAGES["deb"])
+        node.copy(next(self.packages.glob("*_linux_*.tar.gz")), "/root/pharos.tar.gz")
+        steps = Guide("installation").block("useradd").replace("systemctl enable --now pharos", "")
+        node.must(f"""tar -xf pharos.tar.gz --strip-components=1; {steps}
+            cd /etc/pharos.d; echo GREETING=hello >pharos.env
+            echo 'log_file = "/var/log/pharos/agent.log"  pid_file = "/run/pharos/pid"' | install -o pharos -m 600 /dev/stdin own.hcl""")
+        self.undisturbed(node, f"umask 077; {TAKEOVER}")
+        node.must("test -s /var/log/pharos/agent.log; grep -q GREETING=hello /proc/$(cat /run/pharos/pid)/environ")
+        self.undisturbed(node, Guide("migration").block("apt-get remove"))
+        node.must("dpkg --purge consul")
+        node.reboot()
+        node.wait_for_agent()
+        node.must("dpkg -i consul.deb")
+        self.undisturbed(node, TAKEOVER + " -undo")
+        self.assertEqual(node.must("stat -c '%U %G %a' /etc/pharos.d/own.hcl; dpkg-divert --list '*consul*'; ls /etc/dpkg/dpkg.cfg.d | grep pharos || true"),
+                         "pharos root 600")
+
+    def keep_port_53(self, node):
+        """Behind a script that changes the user, beside a second agent."""
+        node.start_consul(Layout(*USUAL, LOCAL + "setcap cap_net_bind_service=ep /usr/local/bin/consul\n" + unit(f"ExecStart=/bin/sh -c '{AS_CONSUL}'"), ""),
+                          ports={"dns": 53})
+        node.must("systemd-run consul agent -dev -node=second -http-port=9500 -dns-port=-1 -grpc-port=-1 -server-port=9300 -serf-lan-port=9301 "
+                  "-serf-wan-port=-1")
+        node.install()
+        self.undisturbed(node, f"{TAKEOVER} -node={node.name}")
+        self.upgrade(node, UPGRADE, port=53)
+        node.must("setcap -r /usr/bin/pharos")
+        self.assertIn("next-boot", self.findings(node))
+        node.must("pharos takeover")
+        node.reboot()
+        node.wait_for_agent(port=53)
+
+    def give_way_to_a_slow_supervisor(self, node):
+        node.start_consul(Layout(*USUAL, LOCAL + unit(f"ExecStart=/bin/sh -c 'while true; do {AS_CONSUL}; sleep 8; done'", name="slow"), "", "slow"))
+        node.install()
+        for command in TAKEOVER, TAKEOVER + " -undo":
+            self.undisturbed(node, command)
+            node.must(f"grep slow.service /proc/{node.agent_pid()}/cgroup")
+
+    def start_from_a_closed_directory(self, node):
+        node.start_consul(Layout(*USUAL, LOCAL + "chmod 700 /root\n" + unit(
+            f"WorkingDirectory=/root\nExecStart=/bin/sh -c '{AS_CONSUL}; sleep infinity'", name="jobs"), "", "jobs"))
+        node.install()
+        self.assertIn("No supervisor", self.undisturbed(node, TAKEOVER))
+        node.wait_for_agent()
+        self.undisturbed(node, TAKEOVER + " -undo")
+        node.wait_for_agent(is_pharos=False)
+
+    def repair(self, node):
+        node.start_consul(LAYOUTS["puppet"])
+        node.install()
+        self.undisturbed(node, TAKEOVER)
+        consul_returns = "rm /etc/systemd/system/consul.service.d/*; systemctl daemon-reload"
+        for fault, expected in {"systemctl disable consul": "No agent will start", consul_returns: "Consul will start"}.items():
+            self.assertIn(expected, node.must(f"{fault}; ! pharos doctor"))
+            self.undisturbed(node, "pharos takeover")
+            self.assertNotIn("next-boot", self.findings(node))
+
+        node.must(f"consul services register -name={node.name}-pharos; {consul_returns}; systemctl restart consul")
+        node.wait_for_agent(is_pharos=False)
+        node.must(f"consul services register -name={node.name}-consul")
+        self.assertIn("consul-runs", self.findings(node))
+        self.assertIn("Consul's servers still run", node.must("! pharos takeover"))
+        node.must(TAKEOVER)
+        for server, suffix in itertools.product(self.servers, ("pharos", "consul")):
+            until(lambda: server.addresses(f"{node.name}-{suffix}.service.consul"), f"{server.name} has the service from {suffix}", 60)
+
+        # Consul's servers and the journal are gone.
+        node.must(f"ip route add prohibit {OLD}; rm -r /etc/pharos.d/takeover; {consul_returns}; systemctl restart consul")
+        node.wait("curl -s localhost:8500")
+        node.must(TAKEOVER)
+        node.reboot()
+        node.wait_for_agent()
+
+    def set_up_a_new_machine(self, node):
+        node.copy(machine.packages()["pharos"], "/root/pharos.deb")
+        node.must(replaced(Guide("migration").block("web.hcl"), {"10.0.1.1": NEW, "./pharos_*.deb": "./pharos.deb", '"web"': f'"{node.name}"'}))
+        until(lambda: self.servers[1].addresses(f"{node.name}.service.consul") == [node.ip], "the node has joined", 60)
 
     def go_back_from_a_separate_unit(self, node):
         """As 0.4.0 left a node."""
@@ -178,7 +289,10 @@ class Takeover(unittest.TestCase):
     def scenarios(self):
         return {**{name: functools.partial(self.move_reboot_and_go_back, layout) for name, layout in LAYOUTS.items()},
                 "deb": self.outlive_the_deb, "rpm": self.outlive_the_rpm, "failing": self.fail_to_start,
-                "separate": self.go_back_from_a_separate_unit}
+                "separate": self.go_back_from_a_separate_unit, "unitless": self.lose_the_unit_during_the_move,
+                **{f"role-{name}": functools.partial(self.outlive_the_role, name) for name in ("shell", "init", "wrapper")},
+                "tarball": self.move_with_the_tarball, "setcap": self.keep_port_53, "slow": self.give_way_to_a_slow_supervisor,
+                "closed": self.start_from_a_closed_directory, "repair": self.repair, "new": self.set_up_a_new_machine}
 
     def test_each_node(self):
         def run(name, scenario):

@@ -1,0 +1,171 @@
+#include "cli/takeover/next_boot.h"
+
+#include <unistd.h>
+
+#include <filesystem>
+#include <set>
+
+#include "absl/strings/match.h"
+#include "absl/strings/str_cat.h"
+#include "absl/strings/str_split.h"
+#include "base/file.h"
+#include "base/program_output.h"
+#include "base/text.h"
+#include "cli/client/systemd.h"
+#include "cli/doctor/service_unit.h"
+#include "cli/takeover/agent_process.h"
+#include "cli/takeover/agent_switch.h"
+#include "cli/takeover/consul_program.h"
+#include "cli/takeover/switch_plan.h"
+#include "re2/re2.h"
+
+namespace pharos::agent {
+namespace {
+
+using enum NextBoot::Agent;
+
+bool IsWantedAtBoot(const std::string& unit, std::set<std::string>& seen) {
+  constexpr size_t kUnitsMax = 64;
+  if (!seen.insert(unit).second || seen.size() > kUnitsMax) return false;
+  // Unlike the properties, this is read from the disk. It fails for a disabled unit.
+  const absl::StatusOr<std::string> state =
+      RunForOutput({"systemctl is-enabled", {"systemctl", "is-enabled", unit}, {}});
+  if (state.value_or("") == "enabled\n") return true;
+  const std::string others = UnitProperty(unit, "WantedBy,RequiredBy,BoundBy,UpheldBy,TriggeredBy");
+  for (const absl::string_view word :
+       absl::StrSplit(others, absl::ByAnyChar(" \n"), absl::SkipEmpty())) {
+    const std::string other(word);
+    const bool is_goal =
+        IsOneOf(other, {"default.target", "graphical.target", "multi-user.target"});
+    if (is_goal ? state.ok() && *state != "enabled-runtime\n" : IsWantedAtBoot(other, seen))
+      return true;
+  }
+  return false;
+}
+
+bool LeadsToPharos(const std::string& path) {
+  std::error_code error;
+  return IsPharosProgram(std::filesystem::canonical(path, error));
+}
+
+// An installer may also point the link that Consul was started by at another version.
+std::string FindReplacedLink(const AgentProcess& consul) {
+  if (!LeadsToPharos(consul.program())) return consul.program();
+  for (const char* const folder : {"/", "/usr/local/bin", "/usr/bin"}) {
+    std::error_code error;
+    const std::string path = std::filesystem::path(folder) / consul.arguments(0);
+    if (std::filesystem::is_symlink(path, error)) return LeadsToPharos(path) ? "" : path;
+    if (std::filesystem::is_regular_file(path, error)) break;
+  }
+  return "";
+}
+
+NextBoot JudgeLink(const Journal& journal) {
+  const std::string replaced = FindReplacedLink(journal.consul());
+  const std::string& unit = StartingUnit(journal.consul());
+  if (replaced.empty() || (replaced == journal.consul().program() && !unit.empty() &&
+                           Exists(DropInPath(unit, kLinkKeeperName))))
+    return {};
+  if (!Exists(replaced)) return {kNone, replaced + " is missing"};
+  return {kConsul, replaced + " is no longer a link to Pharos",
+          replaced == journal.consul().program()
+              ? ""
+              : absl::StrCat("ln -sfT ", journal.consul().program(), " ", replaced)};
+}
+
+// The unit or its script may have been changed to run another version's program.
+NextBoot JudgeLauncher(const Journal& journal, const StartCommand& command) {
+  constexpr size_t kScriptBytesMax = 64 << 10;
+  const std::string& unit = journal.consul().unit();
+  if (const std::string launcher = DropInPath(unit, kLauncherName); !Exists(launcher))
+    return {kNone, launcher + " is missing"};
+  const std::string text = absl::StrCat(command.program, " ", command.arguments, "\n",
+                                        ReadFile(command.program, kScriptBytesMax).value_or(""));
+  const std::string drop_in = ReadDropIn(unit);
+  std::string path, hidden;
+  std::error_code error;
+  if (!RE2::PartialMatch(
+          text, R"re((?m)^(?:[^#\n]*[\s'"])?(/(?:[\w./+-]*/)?consul[\w.-]*) agent)re", &path) ||
+      !RE2::PartialMatch(drop_in, absl::StrCat(kLauncherName, R"(:(\S+))"), &hidden) ||
+      path == hidden || std::filesystem::equivalent(path, hidden, error) || LeadsToPharos(path))
+    return {};
+  return {kConsul, absl::StrCat(unit, " runs ", path),
+          absl::StrCat("grep -n ", hidden, " ", DropInPath(unit, kDropInName), "  # change it to ",
+                       path)};
+}
+
+NextBoot JudgeCommand(const Journal& journal) {
+  const std::string& unit = journal.consul().unit();
+  const std::string drop_in = DropInPath(unit, kDropInName);
+  // The last one counts, and the operator may have made it run Pharos.
+  const auto commands = ParseStartCommands(AskSystemctl({"cat", unit}));
+  if (!commands.empty() && LeadsToPharos(commands.back().program) &&
+      absl::StrContains(commands.back().arguments, "agent") &&
+      (Exists(drop_in) || !MountsLauncher(journal))) {
+    return {};
+  }
+  if (!Exists(drop_in)) return {kConsul, drop_in + " is missing"};
+  if (commands.empty()) return {kUnknown, "systemd does not show the command of " + unit};
+  if (MountsLauncher(journal)) return JudgeLauncher(journal, commands.back());
+  return {kConsul, absl::StrCat(unit, " runs ", commands.back().program),
+          "systemctl cat " + unit + "  # remove the ExecStart that follows that of Pharos"};
+}
+
+}  // namespace
+
+std::string NextBoot::Describe() const {
+  if (agent == kPharos) return "Pharos will start at the next boot";
+  return absl::StrCat(agent == kConsul ? "Consul will start at the next boot"
+                      : agent == kNone ? "No agent will start at the next boot"
+                                       : "It is unknown what will start at the next boot",
+                      ": ", reason);
+}
+
+NextBoot FindNextBoot(const Journal& journal) {
+  const AgentProcess &consul = journal.consul(), &pharos = journal.pharos();
+  const std::string& unit = StartingUnit(pharos);
+  if (access(pharos.program().c_str(), X_OK) != 0) {
+    return {kNone, pharos.program() + " is missing",
+            "ls -l " + pharos.program() + "  # install Pharos again"};
+  }
+  if (const std::string obstacle = unit.empty() ? "" : FindStartObstacle(unit); !obstacle.empty())
+    return {kNone, obstacle, "systemctl cat " + unit + "  # restore the unit and what it needs"};
+  NextBoot next;
+  if (pharos.is_linked()) {
+    next = JudgeLink(journal);
+  } else if (consul.unit() == pharos.unit()) {
+    if (!unit.empty()) next = JudgeCommand(journal);
+  } else if (!consul.unit().empty() && StartsAtBoot(consul.unit()) &&
+             FindStartObstacle(consul.unit()).empty()) {
+    next = {kConsul, consul.unit() + " is enabled"};
+  }
+  if (next.is_wrong()) return next;
+  if (!unit.empty() && !StartsAtBoot(unit)) return {kNone, unit + " is not enabled"};
+  if (journal.needs_capability() && !HasFileCapabilities(pharos.program()))
+    return {kNone, pharos.program() + " has lost the capability for ports below 1024"};
+  if (unit.empty() || (!pharos.is_linked() && pharos.unit().empty()))
+    return {kUnknown, "systemd does not start the agent itself"};
+  return next;
+}
+
+bool StartsAtBoot(const std::string& unit) {
+  std::set<std::string> seen;
+  return IsWantedAtBoot(unit, seen);
+}
+
+std::string FindStartObstacle(const std::string& unit) {
+  const std::string state = UnitProperty(unit, "LoadState");
+  if (IsOneOf(state, {"masked", "bad-setting", "error"})) return unit + " has the state " + state;
+  if (state == "not-found" || (state == "loaded" && !Exists(UnitProperty(unit, "FragmentPath"))))
+    return "the file of " + unit + " is missing";
+  for (const PathCondition& condition : ParsePathConditions(AskSystemctl({"cat", unit}))) {
+    std::error_code error;
+    const bool holds =
+        Exists(condition.path) &&
+        !(condition.needs_content && std::filesystem::is_empty(condition.path, error));
+    if (holds == condition.is_negated) return unit + " has " + condition.setting;
+  }
+  return "";
+}
+
+}  // namespace pharos::agent

@@ -1,0 +1,32 @@
+// Chooses how Pharos takes Consul's place (decision 53). A systemd unit that runs Consul directly
+// gets another ExecStart. One that runs it through a script sees a launcher mounted over Consul's
+// program. Anything else finds a link there.
+#pragma once
+
+#include <string>
+
+#include "cli/takeover/agent_process.h"
+#include "cli/takeover/takeover_context.h"
+
+namespace pharos::agent {
+
+inline constexpr char kDropInName[] = "zz-pharos.conf", kLauncherName[] = "zz-pharos.sh",
+                      kLinkKeeperName[] = "zz-pharos-link.conf";
+// A link to Pharos beside the launcher, by which the process keeps its name.
+inline constexpr char kProcessName[] = "consul";
+
+// Adds to the journal how Pharos will run.
+absl::Status PlanSwitch(const TakeoverContext& context, Journal& journal);
+
+// Of a file in a unit's directory of drop-ins.
+std::string DropInPath(const std::string& unit, const char* name, const char* root = "/etc");
+
+bool MountsLauncher(const Journal& journal);
+std::string LauncherText(const std::string& config_dir, const Journal& journal);
+
+// A drop-in that puts the link back whenever the unit starts.
+std::string LinkKeeperText(const Journal& journal);
+// The unit of the agent, or else of its script or supervisor; empty if there is none.
+const std::string& StartingUnit(const AgentProcess& agent);
+
+}  // namespace pharos::agent
