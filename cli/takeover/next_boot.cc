@@ -29,7 +29,7 @@ bool IsWantedAtBoot(const std::string& unit, std::set<std::string>& seen) {
   if (!seen.insert(unit).second || seen.size() > kUnitsMax) return false;
   // Unlike the properties, this is read from the disk. It fails for a disabled unit.
   const absl::StatusOr<std::string> state =
-      RunForOutput({"systemctl is-enabled", {"systemctl", "is-enabled", unit}, {}});
+      RunForOutput({unit, {"/bin/sh", "-c", "systemctl is-enabled \"$0\" 2>/dev/null", unit}, {}});
   if (state.value_or("") == "enabled\n") return true;
   const std::string others = UnitProperty(unit, "WantedBy,RequiredBy,BoundBy,UpheldBy,TriggeredBy");
   for (const absl::string_view word :

@@ -175,11 +175,18 @@ program=%s
 }
 
 std::string LinkKeeperText(const Journal& journal) {
-  return absl::StrCat(
-      R"([Service]
-ExecStartPre=-+/bin/sh -c '[ ! -x "$$2" ] || [ "$$0" -ef "$$2" ] || { [ ! -e "$$0" ] || ln -fT "$$0" "$$1"; ln -sfT "$$2" "$$0"; }' )",
-      UnitWord(journal.consul().program()), " ", UnitWord(ConsulProgram(journal)), " ",
-      UnitWord(journal.pharos().program()), "\n");
+  const std::string command =
+      absl::StrCat(R"(-+/bin/sh -c '[ ! -x "$$2" ] || [ "$$0" -ef "$$2" ] || )",
+                   R"({ [ ! -e "$$0" ] || ln -fT "$$0" "$$1"; ln -sfT "$$2" "$$0"; }' )",
+                   UnitWord(journal.consul().program()), " ", UnitWord(ConsulProgram(journal)), " ",
+                   UnitWord(journal.pharos().program()), "\n");
+  std::string text = "[Service]\nExecStartPre=" + command;
+  // An init script needs the link to find the process that it stops.
+  const std::string script = UnitProperty(StartingUnit(journal.consul()), "SourcePath");
+  if (absl::StrContains(script, "/init.d/"))
+    absl::StrAppend(&text, "ExecStop=\nExecStop=", command, "ExecStop=", UnitWord(script),
+                    " stop\n");
+  return text;
 }
 
 const std::string& StartingUnit(const AgentProcess& agent) {

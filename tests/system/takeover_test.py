@@ -258,8 +258,8 @@ class Takeover(unittest.TestCase):
             until(lambda: server.addresses(f"{node.name}-{suffix}.service.consul"), f"{server.name} has the service from {suffix}", 60)
 
         # Consul's servers and the journal are gone.
-        node.must(f"ip route add prohibit {OLD}; rm -r /etc/pharos.d/takeover; {consul_returns}; systemctl restart consul")
-        node.wait("curl -s localhost:8500")
+        node.must(f"ip route add prohibit {OLD}; rm -r /etc/pharos.d/takeover; {consul_returns}; systemctl restart --no-block consul")
+        node.wait("pgrep -x consul && curl -s localhost:8500")
         node.must(TAKEOVER)
         node.reboot()
         node.wait_for_agent()
