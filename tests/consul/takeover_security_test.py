@@ -2,6 +2,7 @@
 import concurrent.futures
 import contextlib
 import itertools
+import pathlib
 import subprocess
 import unittest
 
@@ -36,19 +37,20 @@ class Security(unittest.TestCase):
     def move(self, number, policy, mode, key):
         old_ip, new_ip, node_ip = (f"127.0.{number}.{each}" for each in (2, 3, 10))
         with Cluster() as cluster, contextlib.ExitStack() as stack:
-            for_server, for_node = tls(mode, Authority(cluster.folder))
+            folder = pathlib.Path(cluster.folder)
+            for_server, for_node = tls(mode, Authority(folder))
             old, new = (cluster.start(name, ip, **kind, **SERVER, **for_server, **acl(policy, token, master=token), encrypt=key)
                         for name, ip, token, kind in (("consul-1", old_ip, MANAGER, {"kind": Consul}), ("pharos-1", new_ip, NEW_MANAGER, {})))
             for server, token in (old, MANAGER), (new, NEW_MANAGER):
-                (cluster.folder / server.address).write_text(token)
+                (folder / server.address).write_text(token)
                 until(lambda: server.get(f"health/node/{server.name}", token), "the server is registered", 120)
             node = cluster.add(f"node-{number}", node_ip, kind=Consul, retry_join=[old_ip], services=[{"name": "web"}],
                                **for_node, **acl(policy, MANAGER), encrypt=key)
             stack.callback(node.close)
 
             def between(source, target):
-                return [f"-from={source}:8500", f"-from-token-file={cluster.folder / source}",
-                        f"-http-addr={target}:8500", f"-token-file={cluster.folder / target}"]
+                return [f"-from={source}:8500", f"-from-token-file={folder / source}",
+                        f"-http-addr={target}:8500", f"-token-file={folder / target}"]
 
             def is_copied():
                 if node.process is None or (not node.running and CONSUL_PANIC in node.log(10)):
@@ -61,8 +63,8 @@ class Security(unittest.TestCase):
                                       stdout=subprocess.PIPE, stderr=subprocess.STDOUT, text=True, check=False)
                 self.assertEqual(done.returncode, 0, done.stdout)
 
-            stack.enter_context(following(["import", *between(old_ip, new_ip), "-agent-nodes", "-follow"], cluster.folder, "there"))
-            stack.enter_context(following(["import", *between(new_ip, old_ip), "-only=agents", "-follow"], cluster.folder, "back"))
+            stack.enter_context(following(["import", *between(old_ip, new_ip), "-agent-nodes", "-follow"], folder, "there"))
+            stack.enter_context(following(["import", *between(new_ip, old_ip), "-only=agents", "-follow"], folder, "back"))
             until(is_copied, lambda: f"Pharos has the service\n{node.log(20)}", 120, pause=0.2)
             takeover("-dry-run")
             self.assertFalse(node.etc.exists() or (node.folder / "pharos").exists())
