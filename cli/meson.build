@@ -110,8 +110,7 @@ chart_lib = static_library('chart',
   include_directories: source_root,
   dependencies: agent_needs)
 
-configure_file(input: 'takeover/packaged_files.h.in', output: 'packaged_files.h',
-  configuration: {'example': import('fs').read('../debian/pharos.hcl'), 'hook': import('fs').read('../debian/service-hook')})
+subdir('takeover')
 
 takeover_lib = static_library('takeover',
   'takeover/agent_process.cc',

@@ -17,7 +17,7 @@
 #include "base/program_output.h"
 #include "base/socket.h"
 #include "base/status_macros.h"
-#include "cli/packaged_files.h"
+#include "cli/takeover/packaged_files.h"
 #include "cli/takeover/pool_client.h"
 #include "cli/takeover/switch_plan.h"
 #include "config/syntax/hcl.h"

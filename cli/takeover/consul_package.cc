@@ -10,7 +10,7 @@
 #include "base/shell_word.h"
 #include "base/status_macros.h"
 #include "cli/client/moved_node.h"
-#include "cli/packaged_files.h"
+#include "cli/takeover/packaged_files.h"
 
 namespace pharos::agent {
 namespace {

@@ -140,12 +140,19 @@ NextBoot FindNextBoot(const Journal& journal) {
     next = {kConsul, consul.unit() + " is enabled"};
   }
   if (next.is_wrong()) return next;
-  if (!unit.empty() && !StartsAtBoot(unit)) return {kNone, unit + " is not enabled"};
+  const bool is_dedicated = !DedicatedUnit(pharos).empty();
+  if (!unit.empty() && !StartsAtBoot(unit))
+    return {kNone, unit + " is not enabled", is_dedicated ? "" : "systemctl enable " + unit};
   if (journal.needs_capability() && !HasFileCapabilities(pharos.program()))
     return {kNone, pharos.program() + " has lost the capability for ports below 1024"};
-  if (unit.empty() || (!pharos.is_linked() && pharos.unit().empty()))
-    return {kUnknown, "systemd does not start the agent itself"};
-  return next;
+  return is_dedicated ? next : NextBoot{kUnknown, "systemd does not start the agent itself"};
+}
+
+std::string DedicatedUnit(const AgentProcess& agent) {
+  const std::string& parent = agent.parent_unit();
+  const bool names_consul = agent.is_linked() && !parent.empty() &&
+                            absl::StrContains(UnitProperty(parent, "ExecStart"), "consul");
+  return names_consul ? parent : agent.unit();
 }
 
 bool StartsAtBoot(const std::string& unit) {
@@ -159,6 +166,8 @@ std::string FindStartObstacle(const std::string& unit) {
   if (state == "not-found" || (state == "loaded" && !Exists(UnitProperty(unit, "FragmentPath"))))
     return "the file of " + unit + " is missing";
   for (const PathCondition& condition : ParsePathConditions(AskSystemctl({"cat", unit}))) {
+    // What is there now says nothing about the time of a start.
+    if (condition.path.starts_with("/run/") || condition.path.starts_with("/var/run/")) continue;
     std::error_code error;
     const bool holds =
         Exists(condition.path) &&

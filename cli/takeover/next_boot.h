@@ -4,6 +4,7 @@
 #include <cstdint>
 #include <string>
 
+#include "cli/takeover/agent_process.h"
 #include "cli/takeover/takeover_context.h"
 
 namespace pharos::agent {
@@ -22,6 +23,10 @@ NextBoot FindNextBoot(const Journal& journal);
 
 // Whether it is enabled, or another unit that is wants it.
 bool StartsAtBoot(const std::string& unit);
+
+// The unit that exists to run the agent, directly or through a command in its own text. Empty if
+// there is none, as with cron or a supervisor of several programs.
+std::string DedicatedUnit(const AgentProcess& agent);
 
 // Why systemd would refuse or skip a start of the unit; empty if nothing is known against it.
 std::string FindStartObstacle(const std::string& unit);

@@ -86,19 +86,17 @@ absl::StatusOr<int> Undo(const TakeoverContext& context, Journal journal, bool i
   return *is_same ? kExitOk : kExitError;
 }
 
-// Returns whether Pharos will start, or that is unknown.
-bool ReportNextBoot(const TakeoverContext& context, const Journal& journal) {
+void WarnOfNextBoot(const TakeoverContext& context, const Journal& journal) {
   const NextBoot next = FindNextBoot(journal);
-  if (!next.is_wrong()) return true;
+  if (!next.is_wrong()) return;
   context.Say("Warning: " + next.Describe() + ".");
   if (!next.remedy.empty()) context.Say("  $ " + next.remedy);
-  return false;
 }
 
 absl::StatusOr<int> Repair(TakeoverContext context, Journal journal, bool is_dry, pid_t command) {
   const bool has_run = IsAgentRunning(journal.pharos());
   const NextBoot before = FindNextBoot(journal);
-  if (before.is_wrong()) context.Say(before.Describe() + ".");
+  if (before.is_wrong()) context.Say("Found: " + before.Describe() + ".");
   RETURN_IF_ERROR(PlanRepair(context, journal));
   const bool is_intact = has_run && !before.is_wrong() && !IsAgentRunning(journal.consul());
   if (is_dry) {
@@ -117,7 +115,7 @@ absl::StatusOr<int> Repair(TakeoverContext context, Journal journal, bool is_dry
   }
   context.Warn(repaired);
   context.Say(journal.node() + " runs Pharos.");
-  if (ReportNextBoot(context, journal) && before.is_wrong()) context.Say("That is repaired.");
+  WarnOfNextBoot(context, journal);
   return kExitOk;
 }
 
@@ -166,7 +164,7 @@ absl::StatusOr<int> Takeover(const TakeoverContext& context, const ParsedFlags& 
   RETURN_IF_ERROR(SaveJournal(context.config_dir, *journal));
   const absl::Status moved = MoveToPharos(context, *journal);
   if (moved.ok()) {
-    ReportNextBoot(context, *journal);
+    WarnOfNextBoot(context, *journal);
     context.Say(journal->node() + " runs Pharos. Both clusters give the same answers as before.");
     return kExitOk;
   }

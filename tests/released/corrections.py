@@ -48,5 +48,7 @@ CORRECTIONS = {
         *ALL,
         # The checkout's build directory is a link, whose target its containers need.
         ("tests/support/podman.py", r"str\(ROOT\)", f'"{ROOT}"'),
+        # That move is now refused before Consul is stopped.
+        ("tests/system/takeover_test.py", r"/root/pid\.\*runs Consul again", "cannot write pid_file /root/pid"),
     ],
 }
