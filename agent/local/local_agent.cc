@@ -544,15 +544,26 @@ void LocalAgent::WhenFirstSynced(std::function<void()> done) {
   });
 }
 
-// After a rollback, the drained container is back beside the one that has got its ID.
-void LocalAgent::EndRenamedMaintenance(const std::string& former_id) {
-  for (const std::string& id : maintenance_.RenamedFrom(former_id)) {
-    maintenance_.Forget(id);
-    const LocalService *const named = state_.FindService(former_id), *const drained =
-                                                                         state_.FindService(id);
+void LocalAgent::UpdateRenamedMaintenance(const std::string& named_id, bool enable) {
+  const LocalService* const named = state_.FindService(named_id);
+  if (enable) {
+    // From now on, only a request for this ID ends it.
+    if (const Maintenance::Subject* const drained = maintenance_.SubjectOf(named_id);
+        drained != nullptr && named != nullptr) {
+      Maintenance::Subject subject = *drained;
+      subject.former_id.clear();
+      maintenance_.SetSubject(named_id, subject);
+    }
+    return;
+  }
+  if (named == nullptr) {
+    if (state_.is_complete) maintenance_.Forget(named_id);
+    return;
+  }
+  for (const std::string& id : maintenance_.RenamedFrom(named_id)) {
     // The request's token was checked only for the service that it names.
-    if (named != nullptr && drained != nullptr &&
-        named->definition.name == drained->definition.name)
+    const LocalService* const drained = state_.FindService(id);
+    if (drained != nullptr && drained->definition.name == named->definition.name)
       SetMaintenance(id, false, "", [](const absl::Status&) {});
   }
 }
@@ -560,7 +571,10 @@ void LocalAgent::EndRenamedMaintenance(const std::string& former_id) {
 void LocalAgent::SetMaintenance(const std::string& service_id, bool enable,
                                 const std::string& reason, Done done) {
   if (sync_->leaving()) return done(Leaving());
-  if (!enable && !service_id.empty()) EndRenamedMaintenance(service_id);
+  if (!enable && !service_id.empty()) {
+    for (const std::string& renamed : maintenance_.RenamedFrom(service_id))
+      maintenance_.Forget(renamed);
+  }
   if (!service_id.empty() && state_.FindService(service_id) == nullptr) {
     if (state_.is_complete) maintenance_.Forget(service_id);
     return done(Unknown(absl::StrFormat("No service registered with ID \"%s\"", service_id)));

@@ -113,6 +113,9 @@ class LocalAgent {
   // Of a service, or with an empty id of the node. NotFound for an unknown service.
   void SetMaintenance(const std::string& service_id, bool enable, const std::string& reason,
                       Done done);
+  // Call it first, with the ID as a request has given it. After a rollback, a drained container is
+  // back under another ID, and that request may still mean it.
+  void UpdateRenamedMaintenance(const std::string& named_id, bool enable);
 
   const RegistrationTokens& tokens() const { return tokens_; }
   const cluster::CatalogAccess& catalog() const { return catalog_; }
@@ -157,7 +160,6 @@ class LocalAgent {
              cluster::CatalogAccess& catalog, const Clock& clock, const acl::AccessControl* access);
 
   // On the thread.
-  void EndRenamedMaintenance(const std::string& former_id);
   void Open(bool goes_on);
   void Close();
   // Stored checks and maintenance, once all services are known. `entry` may be null.

@@ -1,13 +1,12 @@
 #include "cli/image/agent_config.h"
 
 #include <re2/re2.h>
-#include <sys/stat.h>
 #include <unistd.h>
 
 #include <algorithm>
 #include <cstdlib>
-#include <ctime>
 #include <filesystem>
+#include <functional>
 #include <set>
 #include <string_view>
 #include <system_error>
@@ -18,12 +17,10 @@
 #include "absl/strings/str_cat.h"
 #include "absl/strings/str_format.h"
 #include "absl/strings/str_split.h"
-#include "absl/time/time.h"
 #include "base/file.h"
 #include "base/process_arguments.h"
 #include "base/status_macros.h"
 #include "cli/client/moved_node.h"
-#include "cli/client/processes.h"
 #include "config/syntax/hcl.h"
 
 namespace pharos::agent {
@@ -52,38 +49,18 @@ std::set<std::string> KeysInText(std::string text) {
   return keys;
 }
 
-// Whether the file is newer than the container's script, which has either become this process or
-// is process 1 and its parent.
-bool IsWrittenByScript(const std::string& path) {
-  const re2::RE2 fields(R"re((?s).*\) \S+ (\d+)(?: \S+){17} (\d+) .*)re");
-  std::string parent;
-  int64_t start_ticks = 0;
-  struct stat file {};
-  timespec uptime{}, now{};
-  if (!re2::RE2::FullMatch(ReadProcFile("self", "stat"), fields, &parent, &start_ticks) ||
-      (getppid() == 1 &&
-       !re2::RE2::FullMatch(ReadProcFile(parent, "stat"), fields, &parent, &start_ticks)) ||
-      stat(path.c_str(), &file) != 0 || clock_gettime(CLOCK_BOOTTIME, &uptime) != 0 ||
-      clock_gettime(CLOCK_REALTIME, &now) != 0) {
-    return false;
-  }
-  const absl::Duration file_age =
-      absl::TimeFromTimespec(now) - absl::TimeFromTimespec(file.st_mtim);
-  const absl::Duration started = absl::Seconds(start_ticks + 1) / sysconf(_SC_CLK_TCK);
-  return file_age >= absl::ZeroDuration() &&
-         file_age < absl::DurationFromTimespec(uptime) - started;
-}
-
-// Whether `text` has the keys of `pattern`, and is new, lacks one of its placeholders, such as
-// @IP@, or sets a secret.
-bool IsFilledIn(const std::string& pattern, const std::string& text, bool is_new) {
+// Whether `text` has the keys of `pattern`, and the pattern cannot be used as it is, sets a secret,
+// or has a placeholder, such as @IP@, that the text lacks.
+bool IsFilledIn(std::string pattern, const std::string& text,
+                const std::function<bool()>& is_unusable) {
   const re2::RE2 placeholder(
       R"re((\$\{?\w+|\{\{ *[\w.]+ *\}\}|[@%<]\w+[@%>]|__\w+__|IP|ADDR|HOST|NAME))re");
   const std::set<std::string> keys = KeysInText(pattern);
   if (keys.empty() || !std::ranges::includes(KeysInText(text), keys)) return false;
-  if (is_new) return true;
-  // A placeholder of any other form must not become a secret.
-  if (re2::RE2::PartialMatch(pattern, R"re((tokens?|\bencrypt)"?\s*[:={])re")) return true;
+  if (is_unusable()) return true;
+  // A placeholder of any other form must not become a secret. A gossip key that is usable is none.
+  re2::RE2::GlobalReplace(&pattern, R"re(\bencrypt"?\s*[:=]\s*"[^"]*")re", "");
+  if (re2::RE2::PartialMatch(pattern, R"re(tokens?"?\s*[:={])re")) return true;
   std::string found;
   for (re2::StringPiece rest = pattern; re2::RE2::FindAndConsume(&rest, placeholder, &found);) {
     if (text.find(found) == std::string::npos) return true;
@@ -101,25 +78,22 @@ bool HasConfigText(const ConfigRequest& request, const std::string& text) {
         files.push_back(absl::StrCat(path, "/", name));
     }
   }
-  bool has_new_file = false;
   for (const std::string& file : files) {
-    if (std::error_code error; !std::filesystem::is_regular_file(file, error)) continue;
-    texts.push_back(ReadFile(file, kConfigOctetsMax).value_or(""));
-    if (!IsWrittenByScript(file)) continue;
-    if (IsFilledIn(text, texts.back(), true)) return true;
-    has_new_file = true;
+    if (std::error_code error; std::filesystem::is_regular_file(file, error))
+      texts.push_back(ReadFile(file, kConfigOctetsMax).value_or(""));
   }
-  // The script may also have decoded the text, or removed keys.
-  ConfigRequest with_text = request;
-  with_text.hcl.insert(with_text.hcl.begin(), text);
-  if (has_new_file && !LoadNodeConfig(with_text).ok() && LoadNodeConfig(request).ok()) return true;
   const auto compact = [](std::string each) {
     std::erase_if(each, absl::ascii_isspace);
     return each;
   };
-  return std::ranges::count(texts, compact(text), compact) > 0 ||
-         std::ranges::any_of(
-             texts, [&text](const std::string& each) { return IsFilledIn(text, each, false); });
+  std::string decoded;
+  if (!absl::Base64Unescape(text, &decoded) || decoded.empty()) decoded = text;
+  ConfigRequest with_text = request;
+  with_text.hcl.insert(with_text.hcl.begin(), text);
+  const auto is_unusable = [&with_text] { return !LoadNodeConfig(with_text).ok(); };
+  return std::ranges::any_of(texts, [&](const std::string& each) {
+    return compact(each) == compact(decoded) || IsFilledIn(text, each, is_unusable);
+  });
 }
 
 // With a slash at the end.

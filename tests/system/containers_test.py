@@ -181,15 +181,18 @@ class AsConsulsImage(unittest.TestCase):
         script = "echo $CONSUL_LOCAL_CONFIG | sed s/@DC@/east/ >/tmp/a.json; exec consul agent -dev -config-dir=/tmp"
         self.assertEqual(self.settings("sh", "-c", script, CONSUL_LOCAL_CONFIG='{"datacenter": "@DC@"}')["Datacenter"], "east")
 
-    def test_a_script_may_change_the_local_configuration_in_any_way(self):
+    def test_a_script_may_make_the_local_configuration_usable(self):
         self.add_system_files()
-        for command, local in {"sed s/some/east/": '{"datacenter": "some"}', "base64 -d": "eyJkYXRhY2VudGVyIjoiZWFzdCJ9",
-                               """jq '.datacenter="east" | del(.encrypt)'""": '{"datacenter": "west", "encrypt": "KEY=="}'}.items():
-            # A container's runtime takes that long too. Start times are known only to 10 ms.
-            script = f"sleep 0.05; echo $CONSUL_LOCAL_CONFIG | {command} >/tmp/a.json; exec consul agent -dev -config-dir=/tmp"
+        for command, local in {"sed s/REPLACE_ME/127.0.0.1/": '{"datacenter": "east", "bind_addr": "REPLACE_ME"}',
+                               f"sed s/KEY/{'A' * 22}/": '{"datacenter": "east", "encrypt": "KEY=="}',
+                               "base64 -d": "eyJkYXRhY2VudGVyIjoiZWFzdCJ9"}.items():
+            script = f"echo $CONSUL_LOCAL_CONFIG | {command} >/tmp/a.json; exec consul agent -dev -config-dir=/tmp"
             self.assertEqual(self.settings("sh", "-c", script, CONSUL_LOCAL_CONFIG=local)["Datacenter"], "east", command)
-        found = self.settings("consul", "agent", "-dev", "-config-dir=/tmp", CONSUL_LOCAL_CONFIG='{"datacenter": "west"}')
-        self.assertEqual(found["Datacenter"], "west", "a file from before the start is no copy")
+
+    def test_the_local_configuration_overrides_a_file_with_the_same_keys(self):
+        script = """echo '{"datacenter": "west", "encrypt": ""}' >/tmp/a.json; exec consul agent -dev -config-dir=/tmp"""
+        local = json.dumps({"datacenter": "east", "encrypt": "A" * 22 + "=="})
+        self.assertEqual(self.settings("sh", "-c", script, CONSUL_LOCAL_CONFIG=local)["Datacenter"], "east")
 
     def test_a_comment_or_a_similar_key_is_no_copy_of_the_local_configuration(self):
         (self.root / "consul/config/a.hcl").write_text('datacenter = "west"\n# encrypt = ""\nencrypt_verify_incoming = true')

@@ -208,6 +208,15 @@ class Containers(unittest.TestCase):
         self.command(second, "close")
         self.assertEqual(self.passing(), {f"web@{FIRST}": f"{NODE}:1"})
 
+    def test_maintenance_by_address_concerns_only_that_container_after_a_rollback(self):
+        first = self.register(FIRST, 1)
+        self.assertEqual(self.drain("web"), 200)
+        self.command(first, "close")
+        self.register(SECOND, 2)
+        self.register(FIRST, 1)
+        for name, enable in (f"web@{SECOND}", "false"), (f"web@{FIRST}", "true"), ("web", "false"):
+            self.assertEqual((self.drain(name, enable), self.passing()), (200, {"web": f"{NODE}:2"}), name)
+
     def test_each_port_has_an_id_and_an_exact_id_wins(self):
         drivers = [self.register(FIRST, port) for port in (1, 2, 3, 3)]
         self.assertEqual(self.drain(f"web@{FIRST}"), 200)
