@@ -89,7 +89,12 @@ bool IsProcessOf(const AgentProcess& agent, const std::string& pid) {
   if (!agent.unit().empty())
     return absl::StrContains(ReadProcFile(pid, "cgroup"), "/" + agent.unit() + "\n");
   const std::vector<std::string> arguments = ReadProcList(pid, "cmdline");
-  return (agent.is_linked() && IsCalledConsul(arguments)) ||
+  // A script may pass other options at each start. Another Consul may have been started since.
+  const bool is_by_link = agent.is_linked() && IsCalledConsul(arguments) &&
+                          (IsPharosProgram(program) || program == agent.program() ||
+                           std::equal(arguments.begin() + 1, arguments.end(),
+                                      agent.arguments().begin() + 1, agent.arguments().end()));
+  return is_by_link ||
          (std::ranges::equal(arguments, agent.arguments()) &&
           (ReadProcLink(pid, "cwd") == agent.directory() || !Exists(agent.directory())));
 }
@@ -223,6 +228,12 @@ bool IsPharosProgram(const std::string& path) {
   return path == OwnProgram() || fs::path(path).filename().string().starts_with("pharos");
 }
 
+std::string PharosBehind(const std::string& path) {
+  std::error_code error;
+  const std::string program = fs::canonical(path, error);
+  return !error && IsPharosProgram(program) ? program : "";
+}
+
 ConsulCommand CommandOf(const AgentProcess& agent) {
   const auto& words = agent.arguments();
   return {agent.directory(), {words.begin() + std::min(words.size(), 2), words.end()}};
@@ -237,6 +248,10 @@ absl::StatusOr<LoadedConfig> LoadAgentConfig(const AgentProcess& agent,
   ASSIGN_OR_RETURN(LoadedConfig loaded, LoadNodeConfig(request));
   loaded.config.data_dir = fs::path(agent.directory()) / loaded.config.data_dir;
   return loaded;
+}
+
+bool IsMainProcess(const AgentProcess& agent) {
+  return UnitProperty(agent.unit(), "MainPID") == absl::StrCat(PidOf(agent));
 }
 
 bool IsAgentRunning(const AgentProcess& agent) { return PidOf(agent) != 0; }

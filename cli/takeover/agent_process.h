@@ -33,6 +33,8 @@ std::vector<AgentProcess> FindConsulAgents();
 
 std::string OwnProgram();
 bool IsPharosProgram(const std::string& path);
+// The file that the path leads to, if that is a program of Pharos. Otherwise empty.
+std::string PharosBehind(const std::string& path);
 
 ConsulCommand CommandOf(const AgentProcess& agent);
 
@@ -42,6 +44,7 @@ absl::StatusOr<LoadedConfig> LoadAgentConfig(const AgentProcess& agent,
                                              bool reads_all = false);
 
 bool IsAgentRunning(const AgentProcess& agent);
+bool IsMainProcess(const AgentProcess& agent);  // Of its unit.
 
 // Also makes it compare its registrations with the catalog. It must have installed its signal
 // handlers.

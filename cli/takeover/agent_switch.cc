@@ -9,6 +9,7 @@
 #include "absl/strings/strip.h"
 #include "base/file.h"
 #include "base/status_macros.h"
+#include "base/text.h"
 #include "cli/client/systemd.h"
 #include "cli/client/wait_for.h"
 #include "cli/takeover/consul_package.h"
@@ -83,14 +84,24 @@ absl::Status CheckRuns(const AgentProcess& agent) {
                                : absl::UnavailableError("the agent does not start");
 }
 
-// A mere wrapper has ended with the agent, and so has its unit.
+// A mere wrapper has ended with the agent, and so has its unit. Returns whether that was so.
+bool StartEndedUnit(const std::string& unit) {
+  const std::string state = UnitProperty(unit, "SubState");
+  if (!IsOneOf(state, {"dead", "failed", "auto-restart"})) return false;
+  RunSystemctl({"reset-failed", unit}).IgnoreError();  // It also resets the limit on starts.
+  // Unlike a start, a restart does not wait for RestartSec.
+  return (state == "auto-restart"
+              ? RunSystemctl({"restart", "--no-block", "--job-mode=ignore-dependencies", unit})
+              : RunSystemctl({"start", "--no-block", unit}))
+      .ok();
+}
+
 absl::Status WaitForSupervisor(const AgentProcess& agent, absl::Duration limit,
                                const std::function<bool()>& has_acted) {
-  const std::string& parent = agent.parent_unit();
+  bool may_start = !agent.parent_unit().empty();
   return WaitFor(limit, [&] {
     if (has_acted()) return absl::OkStatus();
-    if (!parent.empty() && !RunSystemctl({"is-active", parent}).ok())
-      RunSystemctl({"start", "--no-block", parent}).IgnoreError();
+    if (may_start && StartEndedUnit(agent.parent_unit())) may_start = false;
     return absl::UnavailableError("no supervisor starts the agent");
   });
 }
@@ -108,16 +119,18 @@ absl::Status StartLinked(const TakeoverContext& context, const Journal& journal,
                          const AgentProcess& agent) {
   const auto runs = [&agent] { return IsAgentRunning(agent); };
   if (WaitForSupervisor(agent, kSupervisorWait, runs).ok()) return absl::OkStatus();
-  RETURN_IF_ERROR(StartByHand(agent));
+  const MonotonicTime deadline =
+      MonotonicTime::Now() + (agent.parent_unit().empty() ? kLateSupervisorWait : kLateServiceWait);
+  const absl::Status started = StartByHand(agent);
   RETURN_IF_ERROR(HoldProgram(journal));
-  const absl::Duration limit = agent.parent_unit().empty() ? kLateSupervisorWait : kLateServiceWait;
-  WaitForSupervisor(agent, limit, [&runs] { return IsStartWaiting() || !runs(); }).IgnoreError();
-  const bool is_supervised = IsStartWaiting();
+  // Also if that agent fails: it may need what only the supervisor provides.
+  const bool is_supervised =
+      WaitForSupervisor(agent, deadline - MonotonicTime::Now(), IsStartWaiting).ok();
   if (is_supervised) context.Warn(KillAgent(agent));
   RETURN_IF_ERROR(SelectProgram(journal, &agent == &journal.pharos()));
   if (!is_supervised) {
-    context.Say("No supervisor has restarted the agent; this command has started it.");
-    return absl::OkStatus();
+    if (runs()) context.Say("No supervisor has restarted the agent; this command has started it.");
+    return started;
   }
   return WaitForSupervisor(agent, absl::Seconds(10), runs).ok() ? absl::OkStatus()
                                                                 : StartByHand(agent);

@@ -11,9 +11,7 @@ namespace pharos::agent {
 std::vector<Finding> FindBootFindings(const std::string& config_dir) {
   absl::StatusOr<Journal> journal = LoadJournal(config_dir);
   if (absl::IsNotFound(journal.status())) journal = InferJournal(config_dir);
-  // 0.4.0 left no mark but the journal, and used a unit of its own.
-  const bool has_own_unit = journal.ok() && journal->consul().unit() != journal->pharos().unit();
-  if (!IsMovedNode(config_dir) && !has_own_unit) return {};
+  if (!IsStillMoved(config_dir, journal.value_or(Journal()))) return {};
   NextBoot next{NextBoot::Agent::kUnknown, std::string(journal.status().message()),
                 "sudo pharos doctor"};
   const std::string repair =

@@ -74,4 +74,9 @@ absl::StatusOr<Journal> InferJournal(const std::string& config_dir) {
   return journal;
 }
 
+bool IsStillMoved(const std::string& config_dir, const Journal& journal) {
+  // 0.4.0 left no mark but the journal, and used a unit of its own.
+  return IsMovedNode(config_dir) || journal.consul().unit() != journal.pharos().unit();
+}
+
 }  // namespace pharos::agent

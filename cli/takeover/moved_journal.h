@@ -11,4 +11,7 @@ namespace pharos::agent {
 // the node has not moved.
 absl::StatusOr<Journal> InferJournal(const std::string& config_dir);
 
+// False if the operator has since made it an ordinary node, and left the journal.
+bool IsStillMoved(const std::string& config_dir, const Journal& journal);
+
 }  // namespace pharos::agent

@@ -37,15 +37,27 @@ bool IsWantedAtBoot(const std::string& unit, std::set<std::string>& seen) {
     const std::string other(word);
     const bool is_goal =
         IsOneOf(other, {"default.target", "graphical.target", "multi-user.target"});
-    if (is_goal ? state.ok() && *state != "enabled-runtime\n" : IsWantedAtBoot(other, seen))
-      return true;
+    // A generator enables its units again at each boot.
+    const bool is_lasting =
+        state.ok() && (*state != "enabled-runtime\n" ||
+                       Exists(absl::StrCat("/run/systemd/generator/", other, ".wants/", unit)));
+    if (is_goal ? is_lasting : IsWantedAtBoot(other, seen)) return true;
   }
   return false;
 }
 
-bool LeadsToPharos(const std::string& path) {
-  std::error_code error;
-  return IsPharosProgram(std::filesystem::canonical(path, error));
+bool LeadsToPharos(const std::string& path) { return !PharosBehind(path).empty(); }
+
+// The first program of the unit's start that does not exist, and is not mounted either.
+std::string FindMissingProgram(const std::string& unit) {
+  const std::string commands = UnitProperty(unit, "ExecStartPre,ExecStart");
+  const std::string mounts = UnitProperty(unit, "BindPaths");
+  const RE2 required(R"(\{ path=(/\S+) ;.*? ; ignore_errors=(\w+))");
+  std::string path, may_fail;
+  for (re2::StringPiece rest = commands; RE2::FindAndConsume(&rest, required, &path, &may_fail);) {
+    if (may_fail == "no" && !Exists(path) && !absl::StrContains(mounts, ":" + path)) return path;
+  }
+  return "";
 }
 
 // An installer may also point the link that Consul was started by at another version.
@@ -85,9 +97,9 @@ NextBoot JudgeLauncher(const Journal& journal, const StartCommand& command) {
   std::string path, hidden;
   std::error_code error;
   if (!RE2::PartialMatch(
-          text, R"re((?m)^(?:[^#\n]*[\s'"])?(/(?:[\w./+-]*/)?consul[\w.-]*) agent)re", &path) ||
+          text, R"re((?m)^(?:[^#\n]*\s)?['"]?(/(?:[\w./+-]*/)?consul[\w.-]*)"? agent)re", &path) ||
       !RE2::PartialMatch(drop_in, absl::StrCat(kLauncherName, R"(:(\S+))"), &hidden) ||
-      path == hidden || std::filesystem::equivalent(path, hidden, error) || LeadsToPharos(path))
+      !Exists(path) || std::filesystem::equivalent(path, hidden, error) || LeadsToPharos(path))
     return {};
   return {kConsul, absl::StrCat(unit, " runs ", path),
           absl::StrCat("grep -n ", hidden, " ", DropInPath(unit, kDropInName), "  # change it to ",
@@ -124,12 +136,21 @@ std::string NextBoot::Describe() const {
 NextBoot FindNextBoot(const Journal& journal) {
   const AgentProcess &consul = journal.consul(), &pharos = journal.pharos();
   const std::string& unit = StartingUnit(pharos);
-  if (access(pharos.program().c_str(), X_OK) != 0) {
+  // The operator may have pointed the link or the drop-in at another copy of Pharos.
+  const bool has_other_program = pharos.is_linked()
+                                     ? LeadsToPharos(consul.program())
+                                     : !pharos.unit().empty() && !MountsLauncher(journal);
+  if (!has_other_program && access(pharos.program().c_str(), X_OK) != 0) {
     return {kNone, pharos.program() + " is missing",
             "ls -l " + pharos.program() + "  # install Pharos again"};
   }
   if (const std::string obstacle = unit.empty() ? "" : FindStartObstacle(unit); !obstacle.empty())
     return {kNone, obstacle, "systemctl cat " + unit + "  # restore the unit and what it needs"};
+  if (const std::string path = unit.empty() ? "" : FindMissingProgram(unit);
+      !path.empty() && !(pharos.is_linked() && path == consul.program())) {
+    return {kNone, absl::StrCat(unit, " runs ", path, ", which is missing"),
+            "systemctl cat " + unit + "  # restore that program, or remove its line"};
+  }
   NextBoot next;
   if (pharos.is_linked()) {
     next = JudgeLink(journal);
@@ -143,7 +164,9 @@ NextBoot FindNextBoot(const Journal& journal) {
   const bool is_dedicated = !DedicatedUnit(pharos).empty();
   if (!unit.empty() && !StartsAtBoot(unit))
     return {kNone, unit + " is not enabled", is_dedicated ? "" : "systemctl enable " + unit};
-  if (journal.needs_capability() && !HasFileCapabilities(pharos.program()))
+  if (journal.needs_capability() &&
+      !HasFileCapabilities(pharos.is_linked() && has_other_program ? consul.program()
+                                                                   : pharos.program()))
     return {kNone, pharos.program() + " has lost the capability for ports below 1024"};
   return is_dedicated ? next : NextBoot{kUnknown, "systemd does not start the agent itself"};
 }

@@ -1,5 +1,7 @@
 #include "cli/takeover/preflight.h"
 
+#include <unistd.h>
+
 #include <algorithm>
 #include <array>
 #include <filesystem>
@@ -240,11 +242,15 @@ bool NeedsFileCapability(const Journal& journal, const Config& config) {
          (HasFileCapabilities(consul.program()) || HasFileCapabilities(ConsulProgram(journal)));
 }
 
+absl::Status CheckUnitStarts(const Journal& journal) {
+  const std::string& unit = journal.pharos().unit();
+  const std::string obstacle = unit.empty() ? "" : FindStartObstacle(unit);
+  return obstacle.empty() ? absl::OkStatus() : absl::FailedPreconditionError(obstacle);
+}
+
 absl::Status CheckPharosStarts(const TakeoverContext& context, Journal& journal,
                                const LoadedConfig& loaded) {
-  const std::string& unit = journal.pharos().unit();
-  if (const std::string obstacle = unit.empty() ? "" : FindStartObstacle(unit); !obstacle.empty())
-    return absl::FailedPreconditionError(obstacle);
+  RETURN_IF_ERROR(CheckUnitStarts(journal));
   if (NeedsFileCapability(journal, loaded.config)) {
     journal.set_needs_capability(true);
     context.Say(journal.pharos().program() + " will have cap_net_bind_service, as Consul has.");
@@ -495,7 +501,8 @@ absl::StatusOr<Journal> PlanTakeover(const TakeoverContext& context) {
 absl::Status CheckUndo(const TakeoverContext& context, const Journal& journal) {
   std::error_code error;
   const std::string program = std::filesystem::canonical(ConsulProgram(journal), error);
-  if ((error || IsPharosProgram(program)) && !IsAgentRunning(journal.consul()))
+  if ((error || IsPharosProgram(program) || access(program.c_str(), X_OK) != 0) &&
+      !IsAgentRunning(journal.consul()))
     return absl::NotFoundError("Consul is gone; install it again as " + ConsulProgram(journal));
   const absl::StatusOr<LoadedConfig> consul = LoadAgentConfig(journal.consul());
   RETURN_IF_ERROR(Because("cannot read Consul's configuration", consul.status()));
@@ -545,9 +552,17 @@ absl::Status PlanRepair(TakeoverContext& context, Journal& journal) {
   if (const std::string now = shares_unit ? ReadDropIn(consul.unit()) : ""; !now.empty())
     journal.set_drop_in(now);
   if (shares_unit && journal.drop_in().empty()) RETURN_IF_ERROR(PlanSwitch(context, journal));
+  // The operator may have pointed the link at a newer Pharos.
+  if (const std::string linked = PharosBehind(consul.program());
+      consul.is_linked() && !linked.empty())
+    journal.mutable_pharos()->set_program(linked);
   const absl::StatusOr<LoadedConfig> next = LoadAgentConfig(journal.pharos());
   if (next.ok() && NeedsFileCapability(journal, next->config)) journal.set_needs_capability(true);
-  if (!IsAgentRunning(consul)) return absl::OkStatus();
+  if (!IsAgentRunning(consul)) {
+    if (IsAgentRunning(journal.pharos())) return absl::OkStatus();
+    // A trial would lack the directories that the unit provides.
+    return Because("Pharos could not start", next.ok() ? CheckUnitStarts(journal) : next.status());
+  }
 
   RETURN_IF_ERROR(Because("Pharos could not start",
                           next.ok() ? CheckPharosStarts(context, journal, *next) : next.status()));

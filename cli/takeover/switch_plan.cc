@@ -3,7 +3,9 @@
 #include <sys/stat.h>
 #include <unistd.h>
 
+#include <algorithm>
 #include <filesystem>
+#include <vector>
 
 #include "absl/strings/escaping.h"
 #include "absl/strings/match.h"
@@ -14,11 +16,13 @@
 #include "base/program_output.h"
 #include "base/shell_word.h"
 #include "base/text.h"
+#include "cli/client/processes.h"
 #include "cli/client/systemd.h"
 #include "cli/doctor/service_unit.h"
 #include "cli/takeover/config_dir.h"
 #include "cli/takeover/consul_package.h"
 #include "cli/takeover/consul_program.h"
+#include "re2/re2.h"
 
 namespace pharos::agent {
 namespace {
@@ -56,8 +60,8 @@ std::string PlanMounts(const AgentProcess& consul, const AgentProcess& pharos) {
                                           "-ef",
                                           "/bin/sh"};
   if (!RunForOutput({trial[0], trial, {}}).ok()) return "";
-  return absl::StrFormat("BindReadOnlyPaths=%s:%s -%s:%s:norbind\n", launcher, path, folder,
-                         kProgramMount);
+  return absl::StrFormat("BindPaths=%s:%s\nBindReadOnlyPaths=-%s:%s:norbind\n", launcher, path,
+                         folder, kProgramMount);
 }
 
 std::string PlanDropIn(const std::string& config_dir, const Journal& journal,
@@ -78,7 +82,10 @@ std::string PlanDropIn(const std::string& config_dir, const Journal& journal,
   // As in the package's unit. A second directory would change $RUNTIME_DIRECTORY.
   if (config_dir == kDefaultConfigDir) {
     absl::StrAppend(&text, "EnvironmentFile=-", config_dir, "/pharos.env\n");
-    if (UnitProperty(unit, "RuntimeDirectory").empty()) text += "RuntimeDirectory=pharos\n";
+    const std::string user = UnitProperty(unit, "User").empty() ? "0" : UnitProperty(unit, "UID");
+    if (UnitProperty(unit, "RuntimeDirectory").empty() &&
+        user == absl::StrCat(journal.consul().user().uid()))
+      text += "RuntimeDirectory=pharos\n";
   }
   // For port 53: `pharos setup` may choose it, and Consul's program may have had the capability.
   if (absl::StrContains(UnitProperty(unit, "CapabilityBoundingSet"), "cap_net_bind_service"))
@@ -91,6 +98,36 @@ bool CanLink(const std::string& config_dir, const std::filesystem::path& program
   return config_dir == kDefaultConfigDir && FindConsulAgents().size() <= 1 &&
          program.filename().string().starts_with("consul") &&
          access(program.parent_path().c_str(), W_OK) == 0;
+}
+
+// A role that manages other drop-ins may remove those that it does not know.
+bool HasOtherDropIns(const std::string& unit) {
+  const auto names = ListDirectory(DropInPath(unit, "")).value_or(std::vector<std::string>());
+  return std::ranges::any_of(names, [](const std::string& name) {
+    return name.ends_with(".conf") && !name.starts_with("zz-pharos");
+  });
+}
+
+// Whether the unit's main process may start the agent again. It loses the launcher when an
+// installer replaces Consul's program.
+bool MayRestartAgent(const AgentProcess& consul) {
+  constexpr size_t kScriptBytesMax = 64 << 10;
+  if (IsMainProcess(consul)) return false;
+  const std::string pid = UnitProperty(consul.unit(), "MainPID");
+  if (!ReadProcLink(pid, "exe").ends_with("sh")) return true;
+  std::string text;
+  for (const std::string& word : ReadProcList(pid, "cmdline")) {
+    std::error_code error;
+    const bool is_file = std::filesystem::is_regular_file(word, error);
+    absl::StrAppend(&text, is_file ? ReadFile(word, kScriptBytesMax).value_or("") : word, "\n");
+  }
+  return RE2::PartialMatch(text, R"(\bdone\b)");
+}
+
+bool NeedsLink(const AgentProcess& consul) {
+  // An init script finds the process by the file at Consul's path.
+  return IsOneOf(UnitProperty(consul.unit(), "Type"), {"forking", "oneshot"}) ||
+         MayRestartAgent(consul) || HasOtherDropIns(consul.unit());
 }
 
 void DescribeLink(const TakeoverContext& context, const Journal& journal) {
@@ -118,14 +155,15 @@ absl::Status PlanSwitch(const TakeoverContext& context, Journal& journal) {
   }
   const std::string exec_start = has_unit ? PlanExecStart(consul, pharos) : "";
   const bool can_link = CanLink(context.config_dir, consul.program());
-  // An init script finds the process by the file at Consul's path, so it needs the link.
-  const bool prefers_mounts =
-      has_unit && exec_start.empty() &&
-      !(can_link && IsOneOf(UnitProperty(consul.unit(), "Type"), {"forking", "oneshot"}));
+  const bool prefers_mounts = has_unit && exec_start.empty() && !(can_link && NeedsLink(consul));
   const std::string mounts = prefers_mounts ? PlanMounts(consul, pharos) : "";
   if (has_unit) journal.set_drop_in(PlanDropIn(context.config_dir, journal, exec_start) + mounts);
   if (!exec_start.empty() || !mounts.empty()) {
     context.Say(consul.unit() + " will run " + pharos.program() + ".");
+    if (HasOtherDropIns(consul.unit())) {
+      context.Say("If your role purges " + DropInPath(consul.unit(), "") +
+                  ", make it keep what this command adds there. Otherwise Consul runs again.");
+    }
   } else if (can_link) {
     consul.set_is_linked(true);
     pharos.set_is_linked(true);
@@ -175,11 +213,11 @@ program=%s
 }
 
 std::string LinkKeeperText(const Journal& journal) {
-  const std::string command =
-      absl::StrCat(R"(-+/bin/sh -c '[ ! -x "$$2" ] || [ "$$0" -ef "$$2" ] || )",
-                   R"({ [ ! -e "$$0" ] || ln -fT "$$0" "$$1"; ln -sfT "$$2" "$$0"; }' )",
-                   UnitWord(journal.consul().program()), " ", UnitWord(ConsulProgram(journal)), " ",
-                   UnitWord(journal.pharos().program()), "\n");
+  const std::string command = absl::StrCat(
+      R"(-+/bin/sh -c '[ ! -x "$$2" ] || readlink -e "$$0" | grep -q "/pharos[^/]*$$" || )",
+      R"({ [ ! -e "$$0" ] || ln -fT "$$0" "$$1"; ln -sfT "$$2" "$$0"; }' )",
+      UnitWord(journal.consul().program()), " ", UnitWord(ConsulProgram(journal)), " ",
+      UnitWord(journal.pharos().program()), "\n");
   std::string text = "[Service]\nExecStartPre=" + command;
   // An init script needs the link to find the process that it stops.
   const std::string script = UnitProperty(StartingUnit(journal.consul()), "SourcePath");

@@ -95,10 +95,21 @@ void WarnOfNextBoot(const TakeoverContext& context, const Journal& journal) {
 
 absl::StatusOr<int> Repair(TakeoverContext context, Journal journal, bool is_dry, pid_t command) {
   const bool has_run = IsAgentRunning(journal.pharos());
+  if (!IsStillMoved(context.config_dir, journal)) {
+    if (!has_run) {
+      return absl::UnavailableError(absl::StrFormat(
+          "%s has moved, but Pharos is not running in Consul's place, and %s is missing",
+          journal.node(), ConsulCommandPath(context.config_dir)));
+    }
+    context.Say(journal.node() + " runs Pharos.");
+    return kExitOk;
+  }
+  const bool has_consul_run = IsAgentRunning(journal.consul());
   const NextBoot before = FindNextBoot(journal);
-  if (before.is_wrong()) context.Say("Found: " + before.Describe() + ".");
+  const bool can_repair_boot = before.is_wrong() && before.remedy.empty();
+  if (can_repair_boot) context.Say("Found: " + before.Describe() + ".");
   RETURN_IF_ERROR(PlanRepair(context, journal));
-  const bool is_intact = has_run && !before.is_wrong() && !IsAgentRunning(journal.consul());
+  const bool is_intact = has_run && !can_repair_boot && !has_consul_run;
   if (is_dry) {
     if (has_run) context.Say(journal.node() + " runs Pharos.");
     if (!is_intact)
@@ -110,7 +121,7 @@ absl::StatusOr<int> Repair(TakeoverContext context, Journal journal, bool is_dry
   const absl::Status repaired =
       is_intact ? FinishSwitch(context, journal) : RepairMove(context, journal);
   if (!repaired.ok() && !has_run) {
-    StartAnyAgent(context, journal);
+    if (has_consul_run) StartAnyAgent(context, journal);
     return Because(journal.node() + " has moved, but Pharos does not work", repaired);
   }
   context.Warn(repaired);

@@ -17,6 +17,7 @@ CLUSTERS = [f"-from={OLD}:8500", f"-http-addr={NEW}:8500"]
 TAKEOVER = "pharos takeover " + " ".join(CLUSTERS)
 PATIENT = {"gossip_lan": {"suspicion_mult": 100}}
 UPGRADE = "dpkg -i pharos.deb"
+SECOND_AGENT = "agent -dev -node=second -http-port=9500 -dns-port=-1 -grpc-port=-1 -server-port=9300 -serf-lan-port=9301 -serf-wan-port=-1"
 AS_CONSUL = "setpriv --reuid consul --regid consul --clear-groups consul agent -config-dir=/etc/consul.d"
 
 
@@ -211,8 +212,7 @@ class Takeover(unittest.TestCase):
         """Behind a script that changes the user, beside a second agent."""
         node.start_consul(Layout(*USUAL, LOCAL + "setcap cap_net_bind_service=ep /usr/local/bin/consul\n" + unit(f"ExecStart=/bin/sh -c '{AS_CONSUL}'"), ""),
                           ports={"dns": 53})
-        node.must("systemd-run consul agent -dev -node=second -http-port=9500 -dns-port=-1 -grpc-port=-1 -server-port=9300 -serf-lan-port=9301 "
-                  "-serf-wan-port=-1")
+        node.must(f"systemd-run consul {SECOND_AGENT}")
         node.install()
         self.undisturbed(node, f"{TAKEOVER} -node={node.name}")
         self.upgrade(node, UPGRADE, port=53)
@@ -228,6 +228,22 @@ class Takeover(unittest.TestCase):
         for command in TAKEOVER, TAKEOVER + " -undo":
             self.undisturbed(node, command)
             node.must(f"grep slow.service /proc/{node.agent_pid()}/cgroup")
+
+    def restart_a_wrapper_that_provides_a_directory(self, node):
+        """It then gets a newer Pharos by hand, and a second Consul."""
+        node.start_consul(Layout(*USUAL, LOCAL + unit(
+            "User=consul\nRuntimeDirectory=agent\nRestart=always\nRestartSec=60\nExecStart=/bin/sh -c 'consul agent -config-dir=/etc/consul.d | cat'",
+            name="discovery"), "", "discovery"), pid_file="/run/agent/pid")
+        node.install()
+        node.must(TAKEOVER)
+        node.must(f"grep discovery.service /proc/{node.agent_pid()}/cgroup")
+        node.must(f"""install -D /usr/bin/pharos /opt/newer/pharos; ln -sf /opt/newer/pharos /usr/local/bin/consul; systemctl restart discovery
+            cmp consul /usr/local/bin/consul.before-pharos; [ /usr/local/bin/consul -ef /opt/newer/pharos ]
+            systemd-run /root/consul {SECOND_AGENT}""")
+        node.wait("curl -s localhost:9500")
+        node.wait_for_agent()
+        self.assertNotIn("consul-runs", self.findings(node))
+        node.must(f"{TAKEOVER}; curl -s localhost:9500")
 
     def start_from_a_closed_directory(self, node):
         node.start_consul(Layout(*USUAL, LOCAL + "chmod 700 /root\n" + unit(
@@ -247,6 +263,13 @@ class Takeover(unittest.TestCase):
             self.assertIn(expected, node.must(f"{fault}; ! pharos doctor"))
             self.undisturbed(node, "pharos takeover")
             self.assertNotIn("next-boot", self.findings(node))
+
+        node.must("echo typo >/etc/pharos.d/own.hcl; systemctl stop consul; ! pharos takeover")
+        node.must("! pgrep -u consul")
+        node.must("rm /etc/pharos.d/own.hcl; pharos takeover")
+        node.must("sed -i '/^User/a ExecStartPre=/missing' /etc/systemd/system/consul.service; systemctl daemon-reload")
+        self.assertIn("next-boot", self.findings(node))
+        node.must("sed -i /missing/d /etc/systemd/system/consul.service; systemctl daemon-reload")
 
         node.must(f"consul services register -name={node.name}-pharos; {consul_returns}; systemctl restart consul")
         node.wait_for_agent(is_pharos=False)
@@ -292,6 +315,7 @@ class Takeover(unittest.TestCase):
                 "separate": self.go_back_from_a_separate_unit, "unitless": self.lose_the_unit_during_the_move,
                 **{f"role-{name}": functools.partial(self.outlive_the_role, name) for name in ("shell", "init", "wrapper")},
                 "tarball": self.move_with_the_tarball, "setcap": self.keep_port_53, "slow": self.give_way_to_a_slow_supervisor,
+                "directory": self.restart_a_wrapper_that_provides_a_directory,
                 "closed": self.start_from_a_closed_directory, "repair": self.repair, "new": self.set_up_a_new_machine}
 
     def test_each_node(self):
