@@ -85,14 +85,19 @@ NextBoot JudgeLink(const Journal& journal) {
               : absl::StrCat("ln -sfT ", journal.consul().program(), " ", replaced)};
 }
 
+// With that of its program, if that is a script.
+std::string TextOf(const StartCommand& command) {
+  constexpr size_t kScriptBytesMax = 64 << 10;
+  return absl::StrCat(command.program, " ", command.arguments, "\n",
+                      ReadFile(command.program, kScriptBytesMax).value_or(""));
+}
+
 // The unit or its script may have been changed to run another version's program.
 NextBoot JudgeLauncher(const Journal& journal, const StartCommand& command) {
-  constexpr size_t kScriptBytesMax = 64 << 10;
   const std::string& unit = journal.consul().unit();
   if (const std::string launcher = DropInPath(unit, kLauncherName); !Exists(launcher))
     return {kNone, launcher + " is missing"};
-  const std::string text = absl::StrCat(command.program, " ", command.arguments, "\n",
-                                        ReadFile(command.program, kScriptBytesMax).value_or(""));
+  const std::string text = TextOf(command);
   const std::string drop_in = ReadDropIn(unit);
   std::string path, hidden;
   std::error_code error;
@@ -173,9 +178,9 @@ NextBoot FindNextBoot(const Journal& journal) {
 
 std::string DedicatedUnit(const AgentProcess& agent) {
   const std::string& parent = agent.parent_unit();
-  const bool names_consul = agent.is_linked() && !parent.empty() &&
-                            absl::StrContains(UnitProperty(parent, "ExecStart"), "consul");
-  return names_consul ? parent : agent.unit();
+  if (parent.empty() || !agent.is_linked()) return agent.unit();
+  const auto commands = ParseStartCommands(AskSystemctl({"cat", parent}));
+  return !commands.empty() && absl::StrContains(TextOf(commands.back()), "consul") ? parent : "";
 }
 
 bool StartsAtBoot(const std::string& unit) {

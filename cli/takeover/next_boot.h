@@ -24,7 +24,7 @@ NextBoot FindNextBoot(const Journal& journal);
 // Whether it is enabled, or another unit that is wants it.
 bool StartsAtBoot(const std::string& unit);
 
-// The unit that exists to run the agent, directly or through a command in its own text. Empty if
+// The unit that exists to run the agent, directly or through a script. Empty if
 // there is none, as with cron or a supervisor of several programs.
 std::string DedicatedUnit(const AgentProcess& agent);
 
