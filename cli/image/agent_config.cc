@@ -59,8 +59,8 @@ bool IsFilledIn(std::string pattern, const std::string& text,
   if (keys.empty() || !std::ranges::includes(KeysInText(text), keys)) return false;
   if (is_unusable()) return true;
   // A placeholder of any other form must not become a secret. A gossip key that is usable is none.
-  re2::RE2::GlobalReplace(&pattern, R"re(\bencrypt"?\s*[:=]\s*"[^"]*")re", "");
-  if (re2::RE2::PartialMatch(pattern, R"re(tokens?"?\s*[:={])re")) return true;
+  re2::RE2::GlobalReplace(&pattern, R"re(\bencrypt"?\s*[:=]\s*"[^"]+")re", "");
+  if (re2::RE2::PartialMatch(pattern, R"re((tokens?|\bencrypt)"?\s*[:={])re")) return true;
   std::string found;
   for (re2::StringPiece rest = pattern; re2::RE2::FindAndConsume(&rest, placeholder, &found);) {
     if (text.find(found) == std::string::npos) return true;
@@ -92,7 +92,7 @@ bool HasConfigText(const ConfigRequest& request, const std::string& text) {
   with_text.hcl.insert(with_text.hcl.begin(), text);
   const auto is_unusable = [&with_text] { return !LoadNodeConfig(with_text).ok(); };
   return std::ranges::any_of(texts, [&](const std::string& each) {
-    return compact(each) == compact(decoded) || IsFilledIn(text, each, is_unusable);
+    return compact(each) == compact(decoded) || IsFilledIn(decoded, each, is_unusable);
   });
 }
 

@@ -121,7 +121,7 @@ absl::Status StartLinked(const TakeoverContext& context, const Journal& journal,
   if (WaitForSupervisor(agent, kSupervisorWait, runs).ok()) return absl::OkStatus();
   const MonotonicTime deadline =
       MonotonicTime::Now() + (agent.parent_unit().empty() ? kLateSupervisorWait : kLateServiceWait);
-  const absl::Status started = StartByHand(agent);
+  absl::Status started = StartByHand(agent);
   RETURN_IF_ERROR(HoldProgram(journal));
   // Also if that agent fails: it may need what only the supervisor provides.
   const bool is_supervised =

@@ -460,7 +460,7 @@ absl::Status Move::CopyConsulChanges() const {
 
 absl::Status Move::ConfirmRepair() const {
   absl::StatusOr<AclAccess> access;
-  const absl::Status asked = WaitWhileRunning(pharos_, context_.timeout, [&] {
+  absl::Status asked = WaitWhileRunning(pharos_, context_.timeout, [&] {
     access = FindAclAccess(context_.pharos);
     return access.status();
   });

@@ -51,7 +51,7 @@ bool LeadsToPharos(const std::string& path) { return !PharosBehind(path).empty()
 // The first program of the unit's start that does not exist, and is not mounted either.
 std::string FindMissingProgram(const std::string& unit) {
   const std::string commands = UnitProperty(unit, "ExecStartPre,ExecStart");
-  const std::string mounts = UnitProperty(unit, "BindPaths");
+  const std::string mounts = UnitProperty(unit, "BindPaths,BindReadOnlyPaths");
   const RE2 required(R"(\{ path=(/\S+) ;.*? ; ignore_errors=(\w+))");
   std::string path, may_fail;
   for (re2::StringPiece rest = commands; RE2::FindAndConsume(&rest, required, &path, &may_fail);) {

@@ -60,8 +60,11 @@ std::string PlanMounts(const AgentProcess& consul, const AgentProcess& pharos) {
                                           "-ef",
                                           "/bin/sh"};
   if (!RunForOutput({trial[0], trial, {}}).ok()) return "";
-  return absl::StrFormat("BindPaths=%s:%s\nBindReadOnlyPaths=-%s:%s:norbind\n", launcher, path,
-                         folder, kProgramMount);
+  // A script may change the program's mode or owner, unless the unit protects it.
+  const bool is_protected = UnitProperty(consul.unit(), "ProtectSystem") != "no" ||
+                            !UnitProperty(consul.unit(), "ReadOnlyPaths").empty();
+  return absl::StrFormat("Bind%sPaths=%s:%s\nBindReadOnlyPaths=-%s:%s:norbind\n",
+                         is_protected ? "ReadOnly" : "", launcher, path, folder, kProgramMount);
 }
 
 std::string PlanDropIn(const std::string& config_dir, const Journal& journal,

@@ -185,6 +185,8 @@ class AsConsulsImage(unittest.TestCase):
         self.add_system_files()
         for command, local in {"sed s/REPLACE_ME/127.0.0.1/": '{"datacenter": "east", "bind_addr": "REPLACE_ME"}',
                                f"sed s/KEY/{'A' * 22}/": '{"datacenter": "east", "encrypt": "KEY=="}',
+                               f"sed 's/west/east/; s/\"\"/\"{'A' * 22}==\"/'": '{"datacenter": "west", "encrypt": ""}',
+                               "base64 -d | sed s/@DC@/east/": "eyJkYXRhY2VudGVyIjoiQERDQCJ9",
                                "base64 -d": "eyJkYXRhY2VudGVyIjoiZWFzdCJ9"}.items():
             script = f"echo $CONSUL_LOCAL_CONFIG | {command} >/tmp/a.json; exec consul agent -dev -config-dir=/tmp"
             self.assertEqual(self.settings("sh", "-c", script, CONSUL_LOCAL_CONFIG=local)["Datacenter"], "east", command)

@@ -208,6 +208,16 @@ class Takeover(unittest.TestCase):
         self.assertEqual(node.must("stat -c '%U %G %a' /etc/pharos.d/own.hcl; dpkg-divert --list '*consul*'; ls /etc/dpkg/dpkg.cfg.d | grep pharos || true"),
                          "pharos root 600")
 
+    def outlive_the_deb_behind_a_link(self, node):
+        override = "[Service]\\nExecStart=\\nExecStart=/bin/sh -c 'exec consul agent -config-dir=/etc/consul.d'\\n"
+        node.start_consul(PACKAGES["deb"]._replace(install=PACKAGES["deb"].install + (
+            f'mkdir /etc/systemd/system/consul.service.d; printf "{override}" >/etc/systemd/system/consul.service.d/override.conf\n')))
+        node.install()
+        self.assertIn("will be a link", self.undisturbed(node, TAKEOVER))
+        node.must("dpkg -r consul")
+        node.reboot()
+        node.wait_for_agent()
+
     def keep_port_53(self, node):
         """Behind a script that changes the user, beside a second agent."""
         node.start_consul(Layout(*USUAL, LOCAL + "setcap cap_net_bind_service=ep /usr/local/bin/consul\n" + unit(f"ExecStart=/bin/sh -c '{AS_CONSUL}'"), ""),
@@ -314,6 +324,7 @@ class Takeover(unittest.TestCase):
                 "deb": self.outlive_the_deb, "rpm": self.outlive_the_rpm, "failing": self.fail_to_start,
                 "separate": self.go_back_from_a_separate_unit, "unitless": self.lose_the_unit_during_the_move,
                 **{f"role-{name}": functools.partial(self.outlive_the_role, name) for name in ("shell", "init", "wrapper")},
+                "linked-deb": self.outlive_the_deb_behind_a_link,
                 "tarball": self.move_with_the_tarball, "setcap": self.keep_port_53, "slow": self.give_way_to_a_slow_supervisor,
                 "directory": self.restart_a_wrapper_that_provides_a_directory,
                 "closed": self.start_from_a_closed_directory, "repair": self.repair, "new": self.set_up_a_new_machine}
