@@ -48,9 +48,11 @@ Secondaries::Secondaries(const std::vector<Name>& zones, const std::vector<Notif
 }
 
 void Secondaries::Announce(bool is_first, MonotonicTime now) {
+  // A reload replaces this object, and transfers may have failed with the former settings.
+  const bool may_have_failed = is_first || announced_ == MonotonicTime::InfinitePast();
   for (size_t zone = 0; zone < zones_.size(); ++zone) {
     const std::shared_ptr<const ZoneVersion> version = store_.Get(zones_[zone]);
-    if (is_first) notifiers_[zone].RepeatOnce();
+    if (may_have_failed) notifiers_[zone].RepeatOnce();
     notifiers_[zone].Announce(version->soa_rdata, now);
     serial_ = version->serial;
     serial_unix_s_ = version->serial_unix_s;

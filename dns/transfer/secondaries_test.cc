@@ -111,6 +111,16 @@ TEST_F(SecondariesTest, OneThatFollowsOneOfTheZonesHasNoProblem) {
   EXPECT_LE(notified_["consul."], 3);
 }
 
+TEST_F(SecondariesTest, OneThatAnswersTheFirstNotifyDuringAFailingTransferGetsAnother) {
+  copy_.follows = false;
+  Publish(1);
+  Pass(absl::Milliseconds(500));
+  copy_.follows = true;
+  EXPECT_THAT(Pass(absl::Minutes(1)), IsEmpty());
+  EXPECT_EQ(copy_.serial, 1U);
+  EXPECT_EQ(notified_["svc.example."], 2);
+}
+
 TEST_F(SecondariesTest, ReportsARejectionAndItsEnd) {
   copies_["consul."];
   copy_.notify = Rcode::kRefused;
