@@ -17,6 +17,7 @@
 #include "base/program_output.h"
 #include "base/socket.h"
 #include "base/status_macros.h"
+#include "cli/client/processes.h"
 #include "cli/takeover/packaged_files.h"
 #include "cli/takeover/pool_client.h"
 #include "cli/takeover/switch_plan.h"
@@ -85,13 +86,22 @@ absl::Status ShareFiles(const Journal& journal, bool shares) {
   return absl::OkStatus();
 }
 
+bool IsPharosUserActive() {
+  const passwd* const user = getpwnam("pharos");
+  return user != nullptr && std::ranges::any_of(ListProcesses(), [user](const std::string& pid) {
+           struct stat process {};
+           return stat(("/proc/" + pid).c_str(), &process) == 0 && process.st_uid == user->pw_uid;
+         });
+}
+
 // A failure matters only if the configuration names a file there, and then the start reports it.
 void MakeLogDirectory(const Journal& journal) {
   const std::string owner = absl::StrCat(journal.pharos().user().uid());
   const bool is_new = mkdir(kLogDirectory, 0750) == 0;
   const std::vector<std::string> words = {"chown", "-R", is_new ? "--from=0" : "--from=pharos",
                                           owner, kLogDirectory};
-  if (is_new || getpwnam("pharos") != nullptr)
+  // Another agent may log there.
+  if (is_new || (getpwnam("pharos") != nullptr && !IsPharosUserActive()))
     RunForOutput({words[0], words, {}}).status().IgnoreError();
 }
 

@@ -12,6 +12,7 @@
 #include "absl/strings/str_cat.h"
 #include "absl/strings/str_format.h"
 #include "absl/strings/str_replace.h"
+#include "absl/strings/str_split.h"
 #include "base/file.h"
 #include "base/program_output.h"
 #include "base/shell_word.h"
@@ -22,7 +23,7 @@
 #include "cli/takeover/config_dir.h"
 #include "cli/takeover/consul_package.h"
 #include "cli/takeover/consul_program.h"
-#include "re2/re2.h"
+#include "cli/takeover/unit_scripts.h"
 
 namespace pharos::agent {
 namespace {
@@ -114,17 +115,18 @@ bool HasOtherDropIns(const std::string& unit) {
 // Whether the unit's main process may start the agent again. It loses the launcher when an
 // installer replaces Consul's program.
 bool MayRestartAgent(const AgentProcess& consul) {
-  constexpr size_t kScriptBytesMax = 64 << 10;
   if (IsMainProcess(consul)) return false;
   const std::string pid = UnitProperty(consul.unit(), "MainPID");
-  if (!ReadProcLink(pid, "exe").ends_with("sh")) return true;
-  std::string text;
-  for (const std::string& word : ReadProcList(pid, "cmdline")) {
-    std::error_code error;
-    const bool is_file = std::filesystem::is_regular_file(word, error);
-    absl::StrAppend(&text, is_file ? ReadFile(word, kScriptBytesMax).value_or("") : word, "\n");
-  }
-  return RE2::PartialMatch(text, R"(\bdone\b)");
+  return !ReadProcLink(pid, "exe").ends_with("sh") ||
+         HasLoop(TextWithScripts(ReadProcList(pid, "cmdline")));
+}
+
+// It would fail on a mounted launcher, and so leave the node without an agent.
+std::string FindUnitInstaller(const std::string& unit) {
+  const std::string commands = absl::StrReplaceAll(
+      UnitProperty(unit, "ExecCondition,ExecStartPre,ExecStart,ExecStartPost,ExecStopPost"),
+      {{"argv[]=", ""}});
+  return FindInstaller(TextWithScripts(absl::StrSplit(commands, ' ')));
 }
 
 bool NeedsLink(const AgentProcess& consul) {
@@ -158,7 +160,10 @@ absl::Status PlanSwitch(const TakeoverContext& context, Journal& journal) {
   }
   const std::string exec_start = has_unit ? PlanExecStart(consul, pharos) : "";
   const bool can_link = CanLink(context.config_dir, consul.program());
-  const bool prefers_mounts = has_unit && exec_start.empty() && !(can_link && NeedsLink(consul));
+  const bool has_script = has_unit && exec_start.empty();
+  const std::string installer = has_script ? FindUnitInstaller(consul.unit()) : "";
+  const bool prefers_mounts =
+      has_script && !(can_link && (!installer.empty() || NeedsLink(consul)));
   const std::string mounts = prefers_mounts ? PlanMounts(consul, pharos) : "";
   if (has_unit) journal.set_drop_in(PlanDropIn(context.config_dir, journal, exec_start) + mounts);
   if (!exec_start.empty() || !mounts.empty()) {
@@ -180,6 +185,11 @@ absl::Status PlanSwitch(const TakeoverContext& context, Journal& journal) {
         " starts Consul through another program, and neither a mount nor a link "
         "can replace " +
         consul.program() + "; run `consul agent` directly in ExecStart");
+  }
+  if (!installer.empty()) {
+    context.Say(absl::StrFormat(
+        "%s runs `%s`. If that installs Consul, remove the step: it would %s.", consul.unit(),
+        installer, mounts.empty() ? "bring Consul back" : "make the unit fail"));
   }
   if (const std::string path = context.config_dir + "/pharos.env"; !has_unit && Exists(path))
     context.Say("Warning: " + path +

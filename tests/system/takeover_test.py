@@ -9,7 +9,7 @@ import unittest
 from tests import support
 from tests.support import SERVER, Cluster, machine, namespace, until, veth
 from tests.support.consul import CONSUL, Consul, Denials, following
-from tests.support.consul_layouts import LAYOUTS, LOCAL, PACKAGES, USUAL, Layout, unit
+from tests.support.consul_layouts import LAYOUTS, LOCAL, PACKAGES, USUAL, Layout, script, unit
 from tests.support.guide import Guide, replaced
 
 OLD, NEW = "10.0.0.1", "10.0.0.2"
@@ -19,6 +19,13 @@ PATIENT = {"gossip_lan": {"suspicion_mult": 100}}
 UPGRADE = "dpkg -i pharos.deb"
 SECOND_AGENT = "agent -dev -node=second -http-port=9500 -dns-port=-1 -grpc-port=-1 -server-port=9300 -serf-lan-port=9301 -serf-wan-port=-1"
 AS_CONSUL = "setpriv --reuid consul --regid consul --clear-groups consul agent -config-dir=/etc/consul.d"
+
+SHELL_OVERRIDE = """mkdir /etc/systemd/system/consul.service.d; cat >/etc/systemd/system/consul.service.d/override.conf <<'END'
+[Service]
+ExecStart=
+ExecStart=/bin/sh -c 'exec consul agent -config-dir=/etc/consul.d'
+END
+"""
 
 
 class Node(machine.Machine):
@@ -141,11 +148,11 @@ class Takeover(unittest.TestCase):
         self.assertIn("pharos setup -undo", node.run(TAKEOVER + " -undo", check=False).stdout)
         self.undisturbed(node, f"rm /etc/pharos.d/own.hcl; pharos setup -undo; {TAKEOVER} -undo")
 
-    def outlive_the_rpm(self, node):
-        node.start_consul(PACKAGES["rpm"])
+    def outlive_the_rpm(self, node, more=""):
+        node.start_consul(PACKAGES["rpm"]._replace(install=PACKAGES["rpm"].install + more))
         node.copy(next(self.packages.glob("*.rpm")), "/root/pharos.rpm")
         node.must("rpm -i --nodeps pharos.rpm")
-        self.undisturbed(node, TAKEOVER)
+        self.assertEqual("will be a link" in self.undisturbed(node, TAKEOVER), bool(more))
         self.upgrade(node, "rpm -U --force --nodeps pharos.rpm")
         self.assertEqual(node.must("stat -c %U /var/lib/pharos"), "consul")
         node.must("rpm -e consul")
@@ -209,14 +216,31 @@ class Takeover(unittest.TestCase):
                          "pharos root 600")
 
     def outlive_the_deb_behind_a_link(self, node):
-        override = "[Service]\\nExecStart=\\nExecStart=/bin/sh -c 'exec consul agent -config-dir=/etc/consul.d'\\n"
-        node.start_consul(PACKAGES["deb"]._replace(install=PACKAGES["deb"].install + (
-            f'mkdir /etc/systemd/system/consul.service.d; printf "{override}" >/etc/systemd/system/consul.service.d/override.conf\n')))
+        node.start_consul(PACKAGES["deb"]._replace(install=PACKAGES["deb"].install + SHELL_OVERRIDE))
         node.install()
         self.assertIn("will be a link", self.undisturbed(node, TAKEOVER))
         node.must("dpkg -r consul")
         node.reboot()
         node.wait_for_agent()
+
+    def let_a_start_script_install_consul(self, node):
+        node.start_consul(Layout(*USUAL, script("/opt/update", "[ -e /opt/current ] || { install /root/consul /usr/local/bin; touch /opt/current; }")
+                                 + script("/opt/start", f"set -e; /opt/update; exec {AS_CONSUL}") + unit("ExecStart=/opt/start"), ""))
+        node.install()
+        self.assertIn("consul.service runs `install`", self.undisturbed(node, TAKEOVER))
+        node.must("rm /opt/current; systemctl restart consul")
+        node.wait_for_agent(is_pharos=False)
+        self.assertIn("consul-runs", self.findings(node))
+        node.must(TAKEOVER)
+        node.wait_for_agent()
+
+    def share_the_log_directory(self, node):
+        node.start_consul(LAYOUTS["puppet"])
+        node.install()
+        node.must(f"install -d -o pharos /var/log/pharos; systemd-run --uid=pharos pharos {SECOND_AGENT} -log-file=/var/log/pharos/")
+        node.wait("curl -s localhost:9500")
+        self.undisturbed(node, TAKEOVER)
+        self.assertEqual(node.must("stat -c %U /var/log/pharos /var/log/pharos/*").split(), ["pharos", "pharos"])
 
     def keep_port_53(self, node):
         """Behind a script that changes the user, beside a second agent."""
@@ -324,7 +348,8 @@ class Takeover(unittest.TestCase):
                 "deb": self.outlive_the_deb, "rpm": self.outlive_the_rpm, "failing": self.fail_to_start,
                 "separate": self.go_back_from_a_separate_unit, "unitless": self.lose_the_unit_during_the_move,
                 **{f"role-{name}": functools.partial(self.outlive_the_role, name) for name in ("shell", "init", "wrapper")},
-                "linked-deb": self.outlive_the_deb_behind_a_link,
+                "linked-deb": self.outlive_the_deb_behind_a_link, "linked-rpm": functools.partial(self.outlive_the_rpm, more=SHELL_OVERRIDE),
+                "installing": self.let_a_start_script_install_consul, "logs": self.share_the_log_directory,
                 "tarball": self.move_with_the_tarball, "setcap": self.keep_port_53, "slow": self.give_way_to_a_slow_supervisor,
                 "directory": self.restart_a_wrapper_that_provides_a_directory,
                 "closed": self.start_from_a_closed_directory, "repair": self.repair, "new": self.set_up_a_new_machine}
