@@ -235,15 +235,20 @@ absl::Status Move::WaitForReport(const Side& side) const {
       absl::StrCat(status.message(), ":\n", LastOutputOf(side.process)));
 }
 
-// Until the checks have the status that the catalog has, or have had the time to run.
+// Until the checks have the status that they had before, or have had the time to run.
 absl::Status Move::WaitForConsulChecks() const {
   ASSIGN_OR_RETURN(const CatalogNode entry, Read(consul_));
   ASSIGN_OR_RETURN(const AgentState state, consul_.ReadState());
+  // Consul's entry may be a copy that lags.
+  const auto status_before = [&](const std::string& id) {
+    const auto noted = journal_.statuses().find(id);
+    return noted != journal_.statuses().end() ? noted->second : entry.StatusOf(id);
+  };
   std::vector<std::string> awaited;
   std::set<std::string> ttls;
   absl::Duration longest;
   for (const auto& [id, check] : WithConfigured(state, consul_.config).checks) {
-    if (entry.StatusOf(id).empty()) continue;
+    if (status_before(id).empty()) continue;
     awaited.push_back(id);
     if (check.ttl > absl::ZeroDuration()) ttls.insert(id);
     longest = std::max(longest, check.interval * std::max(check.success_before_passing, 1));
@@ -262,17 +267,17 @@ absl::Status Move::WaitForConsulChecks() const {
         // Consul does not read the stored result of a TTL check in a service's file.
         for (const auto& [id, check] : checks.items()) {
           if (!ttls.contains(id)) continue;
-          if (TextField(check, "Status") != entry.StatusOf(id) &&
+          if (TextField(check, "Status") != status_before(id) &&
               TextField(check, "Output").empty()) {
             RETURN_IF_ERROR(local.Put("agent/check/update/" + EncodePathPart(id), {},
-                                      json({{"Status", entry.StatusOf(id)}}).dump()));
+                                      json({{"Status", status_before(id)}}).dump()));
           }
           ttls.erase(id);
         }
         for (const std::string& id : awaited) {
           // Until it has reached a server, ACLs hide all checks.
           const json& check = FieldOf(checks, id);
-          const std::string now = TextField(check, "Status"), before = entry.StatusOf(id);
+          const std::string now = TextField(check, "Status"), before = status_before(id);
           if (now != before && (now == "critical" || TextField(check, "Output").empty()))
             return absl::UnavailableError(
                 absl::StrFormat("the check %s is not %s in Consul", id, before));

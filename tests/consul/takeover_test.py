@@ -31,8 +31,8 @@ class Takeover(unittest.TestCase):
         for server in cls.old, cls.new:
             until(lambda: server.get(f"health/node/{server.name}"), "the server is registered", 60)
         cls.enterClassContext(following(["import", *CLUSTERS, "-agent-nodes", "-follow"], cls.cluster.folder, "there"))
-        cls.enterClassContext(following(["import", f"-from={NEW}:8500", f"-http-addr={OLD}:8500", "-only=agents", "-follow"],
-                                        cls.cluster.folder, "back"))
+        cls.back = cls.enterClassContext(following(["import", f"-from={NEW}:8500", f"-http-addr={OLD}:8500", "-only=agents", "-follow"],
+                                                   cls.cluster.folder, "back"))
 
     def start_node(self, **config):
         number = next(self.numbers)
@@ -160,6 +160,18 @@ class Takeover(unittest.TestCase):
             for worker in pathlib.Path(f"/proc/{command.pid}/task/{command.pid}/children").read_text().split():
                 with contextlib.suppress(ProcessLookupError):
                     os.kill(int(worker), signal.SIGKILL)
+
+    def test_going_back_keeps_ttl_results_that_the_import_has_not_copied(self):
+        self.start_node(services=[{"name": "beating", "check": {"ttl": "1h", "status": "passing"}}])
+        must(self.node, "PUT", "agent/check/register", {"Name": "late", "ServiceID": "beating", "TTL": "1h"}, "")
+        self.takeover()
+        self.back.send_signal(signal.SIGSTOP)
+        self.addCleanup(self.back.send_signal, signal.SIGCONT)
+        must(self.node, "PUT", "agent/check/fail/service:beating", token="")
+        must(self.node, "PUT", "agent/check/pass/late", token="")
+        self.takeover("-undo")
+        checks = must(self.node, "GET", "agent/checks", token="")
+        self.assertEqual([checks[name]["Status"] for name in ("service:beating", "late")], ["critical", "passing"])
 
     def test_it_can_be_repeated_after_it_was_killed(self):
         self.start_node()
