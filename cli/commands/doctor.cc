@@ -547,7 +547,12 @@ Evidence Look(const ApiClient& client, const ParsedFlags& parsed) {
   }
   // The unit runs with the package's configuration, and no other.
   if (RequestedFiles(parsed).paths[0] == kDefaultConfigDir) LookAtService(seen);
-  LookAtConfiguration(parsed, seen.agent_error.empty(), Text(self, "DebugConfig", "DataDir"), seen);
+  const std::string data_dir_in_use = Text(self, "DebugConfig", "DataDir");
+  LookAtConfiguration(parsed, seen.agent_error.empty(), data_dir_in_use, seen);
+  // The remedy would take the directory away from Consul.
+  if (seen.data_dir == data_dir_in_use &&
+      !absl::StrContains(Text(self, "Config", "Version"), "pharos"))
+    seen.data_error.clear();
   if (seen.agent_error.empty()) {
     const json leader = Ask(client, "status/leader");
     seen.leader_asked = leader.is_string();

@@ -4,6 +4,7 @@
 #include <linux/capability.h>
 #include <sched.h>
 #include <signal.h>
+#include <sys/statvfs.h>
 #include <sys/wait.h>
 #include <unistd.h>
 
@@ -149,6 +150,15 @@ absl::Status StartDetached(const AgentProcess& agent) {
     if (log.fd() < 0) return FileError("open", output, errno);
   }
   return ForkAndExecute([&] { return ExecuteAs(agent, log.fd()); }).status();
+}
+
+bool IsReadOnlyFor(const AgentProcess& agent, const std::string& path) {
+  std::error_code error;
+  // An absolute link would lead out of the agent's mounts.
+  const std::string seen =
+      absl::StrCat("/proc/", PidOf(agent), "/root", fs::weakly_canonical(path, error).string());
+  struct statvfs mount {};
+  return statvfs(seen.c_str(), &mount) == 0 && (mount.f_flag & ST_RDONLY) != 0;
 }
 
 absl::Status TryProgram(const AgentProcess& agent, const AgentProcess& running,

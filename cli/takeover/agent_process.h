@@ -46,6 +46,9 @@ absl::StatusOr<LoadedConfig> LoadAgentConfig(const AgentProcess& agent,
 bool IsAgentRunning(const AgentProcess& agent);
 bool IsMainProcess(const AgentProcess& agent);  // Of its unit.
 
+// Whether the file is on a read-only mount for the running agent.
+bool IsReadOnlyFor(const AgentProcess& agent, const std::string& path);
+
 // Also makes it compare its registrations with the catalog. It must have installed its signal
 // handlers.
 void ReloadAgent(const AgentProcess& agent);

@@ -86,23 +86,13 @@ absl::Status ShareFiles(const Journal& journal, bool shares) {
   return absl::OkStatus();
 }
 
-bool IsPharosUserActive() {
-  const passwd* const user = getpwnam("pharos");
-  return user != nullptr && std::ranges::any_of(ListProcesses(), [user](const std::string& pid) {
-           struct stat process {};
-           return stat(("/proc/" + pid).c_str(), &process) == 0 && process.st_uid == user->pw_uid;
-         });
-}
-
 // A failure matters only if the configuration names a file there, and then the start reports it.
 void MakeLogDirectory(const Journal& journal) {
   const std::string owner = absl::StrCat(journal.pharos().user().uid());
   const bool is_new = mkdir(kLogDirectory, 0750) == 0;
   const std::vector<std::string> words = {"chown", "-R", is_new ? "--from=0" : "--from=pharos",
                                           owner, kLogDirectory};
-  // Another agent may log there.
-  if (is_new || (getpwnam("pharos") != nullptr && !IsPharosUserActive()))
-    RunForOutput({words[0], words, {}}).status().IgnoreError();
+  if (is_new || MayTakeLogDirectory()) RunForOutput({words[0], words, {}}).status().IgnoreError();
 }
 
 // Not removed, as rpm would install it again.
@@ -126,6 +116,15 @@ absl::Status ChangeGroup(const std::string& config_dir, const Journal& journal, 
 }
 
 }  // namespace
+
+bool MayTakeLogDirectory() {
+  if (!Exists(kLogDirectory)) return true;
+  const passwd* const user = getpwnam("pharos");
+  return user != nullptr && std::ranges::none_of(ListProcesses(), [user](const std::string& pid) {
+           struct stat process {};
+           return stat(("/proc/" + pid).c_str(), &process) == 0 && process.st_uid == user->pw_uid;
+         });
+}
 
 absl::StatusOr<LoadedConfig> PlanOverrides(const TakeoverContext& context, const std::string& key,
                                            Journal& journal) {

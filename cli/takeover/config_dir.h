@@ -16,6 +16,9 @@ absl::StatusOr<LoadedConfig> PlanOverrides(const TakeoverContext& context, const
 // directory gets them.
 inline constexpr char kLogDirectory[] = "/var/log/pharos", kRuntimeDirectory[] = "/run/pharos";
 
+// Not while another agent may log there.
+bool MayTakeLogDirectory();
+
 // Also gives the agent's user access to what was meant for the user `pharos`.
 absl::Status WriteOverrides(const std::string& config_dir, const Journal& journal);
 absl::Status RemoveOverridesAndJournal(const std::string& config_dir, const Journal& journal);

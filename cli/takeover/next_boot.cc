@@ -17,6 +17,7 @@
 #include "cli/takeover/agent_switch.h"
 #include "cli/takeover/consul_program.h"
 #include "cli/takeover/switch_plan.h"
+#include "cli/takeover/unit_scripts.h"
 #include "re2/re2.h"
 
 namespace pharos::agent {
@@ -90,6 +91,15 @@ std::string TextOf(const StartCommand& command) {
   constexpr size_t kScriptBytesMax = 64 << 10;
   return absl::StrCat(command.program, " ", command.arguments, "\n",
                       ReadFile(command.program, kScriptBytesMax).value_or(""));
+}
+
+// The unit that exists to run the agent, directly or through a script. Empty if there is none, as
+// with cron or a supervisor of several programs.
+std::string DedicatedUnit(const AgentProcess& agent) {
+  const std::string& parent = agent.parent_unit();
+  if (parent.empty() || !agent.is_linked()) return agent.unit();
+  const auto commands = ParseStartCommands(AskSystemctl({"cat", parent}));
+  return !commands.empty() && absl::StrContains(TextOf(commands.back()), "consul") ? parent : "";
 }
 
 // The unit or its script may have been changed to run another version's program.
@@ -168,7 +178,8 @@ NextBoot FindNextBoot(const Journal& journal) {
   if (next.is_wrong()) return next;
   const bool is_dedicated = !DedicatedUnit(pharos).empty();
   if (!unit.empty() && !StartsAtBoot(unit))
-    return {kNone, unit + " is not enabled", is_dedicated ? "" : "systemctl enable " + unit};
+    return {kNone, unit + " is not enabled",
+            UnitToEnable(journal).empty() ? "systemctl enable " + unit : ""};
   if (journal.needs_capability() &&
       !HasFileCapabilities(pharos.is_linked() && has_other_program ? consul.program()
                                                                    : pharos.program()))
@@ -176,11 +187,12 @@ NextBoot FindNextBoot(const Journal& journal) {
   return is_dedicated ? next : NextBoot{kUnknown, "systemd does not start the agent itself"};
 }
 
-std::string DedicatedUnit(const AgentProcess& agent) {
-  const std::string& parent = agent.parent_unit();
-  if (parent.empty() || !agent.is_linked()) return agent.unit();
-  const auto commands = ParseStartCommands(AskSystemctl({"cat", parent}));
-  return !commands.empty() && absl::StrContains(TextOf(commands.back()), "consul") ? parent : "";
+std::string UnitToEnable(const Journal& journal) {
+  const std::string unit = DedicatedUnit(journal.pharos());
+  const bool starts_only_agent =
+      unit == journal.pharos().unit() ||
+      (!unit.empty() && ReadUnitScripts(unit, journal.consul().program()).other_program.empty());
+  return starts_only_agent ? unit : "";
 }
 
 bool StartsAtBoot(const std::string& unit) {

@@ -24,9 +24,8 @@ NextBoot FindNextBoot(const Journal& journal);
 // Whether it is enabled, or another unit that is wants it.
 bool StartsAtBoot(const std::string& unit);
 
-// The unit that exists to run the agent, directly or through a script. Empty if
-// there is none, as with cron or a supervisor of several programs.
-std::string DedicatedUnit(const AgentProcess& agent);
+// The unit that a repair may enable. Empty if there is none, or if it may start other programs too.
+std::string UnitToEnable(const Journal& journal);
 
 // Why systemd would refuse or skip a start of the unit; empty if nothing is known against it.
 std::string FindStartObstacle(const std::string& unit);

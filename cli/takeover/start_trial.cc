@@ -100,7 +100,8 @@ absl::Status TryStart(const TakeoverContext& context, const Journal& journal,
   }
   // CheckCanStart knows which of them may be missing.
   std::erase_if(inputs, [](const std::string& path) { return !Exists(path); });
-  if (context.config_dir == kDefaultConfigDir) prepared.emplace_back(kLogDirectory);
+  if (context.config_dir == kDefaultConfigDir && MayTakeLogDirectory())
+    prepared.emplace_back(kLogDirectory);
   if (absl::StrContains(journal.drop_in(), "RuntimeDirectory=pharos"))
     prepared.emplace_back(kRuntimeDirectory);
 

@@ -12,7 +12,6 @@
 #include "absl/strings/str_cat.h"
 #include "absl/strings/str_format.h"
 #include "absl/strings/str_replace.h"
-#include "absl/strings/str_split.h"
 #include "base/file.h"
 #include "base/program_output.h"
 #include "base/shell_word.h"
@@ -62,8 +61,7 @@ std::string PlanMounts(const AgentProcess& consul, const AgentProcess& pharos) {
                                           "/bin/sh"};
   if (!RunForOutput({trial[0], trial, {}}).ok()) return "";
   // A script may change the program's mode or owner, unless the unit protects it.
-  const bool is_protected = UnitProperty(consul.unit(), "ProtectSystem") != "no" ||
-                            !UnitProperty(consul.unit(), "ReadOnlyPaths").empty();
+  const bool is_protected = IsReadOnlyFor(consul, path);
   return absl::StrFormat("Bind%sPaths=%s:%s\nBindReadOnlyPaths=-%s:%s:norbind\n",
                          is_protected ? "ReadOnly" : "", launcher, path, folder, kProgramMount);
 }
@@ -118,15 +116,7 @@ bool MayRestartAgent(const AgentProcess& consul) {
   if (IsMainProcess(consul)) return false;
   const std::string pid = UnitProperty(consul.unit(), "MainPID");
   return !ReadProcLink(pid, "exe").ends_with("sh") ||
-         HasLoop(TextWithScripts(ReadProcList(pid, "cmdline")));
-}
-
-// It would fail on a mounted launcher, and so leave the node without an agent.
-std::string FindUnitInstaller(const std::string& unit) {
-  const std::string commands = absl::StrReplaceAll(
-      UnitProperty(unit, "ExecCondition,ExecStartPre,ExecStart,ExecStartPost,ExecStopPost"),
-      {{"argv[]=", ""}});
-  return FindInstaller(TextWithScripts(absl::StrSplit(commands, ' ')));
+         ReadScripts(ReadProcList(pid, "cmdline"), consul.program()).has_loop;
 }
 
 bool NeedsLink(const AgentProcess& consul) {
@@ -161,14 +151,17 @@ absl::Status PlanSwitch(const TakeoverContext& context, Journal& journal) {
   const std::string exec_start = has_unit ? PlanExecStart(consul, pharos) : "";
   const bool can_link = CanLink(context.config_dir, consul.program());
   const bool has_script = has_unit && exec_start.empty();
-  const std::string installer = has_script ? FindUnitInstaller(consul.unit()) : "";
+  // A step that installs Consul would fail on a mounted launcher, and leave the node without an
+  // agent.
+  const std::string other_program =
+      has_script ? ReadUnitScripts(consul.unit(), consul.program()).other_program : "";
   const bool prefers_mounts =
-      has_script && !(can_link && (!installer.empty() || NeedsLink(consul)));
+      has_script && !(can_link && (!other_program.empty() || NeedsLink(consul)));
   const std::string mounts = prefers_mounts ? PlanMounts(consul, pharos) : "";
   if (has_unit) journal.set_drop_in(PlanDropIn(context.config_dir, journal, exec_start) + mounts);
   if (!exec_start.empty() || !mounts.empty()) {
     context.Say(consul.unit() + " will run " + pharos.program() + ".");
-    if (HasOtherDropIns(consul.unit())) {
+    if (!mounts.empty() || HasOtherDropIns(consul.unit())) {
       context.Say("If your role purges " + DropInPath(consul.unit(), "") +
                   ", make it keep what this command adds there. Otherwise Consul runs again.");
     }
@@ -186,10 +179,10 @@ absl::Status PlanSwitch(const TakeoverContext& context, Journal& journal) {
         "can replace " +
         consul.program() + "; run `consul agent` directly in ExecStart");
   }
-  if (!installer.empty()) {
+  if (!other_program.empty()) {
     context.Say(absl::StrFormat(
-        "%s runs `%s`. If that installs Consul, remove the step: it would %s.", consul.unit(),
-        installer, mounts.empty() ? "bring Consul back" : "make the unit fail"));
+        "The commands of %s name `%s`. If they install Consul, remove that step: it would %s.",
+        consul.unit(), other_program, mounts.empty() ? "bring Consul back" : "make the unit fail"));
   }
   if (const std::string path = context.config_dir + "/pharos.env"; !has_unit && Exists(path))
     context.Say("Warning: " + path +

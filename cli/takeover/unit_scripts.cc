@@ -1,73 +1,123 @@
 #include "cli/takeover/unit_scripts.h"
 
+#include <unistd.h>
+
 #include <filesystem>
 #include <set>
 
 #include "absl/strings/match.h"
 #include "absl/strings/str_cat.h"
-#include "absl/strings/str_replace.h"
+#include "absl/strings/str_join.h"
+#include "absl/strings/str_split.h"
 #include "base/file.h"
+#include "cli/client/systemd.h"
 #include "re2/re2.h"
 
 namespace pharos::agent {
 namespace {
 
+namespace fs = std::filesystem;
+
 constexpr size_t kScriptBytesMax = 64 << 10, kScriptsMax = 32;
+constexpr char kUsualTools[] =
+    " awk basename bash cat chmod chown chpst cmp consul cp curl cut dash date dig dirname echo"
+    " ec2metadata env envsubst false getent gosu grep head hostname id ifconfig ip jq kill logger"
+    " mkdir nice nohup nproc pgrep pkill printf readlink runuser sed seq setcap setpriv sh sleep"
+    " sort stat su sudo tail tee test touch tr true uname wc wget which xargs ";
 
-std::string ReadText(const std::string& path) {
+bool IsFile(const fs::path& path) {
   std::error_code error;
-  if (!std::filesystem::is_regular_file(path, error)) return "";
-  const std::string text = ReadFile(path, kScriptBytesMax).value_or("");
-  return text.find('\0') == std::string::npos ? text : "";
+  return fs::is_regular_file(path, error);
 }
 
-// The system's own programs, such as `which`, may be scripts too.
-bool IsOwnScript(const std::string& path, const std::string& text) {
-  const bool is_system = path.starts_with("/usr/bin/") || path.starts_with("/bin/");
-  return (text.starts_with("#!") || path.ends_with(".sh")) &&
-         (!is_system || absl::StrContains(path, "consul"));
-}
+class ScriptReader {
+ public:
+  explicit ScriptReader(const std::string& consul_program) : consul_name_(NameOf(consul_program)) {}
+
+  // A shell runs a file that the command names even if that is not executable.
+  void ReadCommand(const std::vector<std::string>& words) {
+    ReadText(absl::StrJoin(words, " "));
+    if (words.size() > 1 && words[0].ends_with("sh") && IsFile(words[1])) ReadScript(words[1]);
+  }
+  const UnitScripts& found() const { return found_; }
+
+ private:
+  static std::string NameOf(const std::string& path) { return fs::path(path).filename(); }
+
+  void NoteOther(const std::string& name) {
+    if (found_.other_program.empty()) found_.other_program = name;
+  }
+
+  // The start of a relative path may be a variable. Empty if the word names nothing that can run.
+  std::string FindProgram(const std::string& word) const {
+    const auto can_run = [](const std::string& path) {
+      return IsFile(path) && (path.ends_with(".sh") || access(path.c_str(), X_OK) == 0);
+    };
+    std::error_code error;
+    if (word.starts_with("/") && fs::exists(word, error)) return can_run(word) ? word : "";
+    const std::string relative = word.substr(word.find('/') + 1);
+    for (const std::string& folder : folders_) {
+      if (std::string path = absl::StrCat(folder, "/", relative); can_run(path)) return path;
+    }
+    return "";
+  }
+
+  void ReadScript(const std::string& path) {
+    if (seen_.contains(path)) return;
+    const absl::StatusOr<std::string> text = ReadFile(path, kScriptBytesMax);
+    // Any other interpreter may do anything.
+    if (!text.ok() || seen_.size() >= kScriptsMax || absl::StrContains(*text, '\0') ||
+        (text->starts_with("#!") && !RE2::PartialMatch(*text, R"(^#!.*sh\b)")))
+      return NoteOther(NameOf(path));
+    seen_.insert(path);
+    folders_.insert(folders_.begin(), fs::path(path).parent_path());
+    ReadText(*text);
+  }
+
+  void ReadText(std::string text) {
+    RE2::GlobalReplace(&text, R"((?m)(^|\s)#.*)", "\n");
+    const RE2 words(R"(([\w./@+-]+))");
+    std::string word;
+    for (re2::StringPiece rest = text; RE2::FindAndConsume(&rest, words, &word);) {
+      found_.has_loop |= word == "done";
+      const std::string name = NameOf(word);
+      if (name == consul_name_ || absl::StrContains(kUsualTools, absl::StrCat(" ", name, " ")))
+        continue;
+      const std::string path = FindProgram(word);
+      const bool is_system = RE2::PartialMatch(path, "^(/usr)?/s?bin/");
+      if (path.empty() ? name.ends_with(".sh") : is_system && !absl::StrContains(name, "consul")) {
+        NoteOther(name);
+      } else if (!path.empty()) {
+        ReadScript(path);
+      }
+    }
+  }
+
+  const std::string consul_name_;
+  std::vector<std::string> folders_ = {
+      "/usr/local/bin", "/usr/local/sbin", "/usr/bin", "/usr/sbin", "/bin", "/sbin"};
+  std::set<std::string> seen_;
+  UnitScripts found_;
+};
 
 }  // namespace
 
-std::string TextWithScripts(const std::vector<std::string>& words) {
-  std::string text;
-  std::set<std::string> seen;
-  for (const std::string& word : words) {
-    absl::StrAppend(&text, word, " ");
-    if (word.starts_with("/")) seen.insert(word);
-  }
-  for (const std::string& path : seen) absl::StrAppend(&text, "\n", ReadText(path));
-  const RE2 absolute(R"((/[\w./@+-]+))");
-  for (size_t at = 0; seen.size() < kScriptsMax;) {
-    re2::StringPiece rest = text;
-    rest.remove_prefix(at);
-    std::string path;
-    if (!RE2::FindAndConsume(&rest, absolute, &path)) break;
-    at = text.size() - rest.size();
-    const std::string script = ReadText(path);
-    if (IsOwnScript(path, script) && seen.insert(path).second) absl::StrAppend(&text, "\n", script);
-  }
-  return text;
+UnitScripts ReadScripts(const std::vector<std::string>& command,
+                        const std::string& consul_program) {
+  ScriptReader reader(consul_program);
+  reader.ReadCommand(command);
+  return reader.found();
 }
 
-bool HasLoop(const std::string& script) { return RE2::PartialMatch(script, R"(\bdone\b)"); }
-
-std::string FindInstaller(const std::string& script) {
-  const std::string lines = absl::StrReplaceAll(script, {{"\\\n", " "}});
-  const RE2 command(R"re((?m)(?:^|\s)#.*|(?:^|[\s;&|('"/])()re"
-                    R"(install|mv|rm|rsync|unzip|gunzip|tar|dpkg|rpm|apt|apt-get|yum|dnf)"
-                    R"()[ \t]([^;&|\n]*))");
-  // Its name or its directory, or a variable for one of them.
-  const RE2 program(R"re((?i)(consul|bin|binary|dir|path|dest|target)[/}"']*(\s|$))re");
-  std::string name, arguments;
-  for (re2::StringPiece rest = lines; RE2::FindAndConsume(&rest, command, &name, &arguments);) {
-    const bool names_files = name == "install" || name == "mv" || name == "rm";
-    if (name.empty() || (name == "install" && RE2::PartialMatch(arguments, R"((^|\s)-d\b)")))
-      continue;
-    if (!names_files || RE2::PartialMatch(arguments, program)) return name;
-  }
-  return "";
+UnitScripts ReadUnitScripts(const std::string& unit, const std::string& consul_program) {
+  const std::string commands = UnitProperty(
+      unit, "ExecCondition,ExecStartPre,ExecStart,ExecStartPost,ExecStop,ExecStopPost");
+  const RE2 each(R"((?s)argv\[\]=(.*?) ; ignore_errors=)");
+  ScriptReader reader(consul_program);
+  std::string command;
+  for (re2::StringPiece rest = commands; RE2::FindAndConsume(&rest, each, &command);)
+    reader.ReadCommand(absl::StrSplit(command, ' '));
+  return reader.found();
 }
 
 }  // namespace pharos::agent

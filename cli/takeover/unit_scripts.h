@@ -6,13 +6,16 @@
 
 namespace pharos::agent {
 
-// The words of a command, followed by the scripts that they name and that those name in turn.
-std::string TextWithScripts(const std::vector<std::string>& words);
+struct UnitScripts {
+  bool has_loop = false;
+  // The first program that they name, other than Consul and the usual tools of a start script, none
+  // of which can replace or remove a file. Empty if there is none.
+  std::string other_program;
+};
 
-bool HasLoop(const std::string& script);
-
-// The name of the first command that may replace or remove Consul's program; empty if there is
-// none. Commands that write into the existing file, such as `cp`, do not count.
-std::string FindInstaller(const std::string& script);
+// Reads the scripts that the command names, and those that they name in turn.
+UnitScripts ReadScripts(const std::vector<std::string>& command, const std::string& consul_program);
+// The same for all commands that start and stop the unit.
+UnitScripts ReadUnitScripts(const std::string& unit, const std::string& consul_program);
 
 }  // namespace pharos::agent

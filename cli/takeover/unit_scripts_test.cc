@@ -1,47 +1,59 @@
 #include "cli/takeover/unit_scripts.h"
 
-#include <gmock/gmock.h>
 #include <gtest/gtest.h>
 #include <unistd.h>
 
 #include <filesystem>
 
-#include "absl/cleanup/cleanup.h"
 #include "base/file.h"
 
 namespace pharos::agent {
 namespace {
 
-using ::testing::HasSubstr;
-using ::testing::Not;
+class UnitScriptsTest : public testing::Test {
+ protected:
+  UnitScriptsTest() { EXPECT_TRUE(CreateDirectories(folder_ + "/lib").ok()); }
+  ~UnitScriptsTest() override { std::filesystem::remove_all(folder_); }
 
-TEST(UnitScripts, FindsCommandsThatReplaceTheProgram) {
-  const std::pair<const char*, const char*> scripts[] = {
-      {"cmp -s want have || { install -m755 /opt/dist/consul /usr/local/bin/; }", "install"},
-      {"/usr/bin/install -m 755 \\\n  \"$new\" \"${CONSUL_BIN}\"", "install"},
-      {"if outdated; then\n  mv /tmp/consul.new /usr/bin/consul\nfi", "mv"},
-      {"rm -f /usr/local/bin/consul && cp new /usr/local/bin/consul", "rm"},
-      {"cd /usr/local/bin; unzip -o /tmp/download.zip", "unzip"},
-      {"sh -c 'apt-get -y upgrade'", "apt-get"},
-      {"install -d -o consul /run/consul\nrm -f /run/consul.pid; mv new.json /etc/a.json", ""},
-      {"# install consul first\ncp a consul  # or: tar -x\nstart --uninstall consul", ""},
-      {"exec /usr/local/bin/consul agent -bind=$(curl -s metadata/ip)", ""}};
-  for (const auto& [script, command] : scripts) EXPECT_EQ(FindInstaller(script), command) << script;
+  void Write(const std::string& name, const std::string& text, int mode = 0755) const {
+    EXPECT_TRUE(ReplaceFile(folder_ + "/" + name, text, mode).ok());
+  }
+  UnitScripts Read(const std::string& text) const {
+    Write("start", text, 0644);
+    return ReadScripts({"/bin/sh", folder_ + "/start"}, "/opt/consul-1.8");
+  }
+
+  const std::string folder_ = testing::TempDir() + "unit-scripts-" + std::to_string(getpid());
+};
+
+TEST_F(UnitScriptsTest, TheUsualToolsDoNotCount) {
+  Write("data", "install", 0644);
+  const UnitScripts found =
+      Read("# We install nothing, and are done.\nmkdir -p /run/x; cat " + folder_ +
+           "/data\nexec /opt/consul-1.8 agent -bind=$(hostname -i | cut -f1)");
+  EXPECT_EQ(found.other_program, "");
+  EXPECT_FALSE(found.has_loop);
 }
 
-TEST(UnitScripts, FollowsScriptsButNotData) {
-  const std::string folder = testing::TempDir() + "unit-scripts-" + std::to_string(getpid());
-  const absl::Cleanup remove = [&folder] { std::filesystem::remove_all(folder); };
-  ASSERT_TRUE(CreateDirectories(folder).ok());
-  const std::pair<const char*, std::string> files[] = {
-      {"/start", "\"" + folder + "/update\" <" + folder + "/data"},
-      {"/update", "#!/bin/sh\n. " + folder + "/functions.sh; " + folder + "/update"},
-      {"/functions.sh", "while waiting; do :; done"},
-      {"/data", "unread"}};
-  for (const auto& [name, text] : files) ASSERT_TRUE(ReplaceFile(folder + name, text).ok());
-  const std::string text = TextWithScripts({"/bin/sh", folder + "/start"});
-  EXPECT_TRUE(HasLoop(text)) << text;
-  EXPECT_THAT(text, Not(HasSubstr("unread")));
+TEST_F(UnitScriptsTest, FindsOtherProgramsHoweverTheyAreReached) {
+  Write("update", "#!/bin/sh\nupdate-again; install new \"$target\"");
+  Write("update-again", "#!/usr/bin/env bash\nupdate");
+  Write("lib/functions.sh", "rm -f \"$1\"", 0644);
+  Write("fetch", "#!/usr/bin/python3");
+  const std::pair<std::string, const char*> scripts[] = {
+      {"mv \"$EXE.new\" \"$EXE\"", "mv"},
+      {folder_ + "/update", "install"},
+      {"\"$(dirname \"$0\")/update\"", "install"},
+      {"update || true", "install"},
+      {". $HERE/lib/functions.sh", "rm"},
+      {". $OTHER/missing.sh", "missing.sh"},
+      {"./fetch", "fetch"}};
+  for (const auto& [text, program] : scripts) EXPECT_EQ(Read(text).other_program, program) << text;
+}
+
+TEST_F(UnitScriptsTest, FindsALoopInAScriptThatIsCalled) {
+  Write("inner", "while true; do consul agent; done");
+  EXPECT_TRUE(Read("./inner").has_loop);
 }
 
 }  // namespace

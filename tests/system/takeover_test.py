@@ -225,20 +225,36 @@ class Takeover(unittest.TestCase):
 
     def let_a_start_script_install_consul(self, node):
         node.start_consul(Layout(*USUAL, script("/opt/update", "[ -e /opt/current ] || { install /root/consul /usr/local/bin; touch /opt/current; }")
-                                 + script("/opt/start", f"set -e; /opt/update; exec {AS_CONSUL}") + unit("ExecStart=/opt/start"), ""))
+                                 + script("/opt/start", f"set -e; ${{0%/*}}/update; exec {AS_CONSUL}") + unit("ExecStart=/opt/start"), ""))
         node.install()
-        self.assertIn("consul.service runs `install`", self.undisturbed(node, TAKEOVER))
+        self.assertIn("consul.service name `install`", self.undisturbed(node, TAKEOVER))
         node.must("rm /opt/current; systemctl restart consul")
         node.wait_for_agent(is_pharos=False)
         self.assertIn("consul-runs", self.findings(node))
         node.must(TAKEOVER)
         node.wait_for_agent()
 
+    def let_a_sandboxed_script_change_the_program(self, node):
+        """The sandbox protects /usr, where Consul is only linked."""
+        node.start_consul(Layout(*USUAL, "install -D consul /opt/consul/consul; ln -s /opt/consul/consul /usr/local/bin\n" + unit(
+            f"ProtectSystem=full\nExecStart=/bin/sh -ec 'chown -R consul /opt/consul; exec {AS_CONSUL}'"), ""))
+        node.install()
+        self.assertIn("consul.service will run", self.undisturbed(node, TAKEOVER))
+        node.wait_for_agent()
+
+    def leave_an_application_disabled(self, node):
+        node.start_consul(Layout(*USUAL, LOCAL + unit(f"ExecStart=/bin/sh -c '{AS_CONSUL} & python3 -m http.server'", name="shop"), "", "shop"))
+        node.install()
+        self.undisturbed(node, TAKEOVER)
+        self.assertIn("systemctl enable shop", node.must("systemctl disable shop; pharos takeover; ! systemctl is-enabled shop"))
+
     def share_the_log_directory(self, node):
         node.start_consul(LAYOUTS["puppet"])
         node.install()
         node.must(f"install -d -o pharos /var/log/pharos; systemd-run --uid=pharos pharos {SECOND_AGENT} -log-file=/var/log/pharos/")
         node.wait("curl -s localhost:9500")
+        self.assertIn("cannot write log_file", node.must(f"""chmod 750 /var/log/pharos; echo 'log_file = "/var/log/pharos/own"' >/etc/pharos.d/own.hcl
+            ! {TAKEOVER} -dry-run; rm /etc/pharos.d/own.hcl"""))
         self.undisturbed(node, TAKEOVER)
         self.assertEqual(node.must("stat -c %U /var/log/pharos /var/log/pharos/*").split(), ["pharos", "pharos"])
 
@@ -287,6 +303,7 @@ class Takeover(unittest.TestCase):
         node.wait_for_agent()
         self.undisturbed(node, TAKEOVER + " -undo")
         node.wait_for_agent(is_pharos=False)
+        self.assertNotIn("chown", node.run("pharos doctor -http-addr=unix:///var/lib/consul/http.sock", check=False).stdout)
 
     def repair(self, node):
         node.start_consul(LAYOUTS["puppet"])
@@ -350,6 +367,7 @@ class Takeover(unittest.TestCase):
                 **{f"role-{name}": functools.partial(self.outlive_the_role, name) for name in ("shell", "init", "wrapper")},
                 "linked-deb": self.outlive_the_deb_behind_a_link, "linked-rpm": functools.partial(self.outlive_the_rpm, more=SHELL_OVERRIDE),
                 "installing": self.let_a_start_script_install_consul, "logs": self.share_the_log_directory,
+                "sandbox": self.let_a_sandboxed_script_change_the_program, "shop": self.leave_an_application_disabled,
                 "tarball": self.move_with_the_tarball, "setcap": self.keep_port_53, "slow": self.give_way_to_a_slow_supervisor,
                 "directory": self.restart_a_wrapper_that_provides_a_directory,
                 "closed": self.start_from_a_closed_directory, "repair": self.repair, "new": self.set_up_a_new_machine}
