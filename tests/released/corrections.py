@@ -43,6 +43,9 @@ CORRECTIONS = {
         # A secondary datacenter refused the ACLs of a primary that was restored from a disk backup.
         ("tests/e2e/cluster/replaced_primary_test.py", r'(?s)self.wait_for_fault\(second, "dc1 has older ACLs"\).*?knows\(newer\)\)',
          "forked = [make_token()]"),
+        # With any library, the example missed a signal that another thread received.
+        *((path, r"stop.wait\(\)", "while not stop.wait(0.1): pass")
+          for path in ("examples/grpc-python/serve.py", "docs/reference/client-libraries.md")),
     ],
     "0.5.0": [
         *ALL,
