@@ -6,104 +6,45 @@ overload, a flood under the rate limit, and TCP beside AF_XDP. Needs root and tw
 """
 import argparse
 import contextlib
-import dataclasses
 import json
-import os
 import pathlib
 import statistics
 import subprocess
 import sys
 import time
 import urllib.request
-from collections.abc import Iterator, Sequence
+from collections.abc import Iterator
 
 ROOT = pathlib.Path(__file__).resolve().parent.parent
 from bench import measure, rivals, traffic
+from bench.generator import GENERATOR_PIN, SERVER_PIN, UNLIMITED, Counts, Generator, Target, enter_namespaces, queries_of, spread
 from tests import support
-from tests.support import namespace, veth, wire
+from tests.support import veth
 
-# As in bench/xdp/shared.h.
-FIRST_PORT, RECORD_BYTES = 10000, 256
 CATALOG = (traffic.NAMES, traffic.INSTANCES)
-SERVER_PIN, GENERATOR_PIN = measure.pin(0), measure.pin(1)
 # Offered load, as a multiple of the capacity.
 BELOW_CAPACITY, SATURATED, OVERLOADED = 0.8, 1.15, 2.15
-UNLIMITED = 1e8
-# Threads of this class do not preempt each other, so a whole burst is sent before it is received.
-BATCH = ["chrt", "--batch"]
 # The capabilities of debian/xdp.conf. Without CAP_PERFMON the kernel adds barriers to the BPF program.
 DROP_IN = ["setpriv", "--bounding-set=-all,+bpf,+net_admin,+net_raw,+ipc_lock"]
 RATE_LIMIT = {"responses_per_second": 100}
 FLOOD_PER_QUIET = 99
 ECHO, XDP, SOCKETS, KNOT, KNOT_XDP = "echo, AF_XDP", "Pharos, AF_XDP", "Pharos, sockets", "Knot, sockets", "Knot, AF_XDP"
 CACHE = "Pharos, XDP_TX"
-GOALS = {ECHO: 0.85, SOCKETS: 1.5, KNOT: 2.0}
+GOALS = {ECHO: 0.88, SOCKETS: 1.5, KNOT: 2.9}
 
 
-@dataclasses.dataclass
-class Target:
-    """A server at the end of its own veth pair."""
-    number: int
-    port: int = 53
-    http_port: int = 0
-    has_cookies: bool = True
-    pid: int = 0
-
-    @property
-    def link(self) -> str:
-        return f"x{os.getpid() % 100000}n{self.number}"  # It also names a thread of the kernel.
-
-    @property
-    def address(self) -> str:
-        return str(veth.server_address(self.number))
-
-
-@dataclasses.dataclass
-class Counts:
-    """Of one group of clients, per second."""
-    sent: float
-    by_outcome: list[float]
-
-    @property
-    def answers(self) -> float:
-        return self.by_outcome[wire.NOERROR] + self.by_outcome[wire.NXDOMAIN]
-
-
-class Bench:
-    def __init__(self, stack: contextlib.ExitStack, build: pathlib.Path, seconds: float) -> None:
-        self.stack, self.build, self.seconds = stack, build, seconds
-        self.clients = stack.enter_context(veth.Network())
-        self.links = 0
-
-    def connect(self) -> tuple[Target, pathlib.Path]:
-        target = Target(self.links)
-        self.links += 1
-        self.clients.connect(target.link, target.number)
-        veth.sh(f"ip route add {quiet_address(target)} via {veth.client_address(target.number)}")
-        return target, self.stack.enter_context(rivals.folder())
-
-    @staticmethod
-    def receive_in_batches(target: Target) -> Target:
-        """A veth receives each packet as it is sent. A thread on the generator's core takes them in batches, as
-        a card's driver does. Without it, the generator is no faster than the echo."""
-        veth.sh(f"""ethtool -K {target.link} gro on
-                    echo 1 >/sys/class/net/{target.link}/threaded
-                    thread=$(pgrep '^napi/{target.link}-')
-                    taskset -p -c 1 $thread
-                    {' '.join(BATCH)} -p 0 $thread""")
-        return target
-
+class Bench(Generator):
     def start_echo(self) -> Target:
-        target, _ = self.connect()
+        target = self.connect()
         process = subprocess.Popen([*SERVER_PIN, self.build / "bench/xdp/echo", target.link], stdout=subprocess.PIPE)
         self.stack.callback(process.kill)
         if process.stdout is None or not process.stdout.readline():
             sys.exit("the echo did not start")
-        target.has_cookies, target.pid = False, process.pid
+        target.has_cookies, target.is_echo, target.pid = False, True, process.pid
         return self.receive_in_batches(target)
 
     def start_agent(self, xdp: bool, limited: bool = False, cache: bool = False) -> Target:
-        target, place = self.connect()
+        target, place = self.connect(), self.stack.enter_context(rivals.folder())
         config, ports = rivals.write_agent_config(
             place, addresses={"dns": f"127.0.0.1 {target.address}"},
             dns_config={"threads": 1, "xdp": [target.link] if xdp else [], "rate_limit": RATE_LIMIT if limited else {},
@@ -117,7 +58,7 @@ class Bench:
 
     def start_knot(self, xdp: bool) -> Target | None:
         """None if its XDP mode does not start."""
-        target, place = self.connect()
+        target, place = self.connect(), self.stack.enter_context(rivals.folder())
         [target.port] = support.free_ports(1)
         rivals.write_zone(place / "consul.zone", CATALOG)
         rivals.write_knot_config(place, target.port, {"consul.": "consul.zone"}, cookies=True)
@@ -137,51 +78,12 @@ class Bench:
         subprocess.run(["taskset", "-a", "-p", "-c", "0", str(server.pid)], check=True, stdout=subprocess.DEVNULL)
         return self.receive_in_batches(target)
 
-    def write_records(self, target: Target, queries: Sequence[tuple[int, traffic.Query]]) -> pathlib.Path:
-        """`queries` have the group of their client: 0, or 1 for the quiet one."""
-        with self.clients.inside():
-            cookie = traffic.fetch_cookie(target.port, target.address) if target.has_cookies else bytes(24)
-        head = veth.ethernet(veth.server_mac(target.number), veth.client_mac(target.number), veth.IPV4)
-        sources = [veth.client_address(target.number), quiet_address(target)]
-        path = self.stack.enter_context(rivals.folder()) / "records"
-        with path.open("wb") as file:
-            for i, (group, query) in enumerate(queries):
-                frame = head + veth.packet((sources[group], FIRST_PORT + i % traffic.SOURCE_PORTS),
-                                           (target.address, target.port), query.message(cookie, i % 65536))
-                file.write((bytes([len(frame), group]) + frame).ljust(RECORD_BYTES, b"\0"))
-        return path
-
-    def send(self, target: Target, records: pathlib.Path, rate: float, seconds: float = 0) -> list[Counts]:
-        seconds = seconds or self.seconds
-        with self.clients.inside():
-            output = subprocess.run(
-                [*GENERATOR_PIN, *BATCH, "0", self.build / "bench/xdp/generator", target.link, records, str(rate),
-                 str(seconds)], check=True, text=True, stdout=subprocess.PIPE).stdout
-        rows = [[int(word) / seconds for word in line.split()] for line in output.splitlines()]
-        return [Counts(row[0], row[1:]) for row in rows]
-
-
-def quiet_address(target: Target) -> str:
-    return f"10.1.{target.number}.1"
-
-
-def forwarder_mix() -> list[tuple[int, traffic.Query]]:
-    return [(0, query) for group in traffic.draw(traffic.MIXES["forwarder"], blocks=100, seed=1) for query in group]
-
 
 def flood_with_quiet_client() -> Iterator[tuple[int, traffic.Query]]:
     [[flood]] = traffic.by_unbound(traffic.srv(0))
     for number in range(500):
         yield from [(0, flood)] * FLOOD_PER_QUIET
         yield 1, traffic.by_unbound(*traffic.found(traffic.service(number), traffic.INSTANCES))[0][0]
-
-
-def check_outcomes(name: str, counts: Counts, mix: Sequence[tuple[int, traffic.Query]]) -> None:
-    """Ends the run unless the responses have the RCODEs that the mix must get."""
-    expected = 0 if name == ECHO else sum(query.rcode == wire.NXDOMAIN for _, query in mix) / len(mix)
-    if not counts.answers or counts.answers < sum(counts.by_outcome) or \
-            abs(counts.by_outcome[wire.NXDOMAIN] / counts.answers - expected) > 0.01:
-        sys.exit(f"{name}: responses by RCODE are {counts.by_outcome}; expected {expected:.1%} NXDOMAIN and no errors")
 
 
 def check_xdp_answered(target: Target) -> None:
@@ -192,19 +94,14 @@ def check_xdp_answered(target: Target) -> None:
         sys.exit(f"AF_XDP took less than 99 % of the packets: {state}")
 
 
-def spread(values: Sequence[float], form: str) -> str:
-    low, median, high = statistics.quantiles(values, method="inclusive")
-    return f"{median:{form}} ({low:{form}} to {high:{form}})"
-
-
 def measure_throughput(bench: Bench, targets: dict[str, Target], rounds: int) -> None:
-    mix = forwarder_mix()
+    mix = queries_of(traffic.MIXES["forwarder"])
     records = {name: bench.write_records(target, mix) for name, target in targets.items()}
     runs: dict[str, list[Counts]] = {name: [] for name in targets}
     for _ in range(rounds):
         for name, target in targets.items():
             runs[name].append(bench.send(target, records[name], UNLIMITED)[0])
-            check_outcomes(name, runs[name][-1], mix)
+            runs[name][-1].check(name)
     check_xdp_answered(targets[XDP])
     print(f"Median and quartiles of {rounds} rounds. A server is saturated if it is sent more than it answers.")
     print(f"  {'':16} {'answers a second':30} {'sent / answers':22} {XDP} / this")
@@ -223,7 +120,7 @@ def cpu_seconds(target: Target) -> float:
 
 def measure_cache(bench: Bench, targets: dict[str, Target], rounds: int) -> None:
     """At a rate that all of them answer. A run takes a second, as XDP_TX begins a moment after the generator has attached."""
-    whole = forwarder_mix()
+    whole = queries_of(traffic.MIXES["forwarder"])
     print(f"Nanoseconds of CPU time for each answer, with all softirq time, in {rounds} rounds; and relative to the echo.")
     for title, mix in ("without cookies", [each for each in whole if not each[1].cookie]), ("the whole mix", whole):
         records = {name: bench.write_records(target, mix) for name, target in targets.items()}
@@ -233,7 +130,7 @@ def measure_cache(bench: Bench, targets: dict[str, Target], rounds: int) -> None
             for name, target in targets.items():
                 before = cpu_seconds(target)
                 counts = bench.send(target, records[name], rate, seconds=1)[0]
-                check_outcomes(name, counts, mix)
+                counts.check(name)
                 costs[name].append(1e9 * (cpu_seconds(target) - before) / counts.answers)
         for name, own in costs.items():
             ratio = spread([ours / echo for ours, echo in zip(own, costs[ECHO])], ".2f")
@@ -251,7 +148,7 @@ def third_of_the_core() -> Iterator[None]:
 
 def measure_overload(bench: Bench, target: Target, limited: Target, rounds: int) -> None:
     """`limited` is the same server with the rate limit on."""
-    records = bench.write_records(target, forwarder_mix())
+    records = bench.write_records(target, queries_of(traffic.MIXES["forwarder"]))
     flood = bench.write_records(limited, list(flood_with_quiet_client()))
     estimate = statistics.median(bench.send(target, records, UNLIMITED)[0].answers for _ in range(5))
     sent, kept, flooded, quiet_share = [], [], [], []
@@ -288,13 +185,9 @@ def main() -> None:
     parser.add_argument("-build", default="build-release")
     parser.add_argument("-only", choices=["cache"])
     options = parser.parse_args()
-    if os.geteuid() != 0 or not GENERATOR_PIN:
-        sys.exit("this benchmark needs root and two cores")
     if options.rounds < 2:
         sys.exit(f"-rounds is {options.rounds}; expected at least 2")
-    namespace.enter()
-    namespace.put_empty_over("/run")
-    veth.sh("mount -t sysfs sysfs /sys")
+    enter_namespaces()
     with contextlib.ExitStack() as stack:
         bench = Bench(stack, ROOT / options.build, options.seconds)
         started = {ECHO: bench.start_echo(), XDP: bench.start_agent(xdp=True), SOCKETS: bench.start_agent(xdp=False),

@@ -20,7 +20,7 @@ import threading
 import time
 from collections.abc import Callable, Iterator, Mapping, Sequence
 
-from bench import af_xdp, dns, measure, mix_servers, rivals, traffic
+from bench import dns, generator, measure, mix_servers, rivals, traffic
 from tests import support
 from tests.support import http_client, namespace, over_kernel_cache, veth
 
@@ -153,7 +153,7 @@ def measure_latency(bench: Bench, rounds: int) -> None:
         print("  {:22}{:14.1f}{:8.1f}{:14.1f}{:8.1f}".format(name, *map(statistics.median, zip(*own))))
 
     def ratio(name: str, other: str, column: int) -> str:
-        return af_xdp.spread([ours[column] / theirs[column] for ours, theirs in zip(runs[name], runs[other])], ".2f")
+        return generator.spread([ours[column] / theirs[column] for ours, theirs in zip(runs[name], runs[other])], ".2f")
     print(f"  Idle median, kernel cache / floor: {ratio(KERNEL, FLOOR, 0)}; goal 1.15")
     print(f"  Busy 99th percentile, sockets / kernel cache: {ratio(SOCKETS, KERNEL, 3)}; goal 10")
 
@@ -232,7 +232,7 @@ def measure_tcp(build: pathlib.Path, rounds: int) -> None:
             clients.sh(f"ethtool -K {link} tx on")
         with catalog_agent(build, place, ["cached"]):
             ratios = [stream(clients, veth.server_address(0)) / stream(clients, veth.server_address(1)) for _ in range(rounds)]
-    print(f"One TCP stream over a veth with the cache, relative to one without: {af_xdp.spread(ratios, '.3f')}; goal 0.97")
+    print(f"One TCP stream over a veth with the cache, relative to one without: {generator.spread(ratios, '.3f')}; goal 0.97")
 
 
 def main() -> None:

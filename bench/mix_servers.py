@@ -1,4 +1,4 @@
-"""The servers that bench/dns.py compares on the traffic mixes, each with one thread and every name of
+"""The servers that bench/capacity.py compares on the traffic mixes, each with one thread and every name of
 the mix in memory: Knot DNS and NSD have the external names as a zone beside ours, and unbound and
 dnsdist have ours in their caches beside the external ones. CoreDNS reads ours from a file, and Consul
 has them in its catalog; both are measured only if they are on the PATH. Each is a context manager
@@ -12,9 +12,11 @@ from collections.abc import Callable, Iterator, Sequence
 
 from bench import rivals, traffic
 from tests import support
-from tests.support import http_client
+from tests.support import http_client, secured
 
 CATALOG = (traffic.NAMES, traffic.INSTANCES)
+LARGE_CATALOG = (33_334, traffic.INSTANCES)
+DNS_TOKEN = "5ec5ec5e-0000-4000-8000-0000000000d5"
 # Nothing expires, or is refreshed, while a row is measured.
 CACHED_TTL_S = 86400
 CORE_DNS_CACHE = f"cache {CACHED_TTL_S} {{\n success 100000\n denial 100000\n }}"
@@ -134,11 +136,25 @@ def signing_knot(setup: Setup, how: str) -> Iterator[rivals.Running]:
             yield server
 
 
+@contextlib.contextmanager
+def production_agent(setup: Setup) -> Iterator[rivals.Running]:
+    """On the wildcard address, with a large catalog, and with ACLs that let DNS read by a policy."""
+    settings = {"addresses": {"dns": "0.0.0.0"}, "acl": secured.deny(initial_management=secured.MANAGER, dns=DNS_TOKEN)}
+    with rivals.agent(setup.build, setup.pin, LARGE_CATALOG, upstream=setup.upstream, settings=settings) as server:
+        client, headers = http_client.Client(server.http_port), http_client.token_header(secured.MANAGER)
+        rules = 'node_prefix "" { policy = "read" } service_prefix "" { policy = "read" }'
+        client.ask("PUT", "acl/policy", {"Name": "dns", "Rules": rules}, headers)
+        client.ask("PUT", "acl/token", {"SecretID": DNS_TOKEN, "Policies": [{"Name": "dns"}]}, headers)
+        support.until(lambda: rivals.loaded(server.port, traffic.service(0)), "DNS has its token")
+        yield server
+
+
 SERVERS: dict[str, Callable[[Setup], rivals.Server]] = {
     "echo": lambda setup: rivals.echo(setup.build, setup.pin, CATALOG),
     "agent": lambda setup: rivals.agent(setup.build, setup.pin, CATALOG, upstream=setup.upstream),
     "agent, 2 threads": lambda setup: rivals.agent(setup.build, setup.pin, CATALOG, 2, upstream=setup.upstream),
     "agent, 8 threads": lambda setup: rivals.agent(setup.build, setup.pin, CATALOG, 8, upstream=setup.upstream),
+    "agent, production": production_agent,
     "relay": lambda setup: rivals.echo(setup.build, setup.pin, CATALOG, "relay", str(setup.upstream.port)),
     "knot": lambda setup: knot_with_zones(setup.pin, 0, CACHED_TTL_S, setup.cookies),
     "nsd": nsd,

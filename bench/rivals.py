@@ -33,6 +33,7 @@ class Running:
 
     def __init__(self, pid: int, port: int) -> None:
         self.pid, self.port = pid, port
+        self.http_port = 0
 
     def total(self, of: Callable[[int], float]) -> float:
         """The sum of what `of` (of bench/measure.py) says of the process and all below it."""
@@ -129,17 +130,18 @@ def write_agent_config(place: pathlib.Path, threads: int = 1, upstream: Running 
 @contextlib.contextmanager
 def agent(build: pathlib.Path, pin: Sequence[str], catalog: Catalog, threads: int = 1,
           environment: dict[str, str] | None = None, upstream: Running | None = None,
-          dnssec: bool = False) -> Iterator[Running]:
-    """A whole agent, with everything on that is on by default."""
+          dnssec: bool = False, settings: Mapping[str, object] | None = None) -> Iterator[Running]:
+    """A whole agent, with everything on that is on by default, and with `settings`."""
     services, instances = catalog
     with folder() as place:
-        config, ports = write_agent_config(place, upstream=upstream,
+        config, ports = write_agent_config(place, threads, upstream, **(settings or {}),
                                            dns_config={"threads": threads, "dnssec": {"enabled": dnssec}})
         log = place / "log"
         binary = build / "bench/catalog_agent/catalog_agent"
         command: Command = [*pin, binary, config, str(services), str(instances)]
         with run(command, ports["dns"], log, ready=lambda: "ready" in log.read_text(),
                  env=os.environ | (environment or {})) as server:
+            server.http_port = ports["http"]
             yield server
 
 
@@ -312,6 +314,7 @@ def write_forwarding_unbound_config(place: pathlib.Path, port: int, upstream_por
     (place / "unbound.conf").write_text(f"""server:
   interface: 127.0.0.1@{port}
   access-control: 127.0.0.0/8 allow
+  access-control: 10.0.0.0/8 allow
   num-threads: 1
   chroot: ""
   username: ""

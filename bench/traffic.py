@@ -57,7 +57,7 @@ def missing(number: int) -> str:
 
 def external(number: int) -> str:
     """It has one IPv4 address and no IPv6 address."""
-    return f"host-{number}.example"
+    return f"host-{number % NAMES}.example"
 
 
 def found(name: str, addresses: int) -> Group:
@@ -91,7 +91,7 @@ MIXES: dict[str, Mix] = {
     "node": [
         (65, lambda n: [found(service(n), INSTANCES)]),
         (5, lambda n: [(srv(n),)]),
-        (5, lambda n: [not_found(missing(n)), *searched(missing(n), NODE_SEARCH)]),
+        (5, lambda n: [not_found(missing(n)), *searched(missing(n % NAMES), NODE_SEARCH)]),
         (25, lambda n: [found(external(n), 1)]),
     ],
     # unbound and BIND forward only the zone. BIND repeats a negative query once a second.
@@ -114,14 +114,19 @@ MIXES: dict[str, Mix] = {
 }
 
 
-def draw(mix: Mix, blocks: int, seed: int) -> Iterator[Group]:
+ADDRESSES: Mix = [(1, lambda n: [found(service(n), INSTANCES)[:1]])]
+SRV_RECORDS: Mix = [(1, lambda n: [(srv(n),)])]
+EXTERNAL_NAMES: Mix = [(1, lambda n: [found(external(n), 1)])]
+
+
+def draw(mix: Mix, blocks: int, seed: int, names: int = NAMES) -> Iterator[Group]:
     """Each block has exactly the mix's weights, in random order and with uniformly drawn names."""
     chance = random.Random(seed)
     lookups = [lookup for weight, lookup in mix for _ in range(weight)]
     for _ in range(blocks):
         chance.shuffle(lookups)
         for lookup in lookups:
-            yield from lookup(chance.randrange(NAMES))
+            yield from lookup(chance.randrange(names))
 
 
 def every_group(mix: Mix) -> list[Group]:

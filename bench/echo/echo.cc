@@ -2,16 +2,19 @@
 // in batches of 64 by recvmmsg and sendmmsg under epoll, and turns each query into a reply by one
 // bit.
 //
-//   echo PORT [merge | relay UPSTREAM_PORT]
+//   echo PORT [merge | pad BYTES | relay UPSTREAM_PORT]
 //
 // With `merge` replies of one size to one client leave as one message that the kernel cuts, by the
 // agent's own ReplyBatch, and after a batch of some size the next is read at once, as the agent
 // does: the least that can cost.
 //
+// With `pad` each reply is that much longer than its query.
+//
 // With `relay` it forwards each query from one fixed port, under the next ID, and returns the reply
 // unread: the least that a forwarder can cost.
 //
-// Serves 127.0.0.1 on one thread until it is killed; prints `ready` once it does.
+// Serves 127.0.0.1 on one thread until it is killed; prints `ready` once it does. Several echoes
+// can share a port.
 #include <arpa/inet.h>
 #include <netinet/in.h>
 #include <sys/epoll.h>
@@ -52,6 +55,8 @@ int Open(const char* port, int (*attach)(int, const sockaddr*, socklen_t), int p
   const int fd = socket(AF_INET, SOCK_DGRAM | SOCK_NONBLOCK, 0);
   if (fd < 0) Die("socket");
   setsockopt(fd, SOL_SOCKET, SO_RCVBUF, &kReceiveBufferOctets, sizeof kReceiveBufferOctets);
+  const int shares = attach == bind ? 1 : 0;
+  setsockopt(fd, SOL_SOCKET, SO_REUSEPORT, &shares, sizeof shares);
   sockaddr_in address{};
   address.sin_family = AF_INET;
   address.sin_port = htons(static_cast<uint16_t>(std::strtol(port, nullptr, 10)));
@@ -118,11 +123,12 @@ void SendMerged(const std::vector<Slot>& slots, size_t count, pharos::dns::Reply
 
 // `batch` is null where each reply is sent by itself.
 void ServeReadable(int fd, std::vector<Slot>& slots, std::array<mmsghdr, kBatch>& messages,
-                   pharos::dns::ReplyBatch* batch) {
+                   pharos::dns::ReplyBatch* batch, size_t padding) {
   const auto busy = batch == nullptr ? kBatch : size_t{pharos::dns::UdpListener::kBusyMin};
   while (const size_t count = Receive(fd, slots, messages)) {
     for (size_t i = 0; i < count; ++i) {
       if (messages[i].msg_len >= kHeaderOctets) slots[i].octets[2] |= 0x80;
+      slots[i].vector.iov_len = std::min(messages[i].msg_len + padding, kOctetsMax);
     }
     if (batch == nullptr) {
       sendmmsg(fd, messages.data(), static_cast<unsigned>(count), MSG_DONTWAIT);
@@ -138,8 +144,10 @@ void ServeReadable(int fd, std::vector<Slot>& slots, std::array<mmsghdr, kBatch>
 int main(int argc, char** argv) {
   const bool merge = argc == 3 && std::strcmp(argv[2], "merge") == 0;
   const bool relays = argc == 4 && std::strcmp(argv[2], "relay") == 0;
-  if (argc != 2 && !merge && !relays) {
-    std::fprintf(stderr, "usage: echo PORT [merge | relay UPSTREAM_PORT]\n");
+  const bool pads = argc == 4 && std::strcmp(argv[2], "pad") == 0;
+  const size_t padding = pads ? std::strtoul(argv[3], nullptr, 10) : 0;
+  if (argc != 2 && !merge && !pads && !relays) {
+    std::fprintf(stderr, "usage: echo PORT [merge | pad BYTES | relay UPSTREAM_PORT]\n");
     return 2;
   }
   const int poller = epoll_create1(0);
@@ -157,7 +165,7 @@ int main(int argc, char** argv) {
     if (relays) {
       relay.OnReadable(event.data.fd, slots, messages);
     } else {
-      ServeReadable(fd, slots, messages, merge ? &batch : nullptr);
+      ServeReadable(fd, slots, messages, merge ? &batch : nullptr, padding);
     }
   }
 }

@@ -1,9 +1,11 @@
 // Sends prepared frames through AF_XDP, and counts the responses in a BPF program. Needs root.
 //
-//   generator INTERFACE RECORDS RATE SECONDS
+//   generator INTERFACE RECORDS RATE SECONDS [wait]
 //
 // RECORDS is a file of `struct Record`, which are sent in a cycle, RATE a second. Prints a line for
-// each group of clients: the queries sent, and the responses by outcome.
+// each group of clients: the queries sent, and the responses by outcome. The last line has the
+// nanoseconds from the first response to the last. With `wait`, it prints `sent` before all that,
+// and counts until its input ends.
 #include <sys/socket.h>
 #include <xdp/xsk.h>
 
@@ -14,6 +16,7 @@
 #include <fstream>
 #include <iostream>
 #include <numeric>
+#include <string_view>
 #include <thread>
 #include <vector>
 
@@ -108,6 +111,14 @@ Sent SendFor(Sender& sender, const std::vector<Record>& records, double rate, do
   }
 }
 
+uint64_t ResponseSpanNs(const Programs& programs) {
+  std::vector<uint64_t> first(static_cast<size_t>(libbpf_num_possible_cpus())), last = first;
+  programs.Get("times", kFirstTime, first.data());
+  programs.Get("times", kLastTime, last.data());
+  std::erase(first, 0);
+  return first.empty() ? 0 : std::ranges::max(last) - std::ranges::min(first);
+}
+
 void PrintCounts(const Programs& programs, const Sent& sent) {
   std::vector<uint64_t> by_cpu(static_cast<size_t>(libbpf_num_possible_cpus()));
   for (unsigned group = 0; group < kGroups; ++group) {
@@ -118,6 +129,7 @@ void PrintCounts(const Programs& programs, const Sent& sent) {
     }
     std::cout << '\n';
   }
+  std::cout << ResponseSpanNs(programs) << '\n';
 }
 
 }  // namespace
@@ -126,12 +138,19 @@ void PrintCounts(const Programs& programs, const Sent& sent) {
 int main(int argc, char** argv) {
   namespace bench = pharos::xdp_bench;
   double rate = 0, seconds = 0;
-  if (argc != 5 || !absl::SimpleAtod(argv[3], &rate) || !absl::SimpleAtod(argv[4], &seconds)) {
-    std::cerr << "usage: generator INTERFACE RECORDS RATE SECONDS\n";
+  const bool waits = argc == 6 && std::string_view(argv[5]) == "wait";
+  if ((argc != 5 && !waits) || !absl::SimpleAtod(argv[3], &rate) ||
+      !absl::SimpleAtod(argv[4], &seconds)) {
+    std::cerr << "usage: generator INTERFACE RECORDS RATE SECONDS [wait]\n";
     return 2;
   }
   const bench::Programs programs(argv[1], "count_response");
   bench::Sender sender(argv[1]);
+  const bench::Sent sent = bench::SendFor(sender, bench::ReadRecords(argv[2]), rate, seconds);
+  if (waits) {
+    std::cout << "sent\n" << std::flush;
+    std::cin.get();
+  }
   // Responses that are still queued at the end are not counted.
-  bench::PrintCounts(programs, bench::SendFor(sender, bench::ReadRecords(argv[2]), rate, seconds));
+  bench::PrintCounts(programs, sent);
 }

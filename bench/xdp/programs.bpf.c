@@ -14,6 +14,7 @@
   } name SEC(".maps")
 
 MAP(responses, BPF_MAP_TYPE_PERCPU_ARRAY, __u64, kGroups * kOutcomes);
+MAP(times, BPF_MAP_TYPE_PERCPU_ARRAY, __u64, kTimes);
 MAP(sockets, BPF_MAP_TYPE_XSKMAP, __u32, 1);
 
 // Offsets in a frame of UDP over IPv4.
@@ -28,13 +29,29 @@ static __always_inline const __u8* FrameOfClient(struct xdp_md* context, int por
   return is_udp && client < kClientPorts ? frame : 0;
 }
 
+static __always_inline __u32 OutcomeOf(const __u8* header) {
+  if (header[2] & 2) return kTruncated;
+  const int is_right = header[2] & 0x80 && (header[3] & 15) == header[1] >> 4 && header[6] == 0 &&
+                       header[7] == (header[1] & 15);
+  return is_right ? kRight : kWrong;
+}
+
+static __always_inline void NoteTime(void) {
+  const __u32 first_key = kFirstTime, last_key = kLastTime;
+  __u64* first = bpf_map_lookup_elem(&times, &first_key);
+  __u64* last = bpf_map_lookup_elem(&times, &last_key);
+  if (!first || !last) return;
+  *last = bpf_ktime_get_ns();
+  if (!*first) *first = *last;
+}
+
 SEC("xdp") int count_response(struct xdp_md* context) {
   const __u8* frame = FrameOfClient(context, kDestinationPortAt);
   if (!frame) return XDP_PASS;
-  const __u32 outcome = frame[kMessageAt + 2] & 2 ? kTruncated : frame[kMessageAt + 3] & 15;
+  const __u32 outcome = OutcomeOf(frame + kMessageAt);
   const __u32 key = frame[kDestinationAt + 1] % kGroups * kOutcomes + outcome;
   __u64* count = bpf_map_lookup_elem(&responses, &key);
-  if (count) ++*count;
+  if (count && (*count)++ % kResponsesPerTime == 0) NoteTime();
   return XDP_DROP;
 }
 
