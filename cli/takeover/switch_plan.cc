@@ -1,5 +1,6 @@
 #include "cli/takeover/switch_plan.h"
 
+#include <fcntl.h>
 #include <sys/stat.h>
 #include <unistd.h>
 
@@ -23,6 +24,7 @@
 #include "cli/takeover/consul_package.h"
 #include "cli/takeover/consul_program.h"
 #include "cli/takeover/unit_scripts.h"
+#include "re2/re2.h"
 
 namespace pharos::agent {
 namespace {
@@ -119,10 +121,35 @@ bool MayRestartAgent(const AgentProcess& consul) {
          ReadScripts(ReadProcList(pid, "cmdline"), consul.program()).has_loop;
 }
 
+bool MayWriteProgramDirectory(const AgentProcess& consul) {
+  const std::string folder = std::filesystem::path(LaunchPath(consul)).parent_path();
+  const std::string target_folder = std::filesystem::path(consul.program()).parent_path();
+  const ActAsAgent acting(consul);
+  return faccessat(AT_FDCWD, folder.c_str(), W_OK, AT_EACCESS) == 0 ||
+         faccessat(AT_FDCWD, target_folder.c_str(), W_OK, AT_EACCESS) == 0;
+}
+
+// Whether the unit's commands or the agent's handlers could install Consul or mount something. With
+// a launcher, the first would fail, and the second would be hidden from other processes.
+bool MayChangeMachine(const AgentProcess& consul) {
+  const std::string& unit = consul.unit();
+  if (IsOneOf(UnitProperty(unit, "User"), {"", "root", "0"}) ||
+      RE2::PartialMatch(AskSystemctl({"cat", unit}),
+                        R"((?m)^\s*(Exec\w+\s*=\s*[-@:]*[+!]|PermissionsStartOnly\s*=))") ||
+      MayWriteProgramDirectory(consul) ||
+      !ReadUnitScripts(unit, consul.program()).other_program.empty())
+    return true;
+  const absl::StatusOr<LoadedConfig> loaded = LoadAgentConfig(consul);
+  return !loaded.ok() ||
+         std::ranges::any_of(loaded->config.watches, [&consul](const WatchDefinition& watch) {
+           return !ReadScripts(watch.args, consul.program()).other_program.empty();
+         });
+}
+
 bool NeedsLink(const AgentProcess& consul) {
   // An init script finds the process by the file at Consul's path.
   return IsOneOf(UnitProperty(consul.unit(), "Type"), {"forking", "oneshot"}) ||
-         MayRestartAgent(consul) || HasOtherDropIns(consul.unit());
+         MayRestartAgent(consul) || HasOtherDropIns(consul.unit()) || MayChangeMachine(consul);
 }
 
 void DescribeLink(const TakeoverContext& context, const Journal& journal) {
@@ -150,13 +177,7 @@ absl::Status PlanSwitch(const TakeoverContext& context, Journal& journal) {
   }
   const std::string exec_start = has_unit ? PlanExecStart(consul, pharos) : "";
   const bool can_link = CanLink(context.config_dir, consul.program());
-  const bool has_script = has_unit && exec_start.empty();
-  // A step that installs Consul would fail on a mounted launcher, and leave the node without an
-  // agent.
-  const std::string other_program =
-      has_script ? ReadUnitScripts(consul.unit(), consul.program()).other_program : "";
-  const bool prefers_mounts =
-      has_script && !(can_link && (!other_program.empty() || NeedsLink(consul)));
+  const bool prefers_mounts = has_unit && exec_start.empty() && !(can_link && NeedsLink(consul));
   const std::string mounts = prefers_mounts ? PlanMounts(consul, pharos) : "";
   if (has_unit) journal.set_drop_in(PlanDropIn(context.config_dir, journal, exec_start) + mounts);
   if (!exec_start.empty() || !mounts.empty()) {
@@ -179,10 +200,9 @@ absl::Status PlanSwitch(const TakeoverContext& context, Journal& journal) {
         "can replace " +
         consul.program() + "; run `consul agent` directly in ExecStart");
   }
-  if (!other_program.empty()) {
-    context.Say(absl::StrFormat(
-        "The commands of %s name `%s`. If they install Consul, remove that step: it would %s.",
-        consul.unit(), other_program, mounts.empty() ? "bring Consul back" : "make the unit fail"));
+  if (has_unit && exec_start.empty() && MayChangeMachine(consul)) {
+    context.Say(absl::StrFormat("If a script of %s installs Consul, remove that step: it would %s.",
+                                consul.unit(), mounts.empty() ? "bring Consul back" : "fail"));
   }
   if (const std::string path = context.config_dir + "/pharos.env"; !has_unit && Exists(path))
     context.Say("Warning: " + path +

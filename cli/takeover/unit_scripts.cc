@@ -23,7 +23,7 @@ constexpr char kUsualTools[] =
     " awk basename bash cat chmod chown chpst cmp consul cp curl cut dash date dig dirname echo"
     " ec2metadata env envsubst false getent gosu grep head hostname id ifconfig ip jq kill logger"
     " mkdir nice nohup nproc pgrep pkill printf readlink runuser sed seq setcap setpriv sh sleep"
-    " sort stat su sudo tail tee test touch tr true uname wc wget which xargs ";
+    " sort stat su tail tee test touch tr true uname wc wget which xargs ";
 
 bool IsFile(const fs::path& path) {
   std::error_code error;

@@ -8,8 +8,8 @@ namespace pharos::agent {
 
 struct UnitScripts {
   bool has_loop = false;
-  // The first program that they name, other than Consul and the usual tools of a start script, none
-  // of which can replace or remove a file. Empty if there is none.
+  // The first program that they name, other than Consul and the usual tools of a start script.
+  // Empty if there is none.
   std::string other_program;
 };
 

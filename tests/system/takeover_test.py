@@ -227,7 +227,7 @@ class Takeover(unittest.TestCase):
         node.start_consul(Layout(*USUAL, script("/opt/update", "[ -e /opt/current ] || { install /root/consul /usr/local/bin; touch /opt/current; }")
                                  + script("/opt/start", f"set -e; ${{0%/*}}/update; exec {AS_CONSUL}") + unit("ExecStart=/opt/start"), ""))
         node.install()
-        self.assertIn("consul.service name `install`", self.undisturbed(node, TAKEOVER))
+        self.assertIn("If a script of consul.service installs Consul", self.undisturbed(node, TAKEOVER))
         node.must("rm /opt/current; systemctl restart consul")
         node.wait_for_agent(is_pharos=False)
         self.assertIn("consul-runs", self.findings(node))
@@ -235,12 +235,21 @@ class Takeover(unittest.TestCase):
         node.wait_for_agent()
 
     def let_a_sandboxed_script_change_the_program(self, node):
-        """The sandbox protects /usr, where Consul is only linked."""
+        """The sandbox protects /usr, where Consul is only linked. The second agent rules out a link to Pharos."""
         node.start_consul(Layout(*USUAL, "install -D consul /opt/consul/consul; ln -s /opt/consul/consul /usr/local/bin\n" + unit(
             f"ProtectSystem=full\nExecStart=/bin/sh -ec 'chown -R consul /opt/consul; exec {AS_CONSUL}'"), ""))
+        node.must(f"systemd-run consul {SECOND_AGENT}")
         node.install()
-        self.assertIn("consul.service will run", self.undisturbed(node, TAKEOVER))
+        self.assertIn("consul.service will run", self.undisturbed(node, f"{TAKEOVER} -node={node.name}"))
         node.wait_for_agent()
+
+    def choose_the_link_for_a_privileged_handler(self, node):
+        node.start_consul(LAYOUTS["shell"])
+        node.install()
+        until(lambda: "consul.service will run" in node.must(f"{TAKEOVER} -dry-run"), "the node has been copied", 60, pause=1)
+        node.must("""install /bin/true /usr/bin/sudo
+            echo 'watches = [{ type = "key"  key = "deploy"  args = ["sudo", "deploy"] }]' >/etc/consul.d/deploy.hcl""")
+        self.assertIn("will be a link", self.undisturbed(node, TAKEOVER))
 
     def leave_an_application_disabled(self, node):
         node.start_consul(Layout(*USUAL, LOCAL + unit(f"ExecStart=/bin/sh -c '{AS_CONSUL} & python3 -m http.server'", name="shop"), "", "shop"))
@@ -368,6 +377,7 @@ class Takeover(unittest.TestCase):
                 "linked-deb": self.outlive_the_deb_behind_a_link, "linked-rpm": functools.partial(self.outlive_the_rpm, more=SHELL_OVERRIDE),
                 "installing": self.let_a_start_script_install_consul, "logs": self.share_the_log_directory,
                 "sandbox": self.let_a_sandboxed_script_change_the_program, "shop": self.leave_an_application_disabled,
+                "handler": self.choose_the_link_for_a_privileged_handler,
                 "tarball": self.move_with_the_tarball, "setcap": self.keep_port_53, "slow": self.give_way_to_a_slow_supervisor,
                 "directory": self.restart_a_wrapper_that_provides_a_directory,
                 "closed": self.start_from_a_closed_directory, "repair": self.repair, "new": self.set_up_a_new_machine}
