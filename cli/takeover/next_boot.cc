@@ -191,7 +191,7 @@ std::string UnitToEnable(const Journal& journal) {
   const std::string unit = DedicatedUnit(journal.pharos());
   const bool starts_only_agent =
       unit == journal.pharos().unit() ||
-      (!unit.empty() && ReadUnitScripts(unit, journal.consul().program()).other_program.empty());
+      (!unit.empty() && FindOtherProgramOfUnit(unit, journal.consul().program()).empty());
   return starts_only_agent ? unit : "";
 }
 

@@ -1,6 +1,5 @@
 #include "cli/takeover/switch_plan.h"
 
-#include <fcntl.h>
 #include <sys/stat.h>
 #include <unistd.h>
 
@@ -17,14 +16,11 @@
 #include "base/program_output.h"
 #include "base/shell_word.h"
 #include "base/text.h"
-#include "cli/client/processes.h"
 #include "cli/client/systemd.h"
 #include "cli/doctor/service_unit.h"
 #include "cli/takeover/config_dir.h"
 #include "cli/takeover/consul_package.h"
 #include "cli/takeover/consul_program.h"
-#include "cli/takeover/unit_scripts.h"
-#include "re2/re2.h"
 
 namespace pharos::agent {
 namespace {
@@ -112,46 +108,6 @@ bool HasOtherDropIns(const std::string& unit) {
   });
 }
 
-// Whether the unit's main process may start the agent again. It loses the launcher when an
-// installer replaces Consul's program.
-bool MayRestartAgent(const AgentProcess& consul) {
-  if (IsMainProcess(consul)) return false;
-  const std::string pid = UnitProperty(consul.unit(), "MainPID");
-  return !ReadProcLink(pid, "exe").ends_with("sh") ||
-         ReadScripts(ReadProcList(pid, "cmdline"), consul.program()).has_loop;
-}
-
-bool MayWriteProgramDirectory(const AgentProcess& consul) {
-  const std::string folder = std::filesystem::path(LaunchPath(consul)).parent_path();
-  const std::string target_folder = std::filesystem::path(consul.program()).parent_path();
-  const ActAsAgent acting(consul);
-  return faccessat(AT_FDCWD, folder.c_str(), W_OK, AT_EACCESS) == 0 ||
-         faccessat(AT_FDCWD, target_folder.c_str(), W_OK, AT_EACCESS) == 0;
-}
-
-// Whether the unit's commands or the agent's handlers could install Consul or mount something. With
-// a launcher, the first would fail, and the second would be hidden from other processes.
-bool MayChangeMachine(const AgentProcess& consul) {
-  const std::string& unit = consul.unit();
-  if (IsOneOf(UnitProperty(unit, "User"), {"", "root", "0"}) ||
-      RE2::PartialMatch(AskSystemctl({"cat", unit}),
-                        R"((?m)^\s*(Exec\w+\s*=\s*[-@:]*[+!]|PermissionsStartOnly\s*=))") ||
-      MayWriteProgramDirectory(consul) ||
-      !ReadUnitScripts(unit, consul.program()).other_program.empty())
-    return true;
-  const absl::StatusOr<LoadedConfig> loaded = LoadAgentConfig(consul);
-  return !loaded.ok() ||
-         std::ranges::any_of(loaded->config.watches, [&consul](const WatchDefinition& watch) {
-           return !ReadScripts(watch.args, consul.program()).other_program.empty();
-         });
-}
-
-bool NeedsLink(const AgentProcess& consul) {
-  // An init script finds the process by the file at Consul's path.
-  return IsOneOf(UnitProperty(consul.unit(), "Type"), {"forking", "oneshot"}) ||
-         MayRestartAgent(consul) || HasOtherDropIns(consul.unit()) || MayChangeMachine(consul);
-}
-
 void DescribeLink(const TakeoverContext& context, const Journal& journal) {
   const std::string &path = journal.consul().program(), &unit = StartingUnit(journal.consul());
   context.Say(path + " will be a link to " + journal.pharos().program() + ".");
@@ -177,8 +133,9 @@ absl::Status PlanSwitch(const TakeoverContext& context, Journal& journal) {
   }
   const std::string exec_start = has_unit ? PlanExecStart(consul, pharos) : "";
   const bool can_link = CanLink(context.config_dir, consul.program());
-  const bool prefers_mounts = has_unit && exec_start.empty() && !(can_link && NeedsLink(consul));
-  const std::string mounts = prefers_mounts ? PlanMounts(consul, pharos) : "";
+  // Mounts change more for the unit's processes than a link does.
+  const bool needs_mounts = has_unit && exec_start.empty() && !can_link;
+  const std::string mounts = needs_mounts ? PlanMounts(consul, pharos) : "";
   if (has_unit) journal.set_drop_in(PlanDropIn(context.config_dir, journal, exec_start) + mounts);
   if (!exec_start.empty() || !mounts.empty()) {
     context.Say(consul.unit() + " will run " + pharos.program() + ".");
@@ -200,8 +157,8 @@ absl::Status PlanSwitch(const TakeoverContext& context, Journal& journal) {
         "can replace " +
         consul.program() + "; run `consul agent` directly in ExecStart");
   }
-  if (has_unit && exec_start.empty() && MayChangeMachine(consul)) {
-    context.Say(absl::StrFormat("If a script of %s installs Consul, remove that step: it would %s.",
+  if (has_unit && exec_start.empty()) {
+    context.Say(absl::StrFormat("If a script of %s installs Consul, remove that step: it could %s.",
                                 consul.unit(), mounts.empty() ? "bring Consul back" : "fail"));
   }
   if (const std::string path = context.config_dir + "/pharos.env"; !has_unit && Exists(path))

@@ -23,7 +23,7 @@ constexpr char kUsualTools[] =
     " awk basename bash cat chmod chown chpst cmp consul cp curl cut dash date dig dirname echo"
     " ec2metadata env envsubst false getent gosu grep head hostname id ifconfig ip jq kill logger"
     " mkdir nice nohup nproc pgrep pkill printf readlink runuser sed seq setcap setpriv sh sleep"
-    " sort stat su tail tee test touch tr true uname wc wget which xargs ";
+    " sort stat su sudo tail tee test touch tr true uname wc wget which xargs ";
 
 bool IsFile(const fs::path& path) {
   std::error_code error;
@@ -39,13 +39,13 @@ class ScriptReader {
     ReadText(absl::StrJoin(words, " "));
     if (words.size() > 1 && words[0].ends_with("sh") && IsFile(words[1])) ReadScript(words[1]);
   }
-  const UnitScripts& found() const { return found_; }
+  const std::string& found() const { return found_; }
 
  private:
   static std::string NameOf(const std::string& path) { return fs::path(path).filename(); }
 
   void NoteOther(const std::string& name) {
-    if (found_.other_program.empty()) found_.other_program = name;
+    if (found_.empty()) found_ = name;
   }
 
   // The start of a relative path may be a variable. Empty if the word names nothing that can run.
@@ -79,7 +79,6 @@ class ScriptReader {
     const RE2 words(R"(([\w./@+-]+))");
     std::string word;
     for (re2::StringPiece rest = text; RE2::FindAndConsume(&rest, words, &word);) {
-      found_.has_loop |= word == "done";
       const std::string name = NameOf(word);
       if (name == consul_name_ || absl::StrContains(kUsualTools, absl::StrCat(" ", name, " ")))
         continue;
@@ -97,19 +96,19 @@ class ScriptReader {
   std::vector<std::string> folders_ = {
       "/usr/local/bin", "/usr/local/sbin", "/usr/bin", "/usr/sbin", "/bin", "/sbin"};
   std::set<std::string> seen_;
-  UnitScripts found_;
+  std::string found_;
 };
 
 }  // namespace
 
-UnitScripts ReadScripts(const std::vector<std::string>& command,
-                        const std::string& consul_program) {
+std::string FindOtherProgram(const std::vector<std::string>& command,
+                             const std::string& consul_program) {
   ScriptReader reader(consul_program);
   reader.ReadCommand(command);
   return reader.found();
 }
 
-UnitScripts ReadUnitScripts(const std::string& unit, const std::string& consul_program) {
+std::string FindOtherProgramOfUnit(const std::string& unit, const std::string& consul_program) {
   const std::string commands = UnitProperty(
       unit, "ExecCondition,ExecStartPre,ExecStart,ExecStartPost,ExecStop,ExecStopPost");
   const RE2 each(R"((?s)argv\[\]=(.*?) ; ignore_errors=)");

@@ -1,4 +1,4 @@
-// What the shell scripts of a unit may do, judged by their text.
+// Which programs the shell scripts of a unit run, judged by their text.
 #pragma once
 
 #include <string>
@@ -6,16 +6,11 @@
 
 namespace pharos::agent {
 
-struct UnitScripts {
-  bool has_loop = false;
-  // The first program that they name, other than Consul and the usual tools of a start script.
-  // Empty if there is none.
-  std::string other_program;
-};
-
-// Reads the scripts that the command names, and those that they name in turn.
-UnitScripts ReadScripts(const std::vector<std::string>& command, const std::string& consul_program);
+// The first program, other than Consul and the usual tools of a start script, that the command or
+// the scripts behind it name. Empty if there is none.
+std::string FindOtherProgram(const std::vector<std::string>& command,
+                             const std::string& consul_program);
 // The same for all commands that start and stop the unit.
-UnitScripts ReadUnitScripts(const std::string& unit, const std::string& consul_program);
+std::string FindOtherProgramOfUnit(const std::string& unit, const std::string& consul_program);
 
 }  // namespace pharos::agent

@@ -18,9 +18,9 @@ class UnitScriptsTest : public testing::Test {
   void Write(const std::string& name, const std::string& text, int mode = 0755) const {
     EXPECT_TRUE(ReplaceFile(folder_ + "/" + name, text, mode).ok());
   }
-  UnitScripts Read(const std::string& text) const {
+  std::string Read(const std::string& text) const {
     Write("start", text, 0644);
-    return ReadScripts({"/bin/sh", folder_ + "/start"}, "/opt/consul-1.8");
+    return FindOtherProgram({"/bin/sh", folder_ + "/start"}, "/opt/consul-1.8");
   }
 
   const std::string folder_ = testing::TempDir() + "unit-scripts-" + std::to_string(getpid());
@@ -28,11 +28,10 @@ class UnitScriptsTest : public testing::Test {
 
 TEST_F(UnitScriptsTest, TheUsualToolsDoNotCount) {
   Write("data", "install", 0644);
-  const UnitScripts found =
-      Read("# We install nothing, and are done.\nmkdir -p /run/x; cat " + folder_ +
+  const std::string found =
+      Read("# We install nothing.\nmkdir -p /run/x; cat " + folder_ +
            "/data\nexec /opt/consul-1.8 agent -bind=$(hostname -i | cut -f1)");
-  EXPECT_EQ(found.other_program, "");
-  EXPECT_FALSE(found.has_loop);
+  EXPECT_EQ(found, "");
 }
 
 TEST_F(UnitScriptsTest, FindsOtherProgramsHoweverTheyAreReached) {
@@ -48,12 +47,7 @@ TEST_F(UnitScriptsTest, FindsOtherProgramsHoweverTheyAreReached) {
       {". $HERE/lib/functions.sh", "rm"},
       {". $OTHER/missing.sh", "missing.sh"},
       {"./fetch", "fetch"}};
-  for (const auto& [text, program] : scripts) EXPECT_EQ(Read(text).other_program, program) << text;
-}
-
-TEST_F(UnitScriptsTest, FindsALoopInAScriptThatIsCalled) {
-  Write("inner", "while true; do consul agent; done");
-  EXPECT_TRUE(Read("./inner").has_loop);
+  for (const auto& [text, program] : scripts) EXPECT_EQ(Read(text), program) << text;
 }
 
 }  // namespace

@@ -187,8 +187,7 @@ class Takeover(unittest.TestCase):
         node.must(f"install consul /usr/local/bin; systemctl restart {name}")
         node.wait_for_agent()
         if layout == "shell":
-            node.must("systemctl stop consul; cp consul /usr/local/bin; systemctl start consul")
-            node.wait_for_agent()
+            node.must("pgrep -f '^/usr/local/bin/consul agent'")
             node.must("ln -sf /usr/bin/pharos /usr/local/bin/consul; systemctl restart consul")
             node.wait_for_agent()
             self.upgrade(node, UPGRADE)
@@ -241,15 +240,9 @@ class Takeover(unittest.TestCase):
         node.must(f"systemd-run consul {SECOND_AGENT}")
         node.install()
         self.assertIn("consul.service will run", self.undisturbed(node, f"{TAKEOVER} -node={node.name}"))
-        node.wait_for_agent()
-
-    def choose_the_link_for_a_privileged_handler(self, node):
-        node.start_consul(LAYOUTS["shell"])
-        node.install()
-        until(lambda: "consul.service will run" in node.must(f"{TAKEOVER} -dry-run"), "the node has been copied", 60, pause=1)
-        node.must("""install /bin/true /usr/bin/sudo
-            echo 'watches = [{ type = "key"  key = "deploy"  args = ["sudo", "deploy"] }]' >/etc/consul.d/deploy.hcl""")
-        self.assertIn("will be a link", self.undisturbed(node, TAKEOVER))
+        for role in "cp --remove-destination consul /opt/consul", "cp consul /usr/local/bin", "ln -sf /usr/bin/pharos /usr/local/bin/consul":
+            node.must(f"systemctl stop consul; {role}; systemctl start consul")
+            node.wait_for_agent()
 
     def leave_an_application_disabled(self, node):
         node.start_consul(Layout(*USUAL, LOCAL + unit(f"ExecStart=/bin/sh -c '{AS_CONSUL} & python3 -m http.server'", name="shop"), "", "shop"))
@@ -377,7 +370,6 @@ class Takeover(unittest.TestCase):
                 "linked-deb": self.outlive_the_deb_behind_a_link, "linked-rpm": functools.partial(self.outlive_the_rpm, more=SHELL_OVERRIDE),
                 "installing": self.let_a_start_script_install_consul, "logs": self.share_the_log_directory,
                 "sandbox": self.let_a_sandboxed_script_change_the_program, "shop": self.leave_an_application_disabled,
-                "handler": self.choose_the_link_for_a_privileged_handler,
                 "tarball": self.move_with_the_tarball, "setcap": self.keep_port_53, "slow": self.give_way_to_a_slow_supervisor,
                 "directory": self.restart_a_wrapper_that_provides_a_directory,
                 "closed": self.start_from_a_closed_directory, "repair": self.repair, "new": self.set_up_a_new_machine}
