@@ -105,8 +105,9 @@ std::string DedicatedUnit(const AgentProcess& agent) {
 // The unit or its script may have been changed to run another version's program.
 NextBoot JudgeLauncher(const Journal& journal, const StartCommand& command) {
   const std::string& unit = journal.consul().unit();
-  if (const std::string launcher = DropInPath(unit, kLauncherName); !Exists(launcher))
-    return {kNone, launcher + " is missing"};
+  if (const std::string launcher = DropInPath(unit, kLauncherName);
+      access(launcher.c_str(), X_OK) != 0)
+    return {kNone, launcher + (Exists(launcher) ? " is not executable" : " is missing")};
   const std::string text = TextOf(command);
   const std::string drop_in = ReadDropIn(unit);
   std::string path, hidden;

@@ -196,11 +196,14 @@ program=%s
 }
 
 std::string LinkKeeperText(const Journal& journal) {
-  const std::string command = absl::StrCat(
-      R"(-+/bin/sh -c '[ ! -x "$$2" ] || readlink -e "$$0" | grep -q "/pharos[^/]*$$" || )",
-      R"({ [ ! -e "$$0" ] || ln -fT "$$0" "$$1"; ln -sfT "$$2" "$$0"; }' )",
-      UnitWord(journal.consul().program()), " ", UnitWord(ConsulProgram(journal)), " ",
-      UnitWord(journal.pharos().program()), "\n");
+  // The `-undo` of 0.5.0 does not remove this drop-in, which must then have no effect.
+  const std::string command =
+      absl::StrCat("-+/bin/sh -c '[ ! -e ", ConsulCommandPath(kDefaultConfigDir),
+                   " ] || grep -qs ^goes_back ", JournalPath(kDefaultConfigDir), " || ",
+                   R"([ ! -x "$$2" ] || readlink -e "$$0" | grep -q "/pharos[^/]*$$" || )",
+                   R"({ [ ! -e "$$0" ] || ln -fT "$$0" "$$1"; ln -sfT "$$2" "$$0"; }' )",
+                   UnitWord(journal.consul().program()), " ", UnitWord(ConsulProgram(journal)), " ",
+                   UnitWord(journal.pharos().program()), "\n");
   std::string text = "[Service]\nExecStartPre=" + command;
   // An init script needs the link to find the process that it stops.
   const std::string script = UnitProperty(StartingUnit(journal.consul()), "SourcePath");

@@ -10,6 +10,7 @@
 #include "absl/strings/str_join.h"
 #include "absl/strings/str_split.h"
 #include "base/file.h"
+#include "cli/client/moved_node.h"
 #include "cli/client/systemd.h"
 #include "re2/re2.h"
 
@@ -114,8 +115,11 @@ std::string FindOtherProgramOfUnit(const std::string& unit, const std::string& c
   const RE2 each(R"((?s)argv\[\]=(.*?) ; ignore_errors=)");
   ScriptReader reader(consul_program);
   std::string command;
-  for (re2::StringPiece rest = commands; RE2::FindAndConsume(&rest, each, &command);)
-    reader.ReadCommand(absl::StrSplit(command, ' '));
+  for (re2::StringPiece rest = commands; RE2::FindAndConsume(&rest, each, &command);) {
+    // The command that restores the link is Pharos's own.
+    if (!absl::StrContains(command, kKeptConsulSuffix))
+      reader.ReadCommand(absl::StrSplit(command, ' '));
+  }
   return reader.found();
 }
 

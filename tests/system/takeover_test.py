@@ -194,6 +194,12 @@ class Takeover(unittest.TestCase):
         node.must("dpkg -r pharos; dpkg -i pharos.deb" + ("" if name == "consul" else f"; systemctl restart {name}"))
         node.wait_for_agent()
         self.assertNotIn("next-boot", self.findings(node))
+        if layout == "wrapper":
+            node.must(f"systemctl disable {name}; pharos takeover; systemctl is-enabled {name}")
+            # An older version goes back without removing the drop-in.
+            keeper = f"/etc/systemd/system/{name}.service.d/zz-pharos-link.conf"
+            node.must(f"cp {keeper} keeper; {TAKEOVER} -undo; install -D keeper {keeper}; systemctl daemon-reload; systemctl restart {name}")
+            node.wait_for_agent(is_pharos=False)
 
     def move_with_the_tarball(self, node):
         """Under a strict umask, with files for the user `pharos` and the directories of its unit."""
