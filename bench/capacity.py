@@ -2,7 +2,7 @@
 
 Measures how many queries a second one core answers over sockets, from 2,000 source ports: the agent, a bare echo, Knot DNS, NSD,
 unbound and dnsdist, and CoreDNS and Consul if they are on the PATH. They take R (15) turns of S (0.3) seconds each. Writes the
-medians to FILE (build-release/capacity.json), for bench/chart.py. Needs root and two cores. bench/README.md has the method.
+medians to FILE (build-release/capacity.json). Needs root and two cores. bench/README.md has the method.
 """
 import argparse
 import contextlib

@@ -1,4 +1,4 @@
-"""The servers that bench/capacity.py compares on the traffic mixes, each with one thread and every name of
+"""The servers that bench/dns.py and bench/capacity.py compare on the traffic mixes, each with one thread and every name of
 the mix in memory: Knot DNS and NSD have the external names as a zone beside ours, and unbound and
 dnsdist have ours in their caches beside the external ones. CoreDNS reads ours from a file, and Consul
 has them in its catalog; both are measured only if they are on the PATH. Each is a context manager
