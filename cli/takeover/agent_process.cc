@@ -260,10 +260,6 @@ absl::StatusOr<LoadedConfig> LoadAgentConfig(const AgentProcess& agent,
   return loaded;
 }
 
-bool IsMainProcess(const AgentProcess& agent) {
-  return UnitProperty(agent.unit(), "MainPID") == absl::StrCat(PidOf(agent));
-}
-
 bool IsAgentRunning(const AgentProcess& agent) { return PidOf(agent) != 0; }
 
 void ReloadAgent(const AgentProcess& agent) {

@@ -44,7 +44,6 @@ absl::StatusOr<LoadedConfig> LoadAgentConfig(const AgentProcess& agent,
                                              bool reads_all = false);
 
 bool IsAgentRunning(const AgentProcess& agent);
-bool IsMainProcess(const AgentProcess& agent);  // Of its unit.
 
 // Whether the file is on a read-only mount for the running agent.
 bool IsReadOnlyFor(const AgentProcess& agent, const std::string& path);

@@ -76,8 +76,9 @@ std::string FindReplacedLink(const AgentProcess& consul) {
 NextBoot JudgeLink(const Journal& journal) {
   const std::string replaced = FindReplacedLink(journal.consul());
   const std::string& unit = StartingUnit(journal.consul());
-  if (replaced.empty() || (replaced == journal.consul().program() && !unit.empty() &&
-                           Exists(DropInPath(unit, kLinkKeeperName))))
+  const bool is_restored_at_start = !unit.empty() && Exists(DropInPath(unit, kLinkKeeperName)) &&
+                                    Exists(ConsulCommandPath(kDefaultConfigDir));
+  if (replaced.empty() || (replaced == journal.consul().program() && is_restored_at_start))
     return {};
   if (!Exists(replaced)) return {kNone, replaced + " is missing"};
   return {kConsul, replaced + " is no longer a link to Pharos",

@@ -133,9 +133,9 @@ absl::Status PlanSwitch(const TakeoverContext& context, Journal& journal) {
   }
   const std::string exec_start = has_unit ? PlanExecStart(consul, pharos) : "";
   const bool can_link = CanLink(context.config_dir, consul.program());
+  const bool keeps_command = has_unit && exec_start.empty();
   // Mounts change more for the unit's processes than a link does.
-  const bool needs_mounts = has_unit && exec_start.empty() && !can_link;
-  const std::string mounts = needs_mounts ? PlanMounts(consul, pharos) : "";
+  const std::string mounts = keeps_command && !can_link ? PlanMounts(consul, pharos) : "";
   if (has_unit) journal.set_drop_in(PlanDropIn(context.config_dir, journal, exec_start) + mounts);
   if (!exec_start.empty() || !mounts.empty()) {
     context.Say(consul.unit() + " will run " + pharos.program() + ".");
@@ -157,7 +157,7 @@ absl::Status PlanSwitch(const TakeoverContext& context, Journal& journal) {
         "can replace " +
         consul.program() + "; run `consul agent` directly in ExecStart");
   }
-  if (has_unit && exec_start.empty()) {
+  if (keeps_command) {
     context.Say(absl::StrFormat("If a script of %s installs Consul, remove that step: it could %s.",
                                 consul.unit(), mounts.empty() ? "bring Consul back" : "fail"));
   }
