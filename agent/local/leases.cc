@@ -748,7 +748,10 @@ void Leases::UpdateSubject(const std::string& id) {
   }
   if (subject.containers.empty()) return;
   if (!knows_containers) subject.containers.clear();
-  if (before != nullptr && before->former_id != id) subject.former_id = before->former_id;
+  if (before != nullptr && before->former_id != id) {
+    subject.former_id = before->former_id;
+    subject.is_drained_again = before->is_drained_again;
+  }
   const std::string& service = Best(Key(id))->instance.service();
   const auto is_neighbor = [&](const std::string& other) {
     return other != id && Holds(other) && Best(Key(other))->has_default_id();
@@ -772,6 +775,7 @@ void Leases::KeepMaintenanceApart(const InstanceSpec& instance, const Placement&
       !drained->containers.empty() && !drained->Matches(instance.port(), placement)) {
     Maintenance::Subject subject = *drained;
     subject.former_id = id;
+    subject.is_drained_again = false;
     maintenance.Suspend(id);
     maintenance.SetSubject(id, subject);
     const std::string own = rpc::IdAtAddress(instance.service(), *subject.containers.begin());

@@ -551,7 +551,7 @@ void LocalAgent::UpdateRenamedMaintenance(const std::string& named_id, bool enab
     if (const Maintenance::Subject* const drained = maintenance_.SubjectOf(named_id);
         drained != nullptr && named != nullptr) {
       Maintenance::Subject subject = *drained;
-      subject.former_id.clear();
+      subject.is_drained_again = true;
       maintenance_.SetSubject(named_id, subject);
     }
     return;

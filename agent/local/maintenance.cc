@@ -17,6 +17,7 @@ std::optional<Maintenance::Subject> ParseSubject(const std::string& text) {
                                {},
                                stored["neighbors"] == true};
   if (stored["former_id"].is_string()) subject.former_id = stored["former_id"];
+  subject.is_drained_again = stored["drained_again"] == true;
   for (const nlohmann::json& container : stored["containers"]) {
     if (container.is_string()) subject.containers.insert(container.get<std::string>());
   }
@@ -24,10 +25,13 @@ std::optional<Maintenance::Subject> ParseSubject(const std::string& text) {
 }
 
 std::string SubjectText(const Maintenance::Subject& subject) {
-  const nlohmann::json stored = {
-      {"address", subject.address},           {"port", subject.port},
-      {"default_id", subject.has_default_id}, {"containers", subject.containers},
-      {"neighbors", subject.has_neighbors},   {"former_id", subject.former_id}};
+  const nlohmann::json stored = {{"address", subject.address},
+                                 {"port", subject.port},
+                                 {"default_id", subject.has_default_id},
+                                 {"containers", subject.containers},
+                                 {"neighbors", subject.has_neighbors},
+                                 {"former_id", subject.former_id},
+                                 {"drained_again", subject.is_drained_again}};
   return stored.dump(-1, ' ', false, nlohmann::json::error_handler_t::replace);
 }
 
@@ -143,7 +147,8 @@ void Maintenance::Forget(const std::string& service_id) {
 std::vector<std::string> Maintenance::RenamedFrom(const std::string& former_id) const {
   std::vector<std::string> ids;
   for (const auto& [id, subject] : DefaultIdsOf(former_id.substr(0, former_id.rfind('@')))) {
-    if (subject.former_id == former_id && id != former_id) ids.push_back(id);
+    if (subject.former_id == former_id && id != former_id && !subject.is_drained_again)
+      ids.push_back(id);
   }
   return ids;
 }

@@ -54,7 +54,7 @@ std::set<std::string> KeysInText(std::string text) {
 bool IsFilledIn(std::string pattern, const std::string& text,
                 const std::function<bool()>& is_unusable) {
   const re2::RE2 placeholder(
-      R"re((\$\{?\w+|\{\{ *[\w.]+ *\}\}|[@%<]\w+[@%>]|__\w+__|IP|ADDR|HOST|NAME))re");
+      R"re((""|\$[{(]?\w+|\{\{ *[\w.]+ *\}\}|[@%<]\w+[@%>]|__\w+__|IP|ADDR|HOST|NAME))re");
   const std::set<std::string> keys = KeysInText(pattern);
   if (keys.empty() || !std::ranges::includes(KeysInText(text), keys)) return false;
   if (is_unusable()) return true;
@@ -66,6 +66,14 @@ bool IsFilledIn(std::string pattern, const std::string& text,
     if (text.find(found) == std::string::npos) return true;
   }
   return false;
+}
+
+// A second read of a pipe would find it empty, or wait forever.
+bool CanLoadAgain(const ConfigRequest& request) {
+  return std::ranges::none_of(request.paths, [](const std::string& path) {
+    std::error_code error;
+    return path != "/dev/null" && std::filesystem::is_other(path, error);
+  });
 }
 
 // A user's own entry point may pass the text on. Lists must not get their elements twice, and
@@ -90,7 +98,9 @@ bool HasConfigText(const ConfigRequest& request, const std::string& text) {
   if (!absl::Base64Unescape(text, &decoded) || decoded.empty()) decoded = text;
   ConfigRequest with_text = request;
   with_text.hcl.insert(with_text.hcl.begin(), text);
-  const auto is_unusable = [&with_text] { return !LoadNodeConfig(with_text).ok(); };
+  const auto is_unusable = [&with_text] {
+    return CanLoadAgain(with_text) && !LoadNodeConfig(with_text).ok();
+  };
   return std::ranges::any_of(texts, [&](const std::string& each) {
     return compact(each) == compact(decoded) || IsFilledIn(decoded, each, is_unusable);
   });
@@ -201,14 +211,15 @@ absl::StatusOr<LoadedConfig> LoadAgentConfig(const ConfigRequest& given) {
   if (kApplies) request.hcl.insert(request.hcl.begin(), local);
   absl::StatusOr<LoadedConfig> read = LoadNodeConfig(request);
   if (!read.ok() && kApplies)
-    return absl::Status(
-        read.status().code(),
-        absl::StrCat(read.status().message(), " (CONSUL_LOCAL_CONFIG counts as the first -hcl)"));
+    return absl::Status(read.status().code(),
+                        absl::StrCat(read.status().message(),
+                                     " (CONSUL_LOCAL_CONFIG counts as the first -hcl; unset it if "
+                                     "a script has already applied it)"));
   ASSIGN_OR_RETURN(LoadedConfig loaded, std::move(read));
   if (!local.empty() && !kApplies)
     loaded.warnings.emplace_back(
         "Ignoring CONSUL_LOCAL_CONFIG: a file or option was made from it, and applies instead");
-  if (request.dev_mode) return loaded;
+  if (request.dev_mode || !CanLoadAgain(request)) return loaded;
 
   // The directory that would apply without the entry point's flag, or else without the variable.
   ConfigRequest plain = has_entry_option ? request : given;

@@ -186,6 +186,8 @@ class AsConsulsImage(unittest.TestCase):
         for command, local in {"sed s/REPLACE_ME/127.0.0.1/": '{"datacenter": "east", "bind_addr": "REPLACE_ME"}',
                                f"sed s/KEY/{'A' * 22}/": '{"datacenter": "east", "encrypt": "KEY=="}',
                                f"sed 's/west/east/; s/\"\"/\"{'A' * 22}==\"/'": '{"datacenter": "west", "encrypt": ""}',
+                               "sed 's/$(DC)/east/'": '{"datacenter": "$(DC)"}',
+                               """jq '.datacenter="east"'""": '{"datacenter": ""}',
                                "base64 -d | sed s/@DC@/east/": "eyJkYXRhY2VudGVyIjoiQERDQCJ9",
                                "base64 -d": "eyJkYXRhY2VudGVyIjoiZWFzdCJ9"}.items():
             script = f"echo $CONSUL_LOCAL_CONFIG | {command} >/tmp/a.json; exec consul agent -dev -config-dir=/tmp"
@@ -216,6 +218,17 @@ class AsConsulsImage(unittest.TestCase):
     def data_directory(self, configured, command="agent -config-dir=/consul/config", **variables):
         (self.root / "consul/config/a.json").write_text(json.dumps({"data_dir": configured}))
         return self.settings(*command.split(), "-server", "-bootstrap", "-bind=127.0.0.1", **variables)["DataDir"]
+
+    def test_configuration_from_a_pipe_is_read_once(self):
+        self.add_system_files()
+        text = json.dumps({"datacenter": "east", "data_dir": "/tmp/new", "server": True, "bootstrap": True, "bind_addr": "127.0.0.1"})
+        for number, (program, variables) in enumerate([("docker-entrypoint.sh", {}), ("docker-entrypoint.sh", {"CONSUL_DATA_DIR": "/tmp/new"}),
+                                                       ("consul", {"CONSUL_LOCAL_CONFIG": '{"log_level": "warn"}'})]):
+            pipe = f"/tmp/{number}.json"
+            outer, first = self.start("sh", "-c", f"mkfifo {pipe}; echo '{text}' >{pipe} & exec {program} agent -config-file={pipe}", **variables)
+            until(lambda: self.inside("catalog", "datacenters").stdout == "east\n", "the agent has its datacenter", 30)
+            os.kill(first, signal.SIGTERM)
+            self.assertEqual(outer.wait(30), 0)
 
     def test_only_a_directory_that_would_be_lost_gives_way_to_the_volume(self):
         self.add_system_files()

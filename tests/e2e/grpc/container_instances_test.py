@@ -217,6 +217,18 @@ class Containers(unittest.TestCase):
         for name, enable in (f"web@{SECOND}", "false"), (f"web@{FIRST}", "true"), ("web", "false"):
             self.assertEqual((self.drain(name, enable), self.passing()), (200, {"web": f"{NODE}:2"}), name)
 
+    def test_a_container_that_was_drained_again_by_address_gets_its_id_back(self):
+        first = self.register(FIRST, 1)
+        self.assertEqual(self.drain("web"), 200)
+        self.command(first, "close")
+        both = [self.register(SECOND, 2), self.register(FIRST, 1)]
+        self.assertEqual(self.drain(f"web@{FIRST}"), 200)
+        for each in both:
+            self.command(each, "close")
+        self.register(FIRST, 1)
+        self.assertEqual(self.passing(), {})
+        self.assertEqual((self.drain("web", "false"), self.passing()), (200, {"web": f"{NODE}:1"}))
+
     def test_each_port_has_an_id_and_an_exact_id_wins(self):
         drivers = [self.register(FIRST, port) for port in (1, 2, 3, 3)]
         self.assertEqual(self.drain(f"web@{FIRST}"), 200)
