@@ -131,7 +131,6 @@ takeover_lib = static_library('takeover',
   'takeover/start_trial.cc',
   'takeover/switch_plan.cc',
   'takeover/takeover.cc',
-  'takeover/unit_scripts.cc',
   override_options: one_unit,
   include_directories: source_root,
   dependencies: [agent_needs, takeover_proto])
@@ -160,5 +159,4 @@ cli_tests = files(
   'setup/secure_steps_test.cc',
   'setup/tls_test.cc',
   'takeover/consul_files_test.cc',
-  'takeover/unit_scripts_test.cc',
 )

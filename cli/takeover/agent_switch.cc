@@ -137,8 +137,11 @@ absl::Status StartLinked(const TakeoverContext& context, const Journal& journal,
 }
 
 absl::Status SetLinkKeeper(const Journal& journal, bool is_wanted) {
-  const std::string& unit = StartingUnit(journal.consul());
-  if (!journal.consul().is_linked() || unit.empty()) return absl::OkStatus();
+  const AgentProcess& consul = journal.consul();
+  // A move without a link removes the drop-in that the `-undo` of 0.5.0 has left.
+  const std::string& unit = consul.is_linked() ? StartingUnit(consul) : consul.unit();
+  if (unit.empty()) return absl::OkStatus();
+  is_wanted = is_wanted && consul.is_linked();
   const std::string path = DropInPath(unit, kLinkKeeperName);
   if (!is_wanted && !Exists(path)) return absl::OkStatus();
   RETURN_IF_ERROR(SetDropIn(path, is_wanted ? LinkKeeperText(journal) : ""));

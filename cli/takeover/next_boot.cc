@@ -17,7 +17,6 @@
 #include "cli/takeover/agent_switch.h"
 #include "cli/takeover/consul_program.h"
 #include "cli/takeover/switch_plan.h"
-#include "cli/takeover/unit_scripts.h"
 #include "re2/re2.h"
 
 namespace pharos::agent {
@@ -191,10 +190,8 @@ NextBoot FindNextBoot(const Journal& journal) {
 
 std::string UnitToEnable(const Journal& journal) {
   const std::string unit = DedicatedUnit(journal.pharos());
-  const bool starts_only_agent =
-      unit == journal.pharos().unit() ||
-      (!unit.empty() && FindOtherProgramOfUnit(unit, journal.consul().program()).empty());
-  return starts_only_agent ? unit : "";
+  const bool has_own_command = !journal.pharos().is_linked() && !MountsLauncher(journal);
+  return has_own_command || unit.starts_with("consul") || unit.starts_with("pharos") ? unit : "";
 }
 
 bool StartsAtBoot(const std::string& unit) {

@@ -24,7 +24,8 @@ NextBoot FindNextBoot(const Journal& journal);
 // Whether it is enabled, or another unit that is wants it.
 bool StartsAtBoot(const std::string& unit);
 
-// The unit that a repair may enable. Empty if there is none, or if it may start other programs too.
+// The unit that a repair may enable. Empty if there is none. A script may start an application too,
+// so its unit counts only if it is named after the agent.
 std::string UnitToEnable(const Journal& journal);
 
 // Why systemd would refuse or skip a start of the unit; empty if nothing is known against it.

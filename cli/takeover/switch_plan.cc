@@ -196,17 +196,19 @@ program=%s
 }
 
 std::string LinkKeeperText(const Journal& journal) {
-  // The `-undo` of 0.5.0 does not remove this drop-in, which must then have no effect.
-  const std::string command =
-      absl::StrCat("-+/bin/sh -c '[ ! -e ", ConsulCommandPath(kDefaultConfigDir),
-                   " ] || grep -qs ^goes_back ", JournalPath(kDefaultConfigDir), " || ",
-                   R"([ ! -x "$$2" ] || readlink -e "$$0" | grep -q "/pharos[^/]*$$" || )",
-                   R"({ [ ! -e "$$0" ] || ln -fT "$$0" "$$1"; ln -sfT "$$2" "$$0"; }' )",
-                   UnitWord(journal.consul().program()), " ", UnitWord(ConsulProgram(journal)), " ",
-                   UnitWord(journal.pharos().program()), "\n");
+  const std::string& unit = StartingUnit(journal.consul());
+  // It must have no effect after the `-undo` of 0.5.0, which does not remove this drop-in, nor once
+  // the drop-in is deleted and systemd has not been reloaded.
+  const std::string command = absl::StrCat(
+      "-+/bin/sh -c '[ ! -e \"$$3\" ] || [ ! -e ", ConsulCommandPath(kDefaultConfigDir),
+      " ] || grep -qs ^goes_back ", JournalPath(kDefaultConfigDir), " || ",
+      R"([ ! -x "$$2" ] || readlink -e "$$0" | grep -q "/pharos[^/]*$$" || )",
+      R"({ [ ! -e "$$0" ] || ln -fT "$$0" "$$1"; ln -sfT "$$2" "$$0"; }' )",
+      UnitWord(journal.consul().program()), " ", UnitWord(ConsulProgram(journal)), " ",
+      UnitWord(journal.pharos().program()), " ", UnitWord(DropInPath(unit, kLinkKeeperName)), "\n");
   std::string text = "[Service]\nExecStartPre=" + command;
   // An init script needs the link to find the process that it stops.
-  const std::string script = UnitProperty(StartingUnit(journal.consul()), "SourcePath");
+  const std::string script = UnitProperty(unit, "SourcePath");
   if (absl::StrContains(script, "/init.d/"))
     absl::StrAppend(&text, "ExecStop=\nExecStop=", command, "ExecStop=", UnitWord(script),
                     " stop\n");

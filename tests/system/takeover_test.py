@@ -195,10 +195,22 @@ class Takeover(unittest.TestCase):
         node.wait_for_agent()
         self.assertNotIn("next-boot", self.findings(node))
         if layout == "wrapper":
-            node.must(f"systemctl disable {name}; pharos takeover; systemctl is-enabled {name}")
+            self.assertIn(f"systemctl enable {name}", node.must(f"systemctl disable {name}; pharos takeover"))
+            node.must(f"systemctl enable {name}")
             # An older version goes back without removing the drop-in.
             keeper = f"/etc/systemd/system/{name}.service.d/zz-pharos-link.conf"
             node.must(f"cp {keeper} keeper; {TAKEOVER} -undo; install -D keeper {keeper}; systemctl daemon-reload; systemctl restart {name}")
+            node.wait_for_agent(is_pharos=False)
+            # A later move needs no link.
+            node.must(f"""sed -i 's,^ExecStart=.*,ExecStart=/usr/local/bin/consul agent -config-dir=/etc/consul.d,' /etc/systemd/system/{name}.service
+                          systemctl daemon-reload; systemctl restart {name}""")
+            node.wait_for_agent(is_pharos=False)
+            node.must(f"{TAKEOVER}; test ! -e {keeper}; {TAKEOVER} -undo")
+            node.wait_for_agent(is_pharos=False)
+        if layout == "shell":
+            node.must("systemctl disable consul; pharos takeover; systemctl is-enabled consul")
+            node.must("""rm /etc/systemd/system/consul.service.d/zz-pharos-link.conf; cd /usr/local/bin
+                         mv consul.before-pharos consul; systemctl restart consul""")
             node.wait_for_agent(is_pharos=False)
 
     def move_with_the_tarball(self, node):
@@ -250,8 +262,8 @@ class Takeover(unittest.TestCase):
             node.must(f"systemctl stop consul; {role}; systemctl start consul")
             node.wait_for_agent()
 
-    def leave_an_application_disabled(self, node):
-        node.start_consul(Layout(*USUAL, LOCAL + unit(f"ExecStart=/bin/sh -c '{AS_CONSUL} & python3 -m http.server'", name="shop"), "", "shop"))
+    def leave_an_application_disabled(self, script, node):
+        node.start_consul(Layout(*USUAL, LOCAL + unit(f"ExecStart=/bin/sh -c '{script}'", name="shop"), "", "shop"))
         node.install()
         self.undisturbed(node, TAKEOVER)
         self.assertIn("systemctl enable shop", node.must("systemctl disable shop; pharos takeover; ! systemctl is-enabled shop"))
@@ -375,7 +387,9 @@ class Takeover(unittest.TestCase):
                 **{f"role-{name}": functools.partial(self.outlive_the_role, name) for name in ("shell", "init", "wrapper")},
                 "linked-deb": self.outlive_the_deb_behind_a_link, "linked-rpm": functools.partial(self.outlive_the_rpm, more=SHELL_OVERRIDE),
                 "installing": self.let_a_start_script_install_consul, "logs": self.share_the_log_directory,
-                "sandbox": self.let_a_sandboxed_script_change_the_program, "shop": self.leave_an_application_disabled,
+                "sandbox": self.let_a_sandboxed_script_change_the_program,
+                "shop": functools.partial(self.leave_an_application_disabled, f"{AS_CONSUL} & python3 -m http.server"),
+                "shop-behind": functools.partial(self.leave_an_application_disabled, f"python3 -m http.server & exec {AS_CONSUL}"),
                 "tarball": self.move_with_the_tarball, "setcap": self.keep_port_53, "slow": self.give_way_to_a_slow_supervisor,
                 "directory": self.restart_a_wrapper_that_provides_a_directory,
                 "closed": self.start_from_a_closed_directory, "repair": self.repair, "new": self.set_up_a_new_machine}
