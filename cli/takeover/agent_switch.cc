@@ -138,9 +138,11 @@ absl::Status StartLinked(const TakeoverContext& context, const Journal& journal,
 
 absl::Status SetLinkKeeper(const Journal& journal, bool is_wanted) {
   const AgentProcess& consul = journal.consul();
-  // A move without a link removes the drop-in that the `-undo` of 0.5.0 has left.
-  const std::string& unit = consul.is_linked() ? StartingUnit(consul) : consul.unit();
-  if (unit.empty()) return absl::OkStatus();
+  const std::string& unit = StartingUnit(consul);
+  // A move that changes the unit's command removes the drop-in that the `-undo` of 0.5.0 has left.
+  const bool changes_command =
+      absl::StrContains(journal.drop_in(), "ExecStart=") || MountsLauncher(journal);
+  if (unit.empty() || !(consul.is_linked() || changes_command)) return absl::OkStatus();
   is_wanted = is_wanted && consul.is_linked();
   const std::string path = DropInPath(unit, kLinkKeeperName);
   if (!is_wanted && !Exists(path)) return absl::OkStatus();

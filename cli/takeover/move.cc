@@ -494,8 +494,10 @@ absl::Status Move::Repair() {
   RETURN_IF_ERROR(started);
   // An inferred journal lacks what the way back needs.
   if (Exists(JournalPath(context_.config_dir))) context_.Warn(Save());
-  if (const std::string unit = UnitToEnable(journal_); !unit.empty() && !StartsAtBoot(unit))
-    RETURN_IF_ERROR(RunSystemctl({"enable", unit}));
+  if (const std::string unit = UnitToEnable(journal_); !unit.empty() && !StartsAtBoot(unit)) {
+    context_.Say("Enabling " + unit + ".");
+    context_.Warn(RunSystemctl({"enable", unit}));
+  }
   if (!has_run) RETURN_IF_ERROR(ConfirmRepair());
   if (leaves_cluster && IsFollowingAgents(context_.consul).value_or(false))
     context_.Warn(Release(consul_, pharos_));

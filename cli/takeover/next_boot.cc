@@ -191,7 +191,8 @@ NextBoot FindNextBoot(const Journal& journal) {
 std::string UnitToEnable(const Journal& journal) {
   const std::string unit = DedicatedUnit(journal.pharos());
   const bool has_own_command = !journal.pharos().is_linked() && !MountsLauncher(journal);
-  return has_own_command || unit.starts_with("consul") || unit.starts_with("pharos") ? unit : "";
+  const RE2 agent_name(R"((consul|pharos)([-_](agent|client))?(@.*)?\.service)");
+  return has_own_command || RE2::FullMatch(unit, agent_name) ? unit : "";
 }
 
 bool StartsAtBoot(const std::string& unit) {

@@ -208,7 +208,7 @@ class Takeover(unittest.TestCase):
             node.must(f"{TAKEOVER}; test ! -e {keeper}; {TAKEOVER} -undo")
             node.wait_for_agent(is_pharos=False)
         if layout == "shell":
-            node.must("systemctl disable consul; pharos takeover; systemctl is-enabled consul")
+            self.assertIn("Enabling consul.service", node.must("systemctl disable consul; pharos takeover; systemctl is-enabled consul"))
             node.must("""rm /etc/systemd/system/consul.service.d/zz-pharos-link.conf; cd /usr/local/bin
                          mv consul.before-pharos consul; systemctl restart consul""")
             node.wait_for_agent(is_pharos=False)
@@ -263,10 +263,10 @@ class Takeover(unittest.TestCase):
             node.wait_for_agent()
 
     def leave_an_application_disabled(self, script, node):
-        node.start_consul(Layout(*USUAL, LOCAL + unit(f"ExecStart=/bin/sh -c '{script}'", name="shop"), "", "shop"))
+        node.start_consul(Layout(*USUAL, LOCAL + unit(f"ExecStart=/bin/sh -c '{script}'", name="consulting"), "", "consulting"))
         node.install()
         self.undisturbed(node, TAKEOVER)
-        self.assertIn("systemctl enable shop", node.must("systemctl disable shop; pharos takeover; ! systemctl is-enabled shop"))
+        self.assertIn("systemctl enable consulting", node.must("systemctl disable consulting; pharos takeover; ! systemctl is-enabled consulting"))
 
     def share_the_log_directory(self, node):
         node.start_consul(LAYOUTS["puppet"])
