@@ -193,7 +193,7 @@ void SetMaintenance(http::Api& api, const AgentApi& agent, const Shared& exchang
         const absl::StatusOr<std::string> id = local.leases().ResolveId(service_id);
         const absl::Status may = id.ok() ? Permissions(*asker, local).MayChange(*id) : id.status();
         if (!may.ok()) return done(may);
-        if (!service_id.empty()) local.UpdateRenamedMaintenance(service_id, enable);
+        if (!service_id.empty()) local.UpdateRenamedMaintenance(service_id, *id, enable);
         local.SetMaintenance(*id, enable, reason, std::move(done));
       },
       NotFoundIs404);

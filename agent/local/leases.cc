@@ -601,7 +601,7 @@ absl::StatusOr<std::string> Leases::ResolveId(const std::string& id) const {
   const size_t at = id.rfind('@');
   if (id.empty() || agent_.state().FindService(id) != nullptr) return id;
   for (const auto& [drained, subject] : agent_.maintenance().DefaultIdsOf(id.substr(0, at))) {
-    if (subject.former_id == id && Holds(drained)) return drained;
+    if (subject.former_id == id && !subject.is_drained_again && Holds(drained)) return drained;
   }
   if (at == std::string::npos) return id;
   const std::string container = id.substr(at + 1);

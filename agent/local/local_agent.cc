@@ -544,18 +544,19 @@ void LocalAgent::WhenFirstSynced(std::function<void()> done) {
   });
 }
 
-void LocalAgent::UpdateRenamedMaintenance(const std::string& named_id, bool enable) {
-  const LocalService* const named = state_.FindService(named_id);
+void LocalAgent::UpdateRenamedMaintenance(const std::string& named_id,
+                                          const std::string& resolved_id, bool enable) {
   if (enable) {
-    // From now on, only a request for this ID ends it.
-    if (const Maintenance::Subject* const drained = maintenance_.SubjectOf(named_id);
-        drained != nullptr && named != nullptr) {
+    if (const Maintenance::Subject* const drained = maintenance_.SubjectOf(resolved_id);
+        drained != nullptr && drained->former_id != named_id &&
+        state_.FindService(resolved_id) != nullptr) {
       Maintenance::Subject subject = *drained;
       subject.is_drained_again = true;
-      maintenance_.SetSubject(named_id, subject);
+      maintenance_.SetSubject(resolved_id, subject);
     }
     return;
   }
+  const LocalService* const named = state_.FindService(named_id);
   if (named == nullptr) {
     if (state_.is_complete) maintenance_.Forget(named_id);
     return;

@@ -113,9 +113,10 @@ class LocalAgent {
   // Of a service, or with an empty id of the node. NotFound for an unknown service.
   void SetMaintenance(const std::string& service_id, bool enable, const std::string& reason,
                       Done done);
-  // Call it first, with the ID as a request has given it. After a rollback, a drained container is
-  // back under another ID, and that request may still mean it.
-  void UpdateRenamedMaintenance(const std::string& named_id, bool enable);
+  // Call it first, with the ID as a request has given it, and as it resolves. After a rollback, a
+  // drained container is back under another ID, and that request may still mean it.
+  void UpdateRenamedMaintenance(const std::string& named_id, const std::string& resolved_id,
+                                bool enable);
 
   const RegistrationTokens& tokens() const { return tokens_; }
   const cluster::CatalogAccess& catalog() const { return catalog_; }

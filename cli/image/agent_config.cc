@@ -49,8 +49,12 @@ std::set<std::string> KeysInText(std::string text) {
   return keys;
 }
 
+size_t CountOccurrences(std::string text, const std::string& part) {
+  return static_cast<size_t>(re2::RE2::GlobalReplace(&text, re2::RE2::QuoteMeta(part), ""));
+}
+
 // Whether `text` has the keys of `pattern`, and the pattern cannot be used as it is, sets a secret,
-// or has a placeholder, such as @IP@, that the text lacks.
+// or has a placeholder, such as @IP@, that the text has replaced.
 bool IsFilledIn(std::string pattern, const std::string& text,
                 const std::function<bool()>& is_unusable) {
   const re2::RE2 placeholder(
@@ -63,7 +67,7 @@ bool IsFilledIn(std::string pattern, const std::string& text,
   if (re2::RE2::PartialMatch(pattern, R"re((tokens?|\bencrypt)"?\s*[:={])re")) return true;
   std::string found;
   for (re2::StringPiece rest = pattern; re2::RE2::FindAndConsume(&rest, placeholder, &found);) {
-    if (text.find(found) == std::string::npos) return true;
+    if (CountOccurrences(text, found) < CountOccurrences(pattern, found)) return true;
   }
   return false;
 }
@@ -79,6 +83,7 @@ bool CanLoadAgain(const ConfigRequest& request) {
 // A user's own entry point may pass the text on. Lists must not get their elements twice, and
 // placeholders must not replace their values.
 bool HasConfigText(const ConfigRequest& request, const std::string& text) {
+  if (!CanLoadAgain(request)) return true;  // The pipe may carry it.
   std::vector<std::string> texts = request.hcl, files = request.paths;
   for (const std::string& path : request.paths) {
     for (const std::string& name : ListDirectory(path).value_or(std::vector<std::string>())) {
@@ -98,9 +103,7 @@ bool HasConfigText(const ConfigRequest& request, const std::string& text) {
   if (!absl::Base64Unescape(text, &decoded) || decoded.empty()) decoded = text;
   ConfigRequest with_text = request;
   with_text.hcl.insert(with_text.hcl.begin(), text);
-  const auto is_unusable = [&with_text] {
-    return CanLoadAgain(with_text) && !LoadNodeConfig(with_text).ok();
-  };
+  const auto is_unusable = [&with_text] { return !LoadNodeConfig(with_text).ok(); };
   return std::ranges::any_of(texts, [&](const std::string& each) {
     return compact(each) == compact(decoded) || IsFilledIn(decoded, each, is_unusable);
   });
@@ -218,8 +221,15 @@ absl::StatusOr<LoadedConfig> LoadAgentConfig(const ConfigRequest& given) {
   ASSIGN_OR_RETURN(LoadedConfig loaded, std::move(read));
   if (!local.empty() && !kApplies)
     loaded.warnings.emplace_back(
-        "Ignoring CONSUL_LOCAL_CONFIG: a file or option was made from it, and applies instead");
-  if (request.dev_mode || !CanLoadAgain(request)) return loaded;
+        CanLoadAgain(given)
+            ? "Ignoring CONSUL_LOCAL_CONFIG: a file or option was made from it, and applies instead"
+            : "Ignoring CONSUL_LOCAL_CONFIG: a configuration file is a pipe, which may carry a "
+              "copy");
+  if (request.dev_mode) return loaded;
+  if (!CanLoadAgain(request)) {
+    WarnOfDataDirs("", loaded);
+    return loaded;
+  }
 
   // The directory that would apply without the entry point's flag, or else without the variable.
   ConfigRequest plain = has_entry_option ? request : given;

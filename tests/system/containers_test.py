@@ -187,7 +187,7 @@ class AsConsulsImage(unittest.TestCase):
                                f"sed s/KEY/{'A' * 22}/": '{"datacenter": "east", "encrypt": "KEY=="}',
                                f"sed 's/west/east/; s/\"\"/\"{'A' * 22}==\"/'": '{"datacenter": "west", "encrypt": ""}',
                                "sed 's/$(DC)/east/'": '{"datacenter": "$(DC)"}',
-                               """jq '.datacenter="east"'""": '{"datacenter": ""}',
+                               """jq '.datacenter="east"'""": '{"datacenter": "", "advertise_addr_wan": ""}',
                                "base64 -d | sed s/@DC@/east/": "eyJkYXRhY2VudGVyIjoiQERDQCJ9",
                                "base64 -d": "eyJkYXRhY2VudGVyIjoiZWFzdCJ9"}.items():
             script = f"echo $CONSUL_LOCAL_CONFIG | {command} >/tmp/a.json; exec consul agent -dev -config-dir=/tmp"
@@ -223,7 +223,7 @@ class AsConsulsImage(unittest.TestCase):
         self.add_system_files()
         text = json.dumps({"datacenter": "east", "data_dir": "/tmp/new", "server": True, "bootstrap": True, "bind_addr": "127.0.0.1"})
         for number, (program, variables) in enumerate([("docker-entrypoint.sh", {}), ("docker-entrypoint.sh", {"CONSUL_DATA_DIR": "/tmp/new"}),
-                                                       ("consul", {"CONSUL_LOCAL_CONFIG": '{"log_level": "warn"}'})]):
+                                                       ("consul", {"CONSUL_LOCAL_CONFIG": '{"datacenter": "@DC@"}'})]):
             pipe = f"/tmp/{number}.json"
             outer, first = self.start("sh", "-c", f"mkfifo {pipe}; echo '{text}' >{pipe} & exec {program} agent -config-file={pipe}", **variables)
             until(lambda: self.inside("catalog", "datacenters").stdout == "east\n", "the agent has its datacenter", 30)

@@ -7,7 +7,7 @@ import unittest
 from tests import support
 from tests.support import Agent, libraries, namespace, until, veth
 
-NODE, BRIDGE, FIRST, SECOND = "10.7.0.1", "172.17.0.1", "172.17.0.2", "172.17.0.3"
+NODE, BRIDGE, FIRST, SECOND, THIRD = "10.7.0.1", "172.17.0.1", "172.17.0.2", "172.17.0.3", "172.17.0.4"
 WAIT = "wait 90000"
 
 
@@ -16,7 +16,7 @@ class Containers(unittest.TestCase):
     def setUpClass(cls):
         libraries.prepare()
         veth.sh(f"ip address add {NODE} dev lo; ip link add docker0 up type bridge; ip address add {BRIDGE}/16 dev docker0")
-        cls.containers = {address: cls.enterClassContext(veth.Network()) for address in (FIRST, SECOND)}
+        cls.containers = {address: cls.enterClassContext(veth.Network()) for address in (FIRST, SECOND, THIRD)}
         for number, (address, container) in enumerate(cls.containers.items()):
             container.connect(f"box{number}", number)
             veth.sh(f"ip link set box{number} master docker0")
@@ -228,6 +228,16 @@ class Containers(unittest.TestCase):
         self.register(FIRST, 1)
         self.assertEqual(self.passing(), {})
         self.assertEqual((self.drain("web", "false"), self.passing()), (200, {"web": f"{NODE}:1"}))
+
+    def test_a_second_drain_by_a_new_address_outlasts_the_successor(self):
+        first = self.register(FIRST, 1)
+        self.assertEqual(self.drain("web"), 200)
+        self.command(first, "close")
+        second = self.register(SECOND, 2)
+        self.register(THIRD, 1)
+        self.assertEqual((self.drain(f"web@{THIRD}"), self.drain("web", "false"), self.passing()), (200, 200, {"web": f"{NODE}:2"}))
+        self.command(second, "close")
+        self.assertEqual((self.drain("web", "false"), self.passing()), (404, {}))
 
     def test_each_port_has_an_id_and_an_exact_id_wins(self):
         drivers = [self.register(FIRST, port) for port in (1, 2, 3, 3)]
