@@ -155,6 +155,13 @@ class Takeover(unittest.TestCase):
         self.assertEqual("will be a link" in self.undisturbed(node, TAKEOVER), bool(more))
         self.upgrade(node, "rpm -U --force --nodeps pharos.rpm")
         self.assertEqual(node.must("stat -c %U /var/lib/pharos"), "consul")
+        if not more:
+            # An upgrade starts a failed unit, although it is disabled. An rpm system has no deb-systemd-invoke.
+            node.must("""rm /usr/bin/deb-systemd-invoke; rm /etc/systemd/system/multi-user.target.wants/consul.service
+                         echo typo >/etc/pharos.d/own.hcl; systemctl daemon-reload; systemctl restart --no-block consul""")
+            node.wait("systemctl is-failed consul")
+            node.must("rm /etc/pharos.d/own.hcl; rpm -U --force --nodeps pharos.rpm; systemctl enable consul")
+            node.wait_for_agent()
         node.must("rpm -e consul")
         node.wait_for_agent()
         node.reboot()
@@ -267,6 +274,7 @@ class Takeover(unittest.TestCase):
         node.install()
         self.undisturbed(node, TAKEOVER)
         self.assertIn("systemctl enable consulting", node.must("systemctl disable consulting; pharos takeover; ! systemctl is-enabled consulting"))
+        node.must("rm -r /etc/pharos.d/takeover /usr/local/bin/consul.before-pharos; pharos takeover || true; ! systemctl is-enabled consulting")
 
     def share_the_log_directory(self, node):
         node.start_consul(LAYOUTS["puppet"])
