@@ -167,6 +167,13 @@ class Takeover(unittest.TestCase):
         node.reboot()
         node.wait_for_agent()
 
+    def stay_stopped_through_an_upgrade(self, node):
+        node.start_consul(Layout(*USUAL, LOCAL + unit("User=consul\nExecStart=/usr/local/bin/consul agent -config-dir=/etc/consul.d\n"
+                                                      "ExecStop=/bin/false"), ""))
+        node.install()
+        self.undisturbed(node, TAKEOVER)
+        node.must(f"systemctl stop consul; systemctl is-failed consul; {UPGRADE}; systemctl is-failed consul")
+
     def fail_to_start(self, node):
         node.start_consul(LAYOUTS["puppet"])
         node.install()
@@ -392,6 +399,7 @@ class Takeover(unittest.TestCase):
         return {**{name: functools.partial(self.move_reboot_and_go_back, layout) for name, layout in LAYOUTS.items()},
                 "deb": self.outlive_the_deb, "rpm": self.outlive_the_rpm, "failing": self.fail_to_start,
                 "separate": self.go_back_from_a_separate_unit, "unitless": self.lose_the_unit_during_the_move,
+                "stopped": self.stay_stopped_through_an_upgrade,
                 **{f"role-{name}": functools.partial(self.outlive_the_role, name) for name in ("shell", "init", "wrapper")},
                 "linked-deb": self.outlive_the_deb_behind_a_link, "linked-rpm": functools.partial(self.outlive_the_rpm, more=SHELL_OVERRIDE),
                 "installing": self.let_a_start_script_install_consul, "logs": self.share_the_log_directory,
