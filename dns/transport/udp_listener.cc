@@ -99,6 +99,7 @@ size_t WriteLocalAddress(const ReplyPath& path, MutableOctets control) {
 
 UdpListener::UdpListener(uv_loop_t* loop, Socket socket, QueryHandler& handler)
     : socket_(std::move(socket)),
+      poll_(loop, socket_.fd(), [this] { OnReadable(); }),
       handler_(handler),
       bound_(BoundAddress(socket_)),
       wildcard_(bound_.ip.IsUnspecified()),
@@ -127,26 +128,19 @@ UdpListener::UdpListener(uv_loop_t* loop, Socket socket, QueryHandler& handler)
     received_[i].msg_hdr.msg_iovlen = 1;
     received_[i].msg_hdr.msg_control = &requests_[i].control;
   }
-  poll_.Init(this, uv_poll_init, loop, socket_.fd());
-  CHECK(uv_poll_start(poll_.get(), UV_READABLE, [](uv_poll_t* poll, int, int) {
-          static_cast<UdpListener*>(poll->data)->OnReadable();
-        }) == 0);
   before_wait_.Init(this, uv_prepare_init, loop);
 }
 
-UdpListener::~UdpListener() {
-  replies_.Flush();
-  poll_.Close();  // Before the socket.
-}
+UdpListener::~UdpListener() { replies_.Flush(); }
 
 bool UdpListener::Drain() {
-  uv_poll_stop(poll_.get());
+  poll_.Close();
   replies_.Flush();  // The process may exit before the loop's next turn.
   return true;
 }
 
 void UdpListener::OnReadable() {
-  const uint64_t began_ms = uv_now(poll_.get()->loop);
+  const uint64_t began_ms = poll_.now_ms();
   const absl::Duration since_last =
       absl::Milliseconds(static_cast<int64_t>(began_ms - std::exchange(turn_began_ms_, began_ms)));
   bool emptied = false;
@@ -156,6 +150,7 @@ void UdpListener::OnReadable() {
     if (count > 0) HandleBatch(count);
     emptied = emptied || count < static_cast<int>(kBatch);
   }
+  poll_.SetBusy(!emptied);
   if (!emptied) {
     const Backlog::Turn turn{since_last, kBatch * kBatchesPerTurn,
                              ReadMemory(SK_MEMINFO_RMEM_ALLOC)};

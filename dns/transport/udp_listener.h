@@ -18,6 +18,7 @@
 #include "dns/transport/backlog.h"
 #include "dns/transport/listener.h"
 #include "dns/transport/overload.h"
+#include "dns/transport/read_poll.h"
 #include "dns/transport/reply_batch.h"
 
 namespace pharos::dns {
@@ -80,10 +81,10 @@ class UdpListener : public SocketListener {
     ControlData control;
   };
 
-  UvHandle<uv_poll_t> poll_;
   // Runs before the loop next waits, while there are late replies in the batch.
   UvHandle<uv_prepare_t> before_wait_;
   Socket socket_;
+  ReadPoll poll_;
   QueryHandler& handler_;
   const SocketAddress bound_;
   const bool wildcard_;

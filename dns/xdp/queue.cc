@@ -2,7 +2,6 @@
 
 #include <algorithm>
 
-#include "base/check.h"
 #include "dns/xdp/endpoints.h"
 
 namespace pharos::dns {
@@ -21,40 +20,17 @@ XdpQueue::XdpQueue(const Server::Thread& thread, XdpRings& rings, XdpQueueCounte
     : thread_(thread),
       rings_(rings),
       counters_(counters),
+      poll_(thread.loop->uv(), rings.descriptor(), [this] { Serve(); }),
       flush_timer_(thread.loop->uv()),
       response_(kUdpPayloadOctetsMax) {
-  uv_loop_t* const loop = thread.loop->uv();
-  const auto init_poll = [&](uv_poll_t* poll) {
-    return uv_poll_init(loop, poll, rings.descriptor());
-  };
-  CHECK(poll_.Open(this, init_poll) == 0);
-  CHECK(idle_.Open(this, [&](uv_idle_t* idle) { return uv_idle_init(loop, idle); }) == 0);
-  SetBusy(false);
   FlushLater(1);
 }
 
-// While the socket is in the epoll set, each frame that is sent or received takes its wait queue's
-// lock, from different cores.
-void XdpQueue::SetBusy(bool busy) {
-  if (std::exchange(is_busy_, busy) == busy) return;
-  if (busy) {
-    uv_poll_stop(poll_.get());
-    uv_idle_start(idle_.get(),
-                  [](uv_idle_t* idle) { static_cast<XdpQueue*>(idle->data)->Serve(); });
-    return;
-  }
-  uv_idle_stop(idle_.get());
-  // After an error libuv stops polling, and XdpInterface replaces this queue.
-  CHECK(uv_poll_start(poll_.get(), UV_READABLE, [](uv_poll_t* poll, int, int) {
-          static_cast<XdpQueue*>(poll->data)->Serve();
-        }) == 0);
-}
-
 void XdpQueue::Serve() {
-  overload_.OnQueue(rings_.CountWaiting(), XdpRings::kFrames, uv_now(poll_.get()->loop));
+  overload_.OnQueue(rings_.CountWaiting(), XdpRings::kFrames, poll_.now_ms());
   ServeSome();
   for (int i = 1; i < kFlushesPerTurn && rings_.CountWaiting() >= kBatch; ++i) ServeSome();
-  SetBusy(rings_.CountWaiting() >= (is_busy_ ? 1 : kBatch));
+  poll_.SetBusy(rings_.CountWaiting() >= (poll_.is_busy() ? 1 : kBatch));
   if (rings_.in_flight() > 0 && flush_delay_ms_ > 1) FlushLater(1);
 }
 
@@ -90,7 +66,7 @@ void XdpQueue::FlushLater(uint64_t delay_ms) {
 }
 
 void XdpQueue::CheckProgress() {
-  const uint64_t now_ms = uv_now(poll_.get()->loop);
+  const uint64_t now_ms = poll_.now_ms();
   // The limit keeps the time that the process was suspended from counting as a stall.
   const uint64_t elapsed_ms =
       std::min(now_ms - std::exchange(checked_ms_, now_ms), kFlushDelayMaxMs);
@@ -114,7 +90,7 @@ void XdpQueue::CheckProgress() {
   }
   counters_.queries.Add(count);
   ReplyPath path;
-  path.overloaded = overload_.IsActive(uv_now(poll_.get()->loop));
+  path.overloaded = overload_.IsActive(poll_.now_ms());
   path.local_ip_known = true;
   QueryHandler& handler = *thread_.handler;
   handler.BeginBatch();

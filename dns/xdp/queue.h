@@ -14,8 +14,8 @@
 
 #include "base/counter.h"
 #include "base/loop.h"
-#include "base/uv_handle.h"
 #include "dns/transport/overload.h"
+#include "dns/transport/read_poll.h"
 #include "dns/transport/server.h"
 #include "dns/xdp/frame.h"
 #include "dns/xdp/rings.h"
@@ -50,7 +50,6 @@ class XdpQueue {
   void Serve();
   // Answers and sends what one Flush takes.
   void ServeSome();
-  void SetBusy(bool busy);
   // Meanwhile prefetches the frames of the next batch, which are the first of `next`.
   void HandleBatch(std::span<xdp_desc> received, std::span<const xdp_desc> next);
   // Returns the length of the response that is now in the frame; 0 if there is none.
@@ -63,9 +62,7 @@ class XdpQueue {
   const Server::Thread& thread_;
   XdpRings& rings_;
   XdpQueueCounters& counters_;
-  UvHandle<uv_poll_t> poll_;
-  UvHandle<uv_idle_t> idle_;  // Takes the place of poll_ while queries are waiting.
-  bool is_busy_ = true;
+  ReadPoll poll_;  // After an error it stops, and XdpInterface replaces this queue.
   bool is_draining_ = false;
   LoopTimer flush_timer_;
   uint64_t flush_delay_ms_ = 0;  // That the timer was last set to.
