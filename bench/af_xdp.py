@@ -17,7 +17,7 @@ from collections.abc import Iterator
 
 ROOT = pathlib.Path(__file__).resolve().parent.parent
 from bench import measure, rivals, traffic
-from bench.generator import GENERATOR_PIN, SERVER_PIN, UNLIMITED, Counts, Generator, Target, enter_namespaces, queries_of, spread
+from bench.generator import GENERATOR_PIN, SERVER_PIN, UNLIMITED, Counts, Generator, Target, enter_namespaces, kernel_seconds, queries_of, spread
 from tests import support
 from tests.support import veth
 
@@ -114,8 +114,7 @@ def measure_throughput(bench: Bench, targets: dict[str, Target], rounds: int) ->
 
 def cpu_seconds(target: Target) -> float:
     """Of the server, of the thread that receives on its interface, and of deferred softirqs. Other softirqs run in these."""
-    kernel_threads = veth.sh(f"pgrep '^(napi/{target.link}-|ksoftirqd/)'").split()
-    return sum(measure.cpu_seconds(int(pid)) for pid in [target.pid, *kernel_threads])
+    return measure.cpu_seconds(target.pid) + kernel_seconds(f"napi/{target.link}-|ksoftirqd/")
 
 
 def measure_cache(bench: Bench, targets: dict[str, Target], rounds: int) -> None:

@@ -1,7 +1,7 @@
 """Usage: python3 -m bench.capacity [-seconds S] [-rounds R] [-only WORKLOAD,...] [-servers NAME,...] [-build FOLDER] [-out FILE]
 
 Measures how many queries a second one core answers over sockets, from 2,000 source ports: the agent, a bare echo, Knot DNS, NSD,
-unbound and dnsdist, and CoreDNS and Consul if they are on the PATH. They take R (15) turns of S (0.3) seconds each. Writes the
+unbound and dnsdist, and CoreDNS and Consul if they are on the PATH. They take R (31) turns of S (0.2) seconds each. Writes the
 medians to FILE (build-release/capacity.json). Needs root and two cores. bench/README.md has the method.
 """
 import argparse
@@ -9,6 +9,7 @@ import contextlib
 import dataclasses
 import json
 import pathlib
+import random
 import shutil
 import socket
 import statistics
@@ -17,9 +18,8 @@ import time
 from collections.abc import Sequence
 
 from bench import dns, measure, mix_servers, rivals, traffic
-from bench.generator import GENERATOR_PIN, SERVER_PIN, Generator, Queries, Target, enter_namespaces, queries_of, spread
+from bench.generator import GENERATOR_PIN, SERVER_PIN, Generator, Queries, Target, enter_namespaces, kernel_seconds, queries_of, spread
 from tests import support
-from tests.support import veth
 
 # The offered load, as a multiple of the server's capacity. Much more would measure how it copes with overload.
 OFFERED = 1.3
@@ -40,7 +40,7 @@ class Workload:
 
 WORKLOADS = {
     "A": Workload(traffic.ADDRESSES, ("agent", "echo", *CACHING, "consul")),
-    "SRV": Workload(traffic.SRV_RECORDS, ("agent", "echo", PADDED_ECHO, *CACHING, "consul")),
+    "SRV": Workload(traffic.SRV_RECORDS, ("agent", PADDED_ECHO, "knot", "nsd")),
     "node": Workload(traffic.MIXES["node"], ("agent", "echo", *CACHING)),
     "forwarder": Workload(traffic.MIXES["forwarder"], ("agent", "echo", *AUTHORITATIVE)),
     "pod": Workload(traffic.MIXES["pod"], ("agent", "echo", *CACHING)),
@@ -58,9 +58,21 @@ class Contestant:
     estimate: float = 0
 
 
+@dataclasses.dataclass
+class Turn:
+    answers: float  # A second.
+    unanswered: float  # A share of the queries.
+    busy: float  # A share of the core.
+
+    @property
+    def counts(self) -> bool:
+        """Whether the server was the limit."""
+        return self.unanswered >= UNANSWERED_MIN and self.busy >= BUSY_MIN
+
+
 def cpu_seconds(server: rivals.Running) -> float:
     """With the softirqs that were deferred on its core."""
-    return server.total(measure.cpu_seconds) + measure.cpu_seconds(int(veth.sh("pgrep -x ksoftirqd/0")))
+    return server.total(measure.cpu_seconds) + kernel_seconds("ksoftirqd/0$")
 
 
 def wait_until_idle(server: rivals.Running) -> None:
@@ -72,21 +84,22 @@ def wait_until_idle(server: rivals.Running) -> None:
     support.until(is_idle, "the server is idle", 60, pause=0)
 
 
-def take_turn(generator: Generator, contestant: Contestant, rate: float) -> tuple[float, bool]:
-    """Returns the answers a second, and whether the server was the limit."""
+def take_turn(generator: Generator, contestant: Contestant, rate: float) -> Turn:
     before = cpu_seconds(contestant.server)
     counts = generator.send(contestant.target, contestant.records, rate)[0]
     busy = (cpu_seconds(contestant.server) - before) / generator.seconds
     counts.check(contestant.name)
     wait_until_idle(contestant.server)
-    return counts.answers, counts.answers <= (1 - UNANSWERED_MIN) * counts.sent and busy >= BUSY_MIN
+    return Turn(counts.answers, 1 - counts.answers / counts.sent, busy)
 
 
 def estimate_capacity(generator: Generator, contestant: Contestant) -> float:
-    rate = 10_000.0
-    while (answers := take_turn(generator, contestant, rate)[0]) > 0.8 * rate:
+    """The most that it answers under a rising load."""
+    rate, best = 5_000.0, 0.0
+    while rate < 3 * best or not best:
+        best = max(best, take_turn(generator, contestant, rate).answers)
         rate *= 1.6
-    return max(answers, rate / 1.6 * 0.8)
+    return best
 
 
 def mean_growth(port: int, queries: Queries) -> int:
@@ -126,19 +139,22 @@ def start_contestants(stack: contextlib.ExitStack, generator: Generator, link: T
 
 def compare(generator: Generator, contestants: Sequence[Contestant], rounds: int) -> dict[str, float]:
     """Prints a table, and returns the medians of those that were the limit in most of their turns."""
-    turns: dict[str, list[tuple[float, bool]]] = {each.name: [] for each in contestants}
-    for _ in range(rounds):
-        for each in contestants:
-            turns[each.name].append(take_turn(generator, each, OFFERED * each.estimate))
-            # A guess that was too low would hide a faster turn.
-            each.estimate = statistics.median([each.estimate, *(answers for answers, _ in turns[each.name])])
+    turns: dict[str, list[Turn]] = {each.name: [] for each in contestants}
+    for seed in range(rounds):
+        # In a fixed order, one server would always follow the slowest.
+        for each in random.Random(seed).sample(contestants, len(contestants)):
+            turns[each.name].append(turn := take_turn(generator, each, OFFERED * each.estimate))
+            # A guess that is too low would hide a faster turn.
+            each.estimate = max(each.estimate, turn.answers)
     print(f"  {'':18} {'answers a second':32} {'agent / this':22} turns that count")
     medians = {}
     for name, own in turns.items():
-        counted = [answers for answers, was_limit in own if was_limit]
-        ratios = [ours[0] / theirs[0] for ours, theirs in zip(turns[contestants[0].name], own) if ours[1] and theirs[1]]
+        counted = [turn.answers for turn in own if turn.counts]
+        ratios = [ours.answers / theirs.answers for ours, theirs in zip(turns[contestants[0].name], own) if ours.counts and theirs.counts]
         if len(ratios) <= max(rounds // 2, 1):
-            print(f"  {name:18} left out: only in {len(ratios)} of {rounds} rounds were both it and the agent the limit")
+            print(f"  {name:18} left out: only in {len(ratios)} of {rounds} rounds were both it and the agent the limit; "
+                  f"it was {statistics.median(turn.busy for turn in own):.0%} busy, "
+                  f"and left {statistics.median(turn.unanswered for turn in own):.0%} unanswered")
             continue
         medians[name] = round(statistics.median(counted), -2)
         print(f"  {name:18} {spread(counted, ',.0f'):32} {spread(ratios, '.2f'):22} {len(counted)}", flush=True)
@@ -147,8 +163,8 @@ def compare(generator: Generator, contestants: Sequence[Contestant], rounds: int
 
 def main() -> None:
     parser = argparse.ArgumentParser(usage=(__doc__ or "").removeprefix("Usage: "), allow_abbrev=False)
-    parser.add_argument("-seconds", type=float, default=0.3)
-    parser.add_argument("-rounds", type=int, default=15)
+    parser.add_argument("-seconds", type=float, default=0.2)
+    parser.add_argument("-rounds", type=int, default=31)
     parser.add_argument("-only", default=",".join(WORKLOADS))
     parser.add_argument("-servers", default=",".join([*rivals.PROGRAMS, *filter(shutil.which, mix_servers.OPTIONAL)]))
     parser.add_argument("-build", type=pathlib.Path, default=support.ROOT / "build-release")

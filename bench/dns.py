@@ -25,7 +25,7 @@ from collections.abc import Iterable, Iterator, Mapping, Sequence
 from typing import Any
 
 ROOT = pathlib.Path(__file__).resolve().parent.parent
-from bench import chart, encrypted, mix_servers, rivals, traffic
+from bench import encrypted, mix_servers, rivals, traffic
 from bench.measure import cpu_seconds, pin, resident_megabytes, thread_seconds, user_seconds
 from tests import support
 from tests.support import namespace, wire
@@ -404,10 +404,6 @@ def main() -> None:
     out = arguments.out or arguments.build / "dns.json"
     out.write_text(json.dumps(results, indent=1) + "\n")
     print(f"\nwritten to {out}")
-    if ratios := chart.ratios_of([results]):
-        picture = out.with_name(out.name.removesuffix(".json") + ".svg")
-        picture.write_text(chart.draw(ratios))
-        print(f"chart written to {picture}")
 
 
 if __name__ == "__main__":

@@ -1,6 +1,7 @@
 """The load generator of bench/xdp/, at the other end of a veth pair. Needs root and two cores."""
 import contextlib
 import dataclasses
+import functools
 import os
 import pathlib
 import statistics
@@ -146,6 +147,16 @@ def enter_namespaces() -> None:
     namespace.enter()
     namespace.put_empty_over("/run")
     veth.sh("mount -t sysfs sysfs /sys")
+
+
+@functools.cache
+def kernel_threads(pattern: str) -> list[int]:
+    return [int(pid) for pid in veth.sh(f"pgrep '^({pattern})'").split()]
+
+
+def kernel_seconds(pattern: str) -> float:
+    """The CPU time of the kernel's threads whose names begin with this regular expression."""
+    return sum(map(measure.cpu_seconds, kernel_threads(pattern)))
 
 
 def queries_of(mix: traffic.Mix, names: int = traffic.NAMES) -> Queries:
