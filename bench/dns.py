@@ -4,10 +4,10 @@
 Compares the CPU time that a query costs the agent with what it costs a bare UDP echo, Knot DNS, NSD,
 unbound and dnsdist, and CoreDNS and Consul if they are on the PATH. They have the same names. All get the same load in turns, a sample of S (1)
 seconds each, N (9) times, in a network namespace of their own: servers on core 0, the load on core 1.
-The first rows are real clients' traffic from 2,000 source ports; `-only real` measures only these.
+With many source ports, this load is no faster than the servers; bench/capacity.py measures that.
 -only measures the rows whose name has one of the words in it, -large adds the rows of 100,000 and a
-million names. Prints tables, and writes FILE (build-release/dns.json) and, beside it, an SVG chart of
-the rows of real traffic. bench/README.md explains the columns.
+million names. Prints tables, and writes FILE (build-release/dns.json).
+bench/README.md explains the columns.
 """
 import argparse
 import concurrent.futures
@@ -55,11 +55,10 @@ class Row:
 
 
 @dataclasses.dataclass
-class RealRow:
-    """Real clients' traffic (bench/traffic.py) for the servers of bench/mix_servers.py."""
+class UncachedRow:
+    """Names with TTL 0 for the servers of bench/mix_servers.py."""
     mix: traffic.Mix
     servers: Sequence[str]
-    cached: bool = True
 
 
 @dataclasses.dataclass
@@ -85,23 +84,14 @@ REAL_LOAD = ["-sockets", str(traffic.SOURCE_PORTS), "-window", "128"]
 UNCACHED: traffic.Mix = [(1, lambda n: [(traffic.Query(traffic.external(n), "A", wire.NOERROR, 1),)])]
 THREADED = ("agent, 2 threads", "agent, 8 threads")
 SIGNED_A: traffic.Mix = [(1, lambda n: traffic.by_unbound(traffic.found(traffic.service(n), traffic.INSTANCES)[0]))]
-CACHING = ("echo", "agent", "knot", "nsd", "unbound", "dnsdist", "coredns")
-SIGNING = ("agent", "agent, signed", "knot, signed")
 FLOOD_NAMES = 400_000
 
-ROWS: dict[str, Row | RealRow | EncryptedRow | FloodRow] = {
-    "real: node": RealRow(traffic.MIXES["node"], CACHING),
-    "real: forwarder": RealRow(traffic.MIXES["forwarder"], ("echo", "agent", "knot", "nsd", "coredns", "consul")),
-    "real: pod": RealRow(traffic.MIXES["pod"], CACHING),
-    "real: uncached": RealRow(UNCACHED, ("relay", "agent", *THREADED, "dnsdist", "coredns"), cached=False),
-    "DNSSEC: addresses": RealRow(SIGNED_A, SIGNING),
-    "DNSSEC: forwarder": RealRow(traffic.MIXES["forwarder"], SIGNING),
+ROWS: dict[str, Row | UncachedRow | EncryptedRow | FloodRow] = {
+    "uncached": UncachedRow(UNCACHED, ("relay", "agent", *THREADED, "dnsdist", "coredns")),
     "DNSSEC: flood": FloodRow(SIGNED_A, ("agent", "agent, signed", "knot, online")),
     "A": Row(USUAL, PLAIN, ["-rcode", "0", "-answers", "3"]),
     "mixed": Row(USUAL, [], mixed=True),
     "SRV": Row(USUAL, [*PLAIN[:2], "-type", "SRV", "-edns", "1232"], ["-rcode", "0", "-answers", "3"]),
-    "A, 192 ports": Row(USUAL, [*PLAIN, "-sockets", "192", "-window", "1"],
-                        ["-rcode", "0", "-answers", "3"]),
     "A, merged": Row(USUAL, [*PLAIN, *MERGED], ["-rcode", "0", "-answers", "3"]),
     "A, one port": Row(USUAL, [*PLAIN, *FEW_SOURCES], ["-rcode", "0", "-answers", "3"], MERGING),
     "mixed, one port": Row(USUAL, FEW_SOURCES, (), MERGING, mixed=True),
@@ -289,28 +279,20 @@ def show_flood(name: str, result: dict[str, dict[str, Any]]) -> None:
         print(f"{server:14} {row['kept']:9.1%} {row['p99_us']:8.0f} {row['flood_per_second']:8.0f} {row['core']:6.2f}", flush=True)
 
 
-def measure_real(row: RealRow, arguments: argparse.Namespace, wanted: set[str]) -> dict[str, dict[str, Any]]:
-    every_group = traffic.every_group(row.mix)
-    # Uncached names go in turn, so that none is in flight twice: a server would forward it only once.
-    groups = list(traffic.draw(row.mix, REAL_BLOCKS, seed=1)) if row.cached else every_group
-    cookies = any(query.cookie for group in every_group for query in group)
+def measure_uncached(row: UncachedRow, arguments: argparse.Namespace, wanted: set[str]) -> dict[str, dict[str, Any]]:
+    # The names go in turn, so that none is in flight twice: a server would forward it only once.
+    groups = traffic.every_group(row.mix)
     with contextlib.ExitStack() as stack:
         place = stack.enter_context(rivals.folder())
-        upstream = stack.enter_context(mix_servers.upstream(pin(1), row.cached))
-        setup = mix_servers.Setup(arguments.build, pin(0), upstream, cookies, row.cached)
+        upstream = stack.enter_context(mix_servers.upstream(pin(1), cached=False))
+        setup = mix_servers.Setup(arguments.build, pin(0), upstream, cookies=False, cached=False)
         loads = {}
         for name in (name for name in row.servers if name in wanted):
             server = stack.enter_context(mix_servers.SERVERS[name](setup))
-            has_cookies = cookies and name not in ("echo", *mix_servers.OPTIONAL)
-            cookie = traffic.fetch_cookie(server.port) if has_cookies else bytes(24)
-            warm_up(arguments.build, server, write_replay(place / "all", every_group, cookie, name), every_group)
-            loads[name] = server, [*write_replay(place / "mix", groups, cookie, name), *REAL_LOAD]
-        upstream_before = upstream.total(cpu_seconds)
+            replay = write_replay(place / "all", groups, bytes(24), name)
+            warm_up(arguments.build, server, replay, groups)
+            loads[name] = server, [*replay, *REAL_LOAD]
         result = compare(loads, arguments)
-        # Idle, it uses a few milliseconds. A server that misses its cache would be measured unfairly.
-        upstream_s = upstream.total(cpu_seconds) - upstream_before
-        if row.cached and upstream_s > 0.01 * arguments.samples * max(arguments.seconds, 1) * len(loads):
-            sys.exit(f"the recursor used {upstream_s:.2f} s of CPU time; expected all answers to be cached")
     return result
 
 
@@ -380,7 +362,7 @@ def main() -> None:
     arguments.build = arguments.build.resolve()
     wanted = {"echo", "echo merge", "relay", "agent", *THREADED, "agent, huge", "agent, signed", *arguments.servers.split(",")}
     if "knot" in wanted:
-        wanted |= {"knot, signed", "knot, online"}
+        wanted.add("knot, online")
     for name in sorted(wanted & set(rivals.PROGRAMS)):
         if not pathlib.Path(rivals.PROGRAMS[name]).exists():
             sys.exit(f"{rivals.PROGRAMS[name]} is not here; scripts/bench installs it")
@@ -397,7 +379,7 @@ def main() -> None:
             results[name] = measure_flood(row, arguments, wanted)
             show_flood(name, results[name])
             continue
-        results[name] = (measure_real(row, arguments, wanted) if isinstance(row, RealRow)
+        results[name] = (measure_uncached(row, arguments, wanted) if isinstance(row, UncachedRow)
                          else measure_encrypted(row, arguments, wanted) if isinstance(row, EncryptedRow)
                          else measure(row, arguments, wanted))
         show(name, results[name])
