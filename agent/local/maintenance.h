@@ -33,8 +33,8 @@ class Maintenance {
     std::set<std::string> containers;
     bool has_neighbors = false;  // The agent has had other containers of its service meanwhile.
     std::string former_id = {};  // The ID under which it was drained, if a successor has got that.
-    bool is_drained_again =
-        false;  // Under its new ID. A request for `former_id` does not end that.
+    // Under its new ID. A request for `former_id` does not end that.
+    bool is_drained_again = false;
 
     bool Includes(const std::string& container) const {
       return containers.empty() || containers.contains(container);

@@ -5,13 +5,13 @@
 #include <cerrno>
 
 #include "absl/strings/ascii.h"
-#include "absl/strings/match.h"
 #include "base/file.h"
 #include "base/status_macros.h"
 #include "cli/client/systemd.h"
 #include "cli/takeover/agent_process.h"
 #include "cli/takeover/agent_switch.h"
 #include "cli/takeover/consul_package.h"
+#include "cli/takeover/switch_plan.h"
 #include "config/syntax/hcl.h"
 
 namespace pharos::agent {
@@ -62,8 +62,7 @@ absl::StatusOr<Journal> InferJournal(const std::string& config_dir) {
   if (!found.ok()) return absl::FailedPreconditionError(found.status().message());
   consul = *found;
   if (!consul.unit().empty()) journal.set_drop_in(ReadDropIn(consul.unit()));
-  consul.set_is_linked(!absl::StrContains(journal.drop_in(), "ExecStart=") &&
-                       Exists(consul.program() + kKeptConsulSuffix));
+  consul.set_is_linked(!ReplacesCommand(journal) && Exists(consul.program() + kKeptConsulSuffix));
   pharos = consul;
   pharos.set_program(IsPharosPackaged() ? "/usr/bin/pharos" : OwnProgram());
   const std::string arguments[] = {pharos.program(), "agent", "-config-dir=" + config_dir};

@@ -190,9 +190,8 @@ NextBoot FindNextBoot(const Journal& journal) {
 
 std::string UnitToEnable(const Journal& journal) {
   const std::string unit = DedicatedUnit(journal.pharos());
-  const bool has_own_command = absl::StrContains(journal.drop_in(), "ExecStart=");
   const RE2 agent_name(R"((consul|pharos)([-_](agent|client))?(@.*)?\.service)");
-  return has_own_command || RE2::FullMatch(unit, agent_name) ? unit : "";
+  return ReplacesCommand(journal) || RE2::FullMatch(unit, agent_name) ? unit : "";
 }
 
 bool StartsAtBoot(const std::string& unit) {

@@ -236,7 +236,7 @@ bool NeedsFileCapability(const Journal& journal, const Config& config) {
       std::ranges::any_of(std::array{config.ports.dns, config.ports.http, config.ports.https},
                           [](int port) { return port > 0 && port < 1024; });
   const bool is_granted = absl::StrContains(journal.drop_in(), "AmbientCapabilities=") &&
-                          (absl::StrContains(journal.drop_in(), "ExecStart=") ||
+                          (ReplacesCommand(journal) ||
                            UnitProperty(consul.unit(), "UID") == absl::StrCat(consul.user().uid()));
   return has_low_port && consul.user().uid() != 0 && !is_granted &&
          (HasFileCapabilities(consul.program()) || HasFileCapabilities(ConsulProgram(journal)));

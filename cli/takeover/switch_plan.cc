@@ -171,6 +171,10 @@ std::string DropInPath(const std::string& unit, const char* name, const char* ro
   return absl::StrCat(root, "/systemd/system/", unit, ".d/", name);
 }
 
+bool ReplacesCommand(const Journal& journal) {
+  return absl::StrContains(journal.drop_in(), "ExecStart=");
+}
+
 bool MountsLauncher(const Journal& journal) {
   return absl::StrContains(journal.drop_in(), kLauncherName);
 }

@@ -21,6 +21,7 @@ absl::Status PlanSwitch(const TakeoverContext& context, Journal& journal);
 // Of a file in a unit's directory of drop-ins.
 std::string DropInPath(const std::string& unit, const char* name, const char* root = "/etc");
 
+bool ReplacesCommand(const Journal& journal);
 bool MountsLauncher(const Journal& journal);
 std::string LauncherText(const std::string& config_dir, const Journal& journal);
 
