@@ -25,6 +25,7 @@ from tests import support
 OFFERED = 1.3
 # A turn counts if the server left this share of the queries unanswered, and was this busy.
 UNANSWERED_MIN, BUSY_MIN = 0.03, 0.95
+RECURSOR_BUSY_MAX = 0.01
 PADDED_ECHO, CONTROL = "echo, padded", "control"
 AUTHORITATIVE = ("knot", "nsd", "coredns", "consul")
 CACHING = ("knot", "nsd", "unbound", "dnsdist", "coredns")
@@ -114,12 +115,12 @@ def mean_growth(port: int, queries: Queries) -> int:
     return round(statistics.mean(growth))
 
 
-def start_contestants(stack: contextlib.ExitStack, generator: Generator, link: Target, workload: Workload,
+def start_contestants(stack: contextlib.ExitStack, generator: Generator, link: Target, recursor: rivals.Running, workload: Workload,
                       names: Sequence[str]) -> list[Contestant]:
     queries, every_group = queries_of(workload.mix, workload.names), traffic.every_group(workload.mix)
     cookies = any(query.cookie for _, query in queries)
     place = stack.enter_context(rivals.folder())
-    setup = mix_servers.Setup(generator.build, SERVER_PIN, stack.enter_context(mix_servers.upstream(GENERATOR_PIN, True)), cookies, True)
+    setup = mix_servers.Setup(generator.build, SERVER_PIN, recursor, cookies, True)
     contestants: list[Contestant] = []
     for name in names:
         is_echo = name.startswith("echo")
@@ -184,7 +185,14 @@ def main() -> None:
             print(title, flush=True)
             names = [name for name in WORKLOADS[title].servers if name.split(",")[0] in wanted]
             with contextlib.ExitStack() as servers:
-                results[title] = compare(generator, start_contestants(servers, generator, link, WORKLOADS[title], names), options.rounds)
+                recursor = servers.enter_context(mix_servers.upstream(GENERATOR_PIN, True))
+                contestants = start_contestants(servers, generator, link, recursor, WORKLOADS[title], names)
+                before = recursor.total(measure.cpu_seconds)
+                results[title] = compare(generator, contestants, options.rounds)
+                # A server that misses its cache would be measured unfairly.
+                used = recursor.total(measure.cpu_seconds) - before
+                if used > RECURSOR_BUSY_MAX * options.rounds * options.seconds * len(contestants):
+                    sys.exit(f"the recursor used {used:.2f} s of CPU time; expected all answers to be cached")
     out = options.out or options.build / "capacity.json"
     out.write_text(json.dumps(results, indent=1) + "\n")
     print(f"written to {out}")

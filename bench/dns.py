@@ -78,8 +78,6 @@ class EncryptedRow:
     outstanding: int
 
 
-# Blocks of a mix that are replayed over and over: enough to ask for each service some ten times.
-REAL_BLOCKS = 200
 REAL_LOAD = ["-sockets", str(traffic.SOURCE_PORTS), "-window", "128"]
 UNCACHED: traffic.Mix = [(1, lambda n: [(traffic.Query(traffic.external(n), "A", wire.NOERROR, 1),)])]
 THREADED = ("agent, 2 threads", "agent, 8 threads")

@@ -30,6 +30,8 @@ LOOKUPS = 5000
 PACED_LOOKUPS, PAUSE_US = 2000, 500
 SOCKETS, KERNEL, FLOOR, HOSTS = "Pharos, sockets", "Pharos, kernel cache", "floor program", "/etc/hosts"
 CHANGES_PER_SECOND, MIX_QUERIES_PER_SECOND, MIX_SECONDS = 100, 10000, 10
+# Blocks of a mix that are replayed over and over: enough to ask for each service some ten times.
+MIX_BLOCKS = 200
 # A Debian that has systemd-resolved, which would change this machine's resolver if it were installed here.
 DEBIAN = support.ROOT / "build-packages/debian"
 # Without CAP_PERFMON the kernel adds barriers to the BPF programs.
@@ -210,7 +212,7 @@ def measure_mix(build: pathlib.Path, name: str) -> None:
         every_group = traffic.every_group(mix)
         dns.ask(build, ports["dns"], 60, [*dns.write_replay(place / "all", every_group, b"", "agent"), "-sockets", "16",
                                           "-count", str(2 * sum(map(len, every_group)))])
-        replay = dns.write_replay(place / "mix", traffic.draw(mix, dns.REAL_BLOCKS, seed=1), b"", "agent")
+        replay = dns.write_replay(place / "mix", traffic.draw(mix, MIX_BLOCKS, seed=1), b"", "agent")
         before = int(over_kernel_cache.state(http)["hits"])
         with changing_services(http) as statuses:
             result = dns.ask(build, ports["dns"], MIX_SECONDS, [*replay, *dns.REAL_LOAD, "-rate", str(MIX_QUERIES_PER_SECOND)])

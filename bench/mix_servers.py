@@ -150,7 +150,6 @@ def production_agent(setup: Setup) -> Iterator[rivals.Running]:
 
 
 SERVERS: dict[str, Callable[[Setup], rivals.Server]] = {
-    "echo": lambda setup: rivals.echo(setup.build, setup.pin, CATALOG),
     "agent": lambda setup: rivals.agent(setup.build, setup.pin, CATALOG, upstream=setup.upstream),
     "agent, 2 threads": lambda setup: rivals.agent(setup.build, setup.pin, CATALOG, 2, upstream=setup.upstream),
     "agent, 8 threads": lambda setup: rivals.agent(setup.build, setup.pin, CATALOG, 8, upstream=setup.upstream),
