@@ -405,6 +405,7 @@ void Agent::AddCatalogRoutes(http::Api& api) const {
   http::AddStatusRoutes(api);
   http::AddCatalogRoutes(api);
   http::AddHealthRoutes(api);
+  http::AddSummaryRoutes(api);
   http::AddQueryRoutes(api);
   http::AddConfigEntryRoutes(api);
   http::AddOperatorRoutes(api);
@@ -431,6 +432,7 @@ void Agent::AddRoutes(http::Api& api) const {
   AddRegistrationRoutes(api, *api_);
   AddAgentRoutes(api, *api_);
   AddTokenRoutes(api, *api_);
+  AddHostRoute(api, *api_);
   AddMonitorRoute(api);
   AddDnsRoutes(api, *api_);
   AddMetricsRoutes(api, *api_);

@@ -102,6 +102,7 @@ void AddLocalRoutes(http::Api& api, const AgentApi& agent);
 void AddRegistrationRoutes(http::Api& api, const AgentApi& agent);
 // The agent itself and its machine.
 void AddAgentRoutes(http::Api& api, const AgentApi& agent);
+void AddHostRoute(http::Api& api, const AgentApi& agent);
 void AddMonitorRoute(http::Api& api);
 void AddDnsRoutes(http::Api& api, const AgentApi& agent);
 void AddDnssecRoutes(http::Api& api, const AgentApi& agent);

@@ -1,11 +1,8 @@
 // The agent itself and its machine.
 
-#include <sys/statvfs.h>
-#include <sys/utsname.h>
 #include <unistd.h>
 
 #include <algorithm>
-#include <fstream>
 #include <map>
 #include <optional>
 #include <set>
@@ -25,7 +22,6 @@
 #include "agent/local/standing.h"
 #include "base/fault.h"
 #include "base/go_duration.h"
-#include "base/store_later.h"
 #include "base/times.h"
 #include "base/version.h"
 #include "dns/xdp/front_end.h"
@@ -267,72 +263,6 @@ Response Self(const AgentApi& agent, const LocalAgent& local, const PoolView& po
   return JsonResponse(json.Take());
 }
 
-// /proc/meminfo in octets.
-std::map<std::string, uint64_t> ReadMemory() {
-  std::map<std::string, uint64_t> octets;
-  std::ifstream file("/proc/meminfo");
-  std::string name, unit;
-  uint64_t kilobytes = 0;
-  while (file >> name >> kilobytes && std::getline(file, unit)) {
-    octets[name.substr(0, name.find(':'))] = kilobytes * 1024;
-  }
-  return octets;
-}
-
-// `disk` is null if the file system of `path` does not answer.
-Response Host(const std::string& path, const struct statvfs* disk, JsonWriter json) {
-  json.BeginObject();
-  std::map<std::string, uint64_t> memory = ReadMemory();
-  json.BeginObject("Memory");
-  json.UintField("total", memory["MemTotal"]);
-  json.UintField("available", memory["MemAvailable"]);
-  json.UintField("free", memory["MemFree"]);
-  json.UintField("used", memory["MemTotal"] - memory["MemAvailable"]);
-  json.EndObject();
-  json.BeginArray("CPU");
-  for (unsigned i = 0; i < std::thread::hardware_concurrency(); ++i) {
-    json.BeginObject();
-    json.IntField("cpu", i);
-    json.EndObject();
-  }
-  json.EndArray();
-  utsname system{};
-  uname(&system);
-  json.BeginObject("Host");
-  json.Field("hostname", system.nodename);
-  json.Field("os", "linux");
-  json.Field("kernelVersion", system.release);
-  json.Field("kernelArch", system.machine);
-  json.EndObject();
-  json.BeginObject("Disk");
-  if (disk != nullptr) {
-    json.Field("path", path);
-    json.UintField("total", disk->f_blocks * disk->f_frsize);
-    json.UintField("free", disk->f_bavail * disk->f_frsize);
-  }
-  json.EndObject();
-  json.IntField("CollectionTime", absl::ToUnixNanos(WallTime::Now()));
-  json.Key("Errors");
-  json.Null();
-  json.EndObject();
-  return JsonResponse(json.Take());
-}
-
-void AnswerHost(http::Api& api, const Config& config, const Shared& exchange) {
-  const std::string path = config.data_dir.empty() ? "/" : config.data_dir;
-  const auto disk = std::make_shared<std::optional<struct statvfs>>();
-  const auto read = [path, disk] {
-    if (statvfs(path.c_str(), &disk->emplace()) != 0) disk->reset();
-  };
-  ReadLater(path + "/", read,
-            [&api, mailbox = api.mailbox(), exchange, path, disk](const absl::Status& status) {
-              LoopMailbox::Post(mailbox, [&api, exchange, path, disk, status] {
-                exchange->Respond(Host(path, status.ok() && *disk ? &**disk : nullptr,
-                                       api.MakeJson(exchange->request())));
-              });
-            });
-}
-
 Response Version(JsonWriter json) {
   json.BeginObject();
   json.Field("SHA", "");
@@ -433,9 +363,6 @@ void AddAgentRoutes(http::Api& api, const AgentApi& agent) {
   using A = http::Api&;
   using B = const AgentApi&;
   using T = const std::string&;
-  router.Add(
-      http::Method::kGet, "/v1/agent/host", http::kReadOperator,
-      [&api, &agent](const Shared& exchange, T) { AnswerHost(api, agent.config, exchange); });
   add(http::Method::kGet, "/v1/agent/routes", http::kReadAgent, [](A a, B, Exchange& exchange, T) {
     return RouteList(a.router(), a.MakeJson(exchange.request()));
   });

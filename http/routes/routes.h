@@ -8,6 +8,7 @@ namespace pharos::http {
 void AddStatusRoutes(Api& api);
 void AddCatalogRoutes(Api& api);
 void AddHealthRoutes(Api& api);
+void AddSummaryRoutes(Api& api);
 void AddQueryRoutes(Api& api);
 void AddConfigEntryRoutes(Api& api);
 void AddOperatorRoutes(Api& api);

@@ -42,6 +42,7 @@ constexpr ListRoute kListRoutes[] = {
     {"/v1/health/checks/", "filter, node-meta", false},
     {"/v1/health/state/", "filter, node-meta", false},
     {"/v1/health/", "filter, node-meta, passing, tag", false},
+    {"/v1/internal/ui/services", "filter", false},
 };
 
 }  // namespace

@@ -143,7 +143,7 @@ ANSWERS = [
     ("GET", "coordinate/nodes?stale&consistent", None, 400,
      "Cannot specify ?stale with ?consistent, conflicting semantics."),
     ("HEAD", "catalog/nodes", None, 405, ""),
-    ("GET", "internal/ui/services", None, 404, ""),
+    ("GET", "internal/ui/nodes", None, 404, ""),
     ("PUT", "agent/force-leave/x", None, 500, "agent: No node found with name 'x'"),
     ("PUT", "catalog/deregister", {}, 500, "Must provide node"),
     ("PUT", "catalog/register", {"Node": "x"}, 500,

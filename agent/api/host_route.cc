@@ -1,0 +1,176 @@
+// /v1/agent/host: the agent's machine, with the member names of Consul.
+
+#include <sys/statvfs.h>
+#include <sys/sysinfo.h>
+#include <sys/utsname.h>
+
+#include <cstdlib>
+#include <filesystem>
+#include <fstream>
+#include <map>
+#include <memory>
+#include <optional>
+#include <string>
+#include <thread>
+#include <vector>
+
+#include "absl/strings/ascii.h"
+#include "absl/strings/escaping.h"
+#include "absl/strings/str_split.h"
+#include "absl/strings/strip.h"
+#include "agent/api/agent_api.h"
+#include "base/store_later.h"
+#include "base/times.h"
+
+namespace pharos::agent {
+namespace {
+
+using KeyedLines = std::map<std::string, std::string>;
+
+// What may be slow to read. It is empty if the disk does not answer in time.
+struct HostFiles {
+  KeyedLines processor, release;
+  std::string data_path, file_system;
+  std::optional<struct statvfs> usage;
+};
+
+// The first value of each key in a file with a key, a separator and a value on each line.
+KeyedLines ReadKeyedLines(const char* path, char separator) {
+  KeyedLines values;
+  std::ifstream file(path);
+  for (std::string line; std::getline(file, line);) {
+    const std::pair<absl::string_view, absl::string_view> parts =
+        absl::StrSplit(line, absl::MaxSplits(separator, 1));
+    const absl::string_view value = absl::StripAsciiWhitespace(parts.second);
+    values.emplace(absl::StripAsciiWhitespace(parts.first),
+                   absl::StripSuffix(absl::StripPrefix(value, "\""), "\""));
+  }
+  return values;
+}
+
+std::string FileSystemTypeOf(const std::string& path) {
+  std::error_code error;
+  const std::string folder = std::filesystem::canonical(path, error) / "";
+  std::ifstream mounts("/proc/self/mounts");
+  std::string type, mount;
+  size_t longest = 0;
+  for (std::string line; std::getline(mounts, line);) {
+    const std::vector<std::string> fields = absl::StrSplit(line, ' ');
+    if (fields.size() < 3 || !absl::CUnescape(fields[1], &mount)) continue;
+    if (mount != "/") mount += '/';
+    if (!folder.starts_with(mount) || mount.size() < longest) continue;
+    longest = mount.size();
+    type = fields[2];
+  }
+  return type;
+}
+
+HostFiles ReadHostFiles(const std::string& data_path) {
+  HostFiles files{ReadKeyedLines("/proc/cpuinfo", ':'),
+                  ReadKeyedLines("/etc/os-release", '='),
+                  data_path,
+                  FileSystemTypeOf(data_path),
+                  {}};
+  if (statvfs(data_path.c_str(), &files.usage.emplace()) != 0) files.usage.reset();
+  return files;
+}
+
+void WriteUsage(uint64_t used, uint64_t usable, JsonWriter& json) {
+  json.UintField("used", used);
+  json.Key("usedPercent");
+  json.Double(usable == 0 ? 0 : 100 * static_cast<double>(used) / static_cast<double>(usable));
+}
+
+void WriteHostMemory(JsonWriter& json) {
+  KeyedLines lines = ReadKeyedLines("/proc/meminfo", ':');
+  const auto bytes = [&lines](const char* key) -> uint64_t {
+    return std::strtoull(lines[key].c_str(), nullptr, 10) * 1024;
+  };
+  json.BeginObject("Memory");
+  json.UintField("total", bytes("MemTotal"));
+  json.UintField("available", bytes("MemAvailable"));
+  json.UintField("free", bytes("MemFree"));
+  WriteUsage(bytes("MemTotal") - bytes("MemAvailable"), bytes("MemTotal"), json);
+  json.EndObject();
+}
+
+void WriteHostProcessors(KeyedLines processor, JsonWriter& json) {
+  json.BeginArray("CPU");
+  for (unsigned i = 0; i < std::thread::hardware_concurrency(); ++i) {
+    json.BeginObject();
+    json.IntField("cpu", i);
+    json.Field("vendorId", processor["vendor_id"]);
+    json.Field("modelName", processor["model name"]);
+    json.EndObject();
+  }
+  json.EndArray();
+}
+
+void WriteHostSystem(KeyedLines release, JsonWriter& json) {
+  utsname system{};
+  uname(&system);
+  struct sysinfo load {};
+  sysinfo(&load);
+  json.BeginObject("Host");
+  json.Field("hostname", system.nodename);
+  json.IntField("uptime", load.uptime);
+  json.Field("os", "linux");
+  json.Field("platform", release["ID"]);
+  json.Field("platformVersion", release["VERSION_ID"]);
+  json.Field("kernelVersion", system.release);
+  json.Field("kernelArch", system.machine);
+  json.EndObject();
+}
+
+void WriteHostDisk(const HostFiles& files, JsonWriter& json) {
+  json.BeginObject("Disk");
+  if (files.usage) {
+    const uint64_t block = files.usage->f_frsize, free = files.usage->f_bavail * block,
+                   used = (files.usage->f_blocks - files.usage->f_bfree) * block;
+    json.Field("path", files.data_path);
+    json.Field("fstype", files.file_system);
+    json.UintField("total", files.usage->f_blocks * block);
+    json.UintField("free", free);
+    WriteUsage(used, used + free, json);
+  }
+  json.EndObject();
+}
+
+http::Response DescribeHost(const HostFiles& files, JsonWriter json) {
+  json.BeginObject();
+  WriteHostMemory(json);
+  WriteHostProcessors(files.processor, json);
+  WriteHostSystem(files.release, json);
+  WriteHostDisk(files, json);
+  json.IntField("CollectionTime", absl::ToUnixNanos(WallTime::Now()));
+  json.Key("Errors");
+  json.Null();
+  json.EndObject();
+  return http::JsonResponse(json.Take());
+}
+
+void AnswerHost(http::Api& api, const std::string& path,
+                const std::shared_ptr<http::Exchange>& exchange) {
+  const auto files = std::make_shared<HostFiles>();
+  ReadLater(
+      path + "/", [path, files] { *files = ReadHostFiles(path); },
+      [&api, mailbox = api.mailbox(), exchange, files](const absl::Status& status) {
+        LoopMailbox::Post(mailbox, [&api, exchange, files, status] {
+          exchange->Respond(
+              DescribeHost(status.ok() ? *files : HostFiles(), api.MakeJson(exchange->request())));
+        });
+      });
+}
+
+}  // namespace
+
+void AddHostRoute(http::Api& api, const AgentApi& agent) {
+  api.router().Add(
+      http::Method::kGet, "/v1/agent/host", http::kReadOperator,
+      [&api, &agent](const std::shared_ptr<http::Exchange>& exchange, const std::string&) {
+        const std::string& data_dir = agent.config.data_dir;
+        AnswerHost(api, data_dir.empty() ? "/" : data_dir, exchange);
+      });
+}
+
+}  // namespace pharos::agent
