@@ -1,5 +1,6 @@
 #include "base/fault.h"
 
+#include "base/cause_code.h"
 #include "base/log.h"
 #include "base/mutex.h"
 #include "base/times.h"
@@ -7,11 +8,9 @@
 namespace pharos {
 namespace {
 
-constexpr std::string_view kSubjectMark = "%s";
-
 struct ReportedFaults {
   struct Entry {
-    std::string cause;
+    std::string cause, code;
     MonotonicTime until;
   };
 
@@ -32,19 +31,6 @@ ReportedFaults& AllFaults() {
 
 }  // namespace
 
-Fault Fault::FromTitle(std::string_view title) {
-  for (const FaultType& type : FaultTypes()) {
-    if (title == type.title) return type.kind;
-    const size_t at = type.title.find(kSubjectMark);
-    if (at == std::string_view::npos || !title.starts_with(type.title.substr(0, at))) continue;
-    const std::string_view rest = title.substr(at),
-                           end = type.title.substr(at + kSubjectMark.size());
-    if (rest.ends_with(end))
-      return {type.kind, std::string(rest.substr(0, rest.size() - end.size()))};
-  }
-  return {FaultKind::kUnknown, std::string(title)};
-}
-
 std::string Fault::title() const {
   std::string text(type().title);
   const size_t at = text.find(kSubjectMark);
@@ -57,7 +43,8 @@ void ReportFault(const Fault& fault, const absl::Status& cause, absl::Duration l
     const MutexLock lock(all.mutex);
     const bool was_ok = all.Current().erase(fault) == 0;
     if (!cause.ok())
-      all.entries[fault] = {std::string(cause.message()), MonotonicTime::Now() + lasts};
+      all.entries[fault] = {std::string(cause.message()), CauseCodeOf(cause),
+                            MonotonicTime::Now() + lasts};
     if (was_ok == cause.ok()) return;
   }
   const FaultType& type = fault.type();
@@ -83,6 +70,15 @@ Faults CurrentFaults() {
   Faults faults;
   for (const auto& [fault, entry] : all.Current()) faults.emplace(fault, entry.cause);
   return faults;
+}
+
+std::set<std::string> CurrentCauseCodes() {
+  ReportedFaults& all = AllFaults();
+  const MutexLock lock(all.mutex);
+  std::set<std::string> codes;
+  for (const auto& [fault, entry] : all.Current()) codes.insert(entry.code);
+  codes.erase("");
+  return codes;
 }
 
 }  // namespace pharos

@@ -2,6 +2,7 @@
 #pragma once
 
 #include <map>
+#include <set>
 #include <string>
 #include <string_view>
 #include <utility>
@@ -15,8 +16,6 @@ namespace pharos {
 struct Fault {
   // NOLINTNEXTLINE(google-explicit-constructor): most kinds have no subject.
   Fault(FaultKind of_kind, std::string about = {}) : kind(of_kind), subject(std::move(about)) {}
-  // The inverse of title().
-  static Fault FromTitle(std::string_view title);
 
   const FaultType& type() const { return FaultTypes()[static_cast<size_t>(kind)]; }
   std::string title() const;
@@ -35,6 +34,8 @@ void ReportFault(const Fault& fault, const absl::Status& cause,
 // Ends it without a line in the log.
 void ForgetFault(const Fault& fault);
 Faults CurrentFaults();
+// Of their causes; see base/cause_code.h.
+std::set<std::string> CurrentCauseCodes();
 
 // For FaultKind::kChangesLost.
 inline constexpr absl::Duration kLossReportedFor = absl::Hours(1);

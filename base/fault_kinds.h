@@ -100,6 +100,8 @@ enum class FaultKind : uint8_t {
   kUnknown,  // Of an agent of another version.
 };
 
+inline constexpr std::string_view kSubjectMark = "%s";
+
 enum class FaultSeverity : uint8_t {
   kNotice,  // A warning that its source logs by itself.
   kWarning,
@@ -118,9 +120,10 @@ struct FaultAdvice {
 
 struct FaultType {
   FaultKind kind;
+  std::string_view code;       // Identifies the kind in /v1/agent/self, so it must never change.
   std::string_view component;  // For the log.
   FaultSeverity severity;
-  // With %s for the subject. It identifies the kind in /v1/agent/self, so it must never change.
+  // With %s for the subject. The commands of 0.5.0 and earlier recognize the kind by it.
   std::string_view title;
   FaultAdvice advice = {};
 };

@@ -2,17 +2,27 @@
 
 #include <gtest/gtest.h>
 
+#include "base/cause_code.h"
+
 namespace pharos {
 namespace {
 
-TEST(Fault, EveryKindIsRecognizedByItsTitle) {
+TEST(Fault, EveryKindHasItsOwnRowAndCode) {
   ASSERT_EQ(FaultTypes().size(), static_cast<size_t>(FaultKind::kUnknown) + 1);
+  std::set<std::string_view> codes;
   for (const FaultType& type : FaultTypes()) {
-    const bool has_subject = type.title.find("%s") != std::string_view::npos;
-    const Fault fault(type.kind, has_subject ? "100%s" : "");
-    EXPECT_EQ(&fault.type(), &type) << type.title;
-    EXPECT_TRUE(Fault::FromTitle(fault.title()) == fault) << type.title;
+    EXPECT_EQ(&Fault(type.kind).type(), &type) << type.title;
+    EXPECT_TRUE(codes.insert(type.code).second) << type.code;
   }
+}
+
+TEST(Fault, ListsTheCodeOfItsLatestCause) {
+  const Fault fault(FaultKind::kStateNearlyFull);
+  ReportFault(fault, WithCauseCode(absl::UnavailableError("full"), cause_code::kStateFull));
+  EXPECT_TRUE(CurrentCauseCodes().contains("state-full"));
+  ReportFault(fault, absl::UnavailableError("nearly full"));
+  EXPECT_FALSE(CurrentCauseCodes().contains("state-full"));
+  ForgetFault(fault);
 }
 
 TEST(Fault, EndsWithItsCauseOrItsTime) {

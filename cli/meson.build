@@ -1,5 +1,6 @@
 cli_lib = static_library('cli',
   'client/act_as_user.cc',
+  'client/agent_faults.cc',
   'client/agent_flags.cc',
   'client/api_client.cc',
   'client/api_command.cc',
@@ -145,6 +146,7 @@ sync_tests = files('sync/mapping_test.cc', 'sync/objects_test.cc', 'sync/ownersh
 cli_tests = files(
   'chart/scale_down_test.cc',
   'chart/secrets_test.cc',
+  'client/agent_faults_test.cc',
   'client/command_test.cc',
   'client/flags_test.cc',
   'client/key_export_test.cc',

@@ -1,4 +1,4 @@
-// The agent itself and its machine.
+// The agent itself.
 
 #include <unistd.h>
 
@@ -20,6 +20,7 @@
 #include "agent/listen/visible_catalog.h"
 #include "agent/listen/xdp_texts.h"
 #include "agent/local/standing.h"
+#include "base/cause_code.h"
 #include "base/fault.h"
 #include "base/go_duration.h"
 #include "base/times.h"
@@ -44,11 +45,13 @@ void WriteTexts(const Texts& texts, JsonWriter& json) {
   json.EndObject();
 }
 
-// For the web interface.
 void WriteFaults(const Faults& faults, JsonWriter& json) {
   json.BeginArray("Faults");
   for (const auto& [fault, cause] : faults) {
     json.BeginObject();
+    json.Field("Code", fault.type().code);
+    json.Field("Subject", fault.subject);
+    json.Field("Title", fault.title());
     json.Field("Area", IsAboutCredentials(fault.kind)              ? "Credentials"
                        : fault.kind == FaultKind::kStateNearlyFull ? "Store"
                                                                    : "Agent");
@@ -169,6 +172,18 @@ std::map<std::string, Texts> Statistics(const AgentApi& agent, const LocalAgent&
   return all;
 }
 
+std::set<std::string> CauseCodes(const AgentApi& agent, const CatalogState& catalog,
+                                 bool is_name_taken) {
+  std::set<std::string> codes = CurrentCauseCodes();
+  if (!catalog.code.empty()) codes.emplace(catalog.code);
+  if (is_name_taken) codes.emplace(cause_code::kNameTaken);
+  if (agent.access.enabled() && agent.visible->LacksAcls()) codes.emplace(cause_code::kAclsMissing);
+  for (const dns::ZoneProblem& problem : agent.zone_problems()) {
+    if (!problem.code.empty()) codes.insert(std::string(problem.code) + " " + problem.Key());
+  }
+  return codes;
+}
+
 // What the thread `gossip` knows of this agent; empty without it.
 struct PoolView {
   std::optional<gossip::Member> self;
@@ -221,7 +236,7 @@ PoolView ViewPools(const Pools& gossip) {
 
 Response Self(const AgentApi& agent, const LocalAgent& local, const PoolView& pools,
               const cluster::ConsensusStatus& raft, const CatalogState& catalog,
-              const std::string& against, JsonWriter json) {
+              const std::string& against, bool is_name_taken, JsonWriter json) {
   json.BeginObject();
   json.Key("Config");
   WriteConfig(agent, json);
@@ -254,6 +269,7 @@ Response Self(const AgentApi& agent, const LocalAgent& local, const PoolView& po
   }
   json.EndObject();
   if (!faults.empty()) WriteFaults(faults, json);
+  json.StringsField("CauseCodes", CauseCodes(agent, catalog, is_name_taken));
   json.BeginObject("Meta");
   const std::map<std::string, std::string> meta(local.node().meta().begin(),
                                                 local.node().meta().end());
@@ -276,19 +292,21 @@ Response Version(JsonWriter json) {
 void AnswerSelf(http::Api& api, const AgentApi& agent, const Shared& exchange) {
   api.WithStatus([&api, &agent, exchange](const cluster::ConsensusStatus& status) {
     const auto answer = [&api, &agent, exchange, status](const PoolView& pools) {
-      AnswerFromLocal(api, agent, exchange,
-                      [&api, &agent, pools, status,
-                       json = api.MakeJson(exchange->request())](LocalAgent& local) {
-                        const CatalogState catalog =
-                            ReadCatalogState(agent, api.context().catalog, status);
-                        std::string against;
-                        {
-                          const Published<registry::Snapshot>::ReadGuard snapshot(
-                              api.context().catalog.published());
-                          against = WhyNotInStanding(*snapshot, local.node());
-                        }
-                        return Self(agent, local, pools, status, catalog, against, json);
-                      });
+      AnswerFromLocal(
+          api, agent, exchange,
+          [&api, &agent, pools, status,
+           json = api.MakeJson(exchange->request())](LocalAgent& local) {
+            const CatalogState catalog = ReadCatalogState(agent, api.context().catalog, status);
+            std::string against;
+            bool is_name_taken = false;
+            {
+              const Published<registry::Snapshot>::ReadGuard snapshot(
+                  api.context().catalog.published());
+              against = WhyNotInStanding(*snapshot, local.node());
+              is_name_taken = IsNameTaken(*snapshot, local.node());
+            }
+            return Self(agent, local, pools, status, catalog, against, is_name_taken, json);
+          });
     };
     if (agent.gossip == nullptr) return answer({});
     LoopMailbox::Post(agent.to_gossip, [&agent, answer, mailbox = api.mailbox()] {

@@ -4,6 +4,7 @@
 
 #include "absl/strings/str_cat.h"
 #include "absl/strings/str_join.h"
+#include "base/cause_code.h"
 #include "base/times.h"
 #include "cluster/catalog/replica_catalog.h"
 
@@ -32,12 +33,20 @@ std::string WhyNoElection(const cluster::ConsensusStatus& status) {
   return status.why_no_election.empty() ? "" : "; " + status.why_no_election;
 }
 
-std::string WhyNotReached(const cluster::ReplicaCatalog::Reach& reach, bool refuses_servers,
-                          const cluster::ConsensusStatus& status) {
-  if (reach.unreached.empty()) return "no server is known: no retry_join address has responded";
+std::string_view CodeOfNotReached(const cluster::ReplicaCatalog::Reach& reach,
+                                  bool refuses_servers) {
   const bool leaderless = std::ranges::any_of(reach.unreached, [](const auto& server) {
     return server.second == cluster::ServerLink::kKnowsNoLeader;
   });
+  if (leaderless) return cause_code::kNoLeader;
+  return refuses_servers && !reach.unreached.empty() ? cause_code::kOtherCluster : "";
+}
+
+std::string WhyNotReached(const cluster::ReplicaCatalog::Reach& reach, std::string_view code,
+                          const cluster::ConsensusStatus& status) {
+  if (reach.unreached.empty()) return "no server is known: no retry_join address has responded";
+  const bool leaderless = code == cause_code::kNoLeader,
+             refuses_servers = code == cause_code::kOtherCluster;
   return absl::StrCat(leaderless        ? "no server leads: "
                       : refuses_servers ? "no server is followed: "
                                         : "no server is reachable: ",
@@ -52,19 +61,23 @@ CatalogState ReadCatalogState(const AgentApi& agent, const cluster::CatalogAcces
   Freshness freshness = agent.freshness == nullptr ? Freshness::kFresh : agent.freshness->load();
   if (agent.replica == nullptr) {
     if (freshness == Freshness::kFresh) return {.word = WordOf(freshness), .age = {}, .why = {}};
+    const bool has_leader = catalog.has_leader();
     return {
         .word = WordOf(freshness),
         .age = freshness == Freshness::kAbsent ? absl::InfiniteDuration() : catalog.last_contact(),
-        .why = catalog.has_leader() ? "this server has not caught up yet"
-                                    : "no server leads" + WhyNoElection(status)};
+        .why = has_leader ? "this server has not caught up yet"
+                          : "no server leads" + WhyNoElection(status),
+        .code = has_leader ? "" : cause_code::kNoLeader};
   }
   const cluster::ReplicaCatalog::Reach reach = agent.replica->reach();
   // An on-demand agent that has cached nothing calls it fresh: there is nothing that could be old.
   if (reach.fresh_at == MonotonicTime::InfinitePast()) freshness = Freshness::kAbsent;
   if (freshness == Freshness::kFresh) return {.word = WordOf(freshness), .age = {}, .why = {}};
+  const std::string_view code = CodeOfNotReached(reach, agent.replica->refuses_servers());
   return {.word = WordOf(freshness),
           .age = MonotonicTime::Now() - reach.fresh_at,
-          .why = WhyNotReached(reach, agent.replica->refuses_servers(), status)};
+          .why = WhyNotReached(reach, code, status),
+          .code = code};
 }
 
 }  // namespace pharos::agent

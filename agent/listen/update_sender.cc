@@ -4,6 +4,7 @@
 #include <utility>
 
 #include "absl/strings/str_format.h"
+#include "base/cause_code.h"
 #include "base/log.h"
 #include "base/random.h"
 
@@ -110,7 +111,8 @@ std::vector<dns::ZoneProblem> UpdateSender::Problems() const {
   if (!updater_.failure().empty()) {
     problems.push_back(
         {dns::ZoneProblem::kUpdate, server, zone,
-         absl::StrFormat("Updates of zone %s at %s fail: %s", zone, server, updater_.failure())});
+         absl::StrFormat("Updates of zone %s at %s fail: %s", zone, server, updater_.failure()),
+         updater_.suspects_settings() ? cause_code::kZoneSettings : ""});
   }
   if (updater_.refused_now() > 0) {
     problems.push_back(

@@ -84,6 +84,11 @@ std::string VisibleCatalog::WhyNoToken() const {
   return why_no_token_;
 }
 
+bool VisibleCatalog::LacksAcls() const {
+  const MutexLock lock(mutex_);
+  return !why_no_token_.empty() && token_may_exist_;
+}
+
 void VisibleCatalog::LookAgain(std::function<void()> done) {
   work_->Post([this, done = std::move(done)] {
     Look();
@@ -174,6 +179,7 @@ void VisibleCatalog::StopAnswering(const absl::Status& why) {
   {
     const MutexLock lock(mutex_);
     is_news = std::exchange(why_no_token_, text) != text;
+    token_may_exist_ = may_exist;
   }
   // It is as if nothing were known: whoever asks is told to ask another agent.
   has_token_ = false;

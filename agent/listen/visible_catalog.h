@@ -50,6 +50,8 @@ class VisibleCatalog {
   std::string WhyNothingIsSeen() const;
   // From any thread: why the token is unknown or does not exist; empty if DNS can answer with it.
   std::string WhyNoToken() const;
+  // From any thread: whether that is because the agent cannot verify the token.
+  bool LacksAcls() const;
   // From any thread: looks at the token anew, and calls `done` in the pool once it counts.
   void LookAgain(std::function<void()> done);
   // What is posted here runs once DNS sees all changes that were published before.
@@ -98,6 +100,7 @@ class VisibleCatalog {
   mutable Mutex mutex_;
   Source source_ ABSL_GUARDED_BY(mutex_);
   std::string why_no_token_ ABSL_GUARDED_BY(mutex_);
+  bool token_may_exist_ ABSL_GUARDED_BY(mutex_) = false;
   const std::shared_ptr<WorkQueue> work_ = std::make_shared<WorkQueue>("dns-catalog");
 };
 

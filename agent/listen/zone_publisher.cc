@@ -9,6 +9,7 @@
 #include "acl/sees.h"
 #include "agent/listen/notify_sender.h"
 #include "agent/listen/update_sender.h"
+#include "base/cause_code.h"
 #include "base/log.h"
 #include "base/loop.h"
 #include "base/loop_mailbox.h"
@@ -124,12 +125,13 @@ class ZonePublisher::OnLoop {
     timer_->Once(kLookAgain, [this] { Look(); });
     // Before the snapshot, which is then at least as complete.
     const bool was_current = sources_.catalog.freshness().was_current();
-    why_no_zone_.clear();
+    no_zone_.reset();
     if (!sources_.catalog.freshness().is_whole()) {
-      why_no_zone_ = "the agent has not received the catalog yet";
+      no_zone_ = NoZone("the agent has not received the catalog yet");
     } else if (!sources_.sees_everything()) {
-      why_no_zone_ =
-          "the DNS token (acl.tokens.dns, or else default) cannot read all nodes and services";
+      no_zone_ = NoZone(
+          "the DNS token (acl.tokens.dns, or else default) cannot read all nodes and services");
+      no_zone_->code = cause_code::kZoneToken;
       shared_->store->Publish({});
     } else {
       MakeVersion(was_current);
@@ -246,9 +248,9 @@ class ZonePublisher::OnLoop {
     }
     if (secondaries_ != nullptr) {
       figures.notify = secondaries_->counts();
-      if (why_no_zone_.empty()) figures.problems = secondaries_->Problems(now);
+      if (!no_zone_) figures.problems = secondaries_->Problems(now);
     }
-    if (!why_no_zone_.empty()) figures.problems.push_back(NoZone(why_no_zone_));
+    if (no_zone_) figures.problems.push_back(*no_zone_);
     if (update_ != nullptr && sources_.catalog.admin() == nullptr) {
       figures.problems.push_back(
           {dns::ZoneProblem::kMissing, config_.update.server->ToString(),
@@ -287,7 +289,7 @@ class ZonePublisher::OnLoop {
   MonotonicTime last_version_ = MonotonicTime::InfinitePast();
   bool has_whole_catalog_ = false;
   uint64_t access_version_ = 0;  // At the last call of FindViewers.
-  std::string why_no_zone_;
+  std::optional<dns::ZoneProblem> no_zone_;
   std::map<std::string, std::string> logged_;  // Texts of problems, by key.
 
   std::unique_ptr<registry::FilteredCatalog> filtered_;  // Null: everything is published.

@@ -6,10 +6,16 @@
 
 namespace pharos::agent {
 
+bool IsNameTaken(const registry::Snapshot& catalog, const catalog::v1::Node& self) {
+  const registry::NodeEntry* const entry = catalog.FindNode(registry::LowerCase(self.name()));
+  return entry != nullptr && !self.id().empty() && !entry->node->id.empty() &&
+         entry->node->id != self.id();
+}
+
 std::string WhyNotInStanding(const registry::Snapshot& catalog, const catalog::v1::Node& self) {
   const registry::NodeEntry* const entry = catalog.FindNode(registry::LowerCase(self.name()));
   if (entry == nullptr) return "";
-  if (!self.id().empty() && !entry->node->id.empty() && entry->node->id != self.id()) {
+  if (IsNameTaken(catalog, self)) {
     return absl::StrFormat(
         "the name %s is already used by node %s at %s; this node, %s at %s, needs a unique name "
         "(node_name)",

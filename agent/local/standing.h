@@ -8,6 +8,9 @@
 
 namespace pharos::agent {
 
+// Whether another node has its name.
+bool IsNameTaken(const registry::Snapshot& catalog, const catalog::v1::Node& self);
+
 // What the catalog has against the node, in words for its operator; empty: nothing, or it is not
 // there yet.
 std::string WhyNotInStanding(const registry::Snapshot& catalog, const catalog::v1::Node& self);

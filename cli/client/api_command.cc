@@ -141,13 +141,4 @@ Runner Subcommands(std::string name, std::vector<Command> commands) {
   return std::bind_front(RunSubcommand, std::move(name), std::move(commands));
 }
 
-Faults FaultsOf(const nlohmann::json& self) {
-  const nlohmann::json::json_pointer section("/Stats/troubles");
-  Faults faults;
-  if (!self.contains(section)) return faults;
-  for (const auto& [title, cause] : self[section].items())
-    faults[Fault::FromTitle(title)] = cause.get<std::string>();
-  return faults;
-}
-
 }  // namespace pharos::agent

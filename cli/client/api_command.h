@@ -8,7 +8,6 @@
 
 #include "absl/status/status.h"
 #include "absl/status/statusor.h"
-#include "base/fault.h"
 #include "cli/client/api_client.h"
 #include "cli/client/command.h"
 
@@ -47,8 +46,5 @@ void PrintTable(const std::vector<std::vector<std::string>>& rows, std::ostream&
 
 // Picks one of the subcommands of `name`; without one, or with an unknown one, prints them.
 Runner Subcommands(std::string name, std::vector<Command> commands);
-
-// The faults in a response of /v1/agent/self, from an agent of any version.
-Faults FaultsOf(const nlohmann::json& self);
 
 }  // namespace pharos::agent

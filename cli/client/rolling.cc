@@ -16,6 +16,7 @@
 #include "base/go_duration.h"
 #include "base/status_macros.h"
 #include "base/times.h"
+#include "cli/client/agent_faults.h"
 #include "cli/client/api_command.h"
 #include "cli/client/command.h"
 

@@ -42,6 +42,7 @@
 #include "base/text.h"
 #include "base/times.h"
 #include "cli/client/act_as_user.h"
+#include "cli/client/agent_faults.h"
 #include "cli/client/api_command.h"
 #include "cli/client/local_api.h"
 #include "cli/client/moved_node.h"
@@ -215,11 +216,12 @@ void LookAtTlsFiles(const Config& config, Evidence& seen) {
     }
   }
   for (const Credential& credential : ReadCertificateFiles(ports, WallTime::Now())) {
-    std::string error = JudgeExpiry(credential, WallTime::Now()).text;
-    if (error.empty()) continue;
+    const ExpiryVerdict verdict = JudgeExpiry(credential, WallTime::Now());
+    if (verdict.text.empty()) continue;
     auto& files =
         credential.kind == Credential::Kind::kAuthority ? seen.authorities : seen.certificates;
-    files.push_back({.path = credential.file, .error = std::move(error)});
+    files.push_back(
+        {.path = credential.file, .error = verdict.text, .is_expired = !verdict.is_valid});
   }
 }
 
@@ -462,7 +464,7 @@ void LookAtAgent(const ApiClient& client, const json& self, Evidence& seen) {
   seen.catalog_served = catalog_state != "absent" && catalog_state != "expired";
   seen.other_clusters = Text(statistics, "catalog", "other_clusters");
   seen.catalog_why = Text(statistics, "catalog", "why");
-  seen.refuses_servers = seen.catalog_why.starts_with("no server is followed");
+  seen.causes = CauseCodesOf(self);
   seen.faults = FaultsOf(self);
   // It has a name, as `items` only refers to it.
   const json zone_problems = statistics.value("zone_problems", json::object());

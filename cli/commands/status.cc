@@ -10,6 +10,7 @@
 #include "absl/strings/str_join.h"
 #include "base/fault.h"
 #include "base/status_macros.h"
+#include "cli/client/agent_faults.h"
 #include "cli/client/api_command.h"
 #include "cli/doctor/diagnosis.h"
 #include "cli/doctor/import_findings.h"

@@ -13,9 +13,11 @@
 #include "absl/strings/str_join.h"
 #include "absl/strings/str_replace.h"
 #include "absl/strings/str_split.h"
+#include "base/cause_code.h"
 #include "base/fault.h"
 #include "base/ip_address.h"
 #include "base/shell_word.h"
+#include "cli/client/agent_faults.h"
 #include "cli/doctor/dnssec_findings.h"
 #include "cli/doctor/security_findings.h"
 #include "cli/doctor/server_findings.h"
@@ -220,8 +222,7 @@ void JudgeDns(const Evidence& seen, Findings& findings) {
   }
   if (!seen.dns_token_error.empty()) {
     // Another token does not help while the agent lacks the ACLs.
-    const bool unverified = absl::StrContains(seen.dns_token_error, "has not received") ||
-                            absl::StrContains(seen.dns_token_error, "cannot verify");
+    const bool unverified = seen.causes.contains(cause_code::kAclsMissing);
     findings.push_back({true, "dns-token",
                         absl::StrCat("DNS has no read permission: ", seen.dns_token_error),
                         "Service names do not resolve on this node.",
@@ -299,7 +300,7 @@ void JudgeCluster(const Evidence& seen, Findings& findings) {
          absl::StrFormat("grep -rn primary_datacenter %s  # use the same value in every datacenter",
                          seen.config_path)});
   }
-  if (absl::StrContains(seen.not_healthy, "needs a unique name")) {
+  if (seen.causes.contains(cause_code::kNameTaken)) {
     findings.push_back(
         {true, "duplicate-name", absl::StrCat("The catalog rejects this node: ", seen.not_healthy),
          "Its services do not resolve.", FindingOf(seen, FaultKind::kDuplicateName, "").mend});
@@ -310,13 +311,7 @@ void JudgeCluster(const Evidence& seen, Findings& findings) {
   };
   const bool server_known = std::any_of(seen.members.begin(), seen.members.end(), is_server);
   const bool alone = !seen.join_error.empty();
-  // Who cannot read what it gets says so, or ends the connection without a word.
-  const auto joining_said = [&](const char* words) {
-    return absl::StrContains(seen.join_error, words);
-  };
-  const bool not_understood =
-      seen.gossip_refused > 0 || joining_said("no installed key") || joining_said("encrypted") ||
-      joining_said("closed by the other side") || joining_said("reset by peer");
+  const bool not_understood = seen.gossip_refused > 0 || seen.causes.contains(kCauseJoinRejected);
   if (alone && not_understood) {
     findings.push_back(
         {true, "key",
@@ -417,13 +412,16 @@ void JudgeZones(const Evidence& seen, Findings& findings) {
     std::vector<std::string> words = absl::StrSplit(problem.path, ' ');
     words.resize(3);
     const std::string &kind = words[0], zone = ShellWord(words[2]);
+    const auto has_cause = [&](const char* code) {
+      return seen.causes.contains(absl::StrCat(code, " ", problem.path));
+    };
     const SocketAddress server = ParseSocketAddress(words[1], 0).value_or(SocketAddress());
     Finding finding{false, kind, problem.error, "Its clients may get outdated addresses.",
                     absl::StrFormat("dig @%s -p %d %s SOA  # and read that server's log",
                                     server.ip.ToString(), server.port, zone)};
     if (kind == ZoneProblem::kMissing) {
       finding.means = "Other name servers get no changes from this agent.";
-      finding.mend = absl::StrContains(problem.error, "DNS token")
+      finding.mend = has_cause(cause_code::kZoneToken)
                          ? "pharos acl set-agent-token dns SECRET  # a token that can read "
                            "node_prefix \"\" and service_prefix \"\""
                          : absl::StrFormat("pharos status; grep -rnE 'zone_(transfer|update)' %s",
@@ -438,8 +436,7 @@ void JudgeZones(const Evidence& seen, Findings& findings) {
           "rndc retransfer %s  # on the secondary; or nsd-control force_transfer, knotc "
           "zone-retransfer, or with IXFR off, pdns_control retrieve",
           zone);
-    } else if (absl::StrContains(problem.error, "its transfer was refused") ||
-               absl::StrContains(problem.error, "zone_update.")) {
+    } else if (has_cause(cause_code::kZoneSettings)) {
       finding.mend = absl::StrFormat(
           "grep -rnE -A8 'zone_(transfer|update)' %s  # and compare with that server's settings",
           ShellWord(seen.config_path));
@@ -531,7 +528,7 @@ Finding FindingOf(const Evidence& seen, const Fault& fault, const std::string& c
   const std::string what = absl::StrCat(fault.title(), ": ", cause);
   std::string remedy(advice.remedy);
   // The agent names a recovery only if no other server has its data.
-  if (StopsStoring(fault.kind) && absl::StrContains(cause, "raft recover")) {
+  if (StopsStoring(fault.kind) && seen.causes.contains(cause_code::kNeedsRecovery)) {
     remedy =
         "systemctl stop pharos && pharos operator raft recover -data-dir {data_dir} -yes && "
         "systemctl start pharos  # loses the changes after the damage";

@@ -4,6 +4,7 @@
 
 #include <cstdint>
 #include <map>
+#include <set>
 #include <string>
 #include <string_view>
 #include <vector>
@@ -41,6 +42,7 @@ struct Evidence {
   // Files of certificates, each with what is wrong with it.
   struct File {
     std::string path, error;
+    bool is_expired = false;  // Or not valid yet.
   };
   std::vector<File> certificates, authorities;
   std::vector<std::string> unreadable;  // Files that the agent needs and its user cannot read.
@@ -98,12 +100,11 @@ struct Evidence {
     std::string name, address;
     State state = State::kUp;
   };
-  std::vector<Voter> voters;     // Empty if they are unknown.
-  std::string other_primaries;   // See primaries.h.
-  std::string not_healthy;       // Why the catalog excludes this node; empty: it does not.
-  bool catalog_served = true;    // False: it is absent, or older than max_stale.
-  std::string catalog_why;       // Why the catalog is not fresh; empty: it is.
-  bool refuses_servers = false;  // It reaches only servers of another cluster.
+  std::vector<Voter> voters;    // Empty if they are unknown.
+  std::string other_primaries;  // See primaries.h.
+  std::string not_healthy;      // Why the catalog excludes this node; empty: it does not.
+  bool catalog_served = true;   // False: it is absent, or older than max_stale.
+  std::string catalog_why;      // Why the catalog is not fresh; empty: it is.
   std::vector<std::string> recursors_down, recursors_without_tcp;
   std::vector<dns::ZoneStatus> forward_zones;
   // A service whose address is a host name: this machine resolves the host, but not the service.
@@ -118,7 +119,8 @@ struct Evidence {
   bool protects_zone_key = false;  // With ACLs that deny by default, and TLS between agents.
   std::vector<dns::XdpStatus> xdp;
   dns::KernelCacheStatus kernel_cache;
-  Faults faults;  // As the agent reports them.
+  Faults faults;                 // As the agent reports them.
+  std::set<std::string> causes;  // From CauseCodesOf.
 };
 
 Finding FindingOf(const Evidence& seen, const Fault& fault, const std::string& cause);

@@ -1,4 +1,5 @@
 #include "cli/doctor/diagnosis.h"
+#include "cli/client/agent_faults.h"
 
 #include <gmock/gmock.h>
 #include <gtest/gtest.h>
@@ -69,7 +70,7 @@ TEST(Diagnose, NamesEachFaultAndWhatMendsIt) {
        "pharos tls cert create -server"},
       {"certificate", true,
        [](Evidence& seen) {
-         seen.certificates = {{"/etc/a.pem", "expired on 2026-01-01"}};
+         seen.certificates = {{"/etc/a.pem", "expired on 2026-01-01", true}};
        },
        "pharos tls cert create -server"},
       {"dns-silent", true, [](Evidence& seen) { seen.dns_error = "no answer"; }, "pharos info"},
@@ -92,6 +93,7 @@ TEST(Diagnose, NamesEachFaultAndWhatMendsIt) {
       {"dns-token", true,
        [](Evidence& seen) {
          seen.dns_token_error = "the agent has not received the current ACL tokens";
+         seen.causes = {"acls-missing"};
        },
        "pharos status"},
       {"resolver", false, [](Evidence& seen) { seen.resolver_asks_us = false; }, "pharos setup"},
@@ -129,7 +131,10 @@ TEST(Diagnose, NamesEachFaultAndWhatMendsIt) {
       {"versions", false, [](Evidence& seen) { seen.members[2].version = "0.9.0"; },
        "pharos members"},
       {"key", true,
-       [](Evidence& seen) { seen.join_error = "10.0.0.9: no installed key decrypts the stream"; },
+       [](Evidence& seen) {
+         seen.join_error = "10.0.0.9: no installed key decrypts the stream";
+         seen.causes = {kCauseJoinRejected};
+       },
        "grep -rn encrypt"},
       {"join", false, [](Evidence& seen) { seen.join_error = "10.0.0.9 refuses"; }, "pharos join"},
       {"no-server", true,
@@ -160,23 +165,23 @@ TEST(Diagnose, NamesEachFaultAndWhatMendsIt) {
        "ip -brief address"},
       {"trouble", false,
        [](Evidence& seen) {
-         seen.faults = {{Fault::FromTitle("The log goes to standard output"), "disk full"}};
+         seen.faults = {{FaultOfTitle("The log goes to standard output"), "disk full"}};
        },
        "journalctl"},
       {"address-lost", true,
        [](Evidence& seen) {
-         seen.faults = {{Fault::FromTitle("The advertised address is gone"), "10.0.0.4"}};
+         seen.faults = {{FaultOfTitle("The advertised address is gone"), "10.0.0.4"}};
        },
        "ip -brief address"},
       {"state-size", false,
        [](Evidence& seen) {
-         seen.faults = {{Fault::FromTitle("The servers' state is nearly full"), "85%"}};
+         seen.faults = {{FaultOfTitle("The servers' state is nearly full"), "85%"}};
        },
        "pharos snapshot inspect"},
       {"restart-needed", false,
        [](Evidence& seen) {
          seen.faults = {
-             {Fault::FromTitle("Changes to these keys require a restart"), "dns_config.xdp"}};
+             {FaultOfTitle("Changes to these keys require a restart"), "dns_config.xdp"}};
        },
        "pharos reload -restart"},
   };
@@ -210,13 +215,12 @@ TEST(Diagnose, DoesNotBlameTheClusterForAClientsConnection) {
 TEST(Diagnose, AdvisesARecoveryOnlyIfTheQuorumIsKnownToBeLost) {
   const struct {
     VoterIs first, second;
-    std::string leader, why, finding;
+    std::string leader, cause, finding;
   } kRows[] = {
       {VoterIs::kStopped, VoterIs::kStopped, "", "", "no-quorum"},
       {VoterIs::kStopped, VoterIs::kSilent, "", "", "servers-unreachable"},
       {VoterIs::kSilent, VoterIs::kSilent, "", "", "servers-unreachable"},
-      {VoterIs::kStopped, VoterIs::kStopped, "", "server three has a leader",
-       "servers-unreachable"},
+      {VoterIs::kStopped, VoterIs::kStopped, "", kCauseLeaderElsewhere, "servers-unreachable"},
       {VoterIs::kStopped, VoterIs::kStopped, "10.0.0.1:8300", "", "server-gone"},
       {VoterIs::kUp, VoterIs::kUp, "10.0.0.1:8300", "", ""},
   };
@@ -226,7 +230,7 @@ TEST(Diagnose, AdvisesARecoveryOnlyIfTheQuorumIsKnownToBeLost) {
     seen.voters[0].state = row.first;
     seen.voters[1].state = row.second;
     seen.leader = row.leader;
-    seen.catalog_why = row.why;
+    seen.causes = {row.cause};
     const std::vector<Finding> findings = Diagnose(seen);
     const Finding first = findings.empty() ? Finding() : findings[0];
     EXPECT_EQ(first.name, row.finding);
@@ -259,7 +263,7 @@ TEST(Diagnose, FitsItsAdviceToTheFaultOfTheDisk) {
   for (const auto& row : kRows) {
     for (const char* trouble : {"Cannot write the Raft log to disk", "Cannot save the node ID"}) {
       Evidence seen = Healthy();
-      seen.faults = {{Fault::FromTitle(trouble), row.error}};
+      seen.faults = {{FaultOfTitle(trouble), row.error}};
       const std::string advice = Diagnose(seen).at(0).mend;
       EXPECT_THAT(advice, HasSubstr(row.advice));
       EXPECT_EQ(advice.starts_with("df "), row.advice.starts_with("df ")) << row.error;

@@ -4,7 +4,6 @@
 #include <string>
 #include <utility>
 
-#include "absl/strings/match.h"
 #include "absl/strings/str_cat.h"
 #include "absl/strings/str_format.h"
 #include "base/shell_word.h"
@@ -12,18 +11,15 @@
 namespace pharos::agent {
 
 void JudgeCredentials(const Evidence& seen, std::vector<Finding>& findings) {
-  const auto is_over = [](const Evidence::File& file) {
-    return absl::StrContains(file.error, "expired") || absl::StrContains(file.error, "not valid");
-  };
   for (const Evidence::File& file : seen.certificates) {
-    findings.push_back({is_over(file), "certificate", absl::StrCat(file.path, " ", file.error),
+    findings.push_back({file.is_expired, "certificate", absl::StrCat(file.path, " ", file.error),
                         "Other agents reject this agent once the certificate has expired.",
                         absl::StrFormat("pharos tls cert create %s  # in the CA's directory",
                                         seen.server ? "-server" : "-client")});
   }
   for (const Evidence::File& file : seen.authorities) {
     findings.push_back(
-        {is_over(file), "certificate", absl::StrCat(file.path, " ", file.error),
+        {file.is_expired, "certificate", absl::StrCat(file.path, " ", file.error),
          "Agents reject each other once their CA has expired.",
          "pharos tls ca create  # and see \"Renewing certificates\" in the security guide"});
   }

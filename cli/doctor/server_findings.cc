@@ -6,11 +6,12 @@
 #include <string>
 #include <utility>
 
-#include "absl/strings/match.h"
 #include "absl/strings/str_cat.h"
 #include "absl/strings/str_format.h"
 #include "absl/strings/str_join.h"
+#include "base/cause_code.h"
 #include "base/shell_word.h"
+#include "cli/client/agent_faults.h"
 
 namespace pharos::agent {
 namespace {
@@ -29,8 +30,8 @@ std::vector<std::string> VotersThatAre(const Evidence& seen, VoterState state) {
 // to be stopped that the others cannot have a leader.
 Finding QuorumFinding(const Evidence& seen) {
   std::vector<std::string> missing = VotersThatAre(seen, VoterState::kStopped);
-  const bool is_lost = missing.size() * 2 >= seen.voters.size() &&
-                       !absl::StrContains(seen.catalog_why, "has a leader");
+  const bool is_lost =
+      missing.size() * 2 >= seen.voters.size() && !seen.causes.contains(kCauseLeaderElsewhere);
   std::ranges::copy(VotersThatAre(seen, VoterState::kSilent), std::back_inserter(missing));
   const size_t up = seen.voters.size() - missing.size();
   if (is_lost) {
@@ -183,15 +184,14 @@ void JudgeServers(const Evidence& seen, std::vector<Finding>& findings) {
 
 // One agent cannot tell that the whole cluster has no leader.
 Finding NoLeaderFinding(const Evidence& seen) {
-  if (seen.refuses_servers) {
+  if (seen.causes.contains(cause_code::kOtherCluster)) {
     return {
         true, "no-connection",
         absl::StrCat("This agent cannot follow the servers: ", seen.catalog_why),
         "Nothing can be registered through this agent until its own servers return, or it moves.",
         "pharos join ADDRESS  # of a new server, only if its cluster replaces this agent's"};
   }
-  if (!seen.server && !seen.catalog_why.empty() &&
-      !seen.catalog_why.starts_with("no server leads")) {
+  if (!seen.server && !seen.catalog_why.empty() && !seen.causes.contains(cause_code::kNoLeader)) {
     return {true, "no-connection",
             absl::StrCat("This agent cannot follow the servers: ", seen.catalog_why),
             "Nothing can be registered through this agent. The servers may be healthy.",

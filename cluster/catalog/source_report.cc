@@ -4,6 +4,7 @@
 
 #include "absl/strings/str_cat.h"
 #include "absl/strings/str_format.h"
+#include "base/cause_code.h"
 #include "base/fault.h"
 #include "base/log.h"
 
@@ -32,9 +33,10 @@ void ReportSource(const CatalogSource& source, CatalogSource::State before,
                         disk.directory(), kFreeKilobytesMin >> 10));
   }
   if (engine.has_final_state() && (absl::IsDataLoss(why) || absl::IsNotFound(why))) {
-    why = absl::Status(why.code(), absl::StrCat(why.message(),
-                                                ". This server still has all changes in memory, so "
-                                                "first run `pharos snapshot save -stale`"));
+    const std::string text = absl::StrCat(why.message(),
+                                          ". This server still has all changes in memory, so first "
+                                          "run `pharos snapshot save -stale`");
+    why = WithCauseCode(absl::Status(why.code(), text), CauseCodeOf(why));
   }
   ReportNotStoring(source.exclusion() == Exclusion::kSuperseded       ? FaultKind::kSuperseded
                    : source.exclusion() == Exclusion::kSharedIdentity ? FaultKind::kSharedRaftId

@@ -3,6 +3,7 @@
 #include <algorithm>
 
 #include "absl/strings/str_format.h"
+#include "base/cause_code.h"
 #include "base/fault.h"
 #include "base/times.h"
 #include "base/usable_memory.h"
@@ -50,13 +51,13 @@ void StateLimitWatch::Tick(RaftNode& node, uint64_t disk_bytes) {
   is_warning_ = percent >= (is_warning_ ? kWarnDownToPercent : kWarnFromPercent);
   if (!is_warning_) refused_before_ = limit.refused();
   const bool refuses = percent >= 100 || limit.refused() > refused_before_;
+  if (!is_warning_) return ReportFault(FaultKind::kStateNearlyFull, absl::OkStatus());
+  const absl::Status cause = absl::ResourceExhaustedError(
+      absl::StrFormat("it takes %d of %d bytes (%d%% of limits.state_max_bytes); for more, %s%s",
+                      limit.bytes(), limit.bytes_max(), percent, limit.lowest().HowToRaise(),
+                      refuses ? "; writes that do not fit are refused" : ""));
   ReportFault(FaultKind::kStateNearlyFull,
-              is_warning_
-                  ? absl::ResourceExhaustedError(absl::StrFormat(
-                        "it takes %d of %d bytes (%d%% of limits.state_max_bytes); for more, %s%s",
-                        limit.bytes(), limit.bytes_max(), percent, limit.lowest().HowToRaise(),
-                        refuses ? "; writes that do not fit are refused" : ""))
-                  : absl::OkStatus());
+              WithCauseCode(cause, refuses ? cause_code::kStateFull : ""));
 }
 
 }  // namespace pharos::cluster

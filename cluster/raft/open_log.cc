@@ -5,6 +5,7 @@
 #include <utility>
 
 #include "absl/strings/str_format.h"
+#include "base/cause_code.h"
 #include "base/log.h"
 #include "base/status_macros.h"
 #include "cluster/raft/log_segment.h"
@@ -59,14 +60,16 @@ absl::Status Rejoin(DataDirectory& directory, FoundLog found) {
 absl::Status RefuseToStart(const DataDirectory& directory, const FoundLog& found) {
   std::string damage = found.damage;
   // The first two entries are the configuration and the cluster's ID.
-  if (found.state.last_index > 2) {
+  const bool can_recover = found.state.last_index > 2;
+  if (can_recover) {
     absl::StrAppendFormat(
         &damage,
         ". To continue with the changes up to index %d and lose later ones, stop the "
         "agent and run `pharos operator raft recover -data-dir %s -yes`",
         found.state.last_index, directory.data_dir());
   }
-  return ExplainDamage(directory.data_dir(), absl::DataLossError(damage));
+  return WithCauseCode(ExplainDamage(directory.data_dir(), absl::DataLossError(damage)),
+                       can_recover ? cause_code::kNeedsRecovery : "");
 }
 
 // Writes a new log from the one that cannot be used as it is.

@@ -5,6 +5,7 @@
 
 #include "absl/strings/str_cat.h"
 #include "absl/strings/str_format.h"
+#include "base/cause_code.h"
 #include "dns/transfer/requests.h"
 #include "dns/wire/put_octets.h"
 #include "dns/wire/rdata.h"
@@ -220,9 +221,9 @@ std::optional<ZoneProblem> Secondaries::JudgeSerial(const Copy& copy, MonotonicT
                                     ? copy.poll_error_since
                                     : std::max(copy.poll_error_since, copy.missing_since);
     if (now < since + kLagMax) return std::nullopt;
-    return Describe(copy, ZoneProblem::kUnknown,
-                    absl::StrCat("may not have the current zone: ", copy.poll_error, ", and ",
-                                 WhyBehind(copy)));
+    return DescribeBehind(
+        copy, ZoneProblem::kUnknown,
+        absl::StrCat("may not have the current zone: ", copy.poll_error, ", and "));
   }
   // The serial number of the next change will include the time that has passed.
   const int64_t lead = std::max<int64_t>(absl::ToUnixSeconds(clock_.Now()) - serial_unix_s_, 0);
@@ -234,20 +235,26 @@ std::optional<ZoneProblem> Secondaries::JudgeSerial(const Copy& copy, MonotonicT
   if (copy.serial_time < copy.missing_since + kLagMax) return std::nullopt;
   const std::string serials =
       copy.own ? "" : absl::StrFormat(", with serial %d instead of %d", *copy.serial, serial_);
-  return Describe(copy, ZoneProblem::kLag,
-                  absl::StrFormat("lags by %d s%s: %s",
-                                  absl::ToInt64Seconds(copy.serial_time - copy.missing_since),
-                                  serials, WhyBehind(copy)));
+  return DescribeBehind(
+      copy, ZoneProblem::kLag,
+      absl::StrFormat("lags by %d s%s: ",
+                      absl::ToInt64Seconds(copy.serial_time - copy.missing_since), serials));
 }
 
-std::string Secondaries::WhyBehind(const Copy& copy) const {
+ZoneProblem Secondaries::DescribeBehind(const Copy& copy, std::string_view kind,
+                                        const std::string& what) const {
   const ZoneStore::LastRequest last =
       store_.FindLastRequest(targets_[copy.target].address.ip, zones_[copy.zone]);
-  if (!last.refusal.empty()) return absl::StrCat("its transfer was refused (", last.refusal, ")");
-  if (last.serial && !IsSerialAbove(copy.missing_serial, *last.serial)) {
-    return "it was sent a newer zone, but has not loaded it";
+  ZoneProblem problem = Describe(copy, kind, what);
+  if (!last.refusal.empty()) {
+    absl::StrAppend(&problem.text, "its transfer was refused (", last.refusal, ")");
+    problem.code = cause_code::kZoneSettings;
+  } else if (last.serial && !IsSerialAbove(copy.missing_serial, *last.serial)) {
+    problem.text += "it was sent a newer zone, but has not loaded it";
+  } else {
+    problem.text += "it has not requested a transfer from this agent";
   }
-  return "it has not requested a transfer from this agent";
+  return problem;
 }
 
 ZoneProblem Secondaries::Describe(const Copy& copy, std::string_view kind,

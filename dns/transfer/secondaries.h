@@ -66,7 +66,9 @@ class Secondaries {
   // Whether the secondary is configured for another of the zones, and not for this one.
   bool IsUnused(const Copy& copy) const;
   std::optional<ZoneProblem> JudgeSerial(const Copy& copy, MonotonicTime now) const;
-  std::string WhyBehind(const Copy& copy) const;
+  // Appends to `what` why the secondary is behind.
+  ZoneProblem DescribeBehind(const Copy& copy, std::string_view kind,
+                             const std::string& what) const;
   ZoneProblem Describe(const Copy& copy, std::string_view kind, const std::string& what) const;
 
   const std::vector<Name> zones_;

@@ -17,8 +17,9 @@ struct ZoneProblem {
   static constexpr std::string_view kRefused = "zone-refused";
 
   std::string_view kind;
-  std::string server, zone;  // IP:PORT and the zone's name; empty for kMissing.
-  std::string text;          // A sentence without its period.
+  std::string server, zone;    // IP:PORT and the zone's name; empty for kMissing.
+  std::string text;            // A sentence without its period.
+  std::string_view code = {};  // Of its cause, if it has one; see base/cause_code.h.
 
   // The same for as long as the problem lasts: `KIND SERVER ZONE`.
   std::string Key() const { return std::string(kind) + " " + server + " " + zone; }

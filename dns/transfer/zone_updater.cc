@@ -262,7 +262,7 @@ void ZoneUpdater::OnResponse(Octets response, MonotonicTime now) {
   any_answered_ = true;
   if (request.signer) {
     std::string why = WhyNotVerified(*request.signer, response, clock_.Now());
-    if (!why.empty()) return Fail("the primary does not accept zone_update.key: " + why, now);
+    if (!why.empty()) return Fail("the primary does not accept zone_update.key: " + why, now, true);
   }
   const absl::Duration took = now - std::exchange(last_event_, now);
   if (request.kind == Kind::kMarkers || request.kind == Kind::kVerify) audit_time_ += took;
@@ -298,7 +298,8 @@ void ZoneUpdater::OnUpdateResult(const Request& request, Rcode rcode, MonotonicT
     to_read_.insert(to_test_.extract(request.rrset));
     return;
   }
-  if (rcode != Rcode::kNoError) return Fail(WhyNoUpdates(rcode), now);
+  if (rcode != Rcode::kNoError)
+    return Fail(WhyNoUpdates(rcode), now, rcode == kRcodeNotAuth || rcode == Rcode::kRefused);
   if (request.kind == Kind::kTestRrset) {
     to_test_.erase(request.rrset);
     return plan_.OnRrsetRead(request.rrset, {});
@@ -378,8 +379,9 @@ void ZoneUpdater::OnFailure(std::string why, MonotonicTime now) {
   requests_.clear();
 }
 
-void ZoneUpdater::Fail(std::string why, MonotonicTime now) {
+void ZoneUpdater::Fail(std::string why, MonotonicTime now, bool suspects_settings) {
   failure_ = std::move(why);
+  suspects_settings_ = suspects_settings;
   ++counts_.failures;
   const absl::Duration retry = retry_;
   Forget();

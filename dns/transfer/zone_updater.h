@@ -75,6 +75,8 @@ class ZoneUpdater {
   const Counts& counts() const { return counts_; }
   // Why the last attempt failed; empty once one has succeeded.
   const std::string& failure() const { return failure_; }
+  // Whether zone_update.zone or zone_update.key may be the cause of that.
+  bool suspects_settings() const { return suspects_settings_; }
   // The record that the primary refused last, with its response.
   const std::string& last_refusal() const { return last_refusal_; }
   size_t refused_now() const { return plan_.refused().size(); }
@@ -120,7 +122,7 @@ class ZoneUpdater {
   void OnSerial(std::optional<uint32_t> serial, MonotonicTime now);
   void OnWritten(Rcode rcode, MonotonicTime now);
   void OnRefused(Rcode rcode, MonotonicTime now);
-  void Fail(std::string why, MonotonicTime now);
+  void Fail(std::string why, MonotonicTime now, bool suspects_settings = false);
 
   const Name zone_, domain_;
   const std::string domain_labels_;  // Of the domain below the zone.
@@ -158,6 +160,7 @@ class ZoneUpdater {
 
   Counts counts_;
   std::string failure_, last_refusal_;
+  bool suspects_settings_ = false;
 };
 
 }  // namespace pharos::dns

@@ -115,6 +115,7 @@ class DamagedLog(unittest.TestCase):
                     status, said = server.cli("status", one_line=True)
                     self.assertNotEqual(status, 0)
                     self.assertIn("pharos operator raft recover", said)
+                    self.assertIn("systemctl stop pharos && pharos operator raft recover", server.cli("doctor", one_line=True)[1])
                     server.stop()
                     status, said = server.cli(*re.search("`pharos (operator raft recover .*?)`", server.log())[1].split())
                     self.assertEqual(status, 0, said)
