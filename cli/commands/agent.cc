@@ -336,7 +336,20 @@ void AgentRun::Reload() {
   for (const auto& done : waiting) done(status);
 }
 
+// Such a pipe is empty by now, so the agent would lose its settings, such as those of ACLs.
+absl::Status CheckHasNoUnnamedPipe(const ConfigRequest& request) {
+  for (const std::string& path : request.paths) {
+    std::error_code error;
+    if (std::filesystem::is_fifo(path, error) && std::filesystem::canonical(path, error).empty()) {
+      return absl::FailedPreconditionError(absl::StrFormat(
+          "%s is a pipe, which cannot be read again; stop and start the agent instead", path));
+    }
+  }
+  return absl::OkStatus();
+}
+
 absl::Status AgentRun::PrepareRestart() {
+  RETURN_IF_ERROR(CheckHasNoUnnamedPipe(request_));
   ASSIGN_OR_RETURN(const LoadedConfig next, LoadAgentConfig(request_));
   RETURN_IF_ERROR(CheckCanStart(next.config));
   RETURN_IF_ERROR(CheckProgramRuns(restart_.installed_program()));

@@ -1,4 +1,5 @@
 """A restart that fails leaves the previous program running with its configuration, and says why."""
+import json
 import os
 import pathlib
 import shutil
@@ -56,6 +57,17 @@ class RestartTest(unittest.TestCase):
 
 
 class Configuration(RestartTest):
+    def test_settings_from_a_pipe_are_not_lost(self):
+        reader, writer = os.pipe()
+        self.addCleanup(os.close, reader)
+        with open(writer, "w") as pipe:
+            json.dump({"acl": deny(initial_management=MANAGER)}, pipe)
+        self.agent = Agent(args=["-config-format=json", "-config-file=/dev/stdin"], mode="server")
+        self.agent.stdin = reader
+        with self.agent:
+            self.expect_failure("/dev/stdin is a pipe", f"-token={MANAGER}")
+            self.assertEqual(self.agent.ask("PUT", "kv/a", "b").status, 403)
+
     def test_a_port_is_in_use(self):
         agent = self.start(node_meta={"rack": "start"})
         agent.configure(node_meta={"rack": "reload"})
