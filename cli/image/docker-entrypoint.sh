@@ -33,6 +33,10 @@ case $1 in
     # The given options come last, and so take precedence.
     [ -z "$CONSUL_BIND_INTERFACE" ] || set -- "-bind={{ GetInterfaceIP \"$CONSUL_BIND_INTERFACE\" }}" "$@"
     [ -z "$CONSUL_CLIENT_INTERFACE" ] || set -- "-client={{ GetInterfaceIP \"$CONSUL_CLIENT_INTERFACE\" }}" "$@"
+    # Obeying them could expose the API of an agent that has listened on loopback so far.
+    for name in ${CONSUL_BIND:+BIND} ${CONSUL_CLIENT:+CLIENT}; do
+      echo "==> Ignoring CONSUL_$name; expected CONSUL_${name}_INTERFACE, or the address as an option" >&2
+    done
     if [ -d "$CONSUL_CONFIG_DIR" ]; then
       # shellcheck disable=SC3013  # BusyBox and dash have -ef.
       [ "$CONSUL_CONFIG_DIR" -ef /consul/config ] || set -- "-config-dir=$CONSUL_CONFIG_DIR" "$@"

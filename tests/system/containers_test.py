@@ -177,6 +177,14 @@ class AsConsulsImage(unittest.TestCase):
             self.assertNotIn("east", found["ps"])
         self.assertEqual(os.listdir(self.root / "consul/config"), ["z.hcl"])
 
+    def test_all_files_may_be_read_as_json(self):
+        (self.root / "consul/config/agent.conf").write_text('{"datacenter": "east"}')
+        self.assertEqual(self.settings("agent", "-dev", "-config-format=json", "-config-file=/consul/config/agent.conf")["Datacenter"], "east")
+
+    def test_addresses_in_variables_are_ignored_with_a_warning(self):
+        said = self.inside("env", "CONSUL_BIND=-bind=10.0.0.1", "CONSUL_CLIENT=-client=0.0.0.0", "docker-entrypoint.sh", "agent", "-h").stdout
+        self.assertRegex(said, "Ignoring CONSUL_BIND; .*\n.*Ignoring CONSUL_CLIENT; ")
+
     def test_a_script_may_fill_in_the_local_configuration(self):
         script = "echo $CONSUL_LOCAL_CONFIG | sed s/@DC@/east/ >/tmp/a.json; exec consul agent -dev -config-dir=/tmp"
         self.assertEqual(self.settings("sh", "-c", script, CONSUL_LOCAL_CONFIG='{"datacenter": "@DC@"}')["Datacenter"], "east")
