@@ -113,6 +113,7 @@ http::UiPage WebInterface::MakePage() const {
           .node = config_.node_name,
           .domain = config_.dns.domain.substr(0, config_.dns.domain.size() - 1),
           .dns_address = (asked.IsUnspecified() ? config_.advertise_addr : asked).ToString(),
+          .has_dns_on_all_addresses = asked.IsUnspecified(),
           .dns_port = config_.ports.dns,
           .dashboard_url = settings_.dashboard_url,
           .counts_names = settings_.count_names,

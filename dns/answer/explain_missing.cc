@@ -41,6 +41,18 @@ std::string List(std::vector<std::string> names) {
   return text;
 }
 
+// The service whose name has dots, and was therefore read as a tag and a service; or empty.
+std::string FindDottedService(const Lookup& lookup) {
+  if (lookup.question.tag.empty()) return "";
+  std::string name =
+      absl::StrCat(std::string(lookup.question.tag), ".", std::string(lookup.question.name));
+  for (; name.size() > lookup.question.name.size(); name.erase(0, name.find('.') + 1)) {
+    if (lookup.snapshot.FindService(name) != nullptr) return name;
+    if (name.find('.') == std::string::npos) break;
+  }
+  return "";
+}
+
 }  // namespace
 
 void ExplainMissing(const Lookup& lookup) {
@@ -64,6 +76,14 @@ void ExplainMissing(const Lookup& lookup) {
     return lookup.Tell(
         "query", "no prepared query has this name or ID, or no instance of its service matches" +
                      Suggest(lookup.question.name, names));
+  }
+  if (const std::string dotted = FindDottedService(lookup); !dotted.empty()) {
+    return lookup.Tell(
+        "instances",
+        absl::StrFormat(
+            "the service \"%s\" is registered, but DNS reads what precedes its last dot as a tag; "
+            "find it through the HTTP API, or register it under a name without dots",
+            dotted));
   }
   const registry::ServiceEntry* entry = lookup.snapshot.FindService(lookup.question.name);
   if (entry == nullptr) {

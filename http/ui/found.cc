@@ -107,7 +107,8 @@ void WriteFound(const RowSource& source, const std::string& text, size_t limit, 
   for (const auto& [key, service] : services.found()) {
     json.BeginObject();
     json.Field("Name", service.name());
-    json.UintField("InDns", InDns(source.config, service, source.questions).count());
+    const InDns served(source.config, service, source.questions);
+    ServedFields(served.count(), served.is_api_only(), json);
     json.UintField("Registered", service.registered());
     json.EndObject();
   }

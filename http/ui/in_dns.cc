@@ -18,7 +18,8 @@ InDns::InDns(const dns::AnswerConfig& config, const SeenService& service,
     : service_(service),
       questions_(questions),
       is_label_(IsOneLabel(service.entry().name)),
-      include_(dns::IncludeFor(config, service.entry().all)) {
+      include_(is_label_ ? dns::IncludeFor(config, service.entry().all)
+                         : registry::Include::kHealthy) {
   const registry::Selection& everyone = service.entry().all.everyone;
   const registry::Selection& srv = service.entry().all.srv;
   const size_t included = everyone.Count(include_);
@@ -40,8 +41,7 @@ bool InDns::Has(const registry::Instance& instance) const {
 }
 
 std::string_view InDns::WhyHidden(const registry::Instance& instance) const {
-  if (!is_label_)
-    return "A service name that contains a dot or exceeds 63 bytes cannot be queried through DNS";
+  if (!is_label_) return {};
   if (instance.srv_target == registry::SrvTarget::kNone)
     return "The address is not an IP address or host name. Register it without a port or URL "
            "scheme";

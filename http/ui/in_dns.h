@@ -1,6 +1,7 @@
 // Which instances of a service DNS answers with, as the code that answers has it
 // (dns/answer/answer_limits.h): by their health, `only_passing`, `panic_threshold` and their
-// addresses, by the service's name, and by the agent's token for questions.
+// addresses, and by the agent's token for questions. If DNS cannot query the service's name, its
+// clients use the API, so the instances that they get there are counted instead.
 #pragma once
 
 #include <cstddef>
@@ -19,6 +20,8 @@ class InDns {
 
   // How many there are of those that are seen; no more than a look at what is ready for DNS.
   size_t count() const { return count_; }
+  // The name contains a dot, or is longer than a label.
+  bool is_api_only() const { return !is_label_; }
   bool Has(const registry::Instance& instance) const;
   // Why DNS leaves the instance out whatever its health; empty: it does not.
   std::string_view WhyHidden(const registry::Instance& instance) const;

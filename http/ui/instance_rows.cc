@@ -47,6 +47,7 @@ void WriteRow(const RowSource& source, const InstanceRow& row, JsonWriter& json)
   const registry::Service& service = *instance.service;
   const registry::NodeEntry& node = EntryOf(source.snapshot, *instance.node);
   const std::vector<const registry::HealthCheck*> checks = ChecksOf(node, service);
+  const InDns served(source.config, row.service, source.questions);
   json.BeginObject();
   json.Field("ID", service.id);
   json.Field("Service", service.name);
@@ -56,7 +57,8 @@ void WriteRow(const RowSource& source, const InstanceRow& row, JsonWriter& json)
   json.StringsField("Tags", service.tags);
   json.PairsField("Meta", service.meta);
   json.UintField("Weight", instance.srv_weight);
-  json.BoolField("InDns", row.in_dns);
+  json.BoolField("InDns", row.in_dns && !served.is_api_only());
+  if (served.is_api_only()) json.BoolField("ApiOnly", row.in_dns);
   json.Field("State", NameOf(row.state));
   json.UintField("Checks", checks.size());
   json.UintField("CriticalChecks", std::ranges::count_if(checks, [](const auto* check) {
@@ -65,7 +67,7 @@ void WriteRow(const RowSource& source, const InstanceRow& row, JsonWriter& json)
   TimeField("Since", source.history.InstanceSince(instance.node->name, service.id), json);
   FailingField(WorstOf(checks), instance.node->name, json);
   // What clients get of the service all the same.
-  json.UintField("ServiceInDns", InDns(source.config, row.service, source.questions).count());
+  ServedFields(served.count(), served.is_api_only(), json, "Service");
   json.UintField("ServiceRegistered", row.service.registered());
   json.EndObject();
 }
@@ -108,7 +110,7 @@ void WriteInstanceRows(const RowSource& source, const InstancesOf& of, const Lis
       {{"All", all}, {"LeftOut", left_out}, {"Warning", warning}, {"Maintenance", maintenance}},
       page.next, json);
   if (!of.service.empty() && last) {
-    json.UintField("InDns", InDns(source.config, *last, source.questions).count());
+    ServedFields(in_dns->count(), in_dns->is_api_only(), json);
     json.UintField("Registered", last->registered());
     json.BeginArray("ServiceTags");
     last->ForEachTag([&json](const std::string& tag) { json.String(tag); });

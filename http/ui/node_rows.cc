@@ -11,7 +11,7 @@ constexpr std::string_view kNodeHealth = "serfHealth";
 struct NodeRow {
   SortKey key = {};
   SeenNode node;
-  size_t left_out = 0;
+  size_t left_out = 0, api_only = 0;
   const registry::HealthCheck* worst = nullptr;  // Null: all pass.
   const registry::HealthCheck* pool = nullptr;   // What gossip says; null: it has no agent.
   bool drained = false;                          // The node itself is in maintenance.
@@ -69,7 +69,8 @@ void WriteNodeRow(const NodeRow& row, const RowSource& source, const Distances& 
     return service.id.str() == "consul";
   }));
   json.UintField("Instances", instances);
-  json.UintField("InDns", instances - row.left_out);
+  json.UintField("InDns", instances - row.left_out - row.api_only);
+  if (row.api_only > 0) json.UintField("ApiOnly", row.api_only);
   json.PairsField("Meta", node.meta);
   const absl::Duration distance = distances.To(node);
   json.Key("RoundTripMs");
@@ -90,11 +91,15 @@ void WriteNodeRow(const NodeRow& row, const RowSource& source, const Distances& 
 
 void WriteNodes(const RowSource& source, const ListQuery& query, const Distances& distances,
                 JsonWriter& json) {
-  absl::flat_hash_map<const registry::Node*, size_t> left_out;
+  absl::flat_hash_map<const registry::Node*, size_t> left_out, api_only;
   source.ForEachService([&](const SeenService& service) {
-    InDns(source.config, service, source.questions)
-        .ForEachLeftOut(
-            [&](const registry::Instance& instance) { ++left_out[instance.node.get()]; });
+    const InDns served(source.config, service, source.questions);
+    served.ForEachLeftOut(
+        [&](const registry::Instance& instance) { ++left_out[instance.node.get()]; });
+    if (!served.is_api_only()) return;
+    service.ForEach([&](const registry::Instance& instance) {
+      if (served.Has(instance)) ++api_only[instance.node.get()];
+    });
   });
   std::vector<NodeRow> rows;
   size_t all = 0, failed = 0, failing = 0, warning = 0, maintenance = 0;
@@ -103,6 +108,9 @@ void WriteNodes(const RowSource& source, const ListQuery& query, const Distances
     NodeRow row = MakeRow(node);
     if (const auto found = left_out.find(&node.node()); found != left_out.end()) {
       row.left_out = found->second;
+    }
+    if (const auto found = api_only.find(&node.node()); found != api_only.end()) {
+      row.api_only = found->second;
     }
     const RowState state = row.state();
     ++all;

@@ -50,6 +50,7 @@ std::string MakeHtml(const UiPage& page, const Request& request, const RouterOpt
   facts.Field("Node", page.node);
   facts.Field("Domain", page.domain);
   facts.Field("DnsAddress", page.dns_address);
+  facts.BoolField("DnsOnAllAddresses", page.has_dns_on_all_addresses);
   facts.IntField("DnsPort", page.dns_port);
   facts.Field("Dashboard", page.dashboard_url);
   facts.BoolField("MayWrite", MayWrite(request, options));

@@ -14,6 +14,7 @@ struct UiPage {
   std::string datacenter = {}, node = {};
   std::string domain = {};       // Without the final dot.
   std::string dns_address = {};  // Where people on this machine may ask; for commands.
+  bool has_dns_on_all_addresses = false;
   int dns_port = 0;
   std::string dashboard_url = {};  // With {{Service.Name}}; empty: none.
   bool counts_names = true;

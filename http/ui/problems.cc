@@ -31,6 +31,7 @@ struct Problem {
   Rank rank = Rank::kWarning;
   std::string kind = {}, name = {};
   size_t in_dns = 0, registered = 0, critical = 0, maintenance = 0, warning = 0, hidden = 0;
+  bool is_api_only = false;
   std::string cause_kind = {}, cause_name = {};  // Of a node: gossip, check or maintenance.
   std::string output = {};
   std::set<std::string> services = {};       // Of a node: those that it takes instances from.
@@ -90,6 +91,7 @@ class ServiceJudge {
         in_dns_(source.config, service, source.questions) {}
 
   bool resolves() const { return in_dns_.count() > 0; }
+  bool is_api_only() const { return in_dns_.is_api_only(); }
 
   // nullopt: nothing is wrong, or only with nodes.
   std::optional<Problem> Judge() {
@@ -98,6 +100,7 @@ class ServiceJudge {
     }
     problem_ = {.kind = "service", .name = std::string(service_.name())};
     problem_.in_dns = in_dns_.count();
+    problem_.is_api_only = is_api_only();
     problem_.registered = service_.registered();
     problem_.warning = service_.healthy() - service_.passing();
     in_dns_.ForEachLeftOut([this](const registry::Instance& instance) { Count(instance); });
@@ -162,7 +165,7 @@ class ServiceJudge {
       if (!own) causes.nodes.insert(node);
     };
     add(all_);
-    if (!resolves()) return;
+    if (!resolves() || is_api_only()) return;
     for (const std::string& tag : instance.service->tags) {
       if (IsHostName(tag)) add(by_tag_[registry::LowerCase(tag)]);
     }
@@ -234,7 +237,7 @@ void WriteProblem(const Problem& problem, JsonWriter& json) {
   json.Field("Kind", problem.kind);
   json.Field("Name", problem.name);
   json.Field("State", problem.rank <= Rank::kNodeFailed ? "critical" : "warning");
-  json.UintField("InDns", problem.in_dns);
+  ServedFields(problem.in_dns, problem.is_api_only, json);
   json.UintField("Registered", problem.registered);
   json.UintField("Critical", problem.critical);
   json.UintField("Maintenance", problem.maintenance);
@@ -263,7 +266,7 @@ void WriteProblems(const RowSource& source, const std::vector<BadRecursor>& recu
                    JsonWriter& json) {
   BadNodes bad_nodes;
   std::vector<Problem> problems;
-  size_t services = 0, instances = 0, not_in_dns = 0, nodes = 0;
+  size_t services = 0, instances = 0, not_in_dns = 0, api_only = 0, nodes = 0;
   source.ForEachNode([&](const SeenNode& node) {
     ++nodes;
     if (auto problem = JudgeNode(source, node))
@@ -274,6 +277,7 @@ void WriteProblems(const RowSource& source, const std::vector<BadRecursor>& recu
     instances += service.registered();
     ServiceJudge judge(source, service, bad_nodes);
     not_in_dns += judge.resolves() ? 0 : 1;
+    api_only += judge.resolves() && judge.is_api_only() ? 1 : 0;
     if (std::optional<Problem> problem = judge.Judge()) problems.push_back(*std::move(problem));
   });
   for (auto& [node, problem] : bad_nodes) problems.push_back(std::move(problem));
@@ -292,6 +296,7 @@ void WriteProblems(const RowSource& source, const std::vector<BadRecursor>& recu
   json.BeginObject("Services");
   json.UintField("Total", services);
   json.UintField("NotInDns", not_in_dns);
+  if (api_only > 0) json.UintField("ApiOnly", api_only);
   json.EndObject();
   json.UintField("Instances", instances);
   json.UintField("Nodes", nodes);

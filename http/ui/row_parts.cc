@@ -45,6 +45,11 @@ void TimeField(std::string_view name, std::optional<absl::Time> time, JsonWriter
   json.String(absl::FormatTime("%Y-%m-%dT%H:%M:%E3SZ", *time, absl::UTCTimeZone()));
 }
 
+void ServedFields(size_t count, bool is_api_only, JsonWriter& json, const std::string& prefix) {
+  json.UintField(prefix + "InDns", is_api_only ? 0 : count);
+  if (is_api_only) json.UintField(prefix + "ApiOnly", count);
+}
+
 std::string CauseOf(const registry::HealthCheck& check) {
   return IsMaintenance(check) ? check.notes.get() : registry::CauseOf(check.output.get());
 }

@@ -30,6 +30,9 @@ const registry::HealthCheck* WorstOf(const std::vector<const registry::HealthChe
 const registry::HealthCheck* WorstOf(const registry::Snapshot& snapshot,
                                      const registry::Instance& instance);
 
+// The member `InDns`. If DNS cannot query the service, that is 0, and `ApiOnly` has the count.
+void ServedFields(size_t count, bool is_api_only, JsonWriter& json, const std::string& prefix = "");
+
 // What a check says of the cause, in one line; of maintenance, its reason.
 std::string CauseOf(const registry::HealthCheck& check);
 

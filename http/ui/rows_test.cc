@@ -137,6 +137,24 @@ TEST_F(RowsTest, ATagThatDoesNotResolveIsCritical) {
   EXPECT_EQ(row["NotResolving"], json::parse(R"(["primary.db"])"));
 }
 
+TEST_F(RowsTest, AServiceThatDnsCannotQueryIsJudgedByItsHealth) {
+  Register("a-1", "go.micro", "PASSING");
+  json row = Services()["Rows"][0];
+  EXPECT_EQ(row["State"], "passing");
+  EXPECT_EQ(row["InDns"], 0);
+  EXPECT_EQ(row["ApiOnly"], 1);
+  EXPECT_EQ(Problems()["Services"], json::parse(R"({"Total": 1, "NotInDns": 0, "ApiOnly": 1})"));
+  EXPECT_EQ(Problems()["Total"], 0);
+
+  Register("b-1", "go.micro", "CRITICAL", "refused", R"(tags: "v2")");
+  row = Problems()["Rows"][0];
+  EXPECT_EQ(row["State"], "warning");
+  EXPECT_EQ(row["Output"], "refused");
+  Register("a-1", "go.micro", "CRITICAL", "refused");
+  EXPECT_EQ(Problems()["Rows"][0]["State"], "critical");
+  EXPECT_EQ(Services()["Rows"][0]["State"], "critical");
+}
+
 TEST_F(RowsTest, FindsByAddress) {
   Register("a-1", "web", "PASSING", "", R"(address: "2001:db8::7")");
   Register("a-1", "db", "PASSING");

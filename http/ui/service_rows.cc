@@ -13,6 +13,7 @@ struct ServiceRow {
   SortKey key = {};
   SeenService service;
   size_t in_dns = 0, maintenance = 0;
+  bool is_api_only = false;
   const registry::Instance* failing = nullptr;  // The first that is not well.
 
   size_t registered() const { return service.registered(); }
@@ -26,6 +27,7 @@ ServiceRow MakeRow(const RowSource& source, const SeenService& service) {
   ServiceRow row{.service = service};
   const InDns in_dns(source.config, service, source.questions);
   row.in_dns = in_dns.count();
+  row.is_api_only = in_dns.is_api_only();
   in_dns.ForEachLeftOut([&](const registry::Instance& instance) {
     const bool rests = StateOf(source.snapshot, instance) == RowState::kMaintenance;
     if (rests) ++row.maintenance;
@@ -50,7 +52,7 @@ bool IsWanted(const ServiceRow& row, std::string_view status) {
 void WriteRow(const RowSource& source, const ServiceRow& row, JsonWriter& json) {
   json.BeginObject();
   json.Field("Name", row.service.name());
-  json.UintField("InDns", row.in_dns);
+  ServedFields(row.in_dns, row.is_api_only, json);
   json.UintField("Registered", row.registered());
   json.UintField("Maintenance", row.maintenance);
   json.Field("State", NameOf(row.in_dns == 0  ? RowState::kCritical
@@ -62,6 +64,7 @@ void WriteRow(const RowSource& source, const ServiceRow& row, JsonWriter& json) 
     if (tags++ < kTagsMax) json.String(tag);
   });
   json.EndArray();
+  json.UintField("TagsTotal", tags);
   TimeField("Since", source.history.ServiceSince(row.service.entry().name), json);
   if (row.failing == nullptr) {
     FailingField(nullptr, "", json);

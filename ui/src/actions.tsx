@@ -6,6 +6,7 @@ import { dcOf, request, send, url, type Query } from './api';
 import { count, num } from './format';
 import { Button, Command, Dialog, Input, Mark } from './parts';
 import type { Health, InstanceRow, NodeRow } from './shapes';
+import { othersServed } from './words';
 
 export const quote = (text: string) => (/^[\w.:/@-]+$/.test(text) ? text : `'${text.replaceAll("'", `'\\''`)}'`);
 
@@ -56,7 +57,10 @@ export function Action({ title, verb, danger, command, typed, unsaved, run, done
   );
 }
 
-export function Maintenance({ id, name, resting, stays, of, onClose }: { id: string; name: string; resting: boolean; stays: number; of: number; onClose: () => void }) {
+const whereServed = (row: InstanceRow) => (row.ApiOnly === undefined ? 'in DNS' : 'in the API');
+
+export function Maintenance({ id, name, resting, row, onClose }: { id: string; name: string; resting: boolean; row: InstanceRow; onClose: () => void }) {
+  const stays = othersServed(row);
   const [reason, setReason] = useState('');
   const query: Query = { enable: String(!resting), reason: resting ? undefined : reason };
   const command = resting ? `pharos maint -disable -service=${quote(id)}` : `pharos maint -enable -service=${quote(id)}${reason ? ` -reason=${quote(reason)}` : ''}`;
@@ -65,7 +69,7 @@ export function Maintenance({ id, name, resting, stays, of, onClose }: { id: str
       run={() => send('PUT', `v1/agent/service/maintenance/${encodeURIComponent(id)}`, query)}>
       {resting ? <p>The instance returns to DNS as soon as its checks pass.</p> : (
         <>
-          <p>The instance is excluded from DNS until you end maintenance, even across restarts. {stays ? `${num(stays)} of ${count(of, 'instance')} will remain in DNS.` : <strong class="bad">No instance will remain: clients get NXDOMAIN.</strong>} The service keeps running.</p>
+          <p>The instance is excluded from DNS until you end maintenance, even across restarts. {stays ? `${num(stays)} of ${count(row.ServiceRegistered, 'instance')} will remain ${whereServed(row)}.` : <strong class="bad">No instance will remain: clients get NXDOMAIN.</strong>} The service keeps running.</p>
           <label>Reason (visible to other users)<input value={reason} onInput={(event) => setReason(event.currentTarget.value)} /></label>
         </>
       )}
@@ -90,8 +94,8 @@ export function NodeMaintenance({ drained, instances, onClose }: { drained: bool
 }
 
 export function Deregister({ row, own, dc, member, onClose }: { row: InstanceRow; own: boolean; dc: string; member: NodeRow['Member']; onClose: () => void }) {
-  const stays = row.ServiceInDns - (row.InDns ? 1 : 0);
-  const rest = stays ? `${num(stays)} of ${num(row.ServiceRegistered - 1)} other instances will remain in DNS.` : 'No other instance is in DNS: clients get NXDOMAIN.';
+  const stays = othersServed(row);
+  const rest = stays ? `${num(stays)} of ${num(row.ServiceRegistered - 1)} other instances will remain ${whereServed(row)}.` : 'No other instance is in DNS: clients get NXDOMAIN.';
   const command = `pharos services deregister -id=${quote(row.ID)}`;
   if (own) {
     return (

@@ -5,7 +5,7 @@ import { dcOf, request, url } from './api';
 import { Mark } from './parts';
 import { go, to } from './route';
 import type { Found } from './shapes';
-import { nameOf } from './words';
+import { nameOf, served } from './words';
 import type { JSX } from 'preact';
 
 interface Option {
@@ -24,8 +24,8 @@ function options(dc: string, text: string, found: Found | null): Option[] {
   if (own && !isAddress) results.push(asks(text));
   for (const service of found?.Services ?? []) {
     results.push({
-      group: 'Services', href: to(dc, ['services', service.Name]), left: <><Mark state={service.InDns === 0 ? 'critical' : service.InDns < service.Registered ? 'warning' : 'passing'} /><span class="line">{service.Name}</span></>,
-      right: <span class={service.InDns ? 'quiet' : 'bad'}>{service.InDns} of {service.Registered}</span>,
+      group: 'Services', href: to(dc, ['services', service.Name]), left: <><Mark state={served(service) === 0 ? 'critical' : served(service) < service.Registered ? 'warning' : 'passing'} /><span class="line">{service.Name}</span></>,
+      right: <span class={served(service) ? 'quiet' : 'bad'}>{served(service)} of {service.Registered}</span>,
     });
   }
   for (const node of found?.Nodes ?? []) results.push({ group: 'Nodes', href: to(dc, ['nodes', node.Name]), left: <span class="line">{node.Name}</span>, right: <span class="quiet">{node.Address}</span> });

@@ -164,6 +164,26 @@ export function Tags({ tags }: { tags: string[] }) {
   return <>{tags.map((tag) => <span class="tag">{tag}</span>)}</>;
 }
 
+/** Text in a list, of which two lines show until the reader asks for more. */
+export function Folded({ children }: { children: ComponentChildren }) {
+  const text = useRef<HTMLSpanElement>(null);
+  const [isOpen, setOpen] = useState(false), [isCut, setCut] = useState(false);
+  useEffect(() => {
+    const element = text.current;
+    if (!element) return;
+    // It also reports once at the start, so new text is measured.
+    const observer = new ResizeObserver(() => setCut(element.scrollHeight > element.clientHeight + 1));
+    observer.observe(element);
+    return () => observer.disconnect();
+  }, [children]);
+  return (
+    <>
+      <span ref={text} class={isOpen ? 'unfolded' : 'folded'}>{children}</span>
+      {(isCut || isOpen) && <Button class="plain" aria-expanded={isOpen} onClick={() => setOpen(!isOpen)}>{isOpen ? 'Show less' : 'Show all'}</Button>}
+    </>
+  );
+}
+
 /** A text to be taken to a terminal. */
 export function Command({ text }: { text: string }) {
   const [label, setLabel] = useState('Copy');

@@ -17,13 +17,18 @@ export interface PageOf<Row> {
   Next: string;
   Rows: Row[];
 }
-export interface ServiceRow {
-  Name: string;
+/** If DNS cannot query a service's name, InDns is 0, and ApiOnly counts the instances that the API offers. */
+export interface Served {
   InDns: number;
+  ApiOnly?: number;
+}
+export interface ServiceRow extends Served {
+  Name: string;
   Registered: number;
   Maintenance: number;
   State: State;
   Tags: string[];
+  TagsTotal?: number;
   Since: string | null;
   Failing: Failing | null;
 }
@@ -37,16 +42,19 @@ export interface InstanceRow {
   Meta: Record<string, string>;
   Weight: number;
   InDns: boolean;
+  ApiOnly?: boolean;
   State: State;
   Checks: number;
   CriticalChecks?: number;
   Since: string | null;
   Failing: Failing | null;
   ServiceInDns: number;
+  ServiceApiOnly?: number;
   ServiceRegistered: number;
 }
 export interface Instances extends PageOf<InstanceRow> {
   InDns?: number; // Of the whole service; not there if nobody has registered it.
+  ApiOnly?: number;
   Registered?: number;
   ServiceTags?: string[];
 }
@@ -55,7 +63,7 @@ export interface Group {
   Count: number;
   Shared: { Key: string; Value: string; Count: number }[];
 }
-export interface NodeRow {
+export interface NodeRow extends Served {
   Node: string;
   ID: string;
   Address: string;
@@ -64,17 +72,15 @@ export interface NodeRow {
   Member: 'alive' | 'failed' | 'none';
   State: State;
   Instances: number;
-  InDns: number;
   Meta: Record<string, string>;
   RoundTripMs: number | null;
   Since: string | null;
   Failing: Failing | null;
 }
-export interface Problem {
+export interface Problem extends Served {
   Kind: 'service' | 'node' | 'recursor';
   Name: string;
   State: State;
-  InDns: number;
   Registered: number;
   Critical: number;
   Hidden: number;
@@ -91,7 +97,7 @@ export interface Problem {
   Since: string | null;
 }
 export interface Problems {
-  Services: { Total: number; NotInDns: number };
+  Services: { Total: number; NotInDns: number; ApiOnly?: number };
   Instances: number;
   Nodes: number;
   Total: number;
@@ -114,7 +120,7 @@ export interface Changes extends PageOf<Change> {
   KeptSince: string;
 }
 export interface Found {
-  Services: { Name: string; InDns: number; Registered: number }[];
+  Services: (Served & { Name: string; Registered: number })[];
   Nodes: { Name: string; Address: string }[];
   Instances: { ID: string; Service: string; Node: string; State: State }[];
 }
@@ -158,6 +164,7 @@ export interface Fault {
 export interface AgentSelf {
   Stats: { raft?: object };
   Faults?: Fault[];
+  CauseCodes: string[];
 }
 export interface DnsCache {
   Entries?: number;

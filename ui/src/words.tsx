@@ -1,13 +1,21 @@
 // Sentences that several pages say.
 import { agent } from './agent';
 import { count, list, num } from './format';
-import type { Change, Failing, Problem } from './shapes';
+import type { Change, Failing, InstanceRow, Problem, Served } from './shapes';
 import { to } from './route';
 
 /** The name that DNS answers for a service. */
 export function nameOf(service: string, dc: string, tag = ''): string {
   return `${tag ? `${tag}.` : ''}${service}.service.${dc === agent.Datacenter ? '' : `${dc}.`}${agent.Domain}`;
 }
+
+export const served = (row: Partial<Served>) => (row.InDns ?? 0) + (row.ApiOnly ?? 0);
+export const isServed = (row: InstanceRow) => row.InDns || !!row.ApiOnly;
+export const servedOfService = (row: InstanceRow) => row.ServiceInDns + (row.ServiceApiOnly ?? 0);
+/** How many instances of its service are served without this one. */
+export const othersServed = (row: InstanceRow) => servedOfService(row) - Number(isServed(row));
+
+export const whyApiOnly = (service: string) => `DNS cannot query a name that ${service.includes('.') ? 'contains a dot' : 'exceeds 63 bytes'}`;
 
 /** What clients get of what is wrong: a word in front, which may be loud, and the rest. */
 export function gets(problem: Problem, partial?: boolean): [string, string, boolean] {
@@ -25,6 +33,7 @@ function getsOfAll(problem: Problem): [string, string, boolean] {
     if (lost) return ['NXDOMAIN', `for ${lost}; ${excluded}`, true];
     return all > inDns ? [excluded, `affecting ${list(problem.Services, problem.ServicesTotal)}`, false] : ['no impact', all ? 'its instances stay in DNS' : 'nothing is registered on this node', false];
   }
+  if (problem.ApiOnly !== undefined) return [`${num(problem.ApiOnly)} of ${count(all, 'instance')}`, `through the API only${warning ? `; ${num(warning)} with a warning` : ''}`, !problem.ApiOnly];
   if (lost && inDns) return ['NXDOMAIN', `for ${lost}; ${num(inDns)} of ${num(all)} instances are in DNS`, true];
   if (problem.Hidden) return [`${num(inDns)} of ${num(all)} instances`, `${num(problem.Hidden)} hidden from DNS`, !inDns];
   const warned = all - inDns - critical - rests; // Excluded by only_passing.

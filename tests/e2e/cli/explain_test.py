@@ -17,6 +17,7 @@ SERVICES = [
 ] + [
     {"Node": "n8", "Address": "10.0.0.8",
      "Service": {"Service": "hosted", "Port": 1, "Address": "www.example.net"}},
+    {"Node": "n8", "Address": "10.0.0.8", "Service": {"Service": "Go.micro.web"}},
 ]
 
 
@@ -69,6 +70,9 @@ class ExplainTest(support.AgentTest):
             ("name=v3.web.service.consul", [
                 'instances: 7 instances are registered, none with the tag "v3" (known tags: v1, v2); '
                 'did you mean "v1"?']),
+            *((f"name={name}.service.consul", [
+                'instances: the service "go.micro.web" is registered, but DNS reads what precedes its last dot as a tag; '
+                "find it through the HTTP API, or register it under a name without dots"]) for name in ("go.micro.WEB", "v1.go.micro.web")),
             ("name=agen-1.node.consul", ['node: no node has this name; did you mean "agent-1"?']),
             ("name=web.servce.consul", ['form: "servce" is not a lookup type; did you mean "service"?']),
             ("name=web.service.consl", [

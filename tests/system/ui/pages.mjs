@@ -48,6 +48,39 @@ async function registerHostile() {
 
 const open = (path) => page.goto(`${agent}/ui/${path}`);
 
+await test('the steps of the first page work as shown, and stay in view', async () => {
+  await open('dc1/overview');
+  await heading('Register your first service');
+  const run = async (step) => execFileSync('sh', ['-c', await page.locator('.lessons pre').nth(step).innerText()], { encoding: 'utf8', stdio: 'pipe' });
+  await run(0);
+  await heading('1 of 2 services does not resolve');
+  await run(1);
+  await heading('All 2 services resolve');
+  assert.equal(await run(2), '192.0.2.1\n');
+  await inspect(page, 'first steps');
+  await page.screenshot({ path: `${pictures}/first-steps.png` });
+  await ask('PUT', 'agent/service/deregister/hello');
+});
+
+await test('a healthy service with a dot in its name is no outage, and its tags can be read in full', async () => {
+  const Tags = ['enable=true', 'http.routers.shop.rule=Host(`shop.example.com`)', 'http.routers.shop.tls=true'].map((tag) => `traefik.${tag}`);
+  await ask('PUT', 'agent/service/register', { Name: 'Shop.Api', Port: 80, Tags, Check: ttl('Shop.Api') });
+  await open('dc1/overview');
+  await heading('The only service with a DNS name resolves');
+  await open('dc1/services');
+  const row = page.getByRole('row', { name: /Shop\.Api.*API only/ });
+  await row.getByRole('button', { name: 'Show all' }).click();
+  assert.ok(await row.locator('.unfolded').evaluate((text) => text.scrollHeight <= text.clientHeight && text.scrollWidth <= text.clientWidth));
+  assert.equal(await page.locator('main .mark.critical').count(), 0);
+  await page.screenshot({ path: `${pictures}/api-only.png` });
+  await row.getByRole('link', { name: 'Shop.Api' }).click();
+  await heading('Shop.Api: its only instance is healthy');
+  await page.getByText('DNS cannot query a name that contains a dot').waitFor();
+  await inspect(page, 'a service without a DNS name');
+  await page.screenshot({ path: `${pictures}/api-only-service.png` });
+  await ask('PUT', 'agent/service/deregister/Shop.Api');
+});
+
 await registerAll();
 
 await test('a browser that comes to the root is led to the overview', async () => {

@@ -10,6 +10,7 @@ import { to, type Route } from '../route';
 import type { Health, Member, PageOf, InstanceRow } from '../shapes';
 import { Shown } from '../shown';
 import { useTitle } from '../title';
+import { servedOfService } from '../words';
 import { Datacenters } from './datacenters';
 
 const statuses: Record<number, 'alive' | 'leaving' | 'left' | 'failed'> = { 1: 'alive', 2: 'leaving', 3: 'left', 4: 'failed' };
@@ -20,7 +21,7 @@ const means = {
 function Leaving({ dc, node, onClose }: { dc: string; node: string; onClose: () => void }) {
   const read = useRead<PageOf<InstanceRow>>('v1/ui/instances', { dc: dcOf(dc), node, stale: '1' }, { aside: true });
   if (!read.data) return read.fault ? <Dialog title={`Cannot read the instances of ${node}`} onClose={onClose}><p>{read.fault.message}</p></Dialog> : null;
-  const lost = read.data.Rows.filter((row) => row.ServiceInDns === 0).map((row) => row.Service);
+  const lost = read.data.Rows.filter((row) => servedOfService(row) === 0).map((row) => row.Service);
   return <ForceLeave node={node} instances={read.data.Total} lost={[...new Set(lost)]} onClose={onClose} />;
 }
 

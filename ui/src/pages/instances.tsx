@@ -6,12 +6,12 @@ import { agent } from '../agent';
 import { dcOf } from '../api';
 import { clock, count, hostPort } from '../format';
 import { useRead, type Read } from '../live';
-import { Button, Mark, Nothing, Table, Tags, type StateLink, useSteady } from '../parts';
+import { Button, Folded, Mark, Nothing, Table, Tags, type StateLink, useSteady } from '../parts';
 import { useMayWrite } from '../rights';
 import { to, type Route } from '../route';
 import type { Check, HealthEntry, InstanceRow, Instances } from '../shapes';
 import { Shown } from '../shown';
-import { checkText } from '../words';
+import { checkText, isServed } from '../words';
 
 export function instanceStates({ States: states }: Instances): StateLink[] {
   const rare = [{ name: 'Warning', status: 'warning', count: states.Warning }, { name: 'Maintenance', status: 'maintenance', count: states.Maintenance }];
@@ -42,7 +42,7 @@ function Controls({ dc, row, checks }: { dc: string; row: InstanceRow; checks: C
     <div class="actions">
       {own && <Button onClick={() => setDoing('rest')}>{resting ? 'End maintenance…' : 'Maintenance…'}</Button>}
       <Button onClick={() => setDoing('leave')}>Deregister…</Button>
-      {doing === 'rest' && <Maintenance id={row.ID} name={row.ID} resting={resting} stays={row.ServiceInDns - (row.InDns ? 1 : 0)} of={row.ServiceRegistered} onClose={() => setDoing('')} />}
+      {doing === 'rest' && <Maintenance id={row.ID} name={row.ID} resting={resting} row={row} onClose={() => setDoing('')} />}
       {doing === 'leave' && <Deregister row={row} own={own} dc={dc} member={!gossip ? 'none' : gossip.Status === 'critical' ? 'failed' : 'alive'} onClose={() => setDoing('')} />}
     </div>
   );
@@ -82,7 +82,7 @@ function Open({ dc, row, after }: { dc: string; row: InstanceRow; after?: string
 }
 
 function checksText(row: InstanceRow): string {
-  if (!row.Failing && !row.InDns) return 'healthy, but it has no address or DNS may not read it';
+  if (!row.Failing && !isServed(row)) return 'healthy, but it has no address or DNS may not read it';
   if (!row.Failing) return row.Checks ? count(row.Checks, 'check passes', 'checks pass') : 'no checks';
   if (row.State !== 'maintenance') return row.Failing.Output || checkText(row.Failing);
   return checkText(row.Failing) + (row.CriticalChecks ? `; ${count(row.CriticalChecks, 'critical check')}` : '');
@@ -106,10 +106,10 @@ export function InstanceTable({ route, read, open, ofNode }: { route: Route; rea
                   <td class="whole-row"><Mark state={row.State} /><a class="line" href={self} aria-expanded={ofNode ? undefined : opened} title={row.ID}>{row.ID}</a></td>
                   <td><a class="plain line" href={to(route.dc, [ofNode ? 'services' : 'nodes', other])} title={other}>{other}</a></td>
                   <td class="mono"><span class="line" title={hostPort(row.Address, row.Port)}>{hostPort(row.Address, row.Port)}</span></td>
-                  <td class="off"><span class="line" title={row.Tags.join('\n')}><Tags tags={row.Tags} /></span></td>
+                  <td class="off"><Folded><Tags tags={row.Tags} /></Folded></td>
                   <td class="second off"><span class="line">{row.Meta.version ?? ''}</span></td>
-                  <td>{row.InDns ? 'in DNS' : 'excluded'}</td>
-                  <td class={`below ${row.Failing && row.State !== 'maintenance' ? 'out' : 'second'}`}><span class="line" title={checksText(row)}>{checksText(row)}</span></td>
+                  <td>{row.InDns ? 'in DNS' : row.ApiOnly ? 'API only' : 'excluded'}</td>
+                  <td class={`below ${row.Failing && row.State !== 'maintenance' ? 'out' : 'second'}`}><Folded>{checksText(row)}</Folded></td>
                 </tr>
                 {opened && !ofNode && <Open dc={route.dc} row={row} after={read.index} />}
               </Fragment>

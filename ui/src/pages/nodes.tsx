@@ -5,13 +5,13 @@ import { agent } from '../agent';
 import { dcOf } from '../api';
 import { age, clock, count, list, millis, num } from '../format';
 import { useRead, type Read } from '../live';
-import { Button, Filter, Mark, Nothing, Section, Table, Top, useSteady } from '../parts';
+import { Button, Filter, Folded, Mark, Nothing, Section, Table, Top, useSteady } from '../parts';
 import { useMayWrite } from '../rights';
 import { to, type Route } from '../route';
 import type { Check, Instances, NodeRow, PageOf, State } from '../shapes';
 import { Shown } from '../shown';
 import { useTitle } from '../title';
-import { checkText } from '../words';
+import { checkText, served, servedOfService } from '../words';
 import { Checks, InstanceTable, instanceStates } from './instances';
 import { isEmpty, listQuery, NoneFits } from './services';
 import { Sessions } from './sessions';
@@ -46,8 +46,8 @@ export function Nodes({ route }: { route: Route }) {
               <td><Mark state={stateOf(row)} /><a class="line" href={to(route.dc, ['nodes', row.Node])} title={row.Node}>{row.Node}</a></td>
               <td class="mono"><span class="line">{row.Address}</span></td>
               <td class={row.Member === 'failed' ? 'bad' : 'second'}>{row.Member === 'none' ? 'no agent' : row.Member}{row.Server && ', server'}</td>
-              <td class="n">{num(row.InDns)} <span class="quiet">of {num(row.Instances)}</span></td>
-              <td class="below out">{row.Failing && <span class="line" title={checkText(row.Failing)}>{row.Member === 'failed' ? row.Failing.Output : `${row.Failing.Status === 'maintenance' && row.Failing.ServiceID ? `${row.Failing.ServiceID} ` : ''}${checkText(row.Failing)}`}</span>}</td>
+              <td class="n">{num(row.InDns)} <span class="quiet">of {num(row.Instances)}</span>{!!row.ApiOnly && <div class="quiet">{num(row.ApiOnly)} API only</div>}</td>
+              <td class="below out">{row.Failing && <Folded>{row.Member === 'failed' ? row.Failing.Output : `${row.Failing.Status === 'maintenance' && row.Failing.ServiceID ? `${row.Failing.ServiceID} ` : ''}${checkText(row.Failing)}`}</Folded>}</td>
               <td class="n second off">{row.RoundTripMs === null || dcOf(route.dc) || row.Node === agent.Node ? '' : millis(row.RoundTripMs)}</td>
               <td class="second off"><span class="line">{metaOf(row).map(([key, value]) => `${key} ${value}`).join(', ')}</span></td>
             </tr>
@@ -60,20 +60,21 @@ export function Nodes({ route }: { route: Route }) {
 }
 
 function titleOf(node: NodeRow, partial?: boolean): string {
-  const { Node: name, Instances: all } = node, out = all - node.InDns;
+  const { Node: name, Instances: all } = node, out = all - served(node);
+  const where = !node.ApiOnly ? 'in DNS' : node.InDns ? 'in DNS or the API' : 'in the API';
   if (node.Member === 'failed') return `${name} has not responded${node.Since ? ` since ${clock(node.Since)}` : ''}`;
   if (node.Maintenance) return `${name} is in maintenance`;
   const instance = partial ? 'readable instance' : 'instance';
-  if (all === 1) return `${name}: its only ${instance} is ${out ? 'excluded' : 'in DNS'}`;
+  if (all === 1) return `${name}: its only ${instance} is ${out ? 'excluded' : where}`;
   if (out) return `${name}: ${num(out)} of ${count(all, instance)} ${out === 1 ? 'is' : 'are'} excluded`;
-  return `${name}: ${all ? `all ${count(all, instance)} are in DNS` : `no ${instance}s`}`;
+  return `${name}: ${all ? `all ${count(all, instance)} are ${where}` : `no ${instance}s`}`;
 }
 
 function NodeDetails({ route, node, read }: { route: Route; node: NodeRow; read: Read<Instances> }) {
   const name = node.Node, local = !dcOf(route.dc), failed = node.Member === 'failed';
   const checks = useRead<Check[]>(`v1/health/node/${encodeURIComponent(name)}`, { dc: dcOf(route.dc), stale: '1', filter: 'ServiceID == ""' }, { every: 10, after: read.index, aside: true });
   const [doing, setDoing] = useState<'leave' | 'drain' | ''>(''), [mayRemove] = useMayWrite('operator'), [mayDrain] = useMayWrite('node', name);
-  const lost = [...new Set((read.data?.Rows ?? []).filter((row) => row.ServiceInDns === 0).map((row) => row.Service))];
+  const lost = [...new Set((read.data?.Rows ?? []).filter((row) => servedOfService(row) === 0).map((row) => row.Service))];
   const dnsName = `${name}.node.${local ? '' : `${route.dc}.`}${agent.Domain}`;
   const actions = local && <>
     {name === agent.Node && mayDrain && <Button onClick={() => setDoing('drain')}>{node.Maintenance ? 'End maintenance…' : 'Maintenance…'}</Button>}

@@ -15,16 +15,15 @@ export interface Trouble {
   cause: string;
 }
 
-function troubleOf({ Area: name, Status: state, What: cause, Means: effect }: Fault): Trouble {
+function troubleOf({ Area: name, Status: state, What: cause, Means: effect }: Fault, full: boolean): Trouble {
   if (name !== 'Store') return { name, state, effect, cause };
-  const full = cause.endsWith('are refused');
   return { name, state: full ? 'critical' : state, effect: `new keys, sessions and services are refused${full ? '' : ' at the limit'}`, cause };
 }
 
 /** The agent knows nothing of this about other datacenters. */
 export const useSelf = (dc: string) => useRead<AgentSelf>(dcOf(dc) ? null : 'v1/agent/self', {}, { every: 10, aside: true });
 
-export const troublesOf = (self?: AgentSelf) => (self?.Faults ?? []).map(troubleOf);
+export const troublesOf = (self?: AgentSelf) => self?.Faults?.map((fault) => troubleOf(fault, self.CauseCodes.includes('state-full'))) ?? [];
 
 function Verdicts({ self }: { self: AgentSelf }) {
   const troubles = troublesOf(self), store = troubles.find((trouble) => trouble.name === 'Store');

@@ -1,10 +1,11 @@
 // What does not resolve, since when, and why?
-import { agent } from '../agent';
+import { useRef } from 'preact/hooks';
+import { agent, api, dnsAddress } from '../agent';
 import { dcOf } from '../api';
 import { DnsFigures, ofAgent } from '../figures';
 import { age, clock, count, list, num } from '../format';
 import { usePageState, useRead, type Read } from '../live';
-import { Command, Mark, Nothing, Section, Table, Top } from '../parts';
+import { Command, Folded, Mark, Nothing, Section, Table, Top } from '../parts';
 import { to, type Route } from '../route';
 import type { AgentSelf, Changes, History, Problem, Problems } from '../shapes';
 import { Shown } from '../shown';
@@ -48,7 +49,7 @@ function Wrong({ dc, problems, troubles, quorum, partial }: { dc: string; proble
             <tr key={`${problem.Kind} ${problem.Name}`}>
               <td><Mark state={problem.State === 'warning' && problem.Cause?.Kind === 'maintenance' && !problem.CriticalChecksTotal ? 'maintenance' : problem.State} /><a href={linkTo(dc, problem)}>{problem.Name}</a> <span class="quiet">{problem.Kind}</span></td>
               <td class="below"><span class={loud ? 'bad' : ''}>{front}</span>{rest && <span class="second">, {rest}</span>}</td>
-              <td class="below out"><span class="clamp" title={causeOf(problem)}>{causeOf(problem)}</span></td>
+              <td class="below out"><Folded>{causeOf(problem)}</Folded></td>
               <td class="n second" title={problem.Since ? clock(problem.Since) : undefined}>{age(problem.Since)}</td>
             </tr>
           );
@@ -60,18 +61,17 @@ function Wrong({ dc, problems, troubles, quorum, partial }: { dc: string; proble
   );
 }
 
+// Only HTTP and DNS have to reach the agent, and it connects to nothing, so these also work if it is in a container.
 function FirstSteps() {
-  const at = `http://${location.host || '127.0.0.1:8500'}`;
+  const at = (path: string) => new URL(`v1/agent/${path}`, api).href;
   return (
-    <>
-      <Top title="Register your first service">The agent is running and serving DNS on port {agent.DnsPort}. Nothing is registered yet.</Top>
-      <ol class="lessons">
-        <li><h2>Register a service</h2><p>This example listens on port 9000 and is checked every second.</p>
-          <Command text={`curl -X PUT ${at}/v1/agent/service/register \\\n  -d '{"Name": "hello", "Port": 9000,\n       "Check": {"TCP": "127.0.0.1:9000", "Interval": "1s"}}'`} /></li>
-        <li><h2>Start the service</h2><p>Its name resolves once the health check passes.</p><Command text="python3 -m http.server 9000" /></li>
-        <li><h2>Look it up by name</h2><p>This page updates as soon as the service is registered.</p><Command text={`dig @${agent.DnsAddress} -p ${agent.DnsPort} hello.service.${agent.Domain} +short`} /></li>
-      </ol>
-    </>
+    <ol class="lessons">
+      <li><h2>Register a service</h2><p>This example must report its health at least once an hour.</p>
+        <Command text={`curl -X PUT ${at('service/register')} \\\n  -d '{"Name": "hello", "Address": "192.0.2.1", "Port": 9000, "Check": {"TTL": "1h"}}'`} /></li>
+      <li><h2>Report it as healthy</h2><p>Its name resolves once the health check passes.</p><Command text={`curl -X PUT ${at('check/pass/service:hello')}`} /></li>
+      <li><h2>Look it up by name</h2><p>If the agent is in a container, publish its DNS port with <code>-p {agent.DnsPort}:{agent.DnsPort}/udp</code>.</p>
+        <Command text={`dig @${dnsAddress} -p ${agent.DnsPort} hello.service.${agent.Domain} +short`} /></li>
+    </ol>
   );
 }
 
@@ -100,10 +100,12 @@ function headline(problems: Problems, partial?: boolean): string {
   if (missing) return `${num(missing)} of ${count(services, readable)} ${verb} not resolve`;
   if (problems.Rows.some((row) => row.Kind === 'recursor' && row.State === 'critical')) return 'External names do not resolve';
   if (problems.Rows.some((row) => row.NotResolvingTotal)) return `Some tags ${partial ? 'may' : 'do'} not resolve`;
-  return services === 1 ? `The only ${readable} resolves` : `All ${count(services, readable)} resolve`;
+  const named = services - (problems.Services.ApiOnly ?? 0), which = named < services ? ' with a DNS name' : '';
+  if (!named && which) return `No ${readable} has a DNS name`;
+  return named === 1 ? `The only ${readable}${which} resolves` : `All ${count(named, readable)}${which} resolve`;
 }
 
-function Summary({ dc, read, problems, self }: { dc: string; read: Read<Problems>; problems: Problems; self: Read<AgentSelf> }) {
+function Summary({ dc, read, problems, self, withSteps }: { dc: string; read: Read<Problems>; problems: Problems; self: Read<AgentSelf>; withSteps: boolean }) {
   const history = useRead<History>('v1/agent/metrics/history', {}, { every: 10, aside: true });
   const stale = usePageState().state === 'stale';
   const quorum = useQuorum(dc), troubles = troublesOf(self.data), total = problems.Total + troubles.length;
@@ -114,9 +116,11 @@ function Summary({ dc, read, problems, self }: { dc: string; read: Read<Problems
       <Top title={`${stale ? 'Last known: ' : ''}${headline(problems, read.partial)}`}>
         {total ? `${[critical && count(critical, 'critical problem'), others && count(others, 'warning')].filter(Boolean).join(' and ')}.`
           : `${count(problems.Instances, 'instance')} on ${count(problems.Nodes, 'node')}. No critical checks or failed nodes${read.partial ? ' among those that you may read' : ''}.`}
+        {!!problems.Services.ApiOnly && ` Clients find ${count(problems.Services.ApiOnly, 'service')} through the API only: DNS cannot query a name with a dot or over 63 bytes.`}
         {problems.Critical === undefined && ' These servers run an older version, which does not report tags that do not resolve.'}
       </Top>
       {total > 0 && <section class="close"><Wrong dc={dc} problems={problems} troubles={troubles} quorum={quorum} partial={read.partial} /></section>}
+      {withSteps && <Section title="First steps"><FirstSteps /></Section>}
       <Section title={<a class="plain" href={to(dc, ['dns'])}>DNS</a>} note={ofAgent}><DnsFigures read={history} /></Section>
       <div class="columns three">
         <LastChanges dc={dc} after={read.index} />
@@ -135,9 +139,14 @@ export function Overview({ route }: { route: Route }) {
   useTitle(missing ? `${num(missing)} ${read.partial ? 'may' : missing === 1 ? 'does' : 'do'} not resolve` : critical ? count(critical, 'critical problem') : 'Overview');
   // A new agent has one service, `consul`.
   const isNew = (problems: Problems) => problems.Instances <= 1 && problems.Nodes <= 1 && !problems.Total && !troubles.length && !read.partial && read.state !== 'stale' && !dcOf(dc);
+  // The first step changes the page, and the reader still needs the others.
+  const wasNew = useRef(false);
+  wasNew.current ||= !!read.data?.Services.Total && isNew(read.data);
   return (
     <Shown read={read} what="the catalog" page empty={(problems) => !problems.Services.Total}>
-      {(problems) => isNew(problems) ? <FirstSteps /> : <Summary dc={dc} read={read} problems={problems} self={self} />}
+      {(problems) => isNew(problems)
+        ? <><Top title="Register your first service">The agent is running and serving DNS on port {agent.DnsPort}. Nothing is registered yet.</Top><FirstSteps /></>
+        : <Summary dc={dc} read={read} problems={problems} self={self} withSteps={wasNew.current && problems.Instances <= 2 && !dcOf(dc)} />}
     </Shown>
   );
 }

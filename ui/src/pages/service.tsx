@@ -9,7 +9,7 @@ import { go, to, type Route } from '../route';
 import type { Explained, Group, Instances } from '../shapes';
 import { Shown } from '../shown';
 import { useTitle } from '../title';
-import { nameOf } from '../words';
+import { isServed, nameOf, served, whyApiOnly } from '../words';
 import { InstanceTable, instanceStates } from './instances';
 import { listQuery, NoneFits } from './services';
 
@@ -88,23 +88,25 @@ function Missing({ route, name }: { route: Route; name: string }) {
 function ServiceDetails({ route, read, page }: { route: Route; read: Read<Instances>; page: Instances }) {
   const [name = '', , node, id] = route.parts;
   const open = node && id ? `${node}/${id}` : undefined;
-  const all = page.Registered ?? 0, inDns = page.InDns ?? 0, left = all - inDns, rests = page.States.Maintenance ?? 0;
+  const all = page.Registered ?? 0, inDns = served(page), left = all - inDns, rests = page.States.Maintenance ?? 0;
   // An instance that is not on this page of the list is found by its name.
   const listed = !open || page.Rows.some((row) => `${row.Node}/${row.ID}` === open);
   useEffect(() => {
     if (!listed && !route.query.get('filter') && id && node) go(to(route.dc, ['services', name, 'instances', node, id], { filter: `node:${node} ${id}` }), true);
   }, [listed]);
-  const newest = page.Rows.filter((row) => !row.InDns && row.Since).map((row) => row.Since ?? '').sort().at(-1);
+  const newest = page.Rows.filter((row) => !isServed(row) && row.Since).map((row) => row.Since ?? '').sort().at(-1);
   const dashboard = agent.Dashboard.replaceAll('{{Service.Name}}', encodeURIComponent(name)).replaceAll('{{Datacenter}}', encodeURIComponent(route.dc));
   const instance = read.partial ? 'readable instance' : 'instance';
-  const state = all === 1 ? `its only ${instance} is ${inDns ? 'in DNS' : 'excluded from DNS'}` : `${left ? `${num(inDns)} of` : 'all'} ${count(all, instance)} ${inDns === 1 ? 'is' : 'are'} in DNS`;
+  const apiOnly = page.ApiOnly !== undefined, where = apiOnly ? 'healthy' : 'in DNS';
+  const state = all === 1 ? `its only ${instance} is ${inDns ? where : apiOnly ? 'not healthy' : 'excluded from DNS'}` : `${left ? `${num(inDns)} of` : 'all'} ${count(all, instance)} ${inDns === 1 ? 'is' : 'are'} ${where}`;
   return (
     <>
       <Top path={<a href={to(route.dc, ['services'])}>Services</a>} title={`${name}: ${state}`} actions={dashboard && <a class="button" href={new URL(dashboard, api).href} rel="noreferrer">Dashboard</a>}>
+        {apiOnly && `${whyApiOnly(name)}, so clients find this service through the API only. `}
         {left > 0 && !route.query.get('filter') && `${count(left, 'instance is', 'instances are')} excluded${rests ? `, ${num(rests)} for maintenance` : ''}${newest ? `. The last change was ${age(newest)} ago` : ''}.`}
       </Top>
       {left >= 10 && <Groups route={route} name={name} />}
-      <Answer route={route} name={name} tags={page.ServiceTags ?? []} after={read.index} />
+      {!apiOnly && <Answer route={route} name={name} tags={page.ServiceTags ?? []} after={read.index} />}
       <Section title="Instances">
         <Filter route={route} read={read} hint="Instance, node, address, or tag:v4" states={instanceStates(page)} />
         <InstanceTable route={route} read={read} open={open} />
@@ -117,7 +119,7 @@ function ServiceDetails({ route, read, page }: { route: Route; read: Read<Instan
 export function Service({ route }: { route: Route }) {
   const name = route.parts[0] ?? '';
   const read = useRead<Instances>('v1/ui/instances', { ...listQuery(route), service: name }, { held: true });
-  const all = read.data?.Registered ?? 0, inDns = read.data?.InDns ?? 0;
+  const all = read.data?.Registered ?? 0, inDns = served(read.data ?? {});
   useTitle(read.data && !inDns && !read.partial ? `${name} does not resolve` : inDns < all ? `${name}: ${num(inDns)} of ${num(all)}` : name);
   return (
     <Shown read={read} what={`the service ${name}`} page empty={(page) => page.Registered === undefined}>

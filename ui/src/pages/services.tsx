@@ -2,12 +2,12 @@
 import { dcOf } from '../api';
 import { age, clock, num } from '../format';
 import { useRead } from '../live';
-import { Filter, Mark, Nothing, Table, Tags, Top, useSteady } from '../parts';
+import { Filter, Folded, Mark, Nothing, Table, Tags, Top, useSteady } from '../parts';
 import { to, type Route } from '../route';
 import type { PageOf, ServiceRow } from '../shapes';
 import { Shown } from '../shown';
 import { useTitle } from '../title';
-import { checkText } from '../words';
+import { checkText, served, whyApiOnly } from '../words';
 
 /** The settings of a list, as the agent takes them. */
 export const listQuery = (route: Route) => ({
@@ -39,9 +39,9 @@ export function Services({ route }: { route: Route }) {
           {rows.map((row) => (
             <tr key={row.Name}>
               <td><Mark state={row.State} label={row.State === 'critical' ? 'does not resolve' : row.State} /><a class="line" href={to(route.dc, ['services', row.Name])} title={row.Name}>{row.Name}</a></td>
-              <td class={`n${row.InDns ? '' : ' bad'}`}>{num(row.InDns)} <span class="quiet">of {num(row.Registered)}</span></td>
-              <td class="off"><span class="line" title={row.Tags.join('\n')}><Tags tags={row.Tags} /></span></td>
-              <td class="below out">{row.Failing && <span class="line" title={checkText(row.Failing)}>{row.Failing.Node}: {checkText(row.Failing)}</span>}</td>
+              <td class={`n${served(row) ? '' : ' bad'}`}>{num(served(row))} <span class="quiet">of {num(row.Registered)}</span>{row.ApiOnly !== undefined && <div class="quiet" title={whyApiOnly(row.Name)}>API only</div>}</td>
+              <td class="off"><Folded><Tags tags={row.Tags} />{(row.TagsTotal ?? 0) > row.Tags.length && <> <a href={to(route.dc, ['services', row.Name])}>and {num((row.TagsTotal ?? 0) - row.Tags.length)} more</a></>}</Folded></td>
+              <td class="below out">{row.Failing && <Folded>{row.Failing.Node}: {checkText(row.Failing)}</Folded>}</td>
               <td class="n second off" title={row.Since ? clock(row.Since) : undefined}>{age(row.Since)}</td>
             </tr>
           ))}
