@@ -23,7 +23,7 @@ constexpr char kBindOptions[] = "/etc/bind/named.conf.options";
 constexpr char kRotateOption[] = R"((?m)^(options(?:[ \t].*)?)[ \t]rotate\b)";
 constexpr char kDockerAdvice[] =
     "Docker would fall back to public name servers for new containers. Set \"dns\" in "
-    "/etc/docker/daemon.json; see docs/guides/kernel-cache.md";
+    "/etc/docker/daemon.json; see docs/guides/dns-forwarding.md";
 // systemd-resolved exempts these from validation only while no file exempts any domain.
 constexpr char kResolvedExemptions[] =
     "corp\nhome\nhome.arpa\ninternal\nintranet\nlan\nlocal\nprivate\ntest\nipv4only.arpa\n"

@@ -258,7 +258,7 @@ class InUse(SetupTest):
             self.run_script(f"systemctl stop {unit}")
 
     def test_acls_containers_and_the_kernel_cache_across_an_outage_and_a_reboot(self):
-        tokens, guide = Guide("security").section("Tokens"), Guide("kernel-cache")
+        tokens, guide = Guide("security").section("Tokens"), Guide("dns-forwarding").section("Docker containers")
         xdp = Guide("af-xdp", (support.ROOT / "docs/reference/af-xdp.md").read_text())
         self.write("/etc/pharos.d/acl.hcl", tokens.block("default_policy", "hcl").replace("}", "enable_token_persistence = true }"))
         self.run_script("systemctl restart pharos")
@@ -273,7 +273,7 @@ class InUse(SetupTest):
 
         self.write("/etc/docker/daemon.json", "{" + guide.inline('"dns"') + "}")
         self.run_script(DOCKER)
-        self.write("/etc/pharos.d/kernel-cache.hcl", guide.block("kernel_cache", "hcl") + guide.block("addresses", "hcl"))
+        self.write("/etc/pharos.d/kernel-cache.hcl", Guide("kernel-cache").block("kernel_cache", "hcl") + guide.block("addresses", "hcl"))
         for _ in range(2):
             self.run_script("set -e\n" + xdp.block("xdp.conf") + guide.block("nft"))
             self.assertEqual(self.run_script("nft list ruleset | grep -cE 'dport 53|masquerade'").stdout, "4\n")

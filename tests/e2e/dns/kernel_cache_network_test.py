@@ -135,7 +135,7 @@ class Containers(NetworkTest):
     def test_the_guides_redirect_serves_this_machine_and_a_container_and_spares_the_recursors(self):
         self.add_docker0()
         container, _ = self.connect_to_docker0()
-        guide = Guide("kernel-cache")
+        guide = Guide("dns-forwarding").section("Docker containers")
         self.addCleanup(veth.sh, "nft flush ruleset")
         veth.sh(redirect_command())
         recursor = self.enterContext(upstream.Upstream(host="127.0.0.2", port=53))

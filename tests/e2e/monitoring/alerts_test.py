@@ -68,7 +68,7 @@ class Alerts(unittest.TestCase):
         """Returns Prometheus's folder."""
         folder = pathlib.Path(self.cluster.folder) / "prometheus"
         folder.mkdir()
-        guide = Guide("troubleshooting", replaced(Guide("troubleshooting").section("Alerts").text, {
+        guide = Guide("production", replaced(Guide("production").section("Monitoring with Prometheus").text, {
             "/etc/prometheus": str(folder), "/usr/share/pharos/monitoring": str(files.FOLDER), "-g prometheus": "-g root"}))
         # All agents share one machine, so each listens on its own address.
         for agent in self.cluster.agents:
