@@ -1,6 +1,6 @@
 // Chooses how Pharos takes Consul's place (decision 53). A systemd unit that runs Consul directly
-// gets another ExecStart. One that runs it through a script sees a launcher mounted over Consul's
-// program. Anything else finds a link there.
+// gets another ExecStart. Anything else finds a link in place of Consul's program or, where no link
+// is possible, a launcher that is mounted over it.
 #pragma once
 
 #include <string>
