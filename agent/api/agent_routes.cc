@@ -46,12 +46,11 @@ void WriteTexts(const Texts& texts, JsonWriter& json) {
 }
 
 void WriteFaults(const Faults& faults, JsonWriter& json) {
-  json.BeginArray("Faults");
+  json.BeginObject("Faults");
   for (const auto& [fault, cause] : faults) {
-    json.BeginObject();
+    json.BeginObject(fault.title());
     json.Field("Code", fault.type().code);
     json.Field("Subject", fault.subject);
-    json.Field("Title", fault.title());
     json.Field("Area", IsAboutCredentials(fault.kind)              ? "Credentials"
                        : fault.kind == FaultKind::kStateNearlyFull ? "Store"
                                                                    : "Agent");
@@ -61,7 +60,7 @@ void WriteFaults(const Faults& faults, JsonWriter& json) {
     json.Field("Means", fault.type().advice.impact);
     json.EndObject();
   }
-  json.EndArray();
+  json.EndObject();
 }
 
 void WriteConfig(const AgentApi& agent, JsonWriter& json) {
@@ -234,6 +233,7 @@ PoolView ViewPools(const Pools& gossip) {
   return view;
 }
 
+// Each member must be an object or null, or Consul's Go library cannot decode the response.
 Response Self(const AgentApi& agent, const LocalAgent& local, const PoolView& pools,
               const cluster::ConsensusStatus& raft, const CatalogState& catalog,
               const std::string& against, bool is_name_taken, JsonWriter json) {
@@ -269,7 +269,10 @@ Response Self(const AgentApi& agent, const LocalAgent& local, const PoolView& po
   }
   json.EndObject();
   if (!faults.empty()) WriteFaults(faults, json);
-  json.StringsField("CauseCodes", CauseCodes(agent, catalog, is_name_taken));
+  json.BeginObject("CauseCodes");
+  for (const std::string& code : CauseCodes(agent, catalog, is_name_taken))
+    json.BoolField(code, true);
+  json.EndObject();
   json.BeginObject("Meta");
   const std::map<std::string, std::string> meta(local.node().meta().begin(),
                                                 local.node().meta().end());

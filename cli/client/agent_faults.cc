@@ -58,16 +58,17 @@ void AddCodesOfPhrases(const nlohmann::json& self, std::span<const CausePhrase> 
 }  // namespace
 
 Faults FaultsOf(const nlohmann::json& self) {
-  std::map<std::string, Fault> by_title;
-  for (const nlohmann::json& each :
-       self.contains("Faults") ? self["Faults"] : nlohmann::json::array()) {
-    const auto type = std::ranges::find(FaultTypes(), each.value("Code", ""), &FaultType::code);
-    if (type != FaultTypes().end())
-      by_title.emplace(each.value("Title", ""), Fault(type->kind, each.value("Subject", "")));
-  }
+  const auto kind_of = [&self](const std::string& title) -> Fault {
+    const auto path = nlohmann::json::json_pointer("/Faults") / title;
+    // In 0.5.0, it is an array without codes.
+    if (!self.contains("CauseCodes") || !self.contains(path)) return FaultOfTitle(title);
+    const auto type =
+        std::ranges::find(FaultTypes(), self[path].value("Code", ""), &FaultType::code);
+    if (type == FaultTypes().end()) return FaultOfTitle(title);
+    return {type->kind, self[path].value("Subject", "")};
+  };
   Faults faults;
-  for (const auto& [title, cause] : StatsSection(self, "troubles"))
-    faults[by_title.contains(title) ? by_title.at(title) : FaultOfTitle(title)] = cause;
+  for (const auto& [title, cause] : StatsSection(self, "troubles")) faults[kind_of(title)] = cause;
   return faults;
 }
 
@@ -87,7 +88,7 @@ Fault FaultOfTitle(std::string_view title) {
 std::set<std::string> CauseCodesOf(const nlohmann::json& self) {
   std::set<std::string> codes;
   if (self.contains("CauseCodes")) {
-    self["CauseCodes"].get_to(codes);
+    for (const auto& each : self["CauseCodes"].items()) codes.insert(each.key());
   } else {
     AddCodesOfPhrases(self, kPhrasesOfOlderAgents, codes);
   }

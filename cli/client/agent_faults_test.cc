@@ -16,9 +16,10 @@ TEST(AgentFaults, RecognizesEveryKindOfAnOlderAgentByItsTitle) {
 }
 
 TEST(AgentFaults, GoesByTheCodeWhateverTheTitleSays) {
-  const auto self = R"({"Stats": {"troubles": {"Reworded": "full", "New": "why"}}, "Faults": [
-      {"Code": "not-saved", "Subject": "a file", "Title": "Reworded"},
-      {"Code": "of-a-later-version", "Subject": "", "Title": "New"}]})"_json;
+  const auto self =
+      R"({"Stats": {"troubles": {"Reworded": "full", "New": "why"}}, "CauseCodes": {}, "Faults": {
+      "Reworded": {"Code": "not-saved", "Subject": "a file"},
+      "New": {"Code": "of-a-later-version", "Subject": ""}}})"_json;
   EXPECT_TRUE(FaultsOf(self) == Faults({{{FaultKind::kNotSaved, "a file"}, "full"},
                                         {{FaultKind::kUnknown, "New"}, "why"}}));
 }
@@ -35,7 +36,7 @@ TEST(AgentFaults, ReadsCausesFromTextOnlyIfTheAgentHasNoCodes) {
       CauseCodesOf(self),
       testing::ElementsAre("acls-missing", "join-rejected", "leader-elsewhere", "name-taken",
                            "needs-recovery", "no-leader", "zone-settings zone-lag a b"));
-  self["CauseCodes"] = {"other-cluster"};
+  self["CauseCodes"]["other-cluster"] = true;
   EXPECT_THAT(CauseCodesOf(self),
               testing::ElementsAre("join-rejected", "leader-elsewhere", "other-cluster"));
 }

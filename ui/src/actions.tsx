@@ -58,6 +58,7 @@ export function Action({ title, verb, danger, command, typed, unsaved, run, done
 }
 
 const whereServed = (row: InstanceRow) => (row.ApiOnly === undefined ? 'in DNS' : 'in the API');
+const withoutInstances = (row: InstanceRow) => (row.ApiOnly === undefined ? 'clients get NXDOMAIN' : 'clients find no healthy one');
 
 export function Maintenance({ id, name, resting, row, onClose }: { id: string; name: string; resting: boolean; row: InstanceRow; onClose: () => void }) {
   const stays = othersServed(row);
@@ -67,9 +68,9 @@ export function Maintenance({ id, name, resting, row, onClose }: { id: string; n
   return (
     <Action title={resting ? `End maintenance of ${name}?` : `Put ${name} in maintenance?`} verb={resting ? `End maintenance of ${name}` : `Put ${name} in maintenance`} command={command} onClose={onClose}
       run={() => send('PUT', `v1/agent/service/maintenance/${encodeURIComponent(id)}`, query)}>
-      {resting ? <p>The instance returns to DNS as soon as its checks pass.</p> : (
+      {resting ? <p>The instance is {whereServed(row)} again as soon as its checks pass.</p> : (
         <>
-          <p>The instance is excluded from DNS until you end maintenance, even across restarts. {stays ? `${num(stays)} of ${count(row.ServiceRegistered, 'instance')} will remain ${whereServed(row)}.` : <strong class="bad">No instance will remain: clients get NXDOMAIN.</strong>} The service keeps running.</p>
+          <p>The instance is {row.ApiOnly === undefined ? 'excluded from DNS' : 'critical'} until you end maintenance, even across restarts. {stays ? `${num(stays)} of ${count(row.ServiceRegistered, 'instance')} will remain ${whereServed(row)}.` : <strong class="bad">No instance will remain: {withoutInstances(row)}.</strong>} The service keeps running.</p>
           <label>Reason (visible to other users)<input value={reason} onInput={(event) => setReason(event.currentTarget.value)} /></label>
         </>
       )}
@@ -95,7 +96,7 @@ export function NodeMaintenance({ drained, instances, onClose }: { drained: bool
 
 export function Deregister({ row, own, dc, member, onClose }: { row: InstanceRow; own: boolean; dc: string; member: NodeRow['Member']; onClose: () => void }) {
   const stays = othersServed(row);
-  const rest = stays ? `${num(stays)} of ${num(row.ServiceRegistered - 1)} other instances will remain ${whereServed(row)}.` : 'No other instance is in DNS: clients get NXDOMAIN.';
+  const rest = stays ? `${num(stays)} of ${num(row.ServiceRegistered - 1)} other instances will remain ${whereServed(row)}.` : `No other instance is ${whereServed(row)}: ${withoutInstances(row)}.`;
   const command = `pharos services deregister -id=${quote(row.ID)}`;
   if (own) {
     return (

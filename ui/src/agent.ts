@@ -21,7 +21,3 @@ export const agent = JSON.parse(text) as Agent;
 /** The path of the interface, with a slash at the end. */
 export const base = new URL(document.baseURI).pathname;
 export const api = new URL(agent.Api, document.baseURI);
-
-// A page at a loopback address may come through a published port of a container, whose own address is out of reach.
-const isOnLoopback = ['localhost', '127.0.0.1', '[::1]'].includes(location.hostname);
-export const dnsAddress = agent.DnsOnAllAddresses && isOnLoopback && !agent.DnsAddress.includes(':') ? '127.0.0.1' : agent.DnsAddress;

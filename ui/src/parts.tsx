@@ -164,8 +164,8 @@ export function Tags({ tags }: { tags: string[] }) {
   return <>{tags.map((tag) => <span class="tag">{tag}</span>)}</>;
 }
 
-/** Text in a list, of which two lines show until the reader asks for more. */
-export function Folded({ children }: { children: ComponentChildren }) {
+/** Text in a list, of which only some lines show until the reader asks for more. */
+export function Folded({ lines = 1, title, children }: { lines?: 1 | 3; title: string; children: ComponentChildren }) {
   const text = useRef<HTMLSpanElement>(null);
   const [isOpen, setOpen] = useState(false), [isCut, setCut] = useState(false);
   useEffect(() => {
@@ -175,12 +175,12 @@ export function Folded({ children }: { children: ComponentChildren }) {
     const observer = new ResizeObserver(() => setCut(element.scrollHeight > element.clientHeight + 1));
     observer.observe(element);
     return () => observer.disconnect();
-  }, [children]);
+  }, [title]);
   return (
-    <>
-      <span ref={text} class={isOpen ? 'unfolded' : 'folded'}>{children}</span>
-      {(isCut || isOpen) && <Button class="plain" aria-expanded={isOpen} onClick={() => setOpen(!isOpen)}>{isOpen ? 'Show less' : 'Show all'}</Button>}
-    </>
+    <div class="fold">
+      <span ref={text} class={isOpen ? 'unfolded' : `folded lines-${lines}`} title={title}>{children}</span>
+      {(isCut || isOpen) && <Button class="plain" aria-expanded={isOpen} onClick={() => setOpen(!isOpen)}>{isOpen ? 'less' : 'more'}</Button>}
+    </div>
   );
 }
 

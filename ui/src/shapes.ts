@@ -163,8 +163,8 @@ export interface Fault {
 }
 export interface AgentSelf {
   Stats: { raft?: object };
-  Faults?: Fault[];
-  CauseCodes: string[];
+  Faults?: Record<string, Fault>;
+  CauseCodes: Record<string, true>;
 }
 export interface DnsCache {
   Entries?: number;

@@ -25,6 +25,15 @@ class Consoles(unittest.TestCase):
             [filtered] = agent.get("internal/ui/services?filter=Node.Node==n2")
             self.assertEqual((filtered["Nodes"], filtered["ChecksCritical"]), (["n2"], 0))
 
+    def test_each_member_of_the_agents_description_is_an_object(self):
+        """Consul's Go library decodes it as a map of maps."""
+        with Agent() as agent:
+            agent.configure(datacenter="other")
+            agent.cli("reload")
+            described = agent.get("agent/self")
+        self.assertIn("restart-needed", [fault["Code"] for fault in described["Faults"].values()])
+        self.assertEqual({name for name, member in described.items() if not isinstance(member, dict)}, set())
+
     def test_the_host_is_described(self):
         with Agent(mode="server") as agent:
             host, disk = agent.get("agent/host"), os.statvfs(agent.folder)

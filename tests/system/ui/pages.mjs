@@ -69,7 +69,7 @@ await test('a healthy service with a dot in its name is no outage, and its tags 
   await heading('The only service with a DNS name resolves');
   await open('dc1/services');
   const row = page.getByRole('row', { name: /Shop\.Api.*API only/ });
-  await row.getByRole('button', { name: 'Show all' }).click();
+  await row.getByRole('button', { name: 'more' }).click();
   assert.ok(await row.locator('.unfolded').evaluate((text) => text.scrollHeight <= text.clientHeight && text.scrollWidth <= text.clientWidth));
   assert.equal(await page.locator('main .mark.critical').count(), 0);
   await page.screenshot({ path: `${pictures}/api-only.png` });

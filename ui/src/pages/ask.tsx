@@ -1,6 +1,6 @@
 // Why does this name answer as it does?
 import { useEffect, useState } from 'preact/hooks';
-import { agent, dnsAddress } from '../agent';
+import { agent } from '../agent';
 import { clock } from '../format';
 import { useRead } from '../live';
 import { Command, Input, Mark, Section, Top } from '../parts';
@@ -69,7 +69,7 @@ export function Ask({ route }: { route: Route }) {
           <div>
             {explained.Reply && <Section title="Response" note={`from ${agent.Node} at ${read.at ? clock(read.at) : ''}`}><pre class="reply" tabIndex={0}>{explained.Reply.replace(/\t+/g, '  ').trim()}</pre></Section>}
             <Section title="Equivalent commands">
-              <Command text={`dig @${dnsAddress} -p ${agent.DnsPort} ${quote(asked.name)} ${asked.type || 'A'}${way.dig}`} />
+              <Command text={`dig @${agent.DnsAddress} -p ${agent.DnsPort} ${quote(asked.name)} ${asked.type || 'A'}${way.dig}`} />
               <Command text={`pharos explain ${quote(asked.name)}${asked.type ? ` ${asked.type}` : ''}`} />
             </Section>
           </div>

@@ -47,7 +47,7 @@ export function Nodes({ route }: { route: Route }) {
               <td class="mono"><span class="line">{row.Address}</span></td>
               <td class={row.Member === 'failed' ? 'bad' : 'second'}>{row.Member === 'none' ? 'no agent' : row.Member}{row.Server && ', server'}</td>
               <td class="n">{num(row.InDns)} <span class="quiet">of {num(row.Instances)}</span>{!!row.ApiOnly && <div class="quiet">{num(row.ApiOnly)} API only</div>}</td>
-              <td class="below out">{row.Failing && <Folded>{row.Member === 'failed' ? row.Failing.Output : `${row.Failing.Status === 'maintenance' && row.Failing.ServiceID ? `${row.Failing.ServiceID} ` : ''}${checkText(row.Failing)}`}</Folded>}</td>
+              <td class="below out">{row.Failing && <Folded title={checkText(row.Failing)}>{row.Member === 'failed' ? row.Failing.Output : `${row.Failing.Status === 'maintenance' && row.Failing.ServiceID ? `${row.Failing.ServiceID} ` : ''}${checkText(row.Failing)}`}</Folded>}</td>
               <td class="n second off">{row.RoundTripMs === null || dcOf(route.dc) || row.Node === agent.Node ? '' : millis(row.RoundTripMs)}</td>
               <td class="second off"><span class="line">{metaOf(row).map(([key, value]) => `${key} ${value}`).join(', ')}</span></td>
             </tr>

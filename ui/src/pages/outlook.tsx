@@ -23,7 +23,7 @@ function troubleOf({ Area: name, Status: state, What: cause, Means: effect }: Fa
 /** The agent knows nothing of this about other datacenters. */
 export const useSelf = (dc: string) => useRead<AgentSelf>(dcOf(dc) ? null : 'v1/agent/self', {}, { every: 10, aside: true });
 
-export const troublesOf = (self?: AgentSelf) => self?.Faults?.map((fault) => troubleOf(fault, self.CauseCodes.includes('state-full'))) ?? [];
+export const troublesOf = (self?: AgentSelf) => Object.values(self?.Faults ?? {}).map((fault) => troubleOf(fault, !!self?.CauseCodes['state-full']));
 
 function Verdicts({ self }: { self: AgentSelf }) {
   const troubles = troublesOf(self), store = troubles.find((trouble) => trouble.name === 'Store');

@@ -1,6 +1,6 @@
 // What does not resolve, since when, and why?
 import { useRef } from 'preact/hooks';
-import { agent, api, dnsAddress } from '../agent';
+import { agent, api } from '../agent';
 import { dcOf } from '../api';
 import { DnsFigures, ofAgent } from '../figures';
 import { age, clock, count, list, num } from '../format';
@@ -49,7 +49,7 @@ function Wrong({ dc, problems, troubles, quorum, partial }: { dc: string; proble
             <tr key={`${problem.Kind} ${problem.Name}`}>
               <td><Mark state={problem.State === 'warning' && problem.Cause?.Kind === 'maintenance' && !problem.CriticalChecksTotal ? 'maintenance' : problem.State} /><a href={linkTo(dc, problem)}>{problem.Name}</a> <span class="quiet">{problem.Kind}</span></td>
               <td class="below"><span class={loud ? 'bad' : ''}>{front}</span>{rest && <span class="second">, {rest}</span>}</td>
-              <td class="below out"><Folded>{causeOf(problem)}</Folded></td>
+              <td class="below out"><Folded lines={3} title={causeOf(problem)}>{causeOf(problem)}</Folded></td>
               <td class="n second" title={problem.Since ? clock(problem.Since) : undefined}>{age(problem.Since)}</td>
             </tr>
           );
@@ -64,6 +64,9 @@ function Wrong({ dc, problems, troubles, quorum, partial }: { dc: string; proble
 // Only HTTP and DNS have to reach the agent, and it connects to nothing, so these also work if it is in a container.
 function FirstSteps() {
   const at = (path: string) => new URL(`v1/agent/${path}`, api).href;
+  // A page at a loopback address may come through a published port of a container, whose own address is out of reach.
+  const isOnLoopback = ['localhost', '127.0.0.1', '[::1]'].includes(location.hostname);
+  const dnsAddress = agent.DnsOnAllAddresses && isOnLoopback && !agent.DnsAddress.includes(':') ? '127.0.0.1' : agent.DnsAddress;
   return (
     <ol class="lessons">
       <li><h2>Register a service</h2><p>This example must report its health at least once an hour.</p>
