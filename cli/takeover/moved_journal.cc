@@ -11,6 +11,7 @@
 #include "cli/takeover/agent_process.h"
 #include "cli/takeover/agent_switch.h"
 #include "cli/takeover/consul_package.h"
+#include "cli/takeover/next_boot.h"
 #include "cli/takeover/switch_plan.h"
 #include "config/syntax/hcl.h"
 
@@ -40,6 +41,14 @@ absl::StatusOr<AgentProcess> InferConsul(const std::string& config_dir, const Co
   consul.add_arguments("agent");
   for (const std::string& option : command.options) consul.add_arguments(option);
   return consul;
+}
+
+// Whether the operator has replaced Consul's unit by a pharos.service of their own.
+bool HasLeftConsulUnit(const Journal& journal) {
+  const std::string& unit = journal.consul().unit();
+  return !unit.empty() && unit == journal.pharos().unit() &&
+         UnitProperty(kPharosUnit, "FragmentPath") == "/etc/systemd/system/pharos.service" &&
+         StartsAtBoot(kPharosUnit) && !StartsAtBoot(unit) && !IsAgentRunning(journal.consul());
 }
 
 }  // namespace
@@ -74,6 +83,7 @@ absl::StatusOr<Journal> InferJournal(const std::string& config_dir) {
 }
 
 bool IsStillMoved(const std::string& config_dir, const Journal& journal) {
+  if (HasLeftConsulUnit(journal)) return false;
   // 0.4.0 left no mark but the journal, and used a unit of its own.
   return IsMovedNode(config_dir) || journal.consul().unit() != journal.pharos().unit();
 }

@@ -93,18 +93,30 @@ void WarnOfNextBoot(const TakeoverContext& context, const Journal& journal) {
   if (!next.remedy.empty()) context.Say("  $ " + next.remedy);
 }
 
+// A repair would then stop the agent that works, and start Pharos as another node.
+bool HasOnlyConsulData(const Journal& journal) {
+  return !Exists(journal.data_dir() + "/node-id") && IsAgentRunning(journal.consul());
+}
+
 absl::StatusOr<int> Repair(TakeoverContext context, Journal journal, bool is_dry, pid_t command) {
   const bool has_run = IsAgentRunning(journal.pharos());
   if (!IsStillMoved(context.config_dir, journal)) {
     if (!has_run) {
       return absl::UnavailableError(absl::StrFormat(
-          "%s has moved, but Pharos is not running in Consul's place, and %s is missing",
-          journal.node(), ConsulCommandPath(context.config_dir)));
+          "%s has moved, but Pharos is not running in Consul's place, and %s", journal.node(),
+          IsMovedNode(context.config_dir) ? "pharos.service is a unit of your own"
+                                          : ConsulCommandPath(context.config_dir) + " is missing"));
     }
     context.Say(journal.node() + " runs Pharos.");
     return kExitOk;
   }
   const bool has_consul_run = IsAgentRunning(journal.consul());
+  if (HasOnlyConsulData(journal)) {
+    return absl::FailedPreconditionError(
+        absl::StrFormat("Consul runs, and Pharos's data in %s is gone. To move %s again, remove %s "
+                        "and repeat the command",
+                        journal.data_dir(), journal.node(), JournalPath(context.config_dir)));
+  }
   const NextBoot before = FindNextBoot(journal);
   const bool can_repair_boot = before.is_wrong() && before.remedy.empty();
   if (can_repair_boot) context.Say("Found: " + before.Describe() + ".");
@@ -146,6 +158,8 @@ absl::StatusOr<int> Takeover(const TakeoverContext& context, const ParsedFlags& 
   }
   if (!journal.ok() && !parsed.Has("undo")) {
     journal = InferJournal(context.config_dir);
+    if (journal.ok() && HasOnlyConsulData(*journal))
+      journal = absl::NotFoundError("no move to repair");
     if (!absl::IsNotFound(journal.status())) RETURN_IF_ERROR(journal.status());
   }
   if (!parsed.Has("undo") && journal.ok() && journal->is_finished() && !journal->goes_back())

@@ -162,6 +162,9 @@ class Takeover(unittest.TestCase):
             node.wait("systemctl is-failed consul")
             node.must("rm /etc/pharos.d/own.hcl; rpm -U --force --nodeps pharos.rpm; systemctl enable consul")
             node.wait_for_agent()
+        node.must("rpm -e pharos; rpm -i --nodeps pharos.rpm; pharos takeover")
+        node.wait_for_agent()
+        node.must("curl -sf localhost:8500/v1/agent/self | grep '\"Server\":false'")
         node.must("rpm -e consul")
         node.wait_for_agent()
         node.reboot()
@@ -340,6 +343,31 @@ class Takeover(unittest.TestCase):
         node.wait_for_agent(is_pharos=False)
         self.assertNotIn("chown", node.run("pharos doctor -http-addr=unix:///var/lib/consul/http.sock", check=False).stdout)
 
+    def move_again_after_a_wipe(self, node):
+        node.start_consul(LAYOUTS["puppet"])
+        node.install()
+        self.undisturbed(node, TAKEOVER)
+        node.must("""systemctl kill -s KILL consul; systemctl stop consul; rm -r /etc/systemd/system/consul.service.d /var/lib/pharos/*
+                     rm /etc/systemd/system.control/pharos.service; systemctl daemon-reload; systemctl start consul""")
+        node.wait_for_agent(is_pharos=False)
+        self.assertIn("remove /etc/pharos.d/takeover/journal", " ".join(node.must(f"! {TAKEOVER}").split()))
+        node.wait_for_agent(is_pharos=False)
+        node.must("rm /etc/pharos.d/takeover/journal")
+        node.wait(f"{TAKEOVER} -dry-run")  # Until the import has copied the node again.
+        self.assertIn("the same answers", node.must(TAKEOVER))
+        node.wait_for_agent()
+
+    def change_to_an_own_unit(self, node):
+        node.start_consul(LAYOUTS["puppet"])
+        node.install()
+        self.undisturbed(node, TAKEOVER)
+        node.must("systemctl disable --now consul; rm -r /etc/systemd/system/consul.service.d /etc/systemd/system.control/pharos.service\n"
+                  + unit("User=consul\nSupplementaryGroups=pharos\nExecStart=/usr/bin/pharos agent -config-dir=/etc/pharos.d", name="pharos"))
+        node.must("systemctl daemon-reload; systemctl enable --now pharos")
+        node.wait_for_agent()
+        self.assertNotIn("next-boot", self.findings(node))
+        node.must("pharos takeover; systemctl is-active pharos; test $(systemctl is-enabled consul) = disabled")
+
     def repair(self, node):
         node.start_consul(LAYOUTS["puppet"])
         node.install()
@@ -408,6 +436,7 @@ class Takeover(unittest.TestCase):
                 "shop-behind": functools.partial(self.leave_an_application_disabled, f"python3 -m http.server & exec {AS_CONSUL}"),
                 "tarball": self.move_with_the_tarball, "setcap": self.keep_port_53, "slow": self.give_way_to_a_slow_supervisor,
                 "directory": self.restart_a_wrapper_that_provides_a_directory,
+                "wiped": self.move_again_after_a_wipe, "own": self.change_to_an_own_unit,
                 "closed": self.start_from_a_closed_directory, "repair": self.repair, "new": self.set_up_a_new_machine}
 
     def test_each_node(self):
