@@ -48,7 +48,8 @@ bool HasLeftConsulUnit(const Journal& journal) {
   const std::string& unit = journal.consul().unit();
   return !unit.empty() && unit == journal.pharos().unit() &&
          UnitProperty(kPharosUnit, "FragmentPath") == "/etc/systemd/system/pharos.service" &&
-         StartsAtBoot(kPharosUnit) && !StartsAtBoot(unit) && !IsAgentRunning(journal.consul());
+         StartsAtBoot(kPharosUnit) && FindStartObstacle(kPharosUnit).empty() &&
+         !StartsAtBoot(unit) && !IsAgentRunning(journal.consul());
 }
 
 }  // namespace

@@ -93,9 +93,9 @@ void WarnOfNextBoot(const TakeoverContext& context, const Journal& journal) {
   if (!next.remedy.empty()) context.Say("  $ " + next.remedy);
 }
 
-// A repair would then stop the agent that works, and start Pharos as another node.
-bool HasOnlyConsulData(const Journal& journal) {
-  return !Exists(journal.data_dir() + "/node-id") && IsAgentRunning(journal.consul());
+// A repair would then start Pharos as another node, without the services from the API.
+bool HasLostData(const Journal& journal) {
+  return !Exists(journal.data_dir() + "/node-id") && !IsAgentRunning(journal.pharos());
 }
 
 absl::StatusOr<int> Repair(TakeoverContext context, Journal journal, bool is_dry, pid_t command) {
@@ -111,10 +111,10 @@ absl::StatusOr<int> Repair(TakeoverContext context, Journal journal, bool is_dry
     return kExitOk;
   }
   const bool has_consul_run = IsAgentRunning(journal.consul());
-  if (HasOnlyConsulData(journal)) {
+  if (HasLostData(journal)) {
     return absl::FailedPreconditionError(
-        absl::StrFormat("Consul runs, and Pharos's data in %s is gone. To move %s again, remove %s "
-                        "and repeat the command",
+        absl::StrFormat("%s no longer has the data of Pharos. To move %s again, start Consul, "
+                        "remove %s and repeat the command",
                         journal.data_dir(), journal.node(), JournalPath(context.config_dir)));
   }
   const NextBoot before = FindNextBoot(journal);
@@ -158,8 +158,7 @@ absl::StatusOr<int> Takeover(const TakeoverContext& context, const ParsedFlags& 
   }
   if (!journal.ok() && !parsed.Has("undo")) {
     journal = InferJournal(context.config_dir);
-    if (journal.ok() && HasOnlyConsulData(*journal))
-      journal = absl::NotFoundError("no move to repair");
+    if (journal.ok() && HasLostData(*journal)) journal = absl::NotFoundError("no move to repair");
     if (!absl::IsNotFound(journal.status())) RETURN_IF_ERROR(journal.status());
   }
   if (!parsed.Has("undo") && journal.ok() && journal->is_finished() && !journal->goes_back())

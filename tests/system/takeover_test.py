@@ -153,7 +153,7 @@ class Takeover(unittest.TestCase):
         node.copy(next(self.packages.glob("*.rpm")), "/root/pharos.rpm")
         node.must("rpm -i --nodeps pharos.rpm")
         self.assertEqual("will be a link" in self.undisturbed(node, TAKEOVER), bool(more))
-        self.upgrade(node, "rpm -U --force --nodeps pharos.rpm")
+        self.upgrade(node, "rm /etc/pharos.d/pharos.hcl; rpm -U --force --nodeps pharos.rpm")
         self.assertEqual(node.must("stat -c %U /var/lib/pharos"), "consul")
         if not more:
             # An upgrade starts a failed unit, although it is disabled. An rpm system has no deb-systemd-invoke.
@@ -347,8 +347,10 @@ class Takeover(unittest.TestCase):
         node.start_consul(LAYOUTS["puppet"])
         node.install()
         self.undisturbed(node, TAKEOVER)
-        node.must("""systemctl kill -s KILL consul; systemctl stop consul; rm -r /etc/systemd/system/consul.service.d /var/lib/pharos/*
-                     rm /etc/systemd/system.control/pharos.service; systemctl daemon-reload; systemctl start consul""")
+        node.must("""systemctl stop consul; rm -r /etc/systemd/system/consul.service.d /var/lib/pharos/*
+                     rm /etc/systemd/system.control/pharos.service; systemctl daemon-reload""")
+        self.assertIn("no longer has the data", " ".join(node.must(f"! {TAKEOVER}").split()))
+        node.must("systemctl start consul")
         node.wait_for_agent(is_pharos=False)
         self.assertIn("remove /etc/pharos.d/takeover/journal", " ".join(node.must(f"! {TAKEOVER}").split()))
         node.wait_for_agent(is_pharos=False)
@@ -366,7 +368,8 @@ class Takeover(unittest.TestCase):
         node.must("systemctl daemon-reload; systemctl enable --now pharos")
         node.wait_for_agent()
         self.assertNotIn("next-boot", self.findings(node))
-        node.must("pharos takeover; systemctl is-active pharos; test $(systemctl is-enabled consul) = disabled")
+        self.assertIn("a unit of your own", " ".join(node.must("! pharos takeover").split()))
+        node.must("systemctl is-active pharos; test $(systemctl is-enabled consul) = disabled")
 
     def repair(self, node):
         node.start_consul(LAYOUTS["puppet"])
