@@ -37,12 +37,12 @@ fi
 
 %post
 [ ! -d /run/systemd/system ] || systemctl daemon-reload || true
-# The example would make a moved node's client agent a server.
-config=/etc/pharos.d/pharos.hcl
-if [ -e /etc/pharos.d/consul.args ] && [ "$(cat $config)" = "$(cat /usr/share/pharos/pharos.hcl)" ]; then
-  { [ "$1" -eq 1 ] && mv $config.rpmsave $config 2>/dev/null; } || install -m 644 /dev/null $config
-fi
 if [ "$1" -eq 1 ]; then
+  config=/etc/pharos.d/pharos.hcl
+  if [ -e /etc/pharos.d/consul.args ] && [ "$(cat $config)" = "$(cat /usr/share/pharos/pharos.hcl)" ]; then
+    echo "This node has moved from Consul, so $config does not get the example, which describes a server."
+    mv $config.rpmsave $config 2>/dev/null || install -m 644 /dev/null $config
+  fi
   systemctl --quiet enable pharos.service || true
   /usr/lib/pharos/service-hook install
 else

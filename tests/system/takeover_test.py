@@ -153,7 +153,7 @@ class Takeover(unittest.TestCase):
         node.copy(next(self.packages.glob("*.rpm")), "/root/pharos.rpm")
         node.must("rpm -i --nodeps pharos.rpm")
         self.assertEqual("will be a link" in self.undisturbed(node, TAKEOVER), bool(more))
-        self.upgrade(node, "rm /etc/pharos.d/pharos.hcl; rpm -U --force --nodeps pharos.rpm")
+        self.upgrade(node, "rpm -U --force --nodeps pharos.rpm")
         self.assertEqual(node.must("stat -c %U /var/lib/pharos"), "consul")
         if not more:
             # An upgrade starts a failed unit, although it is disabled. An rpm system has no deb-systemd-invoke.
