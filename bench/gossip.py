@@ -55,7 +55,8 @@ class Node:
                 "gossip_lan": {"profile": self.kind},
                 "ports": {"serf_lan": self.port, "dns": self.port + 1, "http": -1, "grpc": -1,
                           "serf_wan": -1, "server": self.port + 4}}))
-            command = [str(PHAROS), "agent", "-dev", "-config-file", str(config), *joins]
+            # As client agents, since joined -dev agents would also exchange Raft's heartbeats.
+            command = [str(PHAROS), "agent", "-data-dir", str(self.folder / "data"), "-config-file", str(config), *joins]
         with open(self.log, "wb") as log:
             self.process = subprocess.Popen(command, stdin=subprocess.DEVNULL, stdout=log,
                                             stderr=log)
