@@ -125,7 +125,9 @@ class AtAClient(unittest.TestCase):
         for name in "web", "a.b":
             self.assertEqual(self.put("agent/service/register", {"Name": name}), 200)
         self.assertEqual((doctor(), doctor("-token", MANAGER)), ({"token"}, set()))
-        until(lambda: list(hidden()) == ["a.b"], "a name with a dot is not in DNS", SECONDS)
+        until(lambda: [(row["Name"], row["InDns"]) for row in self.get("ui/services")["Rows"] if row.get("ApiOnly")] == [("a.b", 0)],
+              "a name with a dot is not in DNS", SECONDS)
+        self.assertEqual(hidden(), {})
         for secret, status in ("", "NXDOMAIN"), ("gone", "SERVFAIL"):
             self.set_token("dns", secret)
             self.wait_for(self.client, "web.service", status)
