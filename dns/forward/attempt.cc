@@ -54,11 +54,13 @@ MonotonicTime Attempt::GivesUpAt(const Step& step) const {
   const absl::Duration bridged = step.context.deadline * 2;
   const absl::Duration timeout = step.context.timeout;
   const Name& qname = question_->qname;
+  // A refusal shows that the upstream restarts, which says nothing about the domain.
+  const bool was_refused =
+      state_ == State::kRefused || waiting_since_ == MonotonicTime::InfinitePast();
   const MonotonicTime for_domain =
-      state_ == State::kRefused
-          ? MonotonicTime::InfiniteFuture()
-          : std::max(upstream_->ignored().FailingSince(qname, step.now) + bridged,
-                     std::max(started_, waiting_since_) + timeout);
+      was_refused ? MonotonicTime::InfiniteFuture()
+                  : std::max(upstream_->ignored().FailingSince(qname, step.now) + bridged,
+                             std::max(started_, waiting_since_) + timeout);
   if (!upstream_->down() || upstream_->IsRunning(step.now))
     return std::min(hopeless_at(), for_domain);
   const MonotonicTime for_upstream =

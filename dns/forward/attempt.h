@@ -62,6 +62,7 @@ class Attempt {
   // Closes all exchanges. An attempt without an answer has then failed.
   void Stop(Step& step);
 
+  const UpstreamQuestion& question() const { return *question_; }
   const UpstreamHandle& upstream() const { return upstream_; }
   State state() const { return state_; }
   bool loops() const { return loops_; }

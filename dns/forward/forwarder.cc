@@ -342,7 +342,8 @@ void Forwarder::Accept(Flight& flight, Attempt& winner, Step& step) {
   if (flight.race.IsFallback(winner)) {
     for (const Attempt& ahead : flight.race.attempts()) {
       if (&ahead == &winner) break;
-      if (ahead.upstream()->last_reply() <= ahead.started()) ahead.upstream()->NoteMissedAnswer();
+      if (ahead.upstream()->last_reply() <= ahead.started())
+        ahead.upstream()->NoteMissedAnswer(!was_denial);
     }
     // A fallback upstream may not know internal names, so its denial counts as a failure.
     // An alias whose target it denies may replace another alias, but no addresses.

@@ -94,11 +94,30 @@ TEST(ForwarderOutage, ARecursorWithoutUplinkIsWaitedForAndADeadOneIsNot) {
     for (const char* const name : {"b.example.com.", "c.example.com."})
       EXPECT_EQ(Timed(simulation, name), is_running ? "NXDOMAIN 2s" : "NXDOMAIN 400ms");
     simulation.Wait(absl::Seconds(5));
-    EXPECT_EQ(Timed(simulation, "d.example.com."), "NXDOMAIN 100ms");
+    EXPECT_EQ(Timed(simulation, "d.example.com."), is_running ? "NXDOMAIN 2s" : "NXDOMAIN 100ms");
     EXPECT_EQ(Timed(simulation, "example.org."), is_running ? "2 400ms" : "2 100ms");
+    EXPECT_EQ(Timed(simulation, "e.example.com."), "NXDOMAIN 100ms");
     simulation.upstream(0).delay = absl::Milliseconds(1500);
     EXPECT_EQ(Timed(simulation, "db.corp.example.com."), is_running ? "1 1.5s" : "NXDOMAIN 400ms");
   }
+}
+
+TEST(ForwarderOutage, DeadNamesDoNotHideTheirDomainAtARecursorWithoutUplink) {
+  Simulation simulation(
+      {Serving({"id.server.", "db.corp.example."}, Does::kNothing), {Does::kNxDomain}});
+  for (int i = 0; i < 4; ++i) Timed(simulation, absl::StrFormat("dead%d.corp.example.", i));
+  simulation.Wait(absl::Seconds(3));
+  simulation.upstream(0).delay = absl::Milliseconds(150);
+  EXPECT_EQ(Timed(simulation, "db.corp.example."), "1 150ms");
+}
+
+TEST(ForwarderOutage, ARestartIsBridgedInADomainWithDeadNames) {
+  Simulation simulation({{.silent_about = "dead"}});
+  for (int i = 0; i < 3; ++i) Timed(simulation, absl::StrFormat("dead%d.corp.example.", i));
+  simulation.Wait(absl::Seconds(10));
+  simulation.upstream(0).udp = Does::kRefuseConnection;
+  simulation.After(absl::Seconds(3), [&] { simulation.upstream(0).udp = Does::kAnswer; });
+  EXPECT_EQ(simulation.AskAndRun(Ask("db.corp.example.")).answer->rcode, Rcode::kNoError);
 }
 
 TEST(ForwarderOutage, ALaterRecursorsErrorWaitsForOneWithoutUplink) {
@@ -235,6 +254,25 @@ TEST(ForwarderOutage, ARecursorThatLoopsAnswersItsOwnNames) {
   EXPECT_EQ(Timed(simulation, "b.example."), "2 100ms");
   simulation.Wait(absl::Seconds(10));
   EXPECT_EQ(Timed(simulation, "b.example."), "2 10ms") << "it is known to loop";
+}
+
+TEST(ForwarderOutage, OurOwnReverseNameDoesNotReturnFromTheCacheOfARecursorThatLoops) {
+  Simulation simulation({{.loops_below = "10.in-addr.arpa."}}, WithLoopDetection());
+  Timed(simulation, "www.example.");
+  ASSERT_TRUE(Timed(simulation, "1.0.0.10.in-addr.arpa.", RrType::kPtr).starts_with("NXDOMAIN"));
+  for (const bool is_authoritative : {false, true}) {
+    simulation.upstream(0).serve = [=](const UpstreamQuestion& question, const auto& respond) {
+      if (question.qtype != RrType::kPtr) return;
+      UpstreamAnswer answer;
+      answer.rcode = Rcode::kNoError;
+      answer.answer = {MakeRecord(question.qname.ToText() + " 10 IN PTR db.service.consul.")};
+      answer.authoritative = is_authoritative;
+      respond(&answer);
+    };
+    const auto result = simulation.AskAndRun(
+        Ask(is_authoritative ? "2.0.0.10.in-addr.arpa." : "3.0.0.10.in-addr.arpa.", RrType::kPtr));
+    EXPECT_EQ(result.answer->rcode, is_authoritative ? Rcode::kNoError : Rcode::kNxDomain);
+  }
 }
 
 TEST(ForwarderOutage, ARestartIsBridgedBesideARecursorThatLoops) {

@@ -23,7 +23,7 @@ bool UpstreamHealth::NoteReply(std::optional<absl::Duration> round_trip, Monoton
                upstream_.ToString());
   }
   failures_in_row_ = 0;
-  missed_answer_ = false;
+  missed_answer_ = missed_records_ = false;
   last_reply_ = now;
   counters_.down.Set(0);
   if (!round_trip) return was_down;
@@ -77,9 +77,12 @@ absl::Duration UpstreamHealth::PatienceBeforeFallback(const Name& qname, bool de
                                                       absl::Duration timeout,
                                                       MonotonicTime now) const {
   if (!down() || !missed_answer_) return timeout;
-  if (IsStopped(now) || ignored_.Contains(qname, last_reply_)) return ShortPatience(timeout);
-  // Each of the two suggests an internal name, which it can answer without an uplink.
   const bool is_running = IsRunning(now);
+  // Names that no upstream knows may just be dead ones, in a domain that it still serves.
+  const bool may_serve_domain = is_running && !missed_records_ && !ignored_.HasName(qname);
+  if (IsStopped(now) || (ignored_.Contains(qname, last_reply_) && !may_serve_domain))
+    return ShortPatience(timeout);
+  // Each of the two suggests an internal name, which it can answer without an uplink.
   if (is_running && denies) return timeout;
   const bool is_unsure = (is_running || denies) && ignored_.Count(last_reply_) < kManyDomains;
   return is_unsure ? LongPatience(timeout) : ShortPatience(timeout);

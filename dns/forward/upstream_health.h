@@ -94,7 +94,10 @@ class UpstreamHealth {
   void NoteTimeout() { counters_.failures.Add(); }
   // Since its last reply, it has ignored a name that another upstream answered. Until then, it may
   // count as down only because it ignores probes and was asked for dead names.
-  void NoteMissedAnswer() { missed_answer_ = true; }
+  void NoteMissedAnswer(bool has_records) {
+    missed_answer_ = true;
+    missed_records_ = missed_records_ || has_records;
+  }
   bool down() const { return failures_in_row_ >= kFailuresToAvoid; }
   // The infinite future unless it is down.
   MonotonicTime down_since() const { return down_since_; }
@@ -199,6 +202,7 @@ class UpstreamHealth {
   const Upstream upstream_;
   int failures_in_row_ = 0;
   bool missed_answer_ = false;
+  bool missed_records_ = false;
   uint32_t connection_ = 0;
   MonotonicTime last_reply_ = MonotonicTime::InfinitePast();
   MonotonicTime last_answer_ = MonotonicTime::InfinitePast();

@@ -62,6 +62,10 @@ bool UpstreamRace::DiscardEchoes(MonotonicTime now) {
     if (!attempt.loops() || attempt.state() != AttemptState::kAnswered ||
         attempt.answer().authoritative)
       continue;
+    if (attempt.question().qtype == RrType::kPtr && !IsDenial(attempt.answer())) {
+      attempt.Discard();
+      continue;
+    }
     for (const Attempt& other : attempts_) {
       if (other.loops()) continue;
       if (other.state() == AttemptState::kAnswered) {

@@ -72,7 +72,7 @@ class UpstreamRace {
   void KeepFirst(size_t count, Step& step);
   // An upstream that loops may answer from its cache what it got from us, which would then never
   // change. So its answer must be authoritative, or say more than another upstream's. False while
-  // that one is due.
+  // that one is due. A PTR record must be authoritative, as it may come from our own catalog.
   bool DiscardEchoes(MonotonicTime now);
 
   std::vector<Attempt> attempts_;  // In the order of preference.
