@@ -348,7 +348,7 @@ spec:
           valueFrom:
             fieldRef:
               fieldPath: status.podIP
-        image: pharos:0.5.0
+        image: pharos:0.6.0
         lifecycle:
           preStop:
             sleep:
@@ -480,7 +480,7 @@ spec:
           valueFrom:
             fieldRef:
               fieldPath: status.podIP
-        image: pharos:0.5.0
+        image: pharos:0.6.0
         lifecycle:
           preStop:
             exec:
@@ -573,7 +573,7 @@ spec:
 apiVersion: batch/v1
 kind: Job
 metadata:
-  name: "pharos-setup-120c3600"
+  name: "pharos-setup-a0ee7a35"
   namespace: "pharos"
   labels:
     app.kubernetes.io/component: setup
@@ -618,7 +618,7 @@ spec:
           "read" }
         - -rules=dns=node_prefix "" { policy = "read" } service_prefix "" { policy = "read"
           } query_prefix "" { policy = "read" }
-        image: pharos:0.5.0
+        image: pharos:0.6.0
         name: setup
         resources:
           limits:
@@ -717,7 +717,7 @@ subjects:
 apiVersion: batch/v1
 kind: Job
 metadata:
-  name: "pharos-upgrade-36f2bc1a"
+  name: "pharos-upgrade-128d8462"
   namespace: "pharos"
   labels:
     app.kubernetes.io/component: upgrade
@@ -766,7 +766,7 @@ spec:
           "read" }
         - -rules=dns=node_prefix "" { policy = "read" } service_prefix "" { policy = "read"
           } query_prefix "" { policy = "read" }
-        image: pharos:0.5.0
+        image: pharos:0.6.0
         name: setup
         resources:
           limits:
