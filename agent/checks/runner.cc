@@ -67,6 +67,7 @@ struct CheckRunner::Check {
   std::string output;  // As last reported.
   bool reported = false;
   bool is_in_burst = false;  // Its first run.
+  bool is_early = false;     // Its current run.
   MonotonicTime ttl_deadline = MonotonicTime::InfinitePast();
   uint64_t drain = 0;        // Identifies the drain that its expiry waits for; 0: none.
   bool is_extended = false;  // Its current TTL or run.
@@ -212,6 +213,7 @@ void CheckRunner::StartWaiting(Pool& pool) {
     Check& next = *found->second;
     if (next.pool != &pool || next.reported || next.probe != nullptr || next.waiting) continue;
     next.pause = RandomPart(next.interval);
+    next.is_early = true;
     Begin(next);
   }
   starting_ = false;
@@ -290,6 +292,9 @@ void CheckRunner::Complete(Check& check, ProbeResult result, bool timed_out) {
   check.lane = timed_out ? &check.pool->hanging : &check.pool->prompt;
   check.timer.Once(std::exchange(check.pause, check.interval),
                    [this, &check] { WaitForTurn(check); });
+  // Its program may still be starting. Counting that failure could raise the check to a warning.
+  if (std::exchange(check.is_early, false) && result.status == Health::kCritical)
+    return Tell(check, Health::kCritical, std::move(result.output));
   const std::optional<Health> moved = check.thresholds.Take(result.status);
   if (moved) {
     Tell(check, *moved, std::move(result.output));

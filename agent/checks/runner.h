@@ -81,8 +81,8 @@ class CheckRunner {
   // Runs a timed check after `delay`, once its pool has room, and then within one interval, so that
   // checks stay spread. Nothing for any other id.
   void RunAfter(std::string_view id, absl::Duration delay);
-  // Runs a timed check ahead of its schedule, while few others are running. So any number of them
-  // cause no burst of processes, and leave room for the checks that are due.
+  // Runs a critical check ahead of its schedule, while few others are running. So any number of
+  // them cause no burst of processes, and leave room for the checks that are due.
   void RunEarly(const std::string& id, bool goes_first);
   // What checks show and trust over TLS from their next run on, in place of that in the options.
   void SetTlsFiles(const TlsSettings& files);
