@@ -516,7 +516,13 @@ void LookAtSecurity(const ApiClient& client, const json& self, Evidence& seen) {
   const bool was_secured = Text(config, "NodeMeta", kSecureMeta) == absl::StrCat(kSecureSteps);
   const bool denies =
       config.value("ACLsEnabled", false) && config.value("ACLDefaultPolicy", "") == "deny";
-  if (was_secured || denies) seen.probed = ProbeAnonymousWrite(client.options(), self);
+  // A client agent would hold the write until a leader is back.
+  const bool would_wait =
+      seen.leader_asked && seen.leader.empty() && !config.value("ServerMode", false);
+  if (was_secured || denies) {
+    seen.probed = would_wait ? std::vector{WriteNotProbed("no leader is known")}
+                             : ProbeAnonymousWrite(client.options(), self);
+  }
   if (was_secured && !config.value("VerifyServerHostname", false)) {
     seen.probed.push_back(
         {false, "server-names", "verify_server_hostname is off",

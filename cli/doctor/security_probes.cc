@@ -59,6 +59,10 @@ std::vector<ProbedServer> LivingServersOf(const json& members) {
   return servers;
 }
 
+Finding WriteNotProbed(std::string_view why) {
+  return ProbeFailed(absl::StrCat("Could not test a write without a token: ", std::string(why)));
+}
+
 std::vector<Finding> ProbeAnonymousWrite(ApiOptions options, const json& self) {
   options.token.clear();
   const ApiClient client(std::move(options));
@@ -67,8 +71,7 @@ std::vector<Finding> ProbeAnonymousWrite(ApiOptions options, const json& self) {
   const absl::StatusOr<ApiReply> reply =
       client.Ask("PUT", "catalog/deregister", {}, json({{"Node", name}}).dump());
   if (!reply.ok() || (reply->status != 200 && reply->status != 403)) {
-    return {ProbeFailed(absl::StrCat("Could not test a write without a token: ",
-                                     reply.ok() ? reply->body : reply.status().message()))};
+    return {WriteNotProbed(reply.ok() ? reply->body : std::string(reply.status().message()))};
   }
   if (reply->status == 200) return {OpenToWrites("A write without a token is accepted")};
   if (MayWrite(client, "node", self.value("/Config/NodeName"_json_pointer, ""))) {

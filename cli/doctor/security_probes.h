@@ -23,6 +23,8 @@ std::vector<ProbedServer> LivingServersOf(const nlohmann::json& members);
 
 // Asks the agent of `options` without a token. `self` is its answer to /v1/agent/self.
 std::vector<Finding> ProbeAnonymousWrite(ApiOptions options, const nlohmann::json& self);
+// Stands in for that probe's result.
+Finding WriteNotProbed(std::string_view why);
 // Connects to each server without a certificate.
 std::vector<Finding> ProbeWithoutCertificate(const std::vector<ProbedServer>& servers);
 // Whether each server has a certificate for its name, as a client with `files` finds.
