@@ -15,6 +15,8 @@ constexpr absl::Duration kMessageDelayMax = absl::Seconds(2);
 // A longer time between two answers of a cluster, as when the machine was suspended, does not
 // count.
 constexpr absl::Duration kAnswerGapMax = absl::Seconds(10);
+// A single attempt may fail because of a lost packet or a slow resolver.
+constexpr int kMissesToForget = 3;
 
 std::string_view WithoutPort(std::string_view address) {
   return address.substr(0, address.rfind(':'));
@@ -29,8 +31,9 @@ void ClusterChoice::OnAttempt(const std::string& address) {
     retry_.clear();
   }
   leaderless_.erase(address);
-  std::erase_if(reached_, [](const auto& each) { return each.second.is_awaited; });
-  for (auto& [id, reached] : reached_) reached.is_awaited = reached.address == address;
+  std::erase_if(reached_,
+                [](const auto& each) { return each.second.unanswered >= kMissesToForget; });
+  for (auto& [id, reached] : reached_) reached.unanswered += reached.address == address ? 1 : 0;
 }
 
 void ClusterChoice::OnMember(const std::string& current, const Member& member, MonotonicTime now) {

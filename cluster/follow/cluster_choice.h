@@ -80,12 +80,12 @@ class ClusterChoice {
   bool NeedsNames(MonotonicTime now) const { return !reached_.empty() || former_.MayReturn(now); }
 
  private:
-  // Another cluster that has answered each attempt since this agent's own last had a leader.
+  // Another cluster that has kept answering since this agent's own last had a leader.
   struct Reached {
     std::string address;  // Where it last did.
     MonotonicTime at;
     absl::Duration total = absl::ZeroDuration();
-    bool is_awaited = false;  // The current attempt goes to that address.
+    int unanswered = 0;  // Attempts at that address since, including the current one.
   };
 
   absl::Status AdmitFirst(const Offer& offer, MonotonicTime now) const;

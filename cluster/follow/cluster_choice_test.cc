@@ -68,8 +68,14 @@ TEST_F(ClusterChoiceTest, AttemptsDuringItsOwnOutageDoNotCount) {
 TEST_F(ClusterChoiceTest, TheWaitStartsAgainIfTheOtherClusterStopsAnswering) {
   for (int i = 0; i < 5; ++i, now_ += absl::Seconds(5))
     EXPECT_FALSE(Offer("green", kOld, "listed"));
-  clusters_->OnAttempt("listed");
+  for (int i = 0; i < 3; ++i) clusters_->OnAttempt("listed");
   EXPECT_EQ(MovesAfter("green", kOld, "listed"), 30);
+}
+
+TEST_F(ClusterChoiceTest, AFailedAttemptBeforeEachAnswerDoesNotPreventTheMove) {
+  EXPECT_FALSE(Offer("rebuilt", kNew, "listed"));
+  for (const std::string& address : servers_.Addresses()) clusters_->OnAttempt(address);
+  EXPECT_TRUE(Offer("rebuilt", kNew, "listed"));
 }
 
 TEST_F(ClusterChoiceTest, AServerWithoutALeaderIsLeftOnlyForARecovery) {
