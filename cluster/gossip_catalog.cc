@@ -89,10 +89,26 @@ bool HasNewAgent(const CatalogAccess& catalog, const registry::Changes& changes)
 }  // namespace
 
 struct GossipCatalogPlanner::Round {
-  std::optional<Contact> ContactOf(const NodeEntry& entry) const {
+  std::optional<Contact> ReportedContactOf(const NodeEntry& entry) const {
     const registry::Node& node = *entry.node;
     return FindContact(NodeKey(node.name, node.id.str(), node.address.str()),
                        [this](uint64_t key) { return contacts.nodes.contains(key); });
+  }
+  std::optional<Contact> ContactOf(const NodeEntry& entry) const {
+    const std::optional<Contact> contact = ReportedContactOf(entry);
+    return contact == Contact::kUnreachable && IsPortClosedOnClients() ? Contact::kMember : contact;
+  }
+  // If three quarters of the client agents are unreachable, a firewall rule is the likely cause.
+  bool IsPortClosedOnClients() const {
+    if (is_port_closed) return *is_port_closed;
+    size_t clients = 0, unreachable = 0;
+    snapshot.ForEachNode([&](const NodeEntry& entry) {
+      const std::optional<Contact> contact = ReportedContactOf(entry);
+      if (!contact || contacts.servers.contains(registry::LowerCase(entry.node->name))) return;
+      ++clients;
+      unreachable += contact == Contact::kUnreachable ? 1 : 0;
+    });
+    return is_port_closed.emplace(unreachable > 1 && unreachable * 4 >= clients * 3);
   }
   bool IsInContact(const NodeEntry& entry) const { return ContactOf(entry).has_value(); }
 
@@ -146,6 +162,7 @@ struct GossipCatalogPlanner::Round {
   std::multimap<std::string, const Member*> living = {};  // By ID.
   std::map<std::string, Absence> unknown = {};
   std::vector<Command> commands = {};
+  mutable std::optional<bool> is_port_closed = {};
 };
 
 void GossipCatalogPlanner::OnEvent(const MemberEvent& event) {

@@ -91,6 +91,28 @@ TEST_F(GossipCatalogTest, AnUnreachableNodeFailsWithGossipAndStaysFailed) {
   EXPECT_THAT(Reconcile({failed}), ElementsAre("a alive"));
 }
 
+TEST_F(GossipCatalogTest, UnreachableNodesStayIfNearlyAllClientsAreUnreachable) {
+  std::vector<Member> members;
+  const auto key = [](const std::string& name) {
+    return NodeKey(name, "id-of-" + name, "10.0.0.7");
+  };
+  for (const char* name : {"a", "b", "c", "d"}) {
+    members.push_back(MakeMember(name, MemberStatus::kAlive));
+    contacts_.nodes.insert(key(name));
+  }
+  Reconcile(members);
+  planner_.SetGossipWorks(true);
+  const auto cut_off = [&](Member& member) {
+    member.status = MemberStatus::kFailed;
+    contacts_.nodes.insert(ContactKey(key(member.name), Contact::kUnreachable));
+    return Reconcile(members);
+  };
+  EXPECT_THAT(cut_off(members[0]), ElementsAre("a failed"));
+  EXPECT_THAT(cut_off(members[1]), ElementsAre("b failed"));
+  EXPECT_THAT(cut_off(members[2]), ElementsAre("a alive", "b alive"));
+  EXPECT_THAT(cut_off(members[3]), IsEmpty());
+}
+
 TEST_F(GossipCatalogTest, ContactWithAnotherKeyKeepsAMemberAndAdmitsNobody) {
   Reconcile({MakeMember("a", MemberStatus::kAlive)});
   contacts_.nodes = {ContactKey(NodeKey("a", "id-of-a", "10.0.0.7"), Contact::kWrongKey)};
