@@ -24,6 +24,8 @@ constexpr absl::Duration kSeekInterval = absl::Milliseconds(250);
 constexpr absl::Duration kAnswersWithin = absl::Milliseconds(500);
 // By then, the answers of other servers no longer date from the time of the last leader.
 constexpr absl::Duration kRecoverAfter = absl::Seconds(3);
+// Until then, -dev agents that are silent while a new one appears may only be paused.
+constexpr absl::Duration kReplacedAfter = absl::Seconds(30);
 constexpr uint64_t kWatchPoolMs = 1000;
 // Servers seldom start at the same moment.
 constexpr uint64_t kFirstWarningMs = 10'000, kNextWarningMs = 60'000;
@@ -186,8 +188,11 @@ void Membership::NoticeCluster(const peer::v1::IntroduceResponse& answer) {
     of_other_clusters_.erase(who);
     return;
   }
+  const bool awaits_members =
+      is_in_memory && (host_.leaderless() < kReplacedAfter * TimeoutFactor() ||
+                       !memory_quorum_.HasNewcomer(node_.servers().State().servers));
   if (MergesInto(node_.self(), host_.cluster_id(),
-                 is_in_memory ? absl::ZeroDuration() : host_.leaderless(), answer)) {
+                 awaits_members ? absl::ZeroDuration() : host_.leaderless(), answer)) {
     of_other_clusters_.clear();
     return host_.merge_into(answer.cluster_id());
   }

@@ -7,6 +7,13 @@
 #include "cluster/raft/known_servers.h"
 
 namespace pharos::cluster {
+namespace {
+
+bool HasPlaceOf(const peer::v1::Server& server, const peer::v1::Server& member) {
+  return server.address() == member.address() || server.name() == member.name();
+}
+
+}  // namespace
 
 bool IsInMemory(const std::vector<AutopilotServer>& members) {
   bool has_voter_in_memory = false;
@@ -37,9 +44,17 @@ bool MemoryQuorum::Answers(uint64_t raft_id) const {
   });
 }
 
+bool MemoryQuorum::HasNewcomer(const std::vector<AutopilotServer>& members) const {
+  return std::ranges::any_of(heard_, [&members](const auto& each) {
+    return std::ranges::none_of(members, [&each](const AutopilotServer& member) {
+      return HasPlaceOf(each.second.answer.self(), member.server);
+    });
+  });
+}
+
 bool MemoryQuorum::IsGone(const peer::v1::Server& member) const {
   const auto has_its_place = [&member](const auto& each) {
-    return each.first == member.address() || each.second.answer.self().name() == member.name();
+    return HasPlaceOf(each.second.answer.self(), member);
   };
   return !Answers(member.raft_id()) &&
          (departed_.contains(member.node_id()) || std::ranges::any_of(heard_, has_its_place));

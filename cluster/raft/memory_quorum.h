@@ -1,4 +1,4 @@
-// When a -dev agent recovers its cluster (docs/decisions/0064-the-image-and-dev-clusters.md). A
+// When a -dev agent recovers its cluster (docs/decisions/0064-dev-agents-merge.md). A
 // server in memory that restarts has lost its vote for good. It does no I/O and reads no clock.
 #pragma once
 
@@ -30,6 +30,10 @@ class MemoryQuorum {
   // partition.
   bool ShouldRecover(const peer::v1::IntroduceResponse& own,
                      const std::vector<AutopilotServer>& members, MonotonicTime now);
+
+  // Whether a server answers that has neither the name nor the address of a member. It may replace
+  // one, which would then never return.
+  bool HasNewcomer(const std::vector<AutopilotServer>& members) const;
 
  private:
   struct Heard {

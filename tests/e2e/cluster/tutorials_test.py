@@ -1,8 +1,10 @@
 """The clusters that Consul's tutorials start."""
 import datetime
+import os
 import signal
 import time
 import unittest
+from unittest import mock
 
 from tests import support
 from tests.support import SERVER, Cluster, namespace, until
@@ -97,6 +99,15 @@ class Tutorials(unittest.TestCase):
         self.assertIn("waits for the others", second.cli("status", one_line=True)[1])
         first.signal(signal.SIGCONT)
         until(lambda: all(each.get("kv/a?raw") == 7 for each in (first, second, third)), "all have the key", 120)
+
+    def test_a_dev_agent_joins_the_replacement_of_its_leader(self):
+        self.enterContext(mock.patch.dict(os.environ, PHAROS_TEST_TIMEOUT_FACTOR="1"))
+        first = self.start(2, "-dev")
+        until(first.leader, "a leader")
+        second = self.start(3, "-dev", retry_join=[first.address])
+        self.expect_one_cluster(first, second)
+        first.kill()
+        self.expect_one_cluster(second, self.start(4, "-dev", retry_join=[second.address]))
 
     def test_a_server_with_a_disk_keeps_its_data_beside_an_older_dev_agent(self):
         dev = self.start(2, "-dev")
