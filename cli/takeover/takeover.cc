@@ -112,10 +112,10 @@ absl::StatusOr<int> Repair(TakeoverContext context, Journal journal, bool is_dry
   }
   const bool has_consul_run = IsAgentRunning(journal.consul());
   if (HasLostData(journal)) {
-    return absl::FailedPreconditionError(
-        absl::StrFormat("%s no longer has the data of Pharos. To move %s again, run Consul without "
-                        "the drop-in or link that starts Pharos, remove %s and repeat the command",
-                        journal.data_dir(), journal.node(), JournalPath(context.config_dir)));
+    return absl::FailedPreconditionError(absl::StrFormat(
+        "%s no longer has the data of Pharos. To move %s again, run Consul without "
+        "the drop-in and any link that start Pharos, remove %s and repeat the command",
+        journal.data_dir(), journal.node(), JournalPath(context.config_dir)));
   }
   const NextBoot before = FindNextBoot(journal);
   const bool can_repair_boot = before.is_wrong() && before.remedy.empty();
