@@ -2,6 +2,7 @@
 // holds the ReadGuard or Pin it was reached by (base/published.h); nothing in it ever changes.
 #pragma once
 
+#include <algorithm>
 #include <array>
 #include <cstdint>
 #include <functional>
@@ -91,10 +92,13 @@ class Snapshot {
   // The same of what FindConnect finds.
   uint64_t ConnectIndex(std::string_view lower_name) const;
 
-  // The index of the last change of any record of a kind.
+  // The index of the last change of any record of a kind. An instance consists of the first three.
   uint64_t nodes_index() const { return nodes_index_; }
   uint64_t services_index() const { return services_index_; }
   uint64_t checks_index() const { return checks_index_; }
+  uint64_t instances_index() const {
+    return std::max({nodes_index_, services_index_, checks_index_});
+  }
   uint64_t queries_index() const { return queries_index_; }
   uint64_t ingress_index() const { return ingress_index_; }
   // When the last instance of some service was removed.

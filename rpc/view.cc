@@ -195,7 +195,7 @@ std::vector<Subject> ServicesView::Subjects() const {
 }
 
 uint64_t ServicesView::IndexIn(const registry::Snapshot& snapshot) const {
-  return std::max({snapshot.services_index(), snapshot.checks_index(), snapshot.nodes_index()});
+  return snapshot.instances_index();
 }
 
 void ServicesView::UpdateOne(const std::string& name, const registry::ServiceEntry* service,

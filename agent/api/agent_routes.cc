@@ -99,7 +99,8 @@ Texts RaftStatistics(const cluster::ConsensusStatus& raft) {
 // Values are texts, and what `info` prints.
 std::map<std::string, Texts> Statistics(const AgentApi& agent, const LocalAgent& local,
                                         const cluster::ConsensusStatus& raft,
-                                        const CatalogState& catalog, const std::string& against) {
+                                        const CatalogState& catalog, const std::string& against,
+                                        const std::vector<dns::ZoneProblem>& zone_problems) {
   const RunnerCounts counts = local.check_counts();
   size_t ttls = 0, others = 0;
   for (const auto& [id, check] : local.state().checks) ++(check.type == "ttl" ? ttls : others);
@@ -126,7 +127,7 @@ std::map<std::string, Texts> Statistics(const AgentApi& agent, const LocalAgent&
       all["dns"] = {{"unresolved_service", example->service}, {"unresolved_host", example->host}};
     }
   }
-  for (const dns::ZoneProblem& problem : agent.zone_problems()) {
+  for (const dns::ZoneProblem& problem : zone_problems) {
     all["zone_problems"][problem.Key()] = problem.text;
   }
   if (const auto answers = agent.answer_config(); answers != nullptr && answers->dnssec) {
@@ -172,12 +173,13 @@ std::map<std::string, Texts> Statistics(const AgentApi& agent, const LocalAgent&
 }
 
 std::set<std::string> CauseCodes(const AgentApi& agent, const CatalogState& catalog,
-                                 bool is_name_taken) {
+                                 bool is_name_taken,
+                                 const std::vector<dns::ZoneProblem>& zone_problems) {
   std::set<std::string> codes = CurrentCauseCodes();
   if (!catalog.code.empty()) codes.emplace(catalog.code);
   if (is_name_taken) codes.emplace(cause_code::kNameTaken);
   if (agent.access.enabled() && agent.visible->LacksAcls()) codes.emplace(cause_code::kAclsMissing);
-  for (const dns::ZoneProblem& problem : agent.zone_problems()) {
+  for (const dns::ZoneProblem& problem : zone_problems) {
     if (!problem.code.empty()) codes.insert(std::string(problem.code) + " " + problem.Key());
   }
   return codes;
@@ -254,7 +256,9 @@ Response Self(const AgentApi& agent, const LocalAgent& local, const PoolView& po
     json.Null();
   }
   json.BeginObject("Stats");
-  std::map<std::string, Texts> statistics = Statistics(agent, local, raft, catalog, against);
+  const std::vector<dns::ZoneProblem> zone_problems = agent.zone_problems();
+  std::map<std::string, Texts> statistics =
+      Statistics(agent, local, raft, catalog, against, zone_problems);
   if (agent.config.server) {
     statistics["consul"]["known_datacenters"] = absl::StrCat(pools.datacenters);
   } else {
@@ -270,7 +274,7 @@ Response Self(const AgentApi& agent, const LocalAgent& local, const PoolView& po
   json.EndObject();
   if (!faults.empty()) WriteFaults(faults, json);
   json.BeginObject("CauseCodes");
-  for (const std::string& code : CauseCodes(agent, catalog, is_name_taken))
+  for (const std::string& code : CauseCodes(agent, catalog, is_name_taken, zone_problems))
     json.BoolField(code, true);
   json.EndObject();
   json.BeginObject("Meta");

@@ -45,13 +45,10 @@ std::string_view CodeOfNotReached(const cluster::ReplicaCatalog::Reach& reach,
 std::string WhyNotReached(const cluster::ReplicaCatalog::Reach& reach, std::string_view code,
                           const cluster::ConsensusStatus& status) {
   if (reach.unreached.empty()) return "no server is known: no retry_join address has responded";
-  const bool leaderless = code == cause_code::kNoLeader,
-             refuses_servers = code == cause_code::kOtherCluster;
-  return absl::StrCat(leaderless        ? "no server leads: "
-                      : refuses_servers ? "no server is followed: "
-                                        : "no server is reachable: ",
-                      absl::StrJoin(reach.unreached, ", ", absl::PairFormatter(" ")),
-                      leaderless ? WhyNoElection(status) : "");
+  const std::string servers = absl::StrJoin(reach.unreached, ", ", absl::PairFormatter(" "));
+  if (code == cause_code::kNoLeader) return "no server leads: " + servers + WhyNoElection(status);
+  if (code == cause_code::kOtherCluster) return "no server is followed: " + servers;
+  return "no server is reachable: " + servers;
 }
 
 }  // namespace

@@ -4,21 +4,20 @@
 #include <sys/sysinfo.h>
 #include <sys/utsname.h>
 
+#include <array>
 #include <cstdlib>
-#include <filesystem>
 #include <fstream>
 #include <map>
 #include <memory>
 #include <optional>
 #include <string>
 #include <thread>
-#include <vector>
 
 #include "absl/strings/ascii.h"
-#include "absl/strings/escaping.h"
 #include "absl/strings/str_split.h"
 #include "absl/strings/strip.h"
 #include "agent/api/agent_api.h"
+#include "base/mount_table.h"
 #include "base/store_later.h"
 #include "base/times.h"
 
@@ -48,28 +47,11 @@ KeyedLines ReadKeyedLines(const char* path, char separator) {
   return values;
 }
 
-std::string FileSystemTypeOf(const std::string& path) {
-  std::error_code error;
-  const std::string folder = std::filesystem::canonical(path, error) / "";
-  std::ifstream mounts("/proc/self/mounts");
-  std::string type, mount;
-  size_t longest = 0;
-  for (std::string line; std::getline(mounts, line);) {
-    const std::vector<std::string> fields = absl::StrSplit(line, ' ');
-    if (fields.size() < 3 || !absl::CUnescape(fields[1], &mount)) continue;
-    if (mount != "/") mount += '/';
-    if (!folder.starts_with(mount) || mount.size() < longest) continue;
-    longest = mount.size();
-    type = fields[2];
-  }
-  return type;
-}
-
 HostFiles ReadHostFiles(const std::string& data_path) {
   HostFiles files{ReadKeyedLines("/proc/cpuinfo", ':'),
                   ReadKeyedLines("/etc/os-release", '='),
                   data_path,
-                  FileSystemTypeOf(data_path),
+                  FindMountOf(data_path).value_or(MountEntry()).file_system,
                   {}};
   if (statvfs(data_path.c_str(), &files.usage.emplace()) != 0) files.usage.reset();
   return files;
@@ -136,15 +118,19 @@ void WriteHostDisk(const HostFiles& files, JsonWriter& json) {
   json.EndObject();
 }
 
-http::Response DescribeHost(const HostFiles& files, JsonWriter json) {
+// `read` is the result of reading `files`.
+http::Response DescribeHost(const HostFiles& files, const absl::Status& read, JsonWriter json) {
   json.BeginObject();
   WriteHostMemory(json);
   WriteHostProcessors(files.processor, json);
   WriteHostSystem(files.release, json);
   WriteHostDisk(files, json);
   json.IntField("CollectionTime", absl::ToUnixNanos(WallTime::Now()));
-  json.Key("Errors");
-  json.Null();
+  if (read.ok()) {
+    json.RawField("Errors", "null");
+  } else {
+    json.StringsField("Errors", std::array{std::string(read.message())});
+  }
   json.EndObject();
   return http::JsonResponse(json.Take());
 }
@@ -156,8 +142,8 @@ void AnswerHost(http::Api& api, const std::string& path,
       path + "/", [path, files] { *files = ReadHostFiles(path); },
       [&api, mailbox = api.mailbox(), exchange, files](const absl::Status& status) {
         LoopMailbox::Post(mailbox, [&api, exchange, files, status] {
-          exchange->Respond(
-              DescribeHost(status.ok() ? *files : HostFiles(), api.MakeJson(exchange->request())));
+          exchange->Respond(DescribeHost(status.ok() ? *files : HostFiles(), status,
+                                         api.MakeJson(exchange->request())));
         });
       });
 }

@@ -16,8 +16,8 @@
 #include "absl/strings/escaping.h"
 #include "absl/strings/str_cat.h"
 #include "absl/strings/str_format.h"
-#include "absl/strings/str_split.h"
 #include "base/file.h"
+#include "base/mount_table.h"
 #include "base/process_arguments.h"
 #include "base/status_macros.h"
 #include "cli/client/moved_node.h"
@@ -31,7 +31,6 @@ constexpr char kImageDefaults[] = "/usr/share/pharos/image.hcl";
 constexpr char kImageVolume[] = "/consul/data";
 // The entry point sets it, to the option that it has put first, if any.
 constexpr char kEntryVariable[] = "PHAROS_IMAGE_DATA_OPTION";
-constexpr size_t kMountTableBytesMax = 16 << 20;
 
 std::string ImageVariable(const char* name) {
   const char* const value = std::getenv(name);
@@ -117,16 +116,8 @@ std::string ResolvedFolder(const std::string& path) {
 
 // False if that is unknown.
 bool EndsWithContainer(const std::string& directory) {
-  const std::string path = ResolvedFolder(directory);
-  const absl::StatusOr<std::string> table = ReadFile("/proc/self/mountinfo", kMountTableBytesMax);
-  if (!table.ok() || path.empty() || path.starts_with("/data/")) return false;
-  for (const auto line : absl::StrSplit(*table, '\n')) {
-    const std::vector<std::string> fields = absl::StrSplit(line, ' ');
-    std::string mount;
-    if (fields.size() > 4 && absl::CUnescape(fields[4], &mount) && path.starts_with(mount + "/"))
-      return false;
-  }
-  return true;
+  const absl::StatusOr<MountEntry> mount = FindMountOf(directory);
+  return mount.ok() && mount->point == "/" && !ResolvedFolder(directory).starts_with("/data/");
 }
 
 // Unless the user mounts one there, /data is an anonymous volume.

@@ -48,7 +48,6 @@ std::string FindDottedService(const Lookup& lookup) {
       absl::StrCat(std::string(lookup.question.tag), ".", std::string(lookup.question.name));
   for (; name.size() > lookup.question.name.size(); name.erase(0, name.find('.') + 1)) {
     if (lookup.snapshot.FindService(name) != nullptr) return name;
-    if (name.find('.') == std::string::npos) break;
   }
   return "";
 }

@@ -147,8 +147,7 @@ uint64_t IndexOf(const InstanceQuery& query, const Snapshot& snapshot) {
     case InstanceSource::kConnect:
       return snapshot.ConnectIndex(query.lower_name);
     case InstanceSource::kIngress:
-      return std::max({snapshot.ingress_index(), snapshot.services_index(), snapshot.checks_index(),
-                       snapshot.nodes_index()});
+      return std::max(snapshot.ingress_index(), snapshot.instances_index());
     case InstanceSource::kService:
       break;
   }

@@ -76,11 +76,7 @@ absl::StatusOr<Reading> ReadServiceSummaries(const Request&, const ReadOptions& 
   ASSIGN_OR_RETURN(const auto filter, ParseReadFilter(options.filter, kHealthServiceSchema));
   return Reading{
       .topics = {Topic::Services(), Topic::Checks(), Topic::Nodes()},
-      .index =
-          [](const registry::Snapshot& snapshot) {
-            return std::max(
-                {snapshot.services_index(), snapshot.checks_index(), snapshot.nodes_index()});
-          },
+      .index = &registry::Snapshot::instances_index,
       .write =
           [filter, access = options.access](const registry::Snapshot& snapshot, JsonWriter& json) {
             json.BeginArray();

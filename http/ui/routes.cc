@@ -51,15 +51,12 @@ constexpr std::array<std::string_view, 1> kStatusSort = {"status"};
 
 // What may change any list of the whole catalog.
 std::vector<Topic> AllTopics() { return {Topic::Services(), Topic::Checks(), Topic::Nodes()}; }
-uint64_t AllIndex(const Snapshot& snapshot) {
-  return std::max({snapshot.services_index(), snapshot.checks_index(), snapshot.nodes_index()});
-}
 
 // Of a whole catalog, or of what the request's token sees.
 Reading MakeReading(const UiSources& sources, const std::shared_ptr<Access>& access, Write write) {
   return {
       .topics = AllTopics(),
-      .index = AllIndex,
+      .index = &Snapshot::instances_index,
       .write =
           [&sources, access, write = std::move(write)](const Snapshot& snapshot, JsonWriter& json) {
             static const dns::AnswerConfig kUsual;
