@@ -58,8 +58,8 @@ class Guide:
 
 
 def redirect_command():
-    """Loads the forwarding guide's redirect from port 53, without the files and the service that make it last."""
-    rules = re.search(r"^table .*?^}\n", Guide("dns-forwarding").block("nft"), re.MULTILINE | re.DOTALL)
+    """Loads the kernel cache guide's redirect from port 53, without the files and the service that make it last."""
+    rules = re.search(r"^table .*?^}\n", Guide("kernel-cache").block("nft"), re.MULTILINE | re.DOTALL)
     assert rules, "the guide has no rules"
     return f"nft -f - <<'END'\n{rules[0]}END\n"
 

@@ -275,7 +275,7 @@ class InUse(SetupTest):
         self.run_script(DOCKER)
         self.write("/etc/pharos.d/kernel-cache.hcl", Guide("kernel-cache").block("kernel_cache", "hcl") + guide.block("addresses", "hcl"))
         for _ in range(2):
-            self.run_script("set -e\n" + xdp.block("xdp.conf") + guide.block("nft"))
+            self.run_script("set -e\n" + xdp.block("xdp.conf") + Guide("kernel-cache").block("redirect.nft"))
             self.assertEqual(self.run_script("nft list ruleset | grep -cE 'dport 53|masquerade'").stdout, "4\n")
             self.run_script(guide.inline("pharos setup"))
 
