@@ -101,14 +101,14 @@ struct GossipCatalogPlanner::Round {
   // If three quarters of the client agents are unreachable, a firewall rule is the likely cause.
   bool IsPortClosedOnClients() const {
     if (is_port_closed) return *is_port_closed;
-    size_t clients = 0, unreachable = 0;
+    size_t clients = 0, reports = 0;
     snapshot.ForEachNode([&](const NodeEntry& entry) {
       const std::optional<Contact> contact = ReportedContactOf(entry);
       if (!contact || contacts.servers.contains(registry::LowerCase(entry.node->name))) return;
       ++clients;
-      unreachable += contact == Contact::kUnreachable ? 1 : 0;
+      reports += contact == Contact::kUnreachable ? 1 : 0;
     });
-    return is_port_closed.emplace(unreachable > 1 && unreachable * 4 >= clients * 3);
+    return is_port_closed.emplace(reports > 1 && reports * 4 >= clients * 3);
   }
   bool IsInContact(const NodeEntry& entry) const { return ContactOf(entry).has_value(); }
 
@@ -161,6 +161,7 @@ struct GossipCatalogPlanner::Round {
   const MonotonicTime now;
   std::multimap<std::string, const Member*> living = {};  // By ID.
   std::map<std::string, Absence> unknown = {};
+  std::map<std::string, MonotonicTime> unreachable = {};
   std::vector<Command> commands = {};
   mutable std::optional<bool> is_port_closed = {};
 };
@@ -215,14 +216,22 @@ std::vector<Command> GossipCatalogPlanner::Plan(const std::vector<Member>& membe
       PlanUnknown(round, key, entry);
   });
   unknown_ = std::move(round.unknown);
+  unreachable_ = std::move(round.unreachable);
   std::erase_if(reaped_, [this](const std::string& key) { return !unknown_.contains(key); });
   return std::move(round.commands);
+}
+
+MonotonicTime GossipCatalogPlanner::UnreachableSince(Round& round, const NodeEntry& entry) const {
+  const std::string key = registry::LowerCase(entry.node->name);
+  const auto before = unreachable_.find(key);
+  return round.unreachable[key] = before == unreachable_.end() ? round.now : before->second;
 }
 
 void GossipCatalogPlanner::PlanInContact(Round& round, const NodeEntry& entry, Contact contact,
                                          MonotonicTime absent_since) {
   if (contact == Contact::kUnreachable) {
-    if (gossip_works_ || IsFailedInCatalog(entry))
+    const MonotonicTime due = UnreachableSince(round, entry) + options_.unreachable_grace;
+    if ((HasPassed(due, round.now) && gossip_works_) || IsFailedInCatalog(entry))
       return round.SetAlive(entry, false, kUnreachableOutput);
     next_due_ = std::min(next_due_, round.now + absl::Seconds(2));
   }
@@ -236,8 +245,10 @@ void GossipCatalogPlanner::PlanMember(Round& round, const Member& member, const 
       member.status == MemberStatus::kAlive || member.status == MemberStatus::kLeaving;
   const std::optional<Contact> contact = entry == nullptr ? std::nullopt : round.ContactOf(*entry);
   // Such a node keeps joining again, and then counts as alive until its probes have failed.
-  if (contact == Contact::kUnreachable && IsFailedInCatalog(*entry))
-    return round.SetAlive(*entry, false, kUnreachableOutput);
+  if (contact == Contact::kUnreachable) {
+    UnreachableSince(round, *entry);
+    if (IsFailedInCatalog(*entry)) return round.SetAlive(*entry, false, kUnreachableOutput);
+  }
   if (!is_alive) {
     if (entry == nullptr) return;
     const bool has_left = member.status == MemberStatus::kLeft;

@@ -32,6 +32,8 @@ struct GossipCatalogOptions {
   absl::Duration failed_kept = absl::Hours(72);
   // Where two machines claim a name, one that leaves is not taken for the other.
   absl::Duration departure_doubted = absl::Seconds(5);
+  // After a node reports that it is unreachable, the others may yet report the same.
+  absl::Duration unreachable_grace = absl::Seconds(5);
 };
 
 // What is to be changed for the members to be in the catalog as they are. Pure; one thread.
@@ -67,15 +69,18 @@ class GossipCatalogPlanner {
   // For a node that talks to a server, but is not alive in the pool.
   void PlanInContact(Round& round, const registry::NodeEntry& entry, Contact contact,
                      MonotonicTime absent_since);
+  // Notes that the node counts as unreachable in this round, and returns since when it has.
+  MonotonicTime UnreachableSince(Round& round, const registry::NodeEntry& entry) const;
   // If not, it becomes next_due().
   bool HasPassed(MonotonicTime due, MonotonicTime now);
 
   GossipCatalogOptions options_;
   MonotonicTime start_;
   bool gossip_works_ = true;
-  // Both by lower-case name.
+  // These three by lower-case name.
   std::set<std::string> reaped_;
   std::map<std::string, Absence> unknown_;
+  std::map<std::string, MonotonicTime> unreachable_;
   std::vector<std::string> missing_from_gossip_;
   MonotonicTime next_due_ = MonotonicTime::InfiniteFuture();
 };

@@ -81,6 +81,7 @@ TEST_F(GossipCatalogTest, AnUnreachableNodeFailsWithGossipAndStaysFailed) {
   contacts_.nodes = {ContactKey(key, Contact::kUnreachable)};
   Reconcile({alive});
   EXPECT_THAT(Reconcile({alive}), IsEmpty()) << "its own word is not enough";
+  now_ += absl::Seconds(5);
   planner_.SetGossipWorks(false);
   EXPECT_THAT(Reconcile({failed}), IsEmpty()) << "the port may be closed everywhere";
   planner_.SetGossipWorks(true);
@@ -107,9 +108,11 @@ TEST_F(GossipCatalogTest, UnreachableNodesStayIfNearlyAllClientsAreUnreachable) 
     contacts_.nodes.insert(ContactKey(key(member.name), Contact::kUnreachable));
     return Reconcile(members);
   };
-  EXPECT_THAT(cut_off(members[0]), ElementsAre("a failed"));
-  EXPECT_THAT(cut_off(members[1]), ElementsAre("b failed"));
-  EXPECT_THAT(cut_off(members[2]), ElementsAre("a alive", "b alive"));
+  EXPECT_THAT(cut_off(members[0]), IsEmpty()) << "others may follow";
+  now_ += absl::Seconds(5);
+  EXPECT_THAT(cut_off(members[1]), ElementsAre("a failed"));
+  EXPECT_THAT(cut_off(members[2]), ElementsAre("a alive"));
+  now_ += absl::Seconds(5);
   EXPECT_THAT(cut_off(members[3]), IsEmpty());
 }
 
