@@ -135,6 +135,8 @@ NextBoot JudgeCommand(const Journal& journal) {
   if (!Exists(drop_in)) return {kConsul, drop_in + " is missing"};
   if (commands.empty()) return {kUnknown, "systemd does not show the command of " + unit};
   if (MountsLauncher(journal)) return JudgeLauncher(journal, commands.back());
+  if (absl::StrContains(commands.back().arguments, journal.pharos().program()))
+    return {kUnknown, absl::StrCat(unit, " runs Pharos through ", commands.back().program)};
   return {kConsul, absl::StrCat(unit, " runs ", commands.back().program),
           "systemctl cat " + unit + "  # remove the ExecStart that follows that of Pharos"};
 }

@@ -12,6 +12,7 @@
 #include "absl/strings/str_cat.h"
 #include "absl/strings/str_format.h"
 #include "absl/strings/str_replace.h"
+#include "absl/strings/str_split.h"
 #include "base/file.h"
 #include "base/program_output.h"
 #include "base/shell_word.h"
@@ -83,9 +84,12 @@ std::string PlanDropIn(const std::string& config_dir, const Journal& journal,
   if (config_dir == kDefaultConfigDir) {
     absl::StrAppend(&text, "EnvironmentFile=-", config_dir, "/pharos.env\n");
     const std::string user = UnitProperty(unit, "User").empty() ? "0" : UnitProperty(unit, "UID");
-    if (UnitProperty(unit, "RuntimeDirectory").empty() &&
-        user == absl::StrCat(journal.consul().user().uid()))
-      text += "RuntimeDirectory=pharos\n";
+    // Other programs may have their sockets there.
+    struct stat folder {};
+    const uid_t uid = journal.consul().user().uid();
+    const bool is_foreign = stat("/run/pharos", &folder) == 0 && folder.st_uid != uid;
+    if (UnitProperty(unit, "RuntimeDirectory").empty() && user == absl::StrCat(uid) && !is_foreign)
+      text += "RuntimeDirectory=pharos\nRuntimeDirectoryPreserve=yes\n";
   }
   // For port 53: `pharos setup` may choose it, and Consul's program may have had the capability.
   if (absl::StrContains(UnitProperty(unit, "CapabilityBoundingSet"), "cap_net_bind_service"))
@@ -105,6 +109,14 @@ bool HasOtherDropIns(const std::string& unit) {
   const auto names = ListDirectory(DropInPath(unit, "")).value_or(std::vector<std::string>());
   return std::ranges::any_of(names, [](const std::string& name) {
     return name.ends_with(".conf") && !name.starts_with("zz-pharos");
+  });
+}
+
+bool HasOwnStopCommand(const std::string& unit) {
+  const std::vector<std::string> paths = absl::StrSplit(UnitProperty(unit, "DropInPaths"), ' ');
+  return std::ranges::any_of(paths, [](const std::string& path) {
+    return !absl::StrContains(path, "zz-pharos") &&
+           absl::StrContains(ReadFile(path, size_t{1} << 20).value_or(""), "ExecStop=");
   });
 }
 
@@ -213,7 +225,7 @@ std::string LinkKeeperText(const Journal& journal) {
   std::string text = "[Service]\nExecStartPre=" + command;
   // An init script needs the link to find the process that it stops.
   const std::string script = UnitProperty(unit, "SourcePath");
-  if (absl::StrContains(script, "/init.d/"))
+  if (absl::StrContains(script, "/init.d/") && !HasOwnStopCommand(unit))
     absl::StrAppend(&text, "ExecStop=\nExecStop=", command, "ExecStop=", UnitWord(script),
                     " stop\n");
   return text;

@@ -240,6 +240,8 @@ class Takeover(unittest.TestCase):
             echo 'log_file = "/var/log/pharos/agent.log"  pid_file = "/run/pharos/pid"' | install -o pharos -m 600 /dev/stdin own.hcl""")
         self.undisturbed(node, f"umask 077; {TAKEOVER}")
         node.must("test -s /var/log/pharos/agent.log; grep -q GREETING=hello /proc/$(cat /run/pharos/pid)/environ")
+        node.must("touch /run/pharos/collector.sock; systemctl restart consul; test -e /run/pharos/collector.sock")
+        node.wait_for_agent()
         self.undisturbed(node, Guide("migration").block("apt-get remove"))
         node.must("dpkg --purge consul")
         node.reboot()
@@ -293,7 +295,9 @@ class Takeover(unittest.TestCase):
         node.wait("curl -s localhost:9500")
         self.assertIn("cannot write log_file", node.must(f"""chmod 750 /var/log/pharos; echo 'log_file = "/var/log/pharos/own"' >/etc/pharos.d/own.hcl
             ! {TAKEOVER} -dry-run; rm /etc/pharos.d/own.hcl"""))
+        node.must("install -d -o pharos /run/pharos; runuser -u pharos touch /run/pharos/second.sock")
         self.undisturbed(node, TAKEOVER)
+        self.assertEqual(node.must("stat -c %U /run/pharos/second.sock"), "pharos")
         self.assertEqual(node.must("stat -c %U /var/log/pharos /var/log/pharos/*").split(), ["pharos", "pharos"])
 
     def keep_port_53(self, node):
@@ -337,7 +341,8 @@ class Takeover(unittest.TestCase):
         node.start_consul(Layout(*USUAL, LOCAL + "chmod 700 /root\n" + unit(
             f"WorkingDirectory=/root\nExecStart=/bin/sh -c '{AS_CONSUL}; sleep infinity'", name="jobs"), "", "jobs"))
         node.install()
-        self.assertIn("No supervisor", self.undisturbed(node, TAKEOVER))
+        self.assertIn("No supervisor", self.undisturbed(node, f"systemd-run --wait --pipe --quiet {TAKEOVER}"))
+        node.must(f"grep jobs.service /proc/{node.agent_pid()}/cgroup")
         node.wait_for_agent()
         self.undisturbed(node, TAKEOVER + " -undo")
         node.wait_for_agent(is_pharos=False)
@@ -370,6 +375,31 @@ class Takeover(unittest.TestCase):
         self.assertNotIn("next-boot", self.findings(node))
         self.assertIn("a unit of your own", " ".join(node.must("! pharos takeover").split()))
         node.must("systemctl is-active pharos; test $(systemctl is-enabled consul) = disabled")
+
+    def keep_an_own_stop_command(self, node):
+        node.start_consul(LAYOUTS["init"])
+        node.install()
+        node.must(r"""mkdir /etc/systemd/system/consul.service.d
+            printf '[Service]\nExecStop=/usr/bin/touch /root/drained\n' >/etc/systemd/system/consul.service.d/override.conf
+            systemctl daemon-reload""")
+        self.undisturbed(node, TAKEOVER)
+        node.must("rm -f drained; systemctl stop consul; test -e drained")
+
+    def keep_what_the_operator_changes(self, node):
+        """New versions of Consul's configuration, a prefix of the command, and at last a unit of their own."""
+        node.start_consul(PACKAGES["deb"])
+        node.install()
+        self.undisturbed(node, TAKEOVER)
+        for version, options in (2, "--force-confnew"), (3, ""):
+            node.must(f"""echo '# {version}' >package/etc/consul.d/consul.hcl; sed -i 's/^Version.*/Version: {version}/' package/DEBIAN/control
+                dpkg-deb -Znone -b package consul.deb; dpkg {options} -i consul.deb </dev/null""")
+            node.wait_for_agent()
+            node.must(TAKEOVER)
+        node.must("sed -i 's,^ExecStart=\",ExecStart=/usr/bin/nice \",' /etc/systemd/system/consul.service.d/zz-pharos.conf; systemctl daemon-reload")
+        self.assertNotIn("Consul will start", node.run("pharos doctor", check=False).stdout)
+        node.must("systemctl disable --now consul; rm /etc/systemd/system.control/pharos.service\n"
+                  + unit("User=consul\nSupplementaryGroups=pharos\nExecStart=/usr/bin/pharos agent -config-dir=/etc/pharos.d", name="pharos"))
+        node.must("systemctl daemon-reload; systemctl enable --now pharos; dpkg -r consul; test \"$(systemctl is-enabled consul)\" != enabled")
 
     def repair(self, node):
         node.start_consul(LAYOUTS["puppet"])
@@ -440,6 +470,7 @@ class Takeover(unittest.TestCase):
                 "tarball": self.move_with_the_tarball, "setcap": self.keep_port_53, "slow": self.give_way_to_a_slow_supervisor,
                 "directory": self.restart_a_wrapper_that_provides_a_directory,
                 "wiped": self.move_again_after_a_wipe, "own": self.change_to_an_own_unit,
+                "stop": self.keep_an_own_stop_command, "changes": self.keep_what_the_operator_changes,
                 "closed": self.start_from_a_closed_directory, "repair": self.repair, "new": self.set_up_a_new_machine}
 
     def test_each_node(self):
