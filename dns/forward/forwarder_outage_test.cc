@@ -90,16 +90,35 @@ TEST(ForwarderOutage, ARecursorWithoutUplinkIsWaitedForAndADeadOneIsNot) {
                            Serving({"org."}, Does::kNxDomain)});
     EXPECT_EQ(Timed(simulation, "a.example.com."), "NXDOMAIN 2s");
     simulation.Wait(absl::Minutes(1));
-    EXPECT_EQ(Timed(simulation, "a.example.com."), "NXDOMAIN 100ms");
+    EXPECT_EQ(Timed(simulation, "a.example.com."),
+              is_running ? "stale NXDOMAIN 1.8s" : "NXDOMAIN 100ms");
+    EXPECT_EQ(Timed(simulation, "example.org."), is_running ? "2 2s" : "2 100ms");
     for (const char* const name : {"b.example.com.", "c.example.com."})
       EXPECT_EQ(Timed(simulation, name), is_running ? "NXDOMAIN 2s" : "NXDOMAIN 400ms");
     simulation.Wait(absl::Seconds(5));
-    EXPECT_EQ(Timed(simulation, "d.example.com."), is_running ? "NXDOMAIN 2s" : "NXDOMAIN 100ms");
-    EXPECT_EQ(Timed(simulation, "example.org."), is_running ? "2 400ms" : "2 100ms");
-    EXPECT_EQ(Timed(simulation, "e.example.com."), "NXDOMAIN 100ms");
+    EXPECT_EQ(Timed(simulation, "d.example.com."), "NXDOMAIN 100ms");
+    EXPECT_EQ(Timed(simulation, "other.org."), is_running ? "2 400ms" : "2 100ms");
     simulation.upstream(0).delay = absl::Milliseconds(1500);
     EXPECT_EQ(Timed(simulation, "db.corp.example.com."), is_running ? "1 1.5s" : "NXDOMAIN 400ms");
   }
+}
+
+TEST(ForwarderOutage, ARecursorWithoutUplinkDelaysTheDenialsOfOnlyAFewDomains) {
+  Simulation simulation(
+      {Serving({"id.server."}, Does::kNothing), Serving({"org."}, Does::kNxDomain)});
+  Timed(simulation, "example.org.");
+  for (int i = 0; i < 10; ++i) Timed(simulation, absl::StrFormat("a.domain%d.", i));
+  EXPECT_EQ(Timed(simulation, "a.example."), "NXDOMAIN 400ms");
+}
+
+TEST(ForwarderOutage, AnOldDenialOfTheFallbackIsNotServedWhenBothFail) {
+  Simulation simulation({{Does::kRefuseConnection}, {Does::kNxDomain}});
+  Timed(simulation, "db.corp.example.");
+  simulation.upstream(0).udp = Does::kAnswer;
+  simulation.Wait(absl::Seconds(100));
+  Timed(simulation, "web.corp.example.");
+  simulation.upstream(0).udp = simulation.upstream(1).udp = Does::kServFail;
+  EXPECT_TRUE(Timed(simulation, "db.corp.example.").starts_with("SERVFAIL"));
 }
 
 TEST(ForwarderOutage, DeadNamesDoNotHideTheirDomainAtARecursorWithoutUplink) {

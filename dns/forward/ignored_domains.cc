@@ -51,12 +51,6 @@ MonotonicTime IgnoredDomains::Find(const Name& qname, MonotonicTime oldest) cons
   return name == domain->names.end() ? MonotonicTime::InfiniteFuture() : name->since;
 }
 
-bool IgnoredDomains::HasName(const Name& qname) const {
-  const auto domain = std::ranges::find(domains_, HashOfDomain(qname), &Domain::hash);
-  return domain != domains_.end() &&
-         std::ranges::count(domain->names, absl::HashOf(qname), &IgnoredName::hash) > 0;
-}
-
 size_t IgnoredDomains::Count(MonotonicTime since) const {
   return std::ranges::count_if(domains_,
                                [since](const Domain& each) { return each.last >= since; });

@@ -77,15 +77,15 @@ absl::Duration UpstreamHealth::PatienceBeforeFallback(const Name& qname, bool de
                                                       absl::Duration timeout,
                                                       MonotonicTime now) const {
   if (!down() || !missed_answer_) return timeout;
+  if (IsStopped(now)) return ShortPatience(timeout);
   const bool is_running = IsRunning(now);
   // Names that no upstream knows may just be dead ones, in a domain that it still serves.
-  const bool may_serve_domain = is_running && !missed_records_ && !ignored_.HasName(qname);
-  if (IsStopped(now) || (ignored_.Contains(qname, last_reply_) && !may_serve_domain))
-    return ShortPatience(timeout);
+  if (is_running && !missed_records_) return timeout;
+  if (ignored_.Contains(qname, last_reply_)) return ShortPatience(timeout);
   // Each of the two suggests an internal name, which it can answer without an uplink.
-  if (is_running && denies) return timeout;
-  const bool is_unsure = (is_running || denies) && ignored_.Count(last_reply_) < kManyDomains;
-  return is_unsure ? LongPatience(timeout) : ShortPatience(timeout);
+  const bool ignores_many = ignored_.Count(last_reply_) >= kManyDomains;
+  if (is_running && denies) return ignores_many ? LongPatience(timeout) : timeout;
+  return (is_running || denies) && !ignores_many ? LongPatience(timeout) : ShortPatience(timeout);
 }
 
 absl::Duration UpstreamHealth::PatienceWhenGone(const Name& qname, absl::Duration timeout,

@@ -152,7 +152,7 @@ MonotonicTime UpstreamRace::AllAskedAt() const {
 }
 
 MonotonicTime UpstreamRace::PreferredFailsSince(const Name& qname, MonotonicTime now) const {
-  if (attempts_.empty() || skips_preferred_ || attempts_[0].state() == AttemptState::kFailed)
+  if (attempts_.empty() || skips_preferred_ || attempts_[0].Disowns())
     return MonotonicTime::InfinitePast();
   UpstreamHealth& preferred = *attempts_[0].upstream();
   return std::min(preferred.last_answer(), preferred.ignored().FailingSince(qname, now));

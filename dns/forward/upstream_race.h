@@ -51,7 +51,7 @@ class UpstreamRace {
   // Each upstream has an unanswered query of this time or later; otherwise the infinite past.
   MonotonicTime AllAskedAt() const;
   // Since when the first upstream has not answered for the name's domain. The infinite past if it
-  // has returned an error.
+  // does not serve the name.
   MonotonicTime PreferredFailsSince(const Name& qname, MonotonicTime now) const;
 
   // Whether an upstream is reachable, so that the name is to blame for a missing answer.
