@@ -101,18 +101,20 @@ TEST(CheckRunner, EarlyRunsThatHangLeaveRoomForChecksThatAreDue) {
 TEST(CheckRunner, AnEarlyRunThatFailsDoesNotRaiseTheCheckToAWarning) {
   TestRunner test;
   CheckDefinition check;
-  check.id = "starting";
-  check.args = {"sh", "-c", "exit 2"};
   check.interval = check.timeout = absl::Hours(1'000'000);
   check.failures_before_warning = 1;
   check.failures_before_critical = 3;
-  test.Do([&check](CheckRunner& runner) {
-    EXPECT_TRUE(runner.Set(check, Health::kCritical).ok());
-    runner.RunEarly(check.id, /*goes_first=*/true);
-  });
-  EXPECT_EQ(test.Next(check.id).status, Health::kCritical);
-  test.Do([&check](CheckRunner& runner) { runner.RunAfter(check.id, absl::ZeroDuration()); });
-  EXPECT_EQ(test.Next(check.id).status, Health::kWarning) << "a scheduled run counts, as in Consul";
+  for (const char* script : {"exit 1", "exit 2"}) {
+    check.id = script;
+    check.args = {"sh", "-c", script};
+    test.Do([&check](CheckRunner& runner) {
+      EXPECT_TRUE(runner.Set(check, Health::kCritical).ok());
+      runner.RunEarly(check.id, /*goes_first=*/true);
+    });
+    EXPECT_EQ(test.Next(check.id).status, Health::kCritical);
+    test.Do([&check](CheckRunner& runner) { runner.RunAfter(check.id, absl::ZeroDuration()); });
+    EXPECT_EQ(test.Next(check.id).status, Health::kWarning) << "a scheduled run counts";
+  }
 }
 
 TEST(CheckRunner, ScriptsThatStartTogetherGetMoreTime) {
