@@ -502,7 +502,8 @@ void Leases::Register(Lease& lease, InstanceSpec instance, const Placements& pla
   Changes changes;
   const std::string address = DefaultAddress(lease);
   Hold(lease, std::move(instance), placements, changes);
-  ReportAddressChange(lease, address);
+  if (lease.holder.on_maintenance != nullptr && DefaultAddress(lease) != address)
+    SendMaintenance(lease);
   // Also if it is as before: the response says that the catalog has it.
   if (changes.set.empty()) changes.set.push_back(MakeHeld(Best(key)->instance, Best(key)->output));
   KeepChange(lease);
@@ -519,9 +520,7 @@ void Leases::Register(Lease& lease, InstanceSpec instance, const Placements& pla
 void Leases::Deregister(Lease& lease, const std::string& id, Registrar::Done done) {
   if (!lease.instances.contains(Key(id))) return done(NotHeld(id));
   Changes changes;
-  const std::string address = DefaultAddress(lease);
   Unhold(lease, Key(id), changes);
-  ReportAddressChange(lease, address);
   KeepChange(lease);
   Apply(std::move(changes), std::move(done));
 }
@@ -730,11 +729,6 @@ void Leases::SendMaintenance(const Lease& lease) const {
   discovery::v1::MaintenanceState state = lease.maintenance.ToMessage(lease.id);
   if (lease.holder.place.is_container) state.set_node_address(DefaultAddress(lease));
   lease.holder.on_maintenance(std::move(state));
-}
-
-void Leases::ReportAddressChange(const Lease& lease, const std::string& before) const {
-  if (lease.holder.on_maintenance != nullptr && DefaultAddress(lease) != before)
-    SendMaintenance(lease);
 }
 
 void Leases::UpdateSubject(const std::string& id) {

@@ -164,8 +164,6 @@ class Leases {
   // Sends the lease's maintenance to its holder: `always`, or if that of an instance has changed.
   void ReportMaintenance(Lease& lease, bool always);
   void SendMaintenance(const Lease& lease) const;
-  // Tells the holder if its DefaultAddress is no longer `before`.
-  void ReportAddressChange(const Lease& lease, const std::string& before) const;
   // Updates the Maintenance::Subject of an instance, if it is in maintenance.
   void UpdateSubject(const std::string& id);
   // For a container that is about to get a default ID.
