@@ -147,7 +147,11 @@ std::string DataDirOf(const ConfigRequest& request) {
 // `first` has precedence over `overridden`.
 std::string ChooseDataDir(const std::string& first, const std::string& overridden,
                           bool may_use_volume) {
-  if (HoldsAgentData(first)) return first;
+  // A file that was copied there, such as raft/peers.json, does not outweigh a node on the volume.
+  const bool is_on_volume = may_use_volume && EndsWithContainer(first) &&
+                            !Exists(first + "/node-id") &&
+                            Exists(std::string(kImageVolume) + "/node-id");
+  if (HoldsAgentData(first) && !is_on_volume) return first;
   // An image may come with nothing but a node ID.
   if (!overridden.empty() && HoldsAgentData(overridden) && CanStartIn(overridden) &&
       (Exists(overridden + "/raft") || Exists(overridden + "/serf") ||

@@ -246,7 +246,7 @@ class AsConsulsImage(unittest.TestCase):
             self.assertEqual(self.data_directory(kept), kept)
         self.assertEqual(self.data_directory("/tmp/new", 'agent -hcl=data_dir="/tmp/option"'), "/tmp/option")
         self.assertEqual(self.data_directory("/tmp/new", "agent -config-dir=/consul/config -pid-file=/tmp/new/pid"), "/consul/data")
-        (self.root / "tmp/new/log").touch()
+        self.inside("sh", "-c", "touch /tmp/new/log; mkdir /tmp/new/raft")
         self.assertEqual(self.data_directory("/tmp/new"), "/consul/data")
         self.assertEqual(self.data_directory("/tmp/used"), "/tmp/used")
         (self.root / "consul/data/raft/raft.db").touch()  # Consul's.
