@@ -99,16 +99,23 @@ struct GossipCatalogPlanner::Round {
     return contact == Contact::kUnreachable && IsPortClosedOnClients() ? Contact::kMember : contact;
   }
   // If three quarters of the client agents are unreachable, a firewall rule is the likely cause.
+  // Agents that have restarted or arrived since then do not report it, so that conclusion stands
+  // while any node does.
   bool IsPortClosedOnClients() const {
     if (is_port_closed) return *is_port_closed;
-    size_t clients = 0, reports = 0;
+    size_t clients = 0, reports = 0, absent = 0;
     snapshot.ForEachNode([&](const NodeEntry& entry) {
       const std::optional<Contact> contact = ReportedContactOf(entry);
       if (!contact || contacts.servers.contains(registry::LowerCase(entry.node->name))) return;
       ++clients;
-      reports += contact == Contact::kUnreachable ? 1 : 0;
+      if (contact == Contact::kUnreachable) {
+        ++reports;
+      } else if (!living.contains(entry.node->id.str())) {
+        ++absent;
+      }
     });
-    return is_port_closed.emplace(reports > 1 && reports * 4 >= clients * 3);
+    return is_port_closed.emplace(was_port_closed ||
+                                  (reports > 1 && (reports + absent) * 4 >= clients * 3));
   }
   bool IsInContact(const NodeEntry& entry) const { return ContactOf(entry).has_value(); }
 
@@ -159,11 +166,12 @@ struct GossipCatalogPlanner::Round {
   const Contacts& contacts;
   const registry::Snapshot& snapshot;
   const MonotonicTime now;
+  const bool was_port_closed;
   std::multimap<std::string, const Member*> living = {};  // By ID.
   std::map<std::string, Absence> unknown = {};
   std::map<std::string, MonotonicTime> unreachable = {};
   std::vector<Command> commands = {};
-  mutable std::optional<bool> is_port_closed = {};
+  mutable std::optional<bool> is_port_closed = {};  // Unset unless a node is unreachable.
 };
 
 void GossipCatalogPlanner::OnEvent(const MemberEvent& event) {
@@ -183,7 +191,7 @@ std::vector<Command> GossipCatalogPlanner::Plan(const std::vector<Member>& membe
                                                 const Contacts& contacts,
                                                 const registry::Snapshot& snapshot,
                                                 MonotonicTime now) {
-  Round round{contacts, snapshot, now};
+  Round round{contacts, snapshot, now, is_port_closed_};
   std::map<std::string, const Member*> known;  // By lower-case name.
   next_due_ = MonotonicTime::InfiniteFuture();
   missing_from_gossip_.clear();
@@ -217,6 +225,7 @@ std::vector<Command> GossipCatalogPlanner::Plan(const std::vector<Member>& membe
   });
   unknown_ = std::move(round.unknown);
   unreachable_ = std::move(round.unreachable);
+  is_port_closed_ = round.is_port_closed.value_or(false);
   std::erase_if(reaped_, [this](const std::string& key) { return !unknown_.contains(key); });
   return std::move(round.commands);
 }

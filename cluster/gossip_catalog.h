@@ -77,6 +77,7 @@ class GossipCatalogPlanner {
   GossipCatalogOptions options_;
   MonotonicTime start_;
   bool gossip_works_ = true;
+  bool is_port_closed_ = false;  // On nearly all client agents.
   // These three by lower-case name.
   std::set<std::string> reaped_;
   std::map<std::string, Absence> unknown_;

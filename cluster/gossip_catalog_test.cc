@@ -114,6 +114,17 @@ TEST_F(GossipCatalogTest, UnreachableNodesStayIfNearlyAllClientsAreUnreachable) 
   EXPECT_THAT(cut_off(members[2]), ElementsAre("a alive"));
   now_ += absl::Seconds(5);
   EXPECT_THAT(cut_off(members[3]), IsEmpty());
+
+  // They restart, one after another.
+  for (Member& member : members) {
+    member.status = MemberStatus::kAlive;
+    contacts_.nodes.erase(ContactKey(key(member.name), Contact::kUnreachable));
+    for (int i = 0; i < 2; ++i, now_ += absl::Seconds(5))
+      EXPECT_THAT(Reconcile(members), IsEmpty());
+  }
+  cut_off(members[0]);
+  now_ += absl::Seconds(5);
+  EXPECT_THAT(Reconcile(members), ElementsAre("a failed"));
 }
 
 TEST_F(GossipCatalogTest, ContactWithAnotherKeyKeepsAMemberAndAdmitsNobody) {
