@@ -266,18 +266,6 @@ void ReloadAgent(const AgentProcess& agent) {
   if (const pid_t pid = PidOf(agent); pid != 0) kill(pid, SIGHUP);
 }
 
-void MoveIntoParentUnit(const AgentProcess& agent) {
-  if (agent.parent_unit().empty()) return;
-  const std::string group = UnitProperty(agent.parent_unit(), "ControlGroup");
-  const pid_t pid = PidOf(agent);
-  if (group.empty() || pid == 0) return;
-  // Those of cgroup v2, and of systemd's hybrid and legacy layouts.
-  for (const char* root : {"/sys/fs/cgroup", "/sys/fs/cgroup/unified", "/sys/fs/cgroup/systemd"}) {
-    if (const std::string path = root + group + "/cgroup.procs"; Exists(path))
-      std::ofstream(path) << pid;
-  }
-}
-
 absl::Status KillAgent(const AgentProcess& agent) {
   const pid_t pid = PidOf(agent);
   if (pid == 0) return absl::OkStatus();

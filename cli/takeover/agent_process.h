@@ -55,9 +55,6 @@ void ReloadAgent(const AgentProcess& agent);
 // Ends it, if it is running, without letting it leave its cluster.
 absl::Status KillAgent(const AgentProcess& agent);
 absl::Status StartDetached(const AgentProcess& agent);
-// Moves the running agent into the control group of its parent unit, if that unit has one. It then
-// stops with that unit, and not with the caller's.
-void MoveIntoParentUnit(const AgentProcess& agent);
 
 // Runs `PROGRAM version` in a child that has the agent's user, directory and environment, and the
 // mounts of `running` if that has a unit. The child first calls `check`, still as root.

@@ -129,8 +129,6 @@ absl::Status StartLinked(const TakeoverContext& context, const Journal& journal,
   if (is_supervised) context.Warn(KillAgent(agent));
   RETURN_IF_ERROR(SelectProgram(journal, &agent == &journal.pharos()));
   if (!is_supervised) {
-    // A watchdog starts no agent while this one answers.
-    MoveIntoParentUnit(agent);
     if (runs()) context.Say("No supervisor has restarted the agent; this command has started it.");
     return started;
   }

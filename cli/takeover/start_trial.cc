@@ -10,9 +10,11 @@
 #include <vector>
 
 #include "absl/strings/match.h"
+#include "absl/strings/str_split.h"
 #include "agent/start_check.h"
 #include "base/file.h"
 #include "base/status_macros.h"
+#include "cli/client/systemd.h"
 #include "cli/takeover/agent_process.h"
 #include "cli/takeover/config_dir.h"
 
@@ -87,6 +89,20 @@ absl::Status TryWriting(const Output& output, const std::vector<std::string>& pr
   return FileError(absl::StrCat("write ", output.key), path, error);
 }
 
+// systemd creates these at the next start, if they were added to the unit while Consul ran.
+void AddUnitDirectories(const std::string& unit, std::vector<std::string>& prepared) {
+  if (unit.empty()) return;
+  for (const auto& [property, root] : {std::pair{"LogsDirectory", "/var/log/"},
+                                       {"RuntimeDirectory", "/run/"},
+                                       {"StateDirectory", "/var/lib/"}}) {
+    const std::vector<std::string> names =
+        absl::StrSplit(UnitProperty(unit, property), ' ', absl::SkipEmpty());
+    for (const std::string& name : names) {
+      if (!Exists(root + name)) prepared.push_back(root + name);
+    }
+  }
+}
+
 }  // namespace
 
 absl::Status TryStart(const TakeoverContext& context, const Journal& journal,
@@ -104,6 +120,7 @@ absl::Status TryStart(const TakeoverContext& context, const Journal& journal,
     prepared.emplace_back(kLogDirectory);
   if (absl::StrContains(journal.drop_in(), "RuntimeDirectory=pharos"))
     prepared.emplace_back(kRuntimeDirectory);
+  AddUnitDirectories(journal.consul().unit(), prepared);
 
   return TryProgram(journal.pharos(), journal.consul(), [&]() -> absl::Status {
     {

@@ -87,7 +87,9 @@ std::string PlanDropIn(const std::string& config_dir, const Journal& journal,
     // Other programs may have their sockets there.
     struct stat folder {};
     const uid_t uid = journal.consul().user().uid();
-    const bool is_foreign = stat("/run/pharos", &folder) == 0 && folder.st_uid != uid;
+    const bool is_foreign =
+        stat("/run/pharos", &folder) == 0 &&
+        (folder.st_uid != uid || folder.st_gid != journal.consul().user().gid());
     if (UnitProperty(unit, "RuntimeDirectory").empty() && user == absl::StrCat(uid) && !is_foreign)
       text += "RuntimeDirectory=pharos\nRuntimeDirectoryPreserve=yes\n";
   }

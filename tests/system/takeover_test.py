@@ -341,8 +341,7 @@ class Takeover(unittest.TestCase):
         node.start_consul(Layout(*USUAL, LOCAL + "chmod 700 /root\n" + unit(
             f"WorkingDirectory=/root\nExecStart=/bin/sh -c '{AS_CONSUL}; sleep infinity'", name="jobs"), "", "jobs"))
         node.install()
-        self.assertIn("No supervisor", self.undisturbed(node, f"systemd-run --wait --pipe --quiet {TAKEOVER}"))
-        node.must(f"grep jobs.service /proc/{node.agent_pid()}/cgroup")
+        self.assertIn("No supervisor", self.undisturbed(node, TAKEOVER))
         node.wait_for_agent()
         self.undisturbed(node, TAKEOVER + " -undo")
         node.wait_for_agent(is_pharos=False)
@@ -386,9 +385,11 @@ class Takeover(unittest.TestCase):
         node.must("rm -f drained; systemctl stop consul; test -e drained")
 
     def keep_what_the_operator_changes(self, node):
-        """New versions of Consul's configuration, a prefix of the command, and at last a unit of their own."""
+        """A directory for logs, new versions of Consul's configuration, a prefix of the command, and at last a unit of their own."""
         node.start_consul(PACKAGES["deb"])
         node.install()
+        node.must(r"""mkdir -p /etc/systemd/system/consul.service.d; echo 'query_log { file = "/var/log/dns/queries" }' >/etc/pharos.d/own.hcl
+            printf '[Service]\nLogsDirectory=dns\n' >/etc/systemd/system/consul.service.d/logs.conf; systemctl daemon-reload""")
         self.undisturbed(node, TAKEOVER)
         for version, options in (2, "--force-confnew"), (3, ""):
             node.must(f"""echo '# {version}' >package/etc/consul.d/consul.hcl; sed -i 's/^Version.*/Version: {version}/' package/DEBIAN/control
