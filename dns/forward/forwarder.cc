@@ -360,7 +360,9 @@ void Forwarder::Accept(Flight& flight, Attempt& winner, Step& step) {
       winner.client_spelling() && IsDenial(answer) &&
       (!context_.randomize_case || winner.upstream()->case_sensitivity().IsSensitive(step.now)) &&
       AsText(question.qname.wire()) != AsText(question.qname.Lower().wire());
-  if (flight.cacheable && !denies_spelling) {
+  // A recursor that loops may have these records from us. In our cache they would outlive the name.
+  const bool may_be_echo = winner.loops() && !answer.authoritative && !was_denial;
+  if (flight.cacheable && !denies_spelling && !may_be_echo) {
     cache_.Insert(question, answer, step.now, fallback_until,
                   fallback_until && flight.race.attempts().front().Disowns());
   }

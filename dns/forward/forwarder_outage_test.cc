@@ -275,6 +275,17 @@ TEST(ForwarderOutage, ARecursorThatLoopsAnswersItsOwnNames) {
   EXPECT_EQ(Timed(simulation, "b.example."), "2 10ms") << "it is known to loop";
 }
 
+TEST(ForwarderOutage, ADeletedNameEndsWithItsCopyAtARecursorThatLoops) {
+  Simulation simulation({Serving({"deleted.example."}, Does::kForwardToUs), {Does::kNxDomain}},
+                        WithLoopDetection());
+  Timed(simulation, "a.example.");
+  ASSERT_TRUE(simulation.forwarder().upstreams()[0]->looping());
+  EXPECT_TRUE(Timed(simulation, "deleted.example.").starts_with("1 "));
+  simulation.upstream(0) = {Does::kForwardToUs};
+  simulation.Wait(absl::Seconds(100));
+  EXPECT_TRUE(Timed(simulation, "deleted.example.").starts_with("NXDOMAIN"));
+}
+
 TEST(ForwarderOutage, OurOwnReverseNameDoesNotReturnFromTheCacheOfARecursorThatLoops) {
   Simulation simulation({{.loops_below = "10.in-addr.arpa."}}, WithLoopDetection());
   Timed(simulation, "www.example.");
