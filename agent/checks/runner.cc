@@ -290,12 +290,10 @@ void CheckRunner::TakeTimeout(Check& check) {
 void CheckRunner::Complete(Check& check, ProbeResult result, bool timed_out) {
   EndRun(check);
   check.lane = timed_out ? &check.pool->hanging : &check.pool->prompt;
-  const bool is_early = std::exchange(check.is_early, false);
-  if (is_early && timed_out) check.pause = absl::ZeroDuration();
   check.timer.Once(std::exchange(check.pause, check.interval),
                    [this, &check] { WaitForTurn(check); });
   // Its program may still be starting, and a warning would put it into DNS.
-  if (is_early && result.status != Health::kPassing)
+  if (std::exchange(check.is_early, false) && result.status != Health::kPassing)
     return Tell(check, Health::kCritical, std::move(result.output));
   const std::optional<Health> moved = check.thresholds.Take(result.status);
   if (moved) {
