@@ -153,7 +153,8 @@ std::string ChooseDataDir(const std::string& first, const std::string& overridde
                             Exists(std::string(kImageVolume) + "/node-id");
   if (HoldsAgentData(first) && !is_on_volume) return first;
   // An image may come with nothing but a node ID.
-  if (!overridden.empty() && HoldsAgentData(overridden) && CanStartIn(overridden) &&
+  if (!overridden.empty() && overridden != first && HoldsAgentData(overridden) &&
+      CanStartIn(overridden) &&
       (Exists(overridden + "/raft") || Exists(overridden + "/serf") ||
        !MayEndWithContainer(overridden))) {
     return overridden;
