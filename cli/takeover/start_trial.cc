@@ -64,7 +64,12 @@ std::vector<Output> OutputsOf(const Config& config) {
       {.key = "pid_file", .path = config.pid_file, .is_optional = true},
       {.key = "query_log.file", .path = config.dns.query_log.file}};
   const Addresses& all = config.addresses;
-  for (const auto* addresses : {&all.http, &all.https, &all.grpc, &all.grpc_tls}) {
+  const Ports& ports = config.ports;
+  for (const auto& [addresses, port] : {std::pair{&all.http, ports.http},
+                                        {&all.https, ports.https},
+                                        {&all.grpc, ports.grpc},
+                                        {&all.grpc_tls, ports.grpc_tls}}) {
+    if (port < 0) continue;
     for (const ListenAddress& address : *addresses)
       outputs.push_back({.key = "the socket", .path = address.unix_path, .is_socket = true});
   }

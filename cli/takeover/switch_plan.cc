@@ -7,6 +7,7 @@
 #include <filesystem>
 #include <vector>
 
+#include "absl/strings/ascii.h"
 #include "absl/strings/escaping.h"
 #include "absl/strings/match.h"
 #include "absl/strings/str_cat.h"
@@ -28,6 +29,7 @@ namespace {
 
 // The directory of Pharos's program without the launcher, as the unit sees it.
 constexpr char kProgramMount[] = "/run/pharos-program";
+constexpr size_t kFileBytesMax = 1 << 20;
 
 std::string UnitWord(const std::string& text) {
   return "\"" + absl::StrReplaceAll(absl::CEscape(text), {{"%", "%%"}}) + "\"";
@@ -65,6 +67,21 @@ std::string PlanMounts(const AgentProcess& consul, const AgentProcess& pharos) {
                          is_protected ? "ReadOnly" : "", launcher, path, folder, kProgramMount);
 }
 
+// Whether a file in `config_dir` names /run/pharos, and that is not another program's directory.
+bool NeedsRuntimeDirectory(const std::string& config_dir, const takeover::v1::User& user) {
+  struct stat folder {};
+  if (stat("/run/pharos", &folder) == 0 &&
+      (folder.st_uid != user.uid() || folder.st_gid != user.gid()))
+    return false;
+  const auto names = ListDirectory(config_dir).value_or(std::vector<std::string>());
+  return std::ranges::any_of(names, [&config_dir](const std::string& name) {
+    const std::string path = config_dir + "/" + name;
+    std::error_code error;
+    return std::filesystem::is_regular_file(path, error) &&
+           absl::StrContains(ReadFile(path, kFileBytesMax).value_or(""), "/run/pharos/");
+  });
+}
+
 std::string PlanDropIn(const std::string& config_dir, const Journal& journal,
                        const std::string& exec_start) {
   const std::string& unit = journal.consul().unit();
@@ -84,13 +101,10 @@ std::string PlanDropIn(const std::string& config_dir, const Journal& journal,
   if (config_dir == kDefaultConfigDir) {
     absl::StrAppend(&text, "EnvironmentFile=-", config_dir, "/pharos.env\n");
     const std::string user = UnitProperty(unit, "User").empty() ? "0" : UnitProperty(unit, "UID");
-    // Other programs may have their sockets there.
-    struct stat folder {};
-    const uid_t uid = journal.consul().user().uid();
-    const bool is_foreign =
-        stat("/run/pharos", &folder) == 0 &&
-        (folder.st_uid != uid || folder.st_gid != journal.consul().user().gid());
-    if (UnitProperty(unit, "RuntimeDirectory").empty() && user == absl::StrCat(uid) && !is_foreign)
+    // Other programs may have their sockets there, so it is kept at a stop.
+    if (UnitProperty(unit, "RuntimeDirectory").empty() &&
+        user == absl::StrCat(journal.consul().user().uid()) &&
+        NeedsRuntimeDirectory(config_dir, journal.consul().user()))
       text += "RuntimeDirectory=pharos\nRuntimeDirectoryPreserve=yes\n";
   }
   // For port 53: `pharos setup` may choose it, and Consul's program may have had the capability.
@@ -114,12 +128,24 @@ bool HasOtherDropIns(const std::string& unit) {
   });
 }
 
-bool HasOwnStopCommand(const std::string& unit) {
+// The ExecStop lines of an init script's unit, with the operator's drop-ins applied.
+std::string StopCommands(const std::string& unit, const std::string& script) {
+  std::string commands = absl::StrCat("ExecStop=", UnitWord(script), " stop\n");
   const std::vector<std::string> paths = absl::StrSplit(UnitProperty(unit, "DropInPaths"), ' ');
-  return std::ranges::any_of(paths, [](const std::string& path) {
-    return !absl::StrContains(path, "zz-pharos") &&
-           absl::StrContains(ReadFile(path, size_t{1} << 20).value_or(""), "ExecStop=");
-  });
+  for (const std::string& path : paths) {
+    if (absl::StrContains(path, "zz-pharos")) continue;
+    const std::string text =
+        absl::StrReplaceAll(ReadFile(path, kFileBytesMax).value_or(""), {{"\\\n", " "}});
+    for (absl::string_view line : absl::StrSplit(text, '\n')) {
+      line = absl::StripAsciiWhitespace(line);
+      if (line == "ExecStop=") {
+        commands.clear();
+      } else if (absl::StartsWith(line, "ExecStop=")) {
+        absl::StrAppend(&commands, line, "\n");
+      }
+    }
+  }
+  return commands;
 }
 
 void DescribeLink(const TakeoverContext& context, const Journal& journal) {
@@ -227,9 +253,8 @@ std::string LinkKeeperText(const Journal& journal) {
   std::string text = "[Service]\nExecStartPre=" + command;
   // An init script needs the link to find the process that it stops.
   const std::string script = UnitProperty(unit, "SourcePath");
-  if (absl::StrContains(script, "/init.d/") && !HasOwnStopCommand(unit))
-    absl::StrAppend(&text, "ExecStop=\nExecStop=", command, "ExecStop=", UnitWord(script),
-                    " stop\n");
+  if (absl::StrContains(script, "/init.d/"))
+    absl::StrAppend(&text, "ExecStop=\nExecStop=", command, StopCommands(unit, script));
   return text;
 }
 

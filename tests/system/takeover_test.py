@@ -295,7 +295,8 @@ class Takeover(unittest.TestCase):
         node.wait("curl -s localhost:9500")
         self.assertIn("cannot write log_file", node.must(f"""chmod 750 /var/log/pharos; echo 'log_file = "/var/log/pharos/own"' >/etc/pharos.d/own.hcl
             ! {TAKEOVER} -dry-run; rm /etc/pharos.d/own.hcl"""))
-        node.must("install -d -o pharos /run/pharos; runuser -u pharos touch /run/pharos/second.sock")
+        node.must("""install -d -o pharos /run/pharos; runuser -u pharos touch /run/pharos/second.sock
+            echo 'dnstap { socket = "/run/pharos/second.sock" }' >/etc/pharos.d/own.hcl""")
         self.undisturbed(node, TAKEOVER)
         self.assertEqual(node.must("stat -c %U /run/pharos/second.sock"), "pharos")
         self.assertEqual(node.must("stat -c %U /var/log/pharos /var/log/pharos/*").split(), ["pharos", "pharos"])
@@ -382,15 +383,19 @@ class Takeover(unittest.TestCase):
             printf '[Service]\nExecStop=/usr/bin/touch /root/drained\n' >/etc/systemd/system/consul.service.d/override.conf
             systemctl daemon-reload""")
         self.undisturbed(node, TAKEOVER)
-        node.must("rm -f drained; systemctl stop consul; test -e drained")
+        pid = node.agent_pid()
+        node.must("rm -f drained; install consul /usr/local/bin; systemctl stop consul; test -e drained")
+        node.wait(f"! kill -0 {pid}")
 
     def keep_what_the_operator_changes(self, node):
         """A directory for logs, new versions of Consul's configuration, a prefix of the command, and at last a unit of their own."""
         node.start_consul(PACKAGES["deb"])
         node.install()
-        node.must(r"""mkdir -p /etc/systemd/system/consul.service.d; echo 'query_log { file = "/var/log/dns/queries" }' >/etc/pharos.d/own.hcl
+        node.must(r"""mkdir -p /etc/systemd/system/consul.service.d; cd /etc/pharos.d
+            echo 'query_log { file = "/var/log/dns/queries" }  addresses { https = "unix:///run/unused/https.sock" }' >own.hcl
             printf '[Service]\nLogsDirectory=dns\n' >/etc/systemd/system/consul.service.d/logs.conf; systemctl daemon-reload""")
         self.undisturbed(node, TAKEOVER)
+        self.assertEqual(node.must("systemctl show -p RuntimeDirectory --value consul"), "")
         for version, options in (2, "--force-confnew"), (3, ""):
             node.must(f"""echo '# {version}' >package/etc/consul.d/consul.hcl; sed -i 's/^Version.*/Version: {version}/' package/DEBIAN/control
                 dpkg-deb -Znone -b package consul.deb; dpkg {options} -i consul.deb </dev/null""")
