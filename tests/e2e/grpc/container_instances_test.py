@@ -261,23 +261,23 @@ class Containers(unittest.TestCase):
         self.restart(driver)
         self.assertEqual(self.agent.get("agent/checks")["ttl"]["ServiceID"], "web")
 
-    def expect_at_fallback(self, address, port):
+    def expect_at_fallback(self, service, address, port):
         fallback = self.start_agent(8503)
         drivers = [self.register(FIRST, 80, each, each, f"{BRIDGE}:8502,{BRIDGE}:8503") for each in libraries.DRIVERS]
         self.listen(FIRST)
         for driver in drivers:
             self.wait_for({driver.language: f"{FIRST}:80"}, driver.language)
-            self.command(driver, f"set NAME {port}", WAIT, "health NAME passing told", WAIT)
+            self.command(driver, f"set {service} {port}", WAIT, "health NAME passing told", WAIT)
         self.agent.kill()
         self.agent = fallback
-        for each in libraries.DRIVERS:
-            self.wait_for({f"{each}@{address}": f"{address}:{port}"}, each)
+        for name in (service.replace("NAME", each) for each in libraries.DRIVERS):
+            self.wait_for({f"{name}@{address}": f"{address}:{port}"}, name)
 
     def test_a_fallback_agent_gets_the_corrected_address(self):
-        self.expect_at_fallback(FIRST, 80)
+        self.expect_at_fallback("NAME", FIRST, 80)
 
     def test_a_fallback_agent_gets_the_hosts_address_for_a_later_port(self):
-        self.expect_at_fallback(NODE, 81)
+        self.expect_at_fallback("NAME-admin", NODE, 81)
 
     def test_a_program_on_the_host_of_the_agents_container_has_the_nodes_address(self):
         other = "10.8.0.1"
