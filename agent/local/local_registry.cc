@@ -149,8 +149,9 @@ void LocalRegistry::AddCheck(const CheckDefinition& definition, Source source) {
     if (known->status != registry::Health::kCritical && check.status == registry::Health::kCritical)
       first_run = absl::ZeroDuration();
   }
+  // Successes that must be repeated have to be an interval apart.
   const bool runs_early = !first_run && earlier_ == Earlier::kUnconfirmed &&
-                          before == state_.checks.end() &&
+                          before == state_.checks.end() && definition.success_before_passing <= 1 &&
                           check.status == registry::Health::kCritical;
   if (check.status == registry::Health::kCritical) check.critical_since = parts_.clock.Monotonic();
   alias_checks_ += check.type == "alias" ? 1 : 0;

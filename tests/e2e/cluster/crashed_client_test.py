@@ -28,13 +28,15 @@ class CrashedClient(unittest.TestCase):
         for token in tokens[1:]:
             self.assertIn("Cannot verify the ACL token", call(self.client, "GET", "agent/services", token=token["SecretID"])[1])
 
-    def test_a_check_that_the_copy_lacks_runs_at_once(self):
+    def test_a_check_that_the_copy_lacks_runs_at_once_unless_it_must_pass_twice(self):
         service = self.enterContext(socket.create_server(("127.0.0.1", 0)))
         self.client.kill()
         self.server.kill()
-        self.client.start(services=[{"name": "web", "token": MANAGER,
-                                     "check": {"tcp": f"127.0.0.1:{service.getsockname()[1]}", "interval": "1000h"}}])
+        check = {"tcp": f"127.0.0.1:{service.getsockname()[1]}", "interval": "100000h"}
+        self.client.start(services=[{"name": "web", "token": MANAGER, "check": check},
+                                    {"name": "wary", "token": MANAGER, "check": {**check, "success_before_passing": 2}}])
         until(lambda: self.client.addresses("web.service.consul") == [CLIENT_IP], "the service is in DNS")
+        until(lambda: self.client.metric("pharos_check_runs_total", MANAGER) == 1, "only its check has run")
 
 
 if __name__ == "__main__":
