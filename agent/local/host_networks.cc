@@ -70,6 +70,7 @@ rpc::HolderPlace HostNetworks::Locate(const IpAddress& own, const std::optional<
   // The program runs on the host of the agent's container. Every host has the same bridge
   // addresses.
   if (uses_published_ports_ && !IsLocal(own) && std::ranges::count(machine, node_) > 0 &&
+      std::ranges::count(addresses_, node_) == 0 &&
       (is_from_here || !IsUsualContainerAddress(node_))) {
     return {.host = "", .is_container = true, .is_own_ambiguous = IsLocalContainer(own)};
   }

@@ -75,6 +75,13 @@ TEST_F(HostNetworksTest, TheNodesAddressIdentifiesAMachineUnlessAllHaveIt) {
   EXPECT_EQ(HostNetworks(options_, {}, {}).Locate(own, own, {options_.node}).host, "10.8.0.2");
 }
 
+TEST_F(HostNetworksTest, AMachineWithAnAddressOfTheAgentIsNotItsHost) {
+  Add("eth0", "", "10.7.0.1/24");
+  const IpAddress own = IpAddress::V4({10, 8, 0, 2});
+  const HostNetworks networks(options_, interfaces_, links_);
+  EXPECT_EQ(networks.Locate(own, own, {options_.node}).host, "10.8.0.2");
+}
+
 TEST_F(HostNetworksTest, AProxyIsNotTheHost) {
   EXPECT_EQ(Host("10.8.0.2", "10.7.0.9"), "10.8.0.2");
   EXPECT_EQ(Host("10.8.0.2", "127.0.0.1"), "10.8.0.2");
