@@ -27,6 +27,7 @@ class AddressCheck {
     silent_rounds_ = is_explained || !can_tell ? 0 : std::min(silent_rounds_, kRoundsMax) + 1;
     return silent_rounds_ > 0;
   }
+  bool is_first_silent_round() const { return silent_rounds_ == 1; }
   bool is_unreachable() const { return silent_rounds_ > kRoundsMax; }
 
  private:

@@ -453,6 +453,13 @@ void Pools::CheckAddress(const Events& events) {
                            .has_other_key = lan_->has_met_other_key()});
   if (is_silent || !was_confirmed) TestAddress(/*at_servers=*/true, /*also_tcp=*/is_silent);
   if (is_silent) TestAddress(/*at_servers=*/false, /*also_tcp=*/false);
+  // If only UDP is blocked, the pool has missed this node's return, and does not probe it over TCP.
+  if (received == 0 && address_check_.is_first_silent_round()) {
+    lan_->Run([this](gossip::Serf& running, MonotonicTime now) {
+      for (const Member* server : ChooseMembers(running, /*are_servers=*/true))
+        running.ExchangeState(*server, now);
+    });
+  }
   if (address_check_.is_unreachable() == was_unreachable) return;
   events.unreachable(!was_unreachable);
   ReportFault(FaultKind::kAddressUnreachable,
@@ -464,19 +471,24 @@ void Pools::CheckAddress(const Events& events) {
                                     "firewall for ports.serf_lan (TCP and UDP)")));
 }
 
+std::vector<const Member*> Pools::ChooseMembers(const gossip::Serf& serf, bool are_servers) const {
+  std::vector<const Member*> members;
+  for (const auto& [name, member] : serf.members()) {
+    if (name != node_name_ && member.status != gossip::MemberStatus::kLeft &&
+        IsServer(member) == are_servers)
+      members.push_back(&member);
+  }
+  const size_t count = std::min<size_t>(members.size(), 3);
+  for (size_t i = 0; i < count; ++i)
+    std::swap(members[i], members[i + SecureRandomU64() % (members.size() - i)]);
+  members.resize(count);
+  return members;
+}
+
 void Pools::TestAddress(bool at_servers, bool also_tcp) {
-  constexpr size_t kMembersPinged = 3;
   lan_->Run([&](gossip::Serf& serf, MonotonicTime) {
-    std::vector<const Member*> members;
-    for (const auto& [name, member] : serf.members()) {
-      if (name != node_name_ && member.status != gossip::MemberStatus::kLeft &&
-          IsServer(member) == at_servers)
-        members.push_back(&member);
-    }
-    for (size_t i = 0; i < std::min(members.size(), kMembersPinged); ++i) {
-      std::swap(members[i], members[i + SecureRandomU64() % (members.size() - i)]);
-      serf.TestAddress(*members[i], also_tcp);
-    }
+    for (const Member* member : ChooseMembers(serf, at_servers))
+      serf.TestAddress(*member, also_tcp);
   });
 }
 

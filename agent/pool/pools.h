@@ -112,7 +112,9 @@ class Pools {
   void TellKeys(const Events& events);
   void CountAnsweredRounds();
   void CheckAddress(const Events& events);
-  // Pings a few random members that have not left.
+  // A few random ones that have not left.
+  std::vector<const gossip::Member*> ChooseMembers(const gossip::Serf& serf,
+                                                   bool are_servers) const;
   void TestAddress(bool at_servers, bool also_tcp);
   std::shared_ptr<const Coordinates> ReadCoordinates() const ABSL_EXCLUSIVE_LOCKS_REQUIRED(mutex_);
   // Brings the servers of the LAN pool into the WAN pool.

@@ -170,6 +170,10 @@ class Serf final : public SwimDelegate {
   void TestAddress(const Member& member, bool also_tcp) {
     swim_->TestAddress(member.name, member.address, also_tcp);
   }
+  // Exchanges state with a member over TCP. The outcome is not reported.
+  void ExchangeState(const Member& member, MonotonicTime now) {
+    swim_->Join(member.address, now, member.name);
+  }
   // InvalidArgument if it is too long.
   absl::Status FireEvent(const std::string& name, const std::string& payload, bool coalesce,
                          MonotonicTime now);

@@ -220,6 +220,22 @@ def gossip_port_closed(site):
 
 
 @event()
+def crash_without_udp(site):
+    """The pool probes the node over TCP, once it has heard of its return."""
+    server, cut_off = site.servers[0], site.start_client("no-udp")
+    site.wait(lambda: "confirmed-address" in (cut_off.folder / "data/serf/local.snapshot").read_text(), "a server has reached it over UDP")
+    site.cut([cut_off], [*site.servers, *site.clients], "udp dport 8301")
+    cut_off.kill()
+    site.wait_for_health(server, [cut_off], "critical")
+    cut_off.start()
+    site.wait_for_health(server, [cut_off], "passing")
+    site.wait(lambda: all(member["Status"] == 1 for member in server.get("agent/members") if member["Name"] == cut_off.name),
+              "the pool knows that it is back")
+    assert "nothing arrives" not in cut_off.log()
+    site.mend("")
+
+
+@event()
 def address_changed(site):
     """Unlike in the last one, nobody reaches the node. It stays out of DNS until it advertises its new address."""
     server, moved = site.servers[0], site.add_client("moved", leave_on_terminate=False)
@@ -248,6 +264,7 @@ IN_CI = [
     "outages_beside_a_named_cluster-host_name-defaults",
     "restart_in_place_beside_a_rebuilt_seed-host_name-defaults",
     "address_changed-address-defaults",
+    "crash_without_udp-address-defaults",
     "blue_green-discovery-everything",
     "blue_green-join-defaults",
     "blue_green_in_one_pool-host_name-defaults",
