@@ -87,9 +87,12 @@ bool IsProcessOf(const AgentProcess& agent, const std::string& pid) {
   const std::string program = ReadProcLink(pid, "exe");
   if (program != agent.program() && IsPharosProgram(program) != IsPharosProgram(agent.program()))
     return false;
-  if (!agent.unit().empty())
-    return absl::StrContains(ReadProcFile(pid, "cgroup"), "/" + agent.unit() + "\n");
   const std::vector<std::string> arguments = ReadProcList(pid, "cmdline");
+  if (!agent.unit().empty()) {
+    // The unit may also run the agent of another product.
+    return (program == agent.program() || IsPharosProgram(program) || IsCalledConsul(arguments)) &&
+           absl::StrContains(ReadProcFile(pid, "cgroup"), "/" + agent.unit() + "\n");
+  }
   // A script may pass other options at each start. Another Consul may have been started since.
   const bool is_by_link = agent.is_linked() && IsCalledConsul(arguments) &&
                           (IsPharosProgram(program) || program == agent.program() ||

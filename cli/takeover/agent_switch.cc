@@ -34,6 +34,8 @@ constexpr absl::Duration kSupervisorWait = absl::Milliseconds(1500);
 // How much longer a supervisor may take, outside of a systemd service and in one.
 constexpr absl::Duration kLateSupervisorWait = absl::Milliseconds(1500),
                          kLateServiceWait = absl::Milliseconds(13500);
+// The same for a service that is still stopping; systemd allows 90 seconds for that by default.
+constexpr absl::Duration kStoppingServiceWait = absl::Minutes(2);
 
 // Removes the file if `text` is empty.
 absl::Status SetDropIn(const std::string& path, const std::string& text) {
@@ -119,8 +121,16 @@ absl::Status StartLinked(const TakeoverContext& context, const Journal& journal,
                          const AgentProcess& agent) {
   const auto runs = [&agent] { return IsAgentRunning(agent); };
   if (WaitForSupervisor(agent, kSupervisorWait, runs).ok()) return absl::OkStatus();
-  const MonotonicTime deadline =
-      MonotonicTime::Now() + (agent.parent_unit().empty() ? kLateSupervisorWait : kLateServiceWait);
+  absl::Duration limit = kLateSupervisorWait;
+  if (const std::string& unit = agent.parent_unit(); !unit.empty()) {
+    // The unit's stop command could tell that agent to leave.
+    if (IsOneOf(UnitProperty(unit, "SubState"), {"stop", "stop-post"}) &&
+        WaitForSupervisor(agent, kLateServiceWait, runs).ok())
+      return absl::OkStatus();
+    const bool is_stopping = UnitProperty(unit, "ActiveState") == "deactivating";
+    limit = is_stopping ? kStoppingServiceWait : kLateServiceWait;
+  }
+  const MonotonicTime deadline = MonotonicTime::Now() + limit;
   absl::Status started = StartByHand(agent);
   RETURN_IF_ERROR(HoldProgram(journal));
   // Also if that agent fails: it may need what only the supervisor provides.

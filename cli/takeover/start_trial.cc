@@ -11,6 +11,7 @@
 
 #include "absl/strings/match.h"
 #include "absl/strings/str_split.h"
+#include "absl/strings/strip.h"
 #include "agent/start_check.h"
 #include "base/file.h"
 #include "base/status_macros.h"
@@ -76,8 +77,10 @@ std::vector<Output> OutputsOf(const Config& config) {
   return outputs;
 }
 
-// `prepared` has the directories that the move gives to the agent.
-absl::Status TryWriting(const Output& output, const std::vector<std::string>& prepared) {
+// `prepared` has the directories that the move gives to the agent. The unit's next start mounts
+// those in `writable` for writing.
+absl::Status TryWriting(const Output& output, const std::vector<std::string>& prepared,
+                        const std::vector<std::string>& writable) {
   std::error_code ignored;
   const std::string& path = output.path;
   // These name the descriptors of whoever asks.
@@ -90,21 +93,27 @@ absl::Status TryWriting(const Output& output, const std::vector<std::string>& pr
   int error = output.is_socket || is_folder ? ENOENT : AccessError(path, W_OK);
   if (error == ENOENT || (error != 0 && output.key == std::string_view("pid_file")))
     error = AccessError(folder, W_OK | X_OK);
-  if (error == 0 || (error == EROFS && output.is_optional)) return absl::OkStatus();
+  const bool will_be_writable = std::ranges::any_of(
+      writable, [&path](const std::string& each) { return (path + "/").starts_with(each + "/"); });
+  if (error == 0 || (error == EROFS && (output.is_optional || will_be_writable)))
+    return absl::OkStatus();
   return FileError(absl::StrCat("write ", output.key), path, error);
 }
 
-// systemd creates these at the next start, if they were added to the unit while Consul ran.
-void AddUnitDirectories(const std::string& unit, std::vector<std::string>& prepared) {
+// Directories that were added to the unit while Consul ran take effect at its next start.
+void AddUnitDirectories(const std::string& unit, std::vector<std::string>& prepared,
+                        std::vector<std::string>& writable) {
   if (unit.empty()) return;
+  const std::string paths = UnitProperty(unit, "ReadWritePaths");
+  for (const absl::string_view path : absl::StrSplit(paths, ' ', absl::SkipEmpty()))
+    writable.emplace_back(absl::StripSuffix(absl::StripPrefix(path, "-"), "/"));
   for (const auto& [property, root] : {std::pair{"LogsDirectory", "/var/log/"},
                                        {"RuntimeDirectory", "/run/"},
                                        {"StateDirectory", "/var/lib/"}}) {
     const std::vector<std::string> names =
         absl::StrSplit(UnitProperty(unit, property), ' ', absl::SkipEmpty());
-    for (const std::string& name : names) {
-      if (!Exists(root + name)) prepared.push_back(root + name);
-    }
+    for (const std::string& name : names)
+      (Exists(root + name) ? writable : prepared).push_back(root + name);
   }
 }
 
@@ -125,7 +134,8 @@ absl::Status TryStart(const TakeoverContext& context, const Journal& journal,
     prepared.emplace_back(kLogDirectory);
   if (absl::StrContains(journal.drop_in(), "RuntimeDirectory=pharos"))
     prepared.emplace_back(kRuntimeDirectory);
-  AddUnitDirectories(journal.consul().unit(), prepared);
+  std::vector<std::string> writable;
+  AddUnitDirectories(journal.consul().unit(), prepared, writable);
 
   return TryProgram(journal.pharos(), journal.consul(), [&]() -> absl::Status {
     {
@@ -135,7 +145,8 @@ absl::Status TryStart(const TakeoverContext& context, const Journal& journal,
     const ActAsAgent acting(journal.pharos());
     RETURN_IF_ERROR(TryReading(journal, inputs));
     RETURN_IF_ERROR(TryReaching(journal.data_dir()));
-    for (const Output& output : OutputsOf(config)) RETURN_IF_ERROR(TryWriting(output, prepared));
+    for (const Output& output : OutputsOf(config))
+      RETURN_IF_ERROR(TryWriting(output, prepared, writable));
     return absl::OkStatus();
   });
 }

@@ -5,6 +5,7 @@
 
 #include <algorithm>
 #include <filesystem>
+#include <utility>
 #include <vector>
 
 #include "absl/strings/ascii.h"
@@ -104,8 +105,11 @@ std::string PlanDropIn(const std::string& config_dir, const Journal& journal,
     // Other programs may have their sockets there, so it is kept at a stop.
     if (UnitProperty(unit, "RuntimeDirectory").empty() &&
         user == absl::StrCat(journal.consul().user().uid()) &&
-        NeedsRuntimeDirectory(config_dir, journal.consul().user()))
+        NeedsRuntimeDirectory(config_dir, journal.consul().user())) {
       text += "RuntimeDirectory=pharos\nRuntimeDirectoryPreserve=yes\n";
+      if (struct stat folder{}; stat("/run/pharos", &folder) == 0)
+        absl::StrAppendFormat(&text, "RuntimeDirectoryMode=%04o\n", folder.st_mode & ALLPERMS);
+    }
   }
   // For port 53: `pharos setup` may choose it, and Consul's program may have had the capability.
   if (absl::StrContains(UnitProperty(unit, "CapabilityBoundingSet"), "cap_net_bind_service"))
@@ -136,13 +140,12 @@ std::string StopCommands(const std::string& unit, const std::string& script) {
     if (absl::StrContains(path, "zz-pharos")) continue;
     const std::string text =
         absl::StrReplaceAll(ReadFile(path, kFileBytesMax).value_or(""), {{"\\\n", " "}});
-    for (absl::string_view line : absl::StrSplit(text, '\n')) {
-      line = absl::StripAsciiWhitespace(line);
-      if (line == "ExecStop=") {
-        commands.clear();
-      } else if (absl::StartsWith(line, "ExecStop=")) {
-        absl::StrAppend(&commands, line, "\n");
-      }
+    for (const absl::string_view line : absl::StrSplit(text, '\n')) {
+      const std::pair<absl::string_view, absl::string_view> setting =
+          absl::StrSplit(line, absl::MaxSplits('=', 1));
+      if (absl::StripAsciiWhitespace(setting.first) != "ExecStop") continue;
+      const absl::string_view command = absl::StripAsciiWhitespace(setting.second);
+      commands = command.empty() ? "" : absl::StrCat(commands, "ExecStop=", command, "\n");
     }
   }
   return commands;

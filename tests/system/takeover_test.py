@@ -58,6 +58,8 @@ class Node(machine.Machine):
             self.must(unit("ExecStart=/bin/sleep infinity", f"{relation}={layout.unit}.service\nAfter={layout.unit}.service", name))
         self.must(f"systemctl enable {layout.unit}; systemctl start {layout.unit} app bound")
         self.wait(f"consul services register -name={self.name}-api")
+        # As on a node in service, the check has run.
+        self.wait(f"curl -sf {NEW}:8500/v1/health/checks/{self.name} | grep '\"Status\":\"passing'")
 
     def wait_for_agent(self, is_pharos=True, port=8600):
         self.wait("curl -sf --unix-socket /var/lib/consul/http.sock localhost/v1/agent/self | grep -o '\"Version\":[^,]*' | head -n 1 | "
@@ -322,6 +324,29 @@ class Takeover(unittest.TestCase):
             self.undisturbed(node, command)
             node.must(f"grep slow.service /proc/{node.agent_pid()}/cgroup")
 
+    def wait_for_a_wrapper_to_stop(self, settings, node):
+        node.start_consul(Layout(*USUAL, LOCAL + unit(
+            f"User=consul\n{settings}\nExecStart=/bin/sh -c 'trap \"\" TERM; sleep infinity & consul agent -config-dir=/etc/consul.d'",
+            name="shop"), "", "shop"))
+        node.install()
+        self.undisturbed(node, TAKEOVER)
+        node.must(f"systemctl is-active shop; grep shop.service /proc/{node.agent_pid()}/cgroup")
+
+    def leave_other_programs_of_the_unit_alone(self, node):
+        """One is an agent too, and one needs the mode of /run/pharos. The sandbox gets a new directory just before the move."""
+        vault = "cp /usr/bin/dash /usr/local/bin/vault; echo 'while sleep 1; do :; done' >/opt/agent\n"
+        node.start_consul(Layout(*USUAL, LOCAL + vault + script("/opt/start", "cd /opt; vault agent & exec consul agent -config-dir=/etc/consul.d")
+                                 + "install -d /var/lib/consul\n"
+                                 + unit("User=consul\nProtectSystem=strict\nReadWritePaths=/var/lib/consul\nExecStart=/opt/start"), ""))
+        node.install()
+        node.must("""install -d -o consul -g consul -m 770 /run/pharos /var/log/dns
+            echo 'query_log { file = "/var/log/dns/queries" }  dnstap { socket = "/run/pharos/tap.sock" }' >/etc/pharos.d/own.hcl""")
+        self.assertIn("cannot write query_log.file", node.must(f"! {TAKEOVER} -dry-run"))
+        node.must("sed -i 's,^ReadWritePaths=,&/var/log/dns ,' /etc/systemd/system/consul.service; systemctl daemon-reload")
+        self.undisturbed(node, TAKEOVER)
+        self.assertNotIn("consul-runs", self.findings(node))
+        self.assertEqual(node.must(f"{TAKEOVER} >/dev/null; pgrep -cx vault; stat -c %a /run/pharos").split(), ["1", "770"])
+
     def restart_a_wrapper_that_provides_a_directory(self, node):
         """It then gets a newer Pharos by hand, and a second Consul."""
         node.start_consul(Layout(*USUAL, LOCAL + unit(
@@ -380,7 +405,7 @@ class Takeover(unittest.TestCase):
         node.start_consul(LAYOUTS["init"])
         node.install()
         node.must(r"""mkdir /etc/systemd/system/consul.service.d
-            printf '[Service]\nExecStop=/usr/bin/touch /root/drained\n' >/etc/systemd/system/consul.service.d/override.conf
+            printf '[Service]\nExecStop = /usr/bin/touch /root/drained\n' >/etc/systemd/system/consul.service.d/override.conf
             systemctl daemon-reload""")
         self.undisturbed(node, TAKEOVER)
         pid = node.agent_pid()
@@ -474,6 +499,9 @@ class Takeover(unittest.TestCase):
                 "shop": functools.partial(self.leave_an_application_disabled, f"{AS_CONSUL} & python3 -m http.server"),
                 "shop-behind": functools.partial(self.leave_an_application_disabled, f"python3 -m http.server & exec {AS_CONSUL}"),
                 "tarball": self.move_with_the_tarball, "setcap": self.keep_port_53, "slow": self.give_way_to_a_slow_supervisor,
+                "slow-stop": functools.partial(self.wait_for_a_wrapper_to_stop, "TimeoutStopSec=20"),
+                "leaving": functools.partial(self.wait_for_a_wrapper_to_stop, "TimeoutStopSec=5\nExecStop=-/bin/sh -c 'sleep 4; consul leave'"),
+                "vault": self.leave_other_programs_of_the_unit_alone,
                 "directory": self.restart_a_wrapper_that_provides_a_directory,
                 "wiped": self.move_again_after_a_wipe, "own": self.change_to_an_own_unit,
                 "stop": self.keep_an_own_stop_command, "changes": self.keep_what_the_operator_changes,
