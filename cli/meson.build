@@ -139,7 +139,7 @@ takeover_lib = static_library('takeover',
 cli_main = files('main.cc', 'process_one.cc') + (one_file ? files('../base/static_names.cc') : [])
 
 # For warnings and the linter. scripts/image-root compiles its own.
-executable('image_launcher', 'image/launcher.cc')
+executable('image_launcher', 'image/launcher.cc', dependencies: outside)
 
 sync_tests = files('sync/mapping_test.cc', 'sync/objects_test.cc', 'sync/ownership_test.cc')
 
