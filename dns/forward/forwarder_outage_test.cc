@@ -275,6 +275,23 @@ TEST(ForwarderOutage, ARecursorThatLoopsAnswersItsOwnNames) {
   EXPECT_EQ(Timed(simulation, "b.example."), "2 10ms") << "it is known to loop";
 }
 
+TEST(ForwarderOutage, ARecursorThatLoopsDoesNotBeatASlowOneWithACopyOrADenial) {
+  Simulation simulation({Serving({"cached.example."}, Does::kForwardToUs), {}},
+                        WithLoopDetection());
+  Timed(simulation, "a.example.");
+  ASSERT_TRUE(simulation.forwarder().upstreams()[0]->looping());
+  simulation.upstream(1).delay = absl::Milliseconds(500);
+  EXPECT_EQ(Timed(simulation, "cached.example."), "2 500ms");
+
+  simulation.upstream(0).serve = [](const UpstreamQuestion&, const auto& respond) {
+    UpstreamAnswer answer;
+    answer.rcode = Rcode::kNxDomain;
+    answer.authoritative = true;
+    respond(&answer);
+  };
+  EXPECT_EQ(Timed(simulation, "nas.corp.example."), "2 500ms");
+}
+
 TEST(ForwarderOutage, ADeletedNameEndsWithItsCopyAtARecursorThatLoops) {
   Simulation simulation({Serving({"deleted.example."}, Does::kForwardToUs), {Does::kNxDomain}},
                         WithLoopDetection());

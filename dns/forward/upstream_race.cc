@@ -57,14 +57,15 @@ void UpstreamRace::Ask(Step& step) {
   }
 }
 
-bool UpstreamRace::DiscardEchoes(MonotonicTime now) {
+bool UpstreamRace::DiscardEchoes(const Step& step) {
   for (Attempt& attempt : attempts_) {
-    if (!attempt.loops() || attempt.state() != AttemptState::kAnswered ||
-        attempt.answer().authoritative)
-      continue;
-    if (attempt.question().qtype == RrType::kPtr && !IsDenial(attempt.answer())) {
-      attempt.Discard();
-      continue;
+    if (!attempt.loops() || attempt.state() != AttemptState::kAnswered) continue;
+    if (!IsDenial(attempt.answer())) {
+      if (attempt.answer().authoritative) continue;
+      if (attempt.question().qtype == RrType::kPtr) {
+        attempt.Discard();
+        continue;
+      }
     }
     for (const Attempt& other : attempts_) {
       if (other.loops()) continue;
@@ -72,14 +73,14 @@ bool UpstreamRace::DiscardEchoes(MonotonicTime now) {
         if (!CaseSensitivity::Differs(other.answer(), attempt.answer())) attempt.Discard();
         break;
       }
-      if (other.IsDue(now)) return false;
+      if (other.state() == AttemptState::kAsked && step.now < other.FailsAt(step)) return false;
     }
   }
   return true;
 }
 
 Attempt* UpstreamRace::Winner(bool urgent, const Step& step) {
-  if (!DiscardEchoes(step.now) && !urgent) return nullptr;
+  if (!DiscardEchoes(step) && !urgent) return nullptr;
   const auto answered = std::ranges::find(attempts_, AttemptState::kAnswered, &Attempt::state);
   if (answered == attempts_.end()) return nullptr;
   const auto holds_back = [&](const Attempt& ahead) {

@@ -71,9 +71,10 @@ class UpstreamRace {
  private:
   void KeepFirst(size_t count, Step& step);
   // An upstream that loops may answer from its cache what it got from us, which would then never
-  // change. So its answer must be authoritative, or say more than another upstream's. False while
-  // that one is due. A PTR record must be authoritative, as it may come from our own catalog.
-  bool DiscardEchoes(MonotonicTime now);
+  // change. So its answer must be authoritative records, or say more than another upstream's.
+  // (Caches deny private zones authoritatively by default.) False until that one has answered or
+  // failed. A PTR record must be authoritative, as it may come from our own catalog.
+  bool DiscardEchoes(const Step& step);
 
   std::vector<Attempt> attempts_;  // In the order of preference.
   bool ordered_ = true;
