@@ -235,10 +235,18 @@ func (a Agents) call(ctx context.Context, address string, use func(context.Conte
 }
 
 // machineAddresses returns up to 256 IP addresses of this machine, or none if a sandbox hides them.
+// It omits those of Kubernetes Services, which every node has.
 func machineAddresses() (found []string) {
+	shared := map[string]bool{}
+	if link, err := net.InterfaceByName("kube-ipvs0"); err == nil {
+		addresses, _ := link.Addrs()
+		for _, each := range addresses {
+			shared[each.String()] = true
+		}
+	}
 	all, _ := net.InterfaceAddrs()
 	for _, each := range all {
-		if network, ok := each.(*net.IPNet); ok && len(found) < 256 {
+		if network, ok := each.(*net.IPNet); ok && !shared[each.String()] && len(found) < 256 {
 			found = append(found, network.IP.String())
 		}
 	}

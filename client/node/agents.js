@@ -108,10 +108,10 @@ async function localAddress(address) {
   return await addressTowards('192.0.2.1') || await addressTowards('2001:db8::1') || own;
 }
 
-/** The IP addresses of this machine. Empty if a sandbox hides them. */
+/** The IP addresses of this machine, without those of Kubernetes Services. Empty if a sandbox hides them. */
 function machineAddresses() {
   try {
-    return Object.values(os.networkInterfaces()).flatMap((each) => each ?? []).map((each) => each.address).slice(0, 256);
+    return Object.values({ ...os.networkInterfaces(), 'kube-ipvs0': [] }).flatMap((each) => each ?? []).map((each) => each.address).slice(0, 256);
   } catch {
     return [];
   }

@@ -290,6 +290,18 @@ class Containers(unittest.TestCase):
             self.command(self.enterContext(libraries.Driver(each, CONSUL_GRPC_ADDR=f"{SECOND}:8502")), "register NAME 80", WAIT)
             self.assertEqual(self.passing(each), {each: f"{NODE}:80"})
 
+    def test_the_address_of_a_kubernetes_service_does_not_make_a_machine_the_agents_host(self):
+        own, service = "10.8.0.1", "10.96.0.50"
+        veth.sh(f"ip address add {own} dev lo; ip route add {SECOND} dev docker0 src {own}; "
+                f"ip link add kube-ipvs0 up type veth peer name ipvs-peer; ip link set ipvs-peer up; ip address add {service} dev kube-ipvs0")
+        self.addCleanup(veth.sh, f"ip address del {own} dev lo; ip link del kube-ipvs0")
+        self.agent = self.enterContext(Agent({"advertise_addr": service, "client_addr": "0.0.0.0", "ports": {"grpc": 8502}},
+                                             prefix=self.containers[SECOND].prefix))
+        self.agent.address = SECOND
+        for each in libraries.DRIVERS:
+            self.command(self.enterContext(libraries.Driver(each, CONSUL_GRPC_ADDR=f"{SECOND}:8502")), "register NAME 80", WAIT)
+            self.assertEqual(self.passing(each), {f"{each}@{own}": f"{own}:80"})
+
 
 if __name__ == "__main__":
     namespace.enter()
