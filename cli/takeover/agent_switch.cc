@@ -5,6 +5,7 @@
 #include <filesystem>
 
 #include "absl/strings/match.h"
+#include "absl/strings/numbers.h"
 #include "absl/strings/str_cat.h"
 #include "absl/strings/strip.h"
 #include "base/file.h"
@@ -115,6 +116,12 @@ absl::Status StartByHand(const AgentProcess& agent) {
   return absl::OkStatus();
 }
 
+bool HasChangedState(const std::string& unit, uint64_t since_micros) {
+  uint64_t micros = 0;
+  return absl::SimpleAtoi(UnitProperty(unit, "StateChangeTimestampMonotonic"), &micros) &&
+         micros > since_micros;
+}
+
 // Nothing tells a slow supervisor from none. So an agent is started meanwhile, and gives way if the
 // supervisor starts its own.
 absl::Status StartLinked(const TakeoverContext& context, const Journal& journal,
@@ -123,8 +130,9 @@ absl::Status StartLinked(const TakeoverContext& context, const Journal& journal,
   if (WaitForSupervisor(agent, kSupervisorWait, runs).ok()) return absl::OkStatus();
   absl::Duration limit = kLateSupervisorWait;
   if (const std::string& unit = agent.parent_unit(); !unit.empty()) {
-    // The unit's stop command could tell that agent to leave.
-    if (IsOneOf(UnitProperty(unit, "SubState"), {"stop", "stop-post"}) &&
+    // A unit that ends with the agent will start another. Its scripts could stop an agent that was
+    // started meanwhile, or take it for their own.
+    if (HasChangedState(unit, context.start_micros) &&
         WaitForSupervisor(agent, kLateServiceWait, runs).ok())
       return absl::OkStatus();
     const bool is_stopping = UnitProperty(unit, "ActiveState") == "deactivating";

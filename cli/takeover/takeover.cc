@@ -246,6 +246,7 @@ absl::StatusOr<int> StartTakeover(const ApiOptions& to, const ParsedFlags& parse
                    .node = std::string(parsed.Last("node")),
                    .timeout = *timeout,
                    .accepted = accepted,
+                   .is_forced = parsed.Has("force"),
                    .has_consul = from.ok()},
                   parsed, command);
 }
@@ -267,7 +268,8 @@ int RunTakeover(Arguments arguments, const Streams& streams) {
             "Directory for settings that override Consul's. Default: /etc/pharos.d."},
            {"data-dir", "path", "Empty data directory for Pharos. Default: /var/lib/pharos."},
            {"dry-run", "", "Change nothing; check whether the node can move."},
-           {"force", "", "Go on although locks, proxies or other listed things would end."},
+           {"force", "",
+            "Go on although listed things, such as locks, would end, or the trial run fails."},
            {"node", "name", "The Consul agent to replace, if this machine has several."},
            {"timeout", "duration", "How long to wait for a cluster at each step. Default: 1m."},
            {"undo", "", "Go back to Consul, with what has been registered since."}}),

@@ -1,6 +1,9 @@
 // What all parts of `pharos takeover` share.
 #pragma once
 
+#include <uv.h>
+
+#include <cstdint>
 #include <set>
 #include <string>
 
@@ -20,7 +23,10 @@ struct TakeoverContext {
   std::string node;                  // Empty: the only Consul agent of this machine.
   absl::Duration timeout;            // Of each wait for a cluster.
   std::set<std::string> accepted;    // Kinds of losses.
-  bool has_consul = true;            // Only a repair can do without -from.
+  bool is_forced = false;
+  bool has_consul = true;  // Only a repair can do without -from.
+  // When the command began, on the monotonic clock of systemd's timestamps.
+  uint64_t start_micros = uv_hrtime() / 1000;
 
   void Say(const std::string& line) const { streams.out << line << "\n" << std::flush; }
   void Warn(const absl::Status& status) const {

@@ -207,6 +207,9 @@ class Takeover(unittest.TestCase):
         node.wait_for_agent()
         if layout == "shell":
             node.must("pgrep -f '^/usr/local/bin/consul agent'")
+            node.must("""install /usr/bin/pharos /usr/local/bin/consul; systemctl restart consul
+                         test ! -L /usr/local/bin/consul; cmp consul /usr/local/bin/consul.before-pharos""")
+            node.wait_for_agent()
             node.must("ln -sf /usr/bin/pharos /usr/local/bin/consul; systemctl restart consul")
             node.wait_for_agent()
             self.upgrade(node, UPGRADE)
@@ -331,6 +334,24 @@ class Takeover(unittest.TestCase):
         node.install()
         self.undisturbed(node, TAKEOVER)
         node.must(f"systemctl is-active shop; grep shop.service /proc/{node.agent_pid()}/cgroup")
+
+    def wait_for_a_wrapper_to_start(self, node):
+        """It would take any other agent for its own."""
+        guard = 'sleep 3; ! kill -0 "$(cat /var/lib/consul/pid)" || exit 0; consul agent -config-dir=/etc/consul.d; exit $?'
+        node.start_consul(Layout(*USUAL, LOCAL + script("/opt/start", guard) + unit(
+            "User=consul\nRestart=on-failure\nExecStart=/opt/start", name="shop"), "", "shop"), pid_file="/var/lib/consul/pid")
+        node.install()
+        self.assertNotIn("No supervisor", node.must(TAKEOVER))
+        node.must(f"systemctl is-active shop; grep shop.service /proc/{node.agent_pid()}/cgroup")
+
+    def force_a_move_that_the_trial_refuses(self, node):
+        node.start_consul(LAYOUTS["puppet"])
+        node.install()
+        node.must("""sed -i '/^User/a ExecStartPre=+/usr/bin/install -d -o consul /run/dns' /etc/systemd/system/consul.service
+            systemctl daemon-reload; echo 'query_log { file = "/run/dns/queries" }' >/etc/pharos.d/own.hcl""")
+        self.assertIn("Pharos could not start", node.must(f"! {TAKEOVER}"))
+        self.assertIn("Pharos may not start", self.undisturbed(node, f"{TAKEOVER} -force"))
+        node.wait_for_agent()
 
     def leave_other_programs_of_the_unit_alone(self, node):
         """One is an agent too, and one needs the mode of /run/pharos. The sandbox gets a new directory just before the move."""
@@ -501,6 +522,7 @@ class Takeover(unittest.TestCase):
                 "tarball": self.move_with_the_tarball, "setcap": self.keep_port_53, "slow": self.give_way_to_a_slow_supervisor,
                 "slow-stop": functools.partial(self.wait_for_a_wrapper_to_stop, "TimeoutStopSec=20"),
                 "leaving": functools.partial(self.wait_for_a_wrapper_to_stop, "TimeoutStopSec=5\nExecStop=-/bin/sh -c 'sleep 4; consul leave'"),
+                "slow-start": self.wait_for_a_wrapper_to_start, "forced": self.force_a_move_that_the_trial_refuses,
                 "vault": self.leave_other_programs_of_the_unit_alone,
                 "directory": self.restart_a_wrapper_that_provides_a_directory,
                 "wiped": self.move_again_after_a_wipe, "own": self.change_to_an_own_unit,
