@@ -453,8 +453,7 @@ void Pools::CheckAddress(const Events& events) {
                            .has_other_key = lan_->has_met_other_key()});
   if (is_silent || !was_confirmed) TestAddress(/*at_servers=*/true, /*also_tcp=*/is_silent);
   if (is_silent) TestAddress(/*at_servers=*/false, /*also_tcp=*/false);
-  // If only UDP is blocked, the pool has missed this node's return, and does not probe it over TCP.
-  if (received == 0 && address_check_.is_first_silent_round()) {
+  if (address_check_.should_announce_return()) {
     lan_->Run([this](gossip::Serf& running, MonotonicTime now) {
       for (const Member* server : ChooseMembers(running, /*are_servers=*/true))
         running.ExchangeState(*server, now);
