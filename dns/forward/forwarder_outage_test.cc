@@ -290,6 +290,9 @@ TEST(ForwarderOutage, ARecursorThatLoopsDoesNotBeatASlowOneWithACopyOrADenial) {
     respond(&answer);
   };
   EXPECT_EQ(Timed(simulation, "nas.corp.example."), "2 500ms");
+  simulation.upstream(1).udp = Does::kRefuseConnection;
+  simulation.After(absl::Seconds(1), [&] { simulation.upstream(1).udp = Does::kAnswer; });
+  EXPECT_TRUE(Timed(simulation, "db.corp.example.").starts_with("2 ")) << "also during a restart";
 }
 
 TEST(ForwarderOutage, ADeletedNameEndsWithItsCopyAtARecursorThatLoops) {

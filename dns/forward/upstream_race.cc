@@ -69,6 +69,10 @@ bool UpstreamRace::DiscardEchoes(const Step& step) {
     }
     for (const Attempt& other : attempts_) {
       if (other.loops()) continue;
+      if (attempt.answer().rcode == Rcode::kNxDomain && attempt.answer().answer.empty()) {
+        attempt.Discard();  // No answer says less.
+        break;
+      }
       if (other.state() == AttemptState::kAnswered) {
         if (!CaseSensitivity::Differs(other.answer(), attempt.answer())) attempt.Discard();
         break;
