@@ -235,6 +235,15 @@ std::vector<AgentProcess> FindConsulAgents() {
   return agents;
 }
 
+std::string FindUnitOfPharos(const std::string& config_dir) {
+  for (const std::string& pid : AgentPids()) {
+    if (IsPharosProgram(ReadProcLink(pid, "exe")) &&
+        absl::StrContains(ReadProcFile(pid, "cmdline"), config_dir))
+      return UnitOf(pid);
+  }
+  return "";
+}
+
 std::string OwnProgram() { return ReadProcLink("self", "exe"); }
 
 bool IsPharosProgram(const std::string& path) {

@@ -31,6 +31,9 @@ class ActAsAgent {
 // Those that share this process's root directory and network.
 std::vector<AgentProcess> FindConsulAgents();
 
+// That of the running agent whose command names the directory. Empty if there is none.
+std::string FindUnitOfPharos(const std::string& config_dir);
+
 std::string OwnProgram();
 bool IsPharosProgram(const std::string& path);
 // The file that the path leads to, if that is a program of Pharos. Otherwise empty.

@@ -2,6 +2,7 @@
 
 #include <sys/stat.h>
 
+#include <algorithm>
 #include <filesystem>
 
 #include "absl/strings/match.h"
@@ -11,6 +12,7 @@
 #include "base/file.h"
 #include "base/status_macros.h"
 #include "base/text.h"
+#include "cli/client/processes.h"
 #include "cli/client/systemd.h"
 #include "cli/client/wait_for.h"
 #include "cli/takeover/consul_package.h"
@@ -116,10 +118,24 @@ absl::Status StartByHand(const AgentProcess& agent) {
   return absl::OkStatus();
 }
 
-bool HasChangedState(const std::string& unit, uint64_t since_micros) {
+// A sleep that outlasts any wait for a supervisor, as at the end of a script that only stays alive.
+bool IsIdle(const std::string& pid) {
+  const std::vector<std::string> words = ReadProcList(pid, "cmdline");
+  double seconds = 0;
+  return words.size() == 2 && words[0].ends_with("sleep") && absl::SimpleAtod(words[1], &seconds) &&
+         absl::Seconds(seconds) > kSupervisorWait + kLateServiceWait;
+}
+
+// Whether the unit has changed its state or started a process since the command began.
+bool HasReacted(const TakeoverContext& context, const std::string& unit) {
   uint64_t micros = 0;
-  return absl::SimpleAtoi(UnitProperty(unit, "StateChangeTimestampMonotonic"), &micros) &&
-         micros > since_micros;
+  if (absl::SimpleAtoi(UnitProperty(unit, "StateChangeTimestampMonotonic"), &micros) &&
+      micros > context.start_micros)
+    return true;
+  return std::ranges::any_of(ListProcesses(), [&](const std::string& pid) {
+    return std::ranges::count(context.start_processes, pid) == 0 &&
+           absl::StrContains(ReadProcFile(pid, "cgroup"), "/" + unit + "\n") && !IsIdle(pid);
+  });
 }
 
 // Nothing tells a slow supervisor from none. So an agent is started meanwhile, and gives way if the
@@ -130,10 +146,9 @@ absl::Status StartLinked(const TakeoverContext& context, const Journal& journal,
   if (WaitForSupervisor(agent, kSupervisorWait, runs).ok()) return absl::OkStatus();
   absl::Duration limit = kLateSupervisorWait;
   if (const std::string& unit = agent.parent_unit(); !unit.empty()) {
-    // A unit that ends with the agent will start another. Its scripts could stop an agent that was
-    // started meanwhile, or take it for their own.
-    if (HasChangedState(unit, context.start_micros) &&
-        WaitForSupervisor(agent, kLateServiceWait, runs).ok())
+    // Such a unit will probably start an agent. Its scripts could stop one that was started
+    // meanwhile, or take it for their own.
+    if (HasReacted(context, unit) && WaitForSupervisor(agent, kLateServiceWait, runs).ok())
       return absl::OkStatus();
     const bool is_stopping = UnitProperty(unit, "ActiveState") == "deactivating";
     limit = is_stopping ? kStoppingServiceWait : kLateServiceWait;

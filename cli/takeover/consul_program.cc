@@ -10,6 +10,7 @@
 #include <cerrno>
 #include <filesystem>
 
+#include "absl/strings/match.h"
 #include "absl/strings/str_cat.h"
 #include "base/file.h"
 #include "base/shell_word.h"
@@ -66,6 +67,12 @@ absl::Status HoldProgram(const Journal& journal) {
                      absl::StrCat("#!/bin/sh\n[ \"$1\" = agent ] || exec ",
                                   ShellWord(other_commands), " \"$@\"\n", kHoldingLoop),
                      0755);
+}
+
+bool IsCopyOfPharos(const std::string& path) {
+  std::error_code error;
+  return !std::filesystem::is_symlink(path, error) &&
+         absl::StrContains(ReadFile(path, size_t{512} << 20).value_or(""), kTextOfPharos);
 }
 
 bool IsStartWaiting() {

@@ -5,12 +5,14 @@
 #include <cerrno>
 
 #include "absl/strings/ascii.h"
+#include "absl/strings/match.h"
 #include "base/file.h"
 #include "base/status_macros.h"
 #include "cli/client/systemd.h"
 #include "cli/takeover/agent_process.h"
 #include "cli/takeover/agent_switch.h"
 #include "cli/takeover/consul_package.h"
+#include "cli/takeover/consul_program.h"
 #include "cli/takeover/next_boot.h"
 #include "cli/takeover/switch_plan.h"
 #include "config/syntax/hcl.h"
@@ -43,12 +45,18 @@ absl::StatusOr<AgentProcess> InferConsul(const std::string& config_dir, const Co
   return consul;
 }
 
-// Whether the operator has replaced Consul's unit by a pharos.service of their own.
-bool HasLeftConsulUnit(const Journal& journal) {
+// Whether the operator has replaced Consul's unit by one of their own.
+bool HasLeftConsulUnit(const std::string& config_dir, const Journal& journal) {
   const std::string& unit = journal.consul().unit();
-  return !unit.empty() && unit == journal.pharos().unit() &&
-         UnitProperty(kPharosUnit, "FragmentPath") == "/etc/systemd/system/pharos.service" &&
-         StartsAtBoot(kPharosUnit) && FindStartObstacle(kPharosUnit).empty() &&
+  if (unit.empty() || unit != journal.pharos().unit()) return false;
+  const std::string own =
+      UnitProperty(kPharosUnit, "FragmentPath") == "/etc/systemd/system/pharos.service"
+          ? kPharosUnit
+          : FindUnitOfPharos(config_dir);
+  // A scheduler's unit, such as cron, may contain an agent that was started by hand.
+  const bool is_for_pharos =
+      !own.empty() && absl::StrContains(AskSystemctl({"cat", own}), "pharos");
+  return is_for_pharos && StartsAtBoot(own) && FindStartObstacle(own).empty() &&
          !StartsAtBoot(unit) && !IsAgentRunning(journal.consul());
 }
 
@@ -84,7 +92,8 @@ absl::StatusOr<Journal> InferJournal(const std::string& config_dir) {
 }
 
 bool IsStillMoved(const std::string& config_dir, const Journal& journal) {
-  if (HasLeftConsulUnit(journal)) return false;
+  if (HasLeftConsulUnit(config_dir, journal)) return false;
+  if (journal.consul().is_linked() && IsCopyOfPharos(journal.consul().program())) return false;
   // 0.4.0 left no mark but the journal, and used a unit of its own.
   return IsMovedNode(config_dir) || journal.consul().unit() != journal.pharos().unit();
 }

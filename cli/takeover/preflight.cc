@@ -255,11 +255,7 @@ absl::Status CheckPharosStarts(const TakeoverContext& context, Journal& journal,
     journal.set_needs_capability(true);
     context.Say(journal.pharos().program() + " will have cap_net_bind_service, as Consul has.");
   }
-  absl::Status tried = TryStart(context, journal, loaded);
-  if (tried.ok() || !context.is_forced) return tried;
-  // The trial does not see all that the unit's next start provides.
-  context.Warn(Because("Pharos may not start", tried));
-  return absl::OkStatus();
+  return TryStart(context, journal, loaded);
 }
 
 struct Loss {

@@ -137,18 +137,27 @@ absl::Status TryStart(const TakeoverContext& context, const Journal& journal,
   std::vector<std::string> writable;
   AddUnitDirectories(journal.consul().unit(), prepared, writable);
 
-  return TryProgram(journal.pharos(), journal.consul(), [&]() -> absl::Status {
+  const auto try_inputs = [&]() -> absl::Status {
     {
       const ActAsAgent acting(journal.pharos(), !journal.shared_files().empty());
       RETURN_IF_ERROR(CheckCanStart(config));
     }
     const ActAsAgent acting(journal.pharos());
     RETURN_IF_ERROR(TryReading(journal, inputs));
-    RETURN_IF_ERROR(TryReaching(journal.data_dir()));
+    return TryReaching(journal.data_dir());
+  };
+  absl::Status tried = TryProgram(journal.pharos(), journal.consul(), [&]() -> absl::Status {
+    RETURN_IF_ERROR(try_inputs());
+    const ActAsAgent acting(journal.pharos());
     for (const Output& output : OutputsOf(config))
       RETURN_IF_ERROR(TryWriting(output, prepared, writable));
     return absl::OkStatus();
   });
+  if (tried.ok() || !context.is_forced) return tried;
+  // The unit's next start may provide other mounts, and create directories.
+  RETURN_IF_ERROR(TryProgram(journal.pharos(), /*running=*/{}, try_inputs));
+  context.Warn(Because("Pharos may not start", tried));
+  return absl::OkStatus();
 }
 
 }  // namespace pharos::agent

@@ -249,8 +249,8 @@ std::string LinkKeeperText(const Journal& journal) {
   const std::string command = absl::StrCat(
       "-+/bin/sh -c '[ ! -e \"$$3\" ] || [ ! -e ", ConsulCommandPath(kDefaultConfigDir),
       " ] || grep -qs ^goes_back ", JournalPath(kDefaultConfigDir), " || ",
-      R"([ ! -x "$$2" ] || readlink -e "$$0" | grep -q "/pharos[^/]*$$" || )",
-      R"(grep -qsF "Pharos agent running" "$$0" || )",  // A copy under Consul's name.
+      R"([ ! -x "$$2" ] || readlink -e "$$0" | grep -q "/pharos[^/]*$$" || )", "grep -qsF \"",
+      kTextOfPharos, R"(" "$$0" || )",
       R"({ [ ! -e "$$0" ] || ln -fT "$$0" "$$1"; ln -sfT "$$2" "$$0"; }' )",
       UnitWord(journal.consul().program()), " ", UnitWord(ConsulProgram(journal)), " ",
       UnitWord(journal.pharos().program()), " ", UnitWord(DropInPath(unit, kLinkKeeperName)), "\n");

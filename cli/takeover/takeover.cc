@@ -104,7 +104,7 @@ absl::StatusOr<int> Repair(TakeoverContext context, Journal journal, bool is_dry
     if (!has_run) {
       return absl::UnavailableError(absl::StrFormat(
           "%s has moved, but Pharos is not running in Consul's place, and %s", journal.node(),
-          IsMovedNode(context.config_dir) ? "pharos.service is a unit of your own"
+          IsMovedNode(context.config_dir) ? "a unit of your own or a copy of its program starts it"
                                           : ConsulCommandPath(context.config_dir) + " is missing"));
     }
     context.Say(journal.node() + " runs Pharos.");
@@ -268,8 +268,7 @@ int RunTakeover(Arguments arguments, const Streams& streams) {
             "Directory for settings that override Consul's. Default: /etc/pharos.d."},
            {"data-dir", "path", "Empty data directory for Pharos. Default: /var/lib/pharos."},
            {"dry-run", "", "Change nothing; check whether the node can move."},
-           {"force", "",
-            "Go on although listed things, such as locks, would end, or the trial run fails."},
+           {"force", "", "Go on although locks, proxies or other listed things would end."},
            {"node", "name", "The Consul agent to replace, if this machine has several."},
            {"timeout", "duration", "How long to wait for a cluster at each step. Default: 1m."},
            {"undo", "", "Go back to Consul, with what has been registered since."}}),

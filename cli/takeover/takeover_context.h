@@ -6,10 +6,12 @@
 #include <cstdint>
 #include <set>
 #include <string>
+#include <vector>
 
 #include "absl/time/time.h"
 #include "cli/client/api_client.h"
 #include "cli/client/command.h"
+#include "cli/client/processes.h"
 #include "proto/takeover.pb.h"
 
 namespace pharos::agent {
@@ -27,6 +29,7 @@ struct TakeoverContext {
   bool has_consul = true;  // Only a repair can do without -from.
   // When the command began, on the monotonic clock of systemd's timestamps.
   uint64_t start_micros = uv_hrtime() / 1000;
+  std::vector<std::string> start_processes = ListProcesses();
 
   void Say(const std::string& line) const { streams.out << line << "\n" << std::flush; }
   void Warn(const absl::Status& status) const {

@@ -208,8 +208,10 @@ class Takeover(unittest.TestCase):
         if layout == "shell":
             node.must("pgrep -f '^/usr/local/bin/consul agent'")
             node.must("""install /usr/bin/pharos /usr/local/bin/consul; systemctl restart consul
-                         test ! -L /usr/local/bin/consul; cmp consul /usr/local/bin/consul.before-pharos""")
+                         test ! -L /usr/local/bin/consul""")
             node.wait_for_agent()
+            self.assertNotIn("consul-runs", self.findings(node))
+            node.must(f"{TAKEOVER} || true; cmp consul /usr/local/bin/consul.before-pharos")
             node.must("ln -sf /usr/bin/pharos /usr/local/bin/consul; systemctl restart consul")
             node.wait_for_agent()
             self.upgrade(node, UPGRADE)
@@ -321,7 +323,9 @@ class Takeover(unittest.TestCase):
         node.wait_for_agent(port=53)
 
     def give_way_to_a_slow_supervisor(self, node):
-        node.start_consul(Layout(*USUAL, LOCAL + unit(f"ExecStart=/bin/sh -c 'while true; do {AS_CONSUL}; sleep 8; done'", name="slow"), "", "slow"))
+        """It waits without starting a process."""
+        loop = script("/opt/start", f"exec python3 -c 'import os, time\nwhile True: os.system(\"{AS_CONSUL}\"); time.sleep(8)'")
+        node.start_consul(Layout(*USUAL, LOCAL + loop + unit("ExecStart=/opt/start", name="slow"), "", "slow"))
         node.install()
         for command in TAKEOVER, TAKEOVER + " -undo":
             self.undisturbed(node, command)
@@ -335,9 +339,9 @@ class Takeover(unittest.TestCase):
         self.undisturbed(node, TAKEOVER)
         node.must(f"systemctl is-active shop; grep shop.service /proc/{node.agent_pid()}/cgroup")
 
-    def wait_for_a_wrapper_to_start(self, node):
+    def wait_for_a_slow_wrapper(self, before, after, node):
         """It would take any other agent for its own."""
-        guard = 'sleep 3; ! kill -0 "$(cat /var/lib/consul/pid)" || exit 0; consul agent -config-dir=/etc/consul.d; exit $?'
+        guard = f'sleep {before}; ! kill -0 "$(cat /var/lib/consul/pid)" || exit 0; consul agent -config-dir=/etc/consul.d; sleep {after}; exit 1'
         node.start_consul(Layout(*USUAL, LOCAL + script("/opt/start", guard) + unit(
             "User=consul\nRestart=on-failure\nExecStart=/opt/start", name="shop"), "", "shop"), pid_file="/var/lib/consul/pid")
         node.install()
@@ -350,6 +354,8 @@ class Takeover(unittest.TestCase):
         node.must("""sed -i '/^User/a ExecStartPre=+/usr/bin/install -d -o consul /run/dns' /etc/systemd/system/consul.service
             systemctl daemon-reload; echo 'query_log { file = "/run/dns/queries" }' >/etc/pharos.d/own.hcl""")
         self.assertIn("Pharos could not start", node.must(f"! {TAKEOVER}"))
+        node.must("""echo 'tls { https { cert_file = "/missing" key_file = "/missing" } }  ports { https = 8501 }' >/etc/pharos.d/tls.hcl""")
+        self.assertIn("Pharos could not start", node.must(f"! {TAKEOVER} -force -dry-run && rm /etc/pharos.d/tls.hcl"))
         self.assertIn("Pharos may not start", self.undisturbed(node, f"{TAKEOVER} -force"))
         node.wait_for_agent()
 
@@ -410,17 +416,17 @@ class Takeover(unittest.TestCase):
         self.assertIn("the same answers", node.must(TAKEOVER))
         node.wait_for_agent()
 
-    def change_to_an_own_unit(self, node):
+    def change_to_an_own_unit(self, name, node):
         node.start_consul(LAYOUTS["puppet"])
         node.install()
         self.undisturbed(node, TAKEOVER)
         node.must("systemctl disable --now consul; rm -r /etc/systemd/system/consul.service.d /etc/systemd/system.control/pharos.service\n"
-                  + unit("User=consul\nSupplementaryGroups=pharos\nExecStart=/usr/bin/pharos agent -config-dir=/etc/pharos.d", name="pharos"))
-        node.must("systemctl daemon-reload; systemctl enable --now pharos")
+                  + unit("User=consul\nSupplementaryGroups=pharos\nExecStart=/usr/bin/pharos agent -config-dir=/etc/pharos.d", name=name))
+        node.must(f"systemctl daemon-reload; systemctl enable --now {name}")
         node.wait_for_agent()
         self.assertNotIn("next-boot", self.findings(node))
         self.assertIn("a unit of your own", " ".join(node.must("! pharos takeover").split()))
-        node.must("systemctl is-active pharos; test $(systemctl is-enabled consul) = disabled")
+        node.must(f"systemctl is-active {name}; test $(systemctl is-enabled consul) = disabled")
 
     def keep_an_own_stop_command(self, node):
         node.start_consul(LAYOUTS["init"])
@@ -522,10 +528,12 @@ class Takeover(unittest.TestCase):
                 "tarball": self.move_with_the_tarball, "setcap": self.keep_port_53, "slow": self.give_way_to_a_slow_supervisor,
                 "slow-stop": functools.partial(self.wait_for_a_wrapper_to_stop, "TimeoutStopSec=20"),
                 "leaving": functools.partial(self.wait_for_a_wrapper_to_stop, "TimeoutStopSec=5\nExecStop=-/bin/sh -c 'sleep 4; consul leave'"),
-                "slow-start": self.wait_for_a_wrapper_to_start, "forced": self.force_a_move_that_the_trial_refuses,
+                "slow-start": functools.partial(self.wait_for_a_slow_wrapper, 3, 0), "slow-end": functools.partial(self.wait_for_a_slow_wrapper, 0, 3),
+                "forced": self.force_a_move_that_the_trial_refuses,
                 "vault": self.leave_other_programs_of_the_unit_alone,
                 "directory": self.restart_a_wrapper_that_provides_a_directory,
-                "wiped": self.move_again_after_a_wipe, "own": self.change_to_an_own_unit,
+                "wiped": self.move_again_after_a_wipe,
+                **{f"own-{name}": functools.partial(self.change_to_an_own_unit, name) for name in ("pharos", "discovery")},
                 "stop": self.keep_an_own_stop_command, "changes": self.keep_what_the_operator_changes,
                 "closed": self.start_from_a_closed_directory, "repair": self.repair, "new": self.set_up_a_new_machine}
 
