@@ -49,6 +49,8 @@ CORRECTIONS = {
     ],
     "0.5.0": [
         *ALL,
+        # It shows the version.
+        ("docs/guides/first-cluster.md", r"  0\.5\.0  ", f"  {VERSION}  "),
         # The checkout's build directory is a link, whose target its containers need.
         ("tests/support/podman.py", r"str\(ROOT\)", f'"{ROOT}"'),
         # That move is now refused before Consul is stopped.
