@@ -25,22 +25,16 @@ class AddressCheck {
     const bool is_explained = round.has_received || !round.was_confirmed || round.has_other_key;
     const bool can_tell = is_unreachable() || (round.has_server && round.has_third_member);
     silent_rounds_ = is_explained || !can_tell ? 0 : std::min(silent_rounds_, kRoundsMax) + 1;
-    rounds_with_server_ =
-        round.has_server ? std::min(rounds_with_server_, kRoundsAfterReturn) + 1 : 0;
     return silent_rounds_ > 0;
   }
-  // A silence has begun soon after a start or a partition. If only UDP is blocked, the pool has
-  // missed the agent's return, and does not probe it over TCP.
-  bool should_announce_return() const {
-    return silent_rounds_ == 1 && rounds_with_server_ <= kRoundsAfterReturn;
-  }
+  // If only UDP is blocked, the pool may count this node as failed, and then no longer probes it
+  // over TCP. One exchange of state tells the node so, and the next refutes it. A single silent
+  // round is common where probes arrive only over TCP.
+  bool should_exchange_state() const { return silent_rounds_ > 1 && !is_unreachable(); }
   bool is_unreachable() const { return silent_rounds_ > kRoundsMax; }
 
  private:
-  static constexpr int kRoundsAfterReturn = 15;
-
   int silent_rounds_ = 0;
-  int rounds_with_server_ = 0;
 };
 
 }  // namespace pharos::agent

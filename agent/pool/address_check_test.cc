@@ -35,24 +35,12 @@ TEST(AddressCheck, SilenceWithAnotherExplanationStartsTheCountAgain) {
   }
 }
 
-TEST(AddressCheck, AnnouncesAReturnOnceAfterAStartOrAPartition) {
+TEST(AddressCheck, StateIsExchangedSeveralTimesBeforeAnAddressIsUnreachable) {
   AddressCheck check;
-  const auto announcements = [&check](AddressCheck::Round round, int rounds) {
-    int count = 0;
-    for (; rounds > 0; --rounds) {
-      check.Next(round);
-      count += check.should_announce_return() ? 1 : 0;
-    }
-    return count;
-  };
-  AddressCheck::Round usual = kSilentRound, cut_off = kSilentRound;
-  usual.has_received = true;
-  cut_off.has_server = false;
-  EXPECT_EQ(announcements(kSilentRound, 3), 1);
-  EXPECT_EQ(announcements(usual, 20), 0);
-  EXPECT_EQ(announcements(kSilentRound, 3), 0) << "it was not away";
-  EXPECT_EQ(announcements(cut_off, 5), 0);
-  EXPECT_EQ(announcements(kSilentRound, 20), 1);
+  for (const bool exchanges : {false, true, true, true, false, false}) {
+    check.Next(kSilentRound);
+    EXPECT_EQ(check.should_exchange_state(), exchanges);
+  }
 }
 
 }  // namespace

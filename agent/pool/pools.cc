@@ -453,10 +453,10 @@ void Pools::CheckAddress(const Events& events) {
                            .has_other_key = lan_->has_met_other_key()});
   if (is_silent || !was_confirmed) TestAddress(/*at_servers=*/true, /*also_tcp=*/is_silent);
   if (is_silent) TestAddress(/*at_servers=*/false, /*also_tcp=*/false);
-  if (address_check_.should_announce_return()) {
+  if (address_check_.should_exchange_state()) {
     lan_->Run([this](gossip::Serf& running, MonotonicTime now) {
-      for (const Member* server : ChooseMembers(running, /*are_servers=*/true))
-        running.ExchangeState(*server, now);
+      const std::vector<const Member*> servers = ChooseMembers(running, /*are_servers=*/true);
+      if (!servers.empty()) running.ExchangeState(*servers.front(), now);
     });
   }
   if (address_check_.is_unreachable() == was_unreachable) return;
