@@ -4,6 +4,7 @@
 
 #include <algorithm>
 #include <filesystem>
+#include <optional>
 
 #include "absl/strings/match.h"
 #include "absl/strings/numbers.h"
@@ -39,6 +40,7 @@ constexpr absl::Duration kLateSupervisorWait = absl::Milliseconds(1500),
                          kLateServiceWait = absl::Milliseconds(13500);
 // The same for a service that is still stopping; systemd allows 90 seconds for that by default.
 constexpr absl::Duration kStoppingServiceWait = absl::Minutes(2);
+constexpr absl::Duration kLongestPoll = absl::Minutes(1);
 
 // Removes the file if `text` is empty.
 absl::Status SetDropIn(const std::string& path, const std::string& text) {
@@ -118,23 +120,27 @@ absl::Status StartByHand(const AgentProcess& agent) {
   return absl::OkStatus();
 }
 
-// A sleep that outlasts any wait for a supervisor, as at the end of a script that only stays alive.
-bool IsIdle(const std::string& pid) {
+// Nullopt unless the process is `sleep`.
+std::optional<absl::Duration> SleepOf(const std::string& pid) {
   const std::vector<std::string> words = ReadProcList(pid, "cmdline");
   double seconds = 0;
-  return words.size() == 2 && words[0].ends_with("sleep") && absl::SimpleAtod(words[1], &seconds) &&
-         absl::Seconds(seconds) > kSupervisorWait + kLateServiceWait;
+  if (words.size() != 2 || !words[0].ends_with("sleep") ||
+      !absl::SimpleAtod(absl::StripSuffix(words[1], "s"), &seconds))
+    return std::nullopt;
+  return absl::Seconds(seconds);
 }
 
-// Whether the unit has changed its state or started a process since the command began.
-bool HasReacted(const TakeoverContext& context, const std::string& unit) {
+// Whether the unit polls, or has changed its state or started a process since the command began. A
+// long sleep only keeps a script alive.
+bool SeemsToSupervise(const TakeoverContext& context, const std::string& unit) {
   uint64_t micros = 0;
   if (absl::SimpleAtoi(UnitProperty(unit, "StateChangeTimestampMonotonic"), &micros) &&
       micros > context.start_micros)
     return true;
   return std::ranges::any_of(ListProcesses(), [&](const std::string& pid) {
-    return std::ranges::count(context.start_processes, pid) == 0 &&
-           absl::StrContains(ReadProcFile(pid, "cgroup"), "/" + unit + "\n") && !IsIdle(pid);
+    if (!absl::StrContains(ReadProcFile(pid, "cgroup"), "/" + unit + "\n")) return false;
+    const std::optional<absl::Duration> sleep = SleepOf(pid);
+    return sleep ? *sleep <= kLongestPoll : std::ranges::count(context.start_processes, pid) == 0;
   });
 }
 
@@ -148,7 +154,7 @@ absl::Status StartLinked(const TakeoverContext& context, const Journal& journal,
   if (const std::string& unit = agent.parent_unit(); !unit.empty()) {
     // Such a unit will probably start an agent. Its scripts could stop one that was started
     // meanwhile, or take it for their own.
-    if (HasReacted(context, unit) && WaitForSupervisor(agent, kLateServiceWait, runs).ok())
+    if (SeemsToSupervise(context, unit) && WaitForSupervisor(agent, kLateServiceWait, runs).ok())
       return absl::OkStatus();
     const bool is_stopping = UnitProperty(unit, "ActiveState") == "deactivating";
     limit = is_stopping ? kStoppingServiceWait : kLateServiceWait;

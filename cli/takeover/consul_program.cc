@@ -69,10 +69,10 @@ absl::Status HoldProgram(const Journal& journal) {
                      0755);
 }
 
-bool IsCopyOfPharos(const std::string& path) {
+bool IsOwnReplacement(const std::string& path) {
   std::error_code error;
-  return !std::filesystem::is_symlink(path, error) &&
-         absl::StrContains(ReadFile(path, size_t{512} << 20).value_or(""), kTextOfPharos);
+  return !std::filesystem::is_symlink(path, error) && !IsHoldingScript(path) &&
+         absl::StrContains(ReadFile(path, size_t{512} << 20).value_or(""), "pharos");
 }
 
 bool IsStartWaiting() {

@@ -15,10 +15,8 @@ std::string ConsulProgram(const Journal& journal);
 // The path that Consul was started by, which may be a link to a version's own directory.
 std::string LaunchPath(const AgentProcess& consul);
 
-// Each program of Pharos contains it.
-inline constexpr char kTextOfPharos[] = "Pharos agent running";
-// As opposed to a link.
-bool IsCopyOfPharos(const std::string& path);
+// Whether the operator has put a copy of Pharos there, or a script that runs it.
+bool IsOwnReplacement(const std::string& path);
 
 absl::Status ReplaceByLink(const std::string& path, const std::string& target);
 

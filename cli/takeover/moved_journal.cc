@@ -47,8 +47,8 @@ absl::StatusOr<AgentProcess> InferConsul(const std::string& config_dir, const Co
 
 // Whether the operator has replaced Consul's unit by one of their own.
 bool HasLeftConsulUnit(const std::string& config_dir, const Journal& journal) {
-  const std::string& unit = journal.consul().unit();
-  if (unit.empty() || unit != journal.pharos().unit()) return false;
+  const std::string& unit = StartingUnit(journal.consul());
+  if (unit.empty() || unit != StartingUnit(journal.pharos())) return false;
   const std::string own =
       UnitProperty(kPharosUnit, "FragmentPath") == "/etc/systemd/system/pharos.service"
           ? kPharosUnit
@@ -93,7 +93,7 @@ absl::StatusOr<Journal> InferJournal(const std::string& config_dir) {
 
 bool IsStillMoved(const std::string& config_dir, const Journal& journal) {
   if (HasLeftConsulUnit(config_dir, journal)) return false;
-  if (journal.consul().is_linked() && IsCopyOfPharos(journal.consul().program())) return false;
+  if (journal.consul().is_linked() && IsOwnReplacement(journal.consul().program())) return false;
   // 0.4.0 left no mark but the journal, and used a unit of its own.
   return IsMovedNode(config_dir) || journal.consul().unit() != journal.pharos().unit();
 }

@@ -132,6 +132,9 @@ NextBoot JudgeCommand(const Journal& journal) {
       (Exists(drop_in) || !MountsLauncher(journal))) {
     return {};
   }
+  if (!Exists(drop_in) && !commands.empty() && !MountsLauncher(journal) &&
+      RE2::PartialMatch(TextOf(commands.back()), R"((?m)^[^#\n]*pharos['"]? agent)"))
+    return {kUnknown, absl::StrCat(unit, " runs Pharos through ", commands.back().program)};
   if (!Exists(drop_in)) return {kConsul, drop_in + " is missing"};
   if (commands.empty()) return {kUnknown, "systemd does not show the command of " + unit};
   if (MountsLauncher(journal)) return JudgeLauncher(journal, commands.back());

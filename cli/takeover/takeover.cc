@@ -104,8 +104,9 @@ absl::StatusOr<int> Repair(TakeoverContext context, Journal journal, bool is_dry
     if (!has_run) {
       return absl::UnavailableError(absl::StrFormat(
           "%s has moved, but Pharos is not running in Consul's place, and %s", journal.node(),
-          IsMovedNode(context.config_dir) ? "a unit of your own or a copy of its program starts it"
-                                          : ConsulCommandPath(context.config_dir) + " is missing"));
+          IsMovedNode(context.config_dir)
+              ? "a unit of your own or a file in place of the link starts it"
+              : ConsulCommandPath(context.config_dir) + " is missing"));
     }
     context.Say(journal.node() + " runs Pharos.");
     return kExitOk;

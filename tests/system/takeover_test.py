@@ -212,6 +212,9 @@ class Takeover(unittest.TestCase):
             node.wait_for_agent()
             self.assertNotIn("consul-runs", self.findings(node))
             node.must(f"{TAKEOVER} || true; cmp consul /usr/local/bin/consul.before-pharos")
+            node.must(script("/usr/local/bin/consul", 'exec pharos agent -config-dir=/etc/pharos.d')
+                      + "systemctl restart consul; cmp consul /usr/local/bin/consul.before-pharos")
+            node.wait_for_agent()
             node.must("ln -sf /usr/bin/pharos /usr/local/bin/consul; systemctl restart consul")
             node.wait_for_agent()
             self.upgrade(node, UPGRADE)
@@ -347,6 +350,35 @@ class Takeover(unittest.TestCase):
         node.install()
         self.assertNotIn("No supervisor", node.must(TAKEOVER))
         node.must(f"systemctl is-active shop; grep shop.service /proc/{node.agent_pid()}/cgroup")
+
+    def wait_for_a_watchdog(self, node):
+        """It has been asleep since before the command."""
+        loop = 'while true; do kill -0 "$(cat /var/lib/consul/pid)" || consul agent -config-dir=/etc/consul.d & sleep 12; done'
+        node.start_consul(Layout(*USUAL, LOCAL + script("/opt/start", loop) + unit("User=consul\nExecStart=/opt/start", name="shop"), "", "shop"),
+                          pid_file="/var/lib/consul/pid")
+        node.install()
+        node.must(TAKEOVER)
+        node.must(f"grep shop.service /proc/{node.agent_pid()}/cgroup")
+
+    def keep_an_own_start_script(self, node):
+        node.start_consul(LAYOUTS["puppet"])
+        node.install()
+        self.undisturbed(node, TAKEOVER)
+        node.must(script("/opt/start", "exec pharos agent -config-dir=/etc/pharos.d") + """cd /etc/systemd/system; rm consul.service.d/*
+            sed -i 's,^ExecStart=.*,ExecStart=/opt/start\\nSupplementaryGroups=pharos,' consul.service; systemctl daemon-reload; systemctl restart consul""")
+        node.wait_for_agent()
+        self.assertNotIn("Consul will start", node.run("pharos doctor", check=False).stdout)
+        node.must("pharos takeover; test ! -e /etc/systemd/system/consul.service.d/zz-pharos.conf")
+
+    def replace_a_wrapper_by_an_own_unit(self, node):
+        node.start_consul(LAYOUTS["wrapper"])
+        node.install()
+        self.undisturbed(node, TAKEOVER)
+        node.must(f"systemctl disable --now {LAYOUTS['wrapper'].unit}\n"
+                  + unit("User=consul\nSupplementaryGroups=pharos\nExecStart=/usr/bin/pharos agent -config-dir=/etc/pharos.d", name="pharos"))
+        node.must("systemctl daemon-reload; systemctl enable --now pharos")
+        node.wait_for_agent()
+        self.assertNotIn("next-boot", self.findings(node))
 
     def force_a_move_that_the_trial_refuses(self, node):
         node.start_consul(LAYOUTS["puppet"])
@@ -529,6 +561,7 @@ class Takeover(unittest.TestCase):
                 "slow-stop": functools.partial(self.wait_for_a_wrapper_to_stop, "TimeoutStopSec=20"),
                 "leaving": functools.partial(self.wait_for_a_wrapper_to_stop, "TimeoutStopSec=5\nExecStop=-/bin/sh -c 'sleep 4; consul leave'"),
                 "slow-start": functools.partial(self.wait_for_a_slow_wrapper, 3, 0), "slow-end": functools.partial(self.wait_for_a_slow_wrapper, 0, 3),
+                "watchdog": self.wait_for_a_watchdog, "own-script": self.keep_an_own_start_script, "unwrapped": self.replace_a_wrapper_by_an_own_unit,
                 "forced": self.force_a_move_that_the_trial_refuses,
                 "vault": self.leave_other_programs_of_the_unit_alone,
                 "directory": self.restart_a_wrapper_that_provides_a_directory,
