@@ -9,7 +9,8 @@ namespace pharos::dns {
 namespace {
 
 // Connections to a serial recursor, and to one on trial: the first copy may be of a dead name.
-constexpr size_t kSerialConnectionsMax = 64;
+// dnsmasq accepts 20 from all its clients.
+constexpr size_t kSerialConnectionsMax = 16;
 constexpr size_t kTrialConnectionsMax = 3;
 // Those without a reply so far. Handshakes are expensive, and the recursor may accept no more.
 constexpr size_t kUnprovenConnectionsMax = 8;
