@@ -111,7 +111,8 @@ async function localAddress(address) {
 /** The IP addresses of this machine, without those of Kubernetes Services. Empty if a sandbox hides them. */
 function machineAddresses() {
   try {
-    return Object.values({ ...os.networkInterfaces(), 'kube-ipvs0': [] }).flatMap((each) => each ?? []).map((each) => each.address).slice(0, 256);
+    const links = Object.entries(os.networkInterfaces()).filter(([name]) => name !== 'kube-ipvs0');
+    return links.flatMap(([, each]) => each ?? []).map((each) => each.address).slice(0, 256);
   } catch {
     return [];
   }
