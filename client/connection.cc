@@ -321,7 +321,7 @@ std::vector<std::string> MachineAddresses() {
   ifaddrs* first = nullptr;
   if (getifaddrs(&first) != 0) return found;
   for (const ifaddrs* each = first; each != nullptr && found.size() < 256; each = each->ifa_next) {
-    // Every Kubernetes node has the addresses of Services on this interface.
+    // With IPVS, every Kubernetes node has the addresses of Services on this interface.
     if (each->ifa_addr == nullptr || std::string_view(each->ifa_name) == "kube-ipvs0") continue;
     std::array<char, NI_MAXHOST> text{};
     const socklen_t length =

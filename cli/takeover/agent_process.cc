@@ -91,7 +91,7 @@ bool IsProcessOf(const AgentProcess& agent, const std::string& pid) {
   if (!agent.unit().empty()) {
     // The unit may also run the agent of another product.
     return (program == agent.program() || IsPharosProgram(program) || IsCalledConsul(arguments)) &&
-           absl::StrContains(ReadProcFile(pid, "cgroup"), "/" + agent.unit() + "\n");
+           IsInUnit(pid, agent.unit());
   }
   // A script may pass other options at each start. Another Consul may have been started since.
   const bool is_by_link = agent.is_linked() && IsCalledConsul(arguments) &&
@@ -233,6 +233,10 @@ std::vector<AgentProcess> FindConsulAgents() {
       agent.set_output(output);
   }
   return agents;
+}
+
+bool IsInUnit(const std::string& pid, const std::string& unit) {
+  return absl::StrContains(ReadProcFile(pid, "cgroup"), "/" + unit + "\n");
 }
 
 std::string FindUnitOfPharos(const std::string& config_dir) {

@@ -31,7 +31,8 @@ class ActAsAgent {
 // Those that share this process's root directory and network.
 std::vector<AgentProcess> FindConsulAgents();
 
-// That of the running agent whose command names the directory. Empty if there is none.
+bool IsInUnit(const std::string& pid, const std::string& unit);
+// The unit of the running agent whose command names the directory. Empty if there is none.
 std::string FindUnitOfPharos(const std::string& config_dir);
 
 std::string OwnProgram();

@@ -138,7 +138,7 @@ bool SeemsToSupervise(const TakeoverContext& context, const std::string& unit) {
       micros > context.start_micros)
     return true;
   return std::ranges::any_of(ListProcesses(), [&](const std::string& pid) {
-    if (!absl::StrContains(ReadProcFile(pid, "cgroup"), "/" + unit + "\n")) return false;
+    if (!IsInUnit(pid, unit)) return false;
     const std::optional<absl::Duration> sleep = SleepOf(pid);
     return sleep ? *sleep <= kLongestPoll : std::ranges::count(context.start_processes, pid) == 0;
   });

@@ -251,7 +251,6 @@ std::string LinkKeeperText(const Journal& journal) {
       " ] || grep -qs ^goes_back ", JournalPath(kDefaultConfigDir), " || ",
       R"([ ! -x "$$2" ] || readlink -e "$$0" | grep -q "/pharos[^/]*$$" || )",
       R"(grep -qsF pharos "$$0" || )",  // As in IsOwnReplacement.
-
       R"({ [ ! -e "$$0" ] || ln -fT "$$0" "$$1"; ln -sfT "$$2" "$$0"; }' )",
       UnitWord(journal.consul().program()), " ", UnitWord(ConsulProgram(journal)), " ",
       UnitWord(journal.pharos().program()), " ", UnitWord(DropInPath(unit, kLinkKeeperName)), "\n");

@@ -235,7 +235,7 @@ func (a Agents) call(ctx context.Context, address string, use func(context.Conte
 }
 
 // machineAddresses returns up to 256 IP addresses of this machine, or none if a sandbox hides them.
-// It omits those of Kubernetes Services, which every node has.
+// It omits those of Kubernetes Services, which every node with IPVS has.
 func machineAddresses() (found []string) {
 	shared := map[string]bool{}
 	if link, err := net.InterfaceByName("kube-ipvs0"); err == nil {

@@ -26,7 +26,7 @@ def _read() -> list[str]:
     while pointer:
         interface = Interface.from_address(pointer)
         address, pointer = ctypes.c_void_p(interface.address), interface.next
-        if interface.name == b"kube-ipvs0":  # Every Kubernetes node has the addresses of Services there.
+        if interface.name == b"kube-ipvs0":  # With IPVS, every Kubernetes node has the addresses of Services there.
             continue
         if address and any(libc.getnameinfo(address, size, text, len(text), None, 0, socket.NI_NUMERICHOST) == 0 for size in _SOCKADDR_SIZES):
             found.append(text.value.partition(b"%")[0].decode())
