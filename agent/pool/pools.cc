@@ -477,7 +477,8 @@ std::vector<const Member*> Pools::ChooseMembers(const gossip::Serf& serf, bool a
         IsServer(member) == are_servers)
       members.push_back(&member);
   }
-  const size_t count = std::min<size_t>(members.size(), 3);
+  constexpr size_t kChosenMax = 3;
+  const size_t count = std::min(members.size(), kChosenMax);
   for (size_t i = 0; i < count; ++i)
     std::swap(members[i], members[i + SecureRandomU64() % (members.size() - i)]);
   members.resize(count);

@@ -11,6 +11,7 @@
 #include <algorithm>
 #include <cerrno>
 #include <climits>
+#include <ctime>
 #include <filesystem>
 #include <fstream>
 #include <iterator>
@@ -277,6 +278,17 @@ absl::StatusOr<LoadedConfig> LoadAgentConfig(const AgentProcess& agent,
 }
 
 bool IsAgentRunning(const AgentProcess& agent) { return PidOf(agent) != 0; }
+
+absl::Duration UptimeOf(const AgentProcess& agent) {
+  int64_t start_ticks = 0;
+  timespec now{};
+  // Field 22. The name in field 2 may contain spaces and parentheses.
+  if (!RE2::PartialMatch(ReadProcFile(absl::StrCat(PidOf(agent)), "stat"),
+                         R"((?s)^.*\)(?: \S+){19} (\d+))", &start_ticks) ||
+      clock_gettime(CLOCK_BOOTTIME, &now) != 0)
+    return absl::InfiniteDuration();
+  return absl::DurationFromTimespec(now) - absl::Seconds(start_ticks) / sysconf(_SC_CLK_TCK);
+}
 
 void ReloadAgent(const AgentProcess& agent) {
   if (const pid_t pid = PidOf(agent); pid != 0) kill(pid, SIGHUP);

@@ -7,6 +7,7 @@
 #include <vector>
 
 #include "absl/status/statusor.h"
+#include "absl/time/time.h"
 #include "cli/client/act_as_user.h"
 #include "cli/client/moved_node.h"
 #include "proto/takeover.pb.h"
@@ -48,6 +49,8 @@ absl::StatusOr<LoadedConfig> LoadAgentConfig(const AgentProcess& agent,
                                              bool reads_all = false);
 
 bool IsAgentRunning(const AgentProcess& agent);
+// How long it has been running. Infinite if that is unknown.
+absl::Duration UptimeOf(const AgentProcess& agent);
 
 // Whether the file is on a read-only mount for the running agent.
 bool IsReadOnlyFor(const AgentProcess& agent, const std::string& path);

@@ -56,9 +56,9 @@ absl::Status ReplaceByLink(const std::string& path, const std::string& target) {
 
 absl::Status HoldProgram(const Journal& journal) {
   const std::string &path = journal.consul().program(), kept = ConsulProgram(journal);
-  // Not if it is the link or the script already. An installer may have put a newer Consul there.
-  if (struct stat file{};
-      lstat(path.c_str(), &file) == 0 && S_ISREG(file.st_mode) && !IsHoldingScript(path)) {
+  // Only a Consul is kept. An installer may have put a newer one there.
+  if (struct stat file{}; lstat(path.c_str(), &file) == 0 && S_ISREG(file.st_mode) &&
+                          !IsHoldingScript(path) && !(Exists(kept) && IsOwnReplacement(path))) {
     unlink(kept.c_str());
     if (link(path.c_str(), kept.c_str()) != 0) return FileError("keep", path, errno);
   }

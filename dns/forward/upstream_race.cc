@@ -60,21 +60,19 @@ void UpstreamRace::Ask(Step& step) {
 bool UpstreamRace::DiscardEchoes(const Step& step) {
   for (Attempt& attempt : attempts_) {
     if (!attempt.loops() || attempt.state() != AttemptState::kAnswered) continue;
-    if (!IsDenial(attempt.answer())) {
-      if (attempt.answer().authoritative) continue;
-      if (attempt.question().qtype == RrType::kPtr) {
-        attempt.Discard();
-        continue;
-      }
+    const UpstreamAnswer& answer = attempt.answer();
+    if (!IsDenial(answer) && answer.authoritative) continue;
+    const bool is_pointer = !IsDenial(answer) && attempt.question().qtype == RrType::kPtr;
+    // Any other upstream's answer says at least as much.
+    const bool is_bare_denial = answer.rcode == Rcode::kNxDomain && answer.answer.empty();
+    if (is_pointer || (is_bare_denial && !std::ranges::all_of(attempts_, &Attempt::loops))) {
+      attempt.Discard();
+      continue;
     }
     for (const Attempt& other : attempts_) {
       if (other.loops()) continue;
-      if (attempt.answer().rcode == Rcode::kNxDomain && attempt.answer().answer.empty()) {
-        attempt.Discard();  // No answer says less.
-        break;
-      }
       if (other.state() == AttemptState::kAnswered) {
-        if (!CaseSensitivity::Differs(other.answer(), attempt.answer())) attempt.Discard();
+        if (!CaseSensitivity::Differs(other.answer(), answer)) attempt.Discard();
         break;
       }
       if (other.state() == AttemptState::kAsked && step.now < other.FailsAt(step)) return false;

@@ -63,6 +63,8 @@ def maintenance_beside_another_cluster(site):
         client.start()
     site.let_pass(OVERLAP_SECONDS)
     site.wait_for_report(staging, "do not follow this cluster")
+    site.wait(lambda: any("other-cluster" in client.get("agent/self", MANAGER).get("CauseCodes", {}) for client in site.clients),
+              "a client agent gives the other cluster as the cause")
     site.retire(staging)
     site.servers[0].start()
 

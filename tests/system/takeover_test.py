@@ -58,8 +58,6 @@ class Node(machine.Machine):
             self.must(unit("ExecStart=/bin/sleep infinity", f"{relation}={layout.unit}.service\nAfter={layout.unit}.service", name))
         self.must(f"systemctl enable {layout.unit}; systemctl start {layout.unit} app bound")
         self.wait(f"consul services register -name={self.name}-api")
-        # As on a node in service, the check has run.
-        self.wait(f"curl -sf {NEW}:8500/v1/health/checks/{self.name} | grep '\"Status\":\"passing'")
 
     def wait_for_agent(self, is_pharos=True, port=8600):
         self.wait("curl -sf --unix-socket /var/lib/consul/http.sock localhost/v1/agent/self | grep -o '\"Version\":[^,]*' | head -n 1 | "
@@ -360,6 +358,21 @@ class Takeover(unittest.TestCase):
         node.must(TAKEOVER)
         node.must(f"grep shop.service /proc/{node.agent_pid()}/cgroup")
 
+    def move_before_a_check_has_run(self, node):
+        node.start_consul(LAYOUTS["puppet"], checks=[{"name": f"rare-{each}", "args": ["true"], "interval": "40s"} for each in range(5)])
+        node.install()
+        node.wait(f"curl -sf {NEW}:8500/v1/health/node/{node.name} | grep rare-")
+        node.must(TAKEOVER)
+        node.wait_for_agent()
+
+    def go_back_from_an_own_copy(self, node):
+        node.start_consul(LAYOUTS["shell"])
+        node.install()
+        self.undisturbed(node, TAKEOVER)
+        node.must(script("/opt/own", 'exec /usr/bin/pharos "$@"') + "mv /opt/own /usr/local/bin/consul")
+        node.must(f"{TAKEOVER} -undo; cmp consul /usr/local/bin/consul")
+        node.wait_for_agent(is_pharos=False)
+
     def keep_an_own_start_script(self, node):
         node.start_consul(LAYOUTS["puppet"])
         node.install()
@@ -562,8 +575,8 @@ class Takeover(unittest.TestCase):
                 "leaving": functools.partial(self.wait_for_a_wrapper_to_stop, "TimeoutStopSec=5\nExecStop=-/bin/sh -c 'sleep 4; consul leave'"),
                 "slow-start": functools.partial(self.wait_for_a_slow_wrapper, 3, 0), "slow-end": functools.partial(self.wait_for_a_slow_wrapper, 0, 3),
                 "watchdog": self.wait_for_a_watchdog, "own-script": self.keep_an_own_start_script, "unwrapped": self.replace_a_wrapper_by_an_own_unit,
-                "forced": self.force_a_move_that_the_trial_refuses,
-                "vault": self.leave_other_programs_of_the_unit_alone,
+                "early": self.move_before_a_check_has_run, "forced": self.force_a_move_that_the_trial_refuses,
+                "own-copy": self.go_back_from_an_own_copy, "vault": self.leave_other_programs_of_the_unit_alone,
                 "directory": self.restart_a_wrapper_that_provides_a_directory,
                 "wiped": self.move_again_after_a_wipe,
                 **{f"own-{name}": functools.partial(self.change_to_an_own_unit, name) for name in ("pharos", "discovery")},

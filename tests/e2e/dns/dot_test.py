@@ -183,6 +183,24 @@ class Dot(unittest.TestCase):
         self.check_replies(self.send_names(agent, range(150)), range(150))
         self.assertTrue(parallel.is_set())
 
+    def test_a_busy_agent_leaves_some_of_20_connections_to_others(self):
+        server = self.start_server(self.named)
+        agent = self.start_agent(server, self.named, "#dns.example", **upstream.PATIENT)
+        busy, counts = set(), []
+
+        def work(tls):
+            busy.add(tls)
+            counts.append(len(busy))
+            time.sleep(0.05)
+            busy.remove(tls)
+            return True
+
+        server.on_query = work
+        for first in range(0, 600, 150):
+            names = range(first, first + 150)
+            self.check_replies(self.send_names(agent, names), names)
+        self.assertIn(max(counts), range(8, 17))
+
     def test_a_serial_recursor_with_one_connection_loses_nothing_and_is_logged(self):
         server = self.start_server(self.named)
         server.connections_max = 1
