@@ -95,6 +95,11 @@ absl::Status CheckRuns(const AgentProcess& agent) {
 bool StartEndedUnit(const std::string& unit) {
   const std::string state = UnitProperty(unit, "SubState");
   if (!IsOneOf(state, {"dead", "failed", "auto-restart"})) return false;
+  // A restart from here could end the agent that systemd is about to start.
+  if (absl::Duration pause; state == "auto-restart" &&
+                            absl::ParseDuration(UnitProperty(unit, "RestartUSec"), &pause) &&
+                            pause <= kSupervisorWait)
+    return false;
   RunSystemctl({"reset-failed", unit}).IgnoreError();  // It also resets the limit on starts.
   // Unlike a start, a restart does not wait for RestartSec.
   return (state == "auto-restart"
