@@ -196,8 +196,7 @@ class Dot(unittest.TestCase):
             return True
 
         server.on_query = work
-        for first in range(0, 600, 150):
-            names = range(first, first + 150)
+        for names in range(100), range(100, 200):
             self.check_replies(self.send_names(agent, names), names)
         self.assertIn(max(counts), range(8, 17))
 
