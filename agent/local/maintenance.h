@@ -37,7 +37,9 @@ class Maintenance {
     bool is_drained_again = false;
 
     bool Includes(const std::string& container) const {
-      return containers.empty() || containers.contains(container);
+      // With an older library, a program on the host of the agent's container is another holder.
+      return containers.empty() || containers.contains(container) ||
+             (container == address && containers.contains(""));
     }
     // Whether a container that registers this port is that instance.
     bool Matches(uint32_t given_port, const Placement& placement) const;

@@ -290,6 +290,28 @@ class Containers(unittest.TestCase):
             self.command(self.enterContext(libraries.Driver(each, CONSUL_GRPC_ADDR=f"{SECOND}:8502")), "register NAME 80", WAIT)
             self.assertEqual(self.passing(each), {each: f"{NODE}:80"})
 
+    def test_a_drained_program_stays_drained_when_it_is_found_to_be_on_the_agents_host(self):
+        other, node = "10.8.0.1", "10.9.0.1"
+        veth.sh(f"ip address add {other} dev lo; ip route add {SECOND} dev docker0 src {other}")
+        self.addCleanup(veth.sh, f"ip address del {other} dev lo")
+        self.agent = self.enterContext(Agent({"advertise_addr": node, "client_addr": "0.0.0.0", "ports": {"grpc": 8502}},
+                                             prefix=self.containers[SECOND].prefix))
+        self.agent.address = SECOND
+
+        def start():
+            return self.command(self.enterContext(libraries.Driver("go", CONSUL_GRPC_ADDR=f"{SECOND}:8502")), "register web 80", WAIT)
+
+        first = start()
+        self.assertEqual(self.drain(f"web@{other}"), 200)
+        self.command(first, "close")
+        # An older library, which reports no addresses, looks the same as a machine without this one.
+        veth.sh(f"ip address add {node} dev docker0")
+        self.addCleanup(veth.sh, f"ip address del {node} dev docker0")
+        start()
+        self.assertEqual(self.passing(), {})
+        self.assertEqual(self.drain(f"web@{other}", "false"), 200)
+        self.wait_for({f"web@{other}": f"{other}:80"})
+
     def test_the_address_of_a_kubernetes_service_does_not_make_a_machine_the_agents_host(self):
         own, service = "10.8.0.1", "10.96.0.50"
         veth.sh(f"ip address add {own} dev lo; ip route add {SECOND} dev docker0 src {own}; "
