@@ -7,9 +7,17 @@
 namespace pharos::cluster {
 
 void ConfirmRounds::Start(uint64_t number, MonotonicTime now, Reads reads) {
-  if (!rounds_.empty()) reads.merge(std::exchange(rounds_.rbegin()->second.reads, {}));
-  while (rounds_.size() >= kRoundsMax) rounds_.erase(rounds_.begin());
+  for (; rounds_.size() >= kRoundsMax; rounds_.erase(rounds_.begin())) {
+    Reads& next = std::next(rounds_.begin())->second.reads;
+    Reads& oldest = rounds_.begin()->second.reads;
+    if (oldest.size() > next.size()) oldest.swap(next);
+    next.merge(oldest);
+  }
   rounds_[number] = {.started = now, .reads = std::move(reads), .heard = {}};
+}
+
+bool ConfirmRounds::has_reads() const {
+  return std::ranges::any_of(rounds_, [](const auto& each) { return !each.second.reads.empty(); });
 }
 
 ConfirmRounds::Reads ConfirmRounds::OnFollower(uint64_t number, uint64_t from,
@@ -29,6 +37,8 @@ ConfirmRounds::Reads ConfirmRounds::OnFollower(uint64_t number, uint64_t from,
   if (votes <= voters.size() / 2) return {};
   confirmed_at_ = std::max(confirmed_at_, earliest);
   Reads reads = std::move(round.reads);
+  for (auto earlier = rounds_.begin(); earlier != found; ++earlier)
+    reads.merge(earlier->second.reads);
   rounds_.erase(rounds_.begin(), std::next(found));
   return reads;
 }

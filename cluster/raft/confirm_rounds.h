@@ -20,11 +20,11 @@ class ConfirmRounds {
 
   using Reads = std::map<uint64_t, uint64_t>;  // The commit index when each began, by its ID.
 
-  // `number` grows from call to call. The reads of unfinished rounds join this one, as a later
-  // confirmation is as good as an earlier one.
+  // `number` grows from call to call. Reads stay in their round, whose answers may take longer than
+  // the next start. A later round confirms them too.
   void Start(uint64_t number, MonotonicTime now, Reads reads);
   bool Has(uint64_t number) const { return rounds_.contains(number); }
-  bool has_reads() const { return !rounds_.empty() && !rounds_.rbegin()->second.reads.empty(); }
+  bool has_reads() const;
 
   // The server `from` follows, and had last heard from this leader `silence` before it answered.
   // Returns the reads that are confirmed by that. `voters` may include `self`.

@@ -25,9 +25,23 @@ TEST(ConfirmRounds, AnEarlierRoundConfirmsNoLaterRead) {
   ConfirmRounds rounds;
   rounds.Start(1, kRoundStart, {{100, 7}});
   rounds.Start(2, kRoundStart, {{101, 8}});
-  EXPECT_TRUE(rounds.OnFollower(1, 2, {}, 1, voters).empty());
+  EXPECT_EQ(rounds.OnFollower(1, 2, {}, 1, voters), (ConfirmRounds::Reads{{100, 7}}));
   EXPECT_TRUE(rounds.has_reads());
-  EXPECT_EQ(rounds.OnFollower(2, 2, {}, 1, voters), (ConfirmRounds::Reads{{100, 7}, {101, 8}}));
+  EXPECT_EQ(rounds.OnFollower(2, 2, {}, 1, voters), (ConfirmRounds::Reads{{101, 8}}));
+  EXPECT_FALSE(rounds.has_reads());
+}
+
+TEST(ConfirmRounds, ALaterRoundConfirmsTheReadsOfUnansweredOnes) {
+  constexpr uint64_t kLast = ConfirmRounds::kRoundsMax * 2;
+  ConfirmRounds rounds;
+  ConfirmRounds::Reads all;
+  for (uint64_t number = 1; number < kLast; ++number) {
+    rounds.Start(number, kRoundStart, {{100 + number, number}});
+    all[100 + number] = number;
+  }
+  rounds.Start(kLast, kRoundStart, {});
+  EXPECT_TRUE(rounds.has_reads());
+  EXPECT_EQ(rounds.OnFollower(kLast, 2, {}, 1, {1, 2, 3}), all);
   EXPECT_FALSE(rounds.has_reads());
 }
 
