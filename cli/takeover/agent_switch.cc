@@ -95,11 +95,14 @@ absl::Status CheckRuns(const AgentProcess& agent) {
 bool StartEndedUnit(const std::string& unit) {
   const std::string state = UnitProperty(unit, "SubState");
   if (!IsOneOf(state, {"dead", "failed", "auto-restart"})) return false;
-  // A restart from here could end the agent that systemd is about to start.
+  // A restart could end the agent that systemd is about to start. Without any job, systemd would
+  // restart the units that require this one.
   if (absl::Duration pause; state == "auto-restart" &&
                             absl::ParseDuration(UnitProperty(unit, "RestartUSec"), &pause) &&
-                            pause <= kSupervisorWait)
+                            pause <= kSupervisorWait) {
+    RunSystemctl({"start", "--no-block", unit}).IgnoreError();
     return false;
+  }
   RunSystemctl({"reset-failed", unit}).IgnoreError();  // It also resets the limit on starts.
   // Unlike a start, a restart does not wait for RestartSec.
   return (state == "auto-restart"

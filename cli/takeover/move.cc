@@ -16,7 +16,6 @@
 #include "agent/node_id.h"
 #include "base/file.h"
 #include "base/status_macros.h"
-#include "base/text.h"
 #include "base/url.h"
 #include "cli/client/api_command.h"
 #include "cli/client/local_api.h"
@@ -105,7 +104,6 @@ class Move {
   static absl::Status Load(Side& side);
   absl::Status SetDirection(bool goes_back);
   absl::Status MakeDataDir() const;
-  void WaitForFirstChecks() const;
   absl::Status NoteWhatWorks(const Side& old);
   // Without a record in the pool, it uses `otherwise`.
   absl::Status Withdraw(const Side& side, std::optional<gossip::NodeState> otherwise = {}) const;
@@ -151,32 +149,6 @@ absl::Status Move::MakeDataDir() const {
   const takeover::v1::User& user = pharos_.process.user();
   return chown(path.c_str(), user.uid(), user.gid()) == 0 ? absl::OkStatus()
                                                           : FileError("give away", path, errno);
-}
-
-// Consul first runs a check within one interval of its start. Until then the check is critical, and
-// its result in Pharos would count as a change.
-void Move::WaitForFirstChecks() const {
-  constexpr absl::Duration kReportDelay = absl::Seconds(5);
-  const absl::StatusOr<AgentState> state = consul_.ReadState();
-  if (!state.ok()) return;
-  const AgentState all = WithConfigured(*state, consul_.config);
-  bool has_said = false;
-  Retry([&]() -> absl::Status {
-    const absl::StatusOr<CatalogNode> entry = Read(consul_);
-    if (!entry.ok()) return absl::OkStatus();
-    const absl::Duration uptime = UptimeOf(consul_.process);
-    for (const auto& [id, check] : all.checks) {
-      const absl::Duration left = check.interval + kReportDelay - uptime;
-      if (check.interval == absl::ZeroDuration() || left <= absl::ZeroDuration() ||
-          left > context_.timeout || !IsOneOf(entry->StatusOf(id), {"", "critical"}) ||
-          !TextField(entry->Check(id), "Output").empty())
-        continue;
-      if (!std::exchange(has_said, true))
-        context_.Say("Waiting for Consul, which has just started, to run its checks.");
-      return absl::UnavailableError("a check has not run");
-    }
-    return absl::OkStatus();
-  }).IgnoreError();
 }
 
 absl::Status Move::NoteWhatWorks(const Side& old) {
@@ -379,7 +351,6 @@ absl::Status Move::ToPharos() {
   }
   if (journal_.needs_capability()) RETURN_IF_ERROR(AllowLowPorts(pharos_.process.program()));
   RETURN_IF_ERROR(Load(pharos_));
-  if (!journal_.is_copied()) WaitForFirstChecks();
   RETURN_IF_ERROR(NoteWhatWorks(consul_));
   context_.Say("Replacing Consul by Pharos.");
   RETURN_IF_ERROR(StopAgent(journal_, consul_.process));

@@ -20,6 +20,7 @@
 #include "base/file.h"
 #include "base/socket.h"
 #include "base/status_macros.h"
+#include "base/text.h"
 #include "base/url.h"
 #include "cli/client/local_api.h"
 #include "cli/client/systemd.h"
@@ -322,6 +323,29 @@ absl::StatusOr<Mismatches> FindLastingMismatches(
   return lasting;
 }
 
+// Consul first runs a check within one interval of its start. Until then the check is critical, and
+// its result in Pharos would count as a change.
+void WaitForFirstChecks(const TakeoverContext& context, const Journal& journal,
+                        const AgentState& all) {
+  constexpr absl::Duration kReportDelay = absl::Seconds(5);
+  bool has_said = false;
+  WaitFor(context.timeout, [&] {
+    const absl::StatusOr<CatalogNode> entry = ReadCatalogNode(context.consul, journal.node());
+    const absl::Duration uptime = UptimeOf(journal.consul());
+    const auto is_awaited = [&](const auto& each) {
+      const auto& [id, check] = each;
+      const absl::Duration left = check.interval + kReportDelay - uptime;
+      return check.interval > absl::ZeroDuration() && left > absl::ZeroDuration() &&
+             left <= context.timeout && IsOneOf(entry->StatusOf(id), {"", "critical"}) &&
+             TextField(entry->Check(id), "Output").empty();
+    };
+    if (!entry.ok() || std::ranges::none_of(all.checks, is_awaited)) return absl::OkStatus();
+    if (!std::exchange(has_said, true))
+      context.Say("Waiting for Consul, which has just started, to run its checks.");
+    return absl::UnavailableError("a check has not run");
+  }).IgnoreError();
+}
+
 absl::Status AddSessions(const ApiClient& cluster, const std::string& node, Losses& losses) {
   ASSIGN_OR_RETURN(const json sessions, ReadList(cluster, "session/node/" + EncodePathPart(node)));
   if (sessions.empty()) return absl::OkStatus();
@@ -477,6 +501,7 @@ absl::StatusOr<Journal> PlanTakeover(const TakeoverContext& context) {
   for (const std::string& warning : consul.loaded.warnings) context.Say("Warning: " + warning);
   if (!next->no_effect_keys.empty())
     context.Say("Without effect in Pharos: " + absl::StrJoin(next->no_effect_keys, ", "));
+  WaitForFirstChecks(context, journal, all);
   ASSIGN_OR_RETURN(
       const Mismatches mismatches, FindLastingMismatches([&]() -> absl::StatusOr<Mismatches> {
         ASSIGN_OR_RETURN(const CatalogNode now, ReadCatalogNode(context.consul, old.node_name));

@@ -355,7 +355,7 @@ class Takeover(unittest.TestCase):
                                  + unit("User=consul\nRestart=on-failure\nRestartSec=1\nExecStart=/opt/start", name="shop"), "", "shop"))
         node.install()
         node.must("mv /usr/bin/systemctl /opt\n" + script("/usr/bin/systemctl", 'case "$*" in *reset-failed*) sleep 2; esac; exec /opt/systemctl "$@"'))
-        node.must(TAKEOVER)
+        self.undisturbed(node, TAKEOVER)
         self.assertEqual(node.must("wc -l </tmp/starts"), "2")
 
     def wait_for_a_watchdog(self, node):
