@@ -147,7 +147,7 @@ std::vector<std::string> ContainerInstances::DefaultIds(const InstanceSpec& inst
     if (!subject.Matches(instance.port(), placement)) continue;
     if (!subject.former_id.empty() && leases_.CheckFree(subject.former_id).ok())
       ids.push_back(subject.former_id);
-    (subject.Includes(placement.own) ? ids : of_other_containers).push_back(id);
+    (subject.Includes(placement) ? ids : of_other_containers).push_back(id);
   }
   ids.insert(ids.end(), of_other_containers.begin(), of_other_containers.end());
   if (leases_.Holds(own) || agent_.maintenance().ReasonOf(own)) ids.push_back(own);
@@ -165,7 +165,7 @@ void ContainerInstances::ChooseAddress(InstanceSpec& instance, const Lease* leas
   const std::string key = LowerCase(rpc::IdOf(instance));
   const Maintenance::Subject* const drained = agent_.maintenance().SubjectOf(rpc::IdOf(instance));
   bool is_own = had_own || (drained != nullptr && drained->address == placement.own &&
-                            drained->Includes(placement.own));
+                            drained->Includes(placement));
   placement.state = kGuessed;
   for (const Lease* other : leases_.OwnersOf(key)) {
     const Leases::Holding& known = other->instances.at(key);
@@ -253,7 +253,7 @@ void ContainerInstances::OnAnswer(const std::string& key, const Placement& conta
   // keeps the ID if the others can give it up.
   const bool separates = has_changed && side == PortTest::Side::kOwn && container.has_default_id;
   const Maintenance::Subject* const drained = agent_.maintenance().SubjectOf(rpc::IdOf(before));
-  bool keeps_id = drained == nullptr || drained->Includes(container.own);
+  bool keeps_id = drained == nullptr || drained->Includes(container);
   const std::vector<Lease*> owners = leases_.OwnersOf(key);
   for (const Lease* lease : owners) {
     const Leases::Holding& holding = lease->instances.at(key);

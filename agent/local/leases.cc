@@ -575,7 +575,7 @@ void Leases::Move(const std::string& lease_id, const std::string& key, const Ins
   std::optional<std::string> maintenance;
   if (new_key != key) {
     const Maintenance::Subject* const drained = agent_.maintenance().SubjectOf(old_id);
-    if (drained != nullptr && drained->Includes(placement.own))
+    if (drained != nullptr && drained->Includes(placement))
       maintenance = agent_.maintenance().ReasonOf(old_id);
     Unhold(lease, key, changes);
     if (lease.session != 0) agent_.NoteToken(rpc::IdOf(instance), lease.holder.token);
@@ -737,20 +737,23 @@ void Leases::UpdateSubject(const std::string& id) {
   const Maintenance::Subject* const before = maintenance.SubjectOf(id);
   Maintenance::Subject subject;
   bool knows_containers = true;
+  std::set<std::optional<std::string>> hosts;
   for (const Lease* lease : OwnersOf(Key(id))) {
     const Holding& held = lease->instances.at(Key(id));
     const std::string container = held.placement ? held.placement->own : "";
     // A container that arrived later may still turn out to be another instance.
-    if (before != nullptr && !before->Includes(container) && held.placement &&
+    if (before != nullptr && held.placement && !before->Includes(*held.placement) &&
         !held.placement->is_final())
       continue;
     knows_containers &= held.placement || lease->session != 0;
     if (subject.containers.empty())
       subject = {held.instance.address(), held.instance.port(), held.has_default_id(), {}};
     subject.containers.insert(container);
+    hosts.insert(held.placement ? std::optional(held.placement->host) : std::nullopt);
   }
   if (subject.containers.empty()) return;
   if (!knows_containers) subject.containers.clear();
+  if (hosts.size() == 1) subject.host = *hosts.begin();
   if (before != nullptr && before->former_id != id) {
     subject.former_id = before->former_id;
     subject.is_drained_again = before->is_drained_again;

@@ -18,6 +18,7 @@ std::optional<Maintenance::Subject> ParseSubject(const std::string& text) {
                                stored["neighbors"] == true};
   if (stored["former_id"].is_string()) subject.former_id = stored["former_id"];
   subject.is_drained_again = stored["drained_again"] == true;
+  if (stored["host"].is_string()) subject.host = stored["host"].get<std::string>();
   for (const nlohmann::json& container : stored["containers"]) {
     if (container.is_string()) subject.containers.insert(container.get<std::string>());
   }
@@ -25,23 +26,31 @@ std::optional<Maintenance::Subject> ParseSubject(const std::string& text) {
 }
 
 std::string SubjectText(const Maintenance::Subject& subject) {
-  const nlohmann::json stored = {{"address", subject.address},
-                                 {"port", subject.port},
-                                 {"default_id", subject.has_default_id},
-                                 {"containers", subject.containers},
-                                 {"neighbors", subject.has_neighbors},
-                                 {"former_id", subject.former_id},
-                                 {"drained_again", subject.is_drained_again}};
+  nlohmann::json stored = {{"address", subject.address},
+                           {"port", subject.port},
+                           {"default_id", subject.has_default_id},
+                           {"containers", subject.containers},
+                           {"neighbors", subject.has_neighbors},
+                           {"former_id", subject.former_id},
+                           {"drained_again", subject.is_drained_again}};
+  if (subject.host) stored["host"] = *subject.host;
   return stored.dump(-1, ' ', false, nlohmann::json::error_handler_t::replace);
 }
 
 }  // namespace
 
+bool Maintenance::Subject::Includes(const Placement& container) const {
+  if (host && *host != container.host) return false;
+  // With an older library, a program on the host of the agent's container is another holder.
+  return containers.empty() || containers.contains(container.own) ||
+         (container.own == address && containers.contains(""));
+}
+
 bool Maintenance::Subject::Matches(uint32_t given_port, const Placement& placement) const {
   // Neighbors reuse each other's container addresses, so a published port identifies one better.
-  if (!has_neighbors && Includes(placement.own)) return true;
+  if (!has_neighbors && Includes(placement)) return true;
   return port == given_port &&
-         (address == placement.host || (address == placement.own && Includes(placement.own)));
+         (address == placement.host || (address == placement.own && Includes(placement)));
 }
 
 void Maintenance::Load() {

@@ -35,12 +35,11 @@ class Maintenance {
     std::string former_id = {};  // The ID under which it was drained, if a successor has got that.
     // Under its new ID. A request for `former_id` does not end that.
     bool is_drained_again = false;
+    // Placement::host of `containers`, if they have one. Every host has the same container
+    // addresses.
+    std::optional<std::string> host = {};
 
-    bool Includes(const std::string& container) const {
-      // With an older library, a program on the host of the agent's container is another holder.
-      return containers.empty() || containers.contains(container) ||
-             (container == address && containers.contains(""));
-    }
+    bool Includes(const Placement& container) const;
     // Whether a container that registers this port is that instance.
     bool Matches(uint32_t given_port, const Placement& placement) const;
     bool operator==(const Subject&) const = default;

@@ -139,6 +139,24 @@ class Containers(unittest.TestCase):
         self.register(FIRST)
         self.wait_for(only_second)
 
+    def test_maintenance_does_not_pass_to_the_same_address_on_another_host(self):
+        host, container = "10.8.0.2", self.containers[FIRST]
+        first = self.register(FIRST)
+        self.assertEqual(self.drain("web"), 200)
+        self.command(first, "close")
+        self.restart()
+        veth.sh(f"ip route add {host} via {FIRST}")
+        self.addCleanup(veth.sh, f"ip route del {host}")
+        self.addCleanup(container.sh, "iptables -t nat -F")
+        container.sh(f"iptables -t nat -A POSTROUTING -j SNAT --to {host}")
+        self.register(FIRST)
+        self.assertEqual(self.passing(), {f"web@{host}": f"{host}:80"})
+        container.sh("iptables -t nat -F")
+        self.register(FIRST)
+        self.assertEqual(self.passing(), {f"web@{host}": f"{host}:80"})
+        self.assertEqual(self.drain("web", "false"), 200)
+        self.wait_for({"web": f"{NODE}:80", f"web@{host}": f"{host}:80"})
+
     def test_an_only_container_keeps_its_id_and_its_successor_gets_it(self):
         driver = self.register(FIRST, 9001)
         self.assertEqual(self.drain("web"), 200)
