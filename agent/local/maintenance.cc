@@ -43,7 +43,7 @@ bool Maintenance::Subject::Includes(const Placement& container) const {
   if (host && *host != container.host) return false;
   // With an older library, a program on the host of the agent's container is another holder.
   return containers.empty() || containers.contains(container.own) ||
-         (container.own == address && containers.contains(""));
+         (has_default_id && container.own == address && containers.contains(""));
 }
 
 bool Maintenance::Subject::Matches(uint32_t given_port, const Placement& placement) const {
