@@ -13,16 +13,6 @@ constexpr std::string_view kPodBridges[] = {"cni0", "cbr0", "kube-bridge", "weav
 
 bool IsSlirp4netns(const IpAddress& address) { return address == IpAddress::V4({10, 0, 2, 100}); }
 
-// Whether Docker or Podman assigns it by default. Data centers use 172.16.0.0/12 too, so only the
-// start of each of Docker's networks counts.
-bool IsUsualContainerAddress(const IpAddress& address) {
-  const Octets octets = address.octets();
-  const bool is_docker = octets[0] == 172 && octets[1] >= 17 && octets[1] <= 31 && octets[2] == 0;
-  const bool is_podman = octets[0] == 10 && (octets[1] == 88 || octets[1] == 89);
-
-  return address.is_v4() && (is_docker || is_podman || IsSlirp4netns(address));
-}
-
 // A bridge with a card, a tunnel or a virtual machine also leads to other machines.
 bool IsContainerBridge(const dns::Link& bridge, const std::vector<dns::Link>& links) {
   return bridge.kind == "bridge" && std::ranges::count(kPodBridges, bridge.name) == 0 &&
@@ -32,6 +22,14 @@ bool IsContainerBridge(const dns::Link& bridge, const std::vector<dns::Link>& li
 }
 
 }  // namespace
+
+bool IsUsualContainerAddress(const IpAddress& address) {
+  const Octets octets = address.octets();
+  const bool is_docker = octets[0] == 172 && octets[1] >= 17 && octets[1] <= 31 && octets[2] == 0;
+  const bool is_podman = octets[0] == 10 && (octets[1] == 88 || octets[1] == 89);
+
+  return address.is_v4() && (is_docker || is_podman || IsSlirp4netns(address));
+}
 
 HostNetworks::HostNetworks(const Options& options, const InterfaceList& interfaces,
                            const std::vector<dns::Link>& links)

@@ -12,6 +12,10 @@
 
 namespace pharos::agent {
 
+// Whether Docker or Podman assigns it by default. Data centers use 172.16.0.0/12 too, so only the
+// start of each of Docker's networks counts.
+bool IsUsualContainerAddress(const IpAddress& address);
+
 class HostNetworks {
  public:
   struct Options {

@@ -4,6 +4,8 @@
 #include <utility>
 #include <vector>
 
+#include "agent/local/host_networks.h"
+
 namespace pharos::agent {
 namespace {
 
@@ -41,9 +43,10 @@ std::string SubjectText(const Maintenance::Subject& subject) {
 
 bool Maintenance::Subject::Includes(const Placement& container) const {
   if (host && *host != container.host) return false;
+  if (containers.empty() || containers.contains(container.own)) return true;
   // With an older library, a program on the host of the agent's container is another holder.
-  return containers.empty() || containers.contains(container.own) ||
-         (has_default_id && container.own == address && containers.contains(""));
+  return container.own == address && containers.contains("") &&
+         !IsUsualContainerAddress(IpAddress::Parse(address).value_or(IpAddress()));
 }
 
 bool Maintenance::Subject::Matches(uint32_t given_port, const Placement& placement) const {
