@@ -163,7 +163,7 @@ TEST_F(GossipCatalogTest, LeavesAloneWhoIsNoneOfOurs) {
               IsEmpty());
 }
 
-TEST_F(GossipCatalogTest, KeepsWhatTheAgentItselfRegistered) {
+TEST_F(GossipCatalogTest, KeepsWhatTheAgentItselfRegisteredButItsFormerAddress) {
   Command command;
   catalog::v1::Register& change = *command.mutable_register_();
   change.mutable_node()->set_name("a");
@@ -171,6 +171,7 @@ TEST_F(GossipCatalogTest, KeepsWhatTheAgentItselfRegistered) {
   change.mutable_node()->set_address("10.0.0.1");
   (*change.mutable_node()->mutable_meta())["rack"] = "r1";
   (*change.mutable_node()->mutable_tagged_addresses())["wan"] = "1.2.3.4";
+  (*change.mutable_node()->mutable_tagged_addresses())["lan_ipv4"] = "10.0.0.1";
   ASSERT_TRUE(catalog_.Apply(++index_, command).ok());
   EXPECT_THAT(Reconcile({MakeMember("a", MemberStatus::kAlive)}), ElementsAre("a alive"));
   const registry::NodeEntry* const entry = Snapshot().FindNode("a");
