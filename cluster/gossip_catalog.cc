@@ -41,8 +41,10 @@ void FillNode(const Member& member, const std::string& datacenter, const NodeEnt
   if (node.id().empty()) node.set_id(entry->node->id.str());  // The agent could not read it.
   for (const auto& [key, value] : entry->node->meta) (*node.mutable_meta())[key] = value;
   for (const auto& [key, value] : entry->node->tagged_addresses) {
-    // DNS would go on answering with the node's former address.
-    const bool is_former = entry->node->address == value && node.address() != value;
+    // DNS would go on answering with the address of the machine that had the name. For the same
+    // node, the catalog may be more current than gossip.
+    const bool is_former =
+        entry->node->id != node.id() && entry->node->address == value && node.address() != value;
     if (!is_former) (*node.mutable_tagged_addresses())[key] = value;
   }
   node.mutable_locality()->set_region(entry->node->locality.get().region);

@@ -163,7 +163,7 @@ TEST_F(GossipCatalogTest, LeavesAloneWhoIsNoneOfOurs) {
               IsEmpty());
 }
 
-TEST_F(GossipCatalogTest, KeepsWhatTheAgentItselfRegisteredButItsFormerAddress) {
+TEST_F(GossipCatalogTest, KeepsWhatTheAgentItselfRegistered) {
   Command command;
   catalog::v1::Register& change = *command.mutable_register_();
   change.mutable_node()->set_name("a");
@@ -177,7 +177,17 @@ TEST_F(GossipCatalogTest, KeepsWhatTheAgentItselfRegisteredButItsFormerAddress) 
   const registry::NodeEntry* const entry = Snapshot().FindNode("a");
   EXPECT_EQ(entry->node->address, "10.0.0.7");
   EXPECT_EQ(entry->node->meta, (registry::StringPairs{{"rack", "r1"}}));
-  EXPECT_EQ(entry->node->tagged_addresses, (registry::StringPairs{{"wan", "1.2.3.4"}}));
+  EXPECT_EQ(entry->node->tagged_addresses,
+            (registry::StringPairs{{"lan_ipv4", "10.0.0.1"}, {"wan", "1.2.3.4"}}));
+
+  Member successor = MakeMember("a", MemberStatus::kFailed);
+  Reconcile({successor});
+  ASSERT_TRUE(catalog_.Apply(++index_, command).ok());
+  successor.status = MemberStatus::kAlive;
+  successor.tags["id"] = "another-id";
+  Reconcile({successor});
+  EXPECT_EQ(Snapshot().FindNode("a")->node->tagged_addresses,
+            (registry::StringPairs{{"wan", "1.2.3.4"}}));
 }
 
 TEST_F(GossipCatalogTest, SaysThatItIsAliveItselfIfAnEarlierLeaderFoundOtherwise) {
