@@ -760,7 +760,10 @@ void Leases::UpdateSubject(const std::string& id) {
   }
   const std::string& service = Best(Key(id))->instance.service();
   const auto is_neighbor = [&](const std::string& other) {
-    return other != id && Holds(other) && Best(Key(other))->has_default_id();
+    const Holding* const held = other == id ? nullptr : Best(Key(other));
+    const std::optional<Placement> placement = held == nullptr ? std::nullopt : held->placement;
+    return placement && placement->has_default_id &&
+           subject.host.value_or(placement->host) == placement->host;
   };
   subject.has_neighbors = (before != nullptr && before->has_neighbors) || is_neighbor(service);
   const auto& services = agent_.state().services;
@@ -788,7 +791,7 @@ void Leases::KeepMaintenanceApart(const InstanceSpec& instance, const Placement&
     Holds(own) ? maintenance.Forget(id) : maintenance.Rename(id, own);
   }
   for (auto [other, subject] : maintenance.DefaultIdsOf(instance.service())) {
-    if (other == id) continue;
+    if (other == id || subject.host.value_or(placement.host) != placement.host) continue;
     const bool has_returned =
         is_successor && subject.former_id == id && subject.Matches(instance.port(), placement);
     subject.has_neighbors = !has_returned;

@@ -31,7 +31,7 @@ class Maintenance {
     bool has_default_id = false;
     // The addresses of its holders' containers, with "" for other holders. Empty if unknown.
     std::set<std::string> containers;
-    bool has_neighbors = false;  // The agent has had other containers of its service meanwhile.
+    bool has_neighbors = false;  // Its host has had other containers of its service meanwhile.
     std::string former_id = {};  // The ID under which it was drained, if a successor has got that.
     // Under its new ID. A request for `former_id` does not end that.
     bool is_drained_again = false;

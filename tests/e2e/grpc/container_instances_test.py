@@ -152,10 +152,14 @@ class Containers(unittest.TestCase):
         self.register(FIRST)
         self.assertEqual(self.passing(), {f"web@{host}": f"{host}:80"})
         container.sh("iptables -t nat -F")
-        self.register(FIRST)
-        self.assertEqual(self.passing(), {f"web@{host}": f"{host}:80"})
+        # It is still the only container on its host, so its published port may change.
+        for port in 81, 82:
+            again = self.register(FIRST, port)
+            self.assertEqual(self.passing(), {f"web@{host}": f"{host}:80"})
+            if port == 81:
+                self.command(again, "close")
         self.assertEqual(self.drain("web", "false"), 200)
-        self.wait_for({"web": f"{NODE}:80", f"web@{host}": f"{host}:80"})
+        self.wait_for({"web": f"{NODE}:82", f"web@{host}": f"{host}:80"})
 
     def test_an_only_container_keeps_its_id_and_its_successor_gets_it(self):
         driver = self.register(FIRST, 9001)
