@@ -41,11 +41,7 @@ void FillNode(const Member& member, const std::string& datacenter, const NodeEnt
   if (node.id().empty()) node.set_id(entry->node->id.str());  // The agent could not read it.
   for (const auto& [key, value] : entry->node->meta) (*node.mutable_meta())[key] = value;
   for (const auto& [key, value] : entry->node->tagged_addresses) {
-    // DNS would go on answering with the address of the machine that had the name. For the same
-    // node, the catalog may be more current than gossip.
-    const bool is_former =
-        entry->node->id != node.id() && entry->node->address == value && node.address() != value;
-    if (!is_former) (*node.mutable_tagged_addresses())[key] = value;
+    (*node.mutable_tagged_addresses())[key] = value;
   }
   node.mutable_locality()->set_region(entry->node->locality.get().region);
   node.mutable_locality()->set_zone(entry->node->locality.get().zone);
@@ -80,13 +76,15 @@ std::tuple<bool, bool> RankForName(const Member& member, const NodeEntry* entry)
 }
 
 // Whether one of the changed nodes has just been registered by its agent, which gossip may not
-// know.
+// know. A new machine takes over the failed check of the one whose name it has.
 bool HasNewAgent(const CatalogAccess& catalog, const registry::Changes& changes) {
   const Published<registry::Snapshot>::ReadGuard snapshot(catalog.published());
   return std::ranges::any_of(changes.node_names, [&snapshot](const std::string& name) {
     const NodeEntry* const entry = snapshot->FindNode(name);
     const registry::HealthCheck* const check = entry == nullptr ? nullptr : FindSerfHealth(*entry);
-    return check != nullptr && check->create_index == entry->modify_index;
+    return check != nullptr &&
+           (check->create_index == entry->modify_index ||
+            (!SaysAlive(*check) && entry->node->modify_index == entry->modify_index));
   });
 }
 
@@ -344,8 +342,8 @@ GossipCatalog::GossipCatalog(Loop& loop, CatalogAccess& catalog, Sources sources
     });
   });
   on_replaced_ = catalog_.Subscribe([this, mailbox = mailbox_](const registry::Changes& changes) {
-    if (changes.replaced ||
-        (changes.checks && catalog_.is_leader() && HasNewAgent(catalog_, changes))) {
+    if (changes.replaced || ((changes.checks || changes.nodes) && catalog_.is_leader() &&
+                             HasNewAgent(catalog_, changes))) {
       LoopMailbox::Post(mailbox, [this] { Reconcile(); });
     }
   });

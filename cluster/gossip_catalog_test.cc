@@ -171,23 +171,12 @@ TEST_F(GossipCatalogTest, KeepsWhatTheAgentItselfRegistered) {
   change.mutable_node()->set_address("10.0.0.1");
   (*change.mutable_node()->mutable_meta())["rack"] = "r1";
   (*change.mutable_node()->mutable_tagged_addresses())["wan"] = "1.2.3.4";
-  (*change.mutable_node()->mutable_tagged_addresses())["lan_ipv4"] = "10.0.0.1";
   ASSERT_TRUE(catalog_.Apply(++index_, command).ok());
   EXPECT_THAT(Reconcile({MakeMember("a", MemberStatus::kAlive)}), ElementsAre("a alive"));
   const registry::NodeEntry* const entry = Snapshot().FindNode("a");
   EXPECT_EQ(entry->node->address, "10.0.0.7");
   EXPECT_EQ(entry->node->meta, (registry::StringPairs{{"rack", "r1"}}));
-  EXPECT_EQ(entry->node->tagged_addresses,
-            (registry::StringPairs{{"lan_ipv4", "10.0.0.1"}, {"wan", "1.2.3.4"}}));
-
-  Member successor = MakeMember("a", MemberStatus::kFailed);
-  Reconcile({successor});
-  ASSERT_TRUE(catalog_.Apply(++index_, command).ok());
-  successor.status = MemberStatus::kAlive;
-  successor.tags["id"] = "another-id";
-  Reconcile({successor});
-  EXPECT_EQ(Snapshot().FindNode("a")->node->tagged_addresses,
-            (registry::StringPairs{{"wan", "1.2.3.4"}}));
+  EXPECT_EQ(entry->node->tagged_addresses, (registry::StringPairs{{"wan", "1.2.3.4"}}));
 }
 
 TEST_F(GossipCatalogTest, SaysThatItIsAliveItselfIfAnEarlierLeaderFoundOtherwise) {

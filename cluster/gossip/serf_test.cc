@@ -578,14 +578,9 @@ TEST(Serf, AnIdIsOneNode) {
   EXPECT_EQ(net.serf(0).members().at("third").address, Net::AddressOf(3));
 }
 
-// The old one is alive at first, and later a suspect.
-class SecondsAfterCrash : public testing::TestWithParam<int> {};
-INSTANTIATE_TEST_SUITE_P(Serf, SecondsAfterCrash, testing::Range(0, 6));
-
-TEST_P(SecondsAfterCrash, ARebuiltNodeAtANewAddressGetsItsNameOnceTheOldOneHasFailed) {
+TEST(Serf, ARebuiltNodeAtANewAddressGetsItsNameOnceTheOldOneHasFailed) {
   Net net(3);
   net.Kill(2);
-  net.Run(absl::Seconds(GetParam()));
   const size_t rebuilt = net.Add({.name = "n2"});
   net.Join(rebuilt, 0);
   const auto is_replaced = [&net] {

@@ -207,25 +207,21 @@ absl::Status Swim::Merge(const PushPull& state, MonotonicTime now) {
     if (!why.empty()) return absl::FailedPreconditionError(why);
   }
   for (const NodeState& node : state.nodes) {
-    const auto claim = [&node] {
-      return Alive{.incarnation = node.incarnation,
-                   .node = node.name,
-                   .address = node.address,
-                   .port = node.port,
-                   .meta = node.meta,
-                   .versions = node.versions};
-    };
     switch (static_cast<NodeStatus>(node.state)) {
       case NodeStatus::kAlive:
-        HandleAlive(claim(), now);
+        HandleAlive({.incarnation = node.incarnation,
+                     .node = node.name,
+                     .address = node.address,
+                     .port = node.port,
+                     .meta = node.meta,
+                     .versions = node.versions},
+                    now);
         break;
       case NodeStatus::kLeft:
         HandleDead({.incarnation = node.incarnation, .node = node.name, .from = node.name}, now);
         break;
       case NodeStatus::kDead:
       case NodeStatus::kSuspect:
-        // A suspect holds its name too.
-        is_name_taken_ |= node.name == options_.name && !delegate_.IsSameNode(*self_, claim());
         // That another one thinks it dead is a suspicion here, and can be refuted.
         HandleSuspect({.incarnation = node.incarnation, .node = node.name, .from = options_.name},
                       now);
