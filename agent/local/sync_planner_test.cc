@@ -282,6 +282,7 @@ class SyncSimulation {
     for (int episode = 0; episode < 6 && !testing::Test::HasFailure(); ++episode) {
       for (uint32_t steps = 3 + random_.Below(Chance(3) ? 60 : 12); steps > 0; --steps) Act();
       Heal();
+      CompareIfOnlyTheNodeWasReplaced();
       FinishInOneRoundTrip();
       ExpectWhatIsPermitted();
       if (has_acls_) {
@@ -455,7 +456,19 @@ class SyncSimulation {
       *change.add_services() = MakeServiceRecord(local->definition);
       change.mutable_services(0)->set_port(99);
     }
+    has_removed_node_ |= command.has_deregister() && command.deregister().service_id().empty();
     CHECK(world_.Commit(command).ok());
+  }
+
+  // If the agent sees the removal of an empty node only after the leader has added it again, that
+  // is a change of the node by others, which stays until everything is compared.
+  void CompareIfOnlyTheNodeWasReplaced() {
+    if (!std::exchange(has_removed_node_, false) || !world_.state.services.empty() ||
+        !world_.state.checks.empty())
+      return;
+    world_.Replicate(world_.log_size());
+    world_.awaited.insert(world_.planner.CompareAll(*world_.view));
+    world_.Step();
   }
 
   void Heal() {
@@ -530,7 +543,7 @@ class SyncSimulation {
   Random random_;
   const bool has_acls_, has_other_writers_, can_fill_, is_lossy_;
   SyncWorld world_;
-  bool is_cut_off_ = false;
+  bool is_cut_off_ = false, has_removed_node_ = false;
   std::string service_ = "s0";  // The last one that was changed.
   std::vector<SyncWorld::Message> late_;
 };
