@@ -203,8 +203,8 @@ bool ContainerInstances::Fits(const InstanceSpec& instance, const Lease* lease,
   if (drained != nullptr && !drained->Matches(instance.port(), placement)) {
     // The successor of an only container gets its ID, which files and scripts name. The maintenance
     // moves to another.
-    has_other_endpoint |=
-        drained->has_neighbors || !drained->has_default_id || !leases_.CheckFree(key).ok();
+    has_other_endpoint |= drained->has_neighbors || !drained->has_default_id ||
+                          !drained->MayBeOn(placement.host) || !leases_.CheckFree(key).ok();
   }
   return (has_worker || !has_other_endpoint) && leases_.Claim(instance, lease, holder.host).ok();
 }

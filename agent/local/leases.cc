@@ -762,8 +762,7 @@ void Leases::UpdateSubject(const std::string& id) {
   const auto is_neighbor = [&](const std::string& other) {
     const Holding* const held = other == id ? nullptr : Best(Key(other));
     const std::optional<Placement> placement = held == nullptr ? std::nullopt : held->placement;
-    return placement && placement->has_default_id &&
-           subject.host.value_or(placement->host) == placement->host;
+    return placement && placement->has_default_id && subject.MayBeOn(placement->host);
   };
   subject.has_neighbors = (before != nullptr && before->has_neighbors) || is_neighbor(service);
   const auto& services = agent_.state().services;
@@ -787,11 +786,17 @@ void Leases::KeepMaintenanceApart(const InstanceSpec& instance, const Placement&
     subject.is_drained_again = false;
     maintenance.Suspend(id);
     maintenance.SetSubject(id, subject);
-    const std::string own = rpc::IdAtAddress(instance.service(), *subject.containers.begin());
+    std::string own = rpc::IdAtAddress(instance.service(), *subject.containers.begin());
+    // A drained container on another host may have the same address.
+    if (const Maintenance::Subject* const other = maintenance.SubjectOf(own);
+        other != nullptr && !other->MayBeOn(placement.host)) {
+      if (!placement.host.empty()) own = rpc::IdAtAddress(instance.service(), placement.host);
+      own += ":" + std::to_string(subject.port);
+    }
     Holds(own) ? maintenance.Forget(id) : maintenance.Rename(id, own);
   }
   for (auto [other, subject] : maintenance.DefaultIdsOf(instance.service())) {
-    if (other == id || subject.host.value_or(placement.host) != placement.host) continue;
+    if (other == id || !subject.MayBeOn(placement.host)) continue;
     const bool has_returned =
         is_successor && subject.former_id == id && subject.Matches(instance.port(), placement);
     subject.has_neighbors = !has_returned;

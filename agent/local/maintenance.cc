@@ -42,7 +42,7 @@ std::string SubjectText(const Maintenance::Subject& subject) {
 }  // namespace
 
 bool Maintenance::Subject::Includes(const Placement& container) const {
-  if (host && *host != container.host) return false;
+  if (!MayBeOn(container.host)) return false;
   if (containers.empty() || containers.contains(container.own)) return true;
   // With an older library, a program on the host of the agent's container is another holder.
   return container.own == address && containers.contains("") &&

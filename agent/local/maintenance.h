@@ -39,6 +39,7 @@ class Maintenance {
     // addresses.
     std::optional<std::string> host = {};
 
+    bool MayBeOn(const std::string& given_host) const { return !host || *host == given_host; }
     bool Includes(const Placement& container) const;
     // Whether a container that registers this port is that instance.
     bool Matches(uint32_t given_port, const Placement& placement) const;

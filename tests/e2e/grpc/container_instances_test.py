@@ -1,4 +1,5 @@
 """Programs in containers get an address at which their port answers, and keep their identity."""
+import contextlib
 import json
 import shutil
 import socket
@@ -36,6 +37,17 @@ class Containers(unittest.TestCase):
     def register(self, container, port=80, language="go", service="web", agents=f"{BRIDGE}:8502"):
         driver = self.enterContext(libraries.Driver(language, self.containers[container].prefix, CONSUL_GRPC_ADDR=agents))
         return self.command(driver, f"register {service} {port}", WAIT)
+
+    @contextlib.contextmanager
+    def on_another_host(self, container, host):
+        """Connections that the container opens meanwhile come from `host`."""
+        veth.sh(f"ip route add {host} via {container}")
+        self.addCleanup(veth.sh, f"ip route del {host}")
+        self.containers[container].sh(f"iptables -t nat -A POSTROUTING -j SNAT --to {host}")
+        try:
+            yield
+        finally:
+            self.containers[container].sh("iptables -t nat -F")
 
     def listen(self, address):
         if address == NODE:
@@ -140,18 +152,14 @@ class Containers(unittest.TestCase):
         self.wait_for(only_second)
 
     def test_maintenance_does_not_pass_to_the_same_address_on_another_host(self):
-        host, container = "10.8.0.2", self.containers[FIRST]
+        host = "10.8.0.2"
         first = self.register(FIRST)
         self.assertEqual(self.drain("web"), 200)
         self.command(first, "close")
         self.restart()
-        veth.sh(f"ip route add {host} via {FIRST}")
-        self.addCleanup(veth.sh, f"ip route del {host}")
-        self.addCleanup(container.sh, "iptables -t nat -F")
-        container.sh(f"iptables -t nat -A POSTROUTING -j SNAT --to {host}")
-        self.register(FIRST)
+        with self.on_another_host(FIRST, host):
+            self.register(FIRST)
         self.assertEqual(self.passing(), {f"web@{host}": f"{host}:80"})
-        container.sh("iptables -t nat -F")
         # It is still the only container on its host, so its published port may change.
         for port in 81, 82:
             again = self.register(FIRST, port)
@@ -160,6 +168,16 @@ class Containers(unittest.TestCase):
                 self.command(again, "close")
         self.assertEqual(self.drain("web", "false"), 200)
         self.wait_for({"web": f"{NODE}:82", f"web@{host}": f"{host}:80"})
+
+    def test_a_drained_id_with_a_containers_address_does_not_pass_to_another_host(self):
+        host = "10.8.0.2"
+        first, second = self.register(FIRST), self.register(SECOND, 81)
+        self.command(first, "close")
+        self.assertEqual(self.drain(f"web@{SECOND}"), 200)
+        self.command(second, "close")
+        with self.on_another_host(SECOND, host):
+            self.register(SECOND)
+        self.assertEqual(self.passing(), {f"web@{host}": f"{host}:80"})
 
     def test_an_only_container_keeps_its_id_and_its_successor_gets_it(self):
         driver = self.register(FIRST, 9001)
