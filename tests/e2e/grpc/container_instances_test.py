@@ -44,10 +44,10 @@ class Containers(unittest.TestCase):
         veth.sh(f"ip route add {host} via {container}")
         self.addCleanup(veth.sh, f"ip route del {host}")
         self.containers[container].sh(f"iptables -t nat -A POSTROUTING -j SNAT --to {host}")
-        try:
-            yield
-        finally:
-            self.containers[container].sh("iptables -t nat -F")
+        self.addCleanup(self.containers[container].sh, "iptables -t nat -F")
+        yield
+        # Without any SNAT rule, the kernel would stop translating the open connections too.
+        self.containers[container].sh("iptables -t nat -I POSTROUTING -j RETURN")
 
     def listen(self, address):
         if address == NODE:
