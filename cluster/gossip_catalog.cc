@@ -51,10 +51,11 @@ void FillNode(const Member& member, const std::string& datacenter, const NodeEnt
 // advertise_reconnect_timeout, which a leader that starts after its failure cannot learn by gossip.
 std::optional<Command> Register(const Member& member, bool alive, const std::string& datacenter,
                                 const NodeEntry* entry) {
-  const bool same_node = entry != nullptr &&
-                         (member.Tag("id").empty() || entry->node->id == member.Tag("id")) &&
-                         entry->node->address == member.address.ip.ToString();
   const registry::HealthCheck* const check = entry == nullptr ? nullptr : FindSerfHealth(*entry);
+  // A failed member may have returned and registered a new address, which gossip has yet to bring.
+  const bool same_node =
+      entry != nullptr && (member.Tag("id").empty() || entry->node->id == member.Tag("id")) &&
+      (entry->node->address == member.address.ip.ToString() || (!alive && check != nullptr));
   const absl::StatusOr<absl::Duration> kept =
       ParseGoDuration(member.Tag(gossip::kReconnectTimeoutTag));
   const std::string timeout = kept.ok() ? FormatGoDuration(*kept) : "";

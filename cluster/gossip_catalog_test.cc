@@ -74,6 +74,24 @@ TEST_F(GossipCatalogTest, FollowsAMemberThroughItsLife) {
   EXPECT_EQ(Snapshot().FindNode("a"), nullptr);
 }
 
+TEST_F(GossipCatalogTest, AFailedMemberKeepsTheAddressThatItHasRegisteredSince) {
+  const Member failed = MakeMember("a", MemberStatus::kFailed);
+  Reconcile({MakeMember("a", MemberStatus::kAlive)});
+  Reconcile({failed});
+  Command moved;
+  catalog::v1::Node& node = *moved.mutable_register_()->mutable_node();
+  node.set_name("a");
+  node.set_id("id-of-a");
+  node.set_address("10.0.0.8");
+  ASSERT_TRUE(catalog_.Apply(++index_, moved).ok());
+  EXPECT_THAT(Reconcile({failed}), IsEmpty());
+  contacts_.nodes = {NodeKey("a", "id-of-a", "10.0.0.8")};
+  EXPECT_THAT(Reconcile({failed}), ElementsAre("a alive"));
+  contacts_.nodes = {};
+  EXPECT_THAT(Reconcile({failed}), ElementsAre("a failed"));
+  EXPECT_EQ(Snapshot().FindNode("a")->node->address, "10.0.0.8");
+}
+
 TEST_F(GossipCatalogTest, AnUnreachableNodeFailsWithGossipAndStaysFailed) {
   const Member alive = MakeMember("a", MemberStatus::kAlive),
                failed = MakeMember("a", MemberStatus::kFailed);
