@@ -169,10 +169,15 @@ class SyncWorld {
   void Replicate(size_t index) {
     index = std::min(index, log_.size());
     if (index <= replicated_) return;
+    bool has_removal = false;
     for (; replicated_ < index; ++replicated_) {
-      CHECK(replica_.Apply(replicated_ + 1, log_[replicated_]).ok());
+      const Command& command = log_[replicated_];
+      has_removal |= command.has_deregister() && command.deregister().service_id().empty() &&
+                     command.deregister().check_id().empty();
+      CHECK(replica_.Apply(replicated_ + 1, command).ok());
     }
     view = replica_.MakeSnapshot();
+    has_missed_removal |= has_removal && view->FindNode("alpha") != nullptr;
     Step();
   }
   void ReplicateOne() { Replicate(replicated_ + 1); }
@@ -255,6 +260,7 @@ class SyncWorld {
   std::shared_ptr<const registry::Snapshot> truth = leader_.MakeSnapshot(), view = seen_;
   std::map<std::string, std::set<std::string>> grants;  // By token.
   bool is_full = false;
+  bool has_missed_removal = false;  // Of its node, which was back when the agent looked.
   acl::AccessControl access;
   catalog::v1::Register node;
   LocalState state;
@@ -456,17 +462,16 @@ class SyncSimulation {
       *change.add_services() = MakeServiceRecord(local->definition);
       change.mutable_services(0)->set_port(99);
     }
-    has_removed_node_ |= command.has_deregister() && command.deregister().service_id().empty();
     CHECK(world_.Commit(command).ok());
   }
 
   // If the agent sees the removal of an empty node only after the leader has added it again, that
   // is a change of the node by others, which stays until everything is compared.
   void CompareIfOnlyTheNodeWasReplaced() {
-    if (!std::exchange(has_removed_node_, false) || !world_.state.services.empty() ||
+    world_.Replicate(world_.log_size());
+    if (!std::exchange(world_.has_missed_removal, false) || !world_.state.services.empty() ||
         !world_.state.checks.empty())
       return;
-    world_.Replicate(world_.log_size());
     world_.awaited.insert(world_.planner.CompareAll(*world_.view));
     world_.Step();
   }
@@ -543,7 +548,7 @@ class SyncSimulation {
   Random random_;
   const bool has_acls_, has_other_writers_, can_fill_, is_lossy_;
   SyncWorld world_;
-  bool is_cut_off_ = false, has_removed_node_ = false;
+  bool is_cut_off_ = false;
   std::string service_ = "s0";  // The last one that was changed.
   std::vector<SyncWorld::Message> late_;
 };
