@@ -20,6 +20,7 @@
 #include "absl/strings/numbers.h"
 #include "absl/strings/str_cat.h"
 #include "absl/strings/str_split.h"
+#include "base/boot_time.h"
 #include "base/capabilities.h"
 #include "base/check.h"
 #include "base/child_process.h"
@@ -281,13 +282,11 @@ bool IsAgentRunning(const AgentProcess& agent) { return PidOf(agent) != 0; }
 
 absl::Duration UptimeOf(const AgentProcess& agent) {
   int64_t start_ticks = 0;
-  timespec now{};
   // Field 22. The name in field 2 may contain spaces and parentheses.
   if (!RE2::PartialMatch(ReadProcFile(absl::StrCat(PidOf(agent)), "stat"),
-                         R"((?s)^.*\)(?: \S+){19} (\d+))", &start_ticks) ||
-      clock_gettime(CLOCK_BOOTTIME, &now) != 0)
+                         R"((?s)^.*\)(?: \S+){19} (\d+))", &start_ticks))
     return absl::InfiniteDuration();
-  return absl::DurationFromTimespec(now) - absl::Seconds(start_ticks) / sysconf(_SC_CLK_TCK);
+  return SinceBoot() - absl::Seconds(start_ticks) / sysconf(_SC_CLK_TCK);
 }
 
 void ReloadAgent(const AgentProcess& agent) {
