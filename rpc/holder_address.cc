@@ -18,6 +18,10 @@ std::string IdAtAddress(const std::string& service, const std::string& address) 
   return service + "@" + address;
 }
 
+std::string IdAtPort(const std::string& service, const std::string& address, uint32_t port) {
+  return IdAtAddress(service, address) + ":" + std::to_string(port);
+}
+
 void ApplyHolderAddress(const std::string& address, const std::map<std::string, std::string>& held,
                         discovery::v1::HoldRequest& request) {
   const auto is_held = [&](const std::string& id) {

@@ -2,6 +2,7 @@
 // (HoldOpen.holder_address). No I/O.
 #pragma once
 
+#include <cstdint>
 #include <map>
 #include <optional>
 #include <string>
@@ -16,6 +17,8 @@ std::optional<IpAddress> PeerAddress(const std::string& peer);
 
 // `SERVICE@ADDRESS`, so that programs on several hosts can use one agent.
 std::string IdAtAddress(const std::string& service, const std::string& address);
+// `SERVICE@ADDRESS:PORT`, where that ID is taken.
+std::string IdAtPort(const std::string& service, const std::string& address, uint32_t port);
 
 struct HolderPlace {
   std::string host;           // The IP address at which other machines reach it. Empty: the node's.

@@ -34,6 +34,7 @@ CarriedMaintenance::CarriedMaintenance(const discovery::v1::HoldOpen& open, bool
     : is_fallback_(open.fallback()) {
   // This agent's own report is older than its state.
   const bool is_own = resumed && open.maintenance().lease_id() == open.lease_id();
+  has_report_ = !is_own && !open.maintenance().lease_id().empty();
   for (const discovery::v1::InstanceMaintenance& instance : open.maintenance().instances()) {
     reasons_[instance.id()] = ToUtf8(instance.reason(), kReasonBytesMax);
     if (!is_own) not_taken_.insert(instance.id());
@@ -47,6 +48,11 @@ std::optional<std::string> CarriedMaintenance::Take(const discovery::v1::Instanc
   const std::string& reason = reasons_.at(id);
   if (!is_fallback_ && reason.starts_with(kNodePrefix)) return std::nullopt;
   return reason;
+}
+
+bool CarriedMaintenance::HasArrivedWithout(const discovery::v1::InstanceSpec& instance,
+                                           bool has_default_id) const {
+  return is_fallback_ && has_report_ && !reasons_.contains(PortableId(instance, has_default_id));
 }
 
 bool CarriedMaintenance::Update(const discovery::v1::InstanceSpec& instance, bool has_default_id,

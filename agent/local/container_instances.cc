@@ -40,7 +40,7 @@ const Leases::Holding* FindHolding(const Leases::Lease* lease, const std::string
 }
 
 std::string IdAtPort(const discovery::v1::InstanceSpec& instance, const std::string& address) {
-  return absl::StrCat(IdAtAddress(instance.service(), address), ":", instance.port());
+  return rpc::IdAtPort(instance.service(), address, instance.port());
 }
 
 std::string UsualId(const discovery::v1::InstanceSpec& instance, const std::string& host) {

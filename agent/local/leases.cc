@@ -349,6 +349,14 @@ bool Leases::Hold(Lease& lease, InstanceSpec instance, const Placements& placeme
   }
   std::optional<std::string> maintenance =
       lease.maintenance.Take(instance, holding.has_default_id());
+  // A host's containers share one default ID at a fallback agent, so this may be the neighbor of a
+  // drained one.
+  if (is_new && lease.maintenance.HasArrivedWithout(instance, holding.has_default_id())) {
+    const Maintenance::Subject* const drained = agent_.maintenance().SubjectOf(rpc::IdOf(instance));
+    if (drained != nullptr && drained->port != instance.port() &&
+        rpc::IdOf(instance) == rpc::IdAtAddress(instance.service(), instance.address()))
+      maintenance = "";
+  }
   // The holders that are here already would know if it had ended.
   if (is_shared && maintenance == "") maintenance.reset();
   holding.instance = std::move(instance);
@@ -464,8 +472,9 @@ void Leases::Open(HoldOpen request, Registrar::Holder holder, Registrar::OpenDon
     if (const Holding* const held = Best(key)) UpdateSubject(rpc::IdOf(held->instance));
   }
   if (Lease* const open = FindSession(opened.session)) {
-    ReportMaintenance(*open, request.maintenance().instances_size() > 0 ||
-                                 address != opened.response.node_address());
+    // A container always gets a report, which tells a fallback agent that it was not drained.
+    ReportMaintenance(
+        *open, request.maintenance().instances_size() > 0 || open->holder.place.is_container);
   }
 }
 
@@ -790,8 +799,9 @@ void Leases::KeepMaintenanceApart(const InstanceSpec& instance, const Placement&
     // A drained container on another host may have the same address.
     if (const Maintenance::Subject* const other = maintenance.SubjectOf(own);
         other != nullptr && !other->MayBeOn(placement.host)) {
-      if (!placement.host.empty()) own = rpc::IdAtAddress(instance.service(), placement.host);
-      own += ":" + std::to_string(subject.port);
+      const std::string& address =
+          placement.host.empty() ? *subject.containers.begin() : placement.host;
+      own = rpc::IdAtPort(instance.service(), address, subject.port);
     }
     Holds(own) ? maintenance.Forget(id) : maintenance.Rename(id, own);
   }

@@ -457,6 +457,23 @@ TEST_F(LeasesTest, OnlyThePreferredAgentsNodeMaintenanceFollows) {
   EXPECT_EQ(Reported().instances(0).reason(), "");
 }
 
+TEST_F(LeasesTest, ANeighborDoesNotInheritMaintenanceAtAFallbackAgent) {
+  MaintenanceState healthy;
+  healthy.set_lease_id("at-home");
+  MaintenanceState drained = healthy;
+  drained.add_instances()->set_id("web");
+  drained.mutable_instances(0)->set_reason("disk");
+  InstanceSpec other = AtFallback();
+  other.set_port(81);
+
+  Lose(Arrive(AtFallback(), drained, true).session);
+  const auto restarted = Arrive(other, {}, true);
+  EXPECT_THAT(Found(), ElementsAre("web@10.0.0.9:81=critical")) << "it may be the same program";
+  Lose(restarted.session);
+  Arrive(AtFallback(), healthy, true);
+  EXPECT_THAT(Found(), ElementsAre("web@10.0.0.9:80=passing"));
+}
+
 TEST_F(LeasesTest, AHoldersOldReportDoesNotUndoTheOperatorsChange) {
   const auto first = Arrive(Spec("a"), {}, false);
   SetMaintenance("a", true);

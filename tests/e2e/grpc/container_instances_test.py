@@ -2,6 +2,7 @@
 import contextlib
 import json
 import shutil
+import signal
 import socket
 import unittest
 
@@ -41,9 +42,9 @@ class Containers(unittest.TestCase):
     @contextlib.contextmanager
     def on_another_host(self, container, host):
         """Connections that the container opens meanwhile come from `host`."""
-        veth.sh(f"ip route add {host} via {container}")
-        self.addCleanup(veth.sh, f"ip route del {host}")
-        self.containers[container].sh(f"iptables -t nat -A POSTROUTING -j SNAT --to {host}")
+        veth.sh(f"ip route replace {host} via {container}")
+        self.addCleanup(veth.sh, f"ip route flush {host}")
+        self.containers[container].sh(f"iptables -t nat -I POSTROUTING -j SNAT --to {host}")
         self.addCleanup(self.containers[container].sh, "iptables -t nat -F")
         yield
         # Without any SNAT rule, the kernel would stop translating the open connections too.
@@ -178,6 +179,22 @@ class Containers(unittest.TestCase):
         with self.on_another_host(SECOND, host):
             self.register(SECOND)
         self.assertEqual(self.passing(), {f"web@{host}": f"{host}:80"})
+
+    def test_drained_containers_with_one_address_on_two_hosts_stay_drained_after_a_rollback(self):
+        host = "10.8.0.2"
+
+        def deploy(before, container, port):
+            for driver in before:
+                self.command(driver, "close")
+            local = self.register(container, port)
+            with self.on_another_host(container, host):
+                return [local, self.register(container, port)]
+        drivers = deploy([], FIRST, 1)
+        self.assertEqual((self.drain("web"), self.drain(f"web@{host}")), (200, 200))
+        drivers = deploy(drivers, SECOND, 2)
+        self.assertEqual(self.passing(), {"web": f"{NODE}:2", f"web@{host}": f"{host}:2"})
+        deploy(drivers, FIRST, 1)
+        self.assertEqual(self.passing(), {})
 
     def test_an_only_container_keeps_its_id_and_its_successor_gets_it(self):
         driver = self.register(FIRST, 9001)
@@ -318,6 +335,22 @@ class Containers(unittest.TestCase):
 
     def test_a_fallback_agent_gets_the_hosts_address_for_a_later_port(self):
         self.expect_at_fallback("NAME-admin", NODE, 81)
+
+    def test_a_drained_containers_neighbor_stays_in_dns_at_a_fallback_agent(self):
+        fallback = self.start_agent(8503)
+        agents = f"{BRIDGE}:8502,{BRIDGE}:8503"
+        healthy, drained = self.register(FIRST, 1, agents=agents), self.register(SECOND, 2, agents=agents)
+        self.assertEqual(self.drain(f"web@{SECOND}"), 200)
+        self.command(drained, "health web passing told", WAIT)
+        healthy.process.send_signal(signal.SIGSTOP)
+        try:
+            self.agent.kill()
+            self.agent = fallback
+            until(lambda: f"_service_maintenance:web@{NODE}" in fallback.get("agent/checks"), "the drained container has failed over")
+        finally:
+            healthy.process.send_signal(signal.SIGCONT)
+        self.command(drained, "close")
+        self.wait_for({f"web@{NODE}": f"{NODE}:1"})
 
     def test_a_program_on_the_host_of_the_agents_container_has_the_nodes_address(self):
         other = "10.8.0.1"
