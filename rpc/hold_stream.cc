@@ -239,6 +239,9 @@ void HoldStream::OnTaken(const absl::Status& why) {
 
 void HoldStream::OnMaintenance(const discovery::v1::MaintenanceState& state) {
   maintenance_due_ = state;
+  // The holder is about to leave for another agent, where it may have been drained.
+  if (state.instances().empty() && context_.contact.ForHolders().cut_off())
+    maintenance_due_->clear_lease_id();
   WriteNext();
 }
 

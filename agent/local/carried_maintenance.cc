@@ -34,7 +34,8 @@ CarriedMaintenance::CarriedMaintenance(const discovery::v1::HoldOpen& open, bool
     : is_fallback_(open.fallback()) {
   // This agent's own report is older than its state.
   const bool is_own = resumed && open.maintenance().lease_id() == open.lease_id();
-  has_report_ = !is_own && !open.maintenance().lease_id().empty();
+  has_empty_report_ =
+      !is_own && !open.maintenance().lease_id().empty() && open.maintenance().instances().empty();
   for (const discovery::v1::InstanceMaintenance& instance : open.maintenance().instances()) {
     reasons_[instance.id()] = ToUtf8(instance.reason(), kReasonBytesMax);
     if (!is_own) not_taken_.insert(instance.id());
@@ -50,9 +51,9 @@ std::optional<std::string> CarriedMaintenance::Take(const discovery::v1::Instanc
   return reason;
 }
 
-bool CarriedMaintenance::HasArrivedWithout(const discovery::v1::InstanceSpec& instance,
-                                           bool has_default_id) const {
-  return is_fallback_ && has_report_ && !reasons_.contains(PortableId(instance, has_default_id));
+bool CarriedMaintenance::HasArrivedWithout(const discovery::v1::InstanceSpec& instance) const {
+  return is_fallback_ && has_empty_report_ &&
+         rpc::IdOf(instance) == rpc::IdAtAddress(instance.service(), instance.address());
 }
 
 bool CarriedMaintenance::Update(const discovery::v1::InstanceSpec& instance, bool has_default_id,
@@ -79,6 +80,7 @@ bool CarriedMaintenance::Update(const discovery::v1::InstanceSpec& instance, boo
 void CarriedMaintenance::Remove(const discovery::v1::InstanceSpec& instance, bool has_default_id) {
   reasons_.erase(PortableId(instance, has_default_id));
   not_taken_.erase(PortableId(instance, has_default_id));
+  has_empty_report_ = false;
 }
 
 discovery::v1::MaintenanceState CarriedMaintenance::ToMessage(const std::string& lease_id) const {

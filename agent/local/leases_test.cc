@@ -470,8 +470,15 @@ TEST_F(LeasesTest, ANeighborDoesNotInheritMaintenanceAtAFallbackAgent) {
   const auto restarted = Arrive(other, {}, true);
   EXPECT_THAT(Found(), ElementsAre("web@10.0.0.9:81=critical")) << "it may be the same program";
   Lose(restarted.session);
-  Arrive(AtFallback(), healthy, true);
-  EXPECT_THAT(Found(), ElementsAre("web@10.0.0.9:80=passing"));
+  const auto neighbor = Arrive(other, healthy, true);
+  EXPECT_THAT(Found(), ElementsAre("web@10.0.0.9:81=passing"));
+
+  SetMaintenance("web@10.0.0.9", true);
+  HoldRequest removal;
+  removal.mutable_deregister()->set_id("web@10.0.0.9");
+  ASSERT_TRUE(Change(neighbor.session, removal).ok());
+  ASSERT_TRUE(Register(neighbor.session, other).ok());
+  EXPECT_THAT(Found(), ElementsAre("web@10.0.0.9:81=critical")) << "its report is outdated";
 }
 
 TEST_F(LeasesTest, AHoldersOldReportDoesNotUndoTheOperatorsChange) {
