@@ -34,8 +34,7 @@ CarriedMaintenance::CarriedMaintenance(const discovery::v1::HoldOpen& open, bool
     : is_fallback_(open.fallback()) {
   // This agent's own report is older than its state.
   const bool is_own = resumed && open.maintenance().lease_id() == open.lease_id();
-  has_empty_report_ =
-      !is_own && !open.maintenance().lease_id().empty() && open.maintenance().instances().empty();
+  has_report_ = !is_own && !open.maintenance().lease_id().empty();
   for (const discovery::v1::InstanceMaintenance& instance : open.maintenance().instances()) {
     reasons_[instance.id()] = ToUtf8(instance.reason(), kReasonBytesMax);
     if (!is_own) not_taken_.insert(instance.id());
@@ -52,7 +51,7 @@ std::optional<std::string> CarriedMaintenance::Take(const discovery::v1::Instanc
 }
 
 bool CarriedMaintenance::HasArrivedWithout(const discovery::v1::InstanceSpec& instance) const {
-  return is_fallback_ && has_empty_report_ &&
+  return is_fallback_ && has_report_ && !reasons_.contains(PortableId(instance, false)) &&
          rpc::IdOf(instance) == rpc::IdAtAddress(instance.service(), instance.address());
 }
 
@@ -78,9 +77,10 @@ bool CarriedMaintenance::Update(const discovery::v1::InstanceSpec& instance, boo
 }
 
 void CarriedMaintenance::Remove(const discovery::v1::InstanceSpec& instance, bool has_default_id) {
-  reasons_.erase(PortableId(instance, has_default_id));
+  const auto removed = reasons_.extract(PortableId(instance, has_default_id));
   not_taken_.erase(PortableId(instance, has_default_id));
-  has_empty_report_ = false;
+  // If the instance is added again, this agent's memory decides.
+  if (!removed.empty() && !removed.mapped().empty()) has_report_ = false;
 }
 
 discovery::v1::MaintenanceState CarriedMaintenance::ToMessage(const std::string& lease_id) const {

@@ -27,7 +27,7 @@ class CarriedMaintenance {
   // or an empty string if an operator has ended that. Returns it only once.
   std::optional<std::string> Take(const discovery::v1::InstanceSpec& instance, bool has_default_id);
   // Whether the instance has its default ID at a fallback agent, and its holder has come from an
-  // agent that reported no maintenance at all.
+  // agent that reported no maintenance for it.
   bool HasArrivedWithout(const discovery::v1::InstanceSpec& instance) const;
   // Records the instance's maintenance at this agent. Returns whether that has changed the message.
   bool Update(const discovery::v1::InstanceSpec& instance, bool has_default_id,
@@ -38,7 +38,7 @@ class CarriedMaintenance {
 
  private:
   bool is_fallback_ = false;
-  bool has_empty_report_ = false;  // Until the holder removes an instance.
+  bool has_report_ = false;  // From another agent, until a drained instance is removed.
   // By InstanceMaintenance.id. An empty reason stays, because another agent may still remember the
   // maintenance. No entry means that nothing is known, so that agent's memory decides.
   std::map<std::string, std::string> reasons_;

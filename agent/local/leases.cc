@@ -350,8 +350,11 @@ bool Leases::Hold(Lease& lease, InstanceSpec instance, const Placements& placeme
   std::optional<std::string> maintenance =
       lease.maintenance.Take(instance, holding.has_default_id());
   // A host's containers share one default ID at a fallback agent. What it remembers may be about a
-  // neighbor, or have ended meanwhile.
-  if (is_new && lease.maintenance.HasArrivedWithout(instance)) maintenance = "";
+  // neighbor, or have ended meanwhile. Only this agent's own containers have a known host.
+  if (is_new && lease.maintenance.HasArrivedWithout(instance)) {
+    const Maintenance::Subject* const drained = agent_.maintenance().SubjectOf(rpc::IdOf(instance));
+    if (drained != nullptr && !drained->host) maintenance = "";
+  }
   // The holders that are here already would know if it had ended.
   if (is_shared && maintenance == "") maintenance.reset();
   holding.instance = std::move(instance);

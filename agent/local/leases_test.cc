@@ -460,9 +460,10 @@ TEST_F(LeasesTest, OnlyThePreferredAgentsNodeMaintenanceFollows) {
 TEST_F(LeasesTest, ANeighborDoesNotInheritMaintenanceAtAFallbackAgent) {
   MaintenanceState healthy;
   healthy.set_lease_id("at-home");
+  healthy.add_instances()->set_id("admin");  // Its maintenance has ended.
   MaintenanceState drained = healthy;
   drained.add_instances()->set_id("web");
-  drained.mutable_instances(0)->set_reason("disk");
+  drained.mutable_instances(1)->set_reason("disk");
   InstanceSpec other = AtFallback();
   other.set_port(81);
 
