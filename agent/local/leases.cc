@@ -78,6 +78,17 @@ LocalAgent::Held MakeHeld(const InstanceSpec& instance, std::string output) {
           .maintenance = std::nullopt};
 }
 
+// A drained container that uses this agent first may have the ID that `instance` has here. It then
+// stays drained under another.
+void SetAsideMaintenance(Maintenance& maintenance, const InstanceSpec& instance) {
+  const std::string& id = rpc::IdOf(instance);
+  const Maintenance::Subject* const drained = maintenance.SubjectOf(id);
+  if (drained == nullptr || !drained->host) return;
+  const std::string other = rpc::IdAtPort(instance.service(), instance.address(), drained->port);
+  maintenance.Suspend(id);
+  maintenance.Rename(id, other);
+}
+
 template <typename T>
 T StoredValue(const nlohmann::json& lease, const char* table, const std::string& key, T otherwise) {
   if (!lease.contains(table) || !lease[table].contains(key)) return otherwise;
@@ -350,10 +361,10 @@ bool Leases::Hold(Lease& lease, InstanceSpec instance, const Placements& placeme
   std::optional<std::string> maintenance =
       lease.maintenance.Take(instance, holding.has_default_id());
   // A host's containers share one default ID at a fallback agent. What it remembers may be about a
-  // neighbor, or have ended meanwhile. Only this agent's own containers have a known host.
-  if (is_new && lease.maintenance.HasArrivedWithout(instance)) {
-    const Maintenance::Subject* const drained = agent_.maintenance().SubjectOf(rpc::IdOf(instance));
-    if (drained != nullptr && !drained->host) maintenance = "";
+  // neighbor, or have ended meanwhile.
+  if (is_new && !is_shared && lease.maintenance.HasArrivedWithout(instance)) {
+    SetAsideMaintenance(agent_.maintenance(), instance);
+    maintenance = "";
   }
   // The holders that are here already would know if it had ended.
   if (is_shared && maintenance == "") maintenance.reset();

@@ -352,6 +352,29 @@ class Containers(unittest.TestCase):
         self.command(drained, "close")
         self.wait_for({f"web@{NODE}": f"{NODE}:1"})
 
+    def test_another_hosts_container_leaves_the_maintenance_of_a_fallback_agents_own(self):
+        fallback = self.start_agent(8503)
+        home, self.agent = self.agent, fallback
+        self.register(FIRST, 1, agents=f"{BRIDGE}:8503")
+        own = self.register(SECOND, 2, agents=f"{BRIDGE}:8503")
+        self.assertEqual(self.drain(f"web@{SECOND}"), 200)
+        self.command(own, "close")
+
+        self.agent = home
+        self.listen(SECOND)
+        visitor = self.register(SECOND, agents=f"{BRIDGE}:8502,{BRIDGE}:8503")
+        self.wait_for({"web": f"{SECOND}:80"})
+        self.command(visitor, "health web passing told", WAIT)
+        home.kill()
+        self.agent = fallback
+        self.wait_for({"web": f"{NODE}:1", f"web@{SECOND}": f"{SECOND}:80"})
+        self.command(visitor, "close")
+
+        self.register(SECOND, 2, agents=f"{BRIDGE}:8503")
+        self.assertEqual(self.passing(), {"web": f"{NODE}:1"})
+        self.assertEqual(self.drain(f"web@{SECOND}", "false"), 200)
+        self.assertCountEqual(self.passing().values(), [f"{NODE}:1", f"{NODE}:2"])
+
     def test_a_program_on_the_host_of_the_agents_container_has_the_nodes_address(self):
         other = "10.8.0.1"
         veth.sh(f"ip address add {other} dev lo; ip route add {SECOND} dev docker0 src {other}")
