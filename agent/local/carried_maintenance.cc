@@ -51,7 +51,8 @@ std::optional<std::string> CarriedMaintenance::Take(const discovery::v1::Instanc
 }
 
 bool CarriedMaintenance::HasArrivedWithout(const discovery::v1::InstanceSpec& instance) const {
-  return is_fallback_ && has_report_ && !reasons_.contains(PortableId(instance, false)) &&
+  const auto known = reasons_.find(PortableId(instance, false));
+  return is_fallback_ && has_report_ && (known == reasons_.end() || known->second.empty()) &&
          rpc::IdOf(instance) == rpc::IdAtAddress(instance.service(), instance.address());
 }
 

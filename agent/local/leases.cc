@@ -78,15 +78,24 @@ LocalAgent::Held MakeHeld(const InstanceSpec& instance, std::string output) {
           .maintenance = std::nullopt};
 }
 
-// A drained container that uses this agent first may have the ID that `instance` has here. It then
-// stays drained under another.
+// Prepares the maintenance of `id` for a move to another ID, and returns its subject.
+Maintenance::Subject ReleaseId(Maintenance& maintenance, const std::string& id) {
+  Maintenance::Subject subject = *maintenance.SubjectOf(id);
+  subject.former_id = id;
+  subject.is_drained_again = false;
+  maintenance.Suspend(id);
+  maintenance.SetSubject(id, subject);
+  return subject;
+}
+
+// A drained container that uses this agent first may have the same container address as `instance`,
+// and so the same ID. It then stays drained under another.
 void SetAsideMaintenance(Maintenance& maintenance, const InstanceSpec& instance) {
   const std::string& id = rpc::IdOf(instance);
   const Maintenance::Subject* const drained = maintenance.SubjectOf(id);
-  if (drained == nullptr || !drained->host) return;
-  const std::string other = rpc::IdAtPort(instance.service(), instance.address(), drained->port);
-  maintenance.Suspend(id);
-  maintenance.Rename(id, other);
+  if (drained == nullptr || drained->MayBeOn(instance.address())) return;
+  const uint32_t port = ReleaseId(maintenance, id).port;
+  maintenance.Rename(id, rpc::IdAtPort(instance.service(), instance.address(), port));
 }
 
 template <typename T>
@@ -799,11 +808,7 @@ void Leases::KeepMaintenanceApart(const InstanceSpec& instance, const Placement&
   if (const Maintenance::Subject* const drained = maintenance.SubjectOf(id);
       is_successor && drained != nullptr && drained->has_default_id &&
       !drained->containers.empty() && !drained->Matches(instance.port(), placement)) {
-    Maintenance::Subject subject = *drained;
-    subject.former_id = id;
-    subject.is_drained_again = false;
-    maintenance.Suspend(id);
-    maintenance.SetSubject(id, subject);
+    const Maintenance::Subject subject = ReleaseId(maintenance, id);
     std::string own = rpc::IdAtAddress(instance.service(), *subject.containers.begin());
     // A drained container on another host may have the same address.
     if (const Maintenance::Subject* const other = maintenance.SubjectOf(own);

@@ -368,12 +368,11 @@ class Containers(unittest.TestCase):
         home.kill()
         self.agent = fallback
         self.wait_for({"web": f"{NODE}:1", f"web@{SECOND}": f"{SECOND}:80"})
-        self.command(visitor, "close")
 
         self.register(SECOND, 2, agents=f"{BRIDGE}:8503")
-        self.assertEqual(self.passing(), {"web": f"{NODE}:1"})
+        self.assertCountEqual(self.passing().values(), [f"{NODE}:1", f"{SECOND}:80"])
         self.assertEqual(self.drain(f"web@{SECOND}", "false"), 200)
-        self.assertCountEqual(self.passing().values(), [f"{NODE}:1", f"{NODE}:2"])
+        self.wait_for({"web": f"{NODE}:1", f"web@{SECOND}:2": f"{NODE}:2", f"web@{SECOND}": f"{SECOND}:80"})
 
     def test_a_program_on_the_host_of_the_agents_container_has_the_nodes_address(self):
         other = "10.8.0.1"
