@@ -51,8 +51,7 @@ std::optional<std::string> CarriedMaintenance::Take(const discovery::v1::Instanc
 }
 
 bool CarriedMaintenance::HasArrivedWithout(const discovery::v1::InstanceSpec& instance) const {
-  const auto known = reasons_.find(PortableId(instance, false));
-  return is_fallback_ && has_report_ && (known == reasons_.end() || known->second.empty()) &&
+  return is_fallback_ && has_report_ && !reasons_.contains(PortableId(instance, false)) &&
          rpc::IdOf(instance) == rpc::IdAtAddress(instance.service(), instance.address());
 }
 

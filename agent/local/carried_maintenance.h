@@ -21,6 +21,8 @@ class CarriedMaintenance {
   // `resumed`: this agent still has the lease that `open` names.
   CarriedMaintenance(const discovery::v1::HoldOpen& open, bool resumed);
 
+  bool is_fallback() const { return is_fallback_; }
+
   // `has_default_id`: as in Placement.
 
   // What the holder has brought for an instance that it registers: the reason for its maintenance,

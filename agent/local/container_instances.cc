@@ -198,6 +198,8 @@ bool ContainerInstances::Fits(const InstanceSpec& instance, const Lease* lease,
     const Leases::Holding& holding = other->instances.at(key);
     has_worker |= IsInContainer(holding, placement);
     has_other_endpoint |= holding.instance.address() != instance.address();
+    // A container that has failed over from another host may have the same address.
+    has_other_endpoint |= other->maintenance.is_fallback() && instance.address() == placement.own;
   }
   const Maintenance::Subject* const drained = agent_.maintenance().SubjectOf(instance.id());
   if (drained != nullptr && !drained->Matches(instance.port(), placement)) {

@@ -54,6 +54,16 @@ absl::Status InUse(const std::string& id, std::string_view by) {
       "ID_IN_USE");
 }
 
+// For an instance that has failed over. Hosts reuse container addresses, so it may ask for the ID
+// of a drained container that uses this agent first.
+absl::Status CheckNotReserved(const Maintenance& maintenance, const InstanceSpec& instance) {
+  const Maintenance::Subject* const drained = maintenance.SubjectOf(rpc::IdOf(instance));
+  if (drained == nullptr || !drained->has_default_id || drained->MayBeOn(instance.address()) ||
+      !drained->containers.contains(instance.address()))
+    return absl::OkStatus();
+  return InUse(rpc::IdOf(instance), "a container in maintenance mode");
+}
+
 absl::Status SessionOver() {
   return rpc::WithReason(absl::AbortedError("this stream no longer owns its lease"), "LEASE_TAKEN");
 }
@@ -76,26 +86,6 @@ LocalAgent::Held MakeHeld(const InstanceSpec& instance, std::string output) {
           .health = HealthOf(instance),
           .output = std::move(output),
           .maintenance = std::nullopt};
-}
-
-// Prepares the maintenance of `id` for a move to another ID, and returns its subject.
-Maintenance::Subject ReleaseId(Maintenance& maintenance, const std::string& id) {
-  Maintenance::Subject subject = *maintenance.SubjectOf(id);
-  subject.former_id = id;
-  subject.is_drained_again = false;
-  maintenance.Suspend(id);
-  maintenance.SetSubject(id, subject);
-  return subject;
-}
-
-// A drained container that uses this agent first may have the same container address as `instance`,
-// and so the same ID. It then stays drained under another.
-void SetAsideMaintenance(Maintenance& maintenance, const InstanceSpec& instance) {
-  const std::string& id = rpc::IdOf(instance);
-  const Maintenance::Subject* const drained = maintenance.SubjectOf(id);
-  if (drained == nullptr || drained->MayBeOn(instance.address())) return;
-  const uint32_t port = ReleaseId(maintenance, id).port;
-  maintenance.Rename(id, rpc::IdAtPort(instance.service(), instance.address(), port));
 }
 
 template <typename T>
@@ -371,10 +361,7 @@ bool Leases::Hold(Lease& lease, InstanceSpec instance, const Placements& placeme
       lease.maintenance.Take(instance, holding.has_default_id());
   // A host's containers share one default ID at a fallback agent. What it remembers may be about a
   // neighbor, or have ended meanwhile.
-  if (is_new && !is_shared && lease.maintenance.HasArrivedWithout(instance)) {
-    SetAsideMaintenance(agent_.maintenance(), instance);
-    maintenance = "";
-  }
+  if (is_new && lease.maintenance.HasArrivedWithout(instance)) maintenance = "";
   // The holders that are here already would know if it had ended.
   if (is_shared && maintenance == "") maintenance.reset();
   holding.instance = std::move(instance);
@@ -416,6 +403,7 @@ void Leases::Open(HoldOpen request, Registrar::Holder holder, Registrar::OpenDon
   size_t more = 0;
   for (const InstanceSpec& instance : request.instances()) {
     claimed.Update(Claim(instance, lease, holder.host));
+    if (request.fallback()) claimed.Update(CheckNotReserved(agent_.maintenance(), instance));
     const std::vector<Lease*> owners = OwnersOf(Key(rpc::IdOf(instance)));
     const auto makes_room = [lease](const Lease* owner) {
       return owner == lease || owner->session == 0;
@@ -518,6 +506,8 @@ void Leases::Register(Lease& lease, InstanceSpec instance, const Placements& pla
   const std::string key = Key(id);
   const auto known = lease.instances.find(key);
   absl::Status claimed = Claim(instance, &lease, lease.holder.host);
+  if (lease.maintenance.is_fallback())
+    claimed.Update(CheckNotReserved(agent_.maintenance(), instance));
   const bool is_new = known == lease.instances.end();
   if (claimed.ok() && is_new) claimed = CheckRoom(1);
   if (claimed.ok())
@@ -808,7 +798,11 @@ void Leases::KeepMaintenanceApart(const InstanceSpec& instance, const Placement&
   if (const Maintenance::Subject* const drained = maintenance.SubjectOf(id);
       is_successor && drained != nullptr && drained->has_default_id &&
       !drained->containers.empty() && !drained->Matches(instance.port(), placement)) {
-    const Maintenance::Subject subject = ReleaseId(maintenance, id);
+    Maintenance::Subject subject = *drained;
+    subject.former_id = id;
+    subject.is_drained_again = false;
+    maintenance.Suspend(id);
+    maintenance.SetSubject(id, subject);
     std::string own = rpc::IdAtAddress(instance.service(), *subject.containers.begin());
     // A drained container on another host may have the same address.
     if (const Maintenance::Subject* const other = maintenance.SubjectOf(own);

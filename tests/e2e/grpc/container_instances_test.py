@@ -352,27 +352,34 @@ class Containers(unittest.TestCase):
         self.command(drained, "close")
         self.wait_for({f"web@{NODE}": f"{NODE}:1"})
 
-    def test_another_hosts_container_leaves_the_maintenance_of_a_fallback_agents_own(self):
-        fallback = self.start_agent(8503)
-        home, self.agent = self.agent, fallback
-        self.register(FIRST, 1, agents=f"{BRIDGE}:8503")
-        own = self.register(SECOND, 2, agents=f"{BRIDGE}:8503")
-        self.assertEqual(self.drain(f"web@{SECOND}"), 200)
-        self.command(own, "close")
-
-        self.agent = home
+    def fail_over_to(self, fallback):
+        """Returns the driver of a container without a published port, once its first agent is gone."""
+        self.agent = self.start_agent(8504)
         self.listen(SECOND)
-        visitor = self.register(SECOND, agents=f"{BRIDGE}:8502,{BRIDGE}:8503")
+        visitor = self.register(SECOND, agents=f"{BRIDGE}:8504,{BRIDGE}:8502")
         self.wait_for({"web": f"{SECOND}:80"})
         self.command(visitor, "health web passing told", WAIT)
-        home.kill()
+        self.agent.kill()
         self.agent = fallback
+        return visitor
+
+    def test_a_container_that_fails_over_does_not_get_the_id_of_a_drained_one(self):
+        self.register(FIRST, 1)
+        own = self.register(SECOND, 2)
+        self.assertEqual(self.drain(f"web@{SECOND}"), 200)
+        self.command(own, "close")
+        visitor = self.fail_over_to(self.agent)
+        until(lambda: "a container in maintenance mode" in visitor("wait 100"), "the agent has refused it")
+        self.assertEqual(self.passing(), {"web": f"{NODE}:1"})
+        self.drain(f"web@{SECOND}", "false")
         self.wait_for({"web": f"{NODE}:1", f"web@{SECOND}": f"{SECOND}:80"})
 
-        self.register(SECOND, 2, agents=f"{BRIDGE}:8503")
-        self.assertCountEqual(self.passing().values(), [f"{NODE}:1", f"{SECOND}:80"])
-        self.assertEqual(self.drain(f"web@{SECOND}", "false"), 200)
-        self.wait_for({"web": f"{NODE}:1", f"web@{SECOND}:2": f"{NODE}:2", f"web@{SECOND}": f"{SECOND}:80"})
+    def test_a_container_does_not_share_the_instance_of_one_that_has_failed_over(self):
+        self.register(FIRST)
+        self.fail_over_to(self.agent)
+        self.wait_for({"web": f"{NODE}:80", f"web@{SECOND}": f"{SECOND}:80"})
+        self.register(SECOND)
+        until(lambda: len(self.passing()) == 3, self.passing)
 
     def test_a_program_on_the_host_of_the_agents_container_has_the_nodes_address(self):
         other = "10.8.0.1"
