@@ -54,16 +54,6 @@ absl::Status InUse(const std::string& id, std::string_view by) {
       "ID_IN_USE");
 }
 
-// For an instance that has failed over. Hosts reuse container addresses, so it may ask for the ID
-// of a drained container that uses this agent first.
-absl::Status CheckNotReserved(const Maintenance& maintenance, const InstanceSpec& instance) {
-  const Maintenance::Subject* const drained = maintenance.SubjectOf(rpc::IdOf(instance));
-  if (drained == nullptr || !drained->has_default_id || drained->MayBeOn(instance.address()) ||
-      !drained->containers.contains(instance.address()))
-    return absl::OkStatus();
-  return InUse(rpc::IdOf(instance), "a container in maintenance mode");
-}
-
 absl::Status SessionOver() {
   return rpc::WithReason(absl::AbortedError("this stream no longer owns its lease"), "LEASE_TAKEN");
 }
@@ -304,6 +294,20 @@ absl::Status Leases::Claim(const InstanceSpec& instance, const Lease* lease,
   return InUse(id, "another lease holder, which gives its name, address or port differently");
 }
 
+absl::Status Leases::CheckNotReserved(const InstanceSpec& instance) const {
+  const std::string& id = rpc::IdOf(instance);
+  for (const Lease* other : OwnersOf(Key(id))) {
+    const Holding& held = other->instances.at(Key(id));
+    if (other->session == 0 && held.has_default_id() && held.placement->own == instance.address())
+      return InUse(id, "a container that has yet to reconnect");
+  }
+  const Maintenance::Subject* const drained = agent_.maintenance().SubjectOf(id);
+  if (drained == nullptr || !drained->has_default_id || drained->MayBeOn(instance.address()) ||
+      !drained->containers.contains(instance.address()))
+    return absl::OkStatus();
+  return InUse(id, "a container in maintenance mode");
+}
+
 uint64_t Leases::NextRevision(const std::string& key, uint64_t fingerprint,
                               bool is_new_holder) const {
   const std::vector<Lease*> owners = OwnersOf(key);
@@ -403,7 +407,7 @@ void Leases::Open(HoldOpen request, Registrar::Holder holder, Registrar::OpenDon
   size_t more = 0;
   for (const InstanceSpec& instance : request.instances()) {
     claimed.Update(Claim(instance, lease, holder.host));
-    if (request.fallback()) claimed.Update(CheckNotReserved(agent_.maintenance(), instance));
+    if (request.fallback()) claimed.Update(CheckNotReserved(instance));
     const std::vector<Lease*> owners = OwnersOf(Key(rpc::IdOf(instance)));
     const auto makes_room = [lease](const Lease* owner) {
       return owner == lease || owner->session == 0;
@@ -506,8 +510,7 @@ void Leases::Register(Lease& lease, InstanceSpec instance, const Placements& pla
   const std::string key = Key(id);
   const auto known = lease.instances.find(key);
   absl::Status claimed = Claim(instance, &lease, lease.holder.host);
-  if (lease.maintenance.is_fallback())
-    claimed.Update(CheckNotReserved(agent_.maintenance(), instance));
+  if (lease.maintenance.is_fallback()) claimed.Update(CheckNotReserved(instance));
   const bool is_new = known == lease.instances.end();
   if (claimed.ok() && is_new) claimed = CheckRoom(1);
   if (claimed.ok())

@@ -144,6 +144,9 @@ class Leases {
   // Whether the lease may have the instance as well, or in the place of `known`.
   absl::Status CheckSize(const Lease& lease, const discovery::v1::InstanceSpec& instance,
                          const discovery::v1::InstanceSpec* known) const;
+  // For an instance that has failed over. Hosts reuse container addresses, so it may ask for the ID
+  // of a container that uses this agent first.
+  absl::Status CheckNotReserved(const discovery::v1::InstanceSpec& instance) const;
   // Only these two change what a lease holds.
   void Put(Lease& lease, const std::string& key, Holding holding);
   void Drop(Lease& lease, const std::string& key);

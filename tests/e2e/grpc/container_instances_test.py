@@ -374,6 +374,19 @@ class Containers(unittest.TestCase):
         self.drain(f"web@{SECOND}", "false")
         self.wait_for({"web": f"{NODE}:1", f"web@{SECOND}": f"{SECOND}:80"})
 
+    def test_a_container_that_fails_over_does_not_get_the_id_of_one_that_has_yet_to_reconnect(self):
+        self.register(FIRST, 1)
+        own = self.register(SECOND, 2)
+        visitor = self.fail_over_to(self.agent)
+        own.process.send_signal(signal.SIGSTOP)
+        try:
+            self.agent.stop()
+            self.restart()
+            until(lambda: "a container that has yet to reconnect" in visitor("wait 100"), "the agent has refused it")
+        finally:
+            own.process.send_signal(signal.SIGCONT)
+        self.wait_for({"web": f"{NODE}:1", f"web@{SECOND}": f"{NODE}:2"})
+
     def test_a_container_does_not_share_the_instance_of_one_that_has_failed_over(self):
         self.register(FIRST)
         self.fail_over_to(self.agent)
