@@ -165,6 +165,7 @@ class LookupJudge {
                     << QuestionText(question) << " at " << now() << ", held since " << from;
     }
     if (now() < until || !reply.is_usable() || server == Site::kSecond) return;
+    if (site_.IsDoubted(server, reply) && reply.answer.rcode == Rcode::kNxDomain) return;
     // A server that stops before it has replied leaves us nothing to hold.
     if (!site_.ReplyOf(server, question, now() + reply.delay).is_usable()) return;
     const absl::Duration ttl = absl::Seconds(site_.ttl_s);

@@ -83,6 +83,16 @@ struct Site {
             answer};
   }
 
+  // A recursor that loops may have its denial from the agent, so the next one is asked too. Its
+  // NXDOMAIN does not count at all.
+  bool IsDoubted(Server server, const Reply& reply) const {
+    const auto loops = [](const Fault& fault) {
+      return fault.server == kFirst && fault.kind == Fault::kForwardsBack;
+    };
+    return server == kFirst && has_second && reply.kind == Reply::kDenial &&
+           std::ranges::any_of(faults, loops);
+  }
+
   // What an agent with the reference forwarder answers. It follows aliases.
   Reference AskReference(UpstreamQuestion question, absl::Duration when) const {
     Reference result;
@@ -115,7 +125,12 @@ struct Site {
       const Reply reply = ReplyOf(server, question, when + result.took);
       result.replies.emplace_back(question.qname, reply);
       result.took += reply.Costs(kTimeout);
-      if (reply.is_usable()) return reply.answer;
+      if (!reply.is_usable()) continue;
+      if (!IsDoubted(server, reply)) return reply.answer;
+      if (reply.answer.rcode == Rcode::kNxDomain) continue;
+      // The second does not know the first one's own names.
+      result.took += ReplyOf(kSecond, question, when + result.took).Costs(kTimeout);
+      return reply.answer;
     }
     return {};
   }
