@@ -301,6 +301,7 @@ class Registration::Impl {
   // Sends what the agent is to know next, once it has answered what was sent before.
   void SendNext() ABSL_EXCLUSIVE_LOCKS_REQUIRED(mutex_) {
     if (!open_ || !writable_ || writing_) return;
+    // NOLINTNEXTLINE(clang-analyzer-core.NullDereference): `open_` implies a stream.
     v1::HoldRequest& request = stream_->request_;
     request.Clear();
     if (stopping_) request.mutable_release();

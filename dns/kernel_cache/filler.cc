@@ -160,6 +160,7 @@ KernelEntry KernelFiller::MakeForService(const ReadQuery& read, const AnswerCont
   const std::optional<Candidates> candidates =
       FindInService(context, service, lookup.name, lookup.tag).candidates;
   if (answers == 0 || !candidates) return MakeServiceEntry(type, std::move(replies), {});
+  // NOLINTNEXTLINE(clang-analyzer-core.NullDereference): only A, AAAA and SRV have answers.
   const registry::Selection& selection =
       type == RrType::kSrv ? candidates->records->srv : *SelectionFor(*candidates->records, type);
   const size_t count = selection.Count(candidates->include);

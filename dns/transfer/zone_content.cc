@@ -176,6 +176,7 @@ void ZoneContent::UpdateInstances(const Meaning& meaning, const registry::Record
   const auto [large, is_new] = large_.try_emplace(key, after.include, ttl_s);
   const registry::RecordSet none;
   for (const size_t bucket :
+       // NOLINTNEXTLINE(clang-analyzer-core.NonNullParamChecker): a known key had records.
        large->second.Update(is_new ? none : *before, *after.records, config_.zones.front())) {
     Set(KeyOfBucket(key, bucket), MakeBucket(meaning, large->second.bucket(bucket)));
   }

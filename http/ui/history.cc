@@ -127,6 +127,7 @@ void History::CompareServices(const NodeEntry& before, const NodeEntry& after) {
         const Service& service = next == nullptr ? *old : *next;
         if (old != nullptr) Touch(*old);
         if (next != nullptr) Touch(*next);
+        // NOLINTNEXTLINE(clang-analyzer-core.CallAndMessage): one of the two is set.
         Change change{.name = service.id.str(), .service = service.name.str(), .node = node};
         if (old != nullptr && next != nullptr) {
           std::vector<std::string> from, to;
@@ -155,6 +156,7 @@ void History::CompareChecks(const NodeEntry& before, const NodeEntry& after) {
 
 void History::NoteCheck(const NodeEntry& node, const HealthCheck* before,
                         const HealthCheck* after) {
+  // NOLINTNEXTLINE(clang-analyzer-core.NullDereference): one of the two is set.
   const HealthCheck& check = after == nullptr ? *before : *after;
   const std::string& name = node.node->name;
   Note(Of::kCheck, name, check.id);
