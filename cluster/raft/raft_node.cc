@@ -383,7 +383,7 @@ ImageMaker RaftNode::TakeImage() {
   if (!options_.makes_images && engine_.configuration().size() == 1)
     return [](Blob&) { return absl::OkStatus(); };
   return state_machine_.is_restoring() ? nullptr : StreamImage(0);
-}  // NOLINT(clang-analyzer-cplusplus.NewDeleteLeaks): the returned function owns that memory.
+}
 
 void RaftNode::Clear() {
   StateMachine empty(options_.self.datacenter());
