@@ -54,8 +54,9 @@ void Cluster::RollBack() {
 void Cluster::RunOtherCluster(bool is_drill) {
   action_ = is_drill ? "recovery drill" : "second cluster";
   AfterCalm(1'000, [this, is_drill] {
-    // An agent whose own cluster has been wiped is meant to follow the next new one.
-    if (agent_.cluster_id != cluster_id_) {
+    // An agent whose own cluster has been wiped is meant to follow the next new one. So is
+    // one that has yet to hear of its cluster's new leader: to it, this is a recovery.
+    if (agent_.cluster_id != cluster_id_ || !agent_.address) {
       is_calm_ = false;
       next_step_ = nullptr;
       return;
