@@ -352,9 +352,9 @@ class Containers(unittest.TestCase):
         self.command(drained, "close")
         self.wait_for({f"web@{NODE}": f"{NODE}:1"})
 
-    def fail_over_to(self, fallback):
+    def fail_over_here(self):
         """Returns the driver of a container without a published port, once its first agent is gone."""
-        self.agent = self.start_agent(8504)
+        fallback, self.agent = self.agent, self.start_agent(8504)
         self.listen(SECOND)
         visitor = self.register(SECOND, agents=f"{BRIDGE}:8504,{BRIDGE}:8502")
         self.wait_for({"web": f"{SECOND}:80"})
@@ -368,16 +368,16 @@ class Containers(unittest.TestCase):
         own = self.register(SECOND, 2)
         self.assertEqual(self.drain(f"web@{SECOND}"), 200)
         self.command(own, "close")
-        visitor = self.fail_over_to(self.agent)
+        visitor = self.fail_over_here()
         until(lambda: "a container in maintenance mode" in visitor("wait 100"), "the agent has refused it")
         self.assertEqual(self.passing(), {"web": f"{NODE}:1"})
-        self.drain(f"web@{SECOND}", "false")
+        self.assertEqual(self.drain(f"web@{SECOND}", "false"), 404, "it is not registered, but its maintenance ends")
         self.wait_for({"web": f"{NODE}:1", f"web@{SECOND}": f"{SECOND}:80"})
 
     def test_a_container_that_fails_over_does_not_get_the_id_of_one_that_has_yet_to_reconnect(self):
         self.register(FIRST, 1)
         own = self.register(SECOND, 2)
-        visitor = self.fail_over_to(self.agent)
+        visitor = self.fail_over_here()
         own.process.send_signal(signal.SIGSTOP)
         try:
             self.agent.stop()
@@ -389,7 +389,7 @@ class Containers(unittest.TestCase):
 
     def test_a_container_does_not_share_the_instance_of_one_that_has_failed_over(self):
         self.register(FIRST)
-        self.fail_over_to(self.agent)
+        self.fail_over_here()
         self.wait_for({"web": f"{NODE}:80", f"web@{SECOND}": f"{SECOND}:80"})
         self.register(SECOND)
         until(lambda: len(self.passing()) == 3, self.passing)
