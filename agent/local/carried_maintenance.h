@@ -42,7 +42,7 @@ class CarriedMaintenance {
   bool is_fallback_ = false;
   bool has_report_ = false;  // From another agent, until a drained instance is removed.
   // By InstanceMaintenance.id. An empty reason stays, because another agent may still remember the
-  // maintenance. No entry means that nothing is known, so that agent's memory decides.
+  // maintenance. Without an entry that agent's memory decides, unless HasArrivedWithout is true.
   std::map<std::string, std::string> reasons_;
   std::set<std::string> not_taken_;
 };
