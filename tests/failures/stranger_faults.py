@@ -97,9 +97,11 @@ class RecoveredCopy(StrangerFault):
     def remember(self):
         self.stranger = self.deployment.add_stranger("spare", like=self.victim, bootstrap_expect=1, retry_join=[], retry_join_wan=[])
         # The member list is saved in the background. Without it the copy would contact nobody, and nobody could notice it.
-        others = [agent for agent in self.deployment.datacenter_of(self.victim) if agent is not self.victim]
-        for path in (self.victim.data_dir / folder / "serf/local.snapshot" for folder in ("", "copies")):
-            until(lambda: all(f"alive: {agent.name} " in path.read_text() for agent in others), f"{path} has the members", SECONDS)
+        pool, others = "local", [agent.name for agent in self.deployment.datacenter_of(self.victim) if agent is not self.victim]
+        if not others:
+            pool, others = "remote", [f"{server.name}.{server.datacenter}" for server in self.deployment.servers]
+        for path in (self.victim.data_dir / folder / f"serf/{pool}.snapshot" for folder in ("", "copies")):
+            until(lambda: all(f"alive: {name} " in path.read_text() for name in others), f"{path} has the members", SECONDS)
         self.copy_data()
 
     def begin(self):
