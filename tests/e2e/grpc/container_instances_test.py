@@ -44,7 +44,8 @@ class Containers(unittest.TestCase):
         """Connections that the container opens meanwhile come from `host`."""
         veth.sh(f"ip route replace {host} via {container}")
         self.addCleanup(veth.sh, f"ip route flush {host}")
-        self.containers[container].sh(f"iptables -t nat -I POSTROUTING -j SNAT --to {host}")
+        # The kernel tracks no connection before the first rule, so it would take an open one for new.
+        self.containers[container].sh(f"iptables -t nat -I POSTROUTING -p tcp --syn -j SNAT --to {host}")
         self.addCleanup(self.containers[container].sh, "iptables -t nat -F")
         yield
         # Without any SNAT rule, the kernel would stop translating the open connections too.
