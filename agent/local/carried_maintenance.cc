@@ -3,6 +3,7 @@
 #include <string_view>
 #include <utility>
 
+#include "base/ip_address.h"
 #include "base/utf8.h"
 #include "registry/records.h"
 #include "rpc/holder_address.h"
@@ -14,6 +15,24 @@ namespace {
 // At a fallback agent, the maintenance of the preferred agent's node is that of the instance. The
 // prefix is stored with the reason, so it is recognized after a restart and by other holders.
 constexpr std::string_view kNodePrefix = "Its node is in maintenance: ";
+
+// A fallback agent of 0.5.0 gives a container's reason to the next one that has the same ID there.
+// So the reason names its container, and the preferred agent does not take it from another.
+constexpr std::string_view kContainerPrefix = "The container at ";
+constexpr std::string_view kContainerSuffix = " is in maintenance: ";
+
+struct Reason {
+  std::string_view container;  // Empty if it names none.
+  std::string_view text;
+};
+
+Reason ParseReason(std::string_view reason) {
+  if (!reason.starts_with(kContainerPrefix)) return {"", reason};
+  const std::string_view rest = reason.substr(kContainerPrefix.size());
+  const size_t end = rest.find(kContainerSuffix);
+  if (end == std::string_view::npos || !IpAddress::Parse(rest.substr(0, end))) return {"", reason};
+  return {rest.substr(0, end), rest.substr(end + kContainerSuffix.size())};
+}
 
 // The same at every agent.
 std::string PortableId(const discovery::v1::InstanceSpec& instance, bool has_default_id) {
@@ -42,12 +61,14 @@ CarriedMaintenance::CarriedMaintenance(const discovery::v1::HoldOpen& open, bool
 }
 
 std::optional<std::string> CarriedMaintenance::Take(const discovery::v1::InstanceSpec& instance,
-                                                    bool has_default_id) {
+                                                    bool has_default_id,
+                                                    const std::string& container) {
   const std::string id = PortableId(instance, has_default_id);
   if (not_taken_.erase(id) == 0) return std::nullopt;
-  const std::string& reason = reasons_.at(id);
-  if (!is_fallback_ && reason.starts_with(kNodePrefix)) return std::nullopt;
-  return reason;
+  const Reason reason = ParseReason(reasons_.at(id));
+  const bool is_neighbors = !reason.container.empty() && reason.container != container;
+  if (!is_fallback_ && (is_neighbors || reason.text.starts_with(kNodePrefix))) return std::nullopt;
+  return std::string(reason.text);
 }
 
 bool CarriedMaintenance::HasArrivedWithout(const discovery::v1::InstanceSpec& instance) const {
@@ -56,8 +77,10 @@ bool CarriedMaintenance::HasArrivedWithout(const discovery::v1::InstanceSpec& in
 }
 
 bool CarriedMaintenance::Update(const discovery::v1::InstanceSpec& instance, bool has_default_id,
-                                const LocalState& state) {
+                                const std::string& container, const LocalState& state) {
   std::string reason = ReasonOf(state, rpc::IdOf(instance));
+  if (!reason.empty() && !container.empty() && !is_fallback_)
+    reason = std::string(kContainerPrefix) + container + std::string(kContainerSuffix) + reason;
   // A fallback agent's node is not the instance's.
   if (const std::string of_node = ReasonOf(state, "");
       reason.empty() && !of_node.empty() && !is_fallback_) {
@@ -67,6 +90,9 @@ bool CarriedMaintenance::Update(const discovery::v1::InstanceSpec& instance, boo
   const std::string id = PortableId(instance, has_default_id);
   const auto known = reasons_.find(id);
   if (known == reasons_.end() ? reason.empty() : known->second == reason) return false;
+  // The container's address stays in the reason, for the next agent.
+  if (is_fallback_ && known != reasons_.end() && ParseReason(known->second).text == reason)
+    return false;
   // Makes room by dropping what was brought for an instance that has not been registered.
   if (known == reasons_.end() && reasons_.size() >= rpc::kInstancesPerLeaseMax) {
     if (not_taken_.empty()) return false;

@@ -26,14 +26,17 @@ class CarriedMaintenance {
   // `has_default_id`: as in Placement.
 
   // What the holder has brought for an instance that it registers: the reason for its maintenance,
-  // or an empty string if an operator has ended that. Returns it only once.
-  std::optional<std::string> Take(const discovery::v1::InstanceSpec& instance, bool has_default_id);
+  // or an empty string if an operator has ended that. Returns it only once. `container` is the
+  // address of the holder's container, if any.
+  std::optional<std::string> Take(const discovery::v1::InstanceSpec& instance, bool has_default_id,
+                                  const std::string& container);
   // Whether the instance has its default ID at a fallback agent, and its holder has come from an
   // agent that reported no maintenance for it.
   bool HasArrivedWithout(const discovery::v1::InstanceSpec& instance) const;
   // Records the instance's maintenance at this agent. Returns whether that has changed the message.
+  // `container` is given only if a neighbor may get the same ID at a fallback agent.
   bool Update(const discovery::v1::InstanceSpec& instance, bool has_default_id,
-              const LocalState& state);
+              const std::string& container, const LocalState& state);
   void Remove(const discovery::v1::InstanceSpec& instance, bool has_default_id);
 
   discovery::v1::MaintenanceState ToMessage(const std::string& lease_id) const;

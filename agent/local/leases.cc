@@ -333,7 +333,8 @@ bool Leases::Hold(Lease& lease, InstanceSpec instance, const Placements& placeme
   if (const auto placed = placements.find(key); placed != placements.end())
     holding.placement = placed->second;
   if (!is_new && holding.placement != known->second.placement) KeepLater(lease);
-  if (is_new && holding.has_default_id()) KeepMaintenanceApart(instance, *holding.placement);
+  if (is_new && holding.has_default_id())
+    KeepMaintenanceApart(instance, *holding.placement, changes);
   bool is_same = false, has_same_health = false;
   if (!is_new) {
     const Holding& before = known->second;
@@ -361,8 +362,8 @@ bool Leases::Hold(Lease& lease, InstanceSpec instance, const Placements& placeme
       KeepChange(*other);
     }
   }
-  std::optional<std::string> maintenance =
-      lease.maintenance.Take(instance, holding.has_default_id());
+  std::optional<std::string> maintenance = lease.maintenance.Take(
+      instance, holding.has_default_id(), holding.placement ? holding.placement->own : "");
   // A host's containers share one default ID at a fallback agent. What it remembers may be about a
   // neighbor, or have ended meanwhile.
   if (is_new && lease.maintenance.HasArrivedWithout(instance)) maintenance = "";
@@ -396,6 +397,7 @@ void Leases::Apply(Changes changes, Registrar::Done done) {
   std::erase_if(changes.set, [this](const auto& held) { return !Holds(held.service.id); });
   if (done == nullptr) done = [](const absl::StatusOr<uint64_t>&) {};
   agent_.ChangeHeld(std::move(changes.set), changes.removed, std::move(done));
+  OnMaintenance(changes.with_first_neighbor);
 }
 
 void Leases::Open(HoldOpen request, Registrar::Holder holder, Registrar::OpenDone done,
@@ -726,9 +728,8 @@ void Leases::OnMaintenance(const std::vector<std::string>& ids) {
     UpdateSubject(id);
     const std::string key = Key(id);
     for (Lease* lease : OwnersOf(key)) {
-      const Holding& held = lease->instances.at(key);
       if (lease->holder.on_maintenance != nullptr &&
-          lease->maintenance.Update(held.instance, held.has_default_id(), agent_.state())) {
+          RecordMaintenance(*lease, lease->instances.at(key))) {
         changed.insert(lease);
       }
     }
@@ -739,10 +740,16 @@ void Leases::OnMaintenance(const std::vector<std::string>& ids) {
 void Leases::ReportMaintenance(Lease& lease, bool always) {
   if (lease.holder.on_maintenance == nullptr) return;
   bool has_changed = false;
-  for (const auto& [key, held] : lease.instances) {
-    has_changed |= lease.maintenance.Update(held.instance, held.has_default_id(), agent_.state());
-  }
+  for (const auto& [key, held] : lease.instances) has_changed |= RecordMaintenance(lease, held);
   if (has_changed || always) SendMaintenance(lease);
+}
+
+bool Leases::RecordMaintenance(Lease& lease, const Holding& held) {
+  const Maintenance::Subject* const drained =
+      agent_.maintenance().SubjectOf(rpc::IdOf(held.instance));
+  const bool has_neighbors = held.has_default_id() && drained != nullptr && drained->has_neighbors;
+  return lease.maintenance.Update(held.instance, held.has_default_id(),
+                                  has_neighbors ? held.placement->own : "", agent_.state());
 }
 
 void Leases::SendMaintenance(const Lease& lease) const {
@@ -794,7 +801,8 @@ void Leases::UpdateSubject(const std::string& id) {
   maintenance.SetSubject(id, subject);
 }
 
-void Leases::KeepMaintenanceApart(const InstanceSpec& instance, const Placement& placement) {
+void Leases::KeepMaintenanceApart(const InstanceSpec& instance, const Placement& placement,
+                                  Changes& changes) {
   Maintenance& maintenance = agent_.maintenance();
   const std::string& id = rpc::IdOf(instance);
   const bool is_successor = CheckFree(id).ok() && placement.state != Placement::State::kExplicit;
@@ -820,6 +828,7 @@ void Leases::KeepMaintenanceApart(const InstanceSpec& instance, const Placement&
     if (other == id || !subject.MayBeOn(placement.host)) continue;
     const bool has_returned =
         is_successor && subject.former_id == id && subject.Matches(instance.port(), placement);
+    if (!subject.has_neighbors && !has_returned) changes.with_first_neighbor.push_back(other);
     subject.has_neighbors = !has_returned;
     maintenance.SetSubject(other, subject);
     if (has_returned) maintenance.Rename(other, id);

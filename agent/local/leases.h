@@ -129,10 +129,11 @@ class Leases {
             const discovery::v1::InstanceSpec& instance, const Placement& placement);
 
  private:
-  // The arguments of LocalAgent::ChangeHeld.
   struct Changes {
+    // The arguments of LocalAgent::ChangeHeld.
     std::vector<LocalAgent::Held> set;
     std::vector<std::string> removed;
+    std::vector<std::string> with_first_neighbor;  // IDs of drained instances.
   };
 
   Lease& NewLease();
@@ -166,12 +167,14 @@ class Leases {
   void Disconnect(Lease& lease);
   // Sends the lease's maintenance to its holder: `always`, or if that of an instance has changed.
   void ReportMaintenance(Lease& lease, bool always);
+  // Returns whether the lease's message has changed.
+  bool RecordMaintenance(Lease& lease, const Holding& held);
   void SendMaintenance(const Lease& lease) const;
   // Updates the Maintenance::Subject of an instance, if it is in maintenance.
   void UpdateSubject(const std::string& id);
   // For a container that is about to get a default ID.
-  void KeepMaintenanceApart(const discovery::v1::InstanceSpec& instance,
-                            const Placement& placement);
+  void KeepMaintenanceApart(const discovery::v1::InstanceSpec& instance, const Placement& placement,
+                            Changes& changes);
   // HoldOpened.node_address, before and after any correction.
   std::string HostAddress(const Lease& lease) const;
   std::string DefaultAddress(const Lease& lease) const;

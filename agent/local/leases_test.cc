@@ -104,7 +104,8 @@ class LeasesTest : public testing::Test {
     for (const InstanceSpec& instance : instances) *open.add_instances() = instance;
     return OpenWith(open);
   }
-  absl::StatusOr<Registrar::Opened> OpenWith(const HoldOpen& open, const std::string& host = "") {
+  absl::StatusOr<Registrar::Opened> OpenWith(const HoldOpen& open, const std::string& host = "",
+                                             const Placements& placements = {}) {
     Registrar::Holder holder;
     holder.host = host;
     holder.taken = [this](const absl::Status& why) { taken_ = why; };
@@ -112,7 +113,7 @@ class LeasesTest : public testing::Test {
       holder.on_maintenance = [this](MaintenanceState state) { reported_ = std::move(state); };
     }
     return Do<Registrar::Opened>([&](Leases& leases, Registrar::OpenDone done) {
-      leases.Open(open, holder, std::move(done));
+      leases.Open(open, holder, std::move(done), placements);
     });
   }
   // As a library does it: with what the previous agent has reported.
@@ -124,6 +125,16 @@ class LeasesTest : public testing::Test {
     open.set_fallback(fallback);
     open.set_lease_id(lease_id);
     return OpenWith(open).value();
+  }
+  // A container with a default ID, at its preferred agent. Only with `carried` does it get reports.
+  Registrar::Opened ArriveInContainer(const InstanceSpec& instance, const std::string& container,
+                                      const std::optional<MaintenanceState>& carried) {
+    HoldOpen open;
+    *open.add_instances() = instance;
+    if (carried) *open.mutable_maintenance() = *carried;
+    const Placement placement{
+        .own = container, .host = "", .has_default_id = true, .state = Placement::State::kAnswered};
+    return OpenWith(open, "", {{instance.id(), placement}}).value();
   }
   MaintenanceState Reported() {
     MaintenanceState state;
@@ -480,6 +491,48 @@ TEST_F(LeasesTest, ANeighborDoesNotInheritMaintenanceAtAFallbackAgent) {
   ASSERT_TRUE(Change(neighbor.session, removal).ok());
   ASSERT_TRUE(Register(neighbor.session, other).ok());
   EXPECT_THAT(Found(), ElementsAre("web@10.0.0.9:81=critical")) << "its report is outdated";
+}
+
+// A fallback agent of 0.5.0 reports a drained container's reason to its neighbor too.
+TEST_F(LeasesTest, AContainerDoesNotBringItsNeighborsMaintenanceBack) {
+  const InstanceSpec first = Spec("web"), second = Spec("web@172.17.0.3", 81);
+  const auto drained = ArriveInContainer(first, "172.17.0.2", MaintenanceState());
+  SetMaintenance("web", true);
+  EXPECT_EQ(Reported().instances(0).reason(), "disk") << "it has no neighbor yet";
+  const auto neighbor = ArriveInContainer(second, "172.17.0.3", std::nullopt);
+  const MaintenanceState carried = Reported();
+  EXPECT_EQ(carried.instances(0).reason(), "The container at 172.17.0.2 is in maintenance: disk");
+  SetMaintenance("web", false);
+  Lose(drained.session);
+  Lose(neighbor.session);
+
+  ArriveInContainer(second, "172.17.0.3", carried);
+  EXPECT_EQ(Reported().instances(0).reason(), "") << "the fallback agent is to forget it";
+  ArriveInContainer(first, "172.17.0.2", carried);
+  EXPECT_THAT(Found(), ElementsAre("web:80=critical", "web@172.17.0.3:81=passing"));
+  EXPECT_EQ(Reported().instances(0).reason(), carried.instances(0).reason());
+}
+
+TEST_F(LeasesTest, AFallbackAgentShowsTheOperatorsReasonAndPassesOnTheContainer) {
+  const auto notes = [this] {
+    std::optional<std::string> reason;
+    agent_->loop().PostAndWait([&] { reason = agent_->maintenance().ReasonOf("web@10.0.0.9"); });
+    return reason;
+  };
+  const std::string no_address = "The container at the dock is in maintenance: rust";
+  const std::vector<std::pair<std::string, std::string>> cases = {
+      {"The container at fd00::2 is in maintenance: disk", "disk"}, {no_address, no_address}};
+  for (const auto& [brought, shown] : cases) {
+    MaintenanceState carried;
+    carried.add_instances()->set_id("web");
+    carried.mutable_instances(0)->set_reason(brought);
+    const auto opened = Arrive(AtFallback(), carried, true);
+    EXPECT_EQ(notes(), shown);
+    EXPECT_EQ(Reported().instances(0).reason(), brought);
+    SetMaintenance("web@10.0.0.9", false);
+    EXPECT_EQ(Reported().instances(0).reason(), "");
+    Lose(opened.session);
+  }
 }
 
 TEST_F(LeasesTest, AHoldersOldReportDoesNotUndoTheOperatorsChange) {
