@@ -49,8 +49,9 @@ std::string ReasonOf(const LocalState& state, const std::string& service_id) {
 
 }  // namespace
 
-CarriedMaintenance::CarriedMaintenance(const discovery::v1::HoldOpen& open, bool resumed)
-    : is_fallback_(open.fallback()) {
+CarriedMaintenance::CarriedMaintenance(const discovery::v1::HoldOpen& open, bool resumed,
+                                       bool is_old)
+    : is_fallback_(open.fallback()), is_resumed_(resumed), is_old_(is_old) {
   // This agent's own report is older than its state.
   const bool is_own = resumed && open.maintenance().lease_id() == open.lease_id();
   has_report_ = !is_own && !open.maintenance().lease_id().empty();
@@ -66,8 +67,13 @@ std::optional<std::string> CarriedMaintenance::Take(const discovery::v1::Instanc
   const std::string id = PortableId(instance, has_default_id);
   if (not_taken_.erase(id) == 0) return std::nullopt;
   const Reason reason = ParseReason(reasons_.at(id));
-  const bool is_neighbors = !reason.container.empty() && reason.container != container;
-  if (!is_fallback_ && (is_neighbors || reason.text.starts_with(kNodePrefix))) return std::nullopt;
+  if (!is_fallback_ && reason.text.starts_with(kNodePrefix)) return std::nullopt;
+  // Only an agent that still has the lease knows whether this container was drained too.
+  if (!is_fallback_ && is_resumed_ && !container.empty() && !reason.text.empty()) {
+    if (!reason.container.empty() && reason.container != container) return std::nullopt;
+    // 0.5.0 named no container, and carried maintenance only for the one with the usual ID.
+    if (is_old_ && id != PortableId(instance, false)) return std::nullopt;
+  }
   return std::string(reason.text);
 }
 

@@ -18,8 +18,9 @@ class CarriedMaintenance {
   static constexpr size_t kReasonBytesMax = 256;
 
   CarriedMaintenance() = default;
-  // `resumed`: this agent still has the lease that `open` names.
-  CarriedMaintenance(const discovery::v1::HoldOpen& open, bool resumed);
+  // `resumed`: this agent still has the lease that `open` names. `is_old`: as
+  // Lease::lacks_placements.
+  CarriedMaintenance(const discovery::v1::HoldOpen& open, bool resumed, bool is_old);
 
   bool is_fallback() const { return is_fallback_; }
 
@@ -42,7 +43,7 @@ class CarriedMaintenance {
   discovery::v1::MaintenanceState ToMessage(const std::string& lease_id) const;
 
  private:
-  bool is_fallback_ = false;
+  bool is_fallback_ = false, is_resumed_ = false, is_old_ = false;
   bool has_report_ = false;  // From another agent, until a drained instance is removed.
   // By InstanceMaintenance.id. An empty reason stays, because another agent may still remember the
   // maintenance. Without an entry that agent's memory decides, unless HasArrivedWithout is true.

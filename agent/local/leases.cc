@@ -436,7 +436,7 @@ void Leases::Open(HoldOpen request, Registrar::Holder holder, Registrar::OpenDon
   lease->session = ++last_session_;
   sessions_[lease->session] = lease;
   lease->holder = std::move(holder);
-  lease->maintenance = CarriedMaintenance(request, resumed);
+  lease->maintenance = CarriedMaintenance(request, resumed, lease->lacks_placements);
   const uint32_t ttl_ms = request.ttl_ms() == 0 ? rpc::kLeaseTtlDefaultMs : request.ttl_ms();
   bool has_changed = lease->ttl_ms != ttl_ms || lease->grace_ms != request.grace_ms();
   if (std::exchange(lease->lacks_placements, false) && !lease->holder.place.host.empty())
