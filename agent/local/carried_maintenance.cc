@@ -63,7 +63,7 @@ CarriedMaintenance::CarriedMaintenance(const discovery::v1::HoldOpen& open, bool
 
 std::optional<std::string> CarriedMaintenance::Take(const discovery::v1::InstanceSpec& instance,
                                                     bool has_default_id,
-                                                    const std::string& container) {
+                                                    const std::string& container, bool was_held) {
   const std::string id = PortableId(instance, has_default_id);
   if (not_taken_.erase(id) == 0) return std::nullopt;
   const Reason reason = ParseReason(reasons_.at(id));
@@ -71,8 +71,9 @@ std::optional<std::string> CarriedMaintenance::Take(const discovery::v1::Instanc
   // Only an agent that still has the lease knows whether this container was drained too.
   if (!is_fallback_ && is_resumed_ && !container.empty() && !reason.text.empty()) {
     if (!reason.container.empty() && reason.container != container) return std::nullopt;
-    // 0.5.0 named no container, and carried maintenance only for the one with the usual ID.
-    if (is_old_ && id != PortableId(instance, false)) return std::nullopt;
+    // 0.5.0 named no container, and carried maintenance only for the one with the usual ID. One
+    // that returns under a new ID may have had the usual one.
+    if (is_old_ && was_held && id != PortableId(instance, false)) return std::nullopt;
   }
   return std::string(reason.text);
 }

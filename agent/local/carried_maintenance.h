@@ -28,9 +28,9 @@ class CarriedMaintenance {
 
   // What the holder has brought for an instance that it registers: the reason for its maintenance,
   // or an empty string if an operator has ended that. Returns it only once. `container` is the
-  // address of the holder's container, if any.
+  // address of the holder's container, if any. `was_held`: the lease already has this ID.
   std::optional<std::string> Take(const discovery::v1::InstanceSpec& instance, bool has_default_id,
-                                  const std::string& container);
+                                  const std::string& container, bool was_held);
   // Whether the instance has its default ID at a fallback agent, and its holder has come from an
   // agent that reported no maintenance for it.
   bool HasArrivedWithout(const discovery::v1::InstanceSpec& instance) const;

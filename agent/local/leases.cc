@@ -363,7 +363,7 @@ bool Leases::Hold(Lease& lease, InstanceSpec instance, const Placements& placeme
     }
   }
   std::optional<std::string> maintenance = lease.maintenance.Take(
-      instance, holding.has_default_id(), holding.placement ? holding.placement->own : "");
+      instance, holding.has_default_id(), holding.placement ? holding.placement->own : "", !is_new);
   // A host's containers share one default ID at a fallback agent. What it remembers may be about a
   // neighbor, or have ended meanwhile.
   if (is_new && lease.maintenance.HasArrivedWithout(instance)) maintenance = "";

@@ -549,6 +549,15 @@ TEST_F(LeasesTest, OnlyTheUsualIdBringsMaintenanceBackToALeaseOfAnEarlierVersion
       << "this version has had the lease since";
 }
 
+TEST_F(LeasesTest, AContainerBringsMaintenanceBackUnderAnIdThatItsLeaseDidNotHave) {
+  const std::string drained = Open({Spec("web")})->response.lease_id(),
+                    empty = Open({})->response.lease_id();
+  Start();
+  ArriveInContainer(Spec("web@172.17.0.2", 81), "172.17.0.2", FromFallback("disk"), drained);
+  ArriveInContainer(Spec("web@172.17.0.3", 82), "172.17.0.3", FromFallback("disk"), empty);
+  EXPECT_THAT(Found(), ElementsAre("web@172.17.0.2:81=critical", "web@172.17.0.3:82=critical"));
+}
+
 TEST_F(LeasesTest, AFallbackAgentShowsTheOperatorsReasonAndPassesOnTheContainer) {
   const auto notes = [this] {
     std::optional<std::string> reason;
