@@ -112,8 +112,9 @@ class LeasesTest : public testing::Test {
     if (open.has_maintenance()) {
       holder.on_maintenance = [this](MaintenanceState state) { reported_ = std::move(state); };
     }
+    // Leases::Open can still read the placements after `done` has let this function return.
     return Do<Registrar::Opened>([&](Leases& leases, Registrar::OpenDone done) {
-      leases.Open(open, holder, std::move(done), placements);
+      leases.Open(open, holder, std::move(done), Placements(placements));
     });
   }
   // As a library does it: with what the previous agent has reported.
