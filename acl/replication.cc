@@ -22,7 +22,7 @@ v1::Token WithoutSecret(v1::Token token) {
   return token;
 }
 
-// Without what never changes, and what a datacenter with older servers does not store.
+// Without what an update cannot change. A stored copy may lack these fields.
 v1::Token Comparable(v1::Token token) {
   token.clear_auth_method();
   token.clear_expires_utc_offset_s();
@@ -68,17 +68,6 @@ catalog::v1::ImageChunk CopyOf(const State& primary) {
     DropDeadLinks(primary, *added.mutable_grants());
   }
   return copy;
-}
-
-void DropReadOnlyLinks(catalog::v1::ImageChunk& copy) {
-  for (catalog::v1::ImageRecord& record : *copy.mutable_records()) {
-    v1::ImageAcl& acl = *record.mutable_acl();
-    if (!acl.has_role() && !acl.has_token()) continue;
-    auto& links = *(acl.has_role() ? acl.mutable_role()->mutable_grants()
-                                   : acl.mutable_token()->mutable_grants())
-                       ->mutable_policies();
-    links.erase(std::remove(links.begin(), links.end(), kReadOnlyPolicyId), links.end());
-  }
 }
 
 std::vector<v1::Change> ChangesTo(const State& own, const catalog::v1::ImageChunk& copy) {

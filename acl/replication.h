@@ -14,9 +14,6 @@ namespace pharos::acl {
 // are known all the same, and none that is local.
 catalog::v1::ImageChunk CopyOf(const State& primary);
 
-// For a datacenter whose servers do not have the built-in read-only policy yet.
-void DropReadOnlyLinks(catalog::v1::ImageChunk& copy);
-
 // What makes `own` say what `copy` does, in an order in which each can be made; empty: it does.
 // Local tokens of `own` stay.
 std::vector<v1::Change> ChangesTo(const State& own, const catalog::v1::ImageChunk& copy);

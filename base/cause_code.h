@@ -12,6 +12,10 @@ namespace pharos {
 namespace cause_code {
 
 inline constexpr char kAclsMissing[] = "acls-missing";  // So the DNS token cannot be verified.
+// A member has refused the join, as it does if the gossip keys differ.
+inline constexpr char kJoinRejected[] = "join-rejected";
+// With kNoLeader: another server has a leader, so a recovery would split the cluster.
+inline constexpr char kLeaderElsewhere[] = "leader-elsewhere";
 inline constexpr char kNameTaken[] = "name-taken";
 inline constexpr char kNoLeader[] = "no-leader";            // The servers themselves say so.
 inline constexpr char kOtherCluster[] = "other-cluster";    // Only its servers answer.

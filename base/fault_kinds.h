@@ -39,7 +39,6 @@ enum class FaultKind : uint8_t {
   kSuperseded,
   kSharedRaftId,
   kOutsideRaft,
-  kRunsAsClient,  // Only agents before 0.4.0 report it.
   // The cluster.
   kDiskNearlyFull,
   kSnapshotNotWritten,
@@ -47,6 +46,7 @@ enum class FaultKind : uint8_t {
   kOtherServers,
   kChangesLost,
   kAgentsStayAway,
+  kAgentTooOld,
   kWrongCluster,
   kMovesAtNextStart,
   kMovedToCluster,
@@ -123,16 +123,15 @@ struct FaultType {
   std::string_view code;       // Identifies the kind in /v1/agent/self, so it must never change.
   std::string_view component;  // For the log.
   FaultSeverity severity;
-  // With %s for the subject. The commands of 0.5.0 and earlier recognize the kind by it.
-  std::string_view title;
+  std::string_view title;  // With %s for the subject.
   FaultAdvice advice = {};
 };
 
-// In the order of FaultKind. A specific title comes before a general one that also matches it.
+// In the order of FaultKind.
 std::span<const FaultType> FaultTypes();
 
 constexpr bool StopsStoring(FaultKind kind) {
-  return kind >= FaultKind::kLogNotWritten && kind <= FaultKind::kRunsAsClient;
+  return kind >= FaultKind::kLogNotWritten && kind <= FaultKind::kOutsideRaft;
 }
 
 constexpr bool IsAboutCredentials(FaultKind kind) {

@@ -180,8 +180,7 @@ void WriteAcl(const acl::State& state, Secrets secrets, ChunkWriter& writer) {
   // A cluster without access control has images that every version reads.
   if (state.index() == 0) return;
   for (const acl::PolicyRecord* policy : state.Policies()) {
-    // Older client agents do not have it built in, and servers do not store it.
-    if (secrets == Secrets::kPlain && policy->definition.id() == acl::kReadOnlyPolicyId) continue;
+    if (policy->definition.id() == acl::kReadOnlyPolicyId) continue;  // Every agent has it.
     *AddAcl(*policy, writer).mutable_policy() = policy->definition;
     writer.Added();
   }
@@ -378,7 +377,6 @@ absl::Status ImageReader::AddRecord(ImageRecord& record) {
       LimitIndexes(*record.mutable_gateway(), index_max_);
       return catalog_->AddFromImage(record.gateway());
     case ImageRecord::kAcl:
-      has_acl_ = true;
       LimitIndexes(*record.mutable_acl(), index_max_);
       return catalog_->AddFromImage(record.acl());
     case ImageRecord::RECORD_NOT_SET:

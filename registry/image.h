@@ -22,7 +22,7 @@ inline constexpr size_t kImageChunkOctets = size_t{1} << 20;
 // How an image holds the secrets of tokens.
 enum class Secrets : uint8_t {
   kPlain,    // For servers and backups.
-  kDigests,  // For other agents. Prepared queries keep their tokens, which older agents need.
+  kDigests,  // For other agents. Prepared queries keep their tokens, which agents of 0.6.0 need.
   kNone,     // For a client agent's disk: those are digests, too.
 };
 
@@ -67,7 +67,6 @@ class ImageReader {
   absl::StatusOr<std::unique_ptr<Catalog>> Finish();
   const catalog::v1::ImageHeader& header() const { return header_; }
   // Whether it has records of access control.
-  bool has_acl() const { return has_acl_; }
 
  private:
   absl::Status AddRecord(catalog::v1::ImageRecord& record);
@@ -75,7 +74,7 @@ class ImageReader {
   const uint64_t index_max_;
   std::unique_ptr<Catalog> catalog_;
   catalog::v1::ImageHeader header_;
-  bool has_header_ = false, has_acl_ = false;
+  bool has_header_ = false;
   uint64_t nodes_ = 0, queries_ = 0, gateways_ = 0;
 };
 

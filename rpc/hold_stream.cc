@@ -6,6 +6,7 @@
 
 #include "absl/strings/match.h"
 #include "base/status_macros.h"
+#include "net/grpc/peer_address.h"
 #include "registry/records.h"
 #include "rpc/errors.h"
 #include "rpc/token_verifier.h"
@@ -124,7 +125,7 @@ absl::Status HoldStream::Prepare() {
       if (const std::optional<IpAddress> address = IpAddress::Parse(text))
         machine.push_back(*address);
     }
-    place_ = context_.registrar.Locate(*own, PeerAddress(peer_), machine);
+    place_ = context_.registrar.Locate(*own, net::PeerAddress(peer_), machine);
     place_.own = own->ToString();
   }
   if (place_.is_container || place_.host.empty()) return absl::OkStatus();
@@ -167,7 +168,8 @@ void HoldStream::Open() {
   Registrar::Holder holder;
   holder.place = place_;
   holder.token = access_->secret();
-  if (const auto ip = PeerAddress(peer_)) holder.host = context_.registrar.Locate(*ip, ip, {}).host;
+  if (const auto ip = net::PeerAddress(peer_))
+    holder.host = context_.registrar.Locate(*ip, ip, {}).host;
   if (place_.is_container && place_.host.empty()) holder.host.clear();
   holder.taken = [weak = weak_from_this()](const absl::Status& why) {
     if (const auto self = weak.lock()) {

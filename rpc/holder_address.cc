@@ -1,18 +1,10 @@
 #include "rpc/holder_address.h"
 
 #include "absl/strings/match.h"
-#include "absl/strings/str_replace.h"
 #include "registry/records.h"
 #include "rpc/validate.h"
 
 namespace pharos::rpc {
-
-std::optional<IpAddress> PeerAddress(const std::string& peer) {
-  if (!peer.starts_with("ipv4:") && !peer.starts_with("ipv6:")) return std::nullopt;
-  const absl::StatusOr<SocketAddress> address = ParseSocketAddress(
-      absl::StrReplaceAll(peer.substr(peer.find(':') + 1), {{"%5B", "["}, {"%5D", "]"}}), 0);
-  return address.ok() ? std::optional(address->ip) : std::nullopt;
-}
 
 std::string IdAtAddress(const std::string& service, const std::string& address) {
   return service + "@" + address;

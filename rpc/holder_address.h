@@ -4,16 +4,12 @@
 
 #include <cstdint>
 #include <map>
-#include <optional>
 #include <string>
 
 #include "base/ip_address.h"
 #include "proto/discovery.pb.h"
 
 namespace pharos::rpc {
-
-// Of a peer as gRPC names it, such as `ipv4:10.0.0.9:4711`. Null for a Unix socket.
-std::optional<IpAddress> PeerAddress(const std::string& peer);
 
 // `SERVICE@ADDRESS`, so that programs on several hosts can use one agent.
 std::string IdAtAddress(const std::string& service, const std::string& address);

@@ -6,6 +6,7 @@
 #include <map>
 #include <string>
 
+#include "net/grpc/peer_address.h"
 #include "rpc/validate.h"
 
 namespace pharos::rpc {
@@ -48,9 +49,9 @@ TEST(HolderAddress, AnInstanceKeepsItsIdWhenItsAddressChanges) {
 }
 
 TEST(HolderAddress, OfAPeer) {
-  EXPECT_EQ(PeerAddress("ipv4:10.0.0.9:4711"), IpAddress::Parse("10.0.0.9"));
-  EXPECT_EQ(PeerAddress("ipv6:%5Bfd00::9%5D:4711"), IpAddress::Parse("fd00::9"));
-  EXPECT_EQ(PeerAddress("unix:/run/pharos.sock"), std::nullopt);
+  EXPECT_EQ(net::PeerAddress("ipv4:10.0.0.9:4711"), IpAddress::Parse("10.0.0.9"));
+  EXPECT_EQ(net::PeerAddress("ipv6:%5Bfd00::9%5D:4711"), IpAddress::Parse("fd00::9"));
+  EXPECT_EQ(net::PeerAddress("unix:/run/pharos.sock"), std::nullopt);
 }
 
 TEST(HolderAddress, MustBeAnIpAddress) {

@@ -23,7 +23,8 @@
 #include "base/status_macros.h"
 #include "base/store_later.h"
 #include "base/times.h"
-#include "cluster/compat/log_version.h"
+#include "cluster/compat/old_agents.h"
+#include "cluster/follow/catalog_service.h"
 #include "http/api/forward.h"
 #include "http/server/errors.h"
 #include "http/server/unsupported.h"
@@ -418,12 +419,7 @@ void SendCopy(http::Api& api, const Shared& exchange, const std::string& cluster
     index = std::max<uint64_t>(snapshot->acl().replicated_index(), 1);
     if (exchange->request().Parameter("index") != absl::StrCat(index) ||
         exchange->request().Parameter(kAclCopyCluster).value_or(cluster_id) != cluster_id) {
-      catalog::v1::ImageChunk records = acl::CopyOf(snapshot->acl());
-      if (!exchange->request().HasParameter(kAclCopyVersion)) {
-        cluster::RewriteForOlder(records);
-        acl::DropReadOnlyLinks(records);
-      }
-      copy = records.SerializeAsString();
+      copy = acl::CopyOf(snapshot->acl()).SerializeAsString();
     }
   }
   Response response = http::EmptyResponse(200);
@@ -431,14 +427,19 @@ void SendCopy(http::Api& api, const Shared& exchange, const std::string& cluster
   response.headers.emplace_back(kAclIndexHeader, absl::StrCat(index));
   response.headers.emplace_back(kAclClusterHeader, cluster_id);
   response.headers.emplace_back(kAclConfirmedHeader, absl::StrCat(confirmed_unix_ms));
-  response.headers.emplace_back(kAclTimeHeader,
-                                absl::StrCat(absl::ToUnixMillis(api.context().clock.Now())));
   response.body = std::make_shared<const http::Body>(std::move(copy));
   exchange->Respond(std::move(response));
 }
 
 // For servers of other datacenters.
 void AnswerCopy(http::Api& api, const Shared& exchange) {
+  const http::Request& request = exchange->request();
+  if (uint32_t reads = 0;
+      absl::SimpleAtoi(std::string(request.Parameter(kAclCopyVersion).value_or("")), &reads)) {
+    const absl::Status admitted =
+        cluster::AdmitReader(request.Header(cluster::kCallerHostHeader).value_or(""), reads);
+    if (!admitted.ok()) return exchange->Respond(http::ErrorResponse(admitted));
+  }
   const auto send = [&api, exchange] {
     api.WithStatus([&api, exchange](const cluster::ConsensusStatus& status) {
       SendCopy(api, exchange, status.cluster_id);
@@ -499,7 +500,7 @@ void AddAclRoutes(http::Api& api, const AgentApi& agent) {
                  WriteReplication(agent.acl_replication, json);
                  return absl::OkStatus();
                });
-  routes->Add(Method::kGet, kAclCopyPath, http::kReadAcl,
+  routes->Add(Method::kGet, cluster::kAclCopyPath, http::kReadAcl,
               [&api](const Shared& exchange, const std::string&) { AnswerCopy(api, exchange); });
   routes->Change(
       Method::kPut, "/v1/acl/replication/confirm", http::kWriteAcl,

@@ -188,6 +188,7 @@ std::set<std::string> CauseCodes(const AgentApi& agent, const CatalogState& cata
 // What the thread `gossip` knows of this agent; empty without it.
 struct PoolView {
   std::optional<gossip::Member> self;
+  bool is_join_rejected = false;
   size_t datacenters = 1;  // That this server knows of.
   size_t servers = 0;      // Of this datacenter that answer.
   gossip::Coordinate coordinate;
@@ -220,6 +221,8 @@ PoolView ViewPools(const Pools& gossip) {
   PoolView view;
   view.self = gossip.lan()->serf().self();
   view.coordinate = gossip.lan()->serf().coordinate();
+  view.is_join_rejected =
+      gossip.lan()->serf().alive_count() <= 1 && gossip.lan()->was_join_rejected();
   view.statistics["serf_lan"] = PoolStatistics(*gossip.lan());
   for (const auto& [name, member] : gossip.lan()->serf().members()) {
     const bool alive = member.status == gossip::MemberStatus::kAlive;
@@ -276,6 +279,9 @@ Response Self(const AgentApi& agent, const LocalAgent& local, const PoolView& po
   json.BeginObject("CauseCodes");
   for (const std::string& code : CauseCodes(agent, catalog, is_name_taken, zone_problems))
     json.BoolField(code, true);
+  if (pools.is_join_rejected) json.BoolField(cause_code::kJoinRejected, true);
+  if (catalog.code == cause_code::kNoLeader && raft.is_leader_elsewhere)
+    json.BoolField(cause_code::kLeaderElsewhere, true);
   json.EndObject();
   json.BeginObject("Meta");
   const std::map<std::string, std::string> meta(local.node().meta().begin(),

@@ -116,7 +116,7 @@ void AnswerJoin(http::Api& api, const AgentApi& agent, const Shared& exchange,
   LoopMailbox::Post(agent.to_gossip, [pool, address, answer = Answer(api, exchange)] {
     const auto done = [answer, address](int joined, const auto& errors) {
       if (joined > 0) return answer(http::EmptyResponse(200));
-      const std::string why = errors.empty() ? "no address" : errors.begin()->second;
+      const std::string why(errors.empty() ? "no address" : errors.begin()->second.message());
       answer(http::TextResponse(
           500, absl::StrFormat("1 error occurred:\n\t* %s\n\n",
                                absl::StartsWith(why, "Failed to")

@@ -207,10 +207,7 @@ class KeyJob : public std::enable_shared_from_this<KeyJob> {
                    [](const Ring& ring) { return ring.is_object(); });
       return;
     }
-    std::string why = !response.ok() ? std::string(response.status().message())
-                      : response->status() == 404
-                          ? "its servers run an older version; run this command on one of them"
-                          : response->body();
+    std::string why = response.ok() ? response->body() : std::string(response.status().message());
     constexpr std::string_view kBullet = "\t* ";
     if (const size_t at = why.find(kBullet); at != std::string::npos)
       why.erase(0, at + kBullet.size());

@@ -5,7 +5,6 @@
 
 #include "agent/local/registration.h"
 #include "agent/local/sync_request.h"
-#include "cluster/compat/log_version.h"
 #include "cluster/raft/state_full.h"
 #include "registry/records.h"
 
@@ -157,9 +156,6 @@ void SyncPlanner::Fail(const Sent& sent, const absl::Status& status, MonotonicTi
   if (absl::IsUnavailable(status) || absl::IsUnknown(status)) {
     // A request waits for a leader by itself, so there is no need to back off further.
     delay = retries_ == 0 ? absl::ZeroDuration() : kRetryMin;
-  } else if (absl::IsFailedPrecondition(status)) {
-    if (now >= older_servers_until_) delay = absl::ZeroDuration();
-    older_servers_until_ = now + kRetryMax;
   } else if (IsDisagreement(status)) {
     if (sent.generation != generation_) delay = absl::ZeroDuration();
     awaits_catalog_ = true;
@@ -244,7 +240,7 @@ void SyncPlanner::Repair(const registry::NodeEntry* entry, MonotonicTime now) {
 }
 
 void SyncPlanner::Send(Records& queue, size_t count, const registry::NodeEntry* entry,
-                       RegistrationTokens::Review& review, MonotonicTime now) {
+                       RegistrationTokens::Review& review) {
   SyncRequest request(node_, state_, entry, review);
   Sent sent;
   for (; count > 0 && !queue.empty() && request.check_bytes() < kCheckBytesPerRequest; --count) {
@@ -265,7 +261,6 @@ void SyncPlanner::Send(Records& queue, size_t count, const registry::NodeEntry* 
   denied_.insert(request.denied().begin(), request.denied().end());
   if (sent.records.empty()) return;
   catalog::v1::Command command = request.Finish();
-  if (now < older_servers_until_) cluster::RewriteForOlder(command);
   sent.written = request.written();
   sent.registers = request.registers();
   sent.generation = generation_;
@@ -302,10 +297,10 @@ SyncPlanner::Plan SyncPlanner::Next(const registry::Snapshot& before,
       !queued_.empty() && (sent_.empty() || now >= batch_sent_at_ + kBatchDelay);
   if (sends_batch || !split_.empty() || has_new_tokens) {
     RegistrationTokens::Review review(tokens_, catalog, node_.node().name(), date);
-    while (!split_.empty() && sent_.size() < kSplitRequestsMax) Send(split_, 1, entry, review, now);
+    while (!split_.empty() && sent_.size() < kSplitRequestsMax) Send(split_, 1, entry, review);
     if (sends_batch) batch_sent_at_ = now;
     while (sends_batch && !queued_.empty()) {
-      Send(queued_, std::numeric_limits<size_t>::max(), entry, review, now);
+      Send(queued_, std::numeric_limits<size_t>::max(), entry, review);
     }
   }
 

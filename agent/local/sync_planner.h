@@ -119,7 +119,7 @@ class SyncPlanner {
   void Repair(const registry::NodeEntry* entry, MonotonicTime now);
   // Sends the first records of `queue`, at most `count`, as one request.
   void Send(Records& queue, size_t count, const registry::NodeEntry* entry,
-            RegistrationTokens::Review& review, MonotonicTime now);
+            RegistrationTokens::Review& review);
 
   const catalog::v1::Register& node_;
   LocalState& state_;
@@ -147,8 +147,6 @@ class SyncPlanner {
   uint64_t generation_ = 0;
   // A server has refused what the catalog at this agent allows, so that is about to change.
   bool awaits_catalog_ = false;
-  // Until then, services go without long tags and named ports, which an older server refused.
-  MonotonicTime older_servers_until_ = MonotonicTime::InfinitePast();
   uint64_t failures_ = 0;
   std::string error_;
 

@@ -526,7 +526,7 @@ void Pools::Flood() {
     return;
   }
   flooding_ = true;
-  wan_->Join(std::move(missing), [this](int, const std::map<std::string, std::string>& errors) {
+  wan_->Join(std::move(missing), [this](int, const auto& errors) {
     flooding_ = false;
     if (flood_timer_ == nullptr) return;
     // A server that has just started may not listen there yet, and another may have come since.
@@ -537,7 +537,7 @@ void Pools::Flood() {
       PHAROS_LOG(kWarn, "agent.server",
                  "Cannot join a server in this datacenter to the WAN pool, so it may not know "
                  "about other datacenters: server=%s: %s",
-                 server, why);
+                 server, std::string(why.message()));
     }
   });
 }

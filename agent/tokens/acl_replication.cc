@@ -17,6 +17,7 @@
 #include "base/log.h"
 #include "cluster/catalog/key_access.h"
 #include "cluster/compat/log_version.h"
+#include "cluster/follow/catalog_service.h"
 #include "http/api/forward.h"
 #include "http/server/access.h"
 
@@ -28,7 +29,6 @@ constexpr int kPauseAfterFailure = 5;
 // As long as Consul's agents take a token for valid without asking (`acl.token_ttl`).
 constexpr absl::Duration kLostAfter = absl::Seconds(30);
 constexpr size_t kChangesAtOnce = 256;
-constexpr int kOlderMax = 10;
 
 // Whether a token's body has `"Local": true`, however that is written.
 bool SaysLocal(const std::string& body) {
@@ -147,7 +147,7 @@ void AclReplication::Look() {
   peer::v1::HttpRequest request;
   request.set_datacenter(options_.primary);
   request.set_method("GET");
-  request.set_path(kAclCopyPath);
+  request.set_path(cluster::kAclCopyPath);
   const auto add = [](auto& pairs, const std::string& name, const std::string& value) {
     peer::v1::HttpPair& pair = *pairs.Add();
     pair.set_name(name);
@@ -178,9 +178,9 @@ void AclReplication::OnCopy(absl::StatusOr<peer::v1::HttpResponse> response) {
   }
   ReportFault(FaultKind::kAclReplication, absl::OkStatus());
   LoadHeld();
-  // A server catches up to `asked_held_` before it answers. One before 0.4.0 is given some time.
+  // A server catches up to `asked_held_` before it answers.
   if (offered_.index < held_.index && offered_.datacenter == held_.datacenter &&
-      (asked_held_ != held_.index || (offered_.cluster_id.empty() && ++older_ <= kOlderMax)))
+      asked_held_ != held_.index)
     return;
   const bool may_replace =
       MayReplaceAcls(held_, Published<registry::Snapshot>::ReadGuard(catalog_.published())->acl(),
@@ -197,6 +197,8 @@ absl::Status AclReplication::Take(const peer::v1::HttpResponse& response) {
   AclSource source;
   source.datacenter = options_.primary;
   source.cluster_id = HeaderOfCopy(response, kAclClusterHeader);
+  if (source.cluster_id.empty())
+    return absl::UnavailableError("the primary datacenter returned no cluster ID");
   if (!absl::SimpleAtoi(HeaderOfCopy(response, kAclIndexHeader), &source.index)) {
     return absl::InternalError("the primary datacenter returned no index");
   }
@@ -219,14 +221,8 @@ absl::Status AclReplication::Take(const peer::v1::HttpResponse& response) {
 }
 
 void AclReplication::Accept() {
-  AclSource next = offered_;
-  if (next.cluster_id.empty() && held_.datacenter == next.datacenter) {
-    next.cluster_id = held_.cluster_id;
-    next.confirmed_unix_ms = held_.confirmed_unix_ms;
-  }
-  if (next.index < held_.index || next.cluster_id != held_.cluster_id) was_equal_ = false;
-  held_ = std::move(next);
-  older_ = 0;
+  if (offered_.index < held_.index || offered_.cluster_id != held_.cluster_id) was_equal_ = false;
+  held_ = offered_;
   ReportFault(FaultKind::kAclsRefused, absl::OkStatus());
   const MutexLock lock(mutex_);
   status_.running = true;
@@ -236,10 +232,9 @@ void AclReplication::Accept() {
 
 void AclReplication::Refuse() {
   const std::string why = absl::StrFormat(
-      "%s is now another cluster, so the copy here is kept. Restore a snapshot there, or %srun "
-      "`pharos acl confirm` "
-      "there to replace the copy",
-      options_.primary, offered_.cluster_id.empty() ? "upgrade it and " : "");
+      "%s is now another cluster, so the copy here is kept. Restore a snapshot there, or run "
+      "`pharos acl confirm` there to replace the copy",
+      options_.primary);
   ReportFault(FaultKind::kAclsRefused, absl::FailedPreconditionError(why));
   const MutexLock lock(mutex_);
   status_.running = false;
@@ -258,7 +253,6 @@ void AclReplication::LoadHeld() {
   held_ = ParseAclSource(text);
 }
 
-// It fails while a server is older than 0.3.0. This one then remembers only until it stops.
 void AclReplication::StoreHeld() {
   std::string text = SerializeAclSource(held_);
   if (storing_ || text == stored_) return;

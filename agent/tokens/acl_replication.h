@@ -23,16 +23,14 @@
 
 namespace pharos::agent {
 
-// Where the primary datacenter tells all that counts elsewhere, and what says since when it is so.
-inline constexpr char kAclCopyPath[] = "/v1/acl/replication/copy";
-inline constexpr char kAclCopyVersion[] = "log-version";  // A parameter, since version 4.
+// The parameters and headers of cluster::kAclCopyPath.
+inline constexpr char kAclCopyVersion[] = "log-version";  // A parameter: the caller's kLogVersion.
 inline constexpr char kAclIndexHeader[] = "X-Consul-Index";
-// Since 0.4.0. Parameters: the cluster that `index` is of, and the index that was last accepted.
+// Parameters: the cluster that `index` is of, and the index that was last accepted.
 inline constexpr char kAclCopyCluster[] = "cluster", kAclCopyHeld[] = "held";
-// Headers: the primary's cluster ID, AclsConfirmedUnixMs, and for 0.4.0 the time.
+// Headers: the primary's cluster ID, and AclsConfirmedUnixMs.
 inline constexpr char kAclClusterHeader[] = "X-Pharos-Cluster";
 inline constexpr char kAclConfirmedHeader[] = "X-Pharos-Confirmed";
-inline constexpr char kAclTimeHeader[] = "X-Pharos-Time";
 
 // Whether a request changes what is written in the primary datacenter. `state` is what was copied
 // from there, with the local tokens of this one.
@@ -97,7 +95,6 @@ class AclReplication {
   bool was_equal_ = false;    // To the primary, since the start or since its index fell.
   int pause_ = 0;             // Looks that are left out after a failure.
   int changing_ = 0;          // Changes under way.
-  int older_ = 0;             // Answers, one after the other, of servers that are behind.
   AclSource held_, offered_;  // Of the last copy that was accepted, and of `copy_`.
   // After an outage or a confirmation: restored disks may have reached the same index by other
   // changes.

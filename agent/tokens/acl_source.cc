@@ -38,10 +38,9 @@ bool MayReplaceAcls(const AclSource& held, const acl::State& own, const AclSourc
       held.digest.empty() || held.datacenter != offered.datacenter ||
       (offered.confirmed_unix_ms != 0 && offered.confirmed_unix_ms != held.confirmed_unix_ms);
   const bool is_same_cluster =
-      held.cluster_id.empty() || offered.cluster_id.empty()
-          ? offered.index >= held.index
-          : offered.cluster_id == held.cluster_id ||
-                cluster::IsLaterRecovery(offered.cluster_id, held.cluster_id);
+      held.cluster_id.empty() ? offered.index >= held.index
+                              : offered.cluster_id == held.cluster_id ||
+                                    cluster::IsLaterRecovery(offered.cluster_id, held.cluster_id);
   const auto is_shared_token = [&own](const auto& record) {
     const acl::v1::Token& token = record.acl().token();
     const acl::TokenRecord* const same = own.FindToken(token.accessor_id());

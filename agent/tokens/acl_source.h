@@ -19,7 +19,7 @@ inline constexpr char kAclSourceEntry[] = "acl/source";  // In a secondary datac
 // Where a copy of the ACLs comes from.
 struct AclSource {
   std::string datacenter;
-  std::string cluster_id;  // Empty if the primary is older than 0.4.0.
+  std::string cluster_id;  // A stored source may lack it.
   uint64_t index = 0;
   std::string digest;             // Of the copy, in hexadecimal; empty if there is none.
   int64_t confirmed_unix_ms = 0;  // Of the last ConfirmAcls there, by its clock.

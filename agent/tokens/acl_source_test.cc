@@ -30,8 +30,8 @@ TEST(AclSource, OnlyAnUnrelatedClustersAclsNeedAConfirmation) {
       {"rebuilt, and confirmed", held, {"dc1", "b", 3, "22", 8}, false, true},
       {"moved by a snapshot, or back", held, {"dc1", "b", 3, "22"}, true, true},
       {"another primary is configured", held, {"dc3", "b", 3, "22"}, false, true},
-      {"a change by an earlier version", held, {"dc1", "", 51, "22"}, false, true},
-      {"rebuilt with an earlier version", held, {"dc1", "", 3, "22"}, false, false},
+      {"stored without a cluster", {"dc1", "", 50, "11"}, {"dc1", "a", 51, "22"}, false, true},
+      {"the same, but rebuilt", {"dc1", "", 50, "11"}, {"dc1", "b", 3, "22"}, false, false},
   };
   for (const auto& row : kRows) {
     EXPECT_EQ(MayReplaceAcls(row.held, own, row.offered, copy_with_token(row.shares_token ? 1 : 2)),

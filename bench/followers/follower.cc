@@ -8,7 +8,6 @@
 #include "base/times.h"
 #include "cluster/catalog/server_link.h"
 #include "cluster/compat/log_version.h"
-#include "cluster/follow/older_follower.h"
 #include "cluster/peer/peer_channel.h"
 #include "cluster/raft/image_file.h"
 

@@ -6,13 +6,11 @@
 namespace pharos::agent {
 namespace {
 
-TEST(AgentFaults, RecognizesEveryKindOfAnOlderAgentByItsTitle) {
-  for (const FaultType& type : FaultTypes()) {
-    const bool has_subject = type.title.find("%s") != std::string_view::npos;
-    const Fault fault(type.kind, has_subject ? "100%s" : "");
-    const nlohmann::json self = {{"Stats", {{"troubles", {{fault.title(), "why"}}}}}};
-    EXPECT_TRUE(FaultsOf(self) == Faults({{fault, "why"}})) << type.title;
-  }
+TEST(AgentFaults, AFaultWithoutACodeIsStillShown) {
+  const auto self =
+      R"({"Stats": {"troubles": {"Cannot write pid_file": "why"}}, "Faults": [{}]})"_json;
+  EXPECT_TRUE(FaultsOf(self) == Faults({{{FaultKind::kUnknown, "Cannot write pid_file"}, "why"}}));
+  EXPECT_TRUE(FaultsOf(nullptr).empty());
 }
 
 TEST(AgentFaults, GoesByTheCodeWhateverTheTitleSays) {
@@ -24,21 +22,11 @@ TEST(AgentFaults, GoesByTheCodeWhateverTheTitleSays) {
                                         {{FaultKind::kUnknown, "New"}, "why"}}));
 }
 
-TEST(AgentFaults, ReadsCausesFromTextOnlyIfTheAgentHasNoCodes) {
-  auto self = R"json({"Stats": {
-      "agent": {"dns_token_error": "the agent has not received the current ACL tokens",
-                "not_healthy": "this node needs a unique name (node_name)"},
+TEST(AgentFaults, ReadsCausesOnlyFromCodes) {
+  const auto self = R"({"CauseCodes": {"other-cluster": true}, "Stats": {
       "catalog": {"why": "no server leads; server three has a leader"},
-      "serf_lan": {"join_error": "10.0.0.9: no installed key decrypts the stream"},
-      "troubles": {"Damaged": "run `pharos operator raft recover`"},
-      "zone_problems": {"zone-lag a b": "its transfer was refused", "zone-lag c d": "lags"}}})json"_json;
-  EXPECT_THAT(
-      CauseCodesOf(self),
-      testing::ElementsAre("acls-missing", "join-rejected", "leader-elsewhere", "name-taken",
-                           "needs-recovery", "no-leader", "zone-settings zone-lag a b"));
-  self["CauseCodes"]["other-cluster"] = true;
-  EXPECT_THAT(CauseCodesOf(self),
-              testing::ElementsAre("join-rejected", "leader-elsewhere", "other-cluster"));
+      "serf_lan": {"join_error": "10.0.0.9: no installed key decrypts the stream"}}})"_json;
+  EXPECT_THAT(CauseCodesOf(self), testing::ElementsAre("other-cluster"));
 }
 
 }  // namespace

@@ -8,6 +8,7 @@
 #include "absl/strings/str_cat.h"
 #include "absl/strings/str_format.h"
 #include "absl/strings/str_join.h"
+#include "base/cause_code.h"
 #include "base/fault.h"
 #include "base/status_macros.h"
 #include "cli/client/agent_faults.h"
@@ -201,8 +202,11 @@ absl::StatusOr<int> ShowStatus(const ApiClient& client, const ParsedFlags&, std:
     }
   }
   // A client agent that reaches no server would wait for one.
+  const bool reaches_no_server = !config.value("Server", false) &&
+                                 !Statistic(self, "catalog", "why").empty() &&
+                                 !CauseCodesOf(self).contains(cause_code::kNoLeader);
   const json raft =
-      Statistic(self, "catalog", "why").starts_with("no server is")
+      reaches_no_server
           ? json::object()
           : client.GetJson("operator/raft/configuration?stale").value_or(json::object());
   ShowCluster(self, leader, members, raft, out, reasons);

@@ -17,7 +17,6 @@
 #include "base/fault.h"
 #include "base/ip_address.h"
 #include "base/shell_word.h"
-#include "cli/client/agent_faults.h"
 #include "cli/doctor/dnssec_findings.h"
 #include "cli/doctor/security_findings.h"
 #include "cli/doctor/server_findings.h"
@@ -311,7 +310,8 @@ void JudgeCluster(const Evidence& seen, Findings& findings) {
   };
   const bool server_known = std::any_of(seen.members.begin(), seen.members.end(), is_server);
   const bool alone = !seen.join_error.empty();
-  const bool not_understood = seen.gossip_refused > 0 || seen.causes.contains(kCauseJoinRejected);
+  const bool not_understood =
+      seen.gossip_refused > 0 || seen.causes.contains(cause_code::kJoinRejected);
   if (alone && not_understood) {
     findings.push_back(
         {true, "key",

@@ -1,5 +1,5 @@
 #include "cli/doctor/diagnosis.h"
-#include "cli/client/agent_faults.h"
+#include "base/cause_code.h"
 
 #include <gmock/gmock.h>
 #include <gtest/gtest.h>
@@ -128,12 +128,17 @@ TEST(Diagnose, NamesEachFaultAndWhatMendsIt) {
          seen.members[2].unreachable = "nothing comes back from TCP port 8300";
        },
        "nft insert rule"},
+      {"old-agents", false,
+       [](Evidence& seen) {
+         for (Evidence::Member& member : seen.members) member.version = "0.5.0";
+       },
+       "pharos members"},
       {"versions", false, [](Evidence& seen) { seen.members[2].version = "0.9.0"; },
        "pharos members"},
       {"key", true,
        [](Evidence& seen) {
          seen.join_error = "10.0.0.9: no installed key decrypts the stream";
-         seen.causes = {kCauseJoinRejected};
+         seen.causes = {cause_code::kJoinRejected};
        },
        "grep -rn encrypt"},
       {"join", false, [](Evidence& seen) { seen.join_error = "10.0.0.9 refuses"; }, "pharos join"},
@@ -165,23 +170,23 @@ TEST(Diagnose, NamesEachFaultAndWhatMendsIt) {
        "ip -brief address"},
       {"trouble", false,
        [](Evidence& seen) {
-         seen.faults = {{FaultOfTitle("The log goes to standard output"), "disk full"}};
+         seen.faults = {
+             {Fault(FaultKind::kUnknown, "The log goes to standard output"), "disk full"}};
        },
        "journalctl"},
       {"address-lost", true,
        [](Evidence& seen) {
-         seen.faults = {{FaultOfTitle("The advertised address is gone"), "10.0.0.4"}};
+         seen.faults = {{Fault(FaultKind::kAdvertisedAddressLost), "10.0.0.4"}};
        },
        "ip -brief address"},
       {"state-size", false,
        [](Evidence& seen) {
-         seen.faults = {{FaultOfTitle("The servers' state is nearly full"), "85%"}};
+         seen.faults = {{Fault(FaultKind::kStateNearlyFull), "85%"}};
        },
        "pharos snapshot inspect"},
       {"restart-needed", false,
        [](Evidence& seen) {
-         seen.faults = {
-             {FaultOfTitle("Changes to these keys require a restart"), "dns_config.xdp"}};
+         seen.faults = {{Fault(FaultKind::kRestartNeeded), "dns_config.xdp"}};
        },
        "pharos reload -restart"},
   };
@@ -220,7 +225,8 @@ TEST(Diagnose, AdvisesARecoveryOnlyIfTheQuorumIsKnownToBeLost) {
       {VoterIs::kStopped, VoterIs::kStopped, "", "", "no-quorum"},
       {VoterIs::kStopped, VoterIs::kSilent, "", "", "servers-unreachable"},
       {VoterIs::kSilent, VoterIs::kSilent, "", "", "servers-unreachable"},
-      {VoterIs::kStopped, VoterIs::kStopped, "", kCauseLeaderElsewhere, "servers-unreachable"},
+      {VoterIs::kStopped, VoterIs::kStopped, "", cause_code::kLeaderElsewhere,
+       "servers-unreachable"},
       {VoterIs::kStopped, VoterIs::kStopped, "10.0.0.1:8300", "", "server-gone"},
       {VoterIs::kUp, VoterIs::kUp, "10.0.0.1:8300", "", ""},
   };
@@ -261,9 +267,9 @@ TEST(Diagnose, FitsItsAdviceToTheFaultOfTheDisk) {
       {"cannot write /var/lib/pharos/a: Too many open files", "journalctl"},
   };
   for (const auto& row : kRows) {
-    for (const char* trouble : {"Cannot write the Raft log to disk", "Cannot save the node ID"}) {
+    for (const FaultKind kind : {FaultKind::kLogNotWritten, FaultKind::kNodeIdNotSaved}) {
       Evidence seen = Healthy();
-      seen.faults = {{FaultOfTitle(trouble), row.error}};
+      seen.faults = {{Fault(kind), row.error}};
       const std::string advice = Diagnose(seen).at(0).mend;
       EXPECT_THAT(advice, HasSubstr(row.advice));
       EXPECT_EQ(advice.starts_with("df "), row.advice.starts_with("df ")) << row.error;

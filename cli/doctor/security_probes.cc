@@ -83,8 +83,7 @@ std::vector<Finding> ProbeAnonymousWrite(ApiOptions options, const json& self) {
       self.value("/Stats/catalog/servers_acl_policy"_json_pointer, "deny");
   if (of_servers == "deny") return {};
   if (of_servers == "unknown") {
-    return {ProbeFailed(
-        "The servers' ACL policy is unknown: they are unreachable or run an older version")};
+    return {ProbeFailed("The servers' ACL policy is unknown: they are unreachable")};
   }
   return {OpenToWrites(absl::StrFormat(
       "This agent denies by default, but the ACL policy of its servers is \"%s\"", of_servers))};

@@ -11,7 +11,7 @@
 #include "absl/strings/str_join.h"
 #include "base/cause_code.h"
 #include "base/shell_word.h"
-#include "cli/client/agent_faults.h"
+#include "cluster/compat/old_agents.h"
 
 namespace pharos::agent {
 namespace {
@@ -30,8 +30,8 @@ std::vector<std::string> VotersThatAre(const Evidence& seen, VoterState state) {
 // to be stopped that the others cannot have a leader.
 Finding QuorumFinding(const Evidence& seen) {
   std::vector<std::string> missing = VotersThatAre(seen, VoterState::kStopped);
-  const bool is_lost =
-      missing.size() * 2 >= seen.voters.size() && !seen.causes.contains(kCauseLeaderElsewhere);
+  const bool is_lost = missing.size() * 2 >= seen.voters.size() &&
+                       !seen.causes.contains(cause_code::kLeaderElsewhere);
   std::ranges::copy(VotersThatAre(seen, VoterState::kSilent), std::back_inserter(missing));
   const size_t up = seen.voters.size() - missing.size();
   if (is_lost) {
@@ -58,6 +58,25 @@ bool IsMissed(const Evidence& seen, const Evidence::Member& server, int expected
   const auto voter = std::ranges::find(seen.voters, server.name, &Evidence::Voter::name);
   if (voter != seen.voters.end()) return voter->state != VoterState::kUp;
   return seen.voters.size() % 2 == 0 || std::cmp_less(seen.voters.size(), expected);
+}
+
+void JudgeOldAgents(const Evidence& seen, std::vector<Finding>& findings) {
+  constexpr size_t kNamedMax = 16;
+  std::vector<std::string> old;
+  for (const Evidence::Member& member : seen.members) {
+    if (member.alive && cluster::IsBeforeOldestRelease(member.version))
+      old.push_back(absl::StrFormat("%s (%s)", member.name, member.version));
+  }
+  if (old.empty()) return;
+  if (const size_t count = old.size(); count > kNamedMax) {
+    old.resize(kNamedMax);
+    old.push_back(absl::StrFormat("and %d more", count - kNamedMax));
+  }
+  findings.push_back({false, "old-agents",
+                      absl::StrFormat("Agents run a release before %s: %s", cluster::kOldestRelease,
+                                      absl::StrJoin(old, ", ")),
+                      "This release is not tested with them.",
+                      "pharos members  # then upgrade those agents"});
 }
 
 }  // namespace
@@ -169,6 +188,7 @@ void JudgeServers(const Evidence& seen, std::vector<Finding>& findings) {
          "nft insert rule inet filter input tcp dport '{ 8300, 8301, 8302 }' accept && nft insert "
          "rule inet filter input udp dport '{ 8301, 8302 }' accept  # on that node"});
   }
+  JudgeOldAgents(seen, findings);
   if (versions.size() > 1) {
     std::vector<std::string> texts;
     texts.reserve(versions.size());

@@ -75,7 +75,8 @@ struct ConsensusStatus {
   AutopilotState autopilot;
   std::string cluster_id;
   std::string why_no_election;  // Joining::WhyNoElection, of this server or the one last followed.
-  std::string other_clusters;   // Membership::DescribeOtherClusters; only a server knows.
+  bool is_leader_elsewhere = false;  // Membership::IsLeaderElsewhere, of the same server.
+  std::string other_clusters;        // Membership::DescribeOtherClusters; only a server knows.
   AutopilotOptions autopilot_options;
   uint64_t autopilot_create_index = 0, autopilot_modify_index = 0;
 };

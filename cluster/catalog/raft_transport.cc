@@ -94,7 +94,7 @@ void RaftTransport::SendSnapshot(uint64_t to, peer::v1::InstallSnapshot info,
     client_->SendSnapshot(to, address, info, image,
                           [this, to] { loop_.Post([this, to] { node_.SnapshotSent(to); }); });
   };
-  // Receivers of earlier versions store it unchecked.
+  // The file may have been damaged on this server's disk.
   RunElsewhere([image, verified] { *verified = VerifyImageFile(*image); }, send);
 }
 
@@ -170,7 +170,6 @@ void RaftTransport::ReadInbox() {
 void RaftTransport::OnSnapshot(uint64_t from, peer::v1::InstallSnapshot info,
                                std::shared_ptr<Blob> image,
                                std::function<void(absl::Status)> done) {
-  // Leaders of earlier versions send it unchecked.
   if (const absl::Status sound = VerifyImageFile(*image); !sound.ok()) {
     PHAROS_LOG(kError, "agent.raft", "Refused a damaged snapshot. Check the leader's disk: %s",
                std::string(sound.message()));

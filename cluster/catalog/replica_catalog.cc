@@ -142,7 +142,7 @@ void ReplicaCatalog::Settle() {
   requests_.OnApplied(seen_index());
   ScheduleTick();
   if (!link_.is_following()) return;
-  if (has_leader_) requests_.SendWrites(follower_.pulse());
+  if (has_leader_) requests_.SendWrites();
   requests_.SendReads();
 }
 
@@ -241,7 +241,7 @@ absl::Status ReplicaCatalog::Admit(const std::string& offered_id) {
   return link_.clusters().Admit(cluster_id(), offer_, MonotonicTime::Now());
 }
 
-// Of a server before 0.4.0, only the catalog itself shows the cluster.
+// A server that has no catalog yet sends no cluster ID. Its image may arrive before its next pulse.
 absl::Status ReplicaCatalog::CheckPulse(const peer::v1::Pulse& pulse) {
   offer_.servers = link_.MembersOf(pulse);
   offer_.node_ids = ServerLink::NodeIdsOf(pulse);
@@ -513,6 +513,7 @@ ConsensusStatus ReplicaCatalog::MakeStatus() const {
   status.applied_index = status.commit_index = status.last_index = follower_.index();
   status.last_contact = last_contact();
   status.why_no_election = follower_.pulse().why_no_election();
+  status.is_leader_elsewhere = follower_.pulse().is_leader_elsewhere();
   status.cluster_id = follower_.cluster_id();
   return status;
 }

@@ -58,7 +58,7 @@ void ServerAdmin::Take(registry::Secrets secrets, CatalogStream::ImageDone done)
     const uint64_t index =
         secrets == registry::Secrets::kPlain ? state.applied_index() : state.last_index();
     backups_.Post([make = std::move(make), trial = std::move(trial),
-                   state_bytes = node_.state_limit().bytes(), index, version = state.log_version(),
+                   state_bytes = node_.state_limit().bytes(), index,
                    directory = state.temporary_directory(), done]() mutable {
       if (trial != nullptr) {
         const absl::Status room =
@@ -69,7 +69,7 @@ void ServerAdmin::Take(registry::Secrets secrets, CatalogStream::ImageDone done)
       // The maker keeps its version of the state in memory.
       const absl::Status made = std::exchange(make, nullptr)(*image);
       if (!made.ok()) return done(made);
-      done(Backup{.index = index, .bytes = image, .log_version = version});
+      done(Backup{.index = index, .bytes = image});
     });
   });
 }
@@ -90,20 +90,18 @@ absl::StatusOr<uint32_t> ServerAdmin::PrepareRestore(const ByteSource& image,
       Published<registry::Snapshot>::ReadGuard(node_.state_machine().published())};
   RETURN_IF_ERROR(RaiseSerial(image, *present, absl::ToUnixSeconds(clock_.Now()), prepared.sink()));
   ASSIGN_OR_RETURN(const StateMachine::Contents contents, StateMachine::Check(prepared.source()));
-  return std::max(contents.log_version,
-                  prepared.size() > kOlderRestoreBytesMax ? kLargeRestoreLogVersion : 1);
+  return contents.info.log_version();
 }
 
 // Its sender has stopped or lost the leader. Its parts would hold up Raft snapshots forever.
 void ServerAdmin::CancelStalledRestore() {
   const uint64_t bytes = node_.state_machine().restoring_bytes();
   const bool stalled = std::exchange(restoring_bytes_, bytes) == bytes && bytes > 0;
-  stalled_seconds_ = stalled && node_.engine().leader() != 0 ? stalled_seconds_ + 1 : 0;
-  // A follower acts later, in case the leader runs a version that never cancels.
-  if (stalled_seconds_ < (node_.is_ready() ? 1 : 2) * kStalledSecondsMax) return;
+  stalled_seconds_ = stalled && node_.is_ready() ? stalled_seconds_ + 1 : 0;
+  if (stalled_seconds_ < kStalledSecondsMax) return;
   stalled_seconds_ = 0;
   PHAROS_LOG(kWarn, "agent.server", "Cancelling an unfinished snapshot restore: bytes=%d", bytes);
-  // In every version, the first part of another restore discards them.
+  // The first part of another restore discards them.
   log::v1::Entry entry;
   entry.mutable_restore()->set_id(NewUuid());
   ProposeEntry(std::move(entry), [](const absl::StatusOr<uint64_t>&) {});

@@ -52,7 +52,7 @@ class ServerAdmin {
   using Done = std::function<void(absl::StatusOr<uint64_t>)>;
 
   void Take(registry::Secrets secrets, CatalogStream::ImageDone done);
-  void ProposeEntry(log::v1::Entry entry, Done done, uint32_t log_version = 1);
+  void ProposeEntry(log::v1::Entry entry, Done done, uint32_t log_version = kLogVersionMin);
   void RestorePart(std::shared_ptr<const Blob> image, uint32_t log_version, std::string id,
                    uint64_t offset, StatusDone done);
   // Returns the log version that the restore needs.

@@ -16,8 +16,8 @@
 #include "base/utf8.h"
 #include "cluster/catalog/server_port.h"
 #include "cluster/follow/freshness_limits.h"
-#include "cluster/follow/policy_probe.h"
 #include "cluster/members/dns_catalog.h"
+#include "cluster/members/inherited_acls.h"
 
 namespace pharos::cluster {
 namespace {
@@ -393,6 +393,7 @@ void ServerCatalog::Pulse() {
       std::max(UnixMsOfId(status.cluster_id), UnixMsOfId(node_->state_machine().last_restore_id()));
   pulse.set_age_ms(absl::ToUnixMillis(clock_.Now()) - confirmed_at());
   pulse.set_why_no_election(ToUtf8(status.why_no_election));
+  pulse.set_is_leader_elsewhere(status.is_leader_elsewhere);
   *pulse.mutable_leader() = status.leader;
   pulse.set_last_contact_ms(absl::ToInt64Milliseconds(status.last_contact));
   pulse.set_behind(!freshness().was_current());
@@ -421,37 +422,23 @@ void ServerCatalog::ReportContacts() {
   contacts_.Update(std::move(servers), MonotonicTime::Now());
 }
 
-void ServerCatalog::AskOlderServer(const InheritedAcls::Servers& servers) {
-  const peer::v1::Server* const next = acls_.NextToAsk(servers, MonotonicTime::Now());
-  if (next == nullptr) return;
-  const auto policy = std::make_shared<std::optional<acl::Policy>>();
-  RunElsewhere(
-      [policy, server = *next, tls = options_.tls] { *policy = AskAclPolicy(server, tls); },
-      [this, policy, server = *next] { acls_.OnAsked(server, *policy); });
-}
-
 void ServerCatalog::UpdateInheritedAcls() {
   if (options_.access == nullptr) return;
   const bool has_members = node_->engine().has_configuration();
   is_joining_ = is_joining_ || !has_members;
   // Its log may begin with servers that are long gone.
-  InheritedAcls::Servers servers;
+  std::vector<peer::v1::Server> servers;
   if (is_joining_) {
     servers = node_->servers().known().All();
   } else {
     for (const AutopilotServer& each : node_->servers().State().servers)
       servers.push_back(each.server);
-    ReportFault(FaultKind::kAclSettingsDiffer, acls_.CheckAgree(servers));
+    ReportFault(FaultKind::kAclSettingsDiffer, CheckPoliciesAgree(servers));
   }
   const acl::Policy before = options_.access->servers_policy().value_or(acl::Policy::kOff);
-  const acl::Policy next = acls_.Next(node_->self(), before, is_joining_, servers);
-  if (options_.access->own_policy() != acl::Policy::kDeny &&
-      (is_joining_ || next != acl::Policy::kOff))
-    AskOlderServer(servers);
+  const acl::Policy next = NextInheritedPolicy(node_->self(), before, is_joining_, servers);
   const auto is_self = [this](const RaftServer& each) { return each.id == node_->engine().id(); };
-  if (IsLed() && !acls_.is_asking() &&
-      std::ranges::any_of(node_->engine().configuration(), is_self))
-    is_joining_ = false;
+  if (IsLed() && std::ranges::any_of(node_->engine().configuration(), is_self)) is_joining_ = false;
   if (options_.inherit_policy == nullptr) return;
   ReportFault(FaultKind::kAclsInherited,
               next == acl::Policy::kOff

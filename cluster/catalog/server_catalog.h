@@ -25,7 +25,6 @@
 #include "cluster/catalog/server_status.h"
 #include "cluster/catalog/server_storage.h"
 #include "cluster/catalog/state_limit_watch.h"
-#include "cluster/members/inherited_acls.h"
 #include "cluster/members/membership.h"
 #include "cluster/members/node_claims.h"
 #include "cluster/members/node_contacts.h"
@@ -98,10 +97,7 @@ class ServerCatalog : public CatalogAccess, private RaftNodeHost {
   std::shared_ptr<const Contacts> contacts() const { return contacts_.contacts(); }
   Membership& membership() { return *membership_; }
   // Tells what becomes of a member of the datacenter's pool. From any thread.
-  void OnMember(const gossip::MemberEvent& event) {
-    claims_.OnMember(event, clock_.Monotonic());
-    acls_.OnMember(event);
-  }
+  void OnMember(const gossip::MemberEvent& event) { claims_.OnMember(event, clock_.Monotonic()); }
   void SetKeyFingerprints(const std::vector<uint64_t>& keys) {
     if (desk_ != nullptr) desk_->SetKeyFingerprints(keys);
   }
@@ -167,7 +163,6 @@ class ServerCatalog : public CatalogAccess, private RaftNodeHost {
   void Pulse();
   void ReportContacts();
   void UpdateInheritedAcls();
-  void AskOlderServer(const InheritedAcls::Servers& servers);
 
   const ServerCatalogOptions options_;
   StateLimitWatch state_limit_watch_{options_.state_bytes_max};
@@ -191,7 +186,6 @@ class ServerCatalog : public CatalogAccess, private RaftNodeHost {
   Signal<> on_caught_up_;
   NodeClaims claims_;
   NodeContacts contacts_;
-  InheritedAcls acls_;
   bool is_joining_ = false;  // It has had no Raft configuration, and is no member yet.
   ServerStorage storage_{options_, clock_,
                          [this](bool is_complete) { OnEngineStarted(is_complete); }};

@@ -8,8 +8,8 @@
 #include "absl/strings/str_cat.h"
 #include "base/fault.h"
 #include "base/log.h"
+#include "cluster/compat/log_version.h"
 #include "cluster/follow/catalog_service.h"
-#include "cluster/follow/older_follower.h"
 #include "cluster/follow/refusal.h"
 #include "net/grpc/grpc_status.h"
 
@@ -187,12 +187,9 @@ void ServerLink::OnResponse(const peer::v1::FollowResponse& response) {
     led_at_ = MonotonicTime::Now();
     const auto& metadata = stream_->context.GetServerInitialMetadata();
     const auto found = metadata.find(kAclPolicyKey);
-    policy_.reset();
-    if (found != metadata.end()) {
-      // A policy of a later version is taken for the strictest.
-      policy_ = acl::ParsePolicy({found->second.data(), found->second.size()})
-                    .value_or(acl::Policy::kDeny);
-    }
+    const grpc::string_ref word = found == metadata.end() ? "" : found->second;
+    // A missing or unknown policy is taken for the strictest.
+    policy_ = acl::ParsePolicy({word.data(), word.size()}).value_or(acl::Policy::kDeny);
   }
   events_.on_response(response);
 }

@@ -75,7 +75,7 @@ class ServerLink {
   std::vector<std::string> MembersOf(const peer::v1::Pulse& pulse) const;
   static ClusterChoice::NodeIds NodeIdsOf(const peer::v1::Pulse& pulse);
 
-  // Once for each stream that has responded: the server's ACL policy, if it has named one.
+  // Once for each stream that has responded: the server's ACL policy.
   std::optional<acl::Policy> TakePolicy() { return std::exchange(policy_, std::nullopt); }
 
   bool is_following() const { return stream_ != nullptr && has_responded_; }

@@ -3,8 +3,6 @@
 #include <algorithm>
 #include <memory>
 
-#include "base/status_macros.h"
-#include "cluster/compat/log_version.h"
 #include "cluster/raft/peer_status.h"
 #include "net/grpc/grpc_status.h"
 
@@ -13,14 +11,6 @@ namespace {
 
 // The server may wait for a leader as long as this agent does, and then still has to answer.
 constexpr absl::Duration kCallSlack = absl::Seconds(1);
-
-// An older server would accept a change that it cannot read, and put it into the log.
-absl::Status CheckServersRead(const peer::v1::Pulse& pulse, uint32_t log_version) {
-  if (pulse.log_version() >= log_version) return absl::OkStatus();  // It checks by itself.
-  for (const peer::v1::Server& server : pulse.servers())
-    RETURN_IF_ERROR(CheckReads(server, log_version));
-  return absl::OkStatus();
-}
 
 }  // namespace
 
@@ -55,25 +45,19 @@ void ServerRequests::Write(ProposalQueue::Proposal proposal) {
   waiting_.push_back({std::move(proposal), MonotonicTime::Now() + parts_.hold});
 }
 
-void ServerRequests::SendWrites(const peer::v1::Pulse& pulse) {
-  const auto check = [&pulse](uint32_t version) { return CheckServersRead(pulse, version); };
+void ServerRequests::SendWrites() {
   while (!waiting_.empty() && calls_ < kCallsMax) {
     peer::v1::WriteRequest request;
     const auto batch = std::make_shared<std::vector<Waiting>>();
     for (size_t bytes = 0; !waiting_.empty() && batch->size() < kCallCommandsMax;
          waiting_.pop_front()) {
-      ProposalQueue::Proposal& next = waiting_.front().proposal;
-      if (const absl::Status readable = FitToReaders(next.command, check); !readable.ok()) {
-        next.done(readable);
-        continue;
-      }
+      const ProposalQueue::Proposal& next = waiting_.front().proposal;
       bytes += next.command.ByteSizeLong();
       if (!batch->empty() && bytes > kCallBytesMax) break;
       *request.add_commands() = next.command;
       *request.add_authors() = next.author.value_or(acl::v1::Author());
       batch->push_back(std::move(waiting_.front()));
     }
-    if (batch->empty()) return;
     const bool begun = Call<peer::v1::WriteResult>(
         request, std::ranges::max_element(*batch, {}, &Waiting::deadline)->deadline,
         &peer::v1::CatalogServer::Stub::AsyncWrite,

@@ -32,6 +32,7 @@ ConsensusStatus MakeServerStatus(const RaftNode& node, const Membership& members
   JudgePool(membership.pool_view(), status.autopilot);
   status.cluster_id = node.state_machine().cluster_id();
   status.why_no_election = membership.WhyNoElection();
+  status.is_leader_elsewhere = membership.IsLeaderElsewhere();
   status.other_clusters = membership.DescribeOtherClusters();
   status.autopilot_options = node.servers().options();
   status.autopilot_create_index = node.state_machine().autopilot().create_index();

@@ -5,22 +5,16 @@
 #include "absl/strings/str_format.h"
 #include "base/check.h"
 #include "base/log.h"
-#include "base/status_macros.h"
-#include "cluster/compat/log_version.h"
 #include "registry/message_text.h"
 
 namespace pharos::cluster {
 namespace {
 
-constexpr uint32_t kEntryMagic = 0x50480001;  // "PH", form 1.
-// Has requests, which a server that knows only form 1 would skip without noticing.
-constexpr uint32_t kKeysEntryMagic = 0x50480002;
-// Has something of log version 4, which an older server would apply in part.
-constexpr uint32_t kNewEntryMagic = 0x50480003;
+// The magic number is "PH" and the form. Stored logs have forms 1 to 3, which are read alike.
+constexpr uint32_t kEntryForm = 3;
 constexpr uint32_t kEntryFamily = 0x50480000;
 constexpr size_t kEntryHeaderOctets = 8;
 constexpr size_t kEntryAlignment = 8;
-constexpr std::string_view kNewEntryStart("PH\0\3", 4);  // kNewEntryMagic as bytes.
 
 // Earlier versions committed commands with strings that are not UTF-8, and then could not parse the
 // entry. Each command gets what a proposal gets today: free text is repaired, and a command with an
@@ -56,23 +50,22 @@ std::string EncodeEntry(const log::v1::Entry& entry) {
   std::string octets(kEntryHeaderOctets, '\0');
   CHECK(entry.AppendToString(&octets));
   auto* const header = reinterpret_cast<uint8_t*>(octets.data());
-  const uint32_t older_magic = entry.requests().empty() ? kEntryMagic : kKeysEntryMagic;
-  StoreU32(header, LogVersionOf(entry) >= kLoginsLogVersion ? kNewEntryMagic : older_magic);
+  StoreU32(header, kEntryFamily | kEntryForm);
   StoreU32(header + 4, static_cast<uint32_t>(octets.size() - kEntryHeaderOctets));
   octets.append((kEntryAlignment - octets.size() % kEntryAlignment) % kEntryAlignment, '\0');
   return octets;
 }
 
-absl::StatusOr<log::v1::Entry> DecodeEntry(Octets octets, bool* repaired) {
+absl::StatusOr<log::v1::Entry> DecodeEntry(Octets octets) {
   if (octets.size() < kEntryHeaderOctets) return absl::DataLossError("a log entry is truncated");
   const uint32_t magic = LoadU32(octets.data());
-  if (magic != kEntryMagic && magic != kKeysEntryMagic && magic != kNewEntryMagic) {
+  if (magic <= kEntryFamily || magic > (kEntryFamily | kEntryForm)) {
     if ((magic & 0xffff0000) != kEntryFamily) {
       return absl::DataLossError("a log entry was not written by Pharos");
     }
     return absl::FailedPreconditionError(absl::StrFormat(
-        "a log entry has format %d; this version of Pharos supports up to 3. Upgrade this server",
-        magic & 0xffff));
+        "a log entry has format %d; this version of Pharos supports up to %d. Upgrade this server",
+        magic & 0xffff, kEntryForm));
   }
   const uint32_t size = LoadU32(octets.data() + 4);
   if (size > octets.size() - kEntryHeaderOctets) {
@@ -81,23 +74,9 @@ absl::StatusOr<log::v1::Entry> DecodeEntry(Octets octets, bool* repaired) {
   log::v1::Entry entry;
   const std::string_view bytes(reinterpret_cast<const char*>(octets.data()) + kEntryHeaderOctets,
                                size);
-  const bool parsed = entry.ParseFromArray(bytes.data(), static_cast<int>(bytes.size()));
-  if (repaired != nullptr) *repaired = !parsed;
-  if (!parsed) return DecodeWithInvalidText(bytes);
+  if (!entry.ParseFromArray(bytes.data(), static_cast<int>(bytes.size())))
+    return DecodeWithInvalidText(bytes);
   return entry;
-}
-
-bool MayContainNewEntry(std::string_view bytes) {
-  return bytes.find(kNewEntryStart) != std::string_view::npos;
-}
-
-absl::Status RewriteEntryForOlder(std::string& bytes, uint32_t log_version) {
-  if (log_version >= kAclLogVersion && !bytes.starts_with(kNewEntryStart)) return absl::OkStatus();
-  ASSIGN_OR_RETURN(log::v1::Entry entry, DecodeEntry(AsOctets(bytes)));
-  RewriteForOlder(entry, log_version);
-  bytes = EncodeEntry(entry);
-  StoreU32(reinterpret_cast<uint8_t*>(bytes.data()), kEntryMagic);
-  return absl::OkStatus();
 }
 
 }  // namespace pharos::cluster

@@ -1,10 +1,7 @@
 // The bytes of a log entry, in the formats of all versions.
 #pragma once
 
-#include <cstddef>
-#include <cstdint>
 #include <string>
-#include <string_view>
 
 #include "absl/status/statusor.h"
 #include "base/octets.h"
@@ -16,16 +13,10 @@ namespace pharos::cluster {
 // of 8.
 std::string EncodeEntry(const log::v1::Entry& entry);
 // FailedPrecondition for an entry of a newer version of Pharos, DataLoss for what is none. Strings
-// that are not UTF-8, which earlier versions wrote, are repaired or their command is emptied;
-// `repaired` says whether that was needed.
-absl::StatusOr<log::v1::Entry> DecodeEntry(Octets octets, bool* repaired = nullptr);
+// that are not UTF-8, which earlier versions wrote, are repaired or their command is emptied.
+absl::StatusOr<log::v1::Entry> DecodeEntry(Octets octets);
 
 // False for a kind of command that a newer version has added.
 bool IsKnown(const catalog::v1::Command& command);
-
-// False if these bytes certainly contain no entry of log version 4.
-bool MayContainNewEntry(std::string_view bytes);
-// Rewrites an encoded entry for a client agent that reads the log up to `log_version`.
-absl::Status RewriteEntryForOlder(std::string& bytes, uint32_t log_version);
 
 }  // namespace pharos::cluster

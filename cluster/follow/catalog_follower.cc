@@ -5,6 +5,7 @@
 
 #include "absl/strings/str_format.h"
 #include "base/status_macros.h"
+#include "base/version.h"
 #include "cluster/raft/cluster_id.h"
 
 namespace pharos::cluster {
@@ -38,6 +39,7 @@ peer::v1::FollowRequest CatalogFollower::Begin() {
   peer::v1::FollowRequest request;
   request.set_datacenter(datacenter_);
   request.set_node(node_);
+  request.set_version(std::string(kVersion));
   request.set_is_ahead(is_ahead_);
   request.set_chooses_cluster(may_replace_ != nullptr);
   begun_at_ = diverged_ ? 0 : index();

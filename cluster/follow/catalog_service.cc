@@ -10,12 +10,13 @@
 #include "base/mutex.h"
 #include "base/status_macros.h"
 #include "cluster/compat/log_version.h"
+#include "cluster/compat/old_agents.h"
 #include "cluster/follow/http_relay.h"
-#include "cluster/follow/older_follower.h"
 #include "cluster/follow/refusal.h"
 #include "cluster/peer/peer_grpc.h"
 #include "cluster/raft/peer_status.h"
 #include "net/grpc/grpc_status.h"
+#include "net/grpc/peer_address.h"
 
 namespace pharos::cluster {
 namespace {
@@ -47,7 +48,6 @@ grpc::ByteBuffer Join(const std::vector<SharedOctets>& messages) {
 
 // What a call writes. Empty: nothing now.
 std::vector<SharedOctets> NextOf(CatalogStream::Follower& follower) { return follower.Next(); }
-std::vector<SharedOctets> NextOf(OlderFollower& follower) { return follower.Next(); }
 std::vector<SharedOctets> NextOf(PartWatcher& watcher) {
   SharedOctets next = watcher.Next();
   if (next == nullptr) return {};
@@ -60,6 +60,10 @@ uint32_t LogVersionOfCaller(const grpc::CallbackServerContext& context) {
   const bool said = found != context.client_metadata().end() &&
                     absl::SimpleAtoi({found->second.data(), found->second.size()}, &version);
   return said ? version : 1;
+}
+
+std::string HostOfCaller(const grpc::CallbackServerContext& context) {
+  return net::PeerAddress(context.peer()).value_or(IpAddress()).ToString();
 }
 
 bool WantsOnlyDirect(const grpc::CallbackServerContext& context) {
@@ -266,36 +270,23 @@ class CatalogService : public Methods {
 
   grpc::ServerWriteReactor<grpc::ByteBuffer>* Follow(grpc::CallbackServerContext* context,
                                                      const grpc::ByteBuffer* request) override {
-    const uint32_t version = LogVersionOfCaller(*context);
-    if (version > 1) {
-      context->AddInitialMetadata(kAclPolicyKey, std::string(acl::PolicyWord(policy_())));
-    }
-    if (version < kLoginsLogVersion) return FollowOlder(*context, *request, version);
+    context->AddInitialMetadata(kAclPolicyKey, std::string(acl::PolicyWord(policy_())));
     return StreamCall<peer::v1::FollowRequest, CatalogStream::Follower>::Make(
-        streams_, *request, [&](const peer::v1::FollowRequest& asked, std::function<void()> ready) {
+        streams_, *request,
+        [&](const peer::v1::FollowRequest& asked, std::function<void()> ready)
+            -> absl::StatusOr<std::unique_ptr<CatalogStream::Follower>> {
+          RETURN_IF_ERROR(AdmitReader(asked.node(), LogVersionOfCaller(*context), asked.version()));
           return stream_.Follow(asked, std::move(ready), context->peer());
-        });
-  }
-  grpc::ServerWriteReactor<grpc::ByteBuffer>* FollowOlder(
-      const grpc::CallbackServerContext& context, const grpc::ByteBuffer& request,
-      uint32_t version) {
-    return StreamCall<peer::v1::FollowRequest, OlderFollower>::Make(
-        streams_, request,
-        [&](const peer::v1::FollowRequest& asked,
-            std::function<void()> ready) -> absl::StatusOr<std::unique_ptr<OlderFollower>> {
-          ASSIGN_OR_RETURN(auto follower, stream_.Follow(asked, std::move(ready), context.peer()));
-          return std::make_unique<OlderFollower>(std::move(follower), version);
         });
   }
   grpc::ServerWriteReactor<grpc::ByteBuffer>* Watch(grpc::CallbackServerContext* context,
                                                     const grpc::ByteBuffer* request) override {
     return StreamCall<peer::v1::WatchRequest, PartWatcher>::Make(
-        watches_, *request, [&](const peer::v1::WatchRequest& asked, std::function<void()> ready) {
-          auto watcher = events_.OnWatch(asked, WantsOnlyDirect(*context), std::move(ready));
-          if (watcher.ok() && asked.log_version() < kLoginsLogVersion) {
-            watcher = WatchForOlder(*std::move(watcher));
-          }
-          return watcher;
+        watches_, *request,
+        [&](const peer::v1::WatchRequest& asked,
+            std::function<void()> ready) -> absl::StatusOr<std::unique_ptr<PartWatcher>> {
+          RETURN_IF_ERROR(AdmitReader(HostOfCaller(*context), asked.log_version()));
+          return events_.OnWatch(asked, WantsOnlyDirect(*context), std::move(ready));
         });
   }
   grpc::ServerUnaryReactor* Http(grpc::CallbackServerContext* context,
@@ -310,7 +301,13 @@ class CatalogService : public Methods {
     }
     std::optional<std::function<void()>> on_gone;
     if ((IsBlockingQuery(*request) ? watches_ : requests_).Admit(call)) {
-      on_gone = events_.OnHttp(*request, WantsOnlyDirect(*context),
+      peer::v1::HttpRequest forwarded = *request;
+      if (request->path() == kAclCopyPath) {
+        peer::v1::HttpPair& caller = *forwarded.add_headers();
+        caller.set_name(kCallerHostHeader);
+        caller.set_value(HostOfCaller(*context));
+      }
+      on_gone = events_.OnHttp(std::move(forwarded), WantsOnlyDirect(*context),
                                [call](absl::StatusOr<peer::v1::HttpResponse> result) {
                                  call->Answer(std::move(result));
                                });
@@ -323,7 +320,7 @@ class CatalogService : public Methods {
                                   peer::v1::WriteResult* response) override {
     const auto call = AnswerCall<peer::v1::WriteResult>::Make(response);
     if (!requests_.Admit(call)) {
-      // Agents of all versions send a command with this outcome again.
+      // The agent sends a command with this outcome again.
       peer::v1::WriteResult result;
       for (int i = 0; i < request->commands_size(); ++i)
         *result.add_outcomes()->mutable_status() = ToProto(Stopping());

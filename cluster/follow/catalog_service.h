@@ -26,11 +26,16 @@ namespace pharos::cluster {
 inline constexpr const char* kOnlyDirect = "pharos-only-direct";
 
 // Initial metadata of Follow: the server's ACL policy (acl::PolicyWord). It arrives before any of
-// the catalog. Servers of earlier versions send none.
+// the catalog.
 inline constexpr const char* kAclPolicyKey = "pharos-acl-policy";
 
 // The start of the paths of forwarded requests that return private keys. With ACLs, they need TLS.
 inline constexpr const char* kSecretsPath = "/secrets/";
+
+// Where a secondary datacenter gets the ACLs. The server port adds the caller's address to a
+// request for that path, in this header.
+inline constexpr char kAclCopyPath[] = "/v1/acl/replication/copy";
+inline constexpr char kCallerHostHeader[] = "x-pharos-caller-host";
 
 class CatalogEvents {
  public:

@@ -10,7 +10,6 @@
 #include "cluster/compat/log_version.h"
 #include "cluster/follow/image_messages.h"
 #include "cluster/peer/contact.h"
-#include "cluster/raft/cluster_id.h"
 
 namespace pharos::cluster {
 namespace {
@@ -35,11 +34,8 @@ void ReportFollowerFaults(const peer::v1::FollowRequest& request, const std::str
   if (cluster_id.empty()) return;
   if (request.is_ahead() && request.cluster_id() == cluster_id) {
     ReportFault({FaultKind::kChangesLost, "client agents"},
-                absl::DataLossError(absl::StrCat(
-                    "the servers have an older catalog than ", request.node(), " had",
-                    request.node_key() != 0 ? ""
-                                            : ". Agents of 0.4.0 stay stale until you restore a "
-                                              "snapshot, even one that you save now")),
+                absl::DataLossError(absl::StrCat("the servers have an older catalog than ",
+                                                 request.node(), " had")),
                 kLossReportedFor);
   }
   if (request.refused_cluster_id() == cluster_id) {
@@ -132,11 +128,6 @@ absl::StatusOr<std::unique_ptr<CatalogStream::Follower>> CatalogStream::Follow(
   follower->heard_ms_ = now_ms_();
   if (request.pulses_only()) follower->phase_ = Follower::Phase::kPulses;
   const MutexLock lock(mutex_);
-  if (!request.chooses_cluster() && IsLaterRecovery(request.cluster_id(), cluster_id_)) {
-    ++counters_.refused;
-    return absl::FailedPreconditionError(
-        absl::StrCat("the cluster was recovered without this server. ", kHowToRejoin));
-  }
   if (followers_.size() >= kFollowersMax) {
     ++counters_.refused;
     return absl::ResourceExhaustedError(
@@ -336,7 +327,7 @@ void CatalogStream::TakeImage(absl::StatusOr<Image> image) {
     const MutexLock lock(mutex_);
     image_wanted_ = false;
     if (!image.ok()) return;
-    image_ = std::make_shared<StreamedImage>(std::move(image->bytes), image->log_version);
+    image_ = std::make_shared<StreamedImage>(std::move(image->bytes));
     image_index_ = image->index;
     image_pulse_ = pulse_number_;
     ++counters_.images_made;

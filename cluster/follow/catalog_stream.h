@@ -52,7 +52,6 @@ class CatalogStream {
   struct Image {
     uint64_t index = 0;
     std::shared_ptr<const Blob> bytes;
-    uint32_t log_version = 0;  // As in its ImageInfo.
   };
   using ImageDone = std::function<void(absl::StatusOr<Image>)>;
 

@@ -206,7 +206,7 @@ TEST(CatalogStream, AFollowerHasTheCatalogAndThenEveryChange) {
 
 TEST(StreamedImage, SharesMessagesAndCachesOnlyAFew) {
   const std::string bytes = std::string(size_t{20} << 20, 'x') + "end";
-  StreamedImage image(std::make_shared<const Blob>(bytes), 0);
+  StreamedImage image(std::make_shared<const Blob>(bytes));
   std::string received;
   int cached = 0;
   for (size_t number = 0; number < image.size(); ++number) {
@@ -256,7 +256,7 @@ TEST(CatalogStream, AnotherEntryAtTheSameIndexShowsInAPulse) {
   client.Connect(after);
   peer::v1::FollowResponse response;
   response.mutable_pulse()->set_index(after.index);
-  EXPECT_TRUE(client.follower.Take(response).ok()) << "an older server names no fingerprint";
+  EXPECT_TRUE(client.follower.Take(response).ok()) << "a change may have no fingerprint";
   response.mutable_pulse()->set_fingerprint(after.state.fingerprint());
   EXPECT_TRUE(absl::IsDataLoss(client.follower.Take(response)));
   follow(after);

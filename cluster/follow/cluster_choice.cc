@@ -198,9 +198,7 @@ ClusterFacts ClusterChoice::FactsOf(const std::string& current, const Offer& off
   }
   facts.is_joined = has([this](const auto& at) { return named_.WasJoined(at); }) ||
                     (has_own_answered_ && named_.HasMemberJoined(current, id, led_at_));
-  // Servers before 0.4.0 do not tell their age.
-  facts.is_newer_than_loss = offer.age ? *offer.age - kMessageDelayMax < now - led_at_
-                                       : facts.relation != ClusterFacts::Relation::kLeftOut;
+  facts.is_newer_than_loss = offer.age && *offer.age - kMessageDelayMax < now - led_at_;
   facts.is_new_in_pool = others_ && !has([this](const auto& at) { return others_->contains(at); });
   facts.reuses_address = at_own_addresses_.contains(id);
   if (const auto reached = reached_.find(id); reached != reached_.end())

@@ -24,7 +24,7 @@ class ClusterChoice {
     std::string cluster_id;
     Addresses servers;  // The one that offers it comes first.
     bool has_leader = false;
-    std::optional<absl::Duration> age;  // As in Pulse. Servers before 0.4.0 do not say.
+    std::optional<absl::Duration> age;  // As in Pulse; unknown until one has the cluster ID.
     NodeIds node_ids = {};
   };
   // A server or client agent in the pool.

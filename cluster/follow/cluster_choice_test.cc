@@ -52,7 +52,7 @@ TEST_F(ClusterChoiceTest, ASuccessorIsAcceptedOnceAllServersWereTried) {
   EXPECT_FALSE(Offer("rebuilt", kNew));
   EXPECT_EQ(MovesAfter("rebuilt", kNew), 0);
   EXPECT_EQ(MovesAfter("ours.5", kNew), 0);
-  EXPECT_EQ(MovesAfter("of 0.3.0", std::nullopt), 0);
+  EXPECT_FALSE(Offer("of unknown age", std::nullopt));
   EXPECT_EQ(MovesAfter("green", kOld, "listed"), 30);
   EXPECT_EQ(MovesAfter("blue", kOld, "joined the pool since"), 30);
   EXPECT_FALSE(clusters_->Admit("ours", {"blue", {"listed"}, false, kNew}, now_).ok());

@@ -35,7 +35,7 @@ TEST(MayBeSentAgain, AWriteOnlyIfItHadNoEffect) {
   EXPECT_FALSE(MayBeSentAgain(request, grpc::Status::CANCELLED));
 }
 
-TEST(Refusal, HasTheTextThatOlderAgentsMatch) {
+TEST(Refusal, HasTheTextThatSurvivesARelay) {
   EXPECT_TRUE(Refusal("dc1").error_message().starts_with("no server in datacenter"));
 }
 

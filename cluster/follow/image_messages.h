@@ -1,7 +1,6 @@
 // An image of the catalog as the messages that bring it to who follows the catalog.
 #pragma once
 
-#include <cstdint>
 #include <memory>
 #include <string>
 #include <vector>
@@ -16,14 +15,13 @@ namespace pharos::cluster {
 // one copy of a message. One thread at a time.
 class StreamedImage {
  public:
-  StreamedImage(std::shared_ptr<const Blob> bytes, uint32_t log_version);
+  explicit StreamedImage(std::shared_ptr<const Blob> bytes);
 
   size_t size() const { return in_flight_.size(); }
   absl::StatusOr<SharedOctets> Message(size_t number);
 
  private:
   const std::shared_ptr<const Blob> bytes_;
-  const uint32_t log_version_;
   std::vector<std::weak_ptr<const std::string>> in_flight_;
   std::vector<SharedOctets> cached_;  // The first few, which are all that most catalogs have.
 };

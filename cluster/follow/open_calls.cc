@@ -1,6 +1,5 @@
 #include "cluster/follow/open_calls.h"
 
-#include <algorithm>
 #include <utility>
 
 #include "absl/time/clock.h"
@@ -8,8 +7,6 @@
 namespace pharos::cluster {
 namespace {
 
-// Agents before 0.6.0 repeat most requests only if they already have another server.
-constexpr absl::Duration kTimeToMove = absl::Milliseconds(500);
 // A request that arrives while the port closes is lost, so the senders must have moved. Longer than
 // the pause of HttpRelay between two attempts.
 constexpr absl::Duration kIdleAfter = absl::Milliseconds(200);
@@ -29,8 +26,7 @@ std::optional<Subscription> OpenCalls::Add(Kind kind, std::function<void()> refu
 }
 
 void OpenCalls::Drain(MonotonicTime deadline) {
-  if (Refuse(Kind::kCatalogStream))
-    absl::SleepFor(std::min(kTimeToMove, (deadline - MonotonicTime::Now()) / 2));
+  Refuse(Kind::kCatalogStream);
   {
     const MutexLock lock(mutex_);
     Of(Kind::kRequest).are_refused = true;
@@ -39,20 +35,19 @@ void OpenCalls::Drain(MonotonicTime deadline) {
   while (!IsIdle() && MonotonicTime::Now() < deadline) absl::SleepFor(kIdlePoll);
 }
 
-bool OpenCalls::Refuse(Kind kind) {
+void OpenCalls::Refuse(Kind kind) {
   {
     const MutexLock lock(mutex_);
     Of(kind).are_refused = true;
   }
-  return End(kind);
+  End(kind);
 }
 
-bool OpenCalls::End(Kind kind) {
+void OpenCalls::End(Kind kind) {
   MutexLock lock(mutex_);
   const auto open = std::exchange(Of(kind).open, {});
   lock.Unlock();
   for (const auto& [number, refuse] : open) refuse();
-  return !open.empty();
 }
 
 bool OpenCalls::IsIdle() {

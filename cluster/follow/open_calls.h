@@ -26,11 +26,11 @@ class OpenCalls {
   // The call is open until the token ends. `refuse` ends it early, and is not used for a request.
   // nullopt: the call is to be refused at once.
   std::optional<Subscription> Add(Kind kind, std::function<void()> refuse);
-  // Ends the catalog streams, and lets their agents move. Then refuses all calls, and waits for the
+  // Ends the catalog streams, so that their agents move. Then refuses all calls, and waits for the
   // requests in flight. Returns by `deadline`.
   void Drain(MonotonicTime deadline);
-  // Ends the open calls, and admits new ones. Returns whether any were open.
-  bool End(Kind kind);
+  // Ends the open calls, and admits new ones.
+  void End(Kind kind);
 
  private:
   struct Calls {
@@ -41,8 +41,7 @@ class OpenCalls {
   Calls& Of(Kind kind) ABSL_EXCLUSIVE_LOCKS_REQUIRED(mutex_) {
     return calls_[static_cast<size_t>(kind)];
   }
-  // Returns whether any were open.
-  bool Refuse(Kind kind);
+  void Refuse(Kind kind);
   bool IsIdle();
 
   Mutex mutex_;

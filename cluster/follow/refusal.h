@@ -10,7 +10,7 @@ namespace pharos::cluster {
 
 // The details of the status. They are not passed on by a server that has only relayed the call.
 inline constexpr const char* kRefusedCode = "pharos-refused";
-// Agents before 0.6.0 know no code, and repeat a write if the message begins with this.
+// An agent also repeats a write if the message begins with this, as it does after a relay.
 inline constexpr const char* kNoServerPrefix = "no server in datacenter";
 
 inline grpc::Status Refusal(const std::string& datacenter) {

@@ -19,7 +19,7 @@ class RemoteCluster {
  public:
   struct Server {
     std::string address;     // IP:PORT.
-    std::string cluster_id;  // Empty: it has none yet, or is older than 0.4.0.
+    std::string cluster_id;  // Empty: it has none yet.
     bool is_alive = true;
     int64_t confirmed = 0;  // Grows with each restore or `join` command there.
     // When its cluster was last founded, recovered, restored or told to join, by its own clock.

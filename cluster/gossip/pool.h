@@ -109,7 +109,7 @@ class Pool {
   // Joins the pools of the nodes at each of the addresses: an IP address or a host name, each with
   // or without a port and, before a slash, the name of the node. `done` gets how many nodes were
   // joined, and what went wrong with the others, by address.
-  using JoinDone = std::function<void(int joined, std::map<std::string, std::string> errors)>;
+  using JoinDone = std::function<void(int joined, std::map<std::string, absl::Status> errors)>;
   void Join(std::vector<std::string> addresses, JoinDone done,
             JoinReason reason = JoinReason::kOwn);
   // Tells the others, unless the tag has that value already.
@@ -123,7 +123,12 @@ class Pool {
   const Keyring& keyring() const { return keyring_; }
   const PoolCounters& counters() const { return counters_; }
   // Why nobody of retry_join was joined last; empty once somebody was.
-  const std::string& join_error() const { return join_error_; }
+  std::string join_error() const { return std::string(join_error_.message()); }
+  // Whether that member's response could not be decrypted, or it closed the connection instead of
+  // responding. It does either if the gossip keys differ.
+  bool was_join_rejected() const {
+    return absl::IsUnauthenticated(join_error_) || absl::IsOutOfRange(join_error_);
+  }
   // As Swim::is_address_confirmed, but also before a restart with the same address.
   bool was_address_confirmed() const;
   // Whether a response could recently not be decrypted.
@@ -189,7 +194,7 @@ class Pool {
   int join_attempt_ = 0;  // To join those of retry_join.
   bool joining_ = false;  // It is under way.
   bool seeking_ = false;  // None of those who were known at the start was joined yet.
-  std::string join_error_;
+  absl::Status join_error_;
   Security security_;
   std::unique_ptr<SnapshotFile> snapshot_;
   std::unique_ptr<Serf> serf_;

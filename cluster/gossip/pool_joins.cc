@@ -21,7 +21,7 @@ constexpr absl::Duration kFirstRetry = absl::Seconds(1);
 struct Pool::JoinJob {
   size_t open = 1;  // Addresses, and exchanges of theirs, that are not done.
   int joined = 0;
-  std::map<std::string, std::string> errors;
+  std::map<std::string, absl::Status> errors;
   JoinDone done;
   JoinReason reason = JoinReason::kOwn;
   JoinedAddresses addresses;
@@ -62,8 +62,9 @@ void Pool::FinishAddress(const std::shared_ptr<JoinJob>& job) {
 
 void Pool::Find(const std::shared_ptr<JoinJob>& job, const std::string& given) {
   const auto join = [this, job, given](const absl::StatusOr<std::vector<std::string>>& found) {
-    if (!found.ok()) job->errors[given] = std::string(found.status().message());
-    if (found.ok() && found->empty()) job->errors[given] = "no agent was found";
+    if (!found.ok()) job->errors[given] = found.status();
+    if (found.ok() && found->empty())
+      job->errors[given] = absl::NotFoundError("no agent was found");
     for (size_t i = 0; found.ok() && i < std::min(found->size(), kJoinAddressesMax); ++i) {
       ++job->open;
       Resolve(job, (*found)[i]);
@@ -80,7 +81,7 @@ void Pool::Find(const std::shared_ptr<JoinJob>& job, const std::string& given) {
 void Pool::Resolve(const std::shared_ptr<JoinJob>& job, const std::string& given) {
   const absl::StatusOr<JoinAddress> address = ParseJoinAddress(given, options_.default_port);
   if (!address.ok()) {
-    job->errors[given] = std::string(address.status().message());
+    job->errors[given] = address.status();
     return FinishAddress(job);
   }
   if (const std::optional<IpAddress> ip = IpAddress::Parse(address->host)) {
@@ -97,8 +98,8 @@ void Pool::Resolve(const std::shared_ptr<JoinJob>& job, const std::string& given
           addresses.push_back({SocketAddress::FromSockaddr(each).ip, port});
         }
         if (found.error != 0) {
-          job->errors[given] =
-              absl::StrFormat("Failed to resolve %s: %s", given, gai_strerror(found.error));
+          job->errors[given] = absl::NotFoundError(
+              absl::StrFormat("Failed to resolve %s: %s", given, gai_strerror(found.error)));
         }
         JoinResolved(job, given, addresses);
         Flush();
@@ -118,8 +119,9 @@ void Pool::JoinResolved(const std::shared_ptr<JoinJob>& job, const std::string& 
       if (status.ok()) {
         ++job->joined;
       } else {
-        job->errors[given] = absl::StrFormat("Failed to join %s: %s", address.ToString(),
-                                             std::string(status.message()));
+        job->errors[given] = absl::Status(
+            status.code(),
+            absl::StrFormat("Failed to join %s: %s", address.ToString(), status.message()));
       }
       FinishAddress(job);
     };
@@ -136,7 +138,7 @@ void Pool::StartJoins() {
     const auto done = [this](int joined, const auto& errors) {
       PHAROS_LOG(kInfo, options_.log_component, "(LAN) joined: number_of_nodes=%d", joined);
       for (const auto& [address, why] : errors) {
-        PHAROS_LOG(kWarn, options_.log_component, "Failed to join: %s", why);
+        PHAROS_LOG(kWarn, options_.log_component, "Failed to join: %s", std::string(why.message()));
       }
       if (joined == 0) {
         events_.failed(absl::UnavailableError("could not join any address in start_join"));
@@ -207,7 +209,7 @@ void Pool::RetryJoin() {
     if (joined > 0 && !only_self) {
       join_attempt_ = 0;
       seeking_ = false;
-      join_error_.clear();
+      join_error_ = absl::OkStatus();
       PHAROS_LOG(kInfo, options_.log_component, "Join completed. Synced with %d initial agents",
                  joined);
       return JoinWhileLacking(kFirstRetry);
@@ -222,8 +224,9 @@ void Pool::RetryJoin() {
     if (options_.retry_max == 0) {
       wait = std::min(wait, kFirstRetry * (1 << std::min(join_attempt_ - 1, 10)));
     }
-    join_error_ = errors.empty() ? "only this node answered" : errors.begin()->second;
-    PHAROS_LOG(kWarn, options_.log_component, "Join failed, will retry: %s", join_error_);
+    join_error_ =
+        errors.empty() ? absl::NotFoundError("only this node answered") : errors.begin()->second;
+    PHAROS_LOG(kWarn, options_.log_component, "Join failed, will retry: %s", join_error());
     retry_timer_->Once(wait, [this] { RetryJoin(); });
   });
 }

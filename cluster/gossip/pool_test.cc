@@ -75,7 +75,8 @@ Joined Join(Pool& pool, const std::vector<std::string>& addresses) {
   std::latch done(1);
   pool.loop().Post([&] {
     pool.Join(addresses, [&](int count, const auto& errors) {
-      joined = {count, errors};
+      joined.count = count;
+      for (const auto& [address, why] : errors) joined.errors[address] = std::string(why.message());
       done.count_down();
     });
   });

@@ -143,11 +143,6 @@ std::string Serf::WhyForeign(std::span<const NodeState> nodes) {
   const NodeState* consul = nullptr;
   for (const NodeState& node : nodes) {
     const Software software = options_.software_of(ParseTags(node.meta));
-    // Earlier versions admitted Consul's agents, and their pools must remain open to this one.
-    if (software == Software::kPharos &&
-        static_cast<NodeStatus>(node.state) == NodeStatus::kAlive) {
-      return {};
-    }
     // This node's former self would be a confusing example.
     if (software == Software::kConsul && (consul == nullptr || consul->name == options_.name)) {
       consul = &node;

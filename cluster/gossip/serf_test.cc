@@ -528,16 +528,6 @@ TEST(Serf, AnEmptyNodeAtItsOldAddressRejoinsOlderMembers) {
   EXPECT_EQ(net.serf(0).counters().failures, 0u);
 }
 
-TEST(Serf, APoolThatHasMergedWithConsulIsJoinedWithoutItsAgents) {
-  Net net(0);
-  net.Add(OlderPharos("older"));
-  net.Join(net.Add(ConsulAgent("theirs")), 0);
-  net.Join(net.Add(CurrentPharos("current")), 0);
-  net.Run(absl::Minutes(1));
-  EXPECT_THAT(MemberNames(net.serf(2)), ElementsAre("current", "older"));
-  EXPECT_THAT(MemberNames(net.serf(1)), ElementsAre("older", "theirs"));
-}
-
 TEST(Serf, AMemberIsToldToHaveMovedByAPushPullInItsName) {
   Net net(0);
   net.Add(CurrentPharos("a"));

@@ -9,7 +9,11 @@ namespace {
 
 uv_stream_t* AsStream(uv_tcp_t* tcp) { return reinterpret_cast<uv_stream_t*>(tcp); }
 
-absl::Status UvError(int error) { return absl::UnavailableError(uv_strerror(error)); }
+// A reset has the code of the stream's end: the other side has closed it with unread data.
+absl::Status UvError(int error) {
+  return {error == UV_ECONNRESET ? absl::StatusCode::kOutOfRange : absl::StatusCode::kUnavailable,
+          uv_strerror(error)};
+}
 
 }  // namespace
 

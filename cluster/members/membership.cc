@@ -94,7 +94,6 @@ void Membership::Stop() {
 
 void Membership::Introduce(const Joining::Ask& ask, OnAnswer on_answer) {
   peer::v1::IntroduceRequest request;
-  // An older server would make a member of an observer.
   if (!node_.self().is_observer()) *request.mutable_from() = node_.self();
   request.set_cluster_id(OwnState().cluster_id);
   request.set_claim(ask.claim);
@@ -291,6 +290,10 @@ std::string Membership::WhyNoElection() const {
       node_.self().name());
 }
 
+bool Membership::IsLeaderElsewhere() const {
+  return node_.engine().leader() == 0 && joining_.FindLed(NowMs()) != nullptr;
+}
+
 void Membership::KeepPeers() {
   std::map<uint64_t, std::string> addresses;
   for (const peer::v1::Server& peer : node_.servers().known().All())
@@ -375,8 +378,8 @@ bool Membership::StepDown(bool leaves, MonotonicTime deadline) {
       progress->ended.set_value();
     });
   };
-  loop_.Post([this, leaves, on_state] {
-    node_.SetStopping(leaves);
+  loop_.Post([this, on_state] {
+    node_.SetStopping();
     node_.AskAutopilot(on_state);
   });
   ended.wait_for(absl::ToChronoNanoseconds(deadline - MonotonicTime::Now()));

@@ -73,6 +73,8 @@ class Membership {
   peer::v1::IntroduceResponse Answer(const peer::v1::IntroduceRequest& request);
   // As Joining::WhyNoElection.
   std::string WhyNoElection() const;
+  // Whether another server has a leader that does not reach this one.
+  bool IsLeaderElsewhere() const;
   // Which servers the gossip pool has.
   PoolView pool_view() const;
   // Servers in that pool which have a catalog of their own, in words for operators; empty: none.

@@ -13,8 +13,7 @@ enum class Contact : uint8_t {
   kWrongKey = 2,     // It has no gossip key that the server has or has had.
 };
 
-// What ContactReport carries for a NodeKey. A member's key is reported in any case, since a leader
-// of 0.5.0 recognizes no other.
+// What ContactReport carries for a NodeKey. The key for kMember is reported in any case.
 inline uint64_t ContactKey(uint64_t node_key, Contact contact) {
   return node_key + static_cast<uint64_t>(contact);
 }

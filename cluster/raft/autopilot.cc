@@ -63,9 +63,7 @@ peer::v1::AutopilotResult ToProto(const AutopilotState& state) {
     member.set_last_contact_ms(absl::ToInt64Milliseconds(server.last_contact));
     member.set_last_index(server.last_index);
     member.set_last_term(server.last_term);
-    // Servers before 0.6.0 ignore is_stopping, but count one that is behind as unhealthy.
-    member.set_behind_ms(
-        absl::ToInt64Milliseconds(server.is_stopping ? 2 * kBehindMax : server.behind_for));
+    member.set_behind_ms(absl::ToInt64Milliseconds(server.behind_for));
     member.set_disk_fault(server.disk_fault);
     member.set_is_stopping(server.is_stopping);
     member.set_stable_ms(absl::ToInt64Milliseconds(server.stable_for));

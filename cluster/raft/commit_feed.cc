@@ -38,9 +38,7 @@ void CommitFeed::Ask() {
   message.mutable_feed()->set_after(node_.engine.last_applied());
   const uint64_t leader = node_.engine.leader();
   for (const peer::v1::Server& server : known_.All()) {
-    // An older leader would make a member of an observer.
-    if (server.raft_id() != node_.engine.id() && (leader == 0 || leader == server.raft_id()) &&
-        (server.has_feed() || !node_.options.self.is_observer())) {
+    if (server.raft_id() != node_.engine.id() && (leader == 0 || leader == server.raft_id())) {
       node_.host.SendTo(server.raft_id(), message);
     }
   }

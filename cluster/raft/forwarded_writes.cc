@@ -3,7 +3,6 @@
 #include <optional>
 #include <utility>
 
-#include "cluster/raft/leader_writes.h"
 #include "cluster/raft/peer_status.h"
 
 namespace pharos::cluster {
@@ -20,8 +19,6 @@ void ForwardedWrites::Pump() {
 }
 
 bool ForwardedWrites::Forward(uint64_t leader, ProposalBatch batch) {
-  RefuseTooNew(node_.state, servers_, leader, batch);
-  if (batch.empty()) return true;
   peer::v1::Message message;
   peer::v1::WriteRequest& request = *message.mutable_write();
   const uint64_t id = node_.next_request_id++;

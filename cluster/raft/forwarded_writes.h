@@ -4,15 +4,14 @@
 
 #include <cstdint>
 
-#include "cluster/raft/server_health.h"
+#include "cluster/raft/node_context.h"
 #include "cluster/raft/waiting_proposals.h"
 
 namespace pharos::cluster {
 
 class ForwardedWrites {
  public:
-  ForwardedWrites(NodeContext& node, WaitingProposals& waiting, const ServerHealth& servers)
-      : node_(node), waiting_(waiting), servers_(servers) {}
+  ForwardedWrites(NodeContext& node, WaitingProposals& waiting) : node_(node), waiting_(waiting) {}
 
   // Sends what waits. For a server that does not lead.
   void Pump();
@@ -36,7 +35,6 @@ class ForwardedWrites {
 
   NodeContext& node_;
   WaitingProposals& waiting_;
-  const ServerHealth& servers_;
   DeadlineQueue<uint64_t, Sent> sent_;  // By request ID.
   uint64_t count_ = 0;
 };

@@ -18,9 +18,7 @@ bool MergesInto(const peer::v1::Server& self, const std::string& cluster_id,
   // A follower may name a leader that is gone.
   if (self.storage() != Server::STORAGE_MEMORY || other.leader() != other.self().raft_id())
     return false;
-  // An older leader would give this server a vote.
-  if (other.self().storage() != Server::STORAGE_MEMORY)
-    return other.self().storage() == Server::STORAGE_DISK;
+  if (other.self().storage() != Server::STORAGE_MEMORY) return true;
   // IDs sort by time.
   return other.cluster_id() < cluster_id || leaderless > kQuorumLostAfter;
 }
@@ -70,9 +68,8 @@ bool Joining::YieldsToSmallerGroup(uint64_t now_ms) const {
   std::map<int, int> counts;  // By bootstrap_expect.
   int unset = 0;
   for (const auto& [id, heard] : heard_) {
-    // Servers before 0.5.0 neither count the unset ones nor are counted.
     if (!IsFresh(now_ms, heard) || heard.awaits_leader ||
-        heard.server.storage() != peer::v1::Server::STORAGE_DISK)
+        heard.server.storage() == peer::v1::Server::STORAGE_MEMORY)
       continue;
     ++(heard.server.bootstrap_expect() == 0 ? unset : counts[heard.server.bootstrap_expect()]);
   }
@@ -113,17 +110,24 @@ bool Joining::AwaitsLeader(const Own& own) const {
   return own.started && !own.has_state && self_.bootstrap_expect() > 1;
 }
 
+const peer::v1::Server* Joining::FindLed(uint64_t now_ms) const {
+  for (const auto& [id, heard] : heard_) {
+    if (heard.is_led && IsFresh(now_ms, heard)) return &heard.server;
+  }
+  return nullptr;
+}
+
 std::string Joining::WhyNoElection(uint64_t now_ms, const Own& own) const {
   if (own.leader != 0) return {};
+  if (const peer::v1::Server* const led = FindLed(now_ms)) {
+    return absl::StrFormat(
+        "server %s has a leader, but that does not reach this server: check the connection to %s",
+        led->name(), self_.address());
+  }
   std::string empty = own.has_state ? "" : self_.name();
   bool has_begun = own.has_state || !own.cluster_id.empty() || bootstrap_;
   for (const auto& [id, heard] : heard_) {
     if (now_ms - heard.at_ms >= kAskMemberMs + kFreshMs) continue;
-    if (heard.is_led && IsFresh(now_ms, heard)) {
-      return absl::StrFormat(
-          "server %s has a leader, but that does not reach this server: check the connection to %s",
-          heard.server.name(), self_.address());
-    }
     has_begun |= heard.in_cluster;
     if (heard.blank) empty += (empty.empty() ? "" : ", ") + heard.server.name();
   }
@@ -137,10 +141,7 @@ std::string Joining::WhyNoElection(uint64_t now_ms, const Own& own) const {
   for (const auto& [id, heard] : heard_) {
     if (!IsFresh(now_ms, heard)) continue;
     if (heard.awaits_leader) waiting += (waiting.empty() ? "" : ", ") + heard.server.name();
-    // Before 0.5.0, a server without bootstrap_expect refuses to be counted.
-    if (heard.server.bootstrap_expect() == expected ||
-        (heard.server.bootstrap_expect() == 0 &&
-         heard.server.storage() != peer::v1::Server::STORAGE_UNSPECIFIED)) {
+    if (heard.server.bootstrap_expect() == expected || heard.server.bootstrap_expect() == 0) {
       ++found;
       names += ", " + heard.server.name();
     } else {

@@ -61,6 +61,8 @@ class Joining {
   void OnAnswer(uint64_t now_ms, const Own& own, const std::string& address,
                 const peer::v1::IntroduceResponse& answer);
   Verdict Decide(uint64_t now_ms, const Own& own) const;
+  // A server that has a leader of this cluster while this one has none; null if there is none.
+  const peer::v1::Server* FindLed(uint64_t now_ms) const;
   // Why the servers that run elect no leader, for operators: too few for a first election, some
   // have no data, or only this one lacks a leader. Else empty.
   std::string WhyNoElection(uint64_t now_ms, const Own& own) const;

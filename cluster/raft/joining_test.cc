@@ -29,8 +29,10 @@ TEST(Joining, SaysWhenOnlyThisServerHasNoLeader) {
   answer.set_cluster_id("another");
   joining.OnAnswer(1000, own, answer.self().address(), answer);
   EXPECT_EQ(joining.WhyNoElection(1000, own), "");
+  EXPECT_EQ(joining.FindLed(1000), nullptr);
   answer.set_cluster_id("ours");
   joining.OnAnswer(1000, own, answer.self().address(), answer);
+  EXPECT_NE(joining.FindLed(1000), nullptr);
   EXPECT_NE(joining.WhyNoElection(1000, own).find("connection to 10.0.0.1:8300"),
             std::string::npos);
 }
@@ -81,8 +83,7 @@ TEST(Joining, YieldsToALowerBootstrapExpectThatHasEnoughServers) {
 }
 
 TEST(MergesInto, OnlyAServerInMemoryGivesUpItsCluster) {
-  constexpr auto kOld = peer::v1::Server::STORAGE_UNSPECIFIED,
-                 kDisk = peer::v1::Server::STORAGE_DISK, kMemory = peer::v1::Server::STORAGE_MEMORY;
+  constexpr auto kDisk = peer::v1::Server::STORAGE_DISK, kMemory = peer::v1::Server::STORAGE_MEMORY;
   const struct {
     const char *shows, *other_cluster;
     peer::v1::Server::Storage own, other;
@@ -93,7 +94,6 @@ TEST(MergesInto, OnlyAServerInMemoryGivesUpItsCluster) {
                {"a newer cluster during an election", "c", kMemory, kMemory, 3, true, false},
                {"a newer cluster after a lost quorum", "c", kMemory, kMemory, 11, true, true},
                {"a newer cluster with disks", "c", kMemory, kDisk, 0, true, true},
-               {"an earlier version", "a", kMemory, kOld, 11, true, false},
                {"a server with a disk", "a", kDisk, kDisk, 11, true, false}};
   for (const auto& row : kRows) {
     peer::v1::Server self = ServerOf(1, 0);

@@ -5,6 +5,7 @@
 
 #include "absl/strings/str_cat.h"
 #include "absl/strings/str_split.h"
+#include "cluster/compat/old_agents.h"
 
 namespace pharos::cluster {
 namespace {
@@ -81,11 +82,12 @@ std::vector<peer::v1::Server> KnownServers::AllButObservers() const {
   return servers;
 }
 
-std::vector<Candidate> KnownServers::Candidates(uint64_t now_ms) const {
+std::vector<Candidate> KnownServers::Outsiders(uint64_t now_ms, bool too_old) const {
   std::vector<Candidate> candidates;
   for (const auto& [id, known] : known_) {
     if (members_.contains(id) || known.server.is_observer() || known.alive_ms == 0 ||
-        now_ms - known.alive_ms >= kAliveMs) {
+        now_ms - known.alive_ms >= kAliveMs ||
+        IsBeforeOldestRelease(known.server.version()) != too_old) {
       continue;
     }
     candidates.push_back(

@@ -44,13 +44,17 @@ class KnownServers {
   const peer::v1::Server* Find(uint64_t raft_id) const;
   std::vector<peer::v1::Server> All() const;
   std::vector<peer::v1::Server> AllButObservers() const;
-  std::vector<Candidate> Candidates(uint64_t now_ms) const;
+  std::vector<Candidate> Candidates(uint64_t now_ms) const { return Outsiders(now_ms, false); }
+  // The servers that would be candidates if they ran a later release.
+  std::vector<Candidate> TooOld(uint64_t now_ms) const { return Outsiders(now_ms, true); }
 
  private:
   struct Known {
     peer::v1::Server server;
     uint64_t alive_ms = 0;  // 0: not heard from since the start, or since its removal.
   };
+
+  std::vector<Candidate> Outsiders(uint64_t now_ms, bool too_old) const;
 
   uint64_t self_ = 0;
   std::map<uint64_t, Known> known_;

@@ -58,25 +58,6 @@ bool FreesSpace(const Proposal& proposal) {
 
 }  // namespace
 
-void RefuseTooNew(const StateMachine& state, const ServerHealth& servers,
-                  std::optional<uint64_t> leader, ProposalBatch& batch) {
-  // All servers could read a version when it was first used, also those that are down now.
-  const uint32_t in_use =
-      std::max({state.log_version(), state.keys().is_in_use() ? kKeysLogVersion : 0,
-                state.keys().internal.size() > 0 ? kInternalEntriesLogVersion : 0});
-  std::erase_if(batch, [&](Proposal& proposal) {
-    const auto check = [&](uint32_t version) {
-      const uint32_t needed = std::max(version, proposal.log_version);
-      return needed <= in_use ? absl::OkStatus() : servers.CheckReads(needed, leader);
-    };
-    const absl::Status readable = proposal.entry  ? FitToReaders(*proposal.entry, check)
-                                  : proposal.keys ? check(LogVersionOf(proposal.keys->request))
-                                                  : FitToReaders(proposal.command, check);
-    if (!readable.ok()) proposal.done(readable);
-    return !readable.ok();
-  });
-}
-
 void LeaderWrites::Accept(Proposal proposal) {
   // A command that another server forwards has been parsed, but may be of a newer version.
   if (proposal.keys != nullptr ? !kv::IsKnown(proposal.keys->request)
@@ -141,8 +122,7 @@ void LeaderWrites::Pump() {
     ProposalBatch batch = parts_.waiting.TakeBatch();
     const bool holds = HoldServerChanges(batch);
     AnswerRenewals(batch);
-    RefuseTooNew(node_.state, parts_.servers, std::nullopt, batch);
-    RefuseGrowth(batch);
+    RefuseInadmissible(batch);
     for (Proposal& proposal : batch) {
       AddServerRenames(*Published<registry::Snapshot>::ReadGuard(node_.state.published()),
                        proposal.command);
@@ -193,9 +173,10 @@ void LeaderWrites::AnswerRenewals(ProposalBatch& batch) {
 }
 
 // A restore is not limited, as the backup may be all that is left.
-void LeaderWrites::RefuseGrowth(ProposalBatch& batch) {
+void LeaderWrites::RefuseInadmissible(ProposalBatch& batch) {
   std::erase_if(batch, [this](const Proposal& proposal) {
-    absl::Status admitted = node_.engine.Admit(FreesSpace(proposal));
+    absl::Status admitted = parts_.servers.CheckReads(proposal.log_version);
+    if (admitted.ok()) admitted = node_.engine.Admit(FreesSpace(proposal));
     if (admitted.ok()) {
       admitted =
           parts_.limit.Admit(proposal.command, proposal.keys ? &proposal.keys->request : nullptr,

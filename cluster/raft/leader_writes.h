@@ -4,7 +4,6 @@
 
 #include <cstdint>
 #include <map>
-#include <optional>
 #include <vector>
 
 #include "cluster/raft/read_index.h"
@@ -14,11 +13,6 @@
 #include "cluster/raft/waiting_proposals.h"
 
 namespace pharos::cluster {
-
-// Removes and answers the proposals that a server of an older version could not read: `leader`, or
-// without one any member. An older leader cannot tell that by itself.
-void RefuseTooNew(const StateMachine& state, const ServerHealth& servers,
-                  std::optional<uint64_t> leader, ProposalBatch& batch);
 
 class LeaderWrites {
  public:
@@ -50,7 +44,7 @@ class LeaderWrites {
   // Returns whether it has put the end of the batch back.
   bool HoldServerChanges(ProposalBatch& batch);
   void AnswerRenewals(ProposalBatch& batch);
-  void RefuseGrowth(ProposalBatch& batch);
+  void RefuseInadmissible(ProposalBatch& batch);
   void ProposeBatch(ProposalBatch batch);
 
   NodeContext& node_;

@@ -77,7 +77,7 @@ class RaftEngineHost {
 
 class RaftEngine {
  public:
-  // An entry's size is a multiple of this, as servers before 0.3.0 require.
+  // An entry's size is a multiple of this, and other servers refuse any other.
   static constexpr size_t kEntryAlignment = 8;
   // Proposals are refused while the leader's own disk is this far behind.
   static constexpr uint64_t kUnwrittenBytesMax = uint64_t{64} << 20;

@@ -2,7 +2,6 @@
 
 #include <algorithm>
 #include <optional>
-#include <string_view>
 
 #include "absl/strings/str_format.h"
 #include "base/check.h"
@@ -13,9 +12,6 @@
 namespace pharos::cluster {
 
 using peer::v1::Message;
-
-// A leader before 0.6.0 ignores is_stopping, but counts a server with a disk fault as unhealthy.
-constexpr std::string_view kStoppingAsDiskFault = "it is stopping";
 
 RaftNode::RaftNode(RaftNodeOptions options, RaftDisk& disk, RaftNodeHost& host)
     : options_(std::move(options)),
@@ -282,8 +278,6 @@ void RaftNode::OnConfirm(uint64_t from, const peer::v1::Confirm& confirm) {
   result.set_state_max_cause(state_limit_.own().cause);
   result.set_disk_fault(ToUtf8(std::string(engine_.WhyNotStoring().message())));
   result.set_is_stopping(node_.is_stopping);
-  // Two servers that leave at once must count towards each other's removal.
-  if (node_.is_stopping && !leaves_) result.set_disk_fault(std::string(kStoppingAsDiskFault));
   if (follows) {
     lag_.SetBlocked(confirm.is_blocked());
     state_limit_.OnLeaderLimit({confirm.state_max_bytes(), confirm.state_max_cause()});
@@ -347,8 +341,7 @@ void RaftNode::Hint() {
 
 absl::Status RaftNode::Apply(uint64_t index, Octets octets) {
   divergence_.OnState(state_machine_.applied_index(), index - 1);
-  bool repaired = false;
-  const absl::StatusOr<log::v1::Entry> entry = DecodeEntry(octets, &repaired);
+  const absl::StatusOr<log::v1::Entry> entry = DecodeEntry(octets);
   if (!entry.ok()) host_.OnFatal(std::string(entry.status().message()));
   const bool had_cluster_id = !state_machine_.cluster_id().empty();
   KeyEffects effects;
@@ -361,9 +354,7 @@ absl::Status RaftNode::Apply(uint64_t index, Octets octets) {
     const log::v1::Entry changed = WithCatalogChanges(*entry, effects);
     host_.OnApplied(index, AsOctets(WithoutSecrets(changed).value_or(EncodeEntry(changed))));
   } else if (entry->requests().empty()) {
-    std::optional<std::string> for_clients = WithoutSecrets(*entry);
-    // Client agents of earlier versions cannot parse the original.
-    if (repaired && !for_clients) for_clients = EncodeEntry(*entry);
+    const std::optional<std::string> for_clients = WithoutSecrets(*entry);
     host_.OnApplied(index, for_clients ? AsOctets(*for_clients) : octets);
   }
   if (entry->restore().last()) host_.OnRestored(index);

@@ -72,10 +72,7 @@ class RaftNode : private RaftEngineHost {
   void Retire() { retired_ = true; }
   bool is_retired() const { return retired_; }
   // From now on this server counts as unhealthy, so that no other is stopped too.
-  void SetStopping(bool leaves) {
-    node_.is_stopping = true;
-    leaves_ = leaves;
-  }
+  void SetStopping() { node_.is_stopping = true; }
   bool is_stopping() const { return node_.is_stopping; }
   // Transfers the leadership once the writes in flight are committed, as their outcome would be
   // unknown otherwise. New writes wait for the next leader.
@@ -158,14 +155,14 @@ class RaftNode : private RaftEngineHost {
   SessionTimers sessions_{node_};
   WaitingProposals waiting_;
   LeaderWrites leader_writes_{node_, {waiting_, health_, reads_, sessions_, state_limit_}};
-  ForwardedWrites forwarded_{node_, waiting_, health_};
+  ForwardedWrites forwarded_{node_, waiting_};
 
   uint64_t last_leader_ = 0;  // The last that was known.
   bool is_proposing_cluster_id_ = false;
   std::map<uint64_t, uint64_t> commit_sent_;  // The newest commit index that a server was told.
   std::function<void()> step_down_;           // While StepDown waits.
   bool closing_ = false;
-  bool leaves_ = false, retired_ = false;
+  bool retired_ = false;
 };
 
 }  // namespace pharos::cluster

@@ -235,73 +235,55 @@ TEST(RaftNode, NoServerIsCurrentWhileAMajorityCannotStore) {
 
 TEST(RaftNode, NothingIsPutIntoTheLogThatAServerCannotRead) {
   Trio trio;
-  const auto propose = [&trio] {
+  const uint64_t leader = trio.leader(), other = trio.follower();
+  const auto propose = [&trio](uint64_t at, uint32_t log_version) {
     std::optional<absl::StatusOr<uint64_t>> outcome;
     Proposal proposal = Change(outcome);
-    proposal.command.mutable_acl()->mutable_delete_token()->set_id("a");
-    // A follower hands it on.
-    trio.node(trio.follower()).Propose(std::move(proposal));
-    for (int i = 0; i < 100 && !outcome; ++i) trio.Beat();
-    CHECK(outcome.has_value());
-    return *outcome;
-  };
-  // They are of the version before, which says nothing of what it reads.
-  const absl::StatusOr<uint64_t> refused = propose();
-  EXPECT_TRUE(absl::IsFailedPrecondition(refused.status()));
-  EXPECT_NE(refused.status().message().find("Upgrade all servers"), absl::string_view::npos);
-  const auto upgrade = [&trio](uint64_t teller) {
-    for (uint64_t id = 1; id <= 3; ++id) {
-      peer::v1::Server upgraded = trio.node(id).self();
-      upgraded.set_log_version(kLogVersion);
-      trio.node(teller).Learn(upgraded, true);
-    }
-  };
-  upgrade(trio.leader());
-  // As far as the follower knows, the leader is older and would not see what it is handed.
-  EXPECT_TRUE(absl::IsFailedPrecondition(propose().status()));
-  upgrade(trio.follower());
-  EXPECT_TRUE(propose().ok());
-}
-
-TEST(RaftNode, KeysAreRefusedUntilEveryServerCanReadThem) {
-  Trio trio;
-  const auto write_when = [&trio](uint32_t version_of_third) {
-    for (uint64_t id = 1; id <= 3; ++id) {
-      peer::v1::Server server = trio.node(id).self();
-      server.set_log_version(id == 3 ? version_of_third : kLogVersion);
-      trio.node(trio.leader()).Learn(server, true);
-    }
-    std::optional<absl::StatusOr<uint64_t>> outcome;
-    Proposal proposal = Change(outcome);
-    proposal.command.Clear();
-    proposal.keys = std::make_shared<KeyCall>();
-    kv::v1::Operation& set = *proposal.keys->request.mutable_transaction()->add_operations();
-    set.set_verb(kv::v1::Operation::VERB_SET);
-    set.set_key("a");
-    trio.node(trio.leader()).Propose(std::move(proposal));
+    proposal.entry.emplace().mutable_set_autopilot();
+    proposal.log_version = log_version;
+    trio.node(at).Propose(std::move(proposal));
     for (int i = 0; i < 100 && !outcome; ++i) trio.Beat();
     CHECK(outcome.has_value());
     return outcome->status();
   };
-  const absl::Status refused = write_when(kKeysLogVersion - 1);
-  EXPECT_TRUE(absl::IsFailedPrecondition(refused)) << refused;
-  EXPECT_NE(refused.message().find("server-3"), absl::string_view::npos) << refused;
-  EXPECT_TRUE(write_when(kLogVersion).ok());
+  const auto upgrade = [&](uint64_t id) {
+    peer::v1::Server upgraded = trio.node(id).self();
+    upgraded.set_log_version(kLogVersion + 1);
+    trio.node(leader).Learn(upgraded, true);
+  };
+  EXPECT_TRUE(propose(other, kLogVersionMin).ok()) << "no server has to report this version";
+  for (uint64_t id = 1; id <= 3; ++id) {
+    if (id != other) upgrade(id);
+  }
+  for (const uint64_t at : {leader, other}) {
+    const absl::Status refused = propose(at, kLogVersion + 1);
+    EXPECT_TRUE(absl::IsFailedPrecondition(refused)) << refused;
+    EXPECT_NE(refused.message().find(trio.node(other).self().name()), absl::string_view::npos);
+  }
+  upgrade(other);
+  EXPECT_TRUE(propose(other, kLogVersion + 1).ok());
 }
 
-void AnnounceCurrentLogVersion(Trio& trio) {
-  for (uint64_t server = 1; server <= 3; ++server) {
-    peer::v1::Server upgraded = trio.node(server).self();
-    upgraded.set_log_version(kLogVersion);
-    for (uint64_t told = 1; told <= 3; ++told) trio.node(told).Learn(upgraded, true);
-  }
+TEST(RaftNode, AServerThatIsTooOldIsNamedAndNotAdded) {
+  Trio trio;
+  RaftNode& leader = trio.node(trio.leader());
+  peer::v1::Server old;
+  old.set_raft_id(4);
+  old.set_name("ancient");
+  old.set_version("1.8.7+pharos.0.5.0");
+  leader.Learn(old, true);
+  for (int i = 0; i < 30; ++i) trio.Beat();
+  const AutopilotState state = leader.servers().State();
+  EXPECT_EQ(state.servers.size(), 3U);
+  EXPECT_TRUE(state.joining.empty());
+  ASSERT_EQ(state.faults.size(), 1U);
+  EXPECT_TRUE(state.faults[0].starts_with("server ancient runs Pharos 0.5.0")) << state.faults[0];
 }
 
 TEST(RaftNode, AFormerLeadersUncommittedExpiryDoesNotEndARenewedSession) {
   const std::string id = "00000000-0000-4000-8000-000000000001";
   Trio trio;
   const uint64_t first = trio.leader();
-  AnnounceCurrentLogVersion(trio);
   const auto beat_until = [&trio](const std::function<bool()>& holds) {
     for (int i = 0; i < 100 && !holds(); ++i) {
       if (trio.leader() != 0) trio.node(trio.leader()).RunKeyTimers(0);
@@ -352,7 +334,6 @@ TEST(RaftNode, AFormerLeadersUncommittedExpiryDoesNotEndARenewedSession) {
 
 TEST(RaftNode, AnElectionDoesNotProlongTombstones) {
   Trio trio;
-  AnnounceCurrentLogVersion(trio);
   const auto run_for = [&trio](absl::Duration time) {
     for (; time > absl::ZeroDuration(); time -= absl::Milliseconds(kHeartbeatMs)) {
       for (uint64_t server = 1; server <= 3; ++server) trio.node(server).RunKeyTimers(0);
@@ -568,7 +549,7 @@ TEST(RaftNode, ANewClusterStartsWithoutAServerThatFailsMeanwhile) {
 TEST(RaftNode, AStoppingServerIsUnhealthyButCanCommitARemoval) {
   for (const uint64_t stopping : {1, 2}) {
     Trio trio;
-    trio.node(stopping).SetStopping(/*leaves=*/false);
+    trio.node(stopping).SetStopping();
     trio.Beat();
     AutopilotState state;
     trio.node(3).AskAutopilot([&](AutopilotState answer) { state = std::move(answer); });

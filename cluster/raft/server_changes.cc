@@ -7,6 +7,7 @@
 #include "absl/strings/str_format.h"
 #include "base/log.h"
 #include "base/timeout_factor.h"
+#include "cluster/compat/old_agents.h"
 #include "cluster/raft/peer_status.h"
 
 namespace pharos::cluster {
@@ -96,6 +97,8 @@ void ServerChanges::Describe(AutopilotState& state) const {
                                                      IsChangingVoters(node_.engine));
   state.faults = planner_.DescribeFailures();
   std::ranges::move(DescribeSharedIdentities(state), std::back_inserter(state.faults));
+  for (const Candidate& old : health_.known().TooOld(node_.Now().millis()))
+    state.faults.push_back(DescribeOldServer(old.server.name(), old.server.version()));
 }
 
 absl::Status ServerChanges::StartChange(const MembershipChange& change, const StatusDone& done) {

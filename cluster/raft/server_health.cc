@@ -5,6 +5,7 @@
 #include "base/log.h"
 #include "base/status_macros.h"
 #include "base/utf8.h"
+#include "cluster/compat/log_version.h"
 
 namespace pharos::cluster {
 
@@ -24,11 +25,10 @@ AutopilotOptions ServerHealth::options() const {
   return options;
 }
 
-absl::Status ServerHealth::CheckReads(uint32_t log_version, std::optional<uint64_t> only) const {
-  if (only) return cluster::CheckReads(Find(*only).value_or(peer::v1::Server()), log_version);
-  for (const RaftServer& server : node_.engine.configuration()) {
-    if (server.id != node_.engine.id()) RETURN_IF_ERROR(CheckReads(log_version, server.id));
-  }
+absl::Status ServerHealth::CheckReads(uint32_t log_version) const {
+  if (log_version <= kLogVersionMin) return absl::OkStatus();
+  for (const RaftServer& server : node_.engine.configuration())
+    RETURN_IF_ERROR(cluster::CheckReads(*Find(server.id), log_version));
   return absl::OkStatus();
 }
 

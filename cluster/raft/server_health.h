@@ -27,9 +27,8 @@ class ServerHealth {
   const KnownServers& known() const { return known_; }
   FollowerProgress& progress() { return progress_; }
   std::optional<peer::v1::Server> Find(uint64_t raft_id) const;
-  // FailedPrecondition that names a server which cannot read that version of the log. It checks
-  // the server `only`, or else all others.
-  absl::Status CheckReads(uint32_t log_version, std::optional<uint64_t> only) const;
+  // FailedPrecondition that names a member which cannot read that version of the log.
+  absl::Status CheckReads(uint32_t log_version) const;
 
   // As the cluster has them, or else as this server was configured.
   AutopilotOptions options() const;

@@ -34,7 +34,7 @@ class StateLimit {
   uint64_t bytes() const { return catalog_bytes_ + KeyStoreBytes(state_.keys()); }
   uint64_t refused() const { return refused_; }
 
-  // From a follower's ConfirmResult, and from the leader's Confirm. Older versions send 0.
+  // From a follower's ConfirmResult, and from the leader's Confirm. 0 means no limit.
   void OnFollowerLimit(uint64_t server, Limit limit);
   void OnLeaderLimit(Limit limit);
   // On the leader, whose ID is `self`.

@@ -49,13 +49,13 @@ void HideSecret(acl::v1::Token& token) {
 void HideSecrets(catalog::v1::Command& command) {
   if (command.has_acl()) {
     acl::v1::Change& change = *command.mutable_acl();
-    if (IsAboutAuthMethods(change)) {
+    if (change.has_set_auth_method() || change.has_delete_auth_method() ||
+        change.has_set_binding_rule() || change.has_delete_binding_rule()) {
       // Deleting no token changes nothing, and keeps the command's time and the ACL index.
       change.mutable_delete_token();
     }
     if (change.has_set_token()) {
       change.mutable_set_token()->clear_login();
-      DropNewDetails(command);
       HideSecret(*change.mutable_set_token()->mutable_token());
     }
     if (change.has_bootstrap()) HideSecret(*change.mutable_bootstrap()->mutable_token());
@@ -129,9 +129,6 @@ absl::StatusOr<std::vector<absl::Status>> StateMachine::Apply(uint64_t index,
   }
   DiscardLocalChanges();
   applied_index_ = index;
-  if (log_version_ == 0 && LogVersionOf(entry) >= kLoginsLogVersion) {
-    log_version_ = kLoginsLogVersion;
-  }
   const kv::Writer::Context context{index, *catalog_, effects.catalog_changes};
   if (!entry.requests().empty()) {
     for (const kv::v1::Request& request : entry.requests()) {
@@ -205,7 +202,6 @@ absl::Status StateMachine::TakePart(uint64_t index, const log::v1::RestorePart& 
   // The log goes on, and indexes with it: clients that wait must see them grow.
   read.catalog->MoveTo(index);
   last_restore_id_ = part.id();
-  log_version_ = std::max(log_version_, read.info.log_version());
   keys_.Restore(std::move(read.keys), index);
   Replace(std::move(read.catalog));
   return absl::OkStatus();
@@ -262,7 +258,7 @@ ByteSource StateMachine::TakeImage(uint64_t term, int64_t time_unix_ms, registry
   info.set_index(last_index_);
   info.set_fingerprint(fingerprint_);
   info.set_term(term);
-  info.set_log_version(log_version_);
+  info.set_log_version(kLogVersionMin);
   info.set_time_unix_ms(time_unix_ms);
   *info.mutable_autopilot() = autopilot_;
   // What is being restored has secrets, too; who may not have them takes an image of it once it is
@@ -313,7 +309,6 @@ absl::StatusOr<StateMachine::ReadImage> StateMachine::Read(const ByteSource& ima
   }));
   ASSIGN_OR_RETURN(read.catalog, reader.Finish());
   read.header = reader.header();
-  read.has_acl = reader.has_acl();
   return read;
 }
 
@@ -399,7 +394,6 @@ absl::Status StateMachine::Install(const ByteSource& image, const std::string& d
   fingerprint_ = read.info.fingerprint();
   previous_fingerprint_ = 0;
   applied_index_ = read.info.applied_index();
-  log_version_ = read.info.log_version();
   key_effect_index_ = read.info.key_effect_index();
   if (read.keys.is_in_use() || keys().is_in_use()) keys_.Replace(std::move(read.keys));
   autopilot_ = read.info.autopilot();
@@ -414,15 +408,8 @@ absl::StatusOr<StateMachine::Contents> StateMachine::Check(const ByteSource& ima
   const auto take_keys = [&checker](std::string_view chunk) { return checker.Add(chunk).status(); };
   ASSIGN_OR_RETURN(ReadImage read, Read(image, UINT64_MAX, take_keys));
   ASSIGN_OR_RETURN(kv::ImageSummary keys, checker.Finish());
-  const uint32_t by_content = keys.internal.count > 0 ? kInternalEntriesLogVersion
-                              : keys.is_in_use        ? kKeysLogVersion
-                              : read.has_acl          ? kAclLogVersion
-                                                      : 1;
-  const uint32_t log_version = std::max(by_content, read.info.log_version());
-  return Contents{.info = std::move(read.info),
-                  .header = std::move(read.header),
-                  .log_version = log_version,
-                  .keys = std::move(keys)};
+  return Contents{
+      .info = std::move(read.info), .header = std::move(read.header), .keys = std::move(keys)};
 }
 
 void StateMachine::SetClusterId(std::string cluster_id) {

@@ -121,7 +121,6 @@ class StateMachine {
   struct Contents {
     log::v1::ImageInfo info;
     catalog::v1::ImageHeader header;
-    uint32_t log_version = 1;  // That restoring it needs.
     kv::ImageSummary keys;
   };
   static absl::StatusOr<Contents> Check(const ByteSource& image,
@@ -133,8 +132,6 @@ class StateMachine {
   uint64_t applied_index() const { return std::max(applied_index_, last_index_); }
   // The last entry that had KeyEffects::catalog_changes.
   uint64_t key_effect_index() const { return key_effect_index_; }
-  // 4 once an entry of that version was applied, which all servers could read then; otherwise 0.
-  uint32_t log_version() const { return log_version_; }
   // Of the newest entry and of the one before it; 0: not known. They tell two entries of one index
   // apart, which there are after servers were set back to older disks or recovered.
   uint64_t fingerprint() const { return fingerprint_; }
@@ -154,7 +151,6 @@ class StateMachine {
   struct ReadImage {
     log::v1::ImageInfo info;
     catalog::v1::ImageHeader header;
-    bool has_acl = false;
     std::unique_ptr<registry::Catalog> catalog;
     kv::Store keys;
   };
@@ -187,7 +183,6 @@ class StateMachine {
   kv::Writer keys_;
   Published<kv::Store> published_keys_{std::make_unique<const kv::Store>()};
   uint64_t applied_index_ = 0, key_effect_index_ = 0;
-  uint32_t log_version_ = 0;
   StateChecksum checksum_;
 
   struct LocalCopy {

@@ -56,16 +56,13 @@ TEST(Entry, WithInvalidStringsIsAppliedExceptForCommandsWithInvalidIdentifiers) 
   catalog::v1::HealthCheck& check = *entry.mutable_commands(1)->mutable_register_()->add_checks();
   check.set_id("maintenance");
   check.set_notes("f\xFCr");
-  bool repaired = false;
-  const auto decoded = DecodeEntry(AsOctets(EncodeEntry(entry)), &repaired);
+  const auto decoded = DecodeEntry(AsOctets(EncodeEntry(entry)));
   ASSERT_TRUE(decoded.ok()) << decoded.status();
-  EXPECT_TRUE(repaired);
   EXPECT_EQ(decoded->commands(0).time_unix_ms(), 77);
   EXPECT_EQ(decoded->commands(1).register_().checks(0).notes(), "f\uFFFDr");
 
-  // A client agent gets the repaired entry, which earlier versions can parse.
-  const auto passed_on = DecodeEntry(AsOctets(EncodeEntry(*decoded)), &repaired);
-  EXPECT_FALSE(repaired);
+  // A client agent gets the same bytes, and repairs them itself.
+  const auto passed_on = DecodeEntry(AsOctets(EncodeEntry(entry)));
   StateMachine server("dc1"), client("dc1");
   ASSERT_TRUE(server.Apply(2, *decoded).ok());
   ASSERT_TRUE(client.Apply(2, *passed_on).ok());

@@ -11,6 +11,7 @@
 
 #include "absl/status/statusor.h"
 #include "base/times.h"
+#include "cluster/compat/log_version.h"
 #include "proto/log.pb.h"
 
 namespace pharos::cluster {
@@ -31,7 +32,7 @@ struct Proposal {
   catalog::v1::Command command;
   std::optional<log::v1::Entry> entry;
   Done done;
-  uint32_t log_version = 1;  // That the entry needs; a command tells by itself.
+  uint32_t log_version = kLogVersionMin;  // What every server must read to apply it.
   std::shared_ptr<KeyCall> keys = nullptr;
   bool from_peer = false;  // Another server has forwarded it, so it is not forwarded again.
   MonotonicTime deadline = {};

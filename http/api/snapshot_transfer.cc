@@ -23,19 +23,9 @@ constexpr char kUnknownTransferHeader[] = "x-pharos-transfer-unknown";
 constexpr size_t kTransferPieceBytes = size_t{1} << 20;
 constexpr size_t kTransfersMax = 64;
 constexpr int kIdleSecondsMax = 60;
-// Protocol Buffers allow 2 GiB for a whole message.
-constexpr uint64_t kSingleMessageBytesMax = uint64_t{2000} << 20;
 
 absl::Status Interrupted() {
   return absl::AbortedError("The transfer of the snapshot was interrupted; try again");
-}
-
-absl::StatusOr<std::string> ReadForOlderAgent(const Blob& file) {
-  if (file.size() <= kSingleMessageBytesMax) return file.Read(0, file.size());
-  return absl::OutOfRangeError(absl::StrCat(
-      "A snapshot of ", file.size(),
-      " bytes is too large to forward to or from an older version of Pharos. Upgrade all agents, "
-      "or send the request to a server"));
 }
 
 void AddHeader(peer::v1::HttpRequest& message, const char* name, std::string value) {
@@ -112,15 +102,8 @@ class SnapshotForwarder : public std::enable_shared_from_this<SnapshotForwarder>
     Send(ForPiece(offset, *std::move(piece)), [this, offset](Response response) {
       if (response.status == 200) return Upload(offset + kTransferPieceBytes);
       if (offset > 0 && StartAgain()) return;
-      response.status == 405 ? UploadWhole() : exchange_->Respond(std::move(response));
+      exchange_->Respond(std::move(response));
     });
-  }
-
-  void UploadWhole() {
-    absl::StatusOr<std::string> whole = ReadForOlderAgent(*exchange_->request().file);
-    if (!whole.ok()) return Fail(whole.status());
-    message_.set_body(*std::move(whole));
-    SendLast(std::move(message_));
   }
 
   void BeginDownload(Response response) {
@@ -191,8 +174,10 @@ std::optional<Response> SnapshotTransfers::OnRequest(Request& request) {
 Response SnapshotTransfers::OnResponse(const Request& request, Response response) {
   const std::shared_ptr<const Blob> file = std::move(response.file);
   const std::string id(request.Header(kTransferHeader).value_or(""));
-  if (id.empty() || file->size() <= kTransferPieceBytes) {
-    absl::StatusOr<std::string> whole = ReadForOlderAgent(*file);
+  if (id.empty())
+    return ErrorResponse(absl::InvalidArgumentError("The request has no transfer ID"));
+  if (file->size() <= kTransferPieceBytes) {
+    absl::StatusOr<std::string> whole = file->Read(0, file->size());
     if (!whole.ok()) return ErrorResponse(whole.status());
     response.body = std::make_shared<const Body>(*std::move(whole));
     return response;

@@ -5,8 +5,7 @@
 //   Save:     GET gets a response with the size instead of the body. Then each POST with an offset
 //             and no body gets a piece.
 //   Restore:  each POST with an offset and a body delivers a piece. Then PUT has no body.
-// An older server answers the GET with the whole file and refuses a POST; it gets the file in the
-// PUT.
+// A snapshot of one piece is the body of the response to the GET.
 #pragma once
 
 #include <cstdint>

@@ -65,7 +65,6 @@ bool HasSessionChecks(const Api& api, const Session& session) {
 void CreateSession(Api& api, const SessionExchange& exchange, int polls_left) {
   const Request& request = exchange->request();
   const ApiContext& context = api.context();
-  // An older agent that forwards a request does not say who it is.
   const std::string asked_node = context.forwarded
                                      ? std::string(request.Header(kAskedNodeHeader).value_or(""))
                                      : context.node_name;

@@ -212,7 +212,7 @@ absl::StatusOr<TlsContext> MakeTlsContext(const TlsSettings& settings, const Tls
   if (role.dns_port != TlsRole::DnsPort::kNone) UseSessionTickets(context);
   if (role.http2) {
     SSL_CTX_set_num_tickets(context, 0);
-    // gRPC's own TLS, which earlier versions use, knows only the first.
+    // gRPC's own TLS, which client programs use, knows only the first.
     SSL_CTX_ctrl(context, SSL_CTRL_SET_GROUPS_LIST, 0,
                  const_cast<char*>("P-256:X25519:P-384:P-521"));
   }

@@ -1,6 +1,4 @@
 """The procedures of docs/guides/upgrades.md."""
-import shutil
-
 from tests import support
 from tests.support import namespace, until
 from tests.support.guide import Guide
@@ -8,7 +6,6 @@ from tests.support.guide_cluster import GuideTest, shell
 from tests.support.secured import MANAGER
 
 GUIDE = Guide("upgrades")
-NOTES = Guide("versions", (support.ROOT / "docs/reference/versions.md").read_text())
 
 
 class Rolling(GuideTest):
@@ -23,13 +20,6 @@ class Rolling(GuideTest):
             # What the package does to a running agent; tests/system/package_test.py installs the real one.
             each.add_command("apt", f"kill -USR2 {each.agent.process.pid}")
         self.assertEqual(self.roll("Upgrade", shells).count("It is safe to stop"), 3)
-
-    def test_go_back(self):
-        leader = until(lambda: [server for server in self.servers if server.raft_address == server.leader()], "a leader")[0]
-        operator = shell(leader)
-        operator.add_command("apt", "true")  # The procedure does not depend on what the two versions are.
-        self.follow(GUIDE.section("New features and going back"), operator)
-        self.assertEqual(len(list((leader.folder / "data").glob("raft.*"))), 1)
 
     def test_restart_the_servers(self):
         self.assertEqual(self.roll("Restart the servers", [shell(server) for server in self.servers]).count("Restart complete"), 3)
@@ -47,11 +37,6 @@ class Rolling(GuideTest):
             status, said = self.client.cli("operator", "autopilot", "safe-to-stop", f"-token={MANAGER}", *options, one_line=True)
             self.assertEqual(status, 1, said)
             self.assertIn(why, said)
-
-    def test_check_a_certificate_before_0_2_0(self):
-        server = self.servers[0]
-        shutil.copy(server.settings["cert_file"], server.etc / "server.pem")
-        self.assertIn("does match", shell(server).run(NOTES.block("openssl")))
 
 
 if __name__ == "__main__":
