@@ -134,6 +134,8 @@ zlib = dependency('zlib', version: '>= 1.2.13', include_type: 'system')
 msgpack_arguments = ['-DMSGPACK_NO_BOOST']
 cpp.check_header('msgpack/pack.hpp', args: msgpack_arguments, required: true)
 msgpack = declare_dependency(compile_args: msgpack_arguments)
+# utfcpp is also only headers, without a .pc file.
+cpp.check_header('utf8cpp/utf8.h', required: true)
 
 gmock = dependency('gmock_main', version: '>= 1.12', include_type: 'system')
 gtest = dependency('gtest', version: '>= 1.12', include_type: 'system')

@@ -52,6 +52,25 @@ void AppendEscaped(unsigned char octet, std::string& text) {
   }
 }
 
+// Appends a run of the non-ASCII bytes that `value` begins with, and returns its length. The run
+// ends before the next byte that could begin a line separator.
+size_t AppendNonAscii(std::string_view value, std::string& text) {
+  if (value.starts_with("\u2028") || value.starts_with("\u2029")) {
+    // Line separators end a line in JavaScript, and so may not stand in a script's string.
+    AppendUnicodeEscape(value[2] == '\xA8' ? 0x2028 : 0x2029, text);
+    return 3;
+  }
+  size_t length = 1;
+  while (length < value.size() && (value[length] & 0x80) != 0 && value[length] != '\xE2') ++length;
+  for (std::string_view run = value.substr(0, length);;) {
+    const size_t valid = FindInvalidUtf8(run);
+    if (valid > 0) text.append(run.data(), valid);
+    if (valid == run.size()) return length;
+    text += "\\ufffd";
+    run.remove_prefix(valid + 1);
+  }
+}
+
 void AppendQuoted(std::string_view value, std::string& text) {
   text += '"';
   size_t i = 0;
@@ -69,17 +88,7 @@ void AppendQuoted(std::string_view value, std::string& text) {
       ++i;
       continue;
     }
-    const size_t length = octet == 0x7F ? 1 : Utf8Length(value.substr(i));
-    const std::string_view character = value.substr(i, length);
-    if (length == 0) {
-      text += "\\ufffd";
-    } else if (character == "\xE2\x80\xA8" || character == "\xE2\x80\xA9") {
-      // Line separators end a line in JavaScript, and so may not stand in a script's string.
-      AppendUnicodeEscape(character.back() == '\xA8' ? 0x2028 : 0x2029, text);
-    } else {
-      text += character;
-    }
-    i += length == 0 ? 1 : length;
+    i += AppendNonAscii(value.substr(i), text);
   }
   text += '"';
 }

@@ -21,6 +21,8 @@ TEST(JsonWriter, EscapesStringsAsGoDoes) {
       {"other control characters", std::string_view("\x01\0", 2), R"("\u0001\u0000")"},
       {"what HTML would take for markup", "<a&b>", R"("\u003ca\u0026b\u003e")"},
       {"UTF-8 stays", "h\xC3\xA9", "\"h\xC3\xA9\""},
+      {"a separator and an invalid byte among other characters",
+       "\u00e9\u2029\u20ac\xE2\x80\u00e9\x7F", "\"\u00e9\\u2029\u20ac\\ufffd\\ufffd\u00e9\x7F\""},
       {"what is no UTF-8, an octet at a time", "\xFF\xC3", R"("\ufffd\ufffd")"},
       {"an overlong form", "\xC0\xAF", R"("\ufffd\ufffd")"},
       {"line separators", "\xE2\x80\xA8\xE2\x80\xA9", R"("\u2028\u2029")"},

@@ -8,6 +8,7 @@
 #include "absl/strings/match.h"
 #include "absl/strings/str_replace.h"
 #include "base/status_macros.h"
+#include "base/text_file.h"
 #include "config/syntax/hcl_scanner.h"
 #include "config/syntax/json_tidy.h"
 #include "config/syntax/source_text.h"
@@ -117,7 +118,7 @@ bool IsJsonPolicy(std::string_view text) {
 }
 
 absl::StatusOr<std::vector<AclReading>> AclReadings(std::string_view given) {
-  ASSIGN_OR_RETURN(std::string text, DecodeSourceText(std::string(given)));
+  ASSIGN_OR_RETURN(std::string text, DecodeText(std::string(given), "rules"));
   const bool was_decoded = text != given;
   absl::StrReplaceAll({{"\r\n", "\n"}}, &text);  // As Consul does.
   std::string at_every_break = text;

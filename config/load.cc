@@ -13,6 +13,7 @@
 #include "absl/strings/str_split.h"
 #include "base/file.h"
 #include "base/status_macros.h"
+#include "base/text_file.h"
 #include "config/consul_settings.h"
 #include "config/home_path.h"
 #include "config/merge.h"
@@ -88,11 +89,8 @@ class Sources {
   }
 
   void LayText(const std::string& text, uint32_t source, bool is_json) {
-    absl::StatusOr<std::string> decoded = DecodeSourceText(text);
-    if (!decoded.ok()) {
-      return AddUnread(
-          absl::StrFormat("%s: %s", names_[source], std::string(decoded.status().message())));
-    }
+    absl::StatusOr<std::string> decoded = DecodeText(text, names_[source]);
+    if (!decoded.ok()) return AddUnread(std::string(decoded.status().message()));
     EndLinesInLf(*decoded);
     // HCL readers take JSON too, whatever the file is called.
     const size_t first = decoded->find_first_not_of(" \t\r\n");

@@ -22,6 +22,7 @@
 #include "base/random.h"
 #include "base/status_macros.h"
 #include "base/store_later.h"
+#include "base/text_file.h"
 #include "base/times.h"
 #include "cluster/compat/old_agents.h"
 #include "cluster/follow/catalog_service.h"
@@ -331,7 +332,7 @@ void AddTokenObjects(http::Api& api, const std::shared_ptr<Routes>& routes) {
 // refusal named. As in Consul, a valid file is removed whether or not the bootstrap succeeds, so
 // that it cannot allow another one after a snapshot is restored.
 absl::StatusOr<uint64_t> TakeResetIndex(const std::string& path, uint64_t wanted) {
-  const absl::StatusOr<std::string> text = ReadFile(path, kResetOctetsMax);
+  const absl::StatusOr<std::string> text = ReadTextFile(path, kResetOctetsMax);
   if (absl::IsNotFound(text.status())) return 0;
   if (!text.ok()) return absl::InternalError(text.status().message());
   uint64_t index = 0;

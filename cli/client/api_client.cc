@@ -8,11 +8,10 @@
 #include "absl/strings/ascii.h"
 #include "absl/strings/numbers.h"
 #include "absl/strings/str_format.h"
-#include "base/file.h"
 #include "base/status_macros.h"
 #include "base/text.h"
+#include "base/text_file.h"
 #include "base/url.h"
-#include "config/syntax/source_text.h"
 #include "http/api/read_options.h"
 
 namespace pharos::agent {
@@ -128,8 +127,7 @@ absl::StatusOr<ApiOptions> ReadApiOptions(const ParsedFlags& parsed, const ReadE
   options.token = value("token", "HTTP_TOKEN");
   const std::string token_file = value("token-file", "HTTP_TOKEN_FILE");
   if (!token_file.empty()) {
-    ASSIGN_OR_RETURN(std::string token, ReadFile(token_file, kTokenOctetsMax));
-    ASSIGN_OR_RETURN(token, DecodeSourceText(std::move(token)));
+    ASSIGN_OR_RETURN(std::string token, ReadTextFile(token_file, kTokenOctetsMax));
     absl::StripAsciiWhitespace(&token);
     if (token.empty()) {
       std::cerr << "Warning: ignoring the empty token file " << token_file

@@ -29,7 +29,6 @@ absl::Status ExportError(std::string_view text, size_t offset, std::string_view 
 
 absl::StatusOr<std::vector<KeyEntry>> ParseKeyExport(std::string data) {
   using nlohmann::json;
-  ASSIGN_OR_RETURN(data, DecodeSourceText(std::move(data)));
   EndLinesInLf(data);
   // The parser reports no positions, but the stream knows how far it has read.
   std::istringstream stream(std::move(data));

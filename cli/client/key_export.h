@@ -9,7 +9,7 @@
 
 namespace pharos::agent {
 
-// Accepts the encodings of configuration files. InvalidArgument, with the line and column.
+// `data` comes from DecodeText. InvalidArgument, with the line and column.
 absl::StatusOr<std::vector<KeyEntry>> ParseKeyExport(std::string data);
 
 }  // namespace pharos::agent

@@ -3,6 +3,8 @@
 #include <gmock/gmock.h>
 #include <utility>
 
+#include "base/text_file.h"
+
 namespace pharos::agent {
 namespace {
 
@@ -12,7 +14,8 @@ TEST(ParseKeyExport, ReadsEntriesHoweverTheFileWasSaved) {
   std::string utf16 = "\xFF\xFE";
   for (const char c : text) utf16 += {c, '\0'};
   for (const std::string& saved : {text, "\xEF\xBB\xBF" + text, utf16}) {
-    const absl::StatusOr<std::vector<KeyEntry>> entries = ParseKeyExport(saved);
+    const absl::StatusOr<std::vector<KeyEntry>> entries =
+        ParseKeyExport(DecodeText(saved, "f").value());
     ASSERT_TRUE(entries.ok()) << entries.status();
     ASSERT_EQ(entries->size(), 2U);
     EXPECT_EQ((*entries)[0].value, "x");

@@ -11,10 +11,10 @@
 #include "absl/strings/str_split.h"
 #include "base/file.h"
 #include "base/status_macros.h"
+#include "base/text_file.h"
 #include "cli/client/agent_flags.h"
 #include "cli/client/command.h"
 #include "config/syntax/hcl.h"
-#include "config/syntax/source_text.h"
 
 namespace pharos::agent {
 
@@ -30,9 +30,8 @@ std::string ConsulCommand::Format() const {
 }
 
 absl::StatusOr<ConsulCommand> ConsulCommand::Parse(const std::string& text) {
-  ASSIGN_OR_RETURN(const std::string decoded, DecodeSourceText(text));
   std::vector<std::string> lines =
-      absl::StrSplit(decoded, absl::ByAnyChar("\r\n"), absl::SkipWhitespace());
+      absl::StrSplit(text, absl::ByAnyChar("\r\n"), absl::SkipWhitespace());
   for (std::string& line : lines) {
     std::string error;
     absl::StripAsciiWhitespace(&line);
@@ -84,7 +83,7 @@ absl::StatusOr<ConfigRequest> ResolveOverrides(ConfigRequest request) {
   const std::string config_dir = request.paths.back(), path = ConsulCommandPath(config_dir);
   request.paths.pop_back();
   if (request.paths.empty()) {
-    ASSIGN_OR_RETURN(const std::string text, ReadFile(path, kConfigOctetsMax));
+    ASSIGN_OR_RETURN(const std::string text, ReadTextFile(path, kConfigOctetsMax));
     const absl::StatusOr<ConsulCommand> command = ConsulCommand::Parse(text);
     absl::StatusOr<ConfigRequest> recorded = command.ok() ? command->ToRequest() : command.status();
     RETURN_IF_ERROR(Because(path, recorded.status()));

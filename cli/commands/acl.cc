@@ -1,9 +1,8 @@
 // `pharos acl`: tokens, and the policies and roles that say what they allow.
 
 #include <algorithm>
-#include <iostream>
-#include <iterator>
 #include <nlohmann/json.hpp>
+#include <ostream>
 #include <string>
 #include <utility>
 
@@ -12,10 +11,9 @@
 #include "absl/strings/str_format.h"
 #include "absl/strings/str_join.h"
 #include "absl/strings/str_split.h"
-#include "base/file.h"
 #include "base/status_macros.h"
+#include "base/text_file.h"
 #include "cli/client/api_command.h"
-#include "config/syntax/source_text.h"
 #include "registry/acl_state.h"
 
 namespace pharos::agent {
@@ -124,7 +122,7 @@ void PrintGrants(const json& object, std::ostream& out) {
   if (!templated.empty()) out << "Templated Policies:\n";
   for (const json& each : templated) {
     const json variables = each.value("TemplateVariables", json::object());
-    const std::string name = variables.value("name", variables.value("Name", ""));  // Until 0.2.0.
+    const std::string name = variables.value("name", "");
     out << "   " << each.value("TemplateName", "") << (name.empty() ? "" : " for " + name) << "\n";
   }
 }
@@ -271,9 +269,7 @@ void AddText(const ParsedFlags& parsed, std::string_view flag, const char* membe
 
 // `-` is standard input.
 absl::StatusOr<std::string> ReadAclInput(const std::string& path) {
-  if (path == "-") return DecodeSourceText({std::istreambuf_iterator<char>(std::cin), {}});
-  ASSIGN_OR_RETURN(std::string text, ReadFile(path, kRulesOctetsMax));
-  return DecodeSourceText(std::move(text));
+  return path == "-" ? ReadStandardInputText() : ReadTextFile(path, kRulesOctetsMax);
 }
 
 // Rules stand in the option itself, in a file (`@FILE`), or on standard input (`-`).

@@ -12,6 +12,7 @@
 #include "absl/strings/str_format.h"
 #include "base/file.h"
 #include "base/status_macros.h"
+#include "base/text_file.h"
 #include "cli/client/api_command.h"
 #include "cli/client/key_client.h"
 #include "cli/client/key_export.h"
@@ -189,7 +190,12 @@ absl::StatusOr<int> ImportKeys(const ApiClient& client, const ParsedFlags& parse
             ? "Missing DATA argument"
             : absl::StrFormat("Too many arguments (expected 1, got %d)", parsed.arguments.size()));
   }
-  ASSIGN_OR_RETURN(std::string data, ReadDataArgument(parsed.arguments[0]));
+  const std::string& given = parsed.arguments[0];
+  ASSIGN_OR_RETURN(std::string data, ReadDataArgument(given));
+  const std::string name = given.starts_with('@') ? given.substr(1)
+                           : given == "-"         ? "standard input"
+                                                  : "DATA";
+  ASSIGN_OR_RETURN(data, DecodeText(std::move(data), name));
   // All are checked before the first is written.
   ASSIGN_OR_RETURN(std::vector<KeyEntry> entries, ParseKeyExport(std::move(data)));
   std::string prefix(parsed.Last("prefix"));

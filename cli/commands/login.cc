@@ -1,8 +1,7 @@
 // `pharos login`, `logout`, `acl auth-method` and `acl binding-rule`.
 
-#include <iostream>
-#include <iterator>
 #include <nlohmann/json.hpp>
+#include <ostream>
 #include <string>
 #include <utility>
 
@@ -10,6 +9,7 @@
 #include "absl/strings/str_format.h"
 #include "base/file.h"
 #include "base/status_macros.h"
+#include "base/text_file.h"
 #include "base/url.h"
 #include "cli/client/api_command.h"
 
@@ -77,9 +77,9 @@ absl::StatusOr<std::string> RequiredFlag(const ParsedFlags& parsed, const char* 
 
 absl::StatusOr<nlohmann::json> OptionValue(const LoginOption& option, std::string text) {
   if (option.may_be_file && text == "-") {
-    text.assign(std::istreambuf_iterator<char>(std::cin), {});
+    ASSIGN_OR_RETURN(text, ReadStandardInputText());
   } else if (option.may_be_file && text.starts_with('@')) {
-    ASSIGN_OR_RETURN(text, ReadFile(text.substr(1), kLoginFileBytesMax));
+    ASSIGN_OR_RETURN(text, ReadTextFile(text.substr(1), kLoginFileBytesMax));
   }
   if (option.flag.name == "bind-vars") {
     if (absl::AsciiStrToLower(text).starts_with("name=")) return text.substr(text.find('=') + 1);
@@ -234,7 +234,7 @@ absl::StatusOr<int> LogIn(const ApiClient& client, const ParsedFlags& parsed, st
   ASSIGN_OR_RETURN(const std::string method, RequiredFlag(parsed, "method"));
   ASSIGN_OR_RETURN(const std::string source, RequiredFlag(parsed, "bearer-token-file"));
   ASSIGN_OR_RETURN(const std::string sink, RequiredFlag(parsed, "token-sink-file"));
-  ASSIGN_OR_RETURN(const std::string bearer_token, ReadFile(source, kLoginFileBytesMax));
+  ASSIGN_OR_RETURN(const std::string bearer_token, ReadTextFile(source, kLoginFileBytesMax));
   nlohmann::json body = {{"AuthMethod", method}, {"BearerToken", bearer_token}};
   for (const auto& [flag, pair] : parsed.values) {
     if (flag != "meta") continue;

@@ -8,6 +8,7 @@
 #include "absl/strings/match.h"
 #include "base/file.h"
 #include "base/status_macros.h"
+#include "base/text_file.h"
 #include "cli/client/systemd.h"
 #include "cli/takeover/agent_process.h"
 #include "cli/takeover/agent_switch.h"
@@ -26,7 +27,7 @@ absl::StatusOr<AgentProcess> InferConsul(const std::string& config_dir, const Co
     if (loaded.ok() && loaded->config.node_name == config.node_name) return running;
   }
   ASSIGN_OR_RETURN(const std::string text,
-                   ReadFile(ConsulCommandPath(config_dir), kConfigOctetsMax));
+                   ReadTextFile(ConsulCommandPath(config_dir), kConfigOctetsMax));
   ASSIGN_OR_RETURN(const ConsulCommand command, ConsulCommand::Parse(text));
   AgentProcess consul;
   consul.set_directory(command.directory);

@@ -6,7 +6,6 @@
 
 #include "absl/strings/str_format.h"
 #include "base/status_macros.h"
-#include "base/utf8.h"
 #include "config/syntax/hcl_scanner.h"
 #include "config/syntax/map_builder.h"
 #include "config/syntax/template_hint.h"
@@ -26,12 +25,6 @@ class HclReader {
       if (scanner_.AtEnd()) return std::move(map).Take();
       RETURN_IF_ERROR(ReadEntry(map, 1));
     }
-  }
-
-  // For what is wrong with the text as a whole.
-  absl::Status ErrorAfter(size_t octets, std::string_view message) {
-    scanner_.Advance(octets);
-    return scanner_.Error(scanner_.position(), message);
   }
 
  private:
@@ -212,17 +205,12 @@ class HclReader {
 
 absl::StatusOr<Value> ReadHcl(std::string_view text, std::string_view source_name,
                               uint32_t source) {
-  constexpr std::string_view kByteOrderMark = "\xef\xbb\xbf";
-  if (text.starts_with(kByteOrderMark)) text.remove_prefix(kByteOrderMark.size());
-  HclReader reader(text, source_name, source);
   if (text.size() > kConfigOctetsMax) {
-    return reader.ErrorAfter(
-        0, absl::StrFormat("%d bytes; expected at most %d", text.size(), kConfigOctetsMax));
+    return absl::InvalidArgumentError(AtPosition(
+        source_name, {source, 1, 1},
+        absl::StrFormat("%d bytes; expected at most %d", text.size(), kConfigOctetsMax)));
   }
-  const size_t valid_octets = FindInvalidUtf8(text);
-  if (valid_octets < text.size()) {
-    return reader.ErrorAfter(valid_octets, "invalid UTF-8 byte; expected UTF-8 text");
-  }
+  HclReader reader(text, source_name, source);
   return reader.ReadFile();
 }
 

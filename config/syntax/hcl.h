@@ -21,9 +21,9 @@ inline constexpr int kConfigDepthMax = 32;                   // Of objects and l
 // counts.
 // `${...}` inside a text is kept as it stands.
 //
-// InvalidArgument, `NAME:LINE:COLUMN: what was given, what was expected`, for anything else, for
-// text that is not UTF-8, and beyond kConfigOctetsMax or kConfigDepthMax. `source` goes into every
-// Position. No input makes it crash.
+// InvalidArgument, `NAME:LINE:COLUMN: what was given, what was expected`, for anything else and
+// beyond kConfigOctetsMax or kConfigDepthMax. `text` comes from DecodeText. `source` goes into
+// every Position. No input makes it crash.
 absl::StatusOr<Value> ReadHcl(std::string_view text, std::string_view source_name, uint32_t source);
 
 }  // namespace pharos::agent

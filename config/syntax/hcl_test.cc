@@ -104,7 +104,6 @@ TEST(ReadHcl, SaysWhereAndWhatIsWrong) {
        "f.hcl:1:5: unterminated heredoc; expected a line with EOT"},
       {"a label before =", "a \"b\" = 1",
        "f.hcl:1:7: \"=\" found; expected { after the label of block a"},
-      {"not UTF-8", "a = \"\xff\"", "f.hcl:1:6: invalid UTF-8 byte; expected UTF-8 text"},
       {"too deep", "a = [[[[[[[[[[[[[[[[[[[[[[[[[[[[[[[[[[[[",
        "f.hcl:1:36: objects and lists are nested more than 32 levels deep"},
       {"an unexpanded template", "ports {\n  https = ${HTTPS_PORT}\n}",

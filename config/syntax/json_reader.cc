@@ -228,7 +228,6 @@ class TreeMaker : public nlohmann::json_sax<nlohmann::json> {
   }
   template <typename Says>
   static std::string ExplainText(const Says& says) {
-    if (says("UTF-8")) return "invalid UTF-8 byte; expected UTF-8 text";
     if (says("backslash")) {
       return "unknown escape sequence; expected \\\\ for a backslash, or \\\" \\/ \\b \\f \\n \\r "
              "\\t \\uNNNN";

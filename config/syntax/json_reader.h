@@ -18,7 +18,8 @@ enum class RepeatedBlocks : uint8_t { kLastCounts, kAllAreKept };
 // last one counts, by default. Numbers beyond 64 bits become floats.
 //
 // InvalidArgument, `NAME:LINE:COLUMN: what was given, what was expected`, for anything else and
-// beyond kConfigOctetsMax or kConfigDepthMax (hcl.h). No input makes it crash.
+// beyond kConfigOctetsMax or kConfigDepthMax (hcl.h). `text` comes from DecodeText. No input
+// makes it crash.
 absl::StatusOr<Value> ReadJson(std::string_view text, std::string_view source_name, uint32_t source,
                                RepeatedBlocks repeated = RepeatedBlocks::kLastCounts);
 

@@ -72,7 +72,6 @@ TEST(ReadJson, SaysWhereAndWhatIsWrong) {
       {"not an object", "[1]", "f.json:1:1: the file contains a slice; expected an object"},
       {"HCL in a file for JSON", "server = true",
        "f.json:1:1: server found; expected { (HCL files must have the .hcl extension)"},
-      {"not UTF-8", "{\"a\":\"\xff\"}", "f.json:1:7: invalid UTF-8 byte"},
       {"a comma too few", "{\"a\": 1\n \"b\": 2}",
        "f.json:2:2: \"b\" found; expected a comma before it, or }"},
       {"the same in a list", "{\"a\": [1 2]}",

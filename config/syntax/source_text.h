@@ -1,22 +1,11 @@
-// The text of a configuration file, however an editor or a shell has saved it.
+// Line ends and blanks that editors put into configuration files.
 #pragma once
 
-#include <cstdint>
+#include <cstddef>
 #include <string>
 #include <string_view>
 
-#include "absl/status/statusor.h"
-
 namespace pharos::agent {
-
-// Gives the text as the readers of HCL and JSON want it: UTF-8 without a byte-order mark.
-// UTF-16 is taken with or without its mark (Windows PowerShell writes it). Line ends are not
-// changed. What is no UTF-8 otherwise stays for the readers, which name
-// its place.
-//
-// InvalidArgument, with what was given and expected but no place, for UTF-16 that is broken and
-// for UTF-32.
-absl::StatusOr<std::string> DecodeSourceText(std::string text);
 
 // Replaces each CR that no LF follows with LF. Not for ACL policies, whose meaning it can change.
 void EndLinesInLf(std::string& text);

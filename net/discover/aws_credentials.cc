@@ -10,8 +10,8 @@
 #include "absl/strings/ascii.h"
 #include "absl/strings/str_cat.h"
 #include "absl/strings/str_format.h"
-#include "base/file.h"
 #include "base/status_macros.h"
+#include "base/text_file.h"
 #include "base/url.h"
 #include "net/discover/request.h"
 #include "net/http/url.h"
@@ -50,7 +50,7 @@ absl::Status RefuseSettings(const AwsSettings& settings, std::initializer_list<c
 }
 
 absl::StatusOr<std::string> ReadTokenFile(const std::string& path) {
-  ASSIGN_OR_RETURN(const std::string token, ReadFile(path, kAwsFileBytesMax));
+  ASSIGN_OR_RETURN(const std::string token, ReadTextFile(path, kAwsFileBytesMax));
   return std::string(absl::StripAsciiWhitespace(token));
 }
 

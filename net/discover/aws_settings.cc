@@ -13,6 +13,7 @@
 #include "absl/strings/strip.h"
 #include "base/file.h"
 #include "base/status_macros.h"
+#include "base/text_file.h"
 #include "net/discover/request.h"
 
 namespace pharos::net {
@@ -63,17 +64,12 @@ std::string SectionName(absl::string_view text) {
 absl::StatusOr<IniFile> ReadIniFile(const std::string& path) {
   IniFile file;
   if (access(path.c_str(), F_OK) != 0) return file;
-  ASSIGN_OR_RETURN(const std::string text, ReadFile(path, kSharedFileBytesMax));
-  if (absl::StrContains(text, '\0')) {
-    return absl::InvalidArgumentError(path + " contains null bytes; expected UTF-8 text");
-  }
+  ASSIGN_OR_RETURN(const std::string text, ReadTextFile(path, kSharedFileBytesMax));
   IniSection* section = nullptr;
   std::string parent;  // A setting without a value, to which lines that are indented more belong.
   size_t parent_indent = 0;
   int number = 0;
-  const absl::string_view content = absl::StripPrefix(text, "\xef\xbb\xbf");
-  for (absl::string_view line :
-       absl::StrSplit(content, absl::StrContains(text, '\n') ? '\n' : '\r')) {
+  for (absl::string_view line : absl::StrSplit(text, absl::StrContains(text, '\n') ? '\n' : '\r')) {
     ++number;
     const size_t indent = line.find_first_not_of(" \t");
     line = absl::StripAsciiWhitespace(WithoutComment(line));

@@ -50,7 +50,10 @@ TEST_F(AwsSettingsTest, ReadsFilesAsTheSdksDo) {
   };
   for (const auto& row : kRows) EXPECT_EQ(Read(row.text).OfProfile("region"), "a") << row.shows;
   EXPECT_FALSE(Read("region = a\n").profile_status().ok());
-  EXPECT_FALSE(Read(std::string("\xff\xfe[\0d\0", 6)).profile_status().ok());
+  std::string utf16 = "\xff\xfe";
+  for (const char c : std::string_view("[default]\r\nregion = a\r\n")) utf16 += {c, '\0'};
+  EXPECT_EQ(Read(utf16).OfProfile("region"), "a");
+  EXPECT_FALSE(Read(utf16.substr(2)).profile_status().ok());
 }
 
 TEST_F(AwsSettingsTest, EndpointsFollowThePartitionAndTheProfile) {

@@ -21,6 +21,7 @@
 #include "base/file.h"
 #include "base/program_output.h"
 #include "base/status_macros.h"
+#include "base/text_file.h"
 #include "base/url.h"
 #include "net/discover/request.h"
 #include "net/http/url.h"
@@ -127,9 +128,10 @@ absl::StatusOr<KubeMap> FindNamed(const std::vector<KubeMap>& files, const std::
   return absl::InvalidArgumentError(absl::StrFormat("no %s named \"%s\"", kind, name));
 }
 
-// An empty file would mean anonymous requests, or trust in the system's CAs.
-absl::StatusOr<std::string> ReadCredentialFile(const std::string& path) {
-  ASSIGN_OR_RETURN(std::string text, ReadFile(path, kKubeFileBytesMax));
+// An empty file would mean anonymous requests, or trust in the system's CAs. PEM is read as
+// bytes, because OpenSSL allows any encoding around its blocks.
+absl::StatusOr<std::string> ReadCredentialFile(const std::string& path, decltype(ReadFile)* read) {
+  ASSIGN_OR_RETURN(std::string text, read(path, kKubeFileBytesMax));
   if (absl::StripAsciiWhitespace(text).empty()) {
     return absl::InvalidArgumentError(path + " is empty");
   }
@@ -143,7 +145,7 @@ absl::StatusOr<std::string> ReadPem(const KubeMap& map, const std::string& name)
     if (absl::Base64Unescape(map.Text(name + "-data"), &pem) && !pem.empty()) return pem;
     return absl::InvalidArgumentError(name + "-data is not valid base64");
   }
-  return map.Has(name) ? ReadCredentialFile(map.folder() / map.Text(name)) : "";
+  return map.Has(name) ? ReadCredentialFile(map.folder() / map.Text(name), ReadFile) : "";
 }
 
 absl::Status AddKubeHeader(const std::string& name, const std::string& value,
@@ -169,8 +171,9 @@ absl::StatusOr<HttpRequest> ForPod() {
       absl::StrFormat("https://%s:%s", absl::StrContains(host, ':') ? "[" + host + "]" : host,
                       Environment("KUBERNETES_SERVICE_PORT", "443")));
   ASSIGN_OR_RETURN(const std::string token,
-                   ReadCredentialFile(absl::StrCat(kServiceAccount, "token")));
-  ASSIGN_OR_RETURN(request.ca_pem, ReadCredentialFile(absl::StrCat(kServiceAccount, "ca.crt")));
+                   ReadCredentialFile(absl::StrCat(kServiceAccount, "token"), ReadTextFile));
+  ASSIGN_OR_RETURN(request.ca_pem,
+                   ReadCredentialFile(absl::StrCat(kServiceAccount, "ca.crt"), ReadFile));
   RETURN_IF_ERROR(AddBearerToken(token, request));
   return request;
 }
@@ -271,7 +274,7 @@ absl::Status AddCredentials(const KubeMap& user, const KubeMap& cluster, const S
   }
   if (user.Has("tokenFile")) {
     ASSIGN_OR_RETURN(const std::string token,
-                     ReadCredentialFile(user.folder() / user.Text("tokenFile")));
+                     ReadCredentialFile(user.folder() / user.Text("tokenFile"), ReadTextFile));
     return AddBearerToken(token, request);
   }
   if (user.Has("token")) return AddBearerToken(user.Text("token"), request);
@@ -328,7 +331,7 @@ absl::StatusOr<HttpRequest> FromKubeconfigs(const std::vector<std::string>& path
   try {
     std::vector<KubeMap> files;
     for (const std::string& path : paths) {
-      const absl::StatusOr<std::string> text = ReadFile(path, kKubeFileBytesMax);
+      const absl::StatusOr<std::string> text = ReadTextFile(path, kKubeFileBytesMax);
       if (absl::IsNotFound(text.status()) && paths.size() > 1) continue;
       RETURN_IF_ERROR(text.status());
       files.emplace_back(YAML::Load(*text), std::filesystem::path(path).parent_path());

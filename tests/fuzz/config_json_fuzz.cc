@@ -3,14 +3,14 @@
 #include <cstdint>
 #include <string>
 
+#include "base/text_file.h"
 #include "config/build.h"
 #include "config/schema.h"
 #include "config/syntax/json_reader.h"
-#include "config/syntax/source_text.h"
 
 extern "C" int LLVMFuzzerTestOneInput(const uint8_t* data, size_t size) {
   using namespace pharos::agent;  // NOLINT(google-build-using-namespace): one function, no header.
-  const auto text = DecodeSourceText({reinterpret_cast<const char*>(data), size});
+  const auto text = pharos::DecodeText({reinterpret_cast<const char*>(data), size}, "fuzz");
   if (!text.ok()) return 0;
   const auto tree = ReadJson(*text, "fuzz", 0);
   if (!tree.ok()) return 0;

@@ -3,13 +3,16 @@
 #include <cstdint>
 #include <string>
 
+#include "base/text_file.h"
 #include "config/build.h"
 #include "config/schema.h"
 #include "config/syntax/hcl.h"
 
 extern "C" int LLVMFuzzerTestOneInput(const uint8_t* data, size_t size) {
   using namespace pharos::agent;  // NOLINT(google-build-using-namespace): one function, no header.
-  const auto tree = ReadHcl({reinterpret_cast<const char*>(data), size}, "fuzz", 0);
+  const auto text = pharos::DecodeText({reinterpret_cast<const char*>(data), size}, "fuzz");
+  if (!text.ok()) return 0;
+  const auto tree = ReadHcl(*text, "fuzz", 0);
   if (!tree.ok()) return 0;
   const SourceNames names = {"fuzz"};
   Problems problems(names);
