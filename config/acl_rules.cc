@@ -1,18 +1,20 @@
 #include "config/acl_rules.h"
 
+#include <algorithm>
+#include <map>
 #include <optional>
-#include <set>
 #include <string>
 #include <utility>
 
 #include "absl/strings/ascii.h"
+#include "absl/strings/escaping.h"
 #include "absl/strings/match.h"
 #include "absl/strings/str_cat.h"
 #include "absl/strings/str_format.h"
-#include "absl/strings/str_replace.h"
 #include "absl/strings/strip.h"
 #include "base/status_macros.h"
-#include "config/acl_text.h"
+#include "base/text_file.h"
+#include "config/syntax/ambiguous_text.h"
 #include "config/syntax/hcl.h"
 #include "config/syntax/json_reader.h"
 #include "registry/acl_rule.h"
@@ -22,17 +24,43 @@ namespace {
 
 constexpr char kSource[] = "rules";
 
-absl::StatusOr<Value> Read(std::string_view text) {
-  absl::StatusOr<Value> tree = IsJsonPolicy(text)
-                                   ? ReadJson(text, kSource, 0, RepeatedBlocks::kAllAreKept)
-                                   : ReadHcl(text, kSource, 0);
-  if (tree.ok()) return tree;
-  return absl::InvalidArgumentError(
-      absl::StrCat("Failed to parse ACL rules: ", std::string(tree.status().message())));
+absl::Status RefuseKey(const Entry& entry, std::string_view why) {
+  return absl::InvalidArgumentError(AtPosition(
+      kSource, entry.at, absl::StrFormat("\"%s\" %s", absl::CHexEscape(entry.key), why)));
 }
 
-// Calls `visit` for a value, or for each of the list that it is: what is written several times
-// under one name is read as a list.
+// For the top level, and the body of a rule. Unknown keywords are ignored, so one that only looks
+// like `key` would hide a denial.
+absl::Status CheckKeywords(const Value& block) {
+  std::map<std::string, std::string> settings;
+  for (const Entry& entry : block.map) {
+    if (!std::ranges::all_of(entry.key, absl::ascii_isascii)) {
+      return RefuseKey(entry, "is not ASCII; expected a keyword such as service or policy");
+    }
+    if (!entry.value.is(Value::Kind::kText)) continue;
+    const std::string value = absl::AsciiStrToLower(entry.value.text);
+    if (settings.emplace(absl::AsciiStrToLower(entry.key), value).first->second != value) {
+      return RefuseKey(entry, "already has another value; remove one of them");
+    }
+  }
+  return absl::OkStatus();
+}
+
+absl::StatusOr<Value> Read(std::string_view given) {
+  ASSIGN_OR_RETURN(const std::string text, DecodeText(std::string(given), kSource));
+  RETURN_IF_ERROR(RefuseAmbiguousText(text, kSource));
+  const bool is_json = absl::StartsWith(absl::StripLeadingAsciiWhitespace(text), "{");
+  ASSIGN_OR_RETURN(Value tree, (is_json ? ReadJson : ReadHcl)(text, kSource, 0, Dialect::kPolicy));
+  RETURN_IF_ERROR(CheckKeywords(tree));
+  return tree;
+}
+
+absl::Status Unparsable(const absl::Status& status) {
+  if (status.ok()) return status;
+  return absl::InvalidArgumentError(absl::StrCat("Failed to parse ACL rules: ", status.message()));
+}
+
+// Calls `visit` for a value, or for each of the list that it is.
 template <typename Visit>
 absl::Status ForEachOf(const Value& value, Visit visit) {
   if (!value.is(Value::Kind::kList)) return visit(value);
@@ -57,16 +85,10 @@ const Value* FindIgnoringCase(const Value& map, absl::string_view key) {
   return last;
 }
 
-bool IsDenial(const acl::v1::Rule& rule) {
-  return acl::ParseLevel(rule.level()) == acl::Level::kDeny;
-}
-
 class RuleReader {
  public:
   absl::Status Add(const Entry& entry) {
-    // Consul ignores case by Unicode's rules, which include the long s and the Kelvin sign.
-    word_ =
-        absl::AsciiStrToLower(absl::StrReplaceAll(entry.key, {{"\u017f", "s"}, {"\u212a", "k"}}));
+    word_ = absl::AsciiStrToLower(entry.key);
     absl::string_view resource_word = word_;
     prefix_ = absl::ConsumeSuffix(&resource_word, "_prefix");
     const std::optional<acl::Resource> resource =
@@ -74,7 +96,9 @@ class RuleReader {
     if (!resource || (prefix_ && !acl::HasNames(*resource))) return absl::OkStatus();
     resource_ = *resource;
     if (!acl::HasNames(resource_)) return AddWithoutName(entry.value);
-    return ForEachOf(entry.value, [this](const Value& names) {
+    return ForEachOf(entry.value, [&](const Value& names) {
+      if (names.is(Value::Kind::kText))
+        return Unparsable(RefuseKey(entry, "has no name; expected a quoted name and a block"));
       for (const Entry& named : names.map) {
         RETURN_IF_ERROR(
             ForEachOf(named.value, [&](const Value& body) { return AddNamed(named.key, body); }));
@@ -86,10 +110,7 @@ class RuleReader {
 
  private:
   absl::Status AddWithoutName(const Value& value) {
-    // As in Consul, a grant gives way to a later spelling of its resource, and "" is not a rule.
-    std::erase_if(rules_, [this](const acl::v1::Rule& rule) {
-      return rule.resource() == word_ && !IsDenial(rule);
-    });
+    // As in Consul, "" is not a rule.
     if (value.is(Value::Kind::kText) && value.text.empty()) return absl::OkStatus();
     const std::optional<acl::Level> level = LevelOf(&value, resource_);
     if (!level) {
@@ -101,6 +122,7 @@ class RuleReader {
   }
 
   absl::Status AddNamed(const std::string& name, const Value& body) {
+    RETURN_IF_ERROR(Unparsable(CheckKeywords(body)));
     const Value* const policy = FindIgnoringCase(body, "policy");
     const std::optional<acl::Level> level = LevelOf(policy, resource_);
     if (!level) {
@@ -128,43 +150,14 @@ class RuleReader {
   std::vector<acl::v1::Rule> rules_;
 };
 
-absl::StatusOr<std::vector<acl::v1::Rule>> ParseReading(std::string_view text) {
-  ASSIGN_OR_RETURN(const Value tree, Read(text));
-  RuleReader reader;
-  for (const Entry& entry : tree.map) RETURN_IF_ERROR(reader.Add(entry));
-  return reader.Take();
-}
-
-// Only a denial is safe to add: even `read` could override a denial in another of a token's
-// policies.
-void AddDenials(const std::vector<acl::v1::Rule>& others, std::vector<acl::v1::Rule>& rules) {
-  std::set<std::string> known;
-  for (const acl::v1::Rule& rule : rules) known.insert(rule.SerializeAsString());
-  for (const acl::v1::Rule& rule : others) {
-    if (IsDenial(rule) && known.insert(rule.SerializeAsString()).second) rules.push_back(rule);
-  }
-}
-
 }  // namespace
 
 absl::StatusOr<std::vector<acl::v1::Rule>> ParseAclRules(std::string_view text) {
-  ASSIGN_OR_RETURN(const std::vector<AclReading> readings, AclReadings(text));
-  std::optional<std::vector<acl::v1::Rule>> rules;
-  std::vector<acl::v1::Rule> others;
-  absl::Status first_error;
-  for (const AclReading& reading : readings) {
-    absl::StatusOr<std::vector<acl::v1::Rule>> parsed = ParseReading(reading.text);
-    if (!parsed.ok()) {
-      first_error.Update(parsed.status());
-    } else if (!rules && reading.may_grant) {
-      rules = *std::move(parsed);
-    } else {
-      others.insert(others.end(), parsed->begin(), parsed->end());
-    }
-  }
-  if (!rules) return first_error;
-  AddDenials(others, *rules);
-  return *std::move(rules);
+  const absl::StatusOr<Value> tree = Read(text);
+  if (!tree.ok()) return Unparsable(tree.status());
+  RuleReader reader;
+  for (const Entry& entry : tree->map) RETURN_IF_ERROR(reader.Add(entry));
+  return reader.Take();
 }
 
 }  // namespace pharos::agent

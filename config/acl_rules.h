@@ -14,8 +14,9 @@ namespace pharos::agent {
 // are passed over, as policies name many that are no business of ours. InvalidArgument, in Consul's
 // words, for a level that is none and for what cannot be read.
 //
-// A text with several readings (acl_text.h) has the grants of the first valid one, and the denials
-// of all.
+// Text that could be read in two ways is refused with its line and column: see RefuseAmbiguousText
+// and Dialect::kPolicy. So are a keyword that is not ASCII, and two different values for one
+// setting.
 absl::StatusOr<std::vector<acl::v1::Rule>> ParseAclRules(std::string_view text);
 
 }  // namespace pharos::agent

@@ -1,9 +1,11 @@
 #include "config/acl_rules.h"
 
+#include <gmock/gmock.h>
 #include <gtest/gtest.h>
 
 #include <string>
 #include <string_view>
+#include <utility>
 
 #include "absl/strings/str_cat.h"
 #include "absl/strings/str_replace.h"
@@ -42,7 +44,11 @@ TEST(AclRules, AreReadInEveryFormThatPeopleWrite) {
       {R"({"service": {"web": {"policy": "read"}}})", "service web read"},
       {R"({"key": {"a": {"policy": "deny"}}, "key": {"b": {"policy": "read"}}})",
        "key a deny, key b read"},
-      {R"(key "a" { policy = "write" Policy = "deny" })", "key a deny"},
+      {R"(key "a" { policy = "deny" } key = [{ b = { policy = "read" } }])",
+       "key a deny, key b read"},
+      {R"(key { a { policy = "deny" } a = [{ policy = "read" }] })", "key a deny, key a read"},
+      {R"(acl = "read" ACL = "Read")", "acl read, acl read"},
+      {"key \"a\"\n{\npolicy =\n\"read\"\n}", "key a read"},
       {R"({"service": [{"web": {"policy": "read"}}, {"db": {"policy": "write"}}]})",
        "service web read, service db write"},
       {R"({"node_prefix": {"": [{"policy": "read"}]}, "operator": "read"})",
@@ -51,75 +57,91 @@ TEST(AclRules, AreReadInEveryFormThatPeopleWrite) {
   for (const auto& row : kRows) EXPECT_EQ(ReadRules(row.text), row.want) << row.text;
 }
 
-TEST(AclRules, NoLineEndingHidesOne) {
-  for (const std::string end : {"\n", "\r\n", "\r", "\v", "\f", "\u0085", "\u2028", "\u2029"}) {
-    EXPECT_EQ(ReadRules("# a" + end + R"(acl = "deny")"), "acl deny");
-    EXPECT_EQ(ReadRules("{ // a" + end + "\"acl\": \"deny\"\n}"), "acl deny");
+// `'` stands for a double quote, and `~` for `character`.
+std::string ReadWith(const char* text, const char* character = "") {
+  return ReadRules(absl::StrReplaceAll(text, {{"~", character}, {"'", "\""}}));
+}
+
+testing::Matcher<std::string> IsRefusedAt(const std::string& position_and_cause) {
+  return testing::StartsWith("Failed to parse ACL rules: rules:" + position_and_cause);
+}
+
+TEST(AclRules, AreReadHoweverAnEditorSavesThem) {
+  const struct {
+    const char *shows, *text, *want;
+  } kRows[] = {
+      {"CRLF and tabs", "# a\r\nkey\t'a' {\r\n\tpolicy = 'deny' // b\r\n}\r\n", "key a deny"},
+      {"a byte order mark", "\ufeffacl = 'read'", "acl read"},
+      {"JSON with a mark and a comment", "\ufeff{ // a\r\n'acl': 'read'}", "acl read"},
+      {"concatenated files",
+       "\ufeffacl = 'read'\n\ufeffkey 'a' {policy = 'deny'}\ufeffoperator = 'deny'",
+       "acl read, key a deny, operator deny"},
+      {"spaces of a web page", "\u00a0key\u2003'a'\u3000{\u202fpolicy = 'deny' }", "key a deny"},
+      {"the same in JSON", "{\u00a0'acl':\u00a0'deny'}", "acl deny"},
+      {"comments in any language",
+       "# Acc\u00e8s\u00a0: \u26a0\ufe0f\n/* \u0645\u06cc\u200c\u0634\u0648\u062f\u200f */ acl = "
+       "'read'",
+       "acl read"},
+      {"syntax in a comment", "# <<E '${\n// it's\n/* <<E\n' */ acl = 'read'", "acl read"},
+      {"names in any language",
+       "key '\u65e5\u672c/\u00fc b' {policy = 'read'} key caf\u00e9 {policy = 'deny'}",
+       "key \u65e5\u672c/\u00fc b read, key caf\u00e9 deny"},
+      {"syntax in a name", "key '#/*<<E\\'${a}' {policy = 'read'}", "key #/*<<E\"${a} read"},
+      {"an escaped invisible character", "key 'a\\u200b\\r' {policy = 'read'}",
+       "key a\u200b\r read"},
+      {"an escaped dollar sign", "x = '\\x24{' acl = 'deny' y = '}'", "acl deny"},
+  };
+  for (const auto& row : kRows) EXPECT_EQ(ReadWith(row.text), row.want) << row.shows;
+}
+
+TEST(AclRules, AreRefusedWithACharacterThatChangesHowLinesAreShown) {
+  // NOLINTBEGIN(misc-misleading-bidirectional): these characters are the subject.
+  const std::pair<const char*, std::string> kCharacters[] = {
+      {"\r", "U+000D"},     {"\v", "U+000B"},     {"\f", "U+000C"},     {"\b", "U+0008"},
+      {"\x1b", "U+001B"},   {"\u0085", "U+0085"}, {"\u2028", "U+2028"}, {"\u2029", "U+2029"},
+      {"\u202e", "U+202E"}, {"\u2067", "U+2067"}};
+  // NOLINTEND(misc-misleading-bidirectional)
+  for (const auto& [character, code] : kCharacters) {
+    for (const char* text :
+         {"\r\n# ab~acl = 'deny'", "\n/* a~ */", "\nkey ~'a' {policy = 'read'}", "\nx = ~",
+          "{\n// a~'acl': 'deny'\n}", "\n'key~' 'a' {policy = 'deny'}"}) {
+      EXPECT_THAT(ReadWith(text, character), IsRefusedAt("2:5: " + code)) << text;
+    }
   }
 }
 
-// `~` stands for each character that an editor may show as a line break, but Consul does not.
-void ExpectWithEachBreak(const char* text, const char* want) {
-  for (const char* each : {"\r", "\v", "\f", "\u0085", "\u2028", "\u2029"}) {
-    const std::string given = absl::StrReplaceAll(text, {{"~", each}, {"'", "\""}});
-    EXPECT_EQ(ReadRules(given), absl::StrReplaceAll(want, {{"~", each}})) << given;
+TEST(AclRules, AreRefusedWithAnInvisibleCharacterInAWordOrName) {
+  const std::pair<const char*, std::string> kCharacters[] = {
+      {"\u00ad", "U+00AD"}, {"\u200b", "U+200B"}, {"\u200e", "U+200E"},     {"\u3164", "U+3164"},
+      {"\ufe0f", "U+FE0F"}, {"\ufeff", "U+FEFF"}, {"\U000e0041", "U+E0041"}};
+  for (const auto& [character, code] : kCharacters) {
+    for (const char* text :
+         {"# a\n    ke~y 'a' {policy = 'deny'}", "\nkey '#~' {policy = 'deny'}",
+          "/*\n*/  ke~y 'a' {policy = 'deny'} /**/", "{'key':\n{   'a~': {'policy': 'deny'}}}"}) {
+      EXPECT_THAT(ReadWith(text, character), IsRefusedAt("2:7: " + code)) << text;
+    }
   }
+  EXPECT_THAT(ReadWith("key 'a\u00a0b' {policy = 'deny'}"), IsRefusedAt("1:7: U+00A0"));
 }
 
-TEST(AclRules, KeepTheDenialsOfBothReadingsOfAComment) {
-  ExpectWithEachBreak("# All~but one\nkey 'a' { policy = 'deny' }", "key a deny");
-  ExpectWithEachBreak("# All but one~key 'a' { policy = 'deny' }", "key a deny");
-  ExpectWithEachBreak("# a~(b)\nacl = 'deny' // c~d!~operator = 'deny'", "acl deny, operator deny");
-  ExpectWithEachBreak("# a~/*\nacl = 'deny' # */", "acl deny");
-  ExpectWithEachBreak("acl = 'deny' # a~acl = 'write'", "acl deny");
-  ExpectWithEachBreak("acl = 'write' # a~acl = 'deny'", "acl write, acl deny");
-  ExpectWithEachBreak("acl = 'read'~# a~b\nkey 'a' { policy = 'deny' }", "acl read, key a deny");
-}
-
-TEST(AclRules, GrantWhatConsulGrants) {
-  ExpectWithEachBreak("# a~b\nkey 'a' { policy = 'read' }", "key a read");
-  ExpectWithEachBreak("# a b~key 'a' { policy = 'read' }", "");
-  ExpectWithEachBreak("# a~b = c\nacl = 'read'", "acl read");
-  ExpectWithEachBreak("/* a~acl = 'deny' */ acl = 'read'", "acl read");
-  ExpectWithEachBreak("key '#a~b' { policy = 'read' }", "key #a~b read");
-  ExpectWithEachBreak("acl = '' # a~acl = 'write'", "");
-  EXPECT_EQ(ReadRules("\u212aeyring = \"write\" keyring = \"read\""), "keyring read");
-  EXPECT_EQ(ReadRules("x = <<-E\nE\nacl = \"read\"\ny = <<-E\n E\n"), "");
-  EXPECT_EQ(ReadRules("x = <<-E\nE\nacl = \"read\"\n"), "acl read");
-  EXPECT_FALSE(ParseAclRules("acl = # a\r\"write\"").ok());
-}
-
-TEST(AclRules, AreReadAsShownIfConsulRefusesThem) {
-  ExpectWithEachBreak("key 'a' {~# b~policy = 'read'~}", "key a read");
-  ExpectWithEachBreak("\ufeff# a~acl = 'read'", "acl read");
-  ExpectWithEachBreak("\ufeff# a~b = c\nacl = 'read'", "acl read");
-  ExpectWithEachBreak("{ // a~'acl': 'read'\n}", "acl read");
-  ExpectWithEachBreak("x = <<E~a~E~acl = 'read'", "acl read");
-  EXPECT_EQ(ReadRules("\u2028# a\u2028acl = \"read\""), "acl read");
-  EXPECT_FALSE(ParseAclRules("\u2028# a\u2028acl = deny").ok());
-}
-
-TEST(AclRules, NoStringOrHeredocHidesADenial) {
-  EXPECT_EQ(ReadRules(R"(x = "\x24{" acl = "deny" y = "}")"), "acl deny");
-  EXPECT_EQ(ReadRules("x = <<E\n\fE\nacl = \"read\"\ny = <<E\nE\n"), "acl read");
-  ExpectWithEachBreak("x = <<E\na~E\ny = <<F\nE\nacl = 'deny'\nz = <<F\nF\n", "acl deny");
-}
-
-TEST(AclRules, NoCharacterDisguisesADeniedResource) {
-  for (const char* word : {"\u212aey", "\u200ekey", "k\u00adey", "k\u200bey", "\u1680\nkey"}) {
-    EXPECT_EQ(ReadRules(absl::StrCat(word, R"( "a" { policy = "deny" })")), "key a deny") << word;
-  }
-  EXPECT_EQ(ReadRules("\u017fervice \"a\" { policy = \"read\" }"), "service a read");
-  EXPECT_EQ(ReadRules("key\u00e9 \"a\" { policy = \"read\" }"), "");
-}
-
-TEST(AclRules, NoInvisibleCharacterHidesOne) {
-  for (const char* blank : {"\u00a0", "\u2003", "\u200b", "\u202f", "\u3000", "\ufeff"}) {
-    EXPECT_EQ(ReadRules(absl::StrCat("{", blank, R"("acl": "deny"})")), "acl deny");
-    EXPECT_EQ(ReadRules(absl::StrCat("\n", blank, "key", blank, "\"a", blank,
-                                     R"(" { policy = "deny" })")),
-              absl::StrCat("key a", blank, " deny"));
-  }
+TEST(AclRules, AreRefusedWhereSyntaxCouldHideADenial) {
+  const std::pair<const char*, const char*> kRows[] = {
+      {"x = <<-E\nE\nacl = 'read'\ny = <<-E\n E\n", "1:5: heredoc"},
+      {"x=[<<E\nE\n]", "1:4: heredoc"},
+      {"x = '${' acl = 'deny' y = '}'", "1:6: ${ is not closed"},
+      {"x = '${a}${{}\nacl = 'deny' # }'", "1:10: ${ is not closed"},
+      {"{'x': '${', 'acl': 'write', 'y': '}'}", "1:8: ${ is not closed"},
+      {"# All keys\nexcept one\nkey 'a' {policy = 'deny'}", "2:1: unfinished rule"},
+      {"acl = # 'write'", "1:16: end of file"},
+      {"key_prefix = 'deny'", "1:1: \"key_prefix\" has no name"},
+      {"k\u0435y 'a' {policy = 'deny'}", R"(1:1: "k\xd0\xb5y" is not ASCII)"},
+      {"{'\u212aey': {'a': {'policy': 'deny'}}}", R"(1:2: "\xe2\x84\xaa)"},
+      {"key 'a' {policy = 'read' p\u043elicy = 'deny'}", R"(1:26: "p\xd0\xbelicy" is not ASCII)"},
+      {"acl = 'deny'\nacl = 'write'", "2:1: \"acl\" already has another value"},
+      {"acl = 'write'\nACL = ''", "2:1: \"ACL\" already has another value"},
+      {"{'key': {'a': {'policy': 'deny',\n'policy': 'read'}}}", "2:1: \"policy\" already has"},
+  };
+  for (const auto& [text, error] : kRows) EXPECT_THAT(ReadWith(text), IsRefusedAt(error)) << text;
 }
 
 TEST(AclRules, AreRefusedWithTheRuleThatIsWrong) {

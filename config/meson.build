@@ -1,6 +1,5 @@
 config_lib = static_library('config',
   'acl_rules.cc',
-  'acl_text.cc',
   'address_template.cc',
   'build.cc',
   'build_dns.cc',
@@ -26,6 +25,7 @@ config_lib = static_library('config',
   'schema_table.cc',
   'settings.cc',
   'sidecar.cc',
+  'syntax/ambiguous_text.cc',
   'syntax/hcl.cc',
   'syntax/hcl_scanner.cc',
   'syntax/json_reader.cc',
@@ -38,7 +38,7 @@ config_lib = static_library('config',
   'watch.cc',
   override_options: one_unit,
   include_directories: source_root,
-  dependencies: [base, discover, dns, xdp, gossip, http, json])
+  dependencies: [base, discover, dns, xdp, gossip, http, json, re2])
 config = declare_dependency(link_with: config_lib, dependencies: [base, discover, dns, xdp, gossip, http])
 
 config_test = executable('config_test',

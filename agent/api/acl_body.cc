@@ -1,5 +1,6 @@
 #include "agent/api/acl_body.h"
 
+#include <algorithm>
 #include <nlohmann/json.hpp>
 #include <set>
 #include <vector>
@@ -292,7 +293,8 @@ absl::Status CheckId(const std::string& id) {
       absl::StrFormat("\"%s\" is not a valid ID; expected a UUID", id));
 }
 
-absl::StatusOr<acl::v1::Policy> ParsePolicyBody(const std::string& body) {
+absl::StatusOr<acl::v1::Policy> ParsePolicyBody(const std::string& body,
+                                                const acl::v1::Policy* stored) {
   const absl::StatusOr<json> value = ParseJsonBody(body);
   if (!value.ok()) return Undecodable("Policy", value.status());
   acl::v1::Policy policy;
@@ -308,6 +310,15 @@ absl::StatusOr<acl::v1::Policy> ParsePolicyBody(const std::string& body) {
   }
   if (const absl::Status read = reader.Finish(); !read.ok()) return Undecodable("Policy", read);
   policy.mutable_datacenters()->Assign(datacenters.begin(), datacenters.end());
+  // The author of a change to the name, description or datacenters does not expect other
+  // permissions, or an error about the text. A policy that is saved without any change is parsed
+  // again.
+  if (stored != nullptr && stored->text() == policy.text() &&
+      (stored->name() != policy.name() || stored->description() != policy.description() ||
+       !std::ranges::equal(stored->datacenters(), datacenters))) {
+    *policy.mutable_rules() = stored->rules();
+    return policy;
+  }
   if (policy.name().empty()) return policy;  // Which is refused whatever its rules are.
   ASSIGN_OR_RETURN(const std::vector<acl::v1::Rule> rules, ParseAclRules(policy.text()));
   policy.mutable_rules()->Assign(rules.begin(), rules.end());

@@ -12,7 +12,9 @@
 namespace pharos::agent {
 
 // From bodies. InvalidArgument for what is none, in Consul's words. Links without an id go by name.
-absl::StatusOr<acl::v1::Policy> ParsePolicyBody(const std::string& body);
+// `stored` is the policy that the body replaces, if there is one.
+absl::StatusOr<acl::v1::Policy> ParsePolicyBody(const std::string& body,
+                                                const acl::v1::Policy* stored = nullptr);
 absl::StatusOr<acl::v1::Role> ParseRoleBody(const std::string& body);
 // `now` is what an expiry is counted from.
 absl::StatusOr<acl::v1::Token> ParseTokenBody(const std::string& body, absl::Time now);

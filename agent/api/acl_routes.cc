@@ -64,8 +64,14 @@ absl::Status WritePolicyById(const acl::State& state, const Exchange&, const std
   return WriteOnePolicy(state.FindPolicy(absl::AsciiStrToLower(id)), json);
 }
 
-void SetPolicy(Routes& routes, const Shared& exchange, const std::optional<std::string>& path_id) {
-  absl::StatusOr<acl::v1::Policy> policy = ParsePolicyBody(exchange->request().body);
+void SetPolicy(http::Api& api, Routes& routes, const Shared& exchange,
+               const std::optional<std::string>& path_id) {
+  using Catalog = Published<registry::Snapshot>;
+  const Catalog::Pin snapshot{Catalog::ReadGuard(api.context().catalog.published())};
+  const acl::PolicyRecord* const stored =
+      path_id ? snapshot->acl().FindPolicy(absl::AsciiStrToLower(*path_id)) : nullptr;
+  absl::StatusOr<acl::v1::Policy> policy =
+      ParsePolicyBody(exchange->request().body, stored == nullptr ? nullptr : &stored->definition);
   absl::Status taken = policy.status();
   if (taken.ok() && path_id) taken = TakePathId("Policy", *path_id, *policy->mutable_id());
   if (taken.ok() && !path_id && !policy->id().empty()) {
@@ -81,7 +87,7 @@ void SetPolicy(Routes& routes, const Shared& exchange, const std::optional<std::
   routes.Propose(exchange, std::move(change), id, WritePolicyById);
 }
 
-void AddPolicyRoutes(const std::shared_ptr<Routes>& routes) {
+void AddPolicyRoutes(http::Api& api, const std::shared_ptr<Routes>& routes) {
   routes->Read("/v1/acl/policies", http::kReadAcl,
                [](const acl::State& state, const Exchange&, const std::string&, JsonWriter& json) {
                  json.BeginArray();
@@ -100,12 +106,12 @@ void AddPolicyRoutes(const std::shared_ptr<Routes>& routes) {
         return WriteOnePolicy(acl::FindPolicyInAnyCase(state, plain), json);
       });
   routes->Change(Method::kPut, "/v1/acl/policy", http::kWriteAcl,
-                 [routes](const Shared& exchange, const std::string&) {
-                   SetPolicy(*routes, exchange, std::nullopt);
+                 [&api, routes](const Shared& exchange, const std::string&) {
+                   SetPolicy(api, *routes, exchange, std::nullopt);
                  });
   routes->Change(Method::kPut, "/v1/acl/policy/", http::kWriteAcl,
-                 [routes](const Shared& exchange, const std::string& id) {
-                   SetPolicy(*routes, exchange, id);
+                 [&api, routes](const Shared& exchange, const std::string& id) {
+                   SetPolicy(api, *routes, exchange, id);
                  });
   routes->Change(Method::kDelete, "/v1/acl/policy/", http::kWriteAcl,
                  [routes](const Shared& exchange, const std::string& id) {
@@ -507,7 +513,7 @@ void AddAclRoutes(http::Api& api, const AgentApi& agent) {
       Method::kPut, "/v1/acl/replication/confirm", http::kWriteAcl,
       [&api](const Shared& exchange, const std::string&) { ConfirmReplication(api, exchange); });
   AddLoginRoutes(api, agent, routes);
-  AddPolicyRoutes(routes);
+  AddPolicyRoutes(api, routes);
   AddRoleRoutes(routes);
   AddTemplateRoutes(api, *routes);
   AddTokenObjects(api, routes);

@@ -15,8 +15,8 @@ namespace {
 
 class HclReader {
  public:
-  HclReader(std::string_view text, std::string_view source_name, uint32_t source)
-      : scanner_(text, source_name, source) {}
+  HclReader(std::string_view text, std::string_view source_name, uint32_t source, Dialect dialect)
+      : scanner_(text, source_name, source), dialect_(dialect) {}
 
   absl::StatusOr<Value> ReadFile() {
     MapBuilder map(scanner_.position());
@@ -78,12 +78,17 @@ class HclReader {
         return absl::OkStatus();
       }
       if (keys.size() > kConfigDepthMax) return TooDeep();
+      if (dialect_ == Dialect::kPolicy && at.line != keys[0].at.line) {
+        return scanner_.Error(
+            keys[0].at, absl::StrFormat("unfinished rule; expected = or { after %s", keys[0].text));
+      }
       RETURN_IF_ERROR(scanner_.SkipBlanks());
     }
   }
 
   // Objects under one key are kept all, as a list; of anything else the last one counts.
-  static void Store(MapBuilder& map, Key key, Value value) {
+  void Store(MapBuilder& map, Key key, Value value) const {
+    if (dialect_ == Dialect::kPolicy) map.Keep(key.text);
     Value* before = map.Find(key.text);
     const bool both_objects = before != nullptr && value.is(Value::Kind::kMap) &&
                               (before->is(Value::Kind::kMap) || before->is(Value::Kind::kList));
@@ -199,18 +204,19 @@ class HclReader {
   }
 
   HclScanner scanner_;
+  const Dialect dialect_;
 };
 
 }  // namespace
 
-absl::StatusOr<Value> ReadHcl(std::string_view text, std::string_view source_name,
-                              uint32_t source) {
+absl::StatusOr<Value> ReadHcl(std::string_view text, std::string_view source_name, uint32_t source,
+                              Dialect dialect) {
   if (text.size() > kConfigOctetsMax) {
     return absl::InvalidArgumentError(AtPosition(
         source_name, {source, 1, 1},
         absl::StrFormat("%d bytes; expected at most %d", text.size(), kConfigOctetsMax)));
   }
-  HclReader reader(text, source_name, source);
+  HclReader reader(text, source_name, source, dialect);
   return reader.ReadFile();
 }
 

@@ -13,6 +13,13 @@ namespace pharos::agent {
 inline constexpr size_t kConfigOctetsMax = size_t{1} << 20;  // Of one file.
 inline constexpr int kConfigDepthMax = 32;                   // Of objects and lists in each other.
 
+enum class Dialect : uint8_t {
+  kConfiguration,
+  // A repeated key gets an entry each time, in the order written. In HCL, a block's labels must be
+  // on the line of its key, or else a stray word could turn the next rule into labels.
+  kPolicy,
+};
+
 // Reads a whole file into a map. What is taken: `key = value`, blocks `key { ... }` and `key = {
 // ... }`, labelled blocks (`service "x" { ... }` is `service { x { ... } }`), quoted keys, `#`,
 // `//` and `/* */` comments, texts with escapes, heredocs `<<EOT` and `<<-EOT`, decimal,
@@ -24,6 +31,7 @@ inline constexpr int kConfigDepthMax = 32;                   // Of objects and l
 // InvalidArgument, `NAME:LINE:COLUMN: what was given, what was expected`, for anything else and
 // beyond kConfigOctetsMax or kConfigDepthMax. `text` comes from DecodeText. `source` goes into
 // every Position. No input makes it crash.
-absl::StatusOr<Value> ReadHcl(std::string_view text, std::string_view source_name, uint32_t source);
+absl::StatusOr<Value> ReadHcl(std::string_view text, std::string_view source_name, uint32_t source,
+                              Dialect dialect = Dialect::kConfiguration);
 
 }  // namespace pharos::agent

@@ -83,9 +83,8 @@ class TokenCursor {
 // What nlohmann's parser calls; each call returns whether to go on.
 class TreeMaker : public nlohmann::json_sax<nlohmann::json> {
  public:
-  TreeMaker(std::string_view text, std::string_view source_name, uint32_t source,
-            RepeatedBlocks repeated)
-      : text_(text), source_name_(source_name), cursor_(text, source), repeated_(repeated) {}
+  TreeMaker(std::string_view text, std::string_view source_name, uint32_t source, Dialect dialect)
+      : text_(text), source_name_(source_name), cursor_(text, source), dialect_(dialect) {}
 
   bool null() override { return Put(Value::Null(cursor_.Next())); }
   bool boolean(bool value) override { return Put(Value::Bool(cursor_.Next(), value)); }
@@ -168,7 +167,7 @@ class TreeMaker : public nlohmann::json_sax<nlohmann::json> {
       root_ = std::move(value);
     } else if (open_.back().is_object) {
       Container& object = open_.back();
-      if (repeated_ == RepeatedBlocks::kAllAreKept) object.map.KeepBlock(object.key);
+      if (dialect_ == Dialect::kPolicy) object.map.Keep(object.key);
       object.map.Set(std::move(object.key), object.key_at, std::move(value));
     } else {
       open_.back().list.list.push_back(std::move(value));
@@ -275,13 +274,13 @@ class TreeMaker : public nlohmann::json_sax<nlohmann::json> {
   std::vector<Container> open_;
   Value root_;
   absl::Status status_;
-  const RepeatedBlocks repeated_;
+  const Dialect dialect_;
 };
 
 }  // namespace
 
 absl::StatusOr<Value> ReadJson(std::string_view text, std::string_view source_name, uint32_t source,
-                               RepeatedBlocks repeated) {
+                               Dialect dialect) {
   const Position start{source, 1, 1};
   if (text.size() > kConfigOctetsMax) {
     return absl::InvalidArgumentError(AtPosition(
@@ -290,7 +289,7 @@ absl::StatusOr<Value> ReadJson(std::string_view text, std::string_view source_na
   }
   if (text.find_first_not_of(" \t\r\n") == std::string_view::npos) return Value::Map(start);
   const std::string tidy = BlankExtras(text);
-  TreeMaker maker(tidy, source_name, source, repeated);
+  TreeMaker maker(tidy, source_name, source, dialect);
   nlohmann::json::sax_parse(tidy.begin(), tidy.end(), &maker);
   return std::move(maker).Result();
 }

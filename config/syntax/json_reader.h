@@ -5,12 +5,10 @@
 #include <string_view>
 
 #include "absl/status/statusor.h"
+#include "config/syntax/hcl.h"
 #include "config/syntax/value.h"
 
 namespace pharos::agent {
-
-// What happens to an object or a list whose key is given again.
-enum class RepeatedBlocks : uint8_t { kLastCounts, kAllAreKept };
 
 // Reads a whole file, which holds one object (RFC 8259); a file of nothing but blanks is an empty
 // one, as a file that is filled later (and then reloaded) starts out like that. Comments and a
@@ -21,6 +19,6 @@ enum class RepeatedBlocks : uint8_t { kLastCounts, kAllAreKept };
 // beyond kConfigOctetsMax or kConfigDepthMax (hcl.h). `text` comes from DecodeText. No input
 // makes it crash.
 absl::StatusOr<Value> ReadJson(std::string_view text, std::string_view source_name, uint32_t source,
-                               RepeatedBlocks repeated = RepeatedBlocks::kLastCounts);
+                               Dialect dialect = Dialect::kConfiguration);
 
 }  // namespace pharos::agent

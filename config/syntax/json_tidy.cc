@@ -19,14 +19,15 @@ size_t EndOfComment(std::string_view json, size_t at) {
   return end == std::string_view::npos ? at : end + 2;
 }
 
-}  // namespace
-
+// The offset after the quoted string that begins at `at`.
 size_t EndOfJsonString(std::string_view json, size_t at) {
   for (++at; at < json.size() && json[at] != '"'; ++at) {
     if (json[at] == '\\') ++at;
   }
   return std::min(at + 1, json.size());
 }
+
+}  // namespace
 
 std::string BlankExtras(std::string_view json) {
   std::string tidy(json);

@@ -1,14 +1,10 @@
 // What people write into JSON although it has no place there.
 #pragma once
 
-#include <cstddef>
 #include <string>
 #include <string_view>
 
 namespace pharos::agent {
-
-// The offset after the quoted string that begins at `at`.
-size_t EndOfJsonString(std::string_view json, size_t at);
 
 // `json` with blanks in the place of comments (`//`, `#`, `/* */`) and of a comma behind the last
 // element of an object or a list. Every other octet keeps its place. A comment that does not end

@@ -33,12 +33,8 @@ class MapBuilder {
       map_.map[found->second].value = std::move(value);
     }
   }
-  // If a map or a list is stored under `key`, the next Set adds a second entry with that key.
-  void KeepBlock(const std::string& key) {
-    const Value* const value = Find(key);
-    if (value != nullptr && (value->is(Value::Kind::kMap) || value->is(Value::Kind::kList)))
-      index_.erase(key);
-  }
+  // The next Set of `key` adds another entry, instead of replacing one.
+  void Keep(const std::string& key) { index_.erase(key); }
   Value Take() && { return std::move(map_); }
 
  private:

@@ -45,7 +45,7 @@ def single_changes():
 def mixtures(count):
     chance = random.Random(support.seed())
     for _ in range(count):
-        separators = [" ", "\n", *chance.sample(BREAKS, 2)]
+        separators = [" ", "\n", "\r\n", chance.choice(CHARACTERS)]
         pieces = ["#", *chance.choices(PIECES, k=chance.randint(1, 6))]
         yield OPEN + "".join(piece + chance.choice(separators) for piece in pieces)
 
@@ -61,7 +61,7 @@ class Policy:
         """What the token may do with these rules, or None if they are refused."""
         reply = self.server.ask("PUT", f"acl/policy/{self.link['ID']}", {**self.link, "Rules": rules}, MANAGER)
         if reply.status != 200:
-            assert any(reason in reply.body for reason in (b"Failed to parse", b"Invalid", b"UTF-16")), reply.body
+            assert any(reason in reply.body for reason in (b"Failed to parse", b"Invalid")), reply.body
             return None
         replies = must(self.server, "POST", "internal/acl/authorize", REQUESTS, self.token)
         return {tuple(request.values()) for request, reply in zip(REQUESTS, replies, strict=True) if reply["Allow"]}
@@ -85,23 +85,24 @@ class PolicyText(unittest.TestCase):
                 if ours - theirs:
                     wrong.append((text, ours - theirs))
         self.assertFalse(wrong[:5], f"{len(wrong)} of {compared} policies grant more")
-        self.assertGreater(compared, len(texts) // 5)
+        self.assertGreater(compared, len(texts) // 20)
 
     def test_a_character_in_any_position_grants_no_more(self):
         self.assert_no_more_grants(single_changes())
 
-    def test_mixed_line_breaks_grant_no_more(self):
+    def test_mixed_comments_and_rules_grant_no_more(self):
         self.assert_no_more_grants(list(mixtures(2000)))
 
-    def test_repeated_keys_grant_the_same(self):
+    def test_repeated_blocks_grant_the_same(self):
         for text in (JSON[:-1] + ', "key":{"b":{"policy":"write"}}}', '{"key":{"a":{"policy":"deny"}, "a":{"policy":"write"}}}',
-                     OPEN + 'key "a" {policy="write" Policy="deny"}', OPEN + 'key "a" {Policy="deny" policy="write"}'):
+                     f'{OPEN}{DENY}\nkey = [{{b = {{policy="write"}}}}]'):
             self.assertSetEqual(self.pharos.grants(text), self.consul.grants(text), text)
 
-    def test_a_break_in_prose_or_in_a_name_grants_the_same(self):
+    def test_a_break_that_consul_accepts_is_refused(self):
         for each in BREAKS:
-            text = f'{OPEN}# a{each}b\n{DENY}\n// c{each}(d)\nkey "a{each}" {{policy="write"}}'
-            self.assertSetEqual(self.pharos.grants(text), self.consul.grants(text), repr(text))
+            for text in f"{OPEN}# a{each}{DENY}", f'{OPEN}key "a{each}" {{policy="deny"}}':
+                self.assertIn(("key", "a", "read"), self.consul.grants(text), repr(text))
+                self.assertIsNone(self.pharos.grants(text), repr(text))
 
 
 if __name__ == "__main__":

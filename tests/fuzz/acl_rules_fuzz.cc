@@ -9,6 +9,7 @@
 #include <string_view>
 #include <vector>
 
+#include "absl/strings/str_replace.h"
 #include "acl/authorizer.h"
 #include "config/acl_rules.h"
 
@@ -30,7 +31,8 @@ std::string ToJson(const std::vector<Rule>& rules) {
       all[word] = rule.level();
     }
   }
-  return all.dump();
+  // Escapes keep invisible characters and `${` in names from being refused.
+  return absl::StrReplaceAll(all.dump(-1, ' ', /*ensure_ascii=*/true), {{"$", "\\u0024"}});
 }
 
 std::vector<std::string> Sorted(const std::vector<Rule>& rules) {

@@ -1,4 +1,5 @@
 """A new user's mistakes get a short answer that names the cause."""
+import base64
 import unittest
 
 from tests import support
@@ -31,6 +32,19 @@ class Mistakes(unittest.TestCase):
             self.assertIn(secret, agent.cli("acl", "bootstrap", agent.folder / "secret")[1])
             self.assertIn(rules, agent.cli("acl", "policy", "create", "-name=a", f"-rules=@{agent.folder}/rules",
                                            f"-token-file={agent.folder}/secret")[1])
+
+    def test_a_file_in_another_encoding_is_named_with_its_line(self):
+        path = self.agent.folder / "latin.json"
+        path.write_text("\n# f\u00fcr\n{}", "latin-1")
+        for words in (["validate", path], ["services", "register", path], ["members", f"-token-file={path}"], ["kv", "import", f"@{path}"],
+                      ["acl", "policy", "create", "-name=a", f"-rules=@{path}"], ["acl", "bootstrap", path],
+                      ["acl", "auth-method", "create", "-name=a", "-type=jwt", f"-config=@{path}"],
+                      ["login", "-method=a", f"-bearer-token-file={path}", f"-token-sink-file={path}.token"]):
+            status, said = self.agent.cli(*words, one_line=True)
+            self.assertEqual(status, 1, said)
+            self.assertIn(f"{path}:2:4: invalid UTF-8 byte", said)
+        self.assertEqual(self.agent.cli("kv", "put", "latin", f"@{path}")[0], 0)
+        self.assertEqual(base64.b64decode(self.agent.get("kv/latin")[0]["Value"]), path.read_bytes())
 
     def test_the_web_interface_is_off(self):
         status, said = self.agent.ask("GET", "/ui/")

@@ -7,7 +7,7 @@ import socket
 import unittest
 
 from tests import support
-from tests.support import Cluster, namespace, until
+from tests.support import Cluster, namespace, stored_policy, until
 from tests.support.askers import Askers
 from tests.support.guide import Guide, replaced, run_procedure
 from tests.support.guide_cluster import ADDRESS, GOSSIP_KEY, NAME, SERVER_IPS, GuideTest, shell
@@ -115,17 +115,18 @@ class SecurityTest(unittest.TestCase):
 class Policies(SecurityTest):
     def test_find_and_save_policies_with_unusual_characters(self):
         server = start_server(self.cluster)
-        rules = 'key_prefix "" { policy = "read" }\n# All keys%sbut one\nkey "secret" { policy = "deny" }\n'
-        unusual = ["\r", "\v", "\f", "\x85", "\u2028", "\u2029", "\xa0"]
-        tokens = {each: make_token(server, rules % each) for each in (*unusual, " ", "\t", "\r\n# ")}
-        ids = {each: must(server, "GET", "acl/token/self", token=token)["Policies"][0]["ID"] for each, token in tokens.items()}
-        output = run_procedure(GUIDE.section("Repairing policies with unusual characters"), shell(server),
-                               values={"POLICY_ID": ids["\r"]})
-        self.assertCountEqual(re.findall(r"(?m)^[-0-9a-f]{36}$", output), [ids[each] for each in unusual])
-        saved = must(server, "GET", "acl/policy/" + ids["\r"])
-        self.assertGreater(saved["ModifyIndex"], saved["CreateIndex"])
-        self.assertEqual(saved["Rules"].strip(), (rules % "\r").strip())
-        self.assertEqual([call(server, "GET", f"kv/{key}", token=tokens["\r"])[0] for key in ("other", "secret")], [404, 403])
+        stored_policy.restore(server)
+        make_token(server, '# Acc\u00e8s\r\nkey "a" { policy = "read" }')
+        pasted = must(server, "GET", "acl/policy/name/pasted")["ID"]
+        find, save = (block.text for block in GUIDE.section("Repairing policies with unusual characters").blocks)
+        terminal = shell(server)
+        output = terminal.run(find)
+        self.assertEqual(re.findall(r"(?m)^[-0-9a-f]{36}(?=\.hcl$)", output), [pasted])
+        self.assertIn(stored_policy.REFUSAL, output)
+        terminal.run(f"sed -i 's/\u2028/\\n/' {pasted}.hcl")
+        terminal.run(save.replace("POLICY_ID", pasted))
+        self.assertNotIn(".hcl", terminal.run(find))
+        self.assertEqual(stored_policy.readable(server, stored_policy.DIRECT), ["other"])
 
 
 class Tokens(SecurityTest):
