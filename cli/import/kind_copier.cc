@@ -476,6 +476,9 @@ absl::Status KindCopier::Report(const ImportPair& pair, const absl::Status& outc
   if (!outcome.ok()) {
     ++counts_.failed;
     failed_.insert(pair.id);
+    // The outdated copy of a policy or role may lack a denial, so nothing that links to it is
+    // written.
+    if (traits_.is_linked_to && traits_.has_own_ids) context_.copies.erase(pair.id);
     Note(streams_.err,
          absl::StrFormat("%s %s: %s", is_dry ? "Cannot copy" : "Failed to copy", Describe(pair),
                          std::string(outcome.message())),

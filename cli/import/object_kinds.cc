@@ -332,6 +332,11 @@ class ObjectKind : public ImportKind {
         !context_.copies.contains(TextField(content, "AuthMethod"))) {
       MarkLost(item, "its auth method is not copied");
     }
+    // A login would get what its other rules grant, without that policy's denials. Rules bind by
+    // names with variables, so any rule may be affected.
+    if (content.contains("BindType") && HasRefusedPolicy()) {
+      item.problem = "a policy of the source is refused";
+    }
     // Both clusters may have been configured with one secret, such as the management token's.
     const auto same_secret = accessors_.find(TextField(content, "SecretID"));
     if (same_secret != accessors_.end() &&
@@ -354,6 +359,12 @@ class ObjectKind : public ImportKind {
   }
 
   absl::Status Check(const ImportPair& pair) const override {
+    // The target does not parse the rules of a policy again if only its other fields change.
+    const auto rules = [](const ImportItem* item) {
+      return item == nullptr ? "" : TextField(json::parse(item->content), "Rules");
+    };
+    if (!rules(pair.wanted).empty() && rules(pair.wanted) == rules(pair.existing))
+      return absl::OkStatus();
     return context_.is_target_pharos ? type_.check(pair.wanted->content) : absl::OkStatus();
   }
 
@@ -388,6 +399,14 @@ class ObjectKind : public ImportKind {
   }
 
  private:
+  // Only for ACL kinds, whose group begins with the policies.
+  bool HasRefusedPolicy() const {
+    return std::ranges::any_of(group_->items(0), [this](const auto& policy) {
+      return !context_.copies.contains(policy.first) &&
+             !CheckPolicyBody(policy.second.content).ok();
+    });
+  }
+
   static ImportItem WithContent(ImportItem item, const json& content) {
     item.content = content.dump();
     item.digest = ImportDigest(item.content);

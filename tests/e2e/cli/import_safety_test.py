@@ -1,10 +1,11 @@
 """`pharos import` destroys nothing, whatever happens to the source or the target."""
+import re
 import shutil
 import signal
 import subprocess
 
 from tests import support
-from tests.support import SERVER, namespace, secured, until
+from tests.support import SERVER, namespace, secured, stored_policy, until
 from tests.support.secured import MANAGER, call, must
 from tests.support.two_clusters import EXTERNAL, TwoClusters
 
@@ -122,6 +123,31 @@ class Safety(TwoClusters):
         self.assertEqual(must(self.target, "GET", "acl/binding-rules"), [rule])
         must(self.target, "DELETE", f"acl/binding-rule/{rule['ID']}")
         self.assertIn("auth methods: 0 new, 0 changed, 1 deleted", self.copy())
+
+    def test_a_refused_policy_is_reported_and_no_token_or_login_goes_without_it(self):
+        stored_policy.restore(self.source)
+        must(self.source, "PUT", "acl/auth-method", {"Name": "ci", "Type": "jwt", "Config": {"JWTValidationPubKeys": [self.key.pem]}})
+        must(self.source, "PUT", "acl/binding-rule", {"AuthMethod": "ci", "BindType": "service", "BindName": "web"})
+        must(self.source, "PUT", "acl/binding-rule", {"AuthMethod": "ci", "BindType": "role", "BindName": "pasted"})
+        unrelated = secured.make_token(self.source, 'key "other" { policy = "read" }')
+        for words in ["-dry-run"], []:
+            self.assertRegex(self.copy("-only=acl", *words, status=1), 'copy policy "pasted": .*' + re.escape(stored_policy.REFUSAL))
+        tokens = stored_policy.DIRECT, stored_policy.BY_ROLE
+        self.assertEqual([stored_policy.readable(self.target, each) for each in (*tokens, unrelated)], [[], [], ["other"]])
+        self.assertEqual(must(self.target, "GET", "acl/binding-rules"), [])
+        secured.set_rules(self.source, stored_policy.DIRECT, stored_policy.RULES.replace("\u2028", "\n"))
+        self.copy("-only=acl")
+        self.assertEqual([stored_policy.readable(self.target, each) for each in tokens], [["other"], ["other"]])
+        self.assertEqual(len(must(self.target, "GET", "acl/binding-rules")), 2)
+
+    def test_no_token_gets_the_outdated_copy_of_a_refused_policy(self):
+        stored_policy.restore(self.source)
+        secured.set_rules(self.source, stored_policy.DIRECT, 'key_prefix "" { policy = "read" }')
+        self.copy("-only=acl")
+        stored_policy.restore(self.source)
+        tokens = [must(self.source, "PUT", "acl/token", {links: [{"Name": "pasted"}]})["SecretID"] for links in ("Policies", "Roles")]
+        self.assertIn(stored_policy.REFUSAL, self.copy("-only=acl", "-force", status=1))
+        self.assertEqual([stored_policy.readable(self.target, each) for each in tokens], [[], []])
 
     def test_it_stops_when_the_source_is_replaced(self):
         self.copy()
