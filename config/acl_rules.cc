@@ -95,7 +95,7 @@ class RuleReader {
         acl::ParseResource(std::string_view(resource_word.data(), resource_word.size()));
     if (!resource || (prefix_ && !acl::HasNames(*resource))) return absl::OkStatus();
     resource_ = *resource;
-    if (!acl::HasNames(resource_)) return AddWithoutName(entry.value);
+    if (!acl::HasNames(resource_)) return AddWithoutName(entry);
     return ForEachOf(entry.value, [&](const Value& names) {
       if (names.is(Value::Kind::kText))
         return Unparsable(RefuseKey(entry, "has no name; expected a quoted name and a block"));
@@ -109,13 +109,18 @@ class RuleReader {
   std::vector<acl::v1::Rule> Take() { return std::move(rules_); }
 
  private:
-  absl::Status AddWithoutName(const Value& value) {
+  absl::Status AddWithoutName(const Entry& entry) {
+    const Value& value = entry.value;
     // As in Consul, "" is not a rule.
     if (value.is(Value::Kind::kText) && value.text.empty()) return absl::OkStatus();
     const std::optional<acl::Level> level = LevelOf(&value, resource_);
     if (!level) {
       return absl::InvalidArgumentError(
           absl::StrFormat("Invalid %s policy: \"%s\"", word_, value.text));
+    }
+    // Consul accepts `acl = "WRITE"`, but ignores it.
+    if (value.text != acl::LevelWord(*level)) {
+      return Unparsable(RefuseKey(entry, "has a level with capitals; expected lower case"));
     }
     Push("", *level);
     return absl::OkStatus();

@@ -15,8 +15,8 @@ namespace pharos::agent {
 // words, for a level that is none and for what cannot be read.
 //
 // Text that could be read in two ways is refused with its line and column: see RefuseAmbiguousText
-// and Dialect::kPolicy. So are a keyword that is not ASCII, and two different values for one
-// setting.
+// and Dialect::kPolicy. So are a keyword that is not ASCII, two different values for one setting,
+// and a level that Consul would ignore.
 absl::StatusOr<std::vector<acl::v1::Rule>> ParseAclRules(std::string_view text);
 
 }  // namespace pharos::agent

@@ -78,9 +78,11 @@ class HclReader {
         return absl::OkStatus();
       }
       if (keys.size() > kConfigDepthMax) return TooDeep();
-      if (dialect_ == Dialect::kPolicy && at.line != keys[0].at.line) {
+      if (dialect_ == Dialect::kPolicy && (keys.size() > 2 || at.line != keys[0].at.line)) {
         return scanner_.Error(
-            keys[0].at, absl::StrFormat("unfinished rule; expected = or { after %s", keys[0].text));
+            keys[0].at,
+            absl::StrFormat("unfinished rule; expected = or { after %s, or one name and {",
+                            keys[0].text));
       }
       RETURN_IF_ERROR(scanner_.SkipBlanks());
     }

@@ -15,8 +15,8 @@ inline constexpr int kConfigDepthMax = 32;                   // Of objects and l
 
 enum class Dialect : uint8_t {
   kConfiguration,
-  // A repeated key gets an entry each time, in the order written. In HCL, a block's labels must be
-  // on the line of its key, or else a stray word could turn the next rule into labels.
+  // A repeated key gets an entry each time, in the order written. A block of HCL has at most one
+  // label, on the line of its key. Otherwise a stray word would turn the next rule into labels.
   kPolicy,
 };
 

@@ -85,7 +85,7 @@ class PolicyText(unittest.TestCase):
                 if ours - theirs:
                     wrong.append((text, ours - theirs))
         self.assertFalse(wrong[:5], f"{len(wrong)} of {compared} policies grant more")
-        self.assertGreater(compared, len(texts) // 20)
+        self.assertGreater(compared, len(texts) // 10)
 
     def test_a_character_in_any_position_grants_no_more(self):
         self.assert_no_more_grants(single_changes())
@@ -95,8 +95,12 @@ class PolicyText(unittest.TestCase):
 
     def test_repeated_blocks_grant_the_same(self):
         for text in (JSON[:-1] + ', "key":{"b":{"policy":"write"}}}', '{"key":{"a":{"policy":"deny"}, "a":{"policy":"write"}}}',
-                     f'{OPEN}{DENY}\nkey = [{{b = {{policy="write"}}}}]'):
+                     f'{OPEN}{DENY} key "a" {{policy="write"}}'):
             self.assertSetEqual(self.pharos.grants(text), self.consul.grants(text), text)
+
+    def test_a_level_that_consul_ignores_is_refused(self):
+        self.assertEqual(self.consul.grants('acl = "WRITE"'), set())
+        self.assertIsNone(self.pharos.grants('acl = "WRITE"'))
 
     def test_a_break_that_consul_accepts_is_refused(self):
         for each in BREAKS:
