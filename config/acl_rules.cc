@@ -137,6 +137,14 @@ class RuleReader {
           (policy == nullptr ? body : *policy).at.line,
           resource_ == acl::Resource::kKey ? R"(, "list")" : ""));
     }
+    // Consul accepts capitals, but then ranks the blocks of one name differently.
+    const bool has_capitals = policy->text != acl::LevelWord(*level);
+    const auto [first, is_new] = first_has_capitals_.try_emplace({word_, name}, has_capitals);
+    if (!is_new && (has_capitals || first->second)) {
+      return Unparsable(absl::InvalidArgumentError(
+          AtPosition(kSource, policy->at,
+                     "this name has several levels, one with capitals; expected lower case")));
+    }
     Push(name, *level);
     return absl::OkStatus();
   }
@@ -153,6 +161,7 @@ class RuleReader {
   acl::Resource resource_ = acl::Resource::kService;
   bool prefix_ = false;
   std::vector<acl::v1::Rule> rules_;
+  std::map<std::pair<std::string, std::string>, bool> first_has_capitals_;  // By word and name.
 };
 
 }  // namespace

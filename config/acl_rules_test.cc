@@ -135,6 +135,8 @@ TEST(AclRules, AreRefusedWhereSyntaxCouldHideADenial) {
       {"1. key 'a' {policy = 'deny'}", "1:1: unfinished rule"},
       {"mesh\nkey { a {policy = 'deny'} }", "1:1: unfinished rule"},
       {"acl = 'WRITE'", "1:1: \"acl\" has a level with capitals"},
+      {"key a {policy = 'WRITE'}\nkey a {policy = 'read'}", "2:17: this name has several levels"},
+      {"key a {policy = 'read'}\nkey a {policy = 'WRITE'}", "2:17: this name has several levels"},
       {"acl = # 'write'", "1:16: end of file"},
       {"key_prefix = 'deny'", "1:1: \"key_prefix\" has no name"},
       {"k\u0435y 'a' {policy = 'deny'}", R"(1:1: "k\xd0\xb5y" is not ASCII)"},

@@ -99,8 +99,9 @@ class PolicyText(unittest.TestCase):
             self.assertSetEqual(self.pharos.grants(text), self.consul.grants(text), text)
 
     def test_a_level_that_consul_ignores_is_refused(self):
-        self.assertEqual(self.consul.grants('acl = "WRITE"'), set())
-        self.assertIsNone(self.pharos.grants('acl = "WRITE"'))
+        for text, grants in ('acl = "WRITE"', set()), ('key a {policy="WRITE"} key a {policy="read"}', {("key", "a", "read")}):
+            self.assertEqual(self.consul.grants(text), grants)
+            self.assertIsNone(self.pharos.grants(text))
 
     def test_a_break_that_consul_accepts_is_refused(self):
         for each in BREAKS:
