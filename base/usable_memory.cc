@@ -8,6 +8,7 @@
 #include <fstream>
 
 #include "base/cgroup.h"
+#include "base/proc_file.h"
 
 namespace pharos {
 namespace {
@@ -18,16 +19,6 @@ constexpr uint64_t kMallocArenaBytes = uint64_t{64} << 20;
 constexpr uint64_t kMallocArenasPerCore = 8;
 
 uint64_t SystemValue(int name) { return static_cast<uint64_t>(std::max(sysconf(name), 0L)); }
-
-// The number after `name` in a file of /proc, or zero.
-uint64_t ProcValue(const std::string& path, const std::string& name) {
-  std::ifstream file(path);
-  uint64_t value = 0;
-  for (std::string word; file >> word;) {
-    if (word == name && file >> value) break;
-  }
-  return value;
-}
 
 uint64_t ThreadStackBytes() {
   pthread_attr_t attributes;
@@ -59,7 +50,7 @@ uint64_t UsableMemoryBytes(const std::string& root) {
         lowest = std::min(lowest, bytes);
     }
   }
-  const uint64_t threads = ProcValue(root + "/proc/self/status", "Threads:");
+  const uint64_t threads = LeadingNumber(ReadKeyedLines(root + "/proc/self/status"), "Threads");
   const uint64_t stacks = threads * ThreadStackBytes();
   const uint64_t arenas =
       std::min(threads, kMallocArenasPerCore * SystemValue(_SC_NPROCESSORS_ONLN));
@@ -67,17 +58,20 @@ uint64_t UsableMemoryBytes(const std::string& root) {
                    LeftOfLimit(RLIMIT_AS, stacks, arenas * kMallocArenaBytes)});
 }
 
-uint64_t UsedMemoryBytes() { return ProcValue("/proc/self/status", "RssAnon:") << 10; }
+uint64_t UsedMemoryBytes() {
+  return LeadingNumber(ReadKeyedLines("/proc/self/status"), "RssAnon") << 10;
+}
 
 uint64_t MemoryLeftBytes() {
-  const auto less_used = [](uint64_t limit, const char* name) {
-    return limit - std::min(limit, ProcValue("/proc/self/status", name) << 10);
+  const KeyedLines status = ReadKeyedLines("/proc/self/status");
+  const auto less_used = [&status](uint64_t limit, const char* name) {
+    return limit - std::min(limit, LeadingNumber(status, name) << 10);
   };
-  const uint64_t available = ProcValue("/proc/meminfo", "MemAvailable:") << 10;
+  const uint64_t available = LeadingNumber(ReadKeyedLines("/proc/meminfo"), "MemAvailable") << 10;
   return std::min({available == 0 ? UINT64_MAX : available,
-                   less_used(UsableMemoryBytes(), "RssAnon:"),
-                   less_used(LeftOfLimit(RLIMIT_DATA, 0, 0), "VmData:"),
-                   less_used(LeftOfLimit(RLIMIT_AS, 0, 0), "VmSize:")});
+                   less_used(UsableMemoryBytes(), "RssAnon"),
+                   less_used(LeftOfLimit(RLIMIT_DATA, 0, 0), "VmData"),
+                   less_used(LeftOfLimit(RLIMIT_AS, 0, 0), "VmSize")});
 }
 
 }  // namespace pharos

@@ -5,26 +5,19 @@
 #include <sys/utsname.h>
 
 #include <array>
-#include <cstdlib>
-#include <fstream>
-#include <map>
 #include <memory>
 #include <optional>
 #include <string>
 #include <thread>
 
-#include "absl/strings/ascii.h"
-#include "absl/strings/str_split.h"
-#include "absl/strings/strip.h"
 #include "agent/api/agent_api.h"
 #include "base/mount_table.h"
+#include "base/proc_file.h"
 #include "base/store_later.h"
 #include "base/times.h"
 
 namespace pharos::agent {
 namespace {
-
-using KeyedLines = std::map<std::string, std::string>;
 
 // What may be slow to read. It is empty if the disk does not answer in time.
 struct HostFiles {
@@ -33,22 +26,8 @@ struct HostFiles {
   std::optional<struct statvfs> usage;
 };
 
-// The first value of each key in a file with a key, a separator and a value on each line.
-KeyedLines ReadKeyedLines(const char* path, char separator) {
-  KeyedLines values;
-  std::ifstream file(path);
-  for (std::string line; std::getline(file, line);) {
-    const std::pair<absl::string_view, absl::string_view> parts =
-        absl::StrSplit(line, absl::MaxSplits(separator, 1));
-    const absl::string_view value = absl::StripAsciiWhitespace(parts.second);
-    values.emplace(absl::StripAsciiWhitespace(parts.first),
-                   absl::StripSuffix(absl::StripPrefix(value, "\""), "\""));
-  }
-  return values;
-}
-
 HostFiles ReadHostFiles(const std::string& data_path) {
-  HostFiles files{ReadKeyedLines("/proc/cpuinfo", ':'),
+  HostFiles files{ReadKeyedLines("/proc/cpuinfo"),
                   ReadKeyedLines("/etc/os-release", '='),
                   data_path,
                   FindMountOf(data_path).value_or(MountEntry()).file_system,
@@ -64,10 +43,8 @@ void WriteUsage(uint64_t used, uint64_t usable, JsonWriter& json) {
 }
 
 void WriteHostMemory(JsonWriter& json) {
-  KeyedLines lines = ReadKeyedLines("/proc/meminfo", ':');
-  const auto bytes = [&lines](const char* key) -> uint64_t {
-    return std::strtoull(lines[key].c_str(), nullptr, 10) * 1024;
-  };
+  const KeyedLines lines = ReadKeyedLines("/proc/meminfo");
+  const auto bytes = [&lines](const char* key) { return LeadingNumber(lines, key) * 1024; };
   json.BeginObject("Memory");
   json.UintField("total", bytes("MemTotal"));
   json.UintField("available", bytes("MemAvailable"));

@@ -12,16 +12,16 @@
 #include <cstring>
 #include <map>
 #include <set>
-#include <sstream>
 #include <string_view>
 
 #include "absl/strings/str_format.h"
 #include "absl/strings/str_join.h"
 #include "absl/strings/str_split.h"
 #include "base/boot_time.h"
-#include "base/file.h"
+#include "base/proc_file.h"
 #include "base/text.h"
 #include "cli/client/child_command.h"
+#include "cli/client/processes.h"
 
 namespace pharos::agent {
 namespace {
@@ -106,18 +106,11 @@ class Descendants {
   };
 
   static std::multimap<pid_t, Process> ListByParent() {
-    constexpr size_t kStatBytesMax = 4096;
     std::multimap<pid_t, Process> all;
-    for (const std::string& name : ListDirectory("/proc").value_or(std::vector<std::string>())) {
-      Process process;
-      if (!ParseInteger(name, process.id)) continue;
-      const std::string stat = ReadFile("/proc/" + name + "/stat", kStatBytesMax).value_or("");
-      std::istringstream fields(stat.substr(stat.rfind(')') + 1));
-      char state = 0;
-      pid_t parent = 0, group = 0;
-      if (fields >> state >> parent >> group >> process.session && state != 'Z') {
-        all.emplace(parent, process);
-      }
+    for (const std::string& name : ListProcesses()) {
+      const std::optional<ProcessStat> stat = ReadProcessStat(name);
+      if (pid_t id = 0; stat && !stat->is_zombie && ParseInteger(name, id))
+        all.emplace(stat->parent, Process{id, stat->session});
     }
     return all;
   }

@@ -25,6 +25,7 @@
 #include "base/check.h"
 #include "base/child_process.h"
 #include "base/file.h"
+#include "base/proc_file.h"
 #include "base/socket.h"
 #include "base/status_macros.h"
 #include "cli/client/child_command.h"
@@ -64,19 +65,13 @@ std::string UnitOf(const std::string& pid) {
 }
 
 User UserOf(const std::string& pid) {
-  uint32_t uid = 0, gid = 0;
-  std::string groups;
+  constexpr uint32_t kNobody = 65534;  // Whoever cannot be identified must not count as root.
+  KeyedLines status = ReadKeyedLines("/proc/" + pid + "/status");
   User user;
-  // Whoever cannot be identified must not count as root.
-  if (!RE2::PartialMatch(ReadProcFile(pid, "status"),
-                         R"((?s)\nUid:\t(\d+).*\nGid:\t(\d+).*\nGroups:([^\n]*))", &uid, &gid,
-                         &groups)) {
-    uid = gid = 65534;
-  }
-  user.set_uid(uid);
-  user.set_gid(gid);
-  for (const absl::string_view group : absl::StrSplit(groups, ' ')) {
-    if (absl::SimpleAtoi(group, &gid)) user.add_groups(gid);
+  user.set_uid(static_cast<uint32_t>(LeadingNumber(status, "Uid", kNobody)));
+  user.set_gid(static_cast<uint32_t>(LeadingNumber(status, "Gid", kNobody)));
+  for (const absl::string_view group : absl::StrSplit(status["Groups"], ' ')) {
+    if (uint32_t gid = 0; absl::SimpleAtoi(group, &gid)) user.add_groups(gid);
   }
   return user;
 }
@@ -223,8 +218,7 @@ std::vector<AgentProcess> FindConsulAgents() {
       agent.set_unit(unit);
       continue;
     }
-    if (!absl::StrContains(ReadProcFile(pid, "status"), "\nPPid:\t1\n"))
-      agent.set_parent_unit(unit);
+    if (ReadProcessStat(pid).value_or(ProcessStat()).parent != 1) agent.set_parent_unit(unit);
     for (const std::string& variable : ReadProcList(pid, "environ"))
       agent.add_environment(variable);
     std::error_code error;
@@ -281,12 +275,9 @@ absl::StatusOr<LoadedConfig> LoadAgentConfig(const AgentProcess& agent,
 bool IsAgentRunning(const AgentProcess& agent) { return PidOf(agent) != 0; }
 
 absl::Duration UptimeOf(const AgentProcess& agent) {
-  int64_t start_ticks = 0;
-  // Field 22. The name in field 2 may contain spaces and parentheses.
-  if (!RE2::PartialMatch(ReadProcFile(absl::StrCat(PidOf(agent)), "stat"),
-                         R"((?s)^.*\)(?: \S+){19} (\d+))", &start_ticks))
-    return absl::InfiniteDuration();
-  return SinceBoot() - absl::Seconds(start_ticks) / sysconf(_SC_CLK_TCK);
+  const std::optional<ProcessStat> stat = ReadProcessStat(absl::StrCat(PidOf(agent)));
+  if (!stat) return absl::InfiniteDuration();
+  return SinceBoot() - absl::Seconds(stat->start_ticks) / sysconf(_SC_CLK_TCK);
 }
 
 void ReloadAgent(const AgentProcess& agent) {
@@ -303,7 +294,7 @@ absl::Status KillAgent(const AgentProcess& agent) {
     const auto threads = ListDirectory("/proc/" + number + "/task");
     const bool has_ended =
         !threads.ok() || threads->empty() ||
-        (threads->size() == 1 && absl::StrContains(ReadProcFile(number, "status"), "State:\tZ"));
+        (threads->size() == 1 && ReadProcessStat(number).value_or(ProcessStat()).is_zombie);
     return has_ended ? absl::OkStatus() : absl::UnavailableError(agent.program() + " does not end");
   });
 }
