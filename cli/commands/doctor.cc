@@ -57,6 +57,7 @@
 #include "cli/setup/resolver_setup.h"
 #include "cli/setup/secure_steps.h"
 #include "cli/takeover/boot_findings.h"
+#include "dns/forward/resolv_conf.h"
 
 namespace pharos::agent {
 namespace {
@@ -305,7 +306,7 @@ void LookAtService(Evidence& seen) {
 void LookAtMachine(Evidence& seen) {
   timex clock{};
   seen.clock_synchronized = adjtimex(&clock) != TIME_ERROR;
-  seen.nameservers = NameserversOf(ReadFile("/etc/resolv.conf", kFileOctetsMax).value_or(""));
+  seen.nameservers = dns::NameserversOf(ReadFile("/etc/resolv.conf", kFileOctetsMax).value_or(""));
   seen.resolver_asks_us = MachineResolves(absl::StrCat("consul.service.", seen.domain));
 }
 

@@ -8,6 +8,7 @@
 #include "base/file.h"
 #include "cli/client/dns_client.h"
 #include "cli/setup/resolver_setup.h"
+#include "dns/forward/resolv_conf.h"
 
 namespace pharos::agent {
 namespace {
@@ -94,7 +95,8 @@ bool ExternalNamesResolve() {
 }
 
 std::string FindResolvedConflict(const ResolverFiles& files, const std::string& domain) {
-  if (std::ranges::count(NameserversOf(TextOf(files, kResolvConf)), kResolvedStub) == 0) return "";
+  if (std::ranges::count(dns::NameserversOf(TextOf(files, kResolvConf)), kResolvedStub) == 0)
+    return "";
   const ResolvedConfig config = ReadResolvedConfig(files);
   if (config.tls.value == "yes") return "";  // These servers must get no plain query.
   std::vector<SocketAddress> servers;

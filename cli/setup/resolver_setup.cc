@@ -395,7 +395,7 @@ ResolverPlan ForPlain(const ResolverSituation& situation) {
   }
   std::string resolv_conf = absl::StrCat("# ", kHead, "nameserver ", situation.dns_address, "\n");
   for (const absl::string_view line : absl::StrSplit(before, '\n', absl::SkipEmpty())) {
-    if (!absl::StartsWith(line, "nameserver")) absl::StrAppend(&resolv_conf, line, "\n");
+    if (dns::NameserversOf(std::string(line)).empty()) absl::StrAppend(&resolv_conf, line, "\n");
   }
   if (situation.has_tls_recursor) {
     recursors.clear();
@@ -429,8 +429,8 @@ absl::Status StopRotation(const ResolverSituation& situation, ResolverPlan& plan
   }
   RE2::GlobalReplace(&text, R"((?m)^options[ \t\r]*$\n?)", "");
   std::vector<std::string> lines = absl::StrSplit(text, '\n');
-  const auto first =
-      std::ranges::find_if(lines, [](const auto& line) { return !NameserversOf(line).empty(); });
+  const auto first = std::ranges::find_if(
+      lines, [](const auto& line) { return !dns::NameserversOf(line).empty(); });
   const auto resolver = std::find_if(first, lines.end(), [&](const std::string& line) {
     return dns::ReadNameservers(line) == std::vector{situation.resolver};
   });
@@ -459,28 +459,19 @@ absl::StatusOr<ResolverPlan> ForResolver(const ResolverSituation& situation) {
 
 }  // namespace
 
-std::vector<std::string> NameserversOf(const std::string& resolv_conf) {
-  std::vector<std::string> found;
-  for (const absl::string_view line : absl::StrSplit(resolv_conf, '\n')) {
-    const std::vector<std::string> words =
-        absl::StrSplit(line, absl::ByAnyChar(" \t"), absl::SkipEmpty());
-    if (words.size() > 1 && words[0] == "nameserver") found.push_back(words[1]);
-  }
-  return found;
-}
-
 std::string WithoutAgent(const std::string& now, const std::string& written,
                          const std::string& before) {
-  const std::vector<std::string> ours = NameserversOf(written), present = NameserversOf(now);
+  const std::vector<std::string> ours = dns::NameserversOf(written),
+                                 present = dns::NameserversOf(now);
   std::string result;
   for (const absl::string_view piece : absl::StrSplit(absl::StripSuffix(now, "\n"), '\n')) {
     const std::string line = absl::StrCat(piece, "\n");
     if (line == absl::StrCat("# ", kHead)) continue;
-    if (NameserversOf(line) != ours) {
+    if (dns::NameserversOf(line) != ours) {
       result += line;
       continue;
     }
-    for (const std::string& server : NameserversOf(before)) {
+    for (const std::string& server : dns::NameserversOf(before)) {
       const bool stays = std::ranges::count(present, server) > std::ranges::count(ours, server);
       if (!stays) absl::StrAppend(&result, "nameserver ", server, "\n");
     }
@@ -493,7 +484,7 @@ std::string WithRecursorsInstead(const std::string& resolv_conf,
                                  const std::vector<std::string>& recursors) {
   std::string rest;
   for (const absl::string_view line : absl::StrSplit(absl::StripSuffix(resolv_conf, "\n"), '\n')) {
-    const std::vector<std::string> server = NameserversOf(std::string(line));
+    const std::vector<std::string> server = dns::NameserversOf(std::string(line));
     if (server.empty()) {
       absl::StrAppend(&rest, line, "\n");
     } else if (std::ranges::count(agent, server[0]) == 0) {
@@ -524,7 +515,7 @@ std::vector<std::string> ImplicitServers(const ResolverFiles& files) {
   if (!ReadResolvedConfig(files).servers.empty()) return {};
   const std::vector<SocketAddress> of_links = LinkServers(files);
   std::vector<std::string> servers;
-  for (const std::string& text : NameserversOf(TextOf(files, kResolvedUplinks))) {
+  for (const std::string& text : dns::NameserversOf(TextOf(files, kResolvedUplinks))) {
     const std::optional<SocketAddress> server = ParseResolvedServer(text);
     if (server && std::ranges::count(of_links, server->ip, &SocketAddress::ip) == 0) {
       servers.push_back(RecursorText(*server));

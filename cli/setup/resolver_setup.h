@@ -87,9 +87,6 @@ std::string WithRecursorsInstead(const std::string& resolv_conf,
                                  const std::vector<std::string>& agent,
                                  const std::vector<std::string>& recursors);
 
-// The addresses of the `nameserver` lines.
-std::vector<std::string> NameserversOf(const std::string& resolv_conf);
-
 // The servers that the C library asks: the first three, or else this machine.
 std::vector<SocketAddress> NameserversInUse(const std::string& resolv_conf);
 

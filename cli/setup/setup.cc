@@ -29,6 +29,7 @@
 #include "cli/doctor/port_holder.h"
 #include "cli/setup/resolver_probe.h"
 #include "cli/setup/resolver_setup.h"
+#include "dns/forward/resolv_conf.h"
 #include "re2/re2.h"
 
 namespace pharos::agent {
@@ -136,7 +137,7 @@ absl::Status RemoveAgentFrom(const std::string& resolv_conf, const json& entry) 
   const std::string target = std::filesystem::path("/etc") / entry.value("Link", "");
   const std::string before = entry.value("Content", ReadText(target).value_or(""));
   const std::string restored = WithoutAgent(resolv_conf, entry.value("Written", ""), before);
-  if (NameserversOf(restored) == NameserversOf(resolv_conf)) return absl::OkStatus();
+  if (dns::NameserversOf(restored) == dns::NameserversOf(resolv_conf)) return absl::OkStatus();
   return WriteConfigText(kResolvConf, restored, entry.value("Mode", kModeOfNewFile));
 }
 
@@ -216,7 +217,7 @@ absl::Status RemoveAgentAsOnlyResolver(std::ostream& out) {
   }
   for (const dns::Upstream& upstream : config.dns.recursors) {
     if (!upstream.file.empty()) {
-      std::ranges::move(NameserversOf(ReadText(upstream.file).value_or("")),
+      std::ranges::move(dns::NameserversOf(ReadText(upstream.file).value_or("")),
                         std::back_inserter(recursors));
     } else if (upstream.deferred.empty() && upstream.address.port == kDnsPort) {
       recursors.push_back(upstream.address.ip.ToString());
@@ -226,7 +227,7 @@ absl::Status RemoveAgentAsOnlyResolver(std::ostream& out) {
                 [&](const std::string& ip) { return std::ranges::count(agent, ip) > 0; });
   const std::string before = ReadText(kResolvConf).value_or("");
   const std::string after = WithRecursorsInstead(before, agent, recursors);
-  if (NameserversOf(after) == NameserversOf(before)) return absl::OkStatus();
+  if (dns::NameserversOf(after) == dns::NameserversOf(before)) return absl::OkStatus();
   if (recursors.empty()) {
     return absl::FailedPreconditionError(
         "the agent is the only name server in /etc/resolv.conf, and none of its recursors is an IP "

@@ -29,14 +29,21 @@ std::string ReadHead(const std::string& path) {
 
 }  // namespace
 
-std::vector<SocketAddress> ReadNameservers(std::string_view text) {
-  std::vector<SocketAddress> servers;
+std::vector<std::string> NameserversOf(std::string_view text) {
+  std::vector<std::string> found;
   const absl::string_view lines(text.data(), text.size());
   for (const absl::string_view line : absl::StrSplit(lines, absl::ByAnyChar("\r\n"))) {
     const std::vector<std::string> words =
         absl::StrSplit(line, absl::ByAnyChar(" \t"), absl::SkipEmpty());
-    if (words.size() < 2 || words[0] != "nameserver") continue;
-    const absl::StatusOr<SocketAddress> address = ParseSocketAddress(words[1], kDnsPort);
+    if (words.size() > 1 && words[0] == "nameserver") found.push_back(words[1]);
+  }
+  return found;
+}
+
+std::vector<SocketAddress> ReadNameservers(std::string_view text) {
+  std::vector<SocketAddress> servers;
+  for (const std::string& written : NameserversOf(text)) {
+    const absl::StatusOr<SocketAddress> address = ParseSocketAddress(written, kDnsPort);
     const bool known = address.ok() && std::ranges::find(servers, *address) != servers.end();
     if (!address.ok() || known || servers.size() >= kNameserversMax) continue;
     servers.push_back(*address);

@@ -18,6 +18,9 @@ namespace pharos::dns {
 // More are passed over.
 inline constexpr size_t kNameserversMax = 16;
 
+// The address of each `nameserver` line, as written, whether or not it is valid.
+std::vector<std::string> NameserversOf(std::string_view text);
+
 // The servers of the `nameserver` lines. What cannot be read is passed over, as the C library does.
 std::vector<SocketAddress> ReadNameservers(std::string_view text);
 

@@ -34,6 +34,11 @@ TEST(ReadNameservers, TakesWhatTheCLibraryTakes) {
   for (const auto& row : kRows) EXPECT_EQ(ToText(ReadNameservers(row.text)), row.want) << row.shows;
 }
 
+TEST(NameserversOf, KeepsEachAddressAsWritten) {
+  EXPECT_EQ(NameserversOf("nameserver 0::1\r\n#nameserver a\n nameserver b c\nnameserver 0::1"),
+            (std::vector<std::string>{"0::1", "b", "0::1"}));
+}
+
 TEST(ExpandFiles, PutsTheServersInThePlaceOfTheirFile) {
   const std::string path = testing::TempDir() + "/resolv_conf_test";
   std::ofstream(path) << "nameserver 127.0.0.1\nnameserver 192.0.2.1\n";
