@@ -9,6 +9,7 @@
 #include "absl/strings/str_split.h"
 #include "absl/strings/strip.h"
 #include "base/text.h"
+#include "cli/client/unit_file.h"
 #include "re2/re2.h"
 
 namespace pharos::agent {
@@ -59,15 +60,13 @@ ServiceUnit ParseServiceUnit(const std::string& properties) {
   return unit;
 }
 
-std::vector<StartCommand> ParseStartCommands(std::string files) {
-  RE2::GlobalReplace(&files, R"((?m)^[ \t]*[#;].*\n)", "");
-  RE2::GlobalReplace(&files, R"(\\\r?\n)", " ");
-  const RE2 setting(R"re(\s*ExecStart\s*=\s*([-@:+!]*)("[^"]*"|\S+)\s*(.*?)\s*)re");
+std::vector<StartCommand> ParseStartCommands(const std::string& files) {
+  const RE2 words(R"re(([-@:+!]*)("[^"]*"|\S+)\s*(.*))re");
   std::vector<StartCommand> commands;
-  for (const absl::string_view line : absl::StrSplit(files, '\n')) {
+  for (const auto& [section, key, value] : ParseUnitFile(files)) {
     StartCommand command;
-    if (!RE2::FullMatch(std::string(line), setting, &command.prefix, &command.program,
-                        &command.arguments))
+    if (key != "ExecStart" ||
+        !RE2::FullMatch(value, words, &command.prefix, &command.program, &command.arguments))
       continue;
     std::erase(command.program, '"');
     commands.push_back(command);
@@ -76,11 +75,12 @@ std::vector<StartCommand> ParseStartCommands(std::string files) {
 }
 
 std::vector<PathCondition> ParsePathConditions(const std::string& files) {
-  const RE2 setting(R"(\s*(Condition|Assert)(\w+)\s*=\s*(!?)(.*?)\s*)");
+  const RE2 setting(R"((Condition|Assert)(\w+)=(!?)(.*))");
   std::vector<PathCondition> conditions;
-  for (const absl::string_view line : absl::StrSplit(files, '\n')) {
+  for (const auto& [section, key, value] : ParseUnitFile(files)) {
     std::string family, kind, negation, path;
-    if (!RE2::FullMatch(std::string(line), setting, &family, &kind, &negation, &path)) continue;
+    if (!RE2::FullMatch(absl::StrCat(key, "=", value), setting, &family, &kind, &negation, &path))
+      continue;
     // An empty value removes all earlier ones of its family.
     std::erase_if(conditions, [&](const PathCondition& each) {
       return path.empty() && each.setting.starts_with(family);

@@ -29,7 +29,7 @@ struct StartCommand {
   std::string program;
   std::string arguments;  // As written, with their quotes, variables and specifiers.
 };
-std::vector<StartCommand> ParseStartCommands(std::string files);
+std::vector<StartCommand> ParseStartCommands(const std::string& files);
 
 // Likewise, the conditions and assertions about a fixed path that each start must meet.
 struct PathCondition {

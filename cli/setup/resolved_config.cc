@@ -3,42 +3,23 @@
 #include <filesystem>
 #include <utility>
 
-#include "absl/strings/ascii.h"
 #include "absl/strings/str_cat.h"
-#include "absl/strings/str_replace.h"
 #include "absl/strings/str_split.h"
+#include "cli/client/unit_file.h"
 #include "dns/wire/types.h"
 #include "re2/re2.h"
 
 namespace pharos::agent {
 namespace {
 
-struct Assignment {
-  std::string section, key;
-  std::vector<std::string> words;
-};
-
-std::vector<Assignment> AssignmentsOf(const std::string& text) {
-  std::vector<Assignment> found;
-  std::string section;
-  std::string joined = text;
-  RE2::GlobalReplace(&joined, R"((?m)^[ \t]*[#;].*\n?)", "");
-  absl::StrReplaceAll({{"\\\r\n", " "}, {"\\\n", " "}}, &joined);
-  for (absl::string_view line : absl::StrSplit(joined, '\n')) {
-    line = absl::StripAsciiWhitespace(line);
-    if (line.substr(0, 1) == "[") section = std::string(line);
-    const size_t equals = line.find('=');
-    if (equals == absl::string_view::npos) continue;
-    found.push_back(
-        {section, std::string(absl::StripAsciiWhitespace(line.substr(0, equals))),
-         absl::StrSplit(line.substr(equals + 1), absl::ByAnyChar(" \t"), absl::SkipEmpty())});
-  }
-  return found;
+std::vector<std::string> WordsOfValue(const std::string& value) {
+  return absl::StrSplit(value, absl::ByAnyChar(" \t"), absl::SkipEmpty());
 }
 
 void AddResolvedFile(const std::string& path, const std::string& text, ResolvedConfig& config) {
-  for (const auto& [section, key, words] : AssignmentsOf(text)) {
+  for (const auto& [section, key, value] : ParseUnitFile(text)) {
     if (section != "[Resolve]") continue;
+    const std::vector<std::string> words = WordsOfValue(value);
     if (words.empty() && (key == "DNS" || key == "Domains")) config.clears_list = true;
     if (key == "DNS") {
       if (words.empty()) config.servers.clear();
@@ -113,9 +94,9 @@ std::vector<SocketAddress> LinkServers(const ResolverFiles& files) {
   links.merge(FilesIn(files, "/run/systemd/resolve/netif", ""));
   std::vector<SocketAddress> servers;
   for (const auto& [path, text] : links) {
-    for (const Assignment& line : AssignmentsOf(text)) {
+    for (const UnitAssignment& line : ParseUnitFile(text)) {
       if (line.key != "DNS" && line.key != "SERVERS") continue;
-      for (const std::string& word : line.words) {
+      for (const std::string& word : WordsOfValue(line.value)) {
         if (const auto server = ParseResolvedServer(word)) servers.push_back(*server);
       }
     }

@@ -28,6 +28,7 @@ fuzz_targets = {
   'name': 'dns',
   'peer_stream': 'cluster',
   'snapshot_archive': 'http',
+  'system_file': 'agent',
   'transfer_request': 'dns',
   'update_reply': 'dns',
   'upstream_reply': 'dns',
