@@ -11,7 +11,6 @@
 #include "base/process_arguments.h"
 #include "cli/client/command.h"
 #include "cli/completion.h"
-#include "cli/image/agent_config.h"
 #include "cli/process_one.h"
 
 namespace pharos::agent {
@@ -73,8 +72,9 @@ int main(int argc, char** argv) {
   OPENSSL_init_crypto(OPENSSL_INIT_NO_ATEXIT, nullptr);
   pharos::DisableDeadlockDetection();
   pharos::TakeProcessArguments(argc, argv);
-  const std::vector<std::string> words = pharos::agent::CommandWords();
-  const std::vector<std::string_view> arguments(words.begin(), words.end());
+  const std::vector<std::string>& words = pharos::ProcessArguments();
+  const std::vector<std::string_view> arguments(words.begin() + (words.empty() ? 0 : 1),
+                                                words.end());
   if (!arguments.empty() && arguments[0] == "agent") pharos::agent::ForkIfProcessOne();
   return pharos::agent::RunCommandLine(pharos::agent::kCommands, arguments,
                                        {.out = std::cout, .err = std::cerr});

@@ -16,6 +16,7 @@
 #include "base/text_file.h"
 #include "config/consul_settings.h"
 #include "config/home_path.h"
+#include "config/local_config.h"
 #include "config/merge.h"
 #include "config/no_effect.h"
 #include "config/schema.h"
@@ -52,10 +53,12 @@ class Sources {
     for (const std::string& path : request_.paths) {
       ReadPath(ExpandHome("the configuration path", path, machine.home, warnings_));
     }
+    const std::optional<uint32_t> local = LayLocalConfig();
     for (const std::string& text : request_.hcl) {
       LayText(text, AddName("-hcl"), /*is_json=*/false);
     }
     for (const FlagSetting& setting : request_.flags) LayFlag(setting);
+    if (local) DropRepeatedEntries(*local, merged_);
     if (!request_.overrides) return;
     AdaptConsulSettings(machine, merged_, warnings_);
     format_ = {};
@@ -76,7 +79,11 @@ class Sources {
 
   void Lay(const absl::StatusOr<Value>& tree) {
     if (!tree.ok()) {
-      AddUnread(std::string(tree.status().message()));
+      std::string problem(tree.status().message());
+      // A parser quotes its input, and the variable may be one word of base64 with secrets in it.
+      if (problem.starts_with(std::string(kLocalConfigVariable) + ":"))
+        problem = problem.substr(0, problem.find(' ')) + " invalid syntax; expected JSON";
+      AddUnread(std::move(problem));
     } else {
       merged_ = Merge(std::move(merged_), CheckAgainstSchema(*tree, problems_));
     }
@@ -157,6 +164,16 @@ class Sources {
     if (path.ends_with(".hcl")) return "hcl";
     if (path.ends_with(".json")) return "json";
     return {};
+  }
+
+  // Returns its source, if it has any text.
+  std::optional<uint32_t> LayLocalConfig() {
+    if (request_.local_config.empty()) return std::nullopt;
+    const uint32_t source = AddName(kLocalConfigVariable);
+    Value files = std::exchange(merged_, Value::Map({}));
+    LayText(request_.local_config, source, /*is_json=*/false);
+    merged_ = MergeLocalConfig(std::move(files), std::move(merged_), names_, problems_, warnings_);
+    return source;
   }
 
   void LayFlag(const FlagSetting& setting) {

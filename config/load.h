@@ -28,6 +28,7 @@ struct ConfigRequest {
   std::vector<FlagSetting> flags = {};
   // Set if all of the above was written for Consul. These files and directories are read last.
   std::optional<std::vector<std::string>> overrides = {};
+  std::string local_config = {};  // The text of CONSUL_LOCAL_CONFIG; see local_config.h.
 };
 
 // Marks a directory of overrides; see cli/client/moved_node.h.
@@ -48,9 +49,9 @@ struct LoadedConfig {
 Machine ReadMachine();
 
 // Reads and merges, each over the one before: the defaults of -dev, the files in order (those of a
-// directory by name, without its directories), the -hcl texts, the flags. Of scalars the later one
-// counts, lists are joined, maps are merged key by key; `service` and `check` count as elements of
-// `services` and `checks`. Then checks the whole.
+// directory by name, without its directories), `local_config`, the -hcl texts, the flags. Of
+// scalars the later one counts, lists are joined, maps are merged key by key; `service` and `check`
+// count as elements of `services` and `checks`. Then checks the whole.
 //
 // InvalidArgument with everything that is wrong (problems.h). Reads files and nothing else.
 absl::StatusOr<LoadedConfig> LoadConfig(const ConfigRequest& request, const Machine& machine);

@@ -91,6 +91,7 @@ absl::StatusOr<ConfigRequest> ResolveOverrides(ConfigRequest request) {
     if (!recorded->paths.empty() || (request.flags.empty() && request.hcl.empty())) {
       recorded->flags.insert(recorded->flags.end(), request.flags.begin(), request.flags.end());
       recorded->hcl.insert(recorded->hcl.end(), request.hcl.begin(), request.hcl.end());
+      recorded->local_config = request.local_config;
       request = *std::move(recorded);
     }
   }

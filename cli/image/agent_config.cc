@@ -1,19 +1,15 @@
 #include "cli/image/agent_config.h"
 
-#include <re2/re2.h>
 #include <unistd.h>
 
 #include <algorithm>
 #include <cstdlib>
 #include <filesystem>
-#include <functional>
-#include <set>
-#include <string_view>
+#include <string>
 #include <system_error>
-#include <utility>
+#include <vector>
 
-#include "absl/strings/ascii.h"
-#include "absl/strings/escaping.h"
+#include "absl/strings/match.h"
 #include "absl/strings/str_cat.h"
 #include "absl/strings/str_format.h"
 #include "base/file.h"
@@ -21,7 +17,7 @@
 #include "base/process_arguments.h"
 #include "base/status_macros.h"
 #include "cli/client/moved_node.h"
-#include "config/syntax/hcl.h"
+#include "config/local_config.h"
 
 namespace pharos::agent {
 namespace {
@@ -37,40 +33,6 @@ std::string ImageVariable(const char* name) {
   return value == nullptr ? "" : value;
 }
 
-std::set<std::string> KeysInText(std::string text) {
-  re2::RE2::GlobalReplace(&text, R"((?m)^\s*(#|//).*)", "");
-  const bool is_json = absl::StripLeadingAsciiWhitespace(text).substr(0, 1) == "{";
-  const re2::RE2 key(is_json ? R"re((\w+)"\s*:)re" : R"re((\w+)(?:"\s*:|\s*=))re");
-  std::set<std::string> keys;
-  std::string found;
-  for (re2::StringPiece rest = text; re2::RE2::FindAndConsume(&rest, key, &found);)
-    keys.insert(found);
-  return keys;
-}
-
-size_t CountOccurrences(std::string text, const std::string& part) {
-  return static_cast<size_t>(re2::RE2::GlobalReplace(&text, re2::RE2::QuoteMeta(part), ""));
-}
-
-// Whether `text` has the keys of `pattern`, and the pattern cannot be used as it is, sets a secret,
-// or has a placeholder, such as @IP@, that the text has replaced.
-bool IsFilledIn(std::string pattern, const std::string& text,
-                const std::function<bool()>& is_unusable) {
-  const re2::RE2 placeholder(
-      R"re((""|\$[{(]?\w+|\{\{ *[\w.]+ *\}\}|[@%<]\w+[@%>]|__\w+__|IP|ADDR|HOST|NAME))re");
-  const std::set<std::string> keys = KeysInText(pattern);
-  if (keys.empty() || !std::ranges::includes(KeysInText(text), keys)) return false;
-  if (is_unusable()) return true;
-  // A placeholder of any other form must not become a secret. A gossip key that is usable is none.
-  re2::RE2::GlobalReplace(&pattern, R"re(\bencrypt"?\s*[:=]\s*"[^"]+")re", "");
-  if (re2::RE2::PartialMatch(pattern, R"re((tokens?|\bencrypt)"?\s*[:={])re")) return true;
-  std::string found;
-  for (re2::StringPiece rest = pattern; re2::RE2::FindAndConsume(&rest, placeholder, &found);) {
-    if (CountOccurrences(text, found) < CountOccurrences(pattern, found)) return true;
-  }
-  return false;
-}
-
 // A second read of a pipe would find it empty, or wait forever.
 bool CanLoadAgain(const ConfigRequest& request) {
   return std::ranges::none_of(request.paths, [](const std::string& path) {
@@ -79,33 +41,13 @@ bool CanLoadAgain(const ConfigRequest& request) {
   });
 }
 
-// A user's own entry point may pass the text on. Lists must not get their elements twice, and
-// placeholders must not replace their values.
-bool HasConfigText(const ConfigRequest& request, const std::string& text) {
-  if (!CanLoadAgain(request)) return true;  // The pipe may carry it.
-  std::vector<std::string> texts = request.hcl, files = request.paths;
-  for (const std::string& path : request.paths) {
-    for (const std::string& name : ListDirectory(path).value_or(std::vector<std::string>())) {
-      if (name.ends_with(".json") || name.ends_with(".hcl"))
-        files.push_back(absl::StrCat(path, "/", name));
-    }
-  }
-  for (const std::string& file : files) {
-    if (std::error_code error; std::filesystem::is_regular_file(file, error))
-      texts.push_back(ReadFile(file, kConfigOctetsMax).value_or(""));
-  }
-  const auto compact = [](std::string each) {
-    std::erase_if(each, absl::ascii_isspace);
-    return each;
-  };
-  std::string decoded;
-  if (!absl::Base64Unescape(text, &decoded) || decoded.empty()) decoded = text;
-  ConfigRequest with_text = request;
-  with_text.hcl.insert(with_text.hcl.begin(), text);
-  const auto is_unusable = [&with_text] { return !LoadNodeConfig(with_text).ok(); };
-  return std::ranges::any_of(texts, [&](const std::string& each) {
-    return compact(each) == compact(decoded) || IsFilledIn(decoded, each, is_unusable);
-  });
+// LoadNodeConfig, with a remedy for an error that involves CONSUL_LOCAL_CONFIG.
+absl::StatusOr<LoadedConfig> LoadWithRemedy(const ConfigRequest& request) {
+  absl::StatusOr<LoadedConfig> loaded = LoadNodeConfig(request);
+  if (!absl::StrContains(loaded.status().message(), kLocalConfigVariable)) return loaded;
+  return absl::Status(loaded.status().code(),
+                      absl::StrCat(loaded.status().message(), " (unset ", kLocalConfigVariable,
+                                   " if a script has already applied it)"));
 }
 
 // With a slash at the end.
@@ -188,12 +130,6 @@ void WarnOfDataDirs(const std::string& configured, LoadedConfig& loaded) {
   }
 }
 
-bool NamesConfiguration(std::string_view argument) {
-  if (argument.starts_with("--")) argument.remove_prefix(1);
-  argument = argument.substr(0, argument.find('='));
-  return argument == "-config-dir" || argument == "-config-file" || argument == "-hcl";
-}
-
 }  // namespace
 
 absl::StatusOr<LoadedConfig> LoadAgentConfig(const ConfigRequest& given) {
@@ -204,25 +140,17 @@ absl::StatusOr<LoadedConfig> LoadAgentConfig(const ConfigRequest& given) {
   const bool has_entry_flag = has_entry_option && words[2].starts_with("-data-dir=");
 
   ConfigRequest request = given;
-  const std::string local = ImageVariable("CONSUL_LOCAL_CONFIG");
-  // Decided once, as the copy may be edited before a reload.
-  static const bool kApplies = !local.empty() && (has_entry_option || !HasConfigText(given, local));
-  if (kApplies) request.hcl.insert(request.hcl.begin(), local);
-  absl::StatusOr<LoadedConfig> read = LoadNodeConfig(request);
-  if (!read.ok() && kApplies)
-    return absl::Status(read.status().code(),
-                        absl::StrCat(read.status().message(),
-                                     " (CONSUL_LOCAL_CONFIG counts as the first -hcl; unset it if "
-                                     "a script has already applied it)"));
-  ASSIGN_OR_RETURN(LoadedConfig loaded, std::move(read));
-  if (!local.empty() && !kApplies)
-    loaded.warnings.emplace_back(
-        CanLoadAgain(given)
-            ? "Ignoring CONSUL_LOCAL_CONFIG: a file or option was made from it, and applies instead"
-            : "Ignoring CONSUL_LOCAL_CONFIG: a configuration file is a pipe, which may carry a "
-              "copy");
+  request.local_config = ImageVariable(kLocalConfigVariable);
+  ASSIGN_OR_RETURN(LoadedConfig loaded, LoadWithRemedy(request));
   if (request.dev_mode) return loaded;
   if (!CanLoadAgain(request)) {
+    // The directory that the pipe names may hold the data, and cannot be looked up again.
+    const uint32_t source = loaded.settings.Find("data_dir")->at.source;
+    if (!has_entry_option && loaded.names[source] == kLocalConfigVariable) {
+      return absl::InvalidArgumentError(
+          "CONSUL_LOCAL_CONFIG sets a data_dir that the piped configuration does not; pass "
+          "-data-dir, or unset the variable");
+    }
     WarnOfDataDirs("", loaded);
     return loaded;
   }
@@ -230,7 +158,7 @@ absl::StatusOr<LoadedConfig> LoadAgentConfig(const ConfigRequest& given) {
   // The directory that would apply without the entry point's flag, or else without the variable.
   ConfigRequest plain = has_entry_option ? request : given;
   if (has_entry_flag) plain.flags.erase(plain.flags.begin());
-  const bool is_plain = has_entry_option ? !has_entry_flag : !kApplies;
+  const bool is_plain = has_entry_option ? !has_entry_flag : request.local_config.empty();
   const std::string first = loaded.config.data_dir;
   const std::string overridden = is_plain ? first : DataDirOf(plain);
   const bool is_in_arguments =
@@ -250,31 +178,6 @@ absl::StatusOr<LoadedConfig> LoadAgentConfig(const ConfigRequest& given) {
   }
   WarnOfDataDirs(has_entry_flag ? overridden : first, loaded);
   return loaded;
-}
-
-std::vector<std::string> CommandWords() {
-  const std::vector<std::string>& all = ProcessArguments();
-  if (all.empty()) return {};
-  std::vector<std::string> words(all.begin() + 1, all.end());
-  if (std::filesystem::path(all[0]).filename() != "docker-entrypoint.sh") return words;
-  if (std::error_code error; words.empty()) {
-    words = {"agent", "-dev", "-client=0.0.0.0"};
-    if (!std::filesystem::is_empty(kDefaultConfigDir, error) && !error)
-      words = {"agent", "-data-dir=/data", absl::StrCat("-config-dir=", kDefaultConfigDir)};
-  }
-  if (words[0] == "consul" || words[0] == "pharos") return {words.begin() + 1, words.end()};
-  if (words[0] != "agent") return words;
-  std::vector<std::string> added = {std::ranges::any_of(words, NamesConfiguration)
-                                        ? absl::StrCat("-config-file=", kImageDefaults)
-                                        : absl::StrCat("-data-dir=", kImageVolume),
-                                    "-config-dir=/consul/config"};
-  for (const auto& [flag, variable] : {std::pair("bind", "CONSUL_BIND_INTERFACE"),
-                                       std::pair("client", "CONSUL_CLIENT_INTERFACE")}) {
-    if (const std::string name = ImageVariable(variable); !name.empty())
-      added.push_back(absl::StrFormat("-%s={{ GetInterfaceIP \"%s\" }}", flag, name));
-  }
-  words.insert(words.begin() + 1, added.begin(), added.end());
-  return words;
 }
 
 }  // namespace pharos::agent

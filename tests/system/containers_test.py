@@ -185,28 +185,56 @@ class AsConsulsImage(unittest.TestCase):
         said = self.inside("env", "CONSUL_BIND=-bind=10.0.0.1", "CONSUL_CLIENT=-client=0.0.0.0", "docker-entrypoint.sh", "agent", "-h").stdout
         self.assertRegex(said, "Ignoring CONSUL_BIND; .*\n.*Ignoring CONSUL_CLIENT; ")
 
-    def test_a_script_may_fill_in_the_local_configuration(self):
-        script = "echo $CONSUL_LOCAL_CONFIG | sed s/@DC@/east/ >/tmp/a.json; exec consul agent -dev -config-dir=/tmp"
-        self.assertEqual(self.settings("sh", "-c", script, CONSUL_LOCAL_CONFIG='{"datacenter": "@DC@"}')["Datacenter"], "east")
-
-    def test_a_script_may_make_the_local_configuration_usable(self):
+    def test_a_script_that_changes_the_local_configuration_must_unset_it(self):
         self.add_system_files()
-        for command, local in {"sed s/REPLACE_ME/127.0.0.1/": '{"datacenter": "east", "bind_addr": "REPLACE_ME"}',
-                               f"sed s/KEY/{'A' * 22}/": '{"datacenter": "east", "encrypt": "KEY=="}',
-                               f"sed 's/west/east/; s/\"\"/\"{'A' * 22}==\"/'": '{"datacenter": "west", "encrypt": ""}',
-                               "sed 's/$(DC)/east/'": '{"datacenter": "$(DC)"}',
-                               """jq '.datacenter="east"'""": '{"datacenter": "", "advertise_addr_wan": ""}',
-                               "base64 -d | sed s/@DC@/east/": "eyJkYXRhY2VudGVyIjoiQERDQCJ9",
+        for command, local in {"sed s/@DC@/east/": '{"datacenter": "@DC@"}',
+                               "sed s/@TOKEN@/sesame/": '{"datacenter": "east", "acl": {"tokens": {"initial_management": "@TOKEN@"}}}',
+                               f"sed 's/\"\"/\"sesame{'A' * 16}==\"/'": '{"datacenter": "east", "encrypt": ""}',
                                "base64 -d": "eyJkYXRhY2VudGVyIjoiZWFzdCJ9"}.items():
-            script = f"echo $CONSUL_LOCAL_CONFIG | {command} >/tmp/a.json; exec consul agent -dev -config-dir=/tmp"
-            self.assertEqual(self.settings("sh", "-c", script, CONSUL_LOCAL_CONFIG=local)["Datacenter"], "east", command)
+            script, agent = f"echo $CONSUL_LOCAL_CONFIG | {command} >/tmp/a.json", "exec consul agent -dev -config-dir=/tmp"
+            done = self.inside("sh", "-c", f"{script}; {agent}", CONSUL_LOCAL_CONFIG=local)
+            self.assertEqual(done.returncode, 1, done.stdout)
+            self.assertIn("unset CONSUL_LOCAL_CONFIG", done.stdout)
+            self.assertNotRegex(done.stdout, "sesame|eyJ")
+            found = self.settings("sh", "-c", f"{script}; unset CONSUL_LOCAL_CONFIG; {agent}", CONSUL_LOCAL_CONFIG=local)
+            self.assertEqual(found["Datacenter"], "east", command)
+
+    def anonymous_write(self):
+        with contextlib.closing(http.client.HTTPConnection("127.0.0.1", 8500, timeout=20)) as connection:
+            connection.request("PUT", "/v1/kv/a", "1")
+            return connection.getresponse().status
+
+    def test_no_file_turns_off_the_acls_of_the_local_configuration(self):
+        file = self.root / "consul/config/a.json"
+        file.write_text('{"acl": {"enabled": false, "default_policy": "allow", "tokens": {"dns": "a"}}}')
+        self.start("consul", "agent", "-dev", "-config-dir=/consul/config",
+                   CONSUL_LOCAL_CONFIG='{"acl": {"enabled": true, "default_policy": "deny", "tokens": {"agent_recovery": "sesame"}}}')
+        self.assertEqual(self.anonymous_write(), 403)
+        file.write_text('{"acl": {"tokens": {"agent_recovery": "other"}}}')
+        for options in [], ["-restart"]:
+            done = self.inside("reload", *options, CONSUL_HTTP_TOKEN="sesame")
+            self.assertEqual(done.returncode, 1, done.stdout)
+            self.assertRegex(done.stdout, r"a\.json:1:\d+: the security setting acl.tokens.agent_recovery conflicts")
+            self.assertEqual(self.anonymous_write(), 403)
+
+    def test_the_local_configuration_applies_beside_a_pipe(self):
+        self.add_system_files()
+        script = """rm -f /tmp/a.json; mkfifo /tmp/a.json; echo "$PIPED" >/tmp/a.json &
+                    exec consul agent -server -bootstrap -bind=127.0.0.1 -config-file=/tmp/a.json"""
+        piped = '{"data_dir": "/data", "encrypt_verify_incoming": true}'
+        for local, error in {'{"data_dir": "/tmp/new"}': "pass -data-dir", '{"encrypt_verify_incoming": false}': "conflicts"}.items():
+            done = self.inside("sh", "-c", script, PIPED=piped, CONSUL_LOCAL_CONFIG=local)
+            self.assertEqual(done.returncode, 1, done.stdout)
+            self.assertIn(error, done.stdout)
+        self.start("sh", "-c", script, PIPED=piped, CONSUL_LOCAL_CONFIG='{"data_dir": "/data", "acl": {"enabled": true, "default_policy": "deny"}}')
+        until(lambda: self.anonymous_write() == 403, "ACLs are on", 30)
 
     def test_the_local_configuration_overrides_a_file_with_the_same_keys(self):
         script = """echo '{"datacenter": "west", "encrypt": ""}' >/tmp/a.json; exec consul agent -dev -config-dir=/tmp"""
         local = json.dumps({"datacenter": "east", "encrypt": "A" * 22 + "=="})
         self.assertEqual(self.settings("sh", "-c", script, CONSUL_LOCAL_CONFIG=local)["Datacenter"], "east")
 
-    def test_a_comment_or_a_similar_key_is_no_copy_of_the_local_configuration(self):
+    def test_a_comment_or_a_similar_key_is_no_conflict_with_the_local_configuration(self):
         (self.root / "consul/config/a.hcl").write_text('datacenter = "west"\n# encrypt = ""\nencrypt_verify_incoming = true')
         local = json.dumps({"datacenter": "east", "encrypt": "k" * 32})
         self.assertEqual(self.settings("consul", "agent", "-dev", "-config-dir=/consul/config", CONSUL_LOCAL_CONFIG=local)["Datacenter"], "east")
@@ -231,7 +259,7 @@ class AsConsulsImage(unittest.TestCase):
         self.add_system_files()
         text = json.dumps({"datacenter": "east", "data_dir": "/tmp/new", "server": True, "bootstrap": True, "bind_addr": "127.0.0.1"})
         for number, (program, variables) in enumerate([("docker-entrypoint.sh", {}), ("docker-entrypoint.sh", {"CONSUL_DATA_DIR": "/tmp/new"}),
-                                                       ("consul", {"CONSUL_LOCAL_CONFIG": '{"datacenter": "@DC@"}'})]):
+                                                       ("consul", {"CONSUL_LOCAL_CONFIG": text})]):
             pipe = f"/tmp/{number}.json"
             outer, first = self.start("sh", "-c", f"mkfifo {pipe}; echo '{text}' >{pipe} & exec {program} agent -config-file={pipe}", **variables)
             until(lambda: self.inside("catalog", "datacenters").stdout == "east\n", "the agent has its datacenter", 30)
@@ -261,14 +289,6 @@ class AsConsulsImage(unittest.TestCase):
         self.assertEqual(self.data_directory("/data", "consul agent -config-dir=/consul/config",
                                              CONSUL_LOCAL_CONFIG='{"data_dir": "/tmp/new"}'), "/data")
         self.assertEqual(self.data_directory("/data", "agent -data-dir=/consul/data"), "/consul/data")
-
-    def test_the_program_is_the_entry_point_of_an_old_image(self):
-        entry = self.root / "usr/local/bin/docker-entrypoint.sh"
-        entry.unlink()
-        entry.symlink_to("../../bin/pharos")
-        self.assertEqual(self.settings(CONSUL_LOCAL_CONFIG='{"datacenter": "east"}')["Datacenter"], "east")
-        self.assertEqual(self.data_directory("/data"), "/data")
-        self.assertEqual(self.data_directory("/tmp/new", "agent"), "/consul/data")
 
     def test_doctor_accepts_an_agent_without_configuration_files(self):
         (self.root / "consul/config").rmdir()  # As under a mount at /consul.

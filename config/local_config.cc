@@ -1,0 +1,151 @@
+#include "config/local_config.h"
+
+#include <algorithm>
+#include <set>
+#include <utility>
+
+#include "absl/strings/match.h"
+#include "absl/strings/str_cat.h"
+#include "absl/strings/str_format.h"
+#include "config/merge.h"
+
+namespace pharos::agent {
+namespace {
+
+bool IsSwitchedOff(const Value& value) {
+  if (value.is(Value::Kind::kBool)) return !value.boolean;
+  return value.text.empty() || absl::EqualsIgnoreCase(value.text, "allow");
+}
+
+bool BreaksGuard(SecuritySetting::Guard guard, const Value& lost, const Value& applied) {
+  switch (guard) {
+    case SecuritySetting::kStaysOn:
+      return !IsSwitchedOff(lost) && IsSwitchedOff(applied);
+    case SecuritySetting::kStaysOff:
+      return IsSwitchedOff(lost) && !IsSwitchedOff(applied);
+    case SecuritySetting::kStaysOnceSet:
+      return !IsSwitchedOff(lost) && !SameContent(lost, applied);
+    case SecuritySetting::kStaysEqual:
+      break;
+  }
+  return !SameContent(lost, applied);
+}
+
+void ReportSecurityConflicts(const Value& files, const Value& local, const SourceNames& names,
+                             Problems& problems) {
+  std::set<std::string> reported;  // A key may belong to several settings.
+  for (const SecuritySetting& setting : SecuritySettings()) {
+    const auto applied_key = [&setting](const Value& tree) {
+      return std::find_if(setting.keys.rbegin(), setting.keys.rend(),
+                          [&tree](const std::string& key) { return tree.FindPath(key); });
+    };
+    const auto file_key = applied_key(files), local_key = applied_key(local);
+    if (file_key == setting.keys.rend() || local_key == setting.keys.rend()) continue;
+    const Value& in_file = *files.FindPath(*file_key);
+    const Value& in_local = *local.FindPath(*local_key);
+    const bool conflicts = file_key < local_key ? BreaksGuard(setting.guard, in_local, in_file)
+                                                : BreaksGuard(setting.guard, in_file, in_local);
+    if (!conflicts || !reported.insert(*file_key).second) continue;
+    problems.Add(AtPosition(
+        names[in_file.at.source], in_file.at,
+        absl::StrFormat("the security setting %s conflicts with %s in %s; set it in only one place",
+                        *file_key, *local_key, kLocalConfigVariable)));
+  }
+}
+
+void NoteReplacedValues(const std::string& path, const Value& files, Value& local,
+                        const SourceNames& names, std::vector<std::string>& warnings) {
+  if (files.is(Value::Kind::kList) && local.is(Value::Kind::kList)) return;
+  if (files.is(Value::Kind::kMap) && local.is(Value::Kind::kMap)) {
+    for (Entry& entry : local.map) {
+      if (const Value* const in_file = files.Find(entry.key)) {
+        NoteReplacedValues(absl::StrCat(path, path.empty() ? "" : ".", entry.key), *in_file,
+                           entry.value, names, warnings);
+      }
+    }
+  } else if (files.at.source == 0) {
+    return;
+  } else if (SameContent(files, local)) {
+    local.at = files.at;
+  } else {
+    warnings.push_back(AtPosition(names[files.at.source], files.at,
+                                  absl::StrCat(path, " is overridden by ", kLocalConfigVariable)));
+  }
+}
+
+}  // namespace
+
+std::vector<SecuritySetting> SecuritySettings() {
+  using enum SecuritySetting::Guard;
+  std::vector<SecuritySetting> all = {
+      {kStaysOn, {"acl_datacenter", "acl.enabled"}},
+      {kStaysOn, {"acl_default_policy", "acl.default_policy"}},
+      {kStaysOn, {"acl_enable_key_list_policy", "acl.enable_key_list_policy"}},
+      {kStaysOnceSet, {"acl_down_policy", "acl.down_policy"}},
+      // An empty token stays too: a script may have put it in the place of a placeholder.
+      {kStaysEqual, {"acl_token", "acl.tokens.default"}},
+      {kStaysEqual, {"acl_agent_token", "acl.tokens.agent"}},
+      {kStaysEqual,
+       {"acl_agent_master_token", "acl.tokens.agent_master", "acl.tokens.agent_recovery"}},
+      {kStaysEqual, {"acl_replication_token", "acl.tokens.replication"}},
+      {kStaysEqual, {"acl_master_token", "acl.tokens.master", "acl.tokens.initial_management"}},
+      {kStaysOff, {"enable_local_script_checks", "enable_script_checks"}},
+  };
+  const auto add = [&all](SecuritySetting::Guard guard, const std::vector<std::string>& keys) {
+    for (const std::string& key : keys) all.push_back({guard, {key}});
+  };
+  add(kStaysOn, {"encrypt_verify_incoming", "encrypt_verify_outgoing", "verify_incoming_https",
+                 "verify_incoming_rpc", "auto_encrypt.tls", "dns_config.dnssec.enabled",
+                 "dns_config.rebind_protection", "dns_config.require_cookie"});
+  add(kStaysOff, {"enable_local_script_checks", "auto_encrypt.allow_tls"});
+  add(kStaysOnceSet, {"encrypt", "connect.ca_config.private_key", "connect.ca_config.root_cert",
+                      "dns_config.recursor_ca_file", "dns_config.recursor_ca_path",
+                      "unix_sockets.user", "unix_sockets.group", "unix_sockets.mode"});
+  // Two different allow-lists would be joined, and so allow more than either.
+  add(kStaysEqual,
+      {"acl.tokens.dns", "acl.tokens.config_file_service_registration", "serf_lan_allowed_cidrs",
+       "serf_wan_allowed_cidrs", "http_config.allow_write_http_from", "http_config.allowed_origins",
+       "dns_config.allow_recursion", "dns_config.trusted_proxies", "dns_config.rebind_allow",
+       "dns_config.zone_transfer.allow", "dns_config.zone_transfer.keys"});
+  const std::vector<std::string> ports = {"tls.https.", "tls.dns.", "tls.grpc.",
+                                          "tls.internal_rpc."};
+  for (const std::string key :
+       {"ca_file", "ca_path", "cert_file", "key_file", "tls_min_version", "tls_cipher_suites"}) {
+    all.push_back({kStaysOnceSet, {key, "tls.defaults." + key}});
+    for (const std::string& port : ports) add(kStaysOnceSet, {port + key});
+  }
+  const auto add_check = [&all](const std::string& port, const std::string& key) {
+    all.push_back({kStaysOn, {key, "tls.defaults." + key, port + key}});
+  };
+  for (const std::string& port : ports) add_check(port, "verify_incoming");
+  add_check("tls.internal_rpc.", "verify_outgoing");
+  add_check("tls.internal_rpc.", "verify_server_hostname");
+  return all;
+}
+
+Value MergeLocalConfig(Value files, Value local, const SourceNames& names, Problems& problems,
+                       std::vector<std::string>& warnings) {
+  ReportSecurityConflicts(files, local, names, problems);
+  NoteReplacedValues("", files, local, names, warnings);
+  return Merge(std::move(files), local);
+}
+
+void DropRepeatedEntries(uint32_t source, Value& settings) {
+  for (Entry& entry : settings.map) DropRepeatedEntries(source, entry.value);
+  std::vector<Value> kept;
+  for (Value& entry : settings.list) {
+    const auto twin = std::ranges::find_if(kept, [&](const Value& earlier) {
+      return (earlier.at.source == source) != (entry.at.source == source) &&
+             SameContent(earlier, entry);
+    });
+    if (twin != kept.end()) {
+      // Among addresses the first has priority, but among definitions with one ID the last.
+      if (!entry.is(Value::Kind::kMap)) continue;
+      kept.erase(twin);
+    }
+    kept.push_back(std::move(entry));
+  }
+  settings.list = std::move(kept);
+}
+
+}  // namespace pharos::agent

@@ -1,0 +1,40 @@
+// How the container image's CONSUL_LOCAL_CONFIG combines with the other sources. The rule is in
+// docs/guides/containers.md. All trees have been checked against the schema. Pure.
+#pragma once
+
+#include <cstdint>
+#include <string>
+#include <vector>
+
+#include "config/problems.h"
+#include "config/syntax/value.h"
+
+namespace pharos::agent {
+
+// The name of the variable, and of its source in messages.
+inline constexpr char kLocalConfigVariable[] = "CONSUL_LOCAL_CONFIG";
+
+// A setting that one source must not take from the other.
+struct SecuritySetting {
+  // "Off" is false, an empty string or "allow".
+  enum Guard : uint8_t {
+    kStaysOn,
+    kStaysOff,
+    kStaysOnceSet,  // Only a value that is off may be replaced.
+    kStaysEqual,
+  };
+  Guard guard;
+  std::vector<std::string> keys;  // Of those that are set, the last one applies.
+};
+std::vector<SecuritySetting> SecuritySettings();
+
+// Merges `local` over `files`. Adds a problem for each security setting that either would lose, and
+// a warning for each value of a file that is replaced. Neither shows a value. A value that both
+// have keeps the file's position. Source 0, the defaults of -dev, is not a file.
+Value MergeLocalConfig(Value files, Value local, const SourceNames& names, Problems& problems,
+                       std::vector<std::string>& warnings);
+
+// Leaves one of each list entry that both `source` and another source have.
+void DropRepeatedEntries(uint32_t source, Value& settings);
+
+}  // namespace pharos::agent
