@@ -7,8 +7,6 @@ fullnameOverride: ""
 image:
   repository: pharos
   tag: ""  # Default: the chart's appVersion. Quote a tag such as "1.0" or "007", which YAML would change.
-  # Whether the image has a Pharos older than 0.4.0. Default: true for the tags 0.1.0, 0.2.0 and 0.3.0.
-  # legacy: false
   digest: ""  # sha256:...
   pullPolicy: ""
   pullSecrets: []

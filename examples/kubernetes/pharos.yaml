@@ -573,7 +573,7 @@ spec:
 apiVersion: batch/v1
 kind: Job
 metadata:
-  name: "pharos-setup-a0ee7a35"
+  name: "pharos-setup-83a2d419"
   namespace: "pharos"
   labels:
     app.kubernetes.io/component: setup
@@ -584,7 +584,7 @@ metadata:
 spec:
   # Once it is gone, `kubectl apply` runs it again.
   ttlSecondsAfterFinished: 10
-  # The step waits for whatever may still come. It fails only if it refuses, or if the image is too old.
+  # The step waits for whatever may still come. It fails only if it refuses, or if the image lacks the command.
   podFailurePolicy:
     rules:
       - {action: FailJob, onExitCodes: {containerName: setup, operator: In, values: [1, 127]}}
@@ -717,7 +717,7 @@ subjects:
 apiVersion: batch/v1
 kind: Job
 metadata:
-  name: "pharos-upgrade-128d8462"
+  name: "pharos-upgrade-56a3b078"
   namespace: "pharos"
   labels:
     app.kubernetes.io/component: upgrade
@@ -731,7 +731,7 @@ metadata:
 spec:
   # Once it is gone, `kubectl apply` runs it again.
   ttlSecondsAfterFinished: 10
-  # The step waits for whatever may still come. It fails only if it refuses, or if the image is too old.
+  # The step waits for whatever may still come. It fails only if it refuses, or if the image lacks the command.
   podFailurePolicy:
     rules:
       - {action: FailJob, onExitCodes: {containerName: setup, operator: In, values: [1, 127]}}

@@ -14,7 +14,7 @@ from tests.support.kubernetes_cluster import COREDNS, EXTERNAL_ADDRESS, EXTERNAL
 
 GUIDE = Guide("kubernetes")
 SECONDS = 400
-OLD_VERSION = os.environ.get("PHAROS_OLD_VERSION", "0.3.0")
+OLD_VERSION = "0.6.0"
 REGISTRY_IMAGE = "registry.example/pharos"
 # The prefix for a program that must not outlive a test that is killed.
 WITH_THE_TEST = ["setpriv", "--pdeathsig=KILL"]
@@ -34,7 +34,7 @@ def add_old_release(cluster):
     releases.extract(OLD_VERSION, cluster.folder / "old", "charts/pharos")
     if "PHAROS_OLD" not in os.environ:
         print("PHAROS_OLD is not set, so the old chart runs the program under test", flush=True)
-    cluster.add_image(images.pharos(os.environ.get("PHAROS_OLD", support.PHAROS), "pharos:old", "pharos:0.3.0"))
+    cluster.add_image(images.pharos(os.environ.get("PHAROS_OLD", support.PHAROS), "pharos:old"))
 
 
 def is_ready(pod):

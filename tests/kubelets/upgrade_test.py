@@ -1,7 +1,6 @@
-"""No lookup fails while an earlier release is upgraded, scaled and loses a volume.
+"""No lookup fails while the previous release is upgraded, scaled and loses a volume.
 
-PHAROS_OLD_VERSION  its version; 0.3.0 by default
-PHAROS_OLD          its program; without it, the old chart runs the program under test
+PHAROS_OLD  its program; without it, the old chart runs the program under test
 """
 from tests.kubelets.base import ADDRESSES, ChartTest, add_old_release, main
 from tests.support.prober import Prober
@@ -10,7 +9,7 @@ from tests.support.prober import Prober
 class Scenario:
     def test_no_lookup_fails(self):
         release = self.release
-        self.step("install the earlier release")
+        self.step("install the previous release")
         self.install_old_release()
         release.register()
         created, secrets = release.expect_registrations(), release.secrets()
@@ -43,9 +42,7 @@ class Scenario:
     def install_old_release(self):
         add_old_release(self.cluster)
         self.release.create_namespace()
-        # Without access to the cluster, that chart assumes the usual range of Service addresses.
-        dns = {"clusterIP": str(self.cluster.services[53])} if self.method == "template" else {}
-        self.deploy("old/charts/pharos", image={"tag": "old"}, server={"antiAffinity": "preferred"}, dns=dns)
+        self.deploy("old/charts/pharos", image={"tag": "old"}, server={"antiAffinity": "preferred"})
         self.add_stub_domain()
 
     def deploy_servers(self, count):
@@ -57,14 +54,14 @@ class HelmOnIPv4(Scenario, ChartTest):
 
 
 class WithoutTheSetupJob(ChartTest):
-    def test_an_old_image_and_an_account_without_roles(self):
-        add_old_release(self.cluster)
+    def test_a_release_gains_and_loses_its_roles(self):
+        without_roles = {"rbac": {"create": False}}
         self.release.create_namespace()
-        self.deploy(image={"tag": "0.3.0"})
+        self.deploy(**without_roles)
         self.add_stub_domain()
         self.release.register()
         created, root = self.release.expect_registrations(), self.release.secrets()["pharos-root"]
-        for values in {"rbac": {"create": False}}, {}, {"image": {"tag": "0.3.0"}}:
+        for values in without_roles, {}, without_roles:
             self.step(f"upgrade with {values}")
             self.deploy(**values)
             self.assertEqual((self.release.expect_registrations(), self.release.secrets()["pharos-root"]), (created, root))

@@ -11,11 +11,12 @@ import unittest
 import yaml
 
 from tests import support
-from tests.support import kubernetes, until
+from tests.support import kubernetes, releases, until
 from tests.support.guide import Guide
 
 CHART = support.ROOT / "charts/pharos"
 EXAMPLE = support.ROOT / "examples/kubernetes/pharos.yaml"
+FIRST_CHART = "f0c3893e"  # The commit of 0.3.0. A release that began with it still has its values and objects.
 EVERYTHING = "sync.enabled=true,sync.ingress=true,sync.purgeOnUninstall=true,metrics.enabled=true"
 
 
@@ -59,20 +60,11 @@ class Rendering(unittest.TestCase):
         self.assertEqual(render("--set", EVERYTHING), objects)
         self.assertNotIn("Secret", [each["kind"] for each in objects])
 
-    def test_an_old_image_runs_no_command_that_it_lacks(self):
-        for more in "", ",secrets.create=false":
-            objects = render("--set", f"{EVERYTHING},image.tag=0.3.0{more}")
-            self.assertNotIn("Secret", [each["kind"] for each in objects])
-            for each in map(json.dumps, objects):
-                self.assertFalse('"pharos:0.3.0"' in each and '"chart"' in each, each)
-
-    def test_only_the_tags_of_old_releases_are_old_unless_a_value_says_otherwise(self):
-        for tag in "0.1.17", "0.3.1", "0.3", "0.3.0-17-gabcdef", "v0.0.0-20270101-abcdef12", "0.3.0,image.legacy=false":
+    def test_every_pod_runs_the_given_image_whatever_its_tag(self):
+        for tag in "0.1.17", "0.3.0", "v0.0.0-20270101-abcdef12", "stable,image.legacy=true":
             objects = render("--set", f"{EVERYTHING},image.tag={tag}")
             self.assertEqual(images(objects), {"pharos:" + tag.split(",")[0]})
             self.assertIn("stop-server", json.dumps(objects), tag)
-        for tag in "0.2.0", "v0.3.0", "0.3.0@sha256:00", "stable,image.legacy=true":
-            self.assertNotIn("stop-server", json.dumps(render("--set", f"image.tag={tag}")), tag)
 
     def test_a_tag_may_be_a_number(self):
         for option in "--set", "--set-json":
@@ -99,9 +91,9 @@ class Rendering(unittest.TestCase):
     def test_releases_share_no_object_and_no_address(self):
         values = f"{EVERYTHING},dns.coredns.name=coredns-custom,dns.coredns.namespace=kube-system"
         for more in "", ",sync.namespaces={shop}":
-            releases = [render("--set", values + more, **each) for each in ({}, {"name": "second"}, {"namespace": "other"})]
-            self.assertEqual(len(set.union(*map(identities, releases))), sum(map(len, releases)))
-            self.assertNotIn("clusterIP", find(releases[0], "Service", "pharos-dns")["spec"])
+            rendered = [render("--set", values + more, **each) for each in ({}, {"name": "second"}, {"namespace": "other"})]
+            self.assertEqual(len(set.union(*map(identities, rendered))), sum(map(len, rendered)))
+            self.assertNotIn("clusterIP", find(rendered[0], "Service", "pharos-dns")["spec"])
 
     def test_a_given_address_is_in_the_stub_domain(self):
         objects = render("--set", "dns.clusterIP=10.43.0.53,domain=example")
@@ -166,11 +158,12 @@ class Rendering(unittest.TestCase):
         self.assertNotIn("shop", json.dumps(objects))
 
     def test_the_values_of_a_former_release_are_enough(self):
-        """`helm upgrade --reuse-values` renders the chart without its new defaults."""
+        """`helm upgrade --reuse-values` renders the chart with the defaults that the release was installed with."""
         chart = pathlib.Path(self.enterContext(tempfile.TemporaryDirectory())) / "pharos"
         shutil.copytree(CHART, chart)
-        shutil.copy(pathlib.Path(__file__).with_name("values-0.3.0.yaml"), chart / "values.yaml")
-        self.assertEqual(*([each["kind"] for each in render("--set", "sync.enabled=true", chart=one)] for one in (chart, CHART)))
+        for commit in FIRST_CHART, releases.COMMITS["0.6.0"]:
+            (chart / "values.yaml").write_bytes(releases.git("show", f"{commit}:charts/pharos/values.yaml"))
+            self.assertEqual(*([each["kind"] for each in render("--set", "sync.enabled=true", chart=one)] for one in (chart, CHART)))
 
 
 class OnAControlPlane(unittest.TestCase):
@@ -241,14 +234,48 @@ class Installation(OnAControlPlane):
 
 
 class Upgrades(OnAControlPlane):
-    def deploy(self, namespace, options):
+    def deploy(self, namespace, options, chart=CHART):
         """Patches objects as Helm 3 does."""
-        return self.shell(f"helm upgrade --install pharos {CHART} -n {namespace} --create-namespace --no-hooks --server-side=false {options}")
+        return self.shell(f"helm upgrade --install pharos {chart} -n {namespace} --create-namespace --no-hooks --server-side=false {options}")
 
-    def test_a_variant_of_an_old_tag_stays_old_while_it_runs(self):
-        for tag, is_old in ("0.3.0-arm64,image.legacy=true", True), ("0.3.0-arm64", True), ("0.3.0-r2", True), ("0.3.17", False), ("0.3.0-17", False):
-            self.deploy("variant", f"--set dns.clusterIP=10.96.0.54,image.tag={tag}")
-            self.assertEqual("stop-server" not in self.shell("helm get manifest pharos -n variant"), is_old, tag)
+    def chart_of(self, commit):
+        folder = self.enterContext(tempfile.TemporaryDirectory())
+        subprocess.run(["tar", "-x"], input=releases.git("archive", commit, "charts/pharos"), cwd=folder, check=True)
+        return pathlib.Path(folder) / "charts/pharos"
+
+    def server_pod(self, namespace):
+        return self.plane.get(f"/apis/apps/v1/namespaces/{namespace}/statefulsets/pharos-server")["spec"]["template"]["spec"]
+
+    def test_the_previous_release_upgrades_with_its_values_and_rolls_back(self):
+        self.deploy("previous", "--set image.legacy=false", self.chart_of(releases.COMMITS["0.6.0"]))
+        before = self.server_pod("previous"), self.dns_targets("previous")
+        self.deploy("previous", "--reuse-values")
+        self.assertEqual(images(self.server_pod("previous")), images(render()))
+        self.shell("helm rollback pharos -n previous --no-hooks")
+        self.assertEqual((self.server_pod("previous"), self.dns_targets("previous")), before)
+
+    def test_helm_3_keeps_the_objects_that_it_owns_since_the_first_chart(self):
+        chart = pathlib.Path(self.enterContext(tempfile.TemporaryDirectory())) / "pharos"
+        shutil.copytree(CHART, chart)
+        helpers = chart / "templates/_helpers.tpl"
+        helpers.write_text(helpers.read_text().replace("$top.Capabilities.HelmVersion.Version", '"v3.19.0"'))
+
+        def contents():
+            manifest = filter(None, yaml.safe_load_all(self.shell("helm get manifest pharos -n first")))
+            return {each["metadata"]["name"]: each["data"] for each in manifest if each["metadata"]["name"] in ("pharos-root", "stub")}
+
+        self.deploy("first", "--set dns.coredns.name=stub", self.chart_of(FIRST_CHART))
+        before = contents()
+        self.deploy("first", "--reuse-values", chart)
+        after = contents()
+        self.assertEqual(after["pharos-root"], before["pharos-root"])
+        self.assertEqual(*(re.findall(r"forward \. \S+", each["stub"]["Corefile"]) for each in (before, after)))
+
+    def test_servers_that_lose_their_roles_lose_their_account(self):
+        """The chart refuses to remove servers that have none, as they cannot leave the cluster."""
+        self.deploy("roles", "")
+        self.deploy("roles", "--set rbac.create=false")
+        self.assertNotIn("serviceAccountName", self.server_pod("roles"))
 
     def dns_targets(self, namespace):
         return {each["protocol"]: each["targetPort"] for each in self.plane.get(f"/api/v1/namespaces/{namespace}/services/pharos-dns")["spec"]["ports"]}

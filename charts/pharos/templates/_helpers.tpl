@@ -1,6 +1,6 @@
 {{/*
-Unless they say otherwise, helpers take (list $ COMPONENT). `helm upgrade --reuse-values` brings the defaults of the former
-chart, so any key that 0.3.0 did not have may be missing.
+Unless they say otherwise, helpers take (list $ COMPONENT). `helm upgrade --reuse-values` keeps the defaults of the chart
+that a release was installed with, so any key that the chart of 0.3.0 lacks may be missing.
 */}}
 
 {{/* Takes $. */}}
@@ -82,9 +82,6 @@ YAML has the template's own `annotations` and `spec`. Its containers get the ima
 {{- with $own.Error }}{{ fail . }}{{ end }}
 {{- $spec := $own.spec }}
 {{- $image := $top.Values.image }}
-{{- if and (include "pharos.hasOldImage" $top) (has .component (list "setup" "upgrade" "purge")) }}
-{{- $image = omit $image "tag" "digest" }}
-{{- end }}
 {{- $locked := dict "readOnlyRootFilesystem" true "allowPrivilegeEscalation" false "capabilities" (dict "drop" (list "ALL")) }}
 {{- range concat $spec.containers ($spec.initContainers | default list) }}
 {{- $_ := set . "image" (printf "%s:%s" $image.repository (include "pharos.tag" $image | default $top.Chart.AppVersion)) }}
@@ -216,41 +213,15 @@ still exists but is no longer rendered, so what the chart of 0.3.0 rendered stay
 {{- end }}
 
 {{/* The rest take $, and return `true` or nothing. */}}
+
+{{/* Without Roles there is no setup Job, and secrets.yaml and tokens.yaml do its work. */}}
 {{- define "pharos.hasRoles" -}}
 {{- if dig "create" true (.Values.rbac | default dict) }}true{{ end }}
-{{- end }}
-
-{{/*
-Before 0.4.0 there was no `pharos chart`. A tag such as 0.3.0-arm64 may be anyone's, so it counts only while the servers
-already run such a tag without that command.
-*/}}
-{{- define "pharos.hasOldImage" -}}
-{{- $tag := include "pharos.tag" .Values.image | splitList "@" | first }}
-{{- if kindIs "bool" .Values.image.legacy }}
-{{- if .Values.image.legacy }}true{{ end }}
-{{- else if regexMatch `^v?0\.[1-3]\.0$` $tag }}true
-{{- else if and .Release.IsUpgrade (not .Values.externalServers) (regexMatch `^v?0\.[1-3](\.0)?([-_]|$)` $tag) }}
-{{- with (lookup "apps/v1" "StatefulSet" .Release.Namespace (print (include "pharos.name" .) "-server")).spec }}
-{{- $running := (first .template.spec.containers).image | splitList "@" | first }}
-{{- if and (regexMatch `:v?0\.[1-3](\.0)?([-_][^:/]*)?$` $running) (not .template.spec.serviceAccountName) }}true{{ end }}
-{{- end }}
-{{- end }}
-{{- end }}
-
-{{- define "pharos.podsCanRunSteps" -}}
-{{- if not (include "pharos.hasOldImage" .) }}{{ include "pharos.hasRoles" . }}{{ end }}
 {{- end }}
 
 {{/* Not under `helm template`. Helm may always list Secrets, and even an empty list is a result. */}}
 {{- define "pharos.seesCluster" -}}
 {{- if lookup "v1" "Secret" .Release.Namespace "" }}true{{ end }}
-{{- end }}
-
-{{/* Otherwise secrets.yaml and tokens.yaml do its work. With an old image, it is the last resort, as it needs a second image. */}}
-{{- define "pharos.hasSetupJob" -}}
-{{- if or (not (include "pharos.hasOldImage" .)) (and .Values.secrets.create (not (include "pharos.seesCluster" .))) }}
-{{- include "pharos.hasRoles" . }}
-{{- end }}
 {{- end }}
 
 {{- define "pharos.hasMetrics" -}}

@@ -16,7 +16,7 @@
 {{- if and .Release.IsUpgrade (not .Values.externalServers) }}
 {{- with (lookup "apps/v1" "StatefulSet" .Release.Namespace (print $name "-server")).spec }}
 {{- if and (lt (int $.Values.server.replicas) (int .replicas)) (not .template.spec.serviceAccountName) }}
-{{- fail (printf "server.replicas is %v; expected at least %v until the servers run with this chart's Roles and an image of 0.4.0 or later. Otherwise see docs/guides/kubernetes.md" $.Values.server.replicas .replicas) }}
+{{- fail (printf "server.replicas is %v; expected at least %v until the servers run with this chart's Roles. Otherwise see docs/guides/kubernetes.md" $.Values.server.replicas .replicas) }}
 {{- end }}
 {{- end }}
 {{- end }}

@@ -8,7 +8,7 @@ same after a reinstallation. A forbidden lookup is an error, so none leaves a na
 {{- with or $given (lookup "v1" "Service" .Release.Namespace (print (include "pharos.name" .) "-dns") | dig "spec" "clusterIP" "") }}
 {{- . }}
 {{- else }}
-{{- if not (include "pharos.hasSetupJob" .) }}
+{{- if not (include "pharos.hasRoles" .) }}
 {{- lookup "v1" "Service" "default" "kubernetes" | dig "spec" "clusterIP" "10.96.0.1" | trimSuffix "1" }}53
 {{- else if not (or .Values.fullnameOverride (pick $spec "clusterIP" "clusterIPs" "ipFamilies")) }}
 {{- $mayLook := true }}
@@ -38,7 +38,7 @@ same after a reinstallation. A forbidden lookup is an error, so none leaves a na
 {{- with $address }}{{ $_ := set $spec "clusterIP" . }}{{ end }}
 {{ include "pharos.service" (list . "dns" $dns.service $spec) }}
 {{- $stub := list . "ConfigMap" ($dns.coredns.namespace | default .Release.Namespace) $dns.coredns.name }}
-{{- $rendersStub := or $dns.clusterIP (not (include "pharos.hasSetupJob" .)) (and $address $dns.coredns.name (include "pharos.isNeededForRollback" $stub)) }}
+{{- $rendersStub := or $dns.clusterIP (not (include "pharos.hasRoles" .)) (and $address $dns.coredns.name (include "pharos.isNeededForRollback" $stub)) }}
 {{- if or $rendersStub (not $dns.coredns.name) }}
 ---
 # The stub domain for the cluster's CoreDNS. Unless dns.clusterIP is set, the setup Job writes it.

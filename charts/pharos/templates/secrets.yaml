@@ -1,12 +1,12 @@
 {{- /* `helm template -s templates/secrets.yaml | kubectl create -f -` supplies a release that has secrets.create=false. */}}
-{{- if and .Values.secrets.create (include "pharos.hasSetupJob" .) }}
+{{- if and .Values.secrets.create (include "pharos.hasRoles" .) }}
 {{- include "pharos.setupJob" (list . "upgrade") }}
 {{- end }}
 
 {{- /* What cli/chart/secrets.cc does, for a release without the setup Job. Helm can then read the cluster; see checks.yaml. */}}
 {{- $release := include "pharos.name" . }}
 {{- $wasRendered := include "pharos.isNeededForRollback" (list . "Secret" .Release.Namespace (print $release "-server")) }}
-{{- if and .Values.secrets.create (or $wasRendered (not (include "pharos.hasSetupJob" .))) }}
+{{- if and .Values.secrets.create (or $wasRendered (not (include "pharos.hasRoles" .))) }}
 {{- $root := dict }}
 {{- range $key, $value := (lookup "v1" "Secret" .Release.Namespace (print $release "-root")).data }}
 {{- $_ := set $root $key (b64dec $value) }}
@@ -55,7 +55,7 @@
 {{- range $component, $files := $secrets }}
 {{- /* Helm refuses to adopt one that a setup Job creates. */}}
 {{- $found := lookup "v1" "Secret" $.Release.Namespace (print $release "-" $component) }}
-{{- if or (not (or $found (include "pharos.hasSetupJob" $))) (dig "metadata" "annotations" "meta.helm.sh/release-name" "" $found) }}
+{{- if or (not (or $found (include "pharos.hasRoles" $))) (dig "metadata" "annotations" "meta.helm.sh/release-name" "" $found) }}
 ---
 apiVersion: v1
 kind: Secret

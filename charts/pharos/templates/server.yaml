@@ -4,9 +4,9 @@
 annotations:
   {{- include "pharos.agentAnnotations" $server | nindent 2 }}
 spec:
-  {{- if include "pharos.podsCanRunSteps" . }}
+  {{- if include "pharos.hasRoles" . }}
   serviceAccountName: {{ $name }}-server
-  {{- /* Kubernetes keeps this alias in step. Unless the chart owns it too, a rollback to 0.3.0 leaves the name behind. */}}
+  {{- /* Kubernetes keeps this alias in step. Unless the chart owns it too, a change to rbac.create=false leaves the name behind. */}}
   serviceAccount: {{ $name }}-server
   {{- end }}
   terminationGracePeriodSeconds: 120
@@ -28,7 +28,7 @@ spec:
         - {name: management, mountPath: /management}
       lifecycle:
         preStop:
-          {{- if include "pharos.podsCanRunSteps" . }}
+          {{- if include "pharos.hasRoles" . }}
           exec:
             command:
               - /usr/bin/pharos
@@ -79,7 +79,7 @@ apiVersion: v1
 kind: ServiceAccount
 metadata:
   {{- include "pharos.metadata" $server | nindent 2 }}
-{{- if include "pharos.podsCanRunSteps" . }}
+{{- if include "pharos.hasRoles" . }}
 {{- include "pharos.role" (dict "top" . "component" "server" "account" $name "rules" (list (list "apps" "statefulsets" "get" $name))) }}
 {{- end }}
 ---

@@ -92,7 +92,7 @@ spec:
   # Once it is gone, `kubectl apply` runs it again.
   ttlSecondsAfterFinished: 10
   {{- end }}
-  # The step waits for whatever may still come. It fails only if it refuses, or if the image is too old.
+  # The step waits for whatever may still come. It fails only if it refuses, or if the image lacks the command.
   podFailurePolicy:
     rules:
       - {action: FailJob, onExitCodes: {containerName: setup, operator: In, values: [1, 127]}}
@@ -101,7 +101,7 @@ spec:
 {{- end }}
 
 {{- /* The same step runs in two Jobs. Decision 54 gives the reasons. The hook that creates Secrets is in secrets.yaml. */}}
-{{- if and (include "pharos.hasSetupJob" .) (not (and .Values.externalServers .Values.dns.clusterIP)) }}
+{{- if and (include "pharos.hasRoles" .) (not (and .Values.externalServers .Values.dns.clusterIP)) }}
 {{- include "pharos.setupJob" (list . "setup") }}
 {{- if not .Values.secrets.create }}{{ include "pharos.setupJob" (list . "refresh") }}{{ end }}
 {{- end }}

@@ -1,4 +1,4 @@
-{{- /* Older images have no shell, so each command is a container. All of them can be repeated. */}}
+{{- /* Each command is a container. All of them can be repeated. */}}
 {{- define "pharos.tokensPod" -}}
 {{- $release := include "pharos.name" . -}}
 spec:
@@ -43,7 +43,7 @@ spec:
         items: [{key: ca.pem, path: ca.pem}, {key: management-token, path: management-token}]
 {{- end }}
 
-{{- if not (or .Values.externalServers (include "pharos.hasSetupJob" .)) }}
+{{- if not (or .Values.externalServers (include "pharos.hasRoles" .)) }}
 {{- $values := include "pharos.jobValues" . | fromYaml }}
 {{- $pod := include "pharos.pod" (dict "top" . "component" "tokens" "values" $values "pod" (include "pharos.tokensPod" .)) }}
 {{- $name := printf "%s-tokens-%s" (include "pharos.name" .) (print $pod .Release.Revision | sha256sum | trunc 8) }}
