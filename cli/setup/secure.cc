@@ -18,7 +18,6 @@
 #include "absl/strings/match.h"
 #include "absl/strings/str_cat.h"
 #include "absl/strings/str_format.h"
-#include "absl/strings/str_join.h"
 #include "base/file.h"
 #include "base/status_macros.h"
 #include "base/times.h"
@@ -67,11 +66,8 @@ class Setup {
 
   absl::Status TakeStep(int step);
   absl::StatusOr<int> JoinLate(bool yes, bool agent_runs);
-  // For a cluster that an earlier version has secured.
-  absl::Status TurnOnServerNames(bool yes);
-  absl::Status CheckServerNames() const;
-  absl::Status WriteSettings(const std::string& settings) const;
-  absl::Status RestartWith(const std::string& settings, int step);
+  absl::Status WriteSettings(int step) const;
+  absl::Status RestartAt(int step);
   absl::Status GiveToAgent(const std::string& path) const;
   absl::Status WaitUntilBack(int step);
 
@@ -115,8 +111,7 @@ absl::Status Setup::WaitUntilBack(int step) {
       why = std::string(looked.message());
       continue;
     }
-    if (view_.agent.step != step ||
-        (step == kSecureSteps && view_.secrets->verifies_names() && !view_.agent.verifies_names)) {
+    if (view_.agent.step != step) {
       why = absl::StrFormat("the agent does not load %s (check its -config-dir)", config_);
       continue;
     }
@@ -143,18 +138,10 @@ absl::Status Setup::TakeStep(int step) {
         "this node's tokens have not been created yet; run `pharos setup secure -yes` on the "
         "machine where you started");
   }
-  const bool servers_are_older =
-      view_.agent.self.value("/Stats/catalog/servers_acl_policy"_json_pointer, "") == "unknown";
-  if (servers_are_older && view_.secrets->acl() &&
-      view_.agent.self.value("/DebugConfig/CatalogReplica"_json_pointer, "") == "on-demand") {
-    return absl::FailedPreconditionError(
-        "this is an on-demand agent, and its servers are too old to send it tokens; upgrade them "
-        "first");
-  }
-  return RestartWith(SecureSettings(*view_.secrets, view_.folder, step), step);
+  return RestartAt(step);
 }
 
-absl::Status Setup::WriteSettings(const std::string& settings) const {
+absl::Status Setup::WriteSettings(int step) const {
   RETURN_IF_ERROR(GiveToAgent(view_.folder));
   for (const char* file : kFilesOfNode) {
     const std::string path = view_.folder + "/" + file;
@@ -165,16 +152,16 @@ absl::Status Setup::WriteSettings(const std::string& settings) const {
     RETURN_IF_ERROR(GiveToAgent(path));
   }
   const std::string path = config_ + "/secure.json";
-  RETURN_IF_ERROR(ReplaceFile(path, settings));
+  RETURN_IF_ERROR(ReplaceFile(path, SecureSettings(*view_.secrets, view_.folder, step)));
   RETURN_IF_ERROR(GiveToAgent(path));
   out_ << "==> Wrote " << path << "\n";
   return absl::OkStatus();
 }
 
-absl::Status Setup::RestartWith(const std::string& settings, int step) {
+absl::Status Setup::RestartAt(int step) {
   const std::string path = config_ + "/secure.json";
   const absl::StatusOr<std::string> before = ReadFile(path, kSecureFileBytesMax);
-  RETURN_IF_ERROR(WriteSettings(settings));
+  RETURN_IF_ERROR(WriteSettings(step));
   out_ << "==> Restarting the agent; no DNS query is lost\n" << std::flush;
   const QueryPairs restart = {{"restart", "1"}};
   absl::Status restarted = view_.Client().Put("agent/reload", restart);
@@ -195,60 +182,16 @@ absl::StatusOr<int> Setup::JoinLate(bool yes, bool agent_runs) {
             "Nothing was changed. Run `pharos setup secure -yes` to apply all settings at once.\n";
     return kExitOk;
   }
-  const std::string settings = SecureSettings(*view_.secrets, view_.folder, kSecureSteps);
   if (!agent_runs) {
-    RETURN_IF_ERROR(WriteSettings(settings));
+    RETURN_IF_ERROR(WriteSettings(kSecureSteps));
     out_ << "No agent is responding on this machine. Start it, then run this command again to "
             "verify:\n"
             "  systemctl start pharos\n";
     return kExitOk;
   }
-  RETURN_IF_ERROR(RestartWith(settings, kSecureSteps));
+  RETURN_IF_ERROR(RestartAt(kSecureSteps));
   out_ << "==> This node has joined\n\n";
   return Conclude();
-}
-
-absl::Status Setup::CheckServerNames() const {
-  ASSIGN_OR_RETURN(const json members, view_.GetAsAgent("agent/members"));
-  std::vector<ProbedServer> servers = LivingServersOf(members);
-  if (view_.self().server) {
-    for (ProbedServer& far : LivingServersOf(
-             view_.GetAsAgent("agent/members", {{"wan", "1"}}).value_or(json::array()))) {
-      if (far.datacenter != view_.agent.datacenter) servers.push_back(std::move(far));
-    }
-  }
-  const TlsSettings files = {.ca_file = view_.folder + "/ca.pem",
-                             .cert_file = view_.folder + "/agent.pem",
-                             .key_file = view_.folder + "/agent-key.pem"};
-  return ProbeServerNames(servers, files, view_.agent.domain);
-}
-
-absl::Status Setup::TurnOnServerNames(bool yes) {
-  if (!yes) {
-    out_ << "This agent accepts any certificate from the CA as a server certificate.\n"
-            "Nothing was changed. Run `pharos setup secure -yes` to enable "
-            "verify_server_hostname.\n";
-    return absl::OkStatus();
-  }
-  if (!view_.agent.self.contains("/DebugConfig/VerifyServerHostname"_json_pointer)) {
-    return absl::FailedPreconditionError(
-        "the running agent is too old for verify_server_hostname; restart it first: pharos reload "
-        "-restart");
-  }
-  SecuredNode before_last = view_.self();
-  before_last.step = 1;
-  if (const std::string waits = WaitsFor(view_.nodes, before_last); !waits.empty()) {
-    return absl::FailedPreconditionError("this node is waiting for " + waits);
-  }
-  RETURN_IF_ERROR(CheckServerNames());
-  const std::string path = config_ + "/secure.json";
-  ASSIGN_OR_RETURN(const std::string before, ReadFile(path, kSecureFileBytesMax));
-  const absl::StatusOr<std::string> settings = WithServerNames(before);
-  if (!settings.ok())
-    return absl::DataLossError(absl::StrCat(path, ": ", settings.status().message()));
-  RETURN_IF_ERROR(RestartWith(*settings, kSecureSteps));
-  out_ << "==> Enabled verify_server_hostname on this node\n\n";
-  return absl::OkStatus();
 }
 
 // One run -------------------------------------------------------------------------------------
@@ -259,15 +202,9 @@ absl::StatusOr<int> Setup::Conclude() {
   const bool has_all = !begun && view_.agent.acl && view_.agent.tls && view_.agent.gossip;
   const bool done = std::ranges::all_of(
       view_.nodes, [](const SecuredNode& node) { return node.step >= kSecureSteps; });
-  std::vector<std::string> without_names;
-  for (const SecuredNode& node : view_.nodes) {
-    if (done && view_.secrets && view_.secrets->verifies_names() && node.alive &&
-        !node.verifies_names)
-      without_names.push_back(node.name);
-  }
-  const std::string next = done ? absl::StrJoin(without_names, ", ") : WhoIsNext(view_.nodes);
+  const std::string next = WhoIsNext(view_.nodes);
   if (!has_all && !next.empty()) out_ << "Next: `pharos setup secure -yes` on " << next << ".\n";
-  if (!has_all && (!done || !next.empty())) return kExitOk;
+  if (!has_all && !done) return kExitOk;
   // A client may have heard of the servers' last step only just now.
   RETURN_IF_ERROR(view_.LookAtAgent());
   ASSIGN_OR_RETURN(const json members, view_.GetAsAgent("agent/members"));
@@ -400,9 +337,7 @@ absl::Status Setup::Advance(bool yes) {
     if (first && (!begun || IsClosed(view_.nodes))) state_.SayWhereFoldersGo(view_.nodes);
   }
   if (step <= kSecureSteps && !waits.empty()) out_ << "This node is waiting for " << waits << ".\n";
-  const bool lacks_names = step > kSecureSteps && view_.secrets &&
-                           view_.secrets->verifies_names() && !view_.agent.verifies_names;
-  return lacks_names ? TurnOnServerNames(yes) : absl::OkStatus();
+  return absl::OkStatus();
 }
 
 }  // namespace

@@ -189,12 +189,8 @@ absl::Status SecureState::AddCertificate(const SecuredNode& node, NodeSecrets& s
                                          std::vector<std::string>& missing) const {
   const json& self = view_.agent.self;
   const bool is_ours = view_.secrets && view_.secrets->tls;
-  // Agents of earlier versions do not name their files.
-  const std::string usual =
-      is_ours ? view_.folder + "/ca.pem" : self.value("/DebugConfig/CAFile"_json_pointer, "");
-  const TlsSettings files = {
-      .ca_file = self.value("/Stats/internal_rpc/ca_file"_json_pointer, usual),
-      .ca_path = self.value("/Stats/internal_rpc/ca_path"_json_pointer, "")};
+  const TlsSettings files = {.ca_file = self.value("/Stats/internal_rpc/ca_file"_json_pointer, ""),
+                             .ca_path = self.value("/Stats/internal_rpc/ca_path"_json_pointer, "")};
   std::string trusted;
   for (const std::string& path : AuthorityFilesOf(files)) {
     for (const CertificateInfo& each :

@@ -23,11 +23,6 @@ std::vector<std::string> NamesOf(const std::vector<SecuredNode>& nodes, Fits fit
 
 }  // namespace
 
-bool NodeSecrets::verifies_names() const {
-  const json::json_pointer key("/tls/internal_rpc/verify_server_hostname");
-  return tls && !(overrides.contains(key) && overrides[key] == false);
-}
-
 std::string WriteNodeSecrets(const NodeSecrets& secrets) {
   return json({{"Node", secrets.node},
                {"GossipKey", secrets.gossip_key},
@@ -61,7 +56,7 @@ absl::StatusOr<NodeSecrets> ReadNodeSecrets(const std::string& text) {
       read("TLS", secrets.tls) && read("AgentToken", secrets.agent_token) &&
       read("DefaultToken", secrets.default_token) && read("RecoveryToken", secrets.recovery_token);
   if (!whole) return absl::DataLossError("not a valid file from `pharos setup secure`");
-  // Earlier versions did not write these.
+  // A stored file may lack these.
   read("Late", secrets.late);
   read("Datacenter", secrets.datacenter);
   read("ReplicationToken", secrets.replication_token);
@@ -103,17 +98,6 @@ std::string SecureSettings(const NodeSecrets& secrets, const std::string& folder
   }
   settings.merge_patch(secrets.overrides);
   return settings.dump(2) + "\n";
-}
-
-absl::StatusOr<std::string> WithServerNames(const std::string& settings) {
-  json given = json::parse(settings, nullptr, false);
-  const json::json_pointer port("/tls/internal_rpc");
-  if (!given.is_object() || !given.contains(port) || !given[port].is_object()) {
-    return absl::DataLossError(
-        "the tls.internal_rpc block written by `pharos setup secure` is missing");
-  }
-  given[port]["verify_server_hostname"] = true;
-  return given.dump(2) + "\n";
 }
 
 bool IsClosed(const std::vector<SecuredNode>& nodes) {

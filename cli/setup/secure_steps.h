@@ -22,7 +22,7 @@ inline constexpr char kSecureMeta[] = "pharos-secure";
 // What one node needs for all steps: its folder's secure.json.
 struct NodeSecrets {
   std::string node;
-  std::string datacenter;  // Empty in the files of earlier versions.
+  std::string datacenter;  // Empty if the stored file lacks it.
   // Those that take the steps together, the primary first; empty if there is only one.
   std::vector<std::string> datacenters;
   std::string gossip_key;  // Empty: the gossip is encrypted already, and stays as it is.
@@ -35,7 +35,6 @@ struct NodeSecrets {
   nlohmann::json overrides = nlohmann::json::object();
 
   bool acl() const { return !agent_token.empty(); }
-  bool verifies_names() const;
 };
 std::string WriteNodeSecrets(const NodeSecrets& secrets);
 absl::StatusOr<NodeSecrets> ReadNodeSecrets(const std::string& text);
@@ -43,15 +42,10 @@ absl::StatusOr<NodeSecrets> ReadNodeSecrets(const std::string& text);
 // The configuration after `step`, as JSON. `folder` is where the node's certificates are.
 std::string SecureSettings(const NodeSecrets& secrets, const std::string& folder, int step);
 
-// `settings` as an earlier version wrote them, with verify_server_hostname. Other keys stay as they
-// are.
-absl::StatusOr<std::string> WithServerNames(const std::string& settings);
-
 struct SecuredNode {
   std::string name, address;
   bool server = false, alive = false;
   int step = 0;
-  bool verifies_names = false;  // verify_server_hostname
   std::string datacenter = {};  // Empty: that of the agent that is asked.
 
   // For the operator: with its datacenter, if that is another.

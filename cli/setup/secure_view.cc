@@ -15,7 +15,6 @@
 #include "base/times.h"
 #include "cli/client/api_command.h"
 #include "cli/setup/secure_files.h"
-#include "cluster/members/gossip_tags.h"
 
 namespace pharos::agent {
 namespace {
@@ -68,7 +67,6 @@ absl::Status AddNodesOf(const SecureView& view, const std::string& datacenter,
                          [&name](const json& server) { return server.value("Node", "") == name; }),
                      .alive = is_alive[name],
                      .step = StepOf(entry.value("Meta", json::object())),
-                     .verifies_names = true,
                      .datacenter = datacenter});
   }
   return absl::OkStatus();
@@ -148,8 +146,7 @@ absl::Status SecureView::LookAt(std::vector<std::string> others) {
                         .address = member.value("Addr", ""),
                         .server = tags.value("role", "") == "consul",
                         .alive = status == kAlive,
-                        .step = 0,
-                        .verifies_names = tags.contains(cluster::kVerifiesNamesTag)};
+                        .step = 0};
     for (const json& entry : entries) {
       if (absl::EqualsIgnoreCase(entry.value("Node", ""), node.name)) {
         node.step = StepOf(entry.value("Meta", json::object()));

@@ -150,21 +150,19 @@ class SetupSecure(unittest.TestCase):
         self.assertIn(SECURE, server.setup("-yes")[1])
         self.assertEqual(call(server, "GET", "acl/token/self", token=token)[0], 403)
 
-    def test_a_cluster_that_was_secured_without_server_names_gets_them(self):
+    def test_a_cluster_without_server_names_is_not_called_secure(self):
         nodes = self.start_first(), self.add("app", CLIENT_IP).start()
         until(lambda: nodes[1].addresses("app.node.consul"), "the client answers")
         manager = self.secure(nodes[1])
         for node in nodes:
             settings = json.loads((node.etc / "secure.json").read_text())
             del settings["tls"]["internal_rpc"]["verify_server_hostname"]
-            (node.etc / "secure.json").write_text(json.dumps({**settings, "log_level": "DEBUG"}))
+            (node.etc / "secure.json").write_text(json.dumps(settings))
             must(node, "PUT", "agent/reload?restart", token=manager)
             until(lambda: not must(node, "GET", "agent/self", token=manager)["DebugConfig"]["VerifyServerHostname"], "the restart")
-        until(lambda: "Next: `pharos setup secure -yes` on first, app" in self.first.setup()[1], "the plan")
-        self.secure(nodes[1])
-        for node in nodes:
-            settings = json.loads((node.etc / "secure.json").read_text())
-            self.assertEqual((settings["tls"]["internal_rpc"]["verify_server_hostname"], settings["log_level"]), (True, "DEBUG"))
+        until(lambda: "app accepts any certificate" in self.first.setup()[1], "the server knows of the client's setting")
+        status, said = self.first.setup("-yes")
+        self.assertEqual((status, SECURE in said, "first accepts any certificate" in said), (1, False, True), said)
 
 
 if __name__ == "__main__":
