@@ -16,22 +16,14 @@ namespace {
 // prefix is stored with the reason, so it is recognized after a restart and by other holders.
 constexpr std::string_view kNodePrefix = "Its node is in maintenance: ";
 
-// A fallback agent of 0.5.0 gives a container's reason to the next one that has the same ID there.
-// So the reason names its container, and the preferred agent does not take it from another.
-constexpr std::string_view kContainerPrefix = "The container at ";
-constexpr std::string_view kContainerSuffix = " is in maintenance: ";
-
-struct Reason {
-  std::string_view container;  // Empty if it names none.
-  std::string_view text;
-};
-
-Reason ParseReason(std::string_view reason) {
-  if (!reason.starts_with(kContainerPrefix)) return {"", reason};
-  const std::string_view rest = reason.substr(kContainerPrefix.size());
-  const size_t end = rest.find(kContainerSuffix);
-  if (end == std::string_view::npos || !IpAddress::Parse(rest.substr(0, end))) return {"", reason};
-  return {rest.substr(0, end), rest.substr(end + kContainerSuffix.size())};
+// An agent of 0.6.0 may put "The container at ADDRESS is in maintenance: " before a reason.
+std::string_view WithoutContainer(std::string_view reason) {
+  constexpr std::string_view kPrefix = "The container at ", kSuffix = " is in maintenance: ";
+  if (!reason.starts_with(kPrefix)) return reason;
+  const std::string_view rest = reason.substr(kPrefix.size());
+  const size_t end = rest.find(kSuffix);
+  if (end == std::string_view::npos || !IpAddress::Parse(rest.substr(0, end))) return reason;
+  return rest.substr(end + kSuffix.size());
 }
 
 // The same at every agent.
@@ -49,33 +41,24 @@ std::string ReasonOf(const LocalState& state, const std::string& service_id) {
 
 }  // namespace
 
-CarriedMaintenance::CarriedMaintenance(const discovery::v1::HoldOpen& open, bool resumed,
-                                       bool is_old)
-    : is_fallback_(open.fallback()), is_resumed_(resumed), is_old_(is_old) {
+CarriedMaintenance::CarriedMaintenance(const discovery::v1::HoldOpen& open, bool resumed)
+    : is_fallback_(open.fallback()) {
   // This agent's own report is older than its state.
   const bool is_own = resumed && open.maintenance().lease_id() == open.lease_id();
   has_report_ = !is_own && !open.maintenance().lease_id().empty();
   for (const discovery::v1::InstanceMaintenance& instance : open.maintenance().instances()) {
-    reasons_[instance.id()] = ToUtf8(instance.reason(), kReasonBytesMax);
+    reasons_[instance.id()] = ToUtf8(WithoutContainer(instance.reason()), kReasonBytesMax);
     if (!is_own) not_taken_.insert(instance.id());
   }
 }
 
 std::optional<std::string> CarriedMaintenance::Take(const discovery::v1::InstanceSpec& instance,
-                                                    bool has_default_id,
-                                                    const std::string& container, bool was_held) {
+                                                    bool has_default_id) {
   const std::string id = PortableId(instance, has_default_id);
   if (not_taken_.erase(id) == 0) return std::nullopt;
-  const Reason reason = ParseReason(reasons_.at(id));
-  if (!is_fallback_ && reason.text.starts_with(kNodePrefix)) return std::nullopt;
-  // Only an agent that still has the lease knows whether this container was drained too.
-  if (!is_fallback_ && is_resumed_ && !container.empty() && !reason.text.empty()) {
-    if (!reason.container.empty() && reason.container != container) return std::nullopt;
-    // 0.5.0 named no container, and carried maintenance only for the one with the usual ID. One
-    // that returns under a new ID may have had the usual one.
-    if (is_old_ && was_held && id != PortableId(instance, false)) return std::nullopt;
-  }
-  return std::string(reason.text);
+  const std::string& reason = reasons_.at(id);
+  if (!is_fallback_ && reason.starts_with(kNodePrefix)) return std::nullopt;
+  return reason;
 }
 
 bool CarriedMaintenance::HasArrivedWithout(const discovery::v1::InstanceSpec& instance) const {
@@ -84,10 +67,8 @@ bool CarriedMaintenance::HasArrivedWithout(const discovery::v1::InstanceSpec& in
 }
 
 bool CarriedMaintenance::Update(const discovery::v1::InstanceSpec& instance, bool has_default_id,
-                                const std::string& container, const LocalState& state) {
+                                const LocalState& state) {
   std::string reason = ReasonOf(state, rpc::IdOf(instance));
-  if (!reason.empty() && !container.empty() && !is_fallback_)
-    reason = std::string(kContainerPrefix) + container + std::string(kContainerSuffix) + reason;
   // A fallback agent's node is not the instance's.
   if (const std::string of_node = ReasonOf(state, "");
       reason.empty() && !of_node.empty() && !is_fallback_) {
@@ -97,9 +78,6 @@ bool CarriedMaintenance::Update(const discovery::v1::InstanceSpec& instance, boo
   const std::string id = PortableId(instance, has_default_id);
   const auto known = reasons_.find(id);
   if (known == reasons_.end() ? reason.empty() : known->second == reason) return false;
-  // The container's address stays in the reason, for the next agent.
-  if (is_fallback_ && known != reasons_.end() && ParseReason(known->second).text == reason)
-    return false;
   // Makes room by dropping what was brought for an instance that has not been registered.
   if (known == reasons_.end() && reasons_.size() >= rpc::kInstancesPerLeaseMax) {
     if (not_taken_.empty()) return false;

@@ -18,32 +18,28 @@ class CarriedMaintenance {
   static constexpr size_t kReasonBytesMax = 256;
 
   CarriedMaintenance() = default;
-  // `resumed`: this agent still has the lease that `open` names. `is_old`: as
-  // Lease::lacks_placements.
-  CarriedMaintenance(const discovery::v1::HoldOpen& open, bool resumed, bool is_old);
+  // `resumed`: this agent still has the lease that `open` names.
+  CarriedMaintenance(const discovery::v1::HoldOpen& open, bool resumed);
 
   bool is_fallback() const { return is_fallback_; }
 
   // `has_default_id`: as in Placement.
 
   // What the holder has brought for an instance that it registers: the reason for its maintenance,
-  // or an empty string if an operator has ended that. Returns it only once. `container` is the
-  // address of the holder's container, if any. `was_held`: the lease already has this ID.
-  std::optional<std::string> Take(const discovery::v1::InstanceSpec& instance, bool has_default_id,
-                                  const std::string& container, bool was_held);
+  // or an empty string if an operator has ended that. Returns it only once.
+  std::optional<std::string> Take(const discovery::v1::InstanceSpec& instance, bool has_default_id);
   // Whether the instance has its default ID at a fallback agent, and its holder has come from an
   // agent that reported no maintenance for it.
   bool HasArrivedWithout(const discovery::v1::InstanceSpec& instance) const;
   // Records the instance's maintenance at this agent. Returns whether that has changed the message.
-  // `container` is given only if a neighbor may get the same ID at a fallback agent.
   bool Update(const discovery::v1::InstanceSpec& instance, bool has_default_id,
-              const std::string& container, const LocalState& state);
+              const LocalState& state);
   void Remove(const discovery::v1::InstanceSpec& instance, bool has_default_id);
 
   discovery::v1::MaintenanceState ToMessage(const std::string& lease_id) const;
 
  private:
-  bool is_fallback_ = false, is_resumed_ = false, is_old_ = false;
+  bool is_fallback_ = false;
   bool has_report_ = false;  // From another agent, until a drained instance is removed.
   // By InstanceMaintenance.id. An empty reason stays, because another agent may still remember the
   // maintenance. Without an entry that agent's memory decides, unless HasArrivedWithout is true.

@@ -32,7 +32,7 @@ const Leases::Holding* FindHolding(const Leases::Lease* lease, const std::string
        ++each) {
     const std::string address = each->first.substr(prefix.size());
     const std::optional<Placement>& placement = each->second.placement;
-    // Earlier versions stored no placement.
+    // A stored lease may lack placements.
     if (placement ? placement->has_default_id : address == place.own || address == place.host)
       return &each->second;
   }

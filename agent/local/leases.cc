@@ -333,8 +333,7 @@ bool Leases::Hold(Lease& lease, InstanceSpec instance, const Placements& placeme
   if (const auto placed = placements.find(key); placed != placements.end())
     holding.placement = placed->second;
   if (!is_new && holding.placement != known->second.placement) KeepLater(lease);
-  if (is_new && holding.has_default_id())
-    KeepMaintenanceApart(instance, *holding.placement, changes);
+  if (is_new && holding.has_default_id()) KeepMaintenanceApart(instance, *holding.placement);
   bool is_same = false, has_same_health = false;
   if (!is_new) {
     const Holding& before = known->second;
@@ -362,8 +361,8 @@ bool Leases::Hold(Lease& lease, InstanceSpec instance, const Placements& placeme
       KeepChange(*other);
     }
   }
-  std::optional<std::string> maintenance = lease.maintenance.Take(
-      instance, holding.has_default_id(), holding.placement ? holding.placement->own : "", !is_new);
+  std::optional<std::string> maintenance =
+      lease.maintenance.Take(instance, holding.has_default_id());
   // A host's containers share one default ID at a fallback agent. What it remembers may be about a
   // neighbor, or have ended meanwhile.
   if (is_new && lease.maintenance.HasArrivedWithout(instance)) maintenance = "";
@@ -397,7 +396,6 @@ void Leases::Apply(Changes changes, Registrar::Done done) {
   std::erase_if(changes.set, [this](const auto& held) { return !Holds(held.service.id); });
   if (done == nullptr) done = [](const absl::StatusOr<uint64_t>&) {};
   agent_.ChangeHeld(std::move(changes.set), changes.removed, std::move(done));
-  OnMaintenance(changes.with_first_neighbor);
 }
 
 void Leases::Open(HoldOpen request, Registrar::Holder holder, Registrar::OpenDone done,
@@ -436,7 +434,7 @@ void Leases::Open(HoldOpen request, Registrar::Holder holder, Registrar::OpenDon
   lease->session = ++last_session_;
   sessions_[lease->session] = lease;
   lease->holder = std::move(holder);
-  lease->maintenance = CarriedMaintenance(request, resumed, lease->lacks_placements);
+  lease->maintenance = CarriedMaintenance(request, resumed);
   const uint32_t ttl_ms = request.ttl_ms() == 0 ? rpc::kLeaseTtlDefaultMs : request.ttl_ms();
   bool has_changed = lease->ttl_ms != ttl_ms || lease->grace_ms != request.grace_ms();
   if (std::exchange(lease->lacks_placements, false) && !lease->holder.place.host.empty())
@@ -745,11 +743,7 @@ void Leases::ReportMaintenance(Lease& lease, bool always) {
 }
 
 bool Leases::RecordMaintenance(Lease& lease, const Holding& held) {
-  const Maintenance::Subject* const drained =
-      agent_.maintenance().SubjectOf(rpc::IdOf(held.instance));
-  const bool has_neighbors = held.has_default_id() && drained != nullptr && drained->has_neighbors;
-  return lease.maintenance.Update(held.instance, held.has_default_id(),
-                                  has_neighbors ? held.placement->own : "", agent_.state());
+  return lease.maintenance.Update(held.instance, held.has_default_id(), agent_.state());
 }
 
 void Leases::SendMaintenance(const Lease& lease) const {
@@ -801,8 +795,7 @@ void Leases::UpdateSubject(const std::string& id) {
   maintenance.SetSubject(id, subject);
 }
 
-void Leases::KeepMaintenanceApart(const InstanceSpec& instance, const Placement& placement,
-                                  Changes& changes) {
+void Leases::KeepMaintenanceApart(const InstanceSpec& instance, const Placement& placement) {
   Maintenance& maintenance = agent_.maintenance();
   const std::string& id = rpc::IdOf(instance);
   const bool is_successor = CheckFree(id).ok() && placement.state != Placement::State::kExplicit;
@@ -828,7 +821,6 @@ void Leases::KeepMaintenanceApart(const InstanceSpec& instance, const Placement&
     if (other == id || !subject.MayBeOn(placement.host)) continue;
     const bool has_returned =
         is_successor && subject.former_id == id && subject.Matches(instance.port(), placement);
-    if (!subject.has_neighbors && !has_returned) changes.with_first_neighbor.push_back(other);
     subject.has_neighbors = !has_returned;
     maintenance.SetSubject(other, subject);
     if (has_returned) maintenance.Rename(other, id);

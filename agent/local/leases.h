@@ -73,7 +73,7 @@ class Leases {
     rpc::Registrar::Session session = 0;  // 0: its holder is away.
     rpc::Registrar::Holder holder;
     CarriedMaintenance maintenance;
-    bool lacks_placements = false;  // A version before 0.6.0 may have stored it.
+    bool lacks_placements = false;  // Its stored file had none.
   };
 
   // What is borrowed outlives this.
@@ -133,7 +133,6 @@ class Leases {
     // The arguments of LocalAgent::ChangeHeld.
     std::vector<LocalAgent::Held> set;
     std::vector<std::string> removed;
-    std::vector<std::string> with_first_neighbor;  // IDs of drained instances.
   };
 
   Lease& NewLease();
@@ -173,8 +172,8 @@ class Leases {
   // Updates the Maintenance::Subject of an instance, if it is in maintenance.
   void UpdateSubject(const std::string& id);
   // For a container that is about to get a default ID.
-  void KeepMaintenanceApart(const discovery::v1::InstanceSpec& instance, const Placement& placement,
-                            Changes& changes);
+  void KeepMaintenanceApart(const discovery::v1::InstanceSpec& instance,
+                            const Placement& placement);
   // HoldOpened.node_address, before and after any correction.
   std::string HostAddress(const Lease& lease) const;
   std::string DefaultAddress(const Lease& lease) const;

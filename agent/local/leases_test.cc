@@ -127,14 +127,14 @@ class LeasesTest : public testing::Test {
     open.set_lease_id(lease_id);
     return OpenWith(open).value();
   }
-  // A container with a default ID, at its preferred agent. Only with `carried` does it get reports.
+  // A container with a default ID, at its preferred agent.
   Registrar::Opened ArriveInContainer(const InstanceSpec& instance, const std::string& container,
-                                      const std::optional<MaintenanceState>& carried,
-                                      const std::string& lease_id = "") {
+                                      const MaintenanceState& carried,
+                                      const std::string& lease_id) {
     HoldOpen open;
     open.set_lease_id(lease_id);
     *open.add_instances() = instance;
-    if (carried) *open.mutable_maintenance() = *carried;
+    *open.mutable_maintenance() = carried;
     const Placement placement{
         .own = container, .host = "", .has_default_id = true, .state = Placement::State::kAnswered};
     return OpenWith(open, "", {{instance.id(), placement}}).value();
@@ -496,58 +496,12 @@ TEST_F(LeasesTest, ANeighborDoesNotInheritMaintenanceAtAFallbackAgent) {
   EXPECT_THAT(Found(), ElementsAre("web@10.0.0.9:81=critical")) << "its report is outdated";
 }
 
-// A fallback agent of 0.5.0 reports a drained container's reason to its neighbor too.
-TEST_F(LeasesTest, AContainerDoesNotBringItsNeighborsMaintenanceBack) {
-  const InstanceSpec first = Spec("web"), second = Spec("web@172.17.0.3", 81);
-  const auto drained = ArriveInContainer(first, "172.17.0.2", MaintenanceState());
-  SetMaintenance("web", true);
-  EXPECT_EQ(Reported().instances(0).reason(), "disk") << "it has no neighbor yet";
-  const auto neighbor = ArriveInContainer(second, "172.17.0.3", std::nullopt);
-  MaintenanceState carried = Reported();
-  EXPECT_EQ(carried.instances(0).reason(), "The container at 172.17.0.2 is in maintenance: disk");
-  carried.set_lease_id("at-fallback");
-  SetMaintenance("web", false);
-  Start();
-
-  ArriveInContainer(second, "172.17.0.3", carried, neighbor.response.lease_id());
-  EXPECT_EQ(Reported().instances(0).reason(), "") << "the fallback agent is to forget it";
-  ArriveInContainer(first, "172.17.0.2", carried, drained.response.lease_id());
-  EXPECT_THAT(Found(), ElementsAre("web:80=critical", "web@172.17.0.3:81=passing"));
-  EXPECT_EQ(Reported().instances(0).reason(), carried.instances(0).reason());
-}
-
 MaintenanceState FromFallback(const std::string& reason) {
   MaintenanceState carried;
   carried.set_lease_id("at-fallback");
   carried.add_instances()->set_id("web");
   carried.mutable_instances(0)->set_reason(reason);
   return carried;
-}
-
-TEST_F(LeasesTest, MaintenanceThatMayBeTheContainersOwnIsKept) {
-  const MaintenanceState carried =
-      FromFallback("The container at 172.17.0.2 is in maintenance: disk");
-  ArriveInContainer(Spec("web@172.17.0.3", 81), "172.17.0.3", carried);
-  EXPECT_THAT(Found(), ElementsAre("web@172.17.0.3:81=critical")) << "the agent has lost its lease";
-
-  const auto first = ArriveInContainer(Spec("web"), "172.17.0.2", MaintenanceState());
-  Arrive(AtFallback(), carried, false, first.response.lease_id());
-  EXPECT_THAT(Found(), testing::Contains("web@10.0.0.9:80=critical"))
-      << "it no longer counts as a container";
-}
-
-TEST_F(LeasesTest, OnlyTheUsualIdBringsMaintenanceBackToALeaseOfAnEarlierVersion) {
-  // These are stored without placements, as 0.5.0 did.
-  const InstanceSpec first = Spec("web"), second = Spec("web@172.17.0.3", 81);
-  const std::string one = Open({first})->response.lease_id(),
-                    two = Open({second})->response.lease_id();
-  Start();
-  ArriveInContainer(first, "172.17.0.2", FromFallback("disk"), one);
-  ArriveInContainer(second, "172.17.0.3", FromFallback("disk"), two);
-  EXPECT_THAT(Found(), ElementsAre("web:80=critical", "web@172.17.0.3:81=passing"));
-  ArriveInContainer(second, "172.17.0.3", FromFallback("disk"), two);
-  EXPECT_THAT(Found(), ElementsAre("web:80=critical", "web@172.17.0.3:81=critical"))
-      << "this version has had the lease since";
 }
 
 TEST_F(LeasesTest, AContainerBringsMaintenanceBackUnderAnIdThatItsLeaseDidNotHave) {
@@ -559,7 +513,7 @@ TEST_F(LeasesTest, AContainerBringsMaintenanceBackUnderAnIdThatItsLeaseDidNotHav
   EXPECT_THAT(Found(), ElementsAre("web@172.17.0.2:81=critical", "web@172.17.0.3:82=critical"));
 }
 
-TEST_F(LeasesTest, AFallbackAgentShowsTheOperatorsReasonAndPassesOnTheContainer) {
+TEST_F(LeasesTest, AFallbackAgentShowsTheOperatorsReasonWithoutTheContainer) {
   const auto notes = [this] {
     std::optional<std::string> reason;
     agent_->loop().PostAndWait([&] { reason = agent_->maintenance().ReasonOf("web@10.0.0.9"); });
@@ -571,7 +525,7 @@ TEST_F(LeasesTest, AFallbackAgentShowsTheOperatorsReasonAndPassesOnTheContainer)
   for (const auto& [brought, shown] : cases) {
     const auto opened = Arrive(AtFallback(), FromFallback(brought), true);
     EXPECT_EQ(notes(), shown);
-    EXPECT_EQ(Reported().instances(0).reason(), brought);
+    EXPECT_EQ(Reported().instances(0).reason(), shown);
     SetMaintenance("web@10.0.0.9", false);
     EXPECT_EQ(Reported().instances(0).reason(), "");
     Lose(opened.session);

@@ -44,7 +44,8 @@ std::string SubjectText(const Maintenance::Subject& subject) {
 bool Maintenance::Subject::Includes(const Placement& container) const {
   if (!MayBeOn(container.host)) return false;
   if (containers.empty() || containers.contains(container.own)) return true;
-  // With an older library, a program on the host of the agent's container is another holder.
+  // A program on the host of the agent's container has a placement only once it reports the node's
+  // address as its own. It may have been drained before that.
   return container.own == address && containers.contains("") &&
          !IsUsualContainerAddress(IpAddress::Parse(address).value_or(IpAddress()));
 }

@@ -420,7 +420,7 @@ class Containers(unittest.TestCase):
         first = start()
         self.assertEqual(self.drain(f"web@{other}"), 200)
         self.command(first, "close")
-        # An older library, which reports no addresses, looks the same as a machine without this one.
+        # Only now does the library report the node's address as one of its machine's.
         veth.sh(f"ip address add {node} dev docker0")
         self.addCleanup(veth.sh, f"ip address del {node} dev docker0")
         start()
