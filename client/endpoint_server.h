@@ -2,7 +2,7 @@
 //
 // xDS is the only way to do that without gRPC's private headers, so this is a minimal xDS server
 // inside the program. Channels cannot ask the agent instead: gRPC's xDS client has no fallback
-// agent and no filter, and agents before 0.3.0 accept no token from it.
+// agent and no filter.
 #pragma once
 
 #include <grpcpp/channel.h>

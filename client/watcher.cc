@@ -136,10 +136,7 @@ class Watcher::Impl {
       }
     }
     parts_.clear();
-    grpc::Status status = stream->Finish();
-    // Agents before 0.3.0 would resume without the instances that the token may see now.
-    if (status.error_message().find("permissions have changed") != std::string::npos) index_ = 0;
-    return status;
+    return stream->Finish();
   }
 
   // However a stream ends, what is known stays, and the next agent is asked.

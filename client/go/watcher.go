@@ -4,7 +4,6 @@ import (
 	"context"
 	"reflect"
 	"sort"
-	"strings"
 
 	"google.golang.org/grpc"
 	"google.golang.org/grpc/codes"
@@ -131,9 +130,6 @@ func (w *Watcher) apply(s *stream, parts []*pb.WatchResponse) {
 }
 
 func (w *Watcher) ended(_ *stream, cause *status.Status) bool {
-	if strings.Contains(cause.Message(), "permissions have changed") {
-		w.index = 0 // Agents before 0.3.0 would resume the old view.
-	}
 	return cause.Code() == codes.InvalidArgument && w.list == nil
 }
 

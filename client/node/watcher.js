@@ -45,10 +45,8 @@ class Watcher {
       method: WATCH,
       firstRequest: () => this.#request,
       receive: (stream, response) => this.#receive(stream, response),
-      ended: (_, { code, details }) => {
+      ended: (_, { code }) => {
         this.#parts = [];
-        // Agents before 0.3.0 would resume the old view.
-        if (details.includes('permissions have changed')) this.#request = { ...this.#request, resumeIndex: 0 };
         return code === status.INVALID_ARGUMENT && !this.#list;
       },
     });

@@ -80,6 +80,4 @@ class Watcher(Failover):
 
     def _stream_ended(self, stream: Stream, error: Error) -> bool:
         self._parts.clear()
-        if "permissions have changed" in error.message:
-            self._request.resume_index = 0  # Agents before 0.3.0 would resume the old view.
         return bool(error.code == Code.INVALID_ARGUMENT and self._known is None)
