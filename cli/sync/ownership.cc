@@ -55,7 +55,8 @@ absl::StatusOr<bool> IsSameCluster(const Owner& stored, const Owner& self,
             HasSameName(stored, self));
   }
   if (stored.account == self.account) return true;
-  // Only the instances can show that this is an upgrade from 0.3.0, or a reinstallation.
+  // Only the instances can show that a node without an account is ours, or that this is a
+  // reinstallation.
   const bool is_alike = stored.options == self.options && HasSameName(stored, self);
   if (!stored.account.empty() && !is_alike) return false;
   ASSIGN_OR_RETURN(const Overlap overlap, claimant.read_overlap());
@@ -79,13 +80,13 @@ absl::StatusOr<bool> IsSameRelease(const Owner& stored, const Owner& self, const
 Owner ReadOwner(const Json& meta) {
   Owner owner = {Text(meta, kClusterKey), Text(meta, kAccountKey), Text(meta, kAccountNameKey),
                  Text(meta, kOptionsKey)};
+  // A stored node may have its account in place of an unknown cluster.
   if (owner.cluster == owner.account) owner.cluster.clear();
   return owner;
 }
 
 void WriteOwner(const Owner& owner, Json& meta) {
-  // 0.3.0 takes a node without a cluster for its own.
-  meta[kClusterKey] = owner.cluster.empty() ? owner.account : owner.cluster;
+  meta[kClusterKey] = owner.cluster;
   meta[kAccountKey] = owner.account;
   meta[kAccountNameKey] = owner.account_name;
   meta[kOptionsKey] = owner.options;

@@ -12,7 +12,7 @@
 
 namespace pharos::agent::k8s {
 
-// Stored in the node's metadata. A field is empty if it is unknown; 0.3.0 stored only `cluster`.
+// Stored in the node's metadata. A field is empty if it is unknown; a node may have only `cluster`.
 struct Owner {
   std::string cluster;  // -cluster-id, or the UID of the Service default/kubernetes.
   // The service account's UID and name. For another user, a hash of the server's URL and no name.

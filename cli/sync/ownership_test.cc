@@ -71,8 +71,8 @@ TEST(DecideOwner, AcceptsOnlyTheSameClusterAndRelease) {
       {"another -cluster-id", release, with_roles, "-cluster-id=u1", false, true, {}, "c2"},
       {"an upgrade", old, release, nullptr, true, true, {4, 1, 0}},
       {"an upgrade to Roles", old, with_roles, nullptr, true, true, {4, 4, 3}},
-      {"0.3.0 of an unknown cluster", old, with_roles, "-cluster-id=c1", true, true, {4, 4, 0}},
-      {"0.3.0 with other namespaces", old, release, "stop that", true, true, {4, 0, 0}},
+      {"no account, unknown cluster", old, with_roles, "-cluster-id=c1", true, true, {4, 4, 0}},
+      {"no account, other namespaces", old, release, "stop that", true, true, {4, 0, 0}},
   };
   for (const auto& row : kRows) {
     SCOPED_TRACE(row.description);
@@ -88,9 +88,13 @@ TEST(DecideOwner, AcceptsOnlyTheSameClusterAndRelease) {
     ASSERT_TRUE(owner.ok()) << owner.status();
     Json meta;
     WriteOwner(*owner, meta);
-    EXPECT_NE(meta["external-k8s-cluster"], "");
     EXPECT_EQ(DecideOwner("n", ReadOwner(meta), claimant, true).value_or(Owner()), *owner);
   }
+}
+
+TEST(ReadOwner, DoesNotTakeTheAccountForTheCluster) {
+  const Json meta = {{"external-k8s-cluster", "u1"}, {"external-k8s-account", "u1"}};
+  EXPECT_EQ(ReadOwner(meta), (Owner{"", "u1", "", ""}));
 }
 
 TEST(AccountOf, IsTheServiceAccountOrElseTheServer) {

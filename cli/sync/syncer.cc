@@ -19,8 +19,6 @@ constexpr absl::Duration kSyncPoll = absl::Milliseconds(500);
 constexpr absl::Duration kWriterStaleMax = absl::Seconds(30);
 // Long enough for a pod's grace period, and then for the session of a killed sync to expire.
 constexpr absl::Duration kPurgeWait = absl::Minutes(1);
-// A writer of 0.3.0 does not say what it syncs. A rolling upgrade stops it sooner than this.
-constexpr absl::Duration kUnknownWriterMax = absl::Minutes(5);
 
 ApiClient Connect(ApiOptions options, absl::Duration timeout, const std::stop_token& stop = {}) {
   options.stale = false;
@@ -181,7 +179,7 @@ absl::StatusOr<Overlap> Syncer::ReadOverlap(const ApiClient& client) {
   return *overlap_;
 }
 
-absl::StatusOr<Owner> Syncer::Claim(const ApiClient& client) {
+absl::Status Syncer::Claim(const ApiClient& client) {
   if (!claimant_) {
     const auto wanted = [&client] { return !client.options().is_cancelled(); };
     ASSIGN_OR_RETURN(claimant_, Identify(options_, wanted));
@@ -191,31 +189,27 @@ absl::StatusOr<Owner> Syncer::Claim(const ApiClient& client) {
   // In this order, as a writer stores its owner before it takes the lock.
   ASSIGN_OR_RETURN(const bool is_taken, election_.IsTaken(client));
   ASSIGN_OR_RETURN(const Json record, ReadSyncNode(client, options_.node));
-  Owner stored = ReadOwner(Field(record, "Meta"));
+  const Owner stored = ReadOwner(Field(record, "Meta"));
   ASSIGN_OR_RETURN(const Owner owner, DecideOwner(options_.node, stored, claimant, is_taken));
-  if (is_taken) return stored;
+  if (is_taken) return absl::OkStatus();
   RETURN_IF_ERROR(WriteSyncNode(client, options_.node, record, owner));
   overlap_.reset();
-  return stored;
+  return absl::OkStatus();
 }
 
 absl::Status Syncer::RunElection(const std::stop_token& stop) {
   ASSIGN_OR_RETURN(ApiOptions api, options_.read_api_options());
   const ApiClient client = Connect(std::move(api), kAgentTimeout, stop);
-  RETURN_IF_ERROR(Claim(client).status());
+  RETURN_IF_ERROR(Claim(client));
   RETURN_IF_ERROR(election_.Enter(client));
-  const absl::Duration entered = SinceBoot();
   for (bool is_first = true;; is_first = false) {
     ASSIGN_OR_RETURN(const bool has_won, election_.TryToWin(client));
     if (has_won) break;
     if (is_first)
       PHAROS_LOG(kInfo, "sync", "Standing by for another writer: node=%s", options_.node);
     has_fresh_lists_ = false;
-    ASSIGN_OR_RETURN(const Owner writer, Claim(client));
-    const bool is_stuck = writer.options.empty() && SinceBoot() - entered > kUnknownWriterMax;
-    Report(is_stuck ? absl::UnavailableError("a sync of 0.3.0 has the lock; upgrade it, or give "
-                                             "each sync its own -consul-node-name")
-                    : absl::OkStatus());
+    RETURN_IF_ERROR(Claim(client));
+    Report(absl::OkStatus());
     if (!Pause(stop, absl::Milliseconds(100))) return absl::OkStatus();
   }
   PHAROS_LOG(kInfo, "sync", "Elected as the writer: node=%s", options_.node);
@@ -241,7 +235,7 @@ absl::Status Syncer::Lead(const ApiClient& client, const std::stop_token& stop) 
     }
     absl::Status status;
     if (state.status.ok() && (!is_in_sync || SinceBoot() >= reconcile_at)) {
-      status = Claim(client).status();
+      status = Claim(client);
       if (status.ok()) status = writer.Reconcile(mirror_.TrackChanges(), source);
       reconcile_at = SinceBoot() + options_.reconcile_interval;
       if (status.ok() && !is_in_sync) {

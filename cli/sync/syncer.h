@@ -49,8 +49,7 @@ class Syncer {
   absl::Status RunElection(const std::stop_token& stop);
   absl::Status Lead(const ApiClient& client, const std::stop_token& stop);
   // Checks that the node is this sync's, and says so there unless another process has the lock.
-  // Returns the owner that it found.
-  absl::StatusOr<Owner> Claim(const ApiClient& client);
+  absl::Status Claim(const ApiClient& client);
   absl::StatusOr<Overlap> ReadOverlap(const ApiClient& client);
   // `writer` is null on a standby.
   void Report(absl::Status status, const CatalogWriter* writer = nullptr);

@@ -186,10 +186,7 @@ absl::Status StartLinked(const TakeoverContext& context, const Journal& journal,
 absl::Status SetLinkKeeper(const Journal& journal, bool is_wanted) {
   const AgentProcess& consul = journal.consul();
   const std::string& unit = StartingUnit(consul);
-  // A move that changes the unit's command removes the drop-in that the `-undo` of 0.5.0 has left.
-  const bool changes_command = ReplacesCommand(journal) || MountsLauncher(journal);
-  if (unit.empty() || !(consul.is_linked() || changes_command)) return absl::OkStatus();
-  is_wanted = is_wanted && consul.is_linked();
+  if (unit.empty() || !consul.is_linked()) return absl::OkStatus();
   const std::string path = DropInPath(unit, kLinkKeeperName);
   if (!is_wanted && !Exists(path)) return absl::OkStatus();
   RETURN_IF_ERROR(SetDropIn(path, is_wanted ? LinkKeeperText(journal) : ""));

@@ -59,7 +59,7 @@ absl::Status CompareInstances(const Journal& journal, const AgentState& all,
     if (!now.contains(id))
       return absl::UnavailableError(absl::StrFormat("the instance %s is missing", id));
     nlohmann::json expected = nlohmann::json::parse(before.description(), nullptr, false);
-    if (expected.is_object()) expected.erase("Checks");  // From 0.4.0.
+    if (expected.is_object()) expected.erase("Checks");  // A stored journal may have them.
     if (now[id].description() != expected.dump()) {
       return absl::UnavailableError(absl::StrFormat("the instance %s is %s instead of %s", id,
                                                     now[id].description(), before.description()));

@@ -46,7 +46,7 @@ std::string PlanExecStart(const AgentProcess& consul, const AgentProcess& pharos
                       " ", commands.back().arguments, " ", UnitWord(pharos.arguments(2)), "\n");
 }
 
-// The drop-in's line for the launcher; empty if systemd cannot mount it. Old versions cannot, and
+// The drop-in's line for the launcher; empty if systemd cannot mount it. An old systemd cannot, and
 // in a container systemd may skip mounts silently, so a transient unit tries it.
 std::string PlanMounts(const AgentProcess& consul, const AgentProcess& pharos) {
   const std::string launcher = DropInPath(consul.unit(), kLauncherName), path = LaunchPath(consul);
@@ -244,11 +244,10 @@ program=%s
 
 std::string LinkKeeperText(const Journal& journal) {
   const std::string& unit = StartingUnit(journal.consul());
-  // It must have no effect after the `-undo` of 0.5.0, which does not remove this drop-in, nor once
-  // the drop-in is deleted and systemd has not been reloaded.
+  // It has no effect on a node that no longer counts as moved, nor once the drop-in is deleted and
+  // systemd has not been reloaded.
   const std::string command = absl::StrCat(
-      "-+/bin/sh -c '[ ! -e \"$$3\" ] || [ ! -e ", ConsulCommandPath(kDefaultConfigDir),
-      " ] || grep -qs ^goes_back ", JournalPath(kDefaultConfigDir), " || ",
+      "-+/bin/sh -c '[ ! -e \"$$3\" ] || [ ! -e ", ConsulCommandPath(kDefaultConfigDir), " ] || ",
       R"([ ! -x "$$2" ] || readlink -e "$$0" | grep -q "/pharos[^/]*$$" || )",
       R"(grep -qsF pharos "$$0" || )",  // As in IsOwnReplacement.
       R"({ [ ! -e "$$0" ] || ln -fT "$$0" "$$1"; ln -sfT "$$2" "$$0"; }' )",

@@ -130,7 +130,7 @@ absl::StatusOr<int> Repair(TakeoverContext context, Journal journal, bool is_dry
     return has_run ? kExitOk : kExitError;
   }
   RETURN_IF_ERROR(Detach(command));
-  // An earlier version may have left out what makes a move last.
+  // A node that runs Pharos may still lack the files that make its move last.
   const absl::Status repaired =
       is_intact ? FinishSwitch(context, journal) : RepairMove(context, journal);
   if (!repaired.ok() && !has_run) {

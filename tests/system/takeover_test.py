@@ -222,15 +222,8 @@ class Takeover(unittest.TestCase):
         if layout == "wrapper":
             self.assertIn(f"systemctl enable {name}", node.must(f"systemctl disable {name}; pharos takeover"))
             node.must(f"systemctl enable {name}")
-            # An older version goes back without removing the drop-in.
             keeper = f"/etc/systemd/system/{name}.service.d/zz-pharos-link.conf"
-            node.must(f"cp {keeper} keeper; {TAKEOVER} -undo; install -D keeper {keeper}; systemctl daemon-reload; systemctl restart {name}")
-            node.wait_for_agent(is_pharos=False)
-            # A later move needs no link.
-            node.must(f"""sed -i 's,^ExecStart=.*,ExecStart=/usr/local/bin/consul agent -config-dir=/etc/consul.d,' /etc/systemd/system/{name}.service
-                          systemctl daemon-reload; systemctl restart {name}""")
-            node.wait_for_agent(is_pharos=False)
-            node.must(f"{TAKEOVER}; test ! -e {keeper}; {TAKEOVER} -undo")
+            node.must(f"test -e {keeper}; {TAKEOVER} -undo; test ! -e {keeper}; systemctl restart {name}")
             node.wait_for_agent(is_pharos=False)
         if layout == "shell":
             self.assertIn("Enabling consul.service", node.must("systemctl disable consul; pharos takeover; systemctl is-enabled consul"))
