@@ -115,7 +115,7 @@ absl::StatusOr<dns::SigningKeys> ReadGrant(const dnssec::v1::Grant& grant) {
     if (zone.rrsigs().empty() || zone.rrsigs(0).size() < kRrsigInceptionAt + sizeof(uint32_t)) {
       return absl::InvalidArgumentError("the DNSKEY set is not signed");
     }
-    // Versions differ in how far they backdate. The field counts modulo 2^32.
+    // Stored grants differ in how far they are backdated. The field counts modulo 2^32.
     const uint32_t backdating_s = static_cast<uint32_t>(grant.issued_unix_s()) -
                                   LoadU32(AsOctets(zone.rrsigs(0)).data() + kRrsigInceptionAt);
     keys.inception = keys.issued - absl::Seconds(backdating_s);
@@ -131,13 +131,11 @@ absl::StatusOr<dnssec::v1::Grant> AcceptGrant(const dnssec::v1::Grant& held,
   const absl::StatusOr<dns::SigningKeys> present = ReadGrant(held);
   if (!present.ok()) return offered;
   const bool has_same_keys = offered.generation() == held.generation();
-  const bool has_lineage = offered.origin() != 0;
-  if (!has_lineage || has_same_keys)
+  if (has_same_keys) {
     offered.set_version(std::max(offered.version(), held.version()));
-  if (!has_same_keys) {
+  } else {
     RETURN_IF_ERROR(KeyRefusal(JudgeKeys(LineageOf(held), LineageOf(offered), offered.replaces())));
   }
-  if (!has_lineage) offered.set_origin(LineageOf(held).origin());
   const auto is_valid = [now](const dns::SigningKeys& keys) {
     return keys.inception <= now && now < keys.expires;
   };

@@ -88,23 +88,16 @@ TEST(Grant, ThatIsValidIsNotReplacedBecauseOfAWrongClock) {
   EXPECT_TRUE(AcceptGrant({}, GrantOf(keys, absl::Hours(8 * 24)), kGrantTime).ok());
 }
 
-TEST(Grant, OfAnEarlierVersionIsJudgedByItsKeySigningKeys) {
-  const auto without_lineage = [](dnssec::v1::Grant grant) {
-    grant.clear_origin();
-    grant.clear_version();
-    return grant;
-  };
+TEST(Grant, ThatWasStoredWithoutALineageIsJudgedByItsKeySigningKeys) {
   dnssec::v1::Keys keys = NewDnssecKeys().value();
-  const dnssec::v1::Grant first = GrantOf(keys);
+  dnssec::v1::Grant stored = GrantOf(keys);
+  stored.clear_origin();
+  stored.clear_version();
   ASSERT_TRUE(RotateKeys({}, kGrantTime, keys).ok());
-  const auto second = AcceptGrant(first, without_lineage(GrantOf(keys)), kGrantTime);
-  ASSERT_TRUE(second.ok()) << second.status();
-  EXPECT_EQ(second->origin(), first.origin());
-  EXPECT_EQ(second->version(), 1);
-  EXPECT_FALSE(AcceptGrant(GrantOf(keys), first, kGrantTime).ok());
-  const dnssec::v1::Grant foreign = without_lineage(GrantOf(NewDnssecKeys().value()));
-  EXPECT_FALSE(AcceptGrant(first, foreign, kGrantTime).ok());
-  EXPECT_FALSE(AcceptGrant(without_lineage(first), foreign, kGrantTime).ok());
+  const auto next = AcceptGrant(stored, GrantOf(keys), kGrantTime);
+  ASSERT_TRUE(next.ok()) << next.status();
+  EXPECT_FALSE(AcceptGrant(*next, stored, kGrantTime).ok());
+  EXPECT_FALSE(AcceptGrant(stored, GrantOf(NewDnssecKeys().value()), kGrantTime).ok());
 }
 
 TEST(Grant, IsForAtMostTwoWellFormedZones) {

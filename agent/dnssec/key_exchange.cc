@@ -19,10 +19,6 @@ absl::StatusOr<std::string> BodyOfKeyResponse(absl::StatusOr<peer::v1::HttpRespo
   if (response->status() == 200) return std::move(*response->mutable_body());
   if (response->status() == 403) return absl::PermissionDeniedError(response->body());
   if (response->status() == 412) return absl::AlreadyExistsError(response->body());
-  if (response->status() == 404) {
-    return absl::UnimplementedError(
-        "the server runs a version of Pharos without DNSSEC. Upgrade all servers first");
-  }
   return absl::UnavailableError(response->body());
 }
 

@@ -173,7 +173,7 @@ void KeyHolder::OnResponse(const absl::StatusOr<dnssec::v1::GrantResponse>& resp
     accepted = AcceptGrant(grant_, response->grant(), parts_.clock.Now());
   }
   const absl::Status status = response.ok() ? accepted.status() : response.status();
-  const bool is_refused = absl::IsPermissionDenied(status) || absl::IsUnimplemented(status);
+  const bool is_refused = absl::IsPermissionDenied(status);
   absl::Duration pause = is_refused || IsKeyRefusal(status) ? kGrantRetryIfRefused : kGrantRetry;
   if (!signs()) {
     may_be_recorded_ = !status.ok() && !is_refused;

@@ -37,13 +37,9 @@ std::string DescribeKeys(const dnssec::v1::Keys& keys) {
 // Whether the primary's keys, or new ones, would replace some that are in use.
 absl::Status CheckUndisputed(const KeyOverview& overview) {
   const std::vector<dnssec::v1::Lineage> disputes = overview.Disputes();
-  if (!disputes.empty()) {
-    return KeyRefusal(
-        JudgeKeys(disputes.front(), LineageOf(overview.keys), overview.keys.replaces()));
-  }
-  // Agents before 0.4.0 report only that they have keys.
-  const bool are_lost = !overview.has_keys() && !overview.distribution().is_complete;
-  return are_lost ? KeyRefusal(Replacement::kForeign) : absl::OkStatus();
+  if (disputes.empty()) return absl::OkStatus();
+  return KeyRefusal(
+      JudgeKeys(disputes.front(), LineageOf(overview.keys), overview.keys.replaces()));
 }
 
 }  // namespace

@@ -28,7 +28,7 @@ void AddIfKeySigning(std::string_view dnskey, dnssec::v1::Lineage& lineage) {
   if (lineage.origin() == 0) lineage.set_origin(id);
 }
 
-// Versions before 0.4.0 record no origin, so theirs changes with the key-signing key.
+// Stored keys and grants may lack an origin. Theirs then changes with the key-signing key.
 bool AreRelated(const dnssec::v1::Lineage& a, const dnssec::v1::Lineage& b) {
   const auto &ours = a.key_signing_keys(), &theirs = b.key_signing_keys();
   return a.origin() == b.origin() ||

@@ -23,10 +23,6 @@ constexpr char kNoDnssecKeys[] =
 
 absl::StatusOr<json> ReadDnssecState(const ApiClient& client) {
   absl::StatusOr<json> state = client.GetJson(kDnssecPath);
-  if (absl::IsNotFound(state.status())) {
-    return absl::UnimplementedError(
-        "the server runs a version of Pharos without DNSSEC. Upgrade all servers first");
-  }
   if (state.ok() && !state->is_object())
     return absl::DataLossError("the response is not an object");
   return state;
@@ -121,11 +117,7 @@ absl::StatusOr<int> RotateDnssecKey(const ApiClient& client, const ParsedFlags& 
 absl::StatusOr<int> ConfirmDnssecKeys(const ApiClient& client, const ParsedFlags& parsed,
                                       std::ostream& out) {
   ASSIGN_OR_RETURN(const ApiClient primary, ClientOfPrimary(client));
-  const absl::Status confirmed = primary.Put(absl::StrCat(kDnssecPath, "/confirm"));
-  if (absl::IsNotFound(confirmed)) {
-    return absl::UnimplementedError("upgrade the servers of the primary datacenter first");
-  }
-  RETURN_IF_ERROR(confirmed);
+  RETURN_IF_ERROR(primary.Put(absl::StrCat(kDnssecPath, "/confirm")));
   out << "All agents will sign with the servers' keys. Resolvers need these records:\n";
   return PrintDs(primary, parsed, out);
 }
