@@ -12,7 +12,7 @@ inline constexpr const char* kServerService = "consul";
 inline constexpr const char* kServerServiceAside = "pharos-server";
 // The ID that `pharos import` gives to the copy of such an instance.
 inline constexpr const char* kCopiedServerId = "imported-consul";
-// A key in the metadata of servers that give way to copies, which is since 0.4.0.
+// A key in the metadata of servers that give way to copies. Consul's servers do not.
 inline constexpr const char* kYieldsNameMeta = "yields_name";
 
 // The name that this cluster's servers must have.

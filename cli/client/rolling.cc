@@ -93,7 +93,7 @@ json MemberOf(const json& object, const char* name) {
   return object.is_object() ? object.value(name, json::object()) : json::object();
 }
 
-// Changes with each start. Versions before 0.3.0 have none.
+// Changes with each start.
 std::string StartOf(const json& self) {
   return MemberOf(MemberOf(self, "Stats"), "agent").value("started", "");
 }
@@ -129,7 +129,7 @@ absl::Status CheckCanReturn(const json& self) {
 
 }  // namespace
 
-// It does not rely on `Healthy` alone, which earlier versions report too early.
+// `Healthy` alone is not enough: Consul reports it before a new server votes.
 absl::Status CheckSafeToStop(const json& state, const std::string& node) {
   if (!state.is_object() || state.value("Leader", "").empty()) {
     return absl::UnavailableError("there is no contact with a leader");
@@ -223,9 +223,7 @@ absl::StatusOr<int> RestartAndWait(const ApiClient& client, const ParsedFlags& p
               self.status().message()};
     }
     RETURN_IF_ERROR(RestartResult(*before, *self));
-    // An earlier version has no such route.
-    const bool can_tell = !StartOf(*self).empty();
-    return had_leader && can_tell ? poller.Get("status/ready").status() : absl::OkStatus();
+    return had_leader ? poller.Get("status/ready").status() : absl::OkStatus();
   });
   if (!absl::IsUnknown(result)) RETURN_IF_ERROR(result);
   out << (until_ready ? "Restart complete\n" : "Restart triggered\n");

@@ -39,7 +39,7 @@ TEST(CheckSafeToStop, WaitsForAllOtherServersAndAQuorum) {
       {"VVD", false, "b", kUnavailable},
       {"VVD", false, "c", kOk},
       {"VVVVD", false, "b", kUnavailable},
-      {"VVVN", true, "b", kUnavailable},  // Earlier versions call this healthy.
+      {"VVVN", true, "b", kUnavailable},  // Consul calls this healthy.
       {"VV", true, "b", kUnavailable},
       {"V", true, "a", kUnavailable},
   };

@@ -58,7 +58,7 @@ sigset_t BlockSignals() {
   for (const int signal : {SIGINT, SIGTERM, SIGHUP, SIGUSR1, SIGUSR2}) sigaddset(&taken, signal);
   pthread_sigmask(SIG_BLOCK, &taken, nullptr);
   // The handler never runs. The package looks for it in /proc before it sends the signal, which
-  // would kill earlier versions.
+  // would kill any other program.
   signal(SIGUSR2, [](int) {});
   // A client that leaves is an error of one write, not the end of the agent.
   signal(SIGPIPE, SIG_IGN);

@@ -64,7 +64,7 @@ absl::Status ImportHeartbeat::WriteKey() {
   if (session_.empty() && IsFollowingAgents(cluster_).value_or(false))
     query.emplace_back("cas", "0");
   const absl::Status written = ChangeKey(cluster_, "PUT", key_, query, value_).status();
-  if (!IsWithoutKeys(written)) RETURN_IF_ERROR(written);
+  if (!absl::IsPermissionDenied(written)) RETURN_IF_ERROR(written);
   written_flags_ = flags;
   return absl::OkStatus();
 }

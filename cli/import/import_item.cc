@@ -28,7 +28,8 @@ ImportAction DecideImport(const ImportPair& pair, const ImportRecord* record,
   // An agent has had the node since the record was made, and has handed it over.
   if (wanted != nullptr && existing->is_mirror && existing->is_default) return change;
   if (record == nullptr) {
-    // Only an import makes a mirror, and older versions kept no records. Another source's is kept.
+    // Only an import makes a mirror, so one without a record is a copy too. Another source's is
+    // kept.
     if (wanted == nullptr) return ImportAction::kOnlyInTarget;
     return existing->is_mirror || existing->is_default ? change : ImportAction::kConflict;
   }

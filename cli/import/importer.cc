@@ -79,7 +79,7 @@ absl::Status Importer::Start() {
   record_ = std::make_unique<SourceRecord>(std::move(record));
   if (options_.mode == CopyOptions::Mode::kCopy) {
     const absl::Status saved = record_->Save();
-    if (!IsWithoutKeys(saved)) RETURN_IF_ERROR(ToTarget(saved));
+    if (!absl::IsPermissionDenied(saved)) RETURN_IF_ERROR(ToTarget(saved));
     if (!saved.ok()) record_->KeepInMemory();
     if (record_->folder().empty()) {
       streams_.err << "Warning: the target's token may not write keys below " << kImportFolder
@@ -94,7 +94,7 @@ absl::Status Importer::Start() {
                                             id.empty() ? "" : record_->folder() + "fallen/");
   for (StoredReasons* reasons : {stops_.get(), fallen_.get()}) {
     const absl::Status loaded = reasons->Load();
-    if (!IsWithoutKeys(loaded)) RETURN_IF_ERROR(FromTarget(loaded));
+    if (!absl::IsPermissionDenied(loaded)) RETURN_IF_ERROR(FromTarget(loaded));
   }
   must_check_fallen_ = !fallen_->all().empty();
   if (options_.mode == CopyOptions::Mode::kCopy && groups_.contains("agents")) {
@@ -339,9 +339,7 @@ void Importer::RaiseTargetIndex(const SourceState& state) {
   if (std::exchange(has_failed_to_raise_, true)) return;
   streams_.err << "Warning: the indexes of the target's keys may be lower than the source's, which "
                   "breaks fencing tokens. They cannot be raised: "
-               << (absl::IsNotFound(raised) ? "the target is Consul, or an older version of Pharos"
-                                            : raised.message())
-               << "\n";
+               << (absl::IsNotFound(raised) ? "the target is Consul" : raised.message()) << "\n";
 }
 
 absl::Status Importer::Follow() {

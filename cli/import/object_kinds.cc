@@ -45,11 +45,6 @@ void SortLinks(json& object) {
   }
 }
 
-// Pharos 0.2.0 spells the variable of a template `Name`.
-std::string VariableName(const json& variables) {
-  return TextField(variables, "name") + TextField(variables, "Name");
-}
-
 json PickWithLinks(const json& object, std::initializer_list<const char*> names) {
   json picked = Pick(object, names);
   for (const char* kind : {"Policies", "Roles"}) {
@@ -59,7 +54,7 @@ json PickWithLinks(const json& object, std::initializer_list<const char*> names)
   for (const json& given : FieldOf(object, "TemplatedPolicies")) {
     json& policy =
         picked["TemplatedPolicies"].emplace_back(Pick(given, {"TemplateName", "Datacenters"}));
-    const std::string name = VariableName(FieldOf(given, "TemplateVariables"));
+    const std::string name = TextField(FieldOf(given, "TemplateVariables"), "name");
     if (!name.empty()) policy["TemplateVariables"]["Name"] = name;
   }
   SortLinks(picked);
@@ -108,7 +103,7 @@ std::optional<ImportItem> MakeAuthMethodItem(const json& method) {
 // A rule has no name, so it is known by what it does.
 std::optional<ImportItem> MakeBindingRuleItem(const json& rule) {
   json content = Pick(rule, {"AuthMethod", "Selector", "BindType", "BindName"});
-  const std::string variable = VariableName(FieldOf(rule, "BindVars"));
+  const std::string variable = TextField(FieldOf(rule, "BindVars"), "name");
   if (!variable.empty()) content["BindVars"]["name"] = variable;
   std::string name = absl::StrFormat("%s: %s %s", TextField(rule, "AuthMethod"),
                                      TextField(rule, "BindType"), TextField(rule, "BindName"));

@@ -4,7 +4,6 @@
 #include <string>
 #include <vector>
 
-#include "absl/strings/match.h"
 #include "cli/import/import_json.h"
 #include "registry/server_service.h"
 
@@ -36,16 +35,11 @@ absl::Status PlanServerCopies(bool may_begin, ImportContext& context, std::ostre
   if (!has_copies && may_begin) {
     ASSIGN_OR_RETURN(const auto own, ReadServerMeta(context.target, registry::kServerService));
     ASSIGN_OR_RETURN(const auto others, ReadServerMeta(context.source, registry::kServerService));
-    const auto old = std::ranges::find_if(
-        own, [](const nlohmann::json& meta) { return !meta.contains(registry::kYieldsNameMeta); });
-    has_copies = !own.empty() && old == own.end() && !others.empty();
-    if (own.empty()) {
-      why_not = ", as its token may not read that service";
-    } else if (old != own.end() && absl::StrContains(TextField(*old, "version"), "pharos")) {
-      why_not =
-          ", as one of them is older than 0.4.0. Upgrade them before you move DNS, or "
-          "programs that use this name will change clusters";
-    }
+    // The servers of a target that is Consul would share the name with the copies.
+    const bool all_yield = std::ranges::all_of(
+        own, [](const nlohmann::json& meta) { return meta.contains(registry::kYieldsNameMeta); });
+    has_copies = !own.empty() && all_yield && !others.empty();
+    if (own.empty()) why_not = ", as its token may not read that service";
   }
   context.copies_servers = has_copies && context.takes_agent_nodes;
   out << "With this import, consul.service.consul in the target leads to "

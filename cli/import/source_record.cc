@@ -27,19 +27,14 @@ absl::StatusOr<std::set<std::string>> ReadServerIds(const ApiClient& client) {
 absl::StatusOr<SourceState> ReadSourceIndexes(const ApiClient& source) {
   SourceState state;
   // A missing key has the index of the last change to any key.
-  const absl::StatusOr<ApiReply> keys =
-      source.GetOrMissing(ExactKeyPath(kImportFolder) + "missing", {{"consistent", ""}});
-  if (!keys.ok() && !absl::IsNotFound(keys.status())) return keys.status();
-  state.key_index = keys.ok() ? keys->index() : 0;
+  ASSIGN_OR_RETURN(const ApiReply keys, source.GetOrMissing(ExactKeyPath(kImportFolder) + "missing",
+                                                            {{"consistent", ""}}));
+  state.key_index = keys.index();
   ASSIGN_OR_RETURN(
       const ApiReply nodes,
       source.Get("catalog/nodes", {{"node-meta", "pharos-import:missing"}, {"consistent", ""}}));
   state.node_index = nodes.index();
   return state;
-}
-
-bool IsWithoutKeys(const absl::Status& status) {
-  return absl::IsPermissionDenied(status) || absl::IsNotFound(status);
 }
 
 bool HaveCommonServer(const std::set<std::string>& a, const std::set<std::string>& b) {
@@ -51,7 +46,7 @@ absl::StatusOr<SourceRecord> SourceRecord::Find(const ApiClient& target, std::st
   SourceRecord record(target, std::move(address));
   const absl::StatusOr<KeyList> all =
       ReadKeys(target, SourcesFolder(), {{"recurse", ""}, {"consistent", ""}});
-  if (IsWithoutKeys(all.status())) return record;
+  if (absl::IsPermissionDenied(all.status())) return record;
   RETURN_IF_ERROR(all.status());
   // The same for two imports that start together.
   record.id_ = absl::StrFormat("%016x", ImportDigest(absl::StrJoin(servers, ",")));

@@ -22,10 +22,8 @@ struct SourceState {
 };
 
 absl::StatusOr<std::set<std::string>> ReadServerIds(const ApiClient& client);
-// Leaves `servers` empty. An index is 0 if the cluster lacks that feature.
+// Leaves `servers` empty.
 absl::StatusOr<SourceState> ReadSourceIndexes(const ApiClient& source);
-// Whether an error means that the token, or the agent's version, has no access to keys.
-bool IsWithoutKeys(const absl::Status& status);
 bool HaveCommonServer(const std::set<std::string>& a, const std::set<std::string>& b);
 
 class SourceRecord {
@@ -52,7 +50,7 @@ class SourceRecord {
 
   const ApiClient& target_;
   std::string address_, id_;
-  std::string stopped_;  // Where version 0.3.0 has recorded that an index has fallen.
+  std::string stopped_;  // Where a stored record says that an index has fallen.
   SourceState state_;
 };
 

@@ -1,12 +1,12 @@
-// The answers of the API, as far as pages read them. Servers of 0.1.0 in another datacenter lack the optional fields.
+// The answers of the API, as far as pages read them.
 
 export type State = 'critical' | 'maintenance' | 'warning' | 'passing';
 
 export interface Failing {
   Node: string;
   CheckID: string;
-  Name?: string;
-  ServiceID?: string;
+  Name: string;
+  ServiceID: string;
   Status: State;
   Output: string;
 }
@@ -28,7 +28,7 @@ export interface ServiceRow extends Served {
   Maintenance: number;
   State: State;
   Tags: string[];
-  TagsTotal?: number;
+  TagsTotal: number;
   Since: string | null;
   Failing: Failing | null;
 }
@@ -45,7 +45,7 @@ export interface InstanceRow {
   ApiOnly?: boolean;
   State: State;
   Checks: number;
-  CriticalChecks?: number;
+  CriticalChecks: number;
   Since: string | null;
   Failing: Failing | null;
   ServiceInDns: number;
@@ -67,8 +67,8 @@ export interface NodeRow extends Served {
   Node: string;
   ID: string;
   Address: string;
-  Maintenance?: boolean;
-  Server?: boolean;
+  Maintenance: boolean;
+  Server: boolean;
   Member: 'alive' | 'failed' | 'none';
   State: State;
   Instances: number;
@@ -88,11 +88,11 @@ export interface Problem extends Served {
   Warning: number;
   Cause: { Kind: string; Name: string } | null;
   Services: string[];
-  ServicesTotal?: number;
-  NotResolving?: string[];
-  NotResolvingTotal?: number;
-  CriticalChecks?: string[];
-  CriticalChecksTotal?: number;
+  ServicesTotal: number;
+  NotResolving: string[];
+  NotResolvingTotal: number;
+  CriticalChecks: string[];
+  CriticalChecksTotal: number;
   Output: string;
   Since: string | null;
 }
@@ -101,7 +101,7 @@ export interface Problems {
   Instances: number;
   Nodes: number;
   Total: number;
-  Critical?: number;
+  Critical: number;
   Rows: Problem[];
 }
 export interface Change {

@@ -27,7 +27,7 @@ export function gets(problem: Problem, partial?: boolean): [string, string, bool
 function getsOfAll(problem: Problem): [string, string, boolean] {
   const { Kind: kind, Registered: all, InDns: inDns, Critical: critical, Maintenance: rests, Warning: warning } = problem;
   if (kind === 'recursor') return problem.State === 'critical' ? ['SERVFAIL', 'for external names that are not cached', true] : ['skipped', 'while other recursors respond', false];
-  const lost = list(problem.NotResolving ?? [], problem.NotResolvingTotal);
+  const lost = list(problem.NotResolving, problem.NotResolvingTotal);
   if (kind === 'node') {
     const excluded = `${count(all - inDns, 'instance is', 'instances are')} excluded`;
     if (lost) return ['NXDOMAIN', `for ${lost}; ${excluded}`, true];
@@ -51,7 +51,7 @@ function getsOfAll(problem: Problem): [string, string, boolean] {
 export function causeOf(problem: Problem): string {
   const { Cause: cause, Output: output } = problem;
   const front = cause?.Kind === 'maintenance' ? 'in maintenance' : cause?.Kind === 'check' ? cause.Name : '';
-  const others = problem.CriticalChecksTotal ? `; ${cause?.Kind === 'maintenance' ? '' : 'also '}critical: ${list(problem.CriticalChecks ?? [], problem.CriticalChecksTotal)}` : '';
+  const others = problem.CriticalChecksTotal ? `; ${cause?.Kind === 'maintenance' ? '' : 'also '}critical: ${list(problem.CriticalChecks, problem.CriticalChecksTotal)}` : '';
   const drained = cause && cause.Kind !== 'maintenance' && problem.Maintenance ? 'in maintenance; ' : '';
   return drained + [front, output].filter(Boolean).join(': ') + others;
 }

@@ -73,10 +73,10 @@ class ServersName(TwoClusters):
         self.assertEqual(nodes(self.target, "consul"), ["new"])
 
     def test_it_is_not_copied_to_servers_that_would_share_it(self):
-        must(self.target, "PUT", "catalog/register", {"Node": "older", "Address": "192.0.2.1", "Service": {
-            "Service": "consul", "Meta": {"version": "1.8.7+pharos.0.3.0"}}})
-        self.assertIn("own servers, as one of them is older", self.copy("-only=services", "-agent-nodes"))
-        self.assertEqual(nodes(self.target, "consul"), ["new", "older"])
+        must(self.target, "PUT", "catalog/register", {"Node": "of-consul", "Address": "192.0.2.1", "Service": {
+            "Service": "consul", "Meta": {"version": "1.8.7"}}})
+        self.assertIn("leads to the target's own servers.", self.copy("-only=services", "-agent-nodes"))
+        self.assertEqual(nodes(self.target, "consul"), ["new", "of-consul"])
 
 
 if __name__ == "__main__":

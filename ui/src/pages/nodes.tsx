@@ -110,7 +110,7 @@ function NodeDetails({ route, node, read }: { route: Route; node: NodeRow; read:
       </div>
       <Sessions dc={route.dc} node={name} />
       {doing === 'leave' && <ForceLeave node={name} instances={node.Instances} lost={lost} onClose={() => setDoing('')} />}
-      {doing === 'drain' && <NodeMaintenance drained={!!node.Maintenance} instances={node.Instances} onClose={() => setDoing('')} />}
+      {doing === 'drain' && <NodeMaintenance drained={node.Maintenance} instances={node.Instances} onClose={() => setDoing('')} />}
     </>
   );
 }

@@ -25,7 +25,7 @@ function effectOf(problem: Problem, quorum: Quorum, partial?: boolean): [string,
   const [front, rest, loud] = gets(problem, partial), others = problem.Services.filter((name) => name !== 'consul');
   const isServer = others.length < problem.Services.length || quorum.read.data?.Servers.some((server) => server.Name === problem.Name);
   if (problem.Cause?.Kind !== 'gossip' || !isServer) return [front, rest, loud];
-  const total = (problem.ServicesTotal ?? problem.Services.length) - (problem.Services.length - others.length);
+  const total = problem.ServicesTotal - (problem.Services.length - others.length);
   const also = loud ? `; ${front} ${rest}` : total ? `; also affects ${list(others, total)}` : '';
   return [quorum.verdict, quorum.reason + also, loud || quorum.atRisk];
 }
@@ -112,7 +112,7 @@ function Summary({ dc, read, problems, self, withSteps }: { dc: string; read: Re
   const history = useRead<History>('v1/agent/metrics/history', {}, { every: 10, aside: true });
   const stale = usePageState().state === 'stale';
   const quorum = useQuorum(dc), troubles = troublesOf(self.data), total = problems.Total + troubles.length;
-  const critical = (problems.Critical ?? problems.Rows.filter((row) => row.State === 'critical').length) + troubles.filter((trouble) => trouble.state === 'critical').length;
+  const critical = problems.Critical + troubles.filter((trouble) => trouble.state === 'critical').length;
   const others = total - critical;
   return (
     <>
@@ -120,7 +120,6 @@ function Summary({ dc, read, problems, self, withSteps }: { dc: string; read: Re
         {total ? `${[critical && count(critical, 'critical problem'), others && count(others, 'warning')].filter(Boolean).join(' and ')}.`
           : `${count(problems.Instances, 'instance')} on ${count(problems.Nodes, 'node')}. No critical checks or failed nodes${read.partial ? ' among those that you may read' : ''}.`}
         {!!problems.Services.ApiOnly && ` Clients find ${count(problems.Services.ApiOnly, 'service')} through the API only: DNS cannot query a name with a dot or over 63 bytes.`}
-        {problems.Critical === undefined && ' These servers run an older version, which does not report tags that do not resolve.'}
       </Top>
       {total > 0 && <section class="close"><Wrong dc={dc} problems={problems} troubles={troubles} quorum={quorum} partial={read.partial} /></section>}
       {withSteps && <Section title="First steps"><FirstSteps /></Section>}
