@@ -30,7 +30,7 @@ class ProcessRestart {
   const std::string& installed_program() const { return installed_program_; }
   // They stay open for each program that is tried.
   HandedSockets& sockets() { return sockets_; }
-  // As given to Prepare; empty at a first start, and after a version before 0.5.0.
+  // As given to Prepare; empty at a first start.
   const std::string& state() const { return state_; }
   // Not empty if this is the previous program again: why the new one failed.
   const std::string& failure() const { return failure_; }

@@ -21,7 +21,7 @@ enum class Resource : uint8_t {
   kAcl,
   kKeyring,
   kOperator,
-  kDnssec  // Versions before 0.4.0 store its rules and ignore them.
+  kDnssec
 };
 inline constexpr size_t kResources = 11;
 

@@ -101,7 +101,7 @@ absl::StatusOr<Rotation> ParseRotation(const http::Request& request) {
   return rotation;
 }
 
-// Policies from before 0.4.0 give signers keyring:write.
+// Stored policies may give signers keyring:write in place of dnssec:write.
 absl::Status CheckMaySign(const http::Access& access) {
   return access.May(acl::Resource::kKeyring, acl::Level::kWrite)
              ? absl::OkStatus()

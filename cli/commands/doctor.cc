@@ -528,7 +528,8 @@ void LookAtSecurity(const ApiClient& client, const json& self, Evidence& seen) {
     seen.probed.push_back(
         {false, "server-names", "verify_server_hostname is off",
          "Any machine with a certificate from the CA can impersonate a server and read all tokens.",
-         "pharos setup secure -yes"});
+         "grep -rn verify_ /etc/pharos.d  # add verify_server_hostname = true, and restart the "
+         "agent"});
   }
   if (!was_secured && !config.value("VerifyOutgoing", false) &&
       !config.value("VerifyIncomingRPC", false))

@@ -15,7 +15,6 @@ std::vector<Finding> FindImportFindings(const ApiClient& client, const nlohmann:
   ApiOptions options = client.options();
   options.timeout = absl::Seconds(5);
   options.stale = true;
-  // Older servers lack the route.
   const json faults = ApiClient(std::move(options)).GetJson("operator/import").value_or(json());
   const Finding known[] = {
       {false, kv::kImportStale, "",

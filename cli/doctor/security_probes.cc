@@ -52,9 +52,8 @@ std::vector<ProbedServer> LivingServersOf(const json& members) {
     if (member.value("Status", 0) != kMemberAlive || !ip ||
         !absl::SimpleAtoi(tags.value("port", ""), &port))
       continue;
-    servers.push_back({.name = member.value("Name", ""),
-                       .datacenter = tags.value("dc", ""),
-                       .address = {*ip, static_cast<uint16_t>(port)}});
+    servers.push_back(
+        {.name = member.value("Name", ""), .address = {*ip, static_cast<uint16_t>(port)}});
   }
   return servers;
 }
@@ -110,24 +109,6 @@ std::vector<Finding> ProbeWithoutCertificate(const std::vector<ProbedServer>& se
     }
   }
   return findings;
-}
-
-absl::Status ProbeServerNames(const std::vector<ProbedServer>& servers, const TlsSettings& files,
-                              const std::string& domain) {
-  for (const ProbedServer& server : servers) {
-    const cluster::PeerTls tls = {.source = std::make_shared<TlsSource>("the probe", files),
-                                  .verify_outgoing = true,
-                                  .verify_server_hostname = true,
-                                  .datacenter = server.datacenter,
-                                  .domain = domain};
-    const absl::StatusOr<bool> answers = cluster::AnswersWith(server.address, tls);
-    if (answers.value_or(false)) continue;
-    return absl::FailedPreconditionError(absl::StrFormat(
-        "verify_server_hostname would cut this node off from server %s: %s", server.name,
-        answers.ok() ? "it has no certificate for " + tls.ServerName()
-                     : answers.status().message()));
-  }
-  return absl::OkStatus();
 }
 
 std::vector<Finding> FindOpenings(const ApiOptions& options, const json& self,

@@ -15,7 +15,7 @@
 namespace pharos::agent {
 
 struct ProbedServer {
-  std::string name, datacenter;
+  std::string name;
   SocketAddress address;
 };
 // The living servers in an answer of /v1/agent/members.
@@ -27,9 +27,6 @@ std::vector<Finding> ProbeAnonymousWrite(ApiOptions options, const nlohmann::jso
 Finding WriteNotProbed(std::string_view why);
 // Connects to each server without a certificate.
 std::vector<Finding> ProbeWithoutCertificate(const std::vector<ProbedServer>& servers);
-// Whether each server has a certificate for its name, as a client with `files` finds.
-absl::Status ProbeServerNames(const std::vector<ProbedServer>& servers, const TlsSettings& files,
-                              const std::string& domain);
 
 // All that speaks against calling the cluster secure: the first two probes, and what `self` and
 // `members` say of verify_server_hostname and of the gossip.

@@ -12,6 +12,7 @@
 #include "base/octets.h"
 #include "base/random.h"
 #include "base/status_macros.h"
+#include "base/text_file.h"
 #include "cli/client/api_command.h"
 #include "cli/setup/secure_files.h"
 #include "cli/setup/secure_tokens.h"
@@ -27,7 +28,8 @@ using nlohmann::json;
 constexpr char kTokensMade[] = "/tokens-made";
 
 absl::StatusOr<NodeSecrets> ReadSecretsIn(const std::string& folder) {
-  ASSIGN_OR_RETURN(const std::string text, ReadFile(folder + "/secure.json", kSecureFileBytesMax));
+  ASSIGN_OR_RETURN(const std::string text,
+                   ReadTextFile(folder + "/secure.json", kSecureFileBytesMax));
   return ReadNodeSecrets(text);
 }
 
@@ -129,7 +131,7 @@ absl::StatusOr<ApiClient> SecureState::ManagementClient() {
   const bool may_bootstrap = !IsClosed(view_.nodes);
   // Kept before it exists, so that it cannot be lost.
   if (may_bootstrap && !Exists(path)) RETURN_IF_ERROR(ReplaceFile(path, NewUuid()));
-  const absl::StatusOr<std::string> secret = ReadFile(path, kSecureFileBytesMax);
+  const absl::StatusOr<std::string> secret = ReadTextFile(path, kSecureFileBytesMax);
   if (secret.ok() && TokenExists(view_.Client(), *secret)) return view_.Client(*secret);
   if (!may_bootstrap) {
     return absl::PermissionDeniedError(absl::StrFormat(

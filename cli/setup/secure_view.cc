@@ -12,6 +12,7 @@
 #include "absl/strings/strip.h"
 #include "base/file.h"
 #include "base/status_macros.h"
+#include "base/text_file.h"
 #include "base/times.h"
 #include "cli/client/api_command.h"
 #include "cli/setup/secure_files.h"
@@ -88,7 +89,7 @@ absl::Status SecureView::ReadOwnSecrets() {
   secrets.reset();
   const std::string path = folder + "/secure.json";
   if (!Exists(path)) return absl::OkStatus();
-  ASSIGN_OR_RETURN(const std::string text, ReadFile(path, kSecureFileBytesMax));
+  ASSIGN_OR_RETURN(const std::string text, ReadTextFile(path, kSecureFileBytesMax));
   absl::StatusOr<NodeSecrets> read = ReadNodeSecrets(text);
   if (!read.ok()) {
     return absl::DataLossError(absl::StrCat(path, ": ", read.status().message()));

@@ -20,6 +20,7 @@
 #include "base/shell_word.h"
 #include "base/text.h"
 #include "cli/client/systemd.h"
+#include "cli/client/unit_file.h"
 #include "cli/doctor/service_unit.h"
 #include "cli/takeover/config_dir.h"
 #include "cli/takeover/consul_package.h"
@@ -138,14 +139,9 @@ std::string StopCommands(const std::string& unit, const std::string& script) {
   const std::vector<std::string> paths = absl::StrSplit(UnitProperty(unit, "DropInPaths"), ' ');
   for (const std::string& path : paths) {
     if (absl::StrContains(path, "zz-pharos")) continue;
-    const std::string text =
-        absl::StrReplaceAll(ReadFile(path, kFileBytesMax).value_or(""), {{"\\\n", " "}});
-    for (const absl::string_view line : absl::StrSplit(text, '\n')) {
-      const std::pair<absl::string_view, absl::string_view> setting =
-          absl::StrSplit(line, absl::MaxSplits('=', 1));
-      if (absl::StripAsciiWhitespace(setting.first) != "ExecStop") continue;
-      const absl::string_view command = absl::StripAsciiWhitespace(setting.second);
-      commands = command.empty() ? "" : absl::StrCat(commands, "ExecStop=", command, "\n");
+    for (const UnitAssignment& line : ParseUnitFile(ReadFile(path, kFileBytesMax).value_or(""))) {
+      if (line.key != "ExecStop") continue;
+      commands = line.value.empty() ? "" : absl::StrCat(commands, "ExecStop=", line.value, "\n");
     }
   }
   return commands;

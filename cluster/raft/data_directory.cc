@@ -21,6 +21,7 @@
 #include "base/log.h"
 #include "base/random.h"
 #include "base/status_macros.h"
+#include "base/text_file.h"
 #include "base/times.h"
 #include "cluster/raft/cluster_id.h"
 
@@ -266,7 +267,7 @@ absl::Status DataDirectory::FinishReplacingLog() {
 // Consul's operators recover a cluster by writing a list of its servers to this file.
 absl::Status DataDirectory::ReadConsulPeersFile() {
   const std::string path = path_ + "/peers.json";
-  const absl::StatusOr<std::string> text = ReadFile(path, kFileOctetsMax);
+  const absl::StatusOr<std::string> text = ReadTextFile(path, kFileOctetsMax);
   if (absl::IsNotFound(text.status()) || (text.ok() && IsServerList(*text)))
     return absl::OkStatus();
   absl::Status begun = CheckListsOnly(node_id_, text);
