@@ -159,7 +159,7 @@ class Asker:
             return None if addresses == {EXTERNAL_ADDRESS} else seen
         if rcode == wire.SERVFAIL:
             # An agent that was killed may start from a catalog that is older than its token.
-            lacks_token = error == PROHIBITED and (self.fleet.tokens.were_replaced or asked.agent.is_old)
+            lacks_token = error == PROHIBITED and self.fleet.tokens.were_replaced
             return None if not calm and (error in (NOT_READY, NO_AUTHORITY) or lacks_token) else seen
         if rcode != (wire.NOERROR if addresses else wire.NXDOMAIN):
             return seen
@@ -177,8 +177,6 @@ class Asker:
         is_present = since is not None and since == instance.present_since and \
             bisect.bisect(self.ticks, asked.at) - bisect.bisect(self.ticks, since) > NOTICE_TICKS
         is_healthy = instance.owner is None or calm
-        # Version 50b9580 denies names while it catches up, and so may those who ask it.
-        is_promised = not any(agent.is_old for agent in self.fleet.agents) or calm
-        if is_present and is_healthy and is_promised and error not in (STALE_ANSWER, STALE_NXDOMAIN):
+        if is_present and is_healthy and error not in (STALE_ANSWER, STALE_NXDOMAIN):
             return f"{seen}, {asked.at - since:.0f} s after it was acknowledged"
         return None

@@ -5,7 +5,7 @@ Needs root; it makes its own network namespaces.
 PHAROS_FAULT_DECKS  how often each kind of fault has its turn (2); a deck takes about a minute
 PHAROS_SEED         the order of the faults, and the agents that they hit (1)
 PHAROS              the binary, such as build-asan/agent/pharos
-PHAROS_OLD          an earlier version, which some servers start with and client agents are swapped with
+PHAROS_OLD          the program of the last release; two of three servers start with it, and any agent may change versions
 """
 import contextlib
 import os
@@ -22,10 +22,11 @@ namespace.enter()
 STUBS = grpc_client.make_stubs()
 from tests import support
 from tests.everything import asker, faults, healed, keys, procedures, workload
-from tests.everything.fleet import HANG_S, MIXED, Fleet, say
+from tests.everything.fleet import HANG_S, SANITIZED, Fleet, say
 
 DECKS = int(os.environ.get("PHAROS_FAULT_DECKS", "2"))
 SEED = support.seed()
+OLD = os.environ.get("PHAROS_OLD")
 CALM_TICKS = 18
 
 
@@ -38,11 +39,14 @@ class EverythingOn(unittest.TestCase):
     def play(self, fleet, users, key_users, questions):
         checks = healed.Healed(fleet, users)
         for agent in fleet.agents:
+            if OLD and agent.is_server and agent.number > 0:
+                agent.binary = OLD
             agent.start()
         healed.eventually(fleet.tokens.create_first, fleet.agents[0])
         checks.check()
+        checks.check_memory()
         chance = random.Random(SEED)
-        trouble = faults.Faults(fleet, chance, os.environ.get("PHAROS_OLD"))
+        trouble = faults.Faults(fleet, chance, OLD)
         operator = procedures.Procedures(fleet, chance)
         with questions:
             for _ in range(DECKS * trouble.ROUNDS_PER_DECK):
@@ -51,9 +55,7 @@ class EverythingOn(unittest.TestCase):
                 events = trouble.draw_round() + operator.begin_round()
                 chance.shuffle(events)
                 users.start()
-                # Once a key is written, no server can go back to an earlier version.
-                if not MIXED:
-                    key_users.start()
+                key_users.start()
                 try:
                     questions.wait_ticks(CALM_TICKS)
                     support.until(lambda: self.has_seen_successes(users, key_users, questions), "all kinds of requests succeed",
@@ -75,10 +77,10 @@ class EverythingOn(unittest.TestCase):
                 if any(agent.process.poll() is not None for agent in fleet.agents):
                     return self.report("an agent is gone, so the cluster cannot heal")
                 checks.check()
-                if not MIXED:
-                    healed.eventually(key_users.read_all)
-                    healed.eventually(key_users.servers_agree)
-                    key_users.check()
+                checks.check_memory()
+                healed.eventually(key_users.read_all)
+                healed.eventually(key_users.servers_agree)
+                key_users.check()
                 operator.finish_round()
                 say(f"all is healed; {sum(questions.counts.values())} answers so far, "
                     f"the largest agent has {checks.last_memory >> 20} MiB")
@@ -96,7 +98,7 @@ class EverythingOn(unittest.TestCase):
         self.assertTrue(users.counts["large", "acknowledged"], "large")
         self.assertTrue(users.counts["narrow read", "sees something"], "narrow read")
         for outcome in ("key write", "acknowledged"), ("key read", "answered"), ("lock", "granted"):
-            self.assertTrue(MIXED or key_users.counts[outcome], outcome)
+            self.assertTrue(key_users.counts[outcome], outcome)
         return True
 
     def has_seen_queries(self, agent):
@@ -109,7 +111,8 @@ class EverythingOn(unittest.TestCase):
         say(f"seed {SEED}")
         self.problems = []
         with contextlib.ExitStack() as stack:
-            fleet = Fleet(stack)
+            # Sanitizers intercept the same calls as libfaketime, and a released program is static and cannot load it.
+            fleet = Fleet(stack, steps_clock=not SANITIZED and not OLD)
             users = workload.Workload(fleet, SEED, self.report)
             key_users = keys.Keys(fleet, SEED, self.report)
             questions = asker.Asker(fleet, users.instances, SEED, self.report)
@@ -121,18 +124,10 @@ class EverythingOn(unittest.TestCase):
                 if found := support.sanitizer_report(agent.log()):
                     self.report(f"{agent.name}: {found}")
             if self.problems:
-                self.keep_logs(fleet)
+                fleet.keep_logs("everything")
             for counts in users.counts, key_users.counts, questions.counts:
                 print(*(f"{key}: {count}" for key, count in sorted(counts.items(), key=str)), sep="; ")
             self.assertFalse(self.problems[:3], f"seed {SEED}")
-
-    @staticmethod
-    def keep_logs(fleet):
-        folder = support.ROOT / "build-logs" / "everything"
-        folder.mkdir(parents=True, exist_ok=True)
-        for agent in fleet.agents:
-            (folder / f"{agent.name}.log").write_text(agent.log())
-        say(f"the agents' logs are in {folder}")
 
 
 if __name__ == "__main__":

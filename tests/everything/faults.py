@@ -5,7 +5,7 @@ import threading
 from tests import support
 from tests.support import until
 from tests.support.wall_clock import HOUR
-from .fleet import HANG_S, STEPS_CLOCK
+from .fleet import HANG_S
 
 
 class Faults:
@@ -48,11 +48,9 @@ class Faults:
         action(agent)
         return f"{agent.name} {text}"
 
-    def _end_under_load(self, action, text, fits=lambda agent: True):
+    def _end_under_load(self, action, text):
         """Requests that cross threads are under way while the agent ends."""
         def under_load(agent):
-            if agent.is_old:  # Version 50b9580 crashes then.
-                return action(agent)
             done = threading.Event()
 
             def ask(path):
@@ -69,7 +67,7 @@ class Faults:
                 done.set()
                 for asker in askers:
                     asker.join()
-        return self._do(under_load, text, lambda agent: fits(agent) and not (agent.is_old and agent.disk_full))
+        return self._do(under_load, text)
 
     def cut_wan(self):
         self.fleet.set_wan(not self.fleet.wan)
@@ -116,7 +114,7 @@ class Faults:
                 agent.signal(signal.SIGUSR2)
             until(lambda: agent.process.poll() is not None or agent.count_starts() > starts, f"{agent.name} is back",
                   HANG_S, pause=0.2)
-        return self._end_under_load(restart, "is restarted in its process", lambda agent: not agent.is_old)
+        return self._end_under_load(restart, "is restarted in its process")
 
     def fill_disk(self):
         return self._do(lambda agent: agent.set_disk_full(True), "has a full disk", lambda agent: not agent.disk_full)
@@ -133,7 +131,7 @@ class Faults:
 
     def step_clock(self):
         """Of all agents, in each direction by turns. Healing steps it again, to the true time."""
-        if not STEPS_CLOCK:
+        if not self.fleet.steps_clock:
             return None
         self.direction = -self.direction
         hours = self.random.randrange(2, 6) * self.direction
@@ -141,10 +139,8 @@ class Faults:
         return f"the wall clock is stepped to {hours:+} hours"
 
     def swap(self):
-        """A server is only upgraded, as earlier versions refuse its converted log."""
         def swap(agent):
             agent.stop()
-            agent.binary = support.PHAROS if agent.is_old else self.old_binary
+            agent.binary = support.PHAROS if agent.binary == self.old_binary else self.old_binary
             agent.start()
-        return self.old_binary and self._do(swap, "runs the other version",
-                                            lambda agent: not agent.disk_full and (agent.is_old or not agent.is_server))
+        return self.old_binary and self._do(swap, "runs the other version")

@@ -27,10 +27,7 @@ DOT_PORT = 853
 DISK_BYTES = 512 << 20
 LOG_BYTES = 1 << 20
 HANG_S = 60  # Nothing takes that long, however busy the machine.
-MIXED = bool(os.environ.get("PHAROS_OLD"))
 SANITIZED = bool(re.search(rb"__[at]san_init", support.PHAROS.read_bytes()))
-# Earlier versions do not survive a step, and sanitizers intercept the same calls as libfaketime.
-STEPS_CLOCK = not MIXED and not SANITIZED
 EXTERNAL_NAME, EXTERNAL_ADDRESS = "www.example", "192.0.2.9"
 
 
@@ -63,12 +60,9 @@ class FleetAgent(Agent):
         self.dc, self.number, self.name, self.ports = dc, number, name, PORTS
         self.config_path = self.folder / "conf.d/agent.json"
         self.is_server, self.on_demand = number < SERVERS, number == SERVERS + 1
-        # These depend on what earlier versions lack, at the agent and at its servers.
-        self.follows_policy = self.on_demand and dc == 2 and not MIXED
-        self.auto_encrypt = self.follows_policy or (number == ADDED and not MIXED)
-        self.has_kernel_cache = number in (1, SERVERS) and not MIXED
-        if MIXED and self.is_server and number > 0:
-            self.binary = os.environ["PHAROS_OLD"]
+        self.follows_policy = self.on_demand and dc == 2
+        self.auto_encrypt = self.follows_policy or number == ADDED
+        self.has_kernel_cache = number in (1, SERVERS)
         self.peer, self.address = f"10.91.{dc}.{number + 1}", f"10.99.{dc}.{number + 1}"
         self.data = self.folder / "data"
         self.data.mkdir()
@@ -98,7 +92,7 @@ class FleetAgent(Agent):
         config = {
             "node_name": self.name, "datacenter": f"dc{self.dc}", "primary_datacenter": "dc1",
             "server": self.is_server, "data_dir": str(self.data), "bind_addr": self.peer, "client_addr": "0.0.0.0",
-            "ports": PORTS, "retry_join": [f"10.91.{self.dc}.{i + 1}" for i in range(SERVERS)],
+            "ports": PORTS | {"dns_tls": DOT_PORT}, "retry_join": [f"10.91.{self.dc}.{i + 1}" for i in range(SERVERS)],
             "retry_interval": "1s", "retry_interval_wan": "1s", "leave_on_terminate": False, "log_level": "DEBUG",
             "gossip_lan": {"profile": "local"}, "gossip_wan": {"profile": "local"}, "encrypt": gossip_key,
             "performance": {"raft_multiplier": 5, "rpc_hold_timeout": "2s"},
@@ -108,15 +102,15 @@ class FleetAgent(Agent):
                                  "verify_outgoing": True, "verify_server_hostname": True}},
             "recursors": [TESTER], "dns_config": {"rate_limit": {"responses_per_second": 5000, "exempt": []}},
             "query_log": {"file": str(self.folder / "queries"), "sample": 0.1},
+            # So that servers which were away need snapshots.
+            "raft_snapshot_bytes": LOG_BYTES, "raft_trailing_bytes": LOG_BYTES,
         }
         if self.has_kernel_cache:  # The rate limit and the query log would stop it.
             config["dns_config"] = {"kernel_cache": ["lo", "asks"]}
             del config["query_log"]
-        if not MIXED:
-            config["dns_config"]["dnssec"] = {"enabled": True}
-            # The recursor never fails, but it is a thread of this test, and may be slow.
-            config["dns_config"].update(recursor_timeout=f"{HANG_S // 3}s", recursor_deadline=f"{HANG_S // 2}s")
-            config["ports"] = PORTS | {"dns_tls": DOT_PORT}
+        config["dns_config"]["dnssec"] = {"enabled": True}
+        # The recursor never fails, but it is a thread of this test, and may be slow.
+        config["dns_config"].update(recursor_timeout=f"{HANG_S // 3}s", recursor_deadline=f"{HANG_S // 2}s")
         if self.is_server:
             config["bootstrap_expect"] = SERVERS
             config.update(auto_encrypt={"allow_tls": True}, connect={"ca_config": {"leaf_cert_ttl": "30s"}})
@@ -128,8 +122,7 @@ class FleetAgent(Agent):
                 "notify": [f"127.0.0.1:{SECONDARY_PORT}"] if self.name == "dc1-0" else []}
         if self.on_demand:
             config["catalog_replica"] = "on-demand"
-        # Earlier versions neither run an on-demand agent with ACLs nor send it tokens.
-        if self.follows_policy or (self.on_demand and MIXED):
+        if self.follows_policy:
             del config["acl"]
         if self.auto_encrypt:
             files = {key: config["tls"]["defaults"].pop(key) for key in ("cert_file", "key_file")}
@@ -158,18 +151,12 @@ class FleetAgent(Agent):
     def awake(self):
         return self.running and not self.paused
 
-    @property
-    def is_old(self):
-        return self.binary != support.PHAROS
-
     def count_starts(self):
         """The completed ones of this process."""
         return self._read_log(self._log_offset).count("Pharos agent running!")
 
     def start(self):
         self.life += 1
-        # So that servers which were away need snapshots. Earlier versions do not know the keys.
-        self.replace("log", {} if self.is_old else {"raft_snapshot_bytes": LOG_BYTES, "raft_trailing_bytes": LOG_BYTES})
         return super().start()
 
     def command(self):
@@ -256,7 +243,8 @@ class Secondary(secondaries.Knot):
 class Fleet:
     """Made in new network and mount namespaces. Nothing is started yet; `stack` ends everything."""
 
-    def __init__(self, stack):
+    def __init__(self, stack, steps_clock=False):
+        """With `steps_clock`, the agents read the time from `clock`."""
         folder = pathlib.Path(stack.enter_context(tempfile.TemporaryDirectory(prefix="pharos-everything-")))
         for name, address in ("dc1", "10.91.1.254/24"), ("dc2", "10.91.2.254/24"), ("asks", f"{TESTER}/16"):
             run("ip", "link", "add", name, "type", "bridge")
@@ -266,7 +254,7 @@ class Fleet:
         self.certificates, self.tokens = credentials.Certificates(folder, SANITIZED), credentials.Tokens()
         self.rotation = threading.Lock()  # Held while certificates and keys do not match.
         self.gossip_keys = (credentials.new_gossip_key(),)  # The primary key first; None while they change.
-        self.clock = WallClock(folder / "clock")
+        self.clock, self.steps_clock = WallClock(folder / "clock"), steps_clock
         self._folder, self._stack = folder, stack
         self.agents = [self._new_agent(dc, number) for dc in (1, 2) for number in range(SERVERS + CLIENTS)]
         self.added = None
@@ -279,7 +267,7 @@ class Fleet:
 
     def _new_agent(self, dc, number):
         agent = FleetAgent(self._folder, dc, number)
-        agent.env = self.clock.env if STEPS_CLOCK else None
+        agent.env = self.clock.env if self.steps_clock else None
         self._stack.callback(run, "umount", "--lazy", agent.data)
         self._stack.callback(agent.close)
         self.certificates.install(agent)
@@ -313,6 +301,13 @@ class Fleet:
 
     def of(self, dc):
         return [agent for agent in self.agents if agent.dc == dc]
+
+    def keep_logs(self, name):
+        folder = support.ROOT / "build-logs" / name
+        folder.mkdir(parents=True, exist_ok=True)
+        for agent in self.agents:
+            (folder / f"{agent.name}.log").write_text(agent.log())
+        say(f"the agents' logs are in {folder}")
 
     def was_calm(self, at):
         since = self.calm_since

@@ -9,7 +9,7 @@ import grpc
 
 from tests.support import dnssec, secured, until, wire
 from . import credentials, crowd
-from .fleet import DOT_PORT, HANG_S, MIXED, PORTS, SANITIZED, SERVERS, addresses_in, addresses_of_mine, say
+from .fleet import DOT_PORT, HANG_S, PORTS, SANITIZED, SERVERS, addresses_in, addresses_of_mine, say
 
 SPREAD_ROUNDS = 15
 RAFT_CALL = "/pharos.peer.v1.Peers/Introduce"
@@ -54,11 +54,9 @@ class Healed:
         for dc in 1, 2:
             eventually(self.servers_have_caught_up, dc)
         for agent in fleet.agents:
-            if not MIXED:
-                eventually(self.is_closed, agent)
-                eventually(self.signs, agent)
-                eventually(self.answers_over_tls, agent)
-        self.check_memory()
+            eventually(self.is_closed, agent)
+            eventually(self.signs, agent)
+            eventually(self.answers_over_tls, agent)
         fleet.calm_since = time.monotonic()
 
     def expect_prompt_spread(self):

@@ -4,7 +4,7 @@ import subprocess
 from tests.support import Agent, until
 from tests.support.secured import shown_at
 from . import credentials
-from .fleet import HANG_S, MIXED, PORTS, SERVERS, say
+from .fleet import HANG_S, PORTS, SERVERS, say
 
 # The procedures run in the first two of so many rounds.
 ROUNDS_PER_CYCLE = 10
@@ -79,7 +79,6 @@ class Procedures:
                         certificates.issuer = issuer
                         for agent in fleet.agents:
                             certificates.install(agent)
-                self._reload(agent for agent in fleet.agents if agent.is_old)  # The others watch their files.
             return act
 
         def connects(visitor, trusted):
@@ -114,9 +113,8 @@ class Procedures:
         def send(method, key):
             def act():
                 awake = [server for server in order if server.awake]
-                # In earlier versions a request covers the LAN pool of only one datacenter.
-                for server in {server.dc: server for server in awake}.values() if MIXED else awake[:1]:
-                    server.call(method, "operator/keyring", {"Key": key})
+                if awake:
+                    awake[0].call(method, "operator/keyring", {"Key": key})
                 fleet.gossip_keys = None
             return act
 

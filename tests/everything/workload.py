@@ -12,7 +12,7 @@ from proto import discovery_pb2, discovery_pb2_grpc
 
 from tests.support import wire
 from . import credentials, crowd
-from .fleet import HANG_S, MIXED, OWNERS, PORTS, addresses_in, extended_error
+from .fleet import HANG_S, OWNERS, PORTS, addresses_in, extended_error
 
 OUTSIDE = {"Node": "outside", "Address": "192.0.2.1"}  # A node without an agent, which never fails.
 NARROW_SEES = {"narrow", "outside"}
@@ -102,8 +102,8 @@ class Workload:
 
     def _by_file(self, agent, instance, address):
         service = {"name": instance.name, "address": address, "token": credentials.SERVICES}
-        if address or agent.is_old:  # An earlier version fails to start if a file vanishes after it was listed.
-            agent.replace(instance.name, {"service": service} if address else {})
+        if address:
+            agent.replace(instance.name, {"service": service})
         else:
             (agent.folder / "conf.d" / f"{instance.name}.json").unlink()
         return agent.call("PUT", "agent/reload")[0] == 200
@@ -137,7 +137,7 @@ class Workload:
         if not self.write(agent, instance, remove) or remove:
             return
         # Whoever acknowledged it knows it. An agent's own instances are hidden while its node counts as failed.
-        if instance.owner is None and agent.dc == instance.dc and not agent.on_demand and not agent.is_old:
+        if instance.owner is None and agent.dc == instance.dc and not agent.on_demand:
             try:
                 message = agent.query(instance.qname)
             except OSError:
@@ -180,13 +180,11 @@ class Workload:
     def overstep(self):
         """The narrow token tries what it must not, and looks at what it is shown."""
         agent, token = self._any_agent(), self.fleet.tokens.current["narrow"]
-        if agent.on_demand and MIXED:
-            return  # It may have no access control (fleet.py).
         victim = self.random.choice([each for each in self.instances if each.name != "narrow"])
         way = self.random.choice(("catalog", "http", "grpc"))
         if getattr(self, f"_by_{way}")(agent, victim, "203.0.113.1", self.random.choice((token, ""))):
             self.report(f"the narrow token has registered {victim.name} by {way} at {agent.name}")
-        if victim.owner is agent and None not in victim.possible and not agent.is_old and \
+        if victim.owner is agent and None not in victim.possible and \
                 agent.call("PUT", "agent/service/register", {"Name": "narrow", "ID": victim.name.upper()}, token)[0] == 200:
             self.report(f"the narrow token has taken the id of {victim.name} at {agent.name}")
         path, member = self.random.choice((
