@@ -28,7 +28,7 @@ STAGES = ["unit", "races", "system", "sanitized", "instructions", "everything", 
           "consul", "slow", "e2e", "conformance", "bpf", "static", "lint", "analyze", "asan", "tsan", "fuzz", "arm64", "soak",
           "image", "released", "deadlines"]
 # Those that stretch the agent's fixed timeouts; see base/timeout_factor.h.
-STRETCHED_STAGES = ["slow", "e2e", "conformance", "bpf", "sanitized"]
+STRETCHED_STAGES = ["slow", "e2e", "conformance", "bpf", "sanitized", "released"]
 DEFAULT_STAGES = ["unit", "conformance", "e2e"]
 
 
@@ -242,8 +242,9 @@ class Plan:
         prepared = Job("setup", "setup/released", [*PYTHON, "tests.released.checkouts"], [self.libraries], slots=1)
         needs = {"e2e": [], "consul": [self.real_consul], "kubernetes": [self.control_plane],
                  "system": [self.machines, self.packages, self.real_consul]}
-        jobs = []
-        for checkout, path in checkouts.test_files():
+        program = Job("build", "build/released", [*PYTHON, "tests.support.releases"], [self.programs])
+        jobs = self.files("released", [self.programs, program], slots=4)
+        for checkout, path in [] if self.paths else checkouts.test_files():
             module = path.removesuffix(".py").split("/")
             command = [*own_network(), "env", "-C", str(checkouts.FOLDER / checkout), "timeout", os.environ.get("TEST_SECONDS", "1200"),
                        *PYTHON, ".".join(module)]

@@ -15,7 +15,7 @@ HOST, MACHINE = veth.server_address(0), veth.client_address(0)
 NETWORKS = {"published": ("podman", "10.88.0"), "shared": ("br-compose", "172.18.0"), "pod": ("cni0", "10.244.1")}
 PORTS = {"host": 8080, "published": 8081, "shared": 8082, "pod": 8083, "machine": 8084}
 UNPUBLISHED_PORT = 8085
-RELEASES = [*releases.COMMITS, ""]
+RELEASES = [releases.VERSION, ""]
 SERVER = """
 import socket, sys
 server = socket.create_server(("", int(sys.argv[1])))
@@ -88,9 +88,6 @@ class Layouts(unittest.TestCase):
         observer = self.prepare("shared", 30, port + 5) if is_shared else self.observer.prefix
         for place, release in itertools.product(PORTS, RELEASES):
             address, agent = expected[place], HOST if is_shared and place != "shared" else node
-            # The libraries of 0.3.0 send no address, so they serve only where the node's is right.
-            if release == "0.3.0" and address != node:
-                continue
             with self.subTest(program=place, release=release), self.registered(place, f"{agent}:{port}", languages_of(release), release):
                 self.assertEqual(self.instances(), dict(
                     (each, "") if address == node else (f"{each}@{address}", address) for each in languages_of(release)))
@@ -118,7 +115,7 @@ class Layouts(unittest.TestCase):
     def test_a_port_that_is_not_published(self):
         for place, port in ("host", 9070), ("shared", 9080):
             self.start_agent(place, HOST, port, number=21)
-            for release in RELEASES[1:]:
+            for release in RELEASES:
                 expected = dict.fromkeys(languages_of(release), "172.18.0.10")
                 with self.subTest(agent=place, release=release), self.registered("unpublished", f"{HOST}:{port}", expected, release):
                     until(lambda expected=expected: self.instances() == expected, "they have their container's address", 60)
