@@ -18,6 +18,8 @@ OPERATIONS_PER_KEY = 60  # The checker's work grows fast with the length of a hi
 class Keys:
     """Each client runs on a thread of its own between start() and stop()."""
 
+    pause_seconds = 0.03
+
     def __init__(self, fleet, seed, report):
         self.fleet, self.report = fleet, report
         self.randoms = [random.Random(f"{seed} {client}") for client in range(CLIENTS)]
@@ -43,7 +45,7 @@ class Keys:
     def _run(self, client):
         chance = self.randoms[client]
         try:
-            while not self._stop.wait(0.03):
+            while not self._stop.wait(self.pause_seconds):
                 awake = [agent for agent in self.fleet.agents if agent.awake] or self.fleet.agents
                 agent, dc = chance.choice(awake), chance.choice((1, 2))
                 if chance.random() < 0.3:

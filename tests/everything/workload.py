@@ -37,6 +37,7 @@ class Workload:
     """Runs on a thread of its own between start() and stop()."""
 
     OPERATIONS = ["change"] * 16 + ["read", "overstep", "change_crowd"] * 4 + ["write_large"]
+    pause_seconds = 0.03
 
     def __init__(self, fleet, seed, report):
         self.fleet, self.random, self.report = fleet, random.Random(seed), report
@@ -60,7 +61,7 @@ class Workload:
 
     def _run(self):
         try:
-            while not self._stop.wait(0.03):
+            while not self._stop.wait(self.pause_seconds):
                 getattr(self, self.random.choice(self.OPERATIONS))()
         except Exception:
             self.report(traceback.format_exc())

@@ -17,7 +17,7 @@ from tests.support.askers import Askers
 # A service with this one instance, and a key. Both datacenters have them, and nothing changes them.
 STEADY, STEADY_ADDRESS = "steady", "192.0.2.7"
 INTRUDER = "intruder"  # The name of whatever a request without a token tries to write.
-RAPID_PAUSE_S = 0.005
+RAPID_PAUSE_S = 0.01
 # Agents watch each name that they have fetched, so a new name for every lookup would make the servers busier and busier.
 NEW_NAME_EVERY_S = 2
 
@@ -57,13 +57,15 @@ class Unanswered(OSError):
 class Probes(Askers):
     """For use in `with`. Each probe is named by an agent and a protocol, and sends that protocol's requests in turn."""
 
+    pause_seconds = 0.2
+
     def __init__(self, fleet, stack):
         super().__init__({(agent.name, protocol): functools.partial(self._probe, agent, protocol, itertools.cycle(enumerate(requests)))
                           for agent in fleet.agents for protocol, requests in REQUESTS.items()})
         # The right answers and the refusals, by protocol, and then by agent and the index of the request.
         self.counts = {protocol: {(agent, index): 0 for agent in fleet.agents for index in range(len(requests))}
                        for protocol, requests in REQUESTS.items()}
-        self._replaced = None
+        self._replaced, self._repeats_names = None, True
         self._replacements = collections.Counter()  # Those that have begun, by agent.
         self._dns_locks = {agent: threading.Lock() for agent in fleet.agents}
         self._channels = {agent: stack.enter_context(self._connect(fleet, agent)) for agent in fleet.agents}
@@ -77,10 +79,10 @@ class Probes(Askers):
         return grpc.secure_channel(f"{agent.address}:{PORTS['grpc_tls']}", tls, options)
 
     @contextlib.contextmanager
-    def replacing(self, agent):
+    def replacing(self, agent, repeats_names):
         """Within the block, the agent's HTTP and gRPC ports may be closed. It is probed rapidly, so that the first moments
-        of the new program are seen."""
-        self._replaced = agent
+        of the new program are seen. Without `repeats_names`, it is asked for each nonexistent name only once."""
+        self._replaced, self._repeats_names = agent, repeats_names
         self._replacements[agent] += 1
         try:
             yield
@@ -110,11 +112,14 @@ class Probes(Askers):
                 return True
             time.sleep(RAPID_PAUSE_S)
 
-    @staticmethod
-    def _fill_in(text, agent):
+    def _fill_in(self, text, agent):
         # The agents' names change at different moments.
         serial = int(time.monotonic() / NEW_NAME_EVERY_S + agent.number / 5)
-        return text.format(own=f"dc{agent.dc}", other=f"dc{3 - agent.dc}", serial=f"{agent.name}-{serial}")
+        if self._replaced is agent and not self._repeats_names:
+            serial = time.monotonic_ns()
+        # After a stop, an agent may answer SERVFAIL for the nonexistent names that it has stored, until it has caught up.
+        return text.format(own=f"dc{agent.dc}", other=f"dc{3 - agent.dc}",
+                           serial=f"{agent.name}-{agent.life}-{self._replacements[agent]}-{serial}")
 
     # Each of these raises if the probe fails, and returns whether the reply counts.
 

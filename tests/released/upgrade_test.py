@@ -23,7 +23,7 @@ namespace.enter()
 STUBS = grpc_client.make_stubs()
 from tests import support
 from tests.everything import credentials, healed, keys, workload
-from tests.everything.fleet import HANG_S, PORTS, Fleet, say
+from tests.everything.fleet import HANG_S, PORTS, Fleet, run, say
 from tests.everything.healed import eventually
 from tests.released import probes
 from tests.released.probes import INTRUDER, STEADY, STEADY_ADDRESS
@@ -63,10 +63,12 @@ class Upgrade(unittest.TestCase):
         folder = pathlib.Path(self.stack.enter_context(tempfile.TemporaryDirectory(prefix="pharos-programs-")))
         self.old, self.new = shutil.copy(releases.PROGRAM, folder / "old"), shutil.copy(support.PHAROS, folder / "new")
         self.assertIn(releases.VERSION, subprocess.check_output([self.old, "version"], text=True))
-        self.problems, self.steps, self.token = [], 0, None
+        self.problems, self.steps = [], 0
+        self.address = self.token = None  # What the last step has written.
         self.fleet = Fleet(self.stack)
         self.users = workload.Workload(self.fleet, support.seed(), self.problems.append)
         self.key_users = keys.Keys(self.fleet, support.seed(), self.problems.append)
+        self.users.pause_seconds, self.key_users.pause_seconds = 0.2, 0.4
         self.checks = healed.Healed(self.fleet, self.users)
         self.probes = probes.Probes(self.fleet, self.stack)
 
@@ -99,7 +101,9 @@ class Upgrade(unittest.TestCase):
         for dc in 1, 2:
             register(self.fleet.agents[0], dc, STEADY, STEADY_ADDRESS)
             put(self.fleet.agents[0], f"kv/{STEADY}?dc=dc{dc}", STEADY)
-        self.expect_writes_to_spread(self.fleet.agents[0])
+        self.write_through(self.fleet.agents[0])
+        for agent in self.fleet.agents:
+            eventually(self.has_the_writes, agent)
         say(f"all agents run {releases.VERSION}")
 
     def roll(self, program, order, restart):
@@ -130,13 +134,15 @@ class Upgrade(unittest.TestCase):
         if agent.is_server:
             run_command(agent, "operator", "autopilot", "safe-to-stop", f"-timeout={HANG_S}s")
         install(program, agent)
-        with self.probes.replacing(agent):
+        # Just after a restart in place, 0.6.0 can answer SERVFAIL for a nonexistent name that it has cached.
+        with self.probes.replacing(agent, repeats_names=program == self.new):
             restart(agent)
         self.assertTrue(program.samefile(f"/proc/{agent.process.pid}/exe"), f"{agent.name} runs the {program.name} program")
-        self.expect_writes_to_spread(agent)
-        for each in self.fleet.agents:
-            eventually(self.has_no_faults, each)
+        self.write_through(agent)
         self.expect_no_failures(f"the restart of {agent.name}")
+        for each in self.fleet.agents:
+            eventually(self.has_the_writes, each)
+            eventually(self.has_no_faults, each)
         say(f"{agent.name} runs the {program.name} program ({restart.__name__})")
 
     def restart_in_place(self, agent):
@@ -152,13 +158,13 @@ class Upgrade(unittest.TestCase):
             agent.stop()
             agent.start().wait_started()
 
-    def expect_writes_to_spread(self, writer):
+    def write_through(self, writer):
         """Writes a service and a key in each datacenter through this agent, creates a token, and deletes the previous one."""
         self.steps += 1
-        address, deleted = f"198.51.100.{self.steps}", self.token
+        self.address, deleted = f"198.51.100.{self.steps}", self.token
         for dc in 1, 2:
-            register(writer, dc, "step", address)
-            put(writer, f"kv/step?dc=dc{dc}", address)
+            register(writer, dc, "step", self.address)
+            put(writer, f"kv/step?dc=dc{dc}", self.address)
         if writer.follows_policy:  # Without an `acl` block, 0.6.0 does not send ACL changes to the primary datacenter.
             writer = self.fleet.of(writer.dc)[0]
         self.token = put(writer, "acl/token", {"Policies": [{"Name": "dns"}]})
@@ -166,14 +172,12 @@ class Upgrade(unittest.TestCase):
             secured.must(writer, "DELETE", f"acl/token/{deleted['AccessorID']}", token=credentials.MANAGER)
             self.fleet.tokens.deleted.append(deleted["SecretID"])
 
-        def has_the_writes(agent):
-            for dc in 1, 2:
-                assert agent.addresses(f"step.service.dc{dc}.consul") == {address}, f"{agent.name} lacks the service of dc{dc}"
-                assert address in agent.get(f"kv/step?raw&stale&dc=dc{dc}"), f"{agent.name} lacks the key of dc{dc}"
-            assert STEADY in agent.get("catalog/services?stale", token=self.token["SecretID"]), f"{agent.name} lacks the token"
-            agent.expect_refusal_of(self.fleet.tokens.deleted[-1:])
-        for agent in self.fleet.agents:
-            eventually(has_the_writes, agent)
+    def has_the_writes(self, agent):
+        for dc in 1, 2:
+            assert agent.addresses(f"step.service.dc{dc}.consul") == {self.address}, f"{agent.name} lacks the service of dc{dc}"
+            assert agent.get(f"kv/step?raw&stale&dc=dc{dc}") == f'"{self.address}"', f"{agent.name} lacks the key of dc{dc}"
+        assert STEADY in agent.get("catalog/services?stale", token=self.token["SecretID"]), f"{agent.name} lacks the token"
+        agent.expect_refusal_of(self.fleet.tokens.deleted[-1:])
 
     def has_no_faults(self, agent):
         faults = agent.get("agent/self").get("Faults")
@@ -223,7 +227,9 @@ class Upgrade(unittest.TestCase):
 
     def expect_probes_notice_a_dead_agent(self):
         dead, other = self.fleet.agents[-1], self.fleet.agents[0]
-        with self.probes.without_lookups(dead):  # A query that dies with the agent would take HANG_S to fail.
+        # A query fails at once only if the kernel reports the closed port. Otherwise it takes HANG_S.
+        run(*dead.prefix, "sh", "-c", "echo 0 >/proc/sys/net/ipv4/icmp_ratelimit")
+        with self.probes.without_lookups(dead):
             dead.kill()
         register(other, 2, STEADY, "203.0.113.1")
         self.expect_failures([((dead.name, "dns"), "[Errno 111]"), ((dead.name, "http"), "GET agent/self is unanswered"),

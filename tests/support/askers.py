@@ -20,6 +20,8 @@ def running(*command, **options):
 class Askers:
     """For use in `with`. `asks` are name -> function that raises, or returns something false, on failure."""
 
+    pause_seconds = 0.1
+
     def __init__(self, asks):
         self.asks, self.failures = asks, []
         self._rounds = dict.fromkeys(asks, 0)
@@ -39,7 +41,7 @@ class Askers:
             thread.join()
 
     def _ask(self, name, ask):
-        while not self._end.wait(0.1):
+        while not self._end.wait(self.pause_seconds):
             try:
                 if not ask():
                     self.failures.append((name, "a wrong answer"))
