@@ -219,12 +219,15 @@ VisibleCatalog::Source DnsListener::ShownSource() const {
 
 void DnsListener::WaitForCatalog() const {
   const MonotonicTime began = MonotonicTime::Now();
-  while (ShownSource().freshness->load() != registry::Freshness::kFresh) {
+  const auto has_stand_in = [this] { return predecessor_ && predecessor_->is_serving(); };
+  // A stored part cannot deny a name until it has caught up, but the stand-in can.
+  while (ShownSource().freshness->load() != registry::Freshness::kFresh ||
+         (sources_->remote.is_catching_up() && has_stand_in())) {
     // The stand-in's answers are better than those of a catalog that is still being loaded.
     const registry::Freshness whole = sources_->whole.freshness->load();
     const bool is_loading =
         whole == registry::Freshness::kAbsent || whole == registry::Freshness::kCatchingUp;
-    const bool has_time = is_loading && predecessor_ && predecessor_->is_serving();
+    const bool has_time = is_loading && has_stand_in();
     if (MonotonicTime::Now() - began >= (has_time ? kStandInWaitMax : kQuestionsWaitMax)) return;
     absl::SleepFor(kLookEvery);
   }

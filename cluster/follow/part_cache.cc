@@ -449,6 +449,8 @@ void PartCache::SetFreshness(const std::string& datacenter, const registry::Topi
   if (part.counted) of.Count(*part.counted, -1);
   of.Count(freshness, 1);
   part.counted = freshness;
+  if (datacenter == options_.datacenter)
+    is_catching_up_ = of.counts.contains(Freshness::kCatchingUp);
 }
 
 void PartCache::AddWatched() {

@@ -121,6 +121,9 @@ class PartCache {
   // before a server says so.
   const Published<registry::Snapshot>& own_published() const { return own_published_; }
   const registry::SharedFreshness& own_freshness() const { return own_freshness_; }
+  // Whether a stored part of this agent's own datacenter still waits for its first response. The
+  // datacenter is fresh as soon as one part has it. Any thread.
+  bool is_catching_up() const { return is_catching_up_; }
   using Observer = std::function<void(const registry::Changes&)>;
   Subscription Subscribe(Observer observer) { return own_changes_.Add(std::move(observer)); }
   // Calls `listener` on the cache's loop whenever a server has told of what is always there
@@ -250,6 +253,7 @@ class PartCache {
   Published<registry::Snapshot> own_published_;
   uint64_t cluster_changes_ = 0;  // Of `paths_`, at the last tick.
   registry::SharedFreshness own_freshness_{registry::Freshness::kFresh};
+  std::atomic<bool> is_catching_up_ = false;
   Signal<const registry::Changes&> own_changes_;
   Signal<> caught_up_, datacenters_changed_;
   std::map<std::string, Datacenter> datacenters_;
