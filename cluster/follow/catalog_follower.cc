@@ -41,7 +41,7 @@ peer::v1::FollowRequest CatalogFollower::Begin() {
   request.set_node(node_);
   request.set_version(std::string(kVersion));
   request.set_is_ahead(is_ahead_);
-  request.set_chooses_cluster(may_replace_ != nullptr);
+  request.set_chooses_cluster(true);
   begun_at_ = diverged_ ? 0 : index();
   request.set_cluster_id(state_.cluster_id());
   if (begun_at_ == 0) return request;
@@ -76,10 +76,6 @@ absl::Status CatalogFollower::Diverge() {
 absl::Status CatalogFollower::CheckCluster(const std::string& cluster_id, const acl::State& acl) {
   awaits_restore_ = false;
   if (!has_catalog_ || cluster_id == state_.cluster_id()) return absl::OkStatus();
-  if (!may_replace_ && IsLaterRecovery(state_.cluster_id(), cluster_id)) {
-    diverged_ = true;
-    return absl::FailedPreconditionError("the cluster was recovered without this server");
-  }
   if (may_replace_) RETURN_IF_ERROR(may_replace_(cluster_id));
   if (own_tokens_ == nullptr || IsLaterRecovery(cluster_id, state_.cluster_id()))
     return absl::OkStatus();

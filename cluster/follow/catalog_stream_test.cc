@@ -138,19 +138,6 @@ absl::Status TakeImageOf(Server& server, CatalogFollower& follower) {
   return follower.Take(response);
 }
 
-TEST(CatalogStream, AFollowerOfARecoveredClusterNeverGoesBackToTheFormerOne) {
-  Server former("cluster"), recovered("cluster.5000");
-  CatalogFollower follower("dc1", "client-1");
-  EXPECT_TRUE(TakeImageOf(former, follower).ok());
-  EXPECT_TRUE(TakeImageOf(recovered, follower).ok());
-  EXPECT_FALSE(former.stream
-                   .Follow(
-                       follower.Begin(), [] {}, "client")
-                   .ok());
-  EXPECT_FALSE(TakeImageOf(former, follower).ok());
-  EXPECT_EQ(follower.cluster_id(), "cluster.5000");
-}
-
 TEST(CatalogStream, AFollowerThatIsAheadTellsTheServersAndGoesBack) {
   Server before, after;
   before.Apply(RegisterEntry("lost", 1));
