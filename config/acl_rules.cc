@@ -37,9 +37,11 @@ absl::Status CheckKeywords(const Value& block) {
     if (!std::ranges::all_of(entry.key, absl::ascii_isascii)) {
       return RefuseKey(entry, "is not ASCII; expected a keyword such as service or policy");
     }
-    if (!entry.value.is(Value::Kind::kText)) continue;
+    const std::string word = absl::AsciiStrToLower(entry.key);
+    const bool is_read = word == "policy" || acl::ParseResource(word);
+    if (!is_read || !entry.value.is(Value::Kind::kText)) continue;
     const std::string value = absl::AsciiStrToLower(entry.value.text);
-    if (settings.emplace(absl::AsciiStrToLower(entry.key), value).first->second != value) {
+    if (settings.emplace(word, value).first->second != value) {
       return RefuseKey(entry, "already has another value; remove one of them");
     }
   }

@@ -71,6 +71,11 @@ TEST(AclRules, AreReadHoweverAnEditorSavesThem) {
     const char *shows, *text, *want;
   } kRows[] = {
       {"CRLF and tabs", "# a\r\nkey\t'a' {\r\n\tpolicy = 'deny' // b\r\n}\r\n", "key a deny"},
+      {"CRLF through $(cat FILE)", "key 'a' {\r\n  policy = 'write'\r\n}\r", "key a write"},
+      {"the same with a comment", "acl = 'read'\r\n# a\r", "acl read"},
+      {"the same in JSON", "{\r\n'acl': 'read'\r\n}\r", "acl read"},
+      {"converted to CRLF twice", "# a\r\r\nacl = 'deny'\r\r\n", "acl deny"},
+      {"keys as comments", "{'//': 'a', 'acl': 'read', '//': 'b'}", "acl read"},
       {"a byte order mark", "\ufeffacl = 'read'", "acl read"},
       {"JSON with a mark and a comment", "\ufeff{ // a\r\n'acl': 'read'}", "acl read"},
       {"concatenated files",
@@ -103,7 +108,7 @@ TEST(AclRules, AreRefusedWithACharacterThatChangesHowLinesAreShown) {
   // NOLINTEND(misc-misleading-bidirectional)
   for (const auto& [character, code] : kCharacters) {
     for (const char* text :
-         {"\r\n# ab~acl = 'deny'", "\n/* a~ */", "\nkey ~'a' {policy = 'read'}", "\nx = ~",
+         {"\r\n# ab~acl = 'deny'", "\n/* a~ */", "\nkey ~'a' {policy = 'read'}", "\nx = ~1",
           "{\n// a~'acl': 'deny'\n}", "\n'key~' 'a' {policy = 'deny'}"}) {
       EXPECT_THAT(ReadWith(text, character), IsRefusedAt("2:5: " + code)) << text;
     }

@@ -12,7 +12,7 @@ namespace pharos::agent {
 
 absl::Status RefuseAmbiguousText(std::string_view text, std::string_view name) {
   static const RE2& kControl =
-      *new RE2(R"(([^\P{Cc}\t\n\r]|\r(?:[^\n]|\z)|[\x{2028}-\x{202E}\x{2066}-\x{2069}]))");
+      *new RE2(R"(([^\P{Cc}\t\n\r]|\r[^\r\n]|[\x{2028}-\x{202E}\x{2066}-\x{2069}]))");
   // Format characters, spaces, and the others that Unicode lists as Default_Ignorable_Code_Point.
   static const RE2& kInvisible = *new RE2(
       R"(([^\P{Zs} ]|[\p{Cf}\x{34F}\x{115F}\x{1160}\x{17B4}\x{17B5}\x{180B}-\x{180F}\x{2065})"
