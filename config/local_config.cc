@@ -17,6 +17,13 @@ bool IsSwitchedOff(const Value& value) {
   return value.text.empty() || absl::EqualsIgnoreCase(value.text, "allow");
 }
 
+// The order of an allow-list does not matter.
+bool IsSameSetting(const Value& a, const Value& b) {
+  return a.is(Value::Kind::kList) && b.is(Value::Kind::kList)
+             ? std::ranges::is_permutation(a.list, b.list, SameContent)
+             : SameContent(a, b);
+}
+
 bool BreaksGuard(SecuritySetting::Guard guard, const Value& lost, const Value& applied) {
   switch (guard) {
     case SecuritySetting::kStaysOn:
@@ -28,7 +35,7 @@ bool BreaksGuard(SecuritySetting::Guard guard, const Value& lost, const Value& a
     case SecuritySetting::kStaysEqual:
       break;
   }
-  return !SameContent(lost, applied);
+  return !IsSameSetting(lost, applied);
 }
 
 void ReportSecurityConflicts(const Value& files, const Value& local, const SourceNames& names,
@@ -55,7 +62,6 @@ void ReportSecurityConflicts(const Value& files, const Value& local, const Sourc
 
 void NoteReplacedValues(const std::string& path, const Value& files, Value& local,
                         const SourceNames& names, std::vector<std::string>& warnings) {
-  if (files.is(Value::Kind::kList) && local.is(Value::Kind::kList)) return;
   if (files.is(Value::Kind::kMap) && local.is(Value::Kind::kMap)) {
     for (Entry& entry : local.map) {
       if (const Value* const in_file = files.Find(entry.key)) {
@@ -65,11 +71,16 @@ void NoteReplacedValues(const std::string& path, const Value& files, Value& loca
     }
   } else if (files.at.source == 0) {
     return;
-  } else if (SameContent(files, local)) {
+  } else if (IsSameSetting(files, local)) {
     local.at = files.at;
   } else {
-    warnings.push_back(AtPosition(names[files.at.source], files.at,
-                                  absl::StrCat(path, " is overridden by ", kLocalConfigVariable)));
+    // An added definition replaces one that has the same ID.
+    const bool is_list = files.is(Value::Kind::kList) && !files.list.empty();
+    const auto& at = is_list ? files.list[0].at : files.at;
+    warnings.push_back(
+        AtPosition(names[at.source], at,
+                   absl::StrCat(path, is_list ? " is extended by " : " is overridden by ",
+                                kLocalConfigVariable)));
   }
 }
 

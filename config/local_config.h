@@ -29,8 +29,9 @@ struct SecuritySetting {
 std::vector<SecuritySetting> SecuritySettings();
 
 // Merges `local` over `files`. Adds a problem for each security setting that either would lose, and
-// a warning for each value of a file that is replaced. Neither shows a value. A value that both
-// have keeps the file's position. Source 0, the defaults of -dev, is not a file.
+// a warning for each value of a file that is replaced, and each list that is extended. Neither
+// shows a value. A value that both have keeps the file's position. Source 0, the defaults of -dev,
+// is not a file.
 Value MergeLocalConfig(Value files, Value local, const SourceNames& names, Problems& problems,
                        std::vector<std::string>& warnings);
 

@@ -40,6 +40,8 @@ TEST(LocalConfig, LosesNoSecuritySetting) {
       {"scripts turned off", "enable_script_checks = true", "enable_script_checks = false", ""},
       {"the same allow-list", "serf_lan_allowed_cidrs = [`10.0.0.0/8`]",
        "serf_lan_allowed_cidrs = [`10.0.0.0/8`]", ""},
+      {"the same in another order", "serf_lan_allowed_cidrs = [`10.0.0.0/8`, `127.0.0.0/8`]",
+       "serf_lan_allowed_cidrs = [`127.0.0.0/8`, `10.0.0.0/8`]", ""},
       {"ACLs turned off", "acl { enabled = true }", "ACL { Enabled = false }", "acl.enabled"},
       {"through another key", "acl_datacenter = `dc1`", "acl { enabled = false }",
        "acl_datacenter"},
@@ -83,6 +85,14 @@ TEST(LocalConfig, AppliesBetweenFilesAndOptions) {
   EXPECT_THAT(loaded->warnings,
               testing::ElementsAre(testing::EndsWith(
                   "file.hcl:1:14: datacenter is overridden by CONSUL_LOCAL_CONFIG")));
+}
+
+TEST(LocalConfig, NamesADefinitionThatAScriptHasFilledIn) {
+  const auto loaded = LoadWithVariable(R"(service { name = "web" address = "10.0.0.1" })",
+                                       R"({"services": [{"name": "web", "address": "MY_IP"}]})");
+  ASSERT_TRUE(loaded.ok()) << loaded.status();
+  EXPECT_THAT(loaded->warnings, testing::Contains(testing::ContainsRegex(
+                                    "file.hcl:1:.* services is extended by CONSUL_LOCAL_CONFIG")));
 }
 
 TEST(LocalConfig, CountsOnceBesideACopy) {
