@@ -16,6 +16,8 @@ CORRECTIONS = [
     ("tests/system/containers_test.py", r'support.ROOT / "scripts" / "image-root"', f'"{ROOT}/scripts/image-root"'),
     # The checkout's build directory is a link, whose target its containers need.
     ("tests/support/podman.py", r"str\(ROOT\)", f'"{ROOT}"'),
+    # It prepares its data by saving ambiguous policies, which are now refused.
+    ("tests/e2e/docs/security_guide_test.py", r"def test_(find_and_save_policies_with_unusual_characters)", r"def \1"),
     # It compares two files of one checkout.
     (CHART_TEST, r"def test_(the_example_is_the_output)", r"def \1"),
     # They give the chart the image of a still earlier release.

@@ -66,6 +66,7 @@ class Probes(Askers):
         self.counts = {protocol: {(agent, index): 0 for agent in fleet.agents for index in range(len(requests))}
                        for protocol, requests in REQUESTS.items()}
         self._replaced, self._repeats_names = None, True
+        self._unready = set()  # Agents that were stopped, and do not pass their readiness probe yet.
         self._replacements = collections.Counter()  # Those that have begun, by agent.
         self._dns_locks = {agent: threading.Lock() for agent in fleet.agents}
         self._channels = {agent: stack.enter_context(self._connect(fleet, agent)) for agent in fleet.agents}
@@ -93,6 +94,15 @@ class Probes(Askers):
     def without_lookups(self, agent):
         """For use in `with`, while the agent has no process."""
         return self._dns_locks[agent]
+
+    @contextlib.contextmanager
+    def without_denials(self, agent):
+        """Within the block, the agent is asked only for names that exist. It denies no name while it catches up after a stop."""
+        self._unready.add(agent)
+        try:
+            yield
+        finally:
+            self._unready.remove(agent)
 
     def failures_after_each_request(self):
         """Waits until every agent has been sent every request once more; returns what failed since the last call."""
@@ -125,6 +135,8 @@ class Probes(Askers):
 
     def _ask_dns(self, agent, name, addresses):
         with self._dns_locks[agent]:
+            if not addresses and agent in self._unready:
+                return False
             answer = lookups.resolve(agent, self._fill_in(name, agent), HANG_S)
         assert (answer.rcode, answer.addresses) == (wire.NOERROR if addresses else wire.NXDOMAIN, addresses), \
             f"{name} fails at {time.strftime('%T')}: {answer}"

@@ -154,9 +154,11 @@ class Upgrade(unittest.TestCase):
 
     def stop_and_start(self, agent):
         """As when a container is replaced. The new program has only the data directory."""
-        with self.probes.without_lookups(agent):
-            agent.stop()
-            agent.start().wait_started()
+        with self.probes.without_denials(agent):
+            with self.probes.without_lookups(agent):
+                agent.stop()
+                agent.start().wait_started()
+            until(lambda: agent.call("GET", "status/ready")[0] == 200, f"{agent.name} passes its readiness probe", HANG_S)
 
     def write_through(self, writer):
         """Writes a service and a key in each datacenter through this agent, creates a token, and deletes the previous one."""
