@@ -69,13 +69,14 @@ void NoteReplacedValues(const std::string& path, const Value& files, Value& loca
                            entry.value, names, warnings);
       }
     }
-  } else if (files.at.source == 0) {
+  } else if (files.at.source == 0 ||
+             (local.is(Value::Kind::kList) && (files.list.empty() || local.list.empty()))) {
     return;
   } else if (IsSameSetting(files, local)) {
     local.at = files.at;
   } else {
     // An added definition replaces one that has the same ID.
-    const bool is_list = files.is(Value::Kind::kList) && !files.list.empty();
+    const bool is_list = files.is(Value::Kind::kList);
     const auto& at = is_list ? files.list[0].at : files.at;
     warnings.push_back(
         AtPosition(names[at.source], at,

@@ -95,6 +95,13 @@ TEST(LocalConfig, NamesADefinitionThatAScriptHasFilledIn) {
                                     "file.hcl:1:.* services is extended by CONSUL_LOCAL_CONFIG")));
 }
 
+TEST(LocalConfig, AnEmptyListGivesNoWarning) {
+  const auto loaded = LoadWithVariable(R"(retry_join = ["a"] recursors = [])",
+                                       R"({"retry_join": [], "recursors": ["10.0.0.1"]})");
+  ASSERT_TRUE(loaded.ok()) << loaded.status();
+  EXPECT_THAT(loaded->warnings, testing::IsEmpty());
+}
+
 TEST(LocalConfig, CountsOnceBesideACopy) {
   const std::string text = R"({"retry_join": ["10.0.0.1", "10.0.0.2"], "service": {"name": "web"},
       "watches": [{"type": "nodes", "args": ["true"]}], "acl": {"tokens": {"agent": "a"}}})";
