@@ -70,7 +70,7 @@ void NoteReplacedValues(const std::string& path, const Value& files, Value& loca
       }
     }
   } else if (files.at.source == 0 ||
-             (local.is(Value::Kind::kList) && (files.list.empty() || local.list.empty()))) {
+             (files.is(Value::Kind::kList) && (files.list.empty() || local.list.empty()))) {
     return;
   } else if (IsSameSetting(files, local)) {
     local.at = files.at;

@@ -39,7 +39,7 @@ class ServerRequests {
 
   void Write(ProposalQueue::Proposal proposal);
   void Read(ReadMode mode, PendingRequests::Done done);
-  // These send what waits. `pulse` tells which versions the servers run.
+  // These send what waits.
   void SendWrites();
   void SendReads();
   void SendHeartbeatIfDue(const peer::v1::Pulse& pulse);
