@@ -6,6 +6,7 @@ from tests.support.paths import ROOT
 
 VERSION = re.search(r"\bversion: '(.*)'", (ROOT / "meson.build").read_text())[1]
 CHART_TEST = "tests/kubernetes/chart_test.py"
+IMAGE_TEST = "tests/system/containers_test.py"
 
 CORRECTIONS = [
     # Users name the package that they install.
@@ -13,7 +14,14 @@ CORRECTIONS = [
     # It shows the version.
     ("docs/guides/first-cluster.md", re.escape(f"  {releases.VERSION}  "), f"  {VERSION}  "),
     # The entry point is a part of the image, which users upgrade as a whole.
-    ("tests/system/containers_test.py", r'support.ROOT / "scripts" / "image-root"', f'"{ROOT}/scripts/image-root"'),
+    (IMAGE_TEST, r'support.ROOT / "scripts" / "image-root"', f'"{ROOT}/scripts/image-root"'),
+    # The upgrade step for a script that fills in CONSUL_LOCAL_CONFIG.
+    (IMAGE_TEST, r"(echo \$CONSUL_LOCAL_CONFIG \| (sed s/@DC@/east/|\{command\}) >/tmp/a.json;)", r"\1 unset CONSUL_LOCAL_CONFIG;"),
+    (IMAGE_TEST, r"mkfifo \{pipe\};", r"\g<0> unset CONSUL_LOCAL_CONFIG;"),
+    # It runs the program in the image of a still earlier release.
+    (IMAGE_TEST, r"def test_(the_program_is_the_entry_point_of_an_old_image)", r"def \1"),
+    # The upgrade step for the drop-in that the `-undo` of 0.5.0 leaves.
+    ("tests/system/takeover_test.py", r"\{TAKEOVER\}; test ! -e \{keeper\};", r"rm {keeper}; systemctl daemon-reload; \g<0>"),
     # The checkout's build directory is a link, whose target its containers need.
     ("tests/support/podman.py", r"str\(ROOT\)", f'"{ROOT}"'),
     # It prepares its data by saving ambiguous policies, which are now refused.
