@@ -12,6 +12,7 @@
 #include "base/blob.h"
 #include "base/mutex.h"
 #include "base/text_pairs.h"
+#include "http/server/body_stream.h"
 
 namespace pharos::http {
 
@@ -32,6 +33,8 @@ struct Request {
   std::shared_ptr<const Blob> file = nullptr;
   std::string peer;  // `IP:PORT` of the client; empty for one on a Unix socket.
 
+  // Whose share of the memory budget it uses: `peer` without the port.
+  std::string client() const { return peer.substr(0, peer.rfind(':')); }
   // The first value of a header (its name in lower case) or of a query parameter; nullopt: absent.
   std::optional<std::string_view> Header(std::string_view name) const;
   std::optional<std::string_view> Parameter(std::string_view name) const;
@@ -65,6 +68,8 @@ struct Response {
   std::shared_ptr<const Body> body;  // Shared: many responses may have one. Null: empty.
   // Instead of `body`: sent as it is, as fast as the client reads.
   std::shared_ptr<const Blob> file = nullptr;
+  // Instead of both: its length is not known. It belongs to one response.
+  std::shared_ptr<BodyStream> stream = nullptr;
 };
 
 // A response without a body.
