@@ -13,6 +13,7 @@
 #include "agent/checks/command.h"
 #include "base/log.h"
 #include "base/work_queue.h"
+#include "http/server/errors.h"
 #include "net/http/http_transfer.h"
 #include "net/http/url.h"
 
@@ -58,6 +59,16 @@ class OwnExchange : public http::Exchange {
   Loop& loop() override { return loop_; }
   void Respond(http::Response response) override {
     on_gone_ = nullptr;
+    if (response.stream != nullptr) {
+      stream_ = std::exchange(response.stream, nullptr);
+      return http::ReadWhole(*stream_, response_share(),
+                             [this, response](absl::StatusOr<std::string> text) mutable {
+                               if (!text.ok()) return Respond(http::ErrorResponse(text.status()));
+                               response.body = std::make_shared<const http::Body>(*std::move(text));
+                               Respond(std::move(response));
+                             });
+    }
+    stream_.reset();
     if (auto done = std::exchange(done_, nullptr)) done(AnswerOf(response));
   }
   // None of what is watched is a stream.
@@ -69,6 +80,7 @@ class OwnExchange : public http::Exchange {
 
   void Leave() {
     done_ = nullptr;
+    stream_.reset();
     if (auto callback = std::exchange(on_gone_, nullptr)) callback();
   }
 
@@ -77,6 +89,7 @@ class OwnExchange : public http::Exchange {
   Loop& loop_;
   std::function<void(WatchResponse)> done_;
   std::function<void()> on_gone_;
+  std::shared_ptr<http::BodyStream> stream_;
 };
 
 }  // namespace

@@ -6,6 +6,7 @@
 #include <string_view>
 
 #include "absl/cleanup/cleanup.h"
+#include "base/check.h"
 #include "base/status_macros.h"
 
 namespace pharos {
@@ -33,18 +34,28 @@ absl::StatusOr<int> RunZlib(z_stream& stream, std::string_view input, std::strin
 
 }  // namespace
 
+GzipWriter::GzipWriter() : stream_(std::make_unique<z_stream>()), buffer_(kStepOctets, '\0') {
+  CHECK(deflateInit2(stream_.get(), Z_BEST_SPEED, Z_DEFLATED, kGzip, 8, Z_DEFAULT_STRATEGY) ==
+        Z_OK);
+}
+
+GzipWriter::~GzipWriter() { deflateEnd(stream_.get()); }
+
+absl::Status GzipWriter::Write(std::string_view plain, const ByteSink& packed) {
+  return Deflate(plain, packed, Z_NO_FLUSH);
+}
+
+absl::Status GzipWriter::Finish(const ByteSink& packed) { return Deflate({}, packed, Z_FINISH); }
+
+absl::Status GzipWriter::Deflate(std::string_view plain, const ByteSink& packed, int flush) {
+  const auto step = [this, flush] { return deflate(stream_.get(), flush); };
+  return RunZlib(*stream_, plain, buffer_, packed, step).status();
+}
+
 absl::Status Gzip(const ByteSource& plain, const ByteSink& packed) {
-  z_stream stream{};
-  if (deflateInit2(&stream, Z_BEST_SPEED, Z_DEFLATED, kGzip, 8, Z_DEFAULT_STRATEGY) != Z_OK) {
-    return absl::InternalError("out of memory");
-  }
-  const absl::Cleanup end = [&stream] { deflateEnd(&stream); };
-  std::string buffer(kStepOctets, '\0');
-  const auto run = [&](std::string_view piece, int flush) {
-    return RunZlib(stream, piece, buffer, packed, [&] { return deflate(&stream, flush); }).status();
-  };
-  RETURN_IF_ERROR(plain([&run](std::string_view piece) { return run(piece, Z_NO_FLUSH); }));
-  return run({}, Z_FINISH);
+  GzipWriter writer;
+  RETURN_IF_ERROR(plain([&](std::string_view piece) { return writer.Write(piece, packed); }));
+  return writer.Finish(packed);
 }
 
 absl::Status Gunzip(const ByteSource& packed, const ByteSink& plain) {

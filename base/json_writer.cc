@@ -1,9 +1,11 @@
 #include "base/json_writer.h"
 
+#include <algorithm>
 #include <charconv>
 #include <cmath>
 #include <utility>
 
+#include "base/memory_budget.h"
 #include "base/utf8.h"
 
 namespace pharos {
@@ -11,6 +13,10 @@ namespace {
 
 constexpr size_t kIndentWidth = 4;
 constexpr size_t kNumberOctetsMax = 32;
+constexpr size_t kUncountedTextBytes = size_t{64} << 10;
+
+// How far the text may grow before the share is resized again.
+size_t WithHeadroom(size_t bytes) { return bytes + bytes / 16 + 2 * kUncountedTextBytes; }
 
 template <typename Number>
 void AppendNumber(Number value, std::string& text) {
@@ -95,7 +101,37 @@ void AppendQuoted(std::string_view value, std::string& text) {
 
 }  // namespace
 
+void JsonWriter::DrawOn(std::shared_ptr<MemoryShare> share) {
+  share_ = std::move(share);
+  room_ = kUncountedTextBytes;
+}
+
+size_t JsonWriter::needed_bytes() const {
+  return is_refused_ ? WithHeadroom(dropped_bytes_ + text_.size()) : 0;
+}
+
+void JsonWriter::Draw(size_t bytes) {
+  if (!is_refused_) {
+    room_ = std::max(WithHeadroom(text_.size() + bytes), share_->bytes());
+    if (room_ <= text_.capacity()) {
+      is_refused_ = !share_->TryResize(room_);
+    } else if (share_->TryResize(std::max(WithHeadroom(2 * text_.size() + bytes), room_))) {
+      // The text exists twice while it is moved. The rest of the capacity is not touched yet.
+      text_.reserve(room_);
+      share_->ForceResize(room_);
+    } else {
+      is_refused_ = true;
+    }
+    if (!is_refused_) return;
+  }
+  dropped_bytes_ += text_.size();
+  std::string().swap(text_);
+  share_->ForceResize(0);
+  room_ = kUncountedTextBytes;
+}
+
 void JsonWriter::Begin(char open) {
+  MakeRoom(0);
   Separate();
   text_ += open;
   ++depth_;
@@ -127,6 +163,7 @@ void JsonWriter::NewLine() {
 }
 
 void JsonWriter::Key(std::string_view name) {
+  MakeRoom(name.size());
   Separate();
   AppendQuoted(name, text_);
   text_ += indented_ ? ": " : ":";
@@ -134,6 +171,7 @@ void JsonWriter::Key(std::string_view name) {
 }
 
 void JsonWriter::String(std::string_view value) {
+  MakeRoom(value.size());
   Separate();
   AppendQuoted(value, text_);
 }
@@ -158,13 +196,16 @@ void JsonWriter::Bool(bool value) { Raw(value ? "true" : "false"); }
 void JsonWriter::Null() { Raw("null"); }
 
 void JsonWriter::Raw(std::string_view json) {
+  MakeRoom(json.size());
   Separate();
   text_ += json;
 }
 
 std::string JsonWriter::Take() {
   if (indented_) text_ += '\n';
-  return std::exchange(text_, {});
+  return TakePiece();
 }
+
+std::string JsonWriter::TakePiece() { return std::exchange(text_, {}); }
 
 }  // namespace pharos

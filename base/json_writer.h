@@ -3,16 +3,26 @@
 #pragma once
 
 #include <cstdint>
+#include <memory>
 #include <string>
 #include <string_view>
 
 namespace pharos {
+
+class MemoryShare;
 
 class JsonWriter {
  public:
   enum class Style { kCompact, kIndented };
 
   explicit JsonWriter(Style style = Style::kCompact) : indented_(style == Style::kIndented) {}
+
+  // From 64 KiB on, the text grows only as far as `share` can. Past that it is only measured, so
+  // the caller must look at needed_bytes() before it takes the text.
+  void DrawOn(std::shared_ptr<MemoryShare> share);
+  const std::shared_ptr<MemoryShare>& share() const { return share_; }
+  // 0 if the text is whole. Otherwise a share of this size has room for it.
+  size_t needed_bytes() const;
 
   // Containers nest; the caller ends what it begins.
   void BeginObject() { Begin('{'); }
@@ -55,6 +65,8 @@ class JsonWriter {
 
   // The text written, which is then taken out; indented text ends in a newline.
   std::string Take();
+  // The same for a part of the text.
+  std::string TakePiece();
 
  private:
   void Begin(char open);
@@ -62,12 +74,21 @@ class JsonWriter {
   // What stands between this value and the one before it.
   void Separate();
   void NewLine();
+  // Before `bytes` are appended.
+  void MakeRoom(size_t bytes) {
+    if (text_.size() + bytes > room_) Draw(bytes);
+  }
+  void Draw(size_t bytes);
 
   bool indented_;
   bool first_ = true;       // Nothing was written into the innermost container yet.
   bool after_key_ = false;  // The next value belongs to a key.
   size_t depth_ = 0;
   std::string text_;
+  std::shared_ptr<MemoryShare> share_;
+  size_t room_ = SIZE_MAX;
+  size_t dropped_bytes_ = 0;
+  bool is_refused_ = false;
 };
 
 }  // namespace pharos

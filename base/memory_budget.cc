@@ -19,6 +19,17 @@ size_t IndexOf(MemoryPart part) { return static_cast<size_t>(part); }
 
 uint64_t ForOneClient(uint64_t part_bytes) { return part_bytes / 3 * 2; }
 
+absl::Status RefusalOf(size_t bytes, uint64_t largest) {
+  if (bytes <= largest) {
+    return absl::ResourceExhaustedError(
+        "the agent's memory for requests is in use by other requests; try again");
+  }
+  return absl::ResourceExhaustedError(absl::StrFormat(
+      "the request needs at least %d bytes of memory, and this agent has %d for one client; a "
+      "retry cannot succeed: ask for less at a time, or give the agent more memory",
+      bytes, largest));
+}
+
 }  // namespace
 
 MemoryBudget& MemoryBudget::Shared() {
@@ -84,20 +95,31 @@ bool MemoryBudget::Set(MemoryShare& share, size_t bytes, bool force) {
 
 absl::Status MemoryBudget::Refuse(size_t bytes) {
   ++refused_;
-  const uint64_t largest = ForOneClient(MaxBytes(MemoryPart::kLarge));
-  if (bytes <= largest) {
-    return absl::ResourceExhaustedError(
-        "the agent's memory for requests is in use by other requests; try again");
-  }
-  return absl::ResourceExhaustedError(absl::StrFormat(
-      "the request needs at least %d bytes of memory, and this agent has %d for one client; a "
-      "retry cannot succeed: ask for less at a time, or give the agent more memory",
-      bytes, largest));
+  return RefusalOf(bytes, ForOneClient(MaxBytes(MemoryPart::kLarge)));
+}
+
+absl::Status MemoryBudget::DescribeRefusal(size_t bytes) {
+  return RefusalOf(bytes, LargestShare());
+}
+
+void MemoryBudget::CountRefusal() {
+  const MutexLock lock(mutex_);
+  ++refused_;
 }
 
 void MemoryBudget::Wait(std::string client, size_t bytes, std::function<void(Granted)> done) {
-  auto share = std::make_shared<MemoryShare>(std::move(client), *this);
+  Wait(std::make_shared<MemoryShare>(std::move(client), *this), bytes, std::move(done));
+}
+
+void MemoryBudget::Wait(std::shared_ptr<MemoryShare> share, size_t bytes,
+                        std::function<void(Granted)> done) {
   if (share->TryResize(bytes)) return done(std::move(share));
+  MemoryBudget& budget = share->budget_;
+  budget.AddWaiter(std::move(share), bytes, std::move(done));
+}
+
+void MemoryBudget::AddWaiter(std::shared_ptr<MemoryShare> share, size_t bytes,
+                             std::function<void(Granted)> done) {
   MutexLock lock(mutex_);
   if (bytes > ForOneClient(MaxBytes(MemoryPart::kLarge))) {
     absl::Status refusal = Refuse(bytes);

@@ -59,6 +59,13 @@ class MemoryBudget {
   // Waits briefly for a share. `done` is called once: before Wait returns if there is room, or if
   // there never can be, and otherwise on a pool thread. Errors are ResourceExhausted.
   void Wait(std::string client, size_t bytes, std::function<void(Granted)> done);
+  // The same for a share that exists. Nobody may use it meanwhile.
+  static void Wait(std::shared_ptr<MemoryShare> share, size_t bytes,
+                   std::function<void(Granted)> done);
+  // The error for a share of this size that has found no room. It says whether a retry can succeed.
+  absl::Status DescribeRefusal(size_t bytes);
+  // For a refusal that does not come from Wait or MemoryShare::Resize.
+  void CountRefusal();
   // The most that one client can hold for large work.
   uint64_t LargestShare();
   Figures Read();
@@ -82,6 +89,8 @@ class MemoryBudget {
       ABSL_EXCLUSIVE_LOCKS_REQUIRED(mutex_);
   // False, with the share unchanged, if there is no room and it is not forced.
   bool Set(MemoryShare& share, size_t bytes, bool force) ABSL_EXCLUSIVE_LOCKS_REQUIRED(mutex_);
+  void AddWaiter(std::shared_ptr<MemoryShare> share, size_t bytes,
+                 std::function<void(Granted)> done);
   absl::Status Refuse(size_t bytes) ABSL_EXCLUSIVE_LOCKS_REQUIRED(mutex_);
   void ServeWaiters();
   void Tick();
@@ -117,6 +126,7 @@ class MemoryShare {
 
   size_t bytes() const { return bytes_; }
   const std::string& client() const { return client_; }
+  MemoryBudget& budget() const { return budget_; }
 
   // False, with nothing changed, if there is no room now. Shrinking always succeeds.
   [[nodiscard]] bool TryResize(size_t bytes);

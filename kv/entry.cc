@@ -1,9 +1,15 @@
 #include "kv/entry.h"
 
 #include <algorithm>
+#include <atomic>
 #include <new>
 
 namespace pharos::kv {
+namespace {
+
+std::atomic<size_t> allocated_entry_bytes = 0;
+
+}  // namespace
 
 Entry::Entry(const Fields& fields)
     : key_size_(static_cast<uint32_t>(fields.key.size())),
@@ -12,7 +18,13 @@ Entry::Entry(const Fields& fields)
       flags_(fields.flags),
       lock_index_(fields.lock_index),
       create_index_(fields.create_index),
-      modify_index_(fields.modify_index) {}
+      modify_index_(fields.modify_index) {
+  allocated_entry_bytes.fetch_add(bytes(), std::memory_order_relaxed);
+}
+
+Entry::~Entry() { allocated_entry_bytes.fetch_sub(bytes(), std::memory_order_relaxed); }
+
+size_t Entry::AllocatedBytes() { return allocated_entry_bytes.load(std::memory_order_relaxed); }
 
 Ref<const Entry> Entry::Make(const Fields& fields) {
   char* const memory = static_cast<char*>(::operator new(

@@ -24,7 +24,11 @@ class Entry : public RefCounted {
 
   static Ref<const Entry> Make(const Fields& fields);
   static Ref<const Entry> Make(const v1::Entry& message);
+  // The sum of bytes() for all entries of the process, including those that only old versions of
+  // the store still hold. Any thread.
+  static size_t AllocatedBytes();
   static void operator delete(void* memory) { ::operator delete(memory); }
+  ~Entry();
   Entry(const Entry&) = delete;
   Entry& operator=(const Entry&) = delete;
 

@@ -164,6 +164,10 @@ Outcome Read(const Store& store, const registry::Snapshot& catalog, const Operat
   return std::nullopt;
 }
 
+const registry::Service* ServiceOf(const registry::Snapshot& catalog, const Operation& operation) {
+  return CatalogTarget(catalog, operation).service;
+}
+
 Outcome ReadCatalogRecord(const registry::Snapshot& catalog, const Operation& operation,
                           v1::Result* result) {
   const CatalogTarget target(catalog, operation);

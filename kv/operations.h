@@ -36,6 +36,9 @@ Outcome Read(const Store& store, const registry::Snapshot& catalog, const v1::Op
 // For a write to a node, service or check: why it cannot be made, and the command that makes it.
 Outcome CheckCatalogWrite(const registry::Snapshot& catalog, const v1::Operation& operation);
 catalog::v1::Command CommandFor(const v1::Operation& operation);
+// The service of an operation on a service or on its check; null if there is none.
+const registry::Service* ServiceOf(const registry::Snapshot& catalog,
+                                   const v1::Operation& operation);
 // Runs any operation on a node, service or check as a read.
 Outcome ReadCatalogRecord(const registry::Snapshot& catalog, const v1::Operation& operation,
                           v1::Result* result);

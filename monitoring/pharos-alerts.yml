@@ -90,6 +90,14 @@ groups:
           summary: "The state of {{ $labels.datacenter }} is at {{ humanizePercentage $value }} of its limit, where registrations fail."
           runbook_url: docs/guides/troubleshooting.md#state-nearly-full
 
+      - alert: PharosRequestsRefused
+        expr: rate(pharos_memory_budget_refused_total[5m]) > 0
+        for: 10m
+        labels: { severity: warning }
+        annotations:
+          summary: "{{ $labels.instance }} refuses requests for lack of memory."
+          runbook_url: docs/guides/troubleshooting.md#requests-refused
+
       # The servers have waited 20 seconds for the import already.
       - alert: PharosImportStopped
         expr: max by (job, datacenter, fault) (pharos_import_faults) > 0

@@ -29,8 +29,7 @@ http::Response MakeAclResponse(cluster::CatalogAccess& catalog, const AclRouter:
   const absl::Status written = write(snapshot->acl(), *exchange, argument, json);
   // Clients read the headers of a 404 too.
   if (!written.ok() && !absl::IsNotFound(written)) return http::ErrorResponse(written);
-  http::Response response =
-      written.ok() ? http::JsonResponse(json.Take()) : http::ErrorResponse(written);
+  http::Response response = written.ok() ? http::JsonResponse(json) : http::ErrorResponse(written);
   http::ReadStyle style;
   if (exchange->request().HasParameter("stale")) style.consistency = http::Consistency::kStale;
   if (exchange->request().HasParameter("consistent")) {
@@ -49,7 +48,7 @@ void AnswerFromAclState(http::Api& api, const AclRouter::Shared& exchange,
                              : 0;
   api.large_reads().Respond(
       exchange, records * http::kWrittenRecordBytes,
-      [&catalog, exchange, write, argument, json = api.MakeJson(exchange->request())] {
+      [&catalog, exchange, write, argument, json = api.MakeLargeJson(*exchange)] {
         return MakeAclResponse(catalog, exchange, write, argument, json);
       });
 }

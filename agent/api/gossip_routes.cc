@@ -104,9 +104,9 @@ void AnswerMembers(http::Api& api, const AgentApi& agent, const Shared& exchange
   agent.gossip->ReadMembers(
       *pool,
       [answer = Answer(api, exchange), filter = *std::move(filter), access = exchange->access(),
-       json = api.MakeJson(exchange->request())](const auto& members) mutable {
+       json = api.MakeLargeJson(*exchange)](const auto& members) mutable {
         WriteMembers(members, filter, *access, json);
-        http::Response response = JsonResponse(json.Take());
+        http::Response response = JsonResponse(json);
         if (access->TakeHasCut()) response.headers.emplace_back(http::kCutHeader, "true");
         answer(std::move(response));
       });

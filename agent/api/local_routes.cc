@@ -73,8 +73,8 @@ void WriteService(const registry::Service& service, const std::string& proxy,
   json.EndObject();
 }
 
-absl::StatusOr<std::string> WriteServices(const LocalAgent& local, const std::string& expression,
-                                          const http::Access& access, JsonWriter json) {
+absl::StatusOr<Response> WriteServices(const LocalAgent& local, const std::string& expression,
+                                       const http::Access& access, JsonWriter json) {
   ASSIGN_OR_RETURN(const auto filter, http::ParseReadFilter(expression, http::kServiceSchema));
   json.BeginObject();
   for (const auto& [id, service] : local.state().services) {
@@ -85,7 +85,7 @@ absl::StatusOr<std::string> WriteServices(const LocalAgent& local, const std::st
     WriteService(*record, service.definition.proxy, local.node().datacenter(), "", json);
   }
   json.EndObject();
-  return json.Take();
+  return JsonResponse(json);
 }
 
 // One of a service goes with that, one of the node with the node.
@@ -94,8 +94,8 @@ bool Sees(const http::Access& access, const registry::HealthCheck& check, const 
                                   : access.SeesService(check.service_name.get());
 }
 
-absl::StatusOr<std::string> WriteChecks(const LocalAgent& local, const std::string& expression,
-                                        const http::Access& access, JsonWriter json) {
+absl::StatusOr<Response> WriteChecks(const LocalAgent& local, const std::string& expression,
+                                     const http::Access& access, JsonWriter json) {
   ASSIGN_OR_RETURN(const auto filter, http::ParseReadFilter(expression, http::kCheckSchema));
   json.BeginObject();
   for (const auto& [id, check] : local.state().checks) {
@@ -106,21 +106,21 @@ absl::StatusOr<std::string> WriteChecks(const LocalAgent& local, const std::stri
     http::WriteCheck(*record.check, local.node_name(), record.tags, json);
   }
   json.EndObject();
-  return json.Take();
+  return JsonResponse(json);
 }
 
-using WriteAll = absl::StatusOr<std::string> (*)(const LocalAgent&, const std::string&,
-                                                 const http::Access&, JsonWriter);
+using WriteAll = absl::StatusOr<Response> (*)(const LocalAgent&, const std::string&,
+                                              const http::Access&, JsonWriter);
 
 http::Router::Handler ListRoute(http::Api& api, const AgentApi& agent, WriteAll write) {
   return [&api, &agent, write](const std::shared_ptr<Exchange>& exchange, const std::string&) {
     const std::string filter(exchange->request().Parameter("filter").value_or(""));
     AnswerFromLocal(api, agent, exchange,
                     [write, filter, access = exchange->access(),
-                     json = api.MakeJson(exchange->request())](LocalAgent& local) {
-                      const absl::StatusOr<std::string> text = write(local, filter, *access, json);
-                      if (!text.ok()) return http::ErrorResponse(text.status());
-                      Response response = JsonResponse(*text);
+                     json = api.MakeLargeJson(*exchange)](LocalAgent& local) {
+                      absl::StatusOr<Response> written = write(local, filter, *access, json);
+                      if (!written.ok()) return http::ErrorResponse(written.status());
+                      Response response = *std::move(written);
                       if (access->TakeHasCut())
                         response.headers.emplace_back(http::kCutHeader, "true");
                       return response;

@@ -14,6 +14,7 @@
 #include "base/blob.h"
 #include "base/disk_writer.h"
 #include "base/log.h"
+#include "base/memory_budget.h"
 #include "base/version.h"
 #include "http/api/api.h"
 #include "http/server/server_thread.h"
@@ -66,6 +67,20 @@ void CollectDisk(Families& families) {
                    disk.failures);
   families.Counter("pharos_disk_dropped_writes_total", "Writes dropped because the queue was full.",
                    disk.dropped);
+}
+
+void CollectMemoryBudget(Families& families) {
+  constexpr std::array<const char*, kMemoryParts> kParts = {"reserve", "large", "caches"};
+  const MemoryBudget::Figures budget = MemoryBudget::Shared().Read();
+  for (size_t part = 0; part < kMemoryParts; ++part) {
+    families.Gauge("pharos_memory_budget_bytes", "Memory that work in flight holds.",
+                   budget.used_bytes[part], {{"part", kParts[part]}});
+    families.Gauge("pharos_memory_budget_max_bytes", "Memory that work in flight may hold.",
+                   budget.max_bytes[part], {{"part", kParts[part]}});
+  }
+  families.Gauge("pharos_memory_budget_waiting", "Requests that wait for memory.", budget.waiting);
+  families.Counter("pharos_memory_budget_refused_total", "Requests refused for lack of memory.",
+                   budget.refused);
 }
 
 void CollectRaft(const cluster::CatalogAccess& catalog, Families& families) {
@@ -411,6 +426,7 @@ void CollectLocal(const LocalAgent& local, MonotonicTime now, Families& families
 }
 
 void CollectProcess(absl::Time started, Families& families) {
+  CollectMemoryBudget(families);
   rusage usage{};
   getrusage(RUSAGE_SELF, &usage);
   families.Counter(

@@ -4,6 +4,7 @@
 #include <nlohmann/json.hpp>
 #include <utility>
 
+#include "base/json_size.h"
 #include "http/api/forward.h"
 #include "http/api/key_watchers.h"
 #include "http/api/snapshot_transfer.h"
@@ -18,10 +19,6 @@ std::string AccessorOf(const Response& login) {
   if (login.body == nullptr) return "";
   const nlohmann::json token = nlohmann::json::parse(login.body->plain(), nullptr, false);
   return token.is_object() ? token.value("AccessorID", "") : "";
-}
-
-std::string AddressOfPeer(const Request& request) {
-  return request.peer.substr(0, request.peer.rfind(':'));
 }
 
 }  // namespace
@@ -112,12 +109,23 @@ void Api::EndDelay(uint64_t id) {
   if (delays_.Remove(id)) delayed_.extract(id).mapped()();
 }
 
+// A thread parses one body at a time, so that needs no share.
+bool Api::AdmitParsing(Exchange& exchange) {
+  const Request& request = exchange.request();
+  if (request.body.size() <= kSmallMessageBytes || request.path.starts_with("/v1/kv/")) return true;
+  const size_t bytes = MeasureJson(request.body).parsed_bytes;
+  if (bytes <= MemoryBudget::Shared().LargestShare()) return true;
+  exchange.Respond(NoRoomResponse(bytes));
+  return false;
+}
+
 void Api::Handle(std::shared_ptr<Exchange> exchange) {
   const Request& request = exchange->request();
   if (!context_.forwarded && !request.body.empty() && IsKeyPath(request.path)) {
     std::optional<Response> refusal = RefuseLargeBody(request, context_.keys);
     if (refusal) return exchange->Respond(*std::move(refusal));
   }
+  if (!AdmitParsing(*exchange)) return;
   if (context_.forward == nullptr) return Route(exchange);
   std::optional<std::string> datacenter =
       AnsweredElsewhere(request, context_.defaults.datacenter, context_.answers);
@@ -249,7 +257,7 @@ absl::Status Api::CheckLargeRequest(const Request& head) {
 }
 
 absl::Status Api::CountInvalidToken(const Request& request, absl::Status why) {
-  if (failed_logins_.Add(AddressOfPeer(request), context_.clock.Monotonic())) return why;
+  if (failed_logins_.Add(request.client(), context_.clock.Monotonic())) return why;
   return absl::ResourceExhaustedError(
       "Too many requests with unknown tokens from this address; try again later");
 }
@@ -280,7 +288,7 @@ bool Api::Admit(const std::shared_ptr<Exchange>& exchange, const Right& right) {
       may =
           access->Refresh(*Published<registry::Snapshot>::ReadGuard(context_.catalog.published()));
     } else if (!context_.forwarded &&
-               failed_logins_.IsExhausted(AddressOfPeer(request), context_.clock.Monotonic())) {
+               failed_logins_.IsExhausted(request.client(), context_.clock.Monotonic())) {
       may = absl::PermissionDeniedError("ACL not found");  // The servers are spared a flood.
     } else {
       exchange->SetRight(Right::None());  // So that it is not checked again while it waits.
@@ -319,6 +327,12 @@ bool Api::IsKeptHere(const Request& request, const std::string& datacenter) cons
 JsonWriter Api::MakeJson(const Request& request) const {
   return JsonWriter(WantsPretty(request, context_.defaults) ? JsonWriter::Style::kIndented
                                                             : JsonWriter::Style::kCompact);
+}
+
+JsonWriter Api::MakeLargeJson(Exchange& exchange) const {
+  JsonWriter json = MakeJson(exchange.request());
+  json.DrawOn(exchange.response_share());
+  return json;
 }
 
 void Api::Propose(const std::shared_ptr<Exchange>& exchange, catalog::v1::Command command,

@@ -101,6 +101,9 @@ class Api : public ThreadHandler {
 
   // A writer in the style that the request (or the agent) wants.
   JsonWriter MakeJson(const Request& request) const;
+  // The same for a result that clients can make large. It draws on the memory budget, and goes to
+  // JsonResponse(JsonWriter&).
+  JsonWriter MakeLargeJson(Exchange& exchange) const;
   // Proposes the command, and answers when it is done: as given, or the error.
   void Propose(const std::shared_ptr<Exchange>& exchange, catalog::v1::Command command,
                Response done);
@@ -136,6 +139,8 @@ class Api : public ThreadHandler {
   std::string SecretOf(const Request& request) const;
   void RespondOnceTokenIsKnown(const std::shared_ptr<Exchange>& exchange, const Response& login,
                                const std::string& id, absl::Duration delay);
+  // False, and answered, if parsing the body would take more memory than one client may have.
+  static bool AdmitParsing(Exchange& exchange);
   bool MustCatchUpFor(const Request& request) const;
   bool ReadsHiddenQueryToken(const Request& request) const;
   void Route(const std::shared_ptr<Exchange>& exchange);

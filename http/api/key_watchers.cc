@@ -5,9 +5,10 @@
 #include "absl/strings/str_cat.h"
 #include "base/random.h"
 #include "cluster/catalog/key_access.h"
-#include "http/api/flag_parameter.h"
+#include "http/api/key_stream.h"
 #include "http/api/read_response.h"
 #include "http/server/errors.h"
+#include "http/server/room.h"
 
 namespace pharos::http {
 namespace {
@@ -16,14 +17,15 @@ constexpr absl::Duration kLeaderPoll = absl::Milliseconds(500);
 constexpr absl::Duration kLoadingPoll = absl::Milliseconds(20);
 
 // As large_reads.h estimates it. Locks depend on reads of one key, so the loop encodes those.
-size_t CostOfList(const KeyReading& reading, bool has_values, const kv::Store& store) {
+size_t CostOfList(const KeyReading& reading, const kv::Store& store) {
   constexpr size_t kEntryBytes = 256, kSampledMax = kLargeReadBytes / kEntryBytes;
   if (reading.kind == KeyReading::Kind::kKey || reading.is_one_session) return 0;
   if (reading.kind == KeyReading::Kind::kSessions) return store.sessions.size() * kEntryBytes;
   const kv::EntryList::Span span = store.keys.WithPrefix(reading.name);
+  const bool has_values = !reading.list || !reading.list->only_names;
   size_t sampled = 0, bytes = 0;
   for (const kv::EntryRef& entry : store.keys.In(span)) {
-    bytes += kEntryBytes + (has_values ? entry->value().size() : 0);
+    bytes += kEntryBytes + (has_values ? entry->bytes() : entry->key().size());
     if (++sampled == kSampledMax) return bytes / sampled * span.size();
   }
   return bytes;
@@ -40,22 +42,53 @@ std::string SharingKey(const Exchange& exchange, const ReadStyle& style) {
 Response WithReadHeaders(ReadResult result, const ReadStyle& style,
                          const cluster::CatalogAccess& catalog) {
   Response response = std::move(result.response);
+  if (response.status == 429) return response;
   for (auto& header : ReadHeaders(style, result.index, catalog))
     response.headers.push_back(std::move(header));
   if (result.has_cut) response.headers.emplace_back(kCutHeader, "true");
   return response;
 }
 
+// A pin, because a long list takes too long for a guard.
+std::shared_ptr<const kv::Store> PinStore(const Published<kv::Store>& published) {
+  const auto pin =
+      std::make_shared<const Published<kv::Store>::Pin>(Published<kv::Store>::ReadGuard(published));
+  return {pin, &**pin};
+}
+
+uint64_t IndexIn(const kv::Store& store, const KeyReading& reading) {
+  if (reading.kind == KeyReading::Kind::kSessions) return store.sessions_index;
+  if (reading.kind == KeyReading::Kind::kPrefix) return store.PrefixIndex(reading.name);
+  const kv::Entry* const entry = store.keys.Find(reading.name);
+  return entry == nullptr ? store.keys_index : entry->modify_index();
+}
+
+// In the pool. It reads the current store, because one from when the read was queued would keep all
+// values that have been replaced since.
+std::optional<ReadResult> ReadInPool(const Published<kv::Store>& published, const Access& access,
+                                     const KeyReading& reading) {
+  std::shared_ptr<const kv::Store> store = PinStore(published);
+  if (store->is_loading) return std::nullopt;
+  ReadResult result;
+  result.index = IndexIn(*store, reading);
+  const KeyListSize size =
+      reading.list ? MeasureKeyList(*reading.list, *store, access) : KeyListSize();
+  if (size.bytes == 0 || size.bytes <= WholeKeyListBytesMax()) {
+    result.response = reading.respond(*store, access);
+  } else {
+    result.store = std::move(store);
+    result.stream_bytes = KeyStreamBytes(size);
+  }
+  result.has_cut = access.TakeHasCut();
+  return result;
+}
+
 }  // namespace
 
 class KeyWatchers::Round {
  public:
-  // A pin, because a long list takes too long for a guard.
-  explicit Round(KeyWatchers& owner) : owner_(owner), catalog_(owner.catalog_) {
-    const auto pin = std::make_shared<const Published<kv::Store>::Pin>(
-        Published<kv::Store>::ReadGuard(catalog_.keys()->published()));
-    store_ = {pin, &**pin};
-  }
+  explicit Round(KeyWatchers& owner)
+      : owner_(owner), catalog_(owner.catalog_), store_(PinStore(catalog_.keys()->published())) {}
 
   const kv::Store& store() const { return *store_; }
 
@@ -75,8 +108,8 @@ class KeyWatchers::Round {
 
   void Respond(const std::shared_ptr<Exchange>& exchange, const KeyReading& reading,
                const ReadStyle& style) {
-    if (!RespondIfLarge(exchange, reading, style))
-      exchange->Respond(MakeResponse(*exchange->access(), reading, style));
+    if (std::optional<Response> response = MakeIfSmall(exchange, reading, style))
+      exchange->Respond(*std::move(response));
   }
 
   // For a request that has waited, during which its token may have changed.
@@ -89,49 +122,44 @@ class KeyWatchers::Round {
     const std::string key = SharingKey(exchange, waiter.style);
     const auto found = responses_.find(key);
     if (found != responses_.end()) return exchange.Respond(found->second);
-    if (RespondIfLarge(waiter.exchange, waiter.reading, waiter.style)) return;
-    Response response = MakeResponse(access, waiter.reading, waiter.style);
-    if (response.status != 403) responses_.emplace(key, response);
-    exchange.Respond(std::move(response));
+    std::optional<Response> response = MakeIfSmall(waiter.exchange, waiter.reading, waiter.style);
+    if (!response) return;
+    if (response->status != 403) responses_.emplace(key, *response);
+    exchange.Respond(*std::move(response));
   }
 
  private:
-  Response MakeResponse(const Access& access, const KeyReading& reading, const ReadStyle& style) {
-    Response response = reading.respond(*store_, access);
-    if (response.status == 403) return response;
-    return WithReadHeaders({std::move(response), access.TakeHasCut(), StateOf(reading).index, {}},
-                           style, catalog_);
-  }
-
-  bool RespondIfLarge(const std::shared_ptr<Exchange>& exchange, const KeyReading& reading,
-                      const ReadStyle& style) {
-    const bool names = ReadFlagParameter(exchange->request(), "keys").value_or(true);
-    const size_t cost = CostOfList(reading, !names, *store_);
+  // Without a result, the request has gone to the pool and is answered later.
+  std::optional<Response> MakeIfSmall(const std::shared_ptr<Exchange>& exchange,
+                                      const KeyReading& reading, const ReadStyle& style) {
+    const Access& access = *exchange->access();
+    size_t cost = CostOfList(reading, *store_);
     // Whether a list is refused does not depend on the store.
-    if (cost < kLargeReadBytes || reading.respond({}, *exchange->access()).status == 403)
-      return false;
-    const ResponseCache::Version version(store_->restore_index,
-                                         std::max(store_->keys_index, store_->sessions_index));
+    if (cost < kLargeReadBytes || reading.respond({}, access).status == 403) {
+      Response response = reading.respond(*store_, access);
+      if (response.status == 403) return response;
+      cost = response.needed_bytes;
+      if (cost == 0) {
+        return WithReadHeaders(
+            {std::move(response), access.TakeHasCut(), StateOf(reading).index, {}}, style,
+            catalog_);
+      }
+    }
+    const Waiter reader{exchange, reading, style};
     owner_.large_reads_.Run(
         {.exchange = exchange,
          .key = SharingKey(*exchange, style),
-         .version = version,
+         .version = {store_->restore_index, std::max(store_->keys_index, store_->sessions_index)},
          .cost = cost,
-         .make =
-             [store = store_, access = exchange->access(), reading, version] {
-               const uint64_t index = reading.kind == KeyReading::Kind::kSessions
-                                          ? store->sessions_index
-                                          : store->PrefixIndex(reading.name);
-               return ReadResult{reading.respond(*store, *access), access->TakeHasCut(), index,
-                                 version};
-             },
+         .make = [&published = catalog_.keys()->published(), access = exchange->access(),
+                  reading] { return ReadInPool(published, *access, reading); },
          .done =
-             [&catalog = catalog_, exchange, style](const ReadResult& result) {
-               exchange->Respond(WithReadHeaders(result, style, catalog));
+             [&owner = owner_, reader](const ReadResult& result) {
+               if (result.store != nullptr) return owner.RespondWithStream(reader, result);
+               reader.exchange->Respond(WithReadHeaders(result, reader.style, owner.catalog_));
              },
-         .retry = [&owner = owner_,
-                   waiter = Waiter{exchange, reading, style}] { owner.RespondToAll({waiter}); }});
-    return true;
+         .retry = [&owner = owner_, reader] { owner.RespondToAll({reader}); }});
+    return std::nullopt;
   }
 
   KeyWatchers& owner_;
@@ -299,6 +327,24 @@ void KeyWatchers::WakeExpired(const std::vector<uint64_t>& ids) {
   expired.reserve(ids.size());
   for (const uint64_t id : ids) expired.push_back(Take(id));
   RespondToAll(std::move(expired));
+}
+
+void KeyWatchers::RespondWithStream(const Waiter& reader, const ReadResult& result) {
+  const auto share = std::make_shared<MemoryShare>(reader.exchange->request().client());
+  WaitForRoom(mailbox_, share, result.stream_bytes, [=, this](const absl::Status& room) {
+    Exchange& exchange = *reader.exchange;
+    if (!room.ok()) return exchange.Respond(ErrorResponse(room));
+    Response response = WithReadHeaders(result, reader.style, catalog_);
+    response.content_type = "application/json";
+    response.body = nullptr;
+    response.stream = MakeKeyStream(exchange.loop(), catalog_.keys()->published(),
+                                    {.list = *reader.reading.list,
+                                     .pretty = reader.style.pretty,
+                                     .store = result.store,
+                                     .access = exchange.access(),
+                                     .share = share});
+    exchange.Respond(std::move(response));
+  });
 }
 
 void KeyWatchers::RespondToAll(std::vector<Waiter> waiters) {

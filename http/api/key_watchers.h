@@ -5,6 +5,7 @@
 #include <functional>
 #include <map>
 #include <memory>
+#include <optional>
 #include <set>
 #include <string>
 #include <utility>
@@ -16,6 +17,7 @@
 #include "base/mutex.h"
 #include "base/subscription.h"
 #include "cluster/catalog/catalog_access.h"
+#include "http/api/key_list.h"
 #include "http/api/large_reads.h"
 #include "http/api/read_options.h"
 #include "http/api/wait_list.h"
@@ -33,6 +35,7 @@ struct KeyReading {
   // Optional, if the index also moves for other changes: a read waits until this changes too.
   std::function<uint64_t(const kv::Store&)> digest = nullptr;
   bool is_one_session = false;
+  std::optional<KeyList> list = std::nullopt;  // What `respond` writes, if it can be streamed.
 };
 
 class KeyWatchers {
@@ -72,6 +75,7 @@ class KeyWatchers {
   void WakeChanged();
   std::set<uint64_t> Concerned(const kv::Changes& changes) const;
   void WakeExpired(const std::vector<uint64_t>& ids);
+  void RespondWithStream(const Waiter& reader, const ReadResult& result);
   void RespondToAll(std::vector<Waiter> waiters);
   // For a read that has found kv::Store::is_loading.
   void RetrySoon(std::function<void()> retry);

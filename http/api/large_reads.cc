@@ -1,9 +1,13 @@
 #include "http/api/large_reads.h"
 
+#include <algorithm>
+#include <iterator>
 #include <utility>
 
 #include "absl/strings/str_cat.h"
+#include "http/server/errors.h"
 #include "http/server/response_writer.h"
+#include "http/server/room.h"
 
 namespace pharos::http {
 namespace {
@@ -16,35 +20,60 @@ void CompressIfLarge(const Response& response) {
 }  // namespace
 
 LargeReads::LargeReads(Loop& loop, std::shared_ptr<SharedResults> results)
-    : results_(std::move(results)), tasks_(loop, "http-encode") {}
+    : mailbox_(std::make_shared<LoopMailbox>(loop)),
+      results_(std::move(results)),
+      tasks_(loop, "http-encode") {}
 
 void LargeReads::Run(Read read) {
   std::unique_ptr<Job>& job = jobs_[read.key];
   const bool is_new = job == nullptr;
-  if (is_new) job = std::make_unique<Job>();
+  if (is_new) {
+    job = std::make_unique<Job>();
+    job->version = read.version;
+    job->access_changes = read.exchange->access()->changes();
+  }
   // A job that a retry has started is newer than the arrival of all reads that are retried with it.
   const bool is_current = is_new || job->version == read.version ||
                           (retried_key_ != nullptr && *retried_key_ == read.key);
   if (is_current && read.exchange->accepts_gzip()) job->wants_gzip = true;
-  if (is_new) Start(*job, read);
-  read.make = nullptr;
+  if (!is_new) read.make = nullptr;
   (is_current ? job->readers : job->later).push_back(std::move(read));
+  if (is_new) Start(*job);
 }
 
-void LargeReads::Start(Job& job, const Read& read) {
-  job.version = read.version;
+void LargeReads::Start(Job& job) {
+  const Read& read = job.readers.front();
   const std::shared_ptr<Access>& access = read.exchange->access();
   const auto work =
-      [this, &job, make = read.make, access, changes = access->changes(),
+      [this, &job, make = read.make, access, changes = job.access_changes,
        key = absl::StrCat(read.version.first, " ", read.version.second, " ", read.key)] {
         job.result = results_->Get(key, [&]() -> std::optional<ReadResult> {
-          ReadResult result = make();
+          std::optional<ReadResult> result = make();
           if (access->changes() != changes) return std::nullopt;
           return result;
         });
         if (job.result && job.wants_gzip) CompressIfLarge(job.result->response);
       };
-  tasks_.Run(PoolTasks::LengthOf(read.cost), work, [this, key = read.key] { Finish(key); });
+  tasks_.Run(PoolTasks::LengthOf(read.cost), work, [this, key = read.key] { OnResult(key); });
+}
+
+void LargeReads::OnResult(const std::string& key) {
+  Job& job = *jobs_.at(key);
+  const size_t needed = job.result ? job.result->response.needed_bytes : 0;
+  if (needed == 0 || std::exchange(job.has_waited, true)) return Finish(key);
+  WaitForRoom(mailbox_, job.readers.front().exchange->response_share(), needed,
+              [this, &job, key](const absl::Status& room) {
+                if (room.ok()) return Start(job);
+                job.result->response = ErrorResponse(room);
+                // Another client may have room.
+                const std::string client = job.readers.front().exchange->request().client();
+                const auto others = std::stable_partition(
+                    job.readers.begin(), job.readers.end(),
+                    [&](const Read& read) { return read.exchange->request().client() == client; });
+                std::move(others, job.readers.end(), std::back_inserter(job.later));
+                job.readers.erase(others, job.readers.end());
+                Finish(key);
+              });
 }
 
 void LargeReads::Finish(const std::string& key) {
@@ -64,15 +93,28 @@ void LargeReads::Finish(const std::string& key) {
 
 void LargeReads::Respond(const std::shared_ptr<Exchange>& exchange, size_t cost,
                          std::function<Response()> make) {
-  if (cost < kLargeReadBytes) return exchange->Respond(make());
+  MakeAndRespond(exchange, cost, std::move(make), true);
+}
+
+void LargeReads::MakeAndRespond(const std::shared_ptr<Exchange>& exchange, size_t cost,
+                                std::function<Response()> make, bool may_wait) {
+  const auto respond = [=, this](Response response) {
+    if (response.needed_bytes == 0 || !may_wait) return exchange->Respond(std::move(response));
+    WaitForRoom(mailbox_, exchange->response_share(), response.needed_bytes,
+                [=, this, needed = response.needed_bytes](const absl::Status& room) {
+                  if (!room.ok()) return exchange->Respond(ErrorResponse(room));
+                  if (!exchange->gone()) MakeAndRespond(exchange, needed, make, false);
+                });
+  };
+  if (cost < kLargeReadBytes) return respond(make());
   const auto response = std::make_shared<Response>();
   tasks_.Run(
       PoolTasks::LengthOf(cost),
-      [response, make = std::move(make), wants_gzip = exchange->accepts_gzip()] {
+      [response, make, wants_gzip = exchange->accepts_gzip()] {
         *response = make();
         if (wants_gzip) CompressIfLarge(*response);
       },
-      [response, exchange] { exchange->Respond(std::move(*response)); });
+      [response, respond] { respond(std::move(*response)); });
 }
 
 }  // namespace pharos::http

@@ -32,31 +32,42 @@ class LargeReads {
     std::string key;
     ResponseCache::Version version;
     size_t cost;
-    std::function<ReadResult()> make;  // In the pool. It holds a pin of the data.
+    // In the pool. Without a result, the read starts over. If the response has `needed_bytes`, it
+    // is called once more when the exchange's share has them.
+    std::function<std::optional<ReadResult>()> make;
     // One of these two is called later, on the loop. `retry` starts over with the current data.
     std::function<void(const ReadResult&)> done;
     std::function<void()> retry;
   };
 
   LargeReads(Loop& loop, std::shared_ptr<SharedResults> results);
+  ~LargeReads() { mailbox_->Close(); }
 
   // One version is encoded for a key at a time. Reads of later versions wait for it to end, and
   // then share the latest one.
   void Run(Read read);
-  // For a response that is not shared. Calls `make` at once if the cost is low.
+  // For a response that is not shared. Calls `make` at once if the cost is low, and a second time
+  // as for Read::make.
   void Respond(const std::shared_ptr<Exchange>& exchange, size_t cost,
                std::function<Response()> make);
 
  private:
   struct Job {
     ResponseCache::Version version;
+    uint32_t access_changes = 0;  // Of the first reader, when the job was made.
     std::vector<Read> readers, later;
     std::atomic<bool> wants_gzip = false;
+    bool has_waited = false;           // For room in the memory budget.
     std::optional<ReadResult> result;  // Unset if the permissions changed during the work.
   };
-  void Start(Job& job, const Read& read);
+  // The job's first reader does the work for all.
+  void Start(Job& job);
+  void OnResult(const std::string& key);
   void Finish(const std::string& key);
+  void MakeAndRespond(const std::shared_ptr<Exchange>& exchange, size_t cost,
+                      std::function<Response()> make, bool may_wait);
 
+  const std::shared_ptr<LoopMailbox> mailbox_;
   const std::shared_ptr<SharedResults> results_;
   absl::flat_hash_map<std::string, std::unique_ptr<Job>> jobs_;
   const std::string* retried_key_ = nullptr;  // Set during the retries of Finish.

@@ -25,10 +25,18 @@ void ResponseCache::Insert(const std::string& key, Version version, EncodedBody 
   const size_t bytes =
       kCacheEntryBytes + key.size() + json.capacity() + json.size() / kCompressionRatio;
   if (bytes > bytes_max_) return;
-  while (bytes_ + bytes > bytes_max_) Erase(std::prev(entries_.end()));
+  while (!TakeRoom(bytes_ + bytes)) {
+    if (entries_.empty()) return share_.ForceResize(0);
+    Erase(std::prev(entries_.end()));
+  }
   entries_.push_front({key, version, std::move(answer), bytes});
   by_key_.emplace(entries_.front().key, entries_.begin());
   bytes_ += bytes;
+}
+
+bool ResponseCache::TakeRoom(size_t bytes) {
+  constexpr size_t kStepBytes = size_t{256} << 10;
+  return bytes <= bytes_max_ && share_.TryResize((bytes / kStepBytes + 1) * kStepBytes);
 }
 
 void ResponseCache::Erase(Entries::iterator entry) {

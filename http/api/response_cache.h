@@ -26,7 +26,9 @@ class ResponseCache {
   // Of the data that an answer was made from.
   using Version = std::pair<uint64_t, uint64_t>;
 
-  explicit ResponseCache(size_t bytes_max = kBytesMax) : bytes_max_(bytes_max) {}
+  explicit ResponseCache(size_t bytes_max = kBytesMax,
+                         MemoryBudget& budget = MemoryBudget::Shared())
+      : bytes_max_(bytes_max), share_(MemoryShare::Cache{"responses"}, budget) {}
 
   // Null unless there is an answer of this version. Valid until the next Insert.
   const EncodedBody* Find(const std::string& key, Version version);
@@ -44,10 +46,12 @@ class ResponseCache {
   };
   using Entries = std::list<Entry>;
   void Erase(Entries::iterator entry);
+  bool TakeRoom(size_t bytes);
 
   const size_t bytes_max_;
   size_t bytes_ = 0;
-  Entries entries_;  // The most recently used first.
+  MemoryShare share_;  // It is resized in steps, so that most insertions take no lock.
+  Entries entries_;    // The most recently used first.
   std::unordered_map<std::string_view, Entries::iterator> by_key_;
 };
 

@@ -14,10 +14,12 @@ struct SharedResults::Entry {
 std::optional<ReadResult> SharedResults::Get(const std::string& key, Make make) {
   const std::shared_ptr<Entry> entry = FindOrAdd(key);
   const MutexLock lock(entry->mutex);
-  if (!entry->result) entry->result = make();
-  std::optional<ReadResult> result = entry->result;
+  std::optional<ReadResult> result = entry->result ? entry->result : make();
+  // Another client may have room.
+  if (!result || result->response.needed_bytes > 0) return result;
+  entry->result = result;
   // Whoever holds the body holds the entry.
-  if (result) result->response.body = {entry, result->response.body.get()};
+  result->response.body = {entry, result->response.body.get()};
   return result;
 }
 

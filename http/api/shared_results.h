@@ -13,6 +13,10 @@
 #include "http/api/response_cache.h"
 #include "http/server/message.h"
 
+namespace pharos::kv {
+struct Store;
+}
+
 namespace pharos::http {
 
 struct ReadResult {
@@ -20,6 +24,9 @@ struct ReadResult {
   bool has_cut = false;
   uint64_t index = 0;
   ResponseCache::Version version;
+  // Set for a list of keys that is too long for a body. Each reader gets a stream of it.
+  std::shared_ptr<const kv::Store> store = nullptr;
+  size_t stream_bytes = 0;  // The memory of such a stream.
 };
 
 // Any thread. Owned by a shared_ptr.

@@ -141,47 +141,55 @@ void Watchers::Respond(const std::shared_ptr<Exchange>& exchange, const Reading&
   const auto found = round.encoded.find(key);
   if (const EncodedBody* const known =
           found != round.encoded.end() ? &found->second : cache_.Find(key, version)) {
-    return Send(*exchange, style,
-                {{200, "application/json", {}, known->body}, known->has_cut, index, version});
+    // Without room to send it, the read waits below like one that is not cached.
+    if (const auto held = known->body->Hold(request.client());
+        held != nullptr || known->body->is_small()) {
+      return Send(*exchange, style,
+                  {{200, "application/json", {}, known->body}, known->has_cut, index, version});
+    }
   }
 
   // Distances change without a change of the catalog.
   const bool may_cache = reading.sharing != Sharing::kNone && !request.HasParameter("near");
-  const size_t cost = reading.cost == nullptr ? 0 : reading.cost(snapshot);
+  size_t cost = reading.cost == nullptr ? 0 : reading.cost(snapshot);
   if (cost < kLargeReadBytes && round.cost + cost <= kRoundCostMax) {
     round.cost += cost;
-    ReadResult result = Encode(reading, style.pretty, snapshot);
+    ReadResult result = Encode(reading, style.pretty, snapshot, exchange->response_share());
     if (result.response.status == 200) round.encoded[key] = {result.response.body, result.has_cut};
     if (may_cache) Cache(key, result);
-    return Send(*exchange, style, std::move(result));
+    cost = result.response.needed_bytes;
+    if (cost == 0) return Send(*exchange, style, std::move(result));
   }
   if (round.id == 0) round.id = ++last_round_id;
   const auto pin = std::make_shared<const Published<registry::Snapshot>::Pin>(round.snapshot);
-  large_reads_.Run({.exchange = exchange,
-                    .key = absl::StrCat(may_cache ? 0 : round.id, " ", key),
-                    .version = version,
-                    .cost = cost,
-                    .make = [this, reading, pretty = style.pretty,
-                             pin] { return Encode(reading, pretty, **pin); },
-                    .done =
-                        [this, exchange, style, key, may_cache](const ReadResult& result) {
-                          if (may_cache) Cache(key, result);
-                          Send(*exchange, style, result);
-                        },
-                    .retry =
-                        [this, exchange, reading, style] {
-                          Round next(catalog_);
-                          Respond(exchange, reading, style, next);
-                        }});
+  large_reads_.Run(
+      {.exchange = exchange,
+       .key = absl::StrCat(may_cache ? 0 : round.id, " ", key),
+       .version = version,
+       .cost = cost,
+       .make = [this, reading, pretty = style.pretty, pin,
+                share =
+                    exchange->response_share()] { return Encode(reading, pretty, **pin, share); },
+       .done =
+           [this, exchange, style, key, may_cache](const ReadResult& result) {
+             if (may_cache) Cache(key, result);
+             Send(*exchange, style, result);
+           },
+       .retry =
+           [this, exchange, reading, style] {
+             Round next(catalog_);
+             Respond(exchange, reading, style, next);
+           }});
 }
 
-ReadResult Watchers::Encode(const Reading& reading, bool pretty,
-                            const registry::Snapshot& snapshot) {
+ReadResult Watchers::Encode(const Reading& reading, bool pretty, const registry::Snapshot& snapshot,
+                            std::shared_ptr<MemoryShare> share) {
   JsonWriter json(pretty ? JsonWriter::Style::kIndented : JsonWriter::Style::kCompact);
+  json.DrawOn(std::move(share));
   const absl::Status written = reading.write(snapshot, json);
   if (written.ok()) ++encoded_;
   const uint64_t index = reading.index(snapshot);
-  return {.response = written.ok() ? JsonResponse(json.Take()) : ErrorResponse(written),
+  return {.response = written.ok() ? JsonResponse(json) : ErrorResponse(written),
           .has_cut = reading.access->TakeHasCut(),
           .index = index,
           .version = VersionOf(reading, snapshot, index)};

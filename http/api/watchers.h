@@ -101,7 +101,8 @@ class Watchers {
   void Respond(const std::shared_ptr<Exchange>& exchange, const Reading& reading,
                const ReadStyle& style, Round& round);
   // Any thread.
-  ReadResult Encode(const Reading& reading, bool pretty, const registry::Snapshot& snapshot);
+  ReadResult Encode(const Reading& reading, bool pretty, const registry::Snapshot& snapshot,
+                    std::shared_ptr<MemoryShare> share);
   void Cache(const std::string& key, const ReadResult& result);
   void Send(Exchange& exchange, const ReadStyle& style, ReadResult result);
 

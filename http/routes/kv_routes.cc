@@ -35,54 +35,37 @@ Response ReadKey(const kv::Store& store, const Access& access, const std::string
   const kv::Entry* const entry = store.keys.Find(key);
   if (entry == nullptr) return EmptyResponse(404);
   if (raw) {
+    JsonWriter text;
+    text.DrawOn(json.share());
+    text.Raw(entry->value());
+    Response response = JsonResponse(text);
+    if (response.status != 200) return response;
     // A browser must not run what a user has stored.
-    return {
-        .status = 200,
-        .content_type = "text/plain",
-        .headers = {{"X-Content-Type-Options", "nosniff"}, {"Content-Security-Policy", "sandbox"}},
-        .body = std::make_shared<const Body>(std::string(entry->value()))};
+    response.content_type = "text/plain";
+    response.headers = {{"X-Content-Type-Options", "nosniff"},
+                        {"Content-Security-Policy", "sandbox"}};
+    return response;
   }
   json.BeginArray();
   WriteEntry(entry->fields(), json);
   json.EndArray();
-  return JsonResponse(json.Take());
+  return JsonResponse(json);
 }
 
-Response ReadTree(const kv::Store& store, const Access& access, const std::string& prefix,
+Response ReadList(const kv::Store& store, const Access& access, const KeyList& list,
                   JsonWriter json) {
-  bool any = false;
-  json.BeginArray();
-  for (const kv::EntryRef& entry : store.keys.In(store.keys.WithPrefix(prefix))) {
-    if (!access.Sees(acl::Resource::kKey, entry->key())) continue;
-    WriteEntry(entry->fields(), json);
-    any = true;
-  }
-  json.EndArray();
-  return any ? JsonResponse(json.Take()) : EmptyResponse(404);
-}
-
-Response ReadNames(const kv::Store& store, const Access& access, const std::string& prefix,
-                   const std::string& separator, JsonWriter json) {
-  const kv::EntryList::Span span = store.keys.WithPrefix(prefix);
-  if (span.size() == 0 && !prefix.empty()) return EmptyResponse(404);
-  std::string_view last;
-  json.BeginArray();
-  for (const kv::EntryRef& entry : store.keys.In(span)) {
-    std::string_view name = entry->key();
-    if (!access.Sees(acl::Resource::kKey, name)) continue;
-    const size_t cut =
-        separator.empty() ? std::string_view::npos : name.find(separator, prefix.size());
-    if (cut != std::string_view::npos) name = name.substr(0, cut + separator.size());
-    if (std::exchange(last, name) != name) json.String(name);
-  }
-  json.EndArray();
-  return JsonResponse(json.Take());
+  KeyListWriter writer(list, store, access);
+  writer.Write(json);
+  const bool is_found = list.only_names
+                            ? list.prefix.empty() || store.keys.WithPrefix(list.prefix).size() > 0
+                            : writer.has_entries();
+  return is_found ? JsonResponse(json) : EmptyResponse(404);
 }
 
 void GetKeys(Api& api, const std::shared_ptr<Exchange>& exchange, const std::string& key) {
   const Request& request = exchange->request();
   const bool names = ReadFlagParameter(request, "keys").value_or(true);
-  const JsonWriter json = api.MakeJson(request);
+  const JsonWriter json = api.MakeLargeJson(*exchange);
   if (!names && !ReadFlagParameter(request, "recurse").value_or(true)) {
     if (key.empty()) return exchange->Respond(ErrorResponse(MissingKey()));
     // Now, so that a request without permission does not wait.
@@ -96,15 +79,16 @@ void GetKeys(Api& api, const std::shared_ptr<Exchange>& exchange, const std::str
   }
   const std::string separator(
       request.Parameter("separator").value_or(request.Parameter("seperator").value_or("")));
+  const KeyList list{.prefix = key, .only_names = names, .separator = separator};
   const auto respond = [=, needs_list = api.context().keys.lists_need_permission](
                            const kv::Store& store, const Access& access) {
     const absl::Status may =
         needs_list ? access.Check(acl::Resource::kKey, acl::Level::kList, key) : absl::OkStatus();
     if (!may.ok()) return ErrorResponse(may);
-    return names ? ReadNames(store, access, key, separator, json)
-                 : ReadTree(store, access, key, json);
+    return ReadList(store, access, list, json);
   };
-  AnswerKeyRead(api, exchange, {KeyReading::Kind::kPrefix, key, respond});
+  AnswerKeyRead(api, exchange,
+                {.kind = KeyReading::Kind::kPrefix, .name = key, .respond = respond, .list = list});
 }
 
 absl::Status CheckAtMostOne(const Request& request, std::initializer_list<std::string_view> names) {

@@ -274,7 +274,7 @@ void AskNext(Api& api, const std::shared_ptr<FailOver>& job) {
                                freshness != Freshness::kExpired &&
                                !registry::SelectInstances(*known->snapshot, job->selection).empty();
           if (!has_any) return AskNext(api, job);
-          JsonWriter json = api.MakeJson(job->exchange->request());
+          JsonWriter json = api.MakeLargeJson(*job->exchange);
           absl::Status written;
           {
             const Published<Snapshot>::ReadGuard snapshot(api.context().catalog.published());
@@ -282,7 +282,7 @@ void AskNext(Api& api, const std::shared_ptr<FailOver>& job) {
                                      static_cast<int>(job->at), Random(api.random().Next()), json);
           }
           if (!written.ok()) return job->exchange->Respond(ErrorResponse(written));
-          Response response = JsonResponse(json.Take());
+          Response response = JsonResponse(json);
           response.headers.emplace_back("X-Consul-Index", "1");
           response.headers.emplace_back("X-Consul-Knownleader", "true");
           response.headers.emplace_back("X-Consul-Lastcontact", "0");

@@ -162,15 +162,15 @@ void ForEachSession(const kv::Store& store, const std::string& id, const std::st
 
 void ListSessions(Api& api, const SessionExchange& exchange, const std::string& id,
                   const std::string& node) {
-  const auto respond = [id, node, empty = api.MakeJson(exchange->request())](const kv::Store& store,
-                                                                             const Access& access) {
+  const auto respond = [id, node, empty = api.MakeLargeJson(*exchange)](const kv::Store& store,
+                                                                        const Access& access) {
     JsonWriter json = empty;
     json.BeginArray();
     ForEachSession(store, id, node, [&](const Session& session) {
       if (access.Sees(acl::Resource::kSession, session.node())) WriteSession(session, json);
     });
     json.EndArray();
-    return JsonResponse(json.Take());
+    return JsonResponse(json);
   };
   KeyReading reading{KeyReading::Kind::kSessions, "", respond};
   reading.is_one_session = !id.empty();

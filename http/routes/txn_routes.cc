@@ -1,8 +1,10 @@
 // /v1/txn: several operations on keys, nodes, services and checks, all or none.
 
+#include <memory>
 #include <string>
 #include <utility>
 
+#include "absl/functional/function_ref.h"
 #include "absl/strings/str_cat.h"
 #include "absl/strings/str_format.h"
 #include "cluster/catalog/key_access.h"
@@ -10,7 +12,9 @@
 #include "http/json/key_shapes.h"
 #include "http/json/transaction_body.h"
 #include "http/routes/routes.h"
+#include "http/routes/txn_reads.h"
 #include "http/server/errors.h"
+#include "http/server/room.h"
 #include "kv/operations.h"
 
 namespace pharos::http {
@@ -18,21 +22,23 @@ namespace {
 
 using kv::v1::Result;
 
-bool SeesRecord(const Access& access, const Result::Record& record) {
-  const catalog::v1::ImageNode& node = record.node();
-  if (record.target() == kv::v1::Operation::TARGET_KEY) {
-    return access.Sees(acl::Resource::kKey, record.entry().key());
-  }
-  return node.services().empty() ? access.SeesNode(node.node().name())
-                                 : access.SeesService(node.services(0).service().name());
-}
+// While a result is on its way, it exists as records, as a message between servers, and as JSON.
+constexpr size_t kResultCopies = 3;
 
-Response ResultResponse(const Api& api, const Exchange& exchange, const Result& result,
-                        bool only_reads) {
+// A transaction with what its response depends on.
+struct PendingTransaction {
+  std::shared_ptr<Exchange> exchange;
+  TransactionBody body;
+  JsonWriter json;
+};
+
+// Any thread. `write_records` is called if `result` has no errors.
+Response ResultResponse(const cluster::CatalogAccess& catalog, const PendingTransaction& pending,
+                        const Result& result, JsonWriter json,
+                        absl::FunctionRef<void(JsonWriter&)> write_records) {
+  const Exchange& exchange = *pending.exchange;
   const Access& access = *exchange.access();
-  const cluster::CatalogAccess& catalog = api.context().catalog;
-  const bool failed = !result.errors().empty();
-  JsonWriter json = api.MakeJson(exchange.request());
+  const bool failed = !result.errors().empty(), only_reads = pending.body.only_reads;
   json.BeginObject();
   json.Key("Results");
   if (failed) {
@@ -43,12 +49,11 @@ Response ResultResponse(const Api& api, const Exchange& exchange, const Result& 
   for (const Result::Error& error : result.errors()) {
     json.BeginObject();
     json.UintField("OpIndex", error.operation());
-    json.Field("What", error.what());
+    const auto explained = pending.body.failures.find(error.operation());
+    json.Field("What", explained == pending.body.failures.end() ? error.what() : explained->second);
     json.EndObject();
   }
-  for (const Result::Record& record : result.records()) {
-    if (!failed && SeesRecord(access, record)) WriteTransactionRecord(record, json);
-  }
+  if (!failed) write_records(json);
   json.EndArray();
   if (!failed) json.RawField("Errors", "null");
   const absl::Duration age =
@@ -60,7 +65,8 @@ Response ResultResponse(const Api& api, const Exchange& exchange, const Result& 
     json.Field("ConsistencyLevel", "");
   }
   json.EndObject();
-  Response response = JsonResponse(json.Take());
+  Response response = JsonResponse(json);
+  if (response.needed_bytes > 0) return response;
   if (failed) response.status = 409;
   if (only_reads) {
     response.headers = {{"X-Consul-Knownleader", catalog.has_leader() ? "true" : "false"},
@@ -92,16 +98,69 @@ absl::Status CheckOperation(const Api& api, const Access& access,
   return acl::CheckRights(*catalog, {borrowed}, kv::CommandFor(operation));
 }
 
-Result ReadAll(const kv::Store& store, const Published<registry::Snapshot>& published,
-               const kv::v1::Transaction& transaction) {
+Response ResultResponse(const cluster::CatalogAccess& catalog, const PendingTransaction& pending,
+                        const Result& result) {
+  return ResultResponse(catalog, pending, result, pending.json, [&](JsonWriter& json) {
+    for (const Result::Record& record : result.records()) {
+      if (SeesRecord(*pending.exchange->access(), record)) WriteTransactionRecord(record, json);
+    }
+  });
+}
+
+// Any thread.
+Response ReadAll(cluster::CatalogAccess& source, const PendingTransaction& pending,
+                 const std::shared_ptr<MemoryShare>& share) {
+  const Published<kv::Store>::Pin store{
+      Published<kv::Store>::ReadGuard(source.keys()->published())};
+  if (store->is_loading) return TextResponse(500, "The server is loading a snapshot; try again");
   const Published<registry::Snapshot>::Pin catalog{
-      Published<registry::Snapshot>::ReadGuard(published)};
-  Result result;
-  for (int i = 0; i < transaction.operations_size(); ++i) {
-    const kv::Outcome failed = kv::Read(store, *catalog, transaction.operations(i), &result);
-    if (failed) kv::AddError(i, *failed, result);
-  }
-  return result;
+      Published<registry::Snapshot>::ReadGuard(source.published())};
+  const Access& access = *pending.exchange->access();
+  const kv::v1::Transaction& transaction = pending.body.transaction;
+  const Result errors = FindReadErrors(*store, *catalog, transaction);
+  // The writer would find that out too, but only by encoding all of it.
+  const size_t bytes = errors.errors().empty() ? MeasureKeyReads(*store, access, transaction) : 0;
+  if (bytes > kSmallMessageBytes && bytes > share->budget().LargestShare())
+    return NoRoomResponse(bytes);
+  JsonWriter json = pending.json;
+  json.DrawOn(share);
+  return ResultResponse(source, pending, errors, json, [&](JsonWriter& to) {
+    WriteReadRecords(*store, *catalog, access, transaction, to);
+  });
+}
+
+void AnswerReads(Api& api, const std::shared_ptr<PendingTransaction>& pending) {
+  const auto read = [&api, pending](const kv::Store& store) {
+    api.large_reads().Respond(
+        pending->exchange, CostOfReads(store, pending->body.transaction),
+        [&catalog = api.context().catalog, pending, share = pending->exchange->response_share()] {
+          return ReadAll(catalog, *pending, share);
+        });
+  };
+  WhenKeysReadable(api, pending->exchange,
+                   [&api, read](const ReadOptions&) { api.key_watchers()->WithStore(read); });
+}
+
+// Nothing can be refused once it is applied, so the room for its result is taken first.
+void SubmitWrites(Api& api, const std::shared_ptr<PendingTransaction>& pending) {
+  const auto submit = [&api, pending](const absl::Status& room) {
+    if (!room.ok()) return pending->exchange->Respond(ErrorResponse(room));
+    kv::v1::Request request;
+    *request.mutable_transaction() = std::move(pending->body.transaction);
+    SubmitKeyRequest(api, pending->exchange, std::move(request),
+                     [&catalog = api.context().catalog, pending](const Result& result) {
+                       return ResultResponse(catalog, *pending, result);
+                     });
+  };
+  cluster::CatalogAccess& source = api.context().catalog;
+  const size_t bytes = [&] {
+    const Published<kv::Store>::Pin store{
+        Published<kv::Store>::ReadGuard(source.keys()->published())};
+    const Published<registry::Snapshot>::ReadGuard catalog(source.published());
+    return MeasureCopiedRecords(*store, *catalog, pending->body.transaction);
+  }();
+  if (bytes <= kSmallMessageBytes) return submit(absl::OkStatus());
+  WaitForRoom(api.mailbox(), pending->exchange->response_share(), kResultCopies * bytes, submit);
 }
 
 void RunTransaction(Api& api, const std::shared_ptr<Exchange>& exchange, const std::string&) {
@@ -112,7 +171,6 @@ void RunTransaction(Api& api, const std::shared_ptr<Exchange>& exchange, const s
   }
   const auto& operations = body->transaction.operations();
   const size_t value_bytes_max = api.context().keys.value_bytes_max;
-  const bool only_reads = body->only_reads;
   const bool is_valid = body->refused.errors().empty();
   for (int i = 0; i < operations.size(); ++i) {
     if (operations[i].value().size() > value_bytes_max) {
@@ -128,27 +186,11 @@ void RunTransaction(Api& api, const std::shared_ptr<Exchange>& exchange, const s
     const std::string what(absl::IsPermissionDenied(may) ? "Permission denied" : may.message());
     kv::AddError(i, {what}, body->refused);
   }
-  const auto respond = [&api, exchange, only_reads,
-                        failures = body->failures](const Result& result) {
-    if (failures.empty()) return ResultResponse(api, *exchange, result, only_reads);
-    Result explained = result;
-    for (Result::Error& error : *explained.mutable_errors()) {
-      if (failures.contains(error.operation())) error.set_what(failures.at(error.operation()));
-    }
-    return ResultResponse(api, *exchange, explained, only_reads);
-  };
-  if (!body->refused.errors().empty()) return exchange->Respond(respond(body->refused));
-  if (!only_reads) {
-    kv::v1::Request request;
-    *request.mutable_transaction() = std::move(body->transaction);
-    return SubmitKeyRequest(api, exchange, std::move(request), respond);
-  }
-  const auto read = [&catalog = api.context().catalog, exchange, respond,
-                     transaction = std::move(body->transaction)](const kv::Store& store) {
-    exchange->Respond(respond(ReadAll(store, catalog.published(), transaction)));
-  };
-  WhenKeysReadable(api, exchange,
-                   [&api, read](const ReadOptions&) { api.key_watchers()->WithStore(read); });
+  const auto pending = std::make_shared<PendingTransaction>(
+      PendingTransaction{exchange, *std::move(body), api.MakeJson(exchange->request())});
+  if (const Result& refused = pending->body.refused; !refused.errors().empty())
+    return exchange->Respond(ResultResponse(api.context().catalog, *pending, refused));
+  pending->body.only_reads ? AnswerReads(api, pending) : SubmitWrites(api, pending);
 }
 
 }  // namespace

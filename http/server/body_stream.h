@@ -2,9 +2,11 @@
 #pragma once
 
 #include <functional>
+#include <memory>
 #include <string>
 
 #include "absl/status/statusor.h"
+#include "base/memory_budget.h"
 
 namespace pharos::http {
 
@@ -22,5 +24,10 @@ class BodyStream {
   // next call comes when the piece has been sent.
   virtual void Next(std::function<void(Piece)> done) = 0;
 };
+
+// For a reader that needs the whole body, which draws on `share`. The caller keeps the stream, and
+// cancels by destroying it.
+void ReadWhole(BodyStream& stream, std::shared_ptr<MemoryShare> share,
+               std::function<void(absl::StatusOr<std::string>)> done);
 
 }  // namespace pharos::http

@@ -13,6 +13,8 @@
 #include "base/url.h"
 #include "base/uv_handle.h"
 #include "http/server/errors.h"
+#include "http/server/gzip_stream.h"
+#include "http/server/room.h"
 #include "http/server/server.h"
 #include "http/server/server_thread.h"
 
@@ -27,16 +29,24 @@ constexpr uint64_t kLingerMs = 1000;  // Without a byte from the client.
 constexpr uint64_t kLingerMaxMs = 10'000;
 // Many clients send the whole body before they read the answer, and would see a reset instead.
 constexpr size_t kLingerOctetsMax = size_t{96} << 20;
-// From this size on, a body needs the handler's consent and counts against the thread's limit.
+// From this size on, a body needs the handler's consent.
 constexpr size_t kLargeBodyBytes = size_t{256} << 10;
-// Multiples of the limit of one body: for its parsed JSON, and for all bodies that are arriving.
+// The limit of a body's parsed JSON, as a multiple of the limit of the body.
 constexpr size_t kParsedFactor = 8;
-constexpr size_t kArrivingFactor = 4;
+// The memory of a connection with a request of ordinary size, and what TLS adds to it.
+constexpr size_t kConnectionBytes = size_t{4} << 10;
+constexpr size_t kTlsConnectionBytes = size_t{24} << 10;
+constexpr size_t kOrdinaryRequestBytes = size_t{2} << 10;
+// A large request exists this often at a time: as it came, as a command, and on its way to the log.
+constexpr size_t kRequestCopies = 3;
+// What a body for the large path takes on its way to the disk.
+constexpr size_t kSpoolingBytes = size_t{1} << 20;
 // What stays in memory of a body for the large path, when the disk has no room for it.
 constexpr size_t kUnspooledBodyBytesMax = size_t{512} << 20;
-// A larger response is sent in pieces, between which other connections get their turn.
-constexpr size_t kWholeBodyBytesMax = size_t{1} << 20;
+// A large response is sent in pieces, between which other connections get their turn. A piece that
+// must be read or encrypted first is a copy, and smaller.
 constexpr size_t kPieceBytes = size_t{256} << 10;
+constexpr size_t kCopiedPieceBytes = size_t{64} << 10;
 // The buffer that a connection keeps between its requests.
 constexpr size_t kKeptOctets = 4096;
 constexpr std::string_view kContinue = "HTTP/1.1 100 Continue\r\n\r\n";
@@ -101,6 +111,7 @@ class ConnectionExchange : public Exchange {
     TextPairs().swap(request_.headers);
     std::string().swap(request_.body);
     request_.query.shrink_to_fit();
+    if (connection_ != nullptr && connection_->tls_ != nullptr) connection_->tls_->ReleaseBuffers();
   }
 
   bool wants_to_know() const { return on_gone_ != nullptr; }
@@ -150,6 +161,21 @@ Connection::Connection(ServerThread& thread, uint64_t id, bool is_pipe, bool is_
   waiting_since_ms_ = progress_ms_ = uv_now(thread.loop().uv());
 }
 
+bool Connection::TakeShare() {
+  if (!share_) share_.emplace(ClientOf(peer_));
+  return UpdateShare();
+}
+
+bool Connection::UpdateShare() {
+  if (closing_) return true;
+  const bool is_tls = handshake_ != nullptr || tls_ != nullptr;
+  const size_t output = pieces_ == nullptr                   ? unsent_octets_
+                        : is_tls || pieces_->file != nullptr ? kCopiedPieceBytes
+                                                             : 0;
+  return share_->TryResize(kConnectionBytes + (is_tls ? kTlsConnectionBytes : 0) + input_.size() +
+                           output);
+}
+
 void Connection::RefuseRequest(const char* why) {
   refusal_ = why;
   StartReading();
@@ -165,6 +191,11 @@ void Connection::StartReading() {
                    *buffer = uv_buf_init(shared.data(), static_cast<unsigned>(shared.size()));
                  },
                  &Connection::OnRead) == 0;
+}
+
+void Connection::StopReading() {
+  uv_read_stop(&handle_.stream);
+  reading_ = false;
 }
 
 void Connection::OnRead(uv_stream_t* stream, ssize_t octets, const uv_buf_t* buffer) {
@@ -200,8 +231,7 @@ void Connection::Receive(std::string_view octets) {
 }
 
 void Connection::ContinueHandshake(std::string_view bytes) {
-  uv_read_stop(&handle_.stream);
-  reading_ = false;
+  StopReading();
   handshake_->step_since_ms = uv_now(thread_.loop().uv());
   // The first step makes the signature. A client that is past it need not wait for new ones.
   thread_.handshakes().Run(
@@ -242,9 +272,9 @@ void Connection::OnHandshakeStep() {
 void Connection::OnEnd() {
   client_ended_ = true;
   const bool half_closed = exchange_ != nullptr && !exchange_->wants_to_know() && !streaming_;
-  if (half_closed || (exchange_ == nullptr && close_when_sent_ && !lingering_)) {
-    uv_read_stop(&handle_.stream);
-    reading_ = false;
+  const bool has_unsent = (close_when_sent_ || unsent_octets_ > 0) && !lingering_;
+  if (half_closed || (exchange_ == nullptr && has_unsent)) {
+    StopReading();
     close_after_ = close_after_ || input_.empty();
     return;
   }
@@ -258,23 +288,32 @@ void Connection::SetWaiting(Waiting waiting) {
   waiting_since_ms_ = uv_now(thread_.loop().uv());
 }
 
-void Connection::Parse() {
+void Connection::Parse(bool resumes) {
   if (std::exchange(parsing_, true)) return;
-  while (!closing_ && !close_when_sent_ && exchange_ == nullptr && !input_.empty()) {
+  // A client that does not read its responses gets no further ones.
+  const auto is_busy = [this] {
+    return exchange_ != nullptr || waits_for_room_ ||
+           (unsent_octets_ > 0 && parser_.state() == RequestParser::State::kIdle);
+  };
+  while (!closing_ && !close_when_sent_ && !is_busy() &&
+         (std::exchange(resumes, false) || !input_.empty())) {
     const size_t used = parser_.Feed(input_);
     input_.erase(0, used);
     switch (parser_.state()) {
       case RequestParser::State::kComplete:
-        if (AdmitBody()) Dispatch();
+        if (AdmitRequest()) Dispatch();
         break;
       case RequestParser::State::kRefused:
         Refuse();
         break;
       case RequestParser::State::kBody:
         SetWaiting(Waiting::kForBody);
-        if (AdmitBody()) MaybeContinue();
+        if (AdmitRequest()) MaybeContinue();
         break;
       case RequestParser::State::kHead:
+        SetWaiting(Waiting::kForHead);
+        AdmitRequest();
+        break;
       case RequestParser::State::kIdle:
         SetWaiting(Waiting::kForHead);
         break;
@@ -282,45 +321,68 @@ void Connection::Parse() {
   }
   parsing_ = false;
   if (closing_) return;
-  if (exchange_ != nullptr && input_.size() > kPipelinedOctetsMax && reading_) {
-    uv_read_stop(&handle_.stream);
-    reading_ = false;
-  } else if (exchange_ == nullptr) {
+  if (close_when_sent_) input_.clear();
+  // A request that is held for minutes keeps no more than it needs.
+  if (input_.empty() && (is_busy() || input_.capacity() > kKeptOctets)) std::string().swap(input_);
+  if (counted_ && !UpdateShare()) return Close();
+  if (!is_busy()) {
     if (client_ended_ && !close_when_sent_) return CloseWhenSent(false);
     StartReading();
-    if (input_.capacity() > kKeptOctets && input_.empty()) std::string().swap(input_);
-  } else if (input_.empty()) {
-    // A request that is held for minutes keeps no more than it needs.
-    std::string().swap(input_);
+  } else if (waits_for_room_ || input_.size() > kPipelinedOctetsMax) {
+    StopReading();
   }
 }
 
-bool Connection::AdmitBody() {
+bool Connection::TakeRequestShare(size_t bytes) {
+  if (bytes <= (request_share_ == nullptr ? kOrdinaryRequestBytes : request_share_->bytes()))
+    return true;
+  if (request_share_ == nullptr) request_share_ = std::make_shared<MemoryShare>(ClientOf(peer_));
+  if (request_share_->TryResize(bytes)) return true;
+  // What has arrived must not stay in memory uncounted, and those who wait must not hold the room
+  // that they wait for. So only a request that has hardly begun waits.
+  const size_t arrived = parser_.head_memory_bytes() + parser_.partial_request().body.size();
+  if (arrived > kSmallShareBytes || !request_share_->TryResize(arrived)) {
+    request_share_->budget().CountRefusal();
+    RefuseAndClose(NoRoomResponse(bytes));
+    return false;
+  }
+  waits_for_room_ = true;
+  WaitForRoom(thread_.mailbox(), request_share_, bytes,
+              [&thread = thread_, id = id_](const absl::Status& room) {
+                Connection* const self = thread.Find(id);
+                if (self == nullptr) return;
+                self->waits_for_room_ = false;
+                self->waiting_since_ms_ = uv_now(thread.loop().uv());
+                room.ok() ? self->Parse(true) : self->RefuseAndClose(ErrorResponse(room));
+              });
+  return false;
+}
+
+bool Connection::AdmitRequest() {
   const Request& request = parser_.partial_request();
-  const size_t body_bytes = request.body.size() + (spool_ == nullptr ? 0 : spool_->size());
-  if (body_bytes < kLargeBodyBytes) return true;
   const ServerOptions& options = thread_.options();
+  const size_t body_bytes = std::max(
+      parser_.announced_bytes(), request.body.size() + (spool_ == nullptr ? 0 : spool_->size()));
   const auto refuse = [this](const Response& response) {
     RefuseAndClose(response);
     return false;
   };
-  if (arriving_bytes_ == 0) {
+  const bool is_large = body_bytes >= kLargeBodyBytes;
+  if (is_large && !std::exchange(is_body_allowed_, true)) {
     const absl::Status may = thread_.handler().CheckLargeRequest(request);
     if (!may.ok()) return refuse(ErrorResponse(may));
-    to_large_path_ = request.path == options.large_path;
   }
-  SetArrivingBytes(body_bytes);
-  const size_t others = thread_.arriving_bytes(to_large_path_) - arriving_bytes_;
-  if (others > kArrivingFactor * options.body_octets_max) {
-    ++thread_.counters().too_large;
-    return refuse(TextResponse(429, "Too many concurrent large requests; try again"));
-  }
-  if (to_large_path_) {
+  const bool is_spooled = is_large && request.path == options.large_path;
+  const size_t bytes = parser_.head_memory_bytes() + (is_spooled ? kSpoolingBytes : body_bytes);
+  if (!TakeRequestShare(bytes > kSmallMessageBytes ? kRequestCopies * bytes : bytes)) return false;
+  if (!is_large) return true;
+  if (is_spooled) {
     const absl::Status spooled = SpoolBody();
     if (spooled.ok()) return true;
     ++thread_.counters().too_large;
     return refuse(TextResponse(413, std::string(spooled.message())));
   }
+  parser_.ReserveBody();
   if (parser_.state() != RequestParser::State::kComplete) return true;
   const size_t parsed = MeasureJson(request.body).parsed_bytes;
   const size_t parsed_max = kParsedFactor * options.body_octets_max;
@@ -340,10 +402,6 @@ absl::Status Connection::SpoolBody() {
       "Request body too large: the agent has no disk space for %d bytes.", spool_->size()));
 }
 
-void Connection::SetArrivingBytes(size_t bytes) {
-  thread_.arriving_bytes(to_large_path_) += bytes - std::exchange(arriving_bytes_, bytes);
-}
-
 void Connection::MaybeContinue() {
   if (!parser_.expects_continue() || std::exchange(continued_, true)) return;
   Send(kContinue, {});
@@ -360,25 +418,23 @@ void Connection::RefuseAndClose(const Response& response) {
   const ServerOptions& options = thread_.options();
   const Encoded encoded =
       EncodeResponse(response, {.keep_alive = false}, thread_.Date(), options.added_headers());
-  if (arriving_bytes_ > 0) {
-    SetArrivingBytes(0);
-    parser_.TakeBody();
-    spool_.reset();
-  }
+  parser_.DropRequest();
+  request_share_.reset();
+  spool_.reset();
   Send(encoded.head, encoded.body);
   CloseWhenSent(true);
 }
 
 void Connection::Dispatch() {
   ++thread_.counters().requests;
-  continued_ = false;
-  SetArrivingBytes(0);
+  continued_ = is_body_allowed_ = false;
   SetWaiting(Waiting::kForHandler);
   close_after_ = (client_ended_ && input_.empty()) || !parser_.keeps_alive();
   dispatched_ns_ = uv_hrtime();
   Request request = parser_.TakeRequest();
   request.file = std::move(spool_);
   request.peer = peer_;
+  request.share = std::move(request_share_);
   gzip_ = AcceptsGzip(request.Header("accept-encoding").value_or(""));
   exchange_ = std::make_shared<ConnectionExchange>(*this, thread_.loop(), std::move(request));
   if (refusal_ != nullptr) {
@@ -406,61 +462,96 @@ Delivery Connection::MakeDelivery(const Request& request, bool stream) const {
 }
 
 void Connection::Respond(const Response& response) {
-  if (closing_ || streaming_ || file_ != nullptr) return;
+  if (closing_ || streaming_ || pieces_ != nullptr) return;
+  if (!TakeRoomFor(response)) {
+    return Respond(NoRoomResponse(response.body == nullptr ? kSmallShareBytes
+                                                           : response.body->memory_bytes()));
+  }
+  if (response.needed_bytes > 0) MemoryBudget::Shared().CountRefusal();
   Count(response.status);
   if (response.file == nullptr) exchange_->Detach();
   if (!gzip_ || !NeedsLongCompression(response)) return SendResponse(response);
-  const size_t bytes = response.body->plain().size();
-  const bool is_first = response.body->ClaimCompression();
-  if (is_first && thread_.compression().is_full()) return SendResponse(response);
   thread_.compression().Run(
-      PoolTasks::LengthOf(bytes), [body = response.body] { body->gzipped(); },
+      PoolTasks::LengthOf(response.body->plain().size()),
+      [body = response.body, share = pieces_->share] { body->gzipped(); },
       [&thread = thread_, id = id_, response] {
         if (Connection* const connection = thread.Find(id)) connection->SendResponse(response);
-      },
-      is_first ? bytes : 0);
+      });
+}
+
+bool Connection::TakeRoomFor(const Response& response) {
+  const bool has_large_body = response.body != nullptr && !response.body->is_small();
+  if (!has_large_body && response.file == nullptr && response.stream == nullptr) return true;
+  // Any other request may have changed something, so its client must get the response.
+  const bool may_refuse = exchange_->request().method == Method::kGet;
+  pieces_ = std::make_unique<Pieces>();
+  pieces_->file = response.file;
+  if (has_large_body) pieces_->share = response.body->Hold(ClientOf(peer_), !may_refuse);
+  const bool has_room = UpdateShare() && (!has_large_body || pieces_->share != nullptr);
+  if (may_refuse && !has_room) pieces_.reset();
+  return pieces_ != nullptr;
 }
 
 void Connection::SendResponse(const Response& response) {
-  const Encoded encoded = EncodeResponse(response, MakeDelivery(exchange_->request(), false),
-                                         thread_.Date(), thread_.options().added_headers());
-  if (exchange_->request().method != Method::kHead) file_ = response.file;
-  file_offset_ = 0;
-  if (encoded.body.size() > kWholeBodyBytesMax) {
-    Send(encoded.head, {});
-    body_ = response.body;
-    body_rest_ = encoded.body;
-    return SendBodyPiece();
+  const Request& request = exchange_->request();
+  std::shared_ptr<BodyStream> packed;
+  if (response.stream != nullptr) {
+    chunked_ = !parser_.is_http_1_0();
+    close_after_ = close_after_ || !chunked_;
+    if (gzip_) {
+      packed = MakeGzipStream(response.stream, thread_.compression(),
+                              std::make_shared<MemoryShare>(request.client()));
+    }
   }
-  Send(encoded.head, encoded.body);
-  if (file_ == nullptr) FinishExchange();
-}
-
-void Connection::SendBodyPiece() {
-  if (closing_) return;
-  if (body_rest_.empty()) {
-    body_.reset();
+  Delivery delivery = MakeDelivery(request, response.stream != nullptr);
+  if (delivery.stream) delivery.gzip = packed != nullptr;
+  const Encoded encoded =
+      EncodeResponse(response, delivery, thread_.Date(), thread_.options().added_headers());
+  if (request.method == Method::kHead) pieces_.reset();
+  if (pieces_ == nullptr) {
+    Send(encoded.head, encoded.body);
     return FinishExchange();
   }
-  const std::string_view piece = body_rest_.substr(0, kPieceBytes);
-  body_rest_.remove_prefix(piece.size());
-  tls_ == nullptr ? QueueWrite(piece, body_) : Send(piece, {});
+  pieces_->has_begun = true;
+  pieces_->rest = encoded.body;
+  pieces_->owner = response.body;
+  pieces_->stream = packed == nullptr ? response.stream : packed;
+  Send(encoded.head, {});
 }
 
-// Called whenever everything before has been sent.
-void Connection::SendFilePiece() {
-  if (file_offset_ == file_->size()) {
-    file_.reset();
-    return FinishExchange();
+void Connection::SendPiece() {
+  Pieces& pieces = *pieces_;
+  if (!pieces.rest.empty()) {
+    const std::string_view piece =
+        pieces.rest.substr(0, tls_ == nullptr ? kPieceBytes : kCopiedPieceBytes);
+    pieces.rest.remove_prefix(piece.size());
+    return tls_ == nullptr ? QueueWrite(piece, pieces.owner) : Send(piece, {});
   }
-  const absl::StatusOr<std::string> piece = file_->Read(file_offset_, kPieceBytes);
+  pieces.owner.reset();
+  if (pieces.stream != nullptr)
+    return pieces.stream->Next([this](BodyStream::Piece piece) { OnPiece(std::move(piece)); });
+  if (pieces.file != nullptr && pieces.file_offset < pieces.file->size()) {
+    const uint64_t offset =
+        std::exchange(pieces.file_offset, pieces.file_offset + kCopiedPieceBytes);
+    return OnPiece(pieces.file->Read(offset, kCopiedPieceBytes));
+  }
+  pieces_.reset();
+  FinishExchange();
+}
+
+void Connection::OnPiece(BodyStream::Piece piece) {
   if (!piece.ok()) {
-    PHAROS_LOG(kError, "agent.http", "Cannot send a response: %s",
+    PHAROS_LOG(kError, "agent.http", "Cannot send the rest of a response: %s",
                std::string(piece.status().message()));
     return Close();
   }
-  file_offset_ += piece->size();
-  Send(*piece, {});
+  const bool is_chunk = pieces_->stream != nullptr && chunked_;
+  if (piece->empty()) pieces_->stream.reset();
+  if (is_chunk) *piece = piece->empty() ? std::string(kLastChunk) : EncodeChunk(*piece);
+  const auto text = std::make_shared<const std::string>(*std::move(piece));
+  pieces_->rest = *text;
+  pieces_->owner = text;
+  SendPiece();
 }
 
 void Connection::Count(int status) {
@@ -511,6 +602,7 @@ void Connection::FinishExchange() {
   exchange_->Detach();
   exchange_.reset();
   if (close_after_) return CloseWhenSent(false);
+  if (tls_ != nullptr) tls_->ReleaseBuffers();
   SetWaiting(Waiting::kForRequest);
   // What came meanwhile; from within Parse, its loop goes on with it.
   if (!parsing_) Parse();
@@ -530,7 +622,7 @@ void Connection::SendRaw(std::string_view head, std::string_view body) {
   size_t sent = 0;
   if (unsent_octets_ == 0) progress_ms_ = uv_now(thread_.loop().uv());
   // Each piece ends in OnSent, which sends the next.
-  if (unsent_octets_ == 0 && file_ == nullptr && body_ == nullptr) {
+  if (unsent_octets_ == 0 && pieces_ == nullptr) {
     // libuv's buffers are not const; it does not write to them.
     const uv_buf_t buffers[] = {
         uv_buf_init(const_cast<char*>(head.data()), static_cast<unsigned>(head.size())),
@@ -544,6 +636,8 @@ void Connection::SendRaw(std::string_view head, std::string_view body) {
   const auto rest = std::make_shared<std::string>(head.substr(std::min(sent, head.size())));
   *rest += body.substr(sent > head.size() ? sent - head.size() : 0);
   QueueWrite(*rest, rest);
+  // Its client has not read what the kernel holds for it either.
+  if (!closing_ && counted_ && pieces_ == nullptr && !UpdateShare()) Close();
 }
 
 void Connection::QueueWrite(std::string_view bytes, std::shared_ptr<const void> owner) {
@@ -575,9 +669,9 @@ void Connection::OnSent(int status, size_t octets) {
   if (closing_) return;
   if (status != 0) return Close();
   thread_.counters().octets_out += octets;
-  if (unsent_octets_ == 0 && file_ != nullptr) return SendFilePiece();
-  if (unsent_octets_ == 0 && body_ != nullptr) return SendBodyPiece();
-  if (unsent_octets_ == 0 && close_when_sent_) CloseWhenSent(lingering_);
+  if (unsent_octets_ > 0 || handshake_ != nullptr) return;
+  if (pieces_ != nullptr && pieces_->has_begun) return SendPiece();
+  close_when_sent_ ? CloseWhenSent(lingering_) : Parse();
 }
 
 void Connection::CloseWhenSent(bool linger) {
@@ -602,7 +696,7 @@ void Connection::CloseWhenSent(bool linger) {
 }
 
 void Connection::CloseIfOverdue(uint64_t now_ms) {
-  if (closing_ || (handshake_ != nullptr && handshake_->step_since_ms)) return;
+  if (closing_ || waits_for_room_ || (handshake_ != nullptr && handshake_->step_since_ms)) return;
   const ServerOptions& options = thread_.options();
   const uint64_t waited_ms = now_ms - waiting_since_ms_;
   if (unsent_octets_ > 0 && now_ms - progress_ms_ > ToMs(options.write_timeout)) {
@@ -644,7 +738,8 @@ void Connection::CloseIfOverdue(uint64_t now_ms) {
 void Connection::Close() {
   if (std::exchange(closing_, true)) return;
   if (handshake_ != nullptr) handshake_->is_abandoned = true;
-  SetArrivingBytes(0);
+  if (pieces_ != nullptr) pieces_->stream.reset();
+  share_.reset();
   thread_.Forget(*this);
   if (exchange_ != nullptr) std::exchange(exchange_, nullptr)->Leave();
   CloseAndDelete<Connection>(&handle_.handle);

@@ -40,6 +40,8 @@ class Connection {
   }
   // Another one may be closed to make room for it, so it must not be that one.
   void set_counted() { counted_ = true; }
+  // Takes the memory of an idle connection from the budget. After set_peer.
+  bool TakeShare();
 
   void StartReading();
   // Answers the first request, whatever it is, with 429 and this text (of static storage); after a
@@ -64,22 +66,29 @@ class Connection {
   void ContinueHandshake(std::string_view bytes);
   void OnHandshakeStep();
   void OnEnd();
-  void Parse();
+  // `resumes`: the request under way has waited for room.
+  void Parse(bool resumes = false);
+  void StopReading();
   void SetWaiting(Waiting waiting);
   void Dispatch();
-  // False, and refused, if the body so far must not be stored or parsed.
-  bool AdmitBody();
+  // False if the request so far is refused, or waits for room in the memory budget.
+  bool AdmitRequest();
+  bool TakeRequestShare(size_t bytes);
   // Moves the body so far to spool_.
   absl::Status SpoolBody();
-  void SetArrivingBytes(size_t bytes);
+  // Fits the connection's share to its buffers. False if there is no room for them.
+  bool UpdateShare();
   void MaybeContinue();
   void Refuse();
 
   // From the exchange.
   void Respond(const Response& response);
+  // False if there is no room to send it, and it may be refused.
+  bool TakeRoomFor(const Response& response);
   void SendResponse(const Response& response);
-  void SendBodyPiece();
-  void SendFilePiece();
+  // Called whenever everything before has been sent.
+  void SendPiece();
+  void OnPiece(BodyStream::Piece piece);
   void BeginStream(const Response& head);
   bool WritePiece(std::string_view piece);
   void EndStream();
@@ -111,24 +120,35 @@ class Connection {
   const char* refusal_ = nullptr;         // Of RefuseRequest.
   std::string input_;                     // Plain octets that are not parsed yet.
   std::shared_ptr<ConnectionExchange> exchange_;
-  std::shared_ptr<Blob> spool_;       // Of the request that is arriving.
-  std::shared_ptr<const Blob> file_;  // Of the response that is being sent.
-  uint64_t file_offset_ = 0;
-  std::shared_ptr<const Body> body_;  // Of a response that is being sent in pieces.
-  std::string_view body_rest_;
+  std::optional<MemoryShare> share_;
+  // Of the request that is arriving.
+  std::shared_ptr<Blob> spool_;
+  std::shared_ptr<MemoryShare> request_share_;
+  // A large response, which is sent in pieces.
+  struct Pieces {
+    std::shared_ptr<MemoryShare> share;  // Of its body.
+    bool has_begun = false;              // Its head is on the way.
+    std::string_view rest;               // Not sent yet.
+    std::shared_ptr<const void> owner;   // Of `rest`.
+    // Where more comes from, if anywhere.
+    std::shared_ptr<const Blob> file;
+    uint64_t file_offset = 0;
+    std::shared_ptr<BodyStream> stream;
+  };
+  std::unique_ptr<Pieces> pieces_;
   Waiting waiting_ = Waiting::kForRequest;
   uint64_t waiting_since_ms_ = 0;
   uint64_t progress_ms_ = 0;    // When octets last went out.
   uint64_t dispatched_ns_ = 0;  // When the present request was handed on.
   size_t lingered_octets_ = 0;
-  size_t arriving_bytes_ = 0;   // Of a large body, as counted by the thread.
-  bool to_large_path_ = false;  // Where that body goes.
-  size_t unsent_octets_ = 0;    // Handed to libuv, and not yet to the kernel.
+  size_t unsent_octets_ = 0;  // Handed to libuv, and not yet to the kernel.
   bool counted_ = false;
   bool reading_ = false;
   bool parsing_ = false;
-  bool continued_ = false;     // 100 Continue was sent for this request.
-  bool client_ended_ = false;  // It sends no more.
+  bool waits_for_room_ = false;
+  bool is_body_allowed_ = false;  // By the handler, for this request.
+  bool continued_ = false;        // 100 Continue was sent for this request.
+  bool client_ended_ = false;     // It sends no more.
   bool close_when_sent_ = false;
   bool lingering_ = false;
   bool closing_ = false;

@@ -57,8 +57,15 @@ class Exchange {
   // What its route asks for.
   const Right& right() const { return right_; }
   void SetRight(const Right& right) { right_ = right; }
+  // What its response may use of the memory budget while it is written.
+  const std::shared_ptr<MemoryShare>& response_share() {
+    if (response_share_ == nullptr)
+      response_share_ = std::make_shared<MemoryShare>(request().client());
+    return response_share_;
+  }
 
  private:
+  std::shared_ptr<MemoryShare> response_share_;
   Right right_ = Right::None();
   std::shared_ptr<Access> access_ = Access::Nothing();
 };

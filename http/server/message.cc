@@ -32,9 +32,29 @@ std::optional<std::string_view> Request::Parameter(std::string_view name) const 
   return FirstValue(query, name);
 }
 
+Body::Body(std::string plain, const std::shared_ptr<MemoryShare>& share)
+    : plain_(std::move(plain)), share_(share) {
+  if (share != nullptr) share->ForceResize(is_small() ? 0 : memory_bytes());
+}
+
+size_t Body::memory_bytes() const {
+  return std::max(plain_.size() + (is_gzipped_ ? gzipped_.size() : 0), kSmallShareBytes + 1);
+}
+
+std::shared_ptr<MemoryShare> Body::Hold(const std::string& client, bool forced) const {
+  if (is_small()) return nullptr;
+  const MutexLock lock(holding_);
+  std::shared_ptr<MemoryShare> share = share_.lock();
+  if (share != nullptr) return share;
+  share = std::make_shared<MemoryShare>(client);
+  if (forced) share->ForceResize(memory_bytes());
+  if (!share->TryResize(memory_bytes())) return nullptr;
+  share_ = share;
+  return share;
+}
+
 const std::string& Body::gzipped() const {
   if (is_gzipped_) return gzipped_;
-  is_claimed_ = true;
   const MutexLock lock(compressing_);
   if (is_gzipped_) return gzipped_;
   const ByteSink append = [this](std::string_view piece) {
@@ -42,7 +62,10 @@ const std::string& Body::gzipped() const {
     return absl::OkStatus();
   };
   CHECK(Gzip(SourceOf(plain_), append).ok());
+  const MutexLock holding(holding_);
   is_gzipped_ = true;
+  if (const auto share = share_.lock(); share != nullptr && !is_small())
+    share->ForceResize(memory_bytes());
   return gzipped_;
 }
 
@@ -62,6 +85,21 @@ Response JsonResponse(std::string json) {
           .content_type = "application/json",
           .headers = {},
           .body = std::make_shared<const Body>(std::move(json))};
+}
+
+Response JsonResponse(JsonWriter& json) {
+  if (json.needed_bytes() > 0) return NoRoomResponse(json.needed_bytes(), json.share()->budget());
+  return {.status = 200,
+          .content_type = "application/json",
+          .headers = {},
+          .body = std::make_shared<const Body>(json.Take(), json.share())};
+}
+
+Response NoRoomResponse(size_t needed_bytes, MemoryBudget& budget) {
+  Response response =
+      TextResponse(429, std::string(budget.DescribeRefusal(needed_bytes).message()));
+  response.needed_bytes = needed_bytes;
+  return response;
 }
 
 std::optional<std::string> PercentDecode(std::string_view text, bool plus_is_blank) {

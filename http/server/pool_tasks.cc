@@ -18,23 +18,19 @@ PoolTasks::~PoolTasks() {
   is_stopping_ = true;
   mailbox_->Close();
   for (WorkQueue& queue : queues_) queue.Stop();
-  queued_task_bytes -= bytes_;
+  queued_task_bytes -= tasks_.size() * kTaskBytes;
 }
 
-void PoolTasks::Run(Length length, std::function<void()> work, std::function<void()> done,
-                    size_t bytes) {
-  const auto task =
-      tasks_.insert(tasks_.end(), {std::move(work), std::move(done), kTaskBytes + bytes});
-  bytes_ += task->bytes;
-  queued_task_bytes += task->bytes;
+void PoolTasks::Run(Length length, std::function<void()> work, std::function<void()> done) {
+  const auto task = tasks_.insert(tasks_.end(), {std::move(work), std::move(done)});
+  queued_task_bytes += kTaskBytes;
   const auto run = [this, task] {
     if (is_stopping_) return;
     task->work();
     LoopMailbox::Post(mailbox_, [this, task] {
       const Task finished = std::move(*task);
       tasks_.erase(task);
-      bytes_ -= finished.bytes;
-      queued_task_bytes -= finished.bytes;
+      queued_task_bytes -= kTaskBytes;
       finished.done();
     });
   };

@@ -23,10 +23,8 @@ class PoolTasks {
   static Length LengthOf(size_t bytes) {
     return bytes < (size_t{2} << 20) ? Length::kShort : Length::kLong;
   }
-  // A task's share of the limit, besides the bytes given to Run.
   static constexpr size_t kTaskBytes = 2048;
-  // If the tasks alone take this much, the loop does the work itself, and so reads requests more
-  // slowly. A caller that passes `bytes` does that if is_full().
+  // If the tasks take this much, the loop does the work itself, and so reads requests more slowly.
   static constexpr size_t kBytesMax = size_t{16} << 20;
   // Of all instances. Any thread.
   static size_t QueuedBytes();
@@ -37,19 +35,16 @@ class PoolTasks {
   ~PoolTasks();
 
   // Calls `work`, and in a later turn of the loop `done`. Both are destroyed on the loop.
-  void Run(Length length, std::function<void()> work, std::function<void()> done, size_t bytes = 0);
-  bool is_full() const { return bytes_ >= kBytesMax; }
+  void Run(Length length, std::function<void()> work, std::function<void()> done);
   bool empty() const { return tasks_.empty(); }
 
  private:
   struct Task {
     std::function<void()> work, done;
-    size_t bytes;
   };
 
   const std::shared_ptr<LoopMailbox> mailbox_;
   std::list<Task> tasks_;
-  size_t bytes_ = 0;
   std::atomic<bool> is_stopping_ = false;
   std::array<WorkQueue, 2> queues_;  // By Length.
 };

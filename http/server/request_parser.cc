@@ -90,7 +90,9 @@ const llhttp_settings_t& RequestParser::Settings() {
       return 0;
     };
     settings.on_url = [](llhttp_t* parser, const char* at, size_t length) {
-      Self(parser).under_way_->target.append(at, length);
+      UnderWay& under_way = *Self(parser).under_way_;
+      under_way.target.append(at, length);
+      under_way.parameters += static_cast<size_t>(std::count(at, at + length, '&'));
       return 0;
     };
     settings.on_header_field = [](llhttp_t* parser, const char* at, size_t length) {
@@ -98,12 +100,14 @@ const llhttp_settings_t& RequestParser::Settings() {
       TextPairs& headers = self.request().headers;
       if (std::exchange(self.in_value_, false) || headers.empty()) headers.emplace_back();
       headers.back().first.append(at, length);
+      self.under_way_->head_bytes += length;
       return 0;
     };
     settings.on_header_value = [](llhttp_t* parser, const char* at, size_t length) {
       RequestParser& self = Self(parser);
       self.in_value_ = true;
       self.request().headers.back().second.append(at, length);
+      self.under_way_->head_bytes += length;
       return 0;
     };
     settings.on_headers_complete = &RequestParser::OnHeadersComplete;
@@ -197,6 +201,7 @@ bool RequestParser::FinishHead() {
                                 parser_.content_length, body_octets_max_, kLimitHint));
     return false;
   }
+  if ((parser_.flags & F_CONTENT_LENGTH) != 0) under_way_->announced_bytes = parser_.content_length;
   const std::string_view expect = request.Header("expect").value_or("");
   expects_continue_ =
       absl::EqualsIgnoreCase(absl::string_view(expect.data(), expect.size()), "100-continue");
@@ -223,6 +228,11 @@ int RequestParser::OnMessageComplete(llhttp_t* parser) {
 void RequestParser::Refuse(int status, std::string_view reason) {
   state_ = State::kRefused;
   refusal_ = std::make_unique<Response>(TextResponse(status, std::string(reason)));
+}
+
+size_t RequestParser::head_memory_bytes() const {
+  const size_t pairs = under_way_->request.headers.size() + under_way_->parameters;
+  return under_way_->target.size() + under_way_->head_bytes + pairs * sizeof(TextPairs::value_type);
 }
 
 Request RequestParser::TakeRequest() {

@@ -52,8 +52,17 @@ class RequestParser {
   // The request with as much of its body as has come; in the states kBody and kComplete.
   const Request& partial_request() const { return under_way_->request; }
 
+  // The memory of the head so far, once it is parsed. In all states but kIdle and kRefused.
+  size_t head_memory_bytes() const;
+  // The length that the head has announced; 0 for a body in chunks.
+  size_t announced_bytes() const { return under_way_->announced_bytes; }
+  void ReserveBody() { request().body.reserve(announced_bytes()); }
+
   // Removes the part of the body that has arrived since the last call.
   std::string TakeBody() { return under_way_ == nullptr ? "" : std::exchange(request().body, {}); }
+
+  // Frees the request under way. Nothing may be fed afterwards.
+  void DropRequest() { under_way_.reset(); }
 
   // The request, and the state is kIdle again: nothing is kept of it.
   Request TakeRequest();
@@ -74,6 +83,7 @@ class RequestParser {
   struct UnderWay {
     std::string target;
     Request request;
+    size_t head_bytes = 0, parameters = 0, announced_bytes = 0;
   };
 
   ParserLimits limits_;

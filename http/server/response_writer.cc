@@ -96,16 +96,15 @@ bool AcceptsGzip(std::string_view accept_encoding) {
 }
 
 bool NeedsLongCompression(const Response& response) {
-  constexpr size_t kLongBytes = size_t{64} << 10;
-  return response.body != nullptr && response.body->plain().size() > kLongBytes &&
-         !response.body->is_gzipped();
+  return response.body != nullptr && !response.body->is_small() && !response.body->is_gzipped();
 }
 
 Encoded EncodeResponse(const Response& response, const Delivery& delivery, std::string_view date,
                        const TextPairs& added) {
   Encoded encoded;
   const size_t plain_octets = response.body == nullptr ? 0 : response.body->plain().size();
-  const bool gzip = delivery.gzip && !delivery.stream && plain_octets >= kGzipOctetsMin;
+  const bool gzip = delivery.gzip &&
+                    (delivery.stream ? response.stream != nullptr : plain_octets >= kGzipOctetsMin);
   if (response.body != nullptr && !delivery.stream) {
     encoded.body = gzip ? response.body->gzipped() : response.body->plain();
   }

@@ -36,8 +36,8 @@ struct ServerOptions {
   UnixSocketOptions unix_sockets;
   int threads = 2;
   size_t head_octets_max = 1 << 20;  // Request line and headers together; more is 431.
-  // More is 413, said as soon as it is known. The limits of a parsed body, and of all bodies that
-  // a thread is receiving, are multiples of it (connection.cc).
+  // More is 413, said as soon as it is known. The limit of a parsed body is a multiple of it
+  // (connection.cc).
   size_t body_octets_max = 16 << 20;
   // A large body for `large_path` goes to Request::file, a Blob::Spool in `spool_directory`.
   std::string large_path, spool_directory;

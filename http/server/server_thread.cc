@@ -86,6 +86,7 @@ ServerThread::ServerThread(Loop& loop, const ServerOptions& options, ConnectionC
       read_buffer_(kReadBufferOctets, '\0') {}
 
 ServerThread::~ServerThread() {
+  mailbox_->Close();
   for (Listener* listener : listeners_) {
     CloseAndDelete<Listener>(&listener->handle);
   }
@@ -149,10 +150,12 @@ void ServerThread::Accept(Listener& listener) {
   // A thread can close only its own idle connections, so it leaves the other threads their share.
   const auto share = static_cast<size_t>(options_.connections_max / std::max(options_.threads, 1));
   if (share > 0 && connections_.size() - refused_.size() > share) CloseLongestIdle();
-  ConnectionCounts::Verdict verdict = counts_.Add(client ? &*client : nullptr);
-  if (verdict == ConnectionCounts::Verdict::kServerFull && CloseLongestIdle()) {
-    verdict = counts_.Add(client ? &*client : nullptr);
-  }
+  const auto admit = [&] {
+    if (!connection->TakeShare()) return ConnectionCounts::Verdict::kServerFull;
+    return counts_.Add(client ? &*client : nullptr);
+  };
+  ConnectionCounts::Verdict verdict = admit();
+  if (verdict == ConnectionCounts::Verdict::kServerFull && CloseLongestIdle()) verdict = admit();
   if (verdict == ConnectionCounts::Verdict::kAccepted) {
     if (client) clients_.emplace(connection->id(), *client);
     ++counters_.accepted;

@@ -96,9 +96,8 @@ class ServerThread {
   const std::string& Date();
   // For reads of all connections, one after the other.
   std::string& read_buffer() { return read_buffer_; }
-  // Of the large bodies that its connections are receiving. Those for `large_path` are counted
-  // apart, as one of them may exceed the limit of all others.
-  size_t& arriving_bytes(bool large_path) { return arriving_bytes_[large_path ? 1 : 0]; }
+  // Closed when this ends.
+  const std::shared_ptr<LoopMailbox>& mailbox() const { return mailbox_; }
   Connection* Find(uint64_t id);  // Null once it is closed.
   void Forget(Connection& connection);
   bool IsNearConnectionLimit(const Connection& connection);
@@ -125,7 +124,7 @@ class ServerThread {
   absl::flat_hash_map<uint64_t, IpAddress>
       clients_;  // Of connections that are not on a Unix socket.
   uint64_t last_id_ = 0;
-  std::array<size_t, 2> arriving_bytes_{};
+  const std::shared_ptr<LoopMailbox> mailbox_ = std::make_shared<LoopMailbox>(loop_);
   LoopTimer sweep_;
   bool is_sweeping_ = false;
   std::string read_buffer_;

@@ -1,5 +1,6 @@
 #include "net/tls/tls_server.h"
 
+#include <openssl/buffer.h>
 #include <openssl/err.h>
 
 #include <array>
@@ -70,6 +71,17 @@ void TlsStream::TakeOutput(std::string& output) {
   BIO* out = SSL_get_wbio(ssl_.get());
   output.resize(BIO_ctrl_pending(out));
   if (!output.empty()) BIO_read(out, output.data(), static_cast<int>(output.size()));
+}
+
+// A memory BIO keeps the largest size that it has had.
+void TlsStream::ReleaseBuffers() {
+  const auto is_oversized = [](BIO* bio) {
+    BUF_MEM* buffer = nullptr;
+    BIO_get_mem_ptr(bio, &buffer);
+    return buffer->length == 0 && buffer->max > kRecordOctetsMax / 2;
+  };
+  if (is_oversized(SSL_get_rbio(ssl_.get()))) SSL_set0_rbio(ssl_.get(), BIO_new(BIO_s_mem()));
+  if (is_oversized(SSL_get_wbio(ssl_.get()))) SSL_set0_wbio(ssl_.get(), BIO_new(BIO_s_mem()));
 }
 
 std::string_view TlsStream::protocol() const {

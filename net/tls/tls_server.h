@@ -28,6 +28,8 @@ class TlsStream {
   std::string TakeOutput();
   // The same into a buffer that is used again.
   void TakeOutput(std::string& output);
+  // After the handshake, for a connection that may now be idle for long.
+  void ReleaseBuffers();
 
   // After the handshake: why the client's certificate is not good; empty if it is, or if none was
   // asked for. The handshake itself succeeds without one, so that the client can be told in words

@@ -52,13 +52,10 @@ class RequestLimits(support.AgentTest):
         for path, length in ("/v1/catalog/register", LIMIT), ("/v1/snapshot", 400 << 20):
             self.assertIn(b" 403 ", self.begin(path, length, 300 << 10).recv(999), path)
 
-    def test_large_bodies_that_arrive_slowly_are_limited_together(self):
-        stalled = [self.begin("/v1/catalog/register", LIMIT, LIMIT - 1, MANAGER) for _ in range(5)]
-        until(lambda: self.put(registration(100, 4000))[0] == 429, "a further one is refused", 20)
-        self.assertEqual(self.put(registration(1))[0], 200)
-        for link in stalled:
-            link.close()
-        until(lambda: self.put(registration(100, 4000))[0] == 200, "there is room again", 20)
+    def test_large_bodies_that_arrive_slowly_delay_no_other(self):
+        for _ in range(10):
+            self.begin("/v1/catalog/register", LIMIT, LIMIT - 1, MANAGER)
+        self.assertEqual(self.put(registration(100, 4000))[0], 200)
 
     def test_a_snapshot_that_is_arriving_leaves_room_for_other_bodies(self):
         self.begin("/v1/snapshot", 400 << 20, 40 << 20, MANAGER)

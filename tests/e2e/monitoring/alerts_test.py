@@ -11,7 +11,7 @@ import unittest
 
 from tests import support
 from tests.e2e.monitoring import files
-from tests.support import SERVER, Cluster, disks, namespace, secured, until, wire
+from tests.support import SERVER, Cluster, capped, disks, namespace, secured, until, wire
 from tests.support.askers import Askers
 from tests.support.dnssec import SIGNS
 from tests.support.guide import Guide, replaced, run_procedure
@@ -38,7 +38,7 @@ class Alerts(unittest.TestCase):
         self.servers = [self.add(f"server-{address[-1]}", address, server=True, bootstrap_expect=3, retry_join=SERVER_IPS,
                                  autopilot={"server_stabilization_time": "1s"}, acl=deny(initial_management=MANAGER, dns=MANAGER))
                         for address in SERVER_IPS]
-        self.small = self.add("small", "127.0.2.2", "dc2", **SERVER, limits={"state_max_bytes": STATE_BYTES})
+        self.small = self.add("small", "127.0.2.2", "dc2", **SERVER, prefix=capped.cap(192), limits={"state_max_bytes": STATE_BYTES})
         self.busy = self.add("busy", "127.0.2.10", "dc2", retry_join=[self.small.address], recursors=[self.recursor.address],
                              dns_config={"threads": 1})
         self.idle = self.add("idle", "127.0.3.2", "dc3", **SERVER, dns_config=SIGNS)
@@ -183,7 +183,8 @@ class Alerts(unittest.TestCase):
         self.assertEqual(secured.reload(self.client, service={"name": "denied"}, dns_config=SIGNS)[0], 200)
         secured.set_reviewer(self.servers[0], self.authority, {"exp": int(time.time()) + 3600})
 
-        with Askers({"overload": self.overload, "signed": lambda: self.client.dig("consul.service.consul", "A", "+dnssec")}):
+        with Askers({"overload": self.overload, "too large": self.ask_for_too_much,
+                     "signed": lambda: self.client.dig("consul.service.consul", "A", "+dnssec")}):
             self.expect([("FrequentElections", "warning", "dc1")],
                         lambda: self.servers[0].ask("POST", "operator/raft/transfer-leader", token=MANAGER))
             self.servers.pop().kill()
@@ -192,9 +193,13 @@ class Alerts(unittest.TestCase):
                 ("RecursorDown", "warning", self.busy), ("ServfailRatioHigh", "critical", self.busy),
                 ("QueriesDropped", "warning", self.busy), ("DiskFailing", "warning", self.busy),
                 ("StateNearlyFull", "warning", "dc2"), ("StateNearlyFull", "critical", "dc2"), ("ImportStopped", "warning", "dc2"),
+                ("RequestsRefused", "warning", self.small),
                 ("MetricsMissing", "warning", self.small), ("ZoneNotPublished", "warning", self.small),
                 ("NotSynced", "warning", self.client), ("CannotSign", "critical", self.client),
                 ("CredentialExpiring", "warning", self.servers[0]), ("CredentialExpiring", "critical", self.servers[0])])
+
+    def ask_for_too_much(self):
+        return self.small.http.ask("PUT", "catalog/register", headers={"Content-Length": str(16 << 20)}).status == 429
 
     def overload(self):
         """The agent gets no CPU while a query for an external name arrives, and then more than its socket holds."""
