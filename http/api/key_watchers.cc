@@ -16,10 +16,14 @@ namespace {
 constexpr absl::Duration kLeaderPoll = absl::Milliseconds(500);
 constexpr absl::Duration kLoadingPoll = absl::Milliseconds(20);
 
-// As large_reads.h estimates it. Locks depend on reads of one key, so the loop encodes those.
-size_t CostOfList(const KeyReading& reading, const kv::Store& store) {
+// As large_reads.h estimates it. Locks depend on reads of one small key, so the loop encodes those.
+size_t CostOfKeyRead(const KeyReading& reading, const kv::Store& store) {
   constexpr size_t kEntryBytes = 256, kSampledMax = kLargeReadBytes / kEntryBytes;
-  if (reading.kind == KeyReading::Kind::kKey || reading.is_one_session) return 0;
+  if (reading.is_one_session) return 0;
+  if (reading.kind == KeyReading::Kind::kKey) {
+    const kv::Entry* const entry = store.keys.Find(reading.name);
+    return entry == nullptr ? 0 : entry->bytes();
+  }
   if (reading.kind == KeyReading::Kind::kSessions) return store.sessions.size() * kEntryBytes;
   const kv::EntryList::Span span = store.keys.WithPrefix(reading.name);
   const bool has_values = !reading.list || !reading.list->only_names;
@@ -133,8 +137,8 @@ class KeyWatchers::Round {
   std::optional<Response> MakeIfSmall(const std::shared_ptr<Exchange>& exchange,
                                       const KeyReading& reading, const ReadStyle& style) {
     const Access& access = *exchange->access();
-    size_t cost = CostOfList(reading, *store_);
-    // Whether a list is refused does not depend on the store.
+    size_t cost = CostOfKeyRead(reading, *store_);
+    // Whether a read is refused does not depend on the store.
     if (cost < kLargeReadBytes || reading.respond({}, access).status == 403) {
       Response response = reading.respond(*store_, access);
       if (response.status == 403) return response;

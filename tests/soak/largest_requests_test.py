@@ -98,7 +98,7 @@ class Worker(threading.Thread):
         return self.ask(agent, "GET", f"kv/{self.random.choice(['', 'app/00', 'app/001'])}?recurse")
 
     def do_transaction(self, agent):
-        read = {"KV": {"Verb": "get-tree", "Key": self.random.choice(["", "app/001", "app/0010"])}}
+        read = {"KV": {"Verb": "get-tree", "Key": self.random.choice(["a", "app/001", "app/0010"])}}
         write = [{"KV": {"Verb": "delete", "Key": "absent"}}] * self.random.randrange(2)
         return self.ask(agent, "PUT", "txn", json.dumps(write + [read] * self.random.choice([1, 127])))
 

@@ -27,7 +27,7 @@ class MemoryBudget(unittest.TestCase):
     def setUpClass(cls):
         cls.agent = cls.enterClassContext(Agent({"acl": deny(initial_management=MANAGER), "log_level": "INFO"},
                                                 mode="server", prefix=capped.cap(CAP)))
-        retried(cls.agent, "PUT", "kv/open/a", 1)
+        retried(cls.agent, "PUT", "kv/also-open", 1)
         cls.values = {}
         cls.write_all()
 
@@ -94,13 +94,14 @@ class MemoryBudget(unittest.TestCase):
             self.assertTrue({entry["Key"]: base64.b64decode(entry["Value"]) for entry in entries} == first)
 
     def test_a_transaction_copies_no_hidden_keys(self):
-        token = make_token(self.agent, 'key_prefix "open/" { policy = "read" }')
-        self.assertEqual(self.agent.ask("PUT", "txn", tree("", 64)).json["Results"], [])
-        self.assertEqual([each["KV"]["Key"] for each in must(self.agent, "PUT", "txn", tree("", 64), token)["Results"]], ["open/a"] * 64)
+        token = make_token(self.agent, 'key "also-open" { policy = "read" }')
+        self.assertEqual(self.agent.ask("PUT", "txn", tree("a", 64)).json["Results"], [])
+        results = must(self.agent, "PUT", "txn", tree("a", 64), token)["Results"]
+        self.assertEqual([each["KV"]["Key"] for each in results], ["also-open"] * 64)
 
     def test_a_request_that_can_never_fit_says_so(self):
         write = [{"KV": {"Verb": "set", "Key": "refused", "Value": ""}}]
-        for operations in tree("", 64), write + tree("", 63):
+        for operations in tree("a", 64), write + tree("a", 63):
             reply = self.agent.ask("PUT", "txn", operations, MANAGER)
             self.assertEqual(reply.status, 429)
             self.assertIn("a retry cannot succeed", reply.text)
@@ -135,7 +136,7 @@ class MemoryBudget(unittest.TestCase):
         for _ in range(190):
             with contextlib.suppress(OSError):
                 self.send("GET / HTTP/1.1\r\nA: " + "a" * 1_000_000)
-        self.assertEqual(must(self.agent, "GET", "kv/open/a?raw"), "1")
+        self.assertEqual(must(self.agent, "GET", "kv/also-open?raw"), "1")
 
     def test_a_client_that_does_not_read_gets_no_further_responses(self):
         must(self.agent, "PUT", "kv/medium", "x" * 40_000)
