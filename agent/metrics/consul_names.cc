@@ -5,7 +5,6 @@
 #include <iterator>
 #include <system_error>
 
-#include "absl/strings/str_replace.h"
 #include "base/usable_memory.h"
 #include "cluster/catalog/key_access.h"
 #include "dns/worker.h"
@@ -52,8 +51,7 @@ class Adder {
     const bool has_host = type == MetricType::Gauge && !options_.host_name.empty();
     const std::string dotted =
         has_host ? options_.prefix + "." + options_.host_name + "." + name : without_host;
-    std::string full =
-        absl::StrReplaceAll(dotted, {{".", "_"}, {"-", "_"}, {" ", "_"}, {"=", "_"}, {"/", "_"}});
+    std::string full = PrometheusName(dotted);
     families_.Declare(full, dotted, help, type, without_host);
     return full;
   }

@@ -6,7 +6,10 @@
 #include <cmath>
 #include <limits>
 
+#include "absl/strings/str_format.h"
 #include "absl/strings/str_replace.h"
+#include "base/text.h"
+#include "base/utf8.h"
 
 namespace pharos::agent {
 namespace {
@@ -25,6 +28,16 @@ std::string DottedName(const std::string& name) {
   std::string base = name;
   if (base.ends_with("_total")) base.resize(base.size() - 6);
   return absl::StrReplaceAll(base, {{"_", "."}});
+}
+
+// Encoding a second time changes nothing, so a reading's labels find the same series in another.
+Labels EncodeLabels(Labels labels) {
+  for (auto& [name, value] : labels) {
+    if (value.size() <= kLabelBytesMax && IsUtf8(value)) continue;
+    const std::string hash = absl::StrFormat("~%016x", StableHash(value));
+    value = ToUtf8(value, kLabelBytesMax - hash.size()) + hash;
+  }
+  return labels;
 }
 
 Labels LabelsOf(const ClientMetric& metric) {
@@ -147,6 +160,17 @@ void WriteSample(const Families::Family& family, size_t i, const Families& befor
 
 }  // namespace
 
+std::string PrometheusName(std::string dotted) {
+  std::ranges::replace_if(
+      dotted,
+      [](char c) {
+        return !IsAlphanumericOr("_:", {&c, 1});
+      },
+      '_');
+  if (dotted.find_first_of("0123456789") == 0) dotted.insert(0, 1, '_');
+  return dotted;
+}
+
 void Durations::Add(const DurationHistogram& histogram) {
   for (size_t i = 0; i < buckets.size(); ++i) buckets[i] += histogram.bucket(i);
   sum_s += static_cast<double>(histogram.sum_ns()) / kNanosecondsPerSecond;
@@ -219,10 +243,11 @@ Families::Family& Families::FamilyOf(const std::string& name, const std::string&
 }
 
 size_t Families::PlaceOf(Family& family, const Labels& labels) {
-  const auto [found, added] = family.by_labels.try_emplace(labels, family.metrics.metric.size());
+  const auto [found, added] =
+      family.by_labels.try_emplace(EncodeLabels(labels), family.metrics.metric.size());
   if (added) {
     ClientMetric& metric = family.metrics.metric.emplace_back();
-    for (const auto& [name, value] : labels) {
+    for (const auto& [name, value] : found->first) {
       ClientMetric::Label label;
       label.name = name;
       label.value = value;

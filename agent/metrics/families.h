@@ -21,6 +21,13 @@ namespace pharos::agent {
 
 using Labels = std::vector<std::pair<std::string, std::string>>;
 
+// A label's value may be any bytes. One that is longer than this or is not UTF-8 is shown as its
+// repaired beginning, `~` and a hash of all of it, in every format.
+inline constexpr size_t kLabelBytesMax = 1024;
+
+// `dotted` as a valid Prometheus metric name, with underscores for all other characters.
+std::string PrometheusName(std::string dotted);
+
 // What histograms said when they were read; those of several threads add up.
 struct Durations {
   std::array<uint64_t, DurationHistogram::kBoundsUs.size() + 1> buckets{};

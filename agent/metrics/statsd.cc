@@ -9,6 +9,8 @@
 #include <cerrno>
 #include <cmath>
 #include <cstring>
+#include <map>
+#include <tuple>
 #include <utility>
 
 #include "absl/strings/ascii.h"
@@ -18,6 +20,7 @@
 #include "base/ip_address.h"
 #include "base/log.h"
 #include "base/socket.h"
+#include "base/utf8.h"
 
 namespace pharos::agent {
 namespace {
@@ -30,7 +33,8 @@ constexpr uint64_t kTimerEventsMax = 10000;
 constexpr uint64_t kTimerLineEventsMax = 512;
 
 // Without the characters that separate lines, fields and tags.
-std::string StatsdWord(std::string text, std::string_view also = "") {
+std::string StatsdWord(std::string_view given, std::string_view also = "") {
+  std::string text = ToUtf8(given);
   const auto separates = [also](char c) {
     return absl::ascii_iscntrl(static_cast<unsigned char>(c)) || c == ' ' || c == '|' || c == ',' ||
            also.find(c) != std::string_view::npos;
@@ -63,19 +67,20 @@ std::vector<StatsdValue> TimerValues(double mean_s, uint64_t events) {
   return values;
 }
 
-// Empty if nothing happened.
-std::vector<StatsdValue> StatsdValues(const Families::Family& family, size_t i,
-                                      const Labels& labels, const Families& before) {
+// A gauge's value, or what was added to a counter.
+double StatsdAmount(const Families::Family& family, size_t i, const Labels& labels,
+                    const Families& before) {
   const prometheus::ClientMetric& metric = family.metrics.metric[i];
-  if (family.metrics.type == prometheus::MetricType::Gauge) return GaugeValues(metric.gauge.value);
-  if (family.metrics.type == prometheus::MetricType::Counter) {
-    const prometheus::ClientMetric* earlier = before.Find(family.metrics.name, labels);
-    // Telegraf drops fractions, so they are left for a later interval.
-    const double added = std::floor(metric.counter.value) -
-                         (earlier == nullptr ? 0 : std::floor(earlier->counter.value));
-    if (added > 0) return {{absl::StrFormat("%.0f|c", added)}};
-    return {};
-  }
+  if (family.metrics.type == prometheus::MetricType::Gauge) return metric.gauge.value;
+  const prometheus::ClientMetric* earlier = before.Find(family.metrics.name, labels);
+  // Telegraf drops fractions, so they are left for a later interval.
+  return std::max(0.0, std::floor(metric.counter.value) -
+                           (earlier == nullptr ? 0 : std::floor(earlier->counter.value)));
+}
+
+// Empty if nothing happened.
+std::vector<StatsdValue> TimingValues(const Families::Family& family, size_t i,
+                                      const Labels& labels, const Families& before) {
   // The mean stands for all events of the interval.
   const Families::Timing& timing = family.timings[i];
   const Families::Timing* earlier = before.FindTiming(family.metrics.name, labels);
@@ -87,23 +92,63 @@ std::vector<StatsdValue> StatsdValues(const Families::Family& family, size_t i,
   return TimerValues(durations.mean_s(), static_cast<uint64_t>(events));
 }
 
-std::string StatsdLine(const std::string& name, const Labels& labels, const StatsdValue& value,
-                       const StatsdTarget& target) {
+// What stands before and after the value in a line.
+struct StatsdSeries {
+  std::string name, labels, tags;
+
+  bool operator<(const StatsdSeries& other) const {
+    return std::tie(labels, tags) < std::tie(other.labels, other.tags);
+  }
+  std::string Line(const StatsdValue& value) const {
+    return absl::StrCat(name, value.suffix, labels, ":", value.text, tags, "\n");
+  }
+};
+
+StatsdSeries SeriesOf(const Families::Family& family, const Labels& labels,
+                      const StatsdTarget& target) {
   // statsd_exporter reads what follows `#` or `[` in a name as tags.
   constexpr std::string_view kNotInNames = ":#[]";
-  std::string line = StatsdWord(name, kNotInNames) + value.suffix;
+  StatsdSeries series;
+  // A DogStatsD collector adds the host as a tag.
+  series.name = StatsdWord(target.has_tags ? family.without_host : family.dotted, kNotInNames);
   std::vector<std::string> tags;
   tags.reserve(target.tags.size() + labels.size());
   for (const std::string& tag : target.tags) tags.push_back(StatsdWord(tag));
   for (const auto& [label, text] : labels) {
     if (!target.has_tags) {
-      absl::StrAppend(&line, ".", StatsdWord(text, kNotInNames));
+      absl::StrAppend(&series.labels, ".", StatsdWord(text, kNotInNames));
     } else if (!text.empty()) {
       tags.push_back(label + ":" + StatsdWord(text));
     }
   }
-  return absl::StrCat(line, ":", value.text, tags.empty() ? "" : "|#", absl::StrJoin(tags, ","),
-                      "\n");
+  if (!tags.empty()) series.tags = "|#" + absl::StrJoin(tags, ",");
+  return series;
+}
+
+std::vector<std::string> StatsdLines(const Families::Family& family, const Families& before,
+                                     const StatsdTarget& target) {
+  const bool is_gauge = family.metrics.type == prometheus::MetricType::Gauge;
+  std::vector<std::string> lines;
+  // Labels that differ only in replaced characters are one series, so their amounts add up.
+  std::map<StatsdSeries, double> amounts;
+  for (const auto& [labels, i] : family.by_labels) {
+    const StatsdSeries series = SeriesOf(family, labels, target);
+    if (is_gauge || family.metrics.type == prometheus::MetricType::Counter) {
+      amounts[series] += StatsdAmount(family, i, labels, before);
+      continue;
+    }
+    for (const StatsdValue& value : TimingValues(family, i, labels, before)) {
+      lines.push_back(series.Line(value));
+    }
+  }
+  for (const auto& [series, amount] : amounts) {
+    if (is_gauge) {
+      for (const StatsdValue& value : GaugeValues(amount)) lines.push_back(series.Line(value));
+    } else if (amount > 0) {
+      lines.push_back(series.Line({absl::StrFormat("%.0f|c", amount)}));
+    }
+  }
+  return lines;
 }
 
 }  // namespace
@@ -115,16 +160,11 @@ std::vector<std::string> StatsdDatagrams(const Families& before, const Families&
   std::vector<std::string> datagrams;
   for (const Families::Family& family : now.all()) {
     if (!family.shown) continue;
-    // A DogStatsD collector adds the host as a tag.
-    const std::string& name = target.has_tags ? family.without_host : family.dotted;
-    for (const auto& [labels, i] : family.by_labels) {
-      for (const StatsdValue& value : StatsdValues(family, i, labels, before)) {
-        const std::string line = StatsdLine(name, labels, value, target);
-        if (datagrams.empty() || datagrams.back().size() + line.size() > bytes_max) {
-          datagrams.emplace_back();
-        }
-        datagrams.back() += line;
+    for (const std::string& line : StatsdLines(family, before, target)) {
+      if (datagrams.empty() || datagrams.back().size() + line.size() > bytes_max) {
+        datagrams.emplace_back();
       }
+      datagrams.back() += line;
     }
   }
   return datagrams;

@@ -34,6 +34,28 @@ TEST(Statsd, SendsIncreasesAndKeepsLabelsWithinTheirField) {
               testing::ElementsAre(testing::StartsWith("reads:3|c|#env:test,service:a_b_c:d\n")));
 }
 
+TEST(Statsd, AddsUpLabelsThatItCannotTellApart) {
+  Families now;
+  now.Gauge("keys", "", 1, {{"prefix", "a b"}});
+  now.Gauge("keys", "", 2, {{"prefix", "a_b"}});
+  now.Gauge("keys", "", 4, {{"prefix", "ü"}});
+  EXPECT_THAT(StatsdDatagrams(Families(), now, {}),
+              testing::ElementsAre("keys.a_b:3|g\nkeys.ü:4|g\n"));
+  EXPECT_THAT(StatsdDatagrams(Families(), now, {.has_tags = true}),
+              testing::ElementsAre("keys:3|g|#prefix:a_b\nkeys:4|g|#prefix:ü\n"));
+}
+
+TEST(Statsd, SendsTheIncreaseOfASeriesWhoseLabelIsEncoded) {
+  Families before, now;
+  const Labels labels = {{"service", std::string(100000, '\xe9')}};
+  before.Counter("reads", "", 5, labels);
+  now.Counter("reads", "", 8, labels);
+  EXPECT_THAT(StatsdDatagrams(before, now, {}),
+              testing::ElementsAre(testing::AllOf(testing::StartsWith("reads.\uFFFD"),
+                                                  testing::EndsWith(":3|c\n"),
+                                                  testing::SizeIs(testing::Le(1400)))));
+}
+
 // Counts as Telegraf and statsd_exporter do.
 TEST(Statsd, TimersCountExactlyUpToALimitAndTheirCounterBeyondIt) {
   Durations one;
