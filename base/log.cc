@@ -23,6 +23,7 @@
 #include "base/standard_output.h"
 #include "base/status_macros.h"
 #include "base/times.h"
+#include "base/utf8.h"
 
 namespace pharos {
 namespace {
@@ -77,7 +78,7 @@ std::string EscapeControls(std::string_view text) {
 
 std::string JsonEscape(std::string_view text) {
   std::string clean;
-  for (const char c : text) {
+  for (const char c : ToUtf8(text)) {
     if (c == '"' || c == '\\') clean.push_back('\\');
     if (static_cast<unsigned char>(c) < 0x20) {
       absl::StrAppendFormat(&clean, "\\u%04x", static_cast<unsigned char>(c));

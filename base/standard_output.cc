@@ -8,19 +8,25 @@
 
 #include "base/mutex.h"
 #include "base/queued_output.h"
+#include "base/terminal_text.h"
 
 namespace pharos {
 namespace {
 
 struct OutputGate {
   QueuedOutput output{STDOUT_FILENO, size_t{4} << 20};
+  const bool is_terminal = isatty(STDOUT_FILENO) != 0;
   Mutex mutex;
   bool holding ABSL_GUARDED_BY(mutex) = false;
   std::string lines ABSL_GUARDED_BY(mutex);
 
+  void Write(std::string_view text) {
+    output.Write(is_terminal ? EscapeLines(text) : std::string(text));
+  }
+
   void Release() ABSL_EXCLUSIVE_LOCKS_REQUIRED(mutex) {
     holding = false;
-    output.Write(std::exchange(lines, {}));
+    Write(std::exchange(lines, {}));
   }
 };
 
@@ -31,7 +37,7 @@ OutputGate& TheOutputGate() {
 
 }  // namespace
 
-void WriteToStandardOutput(std::string_view lines) { TheOutputGate().output.Write(lines); }
+void WriteToStandardOutput(std::string_view lines) { TheOutputGate().Write(lines); }
 void FlushStandardOutput() { TheOutputGate().output.Flush(absl::Seconds(1)); }
 uint64_t DroppedOutputLines() { return TheOutputGate().output.dropped_lines(); }
 

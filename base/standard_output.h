@@ -1,5 +1,6 @@
 // The agent's standard output. A reader that stops reading does not hold up who writes, and the
-// log's lines can be held back while something else is printed. Any thread.
+// log's lines can be held back while something else is printed. A terminal gets the text escaped
+// (base/terminal_text.h). Any thread.
 #pragma once
 
 #include <cstddef>

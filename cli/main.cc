@@ -10,6 +10,7 @@
 #include "base/deadlock_detection.h"
 #include "base/process_arguments.h"
 #include "cli/client/command.h"
+#include "cli/client/terminal.h"
 #include "cli/completion.h"
 #include "cli/process_one.h"
 
@@ -61,6 +62,7 @@ const Command kCommands[] = {
 }  // namespace pharos::agent
 
 int main(int argc, char** argv) {
+  pharos::agent::EscapeOutputOnTerminals();
   // A shell asks how the line that is being typed may go on (bash's `complete -C`).
   if (const char* line = std::getenv("COMP_LINE"); line != nullptr) {
     for (const auto& word : pharos::agent::Complete(pharos::agent::kCommands, line)) {

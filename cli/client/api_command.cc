@@ -68,7 +68,9 @@ absl::StatusOr<bool> WantsJson(const ParsedFlags& parsed) {
   return BadFlag("format", format, "pretty or json");
 }
 
-std::string FormatTable(const std::vector<std::vector<std::string>>& rows) {
+namespace {
+
+std::string AlignColumns(const std::vector<std::vector<std::string>>& rows) {
   std::vector<size_t> widths;
   for (const auto& row : rows) {
     widths.resize(std::max(widths.size(), row.size()));
@@ -85,7 +87,7 @@ std::string FormatTable(const std::vector<std::vector<std::string>>& rows) {
   return text;
 }
 
-std::string FormatProse(const std::vector<std::vector<std::string>>& rows) {
+std::string WrapLastColumn(const std::vector<std::vector<std::string>>& rows) {
   std::vector<std::vector<std::string>> lines;
   size_t indent = 0;
   for (size_t column = 0;; ++column) {
@@ -110,11 +112,31 @@ std::string FormatProse(const std::vector<std::vector<std::string>>& rows) {
       lines.back().back() += word;
     }
   }
-  return FormatTable(lines);
+  return AlignColumns(lines);
+}
+
+std::string TableText(TextTable table, const std::ostream& out) {
+  for (auto& row : table.rows) {
+    for (std::string& cell : row) cell = WithinLine(out, cell);
+  }
+  return table.ends_in_prose ? WrapLastColumn(table.rows) : AlignColumns(table.rows);
+}
+
+}  // namespace
+
+std::ostream& operator<<(std::ostream& out, const TextTable& table) {
+  return out << TableText(table, out);
+}
+
+TextTable FormatTable(std::vector<std::vector<std::string>> rows) {
+  return {std::move(rows), false};
+}
+TextTable FormatProse(std::vector<std::vector<std::string>> rows) {
+  return {std::move(rows), true};
 }
 
 void PrintTable(const std::vector<std::vector<std::string>>& rows, std::ostream& out) {
-  const std::string table = FormatTable(rows);
+  const std::string table = TableText(FormatTable(rows), out);
   winsize terminal{};
   const bool at_terminal = &out == &std::cout && ioctl(STDOUT_FILENO, TIOCGWINSZ, &terminal) == 0;
   const size_t columns = terminal.ws_col == 0 ? kColumns : terminal.ws_col;

@@ -10,6 +10,7 @@
 #include "absl/status/statusor.h"
 #include "cli/client/api_client.h"
 #include "cli/client/command.h"
+#include "cli/client/terminal.h"
 
 namespace pharos::agent {
 
@@ -33,12 +34,19 @@ Runner ApiCommand(std::string usage, std::vector<Flag> flags, std::string failed
 inline constexpr Flag kFormatFlag = {"format", "pretty|json", "Output format. Default: pretty."};
 absl::StatusOr<bool> WantsJson(const ParsedFlags& parsed);
 
+// Rows that can be written to a stream. On a terminal, a newline or tab in a cell is escaped.
+struct TextTable {
+  std::vector<std::vector<std::string>> rows;
+  bool ends_in_prose = false;
+};
+std::ostream& operator<<(std::ostream& out, const TextTable& table);
+
 // Rows as columns, left-aligned and two blanks apart, a line each; the last column is not padded.
-std::string FormatTable(const std::vector<std::vector<std::string>>& rows);
+TextTable FormatTable(std::vector<std::vector<std::string>> rows);
 
 // The same for rows that end in prose: the last column is broken between words, so that a line has
 // 80 columns, and goes on below itself. A longer word stays whole.
-std::string FormatProse(const std::vector<std::vector<std::string>>& rows);
+TextTable FormatProse(std::vector<std::vector<std::string>> rows);
 
 // Writes a table whose first row is its heading. A terminal that is too narrow for it gets each row
 // as a block of `Heading: value` lines; pipes and files always get columns.

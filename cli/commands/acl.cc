@@ -97,7 +97,7 @@ void PrintLinks(const char* title, const json& object, const char* key, std::ost
   if (links.empty()) return;
   out << title << ":\n";
   for (const json& link : links) {
-    out << "   " << link.value("ID", "") << " - " << link.value("Name", "") << "\n";
+    PrintLine(out, "   ", link.value("ID", ""), " - ", link.value("Name", ""));
   }
 }
 
@@ -108,22 +108,22 @@ void PrintGrants(const json& object, std::ostream& out) {
   if (!services.empty()) out << "Service Identities:\n";
   for (const json& each : services) {
     const auto datacenters = each.value("Datacenters", std::vector<std::string>());
-    out << "   " << each.value("ServiceName", "")
-        << " (Datacenters: " << (datacenters.empty() ? "all" : absl::StrJoin(datacenters, ", "))
-        << ")\n";
+    PrintLine(out, "   ", each.value("ServiceName", ""),
+              " (Datacenters: ", datacenters.empty() ? "all" : absl::StrJoin(datacenters, ", "),
+              ")");
   }
   const json nodes = object.value("NodeIdentities", json::array());
   if (!nodes.empty()) out << "Node Identities:\n";
   for (const json& each : nodes) {
-    out << "   " << each.value("NodeName", "") << " (Datacenter: " << each.value("Datacenter", "")
-        << ")\n";
+    PrintLine(out, "   ", each.value("NodeName", ""),
+              " (Datacenter: ", each.value("Datacenter", ""), ")");
   }
   const json templated = object.value("TemplatedPolicies", json::array());
   if (!templated.empty()) out << "Templated Policies:\n";
   for (const json& each : templated) {
     const json variables = each.value("TemplateVariables", json::object());
     const std::string name = variables.value("name", "");
-    out << "   " << each.value("TemplateName", "") << (name.empty() ? "" : " for " + name) << "\n";
+    PrintLine(out, "   ", each.value("TemplateName", ""), name.empty() ? "" : " for " + name);
   }
 }
 
@@ -131,11 +131,11 @@ void PrintToken(const json& token, std::ostream& out) {
   out << "AccessorID:       " << token.value("AccessorID", "") << "\n";
   if (token.contains("SecretID"))
     out << "SecretID:         " << token.value("SecretID", "") << "\n";
-  out << "Description:      " << token.value("Description", "") << "\n"
-      << "Local:            " << (token.value("Local", false) ? "true" : "false") << "\n"
+  PrintLine(out, "Description:      ", token.value("Description", ""));
+  out << "Local:            " << (token.value("Local", false) ? "true" : "false") << "\n"
       << "Create Time:      " << token.value("CreateTime", "") << "\n";
   if (token.contains("AuthMethod")) {
-    out << "Auth Method:      " << token.value("AuthMethod", "") << "\n";
+    PrintLine(out, "Auth Method:      ", token.value("AuthMethod", ""));
   }
   if (token.contains("ExpirationTime")) {
     out << "Expiration Time:  " << token.value("ExpirationTime", "") << "\n";
@@ -144,18 +144,18 @@ void PrintToken(const json& token, std::ostream& out) {
 }
 
 void PrintPolicy(const json& policy, std::ostream& out) {
-  out << "ID:           " << policy.value("ID", "") << "\n"
-      << "Name:         " << policy.value("Name", "") << "\n"
-      << "Description:  " << policy.value("Description", "") << "\n"
-      << "Datacenters:  "
-      << absl::StrJoin(policy.value("Datacenters", std::vector<std::string>()), ", ") << "\n";
+  PrintLine(out, "ID:           ", policy.value("ID", ""));
+  PrintLine(out, "Name:         ", policy.value("Name", ""));
+  PrintLine(out, "Description:  ", policy.value("Description", ""));
+  PrintLine(out, "Datacenters:  ",
+            absl::StrJoin(policy.value("Datacenters", std::vector<std::string>()), ", "));
   if (policy.contains("Rules")) out << "Rules:\n" << policy.value("Rules", "") << "\n";
 }
 
 void PrintRole(const json& role, std::ostream& out) {
-  out << "ID:           " << role.value("ID", "") << "\n"
-      << "Name:         " << role.value("Name", "") << "\n"
-      << "Description:  " << role.value("Description", "") << "\n";
+  PrintLine(out, "ID:           ", role.value("ID", ""));
+  PrintLine(out, "Name:         ", role.value("Name", ""));
+  PrintLine(out, "Description:  ", role.value("Description", ""));
   PrintGrants(role, out);
 }
 
@@ -176,7 +176,7 @@ absl::StatusOr<int> Show(const AclKind& kind, const json& answer, const ParsedFl
                          std::ostream& out) {
   ASSIGN_OR_RETURN(const bool as_json, WantsJson(parsed));
   if (as_json) {
-    out << answer.dump(4) << "\n";
+    Verbatim(out) << answer.dump(4) << "\n";
   } else if (answer.is_array()) {
     const char* between = "";
     for (const json& each : answer) {

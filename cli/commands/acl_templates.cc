@@ -26,7 +26,7 @@ absl::StatusOr<int> PrintTemplate(const ApiReply& reply, const char* field,
   const nlohmann::json object = nlohmann::json::parse(reply.body, nullptr, false);
   if (!object.is_object()) return absl::DataLossError("the response is not a JSON object");
   if (as_json) {
-    out << object.dump(4) << "\n";
+    Verbatim(out) << object.dump(4) << "\n";
   } else if (field != nullptr) {
     out << object.value(field, "");
   } else {

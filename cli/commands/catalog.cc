@@ -45,7 +45,7 @@ absl::StatusOr<int> ListDatacenters(const ApiClient& client, const ParsedFlags&,
                                     std::ostream& out) {
   ASSIGN_OR_RETURN(const json reply, client.GetJson("catalog/datacenters"));
   for (const json& name : reply) {
-    out << name.get<std::string>() << "\n";
+    PrintLine(out, name.get<std::string>());
   }
   return kExitOk;
 }

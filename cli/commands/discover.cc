@@ -4,6 +4,7 @@
 #include "net/discover/discover.h"
 #include "absl/strings/str_join.h"
 #include "cli/client/command.h"
+#include "cli/client/terminal.h"
 
 namespace pharos::agent {
 namespace {
@@ -38,7 +39,7 @@ int RunDiscover(Arguments arguments, const Streams& streams) {
     streams.err << std::string(found.status().message()) << "\n";
     return kExitError;
   }
-  for (const std::string& address : *found) streams.out << address << "\n";
+  for (const std::string& address : *found) PrintLine(streams.out, address);
   return kExitOk;
 }
 

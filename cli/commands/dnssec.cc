@@ -93,7 +93,7 @@ absl::StatusOr<int> ShowDnssecStatus(const ApiClient& client, const ParsedFlags&
   ASSIGN_OR_RETURN(const ApiClient primary, ClientOfPrimary(client));
   ASSIGN_OR_RETURN(json state, ReadDnssecState(primary));
   if (as_json) {
-    out << state.dump(2) << "\n";
+    Verbatim(out) << state.dump(2) << "\n";
     return kExitOk;
   }
   if (state["Keys"].empty()) return absl::NotFoundError(kNoDnssecKeys);

@@ -38,6 +38,7 @@
 #include "base/file.h"
 #include "base/json_writer.h"
 #include "base/name_service.h"
+#include "base/shell_word.h"
 #include "base/socket.h"
 #include "base/text.h"
 #include "base/times.h"
@@ -596,15 +597,17 @@ void JudgeResolverConflict(const Evidence& seen, std::vector<Finding>& findings)
 void AdaptToMovedNode(const Evidence& seen, std::vector<Finding>& findings) {
   const ConfigRequest consul =
       ResolveOverrides({.paths = {seen.config_path}}).value_or(ConfigRequest());
-  const std::string all = absl::StrCat(absl::StrJoin(consul.paths, " "), " ", seen.config_path);
+  const std::string own = ShellPath(seen.config_path);
+  std::string others;
+  for (const std::string& path : consul.paths) absl::StrAppend(&others, ShellPath(path), " ");
   for (Finding& finding : findings) {
-    absl::StrReplaceAll({{"journalctl -u pharos", "journalctl -u " + seen.unit.name}},
+    absl::StrReplaceAll({{"journalctl -u pharos", "journalctl -u " + ShellWord(seen.unit.name)}},
                         &finding.mend);
     if (finding.name == "agent-down" && seen.unit.name == "pharos")
-      finding.mend = "cat " + ConsulCommandPath(seen.config_path) +
+      finding.mend = "cat " + ShellPath(ConsulCommandPath(seen.config_path)) +
                      "  # start the agent as you started Consul";
-    const size_t at = finding.mend.find(seen.config_path, finding.mend.find("grep -r"));
-    if (at != std::string::npos) finding.mend.replace(at, seen.config_path.size(), all);
+    const size_t at = finding.mend.find(" " + own, finding.mend.find("grep -r"));
+    if (at != std::string::npos) finding.mend.insert(at + 1, others);
   }
 }
 
@@ -636,7 +639,7 @@ void PrintJson(const std::vector<Finding>& findings, std::ostream& out) {
     writer.EndObject();
   }
   writer.EndArray();
-  out << writer.Take() << "\n";
+  Verbatim(out) << writer.Take() << "\n";
 }
 
 absl::StatusOr<int> Examine(const ApiClient& client, const ParsedFlags& parsed, std::ostream& out) {
@@ -653,9 +656,13 @@ absl::StatusOr<int> Examine(const ApiClient& client, const ParsedFlags& parsed, 
   for (const Finding& finding : *as_json ? std::vector<Finding>() : findings) {
     const std::string level =
         finding.critical ? "CRITICAL" : absl::StrFormat("%-8s", LevelOf(finding));
-    out << FormatProse({{level, finding.name + ": " + finding.what}, {"        ", finding.means}});
+    // A terminal would show the newlines in a list of configuration errors as escapes.
+    const std::string what =
+        IsTerminal(out) ? absl::StrReplaceAll(finding.what, {{"\n  * ", " * "}}) : finding.what;
+    out << FormatProse({{level, finding.name + ": " + what}, {"        ", finding.means}});
     // In one line, to be copied.
-    out << "          $ " << finding.mend << "\n\n";
+    PrintLine(out, "          $ ", finding.mend);
+    out << "\n";
   }
   if (is_fine && !*as_json) out << "No problems found on this node.\n";
   if (is_fine) return kExitOk;

@@ -27,7 +27,7 @@ absl::StatusOr<int> ShowExplanation(const ApiClient& client, const ParsedFlags& 
   }
   ASSIGN_OR_RETURN(const json explained, client.GetJson("dns/explain", query));
   if (as_json) {
-    out << explained.dump(4) << "\n";
+    Verbatim(out) << explained.dump(4) << "\n";
     return kExitOk;
   }
   std::vector<std::vector<std::string>> rows;

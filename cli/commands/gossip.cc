@@ -48,7 +48,7 @@ absl::Status PrintRings(const std::string& body, const char* counts, std::ostrea
     out << "\n" << (wan ? "WAN" : ring.value("Datacenter", "") + " (LAN)") << ":\n";
     const json messages = ring.value("Messages", json::object());
     for (const auto& [node, message] : messages.items()) {
-      out << "  ===> " << node << ": " << message.get<std::string>() << "\n";
+      PrintLine(out, "  ===> ", node, ": ", message.get<std::string>());
     }
     const json keys = ring.value(counts, json::object());
     for (const auto& [key, nodes] : keys.items()) {

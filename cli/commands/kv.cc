@@ -65,18 +65,19 @@ absl::Status AddCas(const ParsedFlags& parsed, QueryPairs& query) {
 void PrintEntry(const KeyEntry& entry, const ParsedFlags& parsed, std::ostream& out) {
   const std::string value = parsed.Has("base64") ? absl::Base64Escape(entry.value) : entry.value;
   if (!parsed.Has("detailed")) {
-    out << (parsed.Has("recurse") ? entry.key + ":" : "") << value << "\n";
+    Verbatim(out) << (parsed.Has("recurse") ? WithinLine(out, entry.key) + ":" : "") << value
+                  << "\n";
     return;
   }
   const std::pair<const char*, std::string> rows[] = {
       {"CreateIndex", absl::StrCat(entry.create_index)},
       {"Flags", absl::StrCat(entry.flags)},
-      {"Key", entry.key},
+      {"Key", WithinLine(out, entry.key)},
       {"LockIndex", absl::StrCat(entry.lock_index)},
       {"ModifyIndex", absl::StrCat(entry.modify_index)},
       {"Session", entry.session.empty() ? "-" : entry.session},
       {"Value", value}};
-  for (const auto& [name, text] : rows) out << absl::StrFormat("%-17s%s\n", name, text);
+  for (const auto& [name, text] : rows) Verbatim(out) << absl::StrFormat("%-17s%s\n", name, text);
 }
 
 void WarnOfHiddenKeys(bool is_filtered, std::ostream& err) {
@@ -91,7 +92,7 @@ absl::StatusOr<int> PrintKeyNames(const ApiClient& client, const std::string& pr
   WarnOfHiddenKeys(reply.is_filtered(), streams.err);
   if (reply.status != 200) return kExitOk;
   for (const nlohmann::json& name : nlohmann::json::parse(reply.body, nullptr, false)) {
-    if (name.is_string()) streams.out << name.get<std::string>() << "\n";
+    if (name.is_string()) PrintLine(streams.out, name.get<std::string>());
   }
   return kExitOk;
 }
@@ -173,7 +174,7 @@ absl::StatusOr<int> ExportKeys(const ApiClient& client, const ParsedFlags& parse
   WarnOfHiddenKeys(found.is_filtered, streams.err);
   const char* before = "[\n";
   for (const KeyEntry& entry : found.entries) {
-    streams.out << absl::StrFormat(
+    Verbatim(streams.out) << absl::StrFormat(
         "%s\t{\n\t\t\"key\": %s,\n\t\t\"flags\": %d,\n\t\t\"value\": \"%s\"\n\t}",
         std::exchange(before, ",\n"), nlohmann::json(entry.key).dump(), entry.flags,
         absl::Base64Escape(entry.value));
@@ -203,7 +204,7 @@ absl::StatusOr<int> ImportKeys(const ApiClient& client, const ParsedFlags& parse
   for (KeyEntry& entry : entries) entry.key.insert(0, prefix);
   absl::Status first_error;
   WriteKeys(client, entries, [&](const KeyEntry& entry, const absl::Status& status) {
-    if (status.ok()) out << "Imported: " << entry.key << "\n";
+    if (status.ok()) PrintLine(out, "Imported: ", entry.key);
     if (!status.ok()) first_error = During("Failed writing data for key " + entry.key, status);
     return status.ok();
   });

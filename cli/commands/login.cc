@@ -116,8 +116,9 @@ void PrintLoginObject(const LoginKind& kind, const nlohmann::json& object,
     const nlohmann::json::json_pointer pointer(member);
     if (!object.contains(pointer)) continue;
     const nlohmann::json& value = object[pointer];
-    out << absl::StrFormat("%-15s%s\n", member.substr(1) + ":",
-                           value.is_string() ? value.get<std::string>() : value.dump(2));
+    out << absl::StrFormat(
+        "%-15s%s\n", member.substr(1) + ":",
+        value.is_string() ? WithinLine(out, value.get<std::string>()) : value.dump(2));
   }
 }
 
@@ -127,7 +128,7 @@ absl::StatusOr<int> ShowLoginObjects(const LoginKind& kind,
   RETURN_IF_ERROR(answer.status());
   ASSIGN_OR_RETURN(const bool as_json, WantsJson(parsed));
   if (as_json) {
-    out << answer->dump(4) << "\n";
+    Verbatim(out) << answer->dump(4) << "\n";
     return kExitOk;
   }
   const char* between = "";

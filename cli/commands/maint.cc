@@ -20,12 +20,14 @@ absl::Status ListMaintenance(const ApiClient& client, std::ostream& out) {
   ASSIGN_OR_RETURN(const json checks, client.GetJson("agent/checks"));
   for (const auto& [id, check] : checks.items()) {
     if (id == "_node_maintenance") {
-      out << absl::StrFormat("Node:\n  Name:   %s\n  Reason: %s\n\n", check.value("Node", ""),
-                             check.value("Notes", ""));
+      PrintLine(out << "Node:\n", "  Name:   ", check.value("Node", ""));
     } else if (id.starts_with(kServicePrefix)) {
-      out << absl::StrFormat("Service:\n  ID:     %s\n  Reason: %s\n\n",
-                             id.substr(kServicePrefix.size()), check.value("Notes", ""));
+      PrintLine(out << "Service:\n", "  ID:     ", id.substr(kServicePrefix.size()));
+    } else {
+      continue;
     }
+    PrintLine(out, "  Reason: ", check.value("Notes", ""));
+    out << "\n";
   }
   return absl::OkStatus();
 }
@@ -63,7 +65,7 @@ absl::StatusOr<int> ShowInfo(const ApiClient& client, const ParsedFlags&, std::o
   for (const auto& [section, values] : sections.items()) {
     out << section << ":\n";
     for (const auto& [key, value] : values.items()) {
-      out << "\t" << key << " = " << value.get<std::string>() << "\n";
+      PrintLine(out << "\t", key, " = ", value.get<std::string>());
     }
   }
   return kExitOk;

@@ -90,7 +90,7 @@ absl::StatusOr<int> GetConfig(const ApiClient& client, const ParsedFlags&, std::
     const auto found = value.find(name);
     if (found == value.end()) continue;
     const std::string text = found->is_string() ? found->get<std::string>() : found->dump();
-    out << name << " = " << (found->is_string() && text.empty() ? "\"\"" : text) << "\n";
+    PrintLine(out, name, " = ", found->is_string() && text.empty() ? "\"\"" : text);
   }
   return kExitOk;
 }
@@ -130,7 +130,7 @@ absl::StatusOr<int> ShowState(const ApiClient& client, const ParsedFlags& parsed
   ASSIGN_OR_RETURN(const bool as_json, WantsJson(parsed));
   ASSIGN_OR_RETURN(const json value, client.GetJson("operator/autopilot/state"));
   if (as_json) {
-    out << value.dump(4) << "\n";
+    Verbatim(out) << value.dump(4) << "\n";
     return kExitOk;
   }
   out << absl::StrFormat("Healthy:           %s\nFailure Tolerance: %d\nLeader:            %s\n",
@@ -165,7 +165,7 @@ absl::StatusOr<int> ShowInstances(const ApiClient& client, const ParsedFlags& pa
   ASSIGN_OR_RETURN(const json value, client.GetJson("operator/usage"));
   if (!value.is_object()) return absl::InternalError("the agent's response is not a JSON object");
   if (as_json) {
-    out << value.dump(4) << "\n";
+    Verbatim(out) << value.dump(4) << "\n";
     return kExitOk;
   }
   uint64_t services = 0, instances = 0;

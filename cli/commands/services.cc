@@ -82,7 +82,7 @@ absl::StatusOr<int> Register(const ApiClient& client, const ParsedFlags& parsed,
   ASSIGN_OR_RETURN(const std::vector<ServiceDefinition> services, ReadServices(parsed));
   for (const ServiceDefinition& service : services) {
     RETURN_IF_ERROR(client.Put("agent/service/register", {}, http::ServiceDefinitionJson(service)));
-    out << "Registered service: " << service.name << "\n";
+    PrintLine(out, "Registered service: ", service.name);
   }
   return kExitOk;
 }
@@ -99,7 +99,7 @@ absl::StatusOr<int> Deregister(const ApiClient& client, const ParsedFlags& parse
     return absl::InvalidArgumentError("expected -id or at least one definition file");
   for (const std::string& id : ids) {
     RETURN_IF_ERROR(client.Put("agent/service/deregister/" + EncodePathPart(id)));
-    out << "Deregistered service: " << id << "\n";
+    PrintLine(out, "Deregistered service: ", id);
   }
   return kExitOk;
 }

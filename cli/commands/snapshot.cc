@@ -208,7 +208,7 @@ absl::StatusOr<int> Inspect(const ApiClient&, const ParsedFlags& parsed, std::os
                                  {"Term", info.term()},
                                  {"Version", 1}};
     sizes["Meta"] = meta;
-    out << sizes.dump(4) << "\n";
+    Verbatim(out) << sizes.dump(4) << "\n";
     return kExitOk;
   }
   out << FormatTable({{"ID", id},

@@ -185,10 +185,10 @@ absl::StatusOr<int> ShowStatus(const ApiClient& client, const ParsedFlags&, std:
 
   const json config = self.value("Config", json::object());
   const json debug = self.value("DebugConfig", json::object());
-  out << absl::StrFormat("Node:     %s in %s (%s), version %s\n", config.value("NodeName", ""),
-                         config.value("Datacenter", ""),
-                         config.value("Server", false) ? "server" : "client",
-                         config.value("Version", ""));
+  out << absl::StrFormat(
+      "Node:     %s in %s (%s), version %s\n", WithinLine(out, config.value("NodeName", "")),
+      config.value("Datacenter", ""), config.value("Server", false) ? "server" : "client",
+      config.value("Version", ""));
   ShowFaults(self, out, reasons);
   if (const std::string primaries = DescribeOtherPrimaries(client, self); !primaries.empty()) {
     out << FormatProse({{"Warning:", primaries}});

@@ -109,10 +109,10 @@ absl::StatusOr<int> Watch(const ApiClient& client, const ParsedFlags& parsed, st
   ASSIGN_OR_RETURN(const Watched watched, ReadWatched(parsed));
   if (parsed.arguments.empty()) {
     ASSIGN_OR_RETURN(const ApiReply reply, ReadState(client, watched, watched.query));
-    out << (watched.keys == WatchedKeys::kNone
-                ? json::parse(reply.body, nullptr, false).dump(4)
-                : nlohmann::ordered_json::parse(reply.body, nullptr, false).dump(4))
-        << "\n";
+    Verbatim(out) << (watched.keys == WatchedKeys::kNone
+                          ? json::parse(reply.body, nullptr, false).dump(4)
+                          : nlohmann::ordered_json::parse(reply.body, nullptr, false).dump(4))
+                  << "\n";
     return kExitOk;
   }
   uint64_t index = 0;

@@ -33,7 +33,12 @@ constexpr char kShowLog[] = "journalctl -u pharos -n 20";
 using Findings = std::vector<Finding>;
 
 std::string DataDirWord(const Evidence& seen) {
-  return seen.data_dir.empty() ? "/var/lib/pharos" : ShellWord(seen.data_dir);
+  return seen.data_dir.empty() ? "/var/lib/pharos" : ShellPath(seen.data_dir);
+}
+
+// dig and rndc would read a leading `-`, `+` or `@` as an option, unless it has DNS's own escape.
+std::string ZoneWord(const std::string& zone) {
+  return ShellWord(zone.find_first_of("-+@") == 0 ? "\\" + zone : zone);
 }
 
 // The command for the fault of the disk that `error` describes, or else `otherwise`.
@@ -67,12 +72,14 @@ std::string FixForStartError(const Evidence& seen) {
   const std::string path = PathInError(seen.start_error);
   if (!path.empty() && SandboxHides(seen.unit, path)) {
     return absl::StrFormat("grep -rn %s %s  # the unit's sandbox hides this path; move it to %s",
-                           path, seen.config_path, seen.config_path);
+                           ShellPath(path), ShellPath(seen.config_path),
+                           ShellPath(seen.config_path));
   }
   if (!path.empty() &&
       absl::StrContains(absl::AsciiStrToLower(seen.start_error), "permission denied")) {
     return absl::StrFormat(
-        "namei -l %1$s; chgrp pharos %1$s && chmod g+rX %1$s  # user pharos needs access", path);
+        "namei -l %1$s; chgrp pharos %1$s && chmod g+rX %1$s  # user pharos needs access",
+        ShellPath(path));
   }
   return "journalctl -u pharos -n 20";
 }
@@ -95,10 +102,11 @@ void JudgeService(const Evidence& seen, bool down, Findings& findings) {
          absl::StrFormat("data_dir %s is outside the sandbox of the systemd unit", seen.data_dir),
          "The service cannot keep its data there, whatever the permissions are.",
          SandboxHides(seen.unit, seen.data_dir)
-             ? absl::StrFormat("grep -rn data_dir %s  # use /var/lib/pharos", seen.config_path)
+             ? absl::StrFormat("grep -rn data_dir %s  # use /var/lib/pharos",
+                               ShellPath(seen.config_path))
              : absl::StrFormat("install -d -o pharos -g pharos %1$s; systemctl edit pharos  # "
                                "[Service] ReadWritePaths=%1$s",
-                               ShellWord(seen.data_dir))});
+                               ShellPath(seen.data_dir))});
   } else if (!seen.start_error.empty() && seen.config_error.empty() && seen.listen_error.empty() &&
              seen.taken.empty() && seen.data_error.empty()) {
     findings.push_back({true, "start-error",
@@ -122,7 +130,8 @@ std::string FixForScript(const ServiceUnit& unit, const std::string& line) {
   }
   const std::string path = PathInError(line);
   return (says("Permission denied") || says("No such file")) && SandboxHides(unit, path)
-             ? absl::StrFormat("cp %s /usr/local/bin  # and change the path in the check", path)
+             ? absl::StrFormat("cp %s /usr/local/bin  # and change the path in the check",
+                               ShellPath(path))
              : "";
 }
 
@@ -149,18 +158,18 @@ void JudgeMachine(const Evidence& seen, bool down, Findings& findings) {
     findings.push_back(
         {true, "configuration", absl::StrCat("The configuration is invalid: ", seen.config_error),
          "The agent cannot start with it, and a reload keeps the current configuration.",
-         absl::StrCat("pharos validate ", seen.config_path)});
+         absl::StrCat("pharos validate ", ShellPath(seen.config_path))});
   }
   if (!seen.recursors_error.empty()) {
     findings.push_back({true, "dns-loop", seen.recursors_error,
                         "Queries for external names would fail in a forwarding loop.",
-                        absl::StrFormat("grep -rn recursors %s", seen.config_path)});
+                        absl::StrFormat("grep -rn recursors %s", ShellPath(seen.config_path))});
   }
   if (!seen.listen_error.empty()) {
     findings.push_back({true, "listen-address", seen.listen_error,
                         "The agent cannot start until this machine has that address.",
                         absl::StrFormat("ip -brief address; grep -rnE 'client_addr|addresses' %s",
-                                        seen.config_path)});
+                                        ShellPath(seen.config_path))});
   }
   for (const Evidence::Port& port : seen.taken) {
     const std::string holder = port.holder.empty() ? "another process" : port.holder;
@@ -178,8 +187,8 @@ void JudgeMachine(const Evidence& seen, bool down, Findings& findings) {
         {true, "data-dir", absl::StrFormat("data_dir %s: %s", seen.data_dir, seen.data_error),
          "A server cannot start, and a client agent loses its copy of the catalog when it stops.",
          FixForDisk(seen, seen.data_error,
-                    absl::StrFormat("chown -R %1$s:%1$s %2$s", seen.unit.user,
-                                    ShellWord(seen.data_dir)))});
+                    absl::StrFormat("chown -R %1$s:%1$s %2$s", ShellWord(seen.unit.user),
+                                    ShellPath(seen.data_dir)))});
   }
   if (seen.free_octets >= 0 && seen.free_octets < kRoomOctets) {
     findings.push_back(
@@ -188,7 +197,7 @@ void JudgeMachine(const Evidence& seen, bool down, Findings& findings) {
                          seen.free_octets >> 20),
          "A server cannot take part in the cluster without disk space for its Raft log.",
          absl::StrFormat("df -h %1$s; df -i %1$s; journalctl --vacuum-size=100M",
-                         ShellWord(seen.data_dir))});
+                         ShellPath(seen.data_dir))});
   }
   if (down) {
     findings.push_back({true, "agent-down",
@@ -247,7 +256,7 @@ void JudgeDns(const Evidence& seen, Findings& findings) {
          absl::StrFormat("Forward zone %s is failing: %s", zone.domain, zone.problem),
          "Its names may resolve only if they are cached.",
          CommandForRecursor(zone.servers.empty() ? "" : zone.servers[0],
-                            ShellWord(zone.domain) + " SOA")});
+                            ZoneWord(zone.domain) + " SOA")});
   }
   for (const std::string& address : seen.recursors_without_tcp) {
     findings.push_back({false, "recursor-tcp", "Recursor not responding over TCP: " + address,
@@ -266,7 +275,7 @@ void JudgeDns(const Evidence& seen, Findings& findings) {
                          "name server for external names",
                          seen.config_path.ends_with(".hcl") || seen.config_path.ends_with(".json")
                              ? "CONFIG_DIR"
-                             : seen.config_path)});
+                             : ShellPath(seen.config_path))});
   }
   // If the agent cannot answer, a failed lookup says nothing about the resolver.
   const bool agent_answers =
@@ -297,7 +306,7 @@ void JudgeCluster(const Evidence& seen, Findings& findings) {
         {false, "two-primaries", seen.other_primaries,
          "Each primary datacenter has its own ACL tokens, which the others reject.",
          absl::StrFormat("grep -rn primary_datacenter %s  # use the same value in every datacenter",
-                         seen.config_path)});
+                         ShellPath(seen.config_path))});
   }
   if (seen.causes.contains(cause_code::kNameTaken)) {
     findings.push_back(
@@ -322,12 +331,13 @@ void JudgeCluster(const Evidence& seen, Findings& findings) {
          "This agent has not joined a cluster.",
          absl::StrFormat(
              "grep -rn encrypt %s  # use the same key on every node; it is also stored in %s/serf",
-             seen.config_path, seen.data_dir)});
+             ShellPath(seen.config_path), DataDirWord(seen))});
   } else if (alone) {
-    findings.push_back(
-        {!seen.server, "join", absl::StrCat("Could not join any agent: ", seen.join_error),
-         "This agent has not joined a cluster, or is the first member of a new one.",
-         absl::StrFormat("grep -rn retry_join %s; pharos join ADDRESS", seen.config_path)});
+    findings.push_back({!seen.server, "join",
+                        absl::StrCat("Could not join any agent: ", seen.join_error),
+                        "This agent has not joined a cluster, or is the first member of a new one.",
+                        absl::StrFormat("grep -rn retry_join %s; pharos join ADDRESS",
+                                        ShellPath(seen.config_path))});
   }
   if (seen.in_pool && !seen.server && !server_known) {
     const bool is_cut_off = !seen.catalog_why.empty() || seen.leader.empty();
@@ -345,7 +355,7 @@ void JudgeCluster(const Evidence& seen, Findings& findings) {
         {true, "loopback", "This agent advertises a loopback address",
          "Other nodes cannot reach it and will mark it as failed.",
          absl::StrFormat("grep -rn bind_addr %s  # bind_addr = \"{{ GetPrivateIP }}\"",
-                         seen.config_path)});
+                         ShellPath(seen.config_path))});
   }
   if (!seen.catalog_why.empty()) {
     findings.push_back({false, "catalog-stale",
@@ -415,7 +425,7 @@ void JudgeZones(const Evidence& seen, Findings& findings) {
   for (const Evidence::File& problem : seen.zone_problems) {
     std::vector<std::string> words = absl::StrSplit(problem.path, ' ');
     words.resize(3);
-    const std::string &kind = words[0], zone = ShellWord(words[2]);
+    const std::string &kind = words[0], zone = ZoneWord(words[2]);
     const auto has_cause = [&](const char* code) {
       return seen.causes.contains(absl::StrCat(code, " ", problem.path));
     };
@@ -429,7 +439,7 @@ void JudgeZones(const Evidence& seen, Findings& findings) {
                          ? "pharos acl set-agent-token dns SECRET  # a token that can read "
                            "node_prefix \"\" and service_prefix \"\""
                          : absl::StrFormat("pharos status; grep -rnE 'zone_(transfer|update)' %s",
-                                           ShellWord(seen.config_path));
+                                           ShellPath(seen.config_path));
     } else if (kind == ZoneProblem::kNotify) {
       finding.means =
           "It gets changes only at the SOA refresh interval. It must have the zone, list this "
@@ -443,7 +453,7 @@ void JudgeZones(const Evidence& seen, Findings& findings) {
     } else if (has_cause(cause_code::kZoneSettings)) {
       finding.mend = absl::StrFormat(
           "grep -rnE -A8 'zone_(transfer|update)' %s  # and compare with that server's settings",
-          ShellWord(seen.config_path));
+          ShellPath(seen.config_path));
     } else if (kind == ZoneProblem::kRefused) {
       finding.means = "Those records are missing from the zone. Pharos keeps retrying.";
       finding.mend = "journalctl -u named -g 'update'  # on the primary, for the reason";
@@ -538,7 +548,7 @@ Finding FindingOf(const Evidence& seen, const Fault& fault, const std::string& c
         "systemctl start pharos  # loses the changes after the damage";
   }
   absl::StrReplaceAll(
-      {{"{data_dir}", DataDirWord(seen)}, {"{config}", ShellWord(seen.config_path)}}, &remedy);
+      {{"{data_dir}", DataDirWord(seen)}, {"{config}", ShellPath(seen.config_path)}}, &remedy);
   const bool is_about_disk = StopsStoring(fault.kind) || fault.kind == FaultKind::kDiskSlow ||
                              (!seen.data_dir.empty() && absl::StrContains(what, seen.data_dir));
   if (remedy.empty()) remedy = is_about_disk ? FixForDisk(seen, what, kShowLog) : kShowLog;

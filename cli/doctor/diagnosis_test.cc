@@ -37,6 +37,16 @@ Evidence Healthy() {
 
 TEST(Diagnose, FindsNothingOnAHealthyNode) { EXPECT_THAT(Diagnose(Healthy()), IsEmpty()); }
 
+TEST(Diagnose, QuotesTheConfigurationsPathInEachCommand) {
+  Evidence seen = Healthy();
+  seen.config_path = "-my config";
+  seen.config_error = seen.recursors_error = seen.listen_error = seen.other_primaries = "wrong";
+  seen.unenforced = {"wrong"};
+  const std::vector<Finding> findings = Diagnose(seen);
+  EXPECT_EQ(findings.size(), 5U);
+  for (const Finding& finding : findings) EXPECT_THAT(finding.mend, HasSubstr(" './-my config'"));
+}
+
 TEST(Diagnose, NamesEachFaultAndWhatMendsIt) {
   const struct {
     std::string_view name;

@@ -6,6 +6,7 @@
 #include "absl/strings/str_cat.h"
 #include "agent/dnssec/signing_status.h"
 #include "base/fault.h"
+#include "base/shell_word.h"
 
 namespace pharos::agent {
 namespace {
@@ -32,7 +33,7 @@ void JudgeDnssec(const Evidence& seen, std::vector<Finding>& findings) {
         {false, "dnssec-transfers", "This agent signs its answers and also transfers the zone",
          "Transfers are unsigned, so resolvers that trust this agent's keys reject the answers of "
          "secondaries. Sign either here or on the secondaries.",
-         absl::StrCat("grep -r -e dnssec -e zone_transfer ", seen.config_path)});
+         absl::StrCat("grep -r -e dnssec -e zone_transfer ", ShellPath(seen.config_path))});
   }
   if (!seen.protects_zone_key) {
     findings.push_back(

@@ -27,7 +27,7 @@ void JudgeCredentials(const Evidence& seen, std::vector<Finding>& findings) {
     findings.push_back({false, "unreadable",
                         absl::StrCat("The user ", seen.unit.user, " cannot read ", path),
                         "The agent cannot start or reload without this file.",
-                        absl::StrCat("chown ", seen.unit.user, ": ", ShellWord(path),
+                        absl::StrCat("chown ", ShellWord(seen.unit.user), ": ", ShellPath(path),
                                      "  # and check the directories above it")});
   }
 }
@@ -43,7 +43,7 @@ void JudgeSecurity(const Evidence& seen, std::vector<Finding>& findings) {
   for (const std::string& warning : seen.unenforced) {
     findings.push_back({false, "not-enforced", warning,
                         "This setting does not provide the protection it implies.",
-                        absl::StrCat("pharos validate ", seen.config_path)});
+                        absl::StrCat("pharos validate ", ShellPath(seen.config_path))});
   }
   findings.insert(findings.end(), seen.probed.begin(), seen.probed.end());
 }

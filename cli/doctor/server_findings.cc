@@ -110,7 +110,7 @@ void JudgeBootstrap(const Evidence& seen, std::vector<Finding>& findings) {
        "with retry_join.",
        absl::StrFormat("grep -rnE 'bootstrap|retry_join' %s  # add bootstrap_expect = 1, or 3 on "
                        "each of three servers",
-                       seen.config_path)});
+                       ShellPath(seen.config_path))});
 }
 
 void JudgeServers(const Evidence& seen, std::vector<Finding>& findings) {
@@ -170,7 +170,7 @@ void JudgeServers(const Evidence& seen, std::vector<Finding>& findings) {
                          absl::StrJoin(expected, ", ")),
          "A new cluster may never elect a leader, or may split in two.",
          absl::StrFormat("grep -rn bootstrap_expect %s  # use the same value on every server",
-                         seen.config_path)});
+                         ShellPath(seen.config_path))});
   }
   if (first.size() > 1) {
     findings.push_back(
@@ -179,7 +179,7 @@ void JudgeServers(const Evidence& seen, std::vector<Finding>& findings) {
          "Each forms a separate cluster and does not see the others' services.",
          absl::StrFormat("grep -rn bootstrap %s  # if they should be one cluster, set "
                          "bootstrap_expect = %d on each, and see the troubleshooting guide",
-                         seen.config_path, first.size())});
+                         ShellPath(seen.config_path), first.size())});
   }
   if (!firewalled.empty()) {
     findings.push_back(

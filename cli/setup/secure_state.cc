@@ -11,6 +11,7 @@
 #include "base/file.h"
 #include "base/octets.h"
 #include "base/random.h"
+#include "base/shell_word.h"
 #include "base/status_macros.h"
 #include "base/text_file.h"
 #include "cli/client/api_command.h"
@@ -116,8 +117,10 @@ void SecureState::SayWhereFoldersGo(const std::vector<SecuredNode>& nodes) const
   std::string lines;
   for (const SecuredNode& node : nodes) {
     if (node.label() == view_.agent.name || node.step > 0) continue;
-    absl::StrAppendFormat(&lines, "  scp -rp %s root@%s:%s\n", NodeFolder(node),
-                          node.address.empty() ? node.name : node.address, view_.folder);
+    const std::string& host = node.address.empty() ? node.name : node.address;
+    const bool is_ipv6 = host.find(':') != std::string::npos;
+    absl::StrAppendFormat(&lines, "  scp -rp %s root@%s:%s\n", ShellPath(NodeFolder(node)),
+                          ShellWord(is_ipv6 ? "[" + host + "]" : host), ShellPath(view_.folder));
   }
   if (lines.empty()) return;
   out_ << "Copy each directory to its node. The directories contain secrets:\n" << lines << "\n";

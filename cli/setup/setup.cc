@@ -21,6 +21,7 @@
 #include "base/file.h"
 #include "base/ip_address.h"
 #include "base/name_service.h"
+#include "base/shell_word.h"
 #include "base/status_macros.h"
 #include "cli/client/api_command.h"
 #include "cli/client/child_command.h"
@@ -97,11 +98,12 @@ absl::Status Systemctl(const std::string& verb, const std::string& unit, std::os
     if (RunChildCommand({"/proc/self/exe", "reload", "-restart", "-wait"}, "").value_or(1) == 0)
       return absl::OkStatus();
   }
-  out << "==> systemctl " << verb << " " << unit << "\n" << std::flush;
+  out << "==> systemctl " << verb << " " << ShellWord(unit) << "\n" << std::flush;
   ASSIGN_OR_RETURN(const int status, RunChildCommand({"systemctl", verb, unit}, ""));
   if (status == 0) return absl::OkStatus();
-  return absl::InternalError(absl::StrFormat(
-      "systemctl %1$s %2$s exited with status %3$d; see `journalctl -u %2$s`", verb, unit, status));
+  return absl::InternalError(
+      absl::StrFormat("systemctl %1$s %2$s exited with status %3$d; see `journalctl -u %2$s`", verb,
+                      ShellWord(unit), status));
 }
 
 // Makes the programs of a journal read their files again. Tries all, and returns the first error.
@@ -398,8 +400,8 @@ std::string WhyNotResolved(const ResolverPlan& plan, const ResolverSituation& si
   const SocketAddress agent{.ip = IpAddress::Parse(situation.dns_address).value_or(IpAddress()),
                             .port = static_cast<uint16_t>(situation.dns_port)};
   if (const DomainProbe probe = ProbeDomain(agent, situation.domain); !probe.resolves) {
-    return absl::StrFormat("the agent at %s %s; `pharos explain consul.service.%s` says why",
-                           agent.ToString(), probe.what, situation.domain);
+    return absl::StrFormat("the agent at %s %s; `pharos explain %s` says why", agent.ToString(),
+                           probe.what, ShellWord("consul.service." + situation.domain));
   }
   const ResolverFiles files = ReadResolverFiles();
   std::string conflict = FindResolverConflict(files, situation.domain);

@@ -6,6 +6,7 @@
 #include "absl/strings/str_format.h"
 #include "absl/strings/str_split.h"
 #include "base/json_size.h"
+#include "base/shell_word.h"
 #include "base/status_macros.h"
 #include "base/text.h"
 #include "cli/sync/json_fields.h"
@@ -117,7 +118,7 @@ absl::StatusOr<Owner> DecideOwner(const std::string& node, const Owner& stored,
         owner, stored.account_name.empty() ? "" : " (" + stored.account_name + ")", advice));
   };
   const std::string take_over = "take the node over with -cluster-id=" +
-                                (stored.account.empty() ? stored.cluster : stored.account);
+                                ShellWord(stored.account.empty() ? stored.cluster : stored.account);
   ASSIGN_OR_RETURN(const bool is_same_cluster, IsSameCluster(stored, self, claimant));
   if (!is_same_cluster) {
     const bool is_certain = !stored.cluster.empty() && !self.cluster.empty();

@@ -36,10 +36,10 @@ std::vector<Finding> FindBootFindings(const std::string& config_dir) {
                         "The node and its services would then leave the Pharos cluster.",
                         next.remedy.empty() ? repair : next.remedy});
   } else if (next.agent == NextBoot::Agent::kUnknown) {
-    findings.push_back({false, "next-boot", next.Describe(),
-                        "Whatever starts the agent must start Pharos.",
-                        next.remedy.empty() ? "cat " + ConsulCommandPath(config_dir) : next.remedy,
-                        /*is_note=*/true});
+    findings.push_back(
+        {false, "next-boot", next.Describe(), "Whatever starts the agent must start Pharos.",
+         next.remedy.empty() ? "cat " + ShellPath(ConsulCommandPath(config_dir)) : next.remedy,
+         /*is_note=*/true});
   }
   return findings;
 }

@@ -10,6 +10,7 @@
 #include "absl/strings/str_split.h"
 #include "base/file.h"
 #include "base/program_output.h"
+#include "base/shell_word.h"
 #include "base/text.h"
 #include "cli/client/systemd.h"
 #include "cli/doctor/service_unit.h"
@@ -83,7 +84,8 @@ NextBoot JudgeLink(const Journal& journal) {
   return {kConsul, replaced + " is no longer a link to Pharos",
           replaced == journal.consul().program()
               ? ""
-              : absl::StrCat("ln -sfT ", journal.consul().program(), " ", replaced)};
+              : absl::StrCat("ln -sfT ", ShellPath(journal.consul().program()), " ",
+                             ShellPath(replaced))};
 }
 
 // With that of its program, if that is a script.
@@ -118,8 +120,8 @@ NextBoot JudgeLauncher(const Journal& journal, const StartCommand& command) {
       !Exists(path) || std::filesystem::equivalent(path, hidden, error) || LeadsToPharos(path))
     return {};
   return {kConsul, absl::StrCat(unit, " runs ", path),
-          absl::StrCat("grep -n ", hidden, " ", DropInPath(unit, kDropInName), "  # change it to ",
-                       path)};
+          absl::StrCat("grep -n ", ShellPath(hidden), " ", ShellPath(DropInPath(unit, kDropInName)),
+                       "  # change it to ", path)};
 }
 
 NextBoot JudgeCommand(const Journal& journal) {
@@ -140,8 +142,9 @@ NextBoot JudgeCommand(const Journal& journal) {
   if (MountsLauncher(journal)) return JudgeLauncher(journal, commands.back());
   if (absl::StrContains(commands.back().arguments, journal.pharos().program()))
     return {kUnknown, absl::StrCat(unit, " runs Pharos through ", commands.back().program)};
-  return {kConsul, absl::StrCat(unit, " runs ", commands.back().program),
-          "systemctl cat " + unit + "  # remove the ExecStart that follows that of Pharos"};
+  return {
+      kConsul, absl::StrCat(unit, " runs ", commands.back().program),
+      "systemctl cat " + ShellWord(unit) + "  # remove the ExecStart that follows that of Pharos"};
 }
 
 }  // namespace
@@ -163,14 +166,15 @@ NextBoot FindNextBoot(const Journal& journal) {
                                      : !pharos.unit().empty() && !MountsLauncher(journal);
   if (!has_other_program && access(pharos.program().c_str(), X_OK) != 0) {
     return {kNone, pharos.program() + " is missing",
-            "ls -l " + pharos.program() + "  # install Pharos again"};
+            "ls -l " + ShellPath(pharos.program()) + "  # install Pharos again"};
   }
   if (const std::string obstacle = unit.empty() ? "" : FindStartObstacle(unit); !obstacle.empty())
-    return {kNone, obstacle, "systemctl cat " + unit + "  # restore the unit and what it needs"};
+    return {kNone, obstacle,
+            "systemctl cat " + ShellWord(unit) + "  # restore the unit and what it needs"};
   if (const std::string path = unit.empty() ? "" : FindMissingProgram(unit);
       !path.empty() && !(pharos.is_linked() && path == consul.program())) {
     return {kNone, absl::StrCat(unit, " runs ", path, ", which is missing"),
-            "systemctl cat " + unit + "  # restore that program, or remove its line"};
+            "systemctl cat " + ShellWord(unit) + "  # restore that program, or remove its line"};
   }
   NextBoot next;
   if (pharos.is_linked()) {
@@ -185,7 +189,7 @@ NextBoot FindNextBoot(const Journal& journal) {
   const bool is_dedicated = !DedicatedUnit(pharos).empty();
   if (!unit.empty() && !StartsAtBoot(unit))
     return {kNone, unit + " is not enabled",
-            UnitToEnable(journal).empty() ? "systemctl enable " + unit : ""};
+            UnitToEnable(journal).empty() ? "systemctl enable " + ShellWord(unit) : ""};
   if (journal.needs_capability() &&
       !HasFileCapabilities(pharos.is_linked() && has_other_program ? consul.program()
                                                                    : pharos.program()))

@@ -187,8 +187,8 @@ absl::Status PlanSwitch(const TakeoverContext& context, Journal& journal) {
     pharos.set_is_linked(true);
     DescribeLink(context, journal);
   } else if (!has_unit) {
-    context.Say("Warning: whatever starts Consul must start `pharos agent " + arguments[2] +
-                "` instead.");
+    context.Say("Warning: whatever starts Consul must start `pharos agent -config-dir=" +
+                ShellWord(context.config_dir) + "` instead.");
   } else {
     return absl::FailedPreconditionError(
         consul.unit() +

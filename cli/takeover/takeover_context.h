@@ -12,6 +12,7 @@
 #include "cli/client/api_client.h"
 #include "cli/client/command.h"
 #include "cli/client/processes.h"
+#include "cli/client/terminal.h"
 #include "proto/takeover.pb.h"
 
 namespace pharos::agent {
@@ -31,7 +32,10 @@ struct TakeoverContext {
   uint64_t start_micros = uv_hrtime() / 1000;
   std::vector<std::string> start_processes = ListProcesses();
 
-  void Say(const std::string& line) const { streams.out << line << "\n" << std::flush; }
+  void Say(const std::string& line) const {
+    PrintLine(streams.out, line);
+    streams.out << std::flush;
+  }
   void Warn(const absl::Status& status) const {
     if (!status.ok()) streams.err << "Warning: " << status.message() << "\n";
   }

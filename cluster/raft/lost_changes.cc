@@ -3,6 +3,7 @@
 #include "absl/strings/str_cat.h"
 #include "base/fault.h"
 #include "base/gzip.h"
+#include "base/shell_word.h"
 #include "base/status_macros.h"
 
 namespace pharos::cluster {
@@ -19,7 +20,7 @@ void SaveLostChanges(const ByteSource& image, const std::string& data_dir) {
       absl::DataLossError(absl::StrCat(
           "the other servers were restored from older disks, and it follows them now. ",
           saved.ok() ? absl::StrCat("To return to its data instead, run `pharos snapshot restore ",
-                                    path, "`")
+                                    ShellPath(path), "`")
                      : absl::StrCat("Its data are only in raft/log.old: ", saved.message()))),
       kLossReportedFor);
 }

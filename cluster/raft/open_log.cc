@@ -7,6 +7,7 @@
 #include "absl/strings/str_format.h"
 #include "base/cause_code.h"
 #include "base/log.h"
+#include "base/shell_word.h"
 #include "base/status_macros.h"
 #include "cluster/raft/log_segment.h"
 #include "cluster/raft/recover.h"
@@ -66,7 +67,7 @@ absl::Status RefuseToStart(const DataDirectory& directory, const FoundLog& found
         &damage,
         ". To continue with the changes up to index %d and lose later ones, stop the "
         "agent and run `pharos operator raft recover -data-dir %s -yes`",
-        found.state.last_index, directory.data_dir());
+        found.state.last_index, ShellPath(directory.data_dir()));
   }
   return WithCauseCode(ExplainDamage(directory.data_dir(), absl::DataLossError(damage)),
                        can_recover ? cause_code::kNeedsRecovery : "");

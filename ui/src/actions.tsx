@@ -6,9 +6,8 @@ import { dcOf, request, send, url, type Query } from './api';
 import { count, num } from './format';
 import { Button, Command, Dialog, Input, Mark } from './parts';
 import type { Health, InstanceRow, NodeRow } from './shapes';
+import { operands, quote } from './shell';
 import { othersServed } from './words';
-
-export const quote = (text: string) => (/^[\w.:/@-]+$/.test(text) ? text : `'${text.replaceAll("'", `'\\''`)}'`);
 
 interface Act {
   title: string;
@@ -109,7 +108,7 @@ export function Deregister({ row, own, dc, member, onClose }: { row: InstanceRow
     const body = { Node: row.Node, ServiceID: row.ID, Datacenter: dc };
     const run = () => send('PUT', 'v1/catalog/deregister', { dc: dcOf(dc) }, body);
     return (
-      <Action title={`Deregister ${row.ID} on ${row.Node}?`} verb={`Deregister ${row.ID}`} danger onClose={onClose} run={run} command={`curl -X PUT ${url('v1/catalog/deregister').href} -d ${quote(JSON.stringify(body))}`}>
+      <Action title={`Deregister ${row.ID} on ${row.Node}?`} verb={`Deregister ${row.ID}`} danger onClose={onClose} run={run} command={`curl -X PUT ${quote(url('v1/catalog/deregister').href)} -d ${quote(JSON.stringify(body))}`}>
         <p>{rest}</p><p>{member === 'none' ? `${row.Node} has no agent, so the instance is removed from the catalog.` : `The agent on ${row.Node} is not responding. The instance stays deregistered until that agent is running again.`}</p>
       </Action>
     );
@@ -126,7 +125,7 @@ export function Deregister({ row, own, dc, member, onClose }: { row: InstanceRow
 
 export function ForceLeave({ node, instances, lost, onClose }: { node: string; instances: number; lost: string[]; onClose: () => void }) {
   return (
-    <Action title={`Force ${node} to leave?`} verb={`Force ${node} to leave`} danger typed={node} command={`pharos force-leave ${quote(node)}`} onClose={onClose} run={() => send('PUT', `v1/agent/force-leave/${encodeURIComponent(node)}`)}>
+    <Action title={`Force ${node} to leave?`} verb={`Force ${node} to leave`} danger typed={node} command={`pharos force-leave ${operands(node)}`} onClose={onClose} run={() => send('PUT', `v1/agent/force-leave/${encodeURIComponent(node)}`)}>
       <p>This removes the node and its {count(instances, 'instance')} from the catalog. They return if its agent starts again.</p>
       {lost.length > 0 && <><p>These services on the node have no other instance in DNS:</p><ul>{lost.slice(0, 10).map((service) => <li>{service}</li>)}{lost.length > 10 && <li>and {lost.length - 10} more</li>}</ul></>}
     </Action>
@@ -136,7 +135,7 @@ export function ForceLeave({ node, instances, lost, onClose }: { node: string; i
 export function ForgetAnswers({ onClose }: { onClose: () => void }) {
   const [name, setName] = useState('');
   return (
-    <Action title="Flush the DNS cache?" verb={name ? `Flush ${name}` : 'Flush all entries'} command={`pharos cache flush${name ? ` ${quote(name)}` : ''}`} onClose={onClose}
+    <Action title="Flush the DNS cache?" verb={name ? `Flush ${name}` : 'Flush all entries'} command={`pharos cache flush${name ? ` ${operands(name)}` : ''}`} onClose={onClose}
       run={() => send('DELETE', 'v1/dns/cache', { name })} done={(answer) => `Flushed ${count((JSON.parse(answer) as { Flushed: number }).Flushed, 'entry', 'entries')}.`}>
       <p>The next query for a flushed name goes to a recursor. This affects only {agent.Node}; each agent has its own cache.</p>
       <label>Domain, including subdomains (leave empty to flush everything)<Input value={name} placeholder="example.com" onValue={(value) => setName(value.trim())} /></label>
@@ -149,7 +148,7 @@ export function LetLead({ servers, onClose }: { servers: Health['Servers']; onCl
   const [id, setId] = useState('');
   const name = others.find((server) => server.ID === id)?.Name;
   return (
-    <Action title="Transfer leadership?" verb={name ? `Transfer to ${name}` : 'Transfer leadership'} command={`pharos operator raft transfer-leader${id ? ` -id=${id}` : ''}`} onClose={onClose} run={() => send('PUT', 'v1/operator/raft/transfer-leader', { id })}>
+    <Action title="Transfer leadership?" verb={name ? `Transfer to ${name}` : 'Transfer leadership'} command={`pharos operator raft transfer-leader${id ? ` -id=${quote(id)}` : ''}`} onClose={onClose} run={() => send('PUT', 'v1/operator/raft/transfer-leader', { id })}>
       <p>Registrations and other writes pause briefly. DNS is not interrupted.</p>
       <label>New leader<select value={id} onChange={(event) => setId(event.currentTarget.value)}><option value="">Most up-to-date server</option>{others.map((server) => <option value={server.ID}>{server.Name}</option>)}</select></label>
     </Action>
@@ -158,7 +157,7 @@ export function LetLead({ servers, onClose }: { servers: Health['Servers']; onCl
 
 export function RemoveServer({ id, name, tolerance, onClose }: { id: string; name: string; tolerance: number; onClose: () => void }) {
   return (
-    <Action title={`Remove server ${name}?`} verb={`Remove ${name}`} danger typed={name} command={`pharos operator raft remove-peer -id=${id}`} onClose={onClose} run={() => send('DELETE', 'v1/operator/raft/peer', { id })}>
+    <Action title={`Remove server ${name}?`} verb={`Remove ${name}`} danger typed={name} command={`pharos operator raft remove-peer -id=${quote(id)}`} onClose={onClose} run={() => send('DELETE', 'v1/operator/raft/peer', { id })}>
       <p>The server loses its vote. {tolerance ? `The cluster will tolerate ${count(tolerance, 'more failure')}.` : 'The cluster will not tolerate another failure.'} To rejoin, the server must start with an empty data directory.</p>
     </Action>
   );

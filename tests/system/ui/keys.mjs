@@ -2,6 +2,7 @@
 // Keys, locks and sessions in the web interface. AGENT is the agent's address, PICTURES a folder.
 // Ends with `N passed, N failed`.
 import assert from 'node:assert/strict';
+import { execFileSync } from 'node:child_process';
 import { readFileSync } from 'node:fs';
 import { finish, heading, inspect, page, pictures, test } from './browser.mjs';
 
@@ -34,6 +35,19 @@ async function look(name) {
     if (size === 'phone') await inspect(page, name);
   }
 }
+
+await test('the command that deletes a key can be pasted into a shell', async () => {
+  for (const key of ['-recurse', "it's $(here)", 'ü\x9b201~\u202e%s']) {
+    await put(key, 'value');
+    await open({ key });
+    await click('Delete…');
+    const command = await dialog.locator('.command pre').textContent();
+    assert.doesNotMatch(command, /\p{Cc}/u);
+    const words = execFileSync('sh', ['-c', `pharos() { printf '%s\\0' "$@"; }; ${command}`], { encoding: 'utf8' }).split('\0').slice(4, -1);
+    assert.deepEqual(words, key.startsWith('-') ? ['--', key] : [key]);
+    await confirm('Delete key');
+  }
+});
 
 await test('a key with an odd name is created, found and deleted with its folder alone', async () => {
   const folder = 'a b%2F?#+日本', name = '<img src=x onerror=window.broken=1>', key = `${folder}/${name}`;

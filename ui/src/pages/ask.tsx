@@ -6,6 +6,7 @@ import { useRead } from '../live';
 import { Command, Input, Mark, Section, Top } from '../parts';
 import { go, to, type Route } from '../route';
 import type { Explained } from '../shapes';
+import { digQuery, operands } from '../shell';
 import { Shown } from '../shown';
 import { useTitle } from '../title';
 
@@ -14,8 +15,6 @@ const ways: Record<string, { name: string; transport: string; edns: string; dig:
   plain: { name: 'UDP without EDNS', transport: 'udp', edns: '0', dig: ' +noedns' },
   tcp: { name: 'TCP', transport: 'tcp', edns: '1232', dig: ' +tcp' },
 };
-
-const quote = (text: string) => (/^[\w.:-]+$/.test(text) ? text : `'${text.replaceAll("'", `'\\''`)}'`);
 
 export function Ask({ route }: { route: Route }) {
   const asked = { name: route.query.get('name') ?? '', type: route.query.get('type') ?? '', by: route.query.get('by') ?? '', client: route.query.get('client') ?? '' };
@@ -69,8 +68,8 @@ export function Ask({ route }: { route: Route }) {
           <div>
             {explained.Reply && <Section title="Response" note={`from ${agent.Node} at ${read.at ? clock(read.at) : ''}`}><pre class="reply" tabIndex={0}>{explained.Reply.replace(/\t+/g, '  ').trim()}</pre></Section>}
             <Section title="Equivalent commands">
-              <Command text={`dig @${agent.DnsAddress} -p ${agent.DnsPort} ${quote(asked.name)} ${asked.type || 'A'}${way.dig}`} />
-              <Command text={`pharos explain ${quote(asked.name)}${asked.type ? ` ${asked.type}` : ''}`} />
+              <Command text={`dig @${agent.DnsAddress} -p ${agent.DnsPort} ${digQuery(asked.name, asked.type || 'A')}${way.dig}`} />
+              <Command text={`pharos explain ${asked.type ? operands(asked.name, asked.type) : operands(asked.name)}`} />
             </Section>
           </div>
         </div>

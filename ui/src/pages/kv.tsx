@@ -1,6 +1,6 @@
 // Which keys are there, what do they hold, and who has locked them?
 import { useMemo, useState } from 'preact/hooks';
-import { Action, download, quote } from '../actions';
+import { Action, download } from '../actions';
 import { agent } from '../agent';
 import { dcOf, token } from '../api';
 import { octets } from '../format';
@@ -8,6 +8,7 @@ import { Button, Filter, Nothing, Section, Table, Top, useSteady } from '../part
 import { useMayWrite } from '../rights';
 import { go, to, withQuery, type Route } from '../route';
 import type { KeyEntry, PageOf } from '../shapes';
+import { operands, quote } from '../shell';
 import { Shown } from '../shown';
 import { deleteFolder, deleteKey, useEntry, useNames } from '../store';
 import { useTitle } from '../title';
@@ -21,8 +22,8 @@ const parentOf = (prefix: string) => folderOf(prefix.slice(0, -1));
 const toFolder = (dc: string, prefix: string) => to(dc, ['kv'], { prefix });
 const toKey = (dc: string, key: string) => to(dc, ['kv'], { key });
 
-// The command would drop a leading slash, and take a leading dash for an option.
-const deleteCommand = (dc: string, options: string, name: string) => (/^[/-]/.test(name) ? undefined : `pharos kv delete ${dcOf(dc) ? `-datacenter=${quote(dc)} ` : ''}${options} ${quote(name)}`);
+// The command would drop a leading slash.
+const deleteCommand = (dc: string, options: string, name: string) => (name.startsWith('/') ? undefined : `pharos kv delete ${dcOf(dc) ? `-datacenter=${quote(dc)} ` : ''}${options} ${operands(name)}`);
 
 function Path({ dc, prefix }: { dc: string; prefix: string }) {
   const parts = prefix.split('/').slice(0, -1);

@@ -8,6 +8,7 @@ import { usePageState, useRead, type Read } from '../live';
 import { Command, Folded, Mark, Nothing, Section, Table, Top } from '../parts';
 import { to, type Route } from '../route';
 import type { AgentSelf, Changes, History, Problem, Problems } from '../shapes';
+import { quote } from '../shell';
 import { Shown } from '../shown';
 import { causeOf, detailOf, gets, linkOf, saying } from '../words';
 import { useTitle } from '../title';
@@ -63,7 +64,7 @@ function Wrong({ dc, problems, troubles, quorum, partial }: { dc: string; proble
 
 // Only HTTP and DNS have to reach the agent, and it connects to nothing, so these also work if it is in a container.
 function FirstSteps() {
-  const at = (path: string) => new URL(`v1/agent/${path}`, api).href;
+  const at = (path: string) => quote(new URL(`v1/agent/${path}`, api).href);
   // A page at a loopback address may come through a published port of a container, whose own address is out of reach.
   const isOnLoopback = ['localhost', '127.0.0.1', '[::1]'].includes(location.hostname);
   const dnsAddress = agent.DnsOnAllAddresses && isOnLoopback && !agent.DnsAddress.includes(':') ? '127.0.0.1' : agent.DnsAddress;
@@ -73,7 +74,7 @@ function FirstSteps() {
         <Command text={`curl -X PUT ${at('service/register')} \\\n  -d '{"Name": "hello", "Address": "192.0.2.1", "Port": 9000, "Check": {"TTL": "1h"}}'`} /></li>
       <li><h2>Report it as healthy</h2><p>Its name resolves once the health check passes.</p><Command text={`curl -X PUT ${at('check/pass/service:hello')}`} /></li>
       <li><h2>Look it up by name</h2><p>If the agent is in a container, publish its DNS port with <code>-p {agent.DnsPort}:{agent.DnsPort}/udp</code>.</p>
-        <Command text={`dig @${dnsAddress} -p ${agent.DnsPort} hello.service.${agent.Domain} +short`} /></li>
+        <Command text={`dig @${dnsAddress} -p ${agent.DnsPort} ${quote(`hello.service.${agent.Domain}`)} +short`} /></li>
     </ol>
   );
 }
