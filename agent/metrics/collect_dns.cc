@@ -151,6 +151,7 @@ void CollectTcp(const dns::TcpCounters& tcp, Families& families) {
   families.Counter(closed, "", tcp.closed_under_pressure.value(), {{"reason", "pressure"}});
   families.Counter(closed, "", tcp.closed_at_cap.value(), {{"reason", "connection cap"}});
   families.Counter(closed, "", tcp.closed_at_client_cap.value(), {{"reason", "client cap"}});
+  families.Counter(closed, "", tcp.closed_for_memory.value(), {{"reason", "memory"}});
   families.Counter("pharos_dns_tcp_refused_total",
                    "DNS TCP connections refused at the per-client limit.",
                    tcp.refused_at_client_cap.value());

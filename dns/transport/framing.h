@@ -46,6 +46,8 @@ class Framing {
   virtual void SayGoodbye(std::string& output) { static_cast<void>(output); }
   // Whether no more queries will be read.
   virtual bool ended() const = 0;
+  // About how much memory it holds for requests and responses.
+  virtual size_t held_bytes() const { return 0; }
 };
 
 // TCP and TLS: each message follows its length (RFC 1035 section 4.2.2, RFC 7858 section 3.3).

@@ -10,10 +10,18 @@
 
 #include "absl/time/clock.h"
 #include "base/check.h"
+#include "base/memory_budget.h"
 #include "base/testing/emulator.h"
 
 namespace pharos::dns {
 namespace {
+
+struct EndlessZone : MessageSource {
+  bool Next(std::vector<uint8_t>& message) override {
+    message.assign(16'000, 'Z');
+    return true;
+  }
+};
 
 // Answers each message with itself; what begins with "late" is answered when told, and what begins
 // with "drop" never.
@@ -27,6 +35,10 @@ class Echo : public ThreadHandler {
     if (text.starts_with("drop")) return 0;
     if (text.starts_with("late")) {
       late.emplace_back(path, text);
+      return std::nullopt;
+    }
+    if (text.starts_with("zone")) {
+      path.listener->Stream(path, std::make_unique<EndlessZone>());
       return std::nullopt;
     }
     std::copy(request.begin(), request.end(), reply.begin());
@@ -423,6 +435,50 @@ TEST(Server, ASlowReaderIsHeldAtTheBoundAndThenServed) {
   for (int i = 0; i < kQuestions; ++i) together += Client::Frame("big! and more");
   tcp.Send(together);
   for (int i = 0; i < kQuestions; ++i) ASSERT_EQ(tcp.ReceiveFramed().size(), 60000u) << i;
+}
+
+TEST(Server, ClosesClientsThatDoNotReadWhenMemoryIsShort) {
+  for (const bool is_short : {true, false}) {
+    MemoryBudget budget({.left_bytes = [is_short] { return is_short ? 1 << 20 : 1 << 30; }});
+    const TestServer test("127.0.0.1", {.idle_timeout = absl::Minutes(5), .budget = &budget});
+    Client reader(test.address(), SOCK_STREAM);
+    std::string together;
+    for (int i = 0; i < 200; ++i) together += Client::Frame("big! and more");
+    std::vector<std::unique_ptr<Client>> stalled;
+    for (int i = 0; i < 60; ++i) {
+      stalled.push_back(std::make_unique<Client>(test.address(), SOCK_STREAM));
+      stalled.back()->Send(together);
+      ASSERT_NE(stalled.back()->Receive(1), "");
+      reader.SendFramed("a client that reads");
+      ASSERT_EQ(reader.ReceiveFramed(), "a client that reads") << i;
+    }
+    test.server->ReadCounters({.tcp = [is_short](const TcpCounters& t) {
+      EXPECT_EQ(t.closed_for_memory.value() > 0, is_short);
+    }});
+  }
+}
+
+TEST(Server, AnswersQueriesDuringATransfer) {
+  const TestServer test;
+  Client tcp(test.address(), SOCK_STREAM);
+  tcp.SendFramed("zone without end");
+  ASSERT_EQ(tcp.ReceiveFramed().size(), 16'000u);
+  tcp.SendFramed("a query meanwhile");
+  for (int messages = 0; tcp.ReceiveFramed() != "a query meanwhile";) ASSERT_LT(++messages, 10'000);
+}
+
+TEST(Server, ClosesATransferThatIsNotRead) {
+  const TestServer test("127.0.0.1", {.idle_timeout = absl::Milliseconds(100)});
+  Client tcp(test.address(), SOCK_STREAM);
+  tcp.SendFramed("zone without end");
+  ASSERT_EQ(tcp.ReceiveFramed().size(), 16'000u);
+  uint64_t closed = 0;
+  for (const absl::Time end = absl::Now() + absl::Seconds(30); closed == 0 && absl::Now() < end;) {
+    absl::SleepFor(absl::Milliseconds(20));
+    test.server->ReadCounters(
+        {.tcp = [&closed](const TcpCounters& t) { closed = t.closed_idle.value(); }});
+  }
+  EXPECT_EQ(closed, 1u);
 }
 
 TEST(Server, AnAddressThatIsTakenIsRefusedWithOneClearLine) {

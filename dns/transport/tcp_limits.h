@@ -6,6 +6,10 @@
 
 #include "absl/time/time.h"
 
+namespace pharos {
+class MemoryBudget;
+}
+
 namespace pharos::dns {
 
 // How long a draining listener waits for a busy connection to become idle. It then reads no further
@@ -23,7 +27,9 @@ struct TcpLimits {
   size_t connections_per_client_max = 0;
   // Per connection: beyond, it is not read from until answers have left.
   size_t queries_in_flight_max = 128;
-  size_t unsent_octets_max = 1 << 20;
+  size_t unsent_octets_max = 64 << 10;
+  // Limits the buffers of all connections together. Borrowed; null: the budget of the process.
+  MemoryBudget* budget = nullptr;
 };
 
 // How long a connection with nothing under way may stay while `open` are open: the idle time-out

@@ -20,8 +20,17 @@ namespace pharos::dns {
 namespace {
 
 constexpr int kBacklog = 1024;
-// Of answers that come in many messages, what is made ahead of the client.
-constexpr size_t kStreamedOctets = size_t{128} * 1024;
+// Of answers that come in many messages, what is made ahead of the client. With one more message it
+// stays below TcpLimits::unsent_octets_max, so that further queries are read meanwhile.
+constexpr size_t kStreamedOctets = size_t{32} * 1024;
+// The kernel would queue megabytes for a client that does not read, and a cgroup counts them.
+constexpr int kKernelUnsentBytes = 128 * 1024;
+// Estimates of a connection's memory without its buffers.
+constexpr size_t kConnectionBytes = 1024;
+constexpr size_t kTlsConnectionBytes = size_t{48} * 1024;
+constexpr size_t kHandshakeBytes = size_t{96} * 1024;
+// A zone transfer whose client reads nothing is closed after this many idle timeouts.
+constexpr int kStalledTransferTimeouts = 6;
 constexpr size_t kReadBufferOctets = size_t{64} * 1024;
 // Of input that waits to be handled: more than the longest message.
 constexpr size_t kWaitingInputOctetsMax = size_t{128} * 1024;
@@ -56,6 +65,9 @@ struct TcpListener::Connection {
   size_t in_flight = 0;      // Queries whose answer did not come at once.
   std::deque<std::unique_ptr<MessageSource>>
       streams;  // Answers of theirs; the first is being sent.
+  // The largest read and write. OpenSSL's buffers keep these sizes.
+  size_t tls_read_bytes = 0, tls_write_bytes = 0;
+  size_t held_bytes = 0;  // As recorded in memory_.
   bool has_asked = false;
   bool reading = false;
   bool client_done = false;      // It will send no more.
@@ -66,6 +78,11 @@ struct TcpListener::Connection {
   bool handling = false;  // HandleInput is at work; answers that come meanwhile only queue.
 
   bool IsIdle() const { return in_flight == 0 && unsent_octets == 0 && output.empty(); }
+  size_t BufferBytes() const {
+    const size_t bytes = input.capacity() + output.capacity() + unsent_octets;
+    if (tls == nullptr || framing == nullptr) return bytes;
+    return bytes + tls_read_bytes + tls_write_bytes + framing->held_bytes();
+  }
   uv_stream_t* stream() { return reinterpret_cast<uv_stream_t*>(&handle); }
 };
 
@@ -81,6 +98,7 @@ TcpListener::TcpListener(uv_loop_t* loop, QueryHandler& handler, const TcpLimits
       limits_(limits),
       encryption_(IsEncrypted(transport) ? encryption : nullptr),
       sweep_(loop),
+      memory_(limits.budget != nullptr ? *limits.budget : MemoryBudget::Shared()),
       read_buffer_(kReadBufferOctets),
       reply_buffer_(kMessageOctetsMax) {
   counters_.transport = transport;
@@ -95,6 +113,9 @@ TcpListener::~TcpListener() {
 
 absl::Status TcpListener::Listen(Socket socket) {
   const SocketAddress address = bound_ = BoundAddress(socket);
+  // Accepted sockets inherit it.
+  setsockopt(socket.fd(), IPPROTO_TCP, TCP_NOTSENT_LOWAT, &kKernelUnsentBytes,
+             sizeof kKernelUnsentBytes);
   int error = uv_tcp_open(listening_.get(), socket.fd());
   if (error == 0) {
     socket.Release();
@@ -208,8 +229,9 @@ void TcpListener::OnRead(Connection& connection, std::string_view data) {
   if (connection.framing == nullptr) return ContinueHandshake(connection, data);
   if (connection.tls == nullptr) {
     connection.input.append(data);
-  } else if (!connection.tls->Receive(data, connection.input)) {
-    connection.client_done = true;
+  } else {
+    connection.tls_read_bytes = std::max(connection.tls_read_bytes, data.size());
+    if (!connection.tls->Receive(data, connection.input)) connection.client_done = true;
   }
   HandleInput(connection);
 }
@@ -226,6 +248,7 @@ void TcpListener::ContinueHandshake(Connection& connection, std::string_view dat
   connection.step = std::make_shared<HandshakeStep>();
   connection.step->tls = std::move(connection.tls);
   connection.step->received = data;
+  connection.tls_read_bytes = std::max(connection.tls_read_bytes, data.size());
   if (!encryption_->Run(connection.step, transport(),
                         [this, waiting = &connection] { OnHandshakeStep(*waiting); })) {
     counters_.handshakes_shed.Add();
@@ -350,6 +373,7 @@ std::string_view TcpListener::TakeOutput(Connection& connection) {
     // All answers of a batch share their TLS records.
     connection.tls->Send(connection.output);
     connection.tls->TakeOutput(socket_buffer_);
+    connection.tls_write_bytes = std::max(connection.tls_write_bytes, socket_buffer_.size());
   }
   connection.output.clear();
   return socket_buffer_;
@@ -365,6 +389,7 @@ void TcpListener::WriteToSocket(Connection& connection, std::string_view octets)
     const int written = uv_try_write(stream, &buffer, 1);
     if (written > 0) octets.remove_prefix(static_cast<size_t>(written));
     if (octets.empty()) return;
+    connection.output.shrink_to_fit();  // The client is slow, so the buffer is not needed soon.
   }
   auto* pending = new PendingWrite;
   pending->octets = octets;
@@ -395,6 +420,7 @@ void TcpListener::OnWritten(Connection& connection, size_t octets) {
 }
 
 void TcpListener::Update(Connection& connection) {
+  if (!connection.closing) Account(connection);
   if (connection.closing) return;
   if (connection.framing != nullptr && connection.framing->ended()) connection.client_done = true;
   if (connection.client_done && connection.in_flight == 0 && connection.unsent_octets == 0) {
@@ -405,6 +431,34 @@ void TcpListener::Update(Connection& connection) {
                              connection.in_flight < limits_.queries_in_flight_max &&
                              connection.unsent_octets < limits_.unsent_octets_max &&
                              connection.input.size() < kWaitingInputOctetsMax);
+}
+
+void TcpListener::Account(Connection& connection) {
+  size_t bytes = kConnectionBytes + connection.BufferBytes();
+  if (encryption_ != nullptr) {
+    if (connection.framing != nullptr) {
+      bytes += kTlsConnectionBytes;
+    } else if (connection.tls_read_bytes > 0) {
+      bytes += kHandshakeBytes;
+    }
+  }
+  if (bytes == connection.held_bytes) return;
+  memory_.Change(std::exchange(connection.held_bytes, bytes), bytes);
+  while (!memory_.Cover() && CloseCostliest()) counters_.closed_for_memory.Add();
+}
+
+bool TcpListener::CloseCostliest() {
+  const uint64_t now_ms = uv_now(loop_);
+  const auto cost = [now_ms](const Connection* each) -> uint64_t {
+    if (each->handling) return 0;  // Its buffers are in use further up the stack.
+    const bool awaits_answer = each->in_flight > 0 && each->unsent_octets == 0;
+    const uint64_t silent_ms = awaits_answer ? 0 : now_ms - each->active_at_ms;
+    return (kConnectionBytes + each->BufferBytes()) * (silent_ms + 1);
+  };
+  const auto costliest = std::ranges::max_element(by_activity_, {}, cost);
+  if (costliest == by_activity_.end() || (*costliest)->handling) return false;
+  Close(**costliest);
+  return true;
 }
 
 void TcpListener::SetReading(Connection& connection, bool reads) {
@@ -472,6 +526,9 @@ void TcpListener::Close(Connection& connection) {
   by_activity_.erase(connection.position);
   if (connection.counted) clients_.Remove(connection.client.ip);
   counters_.open.Set(connections_.size());
+  memory_.Change(connection.held_bytes, 0);
+  // The rest is freed only after this turn of the loop, in which many connections may be closed.
+  if (!connection.handling) std::string().swap(connection.input);
   CloseAndDelete<Connection>(&connection.handle);
 }
 
@@ -505,6 +562,7 @@ void TcpListener::CloseOverdue() {
 }
 
 void TcpListener::Sweep() {
+  memory_.Trim();
   is_sweeping_ = !connections_.empty();
   if (!is_sweeping_) return sweep_.Cancel();
   CloseOverdue();
@@ -516,7 +574,9 @@ void TcpListener::Sweep() {
     if (silent < IdleTimeoutAt(limits_, connections_.size() - ended.size())) break;
     // Who waits for our answer is not idle (RFC 7766 section 6.2.3), and what is being sent gets
     // all the time there is.
-    if (connection->lingering || connection->in_flight > 0 ||
+    const bool is_stalled =
+        connection->unsent_octets > 0 && silent >= kStalledTransferTimeouts * whole;
+    if (connection->lingering || (connection->in_flight > 0 && !is_stalled) ||
         (silent < whole && !connection->IsIdle()))
       continue;
     (silent < whole ? counters_.closed_under_pressure : counters_.closed_idle).Add();

@@ -22,6 +22,7 @@
 #include "base/untouched_vector.h"
 #include "base/uv_handle.h"
 #include "dns/transport/client_counts.h"
+#include "dns/transport/connection_memory.h"
 #include "dns/transport/listener.h"
 #include "dns/transport/tcp_limits.h"
 
@@ -36,6 +37,7 @@ struct TcpCounters {
   Counter closed_under_pressure;  // Idle for less than the whole time-out, as many were open.
   Counter closed_at_cap;
   Counter closed_at_client_cap;
+  Counter closed_for_memory;
   Counter refused_at_client_cap;  // None of the client's connections was idle.
   Counter received;
   Counter handshakes_full, handshakes_resumed, handshakes_failed, handshakes_timed_out;
@@ -95,6 +97,10 @@ class TcpListener : public SocketListener {
   void WriteToSocket(Connection& connection, std::string_view octets);
   // Reads on or not, and closes, as the connection's state wants.
   void Update(Connection& connection);
+  // Records the connection's memory, and closes connections, perhaps this one, until all fit.
+  void Account(Connection& connection);
+  // Closes the connection that has held the most for the longest. False if there is none.
+  bool CloseCostliest();
   void SetReading(Connection& connection, bool reads);
   // Ends HTTP and TLS in order, if the socket takes that at once.
   void SayGoodbye(Connection& connection);
@@ -124,6 +130,7 @@ class TcpListener : public SocketListener {
   std::list<Connection*> by_activity_;  // All of them; where nothing happened for longest first.
   absl::flat_hash_set<Connection*> with_deadline_;  // In their handshake, or lingering.
   ClientCounts clients_;
+  ConnectionMemory memory_;
   uint64_t last_id_ = 0;
   UntouchedVector<uint8_t> read_buffer_;
   UntouchedVector<uint8_t> reply_buffer_;

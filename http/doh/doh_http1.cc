@@ -1,5 +1,6 @@
 // DNS over HTTP/1.1.
 
+#include <algorithm>
 #include <string>
 #include <utility>
 
@@ -19,7 +20,9 @@ class DohHttp1Framing : public dns::Framing {
 
   std::optional<dns::FramedQuery> Next(std::string_view& input, std::string& output) override {
     while (!awaits_response_ && !ended_ && !input.empty()) {
-      input.remove_prefix(parser_.Feed(input));
+      const size_t fed = parser_.Feed(input);
+      input.remove_prefix(fed);
+      fed_bytes_ += fed;
       if (parser_.state() == RequestParser::State::kRefused) {
         RefuseConnection(output);
       } else if (parser_.state() == RequestParser::State::kComplete) {
@@ -49,11 +52,16 @@ class DohHttp1Framing : public dns::Framing {
   }
 
   bool ended() const override { return ended_; }
+  // The parser keeps both the text of a header and its fields, in buffers that grow by doubling.
+  size_t held_bytes() const override {
+    return 3 * (fed_bytes_ + largest_request_bytes_) + decoded_.capacity();
+  }
 
  private:
   DohQuery TakeQuery() {
     delivery_ = {.http_1_0 = parser_.is_http_1_0(), .keep_alive = parser_.keeps_alive()};
     request_ = parser_.TakeRequest();
+    largest_request_bytes_ = std::max(largest_request_bytes_, std::exchange(fed_bytes_, 0));
     delivery_.head_only = request_.method == Method::kHead;
     has_sent_continue_ = false;
     std::string forwarded_for;
@@ -95,6 +103,8 @@ class DohHttp1Framing : public dns::Framing {
   const Clock& clock_;
   RequestParser parser_{
       {.head_octets_max = kDohHeadBytesMax, .body_octets_max = dns::kMessageOctetsMax}};
+  size_t fed_bytes_ = 0;  // Of the request that is being received.
+  size_t largest_request_bytes_ = 0;
   // Of the last request.
   Request request_;
   std::string decoded_;

@@ -24,6 +24,9 @@ namespace {
 
 // A stream's buffers are used again for later streams, unless they have grown beyond this.
 constexpr size_t kReusedBufferBytesMax = 512;
+// Estimates of nghttp2's memory, and of a stream's reused buffers.
+constexpr size_t kHttp2SessionBytes = size_t{24} * 1024;
+constexpr size_t kHttp2StreamBytes = 1024;
 constexpr std::string_view kDohGetPrefix = "/dns-query?dns=";
 
 // The name must be static.
@@ -63,6 +66,7 @@ struct DohStream {
   std::string target, content_type, forwarded_for;
   std::string body;  // Of the request, and then of the response.
   size_t request_bytes = 0;
+  size_t response_bytes = 0;
   size_t unsent_bytes = 0;  // The end of the response's body.
 };
 
@@ -77,6 +81,10 @@ class DohHttp2Framing : public dns::Framing {
   bool ended() const override {
     return failed_ || (nghttp2_session_want_read(session_.get()) == 0 &&
                        nghttp2_session_want_write(session_.get()) == 0);
+  }
+  size_t held_bytes() const override {
+    return kHttp2SessionBytes + streams_.size() * kHttp2StreamBytes + decoded_.capacity() +
+           request_bytes_ + response_bytes_;
   }
 
  private:
@@ -108,7 +116,7 @@ class DohHttp2Framing : public dns::Framing {
   std::vector<DohStream*> unused_;
   std::deque<DohStream*> queued_;  // Their requests are complete.
   std::string decoded_;
-  size_t request_bytes_ = 0, unsent_bytes_ = 0;
+  size_t request_bytes_ = 0, response_bytes_ = 0;
   uint64_t responded_ = 0, resets_ = 0;
   int64_t date_s_ = -1;
   std::string date_;
@@ -180,7 +188,7 @@ std::optional<dns::FramedQuery> DohHttp2Framing::Next(std::string_view& input, s
   if (!failed_ && !received.empty()) {
     failed_ = nghttp2_session_mem_recv(session_.get(), received.data(), received.size()) < 0;
   }
-  while (!failed_ && !queued_.empty() && unsent_bytes_ < kDohBufferedBytesMax) {
+  while (!failed_ && !queued_.empty() && response_bytes_ < kDohBufferedBytesMax) {
     DohStream& stream = *queued_.front();
     queued_.pop_front();
     stream.state = State::kHandled;
@@ -259,7 +267,7 @@ void DohHttp2Framing::OnStreamClosed(int32_t id) {
   nghttp2_session_set_stream_user_data(session_.get(), id, nullptr);
   if (stream->state == State::kQueued) std::erase(queued_, stream);
   ReleaseRequest(*stream);
-  unsent_bytes_ -= std::exchange(stream->unsent_bytes, 0);
+  response_bytes_ -= std::exchange(stream->response_bytes, 0);
   unused_.push_back(stream);
   ++(stream->state == State::kResponded ? responded_ : resets_);
   if (resets_ > kDohResetsMax + responded_) {
@@ -308,8 +316,8 @@ void DohHttp2Framing::Submit(DohStream& stream, int status, std::string_view typ
   ReleaseRequest(stream);
   stream.state = State::kResponding;
   stream.body = body;
-  stream.unsent_bytes = body.size();
-  unsent_bytes_ += body.size();
+  stream.response_bytes = stream.unsent_bytes = body.size();
+  response_bytes_ += body.size();
   const WallTime now = clock_.Now();
   const int64_t now_s = absl::ToUnixSeconds(now);
   if (std::exchange(date_s_, now_s) != now_s) date_ = FormatDate(now);
@@ -333,8 +341,8 @@ size_t DohHttp2Framing::ReadResponse(DohStream& stream, MutableOctets buffer, ui
   const size_t bytes = std::min(buffer.size(), stream.unsent_bytes);
   std::copy_n(AsOctets(stream.body).last(stream.unsent_bytes).data(), bytes, buffer.data());
   stream.unsent_bytes -= bytes;
-  unsent_bytes_ -= bytes;
   if (stream.unsent_bytes == 0) {
+    response_bytes_ -= std::exchange(stream.response_bytes, 0);
     flags |= NGHTTP2_DATA_FLAG_EOF;
     stream.state = State::kResponded;
   }
