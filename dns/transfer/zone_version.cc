@@ -9,6 +9,9 @@
 namespace pharos::dns {
 namespace {
 
+// Records take several times as much memory as they take in a message.
+constexpr size_t kMemoryPerChangeOctet = 4;
+
 // With serial number 0.
 std::string MakeSoaRdata(const AnswerConfig& config, const SoaFields& fields) {
   const Zone& zone = config.zones.front();
@@ -50,11 +53,19 @@ std::optional<size_t> ZoneVersion::ChangesSince(uint32_t from) const {
   return static_cast<size_t>(first - changes.begin());
 }
 
-ZoneHistory::ZoneHistory(const AnswerConfig& config, const ZoneOptions& options)
+ZoneHistory::ZoneHistory(const AnswerConfig& config, const ZoneOptions& options,
+                         MemoryBudget& budget)
     : zone_(config.zones.front().name),
       soa_ttl_s_(options.soa.minimum_s.value_or(config.soa.minimum_s)),
       soa_rdata_(MakeSoaRdata(config, options.soa)),
-      content_(config, options) {}
+      content_(config, options),
+      changes_share_(MemoryShare::Cache{"zone changes"}, budget) {}
+
+bool ZoneHistory::ChangesFit() {
+  if (changes_octets_ > kChangesOctetsMax) return false;
+  const size_t beyond_min = changes_octets_ - std::min(changes_octets_, kChangesOctetsMin);
+  return changes_share_.TryResize(kMemoryPerChangeOctet * beyond_min);
+}
 
 std::shared_ptr<const ZoneVersion> ZoneHistory::Advance(const ZoneSource& source,
                                                         int64_t changed_unix_s) {
@@ -72,7 +83,7 @@ std::shared_ptr<const ZoneVersion> ZoneHistory::Advance(const ZoneSource& source
     changes_octets_ += octets;
   }
   size_t left_out = 0;
-  while (changes_.size() - left_out > kChangesMax || changes_octets_ > kChangesOctetsMax) {
+  while (changes_.size() - left_out > kChangesMax || !ChangesFit()) {
     changes_octets_ -= changes_[left_out++]->octets;
   }
   changes_.erase(changes_.begin(), changes_.begin() + static_cast<std::ptrdiff_t>(left_out));

@@ -12,6 +12,7 @@
 
 #include "absl/container/flat_hash_map.h"
 #include "base/ip_address.h"
+#include "base/memory_budget.h"
 #include "base/mutex.h"
 #include "dns/answer/answer_config.h"
 #include "dns/transfer/zone_content.h"
@@ -23,6 +24,8 @@ namespace pharos::dns {
 // What is kept of earlier changes. A secondary that was away for longer gets the whole zone.
 inline constexpr size_t kChangesMax = 1024;
 inline constexpr size_t kChangesOctetsMax = size_t{32} << 20;
+// Changes up to this size are kept even if other caches leave no room in the memory budget.
+inline constexpr size_t kChangesOctetsMin = size_t{256} << 10;
 
 struct SerialChange {
   uint32_t from = 0, to = 0;
@@ -47,10 +50,11 @@ struct ZoneVersion {
   std::optional<size_t> ChangesSince(uint32_t from) const;
 };
 
-// Makes one version after the other. Pure.
+// Makes one version after the other.
 class ZoneHistory {
  public:
-  ZoneHistory(const AnswerConfig& config, const ZoneOptions& options);
+  ZoneHistory(const AnswerConfig& config, const ZoneOptions& options,
+              MemoryBudget& budget = MemoryBudget::Shared());
 
   // The zone that the source says; null when its serial number is that of the last one. The serial
   // number is as if the catalog had last changed no earlier than `changed_unix_s`.
@@ -60,12 +64,16 @@ class ZoneHistory {
   void DistrustLast() { distrusted_ = true; }
 
  private:
+  // Resizes the share for the changes. False if the oldest must be evicted.
+  bool ChangesFit();
+
   const Name zone_;
   const uint32_t soa_ttl_s_;
   const std::string soa_rdata_;
   ZoneContent content_;
   std::vector<std::shared_ptr<const SerialChange>> changes_;
   size_t changes_octets_ = 0;
+  MemoryShare changes_share_;
   std::optional<uint32_t> serial_;
   bool distrusted_ = false;
 };

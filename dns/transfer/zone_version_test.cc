@@ -247,6 +247,21 @@ TEST_F(ZoneTest, ChangesLeadToTheSameZone) {
   EXPECT_EQ(WithoutSoa(Transfer(RrType::kIxfr, first)), secondary);
 }
 
+TEST_F(ZoneTest, EvictsChangesWhenMemoryIsShort) {
+  MemoryBudget no_room({.left_bytes = [] { return 0; }, .bytes_min = 1024});
+  ZoneHistory small(config_, options_, no_room);
+  std::shared_ptr<const ZoneVersion> plenty, scarce;
+  for (int i = 0; i < 12; ++i) {
+    LoadBig("big" + std::to_string(i), 200);
+    plenty = Advance();
+    scarce = small.Advance(Newest());
+  }
+  EXPECT_EQ(plenty->changes.size(), 11U);
+  EXPECT_LT(scarce->changes.size(), 11U);
+  ASSERT_FALSE(scarce->changes.empty());
+  EXPECT_EQ(scarce->changes.back()->to, scarce->serial);
+}
+
 TEST_F(ZoneTest, OfAHugeServiceItHasWhatOneReplyHolds) {
   constexpr int kInstances = 5000;  // 65,535 octets have room for 4,090 addresses.
   LoadBig("big", kInstances);

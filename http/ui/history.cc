@@ -50,6 +50,12 @@ void Differences(const Service& before, const Service& after, std::vector<std::s
   note("address", AddressOf(before), AddressOf(after));
 }
 
+size_t BytesOf(const Change& change) {
+  return sizeof change + change.name.capacity() + change.service.capacity() +
+         change.node.capacity() + change.from.capacity() + change.to.capacity() +
+         change.detail.capacity();
+}
+
 Change::What WhatOf(registry::Health health) {
   if (health == registry::Health::kPassing) return Change::What::kPassing;
   return health == registry::Health::kWarning ? Change::What::kWarning : Change::What::kCritical;
@@ -207,8 +213,12 @@ void History::Add(Change change) {
   change.sequence = ++sequence_;
   change.time = now_;
   change.index = index_;
-  if (changes_.size() == kChangesMax) changes_.pop_front();
-  changes_.push_back(std::move(change));
+  changes_bytes_ += BytesOf(changes_.emplace_back(std::move(change)));
+  while (changes_.size() > kChangesMax ||
+         !share_.TryResize(changes_bytes_ - std::min(changes_bytes_, kBytesMin))) {
+    changes_bytes_ -= BytesOf(changes_.front());
+    changes_.pop_front();
+  }
 }
 
 namespace {

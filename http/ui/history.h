@@ -1,5 +1,5 @@
 // What became of the catalog's nodes and instances, and when: by comparing one snapshot with the
-// next. Pure; the caller locks and says the time.
+// next. The caller locks and says the time.
 #pragma once
 
 #include <cstddef>
@@ -13,6 +13,7 @@
 
 #include "absl/container/flat_hash_map.h"
 #include "absl/time/time.h"
+#include "base/memory_budget.h"
 #include "registry/snapshot.h"
 
 namespace pharos::http {
@@ -49,11 +50,14 @@ std::string_view WordOf(Change::What what);
 class History {
  public:
   static constexpr size_t kChangesMax = 10'000;
+  // Changes up to this size are kept even if other caches leave no room in the memory budget.
+  static constexpr size_t kBytesMin = size_t{1} << 20;
   // Of nodes, services, instances and checks of which a time is kept; the older half goes first.
   static constexpr size_t kTimesMax = size_t{1} << 18;
 
   // What was proposed before `started` was so already, and is no news.
-  explicit History(absl::Time started) : started_(started) {}
+  explicit History(absl::Time started, MemoryBudget& budget = MemoryBudget::Shared())
+      : started_(started), share_(MemoryShare::Cache{"history"}, budget) {}
 
   // Notes what differs between the two. The cost depends on the differences.
   void Compare(const registry::Snapshot& before, const registry::Snapshot& after, absl::Time now);
@@ -107,6 +111,8 @@ class History {
   uint64_t index_ = 0;
   uint64_t sequence_ = 0;
   std::deque<Change> changes_;
+  size_t changes_bytes_ = 0;
+  MemoryShare share_;  // For the changes beyond kBytesMin.
   // The services and tags (empty: all instances) that the comparison has met, in lower case.
   std::set<std::pair<std::string, std::string>> touched_;
   // By a hash of what it is about: two that have the same hash would share a time, which nobody

@@ -99,6 +99,22 @@ TEST_F(HistoryTest, IsBounded) {
   EXPECT_EQ(history_.changes().size(), History::kChangesMax);
 }
 
+TEST_F(HistoryTest, EvictsTheOldestChangesWhenMemoryIsShort) {
+  MemoryBudget budget({.left_bytes = [] { return 0; }, .bytes_min = 12 << 20});  // 1 MiB per cache.
+  History small(absl::FromUnixSeconds(kStart), budget);
+  constexpr size_t kChanges = 100, kTagBytes = 20'000;
+  for (size_t i = 0; i < kChanges; ++i) {
+    After(absl::StrCat(R"(register { node { name: "app-1" address: "10.0.0.1" }
+                          services { name: "web" tags: ")",
+                       std::string(kTagBytes, 't'), i, "\" } }"));
+    small.Compare(catalog_.before(), catalog_.now(), absl::FromUnixSeconds(kStart));
+  }
+  EXPECT_EQ(history_.changes().size(), kChanges) << "with plenty of memory";
+  EXPECT_LE(small.changes().size(), (size_t{2} << 20) / (2 * kTagBytes));
+  ASSERT_GT(small.changes().size(), History::kBytesMin / (2 * kTagBytes));
+  EXPECT_EQ(small.changes().back().to, history_.changes().back().to);
+}
+
 TEST_F(HistoryTest, AnOutageKeepsItsStartUntilAnInstanceIsHealthy) {
   After(Web("1", "PASSING", ""));
   After(Web("1", "CRITICAL", "refused"), kStart + 5);
