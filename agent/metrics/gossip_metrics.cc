@@ -89,8 +89,8 @@ void CollectTraffic(const PoolFigures& pool, Families& families) {
   families.Counter("pharos_gossip_packets_unsent_total",
                    "UDP gossip packets that could not be sent.", network.packets_unsent, labels);
   families.Counter("pharos_gossip_streams_refused_total",
-                   "TCP connections refused because 128 were open.", network.streams_refused,
-                   labels);
+                   "TCP connections closed because 128 were open or memory was short.",
+                   network.streams_refused, labels);
   families.Counter("pharos_gossip_relays_refused_total",
                    "Indirect pings not relayed because 1,024 were in flight.",
                    pool.swim.relays_refused, labels);

@@ -117,6 +117,14 @@ TEST(Security, CanBeTurnedOnInAPoolThatRuns) {
   EXPECT_FALSE(passes(off, strict));
 }
 
+TEST(StreamReader, DecompressesNoMoreThanItsMemoryAllows) {
+  const Security plain;
+  const std::string stream =
+      SealStream(AsOctets(std::string(10'000, 'x')), StreamSide::kDialler, Nonce{}, plain);
+  EXPECT_TRUE(StreamReader(StreamSide::kDialler, plain, 10'000).Feed(AsOctets(stream)).ok());
+  EXPECT_FALSE(StreamReader(StreamSide::kDialler, plain, 9'999).Feed(AsOctets(stream)).ok());
+}
+
 TEST(StreamReader, RefusesWhatNobodySends) {
   const Keyring ring({std::string(32, 'k')});
   const Security keyed{.keyring = &ring}, plain;

@@ -344,13 +344,23 @@ void Pool::Flush() {
 
 // Streams.
 
+namespace {
+
+// The most that incoming streams hold together, and that one message is decompressed to. It depends
+// on the size of the budget but not on its free room, so that other work cannot stop gossip. Half,
+// because buffers grow by doubling.
+size_t StreamBytesMax() { return MemoryBudget::Shared().LargestShare() / 2; }
+
+}  // namespace
+
 void Pool::OpenStream(const Dial& dial) {
   const uint64_t id = next_stream_++;
   ++counters_.streams_out;
   Stream& stream = streams_[id];
   stream.dial = dial.id;
   stream.socket = std::make_unique<StreamSocket>(loop_.uv());
-  stream.reader = std::make_unique<StreamReader>(StreamSide::kAcceptor, security_);
+  stream.reader =
+      std::make_unique<StreamReader>(StreamSide::kAcceptor, security_, StreamBytesMax());
   stream.socket->on_read = [this, id, to = dial.to](absl::StatusOr<Octets> octets) {
     const auto found = streams_.find(id);
     if (found == streams_.end()) return;
@@ -402,7 +412,7 @@ void Pool::AcceptStream() {
   Stream& stream = streams_[id];
   stream.incoming = true;
   stream.socket = std::move(socket);
-  stream.reader = std::make_unique<StreamReader>(StreamSide::kDialler, security_);
+  stream.reader = std::make_unique<StreamReader>(StreamSide::kDialler, security_, StreamBytesMax());
   stream.socket->on_read = [this, id](const absl::StatusOr<Octets>& octets) {
     const auto found = streams_.find(id);
     if (found == streams_.end()) return;
@@ -413,15 +423,21 @@ void Pool::AcceptStream() {
   stream.socket->Read();
 }
 
+bool Pool::HoldForStream(uint64_t id, size_t bytes) {
+  streams_.at(id).octets += bytes;
+  incoming_octets_ += bytes;
+  for (const size_t most = StreamBytesMax(); incoming_octets_ > most; ++counters_.streams_refused) {
+    const auto octets_of = [](const auto& entry) { return entry.second.octets; };
+    CloseStream(std::ranges::max_element(streams_, {}, octets_of)->first);
+  }
+  incoming_share_.ForceResize(incoming_octets_);
+  return streams_.contains(id);
+}
+
 void Pool::AnswerStream(uint64_t id, StreamReader& reader, absl::StatusOr<Octets> octets) {
   Stream& stream = streams_.at(id);
   counters_.stream_octets_in += octets->size();
-  stream.octets += octets->size();
-  incoming_octets_ += octets->size();
-  if (incoming_octets_ > kIncomingOctetsMax) {
-    ++counters_.streams_refused;
-    return CloseStream(id);
-  }
+  if (!HoldForStream(id, octets->size())) return;
   const absl::StatusOr<bool> whole = reader.Feed(*octets);
   if (whole.ok() && !*whole) return;
   absl::StatusOr<std::string> answer;
@@ -441,8 +457,10 @@ void Pool::AnswerStream(uint64_t id, StreamReader& reader, absl::StatusOr<Octets
   } else {
     std::string sealed =
         SealStream(AsOctets(*answer), StreamSide::kAcceptor, NewNonce(), security_);
-    counters_.stream_octets_out += sealed.size();
-    stream.socket->Write(std::move(sealed), [this, id] { CloseStream(id); });
+    if (HoldForStream(id, sealed.size())) {
+      counters_.stream_octets_out += sealed.size();
+      stream.socket->Write(std::move(sealed), [this, id] { CloseStream(id); });
+    }
   }
   Flush();
 }
@@ -453,6 +471,7 @@ void Pool::CloseStream(uint64_t id) {
   if (found->second.incoming) {
     --incoming_;
     incoming_octets_ -= found->second.octets;
+    incoming_share_.ForceResize(incoming_octets_);
   }
   streams_.erase(found);
 }

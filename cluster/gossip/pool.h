@@ -18,6 +18,7 @@
 #include "base/data_file.h"
 #include "base/loop.h"
 #include "base/loop_mailbox.h"
+#include "base/memory_budget.h"
 #include "base/socket.h"
 #include "base/times.h"
 #include "base/uv_handle.h"
@@ -99,8 +100,6 @@ class Pool {
  public:
   // Streams that are served at once; further ones are closed.
   static constexpr size_t kStreamsMax = 128;
-  // What they may have sent together before they were whole; who sends more is closed.
-  static constexpr size_t kIncomingOctetsMax = 128 << 20;
   // What waits for names to resolve.
   static constexpr size_t kJoinAddressesMax = 1024;
 
@@ -166,6 +165,9 @@ class Pool {
   void SendPacket(const gossip::SendPacket& packet);
   void OpenStream(const Dial& dial);
   void AcceptStream();
+  // Counts further bytes of a stream's message or answer, and closes the largest incoming streams
+  // until all fit in memory. False if this one was closed.
+  bool HoldForStream(uint64_t id, size_t bytes);
   void AnswerStream(uint64_t id, StreamReader& reader, absl::StatusOr<Octets> octets);
   void CloseStream(uint64_t id);
   void HandleEvents(SerfOutputs& outputs);
@@ -227,10 +229,11 @@ class Pool {
     std::unique_ptr<StreamReader> reader;
     bool incoming = false;
     uint64_t dial = 0;
-    size_t octets = 0;  // Received.
+    size_t octets = 0;  // Of an incoming one: received, and to be sent.
   };
   uint64_t next_stream_ = 1;
   size_t incoming_ = 0, incoming_octets_ = 0;
+  MemoryShare incoming_share_{"gossip"};
   std::map<uint64_t, Stream> streams_;
   // Exchanges that join, and what waits for their end.
   std::map<uint64_t, std::function<void(const absl::Status&)>> joins_;

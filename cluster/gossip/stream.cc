@@ -151,7 +151,7 @@ absl::StatusOr<bool> StreamReader::IsWholePushPull() {
 
 absl::Status StreamReader::Unpack(std::string content) {
   if (!content.empty() && static_cast<MessageType>(content[0]) == MessageType::kCompressed) {
-    ASSIGN_OR_RETURN(content, Decompress(AsOctets(content), kMessageOctetsMax));
+    ASSIGN_OR_RETURN(content, Decompress(AsOctets(content), plain_bytes_max_));
   }
   if (content.empty()) return Malformed("empty message");
   message_ = std::move(content);

@@ -1,6 +1,7 @@
 // What is around messages on streams: a label (from who dials, once), encryption, compression.
 #pragma once
 
+#include <algorithm>
 #include <string>
 
 #include "absl/status/status.h"
@@ -19,9 +20,13 @@ std::string SealStream(Octets message, StreamSide side, const Nonce& nonce,
 // Reads what the other side sends, piece by piece, up to the end of its one message.
 class StreamReader {
  public:
-  // `sender` is the other side. Both outlive this.
-  StreamReader(StreamSide sender, const Security& security)
-      : sender_(sender), security_(security) {}
+  // `sender` is the other side. `security` outlives this. A message is decompressed up to
+  // `plain_bytes_max`.
+  StreamReader(StreamSide sender, const Security& security,
+               size_t plain_bytes_max = kMessageOctetsMax)
+      : sender_(sender),
+        security_(security),
+        plain_bytes_max_(std::min(plain_bytes_max, kMessageOctetsMax)) {}
 
   // Takes further octets. True once the message is whole; what follows it is nobody's.
   // InvalidArgument for what is malformed or too long, Unauthenticated for what is not encrypted or
@@ -44,6 +49,7 @@ class StreamReader {
 
   StreamSide sender_;
   const Security& security_;
+  size_t plain_bytes_max_;
   std::string buffer_;
   bool label_taken_ = false;
   size_t begin_ = 0;  // Of what is behind the label.
