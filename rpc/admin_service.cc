@@ -25,70 +25,79 @@ const registry::HealthCheck* AgentCheckOf(const registry::NodeEntry& node) {
 
 }  // namespace
 
-::grpc::ServerUnaryReactor* AdminService::ListMembers(
-    ::grpc::CallbackServerContext* call, const discovery::v1::ListMembersRequest*,
-    discovery::v1::ListMembersResponse* response) {
-  ++context_.counters.calls;
-  const std::shared_ptr<UnaryCall> answer = UnaryCall::Make();
-  WhenReadable(context_, *call, {{"", registry::Topic::Nodes()}}, answer,
-               [this, answer, response](ReadAccess& caller) {
-                 answer->Answer([&] { FillMembers(*caller.own(), *response); });
-               });
-  return answer.get();
+::grpc::ServerUnaryReactor* AdminService::ListMembers(::grpc::CallbackServerContext* call,
+                                                      const ::grpc::ByteBuffer* request,
+                                                      ::grpc::ByteBuffer* response) {
+  return UnaryCall::Start<discovery::v1::ListMembersRequest>(
+      context_, call, request, response,
+      [this](const std::shared_ptr<UnaryCall>& answer, const auto&) {
+        WhenReadable(context_, {{"", registry::Topic::Nodes()}}, answer,
+                     [this, answer](ReadAccess& caller) {
+                       answer->AnswerWith([this, access = caller.own()](ResponseBuilder& builder) {
+                         AddMembers(*access, builder);
+                         return absl::OkStatus();
+                       });
+                     });
+      });
 }
 
-void AdminService::FillMembers(const http::Access& access,
-                               discovery::v1::ListMembersResponse& response) const {
+void AdminService::AddMembers(const http::Access& access, ResponseBuilder& builder) const {
   const Published<registry::Snapshot>::ReadGuard snapshot(context_.catalog.published());
+  std::vector<const registry::NodeEntry*> nodes;
   snapshot->ForEachNode([&](const registry::NodeEntry& node) {
-    const registry::HealthCheck* check = AgentCheckOf(node);
-    if (check == nullptr) return;  // An external host.
-    if (!access.SeesNode(node.node->name)) return;
-    discovery::v1::Member& member = *response.add_members();
-    member.set_name(node.node->name);
-    member.set_id(node.node->id.str());
-    member.set_address(node.node->address.str());
-    member.set_health(ToMessage(check->status));
+    // An external host has no such check.
+    if (AgentCheckOf(node) != nullptr && access.SeesNode(node.node->name)) nodes.push_back(&node);
+  });
+  std::sort(nodes.begin(), nodes.end(),
+            [](const auto* a, const auto* b) { return a->node->name < b->node->name; });
+  discovery::v1::ListMembersResponse one;
+  discovery::v1::Member& member = *one.add_members();
+  for (const registry::NodeEntry* node : nodes) {
+    member.set_name(node->node->name);
+    member.set_id(node->node->id.str());
+    member.set_address(node->node->address.str());
+    member.set_health(ToMessage(AgentCheckOf(*node)->status));
     member.set_server(
-        std::any_of(node.services.begin(), node.services.end(),
+        std::any_of(node->services.begin(), node->services.end(),
                     [](const auto& service) { return service->id == kServerService; }));
-  });
-  std::sort(response.mutable_members()->begin(), response.mutable_members()->end(),
-            [](const auto& a, const auto& b) { return a.name() < b.name(); });
+    builder.Add(one);
+  }
 }
 
-::grpc::ServerUnaryReactor* AdminService::GetLeader(::grpc::CallbackServerContext*,
-                                                    const discovery::v1::GetLeaderRequest*,
-                                                    discovery::v1::GetLeaderResponse* response) {
-  ++context_.counters.calls;
-  const std::shared_ptr<UnaryCall> answer = UnaryCall::Make();
-  source_.leader([answer, response](const std::string& leader) {
-    if (leader.empty()) {
-      answer->Fail(absl::UnavailableError("no cluster leader; try again"));
-    } else {
-      answer->Answer([&] { response->set_address(leader); });
-    }
-  });
-  return answer.get();
-}
-
-::grpc::ServerUnaryReactor* AdminService::GetMetrics(
-    ::grpc::CallbackServerContext* call, const discovery::v1::GetMetricsRequest* request,
-    discovery::v1::GetMetricsResponse* response) {
-  ++context_.counters.calls;
-  const std::shared_ptr<UnaryCall> answer = UnaryCall::Make();
-  WhenAuthorized(
-      context_, *call, answer,
-      [this, prefix = request->prefix(), answer, response](const SharedAccess& access) {
-        const std::string node =
-            context_.access == nullptr ? "" : context_.access->options().node_name;
-        const absl::Status may = access->Check(acl::Resource::kAgent, acl::Level::kRead, node);
-        if (!may.ok()) return answer->Fail(may);
-        source_.metrics(prefix, [answer, response](discovery::v1::GetMetricsResponse found) {
-          answer->Answer([&] { *response = std::move(found); });
+::grpc::ServerUnaryReactor* AdminService::GetLeader(::grpc::CallbackServerContext* call,
+                                                    const ::grpc::ByteBuffer* request,
+                                                    ::grpc::ByteBuffer* response) {
+  return UnaryCall::Start<discovery::v1::GetLeaderRequest>(
+      context_, call, request, response,
+      [this](const std::shared_ptr<UnaryCall>& answer, const auto&) {
+        source_.leader([answer](const std::string& leader) {
+          if (leader.empty())
+            return answer->Fail(absl::UnavailableError("no cluster leader; try again"));
+          discovery::v1::GetLeaderResponse found;
+          found.set_address(leader);
+          answer->Answer(found);
         });
       });
-  return answer.get();
+}
+
+::grpc::ServerUnaryReactor* AdminService::GetMetrics(::grpc::CallbackServerContext* call,
+                                                     const ::grpc::ByteBuffer* request,
+                                                     ::grpc::ByteBuffer* response) {
+  using Request = discovery::v1::GetMetricsRequest;
+  return UnaryCall::Start<Request>(
+      context_, call, request, response,
+      [this](const std::shared_ptr<UnaryCall>& answer, const std::shared_ptr<Request>& parsed) {
+        WhenAuthorized(context_, answer, [this, parsed, answer](const SharedAccess& access) {
+          const std::string node =
+              context_.access == nullptr ? "" : context_.access->options().node_name;
+          const absl::Status may = access->Check(acl::Resource::kAgent, acl::Level::kRead, node);
+          if (!may.ok()) return answer->Fail(may);
+          source_.metrics(parsed->prefix(),
+                          [answer](const discovery::v1::GetMetricsResponse& found) {
+                            answer->AnswerIfRoom(found);
+                          });
+        });
+      });
 }
 
 }  // namespace pharos::rpc

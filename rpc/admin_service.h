@@ -7,26 +7,31 @@
 #include "rpc/access.h"
 #include "rpc/admin_source.h"
 #include "rpc/context.h"
+#include "rpc/response_builder.h"
 
 namespace pharos::rpc {
 
-class AdminService final : public discovery::v1::Admin::CallbackService {
+using AdminBase = discovery::v1::Admin::WithRawCallbackMethod_ListMembers<
+    discovery::v1::Admin::WithRawCallbackMethod_GetLeader<
+        discovery::v1::Admin::WithRawCallbackMethod_GetMetrics<discovery::v1::Admin::Service>>>;
+
+class AdminService final : public AdminBase {
  public:
   AdminService(const Context& context, AdminSource source)
       : context_(context), source_(std::move(source)) {}
 
   ::grpc::ServerUnaryReactor* ListMembers(::grpc::CallbackServerContext* call,
-                                          const discovery::v1::ListMembersRequest* request,
-                                          discovery::v1::ListMembersResponse* response) override;
+                                          const ::grpc::ByteBuffer* request,
+                                          ::grpc::ByteBuffer* response) override;
   ::grpc::ServerUnaryReactor* GetLeader(::grpc::CallbackServerContext* call,
-                                        const discovery::v1::GetLeaderRequest* request,
-                                        discovery::v1::GetLeaderResponse* response) override;
+                                        const ::grpc::ByteBuffer* request,
+                                        ::grpc::ByteBuffer* response) override;
   ::grpc::ServerUnaryReactor* GetMetrics(::grpc::CallbackServerContext* call,
-                                         const discovery::v1::GetMetricsRequest* request,
-                                         discovery::v1::GetMetricsResponse* response) override;
+                                         const ::grpc::ByteBuffer* request,
+                                         ::grpc::ByteBuffer* response) override;
 
  private:
-  void FillMembers(const http::Access& access, discovery::v1::ListMembersResponse& response) const;
+  void AddMembers(const http::Access& access, ResponseBuilder& builder) const;
 
   const Context& context_;
   const AdminSource source_;

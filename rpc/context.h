@@ -12,6 +12,7 @@
 #include "cluster/catalog/catalog_access.h"
 #include "cluster/follow/part_cache.h"
 #include "http/server/guard.h"
+#include "rpc/call_memory.h"
 #include "rpc/catalogs.h"
 #include "rpc/cluster_contact.h"
 #include "rpc/counters.h"
@@ -37,6 +38,7 @@ struct Context {
   // To the thread `grpc`, where streams take their steps.
   std::shared_ptr<LoopMailbox> mailbox;
   TokenVerifier& tokens;
+  CallMemory& memory;
   // Of that thread.
   TopicHub& hub;
   Streams& streams;

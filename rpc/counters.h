@@ -16,7 +16,7 @@ struct RpcCounters {
   std::atomic<uint64_t> health_streams{0};
   std::atomic<uint64_t> xds_streams{0};
   std::atomic<uint64_t> views{0};            // Sets of instances or services kept for watchers.
-  std::atomic<uint64_t> refused_streams{0};  // Beyond kStreamsMax.
+  std::atomic<uint64_t> refused_streams{0};  // For lack of memory.
   std::atomic<uint64_t> lost_streams{0};     // Of holders, that ended without a release.
   std::atomic<uint64_t> encoded{0};          // Responses to watchers that were made,
   std::atomic<uint64_t> sent{0};             // and that were sent.
@@ -25,30 +25,22 @@ struct RpcCounters {
   std::atomic<uint64_t> xds_nacks{0};
   std::atomic<uint64_t> token_lookups{0};  // Calls that wait for their token to be verified.
   DurationHistogram hold_changes;          // From a holder's request until it is answered.
-};
 
-// Of all kinds together.
-inline constexpr uint64_t kStreamsMax = 100'000;
+  uint64_t open_streams() const {
+    return hold_streams + watch_streams + health_streams + xds_streams;
+  }
+};
 
 // Counts a stream while it is open, in its kind's count.
 class StreamCount {
  public:
-  StreamCount(RpcCounters& counters, std::atomic<uint64_t>& kind) : kind_(kind) {
-    ++kind_;
-    const uint64_t open = counters.hold_streams + counters.watch_streams + counters.health_streams +
-                          counters.xds_streams;
-    too_many_ = open > kStreamsMax;
-    if (too_many_) ++counters.refused_streams;
-  }
+  explicit StreamCount(std::atomic<uint64_t>& kind) : kind_(kind) { ++kind_; }
   StreamCount(const StreamCount&) = delete;
   StreamCount& operator=(const StreamCount&) = delete;
   ~StreamCount() { --kind_; }
 
-  bool too_many() const { return too_many_; }
-
  private:
   std::atomic<uint64_t>& kind_;
-  bool too_many_;
 };
 
 }  // namespace pharos::rpc

@@ -1,7 +1,5 @@
 #include "rpc/discovery_service.h"
 
-#include <grpcpp/impl/codegen/proto_utils.h>
-
 #include <algorithm>
 #include <memory>
 #include <utility>
@@ -21,18 +19,6 @@ namespace {
 using registry::Snapshot;
 
 constexpr size_t kPrefixOctetsMax = 512;
-
-// A request of a method that takes octets.
-template <typename Message>
-absl::StatusOr<Message> Parse(const ::grpc::ByteBuffer& octets) {
-  Message message;
-  ::grpc::ByteBuffer copy = octets;  // Shares them; parsing uses it up.
-  if (!::grpc::SerializationTraits<Message>::Deserialize(&copy, &message).ok()) {
-    return absl::InvalidArgumentError(
-        absl::StrFormat("the request is not a valid %s", Message::descriptor()->full_name()));
-  }
-  return message;
-}
 
 absl::Status CheckPrefix(const std::string& prefix) {
   FieldProblems problems;
@@ -64,13 +50,14 @@ uint64_t ResumeIndex(const Request& request, uint64_t epoch, const Context& cont
 
 }  // namespace
 
-absl::Status DiscoveryService::Fill(ReadAccess& caller, InstanceQuery query,
-                                    const discovery::v1::LookupRequest& request,
-                                    discovery::v1::LookupResponse& response) {
+absl::Status DiscoveryService::AddInstances(const InstanceQuery& query,
+                                            const discovery::v1::LookupRequest& request,
+                                            ResponseBuilder& builder) {
   const CurrentCatalogs catalogs(context_);
   ASSIGN_OR_RETURN(const Snapshot* const snapshot, catalogs->Find(query.subject()));
-  query.scope.access = caller.In(query.datacenter, catalogs->own());
-  if (FindVisible(*query.scope.access, *snapshot, query.lower_service) == nullptr) {
+  const registry::ServiceEntry* const service =
+      FindVisible(*query.scope.access, *snapshot, query.lower_service);
+  if (service == nullptr) {
     return WithReason(
         absl::NotFoundError(absl::StrFormat("no instance of service \"%s\" is registered",
                                             Excerpt(request.selector().service()))),
@@ -79,6 +66,7 @@ absl::Status DiscoveryService::Fill(ReadAccess& caller, InstanceQuery query,
   std::vector<const registry::Instance*> instances = FindInstances(query, *snapshot);
   const size_t limit = request.limit() == 0 ? instances.size() : request.limit();
   const size_t count = std::min(instances.size(), limit);
+  discovery::v1::LookupResponse response;
   if (count < instances.size()) {
     const MutexLock lock(mutex_);
     for (size_t i = 0; i < count; ++i) {
@@ -90,15 +78,14 @@ absl::Status DiscoveryService::Fill(ReadAccess& caller, InstanceQuery query,
     // A watch can resume only from a complete set.
     response.set_epoch(EpochOf(KeyOfView(query), context_));
   }
-  for (const registry::Instance* instance : instances) {
-    FillInstance(*instance, query.translate, *response.add_instances());
-  }
+  builder.AddInstances(ResponseBuilder::Use::kLookup, *service, instances, query.translate);
   response.set_index(snapshot->ServiceIndex(query.lower_service));
+  builder.Add(response);
   return absl::OkStatus();
 }
 
-void DiscoveryService::Fill(const http::Access& access, const std::string& lower_prefix,
-                            discovery::v1::ListServicesResponse& response) {
+void DiscoveryService::AddServices(const http::Access& access, const std::string& lower_prefix,
+                                   ResponseBuilder& builder) {
   const Published<Snapshot>::ReadGuard snapshot(context_.catalog.published());
   std::vector<const registry::ServiceEntry*> services;
   snapshot->ForEachService([&](const registry::ServiceEntry& service) {
@@ -107,47 +94,57 @@ void DiscoveryService::Fill(const http::Access& access, const std::string& lower
   });
   std::sort(services.begin(), services.end(),
             [](const auto* a, const auto* b) { return a->name < b->name; });
+  discovery::v1::ListServicesResponse response;
   for (const registry::ServiceEntry* service : services) {
     FillSummary(*service, *response.add_services());
+    builder.Add(response);
+    response.Clear();
   }
   response.set_index(snapshot->index());
   if (AreIndexesUnique(context_))
     response.set_epoch(EpochOf(KeyOfView(access, lower_prefix), context_));
+  builder.Add(response);
+}
+
+void DiscoveryService::LookUp(const std::shared_ptr<UnaryCall>& answer,
+                              const std::shared_ptr<discovery::v1::LookupRequest>& request) {
+  absl::StatusOr<InstanceQuery> made = MakeInstanceQuery(request->selector(), context_.names);
+  if (!made.ok()) return answer->Fail(made.status());
+  const auto query = std::make_shared<InstanceQuery>(*std::move(made));
+  WhenReadable(
+      context_, {query->subject()}, answer, [this, query, request, answer](ReadAccess& caller) {
+        query->scope.access = caller.In(query->datacenter, CurrentCatalogs(context_)->own());
+        answer->AnswerWith([this, query, request](ResponseBuilder& builder) {
+          return AddInstances(*query, *request, builder);
+        });
+      });
 }
 
 ::grpc::ServerUnaryReactor* DiscoveryService::Lookup(::grpc::CallbackServerContext* call,
-                                                     const discovery::v1::LookupRequest* request,
-                                                     discovery::v1::LookupResponse* response) {
-  ++context_.counters.calls;
-  const std::shared_ptr<UnaryCall> answer = UnaryCall::Make();
-  const absl::StatusOr<InstanceQuery> query =
-      MakeInstanceQuery(request->selector(), context_.names);
-  if (!query.ok()) {
-    answer->Fail(query.status());
-    return answer.get();
-  }
-  WhenReadable(context_, *call, {query->subject()}, answer,
-               [this, query = *query, request = *request, response, answer](ReadAccess& caller) {
-                 discovery::v1::LookupResponse filled;
-                 const absl::Status status = Fill(caller, query, request, filled);
-                 if (!status.ok()) return answer->Fail(status);
-                 answer->Answer([&] { *response = std::move(filled); });
-               });
-  return answer.get();
+                                                     const ::grpc::ByteBuffer* request,
+                                                     ::grpc::ByteBuffer* response) {
+  return UnaryCall::Start<discovery::v1::LookupRequest>(
+      context_, call, request, response,
+      [this](const auto& answer, const auto& parsed) { LookUp(answer, parsed); });
 }
 
-::grpc::ServerUnaryReactor* DiscoveryService::ListServices(
-    ::grpc::CallbackServerContext* call, const discovery::v1::ListServicesRequest* request,
-    discovery::v1::ListServicesResponse* response) {
-  ++context_.counters.calls;
-  const std::shared_ptr<UnaryCall> answer = UnaryCall::Make();
-  WhenReadable(
-      context_, *call, {{"", registry::Topic::Services()}}, answer,
-      [this, prefix = request->prefix(), response, answer](ReadAccess& caller) {
-        if (const absl::Status valid = CheckPrefix(prefix); !valid.ok()) return answer->Fail(valid);
-        answer->Answer([&] { Fill(*caller.own(), registry::LowerCase(prefix), *response); });
+::grpc::ServerUnaryReactor* DiscoveryService::ListServices(::grpc::CallbackServerContext* call,
+                                                           const ::grpc::ByteBuffer* request,
+                                                           ::grpc::ByteBuffer* response) {
+  using Request = discovery::v1::ListServicesRequest;
+  return UnaryCall::Start<Request>(
+      context_, call, request, response,
+      [this](const std::shared_ptr<UnaryCall>& answer, const std::shared_ptr<Request>& parsed) {
+        WhenReadable(context_, {{"", registry::Topic::Services()}}, answer,
+                     [this, parsed, answer](ReadAccess& caller) {
+                       answer->AnswerWith([this, parsed, access = caller.own()](
+                                              ResponseBuilder& builder) -> absl::Status {
+                         RETURN_IF_ERROR(CheckPrefix(parsed->prefix()));
+                         AddServices(*access, registry::LowerCase(parsed->prefix()), builder);
+                         return absl::OkStatus();
+                       });
+                     });
       });
-  return answer.get();
 }
 
 absl::Status DiscoveryService::Follow(WatchStream& stream, ReadAccess& caller,
@@ -158,7 +155,8 @@ absl::Status DiscoveryService::Follow(WatchStream& stream, ReadAccess& caller,
   const std::string key = KeyOfView(query);
   const uint64_t epoch = EpochOf(key, context_);
   return watches_.Follow(
-      stream, key, [&] { return std::make_unique<InstancesView>(epoch, std::move(query)); },
+      stream, key,
+      [&] { return std::make_unique<InstancesView>(epoch, std::move(query), watches_.seen()); },
       ResumeIndex(request, epoch, context_));
 }
 
@@ -175,22 +173,27 @@ absl::Status DiscoveryService::Follow(WatchStream& stream, ReadAccess& caller,
 
 template <typename Request>
 WatchStream* DiscoveryService::StartWatch(::grpc::CallbackServerContext* call,
-                                          const ::grpc::ByteBuffer& octets) {
-  return WatchStream::Start(
-      context_, watches_, call,
-      [this, request = Parse<Request>(octets)](WatchStream& stream, ReadAccess& caller) {
-        return request.ok() ? Follow(stream, caller, *request) : request.status();
-      });
+                                          const ::grpc::ByteBuffer* request) {
+  const ::grpc::ByteBuffer bytes = TakeRequest(request);
+  const absl::StatusOr<size_t> size = RequestBytes(*Request::descriptor(), bytes);
+  return WatchStream::Start(context_, watches_, call, size.value_or(0),
+                            [this, bytes, valid = size.status()](
+                                WatchStream& stream, ReadAccess& caller) -> absl::Status {
+                              RETURN_IF_ERROR(valid);
+                              Request parsed;
+                              RETURN_IF_ERROR(ParseRequest(bytes, parsed));
+                              return Follow(stream, caller, parsed);
+                            });
 }
 
 ::grpc::ServerWriteReactor<::grpc::ByteBuffer>* DiscoveryService::Watch(
-    ::grpc::CallbackServerContext* call, const ::grpc::ByteBuffer* octets) {
-  return StartWatch<discovery::v1::WatchRequest>(call, *octets);
+    ::grpc::CallbackServerContext* call, const ::grpc::ByteBuffer* request) {
+  return StartWatch<discovery::v1::WatchRequest>(call, request);
 }
 
 ::grpc::ServerWriteReactor<::grpc::ByteBuffer>* DiscoveryService::WatchServices(
-    ::grpc::CallbackServerContext* call, const ::grpc::ByteBuffer* octets) {
-  return StartWatch<discovery::v1::WatchServicesRequest>(call, *octets);
+    ::grpc::CallbackServerContext* call, const ::grpc::ByteBuffer* request) {
+  return StartWatch<discovery::v1::WatchServicesRequest>(call, request);
 }
 
 }  // namespace pharos::rpc

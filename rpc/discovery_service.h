@@ -12,11 +12,10 @@
 
 namespace pharos::rpc {
 
-// What is watched is encoded by views, once for all watchers, so these methods take octets.
 using DiscoveryBase = discovery::v1::Discovery::WithRawCallbackMethod_Watch<
     discovery::v1::Discovery::WithRawCallbackMethod_WatchServices<
-        discovery::v1::Discovery::WithCallbackMethod_Lookup<
-            discovery::v1::Discovery::WithCallbackMethod_ListServices<
+        discovery::v1::Discovery::WithRawCallbackMethod_Lookup<
+            discovery::v1::Discovery::WithRawCallbackMethod_ListServices<
                 discovery::v1::Discovery::Service>>>>;
 
 // Called on gRPC's threads.
@@ -26,28 +25,29 @@ class DiscoveryService final : public DiscoveryBase {
       : context_(context), watches_(watches), random_(seed) {}
 
   ::grpc::ServerUnaryReactor* Lookup(::grpc::CallbackServerContext* call,
-                                     const discovery::v1::LookupRequest* request,
-                                     discovery::v1::LookupResponse* response) override;
+                                     const ::grpc::ByteBuffer* request,
+                                     ::grpc::ByteBuffer* response) override;
   ::grpc::ServerUnaryReactor* ListServices(::grpc::CallbackServerContext* call,
-                                           const discovery::v1::ListServicesRequest* request,
-                                           discovery::v1::ListServicesResponse* response) override;
+                                           const ::grpc::ByteBuffer* request,
+                                           ::grpc::ByteBuffer* response) override;
   ::grpc::ServerWriteReactor<::grpc::ByteBuffer>* Watch(::grpc::CallbackServerContext* call,
                                                         const ::grpc::ByteBuffer* request) override;
   ::grpc::ServerWriteReactor<::grpc::ByteBuffer>* WatchServices(
       ::grpc::CallbackServerContext* call, const ::grpc::ByteBuffer* request) override;
 
  private:
-  absl::Status Fill(ReadAccess& caller, InstanceQuery query,
-                    const discovery::v1::LookupRequest& request,
-                    discovery::v1::LookupResponse& response);
-  void Fill(const http::Access& access, const std::string& lower_prefix,
-            discovery::v1::ListServicesResponse& response);
+  void LookUp(const std::shared_ptr<UnaryCall>& answer,
+              const std::shared_ptr<discovery::v1::LookupRequest>& request);
+  absl::Status AddInstances(const InstanceQuery& query, const discovery::v1::LookupRequest& request,
+                            ResponseBuilder& builder);
+  void AddServices(const http::Access& access, const std::string& lower_prefix,
+                   ResponseBuilder& builder);
   absl::Status Follow(WatchStream& stream, ReadAccess& caller,
                       const discovery::v1::WatchRequest& request);
   absl::Status Follow(WatchStream& stream, ReadAccess& caller,
                       const discovery::v1::WatchServicesRequest& request);
   template <typename Request>
-  WatchStream* StartWatch(::grpc::CallbackServerContext* call, const ::grpc::ByteBuffer& octets);
+  WatchStream* StartWatch(::grpc::CallbackServerContext* call, const ::grpc::ByteBuffer* request);
 
   const Context& context_;
   Watches& watches_;

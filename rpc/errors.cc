@@ -52,6 +52,11 @@ absl::Status WithRetry(absl::Status status, absl::Duration delay) {
   return status;
 }
 
+bool HasRetry(const absl::Status& status) {
+  const std::string& type = google::rpc::RetryInfo::descriptor()->full_name();
+  return status.GetPayload(absl::StrCat(kTypePrefix, type)).has_value();
+}
+
 google::rpc::Status ToMessage(const absl::Status& status) {
   google::rpc::Status message;
   message.set_code(static_cast<int>(status.code()));

@@ -33,6 +33,7 @@ class FieldProblems {
 absl::Status WithReason(absl::Status status, std::string_view reason);
 // Adds google.rpc.RetryInfo.
 absl::Status WithRetry(absl::Status status, absl::Duration delay);
+bool HasRetry(const absl::Status& status);
 
 // The status with its details, as google.rpc.Status.
 google::rpc::Status ToMessage(const absl::Status& status);

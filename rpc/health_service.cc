@@ -61,13 +61,13 @@ ServingStatus StatusOf(const ServiceName& name, ReadAccess& caller, const Contex
 }
 
 // Sends the status at once and whenever it changes.
-class HealthStream final : public SendingStream<::grpc::ServerWriteReactor<HealthCheckResponse>> {
+class HealthStream final : public SendingStream<::grpc::ServerWriteReactor<::grpc::ByteBuffer>> {
  public:
-  HealthStream(const Context& context, ::grpc::CallbackServerContext* call, std::string name)
+  HealthStream(const Context& context, ::grpc::CallbackServerContext* call,
+               const ::grpc::ByteBuffer* request)
       : SendingStream(context, call, context.counters.health_streams),
-        name_(std::move(name)),
-        parsed_(ParseCheckedName(name_, context.names)),
-        is_own_(OwnStatus(name_, context).has_value()),
+        request_(TakeRequest(request)),
+        request_bytes_(RequestBytes(*HealthCheckRequest::descriptor(), request_)),
         token_(TokenOf(*call)) {}
 
   void ReportState() override {
@@ -75,7 +75,15 @@ class HealthStream final : public SendingStream<::grpc::ServerWriteReactor<Healt
   }
 
  private:
+  size_t RequestSize() const override { return request_bytes_.value_or(0); }
   void Opened() override {
+    if (!request_bytes_.ok()) return End(request_bytes_.status());
+    HealthCheckRequest request;
+    const absl::Status valid = ParseRequest(TakeRequest(&request_), request);
+    if (!valid.ok()) return End(valid);
+    name_ = request.service();
+    parsed_ = ParseCheckedName(name_, context().names);
+    is_own_ = OwnStatus(name_, context()).has_value();
     if (is_own_) return SendNext();
     Authorize(token_, [this](const absl::Status& known) {
       if (!known.ok()) return End(known);
@@ -91,48 +99,54 @@ class HealthStream final : public SendingStream<::grpc::ServerWriteReactor<Healt
       return;
     response_.set_status(status);
     sent_ = true;
-    Send(response_);
+    Send(Encode(response_));
   }
 
-  const std::string name_;
-  const ServiceName parsed_;
-  const bool is_own_;
+  ::grpc::ByteBuffer request_;  // Until it is parsed.
+  const absl::StatusOr<size_t> request_bytes_;
+  std::string name_;
+  ServiceName parsed_;
+  bool is_own_ = false;
   const std::string token_;
   const MonotonicTime opened_ = MonotonicTime::Now();
   HealthCheckResponse response_;
   bool sent_ = false;
 };
 
+void AnswerStatus(ServingStatus status, UnaryCall& answer) {
+  HealthCheckResponse response;
+  response.set_status(status);
+  answer.Answer(response);
+}
+
+void CheckHealth(const Context& context, const std::shared_ptr<UnaryCall>& answer,
+                 const std::shared_ptr<HealthCheckRequest>& request) {
+  if (const auto own = OwnStatus(request->service(), context)) return AnswerStatus(*own, *answer);
+  const ServiceName parsed = ParseCheckedName(request->service(), context.names);
+  WhenReadable(
+      context, parsed.Subjects(), answer, [&context, answer, request, parsed](ReadAccess& caller) {
+        const ServingStatus status = StatusOf(parsed, caller, context);
+        if (status != HealthCheckResponse::SERVICE_UNKNOWN) return AnswerStatus(status, *answer);
+        answer->Fail(WithReason(
+            absl::NotFoundError(absl::StrFormat("no instance of service \"%s\" is registered",
+                                                Excerpt(request->service()))),
+            "UNKNOWN_SERVICE"));
+      });
+}
+
 }  // namespace
 
 ::grpc::ServerUnaryReactor* HealthService::Check(::grpc::CallbackServerContext* call,
-                                                 const HealthCheckRequest* request,
-                                                 HealthCheckResponse* response) {
-  ++context_.counters.calls;
-  const std::shared_ptr<UnaryCall> answer = UnaryCall::Make();
-  const std::string& name = request->service();
-  if (const auto own = OwnStatus(name, context_)) {
-    answer->Answer([&] { response->set_status(*own); });
-    return answer.get();
-  }
-  const ServiceName parsed = ParseCheckedName(name, context_.names);
-  WhenReadable(context_, *call, parsed.Subjects(), answer,
-               [this, answer, name, parsed, response](ReadAccess& caller) {
-                 const ServingStatus status = StatusOf(parsed, caller, context_);
-                 if (status == HealthCheckResponse::SERVICE_UNKNOWN) {
-                   return answer->Fail(WithReason(
-                       absl::NotFoundError(absl::StrFormat(
-                           "no instance of service \"%s\" is registered", Excerpt(name))),
-                       "UNKNOWN_SERVICE"));
-                 }
-                 answer->Answer([&] { response->set_status(status); });
-               });
-  return answer.get();
+                                                 const ::grpc::ByteBuffer* request,
+                                                 ::grpc::ByteBuffer* response) {
+  return UnaryCall::Start<HealthCheckRequest>(
+      context_, call, request, response,
+      [this](const auto& answer, const auto& parsed) { CheckHealth(context_, answer, parsed); });
 }
 
-::grpc::ServerWriteReactor<HealthCheckResponse>* HealthService::Watch(
-    ::grpc::CallbackServerContext* call, const HealthCheckRequest* request) {
-  return HealthStream::Start<HealthStream>(context_, call, request->service());
+::grpc::ServerWriteReactor<::grpc::ByteBuffer>* HealthService::Watch(
+    ::grpc::CallbackServerContext* call, const ::grpc::ByteBuffer* request) {
+  return HealthStream::Start<HealthStream>(context_, call, request);
 }
 
 }  // namespace pharos::rpc

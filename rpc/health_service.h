@@ -9,18 +9,20 @@
 
 namespace pharos::rpc {
 
+using HealthBase = ::grpc::health::v1::Health::WithRawCallbackMethod_Check<
+    ::grpc::health::v1::Health::WithRawCallbackMethod_Watch<::grpc::health::v1::Health::Service>>;
+
 // Called on gRPC's threads.
-class HealthService final : public ::grpc::health::v1::Health::CallbackService {
+class HealthService final : public HealthBase {
  public:
   explicit HealthService(const Context& context) : context_(context) {}
 
   // NOT_FOUND for a service that is not registered, as the protocol has it.
   ::grpc::ServerUnaryReactor* Check(::grpc::CallbackServerContext* call,
-                                    const ::grpc::health::v1::HealthCheckRequest* request,
-                                    ::grpc::health::v1::HealthCheckResponse* response) override;
-  ::grpc::ServerWriteReactor<::grpc::health::v1::HealthCheckResponse>* Watch(
-      ::grpc::CallbackServerContext* call,
-      const ::grpc::health::v1::HealthCheckRequest* request) override;
+                                    const ::grpc::ByteBuffer* request,
+                                    ::grpc::ByteBuffer* response) override;
+  ::grpc::ServerWriteReactor<::grpc::ByteBuffer>* Watch(::grpc::CallbackServerContext* call,
+                                                        const ::grpc::ByteBuffer* request) override;
 
  private:
   const Context& context_;

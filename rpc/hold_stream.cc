@@ -10,6 +10,7 @@
 #include "net/grpc/peer_address.h"
 #include "registry/records.h"
 #include "rpc/errors.h"
+#include "rpc/response_builder.h"
 #include "rpc/token_verifier.h"
 #include "rpc/validate.h"
 
@@ -41,13 +42,13 @@ HoldStream* HoldStream::Start(const Context& context, const ::grpc::CallbackServ
   });
   if (const absl::Status allowed = CheckWrite(context.guard, call); !allowed.ok()) {
     stream->Post([allowed](HoldStream& self) { self.End(allowed); });
-  } else if (stream->count_.too_many()) {
-    stream->Post([](HoldStream& self) {
-      self.End(WithRetry(absl::ResourceExhaustedError("too many open streams on this agent"),
-                         absl::Seconds(1)));
-    });
   } else {
-    stream->StartRead(&stream->request_);
+    context.memory.Wait(
+        stream->client_, kCallBytes, kCallBytes,
+        [weak = stream->weak_from_this()](const absl::StatusOr<SharedShare>& share) {
+          if (const auto self = weak.lock())
+            self->Post([share](HoldStream& admitted) { admitted.OnAdmitted(share); });
+        });
   }
   return stream.get();
 }
@@ -56,7 +57,8 @@ HoldStream::HoldStream(const Context& context, std::string token, std::string pe
     : context_(context),
       token_(std::move(token)),
       peer_(std::move(peer)),
-      count_(context.counters, context.counters.hold_streams) {}
+      client_(ClientOf(peer_)),
+      count_(context.counters.hold_streams) {}
 
 // Steps come in the order posted, and none after the loop has ended.
 template <typename Step>
@@ -68,7 +70,7 @@ void HoldStream::Post(Step step) {
 void HoldStream::OnReadDone(bool ok) {
   Post([ok](HoldStream& self) {
     // Without a release the holder may be dead: the lease's grace decides.
-    if (ok) return self.Take();
+    if (ok) return self.Receive();
     self.End(absl::OkStatus());
   });
 }
@@ -80,7 +82,7 @@ void HoldStream::OnWriteDone(bool ok) {
     if (!ok) return self.End(absl::CancelledError("lease holder disconnected"));
     if (written == Writing::kResponse) {
       if (self.released_) return self.End(absl::OkStatus());
-      self.StartRead(&self.request_);
+      self.StartRead(&self.read_);
     }
     self.WriteNext();
   });
@@ -98,11 +100,43 @@ void HoldStream::OnDone() {
                     [self = std::move(self)] { self->context_.streams.Remove(self.get()); });
 }
 
-void HoldStream::Take() {
+void HoldStream::OnAdmitted(const absl::StatusOr<SharedShare>& share) {
+  if (finished_) return;
+  if (!share.ok()) {
+    ++context_.counters.refused_streams;
+    return End(share.status());
+  }
+  share_ = *share;
+  StartRead(&read_);
+}
+
+void HoldStream::Receive() {
   if (finished_) return;
   taken_ns_ = uv_hrtime();
-  request_number_ = request_.request_number();
-  const bool opens = request_.request_case() == HoldRequest::kOpen;
+  context_.memory.Receive<HoldRequest>(
+      client_, read_, session_ ? CallMemory::Arrival::kChange : CallMemory::Arrival::kMessage,
+      [weak = weak_from_this()](const absl::StatusOr<std::shared_ptr<HoldRequest>>& request) {
+        if (const auto self = weak.lock()) self->OnReceived(request);
+      });
+}
+
+void HoldStream::OnReceived(const absl::StatusOr<std::shared_ptr<HoldRequest>>& request) {
+  if (finished_) return;
+  // A lack of memory never ends a lease. A change waits for as long as it may still fit.
+  if (session_ && absl::IsResourceExhausted(request.status())) {
+    if (HasRetry(request.status())) return Receive();
+    request_number_ = ReadIntegerField(TakeRequest(&read_), HoldRequest::kRequestNumberFieldNumber);
+    return Respond(request.status());
+  }
+  read_.Clear();
+  if (!request.ok()) return End(request.status());
+  request_ = *request;
+  Take();
+}
+
+void HoldStream::Take() {
+  request_number_ = request_->request_number();
+  const bool opens = request_->request_case() == HoldRequest::kOpen;
   if (opens != !session_) {
     ++context_.counters.invalid;
     return End(absl::InvalidArgumentError(
@@ -116,15 +150,15 @@ void HoldStream::Take() {
   }
   if (opens) return VerifyAndOpen();
   if (const absl::Status known = RefreshAccess(); !known.ok()) return End(known);
-  if (request_.has_release()) return Release();
+  if (request_->has_release()) return Release();
   Change();
 }
 
 absl::Status HoldStream::Prepare() {
-  RETURN_IF_ERROR(Validate(request_));
-  if (const std::optional<IpAddress> own = HolderAddressOf(request_.open())) {
+  RETURN_IF_ERROR(Validate(*request_));
+  if (const std::optional<IpAddress> own = HolderAddressOf(request_->open())) {
     std::vector<IpAddress> machine;
-    for (const std::string& text : request_.open().machine_addresses()) {
+    for (const std::string& text : request_->open().machine_addresses()) {
       if (const std::optional<IpAddress> address = IpAddress::Parse(text))
         machine.push_back(*address);
     }
@@ -132,8 +166,8 @@ absl::Status HoldStream::Prepare() {
     place_.own = own->ToString();
   }
   if (place_.is_container || place_.host.empty()) return absl::OkStatus();
-  ApplyHolderAddress(place_.host, held_, request_);
-  return Validate(request_);  // An ID may have become too long.
+  ApplyHolderAddress(place_.host, held_, *request_);
+  return Validate(*request_);  // An ID may have become too long.
 }
 
 void HoldStream::VerifyAndOpen() {
@@ -164,8 +198,8 @@ void HoldStream::OnAccessChanged(const absl::Status&) {
 }
 
 void HoldStream::Open() {
-  reports_state_ = request_.open().report_agent_state();
-  for (const discovery::v1::InstanceSpec& instance : request_.open().instances()) {
+  reports_state_ = request_->open().report_agent_state();
+  for (const discovery::v1::InstanceSpec& instance : request_->open().instances()) {
     held_[HeldKey(instance, place_)] = instance.service();
   }
   Registrar::Holder holder;
@@ -179,7 +213,7 @@ void HoldStream::Open() {
       self->Post([why](HoldStream& stream) { stream.OnTaken(why); });
     }
   };
-  if (request_.open().has_maintenance()) {
+  if (request_->open().has_maintenance()) {
     holder.on_maintenance = [weak = weak_from_this()](discovery::v1::MaintenanceState state) {
       if (const auto self = weak.lock()) {
         self->Post([state = std::move(state)](HoldStream& stream) { stream.OnMaintenance(state); });
@@ -187,7 +221,7 @@ void HoldStream::Open() {
     };
   }
   context_.registrar.Open(
-      access_, std::move(*request_.mutable_open()), std::move(holder),
+      access_, std::move(*request_->mutable_open()), std::move(holder),
       [self = shared_from_this()](const absl::StatusOr<Registrar::Opened>& opened) {
         self->Post([opened](HoldStream& stream) { stream.OnOpened(opened); });
       });
@@ -208,7 +242,7 @@ void HoldStream::OnOpened(const absl::StatusOr<Registrar::Opened>& opened) {
 }
 
 void HoldStream::Change() {
-  context_.registrar.Change(access_, *session_, request_,
+  context_.registrar.Change(access_, *session_, *request_,
                             [self = shared_from_this()](const absl::StatusOr<uint64_t>& outcome) {
                               self->Post([outcome](HoldStream& stream) {
                                 if (outcome.ok()) stream.NoteHeld();
@@ -218,12 +252,12 @@ void HoldStream::Change() {
 }
 
 void HoldStream::NoteHeld() {
-  if (request_.has_deregister() &&
-      held_.erase(registry::LowerCase(request_.deregister().id())) == 0) {
-    held_.erase(DefaultIdKey(request_.deregister().id()));
+  if (request_->has_deregister() &&
+      held_.erase(registry::LowerCase(request_->deregister().id())) == 0) {
+    held_.erase(DefaultIdKey(request_->deregister().id()));
   }
-  if (!request_.has_register_()) return;
-  const discovery::v1::InstanceSpec& instance = request_.register_().instance();
+  if (!request_->has_register_()) return;
+  const discovery::v1::InstanceSpec& instance = request_->register_().instance();
   held_[HeldKey(instance, place_)] = instance.service();
 }
 
@@ -267,29 +301,35 @@ void HoldStream::Respond(const absl::StatusOr<uint64_t>& outcome) {
 
 void HoldStream::Write() {
   context_.counters.hold_changes.Add(uv_hrtime() - taken_ns_);
+  request_.reset();
   response_due_ = true;
   WriteNext();
+}
+
+void HoldStream::Send(const discovery::v1::HoldResponse& message) {
+  written_ = Encode(message);
+  StartWrite(&written_);
 }
 
 void HoldStream::WriteNext() {
   if (finished_ || writing_ != Writing::kNothing) return;
   if (std::exchange(response_due_, false)) {
     writing_ = Writing::kResponse;
-    return StartWrite(&response_);
+    return Send(response_);
   }
   if (!session_) return;
   if (maintenance_due_) {
     *maintenance_report_.mutable_maintenance() = *std::move(maintenance_due_);
     maintenance_due_.reset();
     writing_ = Writing::kReport;
-    return StartWrite(&maintenance_report_);
+    return Send(maintenance_report_);
   }
   if (!reports_state_) return;
   discovery::v1::AgentState state = context_.contact.ForHolders();
   if (!Differ(state, report_.agent_state())) return;
   *report_.mutable_agent_state() = std::move(state);
   writing_ = Writing::kReport;
-  StartWrite(&report_);
+  Send(report_);
 }
 
 void HoldStream::End(const absl::Status& status) {

@@ -19,13 +19,13 @@ namespace pharos::rpc {
 
 // Takes its steps on the thread `grpc`; gRPC's threads only post. Owns itself until gRPC is done
 // with it and nothing it asked of the registrar is outstanding.
-class HoldStream final
-    : public ::grpc::ServerBidiReactor<discovery::v1::HoldRequest, discovery::v1::HoldResponse>,
-      public Stream,
-      public std::enable_shared_from_this<HoldStream> {
+class HoldStream final : public ::grpc::ServerBidiReactor<::grpc::ByteBuffer, ::grpc::ByteBuffer>,
+                         public Stream,
+                         public std::enable_shared_from_this<HoldStream> {
  public:
   // Begins to read. What is returned belongs to gRPC until it is done.
-  // The stream ends if the guard refuses the call, or if its token is not valid.
+  // The stream ends if the guard refuses the call, if its token is not valid, or if there is no
+  // memory for it.
   static HoldStream* Start(const Context& context, const ::grpc::CallbackServerContext& call);
 
   HoldStream(const Context& context, std::string token, std::string peer);
@@ -48,6 +48,10 @@ class HoldStream final
   template <typename Step>
   void Post(Step step);
 
+  void OnAdmitted(const absl::StatusOr<SharedShare>& share);
+  // Parses `read_` once there is memory for it, and takes it.
+  void Receive();
+  void OnReceived(const absl::StatusOr<std::shared_ptr<discovery::v1::HoldRequest>>& request);
   void Take();
   // Validates `request_`, and sets the defaults of a holder on another host.
   absl::Status Prepare();
@@ -65,15 +69,18 @@ class HoldStream final
   // Sends `response_`, after a report that may be in flight.
   void Write();
   void WriteNext();
+  void Send(const discovery::v1::HoldResponse& message);
   // The holder is gone without a release, or is sent away.
   void End(const absl::Status& status);
 
   const Context& context_;
-  const std::string token_, peer_;
+  const std::string token_, peer_, client_;
   SharedAccess access_;  // Null until the token is verified.
   StreamCount count_;
   std::shared_ptr<HoldStream> self_;
-  discovery::v1::HoldRequest request_;
+  SharedShare share_;
+  ::grpc::ByteBuffer read_, written_;
+  std::shared_ptr<discovery::v1::HoldRequest> request_;  // Until it is answered.
   discovery::v1::HoldResponse response_;
   discovery::v1::HoldResponse report_;                              // The last state that was sent.
   discovery::v1::HoldResponse maintenance_report_;                  // Likewise.

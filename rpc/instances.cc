@@ -6,6 +6,7 @@
 #include "absl/hash/hash.h"
 #include "absl/strings/str_cat.h"
 #include "absl/strings/str_join.h"
+#include "base/check.h"
 #include "base/ip_address.h"
 #include "base/status_macros.h"
 #include "http/api/catalog_read.h"
@@ -40,14 +41,14 @@ bool Counts(registry::Health health, registry::Include include) {
   return true;
 }
 
-bool Fits(const InstanceQuery& query, const registry::Snapshot& snapshot,
-          const registry::Instance& instance) {
+bool Fits(const InstanceQuery& query, const http::ReadFilter<http::HealthServiceView>& filter,
+          const registry::Snapshot& snapshot, const registry::Instance& instance) {
   if (!Counts(instance.health, query.include)) return false;
-  if (query.filter == nullptr) return true;
+  if (filter == nullptr) return true;
   const registry::NodeEntry& node = http::EntryOf(snapshot, *instance.node);
   const std::vector<http::CheckView> checks =
       http::ViewsOf(http::ChecksOf(node, *instance.service), instance);
-  return query.filter->Matches({instance.node.get(), instance.service.get(), checks});
+  return filter->Matches({instance.node.get(), instance.service.get(), checks});
 }
 
 // Each text behind its length, so that no two lists make the same key.
@@ -70,14 +71,14 @@ absl::StatusOr<InstanceQuery> MakeInstanceQuery(const discovery::v1::Selector& s
   }
   std::sort(query.scope.tags.begin(), query.scope.tags.end());
   query.include = FromMessage(selector.include());
-  auto filter = http::ParseReadFilter(selector.filter(), http::kHealthServiceSchema);
+  const auto filter = http::ParseReadFilter(selector.filter(), http::kHealthServiceSchema);
   if (!filter.ok()) {
     FieldProblems problems;
     problems.Add("selector.filter", selector.filter(),
                  absl::StrCat("a filter expression (", filter.status().message(), ")"));
     return problems.status();
   }
-  query.filter = *std::move(filter);
+  query.filter = selector.filter();
   AppendToKey(query.datacenter, query.key);
   AppendToKey(query.lower_service, query.key);
   absl::StrAppend(&query.key, static_cast<int>(query.include), ",");
@@ -91,8 +92,10 @@ std::vector<const registry::Instance*> FindInstances(const InstanceQuery& query,
                                                      const registry::Snapshot& snapshot) {
   std::vector<const registry::Instance*> instances =
       http::InstancesWith(snapshot, query.lower_service, query.scope);
+  const auto filter = http::ParseReadFilter(query.filter, http::kHealthServiceSchema);
+  CHECK(filter.ok());
   std::erase_if(instances, [&](const registry::Instance* instance) {
-    return !Fits(query, snapshot, *instance);
+    return !Fits(query, *filter, snapshot, *instance);
   });
   return instances;
 }

@@ -23,7 +23,8 @@ struct InstanceQuery {
   bool translate = false;  // Instances are named by their WAN addresses.
   http::ReadScope scope;
   registry::Include include = registry::Include::kHealthy;
-  http::ReadFilter<http::HealthServiceView> filter;
+  // Valid. It is compiled for each use, because compiled patterns can grow to megabytes.
+  std::string filter;
   std::string key;  // The same for queries that always have the same answer.
 
   Subject subject() const { return {datacenter, registry::Topic::Service(lower_service)}; }

@@ -1,5 +1,8 @@
 #include "rpc/registration_service.h"
 
+#include <memory>
+#include <utility>
+
 #include "rpc/access.h"
 #include "rpc/hold_stream.h"
 #include "rpc/unary_call.h"
@@ -7,52 +10,53 @@
 
 namespace pharos::rpc {
 
-template <typename Request, typename Response>
+template <typename Response, typename Request>
 ::grpc::ServerUnaryReactor* RegistrationService::Forward(
     void (Registrar::*method)(Registrar::Caller, Request, Registrar::Done),
-    const ::grpc::CallbackServerContext& from, const Request& request, Response* response) {
-  ++context_.counters.calls;
-  const std::shared_ptr<UnaryCall> call = UnaryCall::Make();
-  if (const absl::Status allowed = CheckWrite(context_.guard, from); !allowed.ok()) {
-    call->Fail(allowed);
-    return call.get();
-  }
-  if (const absl::Status valid = Validate(request); !valid.ok()) {
-    ++context_.counters.invalid;
-    call->Fail(valid);
-    return call.get();
-  }
-  WhenAuthorized(context_, from, call,
-                 [this, method, request, call, response](const SharedAccess& access) {
-                   (context_.registrar.*method)(
-                       access, request, [call, response](const absl::StatusOr<uint64_t>& outcome) {
-                         if (!outcome.ok()) return call->Fail(outcome.status());
-                         call->Answer([&] { response->set_index(*outcome); });
-                       });
-                 });
-  return call.get();
+    ::grpc::CallbackServerContext* call, const ::grpc::ByteBuffer* request,
+    ::grpc::ByteBuffer* response) {
+  const auto handle = [this, method](const std::shared_ptr<UnaryCall>& answer,
+                                     const std::shared_ptr<Request>& parsed) {
+    if (const absl::Status valid = Validate(*parsed); !valid.ok()) {
+      ++context_.counters.invalid;
+      return answer->Fail(valid);
+    }
+    WhenAuthorized(context_, answer, [this, method, parsed, answer](const SharedAccess& access) {
+      (context_.registrar.*method)(access, std::move(*parsed),
+                                   [answer](const absl::StatusOr<uint64_t>& outcome) {
+                                     if (!outcome.ok()) return answer->Fail(outcome.status());
+                                     Response done;
+                                     done.set_index(*outcome);
+                                     answer->Answer(done);
+                                   });
+    });
+  };
+  return UnaryCall::Start<Request>(context_, call, request, response, handle,
+                                   CheckWrite(context_.guard, *call));
 }
 
-::grpc::ServerUnaryReactor* RegistrationService::Register(
-    ::grpc::CallbackServerContext* call, const discovery::v1::RegisterRequest* request,
-    discovery::v1::RegisterResponse* response) {
-  return Forward(&Registrar::Register, *call, *request, response);
+::grpc::ServerUnaryReactor* RegistrationService::Register(::grpc::CallbackServerContext* call,
+                                                          const ::grpc::ByteBuffer* request,
+                                                          ::grpc::ByteBuffer* response) {
+  return Forward<discovery::v1::RegisterResponse>(&Registrar::Register, call, request, response);
 }
 
-::grpc::ServerUnaryReactor* RegistrationService::Deregister(
-    ::grpc::CallbackServerContext* call, const discovery::v1::DeregisterRequest* request,
-    discovery::v1::DeregisterResponse* response) {
-  return Forward(&Registrar::Deregister, *call, *request, response);
+::grpc::ServerUnaryReactor* RegistrationService::Deregister(::grpc::CallbackServerContext* call,
+                                                            const ::grpc::ByteBuffer* request,
+                                                            ::grpc::ByteBuffer* response) {
+  return Forward<discovery::v1::DeregisterResponse>(&Registrar::Deregister, call, request,
+                                                    response);
 }
 
-::grpc::ServerUnaryReactor* RegistrationService::UpdateHealth(
-    ::grpc::CallbackServerContext* call, const discovery::v1::UpdateHealthRequest* request,
-    discovery::v1::UpdateHealthResponse* response) {
-  return Forward(&Registrar::UpdateHealth, *call, *request, response);
+::grpc::ServerUnaryReactor* RegistrationService::UpdateHealth(::grpc::CallbackServerContext* call,
+                                                              const ::grpc::ByteBuffer* request,
+                                                              ::grpc::ByteBuffer* response) {
+  return Forward<discovery::v1::UpdateHealthResponse>(&Registrar::UpdateHealth, call, request,
+                                                      response);
 }
 
-::grpc::ServerBidiReactor<discovery::v1::HoldRequest, discovery::v1::HoldResponse>*
-RegistrationService::Hold(::grpc::CallbackServerContext* call) {
+::grpc::ServerBidiReactor<::grpc::ByteBuffer, ::grpc::ByteBuffer>* RegistrationService::Hold(
+    ::grpc::CallbackServerContext* call) {
   return HoldStream::Start(context_, *call);
 }
 

@@ -6,29 +6,36 @@
 
 namespace pharos::rpc {
 
+using RegistrationBase = discovery::v1::Registration::WithRawCallbackMethod_Register<
+    discovery::v1::Registration::WithRawCallbackMethod_Deregister<
+        discovery::v1::Registration::WithRawCallbackMethod_UpdateHealth<
+            discovery::v1::Registration::WithRawCallbackMethod_Hold<
+                discovery::v1::Registration::Service>>>>;
+
 // Called on gRPC's threads.
-class RegistrationService final : public discovery::v1::Registration::CallbackService {
+class RegistrationService final : public RegistrationBase {
  public:
   explicit RegistrationService(const Context& context) : context_(context) {}
 
   ::grpc::ServerUnaryReactor* Register(::grpc::CallbackServerContext* call,
-                                       const discovery::v1::RegisterRequest* request,
-                                       discovery::v1::RegisterResponse* response) override;
+                                       const ::grpc::ByteBuffer* request,
+                                       ::grpc::ByteBuffer* response) override;
   ::grpc::ServerUnaryReactor* Deregister(::grpc::CallbackServerContext* call,
-                                         const discovery::v1::DeregisterRequest* request,
-                                         discovery::v1::DeregisterResponse* response) override;
+                                         const ::grpc::ByteBuffer* request,
+                                         ::grpc::ByteBuffer* response) override;
   ::grpc::ServerUnaryReactor* UpdateHealth(::grpc::CallbackServerContext* call,
-                                           const discovery::v1::UpdateHealthRequest* request,
-                                           discovery::v1::UpdateHealthResponse* response) override;
-  ::grpc::ServerBidiReactor<discovery::v1::HoldRequest, discovery::v1::HoldResponse>* Hold(
+                                           const ::grpc::ByteBuffer* request,
+                                           ::grpc::ByteBuffer* response) override;
+  ::grpc::ServerBidiReactor<::grpc::ByteBuffer, ::grpc::ByteBuffer>* Hold(
       ::grpc::CallbackServerContext* call) override;
 
  private:
-  template <typename Request, typename Response>
+  template <typename Response, typename Request>
   ::grpc::ServerUnaryReactor* Forward(void (Registrar::*method)(Registrar::Caller, Request,
                                                                 Registrar::Done),
-                                      const ::grpc::CallbackServerContext& from,
-                                      const Request& request, Response* response);
+                                      ::grpc::CallbackServerContext* call,
+                                      const ::grpc::ByteBuffer* request,
+                                      ::grpc::ByteBuffer* response);
 
   const Context& context_;
 };

@@ -24,7 +24,7 @@
 
 namespace pharos::rpc {
 
-// `Reactor` is gRPC's, with StartWrite and Finish.
+// `Reactor` is gRPC's, with Finish and a StartWrite that takes bytes.
 template <typename Reactor>
 class SendingStream : public Reactor,
                       public Stream,
@@ -33,15 +33,21 @@ class SendingStream : public Reactor,
   // Hands the stream to gRPC, and has it begin on its thread.
   template <typename Derived, typename... Arguments>
   static Derived* Start(const Context& context, Arguments&&... arguments) {
-    const auto stream = std::make_shared<Derived>(context, std::forward<Arguments>(arguments)...);
+    const auto derived = std::make_shared<Derived>(context, std::forward<Arguments>(arguments)...);
+    const std::shared_ptr<SendingStream> stream = derived;
     stream->self_ = stream;
-    stream->Post([](SendingStream& self) { self.Begin(); });
-    return stream.get();
+    stream->Post([](SendingStream& self) { self.context_.streams.Add(&self); });
+    stream->memory_.Admit(stream, stream->RequestSize(),
+                          [&self = *stream](const absl::Status& room) {
+                            self.Post([room](SendingStream& admitted) { admitted.Begin(room); });
+                          });
+    return derived.get();
   }
 
   void OnWriteDone(bool ok) override {
     Post([ok](SendingStream& self) {
       self.sending_ = false;
+      self.message_.Clear();
       if (self.finished_) return self.Finish(self.end_);
       if (!ok) return self.End(absl::CancelledError("client disconnected"));
       self.SendNext();
@@ -73,7 +79,10 @@ class SendingStream : public Reactor,
   // `open` counts the streams of this kind.
   SendingStream(const Context& context, ::grpc::CallbackServerContext* call,
                 std::atomic<uint64_t>& open)
-      : context_(context), call_(call), count_(context.counters, open) {}
+      : context_(context),
+        call_(call),
+        count_(open),
+        memory_(context.memory, ClientOf(call->peer())) {}
 
   // Everything below is for the thread `grpc`, but Post, which is how to get there.
   template <typename Step>
@@ -81,7 +90,9 @@ class SendingStream : public Reactor,
     LoopMailbox::Post(context_.mailbox,
                       [self = this->shared_from_this(), step = std::move(step)] { step(*self); });
   }
-  // It may begin: neither is the agent stopping, nor are there too many streams.
+  // The memory of the request that came with the call (RequestBytes). On gRPC's thread.
+  virtual size_t RequestSize() const { return 0; }
+  // It may begin: the agent is not stopping, and there is memory for it.
   virtual void Opened() {}
   // Sends what is newest, if that is not under way or known; see may_send().
   virtual void SendNext() = 0;
@@ -89,6 +100,7 @@ class SendingStream : public Reactor,
   bool may_send() const { return !finished_ && !sending_ && !lacks_; }
   bool finished() const { return finished_; }
   const Context& context() const { return context_; }
+  WatchMemory& memory() { return memory_; }
   // Verifies the token, and calls `then` unless the stream has ended by then. On success, caller()
   // is set.
   void Authorize(const std::string& token, std::function<void(const absl::Status&)> then) {
@@ -101,12 +113,11 @@ class SendingStream : public Reactor,
     });
   }
   ReadAccess* caller() { return caller_ ? &*caller_ : nullptr; }
-  // `message` stays as it is until the next call of SendNext.
-  template <typename Message>
-  void Send(const Message& message) {
+  void Send(const ::grpc::ByteBuffer& message) {
     sending_ = true;
     sending_since_ns_ = uv_hrtime();
-    this->StartWrite(&message);
+    message_ = message;
+    this->StartWrite(&message_);
   }
   // SendNext is to be thought of, too, when one of these subjects changes; in place of earlier
   // ones. It is called, too, once those of the agent's own datacenter are there; until then nothing
@@ -142,13 +153,12 @@ class SendingStream : public Reactor,
   }
 
  private:
-  void Begin() {
-    context_.streams.Add(this);
+  void Begin(const absl::Status& room) {
     if (finished_) return;
     if (context_.stopping) return Stop();
-    if (count_.too_many()) {
-      return End(WithRetry(absl::ResourceExhaustedError("too many open streams on this agent"),
-                           absl::Seconds(1)));
+    if (!room.ok()) {
+      ++context_.counters.refused_streams;
+      return End(room);
     }
     Opened();
   }
@@ -156,6 +166,8 @@ class SendingStream : public Reactor,
   const Context& context_;
   ::grpc::CallbackServerContext* call_;
   StreamCount count_;
+  WatchMemory memory_;
+  ::grpc::ByteBuffer message_;  // Being sent.
   std::shared_ptr<SendingStream> self_;
   std::optional<ReadAccess> caller_;
   ::grpc::Status end_;  // Once finished.

@@ -3,12 +3,14 @@
 #include <google/protobuf/stubs/logging.h>
 #include <grpcpp/ext/channelz_service_plugin.h>
 #include <grpcpp/ext/proto_server_reflection_plugin.h>
+#include <grpcpp/resource_quota.h>
 #include <grpcpp/security/server_credentials.h>
 #include <grpcpp/server.h>
 #include <grpcpp/server_builder.h>
 #include <unistd.h>
 #include <uv.h>
 
+#include <algorithm>
 #include <chrono>
 #include <mutex>
 #include <string_view>
@@ -21,6 +23,7 @@
 #include "base/log.h"
 #include "base/random.h"
 #include "base/status_macros.h"
+#include "base/usable_memory.h"
 #include "base/work_queue.h"
 #include "cluster/peer/peer_tls.h"
 #include "http/api/api.h"
@@ -46,6 +49,9 @@ constexpr int kMetadataOctetsMax = 16 * 1024;
 constexpr int kHandshakeMs = 10'000;
 constexpr int kIdleMs = 600'000;
 constexpr absl::Duration kSweepInterval = absl::Seconds(1);
+// What gRPC holds for an idle connection.
+constexpr size_t kPlainConnectionBytes = size_t{20} << 10;
+constexpr size_t kTlsConnectionBytes = size_t{96} << 10;
 constexpr std::string_view kUnix = "unix:";
 
 int Milliseconds(absl::Duration duration) {
@@ -95,6 +101,14 @@ absl::StatusOr<Socket> Bind(const std::string& address, const http::UnixSocketOp
       "cannot listen on tcp %s for gRPC: the port is in use, or permission was denied", address));
 }
 
+// gRPC does not report that a connection is closed, so connections cannot hold shares. They get at
+// most a third of the memory.
+size_t ConnectionsMax(const ServerOptions& options) {
+  const size_t each = options.tls_addresses.empty() ? kPlainConnectionBytes : kTlsConnectionBytes;
+  return std::min<size_t>(static_cast<size_t>(DescriptorsForClients(DescriptorLimit())),
+                          UsableMemoryBytes() / 3 / each);
+}
+
 uint64_t NewEpoch() {
   const uint64_t epoch = SecureRandomU64();
   return epoch == 0 ? 1 : epoch;
@@ -123,10 +137,13 @@ absl::StatusOr<std::unique_ptr<Server>> Server::Start(const ServerOptions& optio
 
 Server::Server(const ServerOptions& options, const http::ApiContext& api, Registrar& registrar,
                AdminSource admin)
-    : loop_(std::make_unique<Loop>("grpc")),
+    : quota_(std::make_unique<::grpc::ResourceQuota>()),
+      loop_(std::make_unique<Loop>("grpc")),
       contact_(std::make_unique<ClusterContact>(api.catalog)) {
   loop_->PostAndWait([&] {
     const auto mailbox = std::make_shared<LoopMailbox>(*loop_);
+    memory_ = std::make_unique<CallMemory>(mailbox, MemoryBudget::Shared());
+    ResizeQuota();
     hub_ = std::make_unique<TopicHub>(*loop_, mailbox, api.catalog, *api.remote, streams_);
     tokens_ = std::make_unique<TokenVerifier>(*loop_, mailbox, api, counters_);
     context_ = std::make_unique<Context>(Context{.catalog = api.catalog,
@@ -141,6 +158,7 @@ Server::Server(const ServerOptions& options, const http::ApiContext& api, Regist
                                                  .contact = *contact_,
                                                  .mailbox = mailbox,
                                                  .tokens = *tokens_,
+                                                 .memory = *memory_,
                                                  .hub = *hub_,
                                                  .streams = streams_,
                                                  .counters = counters_,
@@ -158,7 +176,22 @@ Server::Server(const ServerOptions& options, const http::ApiContext& api, Regist
   xds_ = std::make_unique<XdsService>(*context_, *xds_resources_);
 }
 
+// gRPC reads a whole message before it checks the size or calls us, so only its own quota can limit
+// messages that are still arriving. The quota also counts connections and calls, but not responses.
+// When it is exceeded, gRPC closes idle connections and then cancels streams at random. It is
+// therefore a last resort, and always has room for the streams that are open.
+void Server::ResizeQuota() {
+  const MemoryBudget::Figures figures = memory_->Measure();
+  const uint64_t bytes = figures.max_bytes[static_cast<size_t>(MemoryPart::kReserve)] +
+                         figures.max_bytes[static_cast<size_t>(MemoryPart::kLarge)];
+  quota_->Resize(bytes + counters_.open_streams() * (kCallBytes + kPlainConnectionBytes));
+  // Each call of reflection or channelz has a thread, and may hold a message.
+  quota_->SetMaxThreads(static_cast<int>(std::max<uint64_t>(bytes / kMessageOctetsMax, 16)));
+}
+
 void Server::Sweep() {
+  // Measuring reads several files, which an idle agent need not do each second.
+  if (!streams_.empty() || counters_.views > 0 || ++idle_sweeps_ % 10 == 0) ResizeQuota();
   watches_->Sweep(uv_hrtime());
   streams_.CheckProgress(uv_hrtime());
   {
@@ -175,10 +208,10 @@ absl::Status Server::Listen(const ServerOptions& options) {
            context_->guard.CheckOpen().ok());
   ::grpc::ServerBuilder builder;
   SetLimits(options, builder);
+  builder.SetResourceQuota(*quota_);
   ports_ = std::make_unique<net::GrpcPorts>(
-      *loop_, net::GrpcPorts::Options{
-                  .connections_max = static_cast<size_t>(DescriptorsForClients(DescriptorLimit())),
-                  .silence_max = options.keepalive_timeout});
+      *loop_, net::GrpcPorts::Options{.connections_max = ConnectionsMax(options),
+                                      .silence_max = options.keepalive_timeout});
   const auto listen = [&](const std::string& address,
                           const std::shared_ptr<::grpc::ServerCredentials>& credentials) {
     ASSIGN_OR_RETURN(Socket bound, Bind(address, options.unix_sockets));

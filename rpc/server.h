@@ -19,8 +19,9 @@
 #include "rpc/streams.h"
 
 namespace grpc {
+class ResourceQuota;
 class Server;
-}
+}  // namespace grpc
 
 namespace pharos::http {
 struct ApiContext;
@@ -29,6 +30,7 @@ struct ApiContext;
 namespace pharos::rpc {
 
 class AdminService;
+class CallMemory;
 class ClusterContact;
 class DataplaneService;
 class DiscoveryService;
@@ -84,9 +86,12 @@ class Server {
          AdminSource admin);
   absl::Status Listen(const ServerOptions& options);
   void Sweep();
+  void ResizeQuota();
 
   RpcCounters counters_;
   std::atomic<bool> stopping_ = false;
+  std::unique_ptr<CallMemory> memory_;
+  std::unique_ptr<::grpc::ResourceQuota> quota_;
   std::unique_ptr<Loop> loop_;
   Streams streams_;
   std::unique_ptr<ClusterContact> contact_;
@@ -106,6 +111,7 @@ class Server {
   std::shared_ptr<TlsSource> tls_;
   std::unique_ptr<net::GrpcPorts> ports_;
   std::vector<std::string> unix_paths_;  // Removed at the end.
+  uint64_t idle_sweeps_ = 0;
   bool stopped_ = false;
 };
 

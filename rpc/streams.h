@@ -36,6 +36,7 @@ class Streams {
 
   void Add(Stream* stream) { open_.insert(stream); }
   void Remove(Stream* stream) { open_.erase(stream); }
+  bool empty() const { return open_.empty(); }
   void StopAll() {
     for (Stream* stream : Copy()) stream->Stop();
   }

@@ -6,6 +6,7 @@
 
 #include <cstdint>
 #include <deque>
+#include <functional>
 #include <map>
 #include <memory>
 #include <optional>
@@ -14,11 +15,14 @@
 #include <utility>
 #include <vector>
 
+#include "base/memory_budget.h"
 #include "http/server/access.h"
 #include "proto/discovery.pb.h"
 #include "registry/snapshot.h"
 #include "registry/topic.h"
 #include "rpc/instances.h"
+#include "rpc/response_builder.h"
+#include "rpc/seen_instances.h"
 
 namespace pharos::rpc {
 
@@ -38,81 +42,100 @@ class View {
   virtual std::vector<Subject> Subjects() const = 0;
 
   // Brings the view up to the snapshot; `topics` are those of what was published since it last was,
-  // null when they are not known. Returns whether a new version was made.
-  bool Refresh(const registry::Snapshot& snapshot, const std::set<registry::Topic>* topics);
+  // null when they are not known. Returns whether a new version was made. Its step is stored as a
+  // cache in `budget`. If the caches are full, it is the only step, and counts for `client`.
+  bool Refresh(const registry::Snapshot& snapshot, const std::set<registry::Topic>* topics,
+               MemoryBudget& budget = MemoryBudget::Shared(), const std::string& client = "");
+  // Drops a step that counts for a client. Call it once watchers have had time to take it.
+  void Trim();
+  // Forgets the set and its history. The next Refresh makes version 1.
+  void Reset();
+  // About how much memory it holds, without messages.
+  size_t bytes() const { return versions_.capacity() * sizeof(IndexVersion) + SeenBytes(); }
 
-  // Counts the changes of the set, from 1.
+  // Counts the changes of the set, from 1; 0 before the first Refresh.
   uint64_t version() const { return version_; }
   // The step from a version to the next; null where it is not kept any more.
   const ::grpc::ByteBuffer* StepFrom(uint64_t version) const;
   // The version that a client has who was told `index`; nullopt unless the view itself has seen the
   // set at that index, and still has the steps since.
   std::optional<uint64_t> VersionAt(uint64_t index) const;
-  // The whole set at this version, in one message or several that belong together. `snapshot` is
-  // the one of the last Refresh where FullIsRead.
-  const std::vector<::grpc::ByteBuffer>& Full(const registry::Snapshot& snapshot);
-  // Whether the full set is read from the snapshot, not from what the view holds itself.
-  virtual bool FullIsRead() const = 0;
+  // One message, or several that belong together. Shared by the watchers that are being sent it.
+  using Parts = std::shared_ptr<const std::vector<::grpc::ByteBuffer>>;
+  // The whole set at this version, while anybody holds it; else null.
+  Parts full() const { return full_.lock(); }
+  // Encodes it from the snapshot of the last Refresh, which had no `topics`. Null if it does not
+  // fit in `share`; `needed_bytes` then says how much it takes.
+  Parts EncodeFull(const registry::Snapshot& snapshot, std::shared_ptr<MemoryShare> share,
+                   size_t& needed_bytes);
+  // Whether a Refresh without `topics` is cheap enough to be done for each new watcher.
+  virtual bool RefreshesCheaply() const = 0;
   // Nothing has changed: for a client that resumes.
   ::grpc::ByteBuffer Unchanged() const;
 
  protected:
-  // Finds what changed and encodes it; nullopt where nothing did.
-  virtual std::optional<::grpc::ByteBuffer> Update(const registry::Snapshot& snapshot,
-                                                   const std::set<registry::Topic>* topics) = 0;
-  virtual std::vector<::grpc::ByteBuffer> EncodeFull(const registry::Snapshot& snapshot) const = 0;
-  virtual ::grpc::ByteBuffer EncodeUnchanged() const = 0;
+  using AddFields = std::function<void(ResponseBuilder&)>;
+  // Finds what changed, and returns what encodes it; null where nothing did. That borrows from the
+  // snapshot.
+  virtual AddFields Update(const registry::Snapshot& snapshot,
+                           const std::set<registry::Topic>* topics) = 0;
+  virtual void AddAll(const registry::Snapshot& snapshot, ResponseBuilder& builder) const = 0;
+  virtual void ForgetSeen() = 0;
+  virtual size_t SeenBytes() const = 0;
   // Of the set's last change.
   virtual uint64_t IndexIn(const registry::Snapshot& snapshot) const = 0;
-
-  uint64_t index() const { return index_; }
-  uint64_t epoch() const { return epoch_; }
 
  private:
   struct Step {
     uint64_t version;  // That it leads to.
     ::grpc::ByteBuffer message;
   };
+  struct IndexVersion {
+    uint64_t index;
+    // 0 if the index has had several, as after changes that a cut-off agent made only locally.
+    uint64_t version;
+  };
 
+  // The fields that WatchResponse and WatchServicesResponse have in common.
+  discovery::v1::WatchResponse Position() const;
+  void AddStep(const AddFields& changes, MemoryBudget& budget, const std::string& client);
+  void DropSteps();
   void NoteIndex();
 
   const uint64_t epoch_;
   uint64_t version_ = 0;
   uint64_t index_ = 0;
-  // The version at each recent index. It is 0 if the index has had several, as after changes that a
-  // cut-off agent made only locally.
-  std::map<uint64_t, uint64_t> versions_;
+  std::vector<IndexVersion> versions_;  // Of the recent indexes, the oldest first.
   std::deque<Step> steps_;
   size_t steps_octets_ = 0;
-  std::vector<::grpc::ByteBuffer> full_;  // Empty: not made yet.
+  bool has_client_step_ = false;
+  std::weak_ptr<const std::vector<::grpc::ByteBuffer>> full_;
 };
 
 class InstancesView final : public View {
  public:
-  InstancesView(uint64_t epoch, InstanceQuery query) : View(epoch), query_(std::move(query)) {}
+  // `table` is borrowed.
+  InstancesView(uint64_t epoch, InstanceQuery query, SeenInstances& table)
+      : View(epoch), query_(std::move(query)), table_(table) {}
+  ~InstancesView() override { ForgetSeen(); }
+  InstancesView(const InstancesView&) = delete;
+  InstancesView& operator=(const InstancesView&) = delete;
+
   std::vector<Subject> Subjects() const override;
-  bool FullIsRead() const override { return true; }
+  bool RefreshesCheaply() const override { return true; }
 
  protected:
-  std::optional<::grpc::ByteBuffer> Update(const registry::Snapshot& snapshot,
-                                           const std::set<registry::Topic>* topics) override;
-  std::vector<::grpc::ByteBuffer> EncodeFull(const registry::Snapshot& snapshot) const override;
-  ::grpc::ByteBuffer EncodeUnchanged() const override;
+  AddFields Update(const registry::Snapshot& snapshot,
+                   const std::set<registry::Topic>* topics) override;
+  void AddAll(const registry::Snapshot& snapshot, ResponseBuilder& builder) const override;
+  void ForgetSeen() override;
+  size_t SeenBytes() const override { return seen_.capacity() * sizeof(SeenInstances::Id); }
   uint64_t IndexIn(const registry::Snapshot& snapshot) const override;
 
  private:
-  // Everything that Instance shows is in its node, its service and its health.
-  struct Seen {
-    std::string node, id;
-    uint64_t node_index = 0, service_index = 0;
-    registry::Health health = registry::Health::kPassing;
-    // 0 unless it was changed at the catalog's latest index. A cut-off agent makes all its local
-    // changes at that index.
-    uint64_t hash = 0;
-  };
-
   const InstanceQuery query_;
-  std::vector<Seen> seen_;  // In the order of FindInstances.
+  SeenInstances& table_;
+  std::vector<SeenInstances::Id> seen_;  // In the order of FindInstances.
 };
 
 class ServicesView final : public View {
@@ -121,25 +144,27 @@ class ServicesView final : public View {
   ServicesView(uint64_t epoch, std::string lower_prefix, std::shared_ptr<http::Access> access)
       : View(epoch), lower_prefix_(std::move(lower_prefix)), access_(std::move(access)) {}
   std::vector<Subject> Subjects() const override;
-  bool FullIsRead() const override { return false; }
+  bool RefreshesCheaply() const override { return false; }
 
  protected:
-  std::optional<::grpc::ByteBuffer> Update(const registry::Snapshot& snapshot,
-                                           const std::set<registry::Topic>* topics) override;
-  std::vector<::grpc::ByteBuffer> EncodeFull(const registry::Snapshot& snapshot) const override;
-  ::grpc::ByteBuffer EncodeUnchanged() const override;
+  AddFields Update(const registry::Snapshot& snapshot,
+                   const std::set<registry::Topic>* topics) override;
+  void AddAll(const registry::Snapshot& snapshot, ResponseBuilder& builder) const override;
+  void ForgetSeen() override;
+  size_t SeenBytes() const override { return seen_bytes_; }
   uint64_t IndexIn(const registry::Snapshot& snapshot) const override;
 
  private:
-  void UpdateOne(const std::string& name, const registry::ServiceEntry* service,
-                 discovery::v1::WatchServicesResponse& changes);
+  struct Changes {
+    std::vector<const registry::ServiceEntry*> changed;
+    std::vector<std::string> removed;
+  };
+  void UpdateOne(const std::string& name, const registry::ServiceEntry* service, Changes& changes);
 
   const std::string lower_prefix_;
   const std::shared_ptr<http::Access> access_;
-  std::map<std::string, discovery::v1::ServiceSummary> seen_;
+  std::map<std::string, size_t> seen_;  // The hash of each service's summary.
+  size_t seen_bytes_ = 0;
 };
-
-// One message as it goes over the wire, to be sent any number of times.
-::grpc::ByteBuffer Encode(const google::protobuf::MessageLite& message);
 
 }  // namespace pharos::rpc

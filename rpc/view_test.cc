@@ -61,12 +61,29 @@ class ViewTest : public testing::Test {
     Apply(command);
   }
 
-  static std::unique_ptr<View> MakeView(registry::Include include = registry::Include::kHealthy) {
+  std::unique_ptr<View> MakeView(registry::Include include = registry::Include::kHealthy) {
     InstanceQuery query;
     query.lower_service = "web";
     query.include = include;
     query.scope.access = http::Access::Everything();
-    return std::make_unique<InstancesView>(5, std::move(query));
+    return std::make_unique<InstancesView>(5, std::move(query), seen_);
+  }
+  std::vector<::grpc::ByteBuffer> Full(View& view) {
+    size_t needed_bytes = 0;
+    return *view.EncodeFull(*snapshot_, std::make_shared<MemoryShare>(""), needed_bytes);
+  }
+  void SetMany(int count, size_t tag_bytes) {
+    catalog::v1::Command command;
+    catalog::v1::Register& change = *command.mutable_register_();
+    change.mutable_node()->set_name("alpha");
+    change.mutable_node()->set_address("10.0.0.1");
+    for (int i = 0; i < count; ++i) {
+      catalog::v1::Service& service = *change.add_services();
+      service.set_name("web");
+      service.set_id(absl::StrCat("w", i));
+      service.add_tags(std::string(tag_bytes, 't'));
+    }
+    Apply(command);
   }
 
   void Take(const std::vector<::grpc::ByteBuffer>& parts) {
@@ -90,6 +107,7 @@ class ViewTest : public testing::Test {
   registry::Catalog catalog_;
   uint64_t index_ = 1;
   std::unique_ptr<const registry::Snapshot> snapshot_;
+  SeenInstances seen_;
   WatchResponse last_;
   std::map<std::string, int> state_;
 };
@@ -98,7 +116,7 @@ TEST_F(ViewTest, SaysStepByStepWhatChanges) {
   const std::unique_ptr<View> view = MakeView();
   Set("beta", "w2", 2);
   EXPECT_TRUE(view->Refresh(*snapshot_, nullptr));
-  Take(view->Full(*snapshot_));
+  Take(Full(*view));
   EXPECT_THAT(state_, ElementsAre(Pair("beta/w2", 2)));
   EXPECT_EQ(last_.epoch(), 5U);
   uint64_t version = view->version();
@@ -185,22 +203,83 @@ TEST_F(ViewTest, DoesNotResumeFromAStateThatItNeverSaw) {
 TEST_F(ViewTest, KeepsStepsWithinABoundOfOctets) {
   const std::unique_ptr<View> view = MakeView();
   view->Refresh(*snapshot_, nullptr);
-  catalog::v1::Command command;
-  catalog::v1::Register& change = *command.mutable_register_();
-  change.mutable_node()->set_name("alpha");
-  change.mutable_node()->set_address("10.0.0.1");
-  for (int i = 0; i < 3000; ++i) {
-    catalog::v1::Service& service = *change.add_services();
-    service.set_name("web");
-    service.set_id(absl::StrCat("w", i));
-    service.add_tags(std::string(500, 't'));
-  }
-  Apply(command);
+  SetMany(3000, 500);
   EXPECT_TRUE(view->Refresh(*snapshot_, nullptr));
   EXPECT_EQ(view->StepFrom(1), nullptr) << "a step larger than the bound is not kept";
-  Take(view->Full(*snapshot_));
-  EXPECT_GT(view->Full(*snapshot_).size(), 1U) << "clients take messages of 4 MiB";
+  Take(Full(*view));
+  EXPECT_GT(Full(*view).size(), 1U) << "clients take messages of 4 MiB";
   EXPECT_EQ(state_.size(), 3000U);
+}
+
+TEST_F(ViewTest, SimilarViewsShareTheirInstancesAndMessages) {
+  SetMany(2000, 100);
+  MemoryBudget budget({.left_bytes = [] { return uint64_t{1} << 30; }});
+  const auto used = [&budget] {
+    const auto bytes = budget.Read().used_bytes;
+    return bytes[0] + bytes[1] + bytes[2];
+  };
+  std::vector<std::unique_ptr<View>> views;
+  std::vector<View::Parts> sent;
+  size_t needed_bytes = 0;
+  for (int i = 0; i < 10; ++i) {
+    InstanceQuery query;
+    query.lower_service = "web";
+    query.filter = absl::StrCat("Service.ID != w", i);
+    query.scope.access = http::Access::Everything();
+    View& view = *views.emplace_back(std::make_unique<InstancesView>(5, std::move(query), seen_));
+    view.Refresh(*snapshot_, nullptr);
+    EXPECT_LT(view.bytes(), 5U * 2000);
+    sent.push_back(
+        view.EncodeFull(*snapshot_, std::make_shared<MemoryShare>("", budget), needed_bytes));
+    Take(*sent.back());
+    EXPECT_EQ(state_.size(), 1999U);
+    EXPECT_FALSE(state_.contains(absl::StrCat("alpha/w", i)));
+  }
+  EXPECT_EQ(seen_.size(), 2000U);
+  EXPECT_GE(used(), needed_bytes * 9 / 10);
+  EXPECT_LT(used(), 4 * needed_bytes) << "for ten full sets";
+  sent.clear();
+  EXPECT_EQ(used(), 0U) << "a view keeps no full set";
+  views.clear();
+  EXPECT_EQ(seen_.size(), 0U);
+}
+
+TEST_F(ViewTest, SaysHowMuchMemoryAFullSetNeeds) {
+  SetMany(1000, 1000);
+  MemoryBudget budget({.left_bytes = [] { return 0; }, .bytes_min = 4 << 20});
+  const std::unique_ptr<View> view = MakeView();
+  view->Refresh(*snapshot_, nullptr);
+  auto other = std::make_unique<MemoryShare>("", budget);
+  other->ForceResize(budget.LargestShare());
+  size_t needed_bytes = 0;
+  EXPECT_EQ(view->EncodeFull(*snapshot_, std::make_shared<MemoryShare>("", budget), needed_bytes),
+            nullptr);
+  const auto granted = std::make_shared<MemoryShare>("", budget);
+  granted->ForceResize(needed_bytes);
+  const View::Parts parts = view->EncodeFull(*snapshot_, granted, needed_bytes);
+  ASSERT_NE(parts, nullptr);
+  Take(*parts);
+  EXPECT_EQ(state_.size(), 1000U);
+}
+
+TEST_F(ViewTest, SendsAChangeWhenTheCachesAreFull) {
+  MemoryBudget budget({.left_bytes = [] { return 0; }, .bytes_min = 4 << 20});
+  const std::unique_ptr<View> view = MakeView();
+  view->Refresh(*snapshot_, nullptr, budget);
+  Set("alpha", "w1", 1);
+  view->Refresh(*snapshot_, nullptr, budget);
+  view->Trim();
+  EXPECT_NE(view->StepFrom(1), nullptr);
+  MemoryShare other(MemoryShare::Cache{"other"}, budget);
+  other.ForceResize(4 << 20);
+  Set("alpha", "w2", 2);
+  view->Refresh(*snapshot_, nullptr, budget);
+  EXPECT_EQ(view->StepFrom(1), nullptr) << "evicted";
+  ASSERT_NE(view->StepFrom(2), nullptr);
+  Take(*view->StepFrom(2));
+  EXPECT_THAT(state_, ElementsAre(Pair("alpha/w2", 2)));
+  view->Trim();
+  EXPECT_EQ(view->StepFrom(2), nullptr);
 }
 
 TEST_F(ViewTest, FollowsServices) {
@@ -215,7 +294,7 @@ TEST_F(ViewTest, FollowsServices) {
   EXPECT_EQ(step.changed(0).name(), "web");
   EXPECT_EQ(step.changed(0).passing_count(), 1U);
   EXPECT_FALSE(view.Refresh(*snapshot_, &topics)) << "nothing has changed";
-  const auto full = Decode<WatchServicesResponse>(view.Full(*snapshot_).front());
+  const auto full = Decode<WatchServicesResponse>(Full(view).front());
   EXPECT_EQ(full.changed_size(), 1);
   Remove("alpha", "w1");
   EXPECT_TRUE(view.Refresh(*snapshot_, &topics));

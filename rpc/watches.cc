@@ -7,12 +7,19 @@
 #include <utility>
 
 #include "absl/strings/str_format.h"
+#include "base/status_macros.h"
 #include "rpc/errors.h"
 #include "rpc/token_verifier.h"
 
 namespace pharos::rpc {
 
 using registry::Snapshot;
+
+namespace {
+
+constexpr size_t kViewBytes = 2048;
+
+}  // namespace
 
 Watches::~Watches() {
   for (const auto& [key, followed] : views_) context_.hub.Remove(followed->wake_id);
@@ -23,19 +30,17 @@ absl::Status Watches::Follow(WatchStream& stream, const std::string& key,
                              uint64_t resume_index) {
   auto found = views_.find(key);
   if (found == views_.end()) {
-    if (views_.size() >= kViewsMax) {
-      return WithRetry(absl::ResourceExhaustedError(
-                           "too many distinct watches on this agent; try another agent"),
-                       absl::Seconds(60));
-    }
-    auto followed = std::make_unique<Followed>();
+    auto followed = std::make_unique<Followed>(context_.memory, stream.memory_.client());
+    // The view's query has two more copies of what is in the key.
+    followed->fixed_bytes = kViewBytes + 3 * key.size();
+    RETURN_IF_ERROR(followed->memory.Resize(followed->fixed_bytes));
     followed->view = make();
     followed->subject = followed->view->Subjects().front();
     // Told of changes before it reads, so that none is missed.
     followed->wake_id =
         context_.hub.Add(followed->view->Subjects(),
                          [this, at = followed.get()](const std::set<registry::Topic>& topics) {
-                           Refresh(*at, topics);
+                           OnChange(*at, topics);
                          });
     found = views_.emplace(key, std::move(followed)).first;
     ++context_.counters.views;
@@ -55,24 +60,18 @@ absl::Status Watches::Follow(WatchStream& stream, const std::string& key,
 
 void Watches::Begin(WatchStream& stream, uint64_t resume_index) {
   stream.begun_ = true;
-  View& view = *stream.followed_->view;
-  const CurrentCatalogs catalogs(context_);
-  const absl::StatusOr<const Snapshot*> snapshot = catalogs->Find(stream.followed_->subject);
-  if (!snapshot.ok()) return stream.End(snapshot.status());
-  if (view.version() == 0 || view.FullIsRead()) view.Refresh(**snapshot, nullptr);
-  const std::optional<uint64_t> has =
-      resume_index == 0 ? std::nullopt : view.VersionAt(resume_index);
-  if (!has) {
-    stream.version_ = view.version();
-    ++context_.counters.encoded;
-    stream.Send(view.Full(**snapshot));
-  } else if (*has == view.version()) {
-    stream.version_ = *has;
-    stream.Send(view.Unchanged());
-  } else {
-    stream.version_ = *has;
-    SendNext(stream);
+  if (resume_index != 0) {
+    Followed& followed = *stream.followed_;
+    const View& view = *followed.view;
+    const CurrentCatalogs catalogs(context_);
+    const absl::StatusOr<const Snapshot*> snapshot = catalogs->Find(followed.subject);
+    if (!snapshot.ok()) return stream.End(snapshot.status());
+    const bool refreshes = view.version() == 0 || view.RefreshesCheaply();
+    if (refreshes && !Refresh(followed, **snapshot, nullptr)) return;
+    stream.version_ = view.VersionAt(resume_index).value_or(0);
+    if (stream.version_ == view.version()) return stream.Send(view.Unchanged());
   }
+  SendNext(stream);
 }
 
 void Watches::Leave(WatchStream& stream) {
@@ -83,45 +82,96 @@ void Watches::Leave(WatchStream& stream) {
 }
 
 void Watches::SendNext(WatchStream& stream) {
-  if (stream.followed_ == nullptr || stream.sending_ || !stream.begun_) return;
-  View& view = *stream.followed_->view;
-  if (stream.version_ == view.version()) return stream.SendStateIfChanged();
-  if (const ::grpc::ByteBuffer* step = view.StepFrom(stream.version_)) {
-    ++stream.version_;
-    return stream.Send(*step);
+  if (stream.followed_ == nullptr || stream.sending_ || stream.waits_for_memory_ || !stream.begun_)
+    return;
+  const View& view = *stream.followed_->view;
+  if (stream.version_ != 0) {
+    if (stream.version_ == view.version()) return stream.SendStateIfChanged();
+    if (const ::grpc::ByteBuffer* step = view.StepFrom(stream.version_)) {
+      ++stream.version_;
+      return stream.Send(*step);
+    }
   }
-  const CurrentCatalogs catalogs(context_);
-  const absl::StatusOr<const Snapshot*> snapshot = catalogs->Find(stream.followed_->subject);
-  if (!snapshot.ok()) return stream.End(snapshot.status());
-  if (view.FullIsRead()) view.Refresh(**snapshot, nullptr);
-  stream.version_ = view.version();
-  ++context_.counters.caught_up;
-  stream.Send(view.Full(**snapshot));
+  SendFull(stream, nullptr);
 }
 
-void Watches::Refresh(Followed& followed, const std::set<registry::Topic>& topics) {
+void Watches::SendFull(WatchStream& stream, SharedShare granted) {
+  Followed& followed = *stream.followed_;
+  View& view = *followed.view;
+  size_t needed_bytes = 0;
+  View::Parts parts = view.full();
+  {
+    const CurrentCatalogs catalogs(context_);
+    const absl::StatusOr<const Snapshot*> snapshot = catalogs->Find(followed.subject);
+    if (!snapshot.ok()) return stream.End(snapshot.status());
+    if (parts == nullptr || view.RefreshesCheaply()) {
+      if (!Refresh(followed, **snapshot, nullptr)) return;
+      parts = view.full();
+    }
+    if (parts == nullptr) {
+      if (granted == nullptr) granted = context_.memory.NewShare(stream.memory_.client());
+      parts = view.EncodeFull(**snapshot, std::move(granted), needed_bytes);
+    }
+  }
+  if (parts != nullptr) {
+    if (followed.streams.size() > 1) followed.full = parts;
+    ++(stream.version_ == 0 ? context_.counters.encoded : context_.counters.caught_up);
+    stream.version_ = view.version();
+    return stream.Send(std::move(parts));
+  }
+  stream.waits_for_memory_ = true;
+  context_.memory.Wait(stream.memory_.client(), needed_bytes, 0,
+                       [weak = stream.weak_from_this()](const absl::StatusOr<SharedShare>& share) {
+                         const auto self = weak.lock();
+                         if (self == nullptr || self->finished_) return;
+                         if (!share.ok()) return self->End(share.status());
+                         self->waits_for_memory_ = false;
+                         self->watches_.SendFull(*self, *share);
+                       });
+}
+
+std::vector<WatchStream*> Watches::BegunStreams(const Followed& followed) {
+  std::vector<WatchStream*> begun;
+  for (const auto& [connection, stream] : followed.streams) {
+    if (stream->begun_) begun.push_back(stream);
+  }
+  return begun;
+}
+
+bool Watches::Refresh(Followed& followed, const Snapshot& snapshot,
+                      const std::set<registry::Topic>* topics) {
+  View& view = *followed.view;
+  if (view.Refresh(snapshot, topics, context_.memory.budget(), followed.memory.client())) {
+    followed.full.reset();
+    if (topics != nullptr) ++context_.counters.encoded;
+  }
+  const absl::Status room = followed.memory.Resize(followed.fixed_bytes + view.bytes());
+  if (room.ok()) return true;
+  view.Reset();
+  followed.full.reset();
+  for (WatchStream* stream : BegunStreams(followed)) stream->End(room);
+  return false;
+}
+
+void Watches::OnChange(Followed& followed, const std::set<registry::Topic>& topics) {
   absl::Status found;
   {
     const CurrentCatalogs catalogs(context_);
     const absl::StatusOr<const Snapshot*> snapshot = catalogs->Find(followed.subject);
     found = snapshot.status();
-    if (found.ok() && followed.view->Refresh(**snapshot, &topics)) ++context_.counters.encoded;
+    if (found.ok() && !Refresh(followed, **snapshot, &topics)) return;
   }
-  // A stream that ends leaves the set.
-  for (auto at = followed.streams.begin(); at != followed.streams.end();) {
-    WatchStream* const stream = (at++)->second;
-    if (found.ok()) {
-      SendNext(*stream);
-    } else if (stream->begun_) {
-      stream->End(found);
-    }
-  }
+  for (WatchStream* stream : BegunStreams(followed))
+    found.ok() ? SendNext(*stream) : stream->End(found);
 }
 
 void Watches::Sweep(uint64_t now_ns) {
   for (auto at = views_.begin(); at != views_.end();) {
-    const Followed& followed = *at->second;
-    if (followed.streams.empty() && now_ns - followed.deserted_ns > kLingerNs) {
+    Followed& followed = *at->second;
+    followed.full.reset();
+    followed.view->Trim();
+    if (followed.streams.empty() &&
+        (context_.memory.is_short() || now_ns - followed.deserted_ns > kLingerNs)) {
       context_.hub.Remove(followed.wake_id);
       views_.erase(at++);
       --context_.counters.views;
@@ -132,28 +182,38 @@ void Watches::Sweep(uint64_t now_ns) {
 }
 
 WatchStream* WatchStream::Start(const Context& context, Watches& watches,
-                                ::grpc::CallbackServerContext* call, Begin begin) {
+                                ::grpc::CallbackServerContext* call, size_t request_bytes,
+                                Begin begin) {
   const auto stream = std::make_shared<WatchStream>(context, watches, call);
   stream->self_ = stream;
-  stream->Post([begin = std::move(begin), token = TokenOf(*call)](WatchStream& self) {
-    self.context_.streams.Add(&self);
-    if (self.finished_) return;
-    if (self.context_.stopping) return self.Stop();
-    if (self.count_.too_many()) {
-      return self.End(WithRetry(absl::ResourceExhaustedError("too many open streams on this agent"),
-                                absl::Seconds(1)));
-    }
-    self.context_.tokens.Verify(
-        token, [begin, weak = self.weak_from_this()](const absl::StatusOr<SharedAccess>& access) {
-          const auto verified = weak.lock();
-          if (verified == nullptr || verified->finished_) return;
-          if (!access.ok()) return verified->End(access.status());
-          const absl::Status begun =
-              begin(*verified, verified->caller_.emplace(verified->context_.access, *access));
-          if (!begun.ok()) verified->End(begun);
-        });
-  });
+  stream->Post([](WatchStream& self) { self.context_.streams.Add(&self); });
+  stream->memory_.Admit(stream, request_bytes,
+                        [&self = *stream, begin = std::move(begin),
+                         token = TokenOf(*call)](const absl::Status& room) {
+                          self.Post([room, token, begin](WatchStream& admitted) {
+                            admitted.OnAdmitted(room, token, begin);
+                          });
+                        });
   return stream.get();
+}
+
+void WatchStream::OnAdmitted(const absl::Status& room, const std::string& token,
+                             const Begin& begin) {
+  if (finished_) return;
+  if (context_.stopping) return Stop();
+  if (!room.ok()) {
+    ++context_.counters.refused_streams;
+    return End(room);
+  }
+  context_.tokens.Verify(
+      token, [begin, weak = weak_from_this()](const absl::StatusOr<SharedAccess>& access) {
+        const auto verified = weak.lock();
+        if (verified == nullptr || verified->finished_) return;
+        if (!access.ok()) return verified->End(access.status());
+        const absl::Status begun =
+            begin(*verified, verified->caller_.emplace(verified->context_.access, *access));
+        if (!begun.ok()) verified->End(begun);
+      });
 }
 
 WatchStream::WatchStream(const Context& context, Watches& watches,
@@ -162,7 +222,8 @@ WatchStream::WatchStream(const Context& context, Watches& watches,
       watches_(watches),
       call_(call),
       connection_(std::hash<std::string>()(call->peer())),
-      count_(context.counters, context.counters.watch_streams) {}
+      count_(context.counters.watch_streams),
+      memory_(context.memory, ClientOf(call->peer())) {}
 
 template <typename Step>
 void WatchStream::Post(Step step) {
@@ -179,9 +240,10 @@ void WatchStream::Send(const ::grpc::ByteBuffer& message) {
 }
 
 // Each part shares its octets with all who are sent the same.
-void WatchStream::Send(const std::vector<::grpc::ByteBuffer>& parts) {
-  parts_.assign(parts.begin() + 1, parts.end());
-  Send(parts.front());
+void WatchStream::Send(View::Parts parts) {
+  parts_ = std::move(parts);
+  next_part_ = 1;
+  Send(parts_->front());
 }
 
 void WatchStream::SendStateIfChanged() {
@@ -205,12 +267,13 @@ void WatchStream::SendStateIfChanged() {
 void WatchStream::OnWriteDone(bool ok) {
   Post([ok](WatchStream& self) {
     self.sending_ = false;
+    self.message_.Clear();
     if (self.finished_) return;
     if (!ok) return self.End(absl::CancelledError("client disconnected"));
-    if (self.parts_.empty()) return self.watches_.SendNext(self);
-    const ::grpc::ByteBuffer next = self.parts_.front();
-    self.parts_.pop_front();
-    self.Send(next);
+    if (self.parts_ != nullptr && self.next_part_ < self.parts_->size())
+      return self.Send((*self.parts_)[self.next_part_++]);
+    self.parts_.reset();
+    self.watches_.SendNext(self);
   });
 }
 

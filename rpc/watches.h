@@ -4,7 +4,6 @@
 #include <grpcpp/support/server_callback.h>
 
 #include <cstdint>
-#include <deque>
 #include <functional>
 #include <memory>
 #include <optional>
@@ -27,7 +26,6 @@ class Watches {
  public:
   // What a view without watchers is kept for, so that whoever comes back can resume.
   static constexpr uint64_t kLingerNs = 60'000'000'000;
-  static constexpr size_t kViewsMax = 20'000;
 
   explicit Watches(const Context& context) : context_(context) {}
   ~Watches();
@@ -35,21 +33,29 @@ class Watches {
   Watches& operator=(const Watches&) = delete;
 
   // Lets the stream follow the view of the key, which `make` makes where there is none. It is sent
-  // what it lacks, once what that is made from is there. ResourceExhausted when there are too many
-  // views.
+  // what it lacks, once what that is made from is there. ResourceExhausted when there is no memory
+  // for a new view.
   absl::Status Follow(WatchStream& stream, const std::string& key,
                       const std::function<std::unique_ptr<View>()>& make, uint64_t resume_index);
   void Leave(WatchStream& stream);
   // The stream can take a message: sends the next, if it lacks any.
   void SendNext(WatchStream& stream);
-  // Now and then: drops views that nobody came back to.
+  // About once a second: drops views that nobody came back to, and messages that were kept for
+  // further watchers. While memory is short, it drops all views without watchers.
   void Sweep(uint64_t now_ns);
+
+  SeenInstances& seen() { return seen_; }
 
  private:
   friend class WatchStream;
   struct Followed {
+    Followed(CallMemory& calls, const std::string& client) : memory(calls, client) {}
+
     std::unique_ptr<View> view;
-    Subject subject;  // The first of the view's.
+    WatchMemory memory;      // It counts for the client that first asked for the view.
+    size_t fixed_bytes = 0;  // What does not depend on the set.
+    View::Parts full;        // Kept for further watchers, until the next sweep.
+    Subject subject;         // The first of the view's.
     uint64_t wake_id = 0;
     uint64_t deserted_ns = 0;  // Since when it has no watcher.
     // By connection: a client then reads its messages together, instead of waking up for each.
@@ -57,9 +63,16 @@ class Watches {
   };
 
   void Begin(WatchStream& stream, uint64_t resume_index);
-  void Refresh(Followed& followed, const std::set<registry::Topic>& topics);
+  void SendFull(WatchStream& stream, SharedShare granted);
+  void OnChange(Followed& followed, const std::set<registry::Topic>& topics);
+  // False if there is no memory for the new set. Its streams have then ended.
+  bool Refresh(Followed& followed, const registry::Snapshot& snapshot,
+               const std::set<registry::Topic>* topics);
+  // A copy, because a stream that ends leaves the set.
+  static std::vector<WatchStream*> BegunStreams(const Followed& followed);
 
   const Context& context_;
+  SeenInstances seen_;
   absl::flat_hash_map<std::string, std::unique_ptr<Followed>> views_;
 };
 
@@ -71,9 +84,9 @@ class WatchStream final : public ::grpc::ServerWriteReactor<::grpc::ByteBuffer>,
  public:
   using Begin = std::function<absl::Status(WatchStream&, ReadAccess&)>;
   // `begin` is called on the thread `grpc` once the token is verified, and makes it follow a view;
-  // an error ends the stream.
+  // an error ends the stream. `request_bytes` is the memory that it needs for the request.
   static WatchStream* Start(const Context& context, Watches& watches,
-                            ::grpc::CallbackServerContext* call, Begin begin);
+                            ::grpc::CallbackServerContext* call, size_t request_bytes, Begin begin);
 
   WatchStream(const Context& context, Watches& watches, ::grpc::CallbackServerContext* call);
 
@@ -98,8 +111,9 @@ class WatchStream final : public ::grpc::ServerWriteReactor<::grpc::ByteBuffer>,
   friend class Watches;
   template <typename Step>
   void Post(Step step);
+  void OnAdmitted(const absl::Status& room, const std::string& token, const Begin& begin);
   void Send(const ::grpc::ByteBuffer& message);
-  void Send(const std::vector<::grpc::ByteBuffer>& parts);
+  void Send(View::Parts parts);
   void SendStateIfChanged();
   void End(const absl::Status& status);
 
@@ -108,15 +122,18 @@ class WatchStream final : public ::grpc::ServerWriteReactor<::grpc::ByteBuffer>,
   ::grpc::CallbackServerContext* call_;
   const size_t connection_;  // A hash of the client's address.
   StreamCount count_;
+  WatchMemory memory_;
   std::shared_ptr<WatchStream> self_;
   std::optional<ReadAccess> caller_;
   Watches::Followed* followed_ = nullptr;
-  uint64_t version_ = 0;                  // That the client has, or is being sent.
-  ::grpc::ByteBuffer message_;            // Being sent.
-  std::deque<::grpc::ByteBuffer> parts_;  // That belong to it and go next.
+  uint64_t version_ = 0;        // That the client has, or is being sent; 0: none.
+  ::grpc::ByteBuffer message_;  // Being sent.
+  View::Parts parts_;           // Of the full set that is being sent.
+  size_t next_part_ = 0;
   discovery::v1::AgentState reported_;
   bool reports_state_ = false;
   bool begun_ = false;
+  bool waits_for_memory_ = false;
   bool sending_ = false;
   bool finished_ = false;
   uint64_t sending_since_ns_ = 0;

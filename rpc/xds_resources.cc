@@ -202,12 +202,26 @@ const XdsResource* XdsResources::Get(XdsType type, const std::string& name,
     const registry::ServiceEntry* const entry = (*snapshot)->FindService(subject.topic.name());
     identities.push_back(entry == nullptr ? 0 : entry->identity.value());
   }
-  if (endpoints_.size() >= kKeptMax && !endpoints_.contains(name)) endpoints_.clear();
-  Kept& kept = endpoints_[name];
-  if (kept.identities != identities) {
-    kept.identities = std::move(identities);
-    kept.resource = MakeEndpoints(name, *parsed, catalogs);
+  if (const auto kept = endpoints_.find(name); kept != endpoints_.end()) {
+    if (kept->second.identities == identities) return &kept->second.resource;
+    share_.ForceResize(share_.bytes() - kept->second.bytes);
+    endpoints_.erase(kept);
   }
+  made_ = MakeEndpoints(name, *parsed, catalogs);
+  return Keep(name, std::move(identities));
+}
+
+const XdsResource* XdsResources::Keep(const std::string& name, std::vector<uint64_t> identities) {
+  const size_t bytes = 512 + name.size() + made_.content.value().size();
+  if (endpoints_.size() >= kKeptMax || !share_.TryResize(share_.bytes() + bytes)) {
+    endpoints_.clear();
+    share_.ForceResize(0);
+    // The cache of all streams keeps one resource in any case, as the next stream needs it too.
+    if (caller_ == nullptr) share_.ForceResize(bytes);
+    if (!share_.TryResize(bytes)) return &made_;
+  }
+  Kept& kept = endpoints_[name];
+  kept = {.identities = std::move(identities), .resource = std::move(made_), .bytes = bytes};
   return &kept.resource;
 }
 

@@ -12,6 +12,7 @@
 #include <vector>
 
 #include "absl/container/flat_hash_map.h"
+#include "base/memory_budget.h"
 #include "google/protobuf/any.pb.h"
 #include "rpc/service_name.h"
 
@@ -37,15 +38,18 @@ struct XdsResource {
 // Makes resources, each once for all streams. One thread.
 class XdsResources {
  public:
-  // Names whose endpoints are kept; beyond it all are made anew when they are asked for.
+  // Names whose endpoints are cached. Beyond it, or when memory is short, the cache is emptied.
   static constexpr size_t kKeptMax = 10'000;
 
   // Of all that `caller`, which is borrowed, may see; null: everything.
-  explicit XdsResources(NameScope scope = {}, ReadAccess* caller = nullptr)
-      : scope_(std::move(scope)), caller_(caller) {}
+  explicit XdsResources(NameScope scope = {}, ReadAccess* caller = nullptr,
+                        MemoryBudget& budget = MemoryBudget::Shared())
+      : scope_(std::move(scope)), caller_(caller), share_(MemoryShare::Cache{"xds"}, budget) {}
 
   // The resource; null for a name that is none (rpc/service_name.h). Good until the next call.
   const XdsResource* Get(XdsType type, const std::string& name, const Catalogs& catalogs);
+  // Frees the last resource if it is not in the cache.
+  void DropUncached() { made_ = XdsResource(); }
 
  private:
   struct Kept {
@@ -53,7 +57,10 @@ class XdsResources {
     // changes that a cut-off agent makes locally all have the same one.
     std::vector<uint64_t> identities;
     XdsResource resource;
+    size_t bytes = 0;
   };
+  // Moves `made_` into the cache, if there is room.
+  const XdsResource* Keep(const std::string& name, std::vector<uint64_t> identities);
   XdsResource MakeEndpoints(const std::string& name, const ServiceName& parsed,
                             const Catalogs& catalogs);
 
@@ -61,6 +68,7 @@ class XdsResources {
   ReadAccess* const caller_;
   ReadAccess everything_{nullptr, http::Access::Everything()};
   absl::flat_hash_map<std::string, Kept> endpoints_;  // By name.
+  MemoryShare share_;                                 // For `endpoints_`.
   XdsResource made_;
 };
 

@@ -11,13 +11,11 @@
 #include "registry/topic.h"
 #include "rpc/access.h"
 #include "rpc/errors.h"
+#include "rpc/response_builder.h"
 #include "rpc/sending_stream.h"
 
 namespace pharos::rpc {
 namespace {
-
-template <typename Session>
-using XdsReactor = ::grpc::ServerBidiReactor<typename Session::Request, typename Session::Response>;
 
 // The bootstrap file of gRPC's xDS clients has no setting for call metadata, but has one for this.
 std::string TokenOfNode(const ::envoy::config::core::v3::Node& node) {
@@ -28,15 +26,8 @@ std::string TokenOfNode(const ::envoy::config::core::v3::Node& node) {
 
 // One ADS stream: one response waits for the client at most, the next is made when it is taken.
 template <typename Session>
-class XdsStream final : public SendingStream<XdsReactor<Session>> {
+class XdsStream final : public SendingStream<XdsReactor> {
  public:
-  static XdsStream* Start(const Context& context, XdsResources& resources, XdsLog& log,
-                          ::grpc::CallbackServerContext* call) {
-    XdsStream* stream = Base::template Start<XdsStream>(context, resources, log, call);
-    stream->StartRead(&stream->request_);
-    return stream;
-  }
-
   XdsStream(const Context& context, XdsResources& resources, XdsLog& log,
             ::grpc::CallbackServerContext* call)
       : Base(context, call, context.counters.xds_streams),
@@ -48,18 +39,33 @@ class XdsStream final : public SendingStream<XdsReactor<Session>> {
     this->Post([this, ok](Base&) {
       if (this->finished()) return;
       if (!ok) return this->End(absl::OkStatus());
-      if (this->caller() == nullptr) return TakeFirst();
-      Take();
+      this->context().memory.template Receive<Request>(
+          this->memory().client(), TakeRequest(&read_), CallMemory::Arrival::kMessage,
+          [this,
+           weak = this->weak_from_this()](const absl::StatusOr<std::shared_ptr<Request>>& request) {
+            if (const auto self = weak.lock()) OnReceived(request);
+          });
     });
   }
 
  private:
-  using Base = SendingStream<XdsReactor<Session>>;
+  using Base = SendingStream<XdsReactor>;
+  using Request = typename Session::Request;
+
+  void Opened() override { this->StartRead(&read_); }
+
+  void OnReceived(const absl::StatusOr<std::shared_ptr<Request>>& request) {
+    if (this->finished()) return;
+    if (!request.ok()) return this->End(request.status());
+    request_ = *request;
+    if (this->caller() == nullptr) return TakeFirst();
+    Take();
+  }
 
   // Only the first request is sure to have the node.
   void TakeFirst() {
-    node_id_ = Excerpt(request_.node().id());
-    this->Authorize(token_.empty() ? TokenOfNode(request_.node()) : token_,
+    node_id_ = Excerpt(request_->node().id());
+    this->Authorize(token_.empty() ? TokenOfNode(request_->node()) : token_,
                     [this](const absl::Status& known) {
                       if (!known.ok()) {
                         Warn(absl::StrFormat("Refused an xDS client's token: error=\"%s\"",
@@ -74,16 +80,18 @@ class XdsStream final : public SendingStream<XdsReactor<Session>> {
 
   void Take() {
     XdsRefusal refusal;
-    const absl::Status taken = session_.Take(request_, refusal);
+    const absl::Status taken = session_.Take(*std::exchange(request_, nullptr), refusal);
     LogProblems();
     if (!refusal.type_url.empty()) Refused(refusal);
     if (!taken.ok()) {
       ++this->context().counters.invalid;
       return this->End(taken);
     }
+    const absl::Status room = this->memory().Resize(kCallBytes + session_.bytes());
+    if (!room.ok()) return this->End(room);
     FollowServices();
     SendNext();
-    this->StartRead(&request_);
+    if (!this->finished()) this->StartRead(&read_);
   }
 
   void Warn(const std::string& message) {
@@ -140,14 +148,39 @@ class XdsStream final : public SendingStream<XdsReactor<Session>> {
   }
 
   void SendNext() override {
-    if (!this->may_send()) return;
-    std::optional<typename Session::Response> next = session_.Next(
-        own_resources_ ? *own_resources_ : shared_resources_, *CurrentCatalogs(this->context()));
+    if (this->may_send() && !waits_for_memory_)
+      SendWithin(this->context().memory.NewShare(this->memory().client()));
+  }
+
+  void SendWithin(const SharedShare& share) {
+    size_t needed_bytes = 0;
+    bool fits = true;
+    const auto has_room = [&](size_t bytes) {
+      needed_bytes += 2 * bytes;  // In the response, and encoded.
+      fits = needed_bytes <= share->bytes() || share->TryResize(needed_bytes);
+      return fits;
+    };
+    XdsResources& resources = own_resources_ ? *own_resources_ : shared_resources_;
+    const std::optional<typename Session::Response> next =
+        session_.Next(resources, *CurrentCatalogs(this->context()), has_room);
+    resources.DropUncached();
     LogProblems();
-    if (!next) return;
-    response_ = *std::move(next);
-    ++this->context().counters.sent;
-    this->Send(response_);
+    if (next) {
+      ++this->context().counters.sent;
+      return this->Send(Encode(*next, share));
+    }
+    if (fits) return;
+    share->ForceResize(0);
+    waits_for_memory_ = true;
+    this->context().memory.Wait(
+        this->memory().client(), needed_bytes, 0,
+        [this, weak = this->weak_from_this()](const absl::StatusOr<SharedShare>& granted) {
+          const auto self = weak.lock();
+          if (self == nullptr) return;
+          if (!granted.ok()) return this->End(granted.status());
+          waits_for_memory_ = false;
+          if (this->may_send()) SendWithin(*granted);
+        });
   }
 
   const std::string token_;
@@ -158,20 +191,20 @@ class XdsStream final : public SendingStream<XdsReactor<Session>> {
   std::string node_id_;
   std::set<std::string> names_;  // Whose endpoints are wanted.
   std::map<registry::Topic, std::vector<std::string>> names_by_topic_;
-  typename Session::Request request_;
-  typename Session::Response response_;
+  ::grpc::ByteBuffer read_;
+  std::shared_ptr<Request> request_;  // Until it is taken.
+  bool waits_for_memory_ = false;
 };
 
 }  // namespace
 
-::grpc::ServerBidiReactor<SotwSession::Request, SotwSession::Response>*
-XdsService::StreamAggregatedResources(::grpc::CallbackServerContext* call) {
-  return XdsStream<SotwSession>::Start(context_, resources_, log_, call);
+XdsReactor* XdsService::StreamAggregatedResources(::grpc::CallbackServerContext* call) {
+  return SendingStream<XdsReactor>::Start<XdsStream<SotwSession>>(context_, resources_, log_, call);
 }
 
-::grpc::ServerBidiReactor<DeltaSession::Request, DeltaSession::Response>*
-XdsService::DeltaAggregatedResources(::grpc::CallbackServerContext* call) {
-  return XdsStream<DeltaSession>::Start(context_, resources_, log_, call);
+XdsReactor* XdsService::DeltaAggregatedResources(::grpc::CallbackServerContext* call) {
+  return SendingStream<XdsReactor>::Start<XdsStream<DeltaSession>>(context_, resources_, log_,
+                                                                   call);
 }
 
 }  // namespace pharos::rpc

@@ -9,18 +9,22 @@
 
 namespace pharos::rpc {
 
+using XdsBase = ::envoy::service::discovery::v3::AggregatedDiscoveryService::
+    WithRawCallbackMethod_StreamAggregatedResources<
+        ::envoy::service::discovery::v3::AggregatedDiscoveryService::
+            WithRawCallbackMethod_DeltaAggregatedResources<
+                ::envoy::service::discovery::v3::AggregatedDiscoveryService::Service>>;
+using XdsReactor = ::grpc::ServerBidiReactor<::grpc::ByteBuffer, ::grpc::ByteBuffer>;
+
 // Called on gRPC's threads.
-class XdsService final
-    : public ::envoy::service::discovery::v3::AggregatedDiscoveryService::CallbackService {
+class XdsService final : public XdsBase {
  public:
   // `resources` are of the thread `grpc`.
   XdsService(const Context& context, XdsResources& resources)
       : context_(context), resources_(resources) {}
 
-  ::grpc::ServerBidiReactor<SotwSession::Request, SotwSession::Response>* StreamAggregatedResources(
-      ::grpc::CallbackServerContext* call) override;
-  ::grpc::ServerBidiReactor<DeltaSession::Request, DeltaSession::Response>*
-  DeltaAggregatedResources(::grpc::CallbackServerContext* call) override;
+  XdsReactor* StreamAggregatedResources(::grpc::CallbackServerContext* call) override;
+  XdsReactor* DeltaAggregatedResources(::grpc::CallbackServerContext* call) override;
 
  private:
   const Context& context_;

@@ -28,6 +28,22 @@ std::set<std::string> NamesOf(const Wanted& wanted) {
   return names;
 }
 
+// A name is stored in several sets, here and in the stream that waits for its changes.
+template <typename Wanted>
+size_t BytesOfNames(const std::array<Wanted, kXdsTypes>& types) {
+  size_t bytes = 0;
+  for (const Wanted& wanted : types) {
+    for (const auto& [name, version] : wanted.versions)
+      bytes += 512 + 4 * name.size() + version.size();
+  }
+  return bytes;
+}
+
+// With its type URL, name and version.
+size_t BytesInResponse(const std::string& name, const XdsResource* resource) {
+  return 256 + name.size() + (resource == nullptr ? 0 : resource->content.value().size());
+}
+
 // A first request without names subscribes to all resources of these types. None is offered that
 // way, but the client waits to be told so.
 bool HasWildcard(XdsType type) { return type == XdsType::kListener || type == XdsType::kCluster; }
@@ -91,28 +107,48 @@ void SotwSession::Touch(const std::set<std::string>& names) {
 
 std::set<std::string> SotwSession::EndpointNames() const { return NamesOf(wanted_[kEndpointsAt]); }
 
+size_t SotwSession::bytes() const { return BytesOfNames(wanted_); }
+
 std::optional<SotwSession::Response> SotwSession::Next(XdsResources& resources,
-                                                       const Catalogs& catalogs) {
+                                                       const Catalogs& catalogs,
+                                                       const XdsRoom& has_room) {
   for (size_t at = 0; at < kXdsTypes; ++at) {
     Wanted& wanted = wanted_[at];
     if (!wanted.all && wanted.touched.empty()) continue;
     const bool all = std::exchange(wanted.all, false);
     const std::set<std::string> touched = std::exchange(wanted.touched, {});
     Response response;
-    bool changed = false;
+    bool changed = false, is_full = false;
+    const auto postpone = [&](const std::string& name, std::string& version) {
+      is_full = true;
+      if (all) version.clear();
+      wanted.touched.insert(name);
+    };
     for (auto& [name, version] : wanted.versions) {
       // Only of endpoints (and routes) may a response leave out what the client has.
       if (!all && !touched.contains(name)) continue;
+      if (is_full) {
+        postpone(name, version);
+        continue;
+      }
       const XdsResource* resource = resources.Get(static_cast<XdsType>(at), name, catalogs);
       if (resource == nullptr) {
         NoteProblem(name, resource);
         continue;  // A client takes what it does not get for nonexistent.
       }
       if (resource->is_pending() || (!all && resource->version == version)) continue;
+      if (!has_room(BytesInResponse(name, resource))) {
+        postpone(name, version);
+        continue;
+      }
       NoteProblem(name, resource);
       version = resource->version;
       *response.add_resources() = resource->content;
       changed = true;
+    }
+    if (is_full && at != kEndpointsAt) {
+      wanted.all = true;
+      return std::nullopt;
     }
     if (!changed && (!all || at == kEndpointsAt)) continue;
     response.set_type_url(std::string(TypeUrlOf(static_cast<XdsType>(at))));
@@ -160,8 +196,11 @@ void DeltaSession::Touch(const std::set<std::string>& names) {
 
 std::set<std::string> DeltaSession::EndpointNames() const { return NamesOf(wanted_[kEndpointsAt]); }
 
+size_t DeltaSession::bytes() const { return BytesOfNames(wanted_); }
+
 std::optional<DeltaSession::Response> DeltaSession::Next(XdsResources& resources,
-                                                         const Catalogs& catalogs) {
+                                                         const Catalogs& catalogs,
+                                                         const XdsRoom& has_room) {
   for (size_t at = 0; at < kXdsTypes; ++at) {
     Wanted& wanted = wanted_[at];
     const bool must_answer = std::exchange(wanted.must_answer, false);
@@ -170,25 +209,35 @@ std::optional<DeltaSession::Response> DeltaSession::Next(XdsResources& resources
     std::set<std::string> names = std::exchange(wanted.touched, {});
     names.insert(asked.begin(), asked.end());
     Response response;
+    bool is_full = false;
     for (const std::string& name : names) {
-      const XdsResource* resource = resources.Get(static_cast<XdsType>(at), name, catalogs);
+      const XdsResource* resource =
+          is_full ? nullptr : resources.Get(static_cast<XdsType>(at), name, catalogs);
+      if (resource != nullptr) {
+        const bool is_known = wanted.versions[name] == resource->version && !asked.contains(name);
+        if (resource->is_pending() || is_known) continue;
+      }
+      is_full = is_full || !has_room(BytesInResponse(name, resource));
+      if (is_full) {
+        (asked.contains(name) ? wanted.asked : wanted.touched).insert(name);
+        continue;
+      }
       if (resource == nullptr) {
         NoteProblem(name, resource);
         response.add_removed_resources(name);
         continue;
       }
-      if (resource->is_pending()) continue;
-      std::string& version = wanted.versions[name];
-      if (version == resource->version && !asked.contains(name)) continue;
       NoteProblem(name, resource);
-      version = resource->version;
+      wanted.versions[name] = resource->version;
       auto& sent = *response.add_resources();
       sent.set_name(name);
-      sent.set_version(version);
+      sent.set_version(resource->version);
       *sent.mutable_resource() = resource->content;
     }
-    if (response.resources().empty() && response.removed_resources().empty() && !must_answer)
+    if (response.resources().empty() && response.removed_resources().empty() && !must_answer) {
+      if (is_full) break;
       continue;
+    }
     response.set_type_url(std::string(TypeUrlOf(static_cast<XdsType>(at))));
     response.set_nonce(absl::StrCat(++last_nonce_));
     response.set_system_version_info(absl::StrCat(catalogs.own().index()));

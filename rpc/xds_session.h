@@ -4,6 +4,7 @@
 
 #include <array>
 #include <cstdint>
+#include <functional>
 #include <map>
 #include <optional>
 #include <set>
@@ -19,6 +20,11 @@ namespace pharos::rpc {
 
 // Of one type, on one stream.
 inline constexpr size_t kXdsNamesMax = 1000;
+
+// Asked before a resource of this size is added to a response. After false it is not asked again,
+// and what is left out goes into a later response.
+using XdsRoom = std::function<bool(size_t bytes)>;
+inline bool AlwaysRoom(size_t) { return true; }
 
 // Why a client refused what it was sent; both empty: it did not.
 struct XdsRefusal {
@@ -52,9 +58,12 @@ class SotwSession : public XdsProblems {
   // The endpoints of these names may have changed.
   void Touch(const std::set<std::string>& names);
   // What is to be sent next; nullopt when nothing is.
-  std::optional<Response> Next(XdsResources& resources, const Catalogs& catalogs);
+  std::optional<Response> Next(XdsResources& resources, const Catalogs& catalogs,
+                               const XdsRoom& has_room = AlwaysRoom);
   // The names whose endpoints are wanted.
   std::set<std::string> EndpointNames() const;
+  // About how much memory the stream holds for the names that it follows.
+  size_t bytes() const;
 
  private:
   struct Wanted {
@@ -76,8 +85,10 @@ class DeltaSession : public XdsProblems {
 
   absl::Status Take(const Request& request, XdsRefusal& refusal);
   void Touch(const std::set<std::string>& names);
-  std::optional<Response> Next(XdsResources& resources, const Catalogs& catalogs);
+  std::optional<Response> Next(XdsResources& resources, const Catalogs& catalogs,
+                               const XdsRoom& has_room = AlwaysRoom);
   std::set<std::string> EndpointNames() const;
+  size_t bytes() const;
 
  private:
   struct Wanted {

@@ -268,6 +268,32 @@ TEST_F(XdsSessionTest, SendsIncrementsToThoseWhoAskForThem) {
   EXPECT_EQ(resumed.Next(resources_, *snapshot_), std::nullopt);
 }
 
+TEST_F(XdsSessionTest, SendsLaterWhatHasNoRoom) {
+  Set({.id = "a"});
+  int room = 0;
+  const XdsRoom has_room = [&room](size_t) { return room-- > 0; };
+  const auto next_size = [&](auto& session, int resources) {
+    room = resources;
+    const auto response = session.Next(resources_, *snapshot_, has_room);
+    return response ? response->resources_size() : 0;
+  };
+  const std::vector<std::string> names = {"orders", "orders:1", "orders:2"};
+  SotwSession endpoints, clusters;
+  ASSERT_TRUE(endpoints.Take(Want(XdsType::kEndpoints, names), refusal_).ok());
+  ASSERT_TRUE(clusters.Take(Want(XdsType::kCluster, names), refusal_).ok());
+  DeltaSession delta;
+  DeltaSession::Request subscribe;
+  subscribe.set_type_url(std::string(TypeUrlOf(XdsType::kEndpoints)));
+  for (const std::string& name : names) subscribe.add_resource_names_subscribe(name);
+  ASSERT_TRUE(delta.Take(subscribe, refusal_).ok());
+  for (const auto& [resources, want] : {std::pair(0, 0), {1, 1}, {9, 2}, {9, 0}}) {
+    EXPECT_EQ(next_size(endpoints, resources), want);
+    EXPECT_EQ(next_size(delta, resources), want);
+  }
+  EXPECT_EQ(next_size(clusters, 2), 0) << "a client would delete the cluster that is left out";
+  EXPECT_EQ(next_size(clusters, 3), 3);
+}
+
 TEST_F(XdsSessionTest, NamesAnAddressAndPortOnce) {
   Set({.id = "a", .address = "10.0.0.1", .weight = 2, .zone = "z1"});
   Set({.id = "b", .address = "10.0.0.1", .weight = 3, .zone = "z2"});

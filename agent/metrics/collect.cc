@@ -207,8 +207,8 @@ void CollectGrpc(const rpc::Server& server, Families& families) {
   families.Counter("pharos_grpc_calls_total", "Unary gRPC calls received.", counters.calls);
   families.Counter("pharos_grpc_invalid_total", "gRPC requests rejected as invalid.",
                    counters.invalid);
-  families.Counter("pharos_grpc_streams_refused_total",
-                   "gRPC streams refused because too many were open.", counters.refused_streams);
+  families.Counter("pharos_grpc_streams_refused_total", "gRPC streams refused for lack of memory.",
+                   counters.refused_streams);
   families.Counter("pharos_grpc_streams_stalled_total",
                    "gRPC streams closed because the client stopped reading.", counters.stalled);
   families.Counter("pharos_grpc_holds_lost_total", "Hold streams that ended without a release.",

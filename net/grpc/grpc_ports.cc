@@ -194,7 +194,7 @@ bool GrpcPorts::Admit(const Socket& client, const IpAddress& address, bool& reco
   if (is_full()) {
     PHAROS_LOG(kWarn, "grpc",
                "Refused a gRPC client: %d are connected, and the remaining file descriptors "
-               "are reserved for DNS (LimitNOFILE)",
+               "are reserved for DNS (LimitNOFILE), or the agent has too little memory for more",
                options_.connections_max);
     return false;
   }
