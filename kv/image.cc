@@ -173,6 +173,7 @@ void ImageReader::AddSession(const v1::Session& given) {
   auto session = std::make_unique<Session>();
   session->definition = given;
   store_.session_bytes += given.ByteSizeLong();
+  store_.session_checks += CountChecks(given);
   store_.sessions.Insert(store_.sessions.size(), Ref<const Session>(session.release()));
 }
 

@@ -30,8 +30,8 @@ struct Store {
   EntryList lock_delays;
   // The servers' own secrets, such as DNSSEC keys. Transactions and the HTTP API cannot reach them.
   EntryList internal;
-  Sessions sessions;  // By ID.
-  size_t session_bytes = 0;
+  Sessions sessions;                             // By ID.
+  size_t session_bytes = 0, session_checks = 0;  // Sums over all sessions.
 
   uint64_t keys_index = 0, sessions_index = 0;  // Of the last change of any.
   // Indexes here are those of the log plus this. It keeps them growing after a restore from a
@@ -50,6 +50,11 @@ struct Store {
   uint64_t PrefixIndex(std::string_view prefix) const;
 };
 
+inline size_t CountChecks(const v1::Session& session) {
+  return static_cast<size_t>(session.checks_size()) +
+         static_cast<size_t>(session.node_checks_size()) +
+         static_cast<size_t>(session.service_checks_size());
+}
 Sessions::Point LowerBound(const Sessions& sessions, std::string_view id);
 // The key of an entry in Store::locks.
 std::string LockKey(std::string_view session, std::string_view key);

@@ -39,7 +39,7 @@ std::optional<v1::Upkeep> Timers::TakeDue(MonotonicTime now) {
   return upkeep;
 }
 
-void TombstoneTimer::Advance(const Store& store, MonotonicTime now) {
+void TombstoneTimer::Advance(const Store& store, MonotonicTime now, size_t bytes_max) {
   const size_t count = store.tombstones.size() + store.tree_tombstones.size();
   if (count == 0) {
     index_at_.clear();
@@ -49,9 +49,10 @@ void TombstoneTimer::Advance(const Store& store, MonotonicTime now) {
   if (index_at_.empty() || now >= index_at_.back().first + kStep) {
     index_at_.emplace_back(now, store.keys_index);
   }
+  // With its allocation and its place in a list, an entry takes up to twice its size.
   const size_t bytes =
-      count * sizeof(Entry) + store.tombstones.bytes() + store.tree_tombstones.bytes();
-  const absl::Duration life = bytes > kBytesMax ? kStep : kLife;
+      count * 2 * sizeof(Entry) + store.tombstones.bytes() + store.tree_tombstones.bytes();
+  const absl::Duration life = bytes > bytes_max ? kStep : kLife;
   for (; !index_at_.empty() && now >= index_at_.front().first + life; index_at_.pop_front()) {
     due_index_ = index_at_.front().second;
   }

@@ -43,10 +43,10 @@ class TombstoneTimer {
  public:
   static constexpr absl::Duration kLife = absl::Minutes(15);
   static constexpr absl::Duration kStep = absl::Seconds(30);
-  // Beyond this, tombstones are dropped after one step.
+  // Beyond `bytes_max`, tombstones are dropped after one step.
   static constexpr size_t kBytesMax = size_t{64} << 20;
 
-  void Advance(const Store& store, MonotonicTime now);
+  void Advance(const Store& store, MonotonicTime now, size_t bytes_max = kBytesMax);
   // The index up to which tombstones are due, or 0. If they stay, the next step includes them.
   uint64_t TakeDue() { return std::exchange(due_index_, 0); }
 

@@ -37,8 +37,7 @@ void Writer::Replace(Store store) {
   store_ = std::move(store);
   sessions_by_node_.clear();
   for (const auto& session : store_.sessions) {
-    sessions_by_node_[registry::LowerCase(session->definition.node())].insert(
-        session->definition.id());
+    sessions_by_node_[registry::LowerCase(session->definition.node())].Add(session->definition);
   }
   delayed_keys_.clear();
   for (const EntryRef& delay : store_.lock_delays.all()) {
@@ -289,9 +288,10 @@ Outcome Writer::CreateSession(const v1::Session& given, int64_t time_unix_ms,
   session->definition = given;
   session->definition.set_create_index(IndexAt(context));
   store_.session_bytes += session->definition.ByteSizeLong();
+  store_.session_checks += CountChecks(given);
+  sessions_by_node_[registry::LowerCase(given.node())].Add(session->definition);
   store_.sessions.Insert(LowerBound(store_.sessions, given.id()).position,
                          Ref<const Session>(session.release()));
-  sessions_by_node_[registry::LowerCase(given.node())].insert(given.id());
   if (given.ttl_ms() > 0) events_.sessions.emplace_back(given.id(), given.ttl_ms());
   if (given.updates_checks()) check_updates_.emplace_back(given, time_unix_ms);
   store_.sessions_index = IndexAt(context);
@@ -305,10 +305,11 @@ void Writer::EndSession(const std::string& id, int64_t time_unix_ms, const Conte
   const v1::Session session = (*found)->definition;
   const uint64_t index = IndexAt(context);
   store_.session_bytes -= session.ByteSizeLong();
-  store_.sessions.Erase(position);
+  store_.session_checks -= CountChecks(session);
   const auto of_node = sessions_by_node_.find(registry::LowerCase(session.node()));
-  of_node->second.erase(id);
+  of_node->second.Remove(session);
   if (of_node->second.empty()) sessions_by_node_.erase(of_node);
+  store_.sessions.Erase(position);
   events_.ended_sessions.push_back(id);
   just_ended_.emplace(id, time_unix_ms);
   if (session.updates_checks()) check_updates_.emplace_back(session, time_unix_ms);
@@ -355,10 +356,7 @@ void Writer::UpdateChecksOf(const v1::Session& changed, int64_t time_unix_ms,
   std::string live_id;
   if (const auto of_node = sessions_by_node_.find(registry::LowerCase(changed.node()));
       of_node != sessions_by_node_.end()) {
-    for (const std::string& id : of_node->second) {
-      const v1::Session& session = *store_.FindSession(id);
-      if (session.updates_checks() && session.name() == changed.name()) live_id = id;
-    }
+    live_id = of_node->second.LastUpdater(changed.name());
   }
   catalog::v1::Command command;
   command.set_time_unix_ms(time_unix_ms);
@@ -431,8 +429,9 @@ void Writer::CheckSessionsOf(const std::string& node, int64_t time_unix_ms,
   const auto found = sessions_by_node_.find(registry::LowerCase(node));
   if (found == sessions_by_node_.end()) return;
   std::vector<std::string> invalid;
-  for (const std::string& id : found->second) {
-    if (WhyInvalid(context.catalog.head(), *store_.FindSession(id))) invalid.push_back(id);
+  for (const std::string_view id :
+       found->second.FindAtRisk(context.catalog.head().FindNode(found->first))) {
+    if (WhyInvalid(context.catalog.head(), *store_.FindSession(id))) invalid.emplace_back(id);
   }
   for (const std::string& id : invalid) EndSession(id, time_unix_ms, context);
 }

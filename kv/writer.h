@@ -6,11 +6,11 @@
 #include <cstdint>
 #include <map>
 #include <memory>
-#include <set>
 #include <string>
 #include <utility>
 #include <vector>
 
+#include "kv/node_sessions.h"
 #include "kv/operations.h"
 #include "kv/store.h"
 #include "proto/catalog.pb.h"
@@ -79,9 +79,9 @@ class Writer {
   void DeleteQueriesOfEndedSessions(const Context& context);
 
   Store store_;
-  std::map<std::string, std::set<std::string>> sessions_by_node_;  // In lower case.
-  std::map<std::string, std::vector<std::string>> delayed_keys_;   // By session.
-  std::map<std::string, int64_t> just_ended_;                      // IDs, with the time.
+  std::map<std::string, NodeSessions> sessions_by_node_;          // In lower case.
+  std::map<std::string, std::vector<std::string>> delayed_keys_;  // By session.
+  std::map<std::string, int64_t> just_ended_;                     // IDs, with the time.
   // Sessions with updates_checks that this entry has created or ended, with the time.
   std::vector<std::pair<v1::Session, int64_t>> check_updates_;
   bool is_changed_ = false;

@@ -286,5 +286,22 @@ TEST(SharedIndex, AKeyWhoseIndexWasReturnedIsNotWrittenAgain) {
   EXPECT_FALSE(entry.Add(Parse<v1::Request>("end_sessions { ids: $1 }")));
 }
 
+TEST_F(WriterTest, AChangedCheckConcernsOnlyItsOwnSessions) {
+  Change(R"(register { node { name: "N" address: "10.0.0.1" }
+                       checks { id: "other" status: HEALTH_STATUS_CRITICAL } })");
+  NodeSessions sessions;
+  for (const auto& session : store().sessions) sessions.Add(session->definition);
+  EXPECT_THAT(sessions.FindAtRisk(catalog_.head().FindNode("n")), IsEmpty());
+  EXPECT_THAT(sessions.FindAtRisk(nullptr), ElementsAre(kFirst, kSecond));
+  const Store before = store();  // It keeps the sessions that are borrowed.
+  Change(R"(register { node { name: "N" address: "10.0.0.1" }
+                       checks { id: "C" status: HEALTH_STATUS_CRITICAL } })");
+  EXPECT_THAT(sessions.FindAtRisk(catalog_.head().FindNode("n")), ElementsAre(kFirst));
+  EXPECT_EQ(store().FindSession(kFirst), nullptr);
+  EXPECT_NE(store().FindSession(kSecond), nullptr);
+  EXPECT_EQ(before.session_checks, 1U);
+  EXPECT_EQ(store().session_checks, 0U);
+}
+
 }  // namespace
 }  // namespace pharos::kv
