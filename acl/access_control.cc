@@ -152,9 +152,11 @@ AccessControl::Result AccessControl::ResolveDigest(const State& state, const std
       known.expires = absl::FromUnixMillis(definition.expires_unix_ms());
     }
     if (now < known.expires) {
+      Authorizer::Tables shared;
+      const std::vector<Rule> own =
+          tables_.RulesOf(state, definition.grants(), options_.datacenter, shared);
       known.authorizer = std::make_shared<const Authorizer>(
-          RulesOf(state, definition.grants(), options_.datacenter), otherwise,
-          definition.accessor_id());
+          own, otherwise, definition.accessor_id(), std::move(shared));
     }
   } else if (digest == DigestOf(kAnonymousSecret)) {
     // Before anybody has made a token.

@@ -19,6 +19,7 @@
 #include "absl/time/time.h"
 #include "acl/authorizer.h"
 #include "acl/policy.h"
+#include "acl/policy_tables.h"
 #include "base/mutex.h"
 #include "base/subscription.h"
 #include "proto/acl.pb.h"
@@ -176,6 +177,7 @@ class AccessControl {
   std::atomic<uint64_t> version_{0};
   std::atomic<uint64_t> own_tokens_version_{0};
   mutable std::atomic<uint64_t> unknown_tokens_{0};
+  mutable PolicyTables tables_;
   mutable Mutex mutex_;
   std::string primary_ ABSL_GUARDED_BY(mutex_);
   CompletenessTest completeness_test_ ABSL_GUARDED_BY(mutex_);

@@ -109,6 +109,39 @@ TEST_F(AccessControlTest, FreesTheRulesOfDeletedTokens) {
   EXPECT_EQ(*access.Resolve(*Take(), "stays", kNow), stays);
 }
 
+TEST_F(AccessControlTest, SharesTheRulesOfALargePolicyUntilThatPolicyChanges) {
+  const auto set_policy = [this](const std::string& id, bool create, const std::string& level) {
+    Command command;
+    v1::SetPolicy& change = *command.mutable_acl()->mutable_set_policy();
+    change.set_create(create);
+    change.mutable_policy()->set_id(id);
+    change.mutable_policy()->set_name(id);
+    for (int i = 0; i < PolicyTables::kSharedRulesMin; ++i) {
+      v1::Rule& rule = *change.mutable_policy()->add_rules();
+      rule.set_resource("key");
+      rule.set_name(std::to_string(i));
+      rule.set_level(level);
+    }
+    EXPECT_TRUE(catalog_.Apply(++index_, command).ok());
+  };
+  PolicyTables tables;
+  const auto table_for = [&](const std::string& service) {
+    v1::Grants grants;
+    grants.add_policies("large");
+    grants.add_service_identities()->set_service(service);
+    Authorizer::Tables shared;
+    EXPECT_EQ(tables.RulesOf(catalog_.head().acl(), grants, "dc1", shared).size(), 4U);
+    return shared.at(0);
+  };
+  set_policy("large", true, "write");
+  const auto first = table_for("web");
+  EXPECT_EQ(table_for("db"), first);
+  set_policy("another", true, "read");
+  EXPECT_EQ(table_for("web"), first);
+  set_policy("large", false, "deny");
+  EXPECT_EQ(table_for("web")->of(Resource::kKey).exact.at("0"), Level::kDeny);
+}
+
 TEST_F(AccessControlTest, TakesAnyTokenWhileItIsOff) {
   const AccessControl access({});
   EXPECT_TRUE((*access.Resolve(*Take(), "unknown", kNow))->everything());

@@ -12,52 +12,19 @@ namespace {
 
 constexpr std::string_view kAnonymousId = "00000000-0000-0000-0000-000000000002";
 
-Level Combine(Level a, Level b) {
-  return a == Level::kDeny || b == Level::kDeny ? Level::kDeny : std::max(a, b);
-}
-
 }  // namespace
 
-Authorizer::Authorizer(const std::vector<Rule>& rules, Otherwise otherwise, std::string accessor_id)
-    : otherwise_(otherwise), accessor_id_(std::move(accessor_id)) {
-  for (const Rule& rule : rules) {
-    Rules& of = rules_[static_cast<size_t>(rule.resource)];
-    if (!rule.prefix) {
-      const auto [at, is_new] = of.exact.emplace(rule.name, rule.level);
-      if (!is_new) at->second = Combine(at->second, rule.level);
-      continue;
-    }
-    const auto at = std::find_if(of.prefixes.begin(), of.prefixes.end(),
-                                 [&rule](const auto& prefix) { return prefix.first == rule.name; });
-    if (at == of.prefixes.end()) {
-      of.prefixes.emplace_back(rule.name, rule.level);
-    } else {
-      at->second = Combine(at->second, rule.level);
-    }
-  }
-  for (Rules& of : rules_) {
-    std::stable_sort(of.prefixes.begin(), of.prefixes.end(), [](const auto& a, const auto& b) {
-      return a.first.size() != b.first.size() ? a.first.size() > b.first.size() : a.first < b.first;
-    });
-  }
-  fingerprint_ = MakeFingerprint();
-}
-
-std::string Authorizer::MakeFingerprint() const {
+Authorizer::Authorizer(const std::vector<Rule>& rules, Otherwise otherwise, std::string accessor_id,
+                       Tables shared)
+    : tables_(std::move(shared)), otherwise_(otherwise), accessor_id_(std::move(accessor_id)) {
+  if (!rules.empty()) tables_.push_back(std::make_shared<const RuleTable>(rules));
+  const auto digest_of = [](const auto& table) -> const std::string& { return table->digest(); };
+  std::ranges::sort(tables_, {}, digest_of);
+  const auto is_same = [](const auto& a, const auto& b) { return a->digest() == b->digest(); };
+  tables_.erase(std::unique(tables_.begin(), tables_.end(), is_same), tables_.end());
   std::string text = otherwise_ == Otherwise::kAllow ? "allow" : "deny";
-  const auto append = [&text](const std::vector<std::pair<std::string, Level>>& rules) {
-    for (const auto& [name, level] : rules) {
-      absl::StrAppend(&text, name.size(), ":", name, static_cast<int>(level), ",");
-    }
-    text += ';';
-  };
-  for (const Rules& of : rules_) {
-    std::vector<std::pair<std::string, Level>> exact(of.exact.begin(), of.exact.end());
-    std::ranges::sort(exact);
-    append(exact);
-    append(of.prefixes);
-  }
-  return DigestOf(text);
+  for (const auto& table : tables_) text += table->digest();
+  fingerprint_ = DigestOf(text);
 }
 
 const std::shared_ptr<const Authorizer>& Authorizer::Everything() {
@@ -76,55 +43,75 @@ const std::shared_ptr<const Authorizer>& Authorizer::Nothing() {
   return kNothing;
 }
 
-Level Authorizer::LevelOf(Resource resource, std::string_view name) const {
-  const Rules& of = rules_[static_cast<size_t>(resource)];
-  const auto exact = of.exact.find(absl::string_view(name.data(), name.size()));
-  if (exact != of.exact.end()) return exact->second;
-  for (const auto& [prefix, level] : of.prefixes) {
-    if (name.starts_with(prefix)) return level;
+std::optional<Level> Authorizer::ExactLevel(Resource resource, std::string_view name) const {
+  std::optional<Level> level;
+  for (const auto& table : tables_) {
+    const auto& exact = table->of(resource).exact;
+    const auto found = exact.find(absl::string_view(name.data(), name.size()));
+    if (found != exact.end()) level = Combine(level, found->second);
   }
+  return level;
+}
+
+std::optional<Level> Authorizer::LongestPrefixLevel(Resource resource,
+                                                    std::string_view name) const {
+  std::optional<Level> level;
+  size_t longest = 0;
+  for (const auto& table : tables_) {
+    const RuleTable::Prefix* const found = table->FindLongestPrefix(resource, name);
+    if (found == nullptr || found->first.size() < longest) continue;
+    if (std::exchange(longest, found->first.size()) < found->first.size()) level.reset();
+    level = Combine(level, found->second);
+  }
+  return level;
+}
+
+template <typename Matches>
+bool Authorizer::HasRule(Resource resource, Matches matches) const {
+  const bool is_alone = tables_.size() == 1;
+  for (const auto& table : tables_) {
+    for (const auto& [name, level] : table->of(resource).exact) {
+      if (matches(name, is_alone ? level : ExactLevel(resource, name).value_or(level))) return true;
+    }
+    for (const auto& [name, level] : table->of(resource).prefixes) {
+      if (matches(name, is_alone ? level : LongestPrefixLevel(resource, name).value_or(level)))
+        return true;
+    }
+  }
+  return false;
+}
+
+Level Authorizer::LevelOf(Resource resource, std::string_view name) const {
+  if (const std::optional<Level> exact = ExactLevel(resource, name)) return *exact;
   const bool allowed = otherwise_ == Otherwise::kAllow && resource != Resource::kAcl;
-  return allowed ? Level::kWrite : Level::kDeny;
+  return LongestPrefixLevel(resource, name).value_or(allowed ? Level::kWrite : Level::kDeny);
 }
 
 bool Authorizer::MayAny(Resource resource, Level level) const {
-  const Rules& of = rules_[static_cast<size_t>(resource)];
-  const auto allows = [level](const auto& rule) { return rule.second >= level; };
-  return May(resource, level) || std::any_of(of.exact.begin(), of.exact.end(), allows) ||
-         std::any_of(of.prefixes.begin(), of.prefixes.end(), allows);
+  return May(resource, level) ||
+         HasRule(resource, [level](std::string_view, Level given) { return given >= level; });
 }
 
 bool Authorizer::MayWriteAnything() const {
-  const auto writes = [](const auto& rule) { return rule.second >= Level::kWrite; };
-  return everything_ || otherwise_ == Otherwise::kAllow ||
-         std::ranges::any_of(rules_, [&](const Rules& of) {
-           return std::any_of(of.exact.begin(), of.exact.end(), writes) ||
-                  std::any_of(of.prefixes.begin(), of.prefixes.end(), writes);
-         });
+  if (everything_ || otherwise_ == Otherwise::kAllow) return true;
+  const auto writes = [](std::string_view, Level given) { return given >= Level::kWrite; };
+  for (size_t resource = 0; resource < kResources; ++resource) {
+    if (HasRule(static_cast<Resource>(resource), writes)) return true;
+  }
+  return false;
 }
 
 bool Authorizer::MayAll(Resource resource, Level level) const {
-  if (everything_) return true;
-  const Rules& of = rules_[static_cast<size_t>(resource)];
-  const auto allows = [level](const auto& rule) { return rule.second >= level; };
-  // Of the shortest prefix, or without any, all other names are.
-  return LevelOf(resource, "") >= level &&
-         (otherwise_ == Otherwise::kAllow ||
-          (!of.prefixes.empty() && of.prefixes.back().first.empty())) &&
-         std::all_of(of.exact.begin(), of.exact.end(), allows) &&
-         std::all_of(of.prefixes.begin(), of.prefixes.end(), allows);
+  return everything_ || (LevelOf(resource, "") >= level && MayAllWithPrefix(resource, level, ""));
 }
 
 bool Authorizer::MayAllWithPrefix(Resource resource, Level level, std::string_view prefix) const {
   if (everything_) return true;
-  const Rules& of = rules_[static_cast<size_t>(resource)];
-  const auto above = std::ranges::find_if(
-      of.prefixes, [prefix](const auto& rule) { return prefix.starts_with(rule.first); });
-  const auto allows = [&](const auto& rule) {
-    return rule.second >= level || !std::string_view(rule.first).starts_with(prefix);
-  };
-  return (above == of.prefixes.end() ? otherwise_ == Otherwise::kAllow : above->second >= level) &&
-         std::ranges::all_of(of.exact, allows) && std::ranges::all_of(of.prefixes, allows);
+  const std::optional<Level> above = LongestPrefixLevel(resource, prefix);
+  return (above ? *above >= level : otherwise_ == Otherwise::kAllow) &&
+         !HasRule(resource, [&](std::string_view name, Level given) {
+           return given < level && name.starts_with(prefix);
+         });
 }
 
 bool Authorizer::IsLike(const Authorizer& other) const {

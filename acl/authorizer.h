@@ -1,14 +1,14 @@
 // What the holder of a token may do: all rules of its policies, put together.
 #pragma once
 
-#include <array>
 #include <memory>
+#include <optional>
 #include <string>
 #include <string_view>
 #include <vector>
 
-#include "absl/container/flat_hash_map.h"
 #include "absl/status/status.h"
+#include "acl/rule_table.h"
 #include "registry/acl_rule.h"
 
 namespace pharos::acl {
@@ -20,8 +20,11 @@ class Authorizer {
   enum class Otherwise : uint8_t { kDeny, kAllow };
 
   // Of two rules for the same the stricter counts, but for levels above deny, of which the higher
-  // does. `accessor_id` is named in refusals; empty: it is no token's.
-  Authorizer(const std::vector<Rule>& rules, Otherwise otherwise, std::string accessor_id);
+  // does. `accessor_id` is named in refusals; empty: it is no token's. The rules of `shared`
+  // count like the others; authorizers of other tokens hold them too.
+  using Tables = std::vector<std::shared_ptr<const RuleTable>>;
+  Authorizer(const std::vector<Rule>& rules, Otherwise otherwise, std::string accessor_id,
+             Tables shared = {});
 
   // Who may do everything, as all may where there is no access control, and who may do nothing.
   static const std::shared_ptr<const Authorizer>& Everything();
@@ -53,13 +56,14 @@ class Authorizer {
   const std::string& accessor_id() const { return accessor_id_; }
 
  private:
-  struct Rules {
-    absl::flat_hash_map<std::string, Level> exact;
-    std::vector<std::pair<std::string, Level>> prefixes;  // The longest first.
-  };
-  std::string MakeFingerprint() const;
+  // What all tables together say; nullopt if none has such a rule.
+  std::optional<Level> ExactLevel(Resource resource, std::string_view name) const;
+  std::optional<Level> LongestPrefixLevel(Resource resource, std::string_view name) const;
+  // Whether matches(name, level) is true for some rule, with the level of all tables together.
+  template <typename Matches>
+  bool HasRule(Resource resource, Matches matches) const;
 
-  std::array<Rules, kResources> rules_;
+  Tables tables_;
   Otherwise otherwise_;
   bool everything_ = false;
   std::string accessor_id_;

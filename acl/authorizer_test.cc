@@ -2,6 +2,8 @@
 
 #include <gtest/gtest.h>
 
+#include "base/random.h"
+
 #include <string>
 #include <string_view>
 #include <vector>
@@ -95,6 +97,50 @@ TEST(Authorizer, SaysWhatIsMissing) {
   EXPECT_EQ(token.Check(kService, kWrite, "web").message(),
             "Permission denied: token with AccessorID 'a1' lacks permission 'service:write' on "
             "\"web\"");
+}
+
+TEST(Authorizer, SharedTablesCountLikeItsOwnRules) {
+  Random random(1);
+  const std::vector<std::string> names = {"", "a", "b", "aa", "ab", "ba", "aab", "aba", "abb"};
+  for (int round = 0; round < 300; ++round) {
+    std::vector<Rule> all;
+    Authorizer::Tables tables;
+    for (int table = 0; table < 3; ++table) {
+      std::vector<Rule> rules;
+      for (uint64_t count = random.Below(4); count > 0; --count) {
+        rules.push_back({Resource::kKey, random.Below(3) > 0, names[random.Below(names.size())],
+                         static_cast<Level>(random.Below(4))});
+      }
+      all.insert(all.end(), rules.begin(), rules.end());
+      tables.push_back(std::make_shared<const RuleTable>(rules));
+    }
+    const auto otherwise = static_cast<Authorizer::Otherwise>(random.Below(2));
+    const Authorizer whole(all, otherwise, ""), split({}, otherwise, "", tables);
+    const auto expected_level = [&](const std::string& name) {
+      std::pair<bool, size_t> best;  // Whether the rule is exact, and its length.
+      std::optional<Level> level;
+      for (const Rule& rule : all) {
+        const std::pair<bool, size_t> rank(!rule.prefix, rule.name.size());
+        if (rank < best || (rule.prefix ? !name.starts_with(rule.name) : name != rule.name))
+          continue;
+        level = Combine(std::exchange(best, rank) == rank ? level : std::nullopt, rule.level);
+      }
+      return level.value_or(otherwise == Authorizer::Otherwise::kAllow ? Level::kWrite
+                                                                       : Level::kDeny);
+    };
+    EXPECT_EQ(split.MayWriteAnything(), whole.MayWriteAnything()) << round;
+    for (const Level level : {Level::kRead, Level::kWrite}) {
+      EXPECT_EQ(split.MayAny(Resource::kKey, level), whole.MayAny(Resource::kKey, level)) << round;
+      EXPECT_EQ(split.MayAll(Resource::kKey, level), whole.MayAll(Resource::kKey, level)) << round;
+      for (const std::string& name : names) {
+        EXPECT_EQ(whole.LevelOf(Resource::kKey, name), expected_level(name)) << round;
+        EXPECT_EQ(split.LevelOf(Resource::kKey, name), expected_level(name)) << round;
+        EXPECT_EQ(split.MayAllWithPrefix(Resource::kKey, level, name),
+                  whole.MayAllWithPrefix(Resource::kKey, level, name))
+            << round;
+      }
+    }
+  }
 }
 
 }  // namespace

@@ -1,6 +1,8 @@
 acl_lib = static_library('acl',
   'access_control.cc',
   'authorizer.cc',
+  'policy_tables.cc',
+  'rule_table.cc',
   'command_rights.cc',
   'names.cc',
   'replication.cc',

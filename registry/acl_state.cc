@@ -68,6 +68,16 @@ Ref<const T> MakeRecord(Definition definition, uint64_t create_index, uint64_t m
   return Ref<const T>(record.release());
 }
 
+// Returns `known` (may be null) if it equals the image's record.
+template <typename T, typename Definition>
+Ref<const T> ShareOrMake(const T* known, const Definition& definition, const v1::ImageAcl& image) {
+  const bool is_known = known != nullptr && known->create_index == image.create_index() &&
+                        known->modify_index == image.modify_index() &&
+                        known->definition.SerializeAsString() == definition.SerializeAsString();
+  return is_known ? Ref<const T>(known)
+                  : MakeRecord<T>(definition, image.create_index(), image.modify_index());
+}
+
 // Not stored, so that a server's state is the same as that of an older server with the same log.
 const PolicyRecord* ReadOnlyPolicy() {
   static const auto& record = *new Ref<const PolicyRecord>([] {
@@ -522,7 +532,8 @@ absl::Status State::Bootstrap(uint64_t index, const v1::Bootstrap& change) {
   return absl::OkStatus();
 }
 
-absl::Status State::AddFromImage(const v1::ImageAcl& record) {
+absl::Status State::AddFromImage(const v1::ImageAcl& record, const State* former) {
+  if (former == nullptr) former = this;
   const auto twice = [](const std::string& id) {
     return absl::DataLossError(
         absl::StrFormat("the snapshot contains ACL record \"%s\" twice", id));
@@ -541,17 +552,17 @@ absl::Status State::AddFromImage(const v1::ImageAcl& record) {
     case v1::ImageAcl::kPolicy:
       if (record.policy().id() == kReadOnlyPolicyId) return absl::OkStatus();  // For older readers.
       if (FindPolicy(record.policy().id()) != nullptr) return twice(record.policy().id());
-      PutPolicy(MakeRecord<PolicyRecord>(record.policy(), created, modified));
+      PutPolicy(ShareOrMake(former->FindPolicy(record.policy().id()), record.policy(), record));
       return absl::OkStatus();
     case v1::ImageAcl::kRole:
       if (FindRole(record.role().id()) != nullptr) return twice(record.role().id());
-      PutRole(MakeRecord<RoleRecord>(record.role(), created, modified));
+      PutRole(ShareOrMake(former->FindRole(record.role().id()), record.role(), record));
       return absl::OkStatus();
     case v1::ImageAcl::kToken: {
       v1::Token token = record.token();
       if (token.secret_digest().empty()) token.set_secret_digest(DigestOf(token.secret()));
       if (FindToken(token.accessor_id()) != nullptr) return twice(token.accessor_id());
-      PutToken(MakeRecord<TokenRecord>(std::move(token), created, modified));
+      PutToken(ShareOrMake(former->FindToken(token.accessor_id()), token, record));
       return absl::OkStatus();
     }
     case v1::ImageAcl::kBootstrapIndex:
@@ -611,15 +622,11 @@ void AddTemplate(const v1::TemplatedPolicy& policy, std::vector<Rule>& rules) {
 }
 
 void AddGrants(const State& state, const v1::Grants& grants, std::string_view datacenter,
-               std::vector<Rule>& rules) {
+               const PolicyTaker& take_policy, std::vector<Rule>& rules) {
   for (const std::string& id : grants.policies()) {
     const PolicyRecord* const policy = state.FindPolicy(id);
     if (policy == nullptr || !Counts(policy->definition.datacenters(), datacenter)) continue;
-    for (const v1::Rule& rule : policy->definition.rules()) {
-      const auto resource = ParseResource(rule.resource());
-      const auto level = ParseLevel(rule.level());
-      if (resource && level) rules.push_back({*resource, rule.prefix(), rule.name(), *level});
-    }
+    if (!take_policy || !take_policy(policy->definition)) AddRulesOf(policy->definition, rules);
   }
   for (const v1::ServiceIdentity& identity : grants.service_identities()) {
     if (Counts(identity.datacenters(), datacenter)) AddService(identity.service(), rules);
@@ -634,13 +641,22 @@ void AddGrants(const State& state, const v1::Grants& grants, std::string_view da
 
 }  // namespace
 
-std::vector<Rule> RulesOf(const State& state, const v1::Grants& grants,
-                          std::string_view datacenter) {
+void AddRulesOf(const v1::Policy& policy, std::vector<Rule>& rules) {
+  for (const v1::Rule& rule : policy.rules()) {
+    const auto resource = ParseResource(rule.resource());
+    const auto level = ParseLevel(rule.level());
+    if (resource && level) rules.push_back({*resource, rule.prefix(), rule.name(), *level});
+  }
+}
+
+std::vector<Rule> RulesOf(const State& state, const v1::Grants& grants, std::string_view datacenter,
+                          const PolicyTaker& take_policy) {
   std::vector<Rule> rules;
-  AddGrants(state, grants, datacenter, rules);
+  AddGrants(state, grants, datacenter, take_policy, rules);
   for (const std::string& id : grants.roles()) {
     const RoleRecord* const role = state.FindRole(id);
-    if (role != nullptr) AddGrants(state, role->definition.grants(), datacenter, rules);
+    if (role != nullptr)
+      AddGrants(state, role->definition.grants(), datacenter, take_policy, rules);
   }
   return rules;
 }

@@ -3,6 +3,7 @@
 #pragma once
 
 #include <cstdint>
+#include <functional>
 #include <memory>
 #include <string>
 #include <string_view>
@@ -99,8 +100,9 @@ class State {
   // On the catalog's thread. All or nothing; errors are for the author of the change, in Consul's
   // words. Deterministic.
   absl::Status Apply(uint64_t index, const v1::Change& change);
-  // As an image has them; DataLoss for a record that no state could have.
-  absl::Status AddFromImage(const v1::ImageAcl& record);
+  // As an image has them; DataLoss for a record that no state could have. A record that equals the
+  // one in `former` is shared with it.
+  absl::Status AddFromImage(const v1::ImageAcl& record, const State* former = nullptr);
   // All of it changed at `index`.
   void MoveTo(uint64_t index);
 
@@ -136,8 +138,11 @@ class State {
 };
 
 // What the grants amount to in a datacenter at this moment: the rules of policies and roles that
-// are still there, and of what stands for some.
-std::vector<Rule> RulesOf(const State& state, const v1::Grants& grants,
-                          std::string_view datacenter);
+// are still there, and of what stands for some. The rules of a policy are left out if
+// `take_policy` returns true for it.
+using PolicyTaker = std::function<bool(const v1::Policy&)>;
+std::vector<Rule> RulesOf(const State& state, const v1::Grants& grants, std::string_view datacenter,
+                          const PolicyTaker& take_policy = nullptr);
+void AddRulesOf(const v1::Policy& policy, std::vector<Rule>& rules);
 
 }  // namespace pharos::acl
