@@ -1,6 +1,7 @@
 #include "registry/catalog.h"
 
 #include <algorithm>
+#include <deque>
 #include <map>
 #include <optional>
 #include <set>
@@ -86,14 +87,34 @@ Ref<const Instance> WithWeight(const Instance& instance, uint16_t srv_weight) {
   return Ref<const Instance>(copy);
 }
 
-// The names of what has changed, in order.
-template <typename Changes>
-std::vector<std::string> NamesOf(const Changes& changes) {
+// Calls finish(name, change) for each, and returns the names in order. The changes of an image are
+// a large part of its memory, so each is freed before the records of the next are made.
+template <typename Changes, typename Finish>
+std::vector<std::string> FinishInOrder(Changes& changes, Finish finish) {
   std::vector<std::string> names;
+  if (changes.empty()) return names;
   names.reserve(changes.size());
   for (const auto& [name, change] : changes) names.push_back(name);
   std::ranges::sort(names);
+  std::deque<typename Changes::mapped_type> sorted;
+  for (const std::string& name : names) sorted.push_back(std::move(changes[name]));
+  changes = Changes();
+  for (const std::string& name : names) {
+    finish(name, sorted.front());
+    sorted.pop_front();
+  }
   return names;
+}
+
+// The record with the indexes that an image gives it, or `known` (may be null) if that is the same.
+template <typename T, typename Image>
+Ref<const T> FromImage(std::unique_ptr<T> record, const Image& image, const Ref<const T>* known) {
+  record->create_index = image.create_index();
+  record->modify_index = image.modify_index();
+  const bool is_known = known != nullptr && (*known)->create_index == record->create_index &&
+                        (*known)->modify_index == record->modify_index &&
+                        SameContent(**known, *record);
+  return is_known ? *known : Ref<const T>(record.release());
 }
 
 // Whether the entries hold the very same records.
@@ -544,44 +565,73 @@ void Catalog::CountService(const ServiceEntry* before, const ServiceEntry* after
       [](const TagRecords& a, const TagRecords& b) { return a.tag == b.tag; });
 }
 
-absl::Status Catalog::AddFromImage(const catalog::v1::ImageNode& given) {
+void Catalog::BeginImage(std::string datacenter) {
+  head_.datacenter_ = std::move(datacenter);
+  head_.queries_ = head_.queries_by_name_ = head_.query_templates_ = {};
+  head_.query_suffixes_ = {};
+  head_.ingress_ = {};
+  head_.acl_ = {};
+}
+
+absl::Status Catalog::AddFromImage(const catalog::v1::ImageNode& given, bool is_last,
+                                   std::unique_ptr<NodeEntry>& entry) {
   const auto known = [&](const char* what, const std::string& id) {
     return absl::DataLossError(absl::StrFormat(
         "the snapshot contains %s \"%s\" of node \"%s\" twice", what, id, given.node().name()));
   };
   if (given.node().name().empty())
     return absl::DataLossError("the snapshot contains a node without a name");
-  if (head_.FindNode(LowerCase(given.node().name())) != nullptr) {
-    return absl::DataLossError(
-        absl::StrFormat("the snapshot contains node \"%s\" twice", given.node().name()));
-  }
-  const auto with_indexes = []<typename T>(std::unique_ptr<T> record, const auto& image) {
-    record->create_index = image.create_index();
-    record->modify_index = image.modify_index();
-    return Ref<const T>(record.release());
-  };
-  auto entry = std::make_unique<NodeEntry>();
+  const std::string key = LowerCase(given.node().name());
+  const NodeEntry* const before = head_.FindNode(key);
+  const NodeEntry none;
+  const NodeEntry& was = before == nullptr ? none : *before;
+  if (entry == nullptr) entry = std::make_unique<NodeEntry>();
   entry->services.Reserve(static_cast<size_t>(given.services_size()));
   entry->checks.Reserve(static_cast<size_t>(given.checks_size()));
   entry->checks_by_service.Reserve(static_cast<size_t>(given.checks_size()));
-  entry->node = with_indexes(MakeNode(given.node(), head_.datacenter_), given);
+  entry->node = FromImage(MakeNode(given.node(), head_.datacenter_), given,
+                          before == nullptr ? nullptr : &was.node);
   for (const auto& service : given.services()) {
     const size_t count = entry->services.size();
-    entry->SetService(with_indexes(MakeService(service.service()), service));
+    entry->SetService(FromImage(MakeService(service.service()), service,
+                                was.FindService(service.service().id())));
     if (entry->services.size() == count) return known("service", service.service().id());
   }
   for (const auto& check : given.checks()) {
     auto record = MakeHealthCheck(check.check());
     record->service_name = check.service_name();
     const size_t count = entry->checks.size();
-    entry->SetCheck(with_indexes(std::move(record), check));
+    entry->SetCheck(FromImage(std::move(record), check, was.FindCheck(check.check().id())));
     if (entry->checks.size() == count) return known("check", check.check().id());
   }
-  Replace(given.entry_modify_index(), nullptr, std::move(entry));
+  if (!is_last) return absl::OkStatus();
+  if (std::ranges::equal(entry->services, was.services)) entry->services = was.services;
+  if (std::ranges::equal(entry->checks, was.checks)) {
+    entry->checks = was.checks;
+    entry->checks_by_service = was.checks_by_service;
+  }
+  if (!HoldsTheSame(was, *entry)) {
+    Replace(given.entry_modify_index(), before, std::move(entry));
+  } else if (was.modify_index != given.entry_modify_index()) {
+    entry->modify_index = given.entry_modify_index();
+    head_.nodes_.Set(key, Ref<const NodeEntry>(entry.release()));
+  }
+  entry = nullptr;
   return absl::OkStatus();
 }
 
-absl::Status Catalog::AddFromImage(const catalog::v1::ImageQuery& given) {
+void Catalog::KeepImageNodes(const absl::flat_hash_set<const Node*>& kept,
+                             uint64_t extinction_index) {
+  std::vector<const NodeEntry*> others;
+  head_.ForEachNode([&](const NodeEntry& entry) {
+    if (!kept.contains(entry.node.get())) others.push_back(&entry);
+  });
+  for (const NodeEntry* const entry : others) Replace(extinction_index, entry, nullptr);
+  // The image has an index for each service that still exists.
+  for (auto& [name, change] : unpublished_.services) change.index = extinction_index;
+}
+
+absl::Status Catalog::AddFromImage(const catalog::v1::ImageQuery& given, const Snapshot& former) {
   catalog::v1::SetPreparedQuery change;
   *change.mutable_query() = given.query();
   change.set_create(true);
@@ -593,7 +643,12 @@ absl::Status Catalog::AddFromImage(const catalog::v1::ImageQuery& given) {
   auto query = std::make_unique<PreparedQuery>(*head_.FindQueryById(id));
   query->create_index = given.create_index();
   IndexQuery(head_.FindQueryById(id), nullptr);
-  const Ref<const PreparedQuery> after(query.release());
+  const PreparedQuery* const known = former.FindQueryById(id);
+  const bool is_known =
+      known != nullptr && known->create_index == query->create_index &&
+      known->modify_index == query->modify_index &&
+      known->definition.SerializeAsString() == query->definition.SerializeAsString();
+  const Ref<const PreparedQuery> after(is_known ? known : query.release());
   IndexQuery(after.get(), &after);
   head_.queries_.Set(id, after);
   return absl::OkStatus();
@@ -616,7 +671,14 @@ absl::Status Catalog::AddFromImage(const catalog::v1::ImageGateway& given) {
 void Catalog::AddFromImage(const catalog::v1::ImageServiceIndex& given) {
   ServiceChanges& changes = given.connect() ? unpublished_.connect : unpublished_.services;
   const auto found = changes.find(given.name());
-  if (found != changes.end()) found->second.index = given.modify_index();
+  if (found != changes.end()) {
+    found->second.index = given.modify_index();
+    return;
+  }
+  const ServiceSlot* const slot =
+      (given.connect() ? head_.connect_ : head_.services_).Find(given.name());
+  if (slot != nullptr && slot->modify_index != given.modify_index())
+    changes[given.name()].index = given.modify_index();
 }
 
 void Catalog::ReplaceAcl(uint64_t index, acl::State state) {
@@ -625,8 +687,8 @@ void Catalog::ReplaceAcl(uint64_t index, acl::State state) {
   head_.index_ = index;
 }
 
-absl::Status Catalog::AddFromImage(const acl::v1::ImageAcl& given) {
-  return head_.acl_.AddFromImage(given);
+absl::Status Catalog::AddFromImage(const acl::v1::ImageAcl& given, const Snapshot& former) {
+  return head_.acl_.AddFromImage(given, &former.acl());
 }
 
 void Catalog::FinishImage(const catalog::v1::ImageHeader& header) {
@@ -653,17 +715,19 @@ void Catalog::MoveTo(uint64_t index) {
 
 void Catalog::Supersede(const Snapshot& before) {
   superseded_ = true;
-  before.ForEachNode(
-      [this](const NodeEntry& entry) { unpublished_.nodes.insert(LowerCase(entry.node->name)); });
-  // A service that is in neither has no instances to change, and is told of nevertheless.
-  before.services_.ForEach([this](const std::string& name, const ServiceSlot& slot) {
-    ServiceChange& change = unpublished_.services[name];
-    change.index = std::max(change.index, slot.modify_index);
-  });
-  before.connect_.ForEach([this](const std::string& name, const ServiceSlot& slot) {
-    ServiceChange& change = unpublished_.connect[name];
-    change.index = std::max(change.index, slot.modify_index);
-  });
+  head_.ForEachChangedNode(
+      before, [this](const std::string& name, auto*, auto*) { unpublished_.nodes.insert(name); });
+  // A service that is gone has no instances to change, and is told of nevertheless.
+  const auto add = [](const Snapshot::ServiceMap& was, const Snapshot::ServiceMap& is,
+                      ServiceChanges& changes) {
+    is.Diff(was, Snapshot::EntryIn, [&](const std::string& name, auto*, auto*) {
+      const ServiceSlot* const slot = is.Find(name);
+      if (const auto [change, is_new] = changes.try_emplace(name); is_new && slot != nullptr)
+        change->second.index = slot->modify_index;
+    });
+  };
+  add(before.services_, head_.services_, unpublished_.services);
+  add(before.connect_, head_.connect_, unpublished_.connect);
 }
 
 std::unique_ptr<const Snapshot> Catalog::MakeSnapshot() {
@@ -676,19 +740,19 @@ std::unique_ptr<const Snapshot> Catalog::MakeSnapshot() {
               .services = head_.services_index_ > since,
               .checks = head_.checks_index_ > since,
               .node_names = {unpublished_.nodes.begin(), unpublished_.nodes.end()},
-              .service_names = NamesOf(unpublished_.services),
-              .connect_names = NamesOf(unpublished_.connect),
+              .service_names = {},
+              .connect_names = {},
               .queries = head_.queries_index_ > since,
               .ingress = head_.ingress_index_ > since,
               .acl = head_.acl_.index() > since,
               .replaced = replaced};
   std::ranges::sort(changes_.node_names);
-  for (const std::string& name : changes_.service_names) {
-    FinishService(name, unpublished_.services[name]);
-  }
-  for (const std::string& name : changes_.connect_names) {
-    FinishConnect(name, unpublished_.connect[name]);
-  }
+  changes_.service_names =
+      FinishInOrder(unpublished_.services,
+                    [this](const auto& name, auto& change) { FinishService(name, change); });
+  changes_.connect_names =
+      FinishInOrder(unpublished_.connect,
+                    [this](const auto& name, auto& change) { FinishConnect(name, change); });
   for (const auto& [network, change] : unpublished_.networks) {
     if (change != 0) Count(head_.networks_, network, change);
   }

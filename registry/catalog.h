@@ -46,13 +46,21 @@ class Catalog {
   // What changed between the last two calls of MakeSnapshot.
   const Changes& changes() const { return changes_; }
 
+  // Before the records of an image. Keeps only the nodes, so that the image's can share with them.
+  void BeginImage(std::string datacenter);
   // Takes over what an image says (registry/image.h), each record once and at its own index. The
-  // name of a service's index goes to the service of that name, if it has instances.
-  absl::Status AddFromImage(const catalog::v1::ImageNode& node);
-  absl::Status AddFromImage(const catalog::v1::ImageQuery& query);
+  // name of a service's index goes to the service of that name, if it has instances. A record that
+  // equals the one in `former`, or that of the node which it replaces, is shared and not copied.
+  // The pieces of a node are gathered in `entry`, which is null before the first and after the
+  // last.
+  absl::Status AddFromImage(const catalog::v1::ImageNode& node, bool is_last,
+                            std::unique_ptr<NodeEntry>& entry);
+  absl::Status AddFromImage(const catalog::v1::ImageQuery& query, const Snapshot& former);
   absl::Status AddFromImage(const catalog::v1::ImageGateway& gateway);
   void AddFromImage(const catalog::v1::ImageServiceIndex& index);
-  absl::Status AddFromImage(const acl::v1::ImageAcl& record);
+  absl::Status AddFromImage(const acl::v1::ImageAcl& record, const Snapshot& former);
+  // After the image's nodes, and before the indexes of its services: removes the other nodes.
+  void KeepImageNodes(const absl::flat_hash_set<const Node*>& kept, uint64_t extinction_index);
   // After all records: the indexes of the whole. What was added is part of the next snapshot.
   void FinishImage(const catalog::v1::ImageHeader& header);
 

@@ -1,17 +1,33 @@
 #include "registry/filtered_catalog.h"
 
+#include <atomic>
 #include <utility>
 
 #include "registry/command.h"
 #include "registry/image.h"
 
 namespace pharos::registry {
-namespace {}  // namespace
+namespace {
+
+std::atomic<uint64_t> all_filtered_bytes{0};
+
+}  // namespace
 
 FilteredCatalog::FilteredCatalog(std::string datacenter, Filter filter)
     : filter_(std::move(filter)), copy_(std::move(datacenter)) {
   // Removes what is not there: so that the catalog has an index, and is not taken for none at all.
   Apply(DeregisterOf("-", "", ""));
+}
+
+FilteredCatalog::~FilteredCatalog() { all_filtered_bytes -= bytes_; }
+
+uint64_t FilteredCatalog::AllBytes() { return all_filtered_bytes; }
+
+std::unique_ptr<const Snapshot> FilteredCatalog::MakeSnapshot() {
+  std::unique_ptr<const Snapshot> snapshot = copy_.MakeSnapshot();
+  const uint64_t before = std::exchange(bytes_, size_.Update(*snapshot));
+  all_filtered_bytes += bytes_ - before;
+  return snapshot;
 }
 
 absl::Status FilteredCatalog::Update(const Snapshot& before, const Snapshot& after) {

@@ -10,6 +10,7 @@
 
 #include "absl/status/status.h"
 #include "registry/catalog.h"
+#include "registry/catalog_size.h"
 #include "registry/snapshot.h"
 
 namespace pharos::registry {
@@ -24,11 +25,17 @@ class FilteredCatalog {
   };
 
   FilteredCatalog(std::string datacenter, Filter filter);
+  ~FilteredCatalog();
+  FilteredCatalog(const FilteredCatalog&) = delete;
+  FilteredCatalog& operator=(const FilteredCatalog&) = delete;
+
+  // The estimated memory of all copies in this process. From any thread.
+  static uint64_t AllBytes();
 
   // `before` is the last call's `after`, or an empty snapshot. Returns the first error of a change
   // that could not be copied, which would be a bug; the others are copied all the same.
   absl::Status Update(const Snapshot& before, const Snapshot& after);
-  std::unique_ptr<const Snapshot> MakeSnapshot() { return copy_.MakeSnapshot(); }
+  std::unique_ptr<const Snapshot> MakeSnapshot();
 
  private:
   // Null: the node does not exist.
@@ -41,6 +48,8 @@ class FilteredCatalog {
 
   const Filter filter_;
   Catalog copy_;
+  CatalogSize size_;
+  uint64_t bytes_ = 0;  // Its part of AllBytes.
   uint64_t index_ = 0;
   absl::Status status_;
   std::set<std::string> queries_;   // IDs of those in the copy,

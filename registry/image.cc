@@ -1,6 +1,8 @@
 #include "registry/image.h"
 
 #include <google/protobuf/arena.h>
+#include <google/protobuf/io/coded_stream.h>
+#include <google/protobuf/io/zero_copy_stream_impl_lite.h>
 
 #include <algorithm>
 #include <utility>
@@ -9,6 +11,7 @@
 #include "base/check.h"
 #include "base/status_macros.h"
 #include "registry/command.h"
+#include "registry/image_records.h"
 #include "registry/named_ports.h"
 #include "registry/records.h"
 
@@ -92,21 +95,60 @@ void LimitIndexes(Message& message, uint64_t index_max) {
   message.set_modify_index(std::min(message.modify_index(), index_max));
 }
 
-void CopyEntry(const NodeEntry& entry, catalog::v1::ImageNode& to) {
+// Calls `added` after each part of the entry, which may clear `to`.
+template <typename Added>
+void CopyEntry(const NodeEntry& entry, catalog::v1::ImageNode& to, Added added) {
   CopyNode(*entry.node, *to.mutable_node());
   CopyIndexes(*entry.node, to);
   to.set_entry_modify_index(entry.modify_index);
+  added();
   for (const auto& service : entry.services) {
-    catalog::v1::ImageService& added = *to.add_services();
-    CopyService(*service, *added.mutable_service());
-    CopyIndexes(*service, added);
+    catalog::v1::ImageService& copy = *to.add_services();
+    CopyService(*service, *copy.mutable_service());
+    CopyIndexes(*service, copy);
+    added();
   }
   for (const auto& check : entry.checks) {
-    catalog::v1::ImageCheck& added = *to.add_checks();
-    CopyCheck(*check, *added.mutable_check());
-    added.set_service_name(check->service_name.get());
-    CopyIndexes(*check, added);
+    catalog::v1::ImageCheck& copy = *to.add_checks();
+    CopyCheck(*check, *copy.mutable_check());
+    copy.set_service_name(check->service_name.get());
+    CopyIndexes(*check, copy);
+    added();
   }
+}
+
+void CopyEntry(const NodeEntry& entry, catalog::v1::ImageNode& to) {
+  CopyEntry(entry, to, [] {});
+}
+
+// With more services and checks, a node is serialized without making a message of it all.
+constexpr size_t kNodeMessageRecordsMax = 512;
+
+// A chunk with one node. Serialized messages that follow each other are read as one.
+std::string SerializeNodeChunk(const NodeEntry& entry) {
+  using Output = google::protobuf::io::CodedOutputStream;
+  const auto tag_of = [](int field) { return static_cast<uint32_t>(field) << 3 | 2; };
+  catalog::v1::ImageNode part;
+  size_t bytes = 0;
+  CopyEntry(entry, part, [&] {
+    bytes += part.ByteSizeLong();
+    part.Clear();
+  });
+  std::string chunk;
+  chunk.reserve(bytes + 32);
+  {
+    google::protobuf::io::StringOutputStream stream(&chunk);
+    Output output(&stream);
+    output.WriteTag(tag_of(ImageChunk::kRecordsFieldNumber));
+    output.WriteVarint64(1 + Output::VarintSize64(bytes) + bytes);
+    output.WriteTag(tag_of(ImageRecord::kNodeFieldNumber));
+    output.WriteVarint64(bytes);
+  }
+  CopyEntry(entry, part, [&] {
+    CHECK(part.AppendToString(&chunk));
+    part.Clear();
+  });
+  return chunk;
 }
 
 // For the many small messages of a chunk, which are all done with at once.
@@ -222,7 +264,11 @@ void WriteImage(const Snapshot& snapshot, const std::function<void(std::string)>
   ChunkWriter writer(take);
   FillHeader(snapshot, *writer.Add().mutable_header());
   writer.Added();
-  snapshot.ForEachNode([&writer](const NodeEntry& entry) {
+  snapshot.ForEachNode([&](const NodeEntry& entry) {
+    if (entry.services.size() + entry.checks.size() > kNodeMessageRecordsMax) {
+      writer.Flush();
+      return take(SerializeNodeChunk(entry));
+    }
     CopyEntry(entry, *writer.Add().mutable_node());
     writer.Added();
   });
@@ -330,32 +376,51 @@ void WriteIngressPart(const Snapshot& snapshot, catalog::v1::ImageChunk& part) {
   }
 }
 
-ImageReader::ImageReader(uint64_t index_max) : index_max_(index_max) {}
+ImageReader::ImageReader(uint64_t index_max, Snapshot former)
+    : index_max_(index_max),
+      former_(std::move(former)),
+      has_former_nodes_(former_.node_count() > 0) {}
 ImageReader::~ImageReader() = default;
 
 absl::Status ImageReader::Add(std::string_view octets) {
-  google::protobuf::Arena arena(ChunkArena());
-  auto& chunk = *google::protobuf::Arena::CreateMessage<catalog::v1::ImageChunk>(&arena);
-  if (!chunk.ParseFromArray(octets.data(), static_cast<int>(octets.size()))) {
-    return absl::DataLossError("a chunk of the snapshot cannot be read");
+  return ForEachImageRecord(
+      octets, [this](ImageRecord& record, bool is_last) { return AddRecord(record, is_last); });
+}
+
+absl::Status ImageReader::AddNode(const catalog::v1::ImageNode& node, bool is_last) {
+  const std::string name = LowerCase(node.node().name());
+  const NodeEntry* const known = catalog_->head().FindNode(name);
+  if (known != nullptr && (!has_former_nodes_ || image_nodes_.contains(known->node.get()))) {
+    return absl::DataLossError(
+        absl::StrFormat("the snapshot contains node \"%s\" twice", node.node().name()));
   }
-  for (ImageRecord& record : *chunk.mutable_records()) RETURN_IF_ERROR(AddRecord(record));
+  RETURN_IF_ERROR(catalog_->AddFromImage(node, is_last, unfinished_node_));
+  if (!is_last) return absl::OkStatus();
+  ++nodes_;
+  if (has_former_nodes_) image_nodes_.insert(catalog_->head().FindNode(name)->node.get());
   return absl::OkStatus();
 }
 
-absl::Status ImageReader::AddRecord(ImageRecord& record) {
+// Every version writes the nodes before all other records.
+void ImageReader::EndNodes() {
+  if (std::exchange(has_former_nodes_, false))
+    catalog_->KeepImageNodes(std::exchange(image_nodes_, {}), header_.extinction_index());
+}
+
+absl::Status ImageReader::AddRecord(ImageRecord& record, bool is_last) {
   if (record.has_header() == has_header_) {
     return absl::DataLossError(has_header_ ? "the snapshot has two headers"
                                            : "the snapshot does not begin with a header");
   }
+  if (has_header_ && !record.has_node()) EndNodes();
   switch (record.record_case()) {
     case ImageRecord::kHeader:
       has_header_ = true;
       header_ = record.header();
-      catalog_ = std::make_unique<Catalog>(header_.datacenter());
+      catalog_ = std::make_unique<Catalog>(former_);
+      catalog_->BeginImage(header_.datacenter());
       return absl::OkStatus();
     case ImageRecord::kNode:
-      ++nodes_;
       LimitIndexes(*record.mutable_node(), index_max_);
       for (auto& service : *record.mutable_node()->mutable_services()) {
         LimitIndexes(service, index_max_);
@@ -365,7 +430,7 @@ absl::Status ImageReader::AddRecord(ImageRecord& record) {
       }
       record.mutable_node()->set_entry_modify_index(
           std::min(record.node().entry_modify_index(), index_max_));
-      return catalog_->AddFromImage(record.node());
+      return AddNode(record.node(), is_last);
     case ImageRecord::kServiceIndex:
       record.mutable_service_index()->set_modify_index(
           std::min(record.service_index().modify_index(), index_max_));
@@ -374,14 +439,14 @@ absl::Status ImageReader::AddRecord(ImageRecord& record) {
     case ImageRecord::kQuery:
       ++queries_;
       LimitIndexes(*record.mutable_query(), index_max_);
-      return catalog_->AddFromImage(record.query());
+      return catalog_->AddFromImage(record.query(), former_);
     case ImageRecord::kGateway:
       ++gateways_;
       LimitIndexes(*record.mutable_gateway(), index_max_);
       return catalog_->AddFromImage(record.gateway());
     case ImageRecord::kAcl:
       LimitIndexes(*record.mutable_acl(), index_max_);
-      return catalog_->AddFromImage(record.acl());
+      return catalog_->AddFromImage(record.acl(), former_);
     case ImageRecord::RECORD_NOT_SET:
       break;
   }
@@ -399,6 +464,7 @@ absl::StatusOr<std::unique_ptr<Catalog>> ImageReader::Finish() {
         "%d",
         nodes_, queries_, gateways_, header_.nodes(), header_.queries(), header_.gateways()));
   }
+  EndNodes();
   catalog_->FinishImage(header_);
   return std::move(catalog_);
 }

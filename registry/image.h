@@ -8,6 +8,7 @@
 #include <string>
 #include <string_view>
 
+#include "absl/container/flat_hash_set.h"
 #include "absl/status/status.h"
 #include "absl/status/statusor.h"
 #include "proto/image.pb.h"
@@ -59,22 +60,32 @@ class ImageReader {
  public:
   // No index of a record will be above `index_max`: a backup that is restored at that index may
   // come from a cluster whose indexes were higher.
-  explicit ImageReader(uint64_t index_max = UINT64_MAX);
+  // The result shares the records that are unchanged with `former`, a snapshot of this thread, so
+  // that replacing a catalog takes only the memory of the differences.
+  explicit ImageReader(uint64_t index_max = UINT64_MAX, Snapshot former = {});
   ~ImageReader();
 
   // The next chunk. DataLoss for what is no chunk of an image, or holds a record that no catalog
   // could have.
   absl::Status Add(std::string_view chunk);
+  // The same for what ForEachImageRecord (registry/image_records.h) gives.
+  absl::Status AddRecord(catalog::v1::ImageRecord& record, bool is_last);
+  // What was added so far, for measuring it. Only after the header.
+  std::unique_ptr<const Snapshot> MakeSnapshot() { return catalog_->MakeSnapshot(); }
   // The catalog, once all chunks were added; DataLoss when some are missing.
   absl::StatusOr<std::unique_ptr<Catalog>> Finish();
   const catalog::v1::ImageHeader& header() const { return header_; }
-  // Whether it has records of access control.
 
  private:
-  absl::Status AddRecord(catalog::v1::ImageRecord& record);
+  absl::Status AddNode(const catalog::v1::ImageNode& node, bool is_last);
+  void EndNodes();
 
   const uint64_t index_max_;
+  const Snapshot former_;
+  bool has_former_nodes_;                         // Until EndNodes.
+  absl::flat_hash_set<const Node*> image_nodes_;  // While there are others.
   std::unique_ptr<Catalog> catalog_;
+  std::unique_ptr<NodeEntry> unfinished_node_;
   catalog::v1::ImageHeader header_;
   bool has_header_ = false;
   uint64_t nodes_ = 0, queries_ = 0, gateways_ = 0;

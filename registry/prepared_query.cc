@@ -58,15 +58,28 @@ absl::Status Render(const TemplateValues& values, bool remove_empty_tags,
   return absl::OkStatus();
 }
 
-absl::StatusOr<std::shared_ptr<const re2::RE2>> CompileRegexp(const std::string& pattern) {
+// RE2 fills the memory that its program leaves with a cache, which names are too short to need. So
+// it gets little more than the program takes.
+absl::Status CompileRegexp(const std::string& pattern, PreparedQuery& query) {
+  constexpr int64_t kLeastBytes = 1024;
+  constexpr uint32_t kFixedBytes = 1024, kBytesPerCharacter = 32, kBytesPerInstruction = 11;
   re2::RE2::Options options;
   options.set_log_errors(false);
-  options.set_max_mem(kRegexOctetsMax);
-  auto regexp = std::make_shared<const re2::RE2>(pattern, options);
-  if (regexp->ok()) return regexp;
+  for (options.set_max_mem(kLeastBytes);; options.set_max_mem(2 * options.max_mem())) {
+    query.regexp = std::make_shared<const re2::RE2>(pattern, options);
+    if (query.regexp->error_code() != re2::RE2::ErrorPatternTooLarge ||
+        options.max_mem() >= kRegexOctetsMax) {
+      break;
+    }
+  }
+  if (query.regexp->ok()) {
+    query.regexp_bytes = kFixedBytes + kBytesPerCharacter * static_cast<uint32_t>(pattern.size()) +
+                         kBytesPerInstruction * static_cast<uint32_t>(query.regexp->ProgramSize());
+    return absl::OkStatus();
+  }
   return absl::InvalidArgumentError(
       absl::StrFormat("Template.Regexp is \"%s\"; expected a regular expression: %s",
-                      pattern.substr(0, 64), regexp->error()));
+                      pattern.substr(0, 64), query.regexp->error()));
 }
 
 absl::Status FillTemplate(PreparedQuery& query) {
@@ -78,7 +91,7 @@ absl::Status FillTemplate(PreparedQuery& query) {
         "Template.Type is \"%s\"; expected \"name_prefix_match\"", type.substr(0, 64)));
   }
   if (!definition.template_().regexp().empty()) {
-    ASSIGN_OR_RETURN(query.regexp, CompileRegexp(definition.template_().regexp()));
+    RETURN_IF_ERROR(CompileRegexp(definition.template_().regexp(), query));
   }
   // Filled in with nothing, to see that every reference is one.
   QuerySelection tried = definition.service();

@@ -28,6 +28,7 @@ struct PreparedQuery : RefCounted {
   catalog::v1::PreparedQuery definition;
   // Of a template with a regular expression. Shared, as RE2 cannot be copied and records can.
   std::shared_ptr<const re2::RE2> regexp;
+  uint32_t regexp_bytes = 0;  // About the memory that it takes once it has been used.
   std::optional<uint32_t> dns_ttl_s;
   uint64_t create_index = 0;
   uint64_t modify_index = 0;

@@ -107,6 +107,21 @@ TEST_F(PreparedQueryTest, ChoosesTheInstancesThatFitEveryRule) {
   for (const auto& row : kRows) EXPECT_EQ(Chosen(row.fields), row.want) << row.shows;
 }
 
+// At some of these sizes, RE2 has room for the expression but not for its reverse.
+TEST_F(PreparedQueryTest, AnExpressionOfAnySizeMatches) {
+  for (size_t length = 1; length < 200; length += 7) {
+    const std::string name = "t" + std::to_string(length) + "-", middle(length, 'a');
+    ASSERT_EQ(Set("id: '" + std::to_string(length) + "' name: '" + name +
+                  "' template { type: 'name_prefix_match' regexp: '-(.{" + std::to_string(length) +
+                  "})x' } service { service: '${match(1)}' }"),
+              absl::OkStatus());
+    const auto snapshot = catalog_.MakeSnapshot();
+    EXPECT_EQ(
+        ResolveQuery(*snapshot, name + middle + "xy").value().definition().service().service(),
+        middle);
+  }
+}
+
 TEST_F(PreparedQueryTest, FindsByIdThenNameThenLongestTemplate) {
   ASSERT_EQ(Set("id: '1' name: 'Plain' service { service: 'web' }"), absl::OkStatus());
   ASSERT_EQ(Set("id: '2' name: 'geo-' template { type: 'name_prefix_match' }"

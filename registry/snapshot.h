@@ -154,6 +154,20 @@ class Snapshot {
     queries_.Diff(
         before.queries_, [](const Ref<const PreparedQuery>& query) { return query.get(); }, visit);
   }
+  // Calls visit(key, exists_now) for each key that has come or gone in the tables that count tags,
+  // networks, name suffixes and failing checks.
+  template <typename Visit>
+  void ForEachChangedCounter(const Snapshot& before, Visit visit) const {
+    for (const auto table : {&Snapshot::tags_, &Snapshot::networks_, &Snapshot::node_suffixes_,
+                             &Snapshot::query_suffixes_, &Snapshot::failing_nodes_}) {
+      (this->*table)
+          .Diff(
+              before.*table, [this](uint32_t) { return this; },
+              [&](const std::string& key, const void*, const void* is) {
+                visit(key, is != nullptr);
+              });
+    }
+  }
   // By Health.
   const std::array<uint64_t, 3>& instance_counts() const { return instance_counts_; }
   const std::array<uint64_t, 3>& check_counts() const { return check_counts_; }

@@ -2,13 +2,25 @@
 
 #include <uv.h>
 
+#include <algorithm>
 #include <string>
 #include <utility>
 
+#include "base/usable_memory.h"
 #include "base/utf8.h"
 #include "registry/command.h"
 
 namespace pharos::cluster {
+namespace {
+
+constexpr size_t kSmallProposalBytes = size_t{64} << 10;
+
+uint64_t QueueBytesFor(uint64_t configured) {
+  return configured == kDefaultQueueBytes ? std::min(configured, UsableMemoryBytes() / 16)
+                                          : configured;
+}
+
+}  // namespace
 
 ProposalQueue::ProposalQueue(Executor& loop, const Clock& clock, ConsensusCounters& counters,
                              std::function<void()> drain, uint64_t bytes_max)
@@ -16,7 +28,7 @@ ProposalQueue::ProposalQueue(Executor& loop, const Clock& clock, ConsensusCounte
       clock_(clock),
       counters_(counters),
       drain_(std::move(drain)),
-      bytes_max_(bytes_max) {}
+      bytes_max_(QueueBytesFor(bytes_max)) {}
 
 void ProposalQueue::Add(catalog::v1::Command command, CatalogAccess::Author author,
                         CatalogAccess::Done done) {
@@ -44,11 +56,13 @@ void ProposalQueue::Add(std::shared_ptr<KeyCall> keys, CatalogAccess::Done done)
 void ProposalQueue::Enqueue(Proposal proposal, size_t bytes) {
   MutexLock lock(mutex_);
   const uint64_t waiting_bytes = counters_.proposal_bytes.load(std::memory_order_relaxed);
+  // Large proposals cannot fill the room of small ones, such as renewals and health changes.
+  const uint64_t bytes_max = bytes_max_ + (bytes <= kSmallProposalBytes ? bytes_max_ / 4 : 0);
   absl::Status refused;
   if (closed_) {
     refused = absl::UnavailableError("the agent is stopping; nothing was changed");
   } else if (outstanding_.load(std::memory_order_relaxed) >= kProposalsMax ||
-             (waiting_bytes > 0 && waiting_bytes + bytes > bytes_max_)) {
+             (waiting_bytes > 0 && waiting_bytes + bytes > bytes_max)) {
     ++counters_.refused;
     refused =
         absl::ResourceExhaustedError("too many pending changes; nothing was changed, try again");

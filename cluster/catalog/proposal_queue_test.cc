@@ -72,6 +72,20 @@ TEST_F(ProposalQueueTest, OneTooManyIsRefusedUntilAnotherHasItsOutcome) {
   EXPECT_EQ(taken.size(), ProposalQueue::kProposalsMax + 1);
 }
 
+TEST_F(ProposalQueueTest, LargeWritesLeaveRoomForSmallOnes) {
+  ProposalQueue small(
+      loop, clock, counters, [] {}, 400'100);
+  for (const size_t bytes : {200'000, 200'000, 70'000, 60'000, 60'000}) {
+    const auto call = std::make_shared<KeyCall>();
+    call->request.mutable_transaction()->add_operations()->set_value(std::string(bytes, 'v'));
+    small.Add(call, [](const absl::StatusOr<uint64_t>&) {});
+  }
+  loop.PostAndWait([] {});
+  const std::vector<ProposalQueue::Proposal> accepted = small.TakeAll();
+  ASSERT_EQ(accepted.size(), 3U);
+  EXPECT_EQ(accepted[2].keys->request.transaction().operations(0).value().size(), 60'000U);
+}
+
 TEST_F(ProposalQueueTest, PassesOnNothingThatCouldNotBeParsed) {
   const auto done = [this](const absl::StatusOr<uint64_t>& outcome) {
     outcomes.push_back(outcome);

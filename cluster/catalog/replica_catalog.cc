@@ -9,6 +9,7 @@
 #include "base/log.h"
 #include "base/status_macros.h"
 #include "base/store_later.h"
+#include "base/usable_memory.h"
 #include "cluster/catalog/followed_cluster.h"
 #include "cluster/follow/freshness_limits.h"
 #include "cluster/raft/peer_status.h"
@@ -104,7 +105,7 @@ void ReplicaCatalog::Open() {
     link_.clusters().SetOwnNodeIds(
         ServersInCatalog(*Published<registry::Snapshot>::ReadGuard(published())));
     freshness_.OnLoaded(*current_at, true, MonotonicTime::Now());
-    malloc_trim(0);  // The image took as much memory as the catalog.
+    malloc_trim(0);
   }
   if (const auto pool = FollowedCluster::Load(kInPool, options_.data_dir, options_.datacenter))
     pool_cluster_id_ = pool->id;
@@ -256,9 +257,29 @@ absl::Status ReplicaCatalog::CheckPulse(const peer::v1::Pulse& pulse) {
   return absl::OkStatus();
 }
 
+// Only the records that differ take memory, but those of another cluster all do.
+absl::Status ReplicaCatalog::CheckMemory(const peer::v1::ImagePart& part) {
+  if (part.last() || !follower_.has_catalog()) return absl::OkStatus();
+  if (part.first()) {
+    malloc_trim(0);
+    used_before_image_bytes_ = UsedMemoryBytes();
+  }
+  // The DNS records, which are made at the end, may take half as much again.
+  const uint64_t added_bytes =
+      std::max(UsedMemoryBytes(), used_before_image_bytes_) - used_before_image_bytes_;
+  const uint64_t usable_bytes = UsableMemoryBytes();
+  if (added_bytes < usable_bytes / 32 ||
+      used_before_image_bytes_ + added_bytes / 2 * 3 < usable_bytes / 16 * 15)
+    return absl::OkStatus();
+  return absl::ResourceExhaustedError(
+      "its catalog does not fit into memory beside this agent's. Give the agent more memory, or "
+      "stop it, remove replica/catalog from its data_dir, and start it again");
+}
+
 void ReplicaCatalog::OnResponse(const peer::v1::FollowResponse& response) {
   const bool had_diverged = follower_.has_diverged();
   absl::Status taken = response.has_pulse() ? CheckPulse(response.pulse()) : absl::OkStatus();
+  if (taken.ok() && !response.image().empty()) taken = CheckMemory(response.image(0));
   if (taken.ok()) taken = follower_.Take(response);
   if (!taken.ok()) return LeaveServer(taken, !had_diverged && follower_.has_diverged());
   const bool is_accepted = follower_.matches_server() || !follower_.has_catalog();

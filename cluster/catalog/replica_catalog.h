@@ -130,6 +130,8 @@ class ReplicaCatalog : public CatalogAccess, public PathFinder {
   void OnServerLost();
   // Whether the server that has sent it may be followed.
   absl::Status CheckPulse(const peer::v1::Pulse& pulse);
+  // Whether the rest of a catalog may be received beside the present one.
+  absl::Status CheckMemory(const peer::v1::ImagePart& part);
   absl::Status Admit(const std::string& offered_id);
   void SetClusterId(const std::string& id);
   void StoreClusterId() const;
@@ -172,6 +174,7 @@ class ReplicaCatalog : public CatalogAccess, public PathFinder {
   std::optional<MonotonicTime> behind_since_ = MonotonicTime::Now() + options_.join_after;
   std::string recorded_former_id_;
   std::string pool_cluster_id_;
+  uint64_t used_before_image_bytes_ = 0;
   bool is_unreachable_ = false;
   ServerLink link_;
   ServerRequests requests_;

@@ -7,12 +7,15 @@
 #include <algorithm>
 #include <array>
 #include <cerrno>
+#include <filesystem>
 #include <vector>
 
 #include "absl/cleanup/cleanup.h"
+#include "absl/strings/str_format.h"
 #include "base/crc32.h"
 #include "base/file.h"
 #include "base/log.h"
+#include "base/mount_watch.h"
 #include "base/status_macros.h"
 #include "cluster/catalog/freshness_stamp.h"
 #include "cluster/raft/image_file.h"
@@ -22,11 +25,12 @@ namespace {
 
 constexpr size_t kRecordHeaderBytes = 8;
 
-absl::Status AppendDurably(const std::string& path, bool is_new, std::string_view data,
-                           absl::Time stamp) {
+absl::Status AppendDurably(const std::string& path, bool is_new, std::string_view header,
+                           std::string_view data, absl::Time stamp) {
   const int fd = open(path.c_str(), O_WRONLY | O_APPEND | O_CLOEXEC | (is_new ? O_CREAT : 0), 0600);
   if (fd < 0) return FileError("open", path, errno);
   const absl::Cleanup closes = [fd] { close(fd); };
+  RETURN_IF_ERROR(WriteAll(fd, header, path));
   RETURN_IF_ERROR(WriteAll(fd, data, path));
   WriteStamp(path, stamp);  // After the sync, it would cost a second journal commit.
   if (fdatasync(fd) != 0) return FileError("sync", path, errno);
@@ -47,6 +51,57 @@ absl::StatusOr<std::string> PadImage(std::string_view image, size_t bytes) {
   return MakeImageFile(blocks);
 }
 
+// Creates the folder of a file if it is missing.
+absl::Status EnsureFolderOf(const std::string& path) {
+  const std::string folder = std::filesystem::path(path).parent_path();
+  if (Exists(folder)) return absl::OkStatus();
+  RETURN_IF_ERROR(CreateDirectories(folder));
+  SyncDirectoryOf(folder).IgnoreError();  // The parent need not be readable.
+  return absl::OkStatus();
+}
+
+// Stores the checksum as DataFile does, which cannot stream. The image is complete without it.
+void StoreChecksum(const std::string& path, uint32_t crc) {
+  const std::string line = absl::StrFormat("crc32 %08x\n", crc), text = line + line;
+  if (ReadFile(path, text.size()).value_or("") != text && EnsureFolderOf(path).ok())
+    ReplaceFileLoosely(path, text).IgnoreError();
+}
+
+// Returns the size of the file, and sets `crc` to its CRC-32.
+absl::StatusOr<size_t> ReplaceImage(const std::string& path, const ByteSource& image,
+                                    uint32_t& crc) {
+  ASSIGN_OR_RETURN(const std::shared_ptr<Blob> file, Blob::TemporaryAt(path + ".tmp"));
+  const auto append = [&](std::string_view bytes) {
+    crc = Crc32(bytes, crc);
+    return file->Append(bytes);
+  };
+  std::string unwritten;  // The beginning, until it is known to need no padding.
+  RETURN_IF_ERROR(image([&](std::string_view piece) {
+    if (file->size() > 0) return append(piece);
+    if (unwritten.append(piece).size() < ReplicaFiles::kImageBytesMin) return absl::OkStatus();
+    return append(std::exchange(unwritten, {}));
+  }));
+  if (file->size() == 0) {
+    ASSIGN_OR_RETURN(const std::string padded, PadImage(unwritten, ReplicaFiles::kImageBytesMin));
+    RETURN_IF_ERROR(append(padded));
+  }
+  RETURN_IF_ERROR(file->SaveAs(path));
+  return file->size();
+}
+
+// Nothing if the file has no intact record at `offset`.
+std::optional<std::string> ReadChangeRecord(const Blob& file, uint64_t offset) {
+  const absl::StatusOr<std::string> header = file.Read(offset, kRecordHeaderBytes);
+  if (!header.ok() || header->size() < kRecordHeaderBytes) return std::nullopt;
+  const uint8_t* const fields = AsOctets(*header).data();
+  const size_t size = LoadU32(fields);
+  // A power cut can leave zeros, which look like an empty record.
+  if (size == 0 || size > file.size() - offset - kRecordHeaderBytes) return std::nullopt;
+  absl::StatusOr<std::string> changes = file.Read(offset + kRecordHeaderBytes, size);
+  if (!changes.ok() || Crc32(*changes) != LoadU32(fields + 4)) return std::nullopt;
+  return *std::move(changes);
+}
+
 // When the last of the changes was proposed; the infinite past if they do not say.
 absl::Time TimeOfLastChange(std::string_view changes) {
   peer::v1::FollowResponse response;
@@ -60,19 +115,23 @@ absl::Time TimeOfLastChange(std::string_view changes) {
 }  // namespace
 
 ReplicaFiles::ReplicaFiles(const std::string& data_dir)
-    : image_file_(data_dir, "replica/catalog",
-                  {.bytes_max = CatalogFollower::kImageOctetsMax, .repairable = false}),
-      image_path_(image_file_.path()),
-      changes_path_(data_dir + "/replica/changes") {}
+    : image_path_(data_dir + "/replica/catalog"),
+      changes_path_(data_dir + "/replica/changes"),
+      checksum_path_(data_dir + "/copies/replica/catalog") {}
 
 absl::StatusOr<std::optional<absl::Time>> ReplicaFiles::Load(CatalogFollower& follower) {
   const std::optional<absl::Time> image_time = ReadStamp(image_path_);
   if (!image_time) return std::nullopt;
-  {
-    ASSIGN_OR_RETURN(const std::string image, image_file_.Read());
-    RETURN_IF_ERROR(follower.Load(AsOctets(image)));
-    image_bytes_ = image.size();
-  }
+  ASSIGN_OR_RETURN(const std::shared_ptr<Blob> image, Blob::Open(image_path_));
+  uint32_t crc = 0;
+  RETURN_IF_ERROR(follower.Load([&](const ByteSink& sink) {
+    return image->source()([&](std::string_view piece) {
+      crc = Crc32(piece, crc);
+      return sink(piece);
+    });
+  }));
+  StoreChecksum(checksum_path_, crc);
+  image_bytes_ = image->size();
   const std::optional<absl::Time> changes_time = ReadStamp(changes_path_);
   absl::Time changed_at = absl::InfinitePast();
   intact_ = !changes_time || LoadChanges(follower, changed_at);
@@ -88,21 +147,16 @@ absl::StatusOr<std::optional<absl::Time>> ReplicaFiles::Load(CatalogFollower& fo
 }
 
 bool ReplicaFiles::LoadChanges(CatalogFollower& follower, absl::Time& changed_at) {
-  const absl::StatusOr<std::string> file = ReadFile(changes_path_, image_bytes_);
-  if (!file.ok()) return false;
-  std::string_view rest = *file, last;
-  while (rest.size() >= kRecordHeaderBytes) {
-    const uint8_t* const header = AsOctets(rest).data();
-    const std::string_view changes = rest.substr(kRecordHeaderBytes, LoadU32(header));
-    // A power cut can leave zeros, which look like an empty record.
-    if (changes.empty() || changes.size() != LoadU32(header) ||
-        Crc32(changes) != LoadU32(header + 4) || !follower.LoadChanges(changes).ok()) {
-      break;
-    }
-    last = changes;
-    rest.remove_prefix(kRecordHeaderBytes + changes.size());
+  const std::shared_ptr<Blob> file = Blob::Open(changes_path_).value_or(nullptr);
+  if (file == nullptr || file->size() > image_bytes_) return false;
+  uint64_t offset = 0;
+  std::string last;
+  while (std::optional<std::string> changes = ReadChangeRecord(*file, offset)) {
+    if (!follower.LoadChanges(*changes).ok()) break;
+    last = *std::move(changes);
+    offset += kRecordHeaderBytes + last.size();
   }
-  if (!rest.empty()) {
+  if (offset < file->size()) {
     changed_at = TimeOfLastChange(last);
     return false;
   }
@@ -121,25 +175,25 @@ absl::Status ReplicaFiles::Append(std::string_view changes, absl::Time current_a
   StoreU32(header.data() + 4, Crc32(changes));
   intact_ = false;
   if (access(image_path_.c_str(), F_OK) != 0) return FileError("find", image_path_, errno);
-  RETURN_IF_ERROR(AppendDurably(changes_path_, change_bytes_ == 0,
-                                std::string(AsText(header)).append(changes), current_at));
+  RETURN_IF_ERROR(
+      AppendDurably(changes_path_, change_bytes_ == 0, AsText(header), changes, current_at));
   intact_ = true;
   change_bytes_ += header.size() + changes.size();
   return absl::OkStatus();
 }
 
-absl::Status ReplicaFiles::WriteImage(std::string_view image, absl::Time current_at) {
+absl::Status ReplicaFiles::WriteImage(const ByteSource& image, absl::Time current_at) {
   intact_ = false;
-  std::string padded;
-  if (image.size() < kImageBytesMin) {
-    ASSIGN_OR_RETURN(padded, PadImage(image, kImageBytesMin));
-    image = padded;
-  }
-  RETURN_IF_ERROR(image_file_.Write(image));
+  RETURN_IF_ERROR(CheckStillMounted(image_path_));
+  RETURN_IF_ERROR(EnsureFolderOf(image_path_));
+  if (Exists(checksum_path_)) RemoveFile(checksum_path_).IgnoreError();
+  uint32_t crc = 0;
+  ASSIGN_OR_RETURN(const size_t image_bytes, ReplaceImage(image_path_, image, crc));
+  StoreChecksum(checksum_path_, crc);
   WriteStamp(image_path_, current_at);
   if (ReadStamp(changes_path_)) RETURN_IF_ERROR(RemoveFile(changes_path_));
   intact_ = true;
-  image_bytes_ = image.size();
+  image_bytes_ = image_bytes;
   change_bytes_ = 0;
   return absl::OkStatus();
 }

@@ -13,7 +13,7 @@
 #include "absl/status/status.h"
 #include "absl/status/statusor.h"
 #include "absl/time/time.h"
-#include "base/data_file.h"
+#include "base/blob.h"
 #include "cluster/follow/catalog_follower.h"
 
 namespace pharos::cluster {
@@ -38,15 +38,16 @@ class ReplicaFiles {
   bool CanAppend(size_t bytes, bool is_urgent = false) const;
   // `changes` is from CatalogFollower::TakeUnsaved.
   absl::Status Append(std::string_view changes, absl::Time current_at);
-  absl::Status WriteImage(std::string_view image, absl::Time current_at);
+  absl::Status WriteImage(const ByteSource& image, absl::Time current_at);
   void SetCurrentAt(absl::Time time) const;
 
  private:
   // False unless all of them were applied. `changed_at` is then the time of the last that was.
   bool LoadChanges(CatalogFollower& follower, absl::Time& changed_at);
 
-  const DataFile image_file_;
   const std::string image_path_, changes_path_;
+  // Some versions keep the image's checksum there, and refuse an image that does not match it.
+  const std::string checksum_path_;
   size_t image_bytes_ = 0, change_bytes_ = 0;
   bool intact_ = false;  // The files hold exactly what was last loaded or saved.
 };

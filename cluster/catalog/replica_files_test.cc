@@ -6,6 +6,7 @@
 #include <filesystem>
 #include <string>
 
+#include "base/data_file.h"
 #include "base/file.h"
 #include "registry/testing/random_change.h"
 
@@ -19,8 +20,8 @@ class ReplicaFilesTest : public testing::Test {
   void SetUp() override { SaveImage(1000); }
   void SaveImage(int changes) {
     ChangeOnServer(changes);
-    ASSERT_TRUE(follower_.Load(AsOctets(ServerImage())).ok());
-    ASSERT_TRUE(files_.WriteImage(ServerImage(), At(0)).ok());
+    ASSERT_TRUE(follower_.Load(SourceOf(ServerImage())).ok());
+    ASSERT_TRUE(files_.WriteImage(SourceOf(ServerImage()), At(0)).ok());
   }
   void TearDown() override { std::filesystem::remove_all(directory_); }
 
@@ -79,7 +80,7 @@ TEST_F(ReplicaFilesTest, SmallChangesLeaveTheImageAndItsTimeAlone) {
   EXPECT_EQ(Restart(), (Loaded{server_.last_index(), At(30), true}));
   EXPECT_FALSE(files_.CanAppend(std::filesystem::file_size(files_.image_path()) / 2));
 
-  ASSERT_TRUE(files_.WriteImage(ServerImage(), At(40)).ok());
+  ASSERT_TRUE(files_.WriteImage(SourceOf(ServerImage()), At(40)).ok());
   EXPECT_FALSE(std::filesystem::exists(changes_path_));
   EXPECT_EQ(Restart(), (Loaded{server_.last_index(), At(40), true}));
 }
@@ -132,6 +133,25 @@ TEST_F(SmallReplicaFilesTest, AnAppendFailsIfAFileWasRemoved) {
     EXPECT_FALSE(files_.Append("more", At(20)).ok());
     EXPECT_FALSE(files_.CanAppend(1));
   }
+}
+
+TEST_F(ReplicaFilesTest, VersionsThatKeepAChecksumReadTheImage) {
+  const DataFile file(directory_, "replica/catalog", {.bytes_max = 1 << 24, .repairable = false});
+  ASSERT_TRUE(file.Write(ServerImage()).ok());
+  EXPECT_EQ(Restart().index, server_.last_index());
+  SaveImage(10);
+  EXPECT_TRUE(Exists(directory_ + "/copies/replica/catalog"));
+  EXPECT_EQ(file.Read().value(), ReadFile(files_.image_path(), 1 << 24).value());
+}
+
+TEST_F(ReplicaFilesTest, AFailedWriteLeavesTheImage) {
+  const auto fails = [this](const ByteSink& sink) {
+    EXPECT_TRUE(sink(ServerImage() + std::string(ReplicaFiles::kImageBytesMin, 'x')).ok());
+    return absl::UnavailableError("failed");
+  };
+  EXPECT_FALSE(files_.WriteImage(fails, At(10)).ok());
+  EXPECT_EQ(Restart(), (Loaded{server_.last_index(), At(0), true}));
+  EXPECT_FALSE(std::filesystem::exists(files_.image_path() + ".tmp"));
 }
 
 // As after a downgrade, when an earlier version has replaced the image.

@@ -3,6 +3,7 @@
 #include <malloc.h>
 #include <atomic>
 #include <utility>
+#include <vector>
 
 #include "absl/cleanup/cleanup.h"
 #include "base/disk_writer.h"
@@ -18,13 +19,12 @@ struct ReplicaSaver::Shared {
   Shared(const std::string& data_dir, ReplicaCounters& lent) : files(data_dir), counters(&lent) {}
 
   absl::Status WriteImage(absl::Time date) {
-    // The image takes as much memory as the catalog.
     const absl::Cleanup give_memory_back = [] { malloc_trim(0); };
     MutexLock lock(mutex);
-    if (image == nullptr) return absl::CancelledError("the agent has stopped");
-    ASSIGN_OR_RETURN(const std::string bytes, ReadAll(std::exchange(image, nullptr)));
+    if (counters == nullptr) return absl::CancelledError("the agent has stopped");
+    const ByteSource source = image;
     lock.Unlock();
-    return files.WriteImage(bytes, date);
+    return files.WriteImage(source, date);
   }
 
   void Finish(uint64_t index, const absl::Status& written) {
@@ -47,9 +47,8 @@ struct ReplicaSaver::Shared {
   bool needs_image = false;
   std::atomic<bool> is_writing = false;
   Mutex mutex;
-  // Both are null after Stop.
-  ReplicaCounters* counters ABSL_GUARDED_BY(mutex);
-  ByteSource image ABSL_GUARDED_BY(mutex);
+  ReplicaCounters* counters ABSL_GUARDED_BY(mutex);  // Null after Stop.
+  ByteSource image ABSL_GUARDED_BY(mutex);           // Null unless one is being written.
 };
 
 ReplicaSaver::ReplicaSaver(const std::string& data_dir, CatalogFollower& follower,
@@ -64,7 +63,13 @@ void ReplicaSaver::Stop() {
   FlushWritesAtStop();
   const MutexLock lock(shared_->mutex);
   shared_->counters = nullptr;
-  shared_->image = nullptr;
+  if (shared_->image == nullptr) return;
+  // The write still reads the catalog, and the writer's thread may not free it. So it stays until
+  // the process exits.
+  static Mutex& unfinished_mutex = *new Mutex;
+  static auto& unfinished = *new std::vector<ByteSource>;
+  const MutexLock unfinished_lock(unfinished_mutex);
+  unfinished.push_back(shared_->image);
 }
 
 std::optional<MonotonicTime> ReplicaSaver::Load() {

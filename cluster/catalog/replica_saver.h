@@ -30,7 +30,7 @@ class ReplicaSaver {
   void Save(MonotonicTime current_at, SaveUrgency urgency);
   // The follower has taken a whole catalog, so the same index may stand for other data.
   void OnReplaced() { is_replaced_ = true; }
-  // Waits a limited time for the last write, which then no longer uses the follower or the
+  // Waits a limited time for the last write, which then no longer uses the
   // counters. From another thread.
   void Stop();
 

@@ -75,9 +75,27 @@ void ServerAdmin::Take(registry::Secrets secrets, CatalogStream::ImageDone done)
 }
 
 void ServerAdmin::RestoreBackup(ByteSource image, StatusDone done) {
-  backups_.Post([this, image = std::move(image), done = std::move(done)] {
+  loop_.Post([this, image = std::move(image), done = std::move(done)] {
+    restores_.emplace_back(image, done);
+    if (restores_.size() == 1) StartNextRestore();
+  });
+}
+
+void ServerAdmin::StartNextRestore() {
+  if (restores_.empty()) return;
+  const auto done = [this,
+                     answer = std::move(restores_.front().second)](const absl::Status& status) {
+    answer(status);
+    loop_.Post([this] {
+      restores_.pop_front();
+      StartNextRestore();
+    });
+  };
+  node_.state_limit().Measure(node_.engine().last_applied(), node_.engine().last_index());
+  backups_.Post([this, image = std::move(restores_.front().first), done,
+                 room = node_.state_limit().restore_room()] {
     const std::shared_ptr<Blob> prepared = Blob::Spool(node_.state_machine().temporary_directory());
-    const absl::StatusOr<uint32_t> log_version = PrepareRestore(image, *prepared);
+    const absl::StatusOr<uint32_t> log_version = PrepareRestore(image, room, *prepared);
     malloc_trim(0);  // The raft thread cannot reuse what the check has freed on this one.
     if (!log_version.ok()) return done(log_version.status());
     RestorePart(prepared, *log_version, NewTimedId(clock_.Now()), 0, done);
@@ -85,10 +103,12 @@ void ServerAdmin::RestoreBackup(ByteSource image, StatusDone done) {
 }
 
 absl::StatusOr<uint32_t> ServerAdmin::PrepareRestore(const ByteSource& image,
+                                                     const RestoreRoom& room,
                                                      Blob& prepared) const {
   const Published<registry::Snapshot>::Pin present{
       Published<registry::Snapshot>::ReadGuard(node_.state_machine().published())};
   RETURN_IF_ERROR(RaiseSerial(image, *present, absl::ToUnixSeconds(clock_.Now()), prepared.sink()));
+  RETURN_IF_ERROR(CheckRestoreFits(prepared.source(), room));
   ASSIGN_OR_RETURN(const StateMachine::Contents contents, StateMachine::Check(prepared.source()));
   return contents.info.log_version();
 }

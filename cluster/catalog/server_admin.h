@@ -3,6 +3,7 @@
 #pragma once
 
 #include <cstdint>
+#include <deque>
 #include <functional>
 #include <memory>
 #include <optional>
@@ -41,7 +42,8 @@ class ServerAdmin {
     Take(registry::Secrets::kDigests, std::move(done));
   }
   // Replaces the catalog on all servers. If the image is damaged or foreign: DataLoss or
-  // FailedPrecondition, and nothing changes. `image` is read once, in the pool.
+  // FailedPrecondition; if it does not fit into memory: ResourceExhausted. Nothing changes then.
+  // `image` is read once, in the pool.
   void RestoreBackup(ByteSource image, StatusDone done);
   // If `check_index` is given and the settings were last changed at another index: Aborted.
   void SetAutopilot(const AutopilotOptions& options, std::optional<uint64_t> check_index,
@@ -55,8 +57,10 @@ class ServerAdmin {
   void ProposeEntry(log::v1::Entry entry, Done done, uint32_t log_version = kLogVersionMin);
   void RestorePart(std::shared_ptr<const Blob> image, uint32_t log_version, std::string id,
                    uint64_t offset, StatusDone done);
+  void StartNextRestore();
   // Returns the log version that the restore needs.
-  absl::StatusOr<uint32_t> PrepareRestore(const ByteSource& image, Blob& prepared) const;
+  absl::StatusOr<uint32_t> PrepareRestore(const ByteSource& image, const RestoreRoom& room,
+                                          Blob& prepared) const;
   void CancelStalledRestore();
 
   Loop& loop_;
@@ -65,6 +69,8 @@ class ServerAdmin {
   const Clock& clock_;
   // Of the raft thread.
   std::unique_ptr<LoopTimer> stall_timer_;
+  // The first is in progress. The room of the next depends on its outcome.
+  std::deque<std::pair<ByteSource, StatusDone>> restores_;
   uint64_t restoring_bytes_ = 0;
   int stalled_seconds_ = 0;
   WorkQueue backups_;  // Makes and checks backups, which takes a while.

@@ -3,8 +3,10 @@
 #include <algorithm>
 #include <utility>
 
+#include "absl/strings/match.h"
 #include "absl/strings/str_format.h"
 #include "base/status_macros.h"
+#include "base/usable_memory.h"
 #include "base/version.h"
 #include "cluster/raft/cluster_id.h"
 
@@ -26,10 +28,11 @@ CatalogFollower::CatalogFollower(std::string datacenter, std::string node, OwnTo
       node_(std::move(node)),
       own_tokens_(std::move(own_tokens)),
       may_replace_(std::move(may_replace)),
-      state_(datacenter_, registry::Secrets::kDigests) {}
+      state_owner_(std::make_shared<StateMachine>(datacenter_, registry::Secrets::kDigests)),
+      unsaved_bytes_max_(std::min<uint64_t>(kUnsavedBytesMax, UsableMemoryBytes() / 64)) {}
 
 peer::v1::FollowRequest CatalogFollower::Begin() {
-  std::string().swap(image_);
+  image_.reset();
   matches_server_ = false;
   peer::v1::FollowRequest request;
   request.set_datacenter(datacenter_);
@@ -56,6 +59,7 @@ absl::Status CatalogFollower::Take(const peer::v1::FollowResponse& response) {
     taken = CheckFingerprint(response.pulse().fingerprint());
   }
   broken_ = !taken.ok();
+  if (broken_) image_.reset();
   return taken;
 }
 
@@ -93,17 +97,13 @@ absl::Status CatalogFollower::CheckFingerprint(uint64_t theirs) {
 
 absl::Status CatalogFollower::TakeParts(const peer::v1::FollowResponse& response) {
   for (const peer::v1::ImagePart& part : response.image()) {
-    if (part.first()) image_.clear();
-    if (image_.size() + part.data().size() > kImageOctetsMax) {
-      return absl::DataLossError(absl::StrFormat(
-          "the catalog sent by the server exceeds the limit of %d bytes", kImageOctetsMax));
-    }
-    image_ += part.data();
+    if (part.first() || image_ == nullptr) image_ = state_.BeginImage();
     counters_.octets += part.data().size();
+    RETURN_IF_ERROR(image_->Add(part.data()));
     if (!part.last()) continue;
-    const std::string image = std::exchange(image_, {});
-    RETURN_IF_ERROR(
-        state_.Restore(AsOctets(image), "", std::bind_front(&CatalogFollower::CheckCluster, this)));
+    ASSIGN_OR_RETURN(IncomingImage::Parts image, std::exchange(image_, nullptr)->Finish());
+    RETURN_IF_ERROR(CheckCluster(image.info.cluster_id(), image.catalog->head().acl()));
+    state_.Adopt(std::move(image));
     ++counters_.images;
     unsaved_.reset();
     has_catalog_ = matches_server_ = true;
@@ -138,14 +138,22 @@ absl::Status CatalogFollower::Apply(const peer::v1::Change& change) {
 
 void CatalogFollower::AddUnsaved(const peer::v1::Change& change) {
   if (!unsaved_) return;
-  if (unsaved_->size() + change.entry().size() > kUnsavedBytesMax) return unsaved_.reset();
+  if (unsaved_->size() + change.entry().size() > unsaved_bytes_max_) return unsaved_.reset();
   peer::v1::FollowResponse response;
   *response.add_changes() = change;
   *unsaved_ += response.SerializeAsString();
 }
 
-absl::Status CatalogFollower::Load(Octets image) {
-  RETURN_IF_ERROR(state_.Restore(image, datacenter_));
+absl::Status CatalogFollower::Load(const ByteSource& image) {
+  const std::unique_ptr<IncomingImage> incoming = state_.BeginImage();
+  RETURN_IF_ERROR(image([&incoming](std::string_view piece) { return incoming->Add(piece); }));
+  ASSIGN_OR_RETURN(IncomingImage::Parts read, incoming->Finish());
+  if (!absl::EqualsIgnoreCase(read.header.datacenter(), datacenter_)) {
+    return absl::FailedPreconditionError(
+        absl::StrFormat("it contains the catalog of datacenter \"%s\"; expected \"%s\"",
+                        read.header.datacenter(), datacenter_));
+  }
+  state_.Adopt(std::move(read));
   has_catalog_ = true;
   unsaved_.emplace();
   return absl::OkStatus();

@@ -4,6 +4,7 @@
 
 #include <cstdint>
 #include <functional>
+#include <memory>
 #include <optional>
 #include <string>
 #include <string_view>
@@ -23,10 +24,8 @@ namespace pharos::cluster {
 
 class CatalogFollower {
  public:
-  // No image is larger.
-  static constexpr size_t kImageOctetsMax = size_t{4} << 30;
-
-  // Of changes that wait to be saved. Beyond it, the whole catalog is saved instead.
+  // Of changes that wait to be saved; less with little memory. Beyond it, the whole catalog is
+  // saved instead.
   static constexpr size_t kUnsavedBytesMax = size_t{16} << 20;
 
   // The secrets that the agent needs to register its node and to answer DNS; an empty one is the
@@ -76,7 +75,7 @@ class CatalogFollower {
   bool awaits_restore() const { return awaits_restore_; }
 
   // The catalog of an image that was kept.
-  absl::Status Load(Octets image);
+  absl::Status Load(const ByteSource& image);
   // After Load: what TakeUnsaved returned. Fails at a change that does not directly follow.
   absl::Status LoadChanges(std::string_view changes);
   // The changes since Load or the last call, serialized. nullopt if they do not lead from there to
@@ -92,9 +91,12 @@ class CatalogFollower {
   const registry::Changes& Publish() { return state_.Publish(); }
   // Whether what is published has the secret of a prepared query's token.
   bool HasQuerySecrets() const;
-  // What is published, as StateMachine::TakeImage, without any secret.
+  // What is published, as StateMachine::TakeImage, without any secret. The result keeps its
+  // catalog valid even after this is destroyed, but must itself be destroyed before then, or never.
   ByteSource TakeImage(int64_t time_unix_ms) {
-    return state_.TakeImage(0, time_unix_ms, registry::Secrets::kDigests);
+    return [owner = state_owner_,
+            image = state_.TakeImage(0, time_unix_ms, registry::Secrets::kDigests)](
+               const ByteSink& sink) { return image(sink); };
   }
 
  private:
@@ -108,14 +110,16 @@ class CatalogFollower {
   const std::string datacenter_, node_;
   const OwnTokens own_tokens_;
   const MayReplace may_replace_;
-  StateMachine state_;
+  const std::shared_ptr<StateMachine> state_owner_;  // Shared with images that are being saved.
+  StateMachine& state_ = *state_owner_;
+  const size_t unsaved_bytes_max_;
   bool has_catalog_ = false;
   bool diverged_ = false, matches_server_ = false;
   bool is_ahead_ = false;  // The next server is told so.
   bool awaits_restore_ = false;
   uint64_t begun_at_ = 0;
-  bool broken_ = false;  // The whole is needed.
-  std::string image_;    // As far as it came.
+  bool broken_ = false;                   // The whole is needed.
+  std::unique_ptr<IncomingImage> image_;  // Null: none is being received.
   std::optional<std::string> unsaved_;
   peer::v1::Pulse pulse_;
   Counters counters_;

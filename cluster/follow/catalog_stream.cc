@@ -214,7 +214,7 @@ bool CatalogStream::HasNext(const Follower& follower) const {
 }
 
 void CatalogStream::AddImagePart(Follower& follower, std::vector<SharedOctets>& next) {
-  absl::StatusOr<SharedOctets> part = follower.image_->Message(follower.image_at_++);
+  absl::StatusOr<SharedOctets> part = follower.image_->Message(follower.image_at_);
   if (!part.ok()) {
     PHAROS_LOG(kWarn, "agent.server", "Cannot read the serialized catalog for a follower: %s",
                std::string(part.status().message()));
@@ -223,8 +223,9 @@ void CatalogStream::AddImagePart(Follower& follower, std::vector<SharedOctets>& 
     follower.phase_ = Follower::Phase::kWaitsForImage;
     return;
   }
+  if (*part == nullptr) return;  // The next Wake tries again.
   next.push_back(*std::move(part));
-  if (follower.image_at_ < follower.image_->size()) return;
+  if (++follower.image_at_ < follower.image_->size()) return;
   follower.image_.reset();
   follower.phase_ = Follower::Phase::kChanges;
 }

@@ -7,6 +7,10 @@
 
 namespace pharos::cluster {
 
+ChangeRing::ChangeRing(uint64_t memory_bytes)
+    : bytes_max_(std::min<uint64_t>(kOctetsMax, memory_bytes / 32)),
+      changes_max_(bytes_max_ / (kOctetsMax / kChangesMax)) {}
+
 void ChangeRing::Reset(uint64_t index) {
   changes_.clear();
   octets_ = 0;
@@ -22,7 +26,7 @@ void ChangeRing::Add(uint64_t index, Octets entry, uint64_t previous_fingerprint
   auto octets = std::make_shared<const std::string>(response.SerializeAsString());
   octets_ += octets->size();
   changes_.push_back({index, std::move(octets)});
-  while (changes_.size() > kChangesMax || (octets_ > kOctetsMax && changes_.size() > 1)) {
+  while (changes_.size() > changes_max_ || (octets_ > bytes_max_ && changes_.size() > 1)) {
     floor_ = changes_.front().index;
     octets_ -= changes_.front().response->size();
     changes_.pop_front();

@@ -11,6 +11,7 @@
 #include <vector>
 
 #include "base/octets.h"
+#include "base/usable_memory.h"
 
 namespace pharos::cluster {
 
@@ -21,6 +22,9 @@ class ChangeRing {
  public:
   static constexpr size_t kOctetsMax = size_t{32} << 20;
   static constexpr size_t kChangesMax = size_t{1} << 16;
+
+  // Both limits are lower in proportion for a process with less than 1 GiB.
+  explicit ChangeRing(uint64_t memory_bytes = UsableMemoryBytes());
 
   // Holds nothing; whoever is at `index` misses nothing.
   void Reset(uint64_t index);
@@ -44,6 +48,7 @@ class ChangeRing {
     uint64_t index;
     SharedOctets response;
   };
+  size_t bytes_max_, changes_max_;
   std::deque<Entry> changes_;
   uint64_t floor_ = 0;  // Every entry behind it is in changes_.
   size_t octets_ = 0;

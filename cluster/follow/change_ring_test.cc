@@ -54,5 +54,12 @@ TEST(ChangeRing, ForgetsTheOldestAtItsBound) {
   EXPECT_EQ(IndexesOf(ring.Take(at, SIZE_MAX)).size(), ring.size());
 }
 
+TEST(ChangeRing, FollowsTheMemory) {
+  ChangeRing ring(uint64_t{256} << 20);
+  const std::string entry(1'000'000, 'x');
+  for (uint64_t index = 1; index <= 10; ++index) ring.Add(index, AsOctets(entry));
+  EXPECT_EQ(ring.size(), 8U);
+}
+
 }  // namespace
 }  // namespace pharos::cluster

@@ -173,7 +173,7 @@ void LeaderWrites::AnswerRenewals(ProposalBatch& batch) {
   });
 }
 
-// A restore is not limited, as the backup may be all that is left.
+// The state's limit does not apply to a restore, as the backup may be all that is left.
 void LeaderWrites::RefuseInadmissible(ProposalBatch& batch) {
   std::erase_if(batch, [this](const Proposal& proposal) {
     absl::Status admitted = parts_.servers.CheckReads(proposal.log_version);

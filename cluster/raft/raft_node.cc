@@ -117,6 +117,7 @@ void RaftNode::Tick() {
 
 void RaftNode::RunKeyTimers(int64_t now_unix_ms) {
   state_machine_.FreeKeyGarbage();
+  sessions_.SetTombstoneBytesMax(state_limit_.tombstone_bytes_max());
   if (!closing_) sessions_.ProposeDue(now_unix_ms);
 }
 
@@ -265,6 +266,7 @@ void RaftNode::ExtendConfirm(peer::v1::Confirm& confirm) const {
   confirm.set_peak_size(peak_size());
   confirm.set_state_max_bytes(state_limit_.bytes_max());
   confirm.set_state_max_cause(state_limit_.lowest().cause);
+  confirm.set_restore_max_bytes(state_limit_.restore_room().bytes_max);
   confirm.set_is_blocked(lag_.is_blocked());
   history_.FillRequest(confirm);
   divergence_.FillRequest(confirm);
@@ -282,11 +284,14 @@ void RaftNode::OnConfirm(uint64_t from, const peer::v1::Confirm& confirm) {
   result.set_last_index(engine_.last_index());
   result.set_state_max_bytes(state_limit_.own().bytes);
   result.set_state_max_cause(state_limit_.own().cause);
+  result.set_restore_max_bytes(state_limit_.own().restore_bytes);
+  result.set_is_short_of_memory(state_limit_.is_short_of_memory());
   result.set_disk_fault(ToUtf8(std::string(engine_.WhyNotStoring().message())));
   result.set_is_stopping(node_.is_stopping);
   if (follows) {
     lag_.SetBlocked(confirm.is_blocked());
-    state_limit_.OnLeaderLimit({confirm.state_max_bytes(), confirm.state_max_cause()});
+    state_limit_.OnLeaderLimit(
+        {confirm.state_max_bytes(), confirm.state_max_cause(), confirm.restore_max_bytes()});
     if (confirm.peak_size() != 0) changes_.planner().SetPeakSize(confirm.peak_size());
     divergence_.OnRequest(confirm);
     divergence_.FillReport(result);
@@ -303,7 +308,9 @@ void RaftNode::OnConfirmResult(uint64_t from, const peer::v1::ConfirmResult& res
   health_.progress().OnStopping(from, result.is_stopping());
   divergence_.OnReport(node_.Now().millis(), from, result);
   history_.OnReport(from, result);
-  state_limit_.OnFollowerLimit(from, {result.state_max_bytes(), result.state_max_cause()});
+  state_limit_.OnFollowerLimit(
+      from, {result.state_max_bytes(), result.state_max_cause(), result.restore_max_bytes()});
+  if (result.is_short_of_memory()) state_limit_.OnFollowerShortOfMemory();
   if (reads_.OnConfirmResult(from, result))
     health_.progress().OnLog(from, result.last_index(), result.term());
 }

@@ -21,7 +21,7 @@ kv::Timers& SessionTimers::Running() {
 }
 
 void SessionTimers::ProposeDue(int64_t now_unix_ms) {
-  tombstones_.Advance(node_.state.keys(), node_.Now());
+  tombstones_.Advance(node_.state.keys(), node_.Now(), tombstone_bytes_max_);
   if (!node_.is_ready_leader()) return timers_.reset();
   kv::Timers& timers = Running();
   if (is_proposing_ || is_outcome_unknown() || node_.engine.transferring()) return;

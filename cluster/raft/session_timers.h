@@ -22,6 +22,8 @@ class SessionTimers {
     return node_.is_ready_leader() && HasAppliedOwnEntry() && !is_outcome_unknown() &&
            Running().Renew(session, node_.Now());
   }
+  // Beyond it, tombstones are dropped early.
+  void SetTombstoneBytesMax(size_t bytes) { tombstone_bytes_max_ = bytes; }
   // After each entry.
   void OnApplied(bool was_restore);
   uint64_t expired_sessions() const { return expired_sessions_; }
@@ -42,6 +44,7 @@ class SessionTimers {
   NodeContext& node_;
   std::optional<kv::Timers> timers_;
   kv::TombstoneTimer tombstones_;
+  size_t tombstone_bytes_max_ = kv::TombstoneTimer::kBytesMax;
   uint64_t term_ = 0;
   MonotonicTime last_used_;
   bool is_proposing_ = false;

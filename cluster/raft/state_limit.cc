@@ -4,8 +4,29 @@
 
 #include "absl/strings/str_format.h"
 #include "cluster/raft/state_full.h"
+#include "kv/timers.h"
 
 namespace pharos::cluster {
+namespace {
+
+// A field that a server has left out is 0.
+StateLimit::Limit AsReported(StateLimit::Limit limit) {
+  if (limit.bytes == 0) return {};
+  if (limit.restore_bytes == 0) {
+    const bool is_of_memory = limit.cause == peer::v1::LIMIT_CAUSE_MEMORY;
+    limit.restore_bytes = is_of_memory ? limit.bytes / 2 * 3 : StateLimit::kNone;
+  }
+  return limit;
+}
+
+size_t ValueBytes(const kv::v1::Request& request) {
+  size_t bytes = 0;
+  for (const kv::v1::Operation& operation : request.transaction().operations())
+    bytes += operation.value().size();
+  return bytes;
+}
+
+}  // namespace
 
 std::string_view StateLimit::Limit::HowToRaise() const {
   switch (cause) {
@@ -27,12 +48,24 @@ StateLimit::Limit StateLimit::lowest() const {
   return lowest;
 }
 
+RestoreRoom StateLimit::restore_room() const {
+  uint64_t lowest = std::min(own_.restore_bytes, told_.restore_bytes);
+  for (const auto& [server, limit] : followers_) lowest = std::min(lowest, limit.restore_bytes);
+  return {.catalog_bytes = catalog_bytes_,
+          .key_bytes = KeyStoreBytes(state_.keys()),
+          .bytes_max = lowest};
+}
+
+uint64_t StateLimit::tombstone_bytes_max() const {
+  return std::min<uint64_t>(kv::TombstoneTimer::kBytesMax, bytes_max() / 8);
+}
+
 void StateLimit::OnFollowerLimit(uint64_t server, Limit limit) {
-  followers_[server] = limit.bytes == 0 ? Limit() : limit;
+  followers_[server] = AsReported(limit);
 }
 
 void StateLimit::OnLeaderLimit(Limit limit) {
-  told_ = limit.bytes == 0 ? Limit() : limit;
+  told_ = AsReported(limit);
   followers_.clear();
 }
 
@@ -49,6 +82,7 @@ void StateLimit::SetServers(const std::vector<RaftServer>& servers, uint64_t sel
 // If the whole log is applied, whatever is still pending never got into it.
 void StateLimit::Measure(uint64_t applied, uint64_t last_index) {
   Recount(applied == last_index ? UINT64_MAX : applied);
+  if (follower_short_measures_ > 0) --follower_short_measures_;
 }
 
 void StateLimit::Recount(uint64_t settled_index) {
@@ -62,6 +96,11 @@ void StateLimit::Recount(uint64_t settled_index) {
 
 absl::Status StateLimit::Admit(const catalog::v1::Command& command, const kv::v1::Request* request,
                                uint64_t applied, uint64_t last_index) {
+  if ((is_short_ || follower_short_measures_ > 0) && request != nullptr &&
+      ValueBytes(*request) > kSmallWriteBytes) {
+    return absl::ResourceExhaustedError(
+        "a server is short of memory, so large writes are paused; nothing was changed, try again");
+  }
   const uint64_t limit = bytes_max();
   if (limit == kNone) return absl::OkStatus();
   uint64_t growth = 0;
@@ -71,7 +110,8 @@ absl::Status StateLimit::Admit(const catalog::v1::Command& command, const kv::v1
                                 : GrowthBytes(command, *catalog);
   }
   if (growth == 0) return absl::OkStatus();
-  const auto fits = [&] { return bytes() + pending_bytes_ + growth <= limit; };
+  const uint64_t exempt = std::min(TombstoneBytes(state_.keys()), tombstone_bytes_max());
+  const auto fits = [&] { return bytes() - exempt + pending_bytes_ + growth <= limit; };
   if (!fits()) Recount(applied);  // Something may just have been deleted.
   if (!fits()) {
     ++refused_;

@@ -8,17 +8,22 @@
 
 #include "absl/status/status.h"
 #include "cluster/raft/raft_engine.h"
+#include "cluster/raft/restore_size.h"
 #include "cluster/raft/state_machine.h"
 #include "cluster/raft/state_size.h"
+#include "registry/catalog_size.h"
 
 namespace pharos::cluster {
 
 class StateLimit {
  public:
   static constexpr uint64_t kNone = UINT64_MAX;
+  // While a server is short of memory, requests with more bytes of values are refused.
+  static constexpr size_t kSmallWriteBytes = size_t{64} << 10;
   struct Limit {
     uint64_t bytes = kNone;
     peer::v1::LimitCause cause = peer::v1::LIMIT_CAUSE_UNSPECIFIED;
+    uint64_t restore_bytes = kNone;  // For RestoreRoom::bytes_max.
     std::string_view HowToRaise() const;
   };
 
@@ -33,6 +38,16 @@ class StateLimit {
   // The catalog's part is as of the last call of Measure.
   uint64_t bytes() const { return catalog_bytes_ + KeyStoreBytes(state_.keys()); }
   uint64_t refused() const { return refused_; }
+  RestoreRoom restore_room() const;
+  // So much of tombstones is not held against the limit, so that a delete makes room at once.
+  uint64_t tombstone_bytes_max() const;
+
+  // Overwritten values stay in memory while a snapshot or a reader needs them. So when memory is
+  // short, large writes must pause, even if they are not growth.
+  void SetShortOfMemory(bool is_short) { is_short_ = is_short; }
+  bool is_short_of_memory() const { return is_short_; }
+  // It counts for the next few calls of Measure.
+  void OnFollowerShortOfMemory() { follower_short_measures_ = kShortMeasures; }
 
   // From a follower's ConfirmResult, and from the leader's Confirm. 0 means no limit.
   void OnFollowerLimit(uint64_t server, Limit limit);
@@ -48,13 +63,17 @@ class StateLimit {
                      uint64_t applied, uint64_t last_index);
 
  private:
+  static constexpr int kShortMeasures = 3;
+
   // Writes up to `settled_index` were applied or have failed.
   void Recount(uint64_t settled_index);
 
   const StateMachine& state_;
-  CatalogSize catalog_size_;
+  registry::CatalogSize catalog_size_;
   uint64_t catalog_bytes_ = 0;
   uint64_t refused_ = 0;
+  bool is_short_ = false;
+  int follower_short_measures_ = 0;
 
   Limit own_;
   // What the last leader said. A new leader uses it until all its followers have reported.

@@ -46,6 +46,7 @@ TEST_F(StateLimitTest, RefusesOnlyGrowthWhenFull) {
   Apply(kWeb);
   Apply(R"(requests { transaction { operations { verb: VERB_SET key: "k" value: "12" } } })");
   limit_.SetOwn({1});
+  const std::string large(2 * kFreeUpdateBytes, 'x');
   const auto on_node = [](const std::string& text) {
     return R"(commands { register { node { name: "A" } )" + text + " } }";
   };
@@ -63,6 +64,13 @@ TEST_F(StateLimitTest, RefusesOnlyGrowthWhenFull) {
       {"a failed node", on_node(R"(checks { id: "serfHealth" })"), true},
       {"a new address", on_node(R"(services { name: "web" address: "10.100.100.100" })"), true},
       {"a deregistration", R"(commands { deregister { node: "a" } })", true},
+      {"a far larger check", on_node(R"(checks { id: "c" notes: ")" + large + "\" }"), false},
+      {"a health change with a large output",
+       on_node(R"(checks { id: "c" status: HEALTH_STATUS_WARNING output: ")" + large + "\" }"),
+       true},
+      {"a far larger node",
+       R"(commands { register { node { name: "a" meta { key: "k" value: ")" + large + "\" } } } }",
+       false},
       {"a new node", R"(commands { register { node { name: "b" } } })", false},
       {"a new service", on_node(R"(services { name: "db" })"), false},
       {"a new check", on_node(R"(checks { id: "d" })"), false},
@@ -112,6 +120,7 @@ TEST_F(StateLimitTest, DeletingEverythingReturnsToTheEmptySize) {
   EXPECT_GT(with_service, empty);
   EXPECT_GT(Apply(kNewKey), with_service);
   Apply(R"(requests { transaction { operations { verb: VERB_DELETE key: "new" } } })");
+  Apply("requests { upkeep { reap_index: 100 } }");
   EXPECT_EQ(Apply(R"(commands { deregister { node: "a" } })"), empty);
 }
 
@@ -138,6 +147,52 @@ TEST_F(StateLimitTest, TheSmallestServerCountsUntilItIsRemoved) {
   servers.pop_back();
   limit_.SetServers(servers, 1);
   EXPECT_EQ(limit_.bytes_max(), 300U);
+}
+
+TEST_F(StateLimitTest, ARestoreMustFitTheServerWithTheLeastMemory) {
+  limit_.SetOwn({100, peer::v1::LIMIT_CAUSE_DISK, 900});
+  limit_.OnFollowerLimit(2, {200, peer::v1::LIMIT_CAUSE_SETTING, 700});
+  EXPECT_EQ(limit_.restore_room().bytes_max, 700U);
+  limit_.OnFollowerLimit(3, {200, peer::v1::LIMIT_CAUSE_DISK, 0});
+  EXPECT_EQ(limit_.restore_room().bytes_max, 700U) << "its memory is not known";
+  limit_.OnFollowerLimit(3, {200, peer::v1::LIMIT_CAUSE_MEMORY, 0});
+  EXPECT_EQ(limit_.restore_room().bytes_max, 300U);
+}
+
+TEST_F(StateLimitTest, OnlyLargeWritesPauseWhileAServerIsShortOfMemory) {
+  const std::string large =
+      R"(requests { transaction { operations { verb: VERB_SET key: "k" value: ")" +
+      std::string(StateLimit::kSmallWriteBytes + 1, 'v') + "\" } } }";
+  limit_.OnFollowerShortOfMemory();
+  EXPECT_TRUE(absl::IsResourceExhausted(Admit(large)));
+  EXPECT_FALSE(IsStateFull(Admit(large)));
+  EXPECT_TRUE(Admit(kNewKey).ok());
+  for (int i = 0; i < 10; ++i) limit_.Measure(index_, index_);
+  EXPECT_TRUE(Admit(large).ok()) << "the follower has stopped reporting";
+  limit_.SetShortOfMemory(true);
+  EXPECT_FALSE(Admit(large).ok());
+}
+
+TEST_F(StateLimitTest, ADeleteMakesRoomButTombstonesCannotFillTheMemory) {
+  limit_.SetOwn({Apply("") + 8'000});
+  const auto change = [](const std::string& verb, int number) {
+    return "requests { transaction { operations { verb: " + verb + " key: \"" +
+           std::to_string(1'000 + number) + "\" } } }";
+  };
+  int count = 0;
+  for (; Admit(change("VERB_SET", count)).ok(); ++count) Apply(change("VERB_SET", count));
+  int replaced = 0;
+  for (; replaced < count; ++replaced) {
+    Apply(change("VERB_DELETE", replaced));
+    if (!Admit(change("VERB_SET", count + replaced)).ok()) break;
+    Apply(change("VERB_SET", count + replaced));
+  }
+  EXPECT_EQ(replaced, count / 8);
+}
+
+TEST(DefaultStateLimit, IncludesFilteredCopiesOfTheCatalog) {
+  EXPECT_EQ(DefaultStateLimit(uint64_t{700} << 20, UINT64_MAX, uint64_t{100} << 20).bytes >> 20,
+            281U);
 }
 
 TEST(DefaultStateLimit, FitsTheDisk) {

@@ -4,7 +4,6 @@
 #include <string_view>
 #include <utility>
 
-#include "absl/strings/match.h"
 #include "absl/strings/str_format.h"
 #include "absl/time/clock.h"
 #include "base/check.h"
@@ -124,6 +123,29 @@ log::v1::Entry WithCatalogChanges(const log::v1::Entry& entry, const KeyEffects&
   return changed;
 }
 
+IncomingImage::IncomingImage(const registry::Snapshot& former, uint64_t index_max,
+                             ByteSink take_keys)
+    : take_keys_(std::move(take_keys)),
+      file_([this](std::string_view block) { return AddBlock(block); }),
+      catalog_(index_max, former) {}
+
+absl::Status IncomingImage::AddBlock(std::string_view block) {
+  if (block.starts_with(kKeysBlock)) return take_keys_(block.substr(kKeysBlock.size()));
+  if (info_) return catalog_.Add(block);
+  return info_.emplace().ParseFromArray(block.data(), static_cast<int>(block.size()))
+             ? absl::OkStatus()
+             : absl::DataLossError("the header of the catalog snapshot cannot be read");
+}
+
+absl::StatusOr<IncomingImage::Parts> IncomingImage::Finish() {
+  RETURN_IF_ERROR(file_.Finish());
+  Parts parts;
+  ASSIGN_OR_RETURN(parts.catalog, catalog_.Finish());
+  parts.info = std::move(info_).value_or(log::v1::ImageInfo());
+  parts.header = catalog_.header();
+  return parts;
+}
+
 StateMachine::StateMachine(std::string datacenter, registry::Secrets secrets)
     : secrets_(secrets),
       catalog_(std::make_unique<registry::Catalog>(std::move(datacenter))),
@@ -210,7 +232,7 @@ absl::Status StateMachine::TakePart(uint64_t index, const log::v1::RestorePart& 
   RETURN_IF_ERROR(restore_.Add(part, temporary_directory_));
   if (!part.last()) return absl::OkStatus();
   const RestoreParts parts = std::exchange(restore_, {});
-  absl::StatusOr<ReadImage> loaded = Load(parts.source(), index, nullptr);
+  absl::StatusOr<ReadImage> loaded = Load(parts.source(), registry::Snapshot(), index, nullptr);
   if (!loaded.ok()) {
     // The error is the entry's outcome only if the other servers get it too.
     RETURN_IF_ERROR(parts.Verify());
@@ -313,25 +335,16 @@ ImageMaker StateMachine::StreamImage(uint64_t term, int64_t time_unix_ms,
 }
 
 absl::StatusOr<StateMachine::ReadImage> StateMachine::Read(const ByteSource& image,
+                                                           const registry::Snapshot& former,
                                                            uint64_t index_max,
                                                            const ByteSink& take_keys) {
-  ReadImage read;
-  registry::ImageReader reader(index_max);
-  bool first = true;
-  RETURN_IF_ERROR(ReadImageFile(image, [&](std::string_view block) {
-    if (block.starts_with(kKeysBlock)) return take_keys(block.substr(kKeysBlock.size()));
-    if (!std::exchange(first, false)) return reader.Add(block);
-    return read.info.ParseFromArray(block.data(), static_cast<int>(block.size()))
-               ? absl::OkStatus()
-               : absl::DataLossError("the header of the catalog snapshot cannot be read");
-  }));
-  ASSIGN_OR_RETURN(read.catalog, reader.Finish());
-  read.header = reader.header();
-  return read;
+  IncomingImage incoming(former, index_max, take_keys);
+  RETURN_IF_ERROR(image([&incoming](std::string_view piece) { return incoming.Add(piece); }));
+  return incoming.Finish();
 }
 
 absl::StatusOr<StateMachine::ReadImage> StateMachine::Load(
-    const ByteSource& image, uint64_t index_max,
+    const ByteSource& image, const registry::Snapshot& former, uint64_t index_max,
     const std::function<absl::Status(const ReadImage&)>& accept) {
   const bool reloads = IsLarge(keys());
   kv::ImageChecker checker;
@@ -339,11 +352,11 @@ absl::StatusOr<StateMachine::ReadImage> StateMachine::Load(
   const auto take_keys = [&](std::string_view chunk) {
     return reloads ? checker.Add(chunk).status() : reader.Add(chunk);
   };
-  ASSIGN_OR_RETURN(ReadImage read, Read(image, index_max, take_keys));
+  ASSIGN_OR_RETURN(ReadImage read, Read(image, former, index_max, take_keys));
   RETURN_IF_ERROR(checker.Finish().status());
   ASSIGN_OR_RETURN(read.keys, reader.Finish());
   if (accept) RETURN_IF_ERROR(accept(read));
-  checksum_ = {};  // It would keep the former state in memory.
+  checksum_.reset();  // It would keep the former state in memory.
   if (!reloads) return read;
   absl::StatusOr<kv::Store> reloaded = ReloadKeys(image);
   if (!reloaded.ok()) {
@@ -382,30 +395,38 @@ absl::StatusOr<kv::Store> StateMachine::ReloadKeys(const ByteSource& image) {
 absl::Status StateMachine::Restore(const Blob& image) {
   ASSIGN_OR_RETURN(const std::string header, image.Read(0, kImageHeaderBytes));
   if (!IsImageFile(AsOctets(header))) return absl::DataLossError(kNoImage);
-  return Install(image.source(), "", nullptr);
+  return Install(image.source());
 }
 
-absl::Status StateMachine::Restore(Octets image, const std::string& datacenter,
-                                   const Accept& accept) {
+absl::Status StateMachine::Restore(Octets image) {
   if (!IsImageFile(image)) return absl::DataLossError(kNoImage);
-  return Install(SourceOf(AsText(image)), datacenter, accept);
+  return Install(SourceOf(AsText(image)));
 }
 
-absl::Status StateMachine::Install(const ByteSource& image, const std::string& datacenter,
-                                   const Accept& accept) {
+registry::Snapshot StateMachine::CopyPublished() const {
+  return *Published<registry::Snapshot>::ReadGuard(published_);
+}
+
+absl::Status StateMachine::Install(const ByteSource& image) {
   RestoreParts parts;
-  const auto check = [&](const ReadImage& given) -> absl::Status {
-    if (!datacenter.empty() && !absl::EqualsIgnoreCase(given.header.datacenter(), datacenter)) {
-      return absl::FailedPreconditionError(
-          absl::StrFormat("it contains the catalog of datacenter \"%s\"; expected \"%s\"",
-                          given.header.datacenter(), datacenter));
-    }
+  const auto take_parts = [&](const ReadImage& given) -> absl::Status {
     for (const log::v1::RestorePart& part : given.info.restore()) {
       RETURN_IF_ERROR(parts.Add(part, temporary_directory_));
     }
-    return accept ? accept(given.info.cluster_id(), given.catalog->head().acl()) : absl::OkStatus();
+    return absl::OkStatus();
   };
-  ASSIGN_OR_RETURN(ReadImage read, Load(image, UINT64_MAX, check));
+  ASSIGN_OR_RETURN(ReadImage read, Load(image, CopyPublished(), UINT64_MAX, take_parts));
+  restore_ = std::move(parts);
+  Adopt(std::move(read));
+  return absl::OkStatus();
+}
+
+std::unique_ptr<IncomingImage> StateMachine::BeginImage() const {
+  return std::make_unique<IncomingImage>(CopyPublished(), UINT64_MAX,
+                                         [](std::string_view) { return absl::OkStatus(); });
+}
+
+void StateMachine::Adopt(IncomingImage::Parts read) {
   cluster_id_ = read.info.cluster_id();
   last_restore_id_ = read.info.last_restore_id();
   last_index_ = std::max<uint64_t>(read.info.index(), 1);
@@ -415,16 +436,14 @@ absl::Status StateMachine::Install(const ByteSource& image, const std::string& d
   key_effect_index_ = read.info.key_effect_index();
   if (read.keys.is_in_use() || keys().is_in_use()) keys_.Replace(std::move(read.keys));
   autopilot_ = read.info.autopilot();
-  restore_ = std::move(parts);
   Replace(std::move(read.catalog));
-  return absl::OkStatus();
 }
 
 absl::StatusOr<StateMachine::Contents> StateMachine::Check(const ByteSource& image,
                                                            kv::ImageChecker::KeyVisitor visit_key) {
   kv::ImageChecker checker(std::move(visit_key));
   const auto take_keys = [&checker](std::string_view chunk) { return checker.Add(chunk).status(); };
-  ASSIGN_OR_RETURN(ReadImage read, Read(image, UINT64_MAX, take_keys));
+  ASSIGN_OR_RETURN(ReadImage read, Read(image, registry::Snapshot(), UINT64_MAX, take_keys));
   ASSIGN_OR_RETURN(kv::ImageSummary keys, checker.Finish());
   return Contents{
       .info = std::move(read.info), .header = std::move(read.header), .keys = std::move(keys)};

@@ -54,6 +54,34 @@ struct KeyEffects {
 // The entry without its requests, and with those changes as its last commands.
 log::v1::Entry WithCatalogChanges(const log::v1::Entry& entry, const KeyEffects& effects);
 
+// Builds the catalog of an image from its pieces, and holds one block of it at a time. On the
+// thread of `former`, whose unchanged records it shares. Errors are those of ReadImageFile.
+class IncomingImage {
+ public:
+  struct Parts {
+    log::v1::ImageInfo info;
+    catalog::v1::ImageHeader header;
+    std::unique_ptr<registry::Catalog> catalog;
+    kv::Store keys;  // Left to the caller.
+  };
+
+  // `index_max` is as in registry::ImageReader. The chunks of keys go to `take_keys`.
+  IncomingImage(const registry::Snapshot& former, uint64_t index_max, ByteSink take_keys);
+  IncomingImage(const IncomingImage&) = delete;
+  IncomingImage& operator=(const IncomingImage&) = delete;
+
+  absl::Status Add(std::string_view piece) { return file_.Add(piece); }
+  absl::StatusOr<Parts> Finish();
+
+ private:
+  absl::Status AddBlock(std::string_view block);
+
+  const ByteSink take_keys_;
+  ImageStreamReader file_;
+  registry::ImageReader catalog_;
+  std::optional<log::v1::ImageInfo> info_;
+};
+
 class StateMachine {
  public:
   // `secrets`: how the entries that it applies hold them.
@@ -114,12 +142,13 @@ class StateMachine {
   uint64_t restoring_bytes() const { return restore_.bytes(); }
   // Puts the state of an image in the place of this one. An error leaves it as it was, except for
   // Unavailable, after which the server must stop. A large store of keys is freed before the new
-  // one is loaded, and published_keys() is_loading until the next PublishKeys. Given a datacenter,
-  // it refuses the image of another one. `accept` may refuse it, too.
-  using Accept = std::function<absl::Status(const std::string& cluster_id, const acl::State& acl)>;
-  absl::Status Restore(Octets image, const std::string& datacenter = "",
-                       const Accept& accept = nullptr);
+  // one is loaded, and published_keys() is_loading until the next PublishKeys.
+  absl::Status Restore(Octets image);
   absl::Status Restore(const Blob& image);
+  // The same in two steps, for an agent without keys: it adds the pieces as they come, and may
+  // look at the result before it adopts it.
+  std::unique_ptr<IncomingImage> BeginImage() const;
+  void Adopt(IncomingImage::Parts read);
   // Of all that was applied.
   const acl::State& acl() const { return catalog_->head().acl(); }
   // What an image says of itself, once all of it was found to be whole.
@@ -148,29 +177,31 @@ class StateMachine {
   // For a recovery.
   void SetClusterId(std::string cluster_id);
   // Of all that was applied. It costs as much as has changed since the last call.
-  uint64_t Checksum() { return checksum_.Update(catalog_->head(), keys()); }
+  uint64_t Checksum() {
+    return (checksum_ ? *checksum_ : checksum_.emplace()).Update(catalog_->head(), keys());
+  }
+  // Frees the former values that the last checksum keeps.
+  void RefreshChecksum() {
+    if (checksum_) Checksum();
+  }
   // Its modify_index is 0 until it was set.
   const log::v1::Autopilot& autopilot() const { return autopilot_; }
 
  private:
-  struct ReadImage {
-    log::v1::ImageInfo info;
-    catalog::v1::ImageHeader header;
-    std::unique_ptr<registry::Catalog> catalog;
-    kv::Store keys;
-  };
+  using ReadImage = IncomingImage::Parts;
   void CountEntry(uint64_t index, const log::v1::Entry& entry);
   absl::Status ApplyCommand(uint64_t index, const catalog::v1::Command& command,
                             KeyEffects& effects);
   // All but the keys, whose chunks go to `take_keys`.
-  static absl::StatusOr<ReadImage> Read(const ByteSource& image, uint64_t index_max,
-                                        const ByteSink& take_keys);
+  static absl::StatusOr<ReadImage> Read(const ByteSource& image, const registry::Snapshot& former,
+                                        uint64_t index_max, const ByteSink& take_keys);
   // With the keys. If it succeeds, the caller must install the result.
-  absl::StatusOr<ReadImage> Load(const ByteSource& image, uint64_t index_max,
+  absl::StatusOr<ReadImage> Load(const ByteSource& image, const registry::Snapshot& former,
+                                 uint64_t index_max,
                                  const std::function<absl::Status(const ReadImage&)>& accept);
   absl::StatusOr<kv::Store> ReloadKeys(const ByteSource& image);
-  absl::Status Install(const ByteSource& image, const std::string& datacenter,
-                       const Accept& accept);
+  absl::Status Install(const ByteSource& image);
+  registry::Snapshot CopyPublished() const;
   absl::Status TakePart(uint64_t index, const log::v1::RestorePart& part);
   absl::Status SetAutopilot(uint64_t index, const log::v1::SetAutopilot& change);
   void Replace(std::unique_ptr<registry::Catalog> catalog);
@@ -189,7 +220,7 @@ class StateMachine {
   kv::Writer keys_;
   Published<kv::Store> published_keys_{std::make_unique<const kv::Store>()};
   uint64_t applied_index_ = 0, key_effect_index_ = 0;
-  StateChecksum checksum_;
+  std::optional<StateChecksum> checksum_;
 
   struct LocalCopy {
     registry::Catalog catalog;

@@ -5,87 +5,37 @@
 #include <string_view>
 
 #include "kv/operations.h"
+#include "registry/catalog_size.h"
+#include "registry/make_records.h"
 #include "registry/node_entry.h"
 #include "registry/records.h"
 
 namespace pharos::cluster {
 namespace {
 
-// What each kind of record takes besides its strings, including its share of the indexes.
+using registry::RecordBytes;
+
+// What each takes besides its strings, including its share of the indexes and the leader's timers.
 constexpr uint64_t kKeyOverhead = 96;
-constexpr uint64_t kNodeOverhead = 500;
-constexpr uint64_t kInstanceOverhead = 300;
-constexpr uint64_t kServiceNameOverhead = 300;
-constexpr uint64_t kCheckOverhead = 300;
-constexpr uint64_t kMessageOverhead = 600;  // Sessions, ACL records, queries and gateways.
-constexpr uint64_t kListElementOverhead = 48;
+constexpr uint64_t kLockDelayOverhead = 2 * kKeyOverhead;
+constexpr uint64_t kSessionOverhead = 660;
+constexpr uint64_t kSessionCheckOverhead = 150;
 
-// These take both the catalog's containers and those of messages.
-template <typename Tags>
-uint64_t TagBytes(const Tags& tags) {
-  uint64_t bytes = 0;
-  for (const std::string& tag : tags) bytes += kListElementOverhead + tag.size();
-  return bytes;
+uint64_t EntryListBytes(const kv::EntryList& list) {
+  return list.bytes() + kKeyOverhead * list.size();
 }
 
-template <typename Pairs>
-uint64_t PairBytes(const Pairs& pairs) {
-  uint64_t bytes = 0;
-  for (const auto& pair : pairs) {
-    bytes += 2 * kListElementOverhead + pair.first.size() + pair.second.size();
-  }
-  return bytes;
-}
-
-// A record and its message must have the same size, or an unchanged registration would be growth.
-// Node metadata is stored twice, the second time as TXT records.
-uint64_t RecordBytes(const registry::Node& node) {
-  return kNodeOverhead + node.name.size() + 2 * PairBytes(node.meta.get()) +
-         PairBytes(node.tagged_addresses.get());
-}
-uint64_t RecordBytes(const catalog::v1::Node& node) {
-  return kNodeOverhead + node.name().size() + 2 * PairBytes(node.meta()) +
-         PairBytes(node.tagged_addresses());
-}
-
-uint64_t RecordBytes(const registry::Service& service) {
-  const registry::ServiceDetails& details = service.details.get();
-  return kInstanceOverhead + service.id.size() + service.name.size() +
-         TagBytes(service.tags.get()) + PairBytes(service.meta.get()) + details.proxy.size() +
-         2 * kListElementOverhead * (details.ports.size() + details.tagged_addresses.size());
-}
-const std::string& InstanceIdOf(const catalog::v1::Service& service) {
-  return service.id().empty() ? service.name() : service.id();
-}
-uint64_t RecordBytes(const catalog::v1::Service& service) {
-  return kInstanceOverhead + InstanceIdOf(service).size() + service.name().size() +
-         TagBytes(service.tags()) + PairBytes(service.meta()) + service.proxy().size() +
-         2 * kListElementOverhead *
-             (static_cast<size_t>(service.ports_size()) + service.tagged_addresses().size());
-}
-
-uint64_t RecordBytes(const registry::HealthCheck& check) {
-  return kCheckOverhead + check.id.size() + check.name.size() + check.notes->size() +
-         check.output->size() + check.definition->size();
-}
-uint64_t RecordBytes(const catalog::v1::HealthCheck& check) {
-  return kCheckOverhead + check.id().size() + check.name().size() + check.notes().size() +
-         check.output().size() + check.definition().size();
-}
-
-// ACL records, prepared queries and gateways.
-template <typename Record>
-uint64_t RecordBytes(const Record& record) {
-  return kMessageOverhead + record.definition.ByteSizeLong();
-}
-
-uint64_t GatewayBytes(const registry::IngressTable& table) {
-  uint64_t bytes = 0;
-  for (const auto& [name, gateway] : table.gateways) bytes += RecordBytes(gateway);
-  return bytes;
+uint64_t SessionBytes(const kv::v1::Session& session) {
+  return kSessionOverhead + session.ByteSizeLong() +
+         kSessionCheckOverhead * kv::CountChecks(session);
 }
 
 uint64_t ExcessOver(uint64_t before, uint64_t after) { return after - std::min(before, after); }
+
+uint64_t Enlargement(uint64_t before, uint64_t after) {
+  const uint64_t excess = ExcessOver(before, after);
+  return excess > kFreeUpdateBytes ? excess : 0;
+}
 
 // Checks that take an instance out of DNS. There is at most one of each for a node or an instance.
 bool IsAgentsOwnCheck(std::string_view id) {
@@ -93,36 +43,90 @@ bool IsAgentsOwnCheck(std::string_view id) {
 }
 
 // `node` is null if the catalog does not have it.
-uint64_t RecordGrowth(const catalog::v1::Service& service, const registry::NodeEntry* node) {
-  const auto* const known = node == nullptr ? nullptr : node->FindService(InstanceIdOf(service));
-  return known == nullptr ? RecordBytes(service) + kServiceNameOverhead
-                          : ExcessOver(RecordBytes(**known), RecordBytes(service));
+uint64_t RecordGrowth(const catalog::v1::Service& given, const registry::NodeEntry* node) {
+  const auto service = registry::MakeService(given);
+  const auto bytes_of = [](const registry::Service& each) {
+    return RecordBytes(each) + registry::SharedBytesMax(each);
+  };
+  const auto* const known = node == nullptr ? nullptr : node->FindService(service->id);
+  if (known == nullptr) return bytes_of(*service);
+  // An instance may move to another address.
+  const uint64_t was = registry::AddressBytes(**known), is = registry::AddressBytes(*service);
+  return ExcessOver(bytes_of(**known) - was, bytes_of(*service) - is) + Enlargement(was, is);
 }
-uint64_t RecordGrowth(const catalog::v1::HealthCheck& check, const registry::NodeEntry* node) {
-  const bool exists = node != nullptr && node->FindCheck(check.id()) != nullptr;
-  return exists || IsAgentsOwnCheck(check.id()) ? 0 : RecordBytes(check);
+uint64_t RecordGrowth(const catalog::v1::HealthCheck& given, const registry::NodeEntry* node) {
+  const auto* const known = node == nullptr ? nullptr : node->FindCheck(given.id());
+  const bool is_update = known != nullptr || IsAgentsOwnCheck(given.id());
+  if (is_update && given.ByteSizeLong() <= kFreeUpdateBytes) return 0;
+  const auto check = registry::MakeHealthCheck(given);
+  if (known == nullptr) return is_update ? 0 : RecordBytes(*check);
+  return check->status != (*known)->status ? 0
+                                           : Enlargement(RecordBytes(**known), RecordBytes(*check));
 }
 
 uint64_t RegistrationGrowth(const catalog::v1::Register& change,
                             const registry::Snapshot& catalog) {
   const registry::NodeEntry* const node =
       catalog.FindNode(registry::LowerCase(change.node().name()));
-  uint64_t bytes = node == nullptr ? RecordBytes(change.node()) : 0;
+  uint64_t bytes = 0;
+  if (node == nullptr || !change.skip_node_update()) {
+    bytes = RecordBytes(*registry::MakeNode(change.node(), catalog.datacenter()));
+    if (node != nullptr) bytes = Enlargement(RecordBytes(*node->node), bytes);
+  }
   for (const auto& service : change.services()) bytes += RecordGrowth(service, node);
   for (const auto& check : change.checks()) bytes += RecordGrowth(check, node);
   return bytes;
 }
 
-bool CreatesRecord(const catalog::v1::Command& command, const registry::Snapshot& catalog) {
-  const acl::v1::Change& change = command.acl();
-  return command.set_prepared_query().create() || change.set_policy().create() ||
-         change.set_role().create() || change.set_token().create() ||
-         change.set_binding_rule().create() ||
-         (change.has_set_auth_method() &&
-          catalog.acl().FindAuthMethod(change.set_auth_method().name()) == nullptr) ||
-         (command.has_set_ingress_gateway() &&
-          !catalog.ingress().gateways.contains(
-              registry::LowerCase(command.set_ingress_gateway().name())));
+// An update of a record that does not exist fails, unless it `creates`.
+template <typename Definition, typename Record>
+uint64_t DefinitionGrowth(const Definition& given, const Record* known, bool creates) {
+  if (known != nullptr) return Enlargement(RecordBytes(known->definition), RecordBytes(given));
+  return creates ? RecordBytes(given) : 0;
+}
+
+uint64_t AclGrowth(const acl::v1::Change& change, const acl::State& state) {
+  switch (change.change_case()) {
+    case acl::v1::Change::kSetPolicy: {
+      const acl::v1::Policy& policy = change.set_policy().policy();
+      return DefinitionGrowth(policy, state.FindPolicy(policy.id()), change.set_policy().create());
+    }
+    case acl::v1::Change::kSetRole: {
+      const acl::v1::Role& role = change.set_role().role();
+      return DefinitionGrowth(role, state.FindRole(role.id()), change.set_role().create());
+    }
+    case acl::v1::Change::kSetToken: {
+      const acl::v1::Token& token = change.set_token().token();
+      return DefinitionGrowth(token, state.FindToken(token.accessor_id()),
+                              change.set_token().create());
+    }
+    case acl::v1::Change::kSetBindingRule: {
+      const acl::v1::BindingRule& rule = change.set_binding_rule().rule();
+      return DefinitionGrowth(rule, state.FindBindingRule(rule.id()),
+                              change.set_binding_rule().create());
+    }
+    case acl::v1::Change::kSetAuthMethod: {
+      const acl::v1::AuthMethod& method = change.set_auth_method();
+      return DefinitionGrowth(method, state.FindAuthMethod(method.name()), true);
+    }
+    default:
+      return 0;
+  }
+}
+
+uint64_t QueryGrowth(const catalog::v1::SetPreparedQuery& change,
+                     const registry::Snapshot& catalog) {
+  const auto query = registry::MakePreparedQuery(change.query());
+  if (!query.ok()) return 0;  // Applying it fails too.
+  const auto* const known = catalog.FindQueryById(registry::LowerCase(change.query().id()));
+  if (known != nullptr) return Enlargement(RecordBytes(*known), RecordBytes(**query));
+  return change.create() ? RecordBytes(**query) : 0;
+}
+
+uint64_t GatewayGrowth(const catalog::v1::IngressGateway& gateway,
+                       const registry::IngressTable& table) {
+  const auto known = table.gateways.find(registry::LowerCase(gateway.name()));
+  return DefinitionGrowth(gateway, known == table.gateways.end() ? nullptr : &known->second, true);
 }
 
 bool RevokesPermission(const catalog::v1::Command& command) {
@@ -149,40 +153,39 @@ uint64_t OperationGrowth(const kv::v1::Operation& operation, const registry::Sna
 }  // namespace
 
 uint64_t KeyStoreBytes(const kv::Store& keys) {
-  return keys.keys.bytes() + keys.locks.bytes() + keys.internal.bytes() + keys.session_bytes +
-         kKeyOverhead * (keys.keys.size() + keys.locks.size() + keys.internal.size()) +
-         kMessageOverhead * keys.sessions.size();
+  // kv::Writer has a second copy of each delayed key.
+  return EntryListBytes(keys.keys) + EntryListBytes(keys.locks) + EntryListBytes(keys.internal) +
+         TombstoneBytes(keys) + 2 * keys.lock_delays.bytes() +
+         kLockDelayOverhead * keys.lock_delays.size() + keys.session_bytes +
+         kSessionOverhead * keys.sessions.size() + kSessionCheckOverhead * keys.session_checks;
 }
 
-uint64_t CatalogSize::Update(const registry::Snapshot& catalog) {
-  const auto count = [this](const auto* was, const auto* is) {
-    if (is != nullptr) record_bytes_ += RecordBytes(*is);
-    if (was != nullptr) record_bytes_ -= RecordBytes(*was);
-  };
-  const auto count_named = [&](const std::string&, const auto* was, const auto* is) {
-    count(was, is);
-  };
-  const registry::NodeEntry none;
-  catalog.ForEachChangedNode(catalog_, [&](const std::string&, const registry::NodeEntry* before,
-                                           const registry::NodeEntry* after) {
-    const registry::NodeEntry& was = before == nullptr ? none : *before;
-    const registry::NodeEntry& is = after == nullptr ? none : *after;
-    count(was.node.get(), is.node.get());
-    registry::ForEachChanged(was.services, is.services, count);
-    registry::ForEachChanged(was.checks, is.checks, count);
-  });
-  catalog.ForEachChangedQuery(catalog_, count_named);
-  catalog.acl().ForEachChanged(catalog_.acl(), count_named);
-  if (&catalog.ingress() != &catalog_.ingress()) {
-    record_bytes_ += GatewayBytes(catalog.ingress()) - GatewayBytes(catalog_.ingress());
+uint64_t TombstoneBytes(const kv::Store& keys) {
+  return EntryListBytes(keys.tombstones) + EntryListBytes(keys.tree_tombstones);
+}
+
+uint64_t KeyStoreBytes(const kv::v1::ImageChunk& chunk) {
+  uint64_t bytes = 0;
+  for (const auto* const entries :
+       {&chunk.keys(), &chunk.internal(), &chunk.tombstones(), &chunk.tree_tombstones()}) {
+    for (const kv::v1::Entry& entry : *entries) {
+      bytes += kKeyOverhead + entry.key().size() + entry.value().size();
+      if (!entry.session().empty())
+        bytes += kKeyOverhead + entry.session().size() + entry.key().size();
+    }
   }
-  catalog_ = catalog;
-  return record_bytes_ + kServiceNameOverhead * catalog.service_count();
+  for (const kv::v1::Entry& delay : chunk.lock_delays())
+    bytes += kLockDelayOverhead + 2 * delay.key().size();
+  for (const kv::v1::Session& session : chunk.sessions()) bytes += SessionBytes(session);
+  return bytes;
 }
 
 uint64_t GrowthBytes(const catalog::v1::Command& command, const registry::Snapshot& catalog) {
   if (command.has_register_()) return RegistrationGrowth(command.register_(), catalog);
-  if (CreatesRecord(command, catalog)) return kMessageOverhead + command.ByteSizeLong();
+  if (command.has_acl()) return AclGrowth(command.acl(), catalog.acl());
+  if (command.has_set_prepared_query()) return QueryGrowth(command.set_prepared_query(), catalog);
+  if (command.has_set_ingress_gateway())
+    return GatewayGrowth(command.set_ingress_gateway(), catalog.ingress());
   // ACL replication sends revocations in one batch with new records.
   if (std::ranges::any_of(command.batch().commands(), RevokesPermission)) return 0;
   uint64_t bytes = 0;
@@ -192,7 +195,7 @@ uint64_t GrowthBytes(const catalog::v1::Command& command, const registry::Snapsh
 
 uint64_t GrowthBytes(const kv::v1::Request& request, const registry::Snapshot& catalog,
                      const kv::Store& keys) {
-  if (request.has_create_session()) return kMessageOverhead + request.ByteSizeLong();
+  if (request.has_create_session()) return SessionBytes(request.create_session());
   uint64_t bytes = 0;
   for (const kv::v1::Operation& operation : request.transaction().operations()) {
     bytes += OperationGrowth(operation, catalog, keys);

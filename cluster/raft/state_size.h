@@ -1,5 +1,5 @@
 // An estimate of the memory that the replicated state takes, and of what a write would add to it.
-// Tombstones are left out, so that a delete always makes room; they have a limit of their own.
+// The catalog's part is in registry/catalog_size.h.
 #pragma once
 
 #include <cstdint>
@@ -11,23 +11,16 @@
 
 namespace pharos::cluster {
 
-// In constant time.
+// In constant time. The first includes the second.
 uint64_t KeyStoreBytes(const kv::Store& keys);
+uint64_t TombstoneBytes(const kv::Store& keys);
+// What the chunk adds to KeyStoreBytes when it is loaded.
+uint64_t KeyStoreBytes(const kv::v1::ImageChunk& chunk);
 
-// On the thread that writes the state. It keeps the last catalog that it was given, so that an
-// update costs only as much as has changed.
-class CatalogSize {
- public:
-  uint64_t Update(const registry::Snapshot& catalog);
-
- private:
-  registry::Snapshot catalog_;
-  uint64_t record_bytes_ = 0;
-};
-
-// Deletes, health changes, maintenance, locks on existing keys, and updates of existing nodes, ACL
-// records, queries and gateways count as 0: they must go on in a full store, and each can add only
-// a limited amount to a record.
+// Deletes, health changes, maintenance and locks on existing keys count as 0: they must go on in a
+// full store. So do updates of nodes, checks, ACL records, queries and gateways that add at most
+// this much.
+inline constexpr uint64_t kFreeUpdateBytes = uint64_t{8} << 10;
 uint64_t GrowthBytes(const catalog::v1::Command& command, const registry::Snapshot& catalog);
 uint64_t GrowthBytes(const kv::v1::Request& request, const registry::Snapshot& catalog,
                      const kv::Store& keys);

@@ -1,4 +1,5 @@
 """The limit of the servers' state: what is refused, what goes on, and how the operator is warned."""
+import os
 import queue
 import resource
 import unittest
@@ -141,6 +142,34 @@ class StateLimit(unittest.TestCase):
             until(lambda: len(server.get("kv/?keys")) == 4, "all keys are there")
             self.assertEqual(server.ask("PUT", "kv/new", b"x").status, 429)
             self.assertEqual(server.ask("DELETE", "kv/0").status, 200)
+
+    def test_a_restore_must_fit_into_the_smallest_server(self):
+        with Cluster.datacenter(2, 0) as cluster:
+            leader = cluster.wait_leader()
+            fits, too_large = f"{cluster.folder}/fits", f"{cluster.folder}/too-large"
+            for number in range(30):
+                self.assertEqual(leader.ask("PUT", f"kv/{number}", b"x" * 500_000).status, 200)
+            self.assertEqual(leader.cli("snapshot", "save", too_large)[0], 0)
+            for number in range(20, 30):
+                self.assertEqual(leader.ask("DELETE", f"kv/{number}").status, 200)
+            self.assertEqual(leader.cli("snapshot", "save", fits)[0], 0)
+            self.assertEqual(leader.ask("DELETE", "kv/?recurse").status, 200)
+            self.assertEqual(leader.ask("PUT", "kv/own", b"x").status, 200)
+
+            # With 72 MiB, the state is limited to 8 MiB, and a restore to 12 MiB.
+            small = next(server for server in cluster if server is not leader)
+            small.stop()
+            script = f'mount -t tmpfs limit /sys/fs/cgroup && echo {72 << 20} >/sys/fs/cgroup/memory.max && exec "$@"'
+            user = [] if os.geteuid() == 0 else ["--user", "--map-root-user"]
+            small.prefix = ["unshare", *user, "--mount", "sh", "-c", script, "limited"]
+            small.start()
+            until(lambda: leader.metric("pharos_state_max_bytes") == 8 << 20, "the lowest limit", 20)
+            status, said = leader.cli("snapshot", "restore", too_large, one_line=True)
+            self.assertNotEqual(status, 0)
+            self.assertRegex(said, r"needs about 150\d{5} bytes of memory, and the smallest server has room for 125\d{5} bytes")
+            self.assertEqual(leader.get("kv/?keys"), ["own"])
+            self.assertEqual(leader.cli("snapshot", "restore", fits)[0], 0)
+            self.assertEqual(len(leader.get("kv/?keys")), 20)
 
     def test_the_default_follows_the_memory_limit(self):
         with Agent(mode="server") as server:

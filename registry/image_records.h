@@ -1,0 +1,22 @@
+// The records in a serialized ImageChunk, one at a time. A node is one record with all its services
+// and checks, so it may be most of the catalog; as a message it would take as much memory again.
+#pragma once
+
+#include <cstddef>
+#include <functional>
+#include <string_view>
+
+#include "absl/status/status.h"
+#include "proto/image.pb.h"
+
+namespace pharos::registry {
+
+// A large node comes in pieces of about this size.
+inline constexpr size_t kImagePieceBytes = size_t{64} << 10;
+
+// Each piece has the node itself, and some of its services and checks. `is_last` is false if
+// another piece follows. Returns the first error of `take`, or DataLoss.
+using RecordTaker = std::function<absl::Status(catalog::v1::ImageRecord& record, bool is_last)>;
+absl::Status ForEachImageRecord(std::string_view chunk, const RecordTaker& take);
+
+}  // namespace pharos::registry
