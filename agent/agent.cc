@@ -369,41 +369,42 @@ std::function<dns::RoundTrips(const std::string&)> Agent::RoundTripsByGossip() {
 http::ApiContext Agent::MakeApiContext() {
   const Config& config = loaded_.config;
   cluster::PartCache& remote = role_->remote();
-  return {
-      .catalog = role_->catalog(),
-      .clock = clock_,
-      .defaults = MakeReadDefaults(config),
-      .router = MakeRouterOptions(config),
-      .cache_marks = cache_marks_,
-      .node_name = registry::LowerCase(config.node_name),
-      .access = access_.get(),
-      .answers = role_->answers(),
-      .datacenters = [&remote] { return remote.paths().Datacenters(); },
-      .forward =
-          [this, &remote, defaults = MakeReadDefaults(config)](peer::v1::HttpRequest request,
-                                                               cluster::PartCache::HttpDone done) {
-            if (access_->enabled()) {
-              const Published<registry::Snapshot>::ReadGuard snapshot(role_->catalog().published());
-              // This copy may lack a new local token. Servers that name their primary forward the
-              // rest.
-              const bool servers_decide = access_->is_primary_learned() &&
-                                          request.datacenter() == access_->options().datacenter &&
-                                          NamesUnknownToken(request, snapshot->acl());
-              if (access_->is_secondary() && !servers_decide &&
-                  IsForPrimary(request, snapshot->acl())) {
-                request.set_datacenter(access_->primary_datacenter());
-              }
-              if (!absl::EqualsIgnoreCase(request.datacenter(), access_->options().datacenter)) {
-                RemoveLocalToken(snapshot->acl(), request);
-              }
-            }
-            const cluster::Hold hold = http::HoldOf(request, defaults);
-            return remote.Http(std::move(request), std::move(done), hold);
-          },
-      .remote = &remote,
-      .coordinates = [this] { return gossip_ == nullptr ? nullptr : gossip_->coordinates(); },
-      .keys = MakeKeyOptions(config),
-      .spool_directory = config.data_dir};
+  const auto prepare = [this, defaults = MakeReadDefaults(config)](peer::v1::HttpRequest& request) {
+    if (access_->enabled()) {
+      const Published<registry::Snapshot>::ReadGuard snapshot(role_->catalog().published());
+      // This copy may lack a new local token. Servers that name their primary forward the
+      // rest.
+      const bool servers_decide = access_->is_primary_learned() &&
+                                  request.datacenter() == access_->options().datacenter &&
+                                  NamesUnknownToken(request, snapshot->acl());
+      if (access_->is_secondary() && !servers_decide && IsForPrimary(request, snapshot->acl())) {
+        request.set_datacenter(access_->primary_datacenter());
+      }
+      if (!absl::EqualsIgnoreCase(request.datacenter(), access_->options().datacenter)) {
+        RemoveLocalToken(snapshot->acl(), request);
+      }
+    }
+    return http::HoldOf(request, defaults);
+  };
+  return {.catalog = role_->catalog(),
+          .clock = clock_,
+          .defaults = MakeReadDefaults(config),
+          .router = MakeRouterOptions(config),
+          .cache_marks = cache_marks_,
+          .node_name = registry::LowerCase(config.node_name),
+          .access = access_.get(),
+          .answers = role_->answers(),
+          .datacenters = [&remote] { return remote.paths().Datacenters(); },
+          .forward =
+              [&remote, prepare](peer::v1::HttpRequest request, cluster::PartCache::HttpDone done) {
+                const cluster::Hold hold = prepare(request);
+                return remote.Http(std::move(request), std::move(done), hold);
+              },
+          .prepare_forward = prepare,
+          .remote = &remote,
+          .coordinates = [this] { return gossip_ == nullptr ? nullptr : gossip_->coordinates(); },
+          .keys = MakeKeyOptions(config),
+          .spool_directory = config.data_dir};
 }
 
 void Agent::AddCatalogRoutes(http::Api& api) const {

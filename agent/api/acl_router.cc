@@ -153,8 +153,7 @@ bool AclRouter::SendToPrimary(const Shared& exchange) {
       [mailbox = api_.mailbox(), exchange](absl::StatusOr<peer::v1::HttpResponse> response) {
         LoopMailbox::Post(mailbox, [exchange, response = std::move(response)]() mutable {
           exchange->Respond(response.ok() ? http::FromMessage(*std::move(response))
-                                          : http::ErrorResponse(absl::InternalError(
-                                                std::string(response.status().message()))));
+                                          : http::RelayErrorResponse(response.status()));
         });
       },
       hold);

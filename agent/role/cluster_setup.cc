@@ -120,7 +120,6 @@ cluster::PartCacheOptions MakePartCacheOptions(const Config& config, const clust
   }
   options.parts_max = static_cast<size_t>(config.cluster.parts.topics_max);
   options.octets_max = static_cast<size_t>(config.cluster.parts.octets_max);
-  options.forwarded_bytes_max = static_cast<uint64_t>(config.cluster.queue_bytes);
   if (IsClient(config)) options.data_dir = config.data_dir;
   if (!IsOnDemand(config)) return options;
   options.own = true;

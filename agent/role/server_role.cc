@@ -12,7 +12,7 @@
 #include "base/status_macros.h"
 #include "cluster/members/gossip_tags.h"
 #include "cluster/unused_cluster.h"
-#include "http/api/forward.h"
+#include "http/api/forwarded_requests.h"
 
 namespace pharos::agent {
 
@@ -198,9 +198,9 @@ Subscription ServerRole::Begin(const Config& config, LocalAgent& local, Pools* g
 Subscription ServerRole::Answer(const http::ApiContext& context,
                                 std::function<void(http::Api&)> add_routes) {
   const auto forwarded = std::make_shared<http::ForwardedRequests>(context, std::move(add_routes));
-  return catalog_->ServeHttp([forwarded](peer::v1::HttpRequest request, http::ForwardDone done) {
-    return forwarded->Handle(std::move(request), std::move(done));
-  });
+  return catalog_->ServeHttp(
+      {.serve = [forwarded](auto connection) { forwarded->Serve(std::move(connection)); },
+       .answer_old = [forwarded](auto call) { return forwarded->AnswerOld(std::move(call)); }});
 }
 
 void ServerRole::Reload(const Config& config) {

@@ -235,6 +235,11 @@ absl::StatusOr<ApiReply> ApiClient::GetOrMissing(const std::string& path,
   return FoundOrMissing(Ask("GET", path, query));
 }
 
+absl::StatusOr<ApiReply> ApiClient::GetOrMissing(const std::string& path, const QueryPairs& query,
+                                                 std::function<bool(std::string_view)> take) const {
+  return FoundOrMissing(Perform(path, query, {.on_body = std::move(take)}));
+}
+
 absl::StatusOr<ApiReply> ApiClient::GetHeader(const std::string& path,
                                               const QueryPairs& query) const {
   return FoundOrMissing(Perform(path, query, {.wants_only_header = true}));

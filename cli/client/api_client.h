@@ -83,6 +83,9 @@ class ApiClient {
   absl::StatusOr<nlohmann::json> GetSelf() const;
   // Also accepts the 404 of a missing key.
   absl::StatusOr<ApiReply> GetOrMissing(const std::string& path, const QueryPairs& query) const;
+  // The same, but `take` gets the body of a 200 as it arrives, until it returns false.
+  absl::StatusOr<ApiReply> GetOrMissing(const std::string& path, const QueryPairs& query,
+                                        std::function<bool(std::string_view)> take) const;
   // The same without the body, which the agent sends only the start of.
   absl::StatusOr<ApiReply> GetHeader(const std::string& path, const QueryPairs& query) const;
   absl::Status Put(const std::string& path, const QueryPairs& query = {},

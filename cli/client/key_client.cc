@@ -9,6 +9,7 @@
 #include "absl/strings/str_replace.h"
 #include "base/status_macros.h"
 #include "base/url.h"
+#include "cli/client/json_list.h"
 
 namespace pharos::agent {
 namespace {
@@ -28,6 +29,19 @@ absl::Status WriteKeyBatch(const ApiClient& client, std::span<const KeyEntry> ba
     operations.push_back({"set", entry.key, entry.value, entry.flags});
   }
   return RunTransaction(client, operations).status();
+}
+
+absl::StatusOr<KeyList> StreamKeyList(const ApiClient& client, std::string_view key,
+                                      const QueryPairs& query,
+                                      std::function<bool(const nlohmann::json&)> take) {
+  JsonListReader list(std::move(take));
+  ASSIGN_OR_RETURN(const ApiReply reply,
+                   client.GetOrMissing(ExactKeyPath(key), query, [&list](std::string_view piece) {
+                     return list.Feed(piece);
+                   }));
+  if (reply.status == 200 && !list.is_complete())
+    return absl::DataLossError("the response is not a list of keys, or is truncated");
+  return KeyList{.entries = {}, .index = reply.index(), .is_filtered = reply.is_filtered()};
 }
 
 }  // namespace
@@ -66,21 +80,33 @@ std::string ExactKeyPath(std::string_view key) {
 
 absl::StatusOr<KeyList> ReadKeys(const ApiClient& client, std::string_view key,
                                  const QueryPairs& query) {
-  using nlohmann::json;
-  ASSIGN_OR_RETURN(const ApiReply reply, client.GetOrMissing(ExactKeyPath(key), query));
-  KeyList list{.entries = {}, .index = reply.index(), .is_filtered = reply.is_filtered()};
-  if (reply.status != 200) return list;
-  bool is_valid = true;
-  // Each object is dropped once it is read: a million of them would take a gigabyte.
-  const auto take = [&](int depth, json::parse_event_t event, const json& object) {
-    if (depth != 1 || event != json::parse_event_t::object_end) return true;
+  std::vector<KeyEntry> entries;
+  ASSIGN_OR_RETURN(KeyList list, StreamKeys(client, key, query, [&entries](KeyEntry entry) {
+                     entries.push_back(std::move(entry));
+                   }));
+  list.entries = std::move(entries);
+  return list;
+}
+
+absl::StatusOr<KeyList> StreamKeys(const ApiClient& client, std::string_view key,
+                                   const QueryPairs& query,
+                                   const std::function<void(KeyEntry)>& take) {
+  return StreamKeyList(client, key, query, [&take](const nlohmann::json& object) {
     std::optional<KeyEntry> entry = ParseKeyEntry(object);
-    is_valid = is_valid && entry.has_value();
-    if (entry) list.entries.push_back(*std::move(entry));
-    return false;
-  };
-  if (json::parse(reply.body, take, false).is_array() && is_valid) return list;
-  return absl::DataLossError("the response is not a list of keys");
+    if (!entry) return false;
+    take(*std::move(entry));
+    return true;
+  });
+}
+
+absl::StatusOr<KeyList> StreamKeyNames(const ApiClient& client, std::string_view prefix,
+                                       std::string_view separator,
+                                       const std::function<void(const std::string&)>& take) {
+  return StreamKeyList(client, prefix, {{"keys", ""}, {"separator", std::string(separator)}},
+                       [&take](const nlohmann::json& name) {
+                         if (name.is_string()) take(name.get<std::string>());
+                         return name.is_string();
+                       });
 }
 
 absl::StatusOr<bool> ChangeKey(const ApiClient& client, std::string_view method,

@@ -35,6 +35,15 @@ struct KeyList {
 absl::StatusOr<KeyList> ReadKeys(const ApiClient& client, std::string_view key,
                                  const QueryPairs& query);
 
+// The same, but `take` gets each entry or name as it arrives, and the result has none. After an
+// error, they were only a part of the list.
+absl::StatusOr<KeyList> StreamKeys(const ApiClient& client, std::string_view key,
+                                   const QueryPairs& query,
+                                   const std::function<void(KeyEntry)>& take);
+absl::StatusOr<KeyList> StreamKeyNames(const ApiClient& client, std::string_view prefix,
+                                       std::string_view separator,
+                                       const std::function<void(const std::string&)>& take);
+
 // A PUT or DELETE. False if its condition did not hold.
 absl::StatusOr<bool> ChangeKey(const ApiClient& client, std::string_view method,
                                std::string_view key, const QueryPairs& query,

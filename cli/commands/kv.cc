@@ -85,14 +85,9 @@ void WarnOfHiddenKeys(bool is_filtered, std::ostream& err) {
 
 absl::StatusOr<int> PrintKeyNames(const ApiClient& client, const std::string& prefix,
                                   std::string_view separator, const Streams& streams) {
-  ASSIGN_OR_RETURN(const ApiReply reply,
-                   client.GetOrMissing(ExactKeyPath(prefix),
-                                       {{"keys", ""}, {"separator", std::string(separator)}}));
-  WarnOfHiddenKeys(reply.is_filtered(), streams.err);
-  if (reply.status != 200) return kExitOk;
-  for (const nlohmann::json& name : nlohmann::json::parse(reply.body, nullptr, false)) {
-    if (name.is_string()) streams.out << name.get<std::string>() << "\n";
-  }
+  const auto print = [&streams](const std::string& name) { streams.out << name << "\n"; };
+  ASSIGN_OR_RETURN(const KeyList found, StreamKeyNames(client, prefix, separator, print));
+  WarnOfHiddenKeys(found.is_filtered, streams.err);
   return kExitOk;
 }
 
@@ -102,14 +97,15 @@ absl::StatusOr<int> GetKey(const ApiClient& client, const ParsedFlags& parsed,
   ASSIGN_OR_RETURN(const std::string key,
                    ReadKeyArgument(parsed, 1, recurse || parsed.Has("keys")));
   if (parsed.Has("keys")) return PrintKeyNames(client, key, parsed.Last("separator", "/"), streams);
-  ASSIGN_OR_RETURN(const KeyList found,
-                   ReadKeys(client, key, recurse ? QueryPairs{{"recurse", ""}} : QueryPairs()));
-  if (!recurse && found.entries.empty()) return absl::NotFoundError("No key exists at: " + key);
-  WarnOfHiddenKeys(found.is_filtered, streams.err);
-  for (const KeyEntry& entry : found.entries) {
-    if (parsed.Has("detailed") && &entry != found.entries.data()) streams.out << "\n";
+  bool has_entries = false;
+  const auto print = [&](const KeyEntry& entry) {
+    if (std::exchange(has_entries, true) && parsed.Has("detailed")) streams.out << "\n";
     PrintEntry(entry, parsed, streams.out);
-  }
+  };
+  const QueryPairs query = recurse ? QueryPairs{{"recurse", ""}} : QueryPairs();
+  ASSIGN_OR_RETURN(const KeyList found, StreamKeys(client, key, query, print));
+  if (!recurse && !has_entries) return absl::NotFoundError("No key exists at: " + key);
+  WarnOfHiddenKeys(found.is_filtered, streams.err);
   return kExitOk;
 }
 
@@ -169,16 +165,17 @@ absl::StatusOr<int> DeleteKey(const ApiClient& client, const ParsedFlags& parsed
 absl::StatusOr<int> ExportKeys(const ApiClient& client, const ParsedFlags& parsed,
                                const Streams& streams) {
   ASSIGN_OR_RETURN(const std::string prefix, ReadKeyArgument(parsed, 1, true));
-  ASSIGN_OR_RETURN(const KeyList found, ReadKeys(client, prefix, {{"recurse", ""}}));
-  WarnOfHiddenKeys(found.is_filtered, streams.err);
-  const char* before = "[\n";
-  for (const KeyEntry& entry : found.entries) {
+  bool has_entries = false;
+  const auto print = [&](const KeyEntry& entry) {
     streams.out << absl::StrFormat(
         "%s\t{\n\t\t\"key\": %s,\n\t\t\"flags\": %d,\n\t\t\"value\": \"%s\"\n\t}",
-        std::exchange(before, ",\n"), nlohmann::json(entry.key).dump(), entry.flags,
-        absl::Base64Escape(entry.value));
-  }
-  streams.out << (found.entries.empty() ? "[]\n" : "\n]\n");
+        std::exchange(has_entries, true) ? ",\n" : "[\n", nlohmann::json(entry.key).dump(),
+        entry.flags, absl::Base64Escape(entry.value));
+  };
+  // After an error the list stays open, so that `kv import` rejects it.
+  ASSIGN_OR_RETURN(const KeyList found, StreamKeys(client, prefix, {{"recurse", ""}}, print));
+  streams.out << (has_entries ? "\n]\n" : "[]\n");
+  WarnOfHiddenKeys(found.is_filtered, streams.err);
   return kExitOk;
 }
 

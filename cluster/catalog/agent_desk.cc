@@ -88,19 +88,21 @@ Subscription AgentDesk::ServeHttp(HttpHandler handler) {
     // What it holds ends without the lock.
     HttpHandler ended;
     const MutexLock ending(mutex_);
-    ended.swap(http_);
+    std::swap(ended, http_);
   });
 }
 
-std::optional<std::function<void()>> AgentDesk::OnHttp(
-    peer::v1::HttpRequest request, bool only_direct,
-    std::function<void(absl::StatusOr<peer::v1::HttpResponse>)> done) {
+void AgentDesk::OnRelayLink(Socket socket, const PeerTls& tls, const std::string& closed) {
+  const MutexLock lock(mutex_);
+  if (http_.serve)
+    http_.serve({std::move(socket), tls, closed, server_.datacenter, calls_, server_.acls});
+}
+
+std::optional<std::function<void()>> AgentDesk::OnHttp(OldHttpCall call) {
   // Held until the request is handed over, so that who takes it is there.
   const MutexLock lock(mutex_);
-  const bool ours = request.datacenter() == server_.datacenter;
-  if (ours && http_) return http_(std::move(request), std::move(done));
-  if (ours || remote_ == nullptr) return std::nullopt;
-  return remote_->Http(std::move(request), std::move(done), Hold(), only_direct);
+  if (!http_.answer_old) return std::nullopt;
+  return http_.answer_old(std::move(call));
 }
 
 bool AgentDesk::MayServe(const registry::Topic& topic) const {

@@ -15,21 +15,37 @@
 #include "base/loop.h"
 #include "base/mutex.h"
 #include "base/octets.h"
+#include "base/socket.h"
 #include "base/subscription.h"
 #include "cluster/catalog/catalog_access.h"
 #include "cluster/follow/catalog_service.h"
 #include "cluster/follow/catalog_stream.h"
 #include "cluster/follow/local_parts.h"
+#include "cluster/peer/peer_tls.h"
 #include "registry/freshness.h"
 
 namespace pharos::cluster {
 
 class PartCache;
 
+// A connection that begins a RelayLink, and what decides on its requests. The references outlive
+// the HttpHandler.
+struct RelayConnection {
+  Socket socket;
+  const PeerTls& tls;
+  const std::string& closed;  // As for MakePeerGate.
+  const std::string& datacenter;
+  OpenCalls& calls;
+  const std::function<ServersAcls()>& acls;
+};
+
 class AgentDesk : private CatalogEvents {
  public:
-  using HttpHandler = std::function<std::function<void()>(
-      peer::v1::HttpRequest, std::function<void(absl::StatusOr<peer::v1::HttpResponse>)>)>;
+  // Both are called on any thread.
+  struct HttpHandler {
+    std::function<void(RelayConnection)> serve;
+    std::function<std::function<void()>(OldHttpCall)> answer_old;  // As CatalogEvents::OnHttp.
+  };
 
   // The server that it works for; all of it outlives this.
   struct Server {
@@ -64,6 +80,8 @@ class AgentDesk : private CatalogEvents {
   // As ServerCatalog has them. From any thread.
   Subscription ServeRemote(PartCache& remote);
   Subscription ServeHttp(HttpHandler handler);
+  // Closes the connection while the server is starting or stopping.
+  void OnRelayLink(Socket socket, const PeerTls& tls, const std::string& closed);
 
   // What happens to the catalog; on its thread.
   void SetClusterId(const std::string& cluster_id) { stream_.SetClusterId(cluster_id); }
@@ -87,9 +105,7 @@ class AgentDesk : private CatalogEvents {
 
  private:
   // CatalogEvents; on gRPC's threads.
-  std::optional<std::function<void()>> OnHttp(
-      peer::v1::HttpRequest request, bool only_direct,
-      std::function<void(absl::StatusOr<peer::v1::HttpResponse>)> done) override;
+  std::optional<std::function<void()>> OnHttp(OldHttpCall call) override;
   absl::StatusOr<std::unique_ptr<PartWatcher>> OnWatch(const peer::v1::WatchRequest& request,
                                                        bool only_direct,
                                                        std::function<void()> ready) override;

@@ -45,7 +45,11 @@ absl::StatusOr<std::unique_ptr<PeerService>> OpenServerPort(const ServerPortPart
                           .incoming_snapshot_bytes = options.incoming_snapshot_bytes,
                           .connections_per_client_max = options.connections_per_client_max,
                           .handshake_timeout = options.handshake_timeout,
-                          .waiting = &parts.agents.counters().connections_waiting},
+                          .waiting = &parts.agents.counters().connections_waiting,
+                          .take_relay_link =
+                              [&agents = parts.agents, &options](Socket socket) {
+                                agents.OnRelayLink(std::move(socket), options.tls, options.closed);
+                              }},
                          parts.peers, std::move(others));
   if (service.ok() || !options.data_dir.empty()) return service;
   PHAROS_LOG(kWarn, "agent.server", "Other datacenters cannot query this agent: %s",

@@ -14,6 +14,7 @@
 #include "cluster/follow/http_relay.h"
 #include "cluster/follow/refusal.h"
 #include "cluster/peer/peer_grpc.h"
+#include "cluster/peer/relay_link.h"
 #include "cluster/raft/peer_status.h"
 #include "net/grpc/grpc_status.h"
 #include "net/grpc/peer_address.h"
@@ -240,6 +241,8 @@ class AnswerCall : public grpc::ServerUnaryReactor {
     self_.reset();
   }
 
+  std::vector<std::shared_ptr<MemoryShare>> shares;  // For the messages of the call.
+
  private:
   friend Admission;
 
@@ -291,28 +294,43 @@ class CatalogService : public Methods {
           return events_.OnWatch(asked, WantsOnlyDirect(*context), std::move(ready));
         });
   }
+  // Only agents of 0.6.0 need this method; others open a RelayLink.
   grpc::ServerUnaryReactor* Http(grpc::CallbackServerContext* context,
                                  const peer::v1::HttpRequest* request,
                                  peer::v1::HttpResponse* response) override {
+    constexpr size_t kGrpcCallBytes = size_t{16} << 10;
     const auto call = AnswerCall<peer::v1::HttpResponse>::Make(response);
-    if (request->path().starts_with(kSecretsPath) && acls_().policy != acl::Policy::kOff &&
-        !IsOverTls(*context)) {
-      call->Answer(absl::PermissionDeniedError(
-          "with ACLs, servers send private keys only over TLS; set verify_outgoing"));
+    // Such an agent turns an error into 500, and takes a 429 for a token to mean that it is
+    // invalid.
+    const auto answer = [call, is_for_token = request->path() == "/v1/acl/token/self"](
+                            absl::StatusOr<peer::v1::HttpResponse> result) {
+      if (is_for_token || !absl::IsResourceExhausted(result.status()))
+        return call->Answer(std::move(result));
+      peer::v1::HttpResponse refused;
+      refused.set_status(429);
+      refused.set_content_type("text/plain; charset=utf-8");
+      refused.set_body(std::string(result.status().message()));
+      call->Answer(std::move(refused));
+    };
+    const std::string host = HostOfCaller(*context);
+    const bool waits = IsBlockingQuery(*request);
+    call->shares = {std::make_shared<MemoryShare>(waits ? kBlockingQueriesClient : host),
+                    std::make_shared<MemoryShare>(host)};
+    absl::Status accepted =
+        call->shares[0]->Resize(RelayedRequestBytes(request->ByteSizeLong()) + kGrpcCallBytes);
+    peer::v1::HttpRequest forwarded;
+    if (accepted.ok()) {
+      forwarded = *request;
+      accepted = AcceptRelayed(forwarded, host, IsOverTls(*context), acls_);
+    }
+    if (!accepted.ok()) {
+      answer(accepted);
       return call.get();
     }
     std::optional<std::function<void()>> on_gone;
-    if ((IsBlockingQuery(*request) ? watches_ : requests_).Admit(call)) {
-      peer::v1::HttpRequest forwarded = *request;
-      if (request->path() == kAclCopyPath) {
-        peer::v1::HttpPair& caller = *forwarded.add_headers();
-        caller.set_name(kCallerHostHeader);
-        caller.set_value(HostOfCaller(*context));
-      }
-      on_gone = events_.OnHttp(std::move(forwarded), WantsOnlyDirect(*context),
-                               [call](absl::StatusOr<peer::v1::HttpResponse> result) {
-                                 call->Answer(std::move(result));
-                               });
+    if ((waits ? watches_ : requests_).Admit(call)) {
+      on_gone = events_.OnHttp(
+          {std::move(forwarded), WantsOnlyDirect(*context), call->shares[1], answer});
     }
     on_gone ? call->SetOnGone(*std::move(on_gone)) : call->End(refusal_);
     return call.get();
@@ -365,6 +383,21 @@ class CatalogService : public Methods {
 };
 
 }  // namespace
+
+absl::Status AcceptRelayed(peer::v1::HttpRequest& request, const std::string& host,
+                           bool is_over_tls, const std::function<ServersAcls()>& acls) {
+  if (request.path().starts_with(kSecretsPath) && acls().policy != acl::Policy::kOff &&
+      !is_over_tls) {
+    return absl::PermissionDeniedError(
+        "with ACLs, servers send private keys only over TLS; set verify_outgoing");
+  }
+  if (request.path() == kAclCopyPath) {
+    peer::v1::HttpPair& caller = *request.add_headers();
+    caller.set_name(kCallerHostHeader);
+    caller.set_value(host);
+  }
+  return absl::OkStatus();
+}
 
 std::unique_ptr<grpc::Service> MakeCatalogService(CatalogStream& stream, CatalogEvents& events,
                                                   OpenCalls& calls, const std::string& datacenter,

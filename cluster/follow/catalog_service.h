@@ -8,6 +8,7 @@
 #include <string>
 
 #include "absl/status/statusor.h"
+#include "base/memory_budget.h"
 #include "cluster/follow/catalog_stream.h"
 #include "cluster/follow/open_calls.h"
 #include "cluster/follow/part_watcher.h"
@@ -35,6 +36,18 @@ inline constexpr char kAclCopyPath[] = "/v1/acl/replication/copy";
 inline constexpr char kAclRevocationsPath[] = "/servers/acl-copy";
 inline constexpr char kCallerHostHeader[] = "x-pharos-caller-host";
 
+// Checks a relayed request against the two rules above. `host` is the caller's address.
+absl::Status AcceptRelayed(peer::v1::HttpRequest& request, const std::string& host,
+                           bool is_over_tls, const std::function<ServersAcls()>& acls);
+
+// A relayed request from an agent of 0.6.0, which needs its response in one message.
+struct OldHttpCall {
+  peer::v1::HttpRequest request;
+  bool only_direct;
+  std::shared_ptr<MemoryShare> response_share;  // Empty, and held until the response is sent.
+  std::function<void(absl::StatusOr<peer::v1::HttpResponse>)> done;
+};
+
 class CatalogEvents {
  public:
   virtual ~CatalogEvents() = default;
@@ -47,9 +60,7 @@ class CatalogEvents {
   virtual void OnClientWaits(const std::string& connection) = 0;
   // What is returned is called when who asked has gone: at most once, on any thread; null: nobody
   // needs to know. nullopt: the server is starting or stopping, and does not call `done`.
-  virtual std::optional<std::function<void()>> OnHttp(
-      peer::v1::HttpRequest request, bool only_direct,
-      std::function<void(absl::StatusOr<peer::v1::HttpResponse>)> done) = 0;
+  virtual std::optional<std::function<void()>> OnHttp(OldHttpCall call) = 0;
   // `ready` may be called on any thread.
   virtual absl::StatusOr<std::unique_ptr<PartWatcher>> OnWatch(
       const peer::v1::WatchRequest& request, bool only_direct, std::function<void()> ready) = 0;

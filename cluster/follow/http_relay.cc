@@ -1,28 +1,26 @@
 #include "cluster/follow/http_relay.h"
 
 #include <algorithm>
-#include <chrono>
 #include <optional>
 #include <utility>
 #include <vector>
 
 #include "absl/strings/match.h"
 #include "base/go_duration.h"
-#include "base/mutex.h"
 #include "base/utf8.h"
-#include "cluster/follow/catalog_service.h"
+#include "cluster/compat/old_servers.h"
 #include "cluster/follow/refusal.h"
-#include "cluster/follow/server_connection.h"
+#include "cluster/follow/relay_client.h"
 #include "cluster/raft/peer_status.h"
 #include "net/grpc/grpc_status.h"
 
 namespace pharos::cluster {
 namespace {
 
-constexpr int kSeconds = 660;  // Blocking queries wait for 10 min at most.
 constexpr int kAttemptsMax = 3;
-// So that one snapshot does not hold up ordinary registrations.
-constexpr uint64_t kSmallBodyBytes = uint64_t{16} << 10;
+constexpr absl::Duration kIdleLinkLifetime = absl::Minutes(2);
+// The client of the memory budget for requests that the agent makes by itself.
+constexpr const char* kOwnRequestsClient = "agent";
 constexpr absl::Duration kRetryHeldEvery = absl::Milliseconds(100);
 
 absl::Status UnknownDatacenter() { return absl::NotFoundError("No path to datacenter"); }
@@ -54,63 +52,64 @@ bool MayBeSentAgain(const peer::v1::HttpRequest& request, const grpc::Status& fa
          request.path().starts_with("/v1/session/renew/");
 }
 
-// A request, and who has answered it or could not be reached.
+// A request, from Send until it is answered.
 struct HttpRelay::Call {
-  struct Attempt {
-    std::shared_ptr<ServerConnection> server;
-    Path path;
-    grpc::ClientContext context;
-    peer::v1::HttpResponse response;
-  };
-  peer::v1::HttpRequest request;
-  Done done;
-  bool only_direct = false;
-  Hold hold;
+  std::shared_ptr<peer::v1::HttpRequest> request;  // Shared with the attempt in flight.
+  RelayTerms terms;
+  Done done;  // Null once it is answered.
+  std::function<void()> cancel_attempt;
   int attempts = 0;
   MonotonicTime sent_at = MonotonicTime::Now();  // The request's `wait` counts from here.
   std::optional<MonotonicTime> held_until;
-  Mutex mutex;
-  bool given_up ABSL_GUARDED_BY(mutex) = false;
-  std::shared_ptr<Attempt> attempt ABSL_GUARDED_BY(mutex);
 };
 
-std::function<void()> HttpRelay::Send(peer::v1::HttpRequest request, Done done, Hold hold,
-                                      bool only_direct) {
+HttpRelay::HttpRelay(Loop& loop, const RelaySetup& setup)
+    : loop_(loop),
+      setup_(setup),
+      paths_(setup.paths),
+      old_servers_(std::make_unique<OldServers>(loop, setup.servers)),
+      retry_timer_(loop.uv()),
+      idle_timer_(loop.uv()) {}
+
+HttpRelay::~HttpRelay() {
+  is_stopping_ = true;
+  for (const std::shared_ptr<Call>& call : std::exchange(calls_, {}))
+    Finish(call, absl::UnavailableError("the agent is stopping"));
+  old_servers_.reset();
+  servers_.clear();
+}
+
+std::function<void()> HttpRelay::Send(peer::v1::HttpRequest request, RelayTerms terms, Done done) {
+  ++setup_.requests;
   // A client agent leaves that to its server, whose list is newer.
-  if (paths_.uses_own_servers() ? !IsUtf8(request.datacenter()) : !IsKnown(request.datacenter())) {
-    done(UnknownDatacenter());
-    return nullptr;
+  const bool is_unknown =
+      paths_.uses_own_servers() ? !IsUtf8(request.datacenter()) : !IsKnown(request.datacenter());
+  if (is_unknown || is_stopping_) {
+    done(is_unknown ? UnknownDatacenter() : Stopping());
+    return [] {};
   }
-  const uint64_t bytes = request.body().size();
-  const uint64_t others = bytes_.fetch_add(bytes);
-  const bool is_full = bytes > kSmallBodyBytes && others > options_.bytes_max;
-  const bool waits = IsBlockingQuery(request);
-  auto& running = waits ? waiting_ : running_;
-  if (running.fetch_add(1) >= (waits ? kBlockingQueriesMax : kRequestsMax) || is_full) {
-    running.fetch_sub(1);
-    bytes_.fetch_sub(bytes);
-    done(absl::ResourceExhaustedError(
-        "too many requests to other datacenters are in flight; try again"));
-    return nullptr;
-  }
-  auto call = std::make_shared<Call>();
-  call->only_direct = only_direct;
-  if (paths_.uses_own_servers()) call->hold = hold;
-  call->request = std::move(request);
-  call->done = [this, bytes, &running,
-                done = std::move(done)](absl::StatusOr<peer::v1::HttpResponse> response) {
-    bytes_.fetch_sub(bytes);
-    running.fetch_sub(1);
-    done(std::move(response));
-  };
+  setup_.bytes += request.body().size();
+  const auto call = std::make_shared<Call>();
+  call->request = std::make_shared<peer::v1::HttpRequest>(std::move(request));
+  call->terms = std::move(terms);
+  if (!paths_.uses_own_servers()) call->terms.hold = {};
+  call->done = std::move(done);
+  calls_.insert(call);
   Try(call, "");
-  return [weak = std::weak_ptr<Call>(call)] {
-    const auto alive = weak.lock();
-    if (alive == nullptr) return;
-    const MutexLock lock(alive->mutex);
-    alive->given_up = true;
-    if (alive->attempt != nullptr) alive->attempt->context.TryCancel();
+  return [this, weak = std::weak_ptr<Call>(call)] {
+    const std::shared_ptr<Call> alive = weak.lock();
+    if (alive == nullptr || !alive->done) return;
+    if (alive->cancel_attempt) alive->cancel_attempt();
+    Finish(alive, absl::CancelledError("client disconnected"));
   };
+}
+
+void HttpRelay::Finish(const std::shared_ptr<Call>& call,
+                       absl::StatusOr<RelayedResponse> response) {
+  if (!call->done) return;
+  setup_.bytes -= std::exchange(call->request, nullptr)->body().size();
+  calls_.erase(call);
+  std::exchange(call->done, nullptr)(std::move(response));
 }
 
 bool HttpRelay::IsKnown(const std::string& datacenter) const {
@@ -118,88 +117,94 @@ bool HttpRelay::IsKnown(const std::string& datacenter) const {
 }
 
 void HttpRelay::Try(const std::shared_ptr<Call>& call, const std::string& except) {
-  const std::string datacenter = call->request.datacenter();
-  const std::optional<Path> path = paths_.PathTo(datacenter, except);
-  auto attempt = std::make_shared<Call::Attempt>();
-  const bool usable = path && !(path->by_neighbour && call->only_direct);
-  if (usable) attempt->server = servers_.To(*path);
-  if (attempt->server == nullptr) return OnNoPath(call);
-  attempt->path = *path;
-  {
-    const MutexLock lock(call->mutex);
-    if (call->given_up) return call->done(absl::CancelledError("client disconnected"));
-    call->attempt = attempt;
-  }
-  if (!calls_.Begin(&attempt->context)) {
-    return call->done(absl::UnavailableError("the agent is stopping"));
-  }
+  const std::optional<Path> path = paths_.PathTo(call->request->datacenter(), except);
+  if (!path || (path->by_neighbour && call->terms.only_direct)) return OnNoPath(call);
   const MonotonicTime now = MonotonicTime::Now();
   if (++call->attempts > 1 || call->held_until)
-    ShortenWait(call->request, now - std::exchange(call->sent_at, now));
-  if (path->by_neighbour) attempt->context.AddMetadata(kOnlyDirect, "1");
-  attempt->context.set_deadline(std::chrono::system_clock::now() + std::chrono::seconds(kSeconds));
-  attempt->server->stub->async()->Http(&attempt->context, &call->request, &attempt->response,
-                                       [this, call, attempt](const grpc::Status& status) {
-                                         if (status.ok()) {
-                                           call->done(std::move(attempt->response));
-                                         } else {
-                                           OnFailure(call, attempt->path.address, status);
-                                         }
-                                         calls_.End(&attempt->context);
-                                       });
+    ShortenWait(*call->request, now - std::exchange(call->sent_at, now));
+  SendTo(call, *path);
+}
+
+void HttpRelay::SendTo(const std::shared_ptr<Call>& call, const Path& path) {
+  const bool is_old = old_servers_->Has(path.address);
+  RelayClient::Done done = [this, weak = std::weak_ptr<Call>(call), path, is_old](
+                               const grpc::Status& status, RelayedResponse response) {
+    const std::shared_ptr<Call> alive = weak.lock();
+    if (alive == nullptr || !alive->done) return;
+    if (status.ok()) return Finish(alive, std::move(response));
+    if (is_old || status.error_code() != grpc::StatusCode::UNIMPLEMENTED)
+      return OnFailure(alive, path.address, status);
+    old_servers_->Add(path.address);
+    SendTo(alive, path);
+  };
+  RelayTerms terms = call->terms;
+  terms.only_direct = path.by_neighbour;
+  if (is_old) {
+    call->cancel_attempt = old_servers_->Start(path, call->request, terms, std::move(done));
+  } else if (RelayClient& client = ClientFor(path); client.outage()) {
+    OnFailure(call, path.address, *client.outage());
+  } else {
+    call->cancel_attempt = client.Start(call->request, terms, std::move(done));
+  }
+}
+
+RelayClient& HttpRelay::ClientFor(const Path& path) {
+  if (servers_.empty()) idle_timer_.Every(kIdleLinkLifetime / 4, [this] { CloseIdle(); });
+  Server& server = servers_[{path.datacenter, path.address}];
+  if (server.client == nullptr)
+    server.client = std::make_unique<RelayClient>(loop_, setup_.tls, path);
+  server.used = MonotonicTime::Now();
+  return *server.client;
+}
+
+void HttpRelay::CloseIdle() {
+  const MonotonicTime now = MonotonicTime::Now();
+  for (auto& [key, server] : servers_) {
+    if (server.client->has_calls()) server.used = now;
+  }
+  std::erase_if(servers_,
+                [now](const auto& each) { return now - each.second.used >= kIdleLinkLifetime; });
+  if (servers_.empty()) idle_timer_.Cancel();
 }
 
 void HttpRelay::OnNoPath(const std::shared_ptr<Call>& call) {
-  const std::string& datacenter = call->request.datacenter();
+  const std::string& datacenter = call->request->datacenter();
   const bool is_known = IsKnown(datacenter);
   const absl::Status why = is_known ? NoPathTo(datacenter) : UnknownDatacenter();
-  if (!call->hold.for_server || (!is_known && paths_.IsComplete())) return call->done(why);
+  if (!call->terms.hold.for_server || (!is_known && paths_.IsComplete())) return Finish(call, why);
   paths_.OnPathWanted();
   HoldOrFail(call, why);
 }
 
 void HttpRelay::OnFailure(const std::shared_ptr<Call>& call, const std::string& address,
                           const grpc::Status& status) {
-  const std::string& datacenter = call->request.datacenter();
+  const std::string& datacenter = call->request->datacenter();
   if (status.error_code() == grpc::StatusCode::UNAVAILABLE) paths_.OnFailed(datacenter, address);
-  if (!MayBeSentAgain(call->request, status)) return call->done(net::FromGrpc(status));
+  if (!MayBeSentAgain(*call->request, status)) return Finish(call, net::FromGrpc(status));
   // A blocking query may outlive several servers. Its time at one of them does not count as held.
-  if (call->held_until && IsBlockingQuery(call->request))
+  if (call->held_until && IsBlockingQuery(*call->request))
     call->held_until = *call->held_until + (MonotonicTime::Now() - call->sent_at);
   if (call->attempts < kAttemptsMax && paths_.PathTo(datacenter, address))
     return Try(call, address);
   // If another datacenter is down, the caller may want to fail over at once.
-  if (IsRefusal(status) || (call->hold.for_server && datacenter == options_.datacenter))
+  if (IsRefusal(status) || (call->terms.hold.for_server && datacenter == setup_.datacenter))
     return HoldOrFail(call, net::FromGrpc(status));
-  call->done(net::FromGrpc(status));
+  Finish(call, net::FromGrpc(status));
 }
 
 void HttpRelay::HoldOrFail(const std::shared_ptr<Call>& call, const absl::Status& why) {
   const MonotonicTime now = MonotonicTime::Now();
-  if (!call->held_until) call->held_until = now + options_.hold;
-  bool is_over = now >= *call->held_until;
-  {
-    const MutexLock lock(call->mutex);
-    is_over = is_over || call->given_up;
-  }
-  MutexLock lock(mutex_);
-  if (is_over || is_stopped_) {
-    lock.Unlock();
-    return call->done(why);
-  }
-  if (held_.empty()) retries_.Post([this] { RetryHeld(); }, kRetryHeldEvery);
+  if (!call->held_until) call->held_until = now + setup_.hold;
+  if (now >= *call->held_until) return Finish(call, why);
+  if (held_.empty()) retry_timer_.Once(kRetryHeldEvery, [this] { RetryHeld(); });
   held_.push_back(call);
 }
 
-std::vector<std::shared_ptr<HttpRelay::Call>> HttpRelay::TakeHeld() {
-  const MutexLock lock(mutex_);
-  return std::exchange(held_, {});
-}
-
 void HttpRelay::RetryHeld() {
-  for (const std::shared_ptr<Call>& call : TakeHeld()) {
-    const std::optional<Path> path = paths_.PathTo(call->request.datacenter());
-    if (call->hold.for_leader && path && !path->has_leader) {
+  for (const std::shared_ptr<Call>& call : std::exchange(held_, {})) {
+    if (!call->done) continue;
+    const std::optional<Path> path = paths_.PathTo(call->request->datacenter());
+    if (call->terms.hold.for_leader && path && !path->has_leader) {
       HoldOrFail(call, NoLeader());
     } else {
       Try(call, "");
@@ -207,14 +212,35 @@ void HttpRelay::RetryHeld() {
   }
 }
 
-void HttpRelay::Stop() {
-  {
-    const MutexLock lock(mutex_);
-    is_stopped_ = true;
+std::function<void()> SharedHttpRelay::Send(peer::v1::HttpRequest request, Done done, Hold hold) {
+  const auto share = std::make_shared<MemoryShare>(kOwnRequestsClient);
+  if (absl::Status room = share->Resize(RelayedRequestBytes(request.ByteSizeLong())); !room.ok()) {
+    done(std::move(room));
+    return nullptr;
   }
-  retries_.Stop();
-  calls_.Stop();
-  for (const std::shared_ptr<Call>& call : TakeHeld()) call->done(Stopping());
+  // It lives until the request is answered, and only the loop uses it.
+  const auto give_up = std::make_shared<std::function<void()>>();
+  const auto take = [done, share, give_up](absl::StatusOr<RelayedResponse> response) {
+    response.ok() ? done(std::move(response->message)) : done(response.status());
+  };
+  const bool is_posted =
+      loop_.Post([this, request = std::move(request), hold, take, give_up]() mutable {
+        if (is_stopped_) return take(Stopping());
+        if (relay_ == nullptr) relay_ = std::make_unique<HttpRelay>(loop_, setup_);
+        *give_up =
+            relay_->Send(std::move(request), {.hold = hold, .client = kOwnRequestsClient}, take);
+      });
+  if (!is_posted) done(Stopping());
+  return [this, weak = std::weak_ptr(give_up)] {
+    if (const auto alive = weak.lock()) loop_.Post([alive] { *alive ? (*alive)() : void(); });
+  };
+}
+
+void SharedHttpRelay::Stop() {
+  loop_.PostAndWait([this] {
+    is_stopped_ = true;
+    relay_.reset();
+  });
 }
 
 }  // namespace pharos::cluster

@@ -67,10 +67,6 @@ PartCache::PartCache(PartCacheOptions options, PathFinder& paths, const Clock& c
       paths_(paths),
       clock_(clock),
       servers_(options_.tls),
-      http_(paths_, servers_, counters_.http_bytes,
-            {.datacenter = options_.datacenter,
-             .hold = options_.hold,
-             .bytes_max = options_.forwarded_bytes_max}),
       published_(std::make_unique<registry::RemoteCatalogs>()),
       own_published_(std::make_unique<registry::Snapshot>()),
       started_ms_(NowMs()) {}

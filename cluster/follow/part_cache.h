@@ -59,10 +59,9 @@ struct PartCacheOptions {
   std::vector<registry::Topic> own_always;
   // On a server: its WatchRequest.viewer, which may change. Called on the cache's loop.
   std::function<std::string()> viewer;
-  DnsCatalog* dns = nullptr;                          // With `own`. Borrowed; may be null.
-  std::string data_dir;                               // Where parts are kept; empty: nowhere.
-  uint64_t forwarded_bytes_max = kDefaultQueueBytes;  // Of the bodies of HTTP requests.
-  absl::Duration hold = absl::Seconds(7);             // As in HttpRelay::Options.
+  DnsCatalog* dns = nullptr;               // With `own`. Borrowed; may be null.
+  std::string data_dir;                    // Where parts are kept; empty: nowhere.
+  absl::Duration hold = absl::Seconds(7);  // As in RelaySetup.
 };
 
 struct PartCacheCounters {
@@ -139,13 +138,11 @@ class PartCache {
 
   // Has a request answered there. `done` on any thread; errors as those of Want. What is returned
   // gives the request up, on any thread and at any time; null: there is nothing to give up.
-  using HttpDone = HttpRelay::Done;
-  // `only_direct`: not by way of another server of this datacenter.
-  std::function<void()> Http(peer::v1::HttpRequest request, HttpDone done, Hold hold = {},
-                             bool only_direct = false) {
-    ++counters_.http;
-    return http_.Send(std::move(request), std::move(done), hold, only_direct);
+  using HttpDone = SharedHttpRelay::Done;
+  std::function<void()> Http(peer::v1::HttpRequest request, HttpDone done, Hold hold = {}) {
+    return http_.Send(std::move(request), std::move(done), hold);
   }
+  const RelaySetup& relay_setup() const { return http_.setup(); }
 
  private:
   struct Waiter {
@@ -246,7 +243,6 @@ class PartCache {
   PartCacheCounters counters_;
   ServerConnections servers_;
   PeerCalls calls_;
-  HttpRelay http_;
   mutable Mutex mutex_;
   std::map<std::string, std::map<std::string, std::string>> unreached_ ABSL_GUARDED_BY(mutex_);
   const std::shared_ptr<PartRelay> relay_ = std::make_shared<PartRelay>();
@@ -276,6 +272,9 @@ class PartCache {
   std::unique_ptr<LoopTimer> ticker_;
   Loop loop_{"remote"};
   const std::shared_ptr<LoopMailbox> mailbox_ = std::make_shared<LoopMailbox>(loop_);
+  SharedHttpRelay http_{loop_,
+                        {paths_, servers_, options_.tls, options_.datacenter, options_.hold,
+                         counters_.http, counters_.http_bytes}};
   Subscription following_paths_;
   bool stopped_ = false;
 };

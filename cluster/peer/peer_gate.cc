@@ -21,11 +21,17 @@ constexpr std::string_view kCallForAnybody = "/pharos.peer.v1.Certificates/Issue
 constexpr std::string_view kCallsForAgents = "/pharos.peer.v1.CatalogServer/";
 constexpr std::string_view kIntroduceCall = "/pharos.peer.v1.Peers/Introduce";
 
+bool DemandsCertificate(const PeerTls& tls) { return tls.listens_by_tls() && tls.verify_incoming; }
+
+absl::Status NoCertificateShown() {
+  return absl::UnauthenticatedError("the server requires a certificate (verify_incoming)");
+}
+
 class PeerGate : public grpc::AuthMetadataProcessor {
  public:
   PeerGate(const PeerTls& tls, std::string closed)
       : closed_(std::move(closed)),
-        demands_certificate_(tls.listens_by_tls() && tls.verify_incoming),
+        demands_certificate_(DemandsCertificate(tls)),
         server_name_(tls.ServerName()),
         keys_(tls.gossip_keys) {}
 
@@ -59,10 +65,7 @@ class PeerGate : public grpc::AuthMetadataProcessor {
     if (path == kCallForAnybody) return grpc::Status::OK;
     const std::vector<grpc::string_ref> shown =
         peer.FindPropertyValues(GRPC_X509_PEM_CERT_PROPERTY_NAME);
-    if (shown.empty()) {
-      return {grpc::StatusCode::UNAUTHENTICATED,
-              "the server requires a certificate (verify_incoming)"};
-    }
+    if (shown.empty()) return net::ToGrpc(NoCertificateShown());
     if (path.starts_with(kCallsForAgents) || CanBeServer(ViewOf(shown[0]), server_name_)) {
       return grpc::Status::OK;
     }
@@ -87,6 +90,13 @@ class PeerGate : public grpc::AuthMetadataProcessor {
 
 std::shared_ptr<grpc::AuthMetadataProcessor> MakePeerGate(const PeerTls& tls, std::string closed) {
   return std::make_shared<PeerGate>(tls, std::move(closed));
+}
+
+absl::Status AdmitAgent(const PeerTls& tls, const std::string& closed, bool has_certificate,
+                        std::span<const uint64_t> gossip_keys) {
+  if (!closed.empty()) return absl::PermissionDeniedError(closed);
+  if (!has_certificate && DemandsCertificate(tls)) return NoCertificateShown();
+  return tls.gossip_keys->Admit(gossip_keys);
 }
 
 }  // namespace pharos::cluster

@@ -11,8 +11,10 @@
 #include "base/log.h"
 #include "base/socket.h"
 #include "base/status_macros.h"
+#include "base/usable_memory.h"
 #include "cluster/peer/peer_gate.h"
 #include "cluster/peer/peer_grpc.h"
+#include "cluster/peer/relay_link.h"
 #include "net/grpc/grpc_ports.h"
 #include "net/grpc/grpc_status.h"
 #include "net/grpc/plain_credentials.h"
@@ -193,11 +195,19 @@ class GrpcPeerService : public PeerService {
                           .silence_max = absl::Milliseconds(kKeepaliveMs),
                           .admits = options.admits,
                           .connections_per_client_max = options.connections_per_client_max,
-                          .waiting = options.waiting});
+                          .waiting = options.waiting,
+                          .is_other = BeginsRelayLink,
+                          .take_other = options.take_relay_link,
+                          .first_byte_timeout = options.handshake_timeout > absl::ZeroDuration()
+                                                    ? options.handshake_timeout
+                                                    : absl::InfiniteDuration()});
     RETURN_IF_ERROR(ports_->Add(*std::move(bound), *credentials, builder, plain));
     builder.AddChannelArgument(GRPC_ARG_HTTP2_MIN_RECV_PING_INTERVAL_WITHOUT_DATA_MS, kPingMinMs);
     builder.AddChannelArgument(GRPC_ARG_HTTP2_MAX_PING_STRIKES, 0);
     builder.SetMaxReceiveMessageSize(-1);
+    // gRPC reads a message before it tells us its size, so only gRPC can limit those that are
+    // arriving. Near this limit it slows the senders, and beyond it cancels calls.
+    builder.SetResourceQuota(grpc::ResourceQuota().Resize(UsableMemoryBytes() / 4));
     if (options.handshake_timeout > absl::ZeroDuration()) {
       builder.AddChannelArgument(GRPC_ARG_SERVER_HANDSHAKE_TIMEOUT_MS,
                                  static_cast<int>(absl::ToInt64Milliseconds(

@@ -16,6 +16,7 @@
 #include "base/blob.h"
 #include "base/ip_address.h"
 #include "base/loop.h"
+#include "base/socket.h"
 #include "cluster/peer/byte_limits.h"
 #include "cluster/peer/peer_tls.h"
 #include "proto/peer.pb.h"
@@ -55,6 +56,8 @@ class PeerService {
     size_t connections_per_client_max = 0;     // 0: no limit.
     absl::Duration handshake_timeout{};        // Zero: gRPC's two minutes.
     std::atomic<uint64_t>* waiting = nullptr;  // As GrpcPorts has it.
+    // Gets the connections that begin a RelayLink, on `loop`.
+    std::function<void(Socket)> take_relay_link = nullptr;
   };
 
   // `events` is borrowed; `others` are served at the same port.

@@ -11,6 +11,16 @@
 #include "net/tls/tls_client.h"
 
 namespace pharos::cluster {
+namespace {
+
+TlsRole ServerPortRole(const PeerTls& tls) {
+  TlsRole role = {.http2 = true, .accepts_issued = tls.issues, .issuer = tls.issuer};
+  if (tls.verify_incoming)
+    role.verify = tls.issues ? TlsRole::Verify::kIfShown : TlsRole::Verify::kAlways;
+  return role;
+}
+
+}  // namespace
 
 std::string PeerTls::ServerName(const std::string& of_datacenter) const {
   if (!verify_server_hostname) return {};
@@ -39,15 +49,22 @@ absl::StatusOr<std::shared_ptr<grpc::ServerCredentials>> ServerCredentialsOf(
 
 absl::StatusOr<std::shared_ptr<grpc::ServerCredentials>> PeerServerCredentials(const PeerTls& tls) {
   if (!tls.listens_by_tls()) return net::PlainServerCredentials();
-  TlsRole role = {.http2 = true, .accepts_issued = tls.issues, .issuer = tls.issuer};
-  if (tls.verify_incoming)
-    role.verify = tls.issues ? TlsRole::Verify::kIfShown : TlsRole::Verify::kAlways;
-  return ServerCredentialsOf(tls.source, role);
+  return ServerCredentialsOf(tls.source, ServerPortRole(tls));
+}
+
+SSL* NewPeerServerSsl(const PeerTls& tls) {
+  if (!tls.listens_by_tls()) return nullptr;
+  const absl::StatusOr<TlsContext> context = tls.source->ContextFor(ServerPortRole(tls));
+  return context.ok() ? SSL_new(context->get()) : nullptr;
 }
 
 absl::StatusOr<std::shared_ptr<grpc::ChannelCredentials>> PeerChannelCredentials(
     const PeerTls& tls, const PeerTarget& target) {
   if (!tls.connects_by_tls()) return grpc::InsecureChannelCredentials();
+  return net::GrpcChannelCredentials(PeerClientSsl(tls, target));
+}
+
+std::function<SSL*()> PeerClientSsl(const PeerTls& tls, const PeerTarget& target) {
   const TlsRole role = {
       .is_server = false,
       .verify = tls.verify_outgoing ? TlsRole::Verify::kAlways : TlsRole::Verify::kNever,
@@ -57,13 +74,13 @@ absl::StatusOr<std::shared_ptr<grpc::ChannelCredentials>> PeerChannelCredentials
                               .skip_verify = !tls.verify_outgoing,
                               .http2 = true};
   const bool is_issued = target.shows_certificate && tls.source->settings().issued;
-  return net::GrpcChannelCredentials([source = tls.source, role, request, is_issued]() -> SSL* {
+  return [source = tls.source, role, request, is_issued]() -> SSL* {
     const absl::StatusOr<TlsContext> context = source->ContextFor(role);
     SSL* const connection =
         context.ok() ? NewClientSsl(context->get(), request).value_or(nullptr) : nullptr;
     if (connection != nullptr && is_issued) CountRejection(connection, source->rejections());
     return connection;
-  });
+  };
 }
 
 }  // namespace pharos::cluster

@@ -1,6 +1,7 @@
 // How agents prove to each other who they are, on the servers' port.
 #pragma once
 
+#include <functional>
 #include <memory>
 #include <string>
 
@@ -59,5 +60,10 @@ struct PeerTarget {
 };
 absl::StatusOr<std::shared_ptr<grpc::ChannelCredentials>> PeerChannelCredentials(
     const PeerTls& tls, const PeerTarget& target = {});
+
+// The TLS state of one connection, with the same settings as those credentials; null if the files
+// cannot be used. The caller frees it.
+SSL* NewPeerServerSsl(const PeerTls& tls);
+std::function<SSL*()> PeerClientSsl(const PeerTls& tls, const PeerTarget& target);
 
 }  // namespace pharos::cluster

@@ -4,6 +4,8 @@
 #include <nlohmann/json.hpp>
 #include <utility>
 
+#include "cluster/follow/part_cache.h"
+#include "cluster/peer/relay_link.h"
 #include "http/api/forward.h"
 #include "http/api/key_watchers.h"
 #include "http/api/snapshot_transfer.h"
@@ -18,6 +20,15 @@ std::string AccessorOf(const Response& login) {
   if (login.body == nullptr) return "";
   const nlohmann::json token = nlohmann::json::parse(login.body->plain(), nullptr, false);
   return token.is_object() ? token.value("AccessorID", "") : "";
+}
+
+size_t SizeOf(const Request& request) {
+  constexpr size_t kPairBytes = 64;
+  size_t bytes = request.path.size() + request.body.size();
+  for (const TextPairs* pairs : {&request.query, &request.headers}) {
+    for (const auto& [name, value] : *pairs) bytes += kPairBytes + name.size() + value.size();
+  }
+  return bytes;
 }
 
 std::string AddressOfPeer(const Request& request) {
@@ -58,6 +69,7 @@ Api::Api(Loop& loop, const ApiContext& context)
 
 Api::~Api() {
   mailbox_->Close();
+  relay_.reset();
   large_reads_.reset();  // Its work may use any member.
 }
 
@@ -156,54 +168,71 @@ peer::v1::HttpRequest Api::MakeForwarded(const Request& request,
 }
 
 void Api::Forward(const std::shared_ptr<Exchange>& exchange, const std::string& datacenter) {
+  const Request& request = exchange->request();
   const bool is_own = datacenter == context_.defaults.datacenter;
-  const bool of_keys = IsKeyPath(exchange->request().path);
   // This agent's `translate_wan_addrs` decides, not the answering agent's.
-  const bool translate = context_.defaults.translate && !is_own && !of_keys;
-  const auto take = [=, this](absl::StatusOr<peer::v1::HttpResponse> response) {
-    const Request& request = exchange->request();
-    if (!response.ok()) {
-      return exchange->Respond(ErrorResponse(absl::InternalError(response.status().message())));
-    }
-    // A client would take a server's 404 for an unknown route to mean that the key is missing.
-    if (of_keys && response->status() == 404 && response->headers().empty() &&
-        response->body().empty()) {
-      return exchange->Respond(TextResponse(
-          500,
-          "The server runs a version of Pharos without keys and sessions, or has no such "
-          "route. Upgrade all servers first; nothing was changed"));
-    }
-    Response answer = FromMessage(*std::move(response));
-    std::erase_if(answer.headers,
-                  [](const auto& header) { return header.first == kTranslateHeader; });
-    if (translate) answer.headers.emplace_back(kTranslateHeader, "true");
-    if (translate && answer.body != nullptr) {
-      constexpr size_t kParsingCost = 8;  // Relative to encoding.
-      return large_reads_->Respond(
-          exchange, kParsingCost * answer.body->plain().size(), [answer]() mutable {
-            answer.body = std::make_shared<const Body>(WithWanAddresses(answer.body->plain()));
-            return answer;
-          });
-    }
-    if (is_own && request.path == "/v1/acl/login" && answer.status == 200) {
-      return RespondOnceTokenIsKnown(exchange, answer, AccessorOf(answer), absl::Milliseconds(2));
-    }
-    // Forwarded responses arrive however busy this thread is, so blocking it would save no memory.
-    const bool compresses = answer.body != nullptr && exchange->accepts_gzip();
-    large_reads_->Respond(exchange, compresses ? answer.body->plain().size() : 0,
-                          [answer] { return answer; });
-  };
-  peer::v1::HttpRequest message = MakeForwarded(exchange->request(), datacenter);
-  if (exchange->IsNearConnectionLimit())
-    message.add_headers()->set_name(kNearConnectionLimitHeader);
-  std::function<void()> give_up = context_.forward(
-      std::move(message),
-      [mailbox = mailbox_, take](absl::StatusOr<peer::v1::HttpResponse> response) {
-        LoopMailbox::Post(mailbox, [take, response = std::move(response)]() mutable {
-          take(std::move(response));
+  const bool translate = context_.defaults.translate && !is_own && !IsKeyPath(request.path);
+  const auto send = [=, this](MemoryBudget::Granted share) {
+    if (!share.ok()) return exchange->Respond(RelayErrorResponse(share.status()));
+    if (exchange->gone()) return;
+    peer::v1::HttpRequest message = MakeForwarded(exchange->request(), datacenter);
+    if (exchange->IsNearConnectionLimit())
+      message.add_headers()->set_name(kNearConnectionLimitHeader);
+    const cluster::Hold hold = context_.prepare_forward(message);
+    if (relay_ == nullptr)
+      relay_ = std::make_unique<cluster::HttpRelay>(loop_, context_.remote->relay_setup());
+    std::function<void()> give_up = relay_->Send(
+        std::move(message),
+        {.hold = hold, .streams = !translate, .client = exchange->request().client()},
+        [=, this, held = *std::move(share)](absl::StatusOr<cluster::RelayedResponse> response) {
+          if (!response.ok()) return exchange->Respond(RelayErrorResponse(response.status()));
+          OnRelayed(exchange, is_own, translate, *std::move(response));
         });
+    if (!exchange->gone()) exchange->OnGone(std::move(give_up));
+  };
+  const bool waits = request.method == Method::kGet && request.HasParameter("index");
+  cluster::AwaitShare(mailbox_, waits ? cluster::kBlockingQueriesClient : request.client(),
+                      cluster::RelayedRequestBytes(SizeOf(request)), send);
+}
+
+void Api::OnRelayed(const std::shared_ptr<Exchange>& exchange, bool is_own, bool translate,
+                    cluster::RelayedResponse response) {
+  const Request& request = exchange->request();
+  const peer::v1::HttpResponse& message = response.message;
+  // A client would take a server's 404 for an unknown route to mean that the key is missing.
+  if (IsKeyPath(request.path) && message.status() == 404 && message.headers().empty() &&
+      message.body().empty()) {
+    return exchange->Respond(TextResponse(
+        500,
+        "The server runs a version of Pharos without keys and sessions, or has no such "
+        "route. Upgrade all servers first; nothing was changed"));
+  }
+  Response answer = FromRelayed(std::move(response));
+  std::erase_if(answer.headers,
+                [](const auto& header) { return header.first == kTranslateHeader; });
+  if (translate) answer.headers.emplace_back(kTranslateHeader, "true");
+  if (translate && answer.body != nullptr) {
+    constexpr size_t kParsingCost = 8;  // Relative to encoding, in time and in memory.
+    const size_t cost = kParsingCost * answer.body->plain().size();
+    const auto run = [=, this](MemoryBudget::Granted share) {
+      if (!share.ok()) return exchange->Respond(RelayErrorResponse(share.status()));
+      large_reads_->Respond(exchange, cost, [answer, held = *std::move(share)] {
+        Response translated = answer;
+        translated.body = std::make_shared<const Body>(WithWanAddresses(answer.body->plain()));
+        return translated;
       });
-  if (give_up) exchange->OnGone(std::move(give_up));
+    };
+    // Small responses are not refused because of large work.
+    const bool is_small = answer.body->plain().size() <= cluster::kRelayPieceBytes;
+    return cluster::AwaitShare(mailbox_, request.client(), is_small ? 0 : cost, run);
+  }
+  if (is_own && request.path == "/v1/acl/login" && answer.status == 200) {
+    return RespondOnceTokenIsKnown(exchange, answer, AccessorOf(answer), absl::Milliseconds(2));
+  }
+  if (answer.body == nullptr || !exchange->accepts_gzip())
+    return exchange->Respond(std::move(answer));
+  // Forwarded responses arrive however busy this thread is, so blocking it would save no memory.
+  large_reads_->Respond(exchange, answer.body->plain().size(), [answer] { return answer; });
 }
 
 // A workload uses its new token at once, and at this agent.

@@ -13,6 +13,7 @@
 #include "base/loop_mailbox.h"
 #include "base/random.h"
 #include "cluster/catalog/catalog_access.h"
+#include "cluster/follow/http_relay.h"
 #include "http/api/cache_marks.h"
 #include "http/api/failed_logins.h"
 #include "http/api/key_options.h"
@@ -61,6 +62,8 @@ struct ApiContext {
   std::function<std::function<void()>(peer::v1::HttpRequest,
                                       std::function<void(absl::StatusOr<peer::v1::HttpResponse>)>)>
       forward;
+  // What `forward` does first: it may change the datacenter and the token. Any thread.
+  std::function<cluster::Hold(peer::v1::HttpRequest&)> prepare_forward = nullptr;
   // Parts of other datacenters' catalogs; null: there are none.
   cluster::PartCache* remote = nullptr;
   // Any thread: where nodes are in the network; null: nobody knows.
@@ -141,6 +144,8 @@ class Api : public ThreadHandler {
   void Route(const std::shared_ptr<Exchange>& exchange);
   void RouteNow(const std::shared_ptr<Exchange>& exchange);
   void Forward(const std::shared_ptr<Exchange>& exchange, const std::string& datacenter);
+  void OnRelayed(const std::shared_ptr<Exchange>& exchange, bool is_own, bool translate,
+                 cluster::RelayedResponse response);
   // As Router::Gate.
   bool Admit(const std::shared_ptr<Exchange>& exchange, const Right& right);
   // Counts a request with an invalid token. Returns `why`, or that there were too many.
@@ -162,6 +167,7 @@ class Api : public ThreadHandler {
   std::unique_ptr<LargeReads> large_reads_;
   Watchers watchers_;
   std::unique_ptr<KeyWatchers> key_watchers_;
+  std::unique_ptr<cluster::HttpRelay> relay_;  // Null until a request is forwarded.
   WaitList delays_;
   absl::flat_hash_map<uint64_t, std::function<void()>> delayed_;  // By the ID in delays_.
   std::unique_ptr<OpenRequests> open_;                            // Null where ACLs cannot be on.

@@ -10,7 +10,6 @@
 #include "absl/strings/str_format.h"
 #include "base/utf8.h"
 #include "cluster/follow/http_relay.h"
-#include "http/server/errors.h"
 
 namespace pharos::http {
 namespace {
@@ -53,6 +52,15 @@ TextPairs PairsOf(google::protobuf::RepeatedPtrField<peer::v1::HttpPair>& from) 
   }
   return pairs;
 }
+
+class RelayedStream : public BodyStream {
+ public:
+  explicit RelayedStream(std::shared_ptr<cluster::RelayedBody> body) : body_(std::move(body)) {}
+  void Next(std::function<void(Piece)> done) override { body_->Next(std::move(done)); }
+
+ private:
+  const std::shared_ptr<cluster::RelayedBody> body_;
+};
 
 using Json = nlohmann::ordered_json;
 
@@ -209,12 +217,11 @@ Request FromMessage(peer::v1::HttpRequest message) {
   return request;
 }
 
-peer::v1::HttpResponse ToMessage(const Response& response) {
+peer::v1::HttpResponse HeadOf(const Response& response) {
   peer::v1::HttpResponse message;
   message.set_status(response.status);
   message.set_content_type(response.content_type);
   CopyPairs(response.headers, *message.mutable_headers());
-  if (response.body != nullptr) message.set_body(response.body->plain());
   return message;
 }
 
@@ -229,116 +236,20 @@ Response FromMessage(peer::v1::HttpResponse message) {
   return response;
 }
 
-// One request; who asked is told when it is answered, or when nobody will answer it.
-class ForwardedRequests::ForwardedExchange : public Exchange {
- public:
-  ForwardedExchange(ForwardedRequests& owner, Request request, ForwardDone done)
-      : owner_(owner), request_(std::move(request)), done_(std::move(done)) {}
-  ~ForwardedExchange() override {
-    if (done_) done_(absl::UnavailableError("the server handling the request is shutting down"));
+Response FromRelayed(cluster::RelayedResponse relayed) {
+  Response response = FromMessage(std::move(relayed.message));
+  if (relayed.stream != nullptr)
+    response.stream = std::make_shared<RelayedStream>(std::move(relayed.stream));
+  if (response.body != nullptr && relayed.share != nullptr) {
+    using Both = std::pair<std::shared_ptr<MemoryShare>, std::shared_ptr<const Body>>;
+    const auto both = std::make_shared<Both>(std::move(relayed.share), response.body);
+    response.body = {both, both->second.get()};
   }
-
-  const Request& request() const override { return request_; }
-  Request& mutable_request() { return request_; }
-  Loop& loop() override { return *owner_.loop_; }
-  void Respond(Response response) override {
-    const ForwardDone done = std::exchange(done_, nullptr);
-    if (!done) return;
-    if (response.file != nullptr) {
-      response = owner_.transfers_->OnResponse(request_, std::move(response));
-    }
-    done(ToMessage(response));
-  }
-  // What has no end is not forwarded.
-  void BeginStream(Response head) override {
-    streamed_ = std::move(head);
-    text_.clear();
-  }
-  bool Write(std::string_view piece) override {
-    if (text_.size() + piece.size() > kStreamOctetsMax) return false;
-    text_ += piece;
-    return true;
-  }
-  void EndStream() override {
-    streamed_.body = std::make_shared<const Body>(std::move(text_));
-    Respond(std::move(streamed_));
-  }
-  void Abort(Response response) override {
-    Respond(std::move(response));
-    if (const auto on_gone = std::exchange(on_gone_, nullptr)) on_gone();
-  }
-  bool gone() const override { return !done_; }
-  void OnGone(std::function<void()> callback) override { on_gone_ = std::move(callback); }
-  // Nobody waits for the answer any more.
-  void Leave() {
-    if (!done_) return;
-    std::exchange(done_, nullptr)(absl::CancelledError("client disconnected"));
-    if (const auto on_gone = std::exchange(on_gone_, nullptr)) on_gone();
-  }
-
- private:
-  static constexpr size_t kStreamOctetsMax = size_t{2} << 30;
-
-  ForwardedRequests& owner_;
-  Request request_;
-  ForwardDone done_;
-  std::function<void()> on_gone_;
-  Response streamed_;
-  std::string text_;
-};
-
-ForwardedRequests::ForwardedRequests(const ApiContext& context,
-                                     const std::function<void(Api&)>& add_routes)
-    : loop_(std::make_unique<Loop>("http-forwarded")) {
-  ApiContext own = context;
-  // What comes from another agent goes to no third.
-  own.forward = nullptr;
-  own.forwarded = true;
-  // Who sends it on has asked whether its client may.
-  own.router.block_endpoints.clear();
-  own.router.guard.allow_writes_from.clear();
-  own.router.guard.origins.checked = false;
-  mailbox_ = std::make_shared<LoopMailbox>(*loop_);
-  loop_->PostAndWait([&] {
-    api_ = std::make_unique<Api>(*loop_, own);
-    add_routes(*api_);
-    transfers_ = std::make_unique<SnapshotTransfers>(*api_);
-  });
+  return response;
 }
 
-ForwardedRequests::~ForwardedRequests() {
-  mailbox_->Close();
-  loop_->Stop([this] {
-    transfers_.reset();
-    api_.reset();
-  });
-}
-
-std::function<void()> ForwardedRequests::Handle(peer::v1::HttpRequest request, ForwardDone done) {
-  const bool waits = cluster::IsBlockingQuery(request);
-  const std::shared_ptr<std::atomic<size_t>>& running = waits ? waiting_ : running_;
-  if (running->fetch_add(1) >= (waits ? cluster::kBlockingQueriesMax : kRequestsMax)) {
-    running->fetch_sub(1);
-    done(absl::ResourceExhaustedError("too many forwarded requests are pending"));
-    return nullptr;
-  }
-  const auto counted = [running,
-                        done = std::move(done)](absl::StatusOr<peer::v1::HttpResponse> response) {
-    running->fetch_sub(1);
-    done(std::move(response));
-  };
-  auto exchange =
-      std::make_shared<ForwardedExchange>(*this, FromMessage(std::move(request)), counted);
-  loop_->Post([this, exchange] {
-    if (api_ == nullptr) return;
-    std::optional<Response> response = transfers_->OnRequest(exchange->mutable_request());
-    response ? exchange->Respond(*std::move(response)) : api_->Handle(exchange);
-  });
-  return [mailbox = mailbox_, weak = std::weak_ptr<ForwardedExchange>(exchange)] {
-    LoopMailbox::Post(mailbox, [weak] {
-      if (const auto alive = weak.lock()) alive->Leave();
-    });
-  };
+Response RelayErrorResponse(const absl::Status& error) {
+  return TextResponse(absl::IsResourceExhausted(error) ? 429 : 500, std::string(error.message()));
 }
 
 }  // namespace pharos::http

@@ -70,9 +70,7 @@ class SnapshotForwarder : public std::enable_shared_from_this<SnapshotForwarder>
     return message;
   }
 
-  void Fail(const absl::Status& status) {
-    exchange_->Respond(TextResponse(500, std::string(status.message())));
-  }
+  void Fail(const absl::Status& status) { exchange_->Respond(RelayErrorResponse(status)); }
 
   void Send(peer::v1::HttpRequest message, std::function<void(Response)> then) {
     if (exchange_->gone()) return;

@@ -1,5 +1,6 @@
-// Snapshots that one agent forwards for another. A forwarded request or response is a single
-// message, so a snapshot travels in pieces, and waits in a temporary file on each side.
+// Snapshots that one agent forwards for another. A relayed request is held in memory, and so is a
+// response at an agent of 0.6.0. So a snapshot travels in pieces, and waits in a temporary file on
+// each side.
 //
 // All requests are for /v1/snapshot and carry a random transfer ID in a header.
 //   Save:     GET gets a response with the size instead of the body. Then each POST with an offset

@@ -31,10 +31,11 @@ struct Request {
   std::string body;   // Decoded from chunks.
   // Instead of `body`, for a large one that goes to ServerOptions::large_path.
   std::shared_ptr<const Blob> file = nullptr;
-  std::string peer;  // `IP:PORT` of the client; empty for one on a Unix socket.
+  std::string peer;             // `IP:PORT` of the client; empty for one on a Unix socket.
+  std::string relayed_by = {};  // Instead of `peer`: the IP address of the agent that has sent it.
 
   // Whose share of the memory budget it uses: `peer` without the port.
-  std::string client() const { return peer.substr(0, peer.rfind(':')); }
+  std::string client() const { return peer.empty() ? relayed_by : peer.substr(0, peer.rfind(':')); }
   // The first value of a header (its name in lower case) or of a query parameter; nullopt: absent.
   std::optional<std::string_view> Header(std::string_view name) const;
   std::optional<std::string_view> Parameter(std::string_view name) const;

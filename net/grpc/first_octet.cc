@@ -3,16 +3,12 @@
 #include <sys/socket.h>
 
 #include <cerrno>
+#include <iterator>
 #include <utility>
 
 #include "base/uv_handle.h"
 
 namespace pharos::net {
-namespace {
-
-constexpr uint8_t kTlsHandshake = 22;  // RFC 8446 section 5.1; HTTP/2 begins with `PRI`.
-
-}  // namespace
 
 struct FirstOctet::Waiting {
   FirstOctet* owner;
@@ -20,18 +16,19 @@ struct FirstOctet::Waiting {
   Take take;
   uint64_t since_ms;  // By the loop's clock.
   UvHandle<uv_poll_t> readable;
+  std::list<Waiting>::iterator place;
 };
 
-FirstOctet::FirstOctet(uv_loop_t* loop) : loop_(loop), sweep_(loop) {
-  sweep_.Every(kPatience / 4, [this] { CloseLate(); });
-}
+FirstOctet::FirstOctet(uv_loop_t* loop, absl::Duration patience)
+    : loop_(loop), patience_(patience), sweep_(loop) {}
 
 FirstOctet::~FirstOctet() = default;
 
 void FirstOctet::Await(Socket client, Take take) {
-  if (waiting_.size() >= kWaitingMax) return;
+  if (waiting_.empty()) sweep_.Every(patience_ / 4, [this] { CloseLate(); });
   Waiting& connection = waiting_.emplace_back();
   connection.owner = this;
+  connection.place = std::prev(waiting_.end());
   connection.client = std::move(client);
   connection.take = std::move(take);
   connection.since_ms = uv_now(loop_);
@@ -48,16 +45,17 @@ void FirstOctet::OnReadable(Waiting& connection) {
   if (octets < 0 && (errno == EAGAIN || errno == EINTR)) return;
   Socket client = std::move(connection.client);
   const Take take = std::move(connection.take);
-  waiting_.remove_if([&connection](const Waiting& each) { return &each == &connection; });
-  if (octets > 0) take(std::move(client), first == kTlsHandshake);
+  waiting_.erase(connection.place);
+  if (octets > 0) take(std::move(client), first);
 }
 
 void FirstOctet::CloseLate() {
   const uint64_t now_ms = uv_now(loop_);
-  const auto patience_ms = static_cast<uint64_t>(absl::ToInt64Milliseconds(kPatience));
+  const auto patience_ms = static_cast<uint64_t>(absl::ToInt64Milliseconds(patience_));
   while (!waiting_.empty() && now_ms - waiting_.front().since_ms >= patience_ms) {
     waiting_.pop_front();
   }
+  if (waiting_.empty()) sweep_.Cancel();
 }
 
 }  // namespace pharos::net

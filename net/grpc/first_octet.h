@@ -1,4 +1,4 @@
-// Connections that may begin with TLS or without: their first octet says so.
+// Connections that may begin with one of several protocols: their first octet says which.
 #pragma once
 
 #include <uv.h>
@@ -17,20 +17,19 @@ namespace pharos::net {
 // All on the loop's thread.
 class FirstOctet {
  public:
-  // Connections whose first octet has not come yet; one more is closed.
-  static constexpr size_t kWaitingMax = 1024;
   // Whoever connects speaks first, in TLS as in HTTP/2. After so long without a word it is closed.
   static constexpr absl::Duration kPatience = absl::Seconds(10);
 
-  using Take = std::function<void(Socket client, bool tls)>;
+  using Take = std::function<void(Socket client, uint8_t first)>;
 
-  explicit FirstOctet(uv_loop_t* loop);
+  FirstOctet(uv_loop_t* loop, absl::Duration patience);
   // Closes those that wait; libuv lets go of its handles in a later turn of the loop.
   ~FirstOctet();
   FirstOctet(const FirstOctet&) = delete;
   FirstOctet& operator=(const FirstOctet&) = delete;
 
-  // Calls `take` once the octet is there. It is left in the kernel's queue.
+  // Calls `take` once the octet is there. It is left in the kernel's queue. The caller limits the
+  // number of connections.
   void Await(Socket client, Take take);
 
  private:
@@ -40,6 +39,7 @@ class FirstOctet {
   void CloseLate();
 
   uv_loop_t* loop_;
+  const absl::Duration patience_;
   LoopTimer sweep_;
   std::list<Waiting> waiting_;  // The oldest first.
 };

@@ -8,6 +8,7 @@
 #include <unistd.h>
 #include <uv.h>
 
+#include <algorithm>
 #include <cerrno>
 #include <system_error>
 #include <utility>
@@ -23,6 +24,7 @@
 namespace pharos::net {
 namespace {
 
+constexpr uint8_t kTlsHandshake = 22;  // RFC 8446 section 5.1; HTTP/2 begins with `PRI`.
 constexpr int kBacklog = 4096;
 constexpr absl::Duration kRetry = absl::Milliseconds(200);
 // Taken in one go, before the other ports have their turn.
@@ -99,7 +101,8 @@ absl::Status GrpcPorts::Add(Socket bound,
 void GrpcPorts::Start() {
   loop_.PostAndWait([this] {
     retry_ = std::make_unique<LoopTimer>(loop_.uv());
-    first_octet_ = std::make_unique<FirstOctet>(loop_.uv());
+    first_octet_ = std::make_unique<FirstOctet>(
+        loop_.uv(), std::min(options_.first_byte_timeout, FirstOctet::kPatience));
     handshake_timer_ = std::make_unique<LoopTimer>(loop_.uv());
     handshakes_ = std::make_unique<HandshakeQueue>();
     for (const auto& port : ports_) {
@@ -151,18 +154,21 @@ void GrpcPorts::Accept(Port& port) {
     }
     ++accepted_;
     SetTcpOptions(client.fd(), options_.silence_max);
-    if (port.plain == nullptr) {
-      HandOn(port, std::move(client), true);
+    if (port.plain == nullptr && !options_.take_other) {
+      HandOn(port, std::move(client), std::nullopt);
     } else {
-      first_octet_->Await(std::move(client), [this, &port](Socket spoken, bool tls) {
-        HandOn(port, std::move(spoken), tls);
+      first_octet_->Await(std::move(client), [this, &port](Socket spoken, uint8_t first) {
+        HandOn(port, std::move(spoken), first);
       });
     }
   }
 }
 
-void GrpcPorts::HandOn(const Port& port, Socket client, bool tls) {
-  handshakes_->Add(std::move(client), [&port, tls](Socket started) {
+void GrpcPorts::HandOn(const Port& port, Socket client, std::optional<uint8_t> first) {
+  handshakes_->Add(std::move(client), [this, &port, first](Socket started) {
+    if (options_.take_other && options_.is_other(*first))
+      return options_.take_other(std::move(started));
+    const bool tls = port.plain == nullptr || first == kTlsHandshake;
     Acceptor::NewConnectionParameters taken;
     taken.listener_fd = port.socket.fd();
     taken.fd = started.Release();

@@ -40,6 +40,11 @@ class GrpcPorts {
     size_t connections_per_client_max = 0;  // Of one address; 0: no limit.
     // Null, or set to the number of connections that wait for their handshake.
     std::atomic<uint64_t>* waiting = nullptr;
+    // If set, connections whose first byte `is_other` go to `take_other`, on the thread.
+    std::function<bool(uint8_t)> is_other = nullptr;
+    std::function<void(Socket)> take_other = nullptr;
+    // For the first byte, where that is awaited. At most FirstOctet::kPatience.
+    absl::Duration first_byte_timeout = absl::InfiniteDuration();
   };
   struct Counts {
     uint64_t accepted = 0, refused = 0;
@@ -70,7 +75,8 @@ class GrpcPorts {
 
   void Watch();
   void Accept(Port& port);
-  void HandOn(const Port& port, Socket client, bool tls);
+  // `first` is nullopt if the port has only one protocol.
+  void HandOn(const Port& port, Socket client, std::optional<uint8_t> first);
   void StartHandshakes();
   // Counts the connection, or logs which limit refuses it. `recounted` spares a burst of refused
   // clients all but one recount.

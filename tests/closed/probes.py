@@ -14,7 +14,7 @@ import grpc
 from cryptography.hazmat.primitives.ciphers.aead import AESGCM
 from proto import discovery_pb2, discovery_pb2_grpc, peer_pb2, peer_pb2_grpc
 
-from tests.support import PORTS, http_client, lookups
+from tests.support import PORTS, http_client, lookups, relay_link
 from tests.support.agent import REPLY_SECONDS
 
 OUTSIDER = "203.0.113.9"
@@ -69,10 +69,20 @@ def _follow(channel, agent, options):
         stream.cancel()
 
 
+def _key_request(agent, options):
+    return peer_pb2.HttpRequest(datacenter=agent.datacenter, method="GET", path=f"/v1/kv/{KEY}", parameters=[{"name": "stale"}],
+                                headers=[{"name": name, "value": value} for name, value in options["metadata"]])
+
+
 def _forward(channel, agent, options):
-    request = peer_pb2.HttpRequest(datacenter=agent.datacenter, method="GET", path=f"/v1/kv/{KEY}", parameters=[{"name": "stale"}],
-                                   headers=[{"name": name, "value": value} for name, value in options["metadata"]])
-    return peer_pb2_grpc.CatalogServerStub(channel).Http(request, **options).status == 200
+    return peer_pb2_grpc.CatalogServerStub(channel).Http(_key_request(agent, options), **options).status == 200
+
+
+def _relay(port, tls, agent, options):
+    with relay_link.Link(("127.0.0.1", port), REPLY_SECONDS, tls) as link:
+        link.request(1, _key_request(agent, options).SerializeToString())
+        frame = link.receive()
+        return frame.type == relay_link.RESPONSE and peer_pb2.HttpResponse.FromString(frame.data).status == 200
 
 
 GRPC_CALLS = {READ_VISIBLE: functools.partial(_lookup, VISIBLE), READ_HIDDEN: functools.partial(_lookup, HIDDEN),
@@ -152,6 +162,10 @@ class Probes:
             channel = channels.enter_context(self._channel(target, caller, has_tls))
             for action, call in calls.items():
                 yield listener, action, functools.partial(call, channel, agent, options)
+        if agent.is_server:
+            port = _relay_to(address, PORTS["server"])
+            for listener, tls in ("plain server port", None), ("server port", _tls_context(*caller.certificate)):
+                yield listener, "reads a key over a relay link", functools.partial(_relay, port, tls, agent, options)
 
         if caller.token and not caller.has_gossip_key:  # Neither gossip nor DNS carries a token.
             return

@@ -1,0 +1,19 @@
+// Answers the relayed requests of agents of 0.6.0, which need each response in one message. Delete
+// this file with cluster/compat/old_servers.h.
+#pragma once
+
+#include <functional>
+#include <memory>
+
+#include "base/loop_mailbox.h"
+#include "cluster/follow/catalog_service.h"
+#include "http/api/relay_session.h"
+
+namespace pharos::http {
+
+// Has `handler` answer the call on the mailbox's loop. The answer is ResourceExhausted if the
+// memory budget has no room for all of it. The result tells that the caller has gone. Any thread.
+std::function<void()> AnswerOldAgent(const std::shared_ptr<LoopMailbox>& mailbox,
+                                     cluster::OldHttpCall call, RelayedHandler handler);
+
+}  // namespace pharos::http
