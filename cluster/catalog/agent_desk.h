@@ -4,6 +4,8 @@
 // them that there is something new.
 #pragma once
 
+#include <grpcpp/impl/service_type.h>
+
 #include <atomic>
 #include <cstdint>
 #include <functional>

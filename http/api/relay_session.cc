@@ -53,7 +53,10 @@ RelaySession::~RelaySession() {
   }
 }
 
-void RelaySession::OnClosed(const absl::Status&) { std::function(on_closed_)(this); }
+void RelaySession::OnClosed(const absl::Status&) {
+  const auto destroy = on_closed_;
+  destroy(this);
+}
 
 RelaySession::Call* RelaySession::Find(uint64_t id) {
   const auto found = calls_.find(id);
