@@ -4,6 +4,7 @@
 #include <nlohmann/json.hpp>
 #include <utility>
 
+#include "base/json_size.h"
 #include "cluster/follow/part_cache.h"
 #include "cluster/peer/relay_link.h"
 #include "http/api/forward.h"
@@ -29,10 +30,6 @@ size_t SizeOf(const Request& request) {
     for (const auto& [name, value] : *pairs) bytes += kPairBytes + name.size() + value.size();
   }
   return bytes;
-}
-
-std::string AddressOfPeer(const Request& request) {
-  return request.peer.substr(0, request.peer.rfind(':'));
 }
 
 }  // namespace
@@ -124,12 +121,23 @@ void Api::EndDelay(uint64_t id) {
   if (delays_.Remove(id)) delayed_.extract(id).mapped()();
 }
 
+// A thread parses one body at a time, so that needs no share.
+bool Api::AdmitParsing(Exchange& exchange) {
+  const Request& request = exchange.request();
+  if (request.body.size() <= kSmallMessageBytes || request.path.starts_with("/v1/kv/")) return true;
+  const size_t bytes = MeasureJson(request.body).parsed_bytes;
+  if (bytes <= MemoryBudget::Shared().LargestShare()) return true;
+  exchange.Respond(NoRoomResponse(bytes));
+  return false;
+}
+
 void Api::Handle(std::shared_ptr<Exchange> exchange) {
   const Request& request = exchange->request();
   if (!context_.forwarded && !request.body.empty() && IsKeyPath(request.path)) {
     std::optional<Response> refusal = RefuseLargeBody(request, context_.keys);
     if (refusal) return exchange->Respond(*std::move(refusal));
   }
+  if (!AdmitParsing(*exchange)) return;
   if (context_.forward == nullptr) return Route(exchange);
   std::optional<std::string> datacenter =
       AnsweredElsewhere(request, context_.defaults.datacenter, context_.answers);
@@ -191,8 +199,11 @@ void Api::Forward(const std::shared_ptr<Exchange>& exchange, const std::string& 
     if (!exchange->gone()) exchange->OnGone(std::move(give_up));
   };
   const bool waits = request.method == Method::kGet && request.HasParameter("index");
+  // The share of a large request already covers its copies.
+  const size_t bytes = SizeOf(request);
+  const bool is_covered = request.share != nullptr && bytes > kSmallMessageBytes;
   cluster::AwaitShare(mailbox_, waits ? cluster::kBlockingQueriesClient : request.client(),
-                      cluster::RelayedRequestBytes(SizeOf(request)), send);
+                      is_covered ? 0 : cluster::RelayedRequestBytes(bytes), send);
 }
 
 void Api::OnRelayed(const std::shared_ptr<Exchange>& exchange, bool is_own, bool translate,
@@ -218,13 +229,13 @@ void Api::OnRelayed(const std::shared_ptr<Exchange>& exchange, bool is_own, bool
       if (!share.ok()) return exchange->Respond(RelayErrorResponse(share.status()));
       large_reads_->Respond(exchange, cost, [answer, held = *std::move(share)] {
         Response translated = answer;
-        translated.body = std::make_shared<const Body>(WithWanAddresses(answer.body->plain()));
+        translated.body =
+            std::make_shared<const Body>(WithWanAddresses(answer.body->plain()), held);
         return translated;
       });
     };
     // Small responses are not refused because of large work.
-    const bool is_small = answer.body->plain().size() <= cluster::kRelayPieceBytes;
-    return cluster::AwaitShare(mailbox_, request.client(), is_small ? 0 : cost, run);
+    return cluster::AwaitShare(mailbox_, request.client(), answer.body->is_small() ? 0 : cost, run);
   }
   if (is_own && request.path == "/v1/acl/login" && answer.status == 200) {
     return RespondOnceTokenIsKnown(exchange, answer, AccessorOf(answer), absl::Milliseconds(2));
@@ -278,7 +289,7 @@ absl::Status Api::CheckLargeRequest(const Request& head) {
 }
 
 absl::Status Api::CountInvalidToken(const Request& request, absl::Status why) {
-  if (failed_logins_.Add(AddressOfPeer(request), context_.clock.Monotonic())) return why;
+  if (failed_logins_.Add(request.client(), context_.clock.Monotonic())) return why;
   return absl::ResourceExhaustedError(
       "Too many requests with unknown tokens from this address; try again later");
 }
@@ -309,7 +320,7 @@ bool Api::Admit(const std::shared_ptr<Exchange>& exchange, const Right& right) {
       may =
           access->Refresh(*Published<registry::Snapshot>::ReadGuard(context_.catalog.published()));
     } else if (!context_.forwarded &&
-               failed_logins_.IsExhausted(AddressOfPeer(request), context_.clock.Monotonic())) {
+               failed_logins_.IsExhausted(request.client(), context_.clock.Monotonic())) {
       may = absl::PermissionDeniedError("ACL not found");  // The servers are spared a flood.
     } else {
       exchange->SetRight(Right::None());  // So that it is not checked again while it waits.
@@ -348,6 +359,12 @@ bool Api::IsKeptHere(const Request& request, const std::string& datacenter) cons
 JsonWriter Api::MakeJson(const Request& request) const {
   return JsonWriter(WantsPretty(request, context_.defaults) ? JsonWriter::Style::kIndented
                                                             : JsonWriter::Style::kCompact);
+}
+
+JsonWriter Api::MakeLargeJson(Exchange& exchange) const {
+  JsonWriter json = MakeJson(exchange.request());
+  json.DrawOn(exchange.response_share());
+  return json;
 }
 
 void Api::Propose(const std::shared_ptr<Exchange>& exchange, catalog::v1::Command command,

@@ -53,6 +53,15 @@ TextPairs PairsOf(google::protobuf::RepeatedPtrField<peer::v1::HttpPair>& from) 
   return pairs;
 }
 
+// A Body by itself does not keep its share until it is sent.
+struct RelayedWhole {
+  RelayedWhole(std::string text, std::shared_ptr<MemoryShare> held)
+      : share(std::move(held)), body(std::move(text), share) {}
+
+  const std::shared_ptr<MemoryShare> share;
+  const Body body;
+};
+
 class RelayedStream : public BodyStream {
  public:
   explicit RelayedStream(std::shared_ptr<cluster::RelayedBody> body) : body_(std::move(body)) {}
@@ -237,14 +246,13 @@ Response FromMessage(peer::v1::HttpResponse message) {
 }
 
 Response FromRelayed(cluster::RelayedResponse relayed) {
+  std::string body = std::exchange(*relayed.message.mutable_body(), {});
   Response response = FromMessage(std::move(relayed.message));
   if (relayed.stream != nullptr)
     response.stream = std::make_shared<RelayedStream>(std::move(relayed.stream));
-  if (response.body != nullptr && relayed.share != nullptr) {
-    using Both = std::pair<std::shared_ptr<MemoryShare>, std::shared_ptr<const Body>>;
-    const auto both = std::make_shared<Both>(std::move(relayed.share), response.body);
-    response.body = {both, both->second.get()};
-  }
+  if (body.empty()) return response;
+  const auto held = std::make_shared<RelayedWhole>(std::move(body), std::move(relayed.share));
+  response.body = {held, &held->body};
   return response;
 }
 

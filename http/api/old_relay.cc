@@ -42,7 +42,7 @@ class OldAnswer : public std::enable_shared_from_this<OldAnswer> {
     if (response->body != nullptr) {
       const std::string& body = response->body->plain();
       // A small response may be that of a write, which a refusal would misreport.
-      if (body.size() <= cluster::kRelayPieceBytes) {
+      if (response->body->is_small()) {
         share().ForceResize(2 * body.size());
       } else if (absl::Status room = Reserve(body.size()); !room.ok()) {
         return Finish(std::move(room));

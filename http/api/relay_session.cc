@@ -20,8 +20,9 @@ constexpr size_t kWaitingForRoomMax = 1024;
 
 struct RelaySession::Answer {
   Response response;
-  std::string piece;        // The last one of `response.stream`.
-  std::string_view unsent;  // Of that, or of `response.body`.
+  std::shared_ptr<MemoryShare> share;  // Of a large `response.body`.
+  std::string piece;                   // The last one of `response.stream`.
+  std::string_view unsent;             // Of that, or of `response.body`.
   uint64_t granted_bytes = 0;
   bool is_head_sent = false;
   bool is_busy = false;  // It waits for its turn at the link, or for the stream.
@@ -29,7 +30,7 @@ struct RelaySession::Answer {
 
 struct RelaySession::Call {
   uint64_t id = 0, request_bytes = 0;
-  bool only_direct = false, is_uploading = false;
+  bool only_direct = false, is_uploading = false, is_read = false;
   std::shared_ptr<MemoryShare> share;
   std::string upload;
   std::optional<Subscription> open;
@@ -137,6 +138,7 @@ void RelaySession::Dispatch(Call& call, std::string_view serialized) {
   const absl::Status accepted = cluster::AcceptRelayed(request.message, link_->host(),
                                                        link_->is_over_tls(), connection_.acls);
   if (!accepted.ok()) return End(id, accepted);
+  call.is_read = request.message.method() == "GET";
   using Kind = cluster::OpenCalls::Kind;
   call.open = connection_.calls.Add(
       cluster::IsBlockingQuery(request.message) ? Kind::kWatch : Kind::kRequest,
@@ -156,7 +158,15 @@ void RelaySession::OnAnswer(uint64_t id, absl::StatusOr<Response> response) {
   if (call == nullptr) return;
   call->on_gone = nullptr;
   if (!response.ok()) return End(id, response.status());
+  if (response->needed_bytes > 0) MemoryBudget::Shared().CountRefusal();
+  std::shared_ptr<MemoryShare> share;
+  if (response->body != nullptr && !response->body->is_small()) {
+    // Any other request may have changed something, so its sender must get the response.
+    share = response->body->Hold(link_->host(), !call->is_read);
+    if (share == nullptr) return OnAnswer(id, NoRoomResponse(response->body->memory_bytes()));
+  }
   call->answer = std::make_unique<Answer>();
+  call->answer->share = std::move(share);
   call->answer->response = *std::move(response);
   if (const auto& body = call->answer->response.body) call->answer->unsent = body->plain();
   Resume(*call);

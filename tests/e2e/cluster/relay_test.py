@@ -8,7 +8,7 @@ import subprocess
 import unittest
 
 from tests import support
-from tests.support import PORTS, SERVER, Cluster, grpc_client, namespace, relay_link, until
+from tests.support import PORTS, SERVER, Cluster, capped, grpc_client, namespace, relay_link, until
 from tests.support.agent import REPLY_SECONDS
 
 grpc_client.use_debian_python()
@@ -20,9 +20,6 @@ from proto import peer_pb2, peer_pb2_grpc  # noqa: E402
 VALUE = os.urandom(500_000)
 KEY_COUNT = 24  # The tree is larger than all buffers on its way.
 WAITING = "pharos_kv_blocking_queries"
-# As in a container of 128 MiB, which has no room for the whole tree.
-CAPPED = ["unshare", "--mount", "sh", "-c",
-          f'mount -t tmpfs cap /sys/fs/cgroup && echo {128 << 20} >/sys/fs/cgroup/memory.max && exec "$@"', "capped"]
 
 
 def message(path, datacenter="dc1", **parameters):
@@ -34,7 +31,7 @@ class Relay(unittest.TestCase):
     @classmethod
     def setUpClass(cls):
         cls.cluster = cls.enterClassContext(Cluster())
-        cls.server = cls.cluster.start("server", "127.0.0.2", CAPPED, **SERVER)
+        cls.server = cls.cluster.start("server", "127.0.0.2", capped.cap(128), **SERVER)  # It has no room for the whole tree.
         cls.far = cls.cluster.start("far", "127.0.0.3", **SERVER, datacenter="dc2", retry_join_wan=["127.0.0.2"])
         cls.client = cls.cluster.start("client", "127.0.0.10", server=False, retry_join=["127.0.0.2"])
         until(lambda: cls.client.ask("PUT", "kv/small?dc=dc2", "far").status == 200, "the client reaches dc2")
