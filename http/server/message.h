@@ -43,9 +43,10 @@ struct Request {
   std::string peer;  // `IP:PORT` of the client; empty for one on a Unix socket.
   // For the request and the copies that its handler makes. Null for one of ordinary size.
   std::shared_ptr<MemoryShare> share = nullptr;
+  std::string relayed_by = {};  // Instead of `peer`: the IP address of the agent that has sent it.
 
   // Whose share of the memory budget it uses.
-  std::string client() const { return ClientOf(peer); }
+  std::string client() const { return peer.empty() ? relayed_by : ClientOf(peer); }
   // The first value of a header (its name in lower case) or of a query parameter; nullopt: absent.
   std::optional<std::string_view> Header(std::string_view name) const;
   std::optional<std::string_view> Parameter(std::string_view name) const;
