@@ -191,11 +191,7 @@ void WriteAcl(const acl::State& state, Secrets secrets, ChunkWriter& writer) {
   for (const acl::TokenRecord* token : state.Tokens()) {
     acl::v1::Token& added = *AddAcl(*token, writer).mutable_token();
     added = token->definition;
-    if (secrets != Secrets::kPlain) {
-      added.clear_secret();
-      added.clear_auth_method();
-      added.clear_expires_utc_offset_s();
-    }
+    if (secrets != Secrets::kPlain) HideTokenSecret(added);
     writer.Added();
   }
   if (secrets == Secrets::kPlain) WriteLogins(state, writer);
@@ -210,6 +206,12 @@ void WriteAcl(const acl::State& state, Secrets secrets, ChunkWriter& writer) {
 }
 
 }  // namespace
+
+void HideTokenSecret(acl::v1::Token& token) {
+  token.clear_secret();
+  token.clear_auth_method();
+  token.clear_expires_utc_offset_s();
+}
 
 void HideQueryToken(catalog::v1::PreparedQuery& query) {
   if (query.token().empty()) return;
@@ -252,82 +254,6 @@ void WriteImage(const Snapshot& snapshot, const std::function<void(std::string)>
   }
   WriteAcl(snapshot.acl(), secrets, writer);
   writer.Flush();
-}
-
-namespace {
-
-void CopyChecksOf(const NodeEntry& entry, std::string_view service_id, catalog::v1::ImageNode& to) {
-  for (const HealthCheck* check : entry.ChecksOf(service_id)) {
-    CopyCheck(*check, *to.add_checks()->mutable_check());
-  }
-}
-
-void WriteInstances(const Snapshot& snapshot, const ServiceEntry* entry,
-                    catalog::v1::ImageChunk& part) {
-  if (entry == nullptr) return;
-  catalog::v1::ImageNode* node = nullptr;
-  const Node* of = nullptr;
-  for (const auto& instance : entry->instances) {
-    const NodeEntry* on = snapshot.FindNode(LowerCase(instance->node->name));
-    // By node name, so that all of one node stand together.
-    if (instance->node.get() != of) {
-      of = instance->node.get();
-      node = part.add_records()->mutable_node();
-      CopyNode(*instance->node, *node->mutable_node());
-    }
-    CopyService(*instance->service, *node->add_services()->mutable_service());
-    if (on == nullptr) continue;
-    if (node->services_size() == 1) CopyChecksOf(*on, "", *node);
-    CopyChecksOf(*on, instance->service->id, *node);
-  }
-}
-
-}  // namespace
-
-void WriteServicePart(const Snapshot& snapshot, std::string_view lower_name,
-                      catalog::v1::ImageChunk& part) {
-  WriteInstances(snapshot, snapshot.FindService(lower_name), part);
-}
-
-void WriteConnectPart(const Snapshot& snapshot, std::string_view lower_name,
-                      catalog::v1::ImageChunk& part) {
-  WriteInstances(snapshot, snapshot.FindConnect(lower_name), part);
-}
-
-void WriteNodePart(const Snapshot& snapshot, std::string_view lower_name,
-                   catalog::v1::ImageChunk& part) {
-  const NodeEntry* entry = snapshot.FindNode(lower_name);
-  if (entry == nullptr) return;
-  catalog::v1::ImageNode& node = *part.add_records()->mutable_node();
-  CopyNode(*entry->node, *node.mutable_node());
-  CopyChecksOf(*entry, "", node);
-}
-
-void WriteWholeNodePart(const Snapshot& snapshot, std::string_view lower_name,
-                        catalog::v1::ImageChunk& part) {
-  const NodeEntry* entry = snapshot.FindNode(lower_name);
-  if (entry != nullptr) CopyEntry(*entry, *part.add_records()->mutable_node());
-}
-
-void WriteAclPart(const Snapshot& snapshot, catalog::v1::ImageChunk& part) {
-  const std::function<void(std::string)> take = [&part](const std::string& chunk) {
-    CHECK(part.MergeFromString(chunk));
-  };
-  ChunkWriter writer(take);
-  WriteAcl(snapshot.acl(), Secrets::kDigests, writer);
-  writer.Flush();
-}
-
-void WriteQueriesPart(const Snapshot& snapshot, catalog::v1::ImageChunk& part) {
-  snapshot.ForEachQuery([&part](const PreparedQuery& query) {
-    *part.add_records()->mutable_query()->mutable_query() = query.definition;
-  });
-}
-
-void WriteIngressPart(const Snapshot& snapshot, catalog::v1::ImageChunk& part) {
-  for (const auto& [name, gateway] : snapshot.ingress().gateways) {
-    *part.add_records()->mutable_gateway()->mutable_gateway() = gateway.definition;
-  }
 }
 
 ImageReader::ImageReader(uint64_t index_max) : index_max_(index_max) {}

@@ -25,6 +25,8 @@ enum class Secrets : uint8_t {
   kDigests,  // For other agents.
 };
 
+// Removes what only servers may know of a token.
+void HideTokenSecret(acl::v1::Token& token);
 // Replaces the token of a prepared query, if it has one, by its digest.
 void HideQueryToken(catalog::v1::PreparedQuery& query);
 
@@ -36,23 +38,6 @@ void CopyCheck(const HealthCheck& check, catalog::v1::HealthCheck& to);
 // Calls `take` with each serialized ImageChunk in turn. On any thread, under a guard or a pin.
 void WriteImage(const Snapshot& snapshot, const std::function<void(std::string)>& take,
                 Secrets secrets = Secrets::kPlain);
-
-// The records of a part of the catalog, without those of indexes: the instances of a service (also
-// of what stands for it in a mesh), each with its node, the node's checks and its own; one node
-// with its checks, or with all it has; all prepared queries; all ingress gateways, without their
-// instances. Under a guard or a pin.
-void WriteServicePart(const Snapshot& snapshot, std::string_view lower_name,
-                      catalog::v1::ImageChunk& part);
-void WriteConnectPart(const Snapshot& snapshot, std::string_view lower_name,
-                      catalog::v1::ImageChunk& part);
-void WriteNodePart(const Snapshot& snapshot, std::string_view lower_name,
-                   catalog::v1::ImageChunk& part);
-void WriteWholeNodePart(const Snapshot& snapshot, std::string_view lower_name,
-                        catalog::v1::ImageChunk& part);
-// Tokens, policies and roles, without secrets.
-void WriteAclPart(const Snapshot& snapshot, catalog::v1::ImageChunk& part);
-void WriteQueriesPart(const Snapshot& snapshot, catalog::v1::ImageChunk& part);
-void WriteIngressPart(const Snapshot& snapshot, catalog::v1::ImageChunk& part);
 
 // Builds a catalog from the chunks of an image. One thread, the writer's.
 class ImageReader {

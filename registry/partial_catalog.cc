@@ -6,7 +6,6 @@
 #include "base/ip_address.h"
 #include "registry/command.h"
 #include "registry/records.h"
-#include "registry/remote_catalogs.h"
 
 namespace pharos::registry {
 namespace {
@@ -71,55 +70,35 @@ PartialCatalog::PartialCatalog(std::string datacenter, bool translate)
     : translate_(translate), catalog_(std::move(datacenter)) {
   catalog_.KeepQueryDigests();
   // Removes what is not there: so that the catalog has an index, and is not taken for none at all.
-  Deregister("-", "", "");
+  Apply(DeregisterOf("-", "", ""));
 }
 
 bool PartialCatalog::Apply(const catalog::v1::Command& command) {
   return catalog_.Apply(++index_, command).ok();
 }
 
-void PartialCatalog::Deregister(const std::string& node, const std::string& service,
-                                const std::string& check) {
-  Apply(DeregisterOf(node, service, check));
+void PartialCatalog::Note(Part& part, const PartKey& key, size_t bytes) {
+  Record& record = part.records[key];
+  bytes_ += bytes - record.bytes;
+  record = {bytes, part.pass};
 }
 
-void PartialCatalog::UpdateIndex(const Topic& name, const Part& before, const Part& now) {
-  for (const auto& [node, services] : now.services) parts_by_node_[node].insert(name);
-  for (const auto& [node, services] : before.services) {
-    if (now.services.contains(node)) continue;
-    std::set<Topic>& parts = parts_by_node_[node];
-    parts.erase(name);
-    if (parts.empty()) parts_by_node_.erase(node);
-  }
-}
-
-bool PartialCatalog::HasNode(const Topic& except, const std::string& node) const {
-  const auto found = parts_by_node_.find(node);
-  return found != parts_by_node_.end() && found->second.size() > found->second.count(except);
-}
-
-bool PartialCatalog::HasService(const Topic& except, const std::string& node,
-                                const std::string& service) const {
-  const auto found = parts_by_node_.find(node);
-  if (found == parts_by_node_.end()) return false;
-  return std::ranges::any_of(found->second, [&](const Topic& part) {
-    return part != except && parts_.at(part).services.at(node).contains(service);
-  });
+void PartialCatalog::Forget(Part& part, const PartKey& key) {
+  if (const auto record = part.records.extract(key)) bytes_ -= record.mapped().bytes;
 }
 
 bool PartialCatalog::ApplyLocally(const catalog::v1::Command& command) {
   if (!Apply(command)) return false;
   const auto note = [this](const catalog::v1::Command& each) {
     if (!each.has_register_()) return;
-    const catalog::v1::Register& change = each.register_();
-    const std::string node = LowerCase(change.node().name());
+    const std::string node = LowerCase(each.register_().node().name());
     Part& part = parts_[Topic::WholeNode(node)];
-    std::set<std::string>& services = part.services[node];
-    parts_by_node_[node].insert(Topic::WholeNode(node));
-    for (const auto& service : change.services()) {
-      services.insert(service.id().empty() ? service.name() : service.id());
+    parts_by_node_[node].insert(&part);
+    part.records.try_emplace({node, ""});
+    for (const auto& service : each.register_().services()) {
+      part.records.try_emplace(
+          {node, LowerCase(service.id().empty() ? service.name() : service.id())});
     }
-    for (const auto& check : change.checks()) checks_[node][check.id()] = check.service_id();
   };
   if (!command.has_batch()) note(command);
   for (const auto& each : command.batch().commands()) note(each);
@@ -128,6 +107,8 @@ bool PartialCatalog::ApplyLocally(const catalog::v1::Command& command) {
 
 bool PartialCatalog::AddNode(catalog::v1::ImageNode node, Part& part) {
   const std::string name = LowerCase(node.node().name());
+  // By the service's ID, which is empty for the node itself.
+  std::map<std::string, size_t> bytes = {{"", node.node().ByteSizeLong()}};
   catalog::v1::Command command;
   catalog::v1::Register& change = *command.mutable_register_();
   // Ids of nodes are of no use here, and two parts may be of different times; but for the node that
@@ -135,122 +116,171 @@ bool PartialCatalog::AddNode(catalog::v1::ImageNode node, Part& part) {
   if (!parts_.contains(Topic::WholeNode(name))) node.mutable_node()->clear_id();
   if (translate_) Translate(*node.mutable_node());
   *change.mutable_node() = std::move(*node.mutable_node());
-  std::set<std::string> services;
-  std::map<std::string, std::string> checks;
   for (catalog::v1::ImageService& image : *node.mutable_services()) {
-    services.insert(image.service().id());
+    bytes[LowerCase(image.service().id())] += image.service().ByteSizeLong();
     if (translate_) Translate(*image.mutable_service());
     *change.add_services() = std::move(*image.mutable_service());
   }
+  std::set<std::string> checks;
   for (catalog::v1::ImageCheck& image : *node.mutable_checks()) {
-    checks[image.check().id()] = image.check().service_id();
+    bytes[LowerCase(image.check().service_id())] += image.check().ByteSizeLong();
+    checks.insert(LowerCase(image.check().id()));
     *change.add_checks() = std::move(*image.mutable_check());
   }
   if (!Apply(command)) return false;
-  // Checks of the node, and of these services, that are gone. Those of other parts' services are
-  // theirs to remove.
-  std::map<std::string, std::string>& known = checks_[name];
-  for (auto at = known.begin(); at != known.end();) {
-    const bool ours = at->second.empty() || services.contains(at->second);
-    if (!ours || checks.contains(at->first)) {
-      ++at;
-      continue;
+  parts_by_node_[name].insert(&part);
+  // The node and these services came with all their checks.
+  std::vector<std::string> gone;
+  for (const auto& [id, size] : bytes) {
+    Note(part, {name, id}, size);
+    for (const HealthCheck* check : catalog_.head().FindNode(name)->ChecksOf(id)) {
+      if (!checks.contains(LowerCase(check->id))) gone.push_back(check->id);
     }
-    Deregister(name, "", at->first);
-    at = known.erase(at);
   }
-  for (auto& [id, service] : checks) known[id] = std::move(service);
-  part.services[name].merge(services);
+  for (const std::string& check : gone) Apply(DeregisterOf(name, "", check));
   return true;
 }
 
-void PartialCatalog::Prune(const Topic& name, const Part& before, const Part& kept) {
-  for (const auto& [node, services] : before.services) {
-    const auto still = kept.services.find(node);
-    if (still == kept.services.end() && !HasNode(name, node)) {
-      Deregister(node, "", "");
-      checks_.erase(node);
-      continue;
-    }
-    for (const std::string& service : services) {
-      const bool stays = still != kept.services.end() && still->second.contains(service);
-      if (stays || HasService(name, node, service)) continue;
-      Deregister(node, service, "");
-      std::erase_if(checks_[node], [&](const auto& check) { return check.second == service; });
-    }
+void PartialCatalog::ReleaseService(Part& part, const PartKey& key) {
+  Forget(part, key);
+  const auto holders = parts_by_node_.find(key.group);
+  if (holders == parts_by_node_.end()) return;  // The whole node is being removed.
+  const auto has_it = [&key](const Part* other) { return other->records.contains(key); };
+  if (std::ranges::none_of(holders->second, has_it)) Apply(DeregisterOf(key.group, key.id, ""));
+}
+
+void PartialCatalog::RemoveNode(Part& part, const std::string& node) {
+  std::set<const Part*>& holders = parts_by_node_[node];
+  holders.erase(&part);
+  if (holders.empty()) {
+    parts_by_node_.erase(node);
+    Apply(DeregisterOf(node, "", ""));
   }
-  for (const std::string& id : before.queries) {
-    if (kept.queries.contains(id)) continue;
-    catalog::v1::Command command;
-    command.mutable_delete_prepared_query()->set_id(id);
-    Apply(command);
-  }
-  for (const std::string& gateway : before.gateways) {
-    if (kept.gateways.contains(gateway)) continue;
-    catalog::v1::Command command;
-    command.mutable_delete_ingress_gateway()->set_name(gateway);
-    Apply(command);
+  Forget(part, {node, ""});
+  for (auto at = part.records.lower_bound({node, ""});
+       at != part.records.end() && at->first.group == node;) {
+    ReleaseService(part, PartKey((at++)->first));
   }
 }
 
-size_t PartialCatalog::SetAcl(const catalog::v1::ImageChunk& records) {
-  // Gives the state an index even if it is empty: that tells readers that it has arrived.
-  acl::v1::ImageAcl first;
-  first.set_bootstrap_index(0);
-  first.set_modify_index(1);
+void PartialCatalog::RemoveOfNode(const Topic& topic, Part& part, const PartKey& key) {
+  const auto at = part.records.find(key);
+  if (at == part.records.end()) return;
+  const auto is_last_service = [&] {
+    const auto next = std::next(at);
+    return std::prev(at)->first.id.empty() &&
+           (next == part.records.end() || next->first.group != key.group);
+  };
+  // A service's part has a node only for the sake of its instances.
+  if (key.id.empty() || (topic.kind() != Topic::Kind::kWholeNode && is_last_service())) {
+    RemoveNode(part, key.group);
+  } else {
+    ReleaseService(part, key);
+  }
+}
+
+size_t PartialCatalog::ApplyAcls(Waiting changes, bool is_whole) {
+  const bool only_tokens = !is_whole && std::ranges::all_of(changes, [](const auto& each) {
+    return each.first.group == kTokenGroup && each.first.id != acl::kAnonymousTokenId;
+  });
   acl::State state;
-  size_t left_out = state.AddFromImage(first).ok() ? 0 : 1;
-  for (const auto& record : records.records()) {
-    if (!state.AddFromImage(record.acl()).ok()) ++left_out;
+  if (only_tokens) {
+    // Every login is such a change. For the others, the state is rebuilt.
+    if (changes.empty()) return 0;
+    state = catalog_.head().acl();
+    for (const auto& [key, record] : changes) {
+      acl::v1::Change deletion;
+      deletion.mutable_delete_token()->set_id(key.id);
+      state.Apply(++index_, deletion).IgnoreError();  // Only the anonymous token is refused.
+    }
+  } else {
+    if (!is_whole) {
+      const catalog::v1::ImageChunk had = WholePart(catalog_.head(), Topic::Acl());
+      for (const auto& record : had.records()) changes.try_emplace(KeyOfRecord(record), record);
+    }
+    // Gives the state an index even if it is empty: that tells readers that it has arrived.
+    acl::v1::ImageAcl first;
+    first.set_bootstrap_index(0);
+    first.set_modify_index(1);
+    state.AddFromImage(first).IgnoreError();  // Such a record is always accepted.
+  }
+  size_t left_out = 0;
+  for (const auto& [key, record] : changes) {
+    if (record && !state.AddFromImage(record->acl()).ok()) ++left_out;
   }
   catalog_.ReplaceAcl(++index_, std::move(state));
   return left_out;
 }
 
-size_t PartialCatalog::Set(const Topic& part, const catalog::v1::ImageChunk& records) {
-  if (part == Topic::Acl()) return SetAcl(records);
-  const Part before = parts_[part];
-  Part now;
+size_t PartialCatalog::ApplyWaiting(const Topic& topic, Part& part) {
+  Waiting changes = std::exchange(part.waiting, {});
+  if (part.is_in_pass) {
+    for (const auto& [key, record] : part.records) changes.try_emplace(key);
+  }
+  for (const auto& [key, record] : changes)
+    record ? Note(part, key, record->ByteSizeLong()) : Forget(part, key);
+  if (topic == Topic::Acl()) return ApplyAcls(std::move(changes), part.is_in_pass);
+  // All are removed first, because a name may have moved from one query to another.
+  for (const auto& [key, record] : changes) {
+    catalog::v1::Command command;
+    if (key.group == kQueryGroup) command.mutable_delete_prepared_query()->set_id(key.id);
+    if (key.group == kGatewayGroup) command.mutable_delete_ingress_gateway()->set_name(key.id);
+    Apply(command);
+  }
   size_t left_out = 0;
-  // Queries first go, as a name may have gone from one to another.
-  for (const auto& record : records.records()) {
-    if (record.has_query()) now.queries.insert(record.query().query().id());
-  }
-  Part nodes_stay = before;
-  nodes_stay.queries = now.queries;
-  Prune(part, before, nodes_stay);
-  for (const auto& record : records.records()) {
-    if (record.has_node()) {
-      if (!AddNode(record.node(), now)) ++left_out;
-    } else if (record.has_query()) {
-      catalog::v1::Command command;
-      *command.mutable_set_prepared_query()->mutable_query() = record.query().query();
-      command.mutable_set_prepared_query()->set_create(
-          !before.queries.contains(record.query().query().id()));
-      if (!Apply(command)) ++left_out;
-    } else if (record.has_gateway()) {
-      catalog::v1::Command command;
-      *command.mutable_set_ingress_gateway() = record.gateway().gateway();
-      now.gateways.insert(LowerCase(record.gateway().gateway().name()));
-      if (!Apply(command)) ++left_out;
+  for (const auto& [key, record] : changes) {
+    if (!record) continue;
+    catalog::v1::Command command;
+    if (record->has_query()) {
+      *command.mutable_set_prepared_query()->mutable_query() = record->query().query();
+      command.mutable_set_prepared_query()->set_create(true);
+    } else if (record->has_gateway()) {
+      *command.mutable_set_ingress_gateway() = record->gateway().gateway();
     }
+    if (!Apply(command)) ++left_out;
   }
-  Part queries_done = before;
-  queries_done.queries.clear();
-  Prune(part, queries_done, now);
-  UpdateIndex(part, before, now);
-  parts_[part] = std::move(now);
   return left_out;
 }
 
-void PartialCatalog::Remove(const Topic& part) {
-  if (part == Topic::Acl()) return catalog_.ReplaceAcl(++index_, acl::State());
-  const auto found = parts_.find(part);
-  if (found == parts_.end()) return;
-  const Part before = std::move(found->second);
-  parts_.erase(found);
-  UpdateIndex(part, before, {});
-  Prune(part, before, {});
+size_t PartialCatalog::Update(const Topic& topic, const peer::v1::PartUpdate& update) {
+  Part& part = parts_[topic];
+  if (update.first()) {
+    ++part.pass;
+    part.is_in_pass = true;
+    part.waiting.clear();
+  }
+  std::vector<PartKey> removed;
+  for (const auto& key : update.removed()) removed.push_back({key.group(), key.id()});
+  size_t left_out = 0;
+  if (HasNodes(topic)) {
+    for (const auto& record : update.records().records()) {
+      if (AddNode(record.node(), part)) continue;
+      ++left_out;
+      for (const auto& each : record.node().services())
+        removed.push_back({LowerCase(record.node().node().name()), LowerCase(each.service().id())});
+    }
+    if (part.is_in_pass && !update.more()) {
+      for (const auto& [key, record] : part.records) {
+        if (record.pass != part.pass) removed.push_back(key);
+      }
+    }
+    for (const PartKey& key : removed) RemoveOfNode(topic, part, key);
+  } else {
+    for (const auto& record : update.records().records())
+      part.waiting[KeyOfRecord(record)] = record;
+    for (const PartKey& key : removed) part.waiting[key].reset();
+    if (!update.more()) left_out = ApplyWaiting(topic, part);
+  }
+  if (!update.more()) part.is_in_pass = false;
+  return left_out;
+}
+
+void PartialCatalog::Remove(const Topic& topic) {
+  peer::v1::PartUpdate empty;
+  empty.set_first(true);
+  Update(topic, empty);
+  parts_.erase(topic);
+  if (topic == Topic::Acl()) catalog_.ReplaceAcl(++index_, acl::State());
 }
 
 std::unique_ptr<const Snapshot> PartialCatalog::MakeSnapshot() { return catalog_.MakeSnapshot(); }

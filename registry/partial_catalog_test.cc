@@ -7,7 +7,6 @@
 
 #include "absl/strings/str_cat.h"
 #include "base/random.h"
-#include "registry/image.h"
 #include "registry/prepared_query.h"
 #include "registry/remote_catalogs.h"
 
@@ -30,6 +29,13 @@ catalog::v1::Command Register(const std::string& node, const std::string& servic
   return command;
 }
 
+size_t SetWhole(PartialCatalog& partial, const Topic& topic, catalog::v1::ImageChunk records) {
+  peer::v1::PartUpdate update;
+  update.set_first(true);
+  *update.mutable_records() = std::move(records);
+  return partial.Update(topic, update);
+}
+
 // The instances of a service as text, each with its health.
 std::string InstancesOf(const Snapshot& snapshot, const std::string& service) {
   std::string text;
@@ -48,9 +54,8 @@ TEST(PartialCatalog, HasANodeWithAllThatIsRegisteredOnIt) {
   ASSERT_TRUE(whole.Apply(1, Register("a", "web", 1, catalog::v1::HEALTH_STATUS_PASSING)).ok());
   ASSERT_TRUE(whole.Apply(2, Register("a", "db", 2, catalog::v1::HEALTH_STATUS_CRITICAL)).ok());
   auto snapshot = whole.MakeSnapshot();
-  catalog::v1::ImageChunk node;
-  WriteWholeNodePart(*snapshot, "a", node);
-  EXPECT_EQ(partial.Set(Topic::WholeNode("a"), node), 0u);
+  const auto node = WholePart(*snapshot, Topic::WholeNode("a"));
+  EXPECT_EQ(SetWhole(partial, Topic::WholeNode("a"), node), 0u);
   auto seen = partial.MakeSnapshot();
   ASSERT_NE(seen->FindNode("a"), nullptr);
   EXPECT_EQ(seen->FindNode("a")->services.size(), 2u);
@@ -61,7 +66,7 @@ TEST(PartialCatalog, HasANodeWithAllThatIsRegisteredOnIt) {
   seen = partial.MakeSnapshot();
   EXPECT_EQ(InstancesOf(*seen, "web"), "a:1/2 ");
   ASSERT_TRUE(partial.ApplyLocally(Register("a", "ghost", 9, catalog::v1::HEALTH_STATUS_PASSING)));
-  partial.Set(Topic::WholeNode("a"), node);
+  SetWhole(partial, Topic::WholeNode("a"), node);
   seen = partial.MakeSnapshot();
   EXPECT_EQ(InstancesOf(*seen, "web"), "a:1/0 ");
   EXPECT_EQ(InstancesOf(*seen, "ghost"), "") << "nobody but this agent has heard of it";
@@ -74,21 +79,21 @@ TEST(PartialCatalog, HasWhatItsPartsSayAndLetsGoOfWhatTheySayNoMore) {
   ASSERT_TRUE(whole.Apply(1, Register("a", "web", 1, catalog::v1::HEALTH_STATUS_PASSING)).ok());
   ASSERT_TRUE(whole.Apply(2, Register("a", "db", 2, catalog::v1::HEALTH_STATUS_PASSING)).ok());
   auto snapshot = whole.MakeSnapshot();
-  catalog::v1::ImageChunk web, db;
-  WriteServicePart(*snapshot, "web", web);
-  WriteServicePart(*snapshot, "db", db);
-  EXPECT_EQ(partial.Set(Topic::Service("web"), web), 0u);
-  EXPECT_EQ(partial.Set(Topic::Service("db"), db), 0u);
+  const auto web = WholePart(*snapshot, Topic::Service("web"));
+  const auto db = WholePart(*snapshot, Topic::Service("db"));
+  EXPECT_EQ(SetWhole(partial, Topic::Service("web"), web), 0u);
+  EXPECT_EQ(SetWhole(partial, Topic::Service("db"), db), 0u);
   auto seen = partial.MakeSnapshot();
   EXPECT_EQ(InstancesOf(*seen, "web"), "a:1/0 ");
   EXPECT_EQ(seen->datacenter(), "dc2");
-  partial.Set(Topic::Service("web"), {});
+  SetWhole(partial, Topic::Service("web"), {});
   seen = partial.MakeSnapshot();
   EXPECT_EQ(InstancesOf(*seen, "web"), "");
   EXPECT_EQ(InstancesOf(*seen, "db"), "a:2/0 ");
   partial.Remove(Topic::Service("db"));
   seen = partial.MakeSnapshot();
   EXPECT_EQ(seen->node_count(), 0u);
+  EXPECT_EQ(partial.bytes(), 0u);
   EXPECT_GT(seen->index(), 0u);
 }
 
@@ -104,9 +109,8 @@ TEST(PartialCatalog, HasTheIngressGatewaysThatItWasToldOfLast) {
   Catalog whole("dc2");
   PartialCatalog partial("dc2", false);
   const auto tell = [&] {
-    catalog::v1::ImageChunk part;
-    WriteIngressPart(*whole.MakeSnapshot(), part);
-    EXPECT_EQ(partial.Set(Topic::Ingress(), part), 0u);
+    const auto part = WholePart(*whole.MakeSnapshot(), Topic::Ingress());
+    EXPECT_EQ(SetWhole(partial, Topic::Ingress(), part), 0u);
     return partial.MakeSnapshot();
   };
   ASSERT_TRUE(whole.Apply(1, gateway("edge", "web")).ok());
@@ -140,11 +144,10 @@ TEST(PartialCatalog, TranslatesToWhatIsReachedFromOutside) {
   (*service.mutable_tagged_addresses())["wan_ipv4"].set_address("10.0.0.2");
   ASSERT_TRUE(whole.Apply(1, command).ok());
   auto snapshot = whole.MakeSnapshot();
-  catalog::v1::ImageChunk web;
-  WriteServicePart(*snapshot, "web", web);
+  const auto web = WholePart(*snapshot, Topic::Service("web"));
   for (const bool translate : {false, true}) {
     PartialCatalog partial("dc2", translate);
-    partial.Set(Topic::Service("web"), web);
+    SetWhole(partial, Topic::Service("web"), web);
     auto seen = partial.MakeSnapshot();
     const ServiceEntry* entry = seen->FindService("web");
     ASSERT_NE(entry, nullptr);
@@ -184,9 +187,8 @@ TEST(PartialCatalog, IsAsTheWholeAfterEveryChange) {
     }
     auto snapshot = whole.MakeSnapshot();
     for (const std::string& name : services) {
-      catalog::v1::ImageChunk part;
-      WriteServicePart(*snapshot, name, part);
-      EXPECT_EQ(partial.Set(Topic::Service(name), part), 0u);
+      const auto part = WholePart(*snapshot, Topic::Service(name));
+      EXPECT_EQ(SetWhole(partial, Topic::Service(name), part), 0u);
     }
     auto seen = partial.MakeSnapshot();
     for (const std::string& name : services) {

@@ -22,11 +22,10 @@ uint64_t TopicHub::Add(const std::vector<Subject>& subjects, Wake wake) {
       continue;
     }
     waiter.remote_topics.insert(subject.topic);
-    waiter.remote_watchers.push_back(
-        remote_.Watch(subject.datacenter, subject.topic, false,
-                      [this, mailbox = mailbox_, id, topic = subject.topic] {
-                        LoopMailbox::Post(mailbox, [this, id, topic] { Notify(id, {topic}); });
-                      }));
+    waiter.remote_watchers.push_back(remote_.Watch(
+        subject.datacenter, subject.topic, [this, mailbox = mailbox_, id, topic = subject.topic] {
+          LoopMailbox::Post(mailbox, [this, id, topic] { Notify(id, {topic}); });
+        }));
   }
   feed_.Want(true);
   waiter.held = catalog_.KeepFetched(waiter.topics);

@@ -74,8 +74,7 @@ void ClientRole::StartRenewal(const Config& config, std::vector<std::string> joi
 
 void ClientRole::WatchTokens(const std::string& datacenter, const acl::AccessControl& access) {
   const MutexLock lock(mutex_);
-  tokens_ =
-      access.enabled() ? remote_->Watch(datacenter, registry::Topic::Acl(), false, [] {}) : nullptr;
+  tokens_ = access.enabled() ? remote_->Watch(datacenter, registry::Topic::Acl(), [] {}) : nullptr;
 }
 
 void ClientRole::Stop() {

@@ -3,10 +3,8 @@
 #include <utility>
 
 #include "base/mutex.h"
-#include "base/status_macros.h"
 #include "base/utf8.h"
 #include "cluster/follow/part_cache.h"
-#include "cluster/follow/part_filter.h"
 
 namespace pharos::cluster {
 
@@ -21,17 +19,18 @@ AgentDesk::AgentDesk(Server server)
 void AgentDesk::Stop() {
   loop_.Post([this] { timer_.reset(); });
   loop_.Stop();
+  parts_.Stop();
 }
 
-void AgentDesk::OnPublished(const registry::Changes& changes) {
-  const bool watched = parts_.OnChanges(changes);
-  if (watched || stream_.counters().followers > 0) Wake();
+void AgentDesk::OnPublished() {
+  if (parts_.NeedsWake() || stream_.counters().followers > 0) Wake();
 }
 
 void AgentDesk::OnAclsChanged() {
   // A stream tells the settings only at its start, so the client agents must open new ones.
   calls_.End(OpenCalls::Kind::kCatalogStream);
-  if (parts_.UpdateViewers()) Wake();
+  parts_.UpdateViewers();
+  if (parts_.NeedsWake()) Wake();
 }
 
 void AgentDesk::Tell(peer::v1::Pulse pulse) {
@@ -61,9 +60,8 @@ void AgentDesk::Wake() {
 }
 
 void AgentDesk::WakeFollowers() {
-  std::optional<uint64_t> again_ms = stream_.Wake();
-  if (const auto held_ms = parts_.Wake())
-    again_ms = std::min(*held_ms, again_ms.value_or(*held_ms));
+  const std::optional<uint64_t> again_ms = stream_.Wake();
+  parts_.Wake();
   if (!again_ms || timer_ == nullptr) return;
   timer_->Once(absl::Milliseconds(*again_ms), [this] { WakeFollowers(); });
 }
@@ -114,27 +112,17 @@ bool AgentDesk::MayServe(const registry::Topic& topic) const {
                             topic);
 }
 
-absl::StatusOr<std::unique_ptr<PartWatcher>> AgentDesk::OnWatch(
-    const peer::v1::WatchRequest& request, bool only_direct, std::function<void()> ready) {
-  ASSIGN_OR_RETURN(auto watcher, Watch(request, only_direct, std::move(ready)));
-  const bool hides_tokens = request.reads_query_digests() || !request.viewer().empty();
-  if (!hides_tokens || request.topic() != registry::Topic::Queries().text()) return watcher;
-  return WithoutQueryTokens(std::move(watcher));
-}
-
-absl::StatusOr<std::unique_ptr<PartWatcher>> AgentDesk::Watch(const peer::v1::WatchRequest& request,
-                                                              bool only_direct,
-                                                              std::function<void()> ready) {
-  if (request.datacenter() == server_.datacenter) {
-    if (!MayServe(registry::Topic(request.topic()))) {
+absl::StatusOr<std::unique_ptr<PartReader>> AgentDesk::OnWatch(
+    const std::string& datacenter, const registry::Topic& topic,
+    std::shared_ptr<PartAudience> audience, uint64_t id) {
+  if (datacenter == server_.datacenter) {
+    if (!MayServe(topic))
       return absl::UnavailableError("this server has not caught up with a leader");
-    }
-    return parts_.Watch(registry::Topic(request.topic()), request.viewer(), std::move(ready));
+    return parts_.Open(topic, std::move(audience), id);
   }
   const MutexLock lock(mutex_);
   if (remote_ == nullptr) return absl::NotFoundError("No path to datacenter");
-  return remote_->Watch(request.datacenter(), registry::Topic(request.topic()), only_direct,
-                        std::move(ready));
+  return remote_->Relay(datacenter, topic, std::move(audience), id);
 }
 
 void AgentDesk::OnClientWrite(peer::v1::WriteRequest request,

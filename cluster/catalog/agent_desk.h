@@ -41,7 +41,7 @@ class AgentDesk : private CatalogEvents {
     // thread.
     std::function<bool()> is_held_up_by_disks;
     std::function<ServersAcls()> acls;  // Any thread.
-    LocalParts::ResolveViewer resolve_viewer;
+    PartFeed::ResolveViewer resolve_viewer;
     // Makes an image of the catalog without secrets, and calls back on any thread.
     std::function<void(CatalogStream::ImageDone)> make_image;
     // Calls back on any thread with the index that a read in this mode has to see.
@@ -74,10 +74,11 @@ class AgentDesk : private CatalogEvents {
   std::vector<uint64_t> Contacts() const { return stream_.Contacts(); }
   void OnRestored(uint64_t index) { stream_.OnRestored(index); }
   void OnEarlierEntries(const EarlierEntries& earlier) { stream_.OnEarlierEntries(earlier); }
-  void OnPublished(const registry::Changes& changes);
+  void OnPublished();
   // As LocalParts::SetStaleSince.
   void SetStaleSince(uint64_t since_ms) {
-    if (parts_.SetStaleSince(since_ms)) Wake();
+    parts_.SetStaleSince(since_ms);
+    if (parts_.NeedsWake()) Wake();
   }
   // How the server stands, but for what is known of other datacenters, which is added.
   void Tell(peer::v1::Pulse pulse);
@@ -90,16 +91,15 @@ class AgentDesk : private CatalogEvents {
   std::optional<std::function<void()>> OnHttp(
       peer::v1::HttpRequest request, bool only_direct,
       std::function<void(absl::StatusOr<peer::v1::HttpResponse>)> done) override;
-  absl::StatusOr<std::unique_ptr<PartWatcher>> OnWatch(const peer::v1::WatchRequest& request,
-                                                       bool only_direct,
-                                                       std::function<void()> ready) override;
+  absl::StatusOr<std::unique_ptr<PartReader>> OnWatch(const std::string& datacenter,
+                                                      const registry::Topic& topic,
+                                                      std::shared_ptr<PartAudience> audience,
+                                                      uint64_t id) override;
   void OnClientWrite(peer::v1::WriteRequest request,
                      std::function<void(peer::v1::WriteResult)> done) override;
   void OnClientRead(bool consistent, std::function<void(peer::v1::ReadIndexResult)> done) override;
   void OnClientWaits(const std::string& connection) override;
 
-  absl::StatusOr<std::unique_ptr<PartWatcher>> Watch(const peer::v1::WatchRequest& request,
-                                                     bool only_direct, std::function<void()> ready);
   void Wake();
   bool MayServe(const registry::Topic& topic) const;
   void WakeFollowers();  // On the thread.

@@ -97,7 +97,7 @@ void OnDemandCatalog::Fetch(const std::vector<registry::Topic>& topics, StatusDo
 std::shared_ptr<void> OnDemandCatalog::KeepFetched(const std::vector<registry::Topic>& topics) {
   auto held = std::make_shared<std::vector<std::unique_ptr<PartWatcher>>>();
   for (const registry::Topic& topic : topics) {
-    if (!IsOfTheWhole(topic)) held->push_back(parts_->Watch(datacenter_, topic, false, [] {}));
+    if (!IsOfTheWhole(topic)) held->push_back(parts_->Watch(datacenter_, topic, [] {}));
   }
   return held;
 }

@@ -600,7 +600,7 @@ void ServerCatalog::OnPublished(const registry::Changes& changes) {
     const Published<registry::Snapshot>::ReadGuard snapshot(*published_);
     claims_.OnPublished(*snapshot, changes);
   }
-  if (desk_ != nullptr) desk_->OnPublished(changes);
+  if (desk_ != nullptr) desk_->OnPublished();
   published_changes_.Emit(changes);
 }
 

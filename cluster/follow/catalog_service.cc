@@ -4,6 +4,7 @@
 #include <grpcpp/grpcpp.h>
 
 #include <algorithm>
+#include <type_traits>
 #include <utility>
 
 #include "absl/strings/numbers.h"
@@ -12,6 +13,8 @@
 #include "cluster/compat/log_version.h"
 #include "cluster/compat/old_agents.h"
 #include "cluster/follow/http_relay.h"
+#include "cluster/follow/old_part_server.h"
+#include "cluster/follow/part_session.h"
 #include "cluster/follow/refusal.h"
 #include "cluster/peer/peer_grpc.h"
 #include "cluster/raft/peer_status.h"
@@ -25,10 +28,10 @@ namespace {
 constexpr size_t kCopiedBytesMax = size_t{64} << 10;
 
 // Several serialized messages as one.
-grpc::ByteBuffer Join(const std::vector<SharedOctets>& messages) {
+grpc::ByteBuffer Join(const std::vector<SharedOctets>& messages, bool may_copy) {
   size_t bytes = 0;
   for (const SharedOctets& octets : messages) bytes += octets->size();
-  if (bytes <= kCopiedBytesMax) {
+  if (may_copy && bytes <= kCopiedBytesMax) {
     grpc::Slice all(bytes);
     auto* at = const_cast<uint8_t*>(all.begin());  // Nobody else has the slice yet.
     for (const SharedOctets& octets : messages) at = std::ranges::copy(AsOctets(*octets), at).out;
@@ -47,11 +50,12 @@ grpc::ByteBuffer Join(const std::vector<SharedOctets>& messages) {
 }
 
 // What a call writes. Empty: nothing now.
-std::vector<SharedOctets> NextOf(CatalogStream::Follower& follower) { return follower.Next(); }
-std::vector<SharedOctets> NextOf(PartWatcher& watcher) {
-  SharedOctets next = watcher.Next();
-  if (next == nullptr) return {};
-  return {std::move(next)};
+absl::StatusOr<std::vector<SharedOctets>> NextOf(CatalogStream::Follower& follower) {
+  return follower.Next();
+}
+absl::StatusOr<std::vector<SharedOctets>> NextOf(OldWatch& watch) {
+  ASSIGN_OR_RETURN(const SharedOctets next, watch.Next());
+  return std::vector<SharedOctets>(next == nullptr ? 0 : 1, next);
 }
 
 uint32_t LogVersionOfCaller(const grpc::CallbackServerContext& context) {
@@ -161,11 +165,17 @@ class StreamCall : public grpc::ServerWriteReactor<grpc::ByteBuffer> {
 
   // Writes what is next unless something is being written, whose end then does.
   void Send() {
-    const MutexLock lock(mutex_);
+    MutexLock lock(mutex_);
     if (ended_ || writing_ || source_ == nullptr) return;
-    const std::vector<SharedOctets> next = NextOf(*source_);
-    if (next.empty()) return;
-    buffer_ = Join(next);
+    buffer_.Clear();
+    const absl::StatusOr<std::vector<SharedOctets>> next = NextOf(*source_);
+    if (!next.ok()) {
+      lock.Unlock();
+      return End(net::ToGrpc(next.status()));
+    }
+    if (next->empty()) return;
+    // The budget counts the response of many watches once.
+    buffer_ = Join(*next, !std::is_same_v<Source, OldWatch>);
     writing_ = true;
     // Under the lock, so that no end comes in between.
     StartWrite(&buffer_);
@@ -188,6 +198,108 @@ class StreamCall : public grpc::ServerWriteReactor<grpc::ByteBuffer> {
   bool writing_ ABSL_GUARDED_BY(mutex_) = false;
   std::optional<grpc::Status> ended_ ABSL_GUARDED_BY(mutex_);
   grpc::ByteBuffer buffer_;  // Of the one who writes.
+};
+
+// A WatchParts call. It owns itself until it is done, and the feeds that wake it hold it weakly.
+class PartsCall : public grpc::ServerBidiReactor<grpc::ByteBuffer, grpc::ByteBuffer> {
+ public:
+  static PartsCall* Make(const Admission& admission, OpenPart open,
+                         const grpc::CallbackServerContext& context) {
+    auto call = std::make_shared<PartsCall>();
+    call->self_ = call;
+    call->open_part_ = std::move(open);
+    call->client_ = HostOfCaller(context);
+    call->only_direct_ = WantsOnlyDirect(context);
+    // Before it is admitted, because nothing may begin after an end.
+    call->StartRead(&call->request_);
+    if (!admission.Admit(call)) call->End(admission.refusal);
+    return call.get();
+  }
+
+  void OnReadDone(bool ok) override {
+    const absl::Status taken = ok ? Take() : absl::CancelledError();
+    taken.ok() ? Continue() : End(net::ToGrpc(taken));
+  }
+  void OnWriteDone(bool ok) override {
+    MutexLock lock(mutex_);
+    is_writing_ = false;
+    const std::optional<grpc::Status> ended = ended_;
+    lock.Unlock();
+    if (ended) return Finish(*ended);
+    ok ? Continue() : End(grpc::Status::CANCELLED);
+  }
+  void OnCancel() override { End(grpc::Status::CANCELLED); }
+  void OnDone() override {
+    {
+      const MutexLock lock(mutex_);
+      session_.reset();
+    }
+    open_.reset();
+    self_.reset();
+  }
+
+ private:
+  friend Admission;
+
+  absl::Status Take() {
+    const MutexLock lock(mutex_);
+    if (ended_) return absl::OkStatus();
+    peer::v1::PartsRequest request;
+    RETURN_IF_ERROR(net::FromGrpc(
+        grpc::SerializationTraits<peer::v1::PartsRequest>::Deserialize(&request_, &request)));
+    if (!session_) {
+      RETURN_IF_ERROR(AdmitReader(client_, request.log_version()));
+      const auto wake = [weak = std::weak_ptr<PartsCall>(self_)] {
+        if (const auto alive = weak.lock()) alive->Continue();
+      };
+      session_.emplace(open_part_,
+                       PartAudience::Options{.viewer = request.viewer(),
+                                             .reads_query_digests = request.reads_query_digests(),
+                                             .only_direct = only_direct_,
+                                             .wake = wake},
+                       client_);
+    }
+    RETURN_IF_ERROR(session_->Take(request));
+    is_reading_ = false;
+    return absl::OkStatus();
+  }
+  // Starts the write and the read that are due. Under the lock, so that no end comes in between.
+  void Continue() {
+    const MutexLock lock(mutex_);
+    if (ended_ || !session_) return;
+    if (!is_writing_) {
+      response_.Clear();
+      if (const auto response = session_->Next(NowMs())) {
+        response_ =
+            Join({std::make_shared<const std::string>(response->SerializeAsString())}, false);
+        is_writing_ = true;
+        StartWrite(&response_);
+      }
+    }
+    if (!session_->is_backlogged() && !std::exchange(is_reading_, true)) StartRead(&request_);
+  }
+  void End(const grpc::Status& status) {
+    {
+      const MutexLock lock(mutex_);
+      if (ended_) return;
+      ended_ = status;
+      // gRPC forbids Finish while a write is in flight.
+      if (is_writing_) return;
+    }
+    Finish(status);
+  }
+
+  std::shared_ptr<PartsCall> self_;
+  std::optional<Subscription> open_;
+  OpenPart open_part_;
+  std::string client_;
+  bool only_direct_ = false;
+  grpc::ByteBuffer request_, response_;  // Of the read and the write in flight.
+  Mutex mutex_;
+  std::optional<PartSession> session_ ABSL_GUARDED_BY(mutex_);
+  bool is_reading_ ABSL_GUARDED_BY(mutex_) = true;
+  bool is_writing_ ABSL_GUARDED_BY(mutex_) = false;
+  std::optional<grpc::Status> ended_ ABSL_GUARDED_BY(mutex_);
 };
 
 // A call with one answer, which the caller may not wait for: it then ends at once, and what is
@@ -258,7 +370,7 @@ using Methods = Rpc::WithRawCallbackMethod_Follow<
     Rpc::WithCallbackMethod_Write<Rpc::WithCallbackMethod_ReadIndex<
         Rpc::WithRawCallbackMethod_Watch<Rpc::WithCallbackMethod_Http<Rpc::Service>>>>>;
 
-class CatalogService : public Methods {
+class CatalogService : public Rpc::WithRawCallbackMethod_WatchParts<Methods> {
  public:
   CatalogService(CatalogStream& stream, CatalogEvents& events, OpenCalls& calls,
                  const std::string& datacenter, std::function<ServersAcls()> acls)
@@ -281,14 +393,19 @@ class CatalogService : public Methods {
           return stream_.Follow(asked, std::move(ready), context->peer());
         });
   }
+  grpc::ServerBidiReactor<grpc::ByteBuffer, grpc::ByteBuffer>* WatchParts(
+      grpc::CallbackServerContext* context) override {
+    return PartsCall::Make(watches_, open_part_, *context);
+  }
   grpc::ServerWriteReactor<grpc::ByteBuffer>* Watch(grpc::CallbackServerContext* context,
                                                     const grpc::ByteBuffer* request) override {
-    return StreamCall<peer::v1::WatchRequest, PartWatcher>::Make(
+    return StreamCall<peer::v1::WatchRequest, OldWatch>::Make(
         watches_, *request,
         [&](const peer::v1::WatchRequest& asked,
-            std::function<void()> ready) -> absl::StatusOr<std::unique_ptr<PartWatcher>> {
+            std::function<void()> ready) -> absl::StatusOr<std::unique_ptr<OldWatch>> {
           RETURN_IF_ERROR(AdmitReader(HostOfCaller(*context), asked.log_version()));
-          return events_.OnWatch(asked, WantsOnlyDirect(*context), std::move(ready));
+          return old_watches_.Watch(asked, WantsOnlyDirect(*context), HostOfCaller(*context),
+                                    std::move(ready));
         });
   }
   grpc::ServerUnaryReactor* Http(grpc::CallbackServerContext* context,
@@ -362,6 +479,8 @@ class CatalogService : public Methods {
   const Admission watches_{calls_, OpenCalls::Kind::kWatch, refusal_};
   const Admission requests_{calls_, OpenCalls::Kind::kRequest, refusal_};
   const std::function<ServersAcls()> acls_;
+  const OpenPart open_part_ = std::bind_front(&CatalogEvents::OnWatch, &events_);
+  OldPartServer old_watches_{open_part_};
 };
 
 }  // namespace

@@ -10,7 +10,7 @@
 #include "absl/status/statusor.h"
 #include "cluster/follow/catalog_stream.h"
 #include "cluster/follow/open_calls.h"
-#include "cluster/follow/part_watcher.h"
+#include "cluster/follow/part_feed.h"
 #include "cluster/follow/servers_acls.h"
 #include "proto/peer.pb.h"
 
@@ -50,9 +50,10 @@ class CatalogEvents {
   virtual std::optional<std::function<void()>> OnHttp(
       peer::v1::HttpRequest request, bool only_direct,
       std::function<void(absl::StatusOr<peer::v1::HttpResponse>)> done) = 0;
-  // `ready` may be called on any thread.
-  virtual absl::StatusOr<std::unique_ptr<PartWatcher>> OnWatch(
-      const peer::v1::WatchRequest& request, bool only_direct, std::function<void()> ready) = 0;
+  // As OpenPart.
+  virtual absl::StatusOr<std::unique_ptr<PartReader>> OnWatch(
+      const std::string& datacenter, const registry::Topic& topic,
+      std::shared_ptr<PartAudience> audience, uint64_t id) = 0;
 };
 
 // To be added to a gRPC server, which ends before what is borrowed.

@@ -1,10 +1,10 @@
 #include "cluster/follow/kept_parts.h"
 
-#include <algorithm>
+#include <utility>
 
-#include "absl/container/flat_hash_set.h"
 #include "base/status_macros.h"
 #include "cluster/raft/image_file.h"
+#include "registry/part_records.h"
 
 namespace pharos::cluster {
 
@@ -15,7 +15,9 @@ std::string EncodeKeptParts(const std::vector<ToldPart>& parts) {
     kept.set_datacenter(part.datacenter);
     kept.set_topic(part.topic);
     kept.set_fresh_unix_ms(part.fresh_unix_ms);
-    kept.set_response(*part.response);
+    peer::v1::WatchResponse response;
+    *response.mutable_part() = registry::WholePart(*part.snapshot, registry::Topic(part.topic));
+    kept.set_response(response.SerializeAsString());
     blocks.push_back(kept.SerializeAsString());
   }
   return MakeImageFile(blocks);
@@ -32,16 +34,23 @@ absl::StatusOr<std::vector<peer::v1::KeptPart>> DecodeKeptParts(Octets file) {
   return parts;
 }
 
-bool MayRevoke(const std::string& before, const peer::v1::WatchResponse& now) {
-  peer::v1::WatchResponse earlier;
-  if (!earlier.ParseFromString(before)) return true;
-  absl::flat_hash_set<std::string> records;
-  for (const auto& record : now.part().records()) records.insert(record.SerializeAsString());
-  const auto& had = earlier.part().records();
-  return std::any_of(had.begin(), had.end(), [&records](const auto& record) {
-    // That record carries the index of the whole state.
-    return !record.acl().has_bootstrap_index() && !records.contains(record.SerializeAsString());
+peer::v1::PartUpdate AsUpdate(peer::v1::WatchResponse response) {
+  peer::v1::PartUpdate update;
+  update.set_first(true);
+  *update.mutable_records() = std::move(*response.mutable_part());
+  update.set_stale(response.stale());
+  update.set_age_ms(response.age_ms());
+  return update;
+}
+
+bool LosesAclRecords(const acl::State& before, const acl::State& now) {
+  bool may_revoke = false;
+  now.ForEachChanged(before, [&may_revoke](const std::string&, const auto* was, const auto* is) {
+    if (was == nullptr || may_revoke) return;
+    may_revoke =
+        is == nullptr || was->definition.SerializeAsString() != is->definition.SerializeAsString();
   });
+  return may_revoke;
 }
 
 }  // namespace pharos::cluster

@@ -1,5 +1,5 @@
 // Parts of catalogs as they are kept on disk: blocks of an image file (cluster/raft/image_file.h),
-// so that damage is noticed. Pure functions of octets.
+// so that damage is noticed. Pure functions.
 #pragma once
 
 #include <cstdint>
@@ -8,23 +8,26 @@
 
 #include "absl/status/statusor.h"
 #include "base/octets.h"
-#include "cluster/follow/change_ring.h"
 #include "proto/peer.pb.h"
+#include "registry/snapshot.h"
 
 namespace pharos::cluster {
 
-// A part as it was told (a serialized WatchResponse), and when that was last known to be so.
+// A part in a borrowed snapshot, and when it was last known to be current.
 struct ToldPart {
   std::string datacenter, topic;
   int64_t fresh_unix_ms = 0;
-  SharedOctets response;
+  const registry::Snapshot* snapshot = nullptr;
 };
 
 std::string EncodeKeptParts(const std::vector<ToldPart>& parts);
 // DataLoss for what is no such file or a damaged one.
 absl::StatusOr<std::vector<peer::v1::KeptPart>> DecodeKeptParts(Octets file);
 
-// Whether an ACL record of the serialized response `before` is missing or changed in `now`.
-bool MayRevoke(const std::string& before, const peer::v1::WatchResponse& now);
+// A whole part as one update.
+peer::v1::PartUpdate AsUpdate(peer::v1::WatchResponse response);
+
+// Whether a record of `before` is missing or changed in `now`.
+bool LosesAclRecords(const acl::State& before, const acl::State& now);
 
 }  // namespace pharos::cluster

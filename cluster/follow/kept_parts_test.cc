@@ -4,32 +4,48 @@
 
 #include <memory>
 
+#include "registry/catalog.h"
+
 namespace pharos::cluster {
 namespace {
 
+std::unique_ptr<const registry::Snapshot> SnapshotWithWeb() {
+  registry::Catalog catalog("dc1");
+  catalog::v1::Command command;
+  command.mutable_register_()->mutable_node()->set_name("a");
+  command.mutable_register_()->mutable_node()->set_address("10.0.0.1");
+  command.mutable_register_()->add_services()->set_name("web");
+  EXPECT_TRUE(catalog.Apply(1, command).ok());
+  return catalog.MakeSnapshot();
+}
+
 TEST(KeptParts, AreReadAsTheyWereWritten) {
-  const std::vector<ToldPart> parts = {
-      {"dc1", "sweb", 1234, std::make_shared<const std::string>("one")},
-      {"dc2", "Q", 5678, std::make_shared<const std::string>("two")}};
+  const auto snapshot = SnapshotWithWeb();
+  const std::vector<ToldPart> parts = {{"dc1", "sweb", 1234, snapshot.get()},
+                                       {"dc2", "Q", 5678, snapshot.get()}};
   const auto read = DecodeKeptParts(AsOctets(EncodeKeptParts(parts)));
   ASSERT_TRUE(read.ok()) << read.status();
   ASSERT_EQ(read->size(), 2u);
   EXPECT_EQ((*read)[0].datacenter(), "dc1");
   EXPECT_EQ((*read)[0].topic(), "sweb");
   EXPECT_EQ((*read)[0].fresh_unix_ms(), 1234);
-  EXPECT_EQ((*read)[0].response(), "one");
+  peer::v1::WatchResponse web;
+  ASSERT_TRUE(web.ParseFromString((*read)[0].response()));
+  ASSERT_EQ(web.part().records_size(), 1);
+  EXPECT_EQ(web.part().records(0).node().services(0).service().name(), "web");
   EXPECT_EQ((*read)[1].topic(), "Q");
 }
 
 TEST(KeptParts, NotesThatAnOctetWasChanged) {
-  std::string file =
-      EncodeKeptParts({{"dc1", "sweb", 1, std::make_shared<const std::string>("response")}});
+  const auto snapshot = SnapshotWithWeb();
+  std::string file = EncodeKeptParts({{"dc1", "sweb", 1, snapshot.get()}});
+  const std::string response = DecodeKeptParts(AsOctets(file))->at(0).response();
   for (size_t at = 0; at < file.size(); ++at) {
     file[at] = static_cast<char>(file[at] ^ 1);
     const auto read = DecodeKeptParts(AsOctets(file));
     // Padding means nothing; everything else is noticed.
     if (read.ok()) {
-      EXPECT_EQ(read->at(0).response(), "response");
+      EXPECT_EQ(read->at(0).response(), response);
     }
     file[at] = static_cast<char>(file[at] ^ 1);
   }
@@ -38,20 +54,22 @@ TEST(KeptParts, NotesThatAnOctetWasChanged) {
 
 TEST(KeptParts, OnlyADeletedOrChangedAclRecordMayRevoke) {
   const auto with_tokens = [](const std::vector<std::string>& secrets) {
-    peer::v1::WatchResponse response;
-    auto& state = *response.mutable_part()->add_records()->mutable_acl();
-    state.set_bootstrap_index(1);
-    state.set_modify_index(secrets.size());
+    acl::State state;
     for (const std::string& secret : secrets) {
-      response.mutable_part()->add_records()->mutable_acl()->mutable_token()->set_secret(secret);
+      acl::v1::ImageAcl record;
+      record.mutable_token()->set_accessor_id(secret.substr(0, 1));
+      record.mutable_token()->set_secret(secret);
+      record.set_modify_index(secrets.size());
+      EXPECT_TRUE(state.AddFromImage(record).ok());
     }
-    return response;
+    return state;
   };
-  const std::string before = with_tokens({"a", "b"}).SerializeAsString();
-  EXPECT_FALSE(MayRevoke(before, with_tokens({"b", "a"})));
-  EXPECT_FALSE(MayRevoke(before, with_tokens({"a", "b", "c"})));
-  EXPECT_TRUE(MayRevoke(before, with_tokens({"a"})));
-  EXPECT_TRUE(MayRevoke(before, with_tokens({"a", "c"})));
+  const acl::State before = with_tokens({"a", "b"});
+  EXPECT_FALSE(LosesAclRecords(before, with_tokens({"b", "a"})));
+  EXPECT_FALSE(LosesAclRecords(before, with_tokens({"a", "b", "c"})));
+  EXPECT_TRUE(LosesAclRecords(before, with_tokens({"a"})));
+  EXPECT_TRUE(LosesAclRecords(before, with_tokens({"a", "c"})));
+  EXPECT_TRUE(LosesAclRecords(before, with_tokens({"a", "b2"})));
 }
 
 }  // namespace

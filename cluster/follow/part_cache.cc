@@ -9,15 +9,13 @@
 #include "base/store_later.h"
 #include "base/times.h"
 #include "base/utf8.h"
-#include "cluster/compat/log_version.h"
-#include "cluster/follow/catalog_service.h"
 #include "cluster/follow/freshness_limits.h"
 #include "cluster/follow/kept_parts.h"
 #include "cluster/follow/leader_probe.h"
 #include "cluster/follow/server_choice.h"
 #include "cluster/follow/server_connection.h"
 #include "cluster/members/dns_catalog.h"
-#include "cluster/peer/peer_stream.h"
+#include "net/grpc/grpc_status.h"
 
 namespace pharos::cluster {
 namespace {
@@ -35,6 +33,8 @@ constexpr uint64_t kPatienceMaxMs = 30'000;
 constexpr uint64_t kDirectMs = 60'000;
 // Datacenters, the nearest first, to which there is a connection before it is needed.
 constexpr size_t kEarlyMax = 64;
+// The memory of a part without records, and of records for each of their encoded bytes.
+constexpr size_t kPartBytes = 1024, kMemoryPerOctet = 4;
 constexpr size_t kKeptOctetsMax = size_t{1} << 30;
 // For so long without a word from a datacenter nothing is called stale: another of its servers is
 // found in less.
@@ -73,7 +73,11 @@ PartCache::PartCache(PartCacheOptions options, PathFinder& paths, const Clock& c
              .bytes_max = options_.forwarded_bytes_max}),
       published_(std::make_unique<registry::RemoteCatalogs>()),
       own_published_(std::make_unique<registry::Snapshot>()),
-      started_ms_(NowMs()) {}
+      started_ms_(NowMs()),
+      // A server passes the tokens on to its client agents of 0.6.0.
+      links_(loop_, calls_, servers_, options_.viewer == nullptr,
+             {.on_update = std::bind_front(&PartCache::OnUpdate, this),
+              .on_ended = std::bind_front(&PartCache::OnEnded, this)}) {}
 
 void PartCache::Stop() {
   if (std::exchange(stopped_, true)) return;
@@ -92,9 +96,11 @@ void PartCache::Stop() {
   // Its calls need the loop to end.
   calls_.Stop();
   http_.Stop();
+  loop_.PostAndWait([this] { Keep(true); });
+  encoder_.Stop();
   loop_.PostAndWait([this] {
-    Keep(true);
     published_.Publish(std::make_unique<registry::RemoteCatalogs>());
+    for (auto& [name, of] : datacenters_) of.feed->Advance(nullptr);
     datacenters_.clear();
   });
   FlushWritesAtStop();
@@ -114,6 +120,8 @@ void PartCache::Want(const std::string& datacenter, const registry::Topic& topic
     if (part == nullptr) return done(why);
     part->use->used_ns = clock_.Monotonic().nanos();
     if (part->there) return done(absl::OkStatus());
+    // Those who watch through this agent may have given up other parts since.
+    if (part->refusals > 0 && part->stream == 0) Open(datacenter, topic, *part);
     if (datacenters_[datacenter].lost) return done(NoPathTo(datacenter));
     const auto wait = static_cast<uint64_t>(absl::ToInt64Milliseconds(options_.wait));
     part->waiters.push_back({done, NowMs() + wait});
@@ -139,6 +147,9 @@ PartCache::Part* PartCache::FindOrAdd(const std::string& datacenter, const regis
   }
   if (!MakeRoom()) {
     ++counters_.refused;
+    const std::shared_ptr<PartFeed> feed = relay_.FeedOf(datacenter);
+    feed->Refuse(topic);
+    feed->Wake();
     why = absl::ResourceExhaustedError("too many catalog entries are being watched; try again");
     return nullptr;
   }
@@ -153,10 +164,12 @@ PartCache::Part& PartCache::Add(const std::string& datacenter, const registry::T
   counters_.parts = part_count_;
   Datacenter& of = datacenters_[datacenter];
   if (of.catalog == nullptr) {
-    const bool translate = options_.translate && datacenter != options_.datacenter;
-    of.catalog = std::make_unique<registry::PartialCatalog>(datacenter, translate);
+    of.catalog = std::make_unique<registry::PartialCatalog>(datacenter, false);
+    if (options_.translate && datacenter != options_.datacenter)
+      of.translated = std::make_unique<registry::PartialCatalog>(datacenter, true);
+    of.feed = relay_.FeedOf(datacenter);
     of.uses = std::make_shared<const registry::PartUses>();
-    of.snapshot = of.catalog->MakeSnapshot();
+    MakeSnapshots(of);
   }
   const auto [at, is_new] = of.parts.try_emplace(topic);
   Part& part = at->second;
@@ -167,6 +180,16 @@ PartCache::Part& PartCache::Add(const std::string& datacenter, const registry::T
   return part;
 }
 
+void PartCache::MakeSnapshots(Datacenter& of) {
+  std::shared_ptr<const registry::Snapshot> next = of.catalog->MakeSnapshot();
+  of.feed->Advance(next.get());
+  of.original = std::move(next);
+  of.snapshot = of.original;
+  if (of.translated != nullptr) of.snapshot = of.translated->MakeSnapshot();
+  counters_.part_octets = part_octets_ += of.catalog->bytes() - of.octets;
+  of.octets = of.catalog->bytes();
+}
+
 PartCache::Parts::iterator PartCache::LetGo(const std::string& datacenter, Datacenter& of,
                                             Parts::iterator at) {
   const registry::Topic& topic = at->first;
@@ -174,16 +197,17 @@ PartCache::Parts::iterator PartCache::LetGo(const std::string& datacenter, Datac
   for (const Waiter& waiter : std::exchange(part.waiters, {})) {
     waiter.done(absl::NotFoundError("No path to datacenter"));
   }
-  if (part.stream != nullptr) part.stream->TryCancel();
+  Close(part);
   use_order_.erase(part.in_use_order);
   if (part.counted) of.Count(*part.counted, -1);
   if (!part.there) of.is_current = false;  // The next tick may reset `lost`.
+  of.feed->SetStanding(topic, std::nullopt);
   of.catalog->Remove(topic);
-  of.snapshot = of.catalog->MakeSnapshot();
+  if (of.translated != nullptr) of.translated->Remove(topic);
+  MakeSnapshots(of);
   auto uses = std::make_shared<registry::PartUses>(*of.uses);
   uses->Erase(topic);
   of.uses = std::move(uses);
-  relay_->Forget({datacenter, topic});
   // First that it is not there, then what is left.
   if (options_.own && datacenter == options_.datacenter) {
     PublishOwn(of);
@@ -191,20 +215,26 @@ PartCache::Parts::iterator PartCache::LetGo(const std::string& datacenter, Datac
     Publish();
   }
   counters_.parts = --part_count_;
-  counters_.part_octets = part_octets_ -= part.octets;
+  of.feed->Wake();
   unkept_ = true;
   return of.parts.erase(at);
 }
 
-bool PartCache::LetOldestGo() {
+bool PartCache::LetOldestGo(const MayGo& may_go) {
   // A part that was used since moves to its right place, and one that is needed to the end.
+  auto skipped = use_order_.end();
   for (size_t step = 0; step < 2 * use_order_.size(); ++step) {
-    const auto [datacenter, topic] = use_order_.begin()->second;
+    const auto oldest = skipped == use_order_.end() ? use_order_.begin() : std::next(skipped);
+    if (oldest == use_order_.end()) break;
+    const auto [datacenter, topic] = oldest->second;
     Datacenter& of = datacenters_[datacenter];
     const auto at = of.parts.find(topic);
     Part& part = at->second;
-    const bool is_needed =
-        part.always || !part.waiters.empty() || relay_->IsWatched({datacenter, topic});
+    if (may_go && !may_go(datacenter, part)) {
+      skipped = oldest;
+      continue;
+    }
+    const bool is_needed = part.always || !part.waiters.empty() || of.feed->IsWatched(topic);
     const int64_t used_ns = part.use->used_ns;
     // The second round ignores further uses, so that busy readers cannot prevent an eviction.
     if (!is_needed && (used_ns <= part.in_use_order->first || step >= use_order_.size())) {
@@ -217,6 +247,21 @@ bool PartCache::LetOldestGo() {
     part.in_use_order = use_order_.insert({next, {datacenter, topic}});
   }
   return false;
+}
+
+void PartCache::FitShare() {
+  const auto bytes = [this] {
+    return part_count_ * kPartBytes + part_octets_ * kMemoryPerOctet * (options_.translate ? 2 : 1);
+  };
+  // A part that is in use would only be fetched again.
+  const MayGo is_unused = [since = (clock_.Monotonic() - absl::Seconds(1)).nanos()](
+                              const std::string&, const Part& part) {
+    return part.use->used_ns < since;
+  };
+  // Otherwise the share would keep what it was only granted by force.
+  if (std::exchange(is_over_share_, false)) share_.ForceResize(0);
+  while (!is_over_share_ && !share_.TryResize(bytes())) is_over_share_ = !LetOldestGo(is_unused);
+  if (is_over_share_) share_.ForceResize(bytes());
 }
 
 bool PartCache::MakeRoom() {
@@ -235,105 +280,112 @@ void PartCache::Open(const std::string& datacenter, const registry::Topic& topic
 void PartCache::OpenBy(const Path& path, const std::string& datacenter,
                        const registry::Topic& topic, Part& part) {
   part.retry_ms = NowMs() + kRetryMs;
-  const std::shared_ptr<ServerConnection> server = servers_.To(path);
-  if (server == nullptr) return;
-  const uint64_t number = ++streams_;
-  using Stream = PeerStream<peer::v1::WatchRequest, peer::v1::WatchResponse>;
-  auto* const stream = new Stream(
-      loop_, calls_,
-      {.on_response =
-           [this, number, datacenter, topic](const auto& response) {
-             OnResponse(number, datacenter, topic, response);
-           },
-       .on_ended = [this, number, datacenter,
-                    topic](const absl::Status& why) { OnEnded(number, datacenter, topic, why); }});
-  stream->connection = server;
-  stream->request.set_datacenter(datacenter);
-  // A DNS query may name any bytes. Catalogs have no such names, so the lookup finds nothing.
-  stream->request.set_topic(ToUtf8(topic.text()));
-  stream->request.set_log_version(kLogVersion);
-  stream->request.set_viewer(viewer_);
-  // A server passes the tokens on to its client agents of 0.6.0.
-  stream->request.set_reads_query_digests(options_.viewer == nullptr);
-  if (path.by_neighbour) stream->context->AddMetadata(kOnlyDirect, "1");
-  const std::shared_ptr<grpc::ClientContext> call = stream->context;
-  const bool begun = stream->Begin([&server](auto* context, auto* request, auto* reactor) {
-    server->stub->async()->Watch(context, request, reactor);
-  });
-  if (!begun) return;
-  part.stream = call;
-  part.stream_number = number;
+  Close(part);
+  part.stream = links_.Subscribe(path, viewer_, {datacenter, topic});
+  if (part.stream == 0) return;
   part.path = path;
   part.opened_ms = NowMs();
   part.heard_ms = 0;
 }
 
-void PartCache::OnResponse(uint64_t number, const std::string& datacenter,
-                           const registry::Topic& topic, const peer::v1::WatchResponse& response) {
-  const auto found = datacenters_.find(datacenter);
-  if (closing_ || found == datacenters_.end()) return;
-  Datacenter& of = found->second;
-  const auto at = of.parts.find(topic);
-  if (at == of.parts.end() || at->second.stream_number != number) return;
-  Part& part = at->second;
+void PartCache::OnUpdate(const PartLinks::Key& key, const peer::v1::PartUpdate& update) {
+  if (closing_) return;
+  const auto& [datacenter, topic] = key;
+  Datacenter& of = datacenters_.at(datacenter);
+  Part& part = of.parts.at(topic);
   ++counters_.messages;
-  counters_.octets += response.ByteSizeLong();
+  counters_.octets += update.ByteSizeLong();
   paths_.OnGood(datacenter, part.path.address);
   SetUnreached(datacenter, part.path, absl::OkStatus());
   of.heard_ms = NowMs();
   of.lost = false;
+  part.refusals = 0;
   // What is known here is no older, so that nothing is gained by it.
-  if (response.stale() && part.there && part.heard_ms == 0 &&
-      AgeMs(part, of.heard_ms) <= response.age_ms()) {
+  if (update.stale() && part.there && part.heard_ms == 0 &&
+      AgeMs(part, of.heard_ms) <= update.age_ms()) {
+    part.needs_whole = true;
     return;
   }
+  if (update.first()) part.needs_whole = false;
+  if (part.needs_whole) {
+    of.is_current = false;
+    return OpenBy(Path(part.path), datacenter, topic, part);
+  }
+  // A neighbor's records must not pass for direct ones even for a moment.
+  if (part.there && part.path.by_neighbour && part.heard_ms == 0) TellStanding(topic, of, part);
+  const std::shared_ptr<const registry::Snapshot> before = of.original;
+  Take(datacenter, topic, of, part, update);
+  if (update.more()) {
+    part.opened_ms = NowMs();  // The path works, however long the whole takes.
+    return of.feed->Wake();
+  }
   const bool begins = part.heard_ms == 0 || part.stale;
-  part.stale = response.stale();
-  part.age_ms = response.age_ms();
+  part.stale = update.stale();
+  part.age_ms = update.age_ms();
   part.since_ms = part.stale ? NowMs() : 0;
   part.heard_ms = NowMs();
-  Take(datacenter, topic, of, part, response);
   if (begins) Publish();  // Readers see a part's freshness at once, so its data has to come first.
   SetFreshness(datacenter, topic, of, part);
   Publish();
   for (const Waiter& waiter : std::exchange(part.waiters, {})) waiter.done(absl::OkStatus());
-  const SharedOctets acls =
-      topic == registry::Topic::Acl() ? relay_->Last({datacenter, topic}) : nullptr;
-  relay_->Set({datacenter, topic}, !part.path.by_neighbour, response);
-  if (acls != nullptr && kept_file_.is_stored() && MayRevoke(*acls, response)) SaveRevocation();
+  TellStanding(topic, of, part);
+  if (kept_file_.is_stored() && LosesAclRecords(before->acl(), of.original->acl()))
+    SaveRevocation();
   if (begins && part.always && !part.stale) caught_up_.Emit();
 }
 
 void PartCache::Take(const std::string& datacenter, const registry::Topic& topic, Datacenter& of,
-                     Part& part, const peer::v1::WatchResponse& response) {
-  if (const size_t left_out = of.catalog->Set(topic, response.part()); left_out > 0) {
+                     Part& part, const peer::v1::PartUpdate& update) {
+  if (const size_t left_out = of.catalog->Update(topic, update); left_out > 0) {
     PHAROS_LOG(kWarn, "agent.remote",
                "Skipped records in a catalog entry: datacenter=%s topic=%s count=%d", datacenter,
                topic.text(), left_out);
   }
-  of.snapshot = of.catalog->MakeSnapshot();
+  if (of.translated != nullptr) of.translated->Update(topic, update);
+  MakeSnapshots(of);
   if (options_.own && datacenter == options_.datacenter) PublishOwn(of);
-  const size_t octets = response.ByteSizeLong();
-  counters_.part_octets = part_octets_ += octets - part.octets;
-  part.octets = octets;
   unkept_ = true;
-  if (!std::exchange(part.there, true)) {
+  if (!update.more() && !std::exchange(part.there, true)) {
     auto uses = std::make_shared<registry::PartUses>(*of.uses);
     uses->Set(topic, part.use);
     of.uses = std::move(uses);
   }
 }
 
-void PartCache::OnEnded(uint64_t number, const std::string& datacenter,
-                        const registry::Topic& topic, const absl::Status& why) {
-  const auto found = datacenters_.find(datacenter);
-  if (found == datacenters_.end()) return;
-  const auto at = found->second.parts.find(topic);
-  if (at == found->second.parts.end() || at->second.stream_number != number) return;
-  Part& part = at->second;
-  part.stream = nullptr;
-  found->second.is_current = false;
+bool PartCache::MakeRoomAtServer(const PartLinks::Key& key, PartLinks::Lack lack) {
+  const Parts& parts = datacenters_.at(key.first).parts;
+  const Path path = parts.at(key.second).path;
+  // A relaying server gains no room from a part that other agents watch too.
+  constexpr uint32_t kAttemptsMax = 16;
+  if (lack == PartLinks::Lack::kDatacenter && parts.at(key.second).refusals > kAttemptsMax)
+    return false;
+  const bool has_evicted = LetOldestGo([&](const std::string& datacenter, const Part& other) {
+    return other.path == path && (lack == PartLinks::Lack::kCall || datacenter == key.first);
+  });
+  if (!has_evicted) return false;
+  // It may itself have been the oldest.
+  if (parts.contains(key.second))
+    OpenBy(path, key.first, key.second, datacenters_.at(key.first).parts.at(key.second));
+  return true;
+}
+
+void PartCache::OnEnded(const PartLinks::Key& key, const absl::Status& why, PartLinks::Lack lack) {
   if (closing_) return;
+  const auto& [datacenter, topic] = key;
+  Datacenter& of = datacenters_.at(datacenter);
+  Part& part = of.parts.at(topic);
+  part.stream = 0;
+  of.is_current = false;
+  const bool is_refused = lack != PartLinks::Lack::kNone;
+  if (is_refused) {
+    ++part.refusals;
+    of.heard_ms = NowMs();
+    if (MakeRoomAtServer(key, lack)) return;
+    // Those who watch through this agent have to give up something.
+    ++counters_.refused;
+    of.feed->Refuse(topic);
+    of.feed->Wake();
+  }
   ++counters_.failed;
   PHAROS_LOG(kDebug, "agent.remote", "Watch on a catalog entry ended: datacenter=%s topic=%s: %s",
              datacenter, topic.text(), std::string(why.message()));
@@ -347,7 +399,7 @@ void PartCache::OnEnded(uint64_t number, const std::string& datacenter,
   part.heard_ms = 0;
   if (had_word) return Open(datacenter, topic, part);
   const std::optional<Path> other = paths_.PathTo(datacenter, part.path.address);
-  if (other) OpenBy(*other, datacenter, topic, part);
+  if (other && !is_refused) OpenBy(*other, datacenter, topic, part);
 }
 
 void PartCache::SetUnreached(const std::string& datacenter, const Path& path,
@@ -389,9 +441,6 @@ void PartCache::FindBetterPath(const std::string& datacenter, const registry::To
       SetUnreached(datacenter, part.path, absl::UnavailableError("no answer"));
     }
   }
-  // What still comes by the old path belongs to no number any more.
-  part.stream->TryCancel();
-  part.stream = nullptr;
   OpenBy(*other, datacenter, topic, part);
 }
 
@@ -447,7 +496,7 @@ void PartCache::SetFreshness(const std::string& datacenter, const registry::Topi
   if (before == Freshness::kFresh && freshness != before) unkept_ = true;
   // That it is as new as it gets again, a response of a server has said, which is told as it is.
   const bool aged = before == Freshness::kFresh || now - part.told_ms >= kTellAgeMs;
-  if (freshness != Freshness::kFresh && aged) TellAge(datacenter, topic, part);
+  if (freshness != Freshness::kFresh && aged) TellStanding(topic, of, part);
   if (part.counted == freshness) return;
   if (part.counted) of.Count(*part.counted, -1);
   of.Count(freshness, 1);
@@ -457,9 +506,11 @@ void PartCache::SetFreshness(const std::string& datacenter, const registry::Topi
 }
 
 void PartCache::AddWatched() {
-  for (const auto& [datacenter, topic] : relay_->Lacking()) {
-    absl::Status why;
-    FindOrAdd(datacenter, topic, why);
+  for (const auto& [datacenter, feed] : relay_.Feeds()) {
+    for (const registry::Topic& topic : feed->Lacking()) {
+      absl::Status why;
+      FindOrAdd(datacenter, topic, why);
+    }
   }
 }
 
@@ -522,17 +573,17 @@ void PartCache::Tick() {
     for (auto at = of.parts.begin(); at != of.parts.end();) {
       const registry::Topic& topic = at->first;
       Part& part = at->second;
-      if (reopens && part.stream != nullptr) {
-        std::exchange(part.stream, nullptr)->TryCancel();
-        part.stream_number = part.retry_ms = 0;
+      if (reopens && part.stream != 0) {
+        Close(part);
+        part.retry_ms = 0;
       }
-      if (part.stream != nullptr) {
+      if (part.stream != 0) {
         FindBetterPath(name, topic, part);
       } else if (now >= part.retry_ms) {
         Open(name, topic, part);
       }
-      const bool is_used = part.use->used_ns > idle_since || !part.waiters.empty() ||
-                           relay_->IsWatched({name, topic});
+      const bool is_used =
+          part.use->used_ns > idle_since || !part.waiters.empty() || of.feed->IsWatched(topic);
       if (part.always || (is_known && is_used)) {
         SetFreshness(name, topic, of, part);
         ++at;
@@ -546,6 +597,7 @@ void PartCache::Tick() {
   }
   // What is told may have grown.
   while (part_octets_ > options_.octets_max && LetOldestGo()) changed = true;
+  FitShare();
   if (changed) Publish();
   Keep(false);
   // A client agent without entries only follows the list of datacenters, which it gets once a
@@ -564,7 +616,7 @@ void PartCache::ExpireWaiters(const std::string& datacenter, Datacenter& of) {
     for (const Waiter& waiter : part.waiters) {
       if (now < waiter.deadline_ms || of.heard_ms + wait >= waiter.deadline_ms) continue;
       of.lost = true;
-      if (part.stream != nullptr) {
+      if (part.stream != 0) {
         SetUnreached(datacenter, part.path, absl::UnavailableError("no answer"));
       }
     }
@@ -623,7 +675,11 @@ void PartCache::ApplyLocally(catalog::v1::Command command) {
     if (closing_ || found == datacenters_.end()) return;
     Datacenter& of = found->second;
     if (!of.catalog->ApplyLocally(command)) return;
-    of.snapshot = of.catalog->MakeSnapshot();
+    // The next update of this agent's node undoes what the servers have not accepted.
+    for (const registry::Topic& topic : options_.own_always) {
+      if (topic.kind() == registry::Topic::Kind::kWholeNode) of.parts.at(topic).needs_whole = true;
+    }
+    MakeSnapshots(of);
     PublishOwn(of);
   });
 }
@@ -675,8 +731,8 @@ void PartCache::TakeKept(const peer::v1::KeptPart& kept) {
   part.stale = true;
   part.age_ms = std::max<int64_t>(1, absl::ToUnixMillis(clock_.Now()) - kept.fresh_unix_ms());
   part.since_ms = NowMs();
-  Take(kept.datacenter(), topic, datacenters_[kept.datacenter()], part, response);
-  relay_->Set({kept.datacenter(), topic}, true, response);
+  Take(kept.datacenter(), topic, datacenters_[kept.datacenter()], part,
+       AsUpdate(std::move(response)));
 }
 
 // Each save writes the whole cache, so a stream of logouts must not cause one each.
@@ -697,54 +753,59 @@ void PartCache::Keep(bool at_once) {
   if (!at_once && now - kept_ms_ < (unkept_ ? kKeepMs : stamp_ms)) return;
   std::vector<ToldPart> parts;
   const int64_t now_unix_ms = absl::ToUnixMillis(clock_.Now());
+  auto& snapshots = saving_.emplace_back();
   for (const auto& [name, of] : datacenters_) {
+    snapshots.push_back(of.original);
     for (const auto& [topic, part] : of.parts) {
       // A topic that is not UTF-8 would make the whole file unreadable.
       if (!part.there || !IsUtf8(topic.text())) continue;
-      const int64_t fresh_unix_ms = now_unix_ms - AgeMs(part, now);
-      SharedOctets response = relay_->Last({name, topic});
-      if (response != nullptr)
-        parts.push_back({name, topic.text(), fresh_unix_ms, std::move(response)});
+      parts.push_back({name, topic.text(), now_unix_ms - AgeMs(part, now), of.original.get()});
     }
   }
   unkept_ = false;
   kept_ms_ = now;
-  size_t bytes = 0;
-  for (const auto& [datacenter, topic, fresh_unix_ms, response] : parts) bytes += response->size();
   const auto done = [this, mailbox = mailbox_](const absl::Status& kept) {
     LoopMailbox::Post(mailbox, [this, kept] {
       ++(kept.ok() ? counters_.kept : counters_.keep_failures);
       if (!kept.ok()) unkept_ = true;
     });
   };
-  DiskWriter::Shared().Write(
-      {.path = kept_file_.path(),
-       .run = [file = kept_file_,
-               parts = std::move(parts)] { return file.Write(EncodeKeptParts(parts)); },
-       .bytes = bytes,
-       .done = done,
-       .fault = Fault(FaultKind::kNotSaved, "cached catalog entries")});
+  encoder_.Post([this, parts = std::move(parts), done] {
+    const auto bytes = std::make_shared<const std::string>(EncodeKeptParts(parts));
+    loop_.Post([this] { saving_.pop_front(); });
+    DiskWriter::Shared().Write({.path = kept_file_.path(),
+                                .run = [file = kept_file_, bytes] { return file.Write(*bytes); },
+                                .bytes = bytes->size(),
+                                .done = done,
+                                .fault = Fault(FaultKind::kNotSaved, "cached catalog entries")});
+  });
 }
 
 // Who passes it on --------------------------------------------------------------------------------
 
-// Who watches the part by way of this agent is told how old it is.
-void PartCache::TellAge(const std::string& datacenter, const registry::Topic& topic, Part& part) {
+void PartCache::TellStanding(const registry::Topic& topic, Datacenter& of, Part& part) {
   part.told_ms = NowMs();
-  peer::v1::WatchResponse response;
-  const SharedOctets last = relay_->Last({datacenter, topic});
-  if (last == nullptr || !response.ParseFromString(*last)) return;
-  response.set_stale(true);
-  response.set_age_ms(AgeMs(part, part.told_ms));
-  relay_->Set({datacenter, topic}, !part.path.by_neighbour, response);
+  PartFeed::Standing standing{.is_there = true, .is_direct = !part.path.by_neighbour};
+  if (part.stale ||
+      part.use->freshness.load(std::memory_order_relaxed) != registry::Freshness::kFresh)
+    standing.stale_since_ms = static_cast<int64_t>(part.told_ms) - AgeMs(part, part.told_ms);
+  of.feed->SetStanding(topic, standing);
+  of.feed->Wake();
+}
+
+std::unique_ptr<PartReader> PartCache::Relay(const std::string& datacenter,
+                                             const registry::Topic& topic,
+                                             std::shared_ptr<PartAudience> audience, uint64_t id) {
+  auto reader = relay_.FeedOf(datacenter)->Open(topic, std::move(audience), id);
+  Want(datacenter, topic, [](const absl::Status&) {});
+  return reader;
 }
 
 std::unique_ptr<PartWatcher> PartCache::Watch(const std::string& datacenter,
-                                              const registry::Topic& topic, bool only_direct,
+                                              const registry::Topic& topic,
                                               std::function<void()> ready) {
-  auto watcher = relay_->Watch({datacenter, topic}, only_direct, std::move(ready));
-  Want(datacenter, topic, [](const absl::Status&) {});
-  return watcher;
+  return Relay(datacenter, topic,
+               std::make_shared<PartAudience>(PartAudience::Options{.wake = std::move(ready)}), 1);
 }
 
 }  // namespace pharos::cluster

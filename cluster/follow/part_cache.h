@@ -7,6 +7,7 @@
 #include <atomic>
 #include <cstdint>
 #include <functional>
+#include <list>
 #include <map>
 #include <memory>
 #include <optional>
@@ -19,11 +20,14 @@
 #include "base/data_file.h"
 #include "base/loop.h"
 #include "base/loop_mailbox.h"
+#include "base/memory_budget.h"
 #include "base/mutex.h"
 #include "base/published.h"
 #include "base/subscription.h"
 #include "base/timeout_factor.h"
+#include "base/work_queue.h"
 #include "cluster/follow/http_relay.h"
+#include "cluster/follow/part_links.h"
 #include "cluster/follow/part_relay.h"
 #include "cluster/follow/path_finder.h"
 #include "cluster/follow/server_connections.h"
@@ -51,13 +55,14 @@ struct PartCacheOptions {
   // For so long after the start there may be datacenters that were not heard of yet.
   absl::Duration settle = absl::ZeroDuration();
   // So many parts, and so many octets of them, are kept; beyond, those that were used longest ago
-  // are let go, but for those that somebody watches.
+  // are let go, but for those that somebody watches. The same happens at the limit of the memory
+  // budget for caches, and when a server has no room for another part.
   size_t parts_max = 4096;
   size_t octets_max = size_t{64} << 20;
   // Of its own datacenter, too, the agent has no more than parts; these ones at all times.
   bool own = false;
   std::vector<registry::Topic> own_always;
-  // On a server: its WatchRequest.viewer, which may change. Called on the cache's loop.
+  // On a server: its PartsRequest.viewer, which may change. Called on the cache's loop.
   std::function<std::string()> viewer;
   DnsCatalog* dns = nullptr;                          // With `own`. Borrowed; may be null.
   std::string data_dir;                               // Where parts are kept; empty: nowhere.
@@ -111,12 +116,13 @@ class PartCache {
   using Done = std::function<void(const absl::Status&)>;
   void Want(const std::string& datacenter, const registry::Topic& topic, const Done& done);
 
-  // For who passes a part on: what it is now, and `ready` whenever it is another.
-  // `ready` is called on the cache's loop, also after the watcher has ended, which may be after
-  // this has. With `only_direct` the part is told while it comes from that datacenter itself; when
-  // it no longer does, that is told as a stale part, once.
+  // Keeps a part, and calls `ready` whenever it has changed. That is on the cache's loop, also
+  // after the watcher has ended.
   std::unique_ptr<PartWatcher> Watch(const std::string& datacenter, const registry::Topic& topic,
-                                     bool only_direct, std::function<void()> ready);
+                                     std::function<void()> ready);
+  // The same for passing it on to another agent.
+  std::unique_ptr<PartReader> Relay(const std::string& datacenter, const registry::Topic& topic,
+                                    std::shared_ptr<PartAudience> audience, uint64_t id);
 
   // With `own`: what is there of the own datacenter, as a catalog; how far that may be believed;
   // who is told, on the cache's loop, of each publication of it; and a change that is seen in it
@@ -153,16 +159,18 @@ class PartCache {
     uint64_t deadline_ms;
   };
   // By PartUse::used_ns as last seen. Readers only raise that, so eviction corrects it lazily.
-  using UseOrder = std::multimap<int64_t, PartRelay::Key>;
+  using UseOrder = std::multimap<int64_t, PartLinks::Key>;
   // On the thread, but for what says otherwise.
   struct Part {
-    bool is_current() const { return stream != nullptr && heard_ms > 0 && !stale; }
+    bool is_current() const { return stream != 0 && heard_ms > 0 && !stale; }
 
     UseOrder::iterator in_use_order;
     std::shared_ptr<registry::PartUse> use = std::make_shared<registry::PartUse>();
-    bool there = false;                           // In the catalog.
-    std::shared_ptr<grpc::ClientContext> stream;  // Of its call; null: there is none.
-    uint64_t stream_number = 0;
+    bool there = false;   // In the catalog.
+    uint64_t stream = 0;  // Its subscription in `links_`; 0: there is none.
+    // The catalog differs from what that subscription has sent, so changes do not apply to it.
+    bool needs_whole = false;
+    uint32_t refusals = 0;     // For lack of room at the server, since the last update.
     Path path;                 // Of the present stream, or the last one.
     uint64_t opened_ms = 0;    // When that began.
     uint64_t patience_ms = 0;  // That it gets before another path is tried.
@@ -170,7 +178,6 @@ class PartCache {
     std::vector<Waiter> waiters;
     std::optional<registry::Freshness> counted;  // In Datacenter::counts.
     bool always = false;
-    size_t octets = 0;
     // Nobody says that it is as it was: since when, how old it was by then, and when who watches it
     // was told.
     bool stale = false;
@@ -181,10 +188,15 @@ class PartCache {
   };
   using Parts = std::map<registry::Topic, Part>;
   struct Datacenter {
+    // As the servers have it, which is what is passed on and stored.
     std::unique_ptr<registry::PartialCatalog> catalog;
-    std::shared_ptr<const registry::Snapshot> snapshot;
+    std::shared_ptr<const registry::Snapshot> original;
+    std::shared_ptr<PartFeed> feed;
+    std::unique_ptr<registry::PartialCatalog> translated;  // Null without translation.
+    std::shared_ptr<const registry::Snapshot> snapshot;    // What this agent answers from.
     std::shared_ptr<const registry::PartUses> uses;
     Parts parts;
+    size_t octets = 0;                                            // In `part_octets_`.
     registry::Freshness freshness = registry::Freshness::kFresh;  // Of its newest part.
     uint64_t heard_ms = 0;                                        // When it last said anything.
     // Somebody has waited for it in vain, and it has said nothing since.
@@ -211,12 +223,17 @@ class PartCache {
   bool IsComplete() const;
   Part* FindOrAdd(const std::string& datacenter, const registry::Topic& topic, absl::Status& why);
   Part& Add(const std::string& datacenter, const registry::Topic& topic);
-  // Takes records in the place of those that the part had.
   void Take(const std::string& datacenter, const registry::Topic& topic, Datacenter& of, Part& part,
-            const peer::v1::WatchResponse& response);
+            const peer::v1::PartUpdate& update);
+  // After a change of its catalogs.
+  void MakeSnapshots(Datacenter& of);
   Parts::iterator LetGo(const std::string& datacenter, Datacenter& of, Parts::iterator part);
-  // The part that was used longest ago, of those that nobody needs; false: all are needed.
-  bool LetOldestGo();
+  // The part that was used longest ago, of those that nobody needs and that `may_go`; false: there
+  // is none.
+  using MayGo = std::function<bool(const std::string& datacenter, const Part&)>;
+  bool LetOldestGo(const MayGo& may_go = nullptr);
+  // Evicts parts until the rest fits the memory budget.
+  void FitShare();
   // Lets parts go until one more has room; false: those that are left are needed.
   bool MakeRoom();
   void Open(const std::string& datacenter, const registry::Topic& topic, Part& part);
@@ -228,11 +245,12 @@ class PartCache {
   // Answers those who have waited for long enough, and all once the datacenter is lost.
   void ExpireWaiters(const std::string& datacenter, Datacenter& of);
   void ConnectEarly();
-  void OnResponse(uint64_t number, const std::string& datacenter, const registry::Topic& topic,
-                  const peer::v1::WatchResponse& response);
-  void OnEnded(uint64_t number, const std::string& datacenter, const registry::Topic& topic,
-               const absl::Status& why);
-  void TellAge(const std::string& datacenter, const registry::Topic& topic, Part& part);
+  void Close(Part& part) { links_.Unsubscribe(std::exchange(part.stream, 0)); }
+  void OnUpdate(const PartLinks::Key& key, const peer::v1::PartUpdate& update);
+  void OnEnded(const PartLinks::Key& key, const absl::Status& why, PartLinks::Lack lack);
+  // Gives up another part at the server that has refused this one; false: there is none.
+  bool MakeRoomAtServer(const PartLinks::Key& key, PartLinks::Lack lack);
+  void TellStanding(const registry::Topic& topic, Datacenter& of, Part& part);
   // Of the part, and with it of its datacenter.
   void SetFreshness(const std::string& datacenter, const registry::Topic& topic, Datacenter& of,
                     Part& part);
@@ -249,7 +267,7 @@ class PartCache {
   HttpRelay http_;
   mutable Mutex mutex_;
   std::map<std::string, std::map<std::string, std::string>> unreached_ ABSL_GUARDED_BY(mutex_);
-  const std::shared_ptr<PartRelay> relay_ = std::make_shared<PartRelay>();
+  PartRelay relay_;
 
   Published<registry::RemoteCatalogs> published_;
   Published<registry::Snapshot> own_published_;
@@ -263,10 +281,14 @@ class PartCache {
   UseOrder use_order_;
   uint64_t revocations_paid_ms_ = 0;  // When the rate limit of SaveRevocation is fully restored.
   size_t part_count_ = 0, part_octets_ = 0;
+  MemoryShare share_{MemoryShare::Cache{"catalog entries"}};
+  bool is_over_share_ = false;
   bool unkept_ = false;  // Something has changed since it was last written.
   uint64_t kept_ms_ = 0;
   DataFile kept_file_;
-  uint64_t streams_ = 0;
+  // The snapshots that `encoder_` borrows, for each save. Only the loop may free them.
+  std::list<std::vector<std::shared_ptr<const registry::Snapshot>>> saving_;
+  WorkQueue encoder_;
   bool closing_ = false;
   // Datacenters, the nearest first, and since when nobody has told of them; 0: somebody does.
   std::vector<std::pair<std::string, uint64_t>> known_;
@@ -276,6 +298,7 @@ class PartCache {
   std::unique_ptr<LoopTimer> ticker_;
   Loop loop_{"remote"};
   const std::shared_ptr<LoopMailbox> mailbox_ = std::make_shared<LoopMailbox>(loop_);
+  PartLinks links_;
   Subscription following_paths_;
   bool stopped_ = false;
 };

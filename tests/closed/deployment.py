@@ -5,7 +5,7 @@ import shutil
 import subprocess
 
 from tests.closed import cells, probes
-from tests.closed.probes import CLIENT_PORTS, FOLLOW, HIDDEN, KEY, READ_VISIBLE, SERVICE_ADDRESS, VISIBLE, Caller, Probes
+from tests.closed.probes import CLIENT_PORTS, FOLLOW, HIDDEN, KEY, READ_VISIBLE, SERVICE_ADDRESS, VISIBLE, WATCH, Caller, Probes
 from tests.support import PORTS, ROOT, SERVER, secured, until, wait_ready
 from tests.support.guide import Guide, replaced
 from tests.support.secured import call, must
@@ -131,7 +131,7 @@ class Deployment:
 
         def is_allowed(caller, access):
             if caller == REVOKED:  # It has a certificate, like a client agent.
-                return (access.listener, access.action) == ("server port", FOLLOW)
+                return access.listener == "server port" and access.action in (FOLLOW, WATCH)
             return access.action == READ_VISIBLE and access.listener in ("HTTP", "gRPC", "DNS for dc1", "DNS for dc2")
 
         def is_as_documented():

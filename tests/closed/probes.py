@@ -28,6 +28,7 @@ Caller = collections.namedtuple("Caller", "name token certificate has_gossip_key
 Access = collections.namedtuple("Access", "agent listener action")
 
 READ_VISIBLE, READ_HIDDEN, FOLLOW = "reads a visible service", "reads a hidden service", "copies the catalog"
+WATCH = "watches a catalog entry"
 HTTP_REQUESTS = {
     READ_VISIBLE: ("GET", f"catalog/service/{VISIBLE}?stale"),
     READ_HIDDEN: ("GET", f"catalog/service/{HIDDEN}?stale"),
@@ -69,6 +70,20 @@ def _follow(channel, agent, options):
         stream.cancel()
 
 
+def _watch(channel, agent, options):
+    is_over = threading.Event()
+
+    def requests():
+        yield peer_pb2.PartsRequest(log_version=1000, subscribe=[{"id": 1, "datacenter": agent.datacenter, "topic": f"s{HIDDEN}"}])
+        is_over.wait()
+    stream = peer_pb2_grpc.CatalogServerStub(channel).WatchParts(requests(), **options)
+    try:
+        return next(stream, None) is not None
+    finally:
+        stream.cancel()
+        is_over.set()
+
+
 def _forward(channel, agent, options):
     request = peer_pb2.HttpRequest(datacenter=agent.datacenter, method="GET", path=f"/v1/kv/{KEY}", parameters=[{"name": "stale"}],
                                    headers=[{"name": name, "value": value} for name, value in options["metadata"]])
@@ -77,7 +92,7 @@ def _forward(channel, agent, options):
 
 GRPC_CALLS = {READ_VISIBLE: functools.partial(_lookup, VISIBLE), READ_HIDDEN: functools.partial(_lookup, HIDDEN),
               "registers a service": _register}
-SERVER_CALLS = {FOLLOW: _follow, "reads a key": _forward}
+SERVER_CALLS = {FOLLOW: _follow, WATCH: _watch, "reads a key": _forward}
 
 
 def _resolves(agent, name):

@@ -4,6 +4,7 @@
 #include <algorithm>
 #include <cstddef>
 #include <cstdint>
+#include <iterator>
 
 #include "base/check.h"
 #include "base/octets.h"
@@ -32,11 +33,12 @@ extern "C" int LLVMFuzzerTestOneInput(const uint8_t* data, size_t size) {
       }
       if (follower.has_unpublished()) follower.Publish();
     } else {
-      peer::WatchResponse response;
-      if (response.ParseFromArray(data + 3, octets)) {
-        const pharos::registry::Topic part(std::string(1, static_cast<char>('a' + kind % 4)));
-        plain.Set(part, response.part());
-        translated.Set(part, response.part());
+      peer::PartUpdate update;
+      if (update.ParseFromArray(data + 3, octets)) {
+        constexpr const char* kTopics[] = {"sa", "sb", "ma", "na", "wa", "A", "Q", "I"};
+        const pharos::registry::Topic part(kTopics[kind / 2 % std::size(kTopics)]);
+        plain.Update(part, update);
+        translated.Update(part, update);
         CHECK(plain.MakeSnapshot()->index() > 0);
         CHECK(translated.MakeSnapshot()->index() > 0);
       }

@@ -47,6 +47,16 @@ class OldAgent(unittest.TestCase):
     def test_a_watch_from_another_datacenter(self):
         self.assert_refused(self.stub.Watch(peer_pb2.WatchRequest(datacenter="dc1", log_version=4), timeout=100))
         self.assertIn("too old (127.0.0.1)", self.status())
+        self.assert_refused(self.stub.WatchParts(iter([peer_pb2.PartsRequest(log_version=4)]), timeout=100))
+
+    def test_a_watch_of_the_last_release_gets_the_whole_service_after_each_change(self):
+        stream = self.stub.Watch(peer_pb2.WatchRequest(datacenter="dc1", topic="sweb", log_version=7), timeout=100)
+        self.addCleanup(stream.cancel)
+        self.assertFalse(next(stream).part.records)
+        for nodes in ["a"], ["a", "b"]:
+            body = {"Node": nodes[-1], "Address": "192.0.2.1", "Service": {"Service": "web"}}
+            self.assertEqual(self.server.ask("PUT", "/v1/catalog/register", body, MANAGER).status, 200)
+            self.assertEqual([record.node.node.name for record in next(stream).part.records], nodes)
 
     def test_acl_replication(self):
         def copy(log_version):

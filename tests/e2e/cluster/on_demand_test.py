@@ -80,6 +80,42 @@ class OnDemand(unittest.TestCase):
             self.assertEqual(agent.metric("pharos_dns_remote_total"), fetched + 30)
             self.assertEqual(agent.metric("pharos_parts"), 8)
 
+    def test_a_change_of_a_large_service_is_sent_alone(self):
+        def put(numbers, status):
+            body = {"Node": "host", "Address": "10.2.0.1"}
+            self.assertEqual(server.ask("PUT", "/v1/catalog/register", body).status, 200)
+            steps = []
+            for n in numbers:
+                service = {"ID": f"large-{n}", "Service": "large", "Address": f"10.3.0.{n}", "Tags": [f"t{n}"]}
+                check = {"Node": "host", "CheckID": f"c{n}", "Name": "c", "ServiceID": f"large-{n}", "Status": status, "Notes": "x" * 4000}
+                steps += [{"Service": {"Verb": "set", "Node": "host", "Service": service}}, {"Check": {"Verb": "set", "Check": check}}]
+            self.assertEqual(server.ask("PUT", "/v1/txn", steps).status, 200)
+
+        with Cluster.datacenter(server_count=1, client_count=1, client_config=ON_DEMAND) as dc:
+            server, agent = dc.servers[0], dc.clients[0]
+            for first in range(0, 120, 30):
+                put(range(first, first + 30), "passing")
+            self.assertEqual(addresses(agent, "t99.large.service.consul"), {"10.3.0.99"})
+            whole = agent.metric("pharos_parts_octets_total")
+            self.assertGreater(whole, 480_000)
+            put([99], "critical")
+            until(lambda: not addresses(agent, "t99.large.service.consul"), "the failed instance is gone")
+            self.assertLess(agent.metric("pharos_parts_octets_total") - whole, 10_000)
+            self.assertEqual(addresses(agent, "t98.large.service.consul"), {"10.3.0.98"})
+
+    def test_an_agent_gives_up_names_for_which_its_server_has_no_room(self):
+        with Cluster.datacenter(1, 0, "dc2") as far, Cluster.datacenter(1, 1, "dc1", join_wan=far.wan) as near:
+            server, agent = near.servers[0], near.clients[0]
+            server.stop()
+            server.start(on_demand={"max_topics": 4})
+            near.wait_ready([server, agent])
+            for i in range(10):
+                self.assertEqual(far.servers[0].catalog_register(f"name-{i}", 1), 200)
+            until(lambda: addresses(agent, "name-0.service.dc2.consul"), "the other datacenter answers")
+            for i in range(10):
+                self.assertEqual(addresses(agent, f"name-{i}.service.dc2.consul"), {"10.0.0.1"})
+            self.assertEqual(agent.metric("pharos_parts"), 4)
+
     def test_without_servers_what_is_there_is_answered_as_stale_also_after_a_restart(self):
         with Cluster.datacenter(server_count=1, client_config=ON_DEMAND) as dc:
             one, two = dc.clients
