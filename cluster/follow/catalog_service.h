@@ -11,7 +11,7 @@
 #include "base/memory_budget.h"
 #include "cluster/follow/catalog_stream.h"
 #include "cluster/follow/open_calls.h"
-#include "cluster/follow/part_watcher.h"
+#include "cluster/follow/part_feed.h"
 #include "cluster/follow/servers_acls.h"
 #include "proto/peer.pb.h"
 
@@ -61,9 +61,10 @@ class CatalogEvents {
   // What is returned is called when who asked has gone: at most once, on any thread; null: nobody
   // needs to know. nullopt: the server is starting or stopping, and does not call `done`.
   virtual std::optional<std::function<void()>> OnHttp(OldHttpCall call) = 0;
-  // `ready` may be called on any thread.
-  virtual absl::StatusOr<std::unique_ptr<PartWatcher>> OnWatch(
-      const peer::v1::WatchRequest& request, bool only_direct, std::function<void()> ready) = 0;
+  // As OpenPart.
+  virtual absl::StatusOr<std::unique_ptr<PartReader>> OnWatch(
+      const std::string& datacenter, const registry::Topic& topic,
+      std::shared_ptr<PartAudience> audience, uint64_t id) = 0;
 };
 
 // To be added to a gRPC server, which ends before what is borrowed.
