@@ -46,7 +46,7 @@ void AddApiGuards(const Config& config, Guards& guards) {
       return !is_unix(at) && at.ip.IsUnspecified();
     };
     add(!listens, name, " is off");
-    add(!listens || verifies, name, " admits nobody without a certificate");
+    add(!listens || verifies, name, " requires a client certificate");
     add(!listens || std::ranges::all_of(addresses, is_unix), name, " has no TCP port");
     add(!listens || std::ranges::all_of(addresses, is_local), name, " is local");
     add(!listens || std::ranges::none_of(addresses, is_wildcard), name, " has no wildcard address");
