@@ -8,7 +8,7 @@
 #include "absl/strings/match.h"
 #include "base/go_duration.h"
 #include "base/utf8.h"
-#include "cluster/compat/old_servers.h"
+#include "cluster/follow/old_servers.h"
 #include "cluster/follow/refusal.h"
 #include "cluster/follow/relay_client.h"
 #include "cluster/raft/peer_status.h"

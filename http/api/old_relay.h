@@ -1,5 +1,5 @@
 // Answers the relayed requests of agents of 0.6.0, which need each response in one message. Delete
-// this file with cluster/compat/old_servers.h.
+// this file with cluster/follow/old_servers.h.
 #pragma once
 
 #include <functional>

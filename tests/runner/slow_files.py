@@ -49,6 +49,7 @@ NAMES = {
     "cluster/planned_stop_test",
     "cluster/raft_disk_test",
     "cluster/rejoin_test",
+    "cluster/relay_test",
     "cluster/replaced_primary_test",
     "cluster/rolled_back_test",
     "cluster/server_changes_test",

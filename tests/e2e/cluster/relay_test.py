@@ -94,13 +94,18 @@ class Relay(unittest.TestCase):
         self.assertEqual((status, [base64.b64decode(entry["value"]) == VALUE for entry in json.loads(export)]), (0, [True] * KEY_COUNT))
         self.assertEqual(self.client.cli("kv", "get", "-datacenter=dc2", "-keys"), (0, "small\ntree/\n"))
 
-    def test_z_a_lost_server_truncates_visibly(self):
+    def restart_far(self):
+        self.far.start().wait_started()
+        until(lambda: self.client.ask("GET", "kv/small?dc=dc2").status == 200, "the client reaches dc2 again")
+
+    def test_a_lost_server_truncates_visibly(self):
         paused = self.begin_tree()
         export = self.enterContext(subprocess.Popen(
             [support.PHAROS, "kv", "export", f"-http-addr={self.client.address}:{PORTS['http']}", "-datacenter=dc2"],
             stdout=subprocess.PIPE, stderr=subprocess.PIPE, bufsize=0))
         self.assertEqual(export.stdout.read(1), b"[")
         self.far.kill()
+        self.addCleanup(self.restart_far)
         printed, error = export.communicate(timeout=REPLY_SECONDS)
         self.assertEqual((export.returncode, error[:6]), (1, b"Error!"))
         self.assertFalse(printed.rstrip().endswith(b"]"))

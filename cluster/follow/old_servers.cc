@@ -1,4 +1,4 @@
-#include "cluster/compat/old_servers.h"
+#include "cluster/follow/old_servers.h"
 
 #include <utility>
 
