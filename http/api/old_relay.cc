@@ -31,7 +31,13 @@ class OldAnswer : public std::enable_shared_from_this<OldAnswer> {
  private:
   MemoryShare& share() { return *call_.response_share; }
   // The body exists twice while gRPC serializes the message.
-  absl::Status Reserve(size_t bytes) { return share().Resize(2 * (bytes_ += bytes)); }
+  absl::Status Reserve(size_t bytes) {
+    bytes_ += bytes;
+    if (share().Resize(2 * bytes_).ok()) return absl::OkStatus();
+    return absl::ResourceExhaustedError(
+        "the server has no memory to send this response whole, as an agent of Pharos 0.6.0 needs "
+        "it; upgrade that agent, or ask for less at a time");
+  }
 
   void OnResponse(absl::StatusOr<Response> response) {
     if (!call_.done) return;
