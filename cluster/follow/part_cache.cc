@@ -33,8 +33,8 @@ constexpr uint64_t kPatienceMaxMs = 30'000;
 constexpr uint64_t kDirectMs = 60'000;
 // Datacenters, the nearest first, to which there is a connection before it is needed.
 constexpr size_t kEarlyMax = 64;
-// The memory of a part without records, and of records for each of their encoded bytes.
-constexpr size_t kPartBytes = 1024, kMemoryPerOctet = 4;
+// The memory of a part without records, and of a record beyond twice its encoded size.
+constexpr size_t kCachedPartBytes = 1400, kCachedRecordBytes = 768;
 constexpr size_t kKeptOctetsMax = size_t{1} << 30;
 // For so long without a word from a datacenter nothing is called stale: another of its servers is
 // found in less.
@@ -251,7 +251,15 @@ bool PartCache::LetOldestGo(const MayGo& may_go) {
 
 void PartCache::FitShare() {
   const auto bytes = [this] {
-    return part_count_ * kPartBytes + part_octets_ * kMemoryPerOctet * (options_.translate ? 2 : 1);
+    size_t total = part_count_ * kCachedPartBytes;
+    for (const auto& [name, of] : datacenters_) {
+      const registry::Snapshot& all = *of.original;
+      size_t records = all.node_count() + all.query_count() + all.acl().token_count();
+      for (const uint64_t count : all.instance_counts()) records += count;
+      for (const uint64_t count : all.check_counts()) records += count;
+      total += (records * kCachedRecordBytes + 2 * of.octets) * (of.translated != nullptr ? 2 : 1);
+    }
+    return total;
   };
   // A part that is in use would only be fetched again.
   const MayGo is_unused = [since = (clock_.Monotonic() - absl::Seconds(1)).nanos()](
