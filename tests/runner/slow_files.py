@@ -101,6 +101,7 @@ NAMES = {
     "grpc/library_servers_test",
     "grpc/xds_test",
     "http/clients_test",
+    "http/memory_budget_test",
     "kv/snapshot_test",
     "monitoring/alerts_test",
     "monitoring/rules_test",
