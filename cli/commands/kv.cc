@@ -1,5 +1,6 @@
 // `pharos kv`: reads and writes keys.
 
+#include <functional>
 #include <iostream>
 #include <iterator>
 #include <nlohmann/json.hpp>
@@ -16,6 +17,7 @@
 #include "cli/client/api_command.h"
 #include "cli/client/key_client.h"
 #include "cli/client/key_export.h"
+#include "cli/client/output_queue.h"
 
 namespace pharos::agent {
 namespace {
@@ -86,10 +88,23 @@ void WarnOfHiddenKeys(bool is_filtered, std::ostream& err) {
 
 absl::StatusOr<int> PrintKeyNames(const ApiClient& client, const std::string& prefix,
                                   std::string_view separator, const Streams& streams) {
-  const auto print = [&streams](const std::string& name) { PrintLine(streams.out, name); };
+  OutputQueue output;
+  const auto print = [&](const std::string& name) {
+    output.Add(name.size(), [&streams, name] { PrintLine(streams.out, name); });
+  };
   ASSIGN_OR_RETURN(const KeyList found, StreamKeyNames(client, prefix, separator, print));
+  output.Finish();
   WarnOfHiddenKeys(found.is_filtered, streams.err);
   return kExitOk;
+}
+
+absl::StatusOr<KeyList> PrintKeys(const ApiClient& client, const std::string& key,
+                                  const QueryPairs& query,
+                                  const std::function<void(const KeyEntry&)>& print) {
+  OutputQueue output;
+  return StreamKeys(client, key, query, [&](const KeyEntry& entry) {
+    output.Add(entry.key.size() + entry.value.size(), [&print, entry] { print(entry); });
+  });
 }
 
 absl::StatusOr<int> GetKey(const ApiClient& client, const ParsedFlags& parsed,
@@ -104,7 +119,7 @@ absl::StatusOr<int> GetKey(const ApiClient& client, const ParsedFlags& parsed,
     PrintEntry(entry, parsed, streams.out);
   };
   const QueryPairs query = recurse ? QueryPairs{{"recurse", ""}} : QueryPairs();
-  ASSIGN_OR_RETURN(const KeyList found, StreamKeys(client, key, query, print));
+  ASSIGN_OR_RETURN(const KeyList found, PrintKeys(client, key, query, print));
   if (!recurse && !has_entries) return absl::NotFoundError("No key exists at: " + key);
   WarnOfHiddenKeys(found.is_filtered, streams.err);
   return kExitOk;
@@ -174,7 +189,7 @@ absl::StatusOr<int> ExportKeys(const ApiClient& client, const ParsedFlags& parse
         entry.flags, absl::Base64Escape(entry.value));
   };
   // After an error the list stays open, so that `kv import` rejects it.
-  ASSIGN_OR_RETURN(const KeyList found, StreamKeys(client, prefix, {{"recurse", ""}}, print));
+  ASSIGN_OR_RETURN(const KeyList found, PrintKeys(client, prefix, {{"recurse", ""}}, print));
   streams.out << (has_entries ? "\n]\n" : "[]\n");
   WarnOfHiddenKeys(found.is_filtered, streams.err);
   return kExitOk;

@@ -139,9 +139,15 @@ void HttpRelay::SendTo(const std::shared_ptr<Call>& call, const Path& path) {
   };
   RelayTerms terms = call->terms;
   terms.only_direct = path.by_neighbour;
+  // A call that can go nowhere else, and is not held, waits for the link to connect again.
+  const auto has_alternative = [&] {
+    const std::string& datacenter = call->request->datacenter();
+    return (call->terms.hold.for_server && datacenter == setup_.datacenter) ||
+           paths_.PathTo(datacenter, path.address).has_value();
+  };
   if (is_old) {
     call->cancel_attempt = old_servers_->Start(path, call->request, terms, std::move(done));
-  } else if (RelayClient& client = ClientFor(path); client.outage()) {
+  } else if (RelayClient& client = ClientFor(path); client.outage() && has_alternative()) {
     OnFailure(call, path.address, *client.outage());
   } else {
     call->cancel_attempt = client.Start(call->request, terms, std::move(done));

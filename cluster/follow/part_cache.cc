@@ -1,10 +1,12 @@
 #include "cluster/follow/part_cache.h"
 
 #include <algorithm>
+#include <numeric>
 #include <utility>
 
 #include "base/disk_writer.h"
 #include "base/log.h"
+#include "base/memory_budget.h"
 #include "base/status_macros.h"
 #include "base/store_later.h"
 #include "base/times.h"
@@ -245,7 +247,8 @@ bool PartCache::LetOldestGo(const MayGo& may_go) {
   return false;
 }
 
-void PartCache::FitShare() {
+// The entries answer DNS while no server does, so they count as stored state and hold no share.
+void PartCache::EvictIfShortOfMemory() {
   const auto bytes = [this] {
     size_t total = part_count_ * kCachedPartBytes;
     for (const auto& [name, of] : datacenters_) {
@@ -262,10 +265,10 @@ void PartCache::FitShare() {
                               const std::string&, const Part& part) {
     return part.use->used_ns < since;
   };
-  // Otherwise the share would keep what it was only granted by force.
-  if (std::exchange(is_over_share_, false)) share_.ForceResize(0);
-  while (!is_over_share_ && !share_.TryResize(bytes())) is_over_share_ = !LetOldestGo(is_unused);
-  if (is_over_share_) share_.ForceResize(bytes());
+  const auto parts = MemoryBudget::Shared().Read().max_bytes;
+  const uint64_t bytes_max = std::reduce(parts.begin(), parts.end());
+  while (bytes() > bytes_max && LetOldestGo(is_unused)) {
+  }
 }
 
 bool PartCache::MakeRoom() {
@@ -601,7 +604,7 @@ void PartCache::Tick() {
   }
   // What is told may have grown.
   while (part_octets_ > options_.octets_max && LetOldestGo()) changed = true;
-  FitShare();
+  EvictIfShortOfMemory();
   if (changed) Publish();
   Keep(false);
   // A client agent without entries only follows the list of datacenters, which it gets once a

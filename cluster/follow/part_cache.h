@@ -20,7 +20,6 @@
 #include "base/data_file.h"
 #include "base/loop.h"
 #include "base/loop_mailbox.h"
-#include "base/memory_budget.h"
 #include "base/mutex.h"
 #include "base/published.h"
 #include "base/subscription.h"
@@ -229,8 +228,8 @@ class PartCache {
   // is none.
   using MayGo = std::function<bool(const std::string& datacenter, const Part&)>;
   bool LetOldestGo(const MayGo& may_go = nullptr);
-  // Evicts parts until the rest fits the memory budget.
-  void FitShare();
+  // Evicts parts until the rest is no larger than the memory budget.
+  void EvictIfShortOfMemory();
   // Lets parts go until one more has room; false: those that are left are needed.
   bool MakeRoom();
   void Open(const std::string& datacenter, const registry::Topic& topic, Part& part);
@@ -277,8 +276,6 @@ class PartCache {
   UseOrder use_order_;
   uint64_t revocations_paid_ms_ = 0;  // When the rate limit of SaveRevocation is fully restored.
   size_t part_count_ = 0, part_octets_ = 0;
-  MemoryShare share_{MemoryShare::Cache{"catalog entries"}};
-  bool is_over_share_ = false;
   bool unkept_ = false;  // Something has changed since it was last written.
   uint64_t kept_ms_ = 0;
   DataFile kept_file_;

@@ -14,6 +14,8 @@ namespace {
 // The part of a body that may be on its way or unread. With a round trip of 100 ms, it allows
 // about 8 MB/s.
 constexpr uint64_t kRelayWindowBytes = uint64_t{1} << 20;
+// The share of a body that passes one piece at a time.
+constexpr uint64_t kNarrowShareBytes = kRelayPieceBytes + kRelayFrameBytesMax;
 
 }  // namespace
 
@@ -177,8 +179,18 @@ void RelayClient::OnResponse(const std::shared_ptr<Call>& call, const RelayFrame
   const bool is_whole =
       size <= kRelayWindowBytes || (!call->terms.streams && size != RelayFrame::kUnknownSize);
   call->window = is_whole ? 0 : kRelayWindowBytes;
-  const uint64_t bytes =
+  uint64_t bytes =
       is_whole ? std::min<uint64_t>(size, INT64_MAX) : kRelayWindowBytes + kRelayFrameBytesMax;
+  if (const auto share = std::make_shared<MemoryShare>(call->terms.client);
+      call->terms.streams && bytes > kNarrowShareBytes) {
+    // A wide window must leave room for the narrow ones of many other responses.
+    if (share->TryResize(bytes + share->budget().LargestShare() / 2)) {
+      share->ForceResize(bytes);
+      return OnRoom(call, size, share);
+    }
+    call->window = kRelayPieceBytes;
+    bytes = kNarrowShareBytes;
+  }
   AwaitShare(mailbox_, call->terms.client, bytes,
              [this, size, weak = std::weak_ptr<Call>(call)](MemoryBudget::Granted share) {
                const std::shared_ptr<Call> alive = weak.lock();

@@ -20,7 +20,7 @@ constexpr char kPlainLinkByte = 'R', kTlsLinkByte = 'S';
 constexpr size_t kFrameHeaderBytes = 22;
 // Silence is counted in ticks, so that a stall of this loop is not blamed on the peer.
 constexpr absl::Duration kClientLinkTick = absl::Seconds(1), kServerLinkTick = absl::Seconds(5);
-constexpr int kPingTicks = 2, kSilentTicksMax = 4, kConnectTicksMax = 2, kHelloTicksMax = 10;
+constexpr int kPingTicks = 2, kSilentTicksMax = 4, kConnectTicksMax = 2;
 // A server reads nothing more from a client that leaves this much unread.
 constexpr size_t kUnreadBytesMax = size_t{1} << 20;
 constexpr size_t kKeptBufferBytes = 4096;
@@ -285,8 +285,7 @@ void RelayLink::Write() {
 }
 
 void RelayLink::Tick() {
-  int ticks_max = kSilentTicksMax;
-  if (is_client_ && !is_greeted_) ticks_max = is_connected_ ? kHelloTicksMax : kConnectTicksMax;
+  const int ticks_max = is_connected_ ? kSilentTicksMax : kConnectTicksMax;
   if (++silent_ticks_ >= ticks_max) return Fail(absl::DeadlineExceededError("timed out"));
   if (is_greeted_ && silent_ticks_ == kPingTicks) Send({.type = RelayFrame::Type::kPing});
 }

@@ -5,9 +5,16 @@
 #include <vector>
 
 #include "http/api/forward.h"
+#include "http/server/room.h"
 
 namespace pharos::http {
 namespace {
+
+absl::Status NoRoomForWholeResponse() {
+  return absl::ResourceExhaustedError(
+      "the server has no memory to send this response whole, as an agent of Pharos 0.6.0 needs "
+      "it; upgrade that agent, or ask for less at a time");
+}
 
 // Kept alive by the handler, and then by the request for the next piece.
 class OldAnswer : public std::enable_shared_from_this<OldAnswer> {
@@ -20,6 +27,7 @@ class OldAnswer : public std::enable_shared_from_this<OldAnswer> {
   }
 
   void Start(const RelayedHandler& handler) {
+    is_read_ = call_.request.method() == "GET";
     on_gone_ = handler({std::move(call_.request), call_.only_direct, share().client()},
                        std::bind_front(&OldAnswer::OnResponse, shared_from_this()));
   }
@@ -33,10 +41,7 @@ class OldAnswer : public std::enable_shared_from_this<OldAnswer> {
   // The body exists twice while gRPC serializes the message.
   absl::Status Reserve(size_t bytes) {
     bytes_ += bytes;
-    if (share().Resize(2 * bytes_).ok()) return absl::OkStatus();
-    return absl::ResourceExhaustedError(
-        "the server has no memory to send this response whole, as an agent of Pharos 0.6.0 needs "
-        "it; upgrade that agent, or ask for less at a time");
+    return share().Resize(2 * bytes_).ok() ? absl::OkStatus() : NoRoomForWholeResponse();
   }
 
   void OnResponse(absl::StatusOr<Response> response) {
@@ -45,16 +50,23 @@ class OldAnswer : public std::enable_shared_from_this<OldAnswer> {
     message_ = HeadOf(*response);
     stream_ = std::move(response->stream);
     if (stream_ != nullptr) return Pull();
-    if (response->body != nullptr) {
-      const std::string& body = response->body->plain();
-      // A small response may be that of a write, which a refusal would misreport.
-      if (response->body->is_small()) {
-        share().ForceResize(2 * body.size());
-      } else if (absl::Status room = Reserve(body.size()); !room.ok()) {
-        return Finish(std::move(room));
-      }
-      message_.set_body(body);
+    const std::shared_ptr<const Body> body = response->body;
+    if (body == nullptr) return Finish(std::move(message_));
+    const size_t bytes = 2 * body->plain().size();
+    // A refusal would tell the sender that its write has had no effect.
+    if (body->is_small() || !is_read_) {
+      share().ForceResize(bytes);
+      return FinishWith(*body);
     }
+    WaitForRoom(mailbox_, call_.response_share, bytes,
+                [self = shared_from_this(), body,
+                 held = body->Hold(share().client(), true)](const absl::Status& room) {
+                  room.ok() ? self->FinishWith(*body) : self->Finish(NoRoomForWholeResponse());
+                });
+  }
+
+  void FinishWith(const Body& body) {
+    message_.set_body(body.plain());
     Finish(std::move(message_));
   }
 
@@ -88,6 +100,7 @@ class OldAnswer : public std::enable_shared_from_this<OldAnswer> {
   std::shared_ptr<BodyStream> stream_;
   std::vector<std::string> pieces_;
   size_t bytes_ = 0;
+  bool is_read_ = false;
 };
 
 }  // namespace

@@ -13,11 +13,27 @@ bool IsTreeRead(const kv::v1::Operation& operation) {
          operation.verb() == kv::v1::Operation::VERB_GET_TREE;
 }
 
+bool IsGet(const kv::v1::Operation& operation) {
+  return operation.verb() == kv::v1::Operation::VERB_GET ||
+         operation.verb() == kv::v1::Operation::VERB_GET_OR_EMPTY;
+}
+
+// Whether `read` may return what an earlier operation of its transaction has written.
+bool MayReturn(const kv::v1::Operation& read, const kv::v1::Operation& earlier) {
+  if (!(IsGet(read) || IsTreeRead(read)) || kv::IsRead(earlier) ||
+      read.target() != earlier.target()) {
+    return false;
+  }
+  if (IsTreeRead(read)) return earlier.key().starts_with(read.key());
+  return read.target() == kv::v1::Operation::TARGET_KEY
+             ? read.key() == earlier.key()
+             : read.record().node().name() == earlier.record().node().name();
+}
+
 // Of an operation that is no tree read.
 size_t BytesOfKeyRead(const kv::Store& store, const kv::v1::Operation& operation) {
-  const bool returns_value = operation.target() == kv::v1::Operation::TARGET_KEY &&
-                             (operation.verb() == kv::v1::Operation::VERB_GET ||
-                              operation.verb() == kv::v1::Operation::VERB_GET_OR_EMPTY);
+  const bool returns_value =
+      operation.target() == kv::v1::Operation::TARGET_KEY && IsGet(operation);
   const kv::Entry* const entry = returns_value ? store.keys.Find(operation.key()) : nullptr;
   return entry == nullptr ? 0 : entry->bytes() * 4 / 3;
 }
@@ -77,17 +93,16 @@ size_t MeasureKeyReads(const kv::Store& store, const Access& access,
 size_t MeasureCopiedRecords(const kv::Store& store, const registry::Snapshot& catalog,
                             const kv::v1::Transaction& transaction) {
   size_t bytes = MeasureKeyReads(store, Access(*acl::Authorizer::Everything()), transaction);
-  size_t written = 0;  // A read may return what the operations before it have written.
-  for (const kv::v1::Operation& operation : transaction.operations()) {
-    if (operation.target() != kv::v1::Operation::TARGET_KEY) {
+  const auto& operations = transaction.operations();
+  for (int i = 0; i < operations.size(); ++i) {
+    if (operations[i].target() != kv::v1::Operation::TARGET_KEY) {
       kv::v1::Result one;
-      kv::ReadCatalogRecord(catalog, operation, &one);
+      kv::ReadCatalogRecord(catalog, operations[i], &one);
       bytes += one.ByteSizeLong();
     }
-    if (kv::IsRead(operation)) {
-      bytes += written;
-    } else {
-      written += operation.ByteSizeLong();
+    for (int earlier = 0; earlier < i; ++earlier) {
+      if (MayReturn(operations[i], operations[earlier]))
+        bytes += operations[earlier].ByteSizeLong();
     }
   }
   return bytes;

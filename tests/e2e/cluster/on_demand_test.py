@@ -2,7 +2,7 @@
 import unittest
 
 from tests import support
-from tests.support import Cluster, until, wire
+from tests.support import Cluster, capped, until, wire
 
 ON_DEMAND = {"catalog_replica": "on-demand", "prefetch_services": ["always"],
              "on_demand": {"max_topics": 8}}
@@ -102,6 +102,20 @@ class OnDemand(unittest.TestCase):
             until(lambda: not addresses(agent, "t99.large.service.consul"), "the failed instance is gone")
             self.assertLess(agent.metric("pharos_parts_octets_total") - whole, 10_000)
             self.assertEqual(addresses(agent, "t98.large.service.consul"), {"10.3.0.98"})
+
+    def test_cached_names_are_not_limited_to_the_memory_for_caches(self):
+        with Cluster.datacenter(server_count=1, client_count=1, client_config=ON_DEMAND) as dc:
+            server, agent = dc.servers[0], dc.clients[0]
+            agent.stop()
+            agent.prefix = capped.cap(96)
+            dc.wait_ready([agent.start(on_demand={"idle_timeout": "4s"})])
+            service = {"Service": "large", "Meta": {f"key{n}": "x" * 500 for n in range(60)}}
+            for n in range(100):
+                body = {"Node": f"host-{n}", "Address": f"10.2.0.{n}", "Service": service}
+                self.assertEqual(server.ask("PUT", "/v1/catalog/register", body).status, 200)
+            self.assertTrue(addresses(agent, "large.service.consul"))
+            until(lambda: agent.metric("pharos_parts_idle_total") + agent.metric("pharos_parts_evicted_total"), "it is dropped")
+            self.assertEqual(agent.metric("pharos_parts_evicted_total"), 0)
 
     def test_an_agent_gives_up_names_for_which_its_server_has_no_room(self):
         with Cluster.datacenter(1, 0, "dc2") as far, Cluster.datacenter(1, 1, "dc1", join_wan=far.wan) as near:

@@ -62,6 +62,18 @@ class Relay(unittest.TestCase):
         self.assertEqual(self.client.ask("GET", "kv/tree/00?raw&dc=dc2").body, VALUE)
         self.assert_is_tree(paused.read())
 
+    def test_an_export_downloads_all_while_its_output_is_not_read(self):
+        def sent():
+            return self.client.metric("pharos_http_sent_bytes_total")
+
+        before = sent()
+        command = [support.PHAROS, "kv", "export", f"-http-addr={self.client.address}:{PORTS['http']}", "-datacenter=dc2", "tree/"]
+        with subprocess.Popen(command, stdout=subprocess.PIPE) as export:
+            until(lambda: sent() - before > 0.9 * KEY_COUNT * len(VALUE) and self.client.metric('pharos_memory_budget_bytes{part="large"}') == 0,
+                  "the response is complete", 120, pause=1)
+            self.assertEqual(len(json.load(export.stdout)), KEY_COUNT)
+        self.assertEqual(export.returncode, 0)
+
     def test_a_server_sends_no_more_than_it_is_asked_for(self):
         link = self.link(self.server)
         link.request(1, message("kv/tree/", "dc2", recurse="").SerializeToString())

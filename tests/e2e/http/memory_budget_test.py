@@ -108,6 +108,11 @@ class MemoryBudget(unittest.TestCase):
         self.assertEqual(self.agent.ask("GET", "kv/refused", token=MANAGER).status, 404)
         self.assertRegex(self.announce(16 << 20).recv(999), rb"(?s) 429 .*a retry cannot succeed")
 
+    def test_checks_after_writes_need_no_room_for_values(self):
+        writes = [{"KV": {"Verb": "set", "Key": f"set/{n}", "Value": "AAAA" * 1800}} for n in range(64)]
+        checks = [{"KV": {"Verb": "check-not-exists", "Key": f"absent/{n}"}} for n in range(64)]
+        self.assertEqual(len(must(self.agent, "PUT", "txn", writes + checks)["Results"]), 64)
+
     def test_many_large_reads_take_turns(self):
         def read(number):
             return self.agent.ask("GET", f"kv/app/{number % KEYS:03}?raw", token=MANAGER, seconds=60).body
