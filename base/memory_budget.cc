@@ -79,7 +79,8 @@ bool MemoryBudget::Set(MemoryShare& share, size_t bytes, bool force) {
     Account& from = accounts_[IndexOf(share.part_)];
     from.bytes -= share.bytes_;
     const auto client = from.by_client.find(share.client_);
-    if ((client->second -= share.bytes_) == 0) from.by_client.erase(client);
+    client->second -= share.bytes_;
+    if (client->second == 0) from.by_client.erase(client);
   }
   if (bytes > 0) {
     Account& to = accounts_[IndexOf(part)];

@@ -51,7 +51,7 @@ uint64_t ArrayBytes(const Vector& items) {
 }
 
 uint64_t PairBytes(const StringPairs& pairs) {
-  uint64_t bytes = pairs.empty() ? 0 : HeapBytes(sizeof(pairs)) + ArrayBytes(pairs);
+  uint64_t bytes = pairs.empty() ? 0 : HeapBytes(sizeof(StringPairs)) + ArrayBytes(pairs);
   for (const auto& [key, value] : pairs) bytes += LongTextBytes(key) + LongTextBytes(value);
   return bytes;
 }
@@ -239,7 +239,8 @@ uint64_t RecordBytes(const Service& service) {
                    LongTextBytes(service.id) + LongTextBytes(service.name) + AddressBytes(service) +
                    PairBytes(service.meta) +
                    (service.details.empty() ? 0 : DetailBytes(service.details));
-  if (!service.tags.empty()) bytes += HeapBytes(sizeof(*service.tags)) + ArrayBytes(*service.tags);
+  if (!service.tags.empty())
+    bytes += HeapBytes(sizeof(std::vector<std::string>)) + ArrayBytes(*service.tags);
   for (const std::string& tag : service.tags) bytes += LongTextBytes(tag);
   return bytes;
 }

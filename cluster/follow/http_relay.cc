@@ -226,7 +226,8 @@ std::function<void()> SharedHttpRelay::Send(peer::v1::HttpRequest request, Done 
   }
   // It lives until the request is answered, and only the loop uses it.
   const auto give_up = std::make_shared<std::function<void()>>();
-  const auto take = [done, share, give_up](absl::StatusOr<RelayedResponse> response) {
+  const auto take = [done = std::move(done), share,
+                     give_up](absl::StatusOr<RelayedResponse> response) {
     response.ok() ? done(std::move(response->message)) : done(response.status());
   };
   const bool is_posted =
@@ -236,7 +237,7 @@ std::function<void()> SharedHttpRelay::Send(peer::v1::HttpRequest request, Done 
         *give_up =
             relay_->Send(std::move(request), {.hold = hold, .client = kOwnRequestsClient}, take);
       });
-  if (!is_posted) done(Stopping());
+  if (!is_posted) take(Stopping());
   return [this, weak = std::weak_ptr(give_up)] {
     if (const auto alive = weak.lock()) loop_.Post([alive] { *alive ? (*alive)() : void(); });
   };

@@ -92,7 +92,8 @@ TEST(StateSize, IsCloseToTheMemoryOfEveryKindOfRecord) {
   {
     const int64_t before = AllocatedBytes();
     const std::string probe(100'000, 'x');
-    if (AllocatedBytes() == before) GTEST_SKIP() << "a sanitizer has replaced the allocator";
+    if (AllocatedBytes() - before < std::ssize(probe))
+      GTEST_SKIP() << "a sanitizer has replaced the allocator";
   }
   const std::string session_node =
       "commands { register { node { name: 'n' address: '10.9.9.9' } "

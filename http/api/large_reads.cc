@@ -110,7 +110,7 @@ void LargeReads::MakeAndRespond(const std::shared_ptr<Exchange>& exchange, size_
   const auto response = std::make_shared<Response>();
   tasks_.Run(
       PoolTasks::LengthOf(cost),
-      [response, make, wants_gzip = exchange->accepts_gzip()] {
+      [response, make = std::move(make), wants_gzip = exchange->accepts_gzip()] {
         *response = make();
         if (wants_gzip) CompressIfLarge(*response);
       },
