@@ -6,6 +6,7 @@
 #include <cmath>
 #include <limits>
 
+#include "absl/strings/str_cat.h"
 #include "absl/strings/str_format.h"
 #include "absl/strings/str_replace.h"
 #include "base/text.h"
@@ -35,7 +36,7 @@ Labels EncodeLabels(Labels labels) {
   for (auto& [name, value] : labels) {
     if (value.size() <= kLabelBytesMax && IsUtf8(value)) continue;
     const std::string hash = absl::StrFormat("~%016x", StableHash(value));
-    value = ToUtf8(value, kLabelBytesMax - hash.size()) + hash;
+    value = absl::StrCat(ToUtf8(value, kLabelBytesMax - hash.size()), hash);
   }
   return labels;
 }
