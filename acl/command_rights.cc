@@ -122,6 +122,8 @@ absl::Status CheckOne(const Holders& holders, const Snapshot& catalog, const Com
       return CheckQuery(holders, catalog, change.delete_prepared_query().id(), nullptr);
     case Command::kSetIngressGateway:
     case Command::kDeleteIngressGateway:
+    case Command::kSetEntry:
+    case Command::kDeleteEntry:
       return holders.Check(Resource::kOperator, "");
     case Command::kAcl:
       // The first token has nobody to allow it; whether it may be made is the catalog's to say.

@@ -35,6 +35,8 @@ Handled SignedAnswers::Answer(const Query& query, const ServiceLookup* service,
                    : dns::Answer(query, context, reply);
   };
   // First as for any client, so that a set that is signed already gets its usual random order.
+  const Random before = context.random;
+  context.scratch.draw.reset();
   Handled handled = answer_unsigned();
   if (is_fast) counters_.fast_path.Add();
   if (handled.outcome == Outcome::kReply) {
@@ -54,9 +56,16 @@ Handled SignedAnswers::Answer(const Query& query, const ServiceLookup* service,
       return handled;
     }
   }
+  // A split's target is drawn once. A few generators could not give each target its share.
+  if (context.scratch.draw && handled.outcome != Outcome::kReply) {
+    continue_with = before;
+    return handled;
+  }
   continue_with = SubsetGenerator(query, context);
   const Random own = std::exchange(context.random, continue_with);
+  context.scratch.repeats_draw = context.scratch.draw.has_value();
   handled = answer_unsigned();
+  context.scratch.repeats_draw = false;
   context.random = own;
   if (handled.outcome == Outcome::kReply) {
     handled.reply_octets = Sign(query, context, reply, handled.reply_octets);

@@ -83,6 +83,30 @@ class SignedAnswersTest : public AnswerTest {
   std::vector<uint8_t> request_;
 };
 
+TEST_F(SignedAnswersTest, ASplitKeepsItsSharesAndIsNotCached) {
+  config_.enable_truncate = true;
+  config_.soa.minimum_s = 60;
+  LoadBig("big", 200);
+  LoadText(R"(commands { set_entry { splitter { name: "big"
+      splits { weight: 9700 } splits { weight: 300 service: "single" } } } }
+      commands { set_entry { resolver { name: "empty" redirect { service: "sick" } } } })");
+  int canary = 0;
+  for (int i = 0; i < 2000; ++i) {
+    const size_t bytes =
+        HandleSigned("big.service.consul.", RrType::kA, 512, Transport::kUdp).reply_octets;
+    ASSERT_EQ(LoadU16(&reply_[2]) & kFlagTc, 0);
+    canary += bytes < 250;
+  }
+  EXPECT_NEAR(canary, 60, 25);
+  EXPECT_THAT(AskSigned("big.service.consul.", RrType::kA).answer, Not(IsEmpty()));
+  EXPECT_THAT(AskSigned("big.service.consul.", RrType::kSrv, 1232, Transport::kTcp).answer,
+              Contains(HasSubstr("SRV 1 65535 9000")));
+  const Judged no_data = AskSigned("big.service.consul.", RrType::kAaaa);
+  EXPECT_THAT(no_data.authority, ::testing::Each(HasSubstr(". 0 IN ")));
+  EXPECT_THAT(no_data.authority, SizeIs(4));
+  EXPECT_THAT(AskSigned("empty.service.consul.", RrType::kA).Status(), StartsWith("NOERROR"));
+}
+
 TEST_F(SignedAnswersTest, EveryFormOfNameValidates) {
   LoadBig("big", 90);
   LoadText(R"(commands { register { node { name: "n" address: "10.0.0.9" }

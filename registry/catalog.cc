@@ -1,8 +1,9 @@
 #include "registry/catalog.h"
 
+#include <google/protobuf/util/message_differencer.h>
+
 #include <algorithm>
 #include <deque>
-#include <map>
 #include <optional>
 #include <set>
 #include <utility>
@@ -15,6 +16,7 @@
 #include "registry/other_state.h"
 #include "registry/records.h"
 #include "registry/service_update.h"
+#include "registry/steering.h"
 
 namespace pharos::registry {
 namespace {
@@ -67,11 +69,6 @@ std::set<std::string> ChangedServiceIds(const NodeEntry& before, const NodeEntry
     if (is != nullptr) ids.insert(LowerCase(is->service_id));
   });
   return ids;
-}
-
-ServiceSlot MakeSlot(std::unique_ptr<ServiceEntry> entry, uint64_t index) {
-  const FewAddresses few = FewAddresses::Of(*entry);
-  return {few, Ref<const ServiceEntry>(entry.release()), index};
 }
 
 // The service in a mesh that an instance of this one takes connections for, in lower case; empty
@@ -150,21 +147,6 @@ void CountNetworks(Counts& counts, const IpAddress& ip, int change) {
   }
 }
 
-// The table again with another set of gateways.
-std::unique_ptr<IngressTable> MakeIngressTable(
-    std::map<std::string, IngressTable::Gateway, std::less<>> gateways) {
-  auto table = std::make_unique<IngressTable>();
-  table->gateways = std::move(gateways);
-  for (const auto& [name, gateway] : table->gateways) {
-    std::set<std::string> services;
-    for (const auto& listener : gateway.definition.listeners()) {
-      for (const auto& service : listener.services()) services.insert(LowerCase(service.name()));
-    }
-    for (const std::string& service : services) table->by_service[service].push_back(name);
-  }
-  return table;
-}
-
 }  // namespace
 
 Catalog::Catalog(std::string datacenter) { head_.datacenter_ = std::move(datacenter); }
@@ -202,6 +184,7 @@ void Catalog::Unpublished::Append(Unpublished later) {
   append(later.services, services);
   append(later.connect, connect);
   nodes.merge(later.nodes);
+  steered.merge(later.steered);
   for (const auto& [network, change] : later.networks) networks[network] += change;
 }
 
@@ -217,7 +200,8 @@ absl::Status Catalog::ApplyBatch(uint64_t index, const catalog::v1::Batch& batch
       return applied;
     }
   }
-  if (earlier.nodes.empty() && earlier.services.empty()) return absl::OkStatus();
+  if (earlier.nodes.empty() && earlier.services.empty() && earlier.steered.empty())
+    return absl::OkStatus();
   earlier.Append(std::move(unpublished_));
   unpublished_ = std::move(earlier);
   return absl::OkStatus();
@@ -236,15 +220,10 @@ absl::Status Catalog::ApplyOne(uint64_t index, const catalog::v1::Command& comma
     }
     case catalog::v1::Command::kDeletePreparedQuery:
       return DeleteQuery(index, command.delete_prepared_query().id());
-    case catalog::v1::Command::kSetIngressGateway:
-      SetIngress(index, command.set_ingress_gateway());
-      return absl::OkStatus();
-    case catalog::v1::Command::kDeleteIngressGateway:
-      DeleteIngress(index, command.delete_ingress_gateway().name());
-      return absl::OkStatus();
     case catalog::v1::Command::kAcl:
       return head_.acl_.Apply(index, command.acl());
     default:
+      if (const auto change = EntryChangeOf(command)) return ChangeEntry(index, command, *change);
       Deregister(index, command.deregister());
       return absl::OkStatus();
   }
@@ -429,25 +408,40 @@ void Catalog::UpdateAddress(const T* before, const Ref<const T>* after) {
 
 void Catalog::FinishService(const std::string& name, ServiceChange& changed) {
   const ServiceSlot* slot = head_.services_.Find(name);
+  const bool is_steered = slot != nullptr && slot->is_steered;
   if (slot != nullptr && changed.instances.empty()) {
-    head_.services_.Set(name, {slot->few, slot->entry, changed.index});
+    head_.services_.Set(name, {slot->few, is_steered, slot->entry, changed.index});
     return;
   }
   const ServiceEntry* before = slot == nullptr ? nullptr : slot->entry.get();
-  std::unique_ptr<ServiceEntry> entry =
-      UpdateService(name, before, changed.instances.Sorted(), selections_);
+  Ref<const ServiceEntry> entry(
+      UpdateService(name, before, changed.instances.Sorted(), selections_).release());
   CountService(before, entry.get());
-  if (entry == nullptr) {
-    if (head_.services_.Erase(name)) head_.extinction_index_ = changed.index;
+  if (before != nullptr && !entry) head_.extinction_index_ = changed.index;
+  SetServiceSlot(name, {{}, is_steered, std::move(entry), changed.index});
+}
+
+void Catalog::FinishSteered(const std::string& name) {
+  const ServiceSlot* const known = head_.services_.Find(name);
+  ServiceSlot slot = known == nullptr ? ServiceSlot() : *known;
+  const bool is_steered = head_.entries_.Steers(name);
+  if (std::exchange(slot.is_steered, is_steered) != is_steered)
+    SetServiceSlot(name, std::move(slot));
+}
+
+void Catalog::SetServiceSlot(const std::string& name, ServiceSlot slot) {
+  if (!slot.entry && !slot.is_steered) {
+    head_.services_.Erase(name);
     return;
   }
-  head_.services_.Set(name, MakeSlot(std::move(entry), changed.index));
+  slot.few = slot.is_steered ? FewAddresses() : FewAddresses::Of(*slot.entry);
+  head_.services_.Set(name, std::move(slot));
 }
 
 void Catalog::FinishConnect(const std::string& name, ServiceChange& changed) {
   const ServiceSlot* slot = head_.connect_.Find(name);
   if (slot != nullptr && changed.instances.empty()) {
-    head_.connect_.Set(name, {slot->few, slot->entry, changed.index});
+    head_.connect_.Set(name, {{}, false, slot->entry, changed.index});
     return;
   }
   std::unique_ptr<ServiceEntry> entry = UpdateService(
@@ -455,7 +449,7 @@ void Catalog::FinishConnect(const std::string& name, ServiceChange& changed) {
   if (entry == nullptr) {
     head_.connect_.Erase(name);
   } else {
-    head_.connect_.Set(name, MakeSlot(std::move(entry), changed.index));
+    head_.connect_.Set(name, {{}, false, Ref<const ServiceEntry>(entry.release()), changed.index});
   }
 }
 
@@ -523,28 +517,39 @@ void Catalog::IndexQuery(const PreparedQuery* query, const Ref<const PreparedQue
   set(head_.queries_by_name_);
 }
 
-void Catalog::SetIngress(uint64_t index, const catalog::v1::IngressGateway& gateway) {
-  auto gateways = head_.ingress().gateways;
-  const auto [known, is_new] = gateways.try_emplace(LowerCase(gateway.name()));
-  known->second.definition = gateway;
-  known->second.modify_index = index;
-  if (is_new) known->second.create_index = index;
-  head_.ingress_ = Ref<const IngressTable>(MakeIngressTable(std::move(gateways)).release());
-  head_.ingress_index_ = index;
+absl::Status Catalog::ChangeEntry(uint64_t index, const catalog::v1::Command& command,
+                                  const EntryChange& change) {
+  const std::string name = LowerCase(change.name);
+  const ConfigEntry* const before = head_.entries_.Find(change.kind, name);
+  if (command.has_cas() && command.cas() != (before == nullptr ? 0 : before->modify_index))
+    return absl::AlreadyExistsError("the entry does not have the ModifyIndex that was given");
+  if (before == nullptr && !change.definition) return absl::OkStatus();
+  Ref<const ConfigEntry> after;
+  if (change.definition) {
+    ASSIGN_OR_RETURN(std::unique_ptr<ConfigEntry> made, MakeConfigEntry(*change.definition));
+    made->create_index = before == nullptr ? index : before->create_index;
+    made->modify_index = index;
+    after = Ref<const ConfigEntry>(made.release());
+  }
+  Ref<const ConfigEntry> kept(before);
+  head_.entries_.Set(change.kind, name, std::move(after));
+  if (change.kind != EntryKind::kGateway) {
+    if (absl::Status fits = checks_steering_ ? CheckSteering(head_, name) : absl::OkStatus();
+        !fits.ok()) {
+      head_.entries_.Set(change.kind, name, std::move(kept));
+      return fits;
+    }
+    unpublished_.steered.insert(name);
+  }
+  head_.entries_index_ = index;
   changed_ = true;
-}
-
-void Catalog::DeleteIngress(uint64_t index, const std::string& name) {
-  auto gateways = head_.ingress().gateways;
-  if (gateways.erase(LowerCase(name)) == 0) return;
-  head_.ingress_ = Ref<const IngressTable>(MakeIngressTable(std::move(gateways)).release());
-  head_.ingress_index_ = index;
-  changed_ = true;
+  return absl::OkStatus();
 }
 
 void Catalog::CountService(const ServiceEntry* before, const ServiceEntry* after) {
   const auto count_instances = [this](const ServiceEntry* entry, int change) {
     if (entry == nullptr) return;
+    head_.service_count_ += static_cast<size_t>(change);
     const Selection& everyone = entry->all.everyone;
     const size_t by_health[] = {everyone.passing_count(),
                                 everyone.healthy_count() - everyone.passing_count(),
@@ -569,7 +574,11 @@ void Catalog::BeginImage(std::string datacenter) {
   head_.datacenter_ = std::move(datacenter);
   head_.queries_ = head_.queries_by_name_ = head_.query_templates_ = {};
   head_.query_suffixes_ = {};
-  head_.ingress_ = {};
+  for (const EntryKind kind : kSteeringKinds) {
+    head_.entries_.ForEach(
+        kind, [this](const std::string& name, const auto&) { unpublished_.steered.insert(name); });
+  }
+  head_.entries_ = {};
   head_.acl_ = {};
 }
 
@@ -654,17 +663,26 @@ absl::Status Catalog::AddFromImage(const catalog::v1::ImageQuery& given, const S
   return absl::OkStatus();
 }
 
-absl::Status Catalog::AddFromImage(const catalog::v1::ImageGateway& given) {
-  auto gateways = head_.ingress().gateways;
-  const auto [added, is_new] = gateways.try_emplace(LowerCase(given.gateway().name()));
-  if (!is_new) {
-    return absl::DataLossError(
-        absl::StrFormat("the snapshot contains gateway \"%s\" twice", given.gateway().name()));
+absl::Status Catalog::AddFromImage(const catalog::v1::ImageEntry& given, const Snapshot& former) {
+  const EntryKind kind = EntryKindOf(given.entry());
+  const std::string name = LowerCase(EntryName(given.entry()));
+  if (head_.entries_.Find(kind, name) != nullptr) {
+    return absl::DataLossError(absl::StrFormat("the snapshot contains %s \"%s\" twice",
+                                               EntryKindName(kind), EntryName(given.entry())));
   }
-  added->second = {.definition = given.gateway(),
-                   .create_index = given.create_index(),
-                   .modify_index = given.modify_index()};
-  head_.ingress_ = Ref<const IngressTable>(MakeIngressTable(std::move(gateways)).release());
+  const ConfigEntry* const known = former.entries().Find(kind, name);
+  Ref<const ConfigEntry> entry(known);
+  if (known == nullptr || known->create_index != given.create_index() ||
+      known->modify_index != given.modify_index() ||
+      !google::protobuf::util::MessageDifferencer::Equals(known->definition, given.entry())) {
+    absl::StatusOr<std::unique_ptr<ConfigEntry>> made = MakeConfigEntry(given.entry());
+    if (!made.ok()) return absl::DataLossError(made.status().message());
+    (*made)->create_index = given.create_index();
+    (*made)->modify_index = given.modify_index();
+    entry = Ref<const ConfigEntry>(made->release());
+  }
+  head_.entries_.Set(kind, name, std::move(entry));
+  if (kind != EntryKind::kGateway) unpublished_.steered.insert(name);
   return absl::OkStatus();
 }
 
@@ -697,7 +715,7 @@ void Catalog::FinishImage(const catalog::v1::ImageHeader& header) {
   head_.services_index_ = header.services_index();
   head_.checks_index_ = header.checks_index();
   head_.queries_index_ = header.queries_index();
-  head_.ingress_index_ = header.ingress_index();
+  head_.entries_index_ = header.entries_index();
   head_.extinction_index_ = header.extinction_index();
   head_.changed_unix_s_ = header.changed_unix_s();
 }
@@ -705,7 +723,7 @@ void Catalog::FinishImage(const catalog::v1::ImageHeader& header) {
 void Catalog::MoveTo(uint64_t index) {
   for (uint64_t* of :
        {&head_.index_, &head_.nodes_index_, &head_.services_index_, &head_.checks_index_,
-        &head_.queries_index_, &head_.ingress_index_, &head_.extinction_index_}) {
+        &head_.queries_index_, &head_.entries_index_, &head_.extinction_index_}) {
     *of = index;
   }
   head_.acl_.MoveTo(index);
@@ -726,6 +744,9 @@ void Catalog::Supersede(const Snapshot& before) {
         change->second.index = slot->modify_index;
     });
   };
+  head_.entries_.ForEachChanged(before.entries_, [this](const std::string& name, auto*, auto*) {
+    unpublished_.steered.insert(name);
+  });
   add(before.services_, head_.services_, unpublished_.services);
   add(before.connect_, head_.connect_, unpublished_.connect);
 }
@@ -742,14 +763,16 @@ std::unique_ptr<const Snapshot> Catalog::MakeSnapshot() {
               .node_names = {unpublished_.nodes.begin(), unpublished_.nodes.end()},
               .service_names = {},
               .connect_names = {},
+              .steered_names = {unpublished_.steered.begin(), unpublished_.steered.end()},
               .queries = head_.queries_index_ > since,
-              .ingress = head_.ingress_index_ > since,
+              .entries = head_.entries_index_ > since,
               .acl = head_.acl_.index() > since,
               .replaced = replaced};
   std::ranges::sort(changes_.node_names);
   changes_.service_names =
       FinishInOrder(unpublished_.services,
                     [this](const auto& name, auto& change) { FinishService(name, change); });
+  for (const std::string& name : changes_.steered_names) FinishSteered(name);
   changes_.connect_names =
       FinishInOrder(unpublished_.connect,
                     [this](const auto& name, auto& change) { FinishConnect(name, change); });

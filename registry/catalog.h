@@ -26,13 +26,16 @@ class Catalog {
   explicit Catalog(const Snapshot& snapshot) : head_(snapshot) {}
 
   // The only way in. `index` grows with every call. All or nothing: an error (the words of
-  // ValidateCommand, or NotFound for a reference to what is not there) leaves the catalog as it
-  // was. Deterministic: the same commands at the same indexes give the same catalog everywhere.
+  // ValidateCommand or CheckSteering, NotFound for a reference to what is not there, or
+  // AlreadyExists if `cas` does not match) leaves the catalog as it was. Deterministic: the same
+  // commands at the same indexes give the same catalog everywhere.
   absl::Status Apply(uint64_t index, const catalog::v1::Command& command);
 
   // For a copy of the servers' catalog: a prepared query in a command may have the digest of its
   // token. Otherwise that field is ignored.
   void KeepQueryDigests() { keeps_query_digests_ = true; }
+  // For a copy that has only some entries, or gets them in any order: they need not fit together.
+  void SkipSteeringChecks() { checks_steering_ = false; }
 
   // The catalog as it now stands. Cost is that of what changed since the last call: shared
   // structure is not copied. The caller publishes it and, once no reader can hold it, destroys it
@@ -56,7 +59,7 @@ class Catalog {
   absl::Status AddFromImage(const catalog::v1::ImageNode& node, bool is_last,
                             std::unique_ptr<NodeEntry>& entry);
   absl::Status AddFromImage(const catalog::v1::ImageQuery& query, const Snapshot& former);
-  absl::Status AddFromImage(const catalog::v1::ImageGateway& gateway);
+  absl::Status AddFromImage(const catalog::v1::ImageEntry& entry, const Snapshot& former);
   void AddFromImage(const catalog::v1::ImageServiceIndex& index);
   absl::Status AddFromImage(const acl::v1::ImageAcl& record, const Snapshot& former);
   // After the image's nodes, and before the indexes of its services: removes the other nodes.
@@ -84,7 +87,8 @@ class Catalog {
   struct Unpublished {
     ServiceChanges services;
     ServiceChanges connect;
-    absl::flat_hash_set<std::string> nodes;  // Names in lower case.
+    absl::flat_hash_set<std::string> nodes;    // Names in lower case.
+    absl::flat_hash_set<std::string> steered;  // The same, of resolvers and splitters.
     // How many addresses more, or fewer, are in each network (registry/network_key.h).
     absl::flat_hash_map<std::string, int> networks;
 
@@ -99,8 +103,8 @@ class Catalog {
   absl::Status DeleteQuery(uint64_t index, const std::string& id);
   // Takes the query (null: none) out of what finds it by name, or puts it in.
   void IndexQuery(const PreparedQuery* query, const Ref<const PreparedQuery>* after);
-  void SetIngress(uint64_t index, const catalog::v1::IngressGateway& gateway);
-  void DeleteIngress(uint64_t index, const std::string& name);
+  absl::Status ChangeEntry(uint64_t index, const catalog::v1::Command& command,
+                           const EntryChange& change);
 
   // Puts the entry in place of the one before (null: none) and brings all that depends on it up to
   // date: instances of services, addresses, indexes.
@@ -119,6 +123,8 @@ class Catalog {
   template <typename T>
   void UpdateAddress(const T* before, const Ref<const T>* after);
   void FinishService(const std::string& name, ServiceChange& change);
+  void FinishSteered(const std::string& name);
+  void SetServiceSlot(const std::string& name, ServiceSlot slot);
   void FinishConnect(const std::string& name, ServiceChange& change);
   // Keeps the counts of tags and instances true for a service that changes (null: is not there).
   void CountService(const ServiceEntry* before, const ServiceEntry* after);
@@ -132,6 +138,7 @@ class Catalog {
   // What differs from the catalog before this one, which no index tells.
   bool superseded_ = false;
   bool keeps_query_digests_ = false;
+  bool checks_steering_ = true;
 };
 
 }  // namespace pharos::registry

@@ -7,6 +7,7 @@
 #include <string_view>
 #include <tuple>
 
+#include "base/filter/filter.h"
 #include "base/ip_address.h"
 #include "registry/records.h"
 
@@ -104,9 +105,66 @@ uint64_t GrantBytes(const acl::v1::Grants& grants) {
          });
 }
 
-uint64_t GatewayTableBytes(const IngressTable& table) {
-  uint64_t bytes = 0;
-  for (const auto& [name, gateway] : table.gateways) bytes += RecordBytes(gateway.definition);
+uint64_t GatewayBytes(const catalog::v1::IngressGateway& gateway) {
+  using Gateway = catalog::v1::IngressGateway;
+  const auto of_service = [](const Gateway::Service& service) {
+    return BoxedTextBytes(service.name()) + RepeatedBytes(service.hosts());
+  };
+  return HeapBytes(sizeof(gateway)) + MapFieldBytes(gateway.meta()) +
+         RepeatedBytes(gateway.listeners(), [&](const Gateway::Listener& listener) {
+           return BoxedTextBytes(listener.protocol()) +
+                  RepeatedBytes(listener.services(), of_service);
+         });
+}
+
+// What a node of a filter points to.
+uint64_t FilterBytes(const FilterNode& node) {
+  uint64_t bytes = ArrayBytes(node.children) + ArrayBytes(node.match.path) +
+                   LongTextBytes(node.match.text) +
+                   (node.match.regex == nullptr ? 0 : RegexBytes(*node.match.regex));
+  for (const FilterStep& step : node.match.path) bytes += step.key ? LongTextBytes(*step.key) : 0;
+  for (const FilterNode& child : node.children) bytes += FilterBytes(child);
+  return bytes;
+}
+
+// With its copy in the definition.
+uint64_t DestinationBytes(const Destination& to) {
+  return HeapBytes(sizeof(catalog::v1::ServiceTarget)) + LongTextBytes(to.service) +
+         LongTextBytes(to.subset) + LongTextBytes(to.datacenter) +
+         BoxedTextBytes(to.service, to.subset, to.datacenter);
+}
+
+uint64_t ResolverBytes(const ConfigEntry& entry) {
+  using Resolver = catalog::v1::ServiceResolver;
+  constexpr uint64_t kMapTableBytes = 80, kTreeNodeBytes = 32;
+  const Resolver& given = entry.definition.resolver();
+  uint64_t bytes = HeapBytes(sizeof(given)) + MapFieldBytes(given.meta()) +
+                   BoxedTextBytes(given.default_subset(), given.connect_timeout()) +
+                   LongTextBytes(entry.default_subset) + ArrayBytes(entry.subsets) +
+                   (entry.redirect ? DestinationBytes(*entry.redirect) : 0) +
+                   (entry.subsets.empty() ? 0 : kMapTableBytes) +
+                   (entry.failover.empty() ? 0 : kMapTableBytes);
+  for (const Subset& subset : entry.subsets) {
+    bytes += HeapBytes(sizeof(std::string) + sizeof(Resolver::Subset) + 8) +
+             2 * LongTextBytes(subset.name) +
+             BoxedTextBytes(given.subsets().at(subset.name).filter());
+    if (subset.filter != nullptr)
+      bytes += HeapBytes(sizeof(FilterNode) + 16) + FilterBytes(subset.filter->root());
+  }
+  for (const auto& each : entry.failover) {
+    bytes += HeapBytes(sizeof(std::string) + sizeof(Resolver::Failover) + 8) +
+             HeapBytes(kTreeNodeBytes + sizeof(each)) + 2 * LongTextBytes(each.first) +
+             ArrayBytes(each.second);
+    for (const Destination& to : each.second) bytes += DestinationBytes(to);
+  }
+  return bytes;
+}
+
+uint64_t SplitterBytes(const ConfigEntry& entry) {
+  const catalog::v1::ServiceSplitter& given = entry.definition.splitter();
+  uint64_t bytes = HeapBytes(sizeof(given)) + MapFieldBytes(given.meta()) +
+                   ArrayBytes(entry.splits) + kListBytes;
+  for (const ConfigEntry::Split& split : entry.splits) bytes += DestinationBytes(split.to);
   return bytes;
 }
 
@@ -275,21 +333,24 @@ uint64_t RecordBytes(const PreparedQuery& query) {
          BoxedTextBytes(given.template_().type(), given.template_().regexp()) + query.regexp_bytes;
 }
 
-uint64_t RecordBytes(const catalog::v1::IngressGateway& gateway) {
-  using Gateway = catalog::v1::IngressGateway;
-  constexpr size_t kTreeNodeBytes = 32 + sizeof(std::string);
-  // With its entry in IngressTable::by_service.
-  const auto of_service = [&gateway](const Gateway::Service& service) {
-    return BoxedTextBytes(service.name(), gateway.name()) + RepeatedBytes(service.hosts()) +
-           HeapBytes(kTreeNodeBytes + sizeof(std::vector<std::string>)) +
-           LongTextBytes(service.name());
-  };
-  return HeapBytes(kTreeNodeBytes + sizeof(IngressTable::Gateway)) + LongTextBytes(gateway.name()) +
-         BoxedTextBytes(gateway.name()) + MapFieldBytes(gateway.meta()) +
-         RepeatedBytes(gateway.listeners(), [&](const Gateway::Listener& listener) {
-           return BoxedTextBytes(listener.protocol()) +
-                  RepeatedBytes(listener.services(), of_service);
-         });
+uint32_t RegexBytes(const re2::RE2& regex) {
+  constexpr uint32_t kFixedBytes = 1024, kBytesPerCharacter = 32, kBytesPerInstruction = 11;
+  return kFixedBytes + kBytesPerCharacter * static_cast<uint32_t>(regex.pattern().size()) +
+         kBytesPerInstruction * static_cast<uint32_t>(regex.ProgramSize());
+}
+
+uint64_t RecordBytes(const ConfigEntry& entry) {
+  const std::string& name = entry.name();
+  uint64_t bytes =
+      HeapBytes(sizeof(entry)) + MapEntryBytes(name, sizeof(NamedEntries)) + BoxedTextBytes(name);
+  // Its places in the table's indexes.
+  for (const std::string& service : ReferredServices(entry.definition)) {
+    bytes +=
+        MapEntryBytes(service) + HeapBytes(kListBytes + sizeof(std::string)) + LongTextBytes(name);
+  }
+  if (entry.kind == EntryKind::kGateway) return bytes + GatewayBytes(entry.definition.gateway());
+  return bytes + MapEntryBytes(name, sizeof(ServiceSlot)) +
+         (entry.kind == EntryKind::kResolver ? ResolverBytes(entry) : SplitterBytes(entry));
 }
 
 uint64_t RecordBytes(const acl::v1::Policy& policy) {
@@ -360,9 +421,8 @@ uint64_t CatalogSize::Update(const Snapshot& catalog) {
                                                    const auto* is) {
     count(was == nullptr ? nullptr : &was->definition, is == nullptr ? nullptr : &is->definition);
   });
-  if (&catalog.ingress() != &catalog_.ingress()) {
-    bytes_ += GatewayTableBytes(catalog.ingress()) - GatewayTableBytes(catalog_.ingress());
-  }
+  catalog.entries().ForEachChanged(catalog_.entries(), [&](const std::string&, const auto* was,
+                                                           const auto* is) { count(was, is); });
   catalog_ = catalog;
   return bytes_;
 }

@@ -16,13 +16,15 @@ uint64_t RecordBytes(const Node& node);
 uint64_t RecordBytes(const Service& service);
 uint64_t RecordBytes(const HealthCheck& check);
 uint64_t RecordBytes(const PreparedQuery& query);
-uint64_t RecordBytes(const catalog::v1::IngressGateway& gateway);
+uint64_t RecordBytes(const ConfigEntry& entry);
 uint64_t RecordBytes(const acl::v1::Policy& policy);
 uint64_t RecordBytes(const acl::v1::Role& role);
 uint64_t RecordBytes(const acl::v1::Token& token);
 uint64_t RecordBytes(const acl::v1::AuthMethod& method);
 uint64_t RecordBytes(const acl::v1::BindingRule& rule);
 
+// About the memory that it takes once it has been used.
+uint32_t RegexBytes(const re2::RE2& regex);
 // The part of RecordBytes that depends on the instance's address.
 uint64_t AddressBytes(const Service& service);
 // About the most that an instance adds to the records of its service, by its name and its tags.

@@ -19,8 +19,10 @@ struct Changes {
   std::vector<std::string> service_names;
   // The same for the services of a mesh, whose instances are proxies and native ones.
   std::vector<std::string> connect_names;
+  // The names whose resolver or splitter came, went or changed.
+  std::vector<std::string> steered_names;
   bool queries = false;   // Prepared queries.
-  bool ingress = false;   // Ingress gateways of a mesh.
+  bool entries = false;   // Configuration entries of any kind.
   bool acl = false;       // Tokens, policies or roles.
   bool replaced = false;  // The whole catalog, as by a restored backup.
 };

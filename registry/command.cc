@@ -1,11 +1,17 @@
 #include "registry/command.h"
 
+#include <algorithm>
+#include <set>
 #include <string>
 #include <string_view>
 
+#include "absl/strings/ascii.h"
+#include "absl/strings/match.h"
 #include "absl/strings/str_format.h"
+#include "base/go_duration.h"
 #include "base/status_macros.h"
 #include "base/utf8.h"
+#include "registry/config_entry.h"
 #include "registry/message_text.h"
 #include "registry/named_ports.h"
 #include "registry/prepared_query.h"
@@ -23,6 +29,8 @@ constexpr int kTaggedAddressesMax = 64;
 constexpr uint32_t kPortMax = 65535;
 constexpr int kRecordsMax = 1 << 17;  // Services, or checks, of one registration.
 constexpr int kBatchMax = 1 << 20;
+constexpr size_t kSubsetNameBytesMax = 63;
+constexpr size_t kSteeringEntryBytesMax = size_t{64} << 10;
 
 absl::Status Invalid(std::string_view field, std::string_view given, std::string_view expected) {
   // What was given may be long or hostile; its beginning is enough to find it.
@@ -163,7 +171,6 @@ absl::Status CheckQuery(const catalog::v1::PreparedQuery& query) {
 }
 
 absl::Status CheckIngress(const catalog::v1::IngressGateway& gateway) {
-  RETURN_IF_ERROR(CheckRequired("Name", gateway.name(), kNameBytesMax));
   RETURN_IF_ERROR(CheckCount("Listeners", gateway.listeners_size(), kTagsMax, "listeners"));
   for (const auto& listener : gateway.listeners()) {
     if (listener.port() > kPortMax) {
@@ -179,6 +186,128 @@ absl::Status CheckIngress(const catalog::v1::IngressGateway& gateway) {
     }
   }
   return absl::OkStatus();
+}
+
+absl::Status CheckSubsetName(std::string_view field, const std::string& name) {
+  const auto is_allowed = [](char c) {
+    return absl::ascii_islower(c) || absl::ascii_isdigit(c) || c == '-';
+  };
+  if (!name.empty() && name.size() <= kSubsetNameBytesMax && name.front() != '-' &&
+      name.back() != '-' && std::ranges::all_of(name, is_allowed)) {
+    return absl::OkStatus();
+  }
+  return Invalid(field, name,
+                 absl::StrFormat("at most %d lower-case letters, digits and inner hyphens",
+                                 kSubsetNameBytesMax));
+}
+
+absl::Status CheckDestination(const std::string& field, const std::string& service,
+                              const std::string& subset, const std::string& datacenter) {
+  RETURN_IF_ERROR(CheckText(field + ".Service", service, kNameBytesMax));
+  RETURN_IF_ERROR(CheckText(field + ".Datacenter", datacenter, kNameBytesMax));
+  return subset.empty() ? absl::OkStatus() : CheckSubsetName(field + ".ServiceSubset", subset);
+}
+
+absl::Status CheckOwnSubset(const catalog::v1::ServiceResolver& resolver, std::string_view field,
+                            const std::string& subset) {
+  if (subset.empty() || resolver.subsets().contains(subset)) return absl::OkStatus();
+  return Invalid(field, subset, "one of Subsets");
+}
+
+absl::Status CheckResolverTarget(const catalog::v1::ServiceResolver& resolver,
+                                 const std::string& field, const catalog::v1::ServiceTarget& to) {
+  if (to.service().empty() && to.subset().empty() && to.datacenter().empty()) {
+    return absl::InvalidArgumentError(
+        absl::StrFormat("%s is empty; expected a service, a subset or a datacenter", field));
+  }
+  RETURN_IF_ERROR(CheckDestination(field, to.service(), to.subset(), to.datacenter()));
+  const bool is_own =
+      to.datacenter().empty() &&
+      (to.service().empty() || absl::EqualsIgnoreCase(to.service(), resolver.name()));
+  return is_own ? CheckOwnSubset(resolver, field + ".ServiceSubset", to.subset())
+                : absl::OkStatus();
+}
+
+absl::Status CheckFailover(const catalog::v1::ServiceResolver& resolver, const std::string& subset,
+                           const catalog::v1::ServiceResolver::Failover& failover) {
+  if (subset != kEverySubset && !resolver.subsets().contains(subset))
+    return Invalid("a key of Failover", subset, "one of Subsets, or \"*\"");
+  const std::string field = absl::StrFormat("Failover[\"%s\"]", subset);
+  catalog::v1::ServiceTarget plain;
+  plain.set_service(failover.service());
+  plain.set_subset(failover.subset());
+  for (const std::string& datacenter : failover.datacenters()) {
+    RETURN_IF_ERROR(CheckRequired(field + ".Datacenters", datacenter, kNameBytesMax));
+    plain.set_datacenter(datacenter);
+  }
+  if (failover.targets().empty()) return CheckResolverTarget(resolver, field, plain);
+  if (plain.ByteSizeLong() > 0) {
+    return absl::InvalidArgumentError(absl::StrFormat(
+        "%s has Targets beside Service, ServiceSubset or Datacenters; expected only one form",
+        field));
+  }
+  for (const catalog::v1::ServiceTarget& target : failover.targets())
+    RETURN_IF_ERROR(CheckResolverTarget(resolver, field + ".Targets", target));
+  return absl::OkStatus();
+}
+
+absl::Status CheckResolver(const catalog::v1::ServiceResolver& resolver) {
+  RETURN_IF_ERROR(CheckMeta("Meta", resolver.meta()));
+  for (const auto& [name, subset] : resolver.subsets())
+    RETURN_IF_ERROR(CheckSubsetName("a key of Subsets", name));
+  RETURN_IF_ERROR(CheckOwnSubset(resolver, "DefaultSubset", resolver.default_subset()));
+  if (resolver.has_redirect()) {
+    if (!resolver.failover().empty())
+      return absl::InvalidArgumentError("Redirect and Failover cannot both be set");
+    RETURN_IF_ERROR(CheckResolverTarget(resolver, "Redirect", resolver.redirect()));
+  }
+  for (const auto& [subset, failover] : resolver.failover())
+    RETURN_IF_ERROR(CheckFailover(resolver, subset, failover));
+  if (resolver.connect_timeout().empty()) return absl::OkStatus();
+  const absl::StatusOr<absl::Duration> timeout = ParseGoDuration(resolver.connect_timeout());
+  if (timeout.ok() && *timeout >= absl::ZeroDuration()) return absl::OkStatus();
+  return Invalid("ConnectTimeout", resolver.connect_timeout(), "a non-negative duration");
+}
+
+absl::Status CheckSplitter(const catalog::v1::ServiceSplitter& splitter) {
+  RETURN_IF_ERROR(CheckMeta("Meta", splitter.meta()));
+  if (splitter.splits().empty())
+    return absl::InvalidArgumentError("Splits is empty; expected at least one split");
+  std::set<std::pair<std::string, std::string>> seen;
+  uint64_t sum = 0;
+  for (const auto& split : splitter.splits()) {
+    RETURN_IF_ERROR(CheckDestination("Splits", split.service(), split.subset(), ""));
+    const std::string& service = split.service().empty() ? splitter.name() : split.service();
+    if (!seen.emplace(absl::AsciiStrToLower(service), split.subset()).second) {
+      return absl::InvalidArgumentError(absl::StrFormat(
+          "Splits has service \"%s\" with subset \"%s\" twice; expected each destination once",
+          ToUtf8(service, 64), split.subset()));
+    }
+    sum += split.weight();
+  }
+  if (sum == kSplitWeightSum) return absl::OkStatus();
+  return absl::InvalidArgumentError(
+      absl::StrFormat("the sum of Splits.Weight is %g; expected 100",
+                      100.0 * static_cast<double>(sum) / kSplitWeightSum));
+}
+
+absl::Status CheckEntryChange(const Command& command) {
+  const std::optional<EntryChange> change = EntryChangeOf(command);
+  if (!change) return absl::InvalidArgumentError("the kind of the entry is not known");
+  RETURN_IF_ERROR(CheckRequired("Name", change->name, kNameBytesMax));
+  if (!change->definition) return absl::OkStatus();
+  const catalog::v1::ConfigEntry& entry = *change->definition;
+  if (entry.has_gateway()) return CheckIngress(entry.gateway());
+  if (absl::EqualsIgnoreCase(change->name, "consul") || change->name == "*")
+    return Invalid("Name", change->name, "the name of one service, other than that of the servers");
+  if (entry.ByteSizeLong() > kSteeringEntryBytesMax) {
+    return absl::InvalidArgumentError(absl::StrFormat("the entry has %d bytes; expected at most %d",
+                                                      entry.ByteSizeLong(),
+                                                      kSteeringEntryBytesMax));
+  }
+  RETURN_IF_ERROR(entry.has_resolver() ? CheckResolver(entry.resolver())
+                                       : CheckSplitter(entry.splitter()));
+  return MakeConfigEntry(entry).status();
 }
 
 absl::Status CheckOne(const Command& command) {
@@ -205,9 +334,10 @@ absl::Status CheckOne(const Command& command) {
     case Command::kDeletePreparedQuery:
       return CheckRequired("ID", command.delete_prepared_query().id(), kNameBytesMax);
     case Command::kSetIngressGateway:
-      return CheckIngress(command.set_ingress_gateway());
     case Command::kDeleteIngressGateway:
-      return CheckRequired("Name", command.delete_ingress_gateway().name(), kNameBytesMax);
+    case Command::kSetEntry:
+    case Command::kDeleteEntry:
+      return CheckEntryChange(command);
     case Command::kAcl:
       return absl::OkStatus();  // What it needs is said by whom it is applied
                                 // (registry/acl_state.h).
@@ -218,8 +348,8 @@ absl::Status CheckOne(const Command& command) {
       break;
   }
   return absl::InvalidArgumentError(
-      "the command is empty; expected a registration, a deregistration, a prepared query, an "
-      "ingress gateway or a batch of these");
+      "the command is empty; expected a registration, a deregistration, a prepared query, a "
+      "configuration entry or a batch of these");
 }
 
 }  // namespace

@@ -83,8 +83,8 @@ TEST(ValidateCommand, SaysWhatWasGivenAndWhatWasExpected) {
     std::string text, message;
   } kRows[] = {
       {"",
-       "the command is empty; expected a registration, a deregistration, a prepared query, an "
-       "ingress gateway or a batch of these"},
+       "the command is empty; expected a registration, a deregistration, a prepared query, a "
+       "configuration entry or a batch of these"},
       {"register { }", "node.name" + not_empty},
       {WithNode("name: " + Quoted(513)), "node.name" + too_long + "512 bytes"},
       {WithNode("name: 'n' id: " + Quoted(513)), "node.id" + too_long + "512 bytes"},

@@ -15,6 +15,7 @@ std::atomic<uint64_t> all_filtered_bytes{0};
 
 FilteredCatalog::FilteredCatalog(std::string datacenter, Filter filter)
     : filter_(std::move(filter)), copy_(std::move(datacenter)) {
+  copy_.SkipSteeringChecks();
   // Removes what is not there: so that the catalog has an index, and is not taken for none at all.
   Apply(DeregisterOf("-", "", ""));
 }
@@ -34,7 +35,8 @@ absl::Status FilteredCatalog::Update(const Snapshot& before, const Snapshot& aft
   after.ForEachChangedNode(
       before, [this](const std::string& name, auto* was, auto* is) { UpdateNode(name, was, is); });
   UpdateQueries(after);
-  UpdateGateways(after);
+  after.entries().ForEachChanged(
+      before.entries(), [this](const std::string&, auto* was, auto* is) { UpdateEntry(was, is); });
   return std::exchange(status_, absl::OkStatus());
 }
 
@@ -100,17 +102,12 @@ void FilteredCatalog::UpdateQueries(const Snapshot& from) {
   });
 }
 
-void FilteredCatalog::UpdateGateways(const Snapshot& from) {
-  if (std::exchange(ingress_index_, from.ingress_index()) == from.ingress_index()) return;
-  catalog::v1::Command command;
-  for (const std::string& name : std::exchange(gateways_, {})) {
-    command.mutable_delete_ingress_gateway()->set_name(name);
-    Apply(command);
-  }
-  for (const auto& [name, gateway] : from.ingress().gateways) {
-    *command.mutable_set_ingress_gateway() = gateway.definition;
-    gateways_.insert(name);
-    Apply(command);
+void FilteredCatalog::UpdateEntry(const ConfigEntry* before, const ConfigEntry* after) {
+  if (after != nullptr &&
+      (after->kind == EntryKind::kGateway || filter_.steered_name(after->name()))) {
+    Apply(EntryCommand(EntryChange::Set(after->definition)));
+  } else if (before != nullptr) {
+    Apply(EntryCommand({before->kind, before->name()}));
   }
 }
 

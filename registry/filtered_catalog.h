@@ -7,6 +7,7 @@
 #include <memory>
 #include <set>
 #include <string>
+#include <string_view>
 
 #include "absl/status/status.h"
 #include "registry/catalog.h"
@@ -19,9 +20,11 @@ class FilteredCatalog {
  public:
   // Each must always give the same result for the same record. A service is in the copy only if its
   // node is. All prepared queries and ingress gateways are: what they find is filtered.
+  // `steered_name` takes the name of a resolver or a splitter.
   struct Filter {
     std::function<bool(const Node&)> node;
     std::function<bool(const Service&)> service;
+    std::function<bool(std::string_view)> steered_name;
   };
 
   FilteredCatalog(std::string datacenter, Filter filter);
@@ -43,7 +46,7 @@ class FilteredCatalog {
   bool Shows(const Service* service) const;
   bool Shows(const NodeEntry& node, const HealthCheck* check) const;
   void UpdateQueries(const Snapshot& from);
-  void UpdateGateways(const Snapshot& from);
+  void UpdateEntry(const ConfigEntry* before, const ConfigEntry* after);
   void Apply(const catalog::v1::Command& command);
 
   const Filter filter_;
@@ -52,10 +55,8 @@ class FilteredCatalog {
   uint64_t bytes_ = 0;  // Its part of AllBytes.
   uint64_t index_ = 0;
   absl::Status status_;
-  std::set<std::string> queries_;   // IDs of those in the copy,
-  uint64_t queries_index_ = 0;      // as the whole catalog had them then.
-  std::set<std::string> gateways_;  // The same of ingress gateways.
-  uint64_t ingress_index_ = 0;
+  std::set<std::string> queries_;  // IDs of those in the copy,
+  uint64_t queries_index_ = 0;     // as the whole catalog had them then.
 };
 
 }  // namespace pharos::registry

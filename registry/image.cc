@@ -191,13 +191,14 @@ void FillHeader(const Snapshot& snapshot, catalog::v1::ImageHeader& header) {
   header.set_services_index(snapshot.services_index());
   header.set_checks_index(snapshot.checks_index());
   header.set_queries_index(snapshot.queries_index());
-  header.set_ingress_index(snapshot.ingress_index());
+  header.set_entries_index(snapshot.entries_index());
   header.set_extinction_index(snapshot.extinction_index());
   header.set_changed_unix_s(snapshot.changed_unix_s());
   header.set_datacenter(snapshot.datacenter());
   header.set_nodes(snapshot.node_count());
   header.set_queries(snapshot.query_count());
-  header.set_gateways(snapshot.ingress().gateways.size());
+  header.set_gateways(snapshot.entries().count(EntryKind::kGateway));
+  header.set_entries(snapshot.entries().steering_count());
 }
 
 template <typename Record>
@@ -249,6 +250,26 @@ void WriteAcl(const acl::State& state, Secrets secrets, ChunkWriter& writer) {
 
 }  // namespace
 
+void CopyConfigEntry(const ConfigEntry& entry, ImageRecord& to) {
+  if (entry.kind == EntryKind::kGateway) {
+    *to.mutable_gateway()->mutable_gateway() = entry.definition.gateway();
+    return CopyIndexes(entry, *to.mutable_gateway());
+  }
+  *to.mutable_entry()->mutable_entry() = entry.definition;
+  CopyIndexes(entry, *to.mutable_entry());
+}
+
+std::optional<catalog::v1::ImageEntry> ConfigEntryIn(const ImageRecord& record) {
+  const catalog::v1::ConfigEntry& steering = record.entry().entry();
+  if (steering.has_resolver() || steering.has_splitter()) return record.entry();
+  if (!record.has_gateway()) return std::nullopt;
+  catalog::v1::ImageEntry entry;
+  *entry.mutable_entry()->mutable_gateway() = record.gateway().gateway();
+  entry.set_create_index(record.gateway().create_index());
+  entry.set_modify_index(record.gateway().modify_index());
+  return entry;
+}
+
 void HideTokenSecret(acl::v1::Token& token) {
   token.clear_secret();
   token.clear_auth_method();
@@ -292,11 +313,11 @@ void WriteImage(const Snapshot& snapshot, const std::function<void(std::string)>
     CopyIndexes(query, added);
     writer.Added();
   });
-  for (const auto& [name, gateway] : snapshot.ingress().gateways) {
-    catalog::v1::ImageGateway& added = *writer.Add().mutable_gateway();
-    *added.mutable_gateway() = gateway.definition;
-    CopyIndexes(gateway, added);
-    writer.Added();
+  for (const EntryKind kind : kEntryKinds) {
+    snapshot.entries().ForEach(kind, [&writer](const std::string&, const ConfigEntry& entry) {
+      CopyConfigEntry(entry, writer.Add());
+      writer.Added();
+    });
   }
   WriteAcl(snapshot.acl(), secrets, writer);
   writer.Flush();
@@ -367,9 +388,13 @@ absl::Status ImageReader::AddRecord(ImageRecord& record, bool is_last) {
       LimitIndexes(*record.mutable_query(), index_max_);
       return catalog_->AddFromImage(record.query(), former_);
     case ImageRecord::kGateway:
-      ++gateways_;
-      LimitIndexes(*record.mutable_gateway(), index_max_);
-      return catalog_->AddFromImage(record.gateway());
+    case ImageRecord::kEntry: {
+      std::optional<catalog::v1::ImageEntry> entry = ConfigEntryIn(record);
+      if (!entry) break;
+      ++(record.has_gateway() ? gateways_ : entries_);
+      LimitIndexes(*entry, index_max_);
+      return catalog_->AddFromImage(*entry, former_);
+    }
     case ImageRecord::kAcl:
       LimitIndexes(*record.mutable_acl(), index_max_);
       return catalog_->AddFromImage(record.acl(), former_);
@@ -384,11 +409,12 @@ absl::Status ImageReader::AddRecord(ImageRecord& record, bool is_last) {
 absl::StatusOr<std::unique_ptr<Catalog>> ImageReader::Finish() {
   if (!has_header_) return absl::DataLossError("the snapshot is empty");
   if (nodes_ != header_.nodes() || queries_ != header_.queries() ||
-      gateways_ != header_.gateways()) {
+      gateways_ != header_.gateways() || entries_ != header_.entries()) {
     return absl::DataLossError(absl::StrFormat(
-        "the snapshot has %d nodes, %d queries and %d gateways, but its header declares %d, %d and "
+        "the snapshot has %d nodes, %d queries and %d entries, but its header declares %d, %d and "
         "%d",
-        nodes_, queries_, gateways_, header_.nodes(), header_.queries(), header_.gateways()));
+        nodes_, queries_, gateways_ + entries_, header_.nodes(), header_.queries(),
+        header_.gateways() + header_.entries()));
   }
   EndNodes();
   catalog_->FinishImage(header_);

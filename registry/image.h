@@ -5,6 +5,7 @@
 #include <cstdint>
 #include <functional>
 #include <memory>
+#include <optional>
 #include <string>
 #include <string_view>
 
@@ -35,6 +36,9 @@ void HideQueryToken(catalog::v1::PreparedQuery& query);
 void CopyNode(const Node& node, catalog::v1::Node& to);
 void CopyService(const Service& service, catalog::v1::Service& to);
 void CopyCheck(const HealthCheck& check, catalog::v1::HealthCheck& to);
+void CopyConfigEntry(const ConfigEntry& entry, catalog::v1::ImageRecord& to);
+// The entry of any known kind that a record holds.
+std::optional<catalog::v1::ImageEntry> ConfigEntryIn(const catalog::v1::ImageRecord& record);
 
 // Calls `take` with each serialized ImageChunk in turn. On any thread, under a guard or a pin.
 void WriteImage(const Snapshot& snapshot, const std::function<void(std::string)>& take,
@@ -73,7 +77,7 @@ class ImageReader {
   std::unique_ptr<NodeEntry> unfinished_node_;
   catalog::v1::ImageHeader header_;
   bool has_header_ = false;
-  uint64_t nodes_ = 0, queries_ = 0, gateways_ = 0;
+  uint64_t nodes_ = 0, queries_ = 0, gateways_ = 0, entries_ = 0;
 };
 
 }  // namespace pharos::registry

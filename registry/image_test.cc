@@ -187,7 +187,7 @@ TEST(Image, WhatIsMissingOrBrokenIsNoticed) {
        "the snapshot does not begin with a header"},
       {"a node twice", twice.SerializeAsString(), "the snapshot contains node \"Alpha\" twice"},
       {"a node missing", cut.SerializeAsString(),
-       "the snapshot has 0 nodes, 0 queries and 0 gateways, but its header declares 1, 0 and 0"},
+       "the snapshot has 0 nodes, 0 queries and 0 entries, but its header declares 1, 0 and 0"},
       {"a kind of record not known", unknown.SerializeAsString(),
        "the snapshot contains a record of an unknown type: it was written by a newer version of "
        "Pharos"},

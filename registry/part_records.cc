@@ -30,6 +30,8 @@ const ServiceEntry* ServiceOfTopic(const Snapshot& snapshot, const Topic& topic)
   return topic.kind() == Topic::Kind::kConnect ? snapshot.FindConnect(topic.name()) : nullptr;
 }
 
+PartKey KeyOfSteering(EntryKind kind) { return {"", std::string(EntryKindName(kind))}; }
+
 template <typename Record>
 acl::v1::ImageAcl& AclWithIndexes(const Record& of, catalog::v1::ImageRecord& to) {
   to.mutable_acl()->set_create_index(of.create_index);
@@ -44,9 +46,8 @@ void CopyKeyedRecord(const Snapshot& snapshot, const PartKey& key, catalog::v1::
     if (const PreparedQuery* const query = snapshot.FindQueryById(key.id))
       *to.mutable_query()->mutable_query() = query->definition;
   } else if (key.group == kGatewayGroup) {
-    const auto& gateways = snapshot.ingress().gateways;
-    if (const auto found = gateways.find(key.id); found != gateways.end())
-      *to.mutable_gateway()->mutable_gateway() = found->second.definition;
+    if (const ConfigEntry* const gateway = snapshot.entries().Find(EntryKind::kGateway, key.id))
+      *to.mutable_gateway()->mutable_gateway() = gateway->definition.gateway();
   } else if (key.group == kPolicyGroup) {
     if (const acl::PolicyRecord* const policy = acls.FindPolicy(key.id))
       *AclWithIndexes(*policy, to).mutable_policy() = policy->definition;
@@ -65,8 +66,8 @@ void VisitInstanceChange(const std::string& node, const NodeEntry& entry, const 
                          VisitPartChange visit) {
   PartChange change{.topic = Topic::Service(LowerCase(service.name)),
                     .key = {node, LowerCase(service.id)},
-                    .node = entry.node.get(),
-                    .service = &service};
+                    .node = entry.node->name,
+                    .service = service.name.view()};
   visit(change);
   if (service.connect_native) {
     change.topic = Topic::Connect(LowerCase(service.name));
@@ -98,7 +99,10 @@ void VisitNodeChanges(const std::string& name, const NodeEntry& before, const No
       const Ref<const Service>* const found = id.empty() ? nullptr : entry->FindService(id);
       if (!entry->node || (!id.empty() && found == nullptr)) continue;
       const Service* const service = found == nullptr ? nullptr : found->get();
-      visit({Topic::WholeNode(name), {name, id}, entry->node.get(), service});
+      visit({Topic::WholeNode(name),
+             {name, id},
+             entry->node->name,
+             service == nullptr ? std::string_view() : service->name.view()});
       if (service != nullptr) VisitInstanceChange(name, *entry, *service, visit);
     }
   }
@@ -116,6 +120,7 @@ void VisitNodeChanges(const std::string& name, const NodeEntry& before, const No
 PartKey KeyOfRecord(const catalog::v1::ImageRecord& record) {
   if (record.has_query()) return {kQueryGroup, LowerCase(record.query().query().id())};
   if (record.has_gateway()) return {kGatewayGroup, LowerCase(record.gateway().gateway().name())};
+  if (record.has_entry()) return KeyOfSteering(EntryKindOf(record.entry().entry()));
   if (record.acl().has_policy()) return {kPolicyGroup, record.acl().policy().id()};
   if (record.acl().has_role()) return {kRoleGroup, record.acl().role().id()};
   if (record.acl().has_token()) return {kTokenGroup, record.acl().token().accessor_id()};
@@ -130,12 +135,18 @@ bool HasNodes(const Topic& topic) {
 }
 
 bool IsPart(const Topic& topic) {
-  return HasNodes(topic) || topic == Topic::Queries() || topic == Topic::Ingress() ||
+  return HasNodes(topic) || topic == Topic::Queries() || topic == Topic::Entries() ||
          topic == Topic::Acl();
 }
 
 void ForEachNodeKey(const Snapshot& snapshot, const Topic& topic, const PartKey& from,
                     absl::FunctionRef<bool(const PartKey&)> visit) {
+  for (const EntryKind kind : kSteeringKinds) {
+    if (topic.kind() != Topic::Kind::kService ||
+        snapshot.entries().Find(kind, topic.name()) == nullptr)
+      continue;
+    if (const PartKey key = KeyOfSteering(kind); !(key < from) && !visit(key)) return;
+  }
   if (topic.kind() == Topic::Kind::kNode) {
     visit({NodeAtOrBelow(snapshot, topic.name()), ""});
   } else if (topic.kind() == Topic::Kind::kWholeNode) {
@@ -164,9 +175,10 @@ std::set<PartKey> RecordKeys(const Snapshot& snapshot, const Topic& topic) {
     snapshot.ForEachQuery([&keys](const PreparedQuery& query) {
       keys.insert({kQueryGroup, LowerCase(query.definition.id())});
     });
-  } else if (topic == Topic::Ingress()) {
-    for (const auto& [name, gateway] : snapshot.ingress().gateways)
+  } else if (topic == Topic::Entries()) {
+    snapshot.entries().ForEach(EntryKind::kGateway, [&keys](const std::string& name, const auto&) {
       keys.insert({kGatewayGroup, name});
+    });
   } else if (topic == Topic::Acl()) {
     const acl::State& acls = snapshot.acl();
     for (const auto* policy : acls.Policies()) {
@@ -188,13 +200,20 @@ PartWriter::PartWriter(const Snapshot& snapshot, const Topic& topic, catalog::v1
     : snapshot_(snapshot), topic_(topic), chunk_(chunk), may_read_(std::move(may_read)) {}
 
 bool PartWriter::Add(const PartKey& key) {
-  if (HasNodes(topic_)) return AddOfNode(key);
+  if (HasNodes(topic_) && !key.group.empty()) return AddOfNode(key);
   catalog::v1::ImageRecord record;
-  CopyKeyedRecord(snapshot_, key, record);
+  key.group.empty() ? CopySteering(key, record) : CopyKeyedRecord(snapshot_, key, record);
   if (record.record_case() == catalog::v1::ImageRecord::RECORD_NOT_SET) return false;
   bytes_ += record.ByteSizeLong();
   *chunk_.add_records() = std::move(record);
   return true;
+}
+
+void PartWriter::CopySteering(const PartKey& key, catalog::v1::ImageRecord& to) const {
+  const std::optional<EntryKind> kind = ParseEntryKind(key.id);
+  const ConfigEntry* const entry = kind ? snapshot_.entries().Find(*kind, topic_.name()) : nullptr;
+  if (entry != nullptr && (!may_read_ || may_read_("", entry->name())))
+    *to.mutable_entry()->mutable_entry() = entry->definition;
 }
 
 bool PartWriter::AddOfNode(const PartKey& key) {
@@ -211,7 +230,8 @@ bool PartWriter::AddOfNode(const PartKey& key) {
         return false;
     }
   }
-  if (may_read_ && !may_read_(*entry->node, service)) return false;
+  if (may_read_ && !may_read_(entry->node->name, service == nullptr ? "" : service->name.view()))
+    return false;
   if (std::exchange(last_entry_, entry) != entry) {
     last_node_ = chunk_.add_records()->mutable_node();
     CopyNode(*entry->node, *last_node_->mutable_node());
@@ -258,17 +278,16 @@ void ForEachPartChange(const Snapshot& before, const Snapshot& now, VisitPartCha
   now.ForEachChangedQuery(before, [&](const std::string& id, const auto*, const auto* is) {
     changed(Topic::Queries(), kQueryGroup, id, is != nullptr);
   });
-  if (&before.ingress() != &now.ingress()) {
-    const auto &was = before.ingress().gateways, &is = now.ingress().gateways;
-    for (const auto& [name, gateway] : was) {
-      if (!is.contains(name)) changed(Topic::Ingress(), kGatewayGroup, name, false);
-    }
-    for (const auto& [name, gateway] : is) {
-      const auto found = was.find(name);
-      if (found == was.end() || found->second.modify_index != gateway.modify_index)
-        changed(Topic::Ingress(), kGatewayGroup, name, true);
-    }
-  }
+  now.entries().ForEachChanged(
+      before.entries(),
+      [&](const std::string& name, const ConfigEntry* was, const ConfigEntry* is) {
+        for (const ConfigEntry* const entry : {was, is}) {
+          if (entry == nullptr) continue;
+          if (entry->kind == EntryKind::kGateway)
+            return changed(Topic::Entries(), kGatewayGroup, name, is != nullptr);
+          visit({Topic::Service(name), KeyOfSteering(entry->kind), "", entry->name()});
+        }
+      });
   now.acl().ForEachChanged(before.acl(), [&](const std::string& id, const auto*, const auto* is) {
     using Record = std::remove_cvref_t<decltype(*is)>;
     const char* const group = std::is_same_v<Record, acl::TokenRecord>    ? kTokenGroup

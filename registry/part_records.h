@@ -1,15 +1,17 @@
 // The records that make up a part of the catalog (registry/topic.h), each with a key, so that a
 // part can be sent in pieces and then change by change. Under a guard or a pin.
 //
-// A service's records are its instances. A node's are the node and, for a whole node, its services.
-// Each service travels with its checks, inside its node with that node's checks. The other parts
-// have all prepared queries, all ingress gateways, or all ACL records without their secrets.
+// A service's records are its resolver, its splitter and its instances. A node's are the node and,
+// for a whole node, its services. Each service travels with its checks, inside its node with that
+// node's checks. The other parts have all prepared queries, all ingress gateways, or all ACL
+// records without their secrets.
 #pragma once
 
 #include <cstddef>
 #include <functional>
 #include <set>
 #include <string>
+#include <string_view>
 #include <tuple>
 
 #include "absl/functional/function_ref.h"
@@ -19,8 +21,9 @@
 
 namespace pharos::registry {
 
-// A node's name and a service's ID in lower case, with an empty ID for the node itself. For other
-// records, their kind and their ID. Keys travel between agents, so their form never changes.
+// A node's name and a service's ID in lower case, with an empty ID for the node itself. For a
+// resolver or a splitter, an empty group and its kind. For other records, their kind and their ID.
+// Keys travel between agents, so their form never changes.
 struct PartKey {
   std::string group, id;
 
@@ -48,8 +51,9 @@ std::set<PartKey> RecordKeys(const Snapshot& snapshot, const Topic& topic);
 // Adds records of one part to a chunk. Everything is borrowed.
 class PartWriter {
  public:
-  // The service is null for a node alone.
-  using MayRead = std::function<bool(const Node&, const Service*)>;
+  // Takes the names of a node and a service. The first is empty for a resolver or a splitter, and
+  // the second for a node alone.
+  using MayRead = std::function<bool(std::string_view, std::string_view)>;
 
   // Without `may_read`, all nodes and services are written.
   PartWriter(const Snapshot& snapshot, const Topic& topic, catalog::v1::ImageChunk& chunk,
@@ -61,6 +65,7 @@ class PartWriter {
 
  private:
   bool AddOfNode(const PartKey& key);
+  void CopySteering(const PartKey& key, catalog::v1::ImageRecord& to) const;
   void AddChecks(const NodeEntry& entry, std::string_view service_id);
 
   const Snapshot& snapshot_;
@@ -78,9 +83,8 @@ catalog::v1::ImageChunk WholePart(const Snapshot& snapshot, const Topic& topic);
 struct PartChange {
   Topic topic;
   PartKey key;
-  const Node* node = nullptr;  // In a part that has nodes.
-  const Service* service = nullptr;
-  bool is_removed = false;  // In any other part.
+  std::string_view node = {}, service = {};  // In a part that has nodes, as for MayRead.
+  bool is_removed = false;                   // In any other part.
 };
 // The cost depends on the differences.
 void ForEachPartChange(const Snapshot& before, const Snapshot& now,

@@ -69,6 +69,7 @@ void Translate(catalog::v1::Service& service) {
 PartialCatalog::PartialCatalog(std::string datacenter, bool translate)
     : translate_(translate), catalog_(std::move(datacenter)) {
   catalog_.KeepQueryDigests();
+  catalog_.SkipSteeringChecks();
   // Removes what is not there: so that the catalog has an index, and is not taken for none at all.
   Apply(DeregisterOf("-", "", ""));
 }
@@ -141,6 +142,16 @@ bool PartialCatalog::AddNode(catalog::v1::ImageNode node, Part& part) {
   return true;
 }
 
+bool PartialCatalog::AddSteering(const Topic& topic, const catalog::v1::ImageRecord& record,
+                                 Part& part) {
+  catalog::v1::Command command;
+  *command.mutable_set_entry() = record.entry().entry();
+  if (topic != Topic::Service(LowerCase(EntryName(command.set_entry()))) || !Apply(command))
+    return false;
+  Note(part, KeyOfRecord(record), record.ByteSizeLong());
+  return true;
+}
+
 void PartialCatalog::ReleaseService(Part& part, const PartKey& key) {
   Forget(part, key);
   const auto holders = parts_by_node_.find(key.group);
@@ -166,6 +177,10 @@ void PartialCatalog::RemoveNode(Part& part, const std::string& node) {
 void PartialCatalog::RemoveOfNode(const Topic& topic, Part& part, const PartKey& key) {
   const auto at = part.records.find(key);
   if (at == part.records.end()) return;
+  if (const auto kind = key.group.empty() ? ParseEntryKind(key.id) : std::nullopt) {
+    Apply(EntryCommand({*kind, std::string(topic.name())}));
+    return Forget(part, key);
+  }
   const auto is_last_service = [&] {
     const auto next = std::next(at);
     return std::prev(at)->first.id.empty() &&
@@ -224,7 +239,7 @@ size_t PartialCatalog::ApplyWaiting(const Topic& topic, Part& part) {
   for (const auto& [key, record] : changes) {
     catalog::v1::Command command;
     if (key.group == kQueryGroup) command.mutable_delete_prepared_query()->set_id(key.id);
-    if (key.group == kGatewayGroup) command.mutable_delete_ingress_gateway()->set_name(key.id);
+    if (key.group == kGatewayGroup) command = EntryCommand({EntryKind::kGateway, key.id});
     Apply(command);
   }
   size_t left_out = 0;
@@ -254,7 +269,8 @@ size_t PartialCatalog::Update(const Topic& topic, const peer::v1::PartUpdate& up
   size_t left_out = 0;
   if (HasNodes(topic)) {
     for (const auto& record : update.records().records()) {
-      if (AddNode(record.node(), part)) continue;
+      if (record.has_entry() ? AddSteering(topic, record, part) : AddNode(record.node(), part))
+        continue;
       ++left_out;
       for (const auto& each : record.node().services())
         removed.push_back({LowerCase(record.node().node().name()), LowerCase(each.service().id())});

@@ -59,6 +59,7 @@ class PartialCatalog {
   void Note(Part& part, const PartKey& key, size_t bytes);
   void Forget(Part& part, const PartKey& key);
   bool AddNode(catalog::v1::ImageNode node, Part& part);
+  bool AddSteering(const Topic& topic, const catalog::v1::ImageRecord& record, Part& part);
   void RemoveOfNode(const Topic& topic, Part& part, const PartKey& key);
   void RemoveNode(Part& part, const std::string& node);
   // Removes the service from the catalog, unless another part has it.

@@ -109,8 +109,8 @@ TEST(PartialCatalog, HasTheIngressGatewaysThatItWasToldOfLast) {
   Catalog whole("dc2");
   PartialCatalog partial("dc2", false);
   const auto tell = [&] {
-    const auto part = WholePart(*whole.MakeSnapshot(), Topic::Ingress());
-    EXPECT_EQ(SetWhole(partial, Topic::Ingress(), part), 0u);
+    const auto part = WholePart(*whole.MakeSnapshot(), Topic::Entries());
+    EXPECT_EQ(SetWhole(partial, Topic::Entries(), part), 0u);
     return partial.MakeSnapshot();
   };
   ASSERT_TRUE(whole.Apply(1, gateway("edge", "web")).ok());
@@ -126,7 +126,7 @@ TEST(PartialCatalog, HasTheIngressGatewaysThatItWasToldOfLast) {
   const auto seen = tell();
   EXPECT_TRUE(IngressGateways(*seen, "web").empty());
   EXPECT_EQ(IngressGateways(*seen, "api"), (std::vector<std::string>{"edge"}));
-  partial.Remove(Topic::Ingress());
+  partial.Remove(Topic::Entries());
   EXPECT_TRUE(IngressGateways(*partial.MakeSnapshot(), "api").empty());
 }
 

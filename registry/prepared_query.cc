@@ -10,6 +10,7 @@
 #include "absl/time/time.h"
 #include "base/go_duration.h"
 #include "base/status_macros.h"
+#include "registry/catalog_size.h"
 #include "registry/query_template.h"
 #include "registry/records.h"
 #include "registry/snapshot.h"
@@ -62,7 +63,6 @@ absl::Status Render(const TemplateValues& values, bool remove_empty_tags,
 // it gets little more than the program takes.
 absl::Status CompileRegexp(const std::string& pattern, PreparedQuery& query) {
   constexpr int64_t kLeastBytes = 1024;
-  constexpr uint32_t kFixedBytes = 1024, kBytesPerCharacter = 32, kBytesPerInstruction = 11;
   re2::RE2::Options options;
   options.set_log_errors(false);
   for (options.set_max_mem(kLeastBytes);; options.set_max_mem(2 * options.max_mem())) {
@@ -73,8 +73,7 @@ absl::Status CompileRegexp(const std::string& pattern, PreparedQuery& query) {
     }
   }
   if (query.regexp->ok()) {
-    query.regexp_bytes = kFixedBytes + kBytesPerCharacter * static_cast<uint32_t>(pattern.size()) +
-                         kBytesPerInstruction * static_cast<uint32_t>(query.regexp->ProgramSize());
+    query.regexp_bytes = RegexBytes(*query.regexp);
     return absl::OkStatus();
   }
   return absl::InvalidArgumentError(
@@ -249,9 +248,7 @@ bool SelectsAny(const Snapshot& snapshot, const QuerySelection& selection) {
 std::vector<std::string> IngressGateways(const Snapshot& snapshot, std::string_view lower_service) {
   std::vector<std::string> names;
   for (const std::string_view service : {lower_service, kEveryService}) {
-    const auto bound = snapshot.ingress().by_service.find(service);
-    if (bound == snapshot.ingress().by_service.end()) continue;
-    for (const std::string& name : bound->second) {
+    for (const std::string& name : snapshot.entries().GatewaysFor(service)) {
       if (std::find(names.begin(), names.end(), name) == names.end()) names.push_back(name);
     }
   }

@@ -241,11 +241,11 @@ TEST_F(PreparedQueryTest, KeepsTheMeshOfAServiceApart) {
 
 TEST_F(PreparedQueryTest, KnowsWhichGatewaysLetAServiceIn) {
   Apply("set_ingress_gateway { name: 'Gate' listeners { port: 80 services { name: 'Web' } } }");
-  EXPECT_THAT(Current().ingress().by_service.find("web")->second, ElementsAre("gate"));
+  EXPECT_THAT(IngressGateways(Current(), "web"), ElementsAre("gate"));
   Apply("set_ingress_gateway { name: 'gate' listeners { port: 80 services { name: 'api' } } }");
-  EXPECT_EQ(Current().ingress().by_service.count("web"), 0U);
+  EXPECT_THAT(IngressGateways(Current(), "web"), IsEmpty());
   Apply("delete_ingress_gateway { name: 'gate' }");
-  EXPECT_THAT(Current().ingress().by_service, IsEmpty());
+  EXPECT_THAT(IngressGateways(Current(), "api"), IsEmpty());
 }
 
 }  // namespace

@@ -12,7 +12,7 @@ uint64_t SerialOf(const Snapshot& snapshot, int64_t changed_unix_s) {
   return SerialAt(
       changed_unix_s,
       std::max({snapshot.nodes_index(), snapshot.services_index(), snapshot.checks_index(),
-                snapshot.queries_index(), snapshot.ingress_index(), snapshot.extinction_index()}));
+                snapshot.queries_index(), snapshot.entries_index(), snapshot.extinction_index()}));
 }
 
 // Times alone do not tell two changes of one second apart, and indexes alone begin anew in a

@@ -82,7 +82,7 @@ struct FewAddresses {
   static FewAddresses Of(const ServiceEntry& entry);
 
   std::array<ReadyRecords::AddressV4, 3> v4{};
-  uint32_t count = 0;  // 0: the service has another shape.
+  uint8_t count = 0;  // 0: the service has another shape.
 };
 
 }  // namespace pharos::registry

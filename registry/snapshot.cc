@@ -16,7 +16,7 @@ const ServiceEntry* Snapshot::FindService(std::string_view lower_name) const {
 
 uint64_t Snapshot::ServiceIndex(std::string_view lower_name) const {
   const ServiceSlot* found = services_.Find(lower_name);
-  return found == nullptr ? extinction_index_ : found->modify_index;
+  return found == nullptr || !found->entry ? extinction_index_ : found->modify_index;
 }
 
 const ServiceEntry* Snapshot::FindConnect(std::string_view lower_name) const {
@@ -27,11 +27,6 @@ const ServiceEntry* Snapshot::FindConnect(std::string_view lower_name) const {
 uint64_t Snapshot::ConnectIndex(std::string_view lower_name) const {
   const ServiceSlot* found = connect_.Find(lower_name);
   return found == nullptr ? services_index_ : found->modify_index;
-}
-
-const IngressTable& Snapshot::ingress() const {
-  static const IngressTable kNone;
-  return ingress_ ? *ingress_ : kNone;
 }
 
 const PreparedQuery* Snapshot::FindQueryById(std::string_view lower_id) const {

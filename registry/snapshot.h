@@ -6,7 +6,6 @@
 #include <array>
 #include <cstdint>
 #include <functional>
-#include <map>
 #include <string>
 #include <string_view>
 #include <vector>
@@ -16,6 +15,7 @@
 #include "proto/catalog.pb.h"
 #include "registry/acl_state.h"
 #include "registry/address_index.h"
+#include "registry/entry_table.h"
 #include "registry/identity.h"
 #include "registry/node_entry.h"
 #include "registry/prepared_query.h"
@@ -24,23 +24,13 @@
 
 namespace pharos::registry {
 
-// A service with the index of its last change: of an instance, of its checks, or of its node.
+// A service with the index of its last change: of an instance, of its checks, or of its node. A
+// name that is steered has a slot even without instances, so that one lookup tells both.
 struct ServiceSlot {
-  FewAddresses few;
-  Ref<const ServiceEntry> entry;
+  FewAddresses few;  // Empty if it is steered.
+  bool is_steered = false;
+  Ref<const ServiceEntry> entry;  // Null: it has no instances.
   uint64_t modify_index = 0;
-};
-
-// The ingress gateways of a mesh, by the names of their services in lower case.
-struct IngressTable : RefCounted {
-  struct Gateway {
-    catalog::v1::IngressGateway definition;
-    uint64_t create_index = 0;
-    uint64_t modify_index = 0;
-  };
-  std::map<std::string, Gateway, std::less<>> gateways;
-  // Which of them let a service (in lower case; `*`: every one) in.
-  std::map<std::string, std::vector<std::string>, std::less<>> by_service;
 };
 
 class Snapshot {
@@ -63,6 +53,9 @@ class Snapshot {
   // as the snapshot.
   const NodeEntry* FindNode(std::string_view lower_name) const;
   const ServiceEntry* FindService(std::string_view lower_name) const;
+  const ServiceSlot* FindSlot(std::string_view lower_name) const {
+    return services_.Find(lower_name);
+  }
   // The same for many names at once: each stage asks the processor for what the next one reads, so
   // that the waits for memory overlap. In this order, each for all names.
   using ServiceCursor = ServiceMap::Cursor;
@@ -78,7 +71,7 @@ class Snapshot {
   AddressHolders FindAddress(const IpAddress& address) const { return addresses_.Find(address); }
   // The proxies that stand for a service in a mesh, and its native instances.
   const ServiceEntry* FindConnect(std::string_view lower_name) const;
-  const IngressTable& ingress() const;
+  const EntryTable& entries() const { return entries_; }
   // Tokens, policies and roles.
   const acl::State& acl() const { return acl_; }
   const PreparedQuery* FindQueryById(std::string_view lower_id) const;
@@ -100,7 +93,7 @@ class Snapshot {
     return std::max({nodes_index_, services_index_, checks_index_});
   }
   uint64_t queries_index() const { return queries_index_; }
-  uint64_t ingress_index() const { return ingress_index_; }
+  uint64_t entries_index() const { return entries_index_; }
   // When the last instance of some service was removed.
   uint64_t extinction_index() const { return extinction_index_; }
   // All there are, in no order that means anything: visit(const NodeEntry&), visit(const
@@ -111,13 +104,16 @@ class Snapshot {
   }
   template <typename Visit>
   void ForEachService(Visit visit) const {
-    services_.ForEach([&](const std::string&, const ServiceSlot& slot) { visit(*slot.entry); });
+    services_.ForEach([&](const std::string&, const ServiceSlot& slot) {
+      if (slot.entry) visit(*slot.entry);
+    });
   }
   // The index of every service, and of every service in the mesh: visit(name, index).
   template <typename Visit>
   void ForEachServiceIndex(Visit visit) const {
-    services_.ForEach(
-        [&](const std::string& name, const ServiceSlot& slot) { visit(name, slot.modify_index); });
+    services_.ForEach([&](const std::string& name, const ServiceSlot& slot) {
+      if (slot.entry) visit(name, slot.modify_index);
+    });
   }
   template <typename Visit>
   void ForEachConnectIndex(Visit visit) const {
@@ -143,7 +139,11 @@ class Snapshot {
   }
   template <typename Visit>
   void ForEachChangedService(const Snapshot& before, Visit visit) const {
-    services_.Diff(before.services_, EntryIn, visit);
+    services_.Diff(
+        before.services_, EntryIn,
+        [&visit](const std::string& name, const ServiceEntry* was, const ServiceEntry* is) {
+          if (was != is) visit(name, was, is);
+        });
   }
   template <typename Visit>
   void ForEachChangedConnect(const Snapshot& before, Visit visit) const {
@@ -173,7 +173,7 @@ class Snapshot {
   const std::array<uint64_t, 3>& check_counts() const { return check_counts_; }
   size_t query_count() const { return queries_.size(); }
   size_t node_count() const { return nodes_.size(); }
-  size_t service_count() const { return services_.size(); }
+  size_t service_count() const { return service_count_; }
   // Whether the name of some node ends in `.<lower_suffix>`.
   bool HasNodeBelow(std::string_view lower_suffix) const;
   // Whether FindAddress knows some address in the network, or in a somewhat larger one: prefixes
@@ -194,13 +194,14 @@ class Snapshot {
   uint64_t services_index_ = 0;
   uint64_t checks_index_ = 0;
   uint64_t queries_index_ = 0;
-  uint64_t ingress_index_ = 0;
+  uint64_t entries_index_ = 0;
   uint64_t extinction_index_ = 0;  // When the last instance of some service was removed.
   int64_t changed_unix_s_ = 0;
   std::string datacenter_;
   PersistentMap<std::string, Ref<const NodeEntry>> nodes_;
   ServiceMap services_;
-  ServiceMap connect_;  // By the name of the service in the mesh.
+  size_t service_count_ = 0;  // Of those that have instances.
+  ServiceMap connect_;        // By the name of the service in the mesh.
   AddressIndex addresses_;
   // How many addresses_ are in the network (NetworkKey in registry/network_key.h).
   PersistentMap<std::string, uint32_t> networks_;
@@ -209,7 +210,7 @@ class Snapshot {
   // By the beginning of the names that they serve, which may be empty.
   PersistentMap<std::string, Ref<const PreparedQuery>> query_templates_;
   PersistentMap<std::string, uint32_t> query_suffixes_;
-  Ref<const IngressTable> ingress_;  // Null: no gateway was ever set.
+  EntryTable entries_;
   // How many nodes have a name that ends in `.<key>`, and how many services have the tag.
   PersistentMap<std::string, uint32_t> node_suffixes_;
   PersistentMap<std::string, uint32_t> tags_;

@@ -13,7 +13,7 @@ bool HasAnyOf(const Snapshot& snapshot, const Topic& topic) {
     case Topic::Kind::kNode:
       return snapshot.FindNode(name) != nullptr;
     case Topic::Kind::kService:
-      return snapshot.FindService(name) != nullptr;
+      return snapshot.FindSlot(name) != nullptr;
     case Topic::Kind::kConnect:
       return snapshot.FindConnect(name) != nullptr;
     case Topic::Kind::kQueries:
@@ -32,7 +32,8 @@ std::set<Topic> TopicsOf(const Changes& changes) {
   for (const std::string& name : changes.service_names) topics.insert(Topic::Service(name));
   for (const std::string& name : changes.connect_names) topics.insert(Topic::Connect(name));
   if (changes.queries) topics.insert(Topic::Queries());
-  if (changes.ingress) topics.insert(Topic::Ingress());
+  for (const std::string& name : changes.steered_names) topics.insert(Topic::Service(name));
+  if (changes.entries) topics.insert(Topic::Entries());
   return topics;
 }
 

@@ -22,7 +22,7 @@ class Topic {
     kServices = 'S',
     kChecks = 'C',
     kQueries = 'Q',
-    kIngress = 'I',
+    kEntries = 'I',
     kAcl = 'A',
     kNode = 'n',
     kWholeNode = 'w',
@@ -35,18 +35,19 @@ class Topic {
   // From text(). Any text is taken: kind() may then be none of the above.
   explicit Topic(std::string text) : text_(std::move(text)) {}
 
-  // All nodes, services, checks, prepared queries or ingress gateways.
+  // All nodes, services, checks, prepared queries or configuration entries.
   static Topic Nodes() { return Of(Kind::kNodes); }
   static Topic Services() { return Of(Kind::kServices); }
   static Topic Checks() { return Of(Kind::kChecks); }
   static Topic Queries() { return Of(Kind::kQueries); }
-  static Topic Ingress() { return Of(Kind::kIngress); }
+  static Topic Entries() { return Of(Kind::kEntries); }
   // All tokens, policies and roles.
   static Topic Acl() { return Of(Kind::kAcl); }
   // A node alone, and a node with its services and checks.
   static Topic Node(std::string_view name) { return Of(Kind::kNode, name); }
   static Topic WholeNode(std::string_view name) { return Of(Kind::kWholeNode, name); }
-  // The instances of a service, and those that stand for it in the mesh.
+  // The instances of a service with its resolver and splitter, and the instances that stand for it
+  // in the mesh.
   static Topic Service(std::string_view name) { return Of(Kind::kService, name); }
   static Topic Connect(std::string_view name) { return Of(Kind::kConnect, name); }
 

@@ -14,7 +14,7 @@ TEST(Topic, HasTheTextThatOtherVersionsSendAndKeep) {
                {Topic::Node("a"), "na", "a"},
                {Topic::WholeNode("a"), "wa", "a"},
                {Topic::Queries(), "Q", ""},
-               {Topic::Ingress(), "I", ""},
+               {Topic::Entries(), "I", ""},
                {Topic(), "", ""}};
   for (const auto& row : kRows) {
     EXPECT_EQ(row.topic.text(), row.text);

@@ -44,7 +44,7 @@ void AddAuthorityRoutes(http::Api& api, const AgentApi& agent) {
   if (chain.empty()) return;  // AnswerWithoutRoute says what is missing.
   // The last one is the root, if root_cert has an intermediate and the CAs above it.
   const http::Reading reading = {
-      .topics = {registry::Topic::Ingress()},
+      .topics = {registry::Topic::Entries()},
       .index = [](const registry::Snapshot&) { return uint64_t{1}; },
       .write =
           [root = chain.back()](const registry::Snapshot&, JsonWriter& json) {

@@ -206,7 +206,7 @@ void VisibleCatalog::Choose(const Source& source) {
 void VisibleCatalog::OnChanges(const registry::Changes& changes) {
   if (changes.acl || changes.replaced) Look();
   if (!has_token_ || acl::SeesAll(*authorizer_)) return;
-  if (!changes.node_names.empty() || changes.queries || changes.ingress) Update();
+  if (!changes.node_names.empty() || changes.queries || changes.entries) Update();
 }
 
 void VisibleCatalog::Reset() {
@@ -218,9 +218,8 @@ void VisibleCatalog::Reset() {
       registry::FilteredCatalog::Filter{
           .node = [may_read](auto& node) { return may_read(acl::Resource::kNode, node.name); },
           .service =
-              [may_read](auto& service) {
-                return may_read(acl::Resource::kService, service.name);
-              }});
+              [may_read](auto& service) { return may_read(acl::Resource::kService, service.name); },
+          .steered_name = std::bind_front(may_read, acl::Resource::kService)});
   shown_from_ = {};
 }
 

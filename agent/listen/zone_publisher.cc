@@ -78,7 +78,8 @@ class ZonePublisher::OnLoop {
           datacenter_,
           registry::FilteredCatalog::Filter{
               .node = [](auto& /*node*/) { return true; },
-              .service = [this](auto& service) { return config_.options.Publishes(service); }});
+              .service = [this](auto& service) { return config_.options.Publishes(service); },
+              .steered_name = [this](auto name) { return config_.options.PublishesName(name); }});
     }
     if (config_.transfer.enabled()) StartTransfers(answers);
     if (config_.update.server) StartUpdates(answers);

@@ -54,6 +54,7 @@ class Filter {
   explicit Filter(FilterNode root) : root_(std::move(root)) {}
 
   bool Matches(const Record& record) const { return MatchesRecord(root_, &record); }
+  const FilterNode& root() const { return root_; }
 
  private:
   FilterNode root_;

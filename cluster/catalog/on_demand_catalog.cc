@@ -12,7 +12,7 @@ namespace {
 // Of which every change would have to be told.
 bool IsOfTheWhole(const registry::Topic& topic) {
   return topic == registry::Topic::Nodes() || topic == registry::Topic::Services() ||
-         topic == registry::Topic::Checks() || topic == registry::Topic::Ingress();
+         topic == registry::Topic::Checks() || topic == registry::Topic::Entries();
 }
 
 // Of several parts, how it went with all.

@@ -36,7 +36,7 @@ SaveUrgency SaveUrgencyOf(const registry::Changes& changes, const registry::Snap
                           const registry::Snapshot& after) {
   if (changes.replaced || (changes.acl && MayRevoke(before.acl(), after.acl())))
     return SaveUrgency::kNow;
-  if (changes.nodes || changes.services || changes.queries || changes.ingress || changes.acl)
+  if (changes.nodes || changes.services || changes.queries || changes.entries || changes.acl)
     return SaveUrgency::kSoon;
   for (const std::string& name : changes.node_names) {
     const registry::NodeEntry* const was = before.FindNode(name);

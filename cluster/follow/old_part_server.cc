@@ -140,6 +140,7 @@ absl::StatusOr<std::unique_ptr<OldWatch>> OldPartServer::Watch(
   const auto audience = std::make_shared<PartAudience>(PartAudience::Options{
       .viewer = request.viewer(),
       .reads_query_digests = request.reads_query_digests(),
+      .reads_steering = false,
       .only_direct = only_direct,
       .wake = [weak = std::weak_ptr<Whole>(fresh)] { Whole::OnChange(weak); }});
   // Also if another call has the part, since this checks whether it may be served now.

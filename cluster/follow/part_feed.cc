@@ -9,11 +9,14 @@ namespace {
 
 size_t BytesOfKey(const registry::PartKey& key) { return 112 + key.group.size() + key.id.size(); }
 
-bool MayReadRecord(const acl::Authorizer& rights, const registry::Node& node,
-                   const registry::Service* service) {
-  return rights.May(acl::Resource::kNode, acl::Level::kRead, node.name) &&
-         (service == nullptr ||
-          rights.May(acl::Resource::kService, acl::Level::kRead, service->name.str()));
+// As registry::PartWriter::MayRead. `rights` is null without a viewer.
+bool MayReadRecord(const PartAudience::Options& options, const acl::Authorizer* rights,
+                   std::string_view node, std::string_view service) {
+  if (node.empty() && !service.empty() && !options.reads_steering) return false;
+  const auto may_read = [rights](acl::Resource resource, std::string_view name) {
+    return rights == nullptr || name.empty() || rights->May(resource, acl::Level::kRead, name);
+  };
+  return may_read(acl::Resource::kNode, node) && may_read(acl::Resource::kService, service);
 }
 
 }  // namespace
@@ -113,10 +116,9 @@ void PartFeed::OnChange(const registry::PartChange& change) {
   for (PartReader* const reader : part.readers) {
     if (reader->needs_whole_ || reader->changed_.contains(change.key)) continue;
     // Even the key of a record that a viewer may not read is kept from it.
-    if (const acl::Authorizer* const rights = reader->rights_.get()) {
-      if (change.topic == registry::Topic::Acl()) continue;
-      if (change.node != nullptr && !MayReadRecord(*rights, *change.node, change.service)) continue;
-    }
+    const acl::Authorizer* const rights = reader->rights_.get();
+    if (rights != nullptr && change.topic == registry::Topic::Acl()) continue;
+    if (!MayReadRecord(reader->audience_->options_, rights, change.node, change.service)) continue;
     // Another node may now stand for a node's name, so that part is always sent whole.
     if (change.topic.kind() != registry::Topic::Kind::kNode &&
         reader->audience_->HoldKeys(BytesOfKey(change.key))) {
@@ -224,10 +226,11 @@ std::vector<registry::Topic> PartFeed::Lacking() {
 
 void PartFeed::WriteRecords(PartReader& reader, HasRoom has_room, peer::v1::PartUpdate& update) {
   auto& [topic, part] = *reader.part_;
-  registry::PartWriter::MayRead may_read;
-  if (reader.rights_ != nullptr)
-    may_read = std::bind_front(MayReadRecord, std::cref(*reader.rights_));
-  registry::PartWriter writer(*snapshot_, topic, *update.mutable_records(), std::move(may_read));
+  registry::PartWriter writer(*snapshot_, topic, *update.mutable_records(),
+                              [&reader](std::string_view node, std::string_view service) {
+                                return MayReadRecord(reader.audience_->options_,
+                                                     reader.rights_.get(), node, service);
+                              });
   const registry::PartKey from = std::exchange(reader.next_, {});
   size_t removed_bytes = 0;
   const bool is_whole = std::exchange(reader.is_in_whole_, false);

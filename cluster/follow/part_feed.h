@@ -38,6 +38,7 @@ class PartAudience {
   struct Options {
     std::string viewer{};  // As in PartsRequest, like the next.
     bool reads_query_digests = false;
+    bool reads_steering = true;  // Resolvers and splitters, which 0.6.0 does not know.
     // A neighbor's data are never passed on, so that two servers cannot keep each other's copy
     // fresh. A part that begins to come from a neighbor is reported as stale, once.
     bool only_direct = false;

@@ -422,10 +422,10 @@ std::string PartAsSeen(const registry::Snapshot& snapshot, const Topic& topic,
   if (rights == nullptr) return WholePart(snapshot, topic).SerializeAsString();
   catalog::v1::ImageChunk chunk;
   registry::PartWriter writer(
-      snapshot, topic, chunk, [rights](const auto& node, const auto* service) {
-        return rights->May(acl::Resource::kNode, acl::Level::kRead, node.name) &&
-               (service == nullptr ||
-                rights->May(acl::Resource::kService, acl::Level::kRead, service->name.str()));
+      snapshot, topic, chunk, [rights](std::string_view node, std::string_view service) {
+        return (node.empty() || rights->May(acl::Resource::kNode, acl::Level::kRead, node)) &&
+               (service.empty() ||
+                rights->May(acl::Resource::kService, acl::Level::kRead, service));
       });
   ForEachNodeKey(snapshot, topic, {}, [&writer](const registry::PartKey& key) {
     writer.Add(key);
@@ -441,7 +441,7 @@ TEST(PartSimulation, EveryCopyConvergesDespiteLostConnectionsAndEvictions) {
   const std::vector<Topic> topics = {
       Topic::Service("s0"),   Topic::Service("s1"), Topic::Service("s2"), Topic::Connect("s0"),
       Topic::WholeNode("n0"), Topic::Node("n1"),    Topic::Node("x"),     Topic::Queries(),
-      Topic::Ingress(),       Topic::Acl()};
+      Topic::Entries(),       Topic::Acl()};
   for (uint64_t seed = first; seed < first + kRuns; ++seed) {
     SCOPED_TRACE(absl::StrCat("seed ", seed));
     Random random(seed);

@@ -37,8 +37,8 @@ bool OnlyDeletes(const catalog::v1::Command& command) {
   const auto& batch = command.batch().commands();
   const acl::v1::Change& acl = command.acl();
   return command.has_deregister() || command.has_delete_prepared_query() ||
-         command.has_delete_ingress_gateway() || acl.has_delete_token() ||
-         acl.has_delete_policy() || acl.has_delete_role() ||
+         command.has_delete_ingress_gateway() || command.has_delete_entry() ||
+         acl.has_delete_token() || acl.has_delete_policy() || acl.has_delete_role() ||
          (!batch.empty() && std::ranges::all_of(batch, OnlyDeletes));
 }
 

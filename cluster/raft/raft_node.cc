@@ -161,7 +161,7 @@ void RaftNode::PublishApplied() {
   if (!state_machine_.has_unpublished()) return;
   const registry::Changes& changes = state_machine_.Publish();
   const bool changed = changes.nodes || changes.services || changes.checks || changes.queries ||
-                       changes.ingress || changes.acl || !changes.service_names.empty();
+                       changes.entries || changes.acl || !changes.service_names.empty();
   if (changed) host_.OnPublished(changes);
 }
 

@@ -80,7 +80,13 @@ uint64_t HashOf(const acl::PolicyRecord& policy) {
   return RecordHash::Of(policy.definition, policy.modify_index);
 }
 
-// Other ACL records, prepared queries and gateways.
+uint64_t HashOf(const registry::ConfigEntry& entry) {
+  if (entry.kind != registry::EntryKind::kGateway)
+    return RecordHash::Of(entry.definition, entry.modify_index);
+  return RecordHash::Of(entry.definition.gateway(), entry.modify_index);
+}
+
+// Other ACL records, and prepared queries.
 template <typename Record>
 uint64_t HashOf(const Record& record) {
   return RecordHash::Of(record.definition, record.modify_index);
@@ -108,12 +114,6 @@ uint64_t NodeDifference(std::string_view name, const registry::NodeEntry* before
   };
   registry::ForEachChanged(was.services, is.services, add);
   registry::ForEachChanged(was.checks, is.checks, add);
-  return sum;
-}
-
-uint64_t SumOfGateways(const registry::IngressTable& table) {
-  uint64_t sum = 0;
-  for (const auto& [name, gateway] : table.gateways) sum += HashOf(gateway);
   return sum;
 }
 
@@ -145,9 +145,7 @@ uint64_t StateChecksum::Update(const registry::Snapshot& catalog, const kv::Stor
                              });
   catalog.ForEachChangedQuery(catalog_, add);
   catalog.acl().ForEachChanged(catalog_.acl(), add);
-  if (&catalog.ingress() != &catalog_.ingress()) {
-    sum_ += SumOfGateways(catalog.ingress()) - SumOfGateways(catalog_.ingress());
-  }
+  catalog.entries().ForEachChanged(catalog_.entries(), add);
   const auto key_of = [](const kv::Entry& entry) { return entry.key(); };
   sum_ += ListDifference(keys_.keys.entries(), keys.keys.entries(), key_of);
   sum_ += ListDifference(keys_.internal.entries(), keys.internal.entries(), key_of);

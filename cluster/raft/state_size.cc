@@ -123,10 +123,13 @@ uint64_t QueryGrowth(const catalog::v1::SetPreparedQuery& change,
   return change.create() ? RecordBytes(**query) : 0;
 }
 
-uint64_t GatewayGrowth(const catalog::v1::IngressGateway& gateway,
-                       const registry::IngressTable& table) {
-  const auto known = table.gateways.find(registry::LowerCase(gateway.name()));
-  return DefinitionGrowth(gateway, known == table.gateways.end() ? nullptr : &known->second, true);
+uint64_t EntryGrowth(const registry::EntryChange& change, const registry::Snapshot& catalog) {
+  if (!change.definition) return 0;
+  const auto entry = registry::MakeConfigEntry(*change.definition);
+  if (!entry.ok()) return 0;  // Applying it fails too.
+  const auto* const known = catalog.entries().Find(change.kind, registry::LowerCase(change.name));
+  return known == nullptr ? RecordBytes(**entry)
+                          : Enlargement(RecordBytes(*known), RecordBytes(**entry));
 }
 
 bool RevokesPermission(const catalog::v1::Command& command) {
@@ -184,8 +187,7 @@ uint64_t GrowthBytes(const catalog::v1::Command& command, const registry::Snapsh
   if (command.has_register_()) return RegistrationGrowth(command.register_(), catalog);
   if (command.has_acl()) return AclGrowth(command.acl(), catalog.acl());
   if (command.has_set_prepared_query()) return QueryGrowth(command.set_prepared_query(), catalog);
-  if (command.has_set_ingress_gateway())
-    return GatewayGrowth(command.set_ingress_gateway(), catalog.ingress());
+  if (const auto change = registry::EntryChangeOf(command)) return EntryGrowth(*change, catalog);
   // ACL replication sends revocations in one batch with new records.
   if (std::ranges::any_of(command.batch().commands(), RevokesPermission)) return 0;
   uint64_t bytes = 0;

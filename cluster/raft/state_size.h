@@ -18,7 +18,7 @@ uint64_t TombstoneBytes(const kv::Store& keys);
 uint64_t KeyStoreBytes(const kv::v1::ImageChunk& chunk);
 
 // Deletes, health changes, maintenance and locks on existing keys count as 0: they must go on in a
-// full store. So do updates of nodes, checks, ACL records, queries and gateways that add at most
+// full store. So do updates of nodes, checks, ACL records, queries and entries that add at most
 // this much.
 inline constexpr uint64_t kFreeUpdateBytes = uint64_t{8} << 10;
 uint64_t GrowthBytes(const catalog::v1::Command& command, const registry::Snapshot& catalog);

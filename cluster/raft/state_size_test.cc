@@ -164,6 +164,14 @@ TEST(StateSize, IsCloseToTheMemoryOfEveryKindOfRecord) {
       {"gateways", 50,
        "commands { set_ingress_gateway { name: 'g$n' listeners { port: 80 protocol: 'http' " +
            Repeated(10, "services { name: 's$n-$m' hosts: 's$n-$m.example.com' }") + "} } }"},
+      {"resolvers", 200,
+       "commands { set_entry { resolver { name: 'r$n' default_subset: 'v1' subsets { key: 'v1' "
+       "value { filter: 'Service.Meta.version == 1' } } subsets { key: 'v2' value { filter: "
+       "'canary in Service.Tags and Node.Node matches a$n' } } failover { key: '*' value { "
+       "service: 'standby$n' datacenters: 'dc2' } } } } }"},
+      {"splitters", 200,
+       "commands { set_entry { splitter { name: 's$n' splits { weight: 9000 } splits { weight: "
+       "1000 service: 'canary$n' } } } }"},
       {"keys", 2000, KeyChange("verb: VERB_SET key: 'app/$n' value: '$id'")},
       {"tombstones", 2000,
        KeyChange("verb: VERB_SET key: '$id' } operations { verb: VERB_DELETE key: '$id'")},

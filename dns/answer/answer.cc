@@ -15,9 +15,6 @@
 namespace pharos::dns {
 namespace {
 
-constexpr std::string_view kStaleThereText =
-    "the datacenter is unreachable: serving its last known data";
-
 bool ForwardsToParent(PendingReply& reply) {
   if (reply.question.form != NameForm::kApex || !reply.query.recursion_desired ||
       !reply.context.may_resolve) {
@@ -104,8 +101,7 @@ Handled AnswerZone(PendingReply& reply) {
   }
   if (IsStale(reply.context.freshness) || IsStale(reply.parts.freshness())) {
     const bool is_other = reply.context.home != nullptr;
-    reply.writer.SetError(is_other ? ExtendedError{InfoCode::kStaleAnswer, kStaleThereText}
-                                   : kStaleCatalog);
+    reply.writer.SetError(is_other ? kStaleDatacenter : kStaleCatalog);
   }
   switch (reply.question.form) {
     case NameForm::kApex:

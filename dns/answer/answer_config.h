@@ -96,6 +96,7 @@ struct AnswerConfig {
   // (docs/reference/configuration.md).
   bool standard = false;
   bool only_passing = false;
+  bool draws_targets = true;     // Else the addresses of a split are those of its heaviest target.
   bool any_datacenter = false;   // The datacenter `any` is the nearest that has healthy instances.
   bool enable_truncate = false;  // TC when instances were left out; always where `standard` is.
   bool compression = true;

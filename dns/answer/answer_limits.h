@@ -90,10 +90,11 @@ inline size_t UncompressedRoom(size_t question_octets) {
 
 // Which instances count. When too few are healthy, it is rather the health checks that are wrong,
 // or what is left would be overrun: then all are tried.
-inline registry::Include IncludeFor(const AnswerConfig& config,
-                                    const registry::RecordSet& records) {
-  const registry::Include include =
-      config.only_passing ? registry::Include::kPassing : registry::Include::kHealthy;
+inline registry::Include IncludeFor(const AnswerConfig& config, const registry::RecordSet& records,
+                                    bool only_passing = false) {
+  const registry::Include include = config.only_passing || only_passing
+                                        ? registry::Include::kPassing
+                                        : registry::Include::kHealthy;
   if (config.panic_percent == 0) return include;
   const registry::Selection& everyone = records.everyone;
   const bool panic =

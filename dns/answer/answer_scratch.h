@@ -3,6 +3,7 @@
 
 #include <array>
 #include <cstdint>
+#include <optional>
 #include <utility>
 #include <vector>
 
@@ -40,6 +41,10 @@ struct AnswerScratch {
   std::vector<uint32_t> ranked, positions_of_rank;
   std::vector<uint64_t> sums_of_rank;
   std::vector<SrvRecord> srv;
+  // The number that last chose a target of a split. With `repeats_draw`, the next answer uses it
+  // too.
+  std::optional<uint64_t> draw;
+  bool repeats_draw = false;
   PreparedChoiceCache* prepared_choices = nullptr;  // Borrowed; null: nothing is cached.
 };
 

@@ -17,13 +17,26 @@ using registry::Include;
 using registry::Instance;
 using registry::InstanceList;
 
+bool SeesSteering(const AnswerContext& context, std::string_view name) {
+  return context.viewer == nullptr ||
+         std::ranges::any_of(registry::kSteeringKinds, [&](registry::EntryKind kind) {
+           const registry::ConfigEntry* const entry = context.snapshot.entries().Find(kind, name);
+           return entry != nullptr &&
+                  context.viewer->May(acl::Resource::kService, acl::Level::kRead, entry->name());
+         });
+}
+
 }  // namespace
 
 Found CandidateFinder::FindCandidates(const NameQuestion& name) {
   switch (name.form) {
-    case NameForm::kService:
-      return FindInService(reply_.context, reply_.snapshot.FindService(name.name), name.name,
+    case NameForm::kService: {
+      const registry::ServiceSlot* const slot = reply_.snapshot.FindSlot(name.name);
+      if (slot != nullptr && slot->is_steered && SeesSteering(reply_.context, name.name))
+        return {.candidates = {}, .is_steered = true};
+      return FindInService(reply_.context, slot == nullptr ? nullptr : slot->entry.get(), name.name,
                            name.tag);
+    }
     case NameForm::kIngress:
       return FindIngress(name);
     case NameForm::kPreparedQuery:
@@ -99,7 +112,7 @@ std::shared_ptr<const ChosenInstances> CandidateFinder::SeenInLargeService(
     return (tag.empty() || registry::HasTag(*instance.service, tag)) && IsSeen(instance);
   };
   PreparedChoiceCache* const cache = reply_.context.scratch.prepared_choices;
-  if (cache == nullptr) return FilterLargeService(service, filter);
+  if (cache == nullptr) return FilterService(service, filter);
   std::string key =
       absl::StrCat(is_connect ? "connect " : "service ", reply_.snapshot.datacenter(), " ");
   if (!reply_.question.port.empty()) {

@@ -86,6 +86,7 @@ void ChainFollower::Follow(Name target, uint16_t target_offset, RrType type, Sec
     std::optional<Candidates> candidates;
     if (NamesInstances(question.form)) {
       Found found = finder_.FindCandidates(question);
+      if (found.is_steered) return FollowElsewhere(target, target_offset, type, section, ttl_s);
       // A query without instances here may fail over.
       const bool none = !found.candidates || found.candidates->AllFail();
       if (none && question.form == NameForm::kPreparedQuery && reply_.context.others != nullptr) {
@@ -299,6 +300,10 @@ void ChainFollower::FollowElsewhere(const Name& target, uint16_t target_offset, 
     if (record.owner == reply_.query.qname) break;  // A loop stops at its first repeat.
     records.push_back(&record);
   }
+  if (own.handled.is_drawn) {
+    ttl_s = 0;
+    reply_.is_drawn = reply_.is_drawn || section == Section::kAnswer;
+  }
   if (!AddFollowed(target, target_offset, records, type, section, ttl_s)) return;
   if (section != Section::kAnswer) return;
   if (answer.rcode == Rcode::kServFail) return FailChain();
@@ -357,8 +362,9 @@ void ChainFollower::EndChain(const NameQuestion& target, Rcode rcode) {
   if (rcode == Rcode::kNxDomain && reply_.parts.DoubtAboutDenial()) return FailChain();
   if (!reply_.config.standard || reply_.must_truncate) return;
   reply_.chain_end = rcode;
-  const bool added = AddSoaRecord(reply_.writer, Section::kAuthority,
-                                  {{}, target.zone->name.wire()}, *target.zone, reply_.context);
+  const bool added =
+      AddSoaRecord(reply_.writer, Section::kAuthority, {{}, target.zone->name.wire()}, *target.zone,
+                   reply_.context, reply_.negative_ttl_s());
   reply_.must_truncate = reply_.must_truncate || !added;
 }
 

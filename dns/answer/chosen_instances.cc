@@ -46,28 +46,31 @@ size_t ChosenInstances::bytes() const {
   return sizeof *this + kTreeRoots + records.everyone.size() * kInTrees;
 }
 
-std::shared_ptr<const ChosenInstances> FilterLargeService(const registry::ServiceEntry& service,
-                                                          InstanceFilter filter) {
+std::shared_ptr<const ChosenInstances> FilterService(const registry::ServiceEntry& service,
+                                                     InstanceFilter filter) {
   std::vector<const registry::Instance*> chosen;
   for (const auto& instance : service.instances) {
     if (filter(*instance)) chosen.push_back(instance.get());
   }
+  if (!service.is_large()) return std::make_shared<ChosenInstances>(std::move(chosen));
   return std::make_shared<ChosenInstances>(registry::MakeRecordTrees(chosen));
 }
 
 std::shared_ptr<const ChosenInstances> SubsetCache::Find(const std::string& key,
                                                          const registry::ServiceEntry& service,
                                                          InstanceFilter filter) {
-  Entry entry{.chosen = nullptr, .service_identity = service.identity.value()};
+  Entry entry{.chosen = nullptr,
+              .service_identity = service.identity.value(),
+              .is_of_large = service.is_large()};
   if (const auto found = entries_.find(key); found != entries_.end()) {
     const Entry& old = found->second;
     if (old.service_identity == entry.service_identity) return old.chosen;
     const auto steps = service.StepsSince(old.service_identity);
-    if (steps) entry.chosen = FollowSteps(*old.chosen, *steps, filter);
+    if (steps && old.is_of_large) entry.chosen = FollowSteps(*old.chosen, *steps, filter);
     SetSize(size_ - old.bytes);
     entries_.erase(found);
   }
-  if (entry.chosen == nullptr) entry.chosen = FilterLargeService(service, filter);
+  if (entry.chosen == nullptr) entry.chosen = FilterService(service, filter);
   // The table is up to half empty.
   entry.bytes = 2 * sizeof(decltype(entries_)::value_type) + key.size() + entry.chosen->bytes();
   if (size_ + entry.bytes > bytes_max_) {

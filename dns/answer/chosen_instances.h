@@ -1,5 +1,5 @@
-// Subsets of a service for which the snapshot has no records: what a prepared query selects, and
-// what a token may read. They are made on the thread that answers.
+// Subsets of a service for which the snapshot has no records: what a prepared query or a
+// resolver selects, and what a token may read. They are made on the thread that answers.
 #pragma once
 
 #include <cstddef>
@@ -30,10 +30,10 @@ struct ChosenInstances {
 using InstanceFilter = absl::FunctionRef<bool(const registry::Instance&)>;
 
 // O(n log n) in the size of the service.
-std::shared_ptr<const ChosenInstances> FilterLargeService(const registry::ServiceEntry& service,
-                                                          InstanceFilter filter);
+std::shared_ptr<const ChosenInstances> FilterService(const registry::ServiceEntry& service,
+                                                     InstanceFilter filter);
 
-// Subsets of large services, for one thread. When a service changes, its subsets follow the changed
+// Subsets of services, for one thread. When a large service changes, its subsets follow the changed
 // instances (ServiceEntry::steps) and are not filtered again.
 class SubsetCache {
  public:
@@ -44,7 +44,7 @@ class SubsetCache {
   explicit SubsetCache(Counter& bytes, size_t bytes_max = kBytesMax)
       : bytes_(bytes), bytes_max_(bytes_max) {}
 
-  // As FilterLargeService. `key` identifies the service and the filter.
+  // As FilterService. `key` identifies the service and the filter.
   std::shared_ptr<const ChosenInstances> Find(const std::string& key,
                                               const registry::ServiceEntry& service,
                                               InstanceFilter filter);
@@ -54,6 +54,7 @@ class SubsetCache {
   struct Entry {
     std::shared_ptr<const ChosenInstances> chosen;
     uint64_t service_identity = 0;
+    bool is_of_large = false;
     size_t bytes = 0;
   };
   void SetSize(size_t size);

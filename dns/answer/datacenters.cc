@@ -14,28 +14,6 @@
 namespace pharos::dns {
 namespace {
 
-constexpr ExtendedError kCandidateUnreachable = {InfoCode::kNoReachableAuthority,
-                                                 "a candidate datacenter is unreachable"};
-
-// Whose rights count in another datacenter's parts, which nobody has filtered: those of the
-// prepared query in `queries` (may be null), or else the agent's. Null: nothing is hidden.
-std::shared_ptr<const acl::Authorizer> ViewerElsewhere(PendingReply& reply,
-                                                       const registry::Snapshot* queries) {
-  if (reply.context.rights == nullptr) return nullptr;
-  const QuestionRights& rights = *reply.context.rights;
-  const Published<registry::Snapshot>::ReadGuard whole(rights.whole);
-  if (queries != nullptr) {
-    const auto resolved = ResolveQueryName(*queries, reply.question.name);
-    const std::string digest = resolved.ok() ? acl::TokenDigestOf(resolved->definition()) : "";
-    if (!digest.empty()) {
-      const auto own = rights.access.ResolveByDigest(*whole, digest, rights.clock.Now());
-      if (own.ok()) return *own;
-    }
-  }
-  if (rights.sees_all) return nullptr;
-  return rights.access.ForQuestions(*whole, rights.clock.Now());
-}
-
 Handled AnswerFrom(PendingReply& reply, const std::string& datacenter,
                    const registry::RemoteCatalogs::Datacenter& known,
                    const registry::Snapshot* query_snapshot,
@@ -120,6 +98,23 @@ std::vector<std::string> FailOverOrder(PendingReply& reply,
 }
 
 }  // namespace
+
+std::shared_ptr<const acl::Authorizer> ViewerElsewhere(PendingReply& reply,
+                                                       const registry::Snapshot* queries) {
+  if (reply.context.rights == nullptr) return nullptr;
+  const QuestionRights& rights = *reply.context.rights;
+  const Published<registry::Snapshot>::ReadGuard whole(rights.whole);
+  if (queries != nullptr) {
+    const auto resolved = ResolveQueryName(*queries, reply.question.name);
+    const std::string digest = resolved.ok() ? acl::TokenDigestOf(resolved->definition()) : "";
+    if (!digest.empty()) {
+      const auto own = rights.access.ResolveByDigest(*whole, digest, rights.clock.Now());
+      if (own.ok()) return *own;
+    }
+  }
+  if (rights.sees_all) return nullptr;
+  return rights.access.ForQuestions(*whole, rights.clock.Now());
+}
 
 Handled AnswerOtherDatacenter(PendingReply& reply) {
   if (reply.context.others == nullptr) return reply.Negative(Rcode::kNxDomain);

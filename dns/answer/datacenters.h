@@ -2,11 +2,22 @@
 // service, or the next that a prepared query fails over to.
 #pragma once
 
+#include <memory>
 #include <optional>
 
 #include "dns/answer/pending_reply.h"
 
 namespace pharos::dns {
+
+inline constexpr ExtendedError kCandidateUnreachable = {InfoCode::kNoReachableAuthority,
+                                                        "a candidate datacenter is unreachable"};
+inline constexpr ExtendedError kStaleDatacenter = {
+    InfoCode::kStaleAnswer, "the datacenter is unreachable: serving its last known data"};
+
+// Whose rights count in another datacenter's parts, which nobody has filtered: those of the
+// prepared query in `queries` (may be null), or else the agent's. Null: nothing is hidden.
+std::shared_ptr<const acl::Authorizer> ViewerElsewhere(PendingReply& reply,
+                                                       const registry::Snapshot* queries);
 
 Handled AnswerOtherDatacenter(PendingReply& reply);
 

@@ -1,6 +1,7 @@
 // Words for each step of an answer. Only for answers that are to be explained: they may allocate.
 
 #include <algorithm>
+#include <cmath>
 #include <string>
 
 #include "absl/strings/str_cat.h"
@@ -154,7 +155,31 @@ void ExplainQuery(const Lookup& lookup, const registry::ResolvedQuery& resolved)
   lookup.Tell("query", std::move(text));
 }
 
-void ExplainCandidates(const Lookup& lookup, const Candidates& candidates) {
+void ExplainSteering(const Lookup& lookup, const registry::Steering& steering) {
+  lookup.Tell("steering", lookup.question.tag.empty()
+                              ? "a service-resolver or service-splitter steers this name"
+                              : "this service is steered, but a tag follows only Redirect");
+  for (const registry::SteeredTarget& target : steering.targets) {
+    std::string text =
+        absl::StrFormat("%s: %.4g%% of lookups", DescribeTarget(target, lookup.config.datacenter),
+                        100 * target.share);
+    if (!target.is_failover && std::abs(target.weight - target.share) > 1e-9)
+      absl::StrAppendFormat(&text, " (%.4g%% when all are healthy)", 100 * target.weight);
+    if (target.fault == registry::TargetFault::kNone) {
+      absl::StrAppendFormat(&text, "; %d of %d instances %s", target.healthy, target.count,
+                            target.only_passing() ? "passing" : "healthy");
+    } else {
+      absl::StrAppendFormat(&text, "; %s", DescribeFault(target.fault));
+    }
+    if (target.count == 0 && target.subset != nullptr && target.instances != nullptr) {
+      absl::StrAppendFormat(&text, "; check the subset's filter");
+    }
+    lookup.Tell(target.is_failover ? "failover" : "target", std::move(text));
+  }
+}
+
+void ExplainCandidates(const Lookup& lookup, const registry::Snapshot& catalog,
+                       const Candidates& candidates) {
   const auto& everyone = candidates.records->everyone;
   const size_t total = std::max(candidates.instances.size(), everyone.size());
   lookup.Tell("instances",
@@ -181,7 +206,7 @@ void ExplainCandidates(const Lookup& lookup, const Candidates& candidates) {
     if (!is_large && std::ranges::count(everyone.positions(), i) == 0) {
       absl::StrAppendFormat(&text, ": excluded, does not have the tag \"%s\"", lookup.question.tag);
     } else if (!registry::IsIncluded(instance.health, candidates.include)) {
-      absl::StrAppend(&text, ": excluded, ", FailingChecks(lookup.snapshot, instance));
+      absl::StrAppend(&text, ": excluded, ", FailingChecks(catalog, instance));
     } else if (instance.srv_target == registry::SrvTarget::kNone) {
       absl::StrAppend(&text, ": healthy, but its address is not an IP address or host name");
     } else if (lookup.query.qtype != RrType::kSrv &&
@@ -236,12 +261,11 @@ void ExplainReply(const PendingReply& reply, Rcode rcode, bool truncated,
                          : absl::StrFormat("NOERROR with %d answer%s", reply.writer.answer_count(),
                                            reply.writer.answer_count() == 1 ? "" : "s");
   if (rcode == Rcode::kNxDomain || (rcode == Rcode::kNoError && reply.writer.answer_count() == 0)) {
-    absl::StrAppendFormat(&text, "; may be cached for %d s (soa.min_ttl)",
-                          reply.config.soa.minimum_s);
+    absl::StrAppendFormat(&text, "; may be cached for %d s (soa.min_ttl)", reply.negative_ttl_s());
   }
   if (truncated) {
     text += "; truncated (TC), so the client retries over TCP";
-  } else if (reply.cut) {
+  } else if (reply.cut && !reply.is_drawn) {
     text += "; records were omitted without setting TC because enable_truncate is off";
   }
   reply.Tell("reply", std::move(text));

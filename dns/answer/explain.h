@@ -5,13 +5,17 @@
 #include "dns/answer/instance_choice.h"
 #include "dns/answer/pending_reply.h"
 #include "registry/prepared_query.h"
+#include "registry/steering.h"
 
 namespace pharos::dns {
 
 // How the name was parsed.
 void ExplainForm(const Lookup& lookup);
 void ExplainQuery(const Lookup& lookup, const registry::ResolvedQuery& resolved);
-void ExplainCandidates(const Lookup& lookup, const Candidates& candidates);
+void ExplainSteering(const Lookup& lookup, const registry::Steering& steering);
+// `catalog` is the one that has them.
+void ExplainCandidates(const Lookup& lookup, const registry::Snapshot& catalog,
+                       const Candidates& candidates);
 // The host name that a CNAME leads to.
 void ExplainTarget(const Lookup& lookup, const Name& target);
 void ExplainCut(const PendingReply& reply, size_t shown, size_t available, size_t count_limit);

@@ -67,6 +67,7 @@ struct Candidates {
 struct Found {
   std::optional<Candidates> candidates;
   Rcode otherwise = Rcode::kNxDomain;
+  bool is_steered = false;  // Then AnswerSteered has to find the candidates.
 };
 
 inline Rcode NoErrorIf(bool exists) { return exists ? Rcode::kNoError : Rcode::kNxDomain; }

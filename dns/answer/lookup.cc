@@ -14,6 +14,8 @@ constexpr uint16_t kFamilyV4 = 1, kFamilyV6 = 2;  // IANA Address Family Numbers
 bool MayHaveTagsBelow(const Lookup& lookup) {
   const NameQuestion& question = lookup.question;
   const AnswerContext& context = lookup.context;
+  // Tags are answered although the name's targets are empty.
+  if (lookup.is_steered && question.tag.empty()) return true;
   // `_<tag>` is above `_<service>._<tag>`.
   if (question.tag.empty() && !question.name.starts_with('_')) return false;
   // The tags of all datacenters count, and no part says which there are.

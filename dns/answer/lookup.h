@@ -44,6 +44,7 @@ struct Lookup {
   const AnswerConfig& config;
   const registry::Snapshot& snapshot;
   NameQuestion question;  // The parsed QNAME.
+  bool is_steered = false;
 };
 
 }  // namespace pharos::dns

@@ -22,7 +22,7 @@ registry::Topic PartOf(const AnswerContext& context, const NameQuestion& questio
     case NameForm::kConnect:
       return registry::Topic::Connect(question.name);
     case NameForm::kIngress:
-      return registry::Topic::Ingress();
+      return registry::Topic::Entries();
     case NameForm::kPreparedQuery:
       return context.query_snapshot == nullptr ? registry::Topic::Queries() : registry::Topic();
     case NameForm::kApex:

@@ -1,10 +1,12 @@
 // Answers from parts of catalogs: of other datacenters, and of the own one on demand.
 #include <gmock/gmock.h>
+#include <google/protobuf/text_format.h>
 #include <gtest/gtest.h>
 
 #include <map>
 #include <memory>
 #include <optional>
+#include <set>
 #include <string>
 #include <vector>
 
@@ -114,6 +116,56 @@ TEST_F(Parts, OfAnotherDatacenterAreAskedForFirst) {
   EXPECT_THAT(Ask("alpha.node.dc2.consul.").Status(), StartsWith("SERVFAIL"));
 }
 
+catalog::v1::Command EntryFromText(const std::string& text) {
+  catalog::v1::Command command;
+  EXPECT_TRUE(google::protobuf::TextFormat::ParseFromString(text, command.mutable_set_entry()));
+  return command;
+}
+
+TEST_F(Parts, AResolverFailsOverToAnotherDatacenter) {
+  own_ = Of("dc1", "", {},
+            {EntryFromText("resolver { name: 'web' failover { key: '*' value { datacenters: "
+                           "['dc2', 'dc3'] } } }")})
+             .snapshot;
+  Know("dc2", Of("dc2", "10.2.0.1", {}));
+  Know("dc3", Of("dc3", "10.3.0.1", {}));
+  EXPECT_EQ(Needed("web.service.consul."), (NeededPart{"dc2", Topic::Service("web")}));
+  EXPECT_THAT(Handle("web.service.consul.", RrType::kA).next_parts,
+              ElementsAre(NeededPart{"dc3", Topic::Service("web")}));
+  unavailable_ = {{"dc2", Topic::Service("web")}, {"dc3", Topic::Service("web")}};
+  EXPECT_THAT(Ask("web.service.consul.").Status(), StartsWith("SERVFAIL"));
+  catalogs_.datacenters["dc3"] = Of("dc3", "10.3.0.1", {Topic::Service("web")});
+  EXPECT_THAT(Ask("web.service.consul.", RrType::kSrv).answer,
+              ElementsAre("web.service.consul. 0 IN SRV 1 1 0 0a030001.addr.dc3.consul."));
+  for (const std::string name : {"dc2", "dc3"})
+    catalogs_.datacenters[name] = Of(name, "", {Topic::Service("web")});
+  EXPECT_THAT(Ask("web.service.consul.").Status(), StartsWith("NXDOMAIN"));
+}
+
+TEST_F(Parts, ANameOfAnotherDatacenterFollowsTheEntriesThere) {
+  Know("dc2", Of("dc2", "10.2.0.1", {Topic::Service("shop"), Topic::Service("back")},
+                 {EntryFromText("resolver { name: 'shop' redirect { service: 'web' } }"),
+                  EntryFromText("resolver { name: 'back' redirect { service: 'web' datacenter: "
+                                "'dc1' } }")}));
+  EXPECT_EQ(Needed("shop.service.dc2.consul."), (NeededPart{"dc2", Topic::Service("web")}));
+  EXPECT_THAT(Ask("back.service.dc2.consul.", RrType::kSrv).answer,
+              ElementsAre("back.service.dc2.consul. 0 IN SRV 1 1 0 0a010001.addr.dc1.consul."));
+}
+
+TEST_F(Parts, SrvDrawsIfASplitSpansDatacenters) {
+  own_ =
+      Of("dc1", "10.1.0.1", {},
+         {EntryFromText("resolver { name: 'far' redirect { service: 'web' datacenter: 'dc2' } }"),
+          EntryFromText("splitter { name: 'web' splits { weight: 5000 } splits { weight: 5000 "
+                        "service: 'far' } }")})
+          .snapshot;
+  Know("dc2", Of("dc2", "10.2.0.1", {Topic::Service("web")}));
+  std::set<std::vector<std::string>> answers;
+  for (int i = 0; i < 40; ++i) answers.insert(Ask("web.service.consul.", RrType::kSrv).answer);
+  EXPECT_THAT(answers, ElementsAre(ElementsAre(testing::EndsWith("0a010001.addr.dc1.consul.")),
+                                   ElementsAre(testing::EndsWith("0a020001.addr.dc2.consul."))));
+}
+
 TEST_F(Parts, HostNamesLeadFromOneDatacenterToAnother) {
   // Without a datacenter, the agent's own is meant.
   own_ = Of("dc1", "10.1.1.1", {}).snapshot;
@@ -202,7 +254,7 @@ TEST_F(Parts, OfTheOwnDatacenterAreAskedForWhereItHasNoMore) {
   EXPECT_EQ(Needed("alpha.node.dc1.consul."), (NeededPart{"dc1", Topic::Node("alpha")}));
   EXPECT_EQ(Needed("consul."), (NeededPart{"dc1", Topic::Service("consul")}))
       << "its servers are its name servers";
-  EXPECT_EQ(Needed("web.ingress.consul."), (NeededPart{"dc1", Topic::Ingress()}));
+  EXPECT_EQ(Needed("web.ingress.consul."), (NeededPart{"dc1", Topic::Entries()}));
   unavailable_ = {{"dc1", Topic::Service("other")}};
   EXPECT_THAT(Ask("other.service.consul.").Status(), StartsWith("SERVFAIL"));
   freshness_ = Freshness::kExpired;
@@ -234,14 +286,14 @@ std::vector<catalog::v1::Command> Gateways() {
 
 TEST_F(Parts, IngressGatewaysTakeThePartThatSaysWhichAndThoseOfTheirServices) {
   Know("dc2", Of("dc2", "10.2.0.1", {}, Gateways()));
-  EXPECT_EQ(Needed("web.ingress.dc2.consul."), (NeededPart{"dc2", Topic::Ingress()}));
-  catalogs_.datacenters["dc2"] = Of("dc2", "10.2.0.1", {Topic::Ingress()}, Gateways());
+  EXPECT_EQ(Needed("web.ingress.dc2.consul."), (NeededPart{"dc2", Topic::Entries()}));
+  catalogs_.datacenters["dc2"] = Of("dc2", "10.2.0.1", {Topic::Entries()}, Gateways());
   EXPECT_EQ(Needed("web.ingress.dc2.consul."), (NeededPart{"dc2", Topic::Service("edge")}));
   catalogs_.datacenters["dc2"] =
-      Of("dc2", "10.2.0.1", {Topic::Ingress(), Topic::Service("edge")}, Gateways());
+      Of("dc2", "10.2.0.1", {Topic::Entries(), Topic::Service("edge")}, Gateways());
   EXPECT_EQ(Needed("web.ingress.dc2.consul."), (NeededPart{"dc2", Topic::Service("all")}));
   catalogs_.datacenters["dc2"] =
-      Of("dc2", "10.2.0.1", {Topic::Ingress(), Topic::Service("edge"), Topic::Service("all")},
+      Of("dc2", "10.2.0.1", {Topic::Entries(), Topic::Service("edge"), Topic::Service("all")},
          Gateways());
   EXPECT_THAT(Ask("web.ingress.dc2.consul.").answer,
               UnorderedElementsAre("web.ingress.dc2.consul. 0 IN A 10.2.0.7",

@@ -26,7 +26,8 @@ NameParts NearestZoneCut(const PendingReply& reply) {
        (reply.config.any_datacenter && label == "any"))) {
     return reply.writer.QnameSuffix(last);
   }
-  const bool is_cut = reply.context.query_snapshot != nullptr || reply.config.IsTransferred(qname);
+  const bool is_cut = reply.is_delegated || reply.context.query_snapshot != nullptr ||
+                      reply.config.IsTransferred(qname);
   return is_cut ? reply.writer.QnameOwner() : reply.ZoneOwner();
 }
 
@@ -56,11 +57,14 @@ Handled PendingReply::Fail(const ExtendedError& why) const {
 }
 
 Handled PendingReply::FinishWith(Rcode rcode) {
+  const size_t answers = writer.answer_count();
   const bool truncated =
-      must_truncate || (cut && TruncatesCut(config, limits, writer.answer_count()));
+      must_truncate || (cut && (is_drawn ? answers == 0 : TruncatesCut(config, limits, answers)));
   if (explains()) ExplainReply(*this, rcode, truncated, nullptr);
   const uint16_t flags = AuthoritativeFlags(config, truncated);
-  return {.outcome = Outcome::kReply, .reply_octets = writer.Finish(rcode, flags)};
+  return {.outcome = Outcome::kReply,
+          .is_drawn = is_drawn,
+          .reply_octets = writer.Finish(rcode, flags)};
 }
 
 Handled PendingReply::Refuse(Rcode rcode, const ExtendedError& why) {
@@ -83,7 +87,8 @@ void PendingReply::AddSoa(Section section) {
   if (HasSoaAtKeyword() && owner.suffix.size() < query.qname.size() - question.keyword_offset) {
     owner = writer.QnameSuffix(question.keyword_offset);
   }
-  if (!AddSoaRecord(writer, section, owner, *question.zone, context)) must_truncate = true;
+  if (!AddSoaRecord(writer, section, owner, *question.zone, context, negative_ttl_s()))
+    must_truncate = true;
 }
 
 }  // namespace pharos::dns

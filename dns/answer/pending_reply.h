@@ -32,6 +32,7 @@ struct PendingReply : Lookup {
   Handled FinishWith(Rcode rcode);
 
   void AddSoa(Section section);
+  uint32_t negative_ttl_s() const { return is_drawn ? 0 : config.soa.minimum_s; }
   // The zone's name, as a pointer into the question.
   NameParts ZoneOwner() const { return ZoneInQuestion(query, *question.zone); }
   // Whether `service.<zone>` and the like own an SOA record.
@@ -41,7 +42,11 @@ struct PendingReply : Lookup {
   const MutableOctets buffer;
   ReplyWriter writer;
   NeededParts parts;
-  bool cut = false;            // Instances were left out; those shown are a fair sample.
+  bool cut = false;  // Instances were left out; those shown are a fair sample.
+  // A split has chosen one target, so nothing is to be cached. Nor does `cut` set TC: the retry
+  // would draw again, and favor the targets that fit.
+  bool is_drawn = false;
+  bool is_delegated = false;   // Secondaries may refer this name to the servers.
   bool must_truncate = false;  // Records were left out that a client must not take for absent.
   std::vector<UpstreamQuestion> needed;  // External names that must be resolved first.
   Rcode chain_end = Rcode::kNoError;     // Of the name at which a chain of CNAMEs ends.

@@ -73,7 +73,7 @@ LargeChoice ChooseInLargeService(const registry::Snapshot& catalog, const Prepar
                    " ", viewer == nullptr ? "" : viewer->fingerprint(), " ",
                    choice.resolved.rendered ? std::string(name) : "");
   std::shared_ptr<const ChosenInstances> chosen =
-      cache == nullptr ? FilterLargeService(service, filter) : cache->Find(key, service, filter);
+      cache == nullptr ? FilterService(service, filter) : cache->Find(key, service, filter);
   const registry::RecordSet* const records = &chosen->records;
   if (records->everyone.size() == 0) return {};
   return {records, registry::Include::kAll, std::move(chosen)};

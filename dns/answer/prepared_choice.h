@@ -65,7 +65,7 @@ class PreparedChoiceCache {
   // As ChooseByQuery(snapshot, snapshot, name). Valid until the next call; null: no such query.
   const PreparedChoice* Find(const registry::Snapshot& snapshot, std::string_view name);
 
-  // For large services. Each has a limit of its own.
+  // Each has a limit of its own.
   SubsetCache& subsets() { return subsets_; }
   NearOrderCache& near_orders() { return near_orders_; }
 

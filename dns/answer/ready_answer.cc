@@ -130,7 +130,8 @@ bool AddCachedChain(Octets cached, Name host, const AnswerContext& context, uint
   if (why != nullptr) writer.SetError(*why);
   const NameParts owner = context.config.standard ? writer.QnameSuffix(lookup.keyword_offset)
                                                   : ZoneInQuestion(query, *lookup.zone);
-  const bool whole = AddSoaRecord(writer, Section::kAuthority, owner, *lookup.zone, context);
+  const bool whole = AddSoaRecord(writer, Section::kAuthority, owner, *lookup.zone, context,
+                                  context.config.soa.minimum_s);
   return writer.Finish(rcode, AuthoritativeFlags(context.config, !whole));
 }
 
@@ -313,6 +314,7 @@ bool ReadyAnswers::Match(const Name& lower, ServiceLookup& lookup) const {
   if (lookup.few != nullptr) return WriteFew(query, lookup, context, why, reply);
   const Found found = FindInService(context, lookup.entry, lookup.name, lookup.tag);
   if (!found.candidates) {
+    if (lookup.is_steered) return 0;
     return WriteNegative(query, lookup, context, found.otherwise, why, reply);
   }
   const Candidates& candidates = *found.candidates;

@@ -31,9 +31,14 @@ struct ServiceLookup {
     const registry::ServiceSlot* const slot = registry::Snapshot::FindSlot(name, cursor);
     few = nullptr;
     entry = nullptr;
+    is_steered = false;
     if (slot == nullptr) return;
     if (may_use_few && slot->few.count > 0 && tag.empty()) {
       few = &slot->few;
+      return;
+    }
+    if (slot->is_steered) {
+      is_steered = true;
       return;
     }
     entry = slot->entry.get();
@@ -56,6 +61,7 @@ struct ServiceLookup {
   // At most one of these is set.
   const registry::FewAddresses* few = nullptr;
   const registry::ServiceEntry* entry = nullptr;
+  bool is_steered = false;
 };
 
 class ReadyAnswers {
@@ -69,8 +75,8 @@ class ReadyAnswers {
 
   // Writes the reply to a query of class IN whose look-up in the context's snapshot is complete,
   // with compressed names, and returns its length. Returns 0, and draws no random number, if
-  // HandleQuery has to answer: for ANY, transfers, host names as addresses, and a catalog that is
-  // missing or expired.
+  // HandleQuery has to answer: for ANY, transfers, steered names, host names as addresses, and a
+  // catalog that is missing or expired.
   static size_t Answer(const Query& query, const ServiceLookup& lookup,
                        const AnswerContext& context, MutableOctets reply);
 

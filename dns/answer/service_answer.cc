@@ -9,37 +9,16 @@
 #include "dns/answer/datacenters.h"
 #include "dns/answer/explain.h"
 #include "dns/answer/srv_records.h"
+#include "dns/answer/steered_answer.h"
 
 namespace pharos::dns {
 namespace {
 
+// The signer sets TC if it has to remove records, so a drawn answer leaves room for the RRSIG
+// record: its fields, the signature, and the name of the zone.
+constexpr size_t kRrsigOctetsBesidesZone = kPointerOctets + kRecordFixedOctets + 18 + 64;
+
 size_t AddressOctetsMin(RrType type) { return type == RrType::kAaaa ? 16 : 4; }
-
-// They are registered, and yet the name is not there: who looks into it is told why (RFC 8914).
-Handled DenyFailing(PendingReply& reply, const Candidates& candidates) {
-  if (!reply.query.edns) return reply.Negative(Rcode::kNxDomain);
-  FailingText text;
-  if (const auto why = DescribeFailing(candidates, text)) reply.writer.SetError(*why);
-  return reply.Negative(Rcode::kNxDomain);
-}
-
-Handled AnswerServiceSrv(PendingReply& reply, const Candidates& candidates) {
-  SrvRecords records(reply.context, reply.limits, *reply.question.zone, candidates, reply.writer);
-  if (!records.Choose()) return reply.Negative(Rcode::kNoError);
-  if (!reply.question.port.empty()) records.UsePort(reply.question.port);
-  reply.cut = records.cut();
-  if (reply.explains())
-    ExplainCut(reply, records.size(), records.available(), records.count_limit());
-  ChainFollower chain(reply);
-  records.Write([&](Octets host_name, uint16_t offset) {
-    const std::optional<Name> target = Name::FromWire(host_name);
-    if (!target) return;
-    for (const RrType type : {RrType::kA, RrType::kAaaa}) {
-      chain.Follow(*target, offset, type, Section::kAdditional, candidates.ttl_s);
-    }
-  });
-  return reply.Positive();
-}
 
 bool IsAsked(PendingReply& reply, Octets name_wire) {
   const std::optional<Name> name = Name::FromWire(name_wire);
@@ -69,9 +48,40 @@ Handled AnswerServiceName(PendingReply& reply, const Candidates& candidates) {
 
 }  // namespace
 
+// They are registered, and yet the name is not there: who looks into it is told why (RFC 8914).
+Handled DenyFailing(PendingReply& reply, const Candidates& candidates) {
+  if (!reply.query.edns) return reply.Negative(Rcode::kNxDomain);
+  FailingText text;
+  if (const auto why = DescribeFailing(candidates, text)) reply.writer.SetError(*why);
+  return reply.Negative(Rcode::kNxDomain);
+}
+
+Handled AnswerServiceSrv(PendingReply& reply, const Candidates& candidates, const Zone& zone) {
+  SrvRecords records(reply.context, reply.limits, zone, candidates, reply.writer);
+  if (!records.Choose()) return reply.Negative(Rcode::kNoError);
+  return FinishSrv(reply, records, candidates.ttl_s);
+}
+
+Handled FinishSrv(PendingReply& reply, SrvRecords& records, uint32_t ttl_s) {
+  if (!reply.question.port.empty()) records.UsePort(reply.question.port);
+  reply.cut = records.cut();
+  if (reply.explains())
+    ExplainCut(reply, records.size(), records.available(), records.count_limit());
+  ChainFollower chain(reply);
+  records.Write([&](Octets host_name, uint16_t offset) {
+    const std::optional<Name> target = Name::FromWire(host_name);
+    if (!target) return;
+    for (const RrType type : {RrType::kA, RrType::kAaaa}) {
+      chain.Follow(*target, offset, type, Section::kAdditional, ttl_s);
+    }
+  });
+  return reply.Positive();
+}
+
 Handled AnswerInstances(PendingReply& reply) {
   CandidateFinder finder(reply);
   Found found = finder.FindCandidates(reply.question);
+  if (found.is_steered) return AnswerSteered(reply);
   const bool filters = reply.context.viewer != nullptr || !reply.question.port.empty();
   if (filters && reply.question.form != NameForm::kPreparedQuery) finder.KeepSeen(found);
   if (reply.parts.should_wait()) return reply.parts.Request();
@@ -86,10 +96,11 @@ Handled AnswerInstances(PendingReply& reply) {
     return reply.Negative(found.otherwise);
   }
   const Candidates& candidates = *found.candidates;
-  if (reply.explains()) ExplainCandidates(reply, candidates);
+  if (reply.explains()) ExplainCandidates(reply, reply.snapshot, candidates);
   if (candidates.AllFail()) return DenyFailing(reply, candidates);
-  return reply.query.qtype == RrType::kSrv ? AnswerServiceSrv(reply, candidates)
-                                           : AnswerServiceAddresses(reply, candidates);
+  return reply.query.qtype == RrType::kSrv
+             ? AnswerServiceSrv(reply, candidates, *reply.question.zone)
+             : AnswerServiceAddresses(reply, candidates);
 }
 
 Handled AnswerServiceAddresses(PendingReply& reply, const Candidates& candidates) {
@@ -103,8 +114,11 @@ Handled AnswerServiceAddresses(PendingReply& reply, const Candidates& candidates
   // No more than fit is drawn, were all as small as can be.
   const size_t owner_octets =
       reply.writer.compression() ? kPointerOctets : reply.query.qname.size();
-  const size_t fitting = reply.writer.Room() /
-                         (owner_octets + kRecordFixedOctets + AddressOctetsMin(reply.query.qtype));
+  size_t room = reply.writer.Room();
+  if (reply.is_drawn && reply.config.SignsFor(reply.query))
+    room -= std::min(room, kRrsigOctetsBesidesZone + reply.question.zone->name.size());
+  const size_t fitting =
+      room / (owner_octets + kRecordFixedOctets + AddressOctetsMin(reply.query.qtype));
   const size_t drawn = std::max<size_t>(std::min(limit.count, fitting), 1);
   // Copies, which the compiler need not read again after each write.
   const registry::InstanceList instances = candidates.instances;

@@ -51,9 +51,9 @@ NameParts ZoneInQuestion(const Query& query, const Zone& zone) {
 }
 
 bool AddSoaRecord(ReplyWriter& writer, Section section, const NameParts& owner, const Zone& zone,
-                  const AnswerContext& context) {
-  uint8_t* const at = writer.AddEmptyRecord(section, RrType::kSoa, owner,
-                                            context.config.soa.minimum_s, SoaRdataOctets(zone));
+                  const AnswerContext& context, uint32_t ttl_s) {
+  uint8_t* const at =
+      writer.AddEmptyRecord(section, RrType::kSoa, owner, ttl_s, SoaRdataOctets(zone));
   if (at == nullptr) return false;
   PutSoaRdata(at, zone, context);
   return true;

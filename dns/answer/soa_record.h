@@ -14,7 +14,7 @@ NameParts ZoneInQuestion(const Query& query, const Zone& zone);
 
 // Adds the SOA record of `zone` under the name `owner`; false if it does not fit.
 bool AddSoaRecord(ReplyWriter& writer, Section section, const NameParts& owner, const Zone& zone,
-                  const AnswerContext& context);
+                  const AnswerContext& context, uint32_t ttl_s);
 
 // The RDATA of that record alone. The result borrows from `buffer`.
 using SoaRdataBuffer = std::array<uint8_t, 2 * kNameOctetsMax + 5 * sizeof(uint32_t)>;

@@ -2,6 +2,7 @@
 
 #include <algorithm>
 #include <array>
+#include <numeric>
 #include <optional>
 #include <utility>
 
@@ -84,24 +85,25 @@ inline bool AddMetaByPointer(ReplyWriter& writer, Section section, Octets meta,
 }  // namespace
 
 SrvRecords::SrvRecords(const AnswerContext& context, const ReplyLimits& limits, const Zone& zone,
-                       const Candidates& candidates, ReplyWriter& writer)
+                       const Candidates& candidates, ReplyWriter& writer, size_t available)
     : context_(context),
       candidates_(candidates),
       writer_(writer),
       node_suffix_(zone.node_suffix.wire()),
       addr_suffix_(zone.addr_suffix.wire()),
-      available_(candidates.records->srv.Count(candidates.include)),
+      available_(available),
       limit_(LimitCount(context.config, limits, available_, false)) {}
 
-bool SrvRecords::Choose(const registry::ReadyRecords* ready) {
-  // The size of the reply limits the work, not the size of the service.
-  const size_t count = std::min(limit_.count, writer_.Room() / kSrvOctetsMin + 1);
+size_t SrvRecords::CountMax(const ReplyWriter& writer) { return writer.Room() / kSrvOctetsMin + 1; }
+
+[[gnu::always_inline]] inline bool SrvRecords::Keep(std::span<const uint32_t> positions,
+                                                    const registry::ReadyRecords* ready) {
+  const size_t count = positions.size();
   std::vector<SrvRecord>& records = context_.scratch.srv;
   if (records.size() < count) records.resize(count);
   SrvRecord* next = records.data();
   size_t label_octets = 0;
-  for (const uint32_t position :
-       PickInstances(context_, candidates_, candidates_.records->srv, count)) {
+  for (const uint32_t position : positions) {
     next->position = position;
     next->repeats_target = false;
     if ((ready != nullptr && ReadReady(ready->srv(position), *next)) || ReadInstance(*next)) {
@@ -125,6 +127,19 @@ bool SrvRecords::Choose(const registry::ReadyRecords* ready) {
   cut_ = fitting < records_.size() || count < available_;
   records_ = records_.first(fitting);
   return true;
+}
+
+bool SrvRecords::Choose(const registry::ReadyRecords* ready) {
+  // The size of the reply limits the work, not the size of the service.
+  const size_t count = std::min(limit_.count, CountMax(writer_));
+  return Keep(PickInstances(context_, candidates_, candidates_.records->srv, count), ready);
+}
+
+bool SrvRecords::ChooseListed() {
+  std::vector<uint32_t>& positions = context_.scratch.ranked;
+  positions.resize(std::min({limit_.count, CountMax(writer_), candidates_.instances.size()}));
+  std::iota(positions.begin(), positions.end(), 0);
+  return Keep(positions, nullptr);
 }
 
 void SrvRecords::UsePort(std::string_view name) {

@@ -20,14 +20,26 @@ namespace pharos::dns {
 class SrvRecords {
  public:
   SrvRecords(const AnswerContext& context, const ReplyLimits& limits, const Zone& zone,
-             const Candidates& candidates, ReplyWriter& writer);
+             const Candidates& candidates, ReplyWriter& writer)
+      : SrvRecords(context, limits, zone, candidates, writer,
+                   candidates.records->srv.Count(candidates.include)) {}
+  // For ChooseListed. `available` is how many records the whole RRset has.
+  SrvRecords(const AnswerContext& context, const ReplyLimits& limits, const Zone& zone,
+             const Candidates& candidates, ReplyWriter& writer, size_t available);
+
+  // The most records that a reply with this room can have.
+  static size_t CountMax(const ReplyWriter& writer);
 
   // Draws the instances and keeps those that fit in the reply. False: none has a usable target.
   // `ready`, if not null, holds the records of candidates.instances, which are then read only for
   // node metadata.
   bool Choose(const registry::ReadyRecords* ready = nullptr);
+  // The same for instances that were drawn already: all of candidates.instances, in their order.
+  bool ChooseListed();
 
-  // After Choose. All candidates must have the port.
+  // After either. The weights may be changed.
+  std::span<SrvRecord> records() { return records_; }
+  // All candidates must have the port.
   void UsePort(std::string_view name);
   size_t size() const { return records_.size(); }
   size_t available() const { return available_; }
@@ -48,6 +60,7 @@ class SrvRecords {
   }
 
  private:
+  bool Keep(std::span<const uint32_t> positions, const registry::ReadyRecords* ready);
   // Each fills `record`, which has its position; false if it has no usable target.
   bool ReadInstance(SrvRecord& record) const;
   bool ReadReady(const registry::ReadyRecords::Srv& srv, SrvRecord& record) const;

@@ -172,7 +172,7 @@ void AddReverseSoa(PendingReply& reply, const ReverseName& reverse) {
     offset += wire[offset] + size_t{1};
   }
   AddSoaRecord(reply.writer, Section::kAuthority, reply.writer.QnameSuffix(offset),
-               reply.config.zones.front(), reply.context);
+               reply.config.zones.front(), reply.context, reply.negative_ttl_s());
 }
 
 // nsupdate finds a name's zone and primary server by an SOA query, so a registered address in a

@@ -334,7 +334,7 @@ class ReplySigner::Rewrite {
   void AnswerWithNsec(bool is_alias) {
     const Nsec nsec = Nsec::At(qname_, is_alias, zone_.name);
     if (query_.qtype != kTypeRrsig) {
-      AddRecord(Section::kAnswer, qname_, kTypeNsec, context_.config.soa.minimum_s, nsec.rdata());
+      AddRecord(Section::kAnswer, qname_, kTypeNsec, NegativeTtl(), nsec.rdata());
       if (!context_.config.SignsFor(query_)) return;
     }
     AddSignature(Section::kAnswer, qname_, kTypeNsec, nsec.rdata(), zone_,
@@ -363,10 +363,19 @@ class ReplySigner::Rewrite {
     AddSigned(section, nsec.owner(), kTypeNsec, nsec.rdata(), zone, kind);
   }
 
+  // That of our SOA record in the unsigned reply, which is 0 if a split has drawn the answer.
+  uint32_t NegativeTtl() const {
+    for (const RecordPlace& record : InSection(Section::kAuthority)) {
+      if (record.type == RrType::kSoa && FindZone(OwnerOf(record), context_.config) != nullptr)
+        return std::min(record.ttl_s(), context_.config.soa.minimum_s);
+    }
+    return context_.config.soa.minimum_s;
+  }
+
   // Adds an RRset of one record, which has the negative TTL (RFC 9077), and its signature.
   void AddSigned(Section section, const Name& owner, RrType type, Octets rdata, const Zone& zone,
                  SignatureKind kind) {
-    AddRecord(section, owner, type, context_.config.soa.minimum_s, rdata);
+    AddRecord(section, owner, type, NegativeTtl(), rdata);
     AddSignature(section, owner, type, rdata, zone, kind);
   }
 
@@ -374,7 +383,7 @@ class ReplySigner::Rewrite {
   void AddSignature(Section section, const Name& owner, RrType type, Octets rdata, const Zone& zone,
                     SignatureKind kind) {
     if (!out_.ok()) return;
-    const uint32_t ttl_s = context_.config.soa.minimum_s;
+    const uint32_t ttl_s = NegativeTtl();
     RrsetHash hash(owner, type, ttl_s, zone.name);
     hash.Add(rdata);
     const Signature* const signature =

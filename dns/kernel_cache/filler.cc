@@ -86,9 +86,11 @@ void KernelFiller::SetConfig(const AnswerConfig& config) {
 // from, and identities rise, so an entry that is being made from `before` is outdated too.
 void KernelFiller::OutdateChanges(const registry::Snapshot& before,
                                   const registry::Snapshot& next) {
-  next.ForEachChangedService(before, [&](const std::string& name, auto* /*was*/, auto* /*is*/) {
+  const auto outdate = [&](const std::string& name, auto* /*was*/, auto* /*is*/) {
     table_.SetVersion(KernelTable::VersionIndexOfService(name), next.identity());
-  });
+  };
+  next.ForEachChangedService(before, outdate);
+  next.entries().ForEachChanged(before.entries(), outdate);
   table_.SetSerial(CatalogSerial(next));
 }
 
@@ -146,6 +148,7 @@ KernelEntry KernelFiller::MakeForService(const ReadQuery& read, const AnswerCont
   if (!has_whole_catalog_) return {.why_not = "this is an on-demand agent"};
   if (context.freshness != registry::Freshness::kFresh) return {.why_not = "the catalog is stale"};
   const ServiceLookup& lookup = read.service;
+  if (lookup.is_steered) return {.why_not = "a resolver or a splitter steers the name"};
   const registry::ServiceEntry* const service = context.snapshot.FindService(lookup.name);
   if (service == nullptr && lookup.name.starts_with('_')) {
     return {.why_not = "the answer depends on the tags of all services"};

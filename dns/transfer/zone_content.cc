@@ -24,6 +24,7 @@ AnswerConfig ForZone(AnswerConfig config, const ZoneOptions& options) {
   config.dnssec = nullptr;
   config.locality = LocalityPreference::kOff;
   config.round_trips = nullptr;
+  config.draws_targets = false;
   config.standard = true;
   config.enable_truncate = true;
   config.compression = false;
@@ -152,14 +153,14 @@ void ZoneContent::UpdateService(NameForm form, const std::string& name,
 
 // There are few of these, and what they stand for may be any service.
 void ZoneContent::UpdateIngress(const registry::Snapshot& before) {
-  const auto& names = snapshot_->ingress().by_service;
-  for (const auto& [name, gateways] : before.ingress().by_service) {
-    if (!names.contains(name)) Remove(KeyOf({NameForm::kIngress, name, {}}));
-  }
-  for (const auto& [name, gateways] : names) {
+  const registry::EntryTable& entries = snapshot_->entries();
+  before.entries().ForEachServiceWithGateways([&](const std::string& name) {
+    if (entries.GatewaysFor(name).empty()) Remove(KeyOf({NameForm::kIngress, name, {}}));
+  });
+  entries.ForEachServiceWithGateways([this](const std::string& name) {
     const Meaning meaning{NameForm::kIngress, name, {}};
     Set(KeyOf(meaning), MakeInstances(meaning));
-  }
+  });
 }
 
 void ZoneContent::UpdateInstances(const Meaning& meaning, const registry::RecordSet* before,

@@ -45,7 +45,8 @@ class ZoneTest : public AnswerTest {
     if (!options_.has_filter()) return source;
     registry::FilteredCatalog filtered(
         "dc1", {.node = [](auto& /*node*/) { return true; },
-                .service = [this](auto& service) { return options_.Publishes(service); }});
+                .service = [this](auto& service) { return options_.Publishes(service); },
+                .steered_name = [this](auto name) { return options_.PublishesName(name); }});
     EXPECT_TRUE(filtered.Update({}, *source.whole).ok());
     source.published = filtered.MakeSnapshot();
     return source;

@@ -3,7 +3,12 @@
 namespace pharos::http {
 
 using registry::HealthCheck;
+using registry::kConnectSchema;
+using registry::kProxySchema;
+using registry::kTaggedAddressSchema;
+using registry::kWeightsSchema;
 using registry::Node;
+using registry::NoPeer;
 using registry::Service;
 using registry::ServiceDetails;
 using registry::TaggedAddress;
@@ -11,48 +16,6 @@ using registry::TaggedAddress;
 namespace {
 
 std::string_view StatusText(const registry::Health& health) { return HealthName(health); }
-
-constexpr auto kTaggedAddressFields = FilterFields<TaggedAddress>(
-    FilterField<&TaggedAddress::address>("Address"), FilterField<&TaggedAddress::port>("Port"));
-constexpr RecordSchema<TaggedAddress> kTaggedAddressSchema(kTaggedAddressFields);
-
-constexpr auto kWeightsFields =
-    FilterFields<Service>(FilterField<&Service::weight_passing>("Passing"),
-                          FilterField<&Service::weight_warning>("Warning"));
-constexpr RecordSchema<Service> kWeightsSchema(kWeightsFields);
-
-// Cluster peering is not supported.
-template <typename Record>
-std::string_view NoPeer(const Record&) {
-  return {};
-}
-
-constexpr auto kProxyFields = FilterFields<Service>(
-    FilterField<&Service::details, &ServiceDetails::proxy_destination>("DestinationServiceName"));
-constexpr RecordSchema<Service> kProxySchema(kProxyFields);
-constexpr auto kConnectFields =
-    FilterFields<Service>(FilterField<&Service::connect_native>("Native"));
-constexpr RecordSchema<Service> kConnectSchema(kConnectFields);
-
-constexpr auto kNodeFields = FilterFields<Node>(
-    FilterField<&Node::id>("ID"), FilterField<&Node::name>("Node"),
-    FilterField<&Node::address>("Address"), FilterField<&Node::datacenter>("Datacenter"),
-    FilterField<&Node::tagged_addresses>("TaggedAddresses"), FilterField<&Node::meta>("Meta"),
-    FilterField<&NoPeer<Node>>("PeerName"));
-
-constexpr auto kServiceFields = FilterFields<Service>(
-    FilterField<&Service::id>("ID"), FilterField<&Service::name>("Service"),
-    FilterField<&Service::tags>("Tags"), FilterField<&Service::meta>("Meta"),
-    FilterField<&Service::port>("Port"), FilterField<&Service::address>("Address"),
-    FilterField<&Service::details, &ServiceDetails::socket_path>("SocketPath"),
-    FilterField<&Service::details, &ServiceDetails::kind>("Kind"),
-    FilterField<&Service::enable_tag_override>("EnableTagOverride"),
-    FilterRecordMap<&TaggedAddress::name, &Service::details, &ServiceDetails::tagged_addresses>(
-        "TaggedAddresses", kTaggedAddressSchema),
-    FilterRecord<&Itself<Service>>("Weights", kWeightsSchema),
-    FilterRecord<&Itself<Service>>("Proxy", kProxySchema),
-    FilterRecord<&Itself<Service>>("Connect", kConnectSchema),
-    FilterField<&NoPeer<Service>>("PeerName"));
 
 constexpr auto kCheckFields = FilterFields<CheckView>(
     FilterField<&CheckView::node>("Node"),
@@ -101,8 +64,6 @@ constexpr auto kHealthServiceFields = FilterFields<HealthServiceView>(
 
 }  // namespace
 
-constexpr RecordSchema<Node> kNodeSchema(kNodeFields);
-constexpr RecordSchema<Service> kServiceSchema(kServiceFields);
 constexpr RecordSchema<CheckView> kCheckSchema(kCheckFields);
 constexpr RecordSchema<CatalogServiceView> kCatalogServiceSchema(kCatalogServiceFields);
 constexpr RecordSchema<HealthServiceView> kHealthServiceSchema(kHealthServiceFields);

@@ -8,6 +8,7 @@
 #include <string_view>
 
 #include "base/filter/schema.h"
+#include "registry/record_schemas.h"
 #include "registry/types.h"
 
 namespace pharos::http {
@@ -32,8 +33,8 @@ struct HealthServiceView {
   std::span<const CheckView> checks;  // The node's and the instance's.
 };
 
-extern const RecordSchema<registry::Node> kNodeSchema;        // catalog/nodes
-extern const RecordSchema<registry::Service> kServiceSchema;  // agent/services, catalog/node
+using registry::kNodeSchema;     // catalog/nodes
+using registry::kServiceSchema;  // agent/services, catalog/node
 extern const RecordSchema<CheckView> kCheckSchema;
 extern const RecordSchema<CatalogServiceView> kCatalogServiceSchema;
 extern const RecordSchema<HealthServiceView> kHealthServiceSchema;

@@ -311,16 +311,18 @@ absl::StatusOr<IngressGateway> ParseConfigEntryBody(const std::string& body) {
   return gateway;
 }
 
-void WriteConfigEntry(const registry::IngressTable::Gateway& gateway, JsonWriter& json) {
+void WriteConfigEntry(const registry::ConfigEntry& gateway, JsonWriter& json) {
   json.BeginObject();
   json.Field("Kind", kIngressGatewayKind);
-  json.Field("Name", gateway.definition.name());
+  json.Field("Name", gateway.definition.gateway().name());
   json.BeginObject("TLS");
-  json.BoolField("Enabled", gateway.definition.tls_enabled());
+  json.BoolField("Enabled", gateway.definition.gateway().tls_enabled());
   json.EndObject();
-  if (gateway.definition.meta_size() > 0) WriteMap("Meta", gateway.definition.meta(), json);
+  if (gateway.definition.gateway().meta_size() > 0)
+    WriteMap("Meta", gateway.definition.gateway().meta(), json);
   json.BeginArray("Listeners");
-  for (const auto& listener : gateway.definition.listeners()) WriteListener(listener, json);
+  for (const auto& listener : gateway.definition.gateway().listeners())
+    WriteListener(listener, json);
   json.EndArray();
   json.UintField("CreateIndex", gateway.create_index);
   json.UintField("ModifyIndex", gateway.modify_index);

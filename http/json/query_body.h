@@ -21,7 +21,7 @@ void WriteQuery(const catalog::v1::PreparedQuery& query, uint64_t create_index,
 
 // A configuration entry; the only kind there is is that of ingress gateways.
 absl::StatusOr<catalog::v1::IngressGateway> ParseConfigEntryBody(const std::string& body);
-void WriteConfigEntry(const registry::IngressTable::Gateway& gateway, JsonWriter& json);
+void WriteConfigEntry(const registry::ConfigEntry& gateway, JsonWriter& json);
 inline constexpr std::string_view kIngressGatewayKind = "ingress-gateway";
 
 }  // namespace pharos::http

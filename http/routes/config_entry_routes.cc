@@ -45,9 +45,9 @@ absl::StatusOr<std::string> NameOf(const std::string& argument) {
 
 absl::StatusOr<Reading> ReadEntries(const Request&, const ReadOptions& options,
                                     const std::string& argument) {
-  const auto index = [](const Snapshot& snapshot) { return snapshot.ingress_index(); };
+  const auto index = [](const Snapshot& snapshot) { return snapshot.entries_index(); };
   if (std::find(kOtherKinds.begin(), kOtherKinds.end(), argument) != kOtherKinds.end()) {
-    return Reading{.topics = {Topic::Ingress()},
+    return Reading{.topics = {Topic::Entries()},
                    .index = index,
                    .write = [](const Snapshot&, JsonWriter& json) -> absl::Status {
                      json.BeginArray();
@@ -58,39 +58,41 @@ absl::StatusOr<Reading> ReadEntries(const Request&, const ReadOptions& options,
   const absl::StatusOr<std::string> name = NameOf(argument);
   if (!name.ok()) return name.status();
   return Reading{
-      .topics = {Topic::Ingress()},
+      .topics = {Topic::Entries()},
       .index = index,
       .write = [name = *name, access = options.access](const Snapshot& snapshot,
                                                        JsonWriter& json) -> absl::Status {
-        const auto& gateways = snapshot.ingress().gateways;
+        constexpr auto kKind = registry::EntryKind::kGateway;
         if (!name.empty()) {
-          const auto found = gateways.find(registry::LowerCase(name));
-          if (found == gateways.end() || !access->SeesService(found->second.definition.name())) {
+          const auto* const found = snapshot.entries().Find(kKind, registry::LowerCase(name));
+          if (found == nullptr || !access->SeesService(found->name())) {
             return absl::NotFoundError(absl::StrFormat("Config entry not found for \"%s\" / \"%s\"",
                                                        kIngressGatewayKind, name));
           }
-          WriteConfigEntry(found->second, json);
+          WriteConfigEntry(*found, json);
           return absl::OkStatus();
         }
         json.BeginArray();
-        for (const auto& [key, gateway] : gateways) {
-          if (access->SeesService(gateway.definition.name())) WriteConfigEntry(gateway, json);
+        std::map<std::string, const registry::ConfigEntry*> sorted;
+        snapshot.entries().ForEach(kKind, [&](auto& key, auto& entry) { sorted[key] = &entry; });
+        for (const auto& [key, gateway] : sorted) {
+          if (access->SeesService(gateway->name())) WriteConfigEntry(*gateway, json);
         }
         json.EndArray();
         return absl::OkStatus();
       }};
 }
 
-void WriteGatewayServices(const registry::IngressTable::Gateway& gateway, JsonWriter& json) {
+void WriteGatewayServices(const registry::ConfigEntry& gateway, JsonWriter& json) {
   const auto write_name = [&json](std::string_view key, const std::string& name) {
     json.BeginObject(key);
     json.Field("Name", name);
     json.EndObject();
   };
-  for (const auto& listener : gateway.definition.listeners()) {
+  for (const auto& listener : gateway.definition.gateway().listeners()) {
     for (const auto& service : listener.services()) {
       json.BeginObject();
-      write_name("Gateway", gateway.definition.name());
+      write_name("Gateway", gateway.name());
       write_name("Service", service.name());
       json.Field("GatewayKind", kIngressGatewayKind);
       json.UintField("Port", listener.port());
@@ -108,15 +110,15 @@ void WriteGatewayServices(const registry::IngressTable::Gateway& gateway, JsonWr
 absl::StatusOr<Reading> ReadGatewayServices(const Request&, const ReadOptions& options,
                                             const std::string& argument) {
   if (argument.empty()) return absl::InvalidArgumentError("Missing gateway name");
-  return Reading{.topics = {Topic::Ingress()},
-                 .index = [](const Snapshot& snapshot) { return snapshot.ingress_index(); },
+  return Reading{.topics = {Topic::Entries()},
+                 .index = [](const Snapshot& snapshot) { return snapshot.entries_index(); },
                  .write = [argument, access = options.access](const Snapshot& snapshot,
                                                               JsonWriter& json) -> absl::Status {
-                   const auto& gateways = snapshot.ingress().gateways;
-                   const auto found = gateways.find(registry::LowerCase(argument));
+                   const auto* const found = snapshot.entries().Find(registry::EntryKind::kGateway,
+                                                                     registry::LowerCase(argument));
                    json.BeginArray();
-                   if (found != gateways.end() && access->SeesService(argument)) {
-                     WriteGatewayServices(found->second, json);
+                   if (found != nullptr && access->SeesService(argument)) {
+                     WriteGatewayServices(*found, json);
                    }
                    json.EndArray();
                    return absl::OkStatus();

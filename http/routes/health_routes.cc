@@ -135,7 +135,7 @@ std::vector<Topic> TopicsOf(const InstanceQuery& query) {
     case InstanceSource::kConnect:
       return {Topic::Connect(query.lower_name), Topic::Services()};
     case InstanceSource::kIngress:
-      return {Topic::Ingress(), Topic::Services(), Topic::Checks(), Topic::Nodes()};
+      return {Topic::Entries(), Topic::Services(), Topic::Checks(), Topic::Nodes()};
     case InstanceSource::kService:
       break;
   }
@@ -147,7 +147,7 @@ uint64_t IndexOf(const InstanceQuery& query, const Snapshot& snapshot) {
     case InstanceSource::kConnect:
       return snapshot.ConnectIndex(query.lower_name);
     case InstanceSource::kIngress:
-      return std::max(snapshot.ingress_index(), snapshot.instances_index());
+      return std::max(snapshot.entries_index(), snapshot.instances_index());
     case InstanceSource::kService:
       break;
   }
