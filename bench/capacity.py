@@ -43,6 +43,7 @@ WORKLOADS = {
     "A": Workload(traffic.ADDRESSES, ("agent", "echo", *CACHING, "consul")),
     "SRV": Workload(traffic.SRV_RECORDS, ("agent", PADDED_ECHO, "knot", "nsd")),
     "node": Workload(traffic.MIXES["node"], ("agent", "echo", *CACHING)),
+    "steered": Workload(traffic.ADDRESSES, ("agent", "agent, split", "agent, large split")),
     "forwarder": Workload(traffic.MIXES["forwarder"], ("agent", "echo", *AUTHORITATIVE)),
     "pod": Workload(traffic.MIXES["pod"], ("agent", "echo", *CACHING)),
     "production": Workload(traffic.MIXES["node"], ("agent, production", PADDED_ECHO), mix_servers.LARGE_CATALOG[0]),

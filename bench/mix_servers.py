@@ -149,8 +149,29 @@ def production_agent(setup: Setup) -> Iterator[rivals.Running]:
         yield server
 
 
+@contextlib.contextmanager
+def steering_agent(setup: Setup, is_large: bool) -> Iterator[rivals.Running]:
+    """Every name is split 90:10 between two subsets: of its own instances, or by an alias, of one service with 1,000."""
+    with rivals.agent(setup.build, setup.pin, CATALOG, upstream=setup.upstream) as server:
+        client, names = http_client.Client(server.http_port), [f"svc-{i}" for i in range(traffic.NAMES)]
+        for i in range(1000 if is_large else 0):
+            client.put("/v1/catalog/register", {"Node": f"large-{i}", "Address": f"10.200.{i // 250}.{i % 250}",
+                                                "Service": {"Service": "large", "Port": 1 if i % 10 else 2}})
+        # No other instance has these ports, so every answer has three addresses.
+        subsets = {"stable": {"Filter": "Service.Port != 2"}, "canary": {"Filter": "Service.Port != 1"}}
+        for name in ["large"] if is_large else names:
+            client.put("/v1/config", {"Kind": "service-resolver", "Name": name, "Subsets": subsets})
+            client.put("/v1/config", {"Kind": "service-splitter", "Name": name, "Splits": [
+                {"Weight": 90, "ServiceSubset": "stable"}, {"Weight": 10, "ServiceSubset": "canary"}]})
+        for name in names if is_large else ():
+            client.put("/v1/config", {"Kind": "service-resolver", "Name": name, "Redirect": {"Service": "large"}})
+        yield server
+
+
 SERVERS: dict[str, Callable[[Setup], rivals.Server]] = {
     "agent": lambda setup: rivals.agent(setup.build, setup.pin, CATALOG, upstream=setup.upstream),
+    "agent, split": lambda setup: steering_agent(setup, False),
+    "agent, large split": lambda setup: steering_agent(setup, True),
     "agent, 2 threads": lambda setup: rivals.agent(setup.build, setup.pin, CATALOG, 2, upstream=setup.upstream),
     "agent, 8 threads": lambda setup: rivals.agent(setup.build, setup.pin, CATALOG, 8, upstream=setup.upstream),
     "agent, production": production_agent,

@@ -57,6 +57,14 @@ std::unique_ptr<registry::Catalog> MakeCatalog() {
     }
     CHECK(catalog->Apply(++index, command).ok());
   }
+  // No query asks for these steered names, which must not slow the others.
+  for (int i = 0; i < kServices; ++i) {
+    catalog::v1::Command command;
+    catalog::v1::ServiceResolver& resolver = *command.mutable_set_entry()->mutable_resolver();
+    resolver.set_name(absl::StrFormat("alias-%d", i));
+    resolver.mutable_redirect()->set_service(absl::StrFormat("svc-%d", i));
+    CHECK(catalog->Apply(++index, command).ok());
+  }
   return catalog;
 }
 

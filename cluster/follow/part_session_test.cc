@@ -355,7 +355,7 @@ Command RandomCommand(Random& random) {
   const std::string text(random.Below(3000), 'x');
   const bool create = random.Below(2) == 0;
   Command command;
-  switch (random.Below(20)) {
+  switch (random.Below(22)) {
     case 0:
     case 1:
     case 2:
@@ -384,6 +384,21 @@ Command RandomCommand(Random& random) {
     case 7:
       if (create) command.mutable_set_ingress_gateway()->set_name(any("gate", 3));
       if (!create) command.mutable_delete_ingress_gateway()->set_name(any("gate", 3));
+      break;
+    case 20:
+      if (create) {
+        auto& resolver = *command.mutable_set_entry()->mutable_resolver();
+        resolver.set_name(any("s", 3));
+        resolver.mutable_redirect()->set_service(any("s", 4));
+      } else {
+        auto& splitter = *command.mutable_set_entry()->mutable_splitter();
+        splitter.set_name(any("s", 3));
+        splitter.add_splits()->set_weight(registry::kSplitWeightSum);
+        splitter.mutable_splits(0)->set_service(any("s", 4));
+      }
+      break;
+    case 21:
+      command = registry::EntryCommand({registry::kSteeringKinds[create], any("s", 3)});
       break;
     case 8: {
       command.mutable_acl()->mutable_set_token()->set_create(create);
