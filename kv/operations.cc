@@ -139,41 +139,43 @@ bool IsKnown(const v1::Request& request) {
 }
 
 Outcome Read(const Store& store, const registry::Snapshot& catalog, const Operation& operation,
-             v1::Result* result) {
+             Records* records) {
   if (operation.target() != Operation::TARGET_KEY) {
-    return ReadCatalogRecord(catalog, operation, result);
+    return ReadCatalogRecord(catalog, operation, records);
   }
   if (operation.verb() == Operation::VERB_GET_TREE) {
-    if (result == nullptr) return std::nullopt;
+    if (records == nullptr) return std::nullopt;
     for (const EntryRef& entry : store.keys.In(store.keys.WithPrefix(operation.key()))) {
-      entry->CopyTo(*result->add_records()->mutable_entry(), true);
+      if (records->is_too_large()) break;
+      records->AddKey(*entry, true);
     }
     return std::nullopt;
   }
   const Entry* const entry = store.keys.Find(operation.key());
   if (Outcome failed = CheckKey(entry, operation)) return failed;
-  if (result == nullptr || operation.verb() == Operation::VERB_CHECK_NOT_EXISTS)
+  if (records == nullptr || operation.verb() == Operation::VERB_CHECK_NOT_EXISTS)
     return std::nullopt;
-  v1::Entry& copy = *result->add_records()->mutable_entry();
-  if (entry == nullptr) {
-    copy.set_key(operation.key());
-  } else {
-    entry->CopyTo(copy,
-                  IsOneOf(operation.verb(), {Operation::VERB_GET, Operation::VERB_GET_OR_EMPTY}));
+  if (entry != nullptr) {
+    records->AddKey(*entry,
+                    IsOneOf(operation.verb(), {Operation::VERB_GET, Operation::VERB_GET_OR_EMPTY}));
+  } else if (records->Wants(acl::Resource::kKey, operation.key())) {
+    v1::Result::Record empty;
+    empty.mutable_entry()->set_key(operation.key());
+    records->Add(std::move(empty));
   }
   return std::nullopt;
 }
 
-const registry::Service* ServiceOf(const registry::Snapshot& catalog, const Operation& operation) {
-  return CatalogTarget(catalog, operation).service;
-}
-
 Outcome ReadCatalogRecord(const registry::Snapshot& catalog, const Operation& operation,
-                          v1::Result* result) {
+                          Records* records) {
   const CatalogTarget target(catalog, operation);
   if (target.index == 0) return Failure{absl::StrCat(target.name, " doesn't exist"), true};
-  if (result == nullptr) return std::nullopt;
-  v1::Result::Record& record = *result->add_records();
+  if (records == nullptr) return std::nullopt;
+  const bool is_wanted = target.service == nullptr
+                             ? records->Wants(acl::Resource::kNode, target.node->node->name)
+                             : records->Wants(acl::Resource::kService, target.service->name.str());
+  if (!is_wanted) return std::nullopt;
+  v1::Result::Record record;
   record.set_target(operation.target());
   catalog::v1::ImageNode& node = *record.mutable_node();
   registry::CopyNode(*target.node->node, *node.mutable_node());
@@ -188,6 +190,7 @@ Outcome ReadCatalogRecord(const registry::Snapshot& catalog, const Operation& op
     registry::CopyCheck(*target.check, *check.mutable_check());
     CopyIndexes(*target.check, check);
   }
+  records->Add(std::move(record));
   return std::nullopt;
 }
 

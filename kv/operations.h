@@ -8,6 +8,7 @@
 #include <vector>
 
 #include "absl/container/flat_hash_set.h"
+#include "kv/records.h"
 #include "kv/store.h"
 #include "proto/catalog.pb.h"
 #include "proto/kv.pb.h"
@@ -29,19 +30,16 @@ bool IsRead(const v1::Operation& operation);
 // False if a newer version has added something to it.
 bool IsKnown(const v1::Request& request);
 
-// Runs an operation that IsRead, and adds its records to `result` unless that is null.
+// Runs an operation that IsRead, and adds its records to `records` unless that is null.
 Outcome Read(const Store& store, const registry::Snapshot& catalog, const v1::Operation& operation,
-             v1::Result* result);
+             Records* records);
 
 // For a write to a node, service or check: why it cannot be made, and the command that makes it.
 Outcome CheckCatalogWrite(const registry::Snapshot& catalog, const v1::Operation& operation);
 catalog::v1::Command CommandFor(const v1::Operation& operation);
-// The service of an operation on a service or on its check; null if there is none.
-const registry::Service* ServiceOf(const registry::Snapshot& catalog,
-                                   const v1::Operation& operation);
 // Runs any operation on a node, service or check as a read.
 Outcome ReadCatalogRecord(const registry::Snapshot& catalog, const v1::Operation& operation,
-                          v1::Result* result);
+                          Records* records);
 
 // The checks of type `session` on the session's node whose Definition has its name as SessionName.
 std::vector<const registry::HealthCheck*> SessionChecks(const registry::Snapshot& catalog,

@@ -77,10 +77,10 @@ bool Writer::FreeGarbage() {
   return true;
 }
 
-v1::Result Writer::Apply(const v1::Request& request, const Context& context, bool with_records) {
+v1::Result Writer::Apply(const v1::Request& request, const Context& context, Records* records) {
   v1::Result result;
   if (request.has_transaction()) {
-    ApplyTransaction(request, context, with_records && request.transaction().returns_records(),
+    ApplyTransaction(request, context, request.transaction().returns_records() ? records : nullptr,
                      result);
   } else if (request.has_create_session()) {
     const Outcome failed = CreateSession(request.create_session(), request.time_unix_ms(), context);
@@ -99,7 +99,7 @@ v1::Result Writer::Apply(const v1::Request& request, const Context& context, boo
   return result;
 }
 
-void Writer::ApplyTransaction(const v1::Request& request, const Context& context, bool with_records,
+void Writer::ApplyTransaction(const v1::Request& request, const Context& context, Records* records,
                               v1::Result& result) {
   const auto& operations = request.transaction().operations();
   for (int i = 0; i < operations.size(); ++i) {
@@ -114,7 +114,6 @@ void Writer::ApplyTransaction(const v1::Request& request, const Context& context
   if (operations.size() > 1) before = store_;
   std::optional<registry::Catalog> trial;
   std::vector<catalog::v1::Command> commands;
-  v1::Result* const records = with_records ? &result : nullptr;
   for (int i = 0; i < operations.size(); ++i) {
     const v1::Operation& operation = operations[i];
     const bool returns_record = records != nullptr && !IsDeletion(operation);
@@ -123,9 +122,7 @@ void Writer::ApplyTransaction(const v1::Request& request, const Context& context
       failed = Read(store_, (trial ? *trial : context.catalog).head(), operation, records);
     } else if (operation.target() == v1::Operation::TARGET_KEY) {
       failed = WriteKey(operation, IndexAt(context));
-      if (!failed && returns_record) {
-        store_.keys.Find(operation.key())->CopyTo(*result.add_records()->mutable_entry(), false);
-      }
+      if (!failed && returns_record) records->AddKey(*store_.keys.Find(operation.key()), false);
     } else {
       if (!trial) trial = context.catalog.MakeTrial();
       failed = CheckCatalogWrite(trial->head(), operation);
@@ -142,10 +139,10 @@ void Writer::ApplyTransaction(const v1::Request& request, const Context& context
   }
   if (!result.errors().empty()) {
     // What changes_ has gained only makes those who wait look again.
-    result.clear_records();
     if (before) store_ = *std::move(before);
     return;
   }
+  if (records != nullptr) *result.mutable_records() = records->Take();
   for (const catalog::v1::Command& command : commands) {
     CHECK(context.catalog.Apply(context.log_index, command).ok());
     context.catalog_changes.push_back(command);

@@ -40,8 +40,8 @@ class Writer {
 
   const Store& store() const { return store_; }
 
-  // `request` IsKnown. Records are added to the result only `with_records`.
-  v1::Result Apply(const v1::Request& request, const Context& context, bool with_records);
+  // `request` IsKnown. The result gets its records through `records`, and none if that is null.
+  v1::Result Apply(const v1::Request& request, const Context& context, Records* records);
   // Ends the sessions whose node or checks the command has removed or made critical.
   void OnCatalogChanged(const catalog::v1::Command& command, const Context& context);
   // Updates the checks and deletes the queries that depend on sessions. Call it at the end of each
@@ -61,7 +61,7 @@ class Writer {
 
  private:
   uint64_t IndexAt(const Context& context) const { return context.log_index + store_.index_offset; }
-  void ApplyTransaction(const v1::Request& request, const Context& context, bool with_records,
+  void ApplyTransaction(const v1::Request& request, const Context& context, Records* records,
                         v1::Result& result);
   Outcome WriteKey(const v1::Operation& operation, uint64_t index);
   Outcome Lock(const Entry* before, const v1::Operation& operation, Entry::Fields& fields) const;

@@ -48,7 +48,9 @@ class WriterTest : public testing::Test {
   std::vector<std::string> Apply(const std::string& text) {
     const auto request = Parse<v1::Request>(text);
     EXPECT_TRUE(IsKnown(request));
-    result_ = writer_.Apply(request, {++index_, catalog_, catalog_changes_}, true);
+    Records records(sees_, &room_);
+    result_ = writer_.Apply(request, {++index_, catalog_, catalog_changes_}, &records);
+    is_too_large_ = records.is_too_large();
     writer_.FinishEntry({index_, catalog_, catalog_changes_});
     std::vector<std::string> errors;
     for (const auto& error : result_.errors()) errors.push_back(error.what());
@@ -84,8 +86,35 @@ class WriterTest : public testing::Test {
   std::vector<catalog::v1::Command> catalog_changes_;
   uint64_t index_ = 0;
   Writer writer_;
+  Records::Sees sees_;
+  Records::Room room_;
   v1::Result result_;
+  bool is_too_large_ = false;
 };
+
+TEST_F(WriterTest, CopiesOnlyWhatTheReaderSees) {
+  Put("hidden", std::string(100'000, 'x'));
+  sees_ = [](acl::Resource, std::string_view name) { return name == "open"; };
+  room_ = {};
+  EXPECT_THAT(Txn({"SET key: 'open' value: 'v'", "GET key: 'hidden'", "GET_OR_EMPTY key: 'none'",
+                   "GET_TREE", "GET target: TARGET_NODE record { node { name: 'n' } }"}),
+              IsEmpty());
+  ASSERT_EQ(result_.records_size(), 2);
+  EXPECT_EQ(result_.records(1).entry().value(), "v");
+  EXPECT_LT(room_.used_bytes, 1000U);
+}
+
+TEST_F(WriterTest, StopsCopyingWithoutRoomAndStillWrites) {
+  Put("large", std::string(100'000, 'x'));
+  room_ = {.used_bytes = 0, .max_bytes = 150'000};
+  EXPECT_THAT(Txn({"GET_TREE", "GET_TREE", "SET key: 'new' value: 'v'"}), IsEmpty());
+  EXPECT_TRUE(is_too_large_);
+  EXPECT_LE(room_.used_bytes, room_.max_bytes);
+  EXPECT_EQ(Get("new").value, "v");
+  room_.max_bytes = 0;
+  EXPECT_THAT(Txn({"GET key: 'new'"}), IsEmpty());
+  EXPECT_EQ(result_.records_size(), 1) << "a small result needs no room";
+}
 
 TEST_F(WriterTest, ARaisedIndexNeverFalls) {
   Apply("raise_index: 1000");

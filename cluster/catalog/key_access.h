@@ -5,6 +5,7 @@
 #include <atomic>
 #include <cstdint>
 #include <functional>
+#include <optional>
 #include <utility>
 
 #include "absl/status/statusor.h"
@@ -34,7 +35,8 @@ class KeyAccess {
   // The caller has checked the permissions. `done` is called as for CatalogAccess::Propose, with
   // the same errors; what the request itself comes to is in its result.
   using Done = std::function<void(absl::StatusOr<kv::v1::Result>)>;
-  void Submit(kv::v1::Request request, Done done);
+  // `reader` is as in KeyCall.
+  void Submit(kv::v1::Request request, Done done, std::optional<acl::v1::Author> reader = {});
 
   // Calls `observer` on the raft thread after each publication.
   Subscription Subscribe(std::function<void(const kv::Changes&)> observer) {

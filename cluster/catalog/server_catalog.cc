@@ -495,6 +495,18 @@ absl::Status ServerCatalog::CheckIsKept(const catalog::v1::Command& command) {
                       replicating_server_));
 }
 
+// A token that has just been deleted sees nothing.
+kv::Records::Sees ServerCatalog::VisibilityOf(const acl::v1::Author& author) {
+  if (options_.access == nullptr) return nullptr;
+  const acl::AccessControl::Result resolved = options_.access->Resolve(
+      node_->state_machine().head(), author.secrets().empty() ? "" : author.secrets(0),
+      clock_.Now(), author.default_deny() ? acl::Policy::kDeny : acl::Policy::kOff);
+  return [authorizer = resolved.value_or(acl::Authorizer::Nothing())](acl::Resource resource,
+                                                                      std::string_view name) {
+    return authorizer->May(resource, acl::Level::kRead, name);
+  };
+}
+
 void ServerCatalog::OnQueryToken(uint64_t index) {
   if (desk_ != nullptr) desk_->OnQueryToken(index);
 }

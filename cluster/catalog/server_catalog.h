@@ -124,6 +124,7 @@ class ServerCatalog : public CatalogAccess, private RaftNodeHost {
   void OnKeysPublished(const kv::Changes& changes) override { keys_->OnPublished(changes); }
   void OnClusterId(const std::string& cluster_id) override;
   absl::Status CheckIsKept(const catalog::v1::Command& command) override;
+  kv::Records::Sees VisibilityOf(const acl::v1::Author& author) override;
   void OnQueryToken(uint64_t index) override;
   void OnApplied(uint64_t index, Octets entry) override;
   void OnRestored(uint64_t index) override;

@@ -28,7 +28,10 @@ bool ForwardedWrites::Forward(uint64_t leader, ProposalBatch batch) {
     *request.mutable_entry() = *batch.front().entry;
     request.set_log_version(batch.front().log_version);
   } else if (batch.front().keys != nullptr) {
-    for (const Proposal& proposal : batch) *request.add_requests() = proposal.keys->request;
+    for (const Proposal& proposal : batch) {
+      *request.add_requests() = proposal.keys->request;
+      if (proposal.keys->reader) *request.add_authors() = *proposal.keys->reader;
+    }
   } else {
     for (const Proposal& proposal : batch) *request.add_commands() = proposal.command;
   }

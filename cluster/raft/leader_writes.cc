@@ -8,6 +8,7 @@
 
 #include "absl/strings/str_format.h"
 #include "base/check.h"
+#include "base/memory_budget.h"
 #include "cluster/raft/peer_status.h"
 #include "cluster/raft/server_names.h"
 
@@ -97,6 +98,7 @@ void LeaderWrites::OnForwarded(uint64_t from, peer::v1::WriteRequest request) {
     } else if (i < request.requests_size()) {
       proposal.keys = std::make_shared<KeyCall>();
       proposal.keys->request = std::move(*request.mutable_requests(i));
+      if (i < request.authors_size()) proposal.keys->reader = request.authors(i);
     } else {
       proposal.command = std::move(*request.mutable_commands(i));
     }
@@ -175,7 +177,7 @@ void LeaderWrites::AnswerRenewals(ProposalBatch& batch) {
 
 // The state's limit does not apply to a restore, as the backup may be all that is left.
 void LeaderWrites::RefuseInadmissible(ProposalBatch& batch) {
-  std::erase_if(batch, [this](const Proposal& proposal) {
+  for (Proposal& proposal : batch) {
     absl::Status admitted = parts_.servers.CheckReads(proposal.log_version);
     if (admitted.ok()) admitted = node_.engine.Admit(FreesSpace(proposal));
     if (admitted.ok()) {
@@ -183,9 +185,9 @@ void LeaderWrites::RefuseInadmissible(ProposalBatch& batch) {
           parts_.limit.Admit(proposal.command, proposal.keys ? &proposal.keys->request : nullptr,
                              node_.engine.last_applied(), node_.engine.last_index());
     }
-    if (!admitted.ok()) proposal.done(admitted);
-    return !admitted.ok();
-  });
+    if (!admitted.ok()) std::exchange(proposal.done, nullptr)(admitted);
+  }
+  std::erase_if(batch, [](const Proposal& proposal) { return proposal.done == nullptr; });
 }
 
 void LeaderWrites::ProposeBatch(ProposalBatch batch) {
@@ -213,6 +215,21 @@ void LeaderWrites::ProposeBatch(ProposalBatch batch) {
   for (const Proposal& proposal : refused) proposal.done(proposed);
 }
 
+std::vector<kv::Records> LeaderWrites::PrepareRecords(const log::v1::Entry& entry) {
+  const auto returns_records = [](const kv::v1::Request& request) {
+    return request.transaction().returns_records();
+  };
+  if (!IsAwaited(entry) || std::ranges::none_of(entry.requests(), returns_records)) return {};
+  // The servers that were asked have taken room for the results, unless those have grown since.
+  room_.max_bytes = MemoryBudget::Shared().LargestShare();
+  std::vector<kv::Records> records;
+  for (const Proposal& proposal : inflight_.at(entry.batch())) {
+    const std::optional<acl::v1::Author>& reader = proposal.keys->reader;
+    records.emplace_back(reader ? node_.host.VisibilityOf(*reader) : nullptr, &room_);
+  }
+  return records;
+}
+
 void LeaderWrites::OnApplied(uint64_t index, const log::v1::Entry& entry,
                              const std::vector<absl::Status>& outcomes, KeyEffects& effects) {
   if (!IsAwaited(entry)) return;
@@ -220,9 +237,21 @@ void LeaderWrites::OnApplied(uint64_t index, const log::v1::Entry& entry,
   CHECK(batch.size() == outcomes.size());
   const MonotonicTime deadline = node_.HoldDeadline();
   for (size_t i = 0; i < batch.size(); ++i) {
-    if (batch[i].keys != nullptr) batch[i].keys->result = std::move(effects.results[i]);
-    node_.pending.AddWrite(index, outcomes[i].ok() ? absl::StatusOr<uint64_t>(index) : outcomes[i],
-                           deadline, std::move(batch[i].done));
+    absl::Status outcome = outcomes[i];
+    Proposal::Done done = std::move(batch[i].done);
+    if (!effects.records.empty()) {
+      if (effects.records[i].is_too_large() && effects.results[i].errors().empty())
+        outcome = ResultTooLarge();
+      done = [this, bytes = effects.records[i].bytes(),
+              answer = std::move(done)](absl::StatusOr<uint64_t> applied) {
+        room_.used_bytes -= bytes;
+        answer(std::move(applied));
+      };
+    }
+    if (batch[i].keys != nullptr && outcome.ok())
+      batch[i].keys->result = std::move(effects.results[i]);
+    node_.pending.AddWrite(index, outcome.ok() ? absl::StatusOr<uint64_t>(index) : outcome,
+                           deadline, std::move(done));
   }
 }
 

@@ -31,16 +31,18 @@ class LeaderWrites {
   void OnForwarded(uint64_t from, peer::v1::WriteRequest request);
   // Proposes what waits. For the leader.
   void Pump();
-  // Whether somebody here waits for the outcomes of this entry.
-  bool IsAwaited(const log::v1::Entry& entry) const {
-    return entry.proposer() == node_.engine.id() && inflight_.contains(entry.batch());
-  }
+  // For KeyEffects::records, before the entry is applied. Empty if nobody here waits for records.
+  std::vector<kv::Records> PrepareRecords(const log::v1::Entry& entry);
   void OnApplied(uint64_t index, const log::v1::Entry& entry,
                  const std::vector<absl::Status>& outcomes, KeyEffects& effects);
   bool is_idle() const { return inflight_.empty(); }
   void Close();
 
  private:
+  // Whether somebody here waits for the outcomes of this entry.
+  bool IsAwaited(const log::v1::Entry& entry) const {
+    return entry.proposer() == node_.engine.id() && inflight_.contains(entry.batch());
+  }
   // Returns whether it has put the end of the batch back.
   bool HoldServerChanges(ProposalBatch& batch);
   void AnswerRenewals(ProposalBatch& batch);
@@ -50,6 +52,7 @@ class LeaderWrites {
   NodeContext& node_;
   const Parts parts_;
   uint64_t batches_ = 0;
+  kv::Records::Room room_;                      // Of the results that are not handed over yet.
   std::map<uint64_t, ProposalBatch> inflight_;  // By the batch number in their entry.
 };
 

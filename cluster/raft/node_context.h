@@ -51,6 +51,8 @@ class RaftNodeHost {
   virtual absl::Status CheckIsKept(const catalog::v1::Command& /*command*/) {
     return absl::OkStatus();
   }
+  // What the author of a transaction may read, by the entries that were applied so far.
+  virtual kv::Records::Sees VisibilityOf(const acl::v1::Author& /*author*/) { return nullptr; }
   // Before OnApplied, if the entry sets a prepared query with a token.
   virtual void OnQueryToken(uint64_t /*index*/) {}
   // An entry was applied; for who checks that all servers apply the same, and who passes it on.

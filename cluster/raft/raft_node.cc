@@ -358,7 +358,7 @@ absl::Status RaftNode::Apply(uint64_t index, Octets octets) {
   if (!entry.ok()) host_.OnFatal(std::string(entry.status().message()));
   const bool had_cluster_id = !state_machine_.cluster_id().empty();
   KeyEffects effects;
-  effects.with_records = leader_writes_.IsAwaited(*entry);
+  effects.records = leader_writes_.PrepareRecords(*entry);
   const auto outcomes = state_machine_.Apply(index, *entry, effects);
   if (absl::IsUnavailable(outcomes.status())) return outcomes.status();  // A file error.
   if (!outcomes.ok()) host_.OnFatal(std::string(outcomes.status().message()));

@@ -172,7 +172,9 @@ absl::StatusOr<std::vector<absl::Status>> StateMachine::Apply(uint64_t index,
   const kv::Writer::Context context{index, *catalog_, effects.catalog_changes};
   if (!entry.requests().empty()) {
     for (const kv::v1::Request& request : entry.requests()) {
-      effects.results.push_back(keys_.Apply(request, context, effects.with_records));
+      kv::Records* const records =
+          effects.records.empty() ? nullptr : &effects.records[effects.results.size()];
+      effects.results.push_back(keys_.Apply(request, context, records));
     }
     keys_.FinishEntry(context);
     if (!effects.catalog_changes.empty()) {

@@ -45,7 +45,8 @@ std::optional<std::string> WithoutSecrets(const log::v1::Entry& entry);
 
 // What an entry did because of keys and sessions.
 struct KeyEffects {
-  bool with_records = false;            // Set by the caller, if the results are wanted in full.
+  // Set by the caller if the results are wanted in full: one for each request.
+  std::vector<kv::Records> records;
   std::vector<kv::v1::Result> results;  // Of each request.
   // Made by transactions, or because a session or an auth method ended. Client agents cannot derive
   // them.
@@ -151,6 +152,8 @@ class StateMachine {
   void Adopt(IncomingImage::Parts read);
   // Of all that was applied.
   const acl::State& acl() const { return catalog_->head().acl(); }
+  // With what is applied and not yet published.
+  const registry::Snapshot& head() const { return catalog_->head(); }
   // What an image says of itself, once all of it was found to be whole.
   struct Contents {
     log::v1::ImageInfo info;

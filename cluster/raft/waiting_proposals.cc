@@ -9,6 +9,12 @@
 
 namespace pharos::cluster {
 
+absl::Status ResultTooLarge() {
+  return absl::InternalError(
+      "the transaction was applied, but other writes have made its result too large for the "
+      "server's memory; read the keys in a separate request");
+}
+
 void WaitingProposals::Add(Proposal proposal) {
   if (is_closed_) return proposal.done(Stopping());
   if (waiting_.size() >= kProposalsMax) {
@@ -28,6 +34,10 @@ ProposalBatch WaitingProposals::TakeBatch() {
     if (next.entry && !batch.empty()) break;
     const bool of_keys = next.keys != nullptr;
     if (!batch.empty() && of_keys != (batch.front().keys != nullptr)) break;
+    // A forwarded batch names the readers of all its requests, or of none.
+    if (!batch.empty() && of_keys &&
+        next.keys->reader.has_value() != batch.front().keys->reader.has_value())
+      break;
     if (of_keys && !shared_index.Add(next.keys->request)) break;
     bytes += of_keys ? next.keys->request.ByteSizeLong() : next.command.ByteSizeLong();
     if (!batch.empty() && bytes > kBatchBytesMax) break;

@@ -20,7 +20,12 @@ namespace pharos::cluster {
 struct KeyCall {
   kv::v1::Request request;
   kv::v1::Result result;
+  // The result has only the records that this author may read. Unset: it has all.
+  std::optional<acl::v1::Author> reader;
 };
+
+// The outcome of a transaction whose result has outgrown the room that was taken for it.
+absl::Status ResultTooLarge();
 
 // A command, a call about keys, or an entry of its own for anything else.
 struct Proposal {

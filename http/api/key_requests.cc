@@ -1,11 +1,26 @@
 #include "http/api/key_requests.h"
 
+#include <algorithm>
+#include <optional>
 #include <utility>
 
 #include "cluster/catalog/key_access.h"
+#include "cluster/raft/waiting_proposals.h"
 #include "http/server/errors.h"
+#include "kv/operations.h"
 
 namespace pharos::http {
+namespace {
+
+// Other writes may have enlarged the result since its room was taken.
+bool TakeRoomForRecords(const kv::v1::Result& result, MemoryShare& share) {
+  const size_t bytes =
+      result.ByteSizeLong() + kv::kRecordOverheadBytes * static_cast<size_t>(result.records_size());
+  return bytes <= kSmallShareBytes + share.bytes() / kResultCopies ||
+         share.TryResize(kResultCopies * bytes);
+}
+
+}  // namespace
 
 void AddKeyRoute(Api& api, Method method, const std::string& path, KeyHandler handler) {
   api.router().Add(
@@ -41,9 +56,19 @@ void AnswerKeyRead(Api& api, const std::shared_ptr<Exchange>& exchange, KeyReadi
 
 void SubmitKeyRequest(Api& api, const std::shared_ptr<Exchange>& exchange, kv::v1::Request request,
                       std::function<Response(const kv::v1::Result&)> respond) {
+  const bool returns_records = request.transaction().returns_records();
+  std::optional<acl::v1::Author> reader;
+  if (!exchange->access()->everything() &&
+      std::ranges::any_of(request.transaction().operations(), kv::IsRead)) {
+    reader = exchange->access()->author();
+  }
   api.context().catalog.keys()->Submit(
-      std::move(request), [mailbox = api.mailbox(), exchange,
-                           respond = std::move(respond)](absl::StatusOr<kv::v1::Result> result) {
+      std::move(request),
+      [mailbox = api.mailbox(), exchange,
+       share = returns_records ? exchange->response_share() : nullptr,
+       respond = std::move(respond)](absl::StatusOr<kv::v1::Result> result) {
+        if (result.ok() && share != nullptr && !TakeRoomForRecords(*result, *share))
+          result = cluster::ResultTooLarge();
         LoopMailbox::Post(mailbox, [exchange, respond, result = std::move(result)] {
           if (result.ok()) return exchange->Respond(respond(*result));
           // Clients take 500 for "try again", also during an upgrade.
@@ -51,7 +76,8 @@ void SubmitKeyRequest(Api& api, const std::shared_ptr<Exchange>& exchange, kv::v
           exchange->Respond(ErrorResponse(
               is_upgrading ? absl::InternalError(result.status().message()) : result.status()));
         });
-      });
+      },
+      std::move(reader));
 }
 
 absl::Status CheckKeyPermission(const Access& access, const kv::v1::Operation& operation) {

@@ -22,7 +22,11 @@ void WhenKeysReadable(Api& api, const std::shared_ptr<Exchange>& exchange,
                       std::function<void(const ReadOptions&)> then);
 void AnswerKeyRead(Api& api, const std::shared_ptr<Exchange>& exchange, KeyReading reading);
 
-// Submits the request, and answers with what `respond` makes of its result, or with the error.
+// While a result is on its way, it exists as records, as a message between servers, and as JSON.
+inline constexpr size_t kResultCopies = 3;
+
+// Submits the request, and answers with what `respond` makes of its result, or with the error. The
+// exchange's response share should have room for the records of a large result.
 void SubmitKeyRequest(Api& api, const std::shared_ptr<Exchange>& exchange, kv::v1::Request request,
                       std::function<Response(const kv::v1::Result&)> respond);
 

@@ -1,6 +1,7 @@
 #include "http/routes/txn_reads.h"
 
 #include "http/api/key_list.h"
+#include "http/api/key_requests.h"
 #include "http/api/large_reads.h"
 #include "http/json/key_shapes.h"
 #include "kv/operations.h"
@@ -38,15 +39,11 @@ size_t BytesOfKeyRead(const kv::Store& store, const kv::v1::Operation& operation
   return entry == nullptr ? 0 : entry->bytes() * 4 / 3;
 }
 
-// Whether it may see anything of an operation's record, as far as the operation tells.
-bool MaySeeTarget(const Access& access, const registry::Snapshot& catalog,
-                  const kv::v1::Operation& operation) {
-  if (operation.target() == kv::v1::Operation::TARGET_KEY) {
-    return operation.verb() == kv::v1::Operation::VERB_CHECK_NOT_EXISTS ||
-           access.Sees(acl::Resource::kKey, operation.key());
-  }
-  const registry::Service* const service = kv::ServiceOf(catalog, operation);
-  return service == nullptr || access.SeesService(service->name.str());
+// Borrows `access`.
+kv::Records RecordsFor(const Access& access) {
+  return kv::Records([&access](acl::Resource resource, std::string_view name) {
+    return access.Sees(resource, name);
+  });
 }
 
 }  // namespace
@@ -83,22 +80,33 @@ size_t MeasureKeyReads(const kv::Store& store, const Access& access,
     if (bytes > bytes_max) break;
     if (IsTreeRead(operation)) {
       bytes += MeasureKeyList({.prefix = operation.key()}, store, access).bytes;
-    } else if (access.May(acl::Resource::kKey, acl::Level::kRead, operation.key())) {
+    } else if (operation.target() == kv::v1::Operation::TARGET_KEY && IsGet(operation) &&
+               access.Sees(acl::Resource::kKey, operation.key())) {
       bytes += BytesOfKeyRead(store, operation);
     }
   }
   return bytes;
 }
 
-size_t MeasureCopiedRecords(const kv::Store& store, const registry::Snapshot& catalog,
-                            const kv::v1::Transaction& transaction) {
-  size_t bytes = MeasureKeyReads(store, Access(*acl::Authorizer::Everything()), transaction);
+size_t MeasureWriteResult(const kv::Store& store, const registry::Snapshot& catalog,
+                          const Access& access, const kv::v1::Transaction& transaction) {
+  // The leader's Raft thread looks at each key of a tree, so hidden ones cannot be free.
+  constexpr size_t kExaminedKeyBytes = 8;
   const auto& operations = transaction.operations();
+  size_t bytes = 0;
+  for (const kv::v1::Operation& operation : operations) {
+    if (IsTreeRead(operation))
+      bytes += kExaminedKeyBytes * store.keys.WithPrefix(operation.key()).size();
+  }
+  if (bytes > kSmallMessageBytes && kResultCopies * bytes > MemoryBudget::Shared().LargestShare())
+    return bytes;
+  bytes += MeasureKeyReads(store, access, transaction);
   for (int i = 0; i < operations.size(); ++i) {
+    bytes += operations[i].key().size() + operations[i].record().ByteSizeLong();
     if (operations[i].target() != kv::v1::Operation::TARGET_KEY) {
-      kv::v1::Result one;
+      kv::Records one = RecordsFor(access);
       kv::ReadCatalogRecord(catalog, operations[i], &one);
-      bytes += one.ByteSizeLong();
+      bytes += one.bytes();
     }
     for (int earlier = 0; earlier < i; ++earlier) {
       if (MayReturn(operations[i], operations[earlier]))
@@ -130,12 +138,10 @@ void WriteReadRecords(const kv::Store& store, const registry::Snapshot& catalog,
         WriteEntry(entry->fields(), json);
         json.EndObject();
       }
-    } else if (MaySeeTarget(access, catalog, operation)) {
-      kv::v1::Result one;
+    } else {
+      kv::Records one = RecordsFor(access);
       kv::Read(store, catalog, operation, &one);
-      for (const kv::v1::Result::Record& record : one.records()) {
-        if (SeesRecord(access, record)) WriteTransactionRecord(record, json);
-      }
+      for (const kv::v1::Result::Record& record : one.Take()) WriteTransactionRecord(record, json);
     }
   }
 }

@@ -20,9 +20,9 @@ size_t CostOfReads(const kv::Store& store, const kv::v1::Transaction& transactio
 // counting at more than one client can have of the memory budget.
 size_t MeasureKeyReads(const kv::Store& store, const Access& access,
                        const kv::v1::Transaction& transaction);
-// About the size of the records that the leader copies when it applies a transaction that writes.
-size_t MeasureCopiedRecords(const kv::Store& store, const registry::Snapshot& catalog,
-                            const kv::v1::Transaction& transaction);
+// The same for the whole result of a transaction that writes. `access` notes what is left out.
+size_t MeasureWriteResult(const kv::Store& store, const registry::Snapshot& catalog,
+                          const Access& access, const kv::v1::Transaction& transaction);
 
 // The errors of a transaction that only reads, without its records.
 kv::v1::Result FindReadErrors(const kv::Store& store, const registry::Snapshot& catalog,

@@ -22,9 +22,6 @@ namespace {
 
 using kv::v1::Result;
 
-// While a result is on its way, it exists as records, as a message between servers, and as JSON.
-constexpr size_t kResultCopies = 3;
-
 // A transaction with what its response depends on.
 struct PendingTransaction {
   std::shared_ptr<Exchange> exchange;
@@ -72,7 +69,7 @@ Response ResultResponse(const cluster::CatalogAccess& catalog, const PendingTran
     response.headers = {{"X-Consul-Knownleader", catalog.has_leader() ? "true" : "false"},
                         {"X-Consul-Lastcontact", absl::StrCat(absl::ToInt64Milliseconds(age))}};
   }
-  if (access.TakeHasCut()) response.headers.emplace_back(kCutHeader, "true");
+  if (access.TakeHasCut() && !failed) response.headers.emplace_back(kCutHeader, "true");
   return response;
 }
 
@@ -101,6 +98,7 @@ absl::Status CheckOperation(const Api& api, const Access& access,
 Response ResultResponse(const cluster::CatalogAccess& catalog, const PendingTransaction& pending,
                         const Result& result) {
   return ResultResponse(catalog, pending, result, pending.json, [&](JsonWriter& json) {
+    // A leader of an older version returns all records.
     for (const Result::Record& record : result.records()) {
       if (SeesRecord(*pending.exchange->access(), record)) WriteTransactionRecord(record, json);
     }
@@ -157,7 +155,8 @@ void SubmitWrites(Api& api, const std::shared_ptr<PendingTransaction>& pending) 
     const Published<kv::Store>::Pin store{
         Published<kv::Store>::ReadGuard(source.keys()->published())};
     const Published<registry::Snapshot>::ReadGuard catalog(source.published());
-    return MeasureCopiedRecords(*store, *catalog, pending->body.transaction);
+    return MeasureWriteResult(*store, *catalog, *pending->exchange->access(),
+                              pending->body.transaction);
   }();
   if (bytes <= kSmallMessageBytes) return submit(absl::OkStatus());
   WaitForRoom(api.mailbox(), pending->exchange->response_share(), kResultCopies * bytes, submit);

@@ -31,7 +31,8 @@ extern "C" int LLVMFuzzerTestOneInput(const uint8_t* data, size_t size) {
     pharos::registry::Catalog catalog("dc1");
     std::vector<pharos::catalog::v1::Command> changes;
     pharos::kv::Writer writer;
-    const bool failed = !writer.Apply(request, {2, catalog, changes}, true).errors().empty();
+    pharos::kv::Records records;
+    const bool failed = !writer.Apply(request, {2, catalog, changes}, &records).errors().empty();
     CHECK(!failed || (writer.store().keys.size() == 0 && changes.empty()));
   }
   const auto service = pharos::agent::ParseServiceBody(body, true);
