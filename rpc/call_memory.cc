@@ -3,6 +3,7 @@
 #include <algorithm>
 #include <optional>
 
+#include "base/wait_for_room.h"
 #include "net/grpc/peer_address.h"
 #include "rpc/errors.h"
 
@@ -33,14 +34,9 @@ void CallMemory::Wait(const std::string& client, size_t bytes, size_t unshared_b
     return done(Explain(status, bytes));
   }
   unshared_bytes_ += unshared_bytes;
-  const auto finish = [this, bytes, unshared_bytes,
-                       done = std::move(done)](const MemoryBudget::Granted& granted) {
+  WaitForRoom(mailbox_, share, bytes, [=, this, done = std::move(done)](const absl::Status& room) {
     unshared_bytes_ -= unshared_bytes;
-    if (granted.ok()) return done(granted);
-    done(Explain(granted.status(), bytes));
-  };
-  budget_.Wait(client, bytes, [mailbox = mailbox_, finish](const MemoryBudget::Granted& granted) {
-    LoopMailbox::Post(mailbox, [finish, granted] { finish(granted); });
+    room.ok() ? done(share) : done(Explain(room, bytes));
   });
 }
 

@@ -18,6 +18,7 @@
 #include "cluster/members/gossip_tags.h"
 #include "cluster/members/node_claims.h"
 #include "http/api/flag_parameter.h"
+#include "http/server/room.h"
 
 namespace pharos::agent {
 namespace {
@@ -101,15 +102,21 @@ void AnswerMembers(http::Api& api, const AgentApi& agent, const Shared& exchange
   }
   Pool* const pool = ChoosePool(agent, exchange);
   if (pool == nullptr) return;
-  agent.gossip->ReadMembers(
-      *pool,
-      [answer = Answer(api, exchange), filter = *std::move(filter), access = exchange->access(),
-       json = api.MakeLargeJson(*exchange)](const auto& members) mutable {
-        WriteMembers(members, filter, *access, json);
-        http::Response response = JsonResponse(json);
-        if (access->TakeHasCut()) response.headers.emplace_back(http::kCutHeader, "true");
-        answer(std::move(response));
-      });
+  const auto write = [filter = *std::move(filter), access = exchange->access(),
+                      empty = api.MakeLargeJson(*exchange)](const std::vector<Member>& members) {
+    JsonWriter json = empty;
+    WriteMembers(members, filter, *access, json);
+    Response response = JsonResponse(json);
+    if (access->TakeHasCut()) response.headers.emplace_back(http::kCutHeader, "true");
+    return response;
+  };
+  const auto make = [&agent, pool, write, mailbox = api.mailbox()](size_t,
+                                                                   const http::Responder& respond) {
+    agent.gossip->ReadMembers(*pool, [write, mailbox, respond](const auto& members) {
+      LoopMailbox::Post(mailbox, [respond, response = write(members)] { respond(response); });
+    });
+  };
+  http::RespondWithRoom(api.mailbox(), exchange, make);
 }
 
 void AnswerJoin(http::Api& api, const AgentApi& agent, const Shared& exchange,

@@ -18,6 +18,7 @@
 #include "http/json/ports_body.h"
 #include "http/json/shapes.h"
 #include "http/server/errors.h"
+#include "http/server/room.h"
 #include "registry/make_records.h"
 
 namespace pharos::agent {
@@ -301,10 +302,13 @@ void AnswerService(http::Api& api, const AgentApi& agent, const std::shared_ptr<
 void AnswerFromLocal(http::Api& api, const AgentApi& agent,
                      const std::shared_ptr<Exchange>& exchange,
                      std::function<Response(LocalAgent&)> work) {
-  LoopMailbox::Post(agent.to_control, [&local = agent.local, mailbox = api.mailbox(), exchange,
-                                       work = std::move(work)] {
-    LoopMailbox::Post(mailbox, [exchange, response = work(local)] { exchange->Respond(response); });
-  });
+  const auto make = [&agent, mailbox = api.mailbox(), work = std::move(work)](
+                        size_t, const http::Responder& respond) {
+    LoopMailbox::Post(agent.to_control, [&local = agent.local, mailbox, work, respond] {
+      LoopMailbox::Post(mailbox, [respond, response = work(local)] { respond(response); });
+    });
+  };
+  http::RespondWithRoom(api.mailbox(), exchange, make);
 }
 
 void AddLocalRoutes(http::Api& api, const AgentApi& agent) {

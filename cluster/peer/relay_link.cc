@@ -11,6 +11,7 @@
 #include <utility>
 
 #include "base/octets.h"
+#include "base/wait_for_room.h"
 
 namespace pharos::cluster {
 namespace {
@@ -292,14 +293,11 @@ void RelayLink::Tick() {
 
 void AwaitShare(const std::shared_ptr<LoopMailbox>& mailbox, const std::string& client,
                 size_t bytes, std::function<void(MemoryBudget::Granted)> done) {
-  if (auto share = std::make_shared<MemoryShare>(client); share->TryResize(bytes))
-    return done(std::move(share));
-  MemoryBudget::Shared().Wait(
-      client, bytes, [mailbox, done = std::move(done)](MemoryBudget::Granted share) mutable {
-        LoopMailbox::Post(mailbox, [done = std::move(done), share = std::move(share)]() mutable {
-          done(std::move(share));
-        });
-      });
+  auto share = std::make_shared<MemoryShare>(client);
+  if (share->TryResize(bytes)) return done(std::move(share));
+  WaitForRoom(mailbox, share, bytes, [share, done = std::move(done)](const absl::Status& room) {
+    room.ok() ? done(share) : done(room);
+  });
 }
 
 }  // namespace pharos::cluster

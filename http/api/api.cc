@@ -131,12 +131,15 @@ bool Api::AdmitParsing(Exchange& exchange) {
   return false;
 }
 
+std::optional<Response> Api::RefuseBody(const Request& head, size_t body_bytes) {
+  if (context_.forwarded || body_bytes == 0 || !IsKeyPath(head.path)) return std::nullopt;
+  return RefuseLargeBody(head.path, body_bytes, context_.keys);
+}
+
 void Api::Handle(std::shared_ptr<Exchange> exchange) {
   const Request& request = exchange->request();
-  if (!context_.forwarded && !request.body.empty() && IsKeyPath(request.path)) {
-    std::optional<Response> refusal = RefuseLargeBody(request, context_.keys);
-    if (refusal) return exchange->Respond(*std::move(refusal));
-  }
+  if (std::optional<Response> refusal = RefuseBody(request, request.body.size()))
+    return exchange->Respond(*std::move(refusal));
   if (!AdmitParsing(*exchange)) return;
   if (context_.forward == nullptr) return Route(exchange);
   std::optional<std::string> datacenter =

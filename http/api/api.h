@@ -85,6 +85,7 @@ class Api : public ThreadHandler {
   // By another agent, where one is to answer.
   void Handle(std::shared_ptr<Exchange> exchange) override;
   absl::Status CheckLargeRequest(const Request& head) override;
+  std::optional<Response> RefuseBody(const Request& head, size_t body_bytes) override;
 
   Loop& loop() { return loop_; }
   Router& router() { return router_; }

@@ -27,6 +27,7 @@ inline constexpr char kAskedDatacenterHeader[] = "x-pharos-datacenter";
 bool IsKeyPath(std::string_view path);
 
 // The 413 for a body beyond its limit. The limits of the agent that was asked count.
-std::optional<Response> RefuseLargeBody(const Request& request, const KeyOptions& options);
+std::optional<Response> RefuseLargeBody(std::string_view path, size_t body_bytes,
+                                        const KeyOptions& options);
 
 }  // namespace pharos::http

@@ -60,11 +60,17 @@ std::shared_ptr<const kv::Store> PinStore(const Published<kv::Store>& published)
   return {pin, &**pin};
 }
 
-uint64_t IndexIn(const kv::Store& store, const KeyReading& reading) {
-  if (reading.kind == KeyReading::Kind::kSessions) return store.sessions_index;
-  if (reading.kind == KeyReading::Kind::kPrefix) return store.PrefixIndex(reading.name);
+struct ReadingState {
+  uint64_t index = 0;
+  bool is_missing = false;
+};
+
+ReadingState StateIn(const kv::Store& store, const KeyReading& reading) {
+  if (reading.kind == KeyReading::Kind::kSessions) return {store.sessions_index, false};
+  if (reading.kind == KeyReading::Kind::kPrefix)
+    return {store.PrefixIndex(reading.name), store.keys.WithPrefix(reading.name).size() == 0};
   const kv::Entry* const entry = store.keys.Find(reading.name);
-  return entry == nullptr ? store.keys_index : entry->modify_index();
+  return {entry == nullptr ? store.keys_index : entry->modify_index(), entry == nullptr};
 }
 
 // In the pool. It reads the current store, because one from when the read was queued would keep all
@@ -74,7 +80,7 @@ std::optional<ReadResult> ReadInPool(const Published<kv::Store>& published, cons
   std::shared_ptr<const kv::Store> store = PinStore(published);
   if (store->is_loading) return std::nullopt;
   ReadResult result;
-  result.index = IndexIn(*store, reading);
+  result.index = StateIn(*store, reading).index;
   const KeyListSize size =
       reading.list ? MeasureKeyList(*reading.list, *store, access) : KeyListSize();
   if (size.bytes == 0 || size.bytes <= WholeKeyListBytesMax()) {
@@ -96,17 +102,10 @@ class KeyWatchers::Round {
 
   const kv::Store& store() const { return *store_; }
 
-  State StateOf(const KeyReading& reading) {
-    if (reading.kind == KeyReading::Kind::kSessions) return {store_->sessions_index, false};
-    if (reading.kind == KeyReading::Kind::kKey) {
-      const kv::Entry* const entry = store_->keys.Find(reading.name);
-      return {entry == nullptr ? store_->keys_index : entry->modify_index(), entry == nullptr};
-    }
+  ReadingState StateOf(const KeyReading& reading) {
+    if (reading.kind != KeyReading::Kind::kPrefix) return StateIn(*store_, reading);
     const auto [known, is_new] = prefixes_.try_emplace(reading.name);
-    if (is_new) {
-      known->second = {store_->PrefixIndex(reading.name),
-                       store_->keys.WithPrefix(reading.name).size() == 0};
-    }
+    if (is_new) known->second = StateIn(*store_, reading);
     return known->second;
   }
 
@@ -169,7 +168,7 @@ class KeyWatchers::Round {
   KeyWatchers& owner_;
   cluster::CatalogAccess& catalog_;
   std::shared_ptr<const kv::Store> store_;
-  absl::flat_hash_map<std::string, State> prefixes_;
+  absl::flat_hash_map<std::string, ReadingState> prefixes_;
   absl::flat_hash_map<std::string, Response> responses_;
 };
 
@@ -204,7 +203,7 @@ void KeyWatchers::Answer(const std::shared_ptr<Exchange>& exchange, const ReadOp
     return RetrySoon([=, this] { Answer(exchange, options, reading); });
   }
   if (options.index == 0) return round.Respond(exchange, reading, options);
-  const State state = round.StateOf(reading);
+  const ReadingState state = round.StateOf(reading);
   // A restore can take an index back.
   const bool is_from_before_restore =
       options.index < round.store().restore_index && options.index != state.index;
@@ -316,7 +315,7 @@ void KeyWatchers::WakeChanged() {
     const auto found = waiters_.find(id);
     if (found == waiters_.end()) continue;
     const Waiter& waiter = found->second;
-    const State state = round.StateOf(waiter.reading);
+    const ReadingState state = round.StateOf(waiter.reading);
     const bool has_changed =
         state.index > waiter.index && !(waiter.was_missing && state.is_missing) &&
         (!waiter.reading.digest || waiter.reading.digest(round.store()) != waiter.digest);

@@ -55,10 +55,6 @@ class KeyWatchers {
   void WithStore(std::function<void(const kv::Store&)> read);
 
  private:
-  struct State {
-    uint64_t index = 0;
-    bool is_missing = false;
-  };
   struct Waiter {
     std::shared_ptr<Exchange> exchange;
     KeyReading reading;

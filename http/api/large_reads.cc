@@ -42,6 +42,16 @@ void LargeReads::Run(Read read) {
 }
 
 void LargeReads::Start(Job& job) {
+  AttemptWithRoom(
+      mailbox_, job.readers.front().exchange,
+      [this, &job](size_t, std::function<void(size_t)> end) { Encode(job, std::move(end)); },
+      [this, &job, key = job.readers.front().key](const absl::Status& room) {
+        if (!room.ok()) Refuse(job, room);
+        Finish(key);
+      });
+}
+
+void LargeReads::Encode(Job& job, std::function<void(size_t needed_bytes)> end) {
   const Read& read = job.readers.front();
   const std::shared_ptr<Access>& access = read.exchange->access();
   const auto work =
@@ -54,26 +64,19 @@ void LargeReads::Start(Job& job) {
         });
         if (job.result && job.wants_gzip) CompressIfLarge(job.result->response);
       };
-  tasks_.Run(PoolTasks::LengthOf(read.cost), work, [this, key = read.key] { OnResult(key); });
+  tasks_.Run(PoolTasks::LengthOf(read.cost), work, [&job, end = std::move(end)] {
+    end(job.result ? job.result->response.needed_bytes : 0);
+  });
 }
 
-void LargeReads::OnResult(const std::string& key) {
-  Job& job = *jobs_.at(key);
-  const size_t needed = job.result ? job.result->response.needed_bytes : 0;
-  if (needed == 0 || std::exchange(job.has_waited, true)) return Finish(key);
-  WaitForRoom(mailbox_, job.readers.front().exchange->response_share(), needed,
-              [this, &job, key](const absl::Status& room) {
-                if (room.ok()) return Start(job);
-                job.result->response = ErrorResponse(room);
-                // Another client may have room.
-                const std::string client = job.readers.front().exchange->request().client();
-                const auto others = std::stable_partition(
-                    job.readers.begin(), job.readers.end(),
-                    [&](const Read& read) { return read.exchange->request().client() == client; });
-                std::move(others, job.readers.end(), std::back_inserter(job.later));
-                job.readers.erase(others, job.readers.end());
-                Finish(key);
-              });
+void LargeReads::Refuse(Job& job, const absl::Status& refusal) {
+  job.result->response = ErrorResponse(refusal);
+  const std::string client = job.readers.front().exchange->request().client();
+  const auto others = std::stable_partition(
+      job.readers.begin(), job.readers.end(),
+      [&](const Read& read) { return read.exchange->request().client() == client; });
+  std::move(others, job.readers.end(), std::back_inserter(job.later));
+  job.readers.erase(others, job.readers.end());
 }
 
 void LargeReads::Finish(const std::string& key) {
@@ -93,28 +96,20 @@ void LargeReads::Finish(const std::string& key) {
 
 void LargeReads::Respond(const std::shared_ptr<Exchange>& exchange, size_t cost,
                          std::function<Response()> make) {
-  MakeAndRespond(exchange, cost, std::move(make), true);
-}
-
-void LargeReads::MakeAndRespond(const std::shared_ptr<Exchange>& exchange, size_t cost,
-                                std::function<Response()> make, bool may_wait) {
-  const auto respond = [=, this](Response response) {
-    if (response.needed_bytes == 0 || !may_wait) return exchange->Respond(std::move(response));
-    WaitForRoom(mailbox_, exchange->response_share(), response.needed_bytes,
-                [=, this, needed = response.needed_bytes](const absl::Status& room) {
-                  if (!room.ok()) return exchange->Respond(ErrorResponse(room));
-                  if (!exchange->gone()) MakeAndRespond(exchange, needed, make, false);
-                });
-  };
-  if (cost < kLargeReadBytes) return respond(make());
-  const auto response = std::make_shared<Response>();
-  tasks_.Run(
-      PoolTasks::LengthOf(cost),
-      [response, make = std::move(make), wants_gzip = exchange->accepts_gzip()] {
-        *response = make();
-        if (wants_gzip) CompressIfLarge(*response);
-      },
-      [response, respond] { respond(std::move(*response)); });
+  RespondWithRoom(mailbox_, exchange,
+                  [this, cost, make = std::move(make), wants_gzip = exchange->accepts_gzip()](
+                      size_t granted_bytes, const Responder& respond) {
+                    const size_t bytes = std::max(cost, granted_bytes);
+                    if (bytes < kLargeReadBytes) return respond(make());
+                    const auto response = std::make_shared<Response>();
+                    tasks_.Run(
+                        PoolTasks::LengthOf(bytes),
+                        [response, make, wants_gzip] {
+                          *response = make();
+                          if (wants_gzip) CompressIfLarge(*response);
+                        },
+                        [response, respond] { respond(std::move(*response)); });
+                  });
 }
 
 }  // namespace pharos::http

@@ -57,15 +57,14 @@ class LargeReads {
     uint32_t access_changes = 0;  // Of the first reader, when the job was made.
     std::vector<Read> readers, later;
     std::atomic<bool> wants_gzip = false;
-    bool has_waited = false;           // For room in the memory budget.
     std::optional<ReadResult> result;  // Unset if the permissions changed during the work.
   };
   // The job's first reader does the work for all.
   void Start(Job& job);
-  void OnResult(const std::string& key);
+  void Encode(Job& job, std::function<void(size_t needed_bytes)> end);
+  // Gives the refusal to the readers at the first one's address. Another client may have room.
+  static void Refuse(Job& job, const absl::Status& refusal);
   void Finish(const std::string& key);
-  void MakeAndRespond(const std::shared_ptr<Exchange>& exchange, size_t cost,
-                      std::function<Response()> make, bool may_wait);
 
   const std::shared_ptr<LoopMailbox> mailbox_;
   const std::shared_ptr<SharedResults> results_;

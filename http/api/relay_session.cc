@@ -8,6 +8,7 @@
 #include "cluster/follow/refusal.h"
 #include "cluster/peer/peer_gate.h"
 #include "http/api/forward.h"
+#include "http/server/room.h"
 #include "net/grpc/grpc_status.h"
 
 namespace pharos::http {
@@ -158,15 +159,8 @@ void RelaySession::OnAnswer(uint64_t id, absl::StatusOr<Response> response) {
   if (call == nullptr) return;
   call->on_gone = nullptr;
   if (!response.ok()) return End(id, response.status());
-  if (response->needed_bytes > 0) MemoryBudget::Shared().CountRefusal();
-  std::shared_ptr<MemoryShare> share;
-  if (response->body != nullptr && !response->body->is_small()) {
-    // Any other request may have changed something, so its sender must get the response.
-    share = response->body->Hold(link_->host(), !call->is_read);
-    if (share == nullptr) return OnAnswer(id, NoRoomResponse(response->body->memory_bytes()));
-  }
   call->answer = std::make_unique<Answer>();
-  call->answer->share = std::move(share);
+  call->answer->share = HoldOrRefuse(*response, call->is_read, link_->host());
   call->answer->response = *std::move(response);
   if (const auto& body = call->answer->response.body) call->answer->unsent = body->plain();
   Resume(*call);

@@ -15,6 +15,7 @@
 #include "http/json/shapes.h"
 #include "http/routes/routes.h"
 #include "http/server/errors.h"
+#include "http/server/room.h"
 #include "registry/prepared_query.h"
 #include "registry/records.h"
 
@@ -249,6 +250,28 @@ absl::Status NoInstancesKnown(const std::string& why) {
   return absl::UnavailableError("No instances found, and " + why);
 }
 
+// The instances in a datacenter that was found to have some.
+Response FailOverResponse(Api& api, const FailOver& job, const std::string& datacenter) {
+  const Published<registry::RemoteCatalogs>::ReadGuard catalogs(api.context().remote->published());
+  const auto* const known = catalogs->Find(datacenter);
+  // It may have been evicted during a wait for memory.
+  if (known == nullptr || known->snapshot == nullptr ||
+      known->FreshnessOf(job.part) == registry::Freshness::kAbsent) {
+    return ErrorResponse(NoInstancesKnown("datacenter \"" + datacenter + "\" is unreachable"));
+  }
+  JsonWriter json = api.MakeLargeJson(*job.exchange);
+  const Published<Snapshot>::ReadGuard snapshot(api.context().catalog.published());
+  const absl::Status written =
+      WriteExecution(api, job.execution, *snapshot, *known->snapshot, static_cast<int>(job.at),
+                     Random(api.random().Next()), json);
+  if (!written.ok()) return ErrorResponse(written);
+  Response response = JsonResponse(json);
+  response.headers.emplace_back("X-Consul-Index", "1");
+  response.headers.emplace_back("X-Consul-Knownleader", "true");
+  response.headers.emplace_back("X-Consul-Lastcontact", "0");
+  return response;
+}
+
 // Asks the next one. On the API's thread.
 void AskNext(Api& api, const std::shared_ptr<FailOver>& job) {
   if (job->at == job->order.size()) {
@@ -257,38 +280,29 @@ void AskNext(Api& api, const std::shared_ptr<FailOver>& job) {
   }
   const std::string datacenter = job->order[job->at++];
   cluster::PartCache& remote = *api.context().remote;
-  remote.Want(
-      datacenter, job->part,
-      [&api, &remote, job, datacenter, mailbox = api.mailbox()](const absl::Status& there) {
-        LoopMailbox::Post(mailbox, [&api, &remote, job, datacenter, ok = there.ok()] {
-          const Published<registry::RemoteCatalogs>::ReadGuard catalogs(remote.published());
-          const auto* const known = catalogs->Find(datacenter);
-          using registry::Freshness;
-          const Freshness freshness = ok && known != nullptr && known->snapshot != nullptr
-                                          ? known->FreshnessOf(job->part)
-                                          : Freshness::kAbsent;
-          if (freshness != Freshness::kFresh) {
-            job->doubt = NoInstancesKnown("datacenter \"" + datacenter + "\" is unreachable");
-          }
-          const bool has_any = freshness != Freshness::kAbsent &&
-                               freshness != Freshness::kExpired &&
-                               !registry::SelectInstances(*known->snapshot, job->selection).empty();
-          if (!has_any) return AskNext(api, job);
-          JsonWriter json = api.MakeLargeJson(*job->exchange);
-          absl::Status written;
-          {
-            const Published<Snapshot>::ReadGuard snapshot(api.context().catalog.published());
-            written = WriteExecution(api, job->execution, *snapshot, *known->snapshot,
-                                     static_cast<int>(job->at), Random(api.random().Next()), json);
-          }
-          if (!written.ok()) return job->exchange->Respond(ErrorResponse(written));
-          Response response = JsonResponse(json);
-          response.headers.emplace_back("X-Consul-Index", "1");
-          response.headers.emplace_back("X-Consul-Knownleader", "true");
-          response.headers.emplace_back("X-Consul-Lastcontact", "0");
-          job->exchange->Respond(std::move(response));
-        });
-      });
+  remote.Want(datacenter, job->part,
+              [&api, &remote, job, datacenter, mailbox = api.mailbox()](const absl::Status& there) {
+                LoopMailbox::Post(mailbox, [&api, &remote, job, datacenter, ok = there.ok()] {
+                  const Published<registry::RemoteCatalogs>::ReadGuard catalogs(remote.published());
+                  const auto* const known = catalogs->Find(datacenter);
+                  using registry::Freshness;
+                  const Freshness freshness = ok && known != nullptr && known->snapshot != nullptr
+                                                  ? known->FreshnessOf(job->part)
+                                                  : Freshness::kAbsent;
+                  if (freshness != Freshness::kFresh) {
+                    job->doubt =
+                        NoInstancesKnown("datacenter \"" + datacenter + "\" is unreachable");
+                  }
+                  const bool has_any =
+                      freshness != Freshness::kAbsent && freshness != Freshness::kExpired &&
+                      !registry::SelectInstances(*known->snapshot, job->selection).empty();
+                  if (!has_any) return AskNext(api, job);
+                  RespondWithRoom(api.mailbox(), job->exchange,
+                                  [&api, job, datacenter](size_t, const Responder& respond) {
+                                    respond(FailOverResponse(api, *job, datacenter));
+                                  });
+                });
+              });
 }
 
 // Nothing: the query has instances here, or no other datacenter is to be asked.

@@ -1,6 +1,7 @@
 #include "http/server/connection.h"
 
 #include <algorithm>
+#include <atomic>
 #include <utility>
 
 #include "absl/strings/match.h"
@@ -86,7 +87,7 @@ class ConnectionExchange : public Exchange {
     return connection_ != nullptr && connection_->thread_.IsNearConnectionLimit(*connection_);
   }
   void Respond(Response response) override {
-    if (connection_ != nullptr) connection_->Respond(response);
+    if (connection_ != nullptr) connection_->Respond(std::move(response));
   }
   void BeginStream(Response head) override {
     streams_ = true;
@@ -338,17 +339,28 @@ bool Connection::TakeRequestShare(size_t bytes) {
     return true;
   if (request_share_ == nullptr) request_share_ = std::make_shared<MemoryShare>(ClientOf(peer_));
   if (request_share_->TryResize(bytes)) return true;
-  // What has arrived must not stay in memory uncounted, and those who wait must not hold the room
-  // that they wait for. So only a request that has hardly begun waits.
-  const size_t arrived = parser_.head_memory_bytes() + parser_.partial_request().body.size();
-  if (arrived > kSmallShareBytes || !request_share_->TryResize(arrived)) {
+  const Request& request = parser_.partial_request();
+  if (const std::optional<Response> refusal = thread_.handler().RefuseBody(
+          request, std::max(parser_.announced_bytes(), request.body.size()))) {
+    RefuseAndClose(*refusal);
+    return false;
+  }
+  // What has arrived stays counted during the wait. Waiting requests together hold only so much
+  // that any one of them can still get its room.
+  static std::atomic<size_t> waiting_bytes = 0;
+  const size_t arrived = parser_.head_memory_bytes() + request.body.size();
+  const size_t held = arrived > kSmallShareBytes ? arrived : 0;
+  const size_t held_max = request_share_->budget().LargestShare() / kRequestCopies;
+  if ((held > 0 && waiting_bytes + held > held_max) || !request_share_->TryResize(arrived)) {
     request_share_->budget().CountRefusal();
     RefuseAndClose(NoRoomResponse(bytes));
     return false;
   }
   waits_for_room_ = true;
+  waiting_bytes += held;
   WaitForRoom(thread_.mailbox(), request_share_, bytes,
-              [&thread = thread_, id = id_](const absl::Status& room) {
+              [&thread = thread_, id = id_, held](const absl::Status& room) {
+                waiting_bytes -= held;
                 Connection* const self = thread.Find(id);
                 if (self == nullptr) return;
                 self->waits_for_room_ = false;
@@ -461,13 +473,19 @@ Delivery Connection::MakeDelivery(const Request& request, bool stream) const {
           .stream = stream};
 }
 
-void Connection::Respond(const Response& response) {
+void Connection::Respond(Response response) {
   if (closing_ || streaming_ || pieces_ != nullptr) return;
-  if (!TakeRoomFor(response)) {
-    return Respond(NoRoomResponse(response.body == nullptr ? kSmallShareBytes
-                                                           : response.body->memory_bytes()));
+  const bool is_get = exchange_->request().method == Method::kGet;
+  std::shared_ptr<MemoryShare> share = HoldOrRefuse(response, is_get, ClientOf(peer_));
+  if (share != nullptr || response.file != nullptr || response.stream != nullptr) {
+    pieces_ = std::make_unique<Pieces>();
+    pieces_->share = std::move(share);
+    pieces_->file = response.file;
+    if (!UpdateShare() && is_get) {
+      pieces_.reset();
+      return Respond(NoRoomResponse(kSmallShareBytes));
+    }
   }
-  if (response.needed_bytes > 0) MemoryBudget::Shared().CountRefusal();
   Count(response.status);
   if (response.file == nullptr) exchange_->Detach();
   if (!gzip_ || !NeedsLongCompression(response)) return SendResponse(response);
@@ -477,19 +495,6 @@ void Connection::Respond(const Response& response) {
       [&thread = thread_, id = id_, response] {
         if (Connection* const connection = thread.Find(id)) connection->SendResponse(response);
       });
-}
-
-bool Connection::TakeRoomFor(const Response& response) {
-  const bool has_large_body = response.body != nullptr && !response.body->is_small();
-  if (!has_large_body && response.file == nullptr && response.stream == nullptr) return true;
-  // Any other request may have changed something, so its client must get the response.
-  const bool may_refuse = exchange_->request().method == Method::kGet;
-  pieces_ = std::make_unique<Pieces>();
-  pieces_->file = response.file;
-  if (has_large_body) pieces_->share = response.body->Hold(ClientOf(peer_), !may_refuse);
-  const bool has_room = UpdateShare() && (!has_large_body || pieces_->share != nullptr);
-  if (may_refuse && !has_room) pieces_.reset();
-  return pieces_ != nullptr;
 }
 
 void Connection::SendResponse(const Response& response) {

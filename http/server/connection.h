@@ -82,9 +82,7 @@ class Connection {
   void Refuse();
 
   // From the exchange.
-  void Respond(const Response& response);
-  // False if there is no room to send it, and it may be refused.
-  bool TakeRoomFor(const Response& response);
+  void Respond(Response response);
   void SendResponse(const Response& response);
   // Called whenever everything before has been sent.
   void SendPiece();

@@ -4,6 +4,7 @@
 
 #include <functional>
 #include <memory>
+#include <optional>
 #include <string>
 #include <string_view>
 #include <utility>
@@ -79,6 +80,11 @@ class ThreadHandler {
   // Asked once while a large body is still arriving. An error is the answer, and the rest of the
   // body is not stored.
   virtual absl::Status CheckLargeRequest(const Request& /*head*/) { return absl::OkStatus(); }
+  // The 413 if a body of this size is beyond the limit of its route. Asked before a request waits
+  // for memory, which would be in vain.
+  virtual std::optional<Response> RefuseBody(const Request& /*head*/, size_t /*body_bytes*/) {
+    return std::nullopt;
+  }
 };
 
 }  // namespace pharos::http

@@ -1,25 +1,35 @@
-// How work on an HTTP thread waits for room in the memory budget.
+// How responses get room in the memory budget. On an HTTP thread.
 #pragma once
 
+#include <cstddef>
 #include <functional>
 #include <memory>
-#include <utility>
+#include <string>
 
 #include "absl/status/status.h"
-#include "base/loop_mailbox.h"
-#include "base/memory_budget.h"
+#include "base/wait_for_room.h"
+#include "http/server/exchange.h"
 
 namespace pharos::http {
 
-// Calls `done` in a later turn of the mailbox's loop, when `share` has `bytes` or cannot get them.
-inline void WaitForRoom(std::shared_ptr<LoopMailbox> mailbox, std::shared_ptr<MemoryShare> share,
-                        size_t bytes, std::function<void(const absl::Status&)> done) {
-  MemoryBudget::Wait(std::move(share), bytes,
-                     [mailbox = std::move(mailbox),
-                      done = std::move(done)](const MemoryBudget::Granted& granted) mutable {
-                       LoopMailbox::Post(mailbox, [done = std::move(done),
-                                                   status = granted.status()] { done(status); });
-                     });
-}
+// Work that draws on an exchange's response share. It calls `end` on the mailbox's loop, with the
+// size of the share that it has lacked, or 0. `granted_bytes` is 0 for the first attempt.
+using Attempt = std::function<void(size_t granted_bytes, std::function<void(size_t)> end)>;
+// If the first attempt lacks room, it waits for that and makes a second one. `done` gets the
+// refusal if the wait fails.
+void AttemptWithRoom(const std::shared_ptr<LoopMailbox>& mailbox,
+                     const std::shared_ptr<Exchange>& exchange, Attempt attempt,
+                     std::function<void(const absl::Status&)> done);
+
+// The same for work that makes the response. It may call `respond` only on the mailbox's loop.
+using Responder = std::function<void(Response)>;
+void RespondWithRoom(const std::shared_ptr<LoopMailbox>& mailbox,
+                     const std::shared_ptr<Exchange>& exchange,
+                     std::function<void(size_t granted_bytes, Responder respond)> make);
+
+// Returns the share of a large body, to be held while it is sent. Without room, the response to a
+// GET becomes a refusal. Any other request may have changed something, so its response stays.
+std::shared_ptr<MemoryShare> HoldOrRefuse(Response& response, bool is_get,
+                                          const std::string& client);
 
 }  // namespace pharos::http

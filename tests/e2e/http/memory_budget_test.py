@@ -137,6 +137,28 @@ class MemoryBudget(unittest.TestCase):
                 each.close()
             self.assertEqual(len(http_client.Reply(link.getresponse()).json), 10)
 
+    def test_agent_lists_and_chunked_bodies_wait_for_room(self):
+        must(self.agent, "PUT", "agent/service/register", {"Name": "tagged", "Tags": [f"{n:060000}" for n in range(35)]})
+        self.addCleanup(must, self.agent, "PUT", "agent/service/deregister/tagged")
+        links = self.fill_own_share()
+        for each in links[:2]:  # That leaves room for the start of a body.
+            each.close()
+        until(lambda: self.agent.metric("pharos_memory_budget_waiting", MANAGER) == 0, "nothing waits")
+        body = json.dumps({"Node": "chunked", "Address": "192.0.2.1"}).ljust(1_000_000)
+        with concurrent.futures.ThreadPoolExecutor(2) as pool:
+            upload = pool.submit(self.send, f"PUT /v1/catalog/register HTTP/1.1\r\nHost: a\r\nX-Consul-Token: {MANAGER}\r\n"
+                                            f"Transfer-Encoding: chunked\r\n\r\n{len(body):x}\r\n{body}\r\n0\r\n\r\n")
+            services = pool.submit(must, self.agent, "GET", "agent/services")
+            until(lambda: self.agent.metric("pharos_memory_budget_waiting", MANAGER) == 2, "both wait")
+            for each in links:
+                each.close()
+            self.assertIn(b" 200 ", upload.result().recv(999))
+            self.assertEqual(len(services.result()["tagged"]["Tags"]), 35)
+
+    def test_an_oversized_value_gets_413_although_there_is_no_room_for_it(self):
+        link = self.send(f"PUT /v1/kv/huge HTTP/1.1\r\nHost: a\r\nX-Consul-Token: {MANAGER}\r\nContent-Length: {16 << 20}\r\n\r\n")
+        self.assertRegex(link.recv(999), rb"(?s) 413 .*kv_max_value_size")
+
     def test_unfinished_headers_are_limited_together(self):
         for _ in range(190):
             with contextlib.suppress(OSError):
