@@ -8,6 +8,7 @@
 #include "base/status_macros.h"
 #include "cluster/raft/image_file.h"
 #include "proto/image.pb.h"
+#include "registry/image_records.h"
 
 namespace pharos::agent {
 
@@ -23,19 +24,18 @@ absl::StatusOr<RestoredTokens> CompareTokens(const ByteSource& image, const acl:
   });
   RestoredTokens tokens;
   bool is_first = true;  // That block is a log::v1::ImageInfo.
-  RETURN_IF_ERROR(cluster::ReadImageFile(image, [&](std::string_view block) {
-    catalog::v1::ImageChunk chunk;
-    // The restore itself refuses a block that cannot be parsed.
-    if (std::exchange(is_first, false) || block.starts_with(cluster::kKeysBlock) ||
-        !chunk.ParseFromArray(block.data(), static_cast<int>(block.size()))) {
-      return absl::OkStatus();
-    }
-    for (const catalog::v1::ImageRecord& record : chunk.records()) {
-      const acl::v1::Token& token = record.acl().token();
-      if (!record.acl().has_token() || token.accessor_id() == acl::kAnonymousTokenId) continue;
+  const auto count = [&](const catalog::v1::ImageRecord& record, bool) {
+    const acl::v1::Token& token = record.acl().token();
+    if (record.acl().has_token() && token.accessor_id() != acl::kAnonymousTokenId) {
       ++tokens.saved;
       if (is_valid(token) && ending.erase(token.secret_digest()) == 0) ++tokens.returned;
     }
+    return absl::OkStatus();
+  };
+  RETURN_IF_ERROR(cluster::ReadImageFile(image, [&](std::string_view block) {
+    // The restore itself refuses a block that cannot be parsed.
+    if (!std::exchange(is_first, false) && !block.starts_with(cluster::kKeysBlock))
+      registry::ForEachImageRecord(block, count).IgnoreError();
     return absl::OkStatus();
   }));
   tokens.ended = ending.size();

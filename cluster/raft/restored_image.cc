@@ -1,5 +1,8 @@
 #include "cluster/raft/restored_image.h"
 
+#include <google/protobuf/io/coded_stream.h>
+#include <google/protobuf/wire_format_lite.h>
+
 #include <algorithm>
 #include <optional>
 
@@ -23,6 +26,14 @@ void Raise(catalog::v1::ImageHeader& header, const registry::Snapshot& replaced,
       {changed, replaced.changed_unix_s(), now_unix_s + kRestorationMaxS, reached - index}));
 }
 
+// The first field of a serialized message; empty if it is malformed.
+std::string_view FirstFieldOf(std::string_view message) {
+  google::protobuf::io::CodedInputStream input(reinterpret_cast<const uint8_t*>(message.data()),
+                                               static_cast<int>(message.size()));
+  if (!google::protobuf::internal::WireFormatLite::SkipField(&input, input.ReadTag())) return {};
+  return message.substr(0, static_cast<size_t>(input.CurrentPosition()));
+}
+
 }  // namespace
 
 absl::Status RaiseSerial(const ByteSource& image, const registry::Snapshot& replaced,
@@ -32,13 +43,15 @@ absl::Status RaiseSerial(const ByteSource& image, const registry::Snapshot& repl
   ImageStreamReader reader([&](std::string_view block) {
     if (!writer) writer.emplace(raised, reader.version());
     // The first block is of the cluster; the catalog's header is the first record of the second.
+    // The records after it stay serialized, because a node may be very large.
+    const std::string_view first = ++blocks == 2 ? FirstFieldOf(block) : "";
     catalog::v1::ImageChunk chunk;
-    const bool has_header = ++blocks == 2 &&
-                            chunk.ParseFromArray(block.data(), static_cast<int>(block.size())) &&
+    const bool has_header = !first.empty() &&
+                            chunk.ParseFromArray(first.data(), static_cast<int>(first.size())) &&
                             chunk.records_size() > 0 && chunk.records(0).has_header();
     if (has_header) {
       Raise(*chunk.mutable_records(0)->mutable_header(), replaced, now_unix_s);
-      writer->Add(chunk.SerializeAsString());
+      writer->Add(chunk.SerializeAsString().append(block.substr(first.size())));
     } else {
       writer->Add(block);
     }

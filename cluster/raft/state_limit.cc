@@ -94,7 +94,7 @@ void StateLimit::Recount(uint64_t settled_index) {
   }
 }
 
-absl::Status StateLimit::Admit(const catalog::v1::Command& command, const kv::v1::Request* request,
+absl::Status StateLimit::Admit(catalog::v1::Command& command, kv::v1::Request* request,
                                uint64_t applied, uint64_t last_index) {
   if ((is_short_ || follower_short_measures_ > 0) && request != nullptr &&
       ValueBytes(*request) > kSmallWriteBytes) {
@@ -103,16 +103,22 @@ absl::Status StateLimit::Admit(const catalog::v1::Command& command, const kv::v1
   }
   const uint64_t limit = bytes_max();
   if (limit == kNone) return absl::OkStatus();
-  uint64_t growth = 0;
-  {
+  const auto measure = [&](bool shortens) {
     const Published<registry::Snapshot>::ReadGuard catalog(state_.published());
-    growth = request != nullptr ? GrowthBytes(*request, *catalog, state_.keys())
-                                : GrowthBytes(command, *catalog);
-  }
+    if (shortens) {
+      request != nullptr ? ShortenHealthChanges(*request, *catalog)
+                         : ShortenHealthChanges(command, *catalog);
+    }
+    return request != nullptr ? GrowthBytes(*request, *catalog, state_.keys())
+                              : GrowthBytes(command, *catalog);
+  };
+  uint64_t growth = measure(false);
   if (growth == 0) return absl::OkStatus();
   const uint64_t exempt = std::min(TombstoneBytes(state_.keys()), tombstone_bytes_max());
   const auto fits = [&] { return bytes() - exempt + pending_bytes_ + growth <= limit; };
   if (!fits()) Recount(applied);  // Something may just have been deleted.
+  if (!fits()) growth = measure(true);
+  if (growth == 0) return absl::OkStatus();
   if (!fits()) {
     ++refused_;
     return absl::ResourceExhaustedError(absl::StrFormat(

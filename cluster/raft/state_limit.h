@@ -58,9 +58,9 @@ class StateLimit {
   // To be called regularly, with the last log index that was applied and the last one of the log.
   void Measure(uint64_t applied, uint64_t last_index);
   // For a write that would go into the log after `last_index`; `request` is null for a command.
-  // ResourceExhausted if it adds more than there is room for.
-  absl::Status Admit(const catalog::v1::Command& command, const kv::v1::Request* request,
-                     uint64_t applied, uint64_t last_index);
+  // ResourceExhausted if it adds more than there is room for. Health changes are shortened instead.
+  absl::Status Admit(catalog::v1::Command& command, kv::v1::Request* request, uint64_t applied,
+                     uint64_t last_index);
 
  private:
   static constexpr int kShortMeasures = 3;

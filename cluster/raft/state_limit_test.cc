@@ -32,9 +32,11 @@ class StateLimitTest : public testing::Test {
     return limit_.bytes();
   }
   absl::Status Admit(const std::string& text) {
-    const log::v1::Entry entry = Parse(text);
-    return entry.requests().empty() ? limit_.Admit(entry.commands(0), nullptr, index_, index_)
-                                    : limit_.Admit({}, &entry.requests(0), index_, index_);
+    log::v1::Entry entry = Parse(text);
+    catalog::v1::Command none;
+    return entry.requests().empty()
+               ? limit_.Admit(*entry.mutable_commands(0), nullptr, index_, index_)
+               : limit_.Admit(none, entry.mutable_requests(0), index_, index_);
   }
 
   StateMachine machine_{"dc1"};
@@ -61,6 +63,7 @@ TEST_F(StateLimitTest, RefusesOnlyGrowthWhenFull) {
       {"the same registration", kWeb, true},
       {"a health change", on_node(R"(checks { id: "c" output: "a longer output" })"), true},
       {"maintenance", on_node(R"(checks { id: "_service_maintenance:web" })"), true},
+      {"maintenance of no service", on_node(R"(checks { id: "_service_maintenance:x" })"), false},
       {"a failed node", on_node(R"(checks { id: "serfHealth" })"), true},
       {"a new address", on_node(R"(services { name: "web" address: "10.100.100.100" })"), true},
       {"a deregistration", R"(commands { deregister { node: "a" } })", true},
@@ -92,6 +95,29 @@ TEST_F(StateLimitTest, RefusesOnlyGrowthWhenFull) {
               row.is_admitted ? absl::StatusCode::kOk : absl::StatusCode::kResourceExhausted)
         << row.shows;
   }
+}
+
+TEST_F(StateLimitTest, HealthChangesAddABoundedSizeWhenFull) {
+  Apply(kWeb);
+  // Returns the size of the output that is stored, or 0 if the change is refused.
+  const auto change = [&](catalog::v1::HealthStatus status, size_t output_bytes) -> size_t {
+    log::v1::Entry entry = Parse(
+        R"(commands { register { node { name: "a" address: "10.0.0.1" } checks { id: "c" name: "c" } } })");
+    catalog::v1::Command& command = *entry.mutable_commands(0);
+    command.mutable_register_()->mutable_checks(0)->set_status(status);
+    command.mutable_register_()->mutable_checks(0)->set_output(std::string(output_bytes, 'x'));
+    if (!limit_.Admit(command, nullptr, index_, index_).ok()) return 0;
+    Apply(entry.DebugString());
+    return command.register_().checks(0).output().size();
+  };
+  limit_.SetOwn({1});
+  EXPECT_EQ(change(catalog::v1::HEALTH_STATUS_WARNING, 100'000), kFreeUpdateBytes);
+  EXPECT_EQ(change(catalog::v1::HEALTH_STATUS_PASSING, 100'000), kFreeUpdateBytes);
+  EXPECT_EQ(change(catalog::v1::HEALTH_STATUS_PASSING, kFreeUpdateBytes + 100), 0U);
+  EXPECT_EQ(change(catalog::v1::HEALTH_STATUS_PASSING, 100), 100U);
+  EXPECT_EQ(limit_.refused(), 1U);
+  limit_.SetOwn({1 << 20});
+  EXPECT_EQ(change(catalog::v1::HEALTH_STATUS_WARNING, 100'000), 100'000U);
 }
 
 TEST_F(StateLimitTest, DropGrowthLeavesWhatAFullStateAccepts) {

@@ -4,6 +4,7 @@
 #include <string>
 #include <string_view>
 
+#include "base/utf8.h"
 #include "kv/operations.h"
 #include "registry/catalog_size.h"
 #include "registry/make_records.h"
@@ -38,8 +39,42 @@ uint64_t Enlargement(uint64_t before, uint64_t after) {
 }
 
 // Checks that take an instance out of DNS. There is at most one of each for a node or an instance.
-bool IsAgentsOwnCheck(std::string_view id) {
-  return id == "serfHealth" || id == "_node_maintenance" || id.starts_with("_service_maintenance:");
+bool IsAgentsOwnCheck(std::string_view id, const registry::NodeEntry* node) {
+  constexpr std::string_view kOfService = "_service_maintenance:";
+  if (!id.starts_with(kOfService)) return id == "serfHealth" || id == "_node_maintenance";
+  return node != nullptr && node->FindService(id.substr(kOfService.size())) != nullptr;
+}
+
+// The sizes up to which the texts of a check may grow without counting. `known` may be null.
+struct FreeCheckBytes {
+  explicit FreeCheckBytes(const registry::HealthCheck* known) {
+    if (known == nullptr) return;
+    output = std::max<uint64_t>(output, known->output.get().size());
+    notes = std::max<uint64_t>(notes, known->notes.get().size());
+    others = std::max(others, OthersOf(*known));
+  }
+  static uint64_t OthersOf(const registry::HealthCheck& check) {
+    return check.name.size() + check.type.size() + check.interval.get().size() +
+           check.timeout.get().size() + check.definition.get().size();
+  }
+
+  uint64_t output = kFreeUpdateBytes, notes = kFreeUpdateBytes, others = kFreeUpdateBytes;
+};
+
+void ShortenChecks(catalog::v1::Register& change, const registry::Snapshot& catalog) {
+  const registry::NodeEntry* const node =
+      catalog.FindNode(registry::LowerCase(change.node().name()));
+  if (node == nullptr) return;
+  for (catalog::v1::HealthCheck& given : *change.mutable_checks()) {
+    const auto* const known = node->FindCheck(given.id());
+    const bool changes_health = known == nullptr
+                                    ? IsAgentsOwnCheck(given.id(), node)
+                                    : registry::MakeHealthCheck(given)->status != (*known)->status;
+    if (!changes_health) continue;
+    const FreeCheckBytes allowed(known == nullptr ? nullptr : known->get());
+    given.set_output(ToUtf8(given.output(), allowed.output));
+    given.set_notes(ToUtf8(given.notes(), allowed.notes));
+  }
 }
 
 // `node` is null if the catalog does not have it.
@@ -56,12 +91,14 @@ uint64_t RecordGrowth(const catalog::v1::Service& given, const registry::NodeEnt
 }
 uint64_t RecordGrowth(const catalog::v1::HealthCheck& given, const registry::NodeEntry* node) {
   const auto* const known = node == nullptr ? nullptr : node->FindCheck(given.id());
-  const bool is_update = known != nullptr || IsAgentsOwnCheck(given.id());
+  const bool is_update = known != nullptr || IsAgentsOwnCheck(given.id(), node);
   if (is_update && given.ByteSizeLong() <= kFreeUpdateBytes) return 0;
   const auto check = registry::MakeHealthCheck(given);
-  if (known == nullptr) return is_update ? 0 : RecordBytes(*check);
-  return check->status != (*known)->status ? 0
-                                           : Enlargement(RecordBytes(**known), RecordBytes(*check));
+  if (!is_update) return RecordBytes(*check);
+  const FreeCheckBytes allowed(known == nullptr ? nullptr : known->get());
+  return ExcessOver(allowed.output, given.output().size()) +
+         ExcessOver(allowed.notes, given.notes().size()) +
+         ExcessOver(allowed.others, FreeCheckBytes::OthersOf(*check));
 }
 
 uint64_t RegistrationGrowth(const catalog::v1::Register& change,
@@ -201,6 +238,20 @@ uint64_t GrowthBytes(const kv::v1::Request& request, const registry::Snapshot& c
     bytes += OperationGrowth(operation, catalog, keys);
   }
   return bytes;
+}
+
+void ShortenHealthChanges(catalog::v1::Command& command, const registry::Snapshot& catalog) {
+  if (command.has_register_()) ShortenChecks(*command.mutable_register_(), catalog);
+  if (!command.has_batch()) return;
+  for (auto& single : *command.mutable_batch()->mutable_commands())
+    ShortenHealthChanges(single, catalog);
+}
+
+void ShortenHealthChanges(kv::v1::Request& request, const registry::Snapshot& catalog) {
+  if (!request.has_transaction()) return;
+  for (kv::v1::Operation& operation : *request.mutable_transaction()->mutable_operations()) {
+    if (operation.has_record()) ShortenChecks(*operation.mutable_record(), catalog);
+  }
 }
 
 void DropGrowth(catalog::v1::Batch& batch, const registry::NodeEntry& node) {

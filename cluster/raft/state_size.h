@@ -18,12 +18,16 @@ uint64_t TombstoneBytes(const kv::Store& keys);
 uint64_t KeyStoreBytes(const kv::v1::ImageChunk& chunk);
 
 // Deletes, health changes, maintenance and locks on existing keys count as 0: they must go on in a
-// full store. So do updates of nodes, checks, ACL records, queries and gateways that add at most
-// this much.
+// full store. So do updates of nodes, ACL records, queries and gateways that add at most this
+// much. A check's output, its notes and its other texts may each grow up to this size.
 inline constexpr uint64_t kFreeUpdateBytes = uint64_t{8} << 10;
 uint64_t GrowthBytes(const catalog::v1::Command& command, const registry::Snapshot& catalog);
 uint64_t GrowthBytes(const kv::v1::Request& request, const registry::Snapshot& catalog,
                      const kv::Store& keys);
+
+// Cuts the output and the notes of health changes, so that they do not count as growth.
+void ShortenHealthChanges(catalog::v1::Command& command, const registry::Snapshot& catalog);
+void ShortenHealthChanges(kv::v1::Request& request, const registry::Snapshot& catalog);
 
 // Removes the services and checks that count as growth from the registrations of a batch, and the
 // checks of services that would then be missing.

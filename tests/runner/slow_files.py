@@ -53,6 +53,7 @@ NAMES = {
     "cluster/replaced_primary_test",
     "cluster/rolled_back_test",
     "cluster/server_changes_test",
+    "cluster/small_memory_test",
     "cluster/state_limit_test",
     "cluster/tutorials_test",
     "dns/bind_test",
