@@ -6,6 +6,7 @@
 
 #include "absl/strings/match.h"
 #include "absl/strings/str_cat.h"
+#include "absl/strings/str_replace.h"
 #include "absl/strings/str_split.h"
 #include "absl/strings/strip.h"
 #include "base/text.h"
@@ -120,9 +121,15 @@ std::string LastStartError(const std::string& output) {
 }
 
 std::string PathInError(const std::string& error) {
-  std::string path;
-  RE2::PartialMatch(error, R"((?:^|[\s"(])(/[\w./+@-]*[\w/]))", &path);
-  return path;
+  // A path has spaces only where its end is certain: in quotes, as the object of "cannot ...:", or
+  // if a slash follows them before the colon.
+  static const RE2* const pattern = new RE2(absl::StrReplaceAll(
+      R"re("(/[^"]*)"|cannot [a-z ]+ (/[C/]*(?: [C][C/]*)*): |)re"
+      R"re((?:^|[\s(])(/[C/]*(?:(?: [C]+)+/[C/]*)+): |(?:^|[\s"(])(/[C/]*[\w\x{80}-\x{10FFFF}/]))re",
+      {{"C", R"(\w\x{80}-\x{10FFFF}.+@\-)"}}));
+  std::string quoted, object, nested, plain;
+  RE2::PartialMatch(error, *pattern, &quoted, &object, &nested, &plain);
+  return quoted + object + nested + plain;
 }
 
 }  // namespace pharos::agent

@@ -58,5 +58,13 @@ TEST(ServiceUnit, TakesNoShellSyntaxFromAnError) {
   EXPECT_EQ(PathInError("no path"), "");
 }
 
+TEST(ServiceUnit, FindsAPathWithSpaces) {
+  EXPECT_EQ(PathInError("key_file \"/etc/my keys/a b.pem\": denied"), "/etc/my keys/a b.pem");
+  EXPECT_EQ(PathInError("cannot open /srv/my données: Permission denied"), "/srv/my données");
+  EXPECT_EQ(PathInError("sh: 1: /home/a b c/check: not found"), "/home/a b c/check");
+  EXPECT_EQ(PathInError("/srv/data is not writable: Permission denied"), "/srv/data");
+  EXPECT_EQ(PathInError("cannot rename /srv/a to /srv/b: Permission denied"), "/srv/a");
+}
+
 }  // namespace
 }  // namespace pharos::agent
