@@ -12,8 +12,8 @@
 #include <set>
 
 #include "absl/strings/str_cat.h"
-#include "absl/strings/str_format.h"
 #include "base/crc32.h"
+#include "base/data_file_checksum.h"
 #include "base/file.h"
 #include "base/log.h"
 #include "base/mount_watch.h"
@@ -25,9 +25,7 @@ namespace {
 constexpr char kCopiesFolder[] = "/copies";
 constexpr size_t kChecksumLineBytes = sizeof "crc32 01234567\n" - 1;
 
-std::string ChecksumLine(std::string_view content) {
-  return absl::StrFormat("crc32 %08x\n", Crc32(content));
-}
+std::string ChecksumLine(std::string_view content) { return ChecksumLineOf(Crc32(content)); }
 
 // A copy is the checksum line twice, then the content. The repetition tells a damaged checksum from
 // damaged content.
@@ -118,9 +116,8 @@ std::string DataFile::CopyPath() const {
 
 // Needs no fsync and may fail: the file is complete without it, and the next Read tries again.
 void DataFile::WriteCopy(std::string_view content) const {
-  const std::string line = ChecksumLine(content);
-  const absl::Status written =
-      PutFile(CopyPath(), (line + line).append(options_.repairable ? content : ""), false);
+  const absl::Status written = PutFile(
+      CopyPath(), CopyHeaderOf(Crc32(content)).append(options_.repairable ? content : ""), false);
   if (!written.ok()) PHAROS_LOG(kDebug, "agent", "%s has no copy: %s", path(), written.message());
 }
 

@@ -11,8 +11,8 @@
 #include <vector>
 
 #include "absl/cleanup/cleanup.h"
-#include "absl/strings/str_format.h"
 #include "base/crc32.h"
+#include "base/data_file_checksum.h"
 #include "base/file.h"
 #include "base/log.h"
 #include "base/mount_watch.h"
@@ -62,7 +62,7 @@ absl::Status EnsureFolderOf(const std::string& path) {
 
 // Stores the checksum as DataFile does, which cannot stream. The image is complete without it.
 void StoreChecksum(const std::string& path, uint32_t crc) {
-  const std::string line = absl::StrFormat("crc32 %08x\n", crc), text = line + line;
+  const std::string text = CopyHeaderOf(crc);
   if (ReadFile(path, text.size()).value_or("") != text && EnsureFolderOf(path).ok())
     ReplaceFileLoosely(path, text).IgnoreError();
 }
