@@ -99,7 +99,8 @@ cjose = dependency('cjose', version: '>= 0.6.2', include_type: 'system')
 curl = dependency('libcurl', version: '>= 7.88', include_type: 'system')
 fstrm = dependency('libfstrm', version: '>= 0.6', include_type: 'system')
 fmt = dependency('fmt', version: '>= 9.1', include_type: 'system')
-grpc = dependency('grpc++', version: '>= 1.51', include_type: 'system')
+# net/grpc/arriving_messages.cc wraps internal functions of this version.
+grpc = dependency('grpc++', version: ['>= 1.51', '< 1.52'], include_type: 'system')
 if get_option('b_sanitize').contains('thread')
   grpc = declare_dependency(dependencies: grpc,
     link_whole: static_library('tsan_annotations', 'tests/tsan_annotations.cc', dependencies: [outside, grpc]),

@@ -29,6 +29,7 @@ net_http_lib = static_library('net_http',
 net_http = declare_dependency(link_with: net_http_lib, dependencies: [net, curl])
 
 net_grpc_lib = static_library('net_grpc',
+  'grpc/arriving_messages.cc',
   'grpc/call_loop.cc',
   'grpc/callback_threads.cc',
   'grpc/first_octet.cc',
@@ -41,10 +42,21 @@ net_grpc_lib = static_library('net_grpc',
   override_options: one_unit,
   include_directories: source_root,
   cpp_args: one_file ? ['-DPHAROS_STATIC=1'] : [],
-  dependencies: [net, grpc])
-net_grpc = declare_dependency(link_with: net_grpc_lib,
+  dependencies: [net, grpc, zlib])
+net_grpc_wraps = [
   # grpc/grpc_tls.cc and grpc/monotonic_waits.cc
-  link_args: one_file ? ['-Wl,--wrap=SSL_new', '-Wl,--wrap=syscall'] : [],
+  '-Wl,--wrap=SSL_new',
+  '-Wl,--wrap=syscall',
+  # grpc/arriving_messages.cc
+  '-Wl,--wrap=_Z19grpc_msg_decompress26grpc_compression_algorithmP17grpc_slice_bufferS1_',
+  '-Wl,--wrap=_Z26grpc_transport_init_streamP14grpc_transportP11grpc_streamP20grpc_stream_refcountPKvPN9grpc_core5ArenaE',
+  '-Wl,--wrap=_Z29grpc_chttp2_data_parser_parsePvP21grpc_chttp2_transportP18grpc_chttp2_streamRK10grpc_slicei',
+  '-Wl,--wrap=_Z29grpc_transport_destroy_streamP14grpc_transportP11grpc_streamP12grpc_closure',
+  '-Wl,--wrap=_Z40grpc_deframe_unprocessed_incoming_framesP18grpc_chttp2_streamPlPN9grpc_core11SliceBufferEPj',
+  '-Wl,--wrap=_ZN9grpc_core19IsExperimentEnabledEm',
+]
+net_grpc = declare_dependency(link_with: net_grpc_lib,
+  link_args: one_file ? net_grpc_wraps : [],
   dependencies: [net, grpc])
 
 # Apart, as a build for tests must not reach what it looks for: net/discover/request.h.
@@ -73,6 +85,7 @@ discover = declare_dependency(link_with: discover_lib, dependencies: [net_http])
 net_test = executable('net_test',
   'discover/aws_settings_test.cc',
   'discover/discover_test.cc',
+  'grpc/arriving_messages_test.cc',
   'grpc/call_loop_test.cc',
   'grpc/grpc_ports_test.cc',
   'grpc/handshake_queue_test.cc',

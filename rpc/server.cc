@@ -28,6 +28,7 @@
 #include "cluster/peer/peer_tls.h"
 #include "http/api/api.h"
 #include "http/server/unix_socket.h"
+#include "net/grpc/arriving_messages.h"
 #include "net/grpc/grpc_ports.h"
 #include "rpc/admin_service.h"
 #include "rpc/context.h"
@@ -59,6 +60,7 @@ int Milliseconds(absl::Duration duration) {
 }
 
 void SetLimits(const ServerOptions& options, ::grpc::ServerBuilder& builder) {
+  static_assert(kMessageOctetsMax == net::kExpandedBytesMax);
   builder.SetMaxReceiveMessageSize(kMessageOctetsMax);
   builder.AddChannelArgument(GRPC_ARG_MAX_CONCURRENT_STREAMS, kStreamsPerConnectionMax);
   builder.AddChannelArgument(GRPC_ARG_MAX_METADATA_SIZE, kMetadataOctetsMax);
@@ -176,10 +178,10 @@ Server::Server(const ServerOptions& options, const http::ApiContext& api, Regist
   xds_ = std::make_unique<XdsService>(*context_, *xds_resources_);
 }
 
-// gRPC reads a whole message before it checks the size or calls us, so only its own quota can limit
-// messages that are still arriving. The quota also counts connections and calls, but not responses.
-// When it is exceeded, gRPC closes idle connections and then cancels streams at random. It is
-// therefore a last resort, and always has room for the streams that are open.
+// gRPC's quota counts connections and calls, including those whose request has not begun to arrive,
+// but not messages (net/grpc/arriving_messages.h). When it is exceeded, gRPC closes idle
+// connections and then cancels streams at random. It is therefore a last resort, and always has
+// room for the streams that are open.
 void Server::ResizeQuota() {
   const MemoryBudget::Figures figures = memory_->Measure();
   const uint64_t bytes = figures.max_bytes[static_cast<size_t>(MemoryPart::kReserve)] +
@@ -211,7 +213,8 @@ absl::Status Server::Listen(const ServerOptions& options) {
   builder.SetResourceQuota(*quota_);
   ports_ = std::make_unique<net::GrpcPorts>(
       *loop_, net::GrpcPorts::Options{.connections_max = ConnectionsMax(options),
-                                      .silence_max = options.keepalive_timeout});
+                                      .silence_max = options.keepalive_timeout,
+                                      .message_bytes_max = kMessageOctetsMax});
   const auto listen = [&](const std::string& address,
                           const std::shared_ptr<::grpc::ServerCredentials>& credentials) {
     ASSIGN_OR_RETURN(Socket bound, Bind(address, options.unix_sockets));

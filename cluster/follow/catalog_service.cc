@@ -367,6 +367,13 @@ class AnswerCall : public grpc::ServerUnaryReactor {
   bool ended_ ABSL_GUARDED_BY(mutex_) = false;
 };
 
+// gRPC would keep the request of a unary call, which is not a const object, until the answer is
+// sent. In a burst, the refused requests alone would fill the memory.
+template <typename Request>
+Request TakeRequest(const Request* request) {
+  return std::move(*const_cast<Request*>(request));
+}
+
 // The streams are written as octets that are there already, all else as messages.
 using Rpc = peer::v1::CatalogServer;
 using Methods = Rpc::WithRawCallbackMethod_Follow<
@@ -413,13 +420,14 @@ class CatalogService : public Rpc::WithRawCallbackMethod_WatchParts<Methods> {
   }
   // Only agents of 0.6.0 need this method; others open a RelayLink.
   grpc::ServerUnaryReactor* Http(grpc::CallbackServerContext* context,
-                                 const peer::v1::HttpRequest* request,
+                                 const peer::v1::HttpRequest* given,
                                  peer::v1::HttpResponse* response) override {
+    peer::v1::HttpRequest request = TakeRequest(given);
     constexpr size_t kGrpcCallBytes = size_t{16} << 10;
     const auto call = AnswerCall<peer::v1::HttpResponse>::Make(response);
     // Such an agent turns an error into 500, and takes a 429 for a token to mean that it is
     // invalid.
-    const auto answer = [call, is_for_token = request->path() == "/v1/acl/token/self"](
+    const auto answer = [call, is_for_token = request.path() == "/v1/acl/token/self"](
                             absl::StatusOr<peer::v1::HttpResponse> result) {
       if (is_for_token || !absl::IsResourceExhausted(result.status()))
         return call->Answer(std::move(result));
@@ -430,45 +438,43 @@ class CatalogService : public Rpc::WithRawCallbackMethod_WatchParts<Methods> {
       call->Answer(std::move(refused));
     };
     const std::string host = HostOfCaller(*context);
-    const bool waits = IsBlockingQuery(*request);
+    const bool waits = IsBlockingQuery(request);
     call->shares = {std::make_shared<MemoryShare>(waits ? kBlockingQueriesClient : host),
                     std::make_shared<MemoryShare>(host)};
     absl::Status accepted =
-        call->shares[0]->Resize(RelayedRequestBytes(request->ByteSizeLong()) + kGrpcCallBytes);
-    peer::v1::HttpRequest forwarded;
-    if (accepted.ok()) {
-      forwarded = *request;
-      accepted = AcceptRelayed(forwarded, host, IsOverTls(*context), acls_);
-    }
+        call->shares[0]->Resize(RelayedRequestBytes(request.ByteSizeLong()) + kGrpcCallBytes);
+    if (accepted.ok()) accepted = AcceptRelayed(request, host, IsOverTls(*context), acls_);
     if (!accepted.ok()) {
       answer(accepted);
       return call.get();
     }
     std::optional<std::function<void()>> on_gone;
     if ((waits ? watches_ : requests_).Admit(call)) {
-      on_gone = events_.OnHttp(
-          {std::move(forwarded), WantsOnlyDirect(*context), call->shares[1], answer});
+      on_gone =
+          events_.OnHttp({std::move(request), WantsOnlyDirect(*context), call->shares[1], answer});
     }
     on_gone ? call->SetOnGone(*std::move(on_gone)) : call->End(refusal_);
     return call.get();
   }
   grpc::ServerUnaryReactor* Write(grpc::CallbackServerContext* context,
-                                  const peer::v1::WriteRequest* request,
+                                  const peer::v1::WriteRequest* given,
                                   peer::v1::WriteResult* response) override {
+    peer::v1::WriteRequest request = TakeRequest(given);
     const auto call = AnswerCall<peer::v1::WriteResult>::Make(response);
     if (!requests_.Admit(call)) {
       // The agent sends a command with this outcome again.
       peer::v1::WriteResult result;
-      for (int i = 0; i < request->commands_size(); ++i)
+      for (int i = 0; i < request.commands_size(); ++i)
         *result.add_outcomes()->mutable_status() = ToProto(Stopping());
       call->Answer(std::move(result));
       return call.get();
     }
-    events_.OnClientWrite(*request, [&events = events_, call,
-                                     connection = context->peer()](peer::v1::WriteResult result) {
-      events.OnClientWaits(connection);
-      call->Answer(std::move(result));
-    });
+    events_.OnClientWrite(
+        std::move(request),
+        [&events = events_, call, connection = context->peer()](peer::v1::WriteResult result) {
+          events.OnClientWaits(connection);
+          call->Answer(std::move(result));
+        });
     return call.get();
   }
   grpc::ServerUnaryReactor* ReadIndex(grpc::CallbackServerContext* context,

@@ -1,12 +1,34 @@
 #include "cluster/follow/old_servers.h"
 
+#include <optional>
 #include <utility>
 
 #include "cluster/follow/catalog_service.h"
 #include "cluster/follow/server_connection.h"
+#include "net/grpc/arriving_messages.h"
 #include "net/grpc/grpc_status.h"
 
 namespace pharos::cluster {
+namespace {
+
+// Takes a share for a response that has arrived. Returns the outcome of the call.
+grpc::Status AdmitWholeResponse(const peer::v1::HttpRequest& request, grpc::Status status,
+                                RelayedResponse& response) {
+  const size_t bytes = response.message.body().size();
+  if (bytes <= kSmallShareBytes) {
+    response.share->ForceResize(bytes);
+  } else if (const absl::Status room = response.share->Resize(bytes); !room.ok()) {
+    std::string().swap(*response.message.mutable_body());
+    status = net::ToGrpc(room);
+  }
+  if (status.error_code() != grpc::StatusCode::RESOURCE_EXHAUSTED || request.method() == "GET")
+    return status;
+  // A refusal would tell the sender that its write has had no effect.
+  return {grpc::StatusCode::UNKNOWN,
+          "the request may have been applied, but its response is lost: " + status.error_message()};
+}
+
+}  // namespace
 
 OldServers::~OldServers() {
   mailbox_->Close();
@@ -32,6 +54,7 @@ std::function<void()> OldServers::Start(const Path& path,
     std::shared_ptr<const peer::v1::HttpRequest> request;
     RelayClient::Done done;
     grpc::ClientContext context;
+    std::optional<net::CallArrivalLimits> limits;
     RelayedResponse response;
   };
   const auto attempt = std::make_shared<Attempt>();
@@ -39,8 +62,8 @@ std::function<void()> OldServers::Start(const Path& path,
   attempt->request = std::move(request);
   attempt->done = std::move(done);
   attempt->response.share = std::make_shared<MemoryShare>(terms.client);
-  const auto finish = [this, attempt, address = path.address](const grpc::Status& status) {
-    attempt->response.share->ForceResize(attempt->response.message.body().size());
+  const auto finish = [this, attempt, address = path.address](const grpc::Status& ended) {
+    const grpc::Status status = AdmitWholeResponse(*attempt->request, ended, attempt->response);
     LoopMailbox::Post(mailbox_, [this, attempt, address, status] {
       if (!status.ok() && status.error_code() != grpc::StatusCode::CANCELLED)
         old_until_.erase(address);
@@ -58,6 +81,7 @@ std::function<void()> OldServers::Start(const Path& path,
                                          finish(status);
                                          calls_.End(&attempt->context);
                                        });
+  attempt->limits.emplace(attempt->context.c_call(), net::ArrivalLimits{.client = terms.client});
   return [weak = std::weak_ptr<Attempt>(attempt)] {
     if (const auto alive = weak.lock()) alive->context.TryCancel();
   };

@@ -11,10 +11,10 @@
 #include "base/log.h"
 #include "base/socket.h"
 #include "base/status_macros.h"
-#include "base/usable_memory.h"
 #include "cluster/peer/peer_gate.h"
 #include "cluster/peer/peer_grpc.h"
 #include "cluster/peer/relay_link.h"
+#include "net/grpc/arriving_messages.h"
 #include "net/grpc/grpc_ports.h"
 #include "net/grpc/grpc_status.h"
 #include "net/grpc/plain_credentials.h"
@@ -29,7 +29,10 @@ constexpr int kKeepaliveMs = 10'000;
 // Reads the stream of one server until it ends.
 class PipeReader : public grpc::ServerReadReactor<peer::v1::Envelope> {
  public:
-  explicit PipeReader(PeerEvents& events) : events_(events) { StartRead(&envelope_); }
+  PipeReader(PeerEvents& events, grpc_call* call)
+      : events_(events), exemption_(call, std::nullopt) {
+    StartRead(&envelope_);
+  }
 
   void OnReadDone(bool ok) override {
     if (!ok) return Finish(grpc::Status::OK);
@@ -53,6 +56,7 @@ class PipeReader : public grpc::ServerReadReactor<peer::v1::Envelope> {
 
  private:
   PeerEvents& events_;
+  const net::CallArrivalLimits exemption_;  // Raft goes on when clients have filled the memory.
   uint64_t from_ = 0, to_ = 0;
   peer::v1::Envelope envelope_;
 };
@@ -66,8 +70,8 @@ struct IncomingSnapshots {
 // Puts the chunks of a snapshot together.
 class SnapshotReader : public grpc::ServerReadReactor<peer::v1::SnapshotChunk> {
  public:
-  SnapshotReader(PeerEvents& events, IncomingSnapshots& incoming)
-      : events_(events), incoming_(incoming) {
+  SnapshotReader(PeerEvents& events, IncomingSnapshots& incoming, grpc_call* call)
+      : events_(events), incoming_(incoming), exemption_(call, std::nullopt) {
     StartRead(&chunk_);
   }
   ~SnapshotReader() override { incoming_.bytes -= counted_bytes_; }
@@ -115,6 +119,7 @@ class SnapshotReader : public grpc::ServerReadReactor<peer::v1::SnapshotChunk> {
 
   PeerEvents& events_;
   IncomingSnapshots& incoming_;
+  const net::CallArrivalLimits exemption_;
   uint64_t counted_bytes_ = 0;
   uint64_t from_ = 0;
   peer::v1::SnapshotChunk chunk_;
@@ -127,13 +132,13 @@ class Service : public peer::v1::Peers::CallbackService {
   Service(PeerEvents& events, const PeerService::Options& options)
       : events_(events), incoming_{options.incoming_snapshot_bytes} {}
 
-  grpc::ServerReadReactor<peer::v1::Envelope>* Pipe(grpc::CallbackServerContext*,
+  grpc::ServerReadReactor<peer::v1::Envelope>* Pipe(grpc::CallbackServerContext* context,
                                                     peer::v1::PipeEnd*) override {
-    return new PipeReader(events_);
+    return new PipeReader(events_, context->c_call());
   }
-  grpc::ServerReadReactor<peer::v1::SnapshotChunk>* Snapshot(grpc::CallbackServerContext*,
+  grpc::ServerReadReactor<peer::v1::SnapshotChunk>* Snapshot(grpc::CallbackServerContext* context,
                                                              peer::v1::SnapshotTaken*) override {
-    return new SnapshotReader(events_, incoming_);
+    return new SnapshotReader(events_, incoming_, context->c_call());
   }
   grpc::ServerUnaryReactor* Introduce(grpc::CallbackServerContext* context,
                                       const peer::v1::IntroduceRequest* request,
@@ -200,14 +205,12 @@ class GrpcPeerService : public PeerService {
                           .take_other = options.take_relay_link,
                           .first_byte_timeout = options.handshake_timeout > absl::ZeroDuration()
                                                     ? options.handshake_timeout
-                                                    : absl::InfiniteDuration()});
+                                                    : absl::InfiniteDuration(),
+                          .has_exempt_calls = true});
     RETURN_IF_ERROR(ports_->Add(*std::move(bound), *credentials, builder, plain));
     builder.AddChannelArgument(GRPC_ARG_HTTP2_MIN_RECV_PING_INTERVAL_WITHOUT_DATA_MS, kPingMinMs);
     builder.AddChannelArgument(GRPC_ARG_HTTP2_MAX_PING_STRIKES, 0);
     builder.SetMaxReceiveMessageSize(-1);
-    // gRPC reads a message before it tells us its size, so only gRPC can limit those that are
-    // arriving. Near this limit it slows the senders, and beyond it cancels calls.
-    builder.SetResourceQuota(grpc::ResourceQuota().Resize(UsableMemoryBytes() / 4));
     if (options.handshake_timeout > absl::ZeroDuration()) {
       builder.AddChannelArgument(GRPC_ARG_SERVER_HANDSHAKE_TIMEOUT_MS,
                                  static_cast<int>(absl::ToInt64Milliseconds(

@@ -18,6 +18,7 @@
 #include "base/log.h"
 #include "base/times.h"
 #include "base/uv_handle.h"
+#include "net/grpc/arriving_messages.h"
 #include "net/grpc/first_octet.h"
 #include "net/grpc/handshake_queue.h"
 
@@ -26,6 +27,8 @@ namespace {
 
 constexpr uint8_t kTlsHandshake = 22;  // RFC 8446 section 5.1; HTTP/2 begins with `PRI`.
 constexpr int kBacklog = 4096;
+// A connection keeps its read buffer, which would grow to 4 MiB.
+constexpr int kReadBufferBytesMax = 64 << 10;
 constexpr absl::Duration kRetry = absl::Milliseconds(200);
 // Taken in one go, before the other ports have their turn.
 constexpr int kAtOnce = 1024;
@@ -92,6 +95,7 @@ absl::Status GrpcPorts::Add(Socket bound,
     return builder.experimental().AddExternalConnectionAcceptor(
         grpc::ServerBuilder::experimental_type::ExternalConnectionType::FROM_FD, by);
   };
+  builder.AddChannelArgument(GRPC_ARG_TCP_MAX_READ_CHUNK_SIZE, kReadBufferBytesMax);
   port.credentials = credentials;
   port.acceptor = accept(credentials);
   if (plain != nullptr) port.plain = accept(plain);
@@ -154,6 +158,9 @@ void GrpcPorts::Accept(Port& port) {
     }
     ++accepted_;
     SetTcpOptions(client.fd(), options_.silence_max);
+    LimitArrivals(client.fd(), {.client = address.ToString(),
+                                .message_bytes_max = options_.message_bytes_max,
+                                .has_exempt_calls = options_.has_exempt_calls});
     if (port.plain == nullptr && !options_.take_other) {
       HandOn(port, std::move(client), std::nullopt);
     } else {

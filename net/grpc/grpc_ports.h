@@ -45,6 +45,9 @@ class GrpcPorts {
     std::function<void(Socket)> take_other = nullptr;
     // For the first byte, where that is awaited. At most FirstOctet::kPatience.
     absl::Duration first_byte_timeout = absl::InfiniteDuration();
+    // As in ArrivalLimits (net/grpc/arriving_messages.h).
+    size_t message_bytes_max = SIZE_MAX;
+    bool has_exempt_calls = false;
   };
   struct Counts {
     uint64_t accepted = 0, refused = 0;

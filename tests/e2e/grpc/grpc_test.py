@@ -581,12 +581,12 @@ class Tls(unittest.TestCase):
         self.agent.__enter__()
         self.addCleanup(self.agent.__exit__)
 
-    def ask(self, signer=None):
+    def ask(self, signer=None, padding=0):
         cert, key = signer.sign("client", 5) if signer else (None, None)
         credentials = grpc.ssl_channel_credentials(
             self.ours.cert.read_bytes(), key and key.read_bytes(), cert and cert.read_bytes())
         with grpc.secure_channel(f"localhost:{self.port}", credentials) as channel:
-            return stubs.DiscoveryStub(channel).ListServices(pb.ListServicesRequest(), timeout=60)
+            return stubs.DiscoveryStub(channel).ListServices(pb.ListServicesRequest(prefix=" " * padding), timeout=60)
 
     def serial(self):
         client = self.ours.sign("client", 5)
@@ -606,6 +606,11 @@ class Tls(unittest.TestCase):
         for reason in ("peer did not return a certificate", "certificate verify failed"):
             until(lambda reason=reason: f"peer=127.0.0.1 reason={reason}" in
                        self.agent.log(1000), "the failure is logged", 60, strict=True)
+
+    def test_refuses_a_message_that_is_too_large_before_it_has_arrived(self):
+        with self.assertRaises(grpc.RpcError) as caught:
+            self.ask(self.ours, padding=8 << 20)
+        self.assertEqual(caught.exception.details(), "Received message larger than max (4456448 bytes)")
 
     def test_takes_new_files_without_a_restart(self):
         self.assertEqual(self.serial(), b"serial=4D")

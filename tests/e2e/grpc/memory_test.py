@@ -62,9 +62,34 @@ class LittleMemory(support.AgentTest):
         requests: queue.SimpleQueue[Any] = queue.SimpleQueue()
         requests.put(pb.HoldRequest(open={"instances": [{"service": service, "port": 1}]}))
         responses = stubs.RegistrationStub(self.channel).Hold(iter(requests.get, None))
+        self.addCleanup(responses.cancel)  # Python would cancel it as soon as nothing refers to it.
         self.addCleanup(requests.put, None)
         self.assertTrue(next(responses).HasField("opened"))
         return requests, responses
+
+    def assert_refused_alone(self, message: bytes, times: int, error: str, **options: Any) -> None:
+        """Sends the message on the connection of ten leases, which must all stay."""
+        leases = [self.hold("bystander") for _ in range(10)]
+        register = self.channel.unary_unary("/pharos.discovery.v1.Registration/Register")
+        for call in [register.future(message, timeout=60, **options) for _ in range(times)]:
+            self.assertEqual(call.code(), grpc.StatusCode.RESOURCE_EXHAUSTED)
+            self.assertIn(error, call.details())
+        for requests, responses in leases:
+            requests.put(pb.HoldRequest(register={"instance": {"service": "later", "port": 2}}))
+            self.assertTrue(next(responses).HasField("done"))
+
+    def test_a_message_that_is_too_large_ends_only_its_call(self) -> None:
+        self.assert_refused_alone(bytes(150 << 20), 1, "larger than max (4456448 bytes)")
+
+    def test_a_compressed_message_is_not_expanded_beyond_the_limit(self) -> None:
+        self.assert_refused_alone(bytes(LEFT_BYTES), 1, "larger than max", compression=grpc.Compression.Gzip)
+        request = pb.LookupRequest(selector={"service": "large", "filter": 'Service.ID == "i0"' + " " * 1000})
+        for compression in grpc.Compression.Gzip, grpc.Compression.Deflate:
+            self.assertEqual(len(self.discovery.Lookup(request, timeout=60, compression=compression).instances), 1)
+
+    def test_many_large_messages_end_only_their_calls(self) -> None:
+        request = pb.RegisterRequest(instance={"service": "x", "tags": [""] * 1_000_000, "meta": {"k": "v" * 2_000_000}})
+        self.assert_refused_alone(request.SerializeToString(), 60, "memory")
 
     def test_equal_lookups_share_their_response(self) -> None:
         for call in self.unread("Lookup", [pb.LookupRequest(selector={"service": "large"})] * 100):
