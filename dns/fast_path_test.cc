@@ -252,6 +252,19 @@ TEST_F(FastPathTest, WritesWhatHandleQueryWritesUnderEverySetting) {
   }
 }
 
+TEST_F(FastPathTest, DeclinesOnlySteeredNames) {
+  LoadText(R"(commands { set_entry { resolver { name: "single" redirect { service: "web" } } } }
+              commands { set_entry { resolver { name: "alias" redirect { service: "web" } } } })");
+  const auto takes = [this](const std::string& name) {
+    return Count(Compare({MakeQuery(name + ".service.consul.", RrType::kA)})) == 1;
+  };
+  for (const std::string name : {"single", "tcp.single", "alias"})
+    EXPECT_FALSE(takes(name)) << name;
+  EXPECT_TRUE(takes("web"));
+  LoadText(R"(commands { delete_entry { kind: "service-resolver" name: "single" } })");
+  EXPECT_TRUE(takes("single"));
+}
+
 TEST_F(FastPathTest, AnswersFromAStaleCatalogButNotFromAMissingOne) {
   const std::vector<Message> requests = Requests(fast_names_, usual_types_);
   freshness_ = Freshness::kStale;
