@@ -1,6 +1,7 @@
 #include "registry/steered_instances.h"
 
 #include "absl/container/flat_hash_map.h"
+#include "absl/container/flat_hash_set.h"
 
 namespace pharos::registry {
 namespace {
@@ -23,8 +24,8 @@ class ListingInput final : public SteeringInput {
     return {.catalog = known->snapshot.get(), .freshness = freshness};
   }
 
-  bool MayRead(std::string_view /*datacenter*/, const ConfigEntry& entry) override {
-    return !view_.may_read || view_.may_read(entry.name());
+  bool MayRead(std::string_view datacenter, const ConfigEntry& entry) override {
+    return !view_.may_read || view_.may_read(datacenter, entry.name());
   }
 
   void Count(size_t index, SteeredTarget& target) override {
@@ -32,7 +33,7 @@ class ListingInput final : public SteeringInput {
     const Include include = target.only_passing() ? Include::kPassing : view_.include;
     for (const Ref<const Instance>& instance : target.instances->instances) {
       if (target.subset != nullptr && !target.subset->Has(*instance)) continue;
-      if (view_.accepts && !view_.accepts(*instance)) continue;
+      if (view_.accepts && !view_.accepts(target.datacenter, *instance)) continue;
       ++target.count;
       if (IsIncluded(instance->health, include)) result_.healthy[index].push_back(instance.get());
     }
@@ -62,6 +63,26 @@ std::vector<WeightedInstance> SteeredInstances::Weigh() const {
   const std::vector<uint16_t> weights = DivideShares(steering.shares, members, all.size());
   for (size_t i = 0; i < all.size(); ++i) all[i].weight = weights[i];
   return all;
+}
+
+bool SteeredInstances::KeepRandom(size_t limit, Random& random) {
+  if (Weigh().size() <= limit) return false;
+  const auto& shares = steering.shares;
+  size_t turn = 0;
+  double rest = static_cast<double>(random.Next() >> 11) * 0x1p-53;
+  for (; turn + 1 < shares.size() && rest >= shares[turn].share; ++turn) rest -= shares[turn].share;
+  std::vector<size_t> counts(healthy.size());
+  absl::flat_hash_set<const Instance*> kept;
+  for (; kept.size() < limit; turn = (turn + 1) % shares.size()) {
+    std::vector<const Instance*>& instances = healthy[shares[turn].target];
+    size_t& count = counts[shares[turn].target];
+    if (count == instances.size()) continue;
+    const size_t drawn = count + random.Below(static_cast<uint32_t>(instances.size() - count));
+    std::swap(instances[count], instances[drawn]);
+    kept.insert(instances[count++]);
+  }
+  for (size_t i = 0; i < healthy.size(); ++i) healthy[i].resize(counts[i]);
+  return true;
 }
 
 SteeredInstances ListSteered(const SteeringQuestion& question, const SteeringView& view) {

@@ -10,6 +10,7 @@
 #include <utility>
 #include <vector>
 
+#include "base/random.h"
 #include "registry/remote_catalogs.h"
 #include "registry/selection.h"
 #include "registry/steering.h"
@@ -22,9 +23,9 @@ struct SteeringView {
   // Null: no other datacenter exists. If it has the agent's own, it is used in place of `own`.
   const RemoteCatalogs* remote = nullptr;
   Include include = Include::kHealthy;  // Which instances count as healthy.
-  // Null: all. The first takes the name of a service as it is spelled.
-  std::function<bool(const std::string&)> may_read = nullptr;
-  std::function<bool(const Instance&)> accepts = nullptr;
+  // Null: all. `service` is spelled as in its entry.
+  std::function<bool(std::string_view datacenter, const std::string& service)> may_read = nullptr;
+  std::function<bool(std::string_view datacenter, const Instance&)> accepts = nullptr;
 };
 
 struct WeightedInstance {
@@ -36,6 +37,9 @@ struct WeightedInstance {
 struct SteeredInstances {
   // The healthy instances of the targets that answer, each once, target by target.
   std::vector<WeightedInstance> Weigh() const;
+  // Keeps at most `limit` healthy instances, chosen at random. The targets take turns, and the
+  // first is drawn by share. Returns whether any were left out.
+  bool KeepRandom(size_t limit, Random& random);
 
   Steering steering;
   // For each target, its healthy instances in the order of the catalog.

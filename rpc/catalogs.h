@@ -2,6 +2,8 @@
 #pragma once
 
 #include <string>
+#include <string_view>
+#include <tuple>
 
 #include "absl/status/statusor.h"
 #include "registry/remote_catalogs.h"
@@ -16,6 +18,11 @@ struct Subject {
   registry::Topic topic;
 
   bool is_remote() const { return !datacenter.empty(); }
+
+  friend bool operator==(const Subject&, const Subject&) = default;
+  friend bool operator<(const Subject& a, const Subject& b) {
+    return std::tie(a.datacenter, a.topic) < std::tie(b.datacenter, b.topic);
+  }
 };
 
 // NotFound, with the reason UNKNOWN_DATACENTER.
@@ -30,6 +37,11 @@ class Catalogs {
       : own_(own), remote_(remote) {}
 
   const registry::Snapshot& own() const { return own_; }
+  const registry::RemoteCatalogs* remote() const { return remote_; }
+  // As in Subject.
+  std::string SubjectDatacenter(std::string_view lower_name) const {
+    return lower_name == own_.datacenter() ? "" : std::string(lower_name);
+  }
   // The snapshot that has the subject. NotFound if its datacenter does not exist; Unavailable if
   // nothing has arrived from there yet.
   absl::StatusOr<const registry::Snapshot*> Find(const Subject& subject) const;

@@ -42,27 +42,67 @@ uint64_t EpochOf(const std::string& view_key, const Context& context) {
 // Without a leader an agent applies its own changes locally, so one index may have several states.
 bool AreIndexesUnique(const Context& context) { return context.catalog.has_leader(); }
 
-// 0 if the client needs the full set.
+// Its index is 0 if the client needs the full set.
 template <typename Request>
-uint64_t ResumeIndex(const Request& request, uint64_t epoch, const Context& context) {
-  return request.resume_epoch() == epoch && AreIndexesUnique(context) ? request.resume_index() : 0;
+SetPosition ResumePosition(const Request& request, const Context& context) {
+  return {AreIndexesUnique(context) ? request.resume_index() : 0, request.resume_epoch()};
+}
+
+absl::Status UnknownService(const discovery::v1::LookupRequest& request) {
+  return WithReason(
+      absl::NotFoundError(absl::StrFormat("no instance of service \"%s\" is registered",
+                                          Excerpt(request.selector().service()))),
+      "UNKNOWN_SERVICE");
+}
+
+// Whether the caller sees an instance of any target's service, whatever its tags and subset.
+bool SeesAnyTarget(const SteeredService& service, ReadAccess& caller, const Catalogs& catalogs) {
+  return std::ranges::any_of(service.steering.targets, [&](const registry::SteeredTarget& target) {
+    return target.instances != nullptr &&
+           FindVisible(*caller.In(catalogs.SubjectDatacenter(target.datacenter), catalogs.own()),
+                       *target.catalog, target.instances->name) != nullptr;
+  });
 }
 
 }  // namespace
 
+absl::Status DiscoveryService::AddSteered(const InstanceQuery& query,
+                                          const discovery::v1::LookupRequest& request,
+                                          SteeredService& service, const Catalogs& catalogs,
+                                          ResponseBuilder& builder) {
+  bool is_complete = true;
+  if (request.limit() != 0) {
+    const MutexLock lock(mutex_);
+    is_complete = !service.KeepRandom(request.limit(), random_);
+  }
+  const std::vector<ListedInstance> listed = ListInstances(query, service, catalogs);
+  AddListed(ResponseBuilder::Use::kLookup, listed, builder);
+  const SetPosition position = PositionOfSteered(service, listed, **catalogs.Find(query.subject()),
+                                                 EpochOf(KeyOfView(query), context_));
+  discovery::v1::LookupResponse response;
+  response.set_index(position.index);
+  if (is_complete && AreIndexesUnique(context_)) response.set_epoch(position.epoch);
+  builder.Add(response);
+  return absl::OkStatus();
+}
+
 absl::Status DiscoveryService::AddInstances(const InstanceQuery& query,
                                             const discovery::v1::LookupRequest& request,
+                                            ReadAccess& caller, UnaryCall& answer,
                                             ResponseBuilder& builder) {
   const CurrentCatalogs catalogs(context_);
   ASSIGN_OR_RETURN(const Snapshot* const snapshot, catalogs->Find(query.subject()));
+  if (IsSteered(query, *snapshot)) {
+    SteeringInputs inputs;
+    SteeredService steered = FindSteered(query, caller, *catalogs, inputs);
+    if (answer.Lacks(inputs)) return absl::OkStatus();
+    RETURN_IF_ERROR(steered.status);
+    if (!SeesAnyTarget(steered, caller, *catalogs)) return UnknownService(request);
+    return AddSteered(query, request, steered, *catalogs, builder);
+  }
   const registry::ServiceEntry* const service =
       FindVisible(*query.scope.access, *snapshot, query.lower_service);
-  if (service == nullptr) {
-    return WithReason(
-        absl::NotFoundError(absl::StrFormat("no instance of service \"%s\" is registered",
-                                            Excerpt(request.selector().service()))),
-        "UNKNOWN_SERVICE");
-  }
+  if (service == nullptr) return UnknownService(request);
   std::vector<const registry::Instance*> instances = FindInstances(query, *snapshot);
   const size_t limit = request.limit() == 0 ? instances.size() : request.limit();
   const size_t count = std::min(instances.size(), limit);
@@ -114,9 +154,10 @@ void DiscoveryService::LookUp(const std::shared_ptr<UnaryCall>& answer,
   WhenReadable(
       context_, {query->subject()}, answer, [this, query, request, answer](ReadAccess& caller) {
         query->scope.access = caller.In(query->datacenter, CurrentCatalogs(context_)->own());
-        answer->AnswerWith([this, query, request](ResponseBuilder& builder) {
-          return AddInstances(*query, *request, builder);
-        });
+        answer->AnswerWith(
+            [this, query, request, answer, caller](ResponseBuilder& builder) mutable {
+              return AddInstances(*query, *request, caller, *answer, builder);
+            });
       });
 }
 
@@ -156,8 +197,10 @@ absl::Status DiscoveryService::Follow(WatchStream& stream, ReadAccess& caller,
   const uint64_t epoch = EpochOf(key, context_);
   return watches_.Follow(
       stream, key,
-      [&] { return std::make_unique<InstancesView>(epoch, std::move(query), watches_.seen()); },
-      ResumeIndex(request, epoch, context_));
+      [&] {
+        return std::make_unique<InstancesView>(epoch, std::move(query), watches_.seen(), caller);
+      },
+      ResumePosition(request, context_));
 }
 
 absl::Status DiscoveryService::Follow(WatchStream& stream, ReadAccess& caller,
@@ -168,7 +211,7 @@ absl::Status DiscoveryService::Follow(WatchStream& stream, ReadAccess& caller,
   const uint64_t epoch = EpochOf(key, context_);
   return watches_.Follow(
       stream, key, [&] { return std::make_unique<ServicesView>(epoch, prefix, caller.own()); },
-      ResumeIndex(request, epoch, context_));
+      ResumePosition(request, context_));
 }
 
 template <typename Request>

@@ -39,7 +39,10 @@ class DiscoveryService final : public DiscoveryBase {
   void LookUp(const std::shared_ptr<UnaryCall>& answer,
               const std::shared_ptr<discovery::v1::LookupRequest>& request);
   absl::Status AddInstances(const InstanceQuery& query, const discovery::v1::LookupRequest& request,
-                            ResponseBuilder& builder);
+                            ReadAccess& caller, UnaryCall& answer, ResponseBuilder& builder);
+  absl::Status AddSteered(const InstanceQuery& query, const discovery::v1::LookupRequest& request,
+                          SteeredService& service, const Catalogs& catalogs,
+                          ResponseBuilder& builder);
   void AddServices(const http::Access& access, const std::string& lower_prefix,
                    ResponseBuilder& builder);
   absl::Status Follow(WatchStream& stream, ReadAccess& caller,

@@ -47,17 +47,14 @@ ServiceName ParseCheckedName(const std::string& name, const NameScope& scope) {
   return *std::move(parsed);
 }
 
-ServingStatus StatusOf(const ServiceName& name, ReadAccess& caller, const Context& context) {
+ServingStatus StatusOf(const ServiceName& name, ReadAccess& caller, const Context& context,
+                       SteeringInputs& inputs) {
   const CurrentCatalogs catalogs(context);
-  const absl::StatusOr<NamedService> named = FindNamed(name, caller, *catalogs);
+  const absl::StatusOr<SteeredService> named = FindNamed(name, caller, *catalogs, inputs);
   if (absl::IsUnavailable(named.status())) return HealthCheckResponse::UNKNOWN;
   if (!named.ok()) return HealthCheckResponse::SERVICE_UNKNOWN;
-  const auto& instances = named->entry.instances;
-  const bool serves =
-      std::any_of(instances.begin(), instances.end(), [&named](const auto& instance) {
-        return instance->health != registry::Health::kCritical && named->Includes(*instance);
-      });
-  return serves ? HealthCheckResponse::SERVING : HealthCheckResponse::NOT_SERVING;
+  return named->steering.shares.empty() ? HealthCheckResponse::NOT_SERVING
+                                        : HealthCheckResponse::SERVING;
 }
 
 // Sends the status at once and whenever it changes.
@@ -93,7 +90,9 @@ class HealthStream final : public SendingStream<::grpc::ServerWriteReactor<::grp
   void SendNext() override {
     if (!may_send() || (!is_own_ && !caller())) return;
     const std::optional<ServingStatus> own = OwnStatus(name_, context());
-    const ServingStatus status = own ? *own : StatusOf(parsed_, *caller(), context());
+    SteeringInputs inputs;
+    const ServingStatus status = own ? *own : StatusOf(parsed_, *caller(), context(), inputs);
+    if (!FollowTargets(name_, inputs)) return;
     if (sent_ && response_.status() == status) return;
     if (status == HealthCheckResponse::UNKNOWN && MonotonicTime::Now() - opened_ < kFirstStatusWait)
       return;
@@ -125,7 +124,11 @@ void CheckHealth(const Context& context, const std::shared_ptr<UnaryCall>& answe
   const ServiceName parsed = ParseCheckedName(request->service(), context.names);
   WhenReadable(
       context, parsed.Subjects(), answer, [&context, answer, request, parsed](ReadAccess& caller) {
-        const ServingStatus status = StatusOf(parsed, caller, context);
+        SteeringInputs inputs;
+        const ServingStatus status = StatusOf(parsed, caller, context, inputs);
+        if (answer->Lacks(inputs))
+          return answer->WhenFetched(
+              [&context, answer, request] { CheckHealth(context, answer, request); });
         if (status != HealthCheckResponse::SERVICE_UNKNOWN) return AnswerStatus(status, *answer);
         answer->Fail(WithReason(
             absl::NotFoundError(absl::StrFormat("no instance of service \"%s\" is registered",

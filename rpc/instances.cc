@@ -65,6 +65,7 @@ absl::StatusOr<InstanceQuery> MakeInstanceQuery(const discovery::v1::Selector& s
   query.datacenter = registry::LowerCase(selector.datacenter());
   if (query.datacenter == scope.datacenter) query.datacenter.clear();
   query.translate = scope.translate && !query.datacenter.empty();
+  query.translates_remote = scope.translate;
   query.lower_service = registry::LowerCase(selector.service());
   for (const std::string& tag : selector.tags()) {
     query.scope.tags.push_back(registry::LowerCase(tag));

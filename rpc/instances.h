@@ -19,8 +19,9 @@ namespace pharos::rpc {
 // A selector, checked and ready to be asked of snapshots. Immutable.
 struct InstanceQuery {
   std::string lower_service;
-  std::string datacenter;  // Lower case; empty for the agent's own.
-  bool translate = false;  // Instances are named by their WAN addresses.
+  std::string datacenter;          // Lower case; empty for the agent's own.
+  bool translate = false;          // Instances are named by their WAN addresses.
+  bool translates_remote = false;  // The same, for targets in other datacenters.
   http::ReadScope scope;
   registry::Include include = registry::Include::kHealthy;
   // Valid. It is compiled for each use, because compiled patterns can grow to megabytes.

@@ -18,8 +18,8 @@ struct SeenInstance {
   std::string node, id;
   uint64_t node_index = 0, service_index = 0;
   registry::Health health = registry::Health::kPassing;
-  // 0 unless it was changed at the catalog's latest index. A cut-off agent makes all its local
-  // changes at that index.
+  // 0 unless its name is steered, or it was changed at the catalog's latest index. A cut-off agent
+  // makes all its local changes at that index.
   uint64_t hash = 0;
 
   friend bool operator==(const SeenInstance&, const SeenInstance&) = default;

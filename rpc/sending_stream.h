@@ -9,6 +9,7 @@
 #include <atomic>
 #include <cstdint>
 #include <functional>
+#include <map>
 #include <memory>
 #include <optional>
 #include <string>
@@ -20,6 +21,7 @@
 #include "registry/topic.h"
 #include "rpc/context.h"
 #include "rpc/errors.h"
+#include "rpc/target_watch.h"
 #include "rpc/token_verifier.h"
 
 namespace pharos::rpc {
@@ -143,10 +145,26 @@ class SendingStream : public Reactor,
       });
     });
   }
+  // As TargetWatch::Follow, for one of the stream's names. Empty inputs end that.
+  bool FollowTargets(const std::string& name, const SteeringInputs& inputs) {
+    if (inputs.subjects.empty()) {
+      targets_.erase(name);
+      return true;
+    }
+    const auto changed = [this, name] { OnTargetsChanged(name); };
+    return targets_.try_emplace(name, context_, changed).first->second.Follow(inputs);
+  }
+  virtual void OnTargetsChanged(const std::string& /*name*/) { SendNext(); }
+  size_t TargetBytes() const {
+    size_t bytes = 0;
+    for (const auto& [name, watch] : targets_) bytes += watch.bytes();
+    return bytes;
+  }
   void End(const absl::Status& status) {
     if (finished_) return;
     finished_ = true;
     context_.hub.Remove(wake_id_);
+    targets_.clear();
     end_ = ToGrpcStatus(status);
     // gRPC forbids Finish while a write is in flight.
     if (!sending_) this->Finish(end_);
@@ -172,6 +190,7 @@ class SendingStream : public Reactor,
   std::optional<ReadAccess> caller_;
   ::grpc::Status end_;  // Once finished.
   uint64_t wake_id_ = 0;
+  std::map<std::string, TargetWatch> targets_;  // By name.
   bool sending_ = false, finished_ = false, lacks_ = false;
   uint64_t sending_since_ns_ = 0;
 };

@@ -59,6 +59,41 @@ void TakeDnsSuffix(const NameScope& scope, std::string& host, ServiceName& name)
   }
 }
 
+SteeredService FindUnsteered(const registry::Snapshot& snapshot, const std::string& service,
+                             absl::FunctionRef<bool(const registry::Instance&)> selects,
+                             const http::Access& access) {
+  SteeredService found;
+  registry::SteeredTarget& target = found.steering.targets.emplace_back();
+  std::vector<const registry::Instance*>& healthy = found.healthy.emplace_back();
+  target.datacenter = snapshot.datacenter();
+  target.instances = snapshot.FindService(service);
+  target.weight = 1;
+  if (target.instances == nullptr) return found;
+  for (const auto& instance : target.instances->instances) {
+    if (!selects(*instance) || !access.Sees(*instance)) continue;
+    ++target.count;
+    if (instance->health != registry::Health::kCritical) healthy.push_back(instance.get());
+  }
+  if (!healthy.empty()) found.steering.shares.push_back({0, 1});
+  return found;
+}
+
+// Why the caller may not see the first instance that is hidden from it; OK if none is.
+absl::Status FindDenial(const SteeredService& service, ReadAccess& caller,
+                        const Catalogs& catalogs) {
+  for (const registry::SteeredTarget& target : service.steering.targets) {
+    if (target.instances == nullptr) continue;
+    const http::Access& access =
+        *caller.In(catalogs.SubjectDatacenter(target.datacenter), catalogs.own());
+    for (const auto& instance : target.instances->instances) {
+      RETURN_IF_ERROR(
+          access.Check(acl::Resource::kService, acl::Level::kRead, instance->service->name.str()));
+      RETURN_IF_ERROR(access.Check(acl::Resource::kNode, acl::Level::kRead, instance->node->name));
+    }
+  }
+  return absl::OkStatus();
+}
+
 }  // namespace
 
 std::vector<Subject> ServiceName::Subjects() const {
@@ -93,37 +128,36 @@ std::optional<ServiceName> ParseServiceName(std::string_view name, const NameSco
   return parsed;
 }
 
-bool NamedService::Includes(const registry::Instance& instance) const {
-  const registry::Service& service = *instance.service;
-  return (reading.tag.empty() || HasTag(service, reading.tag)) &&
-         (name.port_name.empty() || registry::FindPort(service, name.port_name) != nullptr) &&
-         access.Sees(instance);
-}
-
-uint16_t NamedService::PortOf(const registry::Instance& instance) const {
-  if (!name.port_name.empty()) {
-    const registry::NamedPort* const named = registry::FindPort(*instance.service, name.port_name);
+uint16_t ServiceName::PortOf(const registry::Instance& instance) const {
+  if (!port_name.empty()) {
+    const registry::NamedPort* const named = registry::FindPort(*instance.service, port_name);
     return named == nullptr ? 0 : static_cast<uint16_t>(named->port);
   }
-  return instance.service->port != 0 ? instance.service->port : name.port;
+  return instance.service->port != 0 ? instance.service->port : port;
 }
 
-absl::StatusOr<NamedService> FindNamed(const ServiceName& name, ReadAccess& caller,
-                                       const Catalogs& catalogs) {
+absl::StatusOr<SteeredService> FindNamed(const ServiceName& name, ReadAccess& caller,
+                                         const Catalogs& catalogs, SteeringInputs& inputs) {
   absl::Status why = absl::NotFoundError("no such instance is registered");
   for (const ServiceName::Reading& reading : name.readings) {
     ASSIGN_OR_RETURN(const registry::Snapshot* const snapshot,
                      catalogs.Find({name.datacenter, registry::Topic::Service(reading.service)}));
-    const registry::ServiceEntry* const entry = snapshot->FindService(reading.service);
-    if (entry == nullptr) continue;
-    const http::Access& access = *caller.In(name.datacenter, catalogs.own());
-    const NamedService named = {
-        .name = name, .reading = reading, .entry = *entry, .access = access};
-    for (const auto& instance : entry->instances) {
-      if (named.Includes(*instance)) return named;
-      if (!absl::IsNotFound(why) || access.Sees(*instance)) continue;
-      why = access.Check(acl::Resource::kService, acl::Level::kRead, instance->service->name.str());
-      why.Update(access.Check(acl::Resource::kNode, acl::Level::kRead, instance->node->name));
+    const auto selects = [&](const registry::Instance& instance) {
+      const registry::Service& service = *instance.service;
+      return (reading.tag.empty() || HasTag(service, reading.tag)) &&
+             (name.port_name.empty() || registry::FindPort(service, name.port_name) != nullptr);
+    };
+    SteeredService found =
+        IsSteered(*snapshot, reading.service)
+            ? FindSteered({name.datacenter, reading.service, !reading.tag.empty()}, selects, caller,
+                          catalogs, inputs)
+            : FindUnsteered(*snapshot, reading.service, selects,
+                            *caller.In(name.datacenter, catalogs.own()));
+    RETURN_IF_ERROR(found.status);
+    if (found.has_instances()) return found;
+    if (absl::IsNotFound(why)) {
+      const absl::Status denied = FindDenial(found, caller, catalogs);
+      if (!denied.ok()) why = denied;
     }
   }
   return why;

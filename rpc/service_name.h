@@ -11,6 +11,7 @@
 #include "absl/status/statusor.h"
 #include "rpc/access.h"
 #include "rpc/catalogs.h"
+#include "rpc/steered_service.h"
 
 namespace pharos::rpc {
 
@@ -36,27 +37,20 @@ struct ServiceName {
 
   // One for each reading.
   std::vector<Subject> Subjects() const;
+  // 0 if the instance has none.
+  uint16_t PortOf(const registry::Instance& instance) const;
 };
 
 // nullopt for what cannot name a service: the wildcard, a URL, or more than 512 bytes.
 std::optional<ServiceName> ParseServiceName(std::string_view name, const NameScope& scope);
 
-// The instances that a name selects for a caller, whatever their health. Borrows from the name, the
-// caller and the catalogs.
-struct NamedService {
-  const ServiceName& name;
-  const ServiceName::Reading& reading;
-  const registry::ServiceEntry& entry;
-  const http::Access& access;
-
-  bool Includes(const registry::Instance& instance) const;
-  // 0 if it has none.
-  uint16_t PortOf(const registry::Instance& instance) const;
-};
-
-// By the first reading that selects an instance. Errors as Catalogs::Find; NotFound if there is no
-// instance; PermissionDenied, which is for the log only, if the caller may see none.
-absl::StatusOr<NamedService> FindNamed(const ServiceName& name, ReadAccess& caller,
-                                       const Catalogs& catalogs);
+// The healthy instances that a name selects for a caller. A name that is not steered has one
+// target. Borrows from the name and the catalogs.
+//
+// It is the first reading that selects an instance, whatever its health. Errors as Catalogs::Find
+// and SteeredService::status; NotFound if there is no instance; PermissionDenied, which is for the
+// log only, if the caller may see none. `inputs` is added to in any case.
+absl::StatusOr<SteeredService> FindNamed(const ServiceName& name, ReadAccess& caller,
+                                         const Catalogs& catalogs, SteeringInputs& inputs);
 
 }  // namespace pharos::rpc

@@ -29,6 +29,7 @@ void UnaryCall::AnswerWith(const Build& build, SharedShare granted) {
   if (is_answered()) return;
   ResponseBuilder builder(granted ? std::move(granted) : context_.memory.NewShare(client_));
   if (const absl::Status status = build(builder); !status.ok()) return Fail(status);
+  if (lacking_) return WhenFetched([self = shared_from_this(), build] { self->AnswerWith(build); });
   const ResponseBuilder::Built built = builder.Finish();
   if (built.fits) return Send(built.Join());
   context_.memory.Wait(
@@ -37,6 +38,24 @@ void UnaryCall::AnswerWith(const Build& build, SharedShare granted) {
         if (!share.ok()) return self->Fail(share.status());
         self->AnswerWith(build, *share);
       });
+}
+
+bool UnaryCall::Lacks(const SteeringInputs& inputs) {
+  for (const Subject& subject : inputs.subjects) {
+    if (!inputs.missing.contains(subject)) {
+      WhenThere(context_, {subject}, [](const absl::Status&) {});  // A part that is used is kept.
+    } else if (!lacking_ && fetched_.insert(subject).second) {
+      lacking_ = subject;
+    }
+  }
+  return lacking_.has_value();
+}
+
+void UnaryCall::WhenFetched(std::function<void()> again) {
+  WhenThere(context_, {*std::exchange(lacking_, std::nullopt)},
+            [mailbox = context_.mailbox, again = std::move(again)](const absl::Status&) {
+              LoopMailbox::Post(mailbox, again);
+            });
 }
 
 void UnaryCall::Send(const ::grpc::ByteBuffer& response) {

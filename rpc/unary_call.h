@@ -6,6 +6,8 @@
 #include <atomic>
 #include <functional>
 #include <memory>
+#include <optional>
+#include <set>
 #include <string>
 #include <utility>
 #include <vector>
@@ -16,6 +18,7 @@
 #include "rpc/context.h"
 #include "rpc/errors.h"
 #include "rpc/response_builder.h"
+#include "rpc/steered_service.h"
 
 namespace pharos::rpc {
 
@@ -65,6 +68,12 @@ class UnaryCall final : public ::grpc::ServerUnaryReactor,
     if (!answered_.exchange(true)) Finish(ToGrpcStatus(status));
   }
 
+  // Whether one of the inputs has to be fetched first, which is tried once for each. If so, a
+  // `build` just returns and will run again; any other caller goes on with WhenFetched.
+  bool Lacks(const SteeringInputs& inputs);
+  // `again` runs on the thread `grpc`, whether the fetch has succeeded or not.
+  void WhenFetched(std::function<void()> again);
+
   bool is_answered() const { return answered_; }
   const std::string& token() const { return token_; }
 
@@ -82,6 +91,8 @@ class UnaryCall final : public ::grpc::ServerUnaryReactor,
   const std::string token_, client_;
   ::grpc::ByteBuffer* const response_;
   std::shared_ptr<void> request_;  // It holds the call's share.
+  std::optional<Subject> lacking_;
+  std::set<Subject> fetched_;
   std::atomic<bool> answered_ = false;
   std::atomic<uint64_t> sending_since_ns_ = 0;  // 0 unless it counts as a stream.
   Mutex mutex_;

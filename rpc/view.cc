@@ -4,6 +4,7 @@
 #include <utility>
 
 #include "absl/hash/hash.h"
+#include "absl/strings/str_cat.h"
 #include "registry/records.h"
 #include "registry/topic.h"
 #include "rpc/access.h"
@@ -23,6 +24,8 @@ static_assert(
 
 // What a map takes for an entry, besides its name.
 constexpr size_t kSeenServiceBytes = 96;
+// A SeenInstance of a steered name. It includes the weight, so other views may not share it.
+constexpr size_t kSeenSteeredBytes = 192;
 
 void AddSummary(const registry::ServiceEntry& service, ResponseBuilder& builder) {
   WatchServicesResponse one;
@@ -32,10 +35,10 @@ void AddSummary(const registry::ServiceEntry& service, ResponseBuilder& builder)
 
 }  // namespace
 
-bool View::Refresh(const registry::Snapshot& snapshot, const std::set<registry::Topic>* topics,
+bool View::Refresh(const Catalogs& catalogs, const std::set<registry::Topic>* topics,
                    MemoryBudget& budget, const std::string& client) {
-  index_ = std::max<uint64_t>(IndexIn(snapshot), 1);
-  const AddFields changes = Update(snapshot, version_ == 0 ? nullptr : topics);
+  const AddFields changes = Update(catalogs, version_ == 0 ? nullptr : topics, position_);
+  position_.index = std::max<uint64_t>(position_.index, 1);
   const bool is_new = version_ == 0 || changes;
   if (version_ != 0 && changes) AddStep(changes, budget, client);
   if (is_new) {
@@ -85,14 +88,14 @@ void View::Reset() {
 }
 
 void View::NoteIndex() {
-  const auto known = std::ranges::find(versions_, index_, &IndexVersion::index);
+  const auto known = std::ranges::find(versions_, position_, &PositionVersion::position);
   if (known != versions_.end()) {
     if (known->version != version_) known->version = 0;
     return;
   }
   // Some indexes change nothing in the set, so there are more of them than steps.
   if (versions_.size() == 2 * kChangesMax) versions_.erase(versions_.begin());
-  versions_.push_back({index_, version_});
+  versions_.push_back({position_, version_});
 }
 
 const ::grpc::ByteBuffer* View::StepFrom(uint64_t version) const {
@@ -100,8 +103,8 @@ const ::grpc::ByteBuffer* View::StepFrom(uint64_t version) const {
   return &steps_[version + 1 - steps_.front().version].message;
 }
 
-std::optional<uint64_t> View::VersionAt(uint64_t index) const {
-  const auto found = std::ranges::find(versions_, index, &IndexVersion::index);
+std::optional<uint64_t> View::VersionAt(SetPosition position) const {
+  const auto found = std::ranges::find(versions_, position, &PositionVersion::position);
   if (found == versions_.end()) return std::nullopt;
   const uint64_t version = found->version;
   if (version != version_ && StepFrom(version) == nullptr) return std::nullopt;
@@ -110,15 +113,15 @@ std::optional<uint64_t> View::VersionAt(uint64_t index) const {
 
 WatchResponse View::Position() const {
   WatchResponse position;
-  position.set_index(index_);
-  position.set_epoch(epoch_);
+  position.set_index(position_.index);
+  position.set_epoch(position_.epoch);
   return position;
 }
 
-View::Parts View::EncodeFull(const registry::Snapshot& snapshot, std::shared_ptr<MemoryShare> share,
+View::Parts View::EncodeFull(const Catalogs& catalogs, std::shared_ptr<MemoryShare> share,
                              size_t& needed_bytes) {
   ResponseBuilder builder(std::move(share));
-  AddAll(snapshot, builder);
+  AddAll(catalogs, builder);
   const ResponseBuilder::Built built = builder.Finish();
   needed_bytes = built.needed_bytes;
   if (!built.fits) return nullptr;
@@ -149,83 +152,150 @@ View::Parts View::EncodeFull(const registry::Snapshot& snapshot, std::shared_ptr
 
 std::vector<Subject> InstancesView::Subjects() const { return {query_.subject()}; }
 
-uint64_t InstancesView::IndexIn(const registry::Snapshot& snapshot) const {
-  return snapshot.ServiceIndex(query_.lower_service);
+const registry::Snapshot& InstancesView::SnapshotIn(const Catalogs& catalogs) const {
+  return **catalogs.Find(query_.subject());
 }
 
-View::AddFields InstancesView::Update(const registry::Snapshot& snapshot,
-                                      const std::set<registry::Topic>*) {
+SteeringInputs InstancesView::FindInputs(const Catalogs& catalogs) {
+  SteeringInputs inputs;
+  if (IsSteered(query_, SnapshotIn(catalogs))) FindSteered(query_, access_, catalogs, inputs);
+  inputs.subjects.erase(query_.subject());
+  for (const Subject& subject : inputs.subjects) {
+    if (subject.datacenter != query_.datacenter) other_datacenters_.insert(subject.datacenter);
+  }
+  return inputs;
+}
+
+std::unique_ptr<View> InstancesView::ForkIfUnlike(ReadAccess& caller, const Catalogs& catalogs,
+                                                  std::string& key) {
+  const auto fingerprint = [&](ReadAccess & access, const std::string& datacenter) -> auto& {
+    return access.In(datacenter, catalogs.own())->authorizer().fingerprint();
+  };
+  const auto is_like = [&](const std::string& datacenter) {
+    return fingerprint(caller, datacenter) == fingerprint(access_, datacenter);
+  };
+  if (std::ranges::all_of(other_datacenters_, is_like)) return nullptr;
+  for (const std::string& datacenter : other_datacenters_)
+    absl::StrAppend(&key, "\n", datacenter, "\n", fingerprint(caller, datacenter));
+  return std::make_unique<InstancesView>(epoch(), query_, table_, caller);
+}
+
+InstancesView::Changes InstancesView::Replace(const std::vector<ListedInstance>& instances,
+                                              uint64_t latest_index) {
   using Seen = SeenInstance;
-  std::vector<const registry::Instance*> changed;
-  std::vector<std::pair<std::string, std::string>> removed;  // Node and ID.
+  Changes changes;
   std::vector<SeenInstances::Id> now;
   auto old = seen_.begin();
   // Whether `a` comes before the instance, in the order of the catalog.
-  const auto before = [](const Seen& a, const registry::Instance& b) {
-    if (registry::LessIgnoringCase(a.node, b.node->name)) return true;
-    if (registry::LessIgnoringCase(b.node->name, a.node)) return false;
-    return registry::LessIgnoringCase(a.id, b.service->id);
+  const auto before = [](const Seen& a, const ListedInstance& b) {
+    if (registry::LessIgnoringCase(a.node, b.instance->node->name)) return true;
+    if (registry::LessIgnoringCase(b.instance->node->name, a.node)) return false;
+    return registry::LessIgnoringCase(a.id, b.id());
   };
-  const auto after = [](const Seen& a, const registry::Instance& b) {
-    if (registry::LessIgnoringCase(b.node->name, a.node)) return true;
-    if (registry::LessIgnoringCase(a.node, b.node->name)) return false;
-    return registry::LessIgnoringCase(b.service->id, a.id);
+  const auto after = [](const Seen& a, const ListedInstance& b) {
+    if (registry::LessIgnoringCase(b.instance->node->name, a.node)) return true;
+    if (registry::LessIgnoringCase(a.node, b.instance->node->name)) return false;
+    return registry::LessIgnoringCase(b.id(), a.id);
   };
   const auto remove = [&](SeenInstances::Id gone) {
-    removed.emplace_back(table_[gone].node, table_[gone].id);
+    changes.removed.emplace_back(table_[gone].node, table_[gone].id);
     table_.Release(gone);
   };
-  const std::vector<const registry::Instance*> instances = FindInstances(query_, snapshot);
   now.reserve(instances.size());
-  for (const registry::Instance* instance : instances) {
-    for (; old != seen_.end() && before(table_[*old], *instance); ++old) remove(*old);
-    if (old != seen_.end() && !after(table_[*old], *instance)) {
+  for (const ListedInstance& listed : instances) {
+    const registry::Instance* const instance = listed.instance;
+    const auto hash = [&] { return is_steered_ ? listed.Hash() : HashOfInstance(*instance); };
+    for (; old != seen_.end() && before(table_[*old], listed); ++old) remove(*old);
+    if (old != seen_.end() && !after(table_[*old], listed)) {
       const SeenInstances::Id known = *old++;
       const Seen& is = table_[known];
       const bool same = is.node_index == instance->node->modify_index &&
                         is.service_index == instance->service->modify_index &&
                         is.health == instance->health &&
-                        (is.hash == 0 || is.hash == HashOfInstance(*instance));
+                        ((is.hash == 0 && !is_steered_) || is.hash == hash());
       if (same) {
         now.push_back(known);
         continue;
       }
       // A key is compared exactly by clients.
-      const bool is_renamed = is.node != instance->node->name || is.id != instance->service->id;
+      const bool is_renamed = is.node != instance->node->name || is.id != listed.id();
       is_renamed ? remove(known) : table_.Release(known);
     }
     const bool is_latest =
-        std::max(instance->node->modify_index, instance->service->modify_index) >= snapshot.index();
+        std::max(instance->node->modify_index, instance->service->modify_index) >= latest_index;
     now.push_back(table_.Add({.node = instance->node->name,
-                              .id = instance->service->id.str(),
+                              .id = std::string(listed.id()),
                               .node_index = instance->node->modify_index,
                               .service_index = instance->service->modify_index,
                               .health = instance->health,
-                              .hash = is_latest ? HashOfInstance(*instance) : 0}));
-    changed.push_back(instance);
+                              .hash = is_latest || is_steered_ ? hash() : 0}));
+    changes.changed.push_back(listed);
   }
   for (; old != seen_.end(); ++old) remove(*old);
   seen_ = std::move(now);
-  if (changed.empty() && removed.empty()) return nullptr;
-  return [this, service = snapshot.FindService(query_.lower_service), changed = std::move(changed),
-          removed = std::move(removed)](ResponseBuilder& builder) {
-    if (service != nullptr)
+  return changes;
+}
+
+void InstancesView::Changes::AddRemoved(ResponseBuilder& builder) const {
+  WatchResponse one;
+  discovery::v1::InstanceKey& key = *one.add_removed();
+  for (const auto& [node, id] : removed) {
+    key.set_node(node);
+    key.set_id(id);
+    builder.Add(one);
+  }
+}
+
+View::AddFields InstancesView::Update(const Catalogs& catalogs, const std::set<registry::Topic>*,
+                                      SetPosition& position) {
+  const registry::Snapshot& snapshot = SnapshotIn(catalogs);
+  is_steered_ = IsSteered(query_, snapshot);
+  std::vector<ListedInstance> listed;
+  if (is_steered_) {
+    SteeringInputs inputs;
+    const SteeredService steered = FindSteered(query_, access_, catalogs, inputs);
+    listed = ListInstances(query_, steered, catalogs);
+    position = PositionOfSteered(steered, listed, snapshot, epoch());
+    status_ = steered.status;
+  } else {
+    const std::vector<const registry::Instance*> instances = FindInstances(query_, snapshot);
+    listed.reserve(instances.size());
+    for (const registry::Instance* instance : instances) listed.push_back({instance});
+    position = {snapshot.ServiceIndex(query_.lower_service), epoch()};
+    status_ = absl::OkStatus();
+  }
+  Changes changes = Replace(listed, snapshot.index());
+  if (changes.empty()) return nullptr;
+  return [this, service = snapshot.FindService(query_.lower_service),
+          changes = std::move(changes)](ResponseBuilder& builder) {
+    if (is_steered_) {
+      AddListed(ResponseBuilder::Use::kChange, changes.changed, builder);
+    } else if (service != nullptr) {
+      std::vector<const registry::Instance*> changed;
+      changed.reserve(changes.changed.size());
+      for (const ListedInstance& each : changes.changed) changed.push_back(each.instance);
       builder.AddInstances(ResponseBuilder::Use::kChange, *service, changed, query_.translate);
-    WatchResponse one;
-    discovery::v1::InstanceKey& key = *one.add_removed();
-    for (const auto& [node, id] : removed) {
-      key.set_node(node);
-      key.set_id(id);
-      builder.Add(one);
     }
+    changes.AddRemoved(builder);
   };
 }
 
-void InstancesView::AddAll(const registry::Snapshot& snapshot, ResponseBuilder& builder) const {
+void InstancesView::AddAll(const Catalogs& catalogs, ResponseBuilder& builder) {
+  if (is_steered_) {
+    SteeringInputs inputs;
+    const SteeredService steered = FindSteered(query_, access_, catalogs, inputs);
+    return AddListed(ResponseBuilder::Use::kFullSet, ListInstances(query_, steered, catalogs),
+                     builder);
+  }
+  const registry::Snapshot& snapshot = SnapshotIn(catalogs);
   const registry::ServiceEntry* const service = snapshot.FindService(query_.lower_service);
   if (service == nullptr) return;
   builder.AddInstances(ResponseBuilder::Use::kFullSet, *service, FindInstances(query_, snapshot),
                        query_.translate);
+}
+
+size_t InstancesView::SeenBytes() const {
+  return seen_.capacity() * (sizeof(SeenInstances::Id) + (is_steered_ ? kSeenSteeredBytes : 0));
 }
 
 void InstancesView::ForgetSeen() {
@@ -237,10 +307,6 @@ std::vector<Subject> ServicesView::Subjects() const {
   return {{"", registry::Topic::Services()},
           {"", registry::Topic::Checks()},
           {"", registry::Topic::Nodes()}};
-}
-
-uint64_t ServicesView::IndexIn(const registry::Snapshot& snapshot) const {
-  return snapshot.instances_index();
 }
 
 void ServicesView::UpdateOne(const std::string& name, const registry::ServiceEntry* service,
@@ -259,8 +325,11 @@ void ServicesView::UpdateOne(const std::string& name, const registry::ServiceEnt
   if (std::exchange(seen->second, hash) != hash || is_new) changes.changed.push_back(service);
 }
 
-View::AddFields ServicesView::Update(const registry::Snapshot& snapshot,
-                                     const std::set<registry::Topic>* topics) {
+View::AddFields ServicesView::Update(const Catalogs& catalogs,
+                                     const std::set<registry::Topic>* topics,
+                                     SetPosition& position) {
+  const registry::Snapshot& snapshot = catalogs.own();
+  position = {snapshot.instances_index(), epoch()};
   Changes changes;
   if (topics != nullptr) {
     for (const registry::Topic& topic : *topics) {
@@ -290,8 +359,8 @@ View::AddFields ServicesView::Update(const registry::Snapshot& snapshot,
   };
 }
 
-void ServicesView::AddAll(const registry::Snapshot& snapshot, ResponseBuilder& builder) const {
-  for (const auto& [name, hash] : seen_) AddSummary(*snapshot.FindService(name), builder);
+void ServicesView::AddAll(const Catalogs& catalogs, ResponseBuilder& builder) {
+  for (const auto& [name, hash] : seen_) AddSummary(*catalogs.own().FindService(name), builder);
 }
 
 void ServicesView::ForgetSeen() {

@@ -23,6 +23,7 @@
 #include "rpc/instances.h"
 #include "rpc/response_builder.h"
 #include "rpc/seen_instances.h"
+#include "rpc/steered_selection.h"
 
 namespace pharos::rpc {
 
@@ -40,33 +41,48 @@ class View {
 
   // What a change must concern to change the set. All are of one datacenter.
   virtual std::vector<Subject> Subjects() const = 0;
+  // What else the set is made from now, if its name is steered. Here and below, the catalogs must
+  // have the first of Subjects().
+  virtual SteeringInputs FindInputs(const Catalogs& /*catalogs*/) { return {}; }
+  // Unavailable if, at the last Refresh, the set was empty because a target could not be reached.
+  virtual absl::Status status() const { return absl::OkStatus(); }
 
-  // Brings the view up to the snapshot; `topics` are those of what was published since it last was,
+  // Those who share a view have the same permissions in its datacenter, but maybe not in those
+  // that FindInputs has led to. This counts the latter.
+  virtual size_t other_datacenter_count() const { return 0; }
+  // Null if the caller has the view's permissions in all of these. Otherwise a new view of the same
+  // selection with the caller's, whose fingerprints are appended to `key`.
+  virtual std::unique_ptr<View> ForkIfUnlike(ReadAccess& /*caller*/, const Catalogs& /*catalogs*/,
+                                             std::string& /*key*/) {
+    return nullptr;
+  }
+
+  // Brings the view up to the catalogs; `topics` are those of what was published since it last was,
   // null when they are not known. Returns whether a new version was made. Its step is stored as a
   // cache in `budget`. If the caches are full, it is the only step, and counts for `client`.
-  bool Refresh(const registry::Snapshot& snapshot, const std::set<registry::Topic>* topics,
+  bool Refresh(const Catalogs& catalogs, const std::set<registry::Topic>* topics,
                MemoryBudget& budget = MemoryBudget::Shared(), const std::string& client = "");
   // Drops a step that counts for a client. Call it once watchers have had time to take it.
   void Trim();
   // Forgets the set and its history. The next Refresh makes version 1.
   void Reset();
   // About how much memory it holds, without messages.
-  size_t bytes() const { return versions_.capacity() * sizeof(IndexVersion) + SeenBytes(); }
+  size_t bytes() const { return versions_.capacity() * sizeof(PositionVersion) + SeenBytes(); }
 
   // Counts the changes of the set, from 1; 0 before the first Refresh.
   uint64_t version() const { return version_; }
   // The step from a version to the next; null where it is not kept any more.
   const ::grpc::ByteBuffer* StepFrom(uint64_t version) const;
-  // The version that a client has who was told `index`; nullopt unless the view itself has seen the
-  // set at that index, and still has the steps since.
-  std::optional<uint64_t> VersionAt(uint64_t index) const;
+  // The version that a client has who was told `position`; nullopt unless the view itself has seen
+  // the set there, and still has the steps since.
+  std::optional<uint64_t> VersionAt(SetPosition position) const;
   // One message, or several that belong together. Shared by the watchers that are being sent it.
   using Parts = std::shared_ptr<const std::vector<::grpc::ByteBuffer>>;
   // The whole set at this version, while anybody holds it; else null.
   Parts full() const { return full_.lock(); }
-  // Encodes it from the snapshot of the last Refresh, which had no `topics`. Null if it does not
+  // Encodes it from the catalogs of the last Refresh, which had no `topics`. Null if it does not
   // fit in `share`; `needed_bytes` then says how much it takes.
-  Parts EncodeFull(const registry::Snapshot& snapshot, std::shared_ptr<MemoryShare> share,
+  Parts EncodeFull(const Catalogs& catalogs, std::shared_ptr<MemoryShare> share,
                    size_t& needed_bytes);
   // Whether a Refresh without `topics` is cheap enough to be done for each new watcher.
   virtual bool RefreshesCheaply() const = 0;
@@ -76,22 +92,21 @@ class View {
  protected:
   using AddFields = std::function<void(ResponseBuilder&)>;
   // Finds what changed, and returns what encodes it; null where nothing did. That borrows from the
-  // snapshot.
-  virtual AddFields Update(const registry::Snapshot& snapshot,
-                           const std::set<registry::Topic>* topics) = 0;
-  virtual void AddAll(const registry::Snapshot& snapshot, ResponseBuilder& builder) const = 0;
+  // catalogs. Sets `position` to that of the set's last change.
+  virtual AddFields Update(const Catalogs& catalogs, const std::set<registry::Topic>* topics,
+                           SetPosition& position) = 0;
+  virtual void AddAll(const Catalogs& catalogs, ResponseBuilder& builder) = 0;
   virtual void ForgetSeen() = 0;
   virtual size_t SeenBytes() const = 0;
-  // Of the set's last change.
-  virtual uint64_t IndexIn(const registry::Snapshot& snapshot) const = 0;
+  uint64_t epoch() const { return epoch_; }
 
  private:
   struct Step {
     uint64_t version;  // That it leads to.
     ::grpc::ByteBuffer message;
   };
-  struct IndexVersion {
-    uint64_t index;
+  struct PositionVersion {
+    SetPosition position;
     // 0 if the index has had several, as after changes that a cut-off agent made only locally.
     uint64_t version;
   };
@@ -104,8 +119,8 @@ class View {
 
   const uint64_t epoch_;
   uint64_t version_ = 0;
-  uint64_t index_ = 0;
-  std::vector<IndexVersion> versions_;  // Of the recent indexes, the oldest first.
+  SetPosition position_;
+  std::vector<PositionVersion> versions_;  // Of the recent indexes, the oldest first.
   std::deque<Step> steps_;
   size_t steps_octets_ = 0;
   bool has_client_step_ = false;
@@ -115,26 +130,46 @@ class View {
 class InstancesView final : public View {
  public:
   // `table` is borrowed.
-  InstancesView(uint64_t epoch, InstanceQuery query, SeenInstances& table)
-      : View(epoch), query_(std::move(query)), table_(table) {}
+  InstancesView(uint64_t epoch, InstanceQuery query, SeenInstances& table, ReadAccess caller)
+      : View(epoch), query_(std::move(query)), table_(table), access_(std::move(caller)) {}
   ~InstancesView() override { ForgetSeen(); }
   InstancesView(const InstancesView&) = delete;
   InstancesView& operator=(const InstancesView&) = delete;
 
   std::vector<Subject> Subjects() const override;
+  SteeringInputs FindInputs(const Catalogs& catalogs) override;
+  absl::Status status() const override { return status_; }
+  size_t other_datacenter_count() const override { return other_datacenters_.size(); }
+  std::unique_ptr<View> ForkIfUnlike(ReadAccess& caller, const Catalogs& catalogs,
+                                     std::string& key) override;
   bool RefreshesCheaply() const override { return true; }
 
  protected:
-  AddFields Update(const registry::Snapshot& snapshot,
-                   const std::set<registry::Topic>* topics) override;
-  void AddAll(const registry::Snapshot& snapshot, ResponseBuilder& builder) const override;
+  AddFields Update(const Catalogs& catalogs, const std::set<registry::Topic>* topics,
+                   SetPosition& position) override;
+  void AddAll(const Catalogs& catalogs, ResponseBuilder& builder) override;
   void ForgetSeen() override;
-  size_t SeenBytes() const override { return seen_.capacity() * sizeof(SeenInstances::Id); }
-  uint64_t IndexIn(const registry::Snapshot& snapshot) const override;
+  size_t SeenBytes() const override;
 
  private:
+  struct Changes {
+    bool empty() const { return changed.empty() && removed.empty(); }
+    void AddRemoved(ResponseBuilder& builder) const;
+
+    std::vector<ListedInstance> changed;
+    std::vector<std::pair<std::string, std::string>> removed;  // Node and ID.
+  };
+
+  const registry::Snapshot& SnapshotIn(const Catalogs& catalogs) const;
+  // Remembers the instances, and returns how they differ from those before.
+  Changes Replace(const std::vector<ListedInstance>& instances, uint64_t latest_index);
+
   const InstanceQuery query_;
   SeenInstances& table_;
+  ReadAccess access_;
+  std::set<std::string> other_datacenters_;  // As in Subject.
+  bool is_steered_ = false;                  // At the last Refresh.
+  absl::Status status_;
   std::vector<SeenInstances::Id> seen_;  // In the order of FindInstances.
 };
 
@@ -147,12 +182,11 @@ class ServicesView final : public View {
   bool RefreshesCheaply() const override { return false; }
 
  protected:
-  AddFields Update(const registry::Snapshot& snapshot,
-                   const std::set<registry::Topic>* topics) override;
-  void AddAll(const registry::Snapshot& snapshot, ResponseBuilder& builder) const override;
+  AddFields Update(const Catalogs& catalogs, const std::set<registry::Topic>* topics,
+                   SetPosition& position) override;
+  void AddAll(const Catalogs& catalogs, ResponseBuilder& builder) override;
   void ForgetSeen() override;
   size_t SeenBytes() const override { return seen_bytes_; }
-  uint64_t IndexIn(const registry::Snapshot& snapshot) const override;
 
  private:
   struct Changes {

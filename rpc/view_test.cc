@@ -66,7 +66,8 @@ class ViewTest : public testing::Test {
     query.lower_service = "web";
     query.include = include;
     query.scope.access = http::Access::Everything();
-    return std::make_unique<InstancesView>(5, std::move(query), seen_);
+    return std::make_unique<InstancesView>(5, std::move(query), seen_,
+                                           ReadAccess(nullptr, http::Access::Everything()));
   }
   std::vector<::grpc::ByteBuffer> Full(View& view) {
     size_t needed_bytes = 0;
@@ -164,7 +165,7 @@ TEST_F(ViewTest, MakesNoStepOfWhatNobodySees) {
   Set("alpha", "w1", 1, catalog::v1::HEALTH_STATUS_CRITICAL);
   EXPECT_FALSE(view->Refresh(*snapshot_, nullptr));
   EXPECT_EQ(view->version(), 1U);
-  EXPECT_EQ(view->VersionAt(index_), 1U) << "a client with the newer index lacks nothing";
+  EXPECT_EQ(view->VersionAt({index_, 5}), 1U) << "a client with the newer index lacks nothing";
 }
 
 TEST_F(ViewTest, ResumesFromWhatItStillKnows) {
@@ -172,18 +173,18 @@ TEST_F(ViewTest, ResumesFromWhatItStillKnows) {
   Set("alpha", "w1", 1);
   const uint64_t first = index_;
   view->Refresh(*snapshot_, nullptr);
-  EXPECT_EQ(view->VersionAt(first - 1), std::nullopt) << "from before the view";
-  EXPECT_EQ(view->VersionAt(first + 1), std::nullopt) << "from the future";
+  EXPECT_EQ(view->VersionAt({first - 1, 5}), std::nullopt) << "from before the view";
+  EXPECT_EQ(view->VersionAt({first + 1, 5}), std::nullopt) << "from the future";
   std::vector<uint64_t> indexes = {first};
   for (int i = 0; i < 300; ++i) {
     Set("alpha", "w1", 100 + i);
     view->Refresh(*snapshot_, nullptr);
     indexes.push_back(index_);
   }
-  EXPECT_EQ(view->VersionAt(indexes.back()), view->version());
-  EXPECT_EQ(view->VersionAt(indexes[299]), view->version() - 1);
-  EXPECT_EQ(view->VersionAt(first), std::nullopt) << "too many steps ago";
-  const auto oldest = view->VersionAt(indexes[300 - View::kChangesMax]);
+  EXPECT_EQ(view->VersionAt({indexes.back(), 5}), view->version());
+  EXPECT_EQ(view->VersionAt({indexes[299], 5}), view->version() - 1);
+  EXPECT_EQ(view->VersionAt({first, 5}), std::nullopt) << "too many steps ago";
+  const auto oldest = view->VersionAt({indexes[300 - View::kChangesMax], 5});
   ASSERT_TRUE(oldest);
   EXPECT_NE(view->StepFrom(*oldest), nullptr);
   EXPECT_EQ(view->StepFrom(*oldest - 1), nullptr);
@@ -197,7 +198,7 @@ TEST_F(ViewTest, DoesNotResumeFromAStateThatItNeverSaw) {
   const uint64_t looked_up_at = index_;
   Remove("alpha", "brief");
   EXPECT_FALSE(view->Refresh(*snapshot_, nullptr));
-  EXPECT_EQ(view->VersionAt(looked_up_at), std::nullopt);
+  EXPECT_EQ(view->VersionAt({looked_up_at, 5}), std::nullopt);
 }
 
 TEST_F(ViewTest, KeepsStepsWithinABoundOfOctets) {
@@ -226,7 +227,8 @@ TEST_F(ViewTest, SimilarViewsShareTheirInstancesAndMessages) {
     query.lower_service = "web";
     query.filter = absl::StrCat("Service.ID != w", i);
     query.scope.access = http::Access::Everything();
-    View& view = *views.emplace_back(std::make_unique<InstancesView>(5, std::move(query), seen_));
+    View& view = *views.emplace_back(std::make_unique<InstancesView>(
+        5, std::move(query), seen_, ReadAccess(nullptr, http::Access::Everything())));
     view.Refresh(*snapshot_, nullptr);
     EXPECT_LT(view.bytes(), 5U * 2000);
     sent.push_back(

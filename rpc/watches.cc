@@ -27,12 +27,13 @@ Watches::~Watches() {
 
 absl::Status Watches::Follow(WatchStream& stream, const std::string& key,
                              const std::function<std::unique_ptr<View>()>& make,
-                             uint64_t resume_index) {
+                             SetPosition resume) {
   auto found = views_.find(key);
   if (found == views_.end()) {
     auto followed = std::make_unique<Followed>(context_.memory, stream.memory_.client());
+    followed->key = key;
     // The view's query has two more copies of what is in the key.
-    followed->fixed_bytes = kViewBytes + 3 * key.size();
+    followed->fixed_bytes = kViewBytes + 4 * key.size();
     RETURN_IF_ERROR(followed->memory.Resize(followed->fixed_bytes));
     followed->view = make();
     followed->subject = followed->view->Subjects().front();
@@ -49,26 +50,27 @@ absl::Status Watches::Follow(WatchStream& stream, const std::string& key,
   followed.streams.emplace(stream.connection_, &stream);
   stream.followed_ = &followed;
   WhenThere(context_, followed.view->Subjects(),
-            [weak = stream.weak_from_this(), resume_index](const absl::Status& there) {
+            [weak = stream.weak_from_this(), resume](const absl::Status& there) {
               const auto self = weak.lock();
               if (self == nullptr || self->finished_) return;
               if (!there.ok()) return self->End(there);
-              self->watches_.Begin(*self, resume_index);
+              self->watches_.Begin(*self, resume);
             });
   return absl::OkStatus();
 }
 
-void Watches::Begin(WatchStream& stream, uint64_t resume_index) {
+void Watches::Begin(WatchStream& stream, SetPosition resume) {
   stream.begun_ = true;
-  if (resume_index != 0) {
+  if (MoveIfUnlike(stream, *CurrentCatalogs(context_))) return;
+  if (resume.index != 0) {
     Followed& followed = *stream.followed_;
     const View& view = *followed.view;
     const CurrentCatalogs catalogs(context_);
     const absl::StatusOr<const Snapshot*> snapshot = catalogs->Find(followed.subject);
     if (!snapshot.ok()) return stream.End(snapshot.status());
     const bool refreshes = view.version() == 0 || view.RefreshesCheaply();
-    if (refreshes && !Refresh(followed, **snapshot, nullptr)) return;
-    stream.version_ = view.VersionAt(resume_index).value_or(0);
+    if (refreshes && !RefreshFor(stream, *catalogs)) return;
+    stream.version_ = view.VersionAt(resume).value_or(0);
     if (stream.version_ == view.version()) return stream.Send(view.Unchanged());
   }
   SendNext(stream);
@@ -96,6 +98,7 @@ void Watches::SendNext(WatchStream& stream) {
 }
 
 void Watches::SendFull(WatchStream& stream, SharedShare granted) {
+  if (!stream.begun_) return;  // It has moved to another view while it waited for memory.
   Followed& followed = *stream.followed_;
   View& view = *followed.view;
   size_t needed_bytes = 0;
@@ -105,12 +108,12 @@ void Watches::SendFull(WatchStream& stream, SharedShare granted) {
     const absl::StatusOr<const Snapshot*> snapshot = catalogs->Find(followed.subject);
     if (!snapshot.ok()) return stream.End(snapshot.status());
     if (parts == nullptr || view.RefreshesCheaply()) {
-      if (!Refresh(followed, **snapshot, nullptr)) return;
+      if (!RefreshFor(stream, *catalogs)) return;
       parts = view.full();
     }
     if (parts == nullptr) {
       if (granted == nullptr) granted = context_.memory.NewShare(stream.memory_.client());
-      parts = view.EncodeFull(**snapshot, std::move(granted), needed_bytes);
+      parts = view.EncodeFull(*catalogs, std::move(granted), needed_bytes);
     }
   }
   if (parts != nullptr) {
@@ -138,14 +141,56 @@ std::vector<WatchStream*> Watches::BegunStreams(const Followed& followed) {
   return begun;
 }
 
-bool Watches::Refresh(Followed& followed, const Snapshot& snapshot,
+bool Watches::MoveIfUnlike(WatchStream& stream, const Catalogs& catalogs) {
+  View& view = *stream.followed_->view;
+  if (view.other_datacenter_count() == 0) return false;
+  std::string key = stream.followed_->key;
+  std::unique_ptr<View> fork = view.ForkIfUnlike(*stream.caller_, catalogs, key);
+  if (fork == nullptr) return false;
+  Leave(stream);
+  stream.begun_ = false;
+  stream.version_ = 0;
+  const absl::Status following = Follow(stream, key, [&fork] { return std::move(fork); }, {});
+  if (!following.ok()) stream.End(following);
+  return true;
+}
+
+bool Watches::FollowTargets(Followed& followed, const Catalogs& catalogs) {
+  View& view = *followed.view;
+  const size_t datacenter_count = view.other_datacenter_count();
+  const SteeringInputs inputs = view.FindInputs(catalogs);
+  if (view.other_datacenter_count() != datacenter_count) {
+    for (WatchStream* stream : BegunStreams(followed)) MoveIfUnlike(*stream, catalogs);
+  }
+  if (inputs.subjects.empty() && inputs.missing.empty()) {
+    followed.targets.reset();
+    return true;
+  }
+  if (followed.targets == nullptr) {
+    followed.targets =
+        std::make_unique<TargetWatch>(context_, [this, &followed] { OnChange(followed, {}); });
+  }
+  return followed.targets->Follow(inputs);
+}
+
+bool Watches::RefreshFor(WatchStream& stream, const Catalogs& catalogs) {
+  Followed& followed = *stream.followed_;
+  if (!Refresh(followed, catalogs, nullptr) || stream.followed_ != &followed) return false;
+  // A client that has just connected keeps what it knows, and may try another agent.
+  if (!stream.has_set_ && !followed.view->status().ok()) stream.End(followed.view->status());
+  return !stream.finished_;
+}
+
+bool Watches::Refresh(Followed& followed, const Catalogs& catalogs,
                       const std::set<registry::Topic>* topics) {
   View& view = *followed.view;
-  if (view.Refresh(snapshot, topics, context_.memory.budget(), followed.memory.client())) {
+  if (!FollowTargets(followed, catalogs)) return false;
+  if (view.Refresh(catalogs, topics, context_.memory.budget(), followed.memory.client())) {
     followed.full.reset();
     if (topics != nullptr) ++context_.counters.encoded;
   }
-  const absl::Status room = followed.memory.Resize(followed.fixed_bytes + view.bytes());
+  const absl::Status room = followed.memory.Resize(
+      followed.fixed_bytes + view.bytes() + (followed.targets ? followed.targets->bytes() : 0));
   if (room.ok()) return true;
   view.Reset();
   followed.full.reset();
@@ -159,7 +204,7 @@ void Watches::OnChange(Followed& followed, const std::set<registry::Topic>& topi
     const CurrentCatalogs catalogs(context_);
     const absl::StatusOr<const Snapshot*> snapshot = catalogs->Find(followed.subject);
     found = snapshot.status();
-    if (found.ok() && !Refresh(followed, **snapshot, &topics)) return;
+    if (found.ok() && !Refresh(followed, *catalogs, &topics)) return;
   }
   for (WatchStream* stream : BegunStreams(followed))
     found.ok() ? SendNext(*stream) : stream->End(found);
@@ -232,7 +277,7 @@ void WatchStream::Post(Step step) {
 }
 
 void WatchStream::Send(const ::grpc::ByteBuffer& message) {
-  sending_ = true;
+  sending_ = has_set_ = true;
   sending_since_ns_ = uv_hrtime();
   message_ = message;  // Shares the octets.
   ++context_.counters.sent;
@@ -256,6 +301,10 @@ void WatchStream::SendStateIfChanged() {
       state.set_reason(
           absl::StrFormat("the agent cannot reach datacenter \"%s\"", Excerpt(subject.datacenter)));
     }
+  }
+  if (const absl::Status targets = followed_->view->status(); !targets.ok()) {
+    state.set_datacenter_unreachable(true);
+    if (!state.cut_off()) state.set_reason(std::string(targets.message()));
   }
   if (!Differ(state, reported_)) return;
   reported_ = std::move(state);

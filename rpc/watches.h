@@ -15,6 +15,7 @@
 #include "absl/container/flat_hash_map.h"
 #include "registry/topic.h"
 #include "rpc/context.h"
+#include "rpc/target_watch.h"
 #include "rpc/view.h"
 
 namespace pharos::rpc {
@@ -36,7 +37,7 @@ class Watches {
   // what it lacks, once what that is made from is there. ResourceExhausted when there is no memory
   // for a new view.
   absl::Status Follow(WatchStream& stream, const std::string& key,
-                      const std::function<std::unique_ptr<View>()>& make, uint64_t resume_index);
+                      const std::function<std::unique_ptr<View>()>& make, SetPosition resume);
   void Leave(WatchStream& stream);
   // The stream can take a message: sends the next, if it lacks any.
   void SendNext(WatchStream& stream);
@@ -51,7 +52,9 @@ class Watches {
   struct Followed {
     Followed(CallMemory& calls, const std::string& client) : memory(calls, client) {}
 
+    std::string key;
     std::unique_ptr<View> view;
+    std::unique_ptr<TargetWatch> targets;  // Null unless the view has inputs.
     WatchMemory memory;      // It counts for the client that first asked for the view.
     size_t fixed_bytes = 0;  // What does not depend on the set.
     View::Parts full;        // Kept for further watchers, until the next sweep.
@@ -62,12 +65,20 @@ class Watches {
     std::set<std::pair<size_t, WatchStream*>> streams;
   };
 
-  void Begin(WatchStream& stream, uint64_t resume_index);
+  void Begin(WatchStream& stream, SetPosition resume);
+  // Moves the stream to another view if its permissions in a target's datacenter differ from those
+  // of this one. Returns whether it has left.
+  bool MoveIfUnlike(WatchStream& stream, const Catalogs& catalogs);
   void SendFull(WatchStream& stream, SharedShare granted);
   void OnChange(Followed& followed, const std::set<registry::Topic>& topics);
-  // False if there is no memory for the new set. Its streams have then ended.
-  bool Refresh(Followed& followed, const registry::Snapshot& snapshot,
+  // False while a target is being fetched; OnChange follows then. False also if there is no memory
+  // for the new set; its streams have then ended. Streams may move to other views.
+  bool Refresh(Followed& followed, const Catalogs& catalogs,
                const std::set<registry::Topic>* topics);
+  // False while a target is being fetched.
+  bool FollowTargets(Followed& followed, const Catalogs& catalogs);
+  // Refreshes the stream's view. False if the stream cannot be sent that set now.
+  bool RefreshFor(WatchStream& stream, const Catalogs& catalogs);
   // A copy, because a stream that ends leaves the set.
   static std::vector<WatchStream*> BegunStreams(const Followed& followed);
 
@@ -133,6 +144,7 @@ class WatchStream final : public ::grpc::ServerWriteReactor<::grpc::ByteBuffer>,
   discovery::v1::AgentState reported_;
   bool reports_state_ = false;
   bool begun_ = false;
+  bool has_set_ = false;  // It has been sent a first response.
   bool waits_for_memory_ = false;
   bool sending_ = false;
   bool finished_ = false;

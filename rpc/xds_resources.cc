@@ -82,31 +82,64 @@ Cluster MakeCluster(const std::string& name) {
 
 // Where and how much: instances of one place and one weight share a locality, as gRPC's round_robin
 // looks at the weights of localities only.
-using Place = std::tuple<std::string, std::string, uint32_t>;
+struct Place {
+  std::string region, zone;
+  uint32_t own_weight = 0;
+  uint32_t weight = 0;  // It differs from `own_weight` under a split.
+
+  // The heaviest first, where all else is equal.
+  friend bool operator<(const Place& a, const Place& b) {
+    return std::tie(a.region, a.zone, a.own_weight, b.weight) <
+           std::tie(b.region, b.zone, b.own_weight, a.weight);
+  }
+};
 
 using Places = std::map<Place, std::vector<core::SocketAddress>>;
+using AddressAndPort = std::pair<std::string, uint32_t>;
 
-Places FindPlaces(const NamedService& named, bool translate) {
-  Places places;
-  // Clients refuse an assignment that names an address and port twice. Of instances that share
-  // them, as those of a program that has moved on to another agent, the one with the most weight
-  // counts.
-  std::map<std::pair<std::string, uint32_t>, Place> endpoints;
-  for (const auto& instance : named.entry.instances) {
-    const uint16_t port = named.PortOf(*instance);
-    const bool counts = instance->health != registry::Health::kCritical && port != 0 &&
-                        instance->srv_weight > 0 && named.Includes(*instance);
-    if (!counts) continue;
+// Clients refuse an assignment that names an address and port twice. Of instances that share them,
+// as those of a program that has moved on to another agent, the one with the most weight counts.
+std::map<AddressAndPort, const registry::Instance*> FindEndpoints(
+    const ServiceName& name, const std::vector<const registry::Instance*>& healthy,
+    bool translate) {
+  std::map<AddressAndPort, const registry::Instance*> endpoints;
+  for (const registry::Instance* const instance : healthy) {
+    const uint16_t port = name.PortOf(*instance);
+    if (port == 0 || instance->srv_weight == 0) continue;
     // A client cannot do anything with a host name.
     const std::optional<IpAddress> address = IpAddress::Parse(AddressOf(*instance, translate));
     if (!address) continue;
-    const registry::LocalityView at = registry::LocalityOf(*instance);
-    Place place = {std::string(at.region), std::string(at.zone), instance->srv_weight};
-    const auto [known, is_new] = endpoints.try_emplace({address->ToString(), port}, place);
-    if (!is_new && std::get<2>(known->second) < std::get<2>(place))
-      known->second = std::move(place);
+    const registry::Instance*& known = endpoints[{address->ToString(), port}];
+    if (known == nullptr || known->srv_weight < instance->srv_weight) known = instance;
   }
-  for (const auto& [address_and_port, place] : endpoints) {
+  return endpoints;
+}
+
+Places FindPlaces(const ServiceName& name, const SteeredService& service, const NameScope& scope) {
+  const registry::Steering& steering = service.steering;
+  std::map<AddressAndPort, size_t> records;  // Positions in `instances`.
+  std::vector<const registry::Instance*> instances;
+  std::vector<registry::TargetMember> members;
+  for (size_t i = 0; i < steering.shares.size(); ++i) {
+    const size_t target = steering.shares[i].target;
+    const bool translate =
+        scope.translate && steering.targets[target].datacenter != scope.datacenter;
+    for (const auto& [endpoint, instance] :
+         FindEndpoints(name, service.healthy[target], translate)) {
+      const auto [record, is_new] = records.try_emplace(endpoint, instances.size());
+      if (is_new) instances.push_back(instance);
+      members.push_back({i, record->second, instance->srv_weight});
+    }
+  }
+  std::vector<uint16_t> weights;
+  if (steering.is_split)
+    weights = registry::DivideShares(steering.shares, members, instances.size());
+  Places places;
+  for (const auto& [address_and_port, record] : records) {
+    const registry::Instance& instance = *instances[record];
+    const registry::LocalityView at = registry::LocalityOf(instance);
+    const Place place = {std::string(at.region), std::string(at.zone), instance.srv_weight,
+                         steering.is_split ? weights[record] : instance.srv_weight};
     core::SocketAddress& endpoint = places[place].emplace_back();
     endpoint.set_address(address_and_port.first);
     endpoint.set_port_value(address_and_port.second);
@@ -118,15 +151,20 @@ ClusterLoadAssignment MakeAssignment(const std::string& name, const Places& plac
   ClusterLoadAssignment assignment;
   assignment.set_cluster_name(name);
   uint64_t sum = 0;
-  for (const auto& [place, addresses] : places) sum += std::get<2>(place) * addresses.size();
+  for (const auto& [place, addresses] : places) sum += place.weight * addresses.size();
   const uint64_t divisor = sum / kWeightsMax + 1;
+  // gRPC keeps a locality that was removed for 15 minutes, with its connections and its failures.
+  // So a name does not depend on a split's weights, and the heaviest target has the usual one.
+  std::map<std::tuple<std::string, std::string, uint32_t>, int> namesakes;
   for (const auto& [place, addresses] : places) {
-    const auto& [region, zone, weight] = place;
     LocalityLbEndpoints& locality = *assignment.add_endpoints();
-    locality.mutable_locality()->set_region(region);
-    locality.mutable_locality()->set_zone(zone);
-    locality.mutable_locality()->set_sub_zone(absl::StrCat("weight-", weight));
-    const uint64_t its_weight = std::max<uint64_t>(weight * addresses.size() / divisor, 1);
+    locality.mutable_locality()->set_region(place.region);
+    locality.mutable_locality()->set_zone(place.zone);
+    std::string sub_zone = absl::StrCat("weight-", place.own_weight);
+    const int rank = ++namesakes[{place.region, place.zone, place.own_weight}];
+    if (rank > 1) absl::StrAppend(&sub_zone, "-", rank);
+    locality.mutable_locality()->set_sub_zone(sub_zone);
+    const uint64_t its_weight = std::max<uint64_t>(place.weight * addresses.size() / divisor, 1);
     locality.mutable_load_balancing_weight()->set_value(static_cast<uint32_t>(its_weight));
     // No more than the addresses: clients take messages of 4 MiB. Unsaid, endpoints are healthy and
     // share their locality's weight.
@@ -136,6 +174,24 @@ ClusterLoadAssignment MakeAssignment(const std::string& name, const Places& plac
     }
   }
   return assignment;
+}
+
+// It changes whenever steering could find something else for one of the subjects.
+std::vector<uint64_t> IdentitiesOf(const SteeringInputs& inputs, const Catalogs& catalogs) {
+  std::vector<uint64_t> identities;
+  const registry::RemoteCatalogs* const remote = catalogs.remote();
+  for (const Subject& subject : inputs.subjects) {
+    const std::string& name =
+        subject.is_remote() ? subject.datacenter : catalogs.own().datacenter();
+    if (const auto* const known = remote == nullptr ? nullptr : remote->Find(name)) {
+      identities.push_back(known->snapshot == nullptr ? 0 : known->snapshot->identity());
+      identities.push_back(static_cast<uint64_t>(known->FreshnessOf(subject.topic)));
+    } else {
+      identities.push_back(catalogs.own().identity());
+      identities.push_back(remote == nullptr || remote->complete ? 1 : 0);
+    }
+  }
+  return identities;
 }
 
 template <typename Message>
@@ -162,11 +218,12 @@ std::optional<XdsType> ParseTypeUrl(std::string_view type_url) {
 
 XdsResource XdsResources::MakeEndpoints(const std::string& name, const ServiceName& parsed,
                                         const Catalogs& catalogs) {
-  const absl::StatusOr<NamedService> named =
-      FindNamed(parsed, caller_ == nullptr ? everything_ : *caller_, catalogs);
-  const Places places =
-      named.ok() ? FindPlaces(*named, scope_.translate && !parsed.datacenter.empty()) : Places();
+  SteeringInputs inputs;
+  const absl::StatusOr<SteeredService> named =
+      FindNamed(parsed, caller_ == nullptr ? everything_ : *caller_, catalogs, inputs);
+  const Places places = named.ok() ? FindPlaces(parsed, *named, scope_) : Places();
   XdsResource resource = Pack(MakeAssignment(name, places));
+  resource.inputs = std::move(inputs);
   resource.problem = named.status();
   if (named.ok() && places.empty()) {
     resource.problem =
@@ -199,20 +256,28 @@ const XdsResource* XdsResources::Get(XdsType type, const std::string& name,
       made_ = MakeEndpoints(name, *parsed, catalogs);
       return &made_;
     }
-    const registry::ServiceEntry* const entry = (*snapshot)->FindService(subject.topic.name());
-    identities.push_back(entry == nullptr ? 0 : entry->identity.value());
+    const registry::ServiceSlot* const slot = (*snapshot)->FindSlot(subject.topic.name());
+    identities.push_back(slot == nullptr    ? 0
+                         : slot->is_steered ? (*snapshot)->identity()
+                                            : slot->entry->identity.value());
   }
   if (const auto kept = endpoints_.find(name); kept != endpoints_.end()) {
-    if (kept->second.identities == identities) return &kept->second.resource;
+    const XdsResource& resource = kept->second.resource;
+    if (kept->second.identities == identities &&
+        kept->second.input_identities == IdentitiesOf(resource.inputs, catalogs)) {
+      return &resource;
+    }
     share_.ForceResize(share_.bytes() - kept->second.bytes);
     endpoints_.erase(kept);
   }
   made_ = MakeEndpoints(name, *parsed, catalogs);
-  return Keep(name, std::move(identities));
+  return Keep(name, std::move(identities), catalogs);
 }
 
-const XdsResource* XdsResources::Keep(const std::string& name, std::vector<uint64_t> identities) {
-  const size_t bytes = 512 + name.size() + made_.content.value().size();
+const XdsResource* XdsResources::Keep(const std::string& name, std::vector<uint64_t> identities,
+                                      const Catalogs& catalogs) {
+  const size_t bytes =
+      512 + name.size() + made_.content.value().size() + 256 * made_.inputs.subjects.size();
   if (endpoints_.size() >= kKeptMax || !share_.TryResize(share_.bytes() + bytes)) {
     endpoints_.clear();
     share_.ForceResize(0);
@@ -221,7 +286,10 @@ const XdsResource* XdsResources::Keep(const std::string& name, std::vector<uint6
     if (!share_.TryResize(bytes)) return &made_;
   }
   Kept& kept = endpoints_[name];
-  kept = {.identities = std::move(identities), .resource = std::move(made_), .bytes = bytes};
+  kept = {.identities = std::move(identities),
+          .input_identities = IdentitiesOf(made_.inputs, catalogs),
+          .resource = std::move(made_),
+          .bytes = bytes};
   return &kept.resource;
 }
 

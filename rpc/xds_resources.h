@@ -31,8 +31,13 @@ struct XdsResource {
   // Why endpoints are missing, for the log. Unavailable: their datacenter has not answered yet, so
   // the content must not be sent.
   absl::Status problem;
+  SteeringInputs inputs;
 
-  bool is_pending() const { return absl::IsUnavailable(problem); }
+  // `known_version` is what the client has on this stream. A client that has endpoints of a steered
+  // name must learn that they no longer count, even if their failover cannot be reached.
+  bool is_pending(const std::string& known_version = "") const {
+    return absl::IsUnavailable(problem) && (inputs.subjects.empty() || known_version.empty());
+  }
 };
 
 // Makes resources, each once for all streams. One thread.
@@ -55,12 +60,15 @@ class XdsResources {
   struct Kept {
     // Of the service entry for each reading of the name; 0: none. Indexes would not do, because the
     // changes that a cut-off agent makes locally all have the same one.
+    // For a steered reading it is that of the whole snapshot, which has the entries.
     std::vector<uint64_t> identities;
+    std::vector<uint64_t> input_identities;  // Of the snapshots that have the resource's inputs.
     XdsResource resource;
     size_t bytes = 0;
   };
   // Moves `made_` into the cache, if there is room.
-  const XdsResource* Keep(const std::string& name, std::vector<uint64_t> identities);
+  const XdsResource* Keep(const std::string& name, std::vector<uint64_t> identities,
+                          const Catalogs& catalogs);
   XdsResource MakeEndpoints(const std::string& name, const ServiceName& parsed,
                             const Catalogs& catalogs);
 

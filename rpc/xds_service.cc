@@ -87,11 +87,23 @@ class XdsStream final : public SendingStream<XdsReactor> {
       ++this->context().counters.invalid;
       return this->End(taken);
     }
-    const absl::Status room = this->memory().Resize(kCallBytes + session_.bytes());
-    if (!room.ok()) return this->End(room);
+    if (!CountMemory()) return;
     FollowServices();
     SendNext();
     if (!this->finished()) this->StartRead(&read_);
+  }
+
+  // False if there is no room. The stream has then ended.
+  bool CountMemory() {
+    const absl::Status room =
+        this->memory().Resize(kCallBytes + session_.bytes() + this->TargetBytes());
+    if (!room.ok()) this->End(room);
+    return room.ok();
+  }
+
+  void OnTargetsChanged(const std::string& name) override {
+    session_.Touch({name});
+    SendNext();
   }
 
   void Warn(const std::string& message) {
@@ -112,6 +124,9 @@ class XdsStream final : public SendingStream<XdsReactor> {
   void FollowServices() {
     std::set<std::string> names = session_.EndpointNames();
     if (names == names_) return;
+    for (const std::string& name : names_) {
+      if (!names.contains(name)) this->FollowTargets(name, {});
+    }
     names_by_topic_.clear();
     std::vector<Subject> subjects;
     for (const std::string& name : names) {
@@ -160,11 +175,17 @@ class XdsStream final : public SendingStream<XdsReactor> {
       fits = needed_bytes <= share->bytes() || share->TryResize(needed_bytes);
       return fits;
     };
+    bool has_targets = false;
+    const auto is_ready = [&](const std::string& name, const SteeringInputs& inputs) {
+      has_targets |= !inputs.subjects.empty();
+      return this->FollowTargets(name, inputs);
+    };
     XdsResources& resources = own_resources_ ? *own_resources_ : shared_resources_;
     const std::optional<typename Session::Response> next =
-        session_.Next(resources, *CurrentCatalogs(this->context()), has_room);
+        session_.Next(resources, *CurrentCatalogs(this->context()), has_room, is_ready);
     resources.DropUncached();
     LogProblems();
+    if (has_targets && !CountMemory()) return;
     if (next) {
       ++this->context().counters.sent;
       return this->Send(Encode(*next, share));

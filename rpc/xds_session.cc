@@ -111,7 +111,8 @@ size_t SotwSession::bytes() const { return BytesOfNames(wanted_); }
 
 std::optional<SotwSession::Response> SotwSession::Next(XdsResources& resources,
                                                        const Catalogs& catalogs,
-                                                       const XdsRoom& has_room) {
+                                                       const XdsRoom& has_room,
+                                                       const XdsReady& is_ready) {
   for (size_t at = 0; at < kXdsTypes; ++at) {
     Wanted& wanted = wanted_[at];
     if (!wanted.all && wanted.touched.empty()) continue;
@@ -136,7 +137,8 @@ std::optional<SotwSession::Response> SotwSession::Next(XdsResources& resources,
         NoteProblem(name, resource);
         continue;  // A client takes what it does not get for nonexistent.
       }
-      if (resource->is_pending() || (!all && resource->version == version)) continue;
+      if (at == kEndpointsAt && !is_ready(name, resource->inputs)) continue;
+      if (resource->is_pending(version) || (!all && resource->version == version)) continue;
       if (!has_room(BytesInResponse(name, resource))) {
         postpone(name, version);
         continue;
@@ -200,7 +202,8 @@ size_t DeltaSession::bytes() const { return BytesOfNames(wanted_); }
 
 std::optional<DeltaSession::Response> DeltaSession::Next(XdsResources& resources,
                                                          const Catalogs& catalogs,
-                                                         const XdsRoom& has_room) {
+                                                         const XdsRoom& has_room,
+                                                         const XdsReady& is_ready) {
   for (size_t at = 0; at < kXdsTypes; ++at) {
     Wanted& wanted = wanted_[at];
     const bool must_answer = std::exchange(wanted.must_answer, false);
@@ -214,8 +217,9 @@ std::optional<DeltaSession::Response> DeltaSession::Next(XdsResources& resources
       const XdsResource* resource =
           is_full ? nullptr : resources.Get(static_cast<XdsType>(at), name, catalogs);
       if (resource != nullptr) {
+        if (at == kEndpointsAt && !is_ready(name, resource->inputs)) continue;
         const bool is_known = wanted.versions[name] == resource->version && !asked.contains(name);
-        if (resource->is_pending() || is_known) continue;
+        if (resource->is_pending(wanted.versions[name]) || is_known) continue;
       }
       is_full = is_full || !has_room(BytesInResponse(name, resource));
       if (is_full) {

@@ -26,6 +26,11 @@ inline constexpr size_t kXdsNamesMax = 1000;
 using XdsRoom = std::function<bool(size_t bytes)>;
 inline bool AlwaysRoom(size_t) { return true; }
 
+// Told what the endpoints of a name were made from. After false they are left out until the name is
+// touched again.
+using XdsReady = std::function<bool(const std::string& name, const SteeringInputs& inputs)>;
+inline bool AlwaysReady(const std::string&, const SteeringInputs&) { return true; }
+
 // Why a client refused what it was sent; both empty: it did not.
 struct XdsRefusal {
   std::string type_url;
@@ -59,7 +64,8 @@ class SotwSession : public XdsProblems {
   void Touch(const std::set<std::string>& names);
   // What is to be sent next; nullopt when nothing is.
   std::optional<Response> Next(XdsResources& resources, const Catalogs& catalogs,
-                               const XdsRoom& has_room = AlwaysRoom);
+                               const XdsRoom& has_room = AlwaysRoom,
+                               const XdsReady& is_ready = AlwaysReady);
   // The names whose endpoints are wanted.
   std::set<std::string> EndpointNames() const;
   // About how much memory the stream holds for the names that it follows.
@@ -86,7 +92,8 @@ class DeltaSession : public XdsProblems {
   absl::Status Take(const Request& request, XdsRefusal& refusal);
   void Touch(const std::set<std::string>& names);
   std::optional<Response> Next(XdsResources& resources, const Catalogs& catalogs,
-                               const XdsRoom& has_room = AlwaysRoom);
+                               const XdsRoom& has_room = AlwaysRoom,
+                               const XdsReady& is_ready = AlwaysReady);
   std::set<std::string> EndpointNames() const;
   size_t bytes() const;
 

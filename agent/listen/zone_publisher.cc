@@ -79,7 +79,8 @@ class ZonePublisher::OnLoop {
           registry::FilteredCatalog::Filter{
               .node = [](auto& /*node*/) { return true; },
               .service = [this](auto& service) { return config_.options.Publishes(service); },
-              .steered_name = [this](auto name) { return config_.options.PublishesName(name); }});
+              // A published name may lead through others. ZoneContent does not list those.
+              .steered_name = [](auto /*name*/) { return true; }});
     }
     if (config_.transfer.enabled()) StartTransfers(answers);
     if (config_.update.server) StartUpdates(answers);

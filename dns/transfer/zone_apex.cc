@@ -34,7 +34,7 @@ ZoneRecords ZoneContent::MakeNameServers() {
   records.erase(std::unique(records.begin(), records.end()), records.end());
   // These name the servers' nodes.
   if (records.empty() && options_.nodes && !options_.has_filter()) {
-    records = *Ask(*snapshot_, {}, {RrType::kNs});
+    records = *Ask(*snapshot_, {}, {RrType::kNs}, {});
   }
   // A zone without name servers is none to many secondaries.
   return records.empty() ? Referral(options_.ttls.Clamp(config_.node_ttl_s)) : records;
@@ -78,7 +78,7 @@ ZonePart ZoneContent::MakeApex(const registry::Snapshot& whole) {
                              ? refers || options_.name_servers.empty() ||
                                    std::ranges::count(options_.name_servers, servers) > 0
                              : !options_.has_filter();
-  if (is_needed) AddName("ns", *Ask(whole, WireLabel("ns"), {RrType::kA, RrType::kAaaa}), part);
+  if (is_needed) AddName("ns", *Ask(whole, WireLabel("ns"), {RrType::kA, RrType::kAaaa}, {}), part);
   return part;
 }
 

@@ -108,9 +108,7 @@ ZoneChange ZoneContent::Update(const ZoneSource& source) {
     if (!HasNode(is)) return Remove(KeyOf(Kind::kNode, name));
     if (!HasNode(was) || was->node != is->node) Set(KeyOf(Kind::kNode, name), MakeNode(name));
   });
-  snapshot_->ForEachChangedService(*before, [this](const std::string& name, auto* was, auto* is) {
-    UpdateService(NameForm::kService, name, was, is);
-  });
+  UpdateServices(*before, datacenters_changed);
   snapshot_->ForEachChangedConnect(*before, [this](const std::string& name, auto* was, auto* is) {
     UpdateService(NameForm::kConnect, name, was, is);
   });
@@ -126,23 +124,27 @@ void ZoneContent::UpdateService(NameForm form, const std::string& name,
                                 const registry::ServiceEntry* before,
                                 const registry::ServiceEntry* after) {
   using registry::RecordSet;
-  using registry::TagRecords;
   const auto update = [&](std::string_view tag, const RecordSet* was, const RecordSet* is) {
     Instances instances;
     if (is != nullptr) instances = {is, IncludeFor(config_, *is), config_.service_ttls.Get(name)};
     UpdateInstances({form, name, tag}, was, instances);
   };
   update({}, before == nullptr ? nullptr : &before->all, after == nullptr ? nullptr : &after->all);
-  if (form != NameForm::kService) return;
+  if (form == NameForm::kService) ForEachChangedTag(before, after, update);
+}
+
+void ZoneContent::ForEachChangedTag(const registry::ServiceEntry* before,
+                                    const registry::ServiceEntry* after, TagVisitor visit) {
+  using registry::TagRecords;
   const PersistentList<TagRecords> none;
   PersistentList<TagRecords>::Diff(
       before == nullptr ? none : before->by_tag, after == nullptr ? none : after->by_tag,
       [](const TagRecords& a, const TagRecords& b) { return a.tag.compare(b.tag); },
-      [&update](const TagRecords* was, const TagRecords* is) {
+      [&visit](const TagRecords* was, const TagRecords* is) {
         const std::string& tag = (is != nullptr ? is : was)->tag;
         if (tag.empty()) return;
-        update(tag, was == nullptr ? nullptr : &was->records,
-               is == nullptr ? nullptr : &is->records);
+        visit(tag, was == nullptr ? nullptr : &was->records,
+              is == nullptr ? nullptr : &is->records);
       },
       // Arrays of positions are also shared by different instances.
       [](const TagRecords& a, const TagRecords& b) {
@@ -388,7 +390,7 @@ void ZoneContent::AddNames(const Owners& owners, std::initializer_list<RrType> t
   std::vector<std::string> all = LabelsOf(owners);
   if (all.empty()) return;
   const std::shared_ptr<const ZoneRecords> records =
-      Ask(*snapshot_, all.front(), types, owners.meaning.viewer);
+      Ask(*snapshot_, all.front(), types, owners.meaning);
   if (records->empty()) return;
   NoteAddresses(*records, part);
   for (std::string& labels : all) part.names.push_back({std::move(labels), records});
@@ -445,11 +447,11 @@ bool ZoneContent::Means(const std::string& labels, const Meaning& meaning,
 std::shared_ptr<const ZoneRecords> ZoneContent::Ask(const registry::Snapshot& snapshot,
                                                     const std::string& labels,
                                                     std::initializer_list<RrType> types,
-                                                    const acl::Authorizer* viewer) {
+                                                    const Meaning& meaning) {
   auto records = std::make_shared<ZoneRecords>();
   const std::string wire = WireName(labels);
   const Name name = *Name::FromWire(AsOctets(wire));
-  for (const RrType type : types) AskOne(snapshot, name, type, viewer, *records);
+  for (const RrType type : types) AskOne(snapshot, name, type, meaning, *records);
   std::ranges::sort(*records);
   records->erase(std::unique(records->begin(), records->end()), records->end());
   KeepCnameAlone(*records);
@@ -458,7 +460,7 @@ std::shared_ptr<const ZoneRecords> ZoneContent::Ask(const registry::Snapshot& sn
 }
 
 void ZoneContent::AskOne(const registry::Snapshot& snapshot, const Name& name, RrType type,
-                         const acl::Authorizer* viewer, ZoneRecords& records) {
+                         const Meaning& meaning, ZoneRecords& records) {
   std::array<uint8_t, kNameOctetsMax + 4> question;
   ByteWriter out(question);
   out.Append(name.wire());
@@ -477,9 +479,13 @@ void ZoneContent::AskOne(const registry::Snapshot& snapshot, const Name& name, R
                               .scratch = scratch_,
                               .external = kNothingResolved,
                               .may_resolve = false,
-                              .viewer = viewer};
-  Handled handled = AnswerInFull(query, context, reply_);
-  const auto is_cut = [this] { return (LoadU16(&reply_[2]) & kFlagTc) != 0; };
+                              .viewer = meaning.viewer};
+  // The weights of a split hold only among the records that the answerer has kept.
+  const bool is_limited = meaning.is_split && type == RrType::kSrv;
+  Handled handled =
+      AnswerInFull(query, context,
+                   MutableOctets(reply_).first(is_limited ? kZoneRrsetOctetsMax : reply_.size()));
+  const auto is_cut = [&] { return !is_limited && (LoadU16(&reply_[2]) & kFlagTc) != 0; };
   while (handled.outcome == Outcome::kReply && is_cut() && reply_.size() < kReplyOctetsMax) {
     reply_.resize(2 * reply_.size());
     random = Random(1);

@@ -15,6 +15,7 @@
 
 #include "absl/container/flat_hash_map.h"
 #include "absl/container/node_hash_map.h"
+#include "absl/functional/function_ref.h"
 #include "acl/authorizer.h"
 #include "base/counter.h"
 #include "dns/answer/answer.h"
@@ -26,6 +27,7 @@
 #include "dns/transfer/zone_record.h"
 #include "dns/wire/types.h"
 #include "registry/snapshot.h"
+#include "registry/steering.h"
 
 namespace pharos::dns {
 
@@ -88,6 +90,7 @@ class ZoneContent {
     kIngress = 'i',
     kQuery = 'q',
     kFailover = 'f',
+    kRemoteTarget = 'r',
     kAddress = 'a',
     kBucket = 'b'
   };
@@ -96,6 +99,7 @@ class ZoneContent {
     NameForm form;
     std::string_view name, tag;
     const acl::Authorizer* viewer = nullptr;  // Of a prepared query; null: it sees everything.
+    bool is_split = false;
   };
 
   // The instances that a name stands for. Borrows from a snapshot, or from `owner`.
@@ -111,6 +115,12 @@ class ZoneContent {
     bool has_srv_form = false;
     Instances instances = {};
   };
+  // What the tags of a steered name were made from.
+  struct SteeredState {
+    const registry::ServiceEntry* tagged = nullptr;  // Where its redirects lead. In the snapshot.
+    uint64_t subset_identity = 0;
+  };
+  class Targets;
   // Names that have the same records.
   struct Owners {
     std::vector<std::string> texts;  // In presentation form, below the zone.
@@ -136,17 +146,32 @@ class ZoneContent {
   bool HasSrvForm(const std::string& query) const;
   // `selection` is that of a query without healthy instances here; null for any other.
   void SetFailover(const Meaning& meaning, const Selection* selection);
+  // Makes the part `key` of a CNAME or a referral, or removes it if there are no records.
+  void SetElsewhere(const std::string& key, const Meaning& meaning, const ZoneRecords& records);
   ZoneRecords FailoverRecords(const Selection& selection, bool sees_all) const;
   // The name, in wire format, that selects the same in that datacenter; empty if there is none.
   std::string AliasFor(const Selection& selection, const std::string& datacenter) const;
 
-  // The records that clients get for a name, of all these types; those of the name alone.
+  // zone_steering.cc
+  // Updates the services that have changed, and the names that lead to them.
+  void UpdateServices(const registry::Snapshot& before, bool datacenters_changed);
+  // These two are for a name and its tags, the next two for one of them.
+  void UpdateSteered(const std::string& name);
+  void RemoveSteered(const std::string& name);
+  void UpdateSteeredName(Meaning meaning, bool has_tags_elsewhere);
+  void RemoveSteeredName(const Meaning& meaning);
+  // Empty if the name has its records from this datacenter.
+  ZoneRecords RemoteTargetRecords(const registry::Steering& steering,
+                                  bool has_tags_elsewhere) const;
+
+  // The records that clients get for a name, of all these types; those of the name alone. Only the
+  // `viewer` and `is_split` of the meaning are used.
   std::shared_ptr<const ZoneRecords> Ask(const registry::Snapshot& snapshot,
                                          const std::string& labels,
                                          std::initializer_list<RrType> types,
-                                         const acl::Authorizer* viewer = nullptr);
+                                         const Meaning& meaning);
   void AskOne(const registry::Snapshot& snapshot, const Name& name, RrType type,
-              const acl::Authorizer* viewer, ZoneRecords& records);
+              const Meaning& meaning, ZoneRecords& records);
   // Adds the names: they all have the records of the first.
   void AddNames(const Owners& owners, std::initializer_list<RrType> types, ZonePart& part);
   bool Means(const std::string& labels, const Meaning& meaning, std::string_view datacenter) const;
@@ -162,6 +187,11 @@ class ZoneContent {
 
   void UpdateService(NameForm form, const std::string& name, const registry::ServiceEntry* before,
                      const registry::ServiceEntry* after);
+  // Null stands for a service, or a tag, without instances.
+  using TagVisitor = absl::FunctionRef<void(std::string_view tag, const registry::RecordSet* before,
+                                            const registry::RecordSet* after)>;
+  static void ForEachChangedTag(const registry::ServiceEntry* before,
+                                const registry::ServiceEntry* after, TagVisitor visit);
   void UpdateIngress(const registry::Snapshot& before);
   // Brings the records of one name for instances up to date. `before` is what they were made from.
   void UpdateInstances(const Meaning& meaning, const registry::RecordSet* before,
@@ -195,6 +225,9 @@ class ZoneContent {
   std::set<std::string> plain_queries_;                  // Those that no template serves.
   std::map<std::string, uint64_t> templates_;            // Identities, by name in lower case.
   std::set<std::string> referring_queries_;              // Keys of the parts that are referrals.
+  std::map<std::string, SteeredState> steered_;          // The steered names that are published.
+  // By key: what the entries of large_ for steered names were made from.
+  std::map<std::string, std::shared_ptr<const ChosenInstances>> large_targets_;
   std::vector<size_t> free_;
   size_t record_count_ = 0;
   // How many services point at an address, and those whose count changed.

@@ -110,9 +110,13 @@ void ZoneContent::UpdateQuery(const std::string& name) {
 }
 
 void ZoneContent::SetFailover(const Meaning& meaning, const Selection* selection) {
-  const std::string key = KeyOf(Kind::kFailover, meaning.name);
-  const ZoneRecords records =
-      selection == nullptr ? ZoneRecords() : FailoverRecords(*selection, meaning.viewer == nullptr);
+  SetElsewhere(KeyOf(Kind::kFailover, meaning.name), meaning,
+               selection == nullptr ? ZoneRecords()
+                                    : FailoverRecords(*selection, meaning.viewer == nullptr));
+}
+
+void ZoneContent::SetElsewhere(const std::string& key, const Meaning& meaning,
+                               const ZoneRecords& records) {
   referring_queries_.erase(key);
   if (records.empty()) return Remove(key);
   if (records.front().type == RrType::kNs) referring_queries_.insert(key);

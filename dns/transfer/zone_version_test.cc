@@ -46,7 +46,7 @@ class ZoneTest : public AnswerTest {
     registry::FilteredCatalog filtered(
         "dc1", {.node = [](auto& /*node*/) { return true; },
                 .service = [this](auto& service) { return options_.Publishes(service); },
-                .steered_name = [this](auto name) { return options_.PublishesName(name); }});
+                .steered_name = [](auto /*name*/) { return true; }});
     EXPECT_TRUE(filtered.Update({}, *source.whole).ok());
     source.published = filtered.MakeSnapshot();
     return source;
