@@ -6,6 +6,7 @@
 #include "absl/strings/match.h"
 #include "acl/access_control.h"
 #include "base/status_macros.h"
+#include "registry/config_entry.h"
 #include "registry/make_records.h"
 #include "registry/records.h"
 
@@ -22,10 +23,10 @@ class Holders {
   explicit Holders(const std::vector<std::shared_ptr<const Authorizer>>& holders)
       : holders_(holders) {}
 
-  absl::Status Check(Resource resource, std::string_view name) const {
-    const auto may = [&](const auto& holder) { return holder->May(resource, Level::kWrite, name); };
+  absl::Status Check(Resource resource, std::string_view name, Level level = Level::kWrite) const {
+    const auto may = [&](const auto& holder) { return holder->May(resource, level, name); };
     if (std::ranges::any_of(holders_, may)) return absl::OkStatus();
-    return Denied(holders_.front()->accessor_id(), resource, Level::kWrite, name);
+    return Denied(holders_.front()->accessor_id(), resource, level, name);
   }
 
  private:
@@ -109,6 +110,30 @@ absl::Status CheckQuery(const Holders& holders, const Snapshot& catalog, const s
   return after == nullptr ? absl::OkStatus() : holders.Check(Resource::kQuery, after->name());
 }
 
+// Checks the name as it is given, and as its instances and its entries spell it.
+absl::Status CheckSteeredName(const Holders& holders, const Snapshot& catalog,
+                              const std::string& name, Level level) {
+  std::vector<std::string> spellings = ServicesWrittenBy(catalog, name, "");
+  for (const registry::EntryKind kind : registry::kSteeringKinds) {
+    if (const registry::ConfigEntry* const entry = catalog.entries().Find(kind, LowerCase(name)))
+      spellings.push_back(entry->name());
+  }
+  for (const std::string& spelling : spellings) {
+    RETURN_IF_ERROR(holders.Check(Resource::kService, spelling, level));
+  }
+  return absl::OkStatus();
+}
+
+absl::Status CheckSteeringChange(const Holders& holders, const Snapshot& catalog,
+                                 const registry::EntryChange& change) {
+  RETURN_IF_ERROR(CheckSteeredName(holders, catalog, change.name, Level::kWrite));
+  if (!change.definition) return absl::OkStatus();
+  for (const std::string& target : registry::ReferredServices(*change.definition)) {
+    RETURN_IF_ERROR(CheckSteeredName(holders, catalog, target, Level::kRead));
+  }
+  return absl::OkStatus();
+}
+
 absl::Status CheckOne(const Holders& holders, const Snapshot& catalog, const Command& change) {
   switch (change.change_case()) {
     case Command::kRegister:
@@ -122,9 +147,12 @@ absl::Status CheckOne(const Holders& holders, const Snapshot& catalog, const Com
       return CheckQuery(holders, catalog, change.delete_prepared_query().id(), nullptr);
     case Command::kSetIngressGateway:
     case Command::kDeleteIngressGateway:
+      return holders.Check(Resource::kOperator, "");
     case Command::kSetEntry:
     case Command::kDeleteEntry:
-      return holders.Check(Resource::kOperator, "");
+      if (const auto entry = registry::EntryChangeOf(change))
+        return CheckSteeringChange(holders, catalog, *entry);
+      break;
     case Command::kAcl:
       // The first token has nobody to allow it; whether it may be made is the catalog's to say.
       if (change.acl().has_bootstrap() && !change.acl().bootstrap().configured()) {

@@ -23,6 +23,7 @@ const Command kCommands[] = {
     {"cache", "Inspects or flushes the DNS cache", RunCache},
     {"catalog", "Lists datacenters, nodes and services", RunCatalog},
     {"chart", "Runs a step of the Helm chart inside its pods", RunChart},
+    {"config", "Writes and reads the entries that steer a service's name", RunConfig},
     {"discover", "Prints the addresses that cloud auto-join finds", RunDiscover},
     {"dnssec", "Shows and replaces the keys that sign DNS answers", RunDnssec},
     {"doctor", "Diagnoses problems on this node and suggests fixes", RunDoctor},

@@ -61,6 +61,7 @@ int RunAgent(Arguments arguments, const Streams& streams);
 int RunCache(Arguments arguments, const Streams& streams);
 int RunCatalog(Arguments arguments, const Streams& streams);
 int RunChart(Arguments arguments, const Streams& streams);
+int RunConfig(Arguments arguments, const Streams& streams);
 int RunForceLeave(Arguments arguments, const Streams& streams);
 int RunEvent(Arguments arguments, const Streams& streams);
 int RunExplain(Arguments arguments, const Streams& streams);

@@ -14,7 +14,6 @@
 namespace pharos::http {
 namespace {
 
-using catalog::v1::IngressGateway;
 using catalog::v1::PreparedQuery;
 using QueryJson = nlohmann::json;
 
@@ -186,48 +185,6 @@ void WriteSelection(const PreparedQuery::Selection& selection, JsonWriter& json)
   json.EndObject();
 }
 
-absl::Status ReadListener(const QueryJson& value, IngressGateway::Listener& listener) {
-  int64_t port = 0;
-  const auto read_service = [&listener](const std::string&, const QueryJson& given) {
-    IngressGateway::Service& service = *listener.add_services();
-    std::vector<std::string> hosts;
-    RETURN_IF_ERROR(ObjectReader(given, "IngressService")
-                        .String("Name", *service.mutable_name())
-                        .Strings("Hosts", hosts)
-                        .IgnoreOthers()
-                        .Finish());
-    AddAll(hosts, *service.mutable_hosts());
-    return absl::OkStatus();
-  };
-  RETURN_IF_ERROR(ObjectReader(value, "IngressListener")
-                      .Int("Port", port)
-                      .String("Protocol", *listener.mutable_protocol())
-                      .Each("Services", read_service)
-                      .IgnoreOthers()
-                      .Finish());
-  if (port < 0 || port > std::numeric_limits<uint16_t>::max()) {
-    return absl::InvalidArgumentError(
-        absl::StrFormat("Listeners.Port is %d; expected a port from 0 to 65535", port));
-  }
-  listener.set_port(static_cast<uint32_t>(port));
-  return absl::OkStatus();
-}
-
-void WriteListener(const IngressGateway::Listener& listener, JsonWriter& json) {
-  json.BeginObject();
-  json.IntField("Port", listener.port());
-  json.Field("Protocol", listener.protocol());
-  json.BeginArray("Services");
-  for (const auto& service : listener.services()) {
-    json.BeginObject();
-    json.Field("Name", service.name());
-    WriteList("Hosts", service.hosts(), json);
-    json.EndObject();
-  }
-  json.EndArray();
-  json.EndObject();
-}
-
 }  // namespace
 
 absl::StatusOr<PreparedQuery> ParseQueryBody(const std::string& body) {
@@ -278,54 +235,6 @@ void WriteQuery(const PreparedQuery& query, uint64_t create_index, uint64_t modi
   json.EndObject();
   json.UintField("CreateIndex", create_index);
   json.UintField("ModifyIndex", modify_index);
-  json.EndObject();
-}
-
-absl::StatusOr<IngressGateway> ParseConfigEntryBody(const std::string& body) {
-  ASSIGN_OR_RETURN(const QueryJson value, ParseJsonBody(body));
-  std::string kind;
-  IngressGateway gateway;
-  RETURN_IF_ERROR(ObjectReader(value, "ConfigEntry").String("Kind", kind).IgnoreOthers().Finish());
-  if (kind != kIngressGatewayKind) {
-    return absl::InvalidArgumentError(absl::StrFormat(
-        "Kind is \"%s\"; expected \"%s\", the only supported kind of configuration entry",
-        kind.substr(0, 64), kIngressGatewayKind));
-  }
-  // Only read back, so a value of the wrong type is left out instead of refused.
-  bool tls = false;
-  TextPairs meta;
-  ObjectReader(value, "ConfigEntry").Pairs("Meta", meta);
-  ObjectReader(value, "ConfigEntry").With("TLS", [&tls](const QueryJson& given) {
-    return ObjectReader(given, "GatewayTLSConfig").Bool("Enabled", tls).IgnoreOthers().Finish();
-  });
-  gateway.set_tls_enabled(tls);
-  AddPairs(meta, *gateway.mutable_meta());
-  RETURN_IF_ERROR(ObjectReader(value, "IngressGatewayConfigEntry")
-                      .String("Name", *gateway.mutable_name())
-                      .Each("Listeners",
-                            [&gateway](const std::string&, const QueryJson& given) {
-                              return ReadListener(given, *gateway.add_listeners());
-                            })
-                      .IgnoreOthers()
-                      .Finish());
-  return gateway;
-}
-
-void WriteConfigEntry(const registry::ConfigEntry& gateway, JsonWriter& json) {
-  json.BeginObject();
-  json.Field("Kind", kIngressGatewayKind);
-  json.Field("Name", gateway.definition.gateway().name());
-  json.BeginObject("TLS");
-  json.BoolField("Enabled", gateway.definition.gateway().tls_enabled());
-  json.EndObject();
-  if (gateway.definition.gateway().meta_size() > 0)
-    WriteMap("Meta", gateway.definition.gateway().meta(), json);
-  json.BeginArray("Listeners");
-  for (const auto& listener : gateway.definition.gateway().listeners())
-    WriteListener(listener, json);
-  json.EndArray();
-  json.UintField("CreateIndex", gateway.create_index);
-  json.UintField("ModifyIndex", gateway.modify_index);
   json.EndObject();
 }
 

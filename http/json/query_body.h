@@ -1,4 +1,4 @@
-// The JSON of prepared queries and of the configuration entries that DNS needs, both ways.
+// The JSON of prepared queries, both ways.
 #pragma once
 
 #include <string>
@@ -18,10 +18,5 @@ absl::StatusOr<catalog::v1::PreparedQuery> ParseQueryBody(const std::string& bod
 // As /v1/query gives it.
 void WriteQuery(const catalog::v1::PreparedQuery& query, uint64_t create_index,
                 uint64_t modify_index, JsonWriter& json);
-
-// A configuration entry; the only kind there is is that of ingress gateways.
-absl::StatusOr<catalog::v1::IngressGateway> ParseConfigEntryBody(const std::string& body);
-void WriteConfigEntry(const registry::ConfigEntry& gateway, JsonWriter& json);
-inline constexpr std::string_view kIngressGatewayKind = "ingress-gateway";
 
 }  // namespace pharos::http

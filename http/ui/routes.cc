@@ -10,6 +10,7 @@
 #include "acl/sees.h"
 #include "base/status_macros.h"
 #include "http/api/catalog_read.h"
+#include "http/ui/targets.h"
 #include "registry/records.h"
 
 namespace pharos::http {
@@ -158,6 +159,10 @@ void AddUiRoutes(Api& api, const UiSources& sources) {
       [&api, &sources](const Request& request, const ReadOptions& options, const std::string&) {
         return ReadNodes(api, sources, request, options);
       });
+  api.router().Add(Method::kGet, "/v1/ui/targets", Right::Known(),
+                   [&api, &sources](const std::shared_ptr<Exchange>& exchange, const std::string&) {
+                     AnswerTargets(api, sources, exchange);
+                   });
   api.AddRead("/v1/ui/changes", Right::Known(),
               [&sources](const Request& request, const ReadOptions& options, const std::string&) {
                 return ReadChanges(sources, request, options);
