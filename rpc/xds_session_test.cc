@@ -1,12 +1,14 @@
 #include "rpc/xds_session.h"
 
 #include <gmock/gmock.h>
+#include <google/protobuf/text_format.h>
 #include <gtest/gtest.h>
 
 #include <memory>
 #include <string>
 #include <vector>
 
+#include "absl/strings/str_cat.h"
 #include "base/check.h"
 #include "proto/xds/cluster.pb.h"
 #include "proto/xds/endpoint.pb.h"
@@ -87,6 +89,37 @@ class XdsSessionTest : public testing::Test {
   XdsResources resources_;
   XdsRefusal refusal_;
 };
+
+TEST_F(XdsSessionTest, LocalitiesCarryTheSharesOfASplitUnderLastingNames) {
+  Set({.id = "a", .port = 81, .tag = "old"});
+  Set({.id = "b", .port = 82, .tag = "new"});
+  Set({.id = "c", .port = 83, .tag = "new"});
+  Set({.id = "unusable", .address = "db.example.com", .tag = "old"});
+  const auto localities_after = [this](const std::string& entry) {
+    catalog::v1::Command command;
+    CHECK(google::protobuf::TextFormat::ParseFromString("set_entry {" + entry + "}", &command));
+    CHECK(catalog_.Apply(++index_, command).ok());
+    snapshot_ = catalog_.MakeSnapshot();
+    ClusterLoadAssignment assignment;
+    CHECK(resources_.Get(XdsType::kEndpoints, "orders", *snapshot_)->content.UnpackTo(&assignment));
+    std::vector<std::string> found;
+    for (const auto& each : assignment.endpoints()) {
+      found.push_back(absl::StrCat(each.locality().sub_zone(), ": ", each.lb_endpoints_size(),
+                                   " with ", each.load_balancing_weight().value()));
+    }
+    return found;
+  };
+  EXPECT_THAT(localities_after("resolver { name: 'orders' default_subset: 'old' "
+                               "subsets { key: 'old' value { filter: 'old in Service.Tags' } } "
+                               "subsets { key: 'new' value { filter: 'new in Service.Tags' } } }"),
+              ElementsAre("weight-1: 1 with 1"));
+  EXPECT_THAT(localities_after("splitter { name: 'orders' splits { weight: 9000 subset: 'old' } "
+                               "splits { weight: 1000 subset: 'new' } }"),
+              ElementsAre("weight-1: 1 with 65535", "weight-1-2: 2 with 7282"));
+  EXPECT_THAT(
+      localities_after("splitter { name: 'orders' splits { weight: 10000 subset: 'new' } }"),
+      ElementsAre("weight-1: 2 with 131070"));
+}
 
 TEST_F(XdsSessionTest, LeadsFromAListenerToTheEndpoints) {
   Set({.id = "o1"});

@@ -506,6 +506,164 @@ TEST_F(ZoneTest, ListsATemplateForEachService) {
   EXPECT_THAT(zone, Not(Contains(HasSubstr("geo-"))));
 }
 
+class SteeredZoneTest : public ZoneTest {
+ protected:
+  void Entry(const std::string& text) { LoadText("commands { set_entry { " + text + " } }"); }
+  void Delete(const std::string& kind, const std::string& name) {
+    LoadText(
+        absl::StrFormat("commands { delete_entry { kind: 'service-%s' name: '%s' } }", kind, name));
+  }
+  void Add(const std::string& service, int number, const std::string& status = "PASSING") {
+    LoadText(
+        absl::StrFormat("commands { register { node { name: 'n%d' address: '10.7.0.%d' } services "
+                        "{ name: '%s' port: 80 "
+                        "tags: 't%d' } checks { id: 'c' status: HEALTH_STATUS_%s } } }",
+                        number, number, service, number, status));
+  }
+  // The zone of a secondary that has taken each change. It must be the one that is transferred
+  // whole.
+  const Lines& Follow() {
+    const std::optional<uint32_t> serial =
+        is_following_ ? std::optional(store_->serial()) : std::nullopt;
+    is_following_ = true;
+    if (Advance() == nullptr) return secondary_;
+    const Lines whole = WithoutSoa(Transfer(RrType::kAxfr));
+    if (serial && store_->Get(zone_)->ChangesSince(*serial)) {
+      Patch(secondary_, Transfer(RrType::kIxfr, serial));
+      EXPECT_EQ(secondary_, whole);
+    }
+    return secondary_ = whole;
+  }
+  // Type and data of each record of NAME.service.consul.
+  std::vector<std::string> Records(const std::string& name) {
+    const std::string start = name + ".service.consul. 0 IN ";
+    std::vector<std::string> records;
+    for (const std::string& line : Follow()) {
+      if (line.starts_with(start)) records.push_back(line.substr(start.size()));
+    }
+    return records;
+  }
+
+ private:
+  Lines secondary_;
+  bool is_following_ = false;
+};
+
+TEST_F(SteeredZoneTest, FollowsAnAliasASplitAndAFailover) {
+  using testing::ElementsAre;
+  Add("blue", 1);
+  Add("green", 2);
+  Add("green", 3);
+  const Lines plain = Follow();
+  Entry("resolver { name: 'shop' redirect { service: 'blue' } }");
+  EXPECT_THAT(Records("shop"), ElementsAre("A 10.7.0.1", "SRV 1 1 80 n1.node.dc1.consul."));
+  EXPECT_THAT(Records("t1.shop"), Contains("A 10.7.0.1"));
+  Entry(
+      "splitter { name: 'blue' splits { weight: 1000 } splits { weight: 9000 service: 'green' } }");
+  EXPECT_THAT(
+      Records("shop"),
+      ElementsAre("A 10.7.0.2", "A 10.7.0.3", "SRV 1 14563 80 n1.node.dc1.consul.",
+                  "SRV 1 65535 80 n2.node.dc1.consul.", "SRV 1 65535 80 n3.node.dc1.consul."));
+  EXPECT_THAT(Records("t1.shop"), Contains("A 10.7.0.1")) << "a tag follows no split";
+  Delete("splitter", "blue");
+  Entry("resolver { name: 'blue' failover { key: '*' value { service: 'green' } } }");
+  Add("blue", 1, "CRITICAL");
+  EXPECT_THAT(Records("shop"), IsSupersetOf({"A 10.7.0.2", "A 10.7.0.3"}));
+  EXPECT_THAT(Records("t1.shop"), ElementsAre());
+  Add("blue", 1);
+  Entry("resolver { name: 'shop' redirect { service: 'green' } }");
+  EXPECT_THAT(Records("t1.shop"), ElementsAre());
+  EXPECT_THAT(Records("t2.shop"), Contains("A 10.7.0.2"));
+  Delete("resolver", "shop");
+  Delete("resolver", "blue");
+  EXPECT_EQ(Follow(), plain);
+}
+
+TEST_F(SteeredZoneTest, FollowsLargeTargetsChangeByChange) {
+  const std::string subsets = "subsets { key: 'one' value { filter: 't1 in Service.Tags' } } ";
+  const std::string entries[] = {
+      "resolver { name: 'big' " + subsets + "}",
+      "resolver { name: 'alias' redirect { service: 'big' } }",
+      "resolver { name: 'alias' redirect { service: 'big' subset: 'one' } }",
+      "resolver { name: 'big' " + subsets + "default_subset: 'one' }",
+      "splitter { name: 'big' splits { weight: 9000 subset: 'one' } splits { weight: 1000 service: "
+      "'web' } }",
+      "resolver { name: 'alias' redirect { service: 'web' } }"};
+  Random random(5);
+  for (int i = 0; i < 400; ++i) Load(registry::RandomChange("big", 400, 0, random));
+  Advance();
+  for (const std::string& entry : entries) {
+    Entry(entry);
+    Advance();
+    for (int i = 0; i < 10; ++i) Load(registry::RandomChange("big", 400, 30, random));
+    Advance();
+    ZoneContent anew(config_, options_);
+    anew.Update(Newest());
+    const auto records_of = [](const ZonePages& pages) {
+      std::multiset<std::pair<std::string, ZoneRecord>> records;
+      for (const auto& page : pages) {
+        for (const auto& part : *page) {
+          if (part == nullptr) continue;
+          for (const OwnedRecords& name : part->names) {
+            for (const ZoneRecord& record : *name.records) records.emplace(name.labels, record);
+          }
+        }
+      }
+      return records;
+    };
+    ASSERT_TRUE(records_of(store_->Get(zone_)->pages) == records_of(anew.pages())) << entry;
+  }
+}
+
+TEST_F(SteeredZoneTest, ASplitThatDoesNotFitKeepsEveryTarget) {
+  LoadBig("big", 1600);
+  Add("small", 1);
+  Entry(
+      "splitter { name: 'shop' splits { weight: 1000 service: 'big' } splits { weight: 9000 "
+      "service: 'small' } }");
+  ZoneContent content(config_, options_);
+  uint64_t sum = 0;
+  for (const OwnedRecords& name : content.Update(Newest()).added) {
+    if (name.labels != "\4shop\7service") continue;
+    for (const ZoneRecord& record : *name.records) {
+      if (record.type == RrType::kSrv) sum += LoadU16(AsOctets(record.rdata).data() + 2);
+    }
+  }
+  EXPECT_NEAR(65535.0 / static_cast<double>(sum), 0.9, 0.01);
+}
+
+TEST_F(SteeredZoneTest, ARemoteTargetIsAnAliasOrAReferral) {
+  using testing::ElementsAre;
+  Add("db", 1);
+  Entry("resolver { name: 'db' failover { key: '*' value { datacenters: ['dc2', 'dc3'] } } }");
+  Entry("resolver { name: 'far' redirect { service: 'db' datacenter: 'dc2' } }");
+  datacenters_ = {"dc2"};
+  EXPECT_THAT(Records("db"), Contains("A 10.7.0.1"));
+  EXPECT_THAT(Records("far"), ElementsAre("NS ns.consul."));
+  Add("db", 1, "CRITICAL");
+  EXPECT_THAT(Records("db"), ElementsAre("CNAME db.service.dc2.consul."));
+  datacenters_ = {"dc2", "dc3"};
+  EXPECT_THAT(Records("db"), ElementsAre("NS ns.consul."));
+  Add("db", 1);
+  EXPECT_THAT(Records("db"), ElementsAre("A 10.7.0.1", "SRV 1 1 80 n1.node.dc1.consul."));
+}
+
+TEST_F(SteeredZoneTest, ListsOnlyPublishedNamesAndInstances) {
+  options_.services = {"shop", "leak"};
+  options_.tags = {"t1", "t2"};
+  Rebuild();
+  Add("blue", 1);
+  Add("green", 2);
+  Add("secret", 3);
+  Entry("resolver { name: 'blue' redirect { service: 'green' } }");
+  Entry("resolver { name: 'hidden' redirect { service: 'blue' } }");
+  Entry("resolver { name: 'shop' redirect { service: 'hidden' } }");
+  Entry("resolver { name: 'leak' redirect { service: 'secret' } }");
+  EXPECT_THAT(Records("shop"), Contains("A 10.7.0.2"));
+  EXPECT_THAT(Records("blue"), Contains("A 10.7.0.2"));
+  EXPECT_THAT(Follow(), Each(Not(testing::ContainsRegex("hidden|leak|secret|10.7.0.3"))));
+}
+
 TEST_F(ZoneTest, PublishesOnlyWhatIsChosen) {
   options_.services = {"sing*"};
   options_.tags = {"v1"};

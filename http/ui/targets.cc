@@ -126,8 +126,10 @@ void WriteTargets(const Snapshot& snapshot, const RemoteCatalogs* remote, const 
         {.own = snapshot,
          .remote = remote,
          .include = job.include,
-         .may_read = [&access](const std::string& name) { return access.SeesService(name); },
-         .accepts = [&access](const registry::Instance& each) { return access.Sees(each); }});
+         .may_read = [&access](std::string_view,
+                               const std::string& name) { return access.SeesService(name); },
+         .accepts = [&access](std::string_view,
+                              const registry::Instance& each) { return access.Sees(each); }});
     for (const registry::SteeredTarget& target : steered.steering.targets)
       WriteSteeredTarget(target, snapshot.datacenter(), json);
   }

@@ -32,6 +32,20 @@ class Responses(KernelCacheTest):
                 from_socket = self.ask(message)
                 self.assertEqual(self.wait_for_hit(message, server=["127.0.0.1", "::1"][ident % 2]), from_socket)
 
+    def test_a_steered_name_goes_to_the_socket_from_the_write_on(self):
+        self.start(services=instances("green", ["192.0.2.8"]))
+        alias = wire.query("alias.service.consul")
+        for name, message in ("web", QUERY), ("alias", alias):
+            with self.subTest(name):
+                before = self.wait_for_hit(message)
+                entry = {"Kind": "service-resolver", "Name": name, "Redirect": {"Service": "green"}}
+                self.assertEqual(self.agent.ask("PUT", "config", entry).status, 200)
+                self.assertEqual(addresses_in(self.ask(message)), ["192.0.2.8"])
+                self.assert_never_hit(message)
+                self.wait_for_hit(wire.query("green.service.consul"))
+                self.assertEqual(self.agent.ask("DELETE", f"config/service-resolver/{name}").status, 200)
+                self.assertEqual(addresses_in(self.wait_for_hit(message)), addresses_in(before))
+
     def test_other_queries_go_to_the_socket(self):
         self.start(services=instances("named", ["www.example.com"]))
         self.wait_for_hit()

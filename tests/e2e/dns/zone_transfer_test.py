@@ -21,6 +21,11 @@ def register(server, service, node, address):
     assert status == 200, said
 
 
+def steer(server, kind, name, **fields):
+    status, said = server.ask("PUT", "/v1/config", {"Kind": f"service-{kind}", "Name": name, **fields})
+    assert status == 200, said
+
+
 def one_server(secondary_ports, transfer):
     """A server with its data on disk, and the secondaries' ports among those it tells."""
     notify = [f"127.0.0.1:{port}" for port in secondary_ports]
@@ -97,6 +102,21 @@ class WithoutKey(Secondaries):
         register(self.server, "late", "n3", "10.0.0.13")
         self.wait_for("late.service.consul", "10.0.0.13")
         self.assertGreater(self.serial(), before)
+        self.check_equal()
+
+    def test_follow_a_steered_name(self):
+        register(self.server, "blue", "n1", "10.0.0.11")
+        register(self.server, "green", "n2", "10.0.0.12")
+        steer(self.server, "resolver", "shop", Redirect={"Service": "blue"})
+        self.wait_for("shop.service.consul", "10.0.0.11")
+        steer(self.server, "splitter", "blue", Splits=[{"Weight": 10}, {"Weight": 90, "Service": "green"}])
+        self.wait_for("shop.service.consul", "10.0.0.12")
+        for secondary in self.all:
+            self.assertEqual(secondary.dig("shop.service.consul").rdata(), ["10.0.0.12"])
+            self.assertEqual(secondary.dig("_shop._tcp.service.consul", "SRV").rdata(type="SRV"),
+                             ["1 65535 80 n2.node.dc1.consul.", "1 7282 80 n1.node.dc1.consul."])
+        self.server.ask("PUT", "/v1/catalog/deregister", {"Node": "n2"})
+        self.wait_for("shop.service.consul", "10.0.0.11")
         self.check_equal()
 
     def test_other_settings_reach_them(self):
@@ -262,6 +282,10 @@ class Updates(unittest.TestCase):
                   f"{name} has {rdata}\n{primary.log()}", SECONDS, pause=0.2)
 
         has("web.service.svc", "10.0.0.1")
+        steer(server, "resolver", "shop", Redirect={"Service": "web"})
+        has("shop.service.svc", "10.0.0.1")
+        steer(server, "resolver", "shop", Redirect={"Service": "none"})
+        has("shop.service.svc")
         primary.update("update add web.service.svc.example.com 60 A 192.0.2.99",
                        "update add www.example.com 60 A 192.0.2.80")
         has("web.service.svc", "10.0.0.1", "192.0.2.99")

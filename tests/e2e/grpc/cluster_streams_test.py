@@ -143,6 +143,35 @@ def register(agent, instance, address, **more):
     put(agent, "agent/service/register", {"Name": "orders", "ID": instance, "Address": address, "Port": 80, **more})
 
 
+def steer(agent, kind, name, **fields):
+    put(agent, "config", {"Kind": f"service-{kind}", "Name": name, **fields})
+
+
+def weights(instances):
+    return {each.id: each.weight for each in instances}
+
+
+class Follower:
+    """Follows `orders` by Watch, as the client libraries do, and by xDS."""
+
+    def __init__(self, caller):
+        self.caller, self.watch, self.xds, self.known = caller, caller.watch(), caller.endpoints("orders"), {}
+
+    def expect(self, want, ips):
+        """The very next responses lead to these weights by ID, and to these addresses."""
+        response = self.watch.next()
+        if response.full:
+            self.known.clear()
+        for key in response.removed:
+            del self.known[key.node, key.id]
+        self.known.update({(each.node, each.id): each for each in response.changed})
+        test = self.caller.test
+        test.assertEqual(weights(self.known.values()), want)
+        test.assertEqual(sorted(each.address for each in self.known.values()), list(ips))
+        test.assertEqual(weights(self.caller.lookup().instances), want)
+        test.assertEqual(addresses(self.xds.next()), {"orders": list(ips)})
+
+
 def new_token(agent, rules, datacenters=(), local=False):
     """Its secret, and a function that changes its policy."""
     body = {"Name": uuid.uuid4().hex, "Rules": rules, "Datacenters": list(datacenters)}
@@ -162,6 +191,12 @@ class ClusterTest(unittest.TestCase):
         agent = self.start(name, number, **config)
         until(lambda: agent.get(f"health/node/{name}", MANAGER), f"{name} is in the catalog", SECONDS)
         return agent
+
+    def start_two(self, **config):
+        here = self.start_ready("here", 2, **SERVER, **config)
+        there = self.start_ready("there", 3, **SERVER, datacenter="dc2", retry_join_wan=[here.address], **config)
+        until(lambda: here.get("catalog/nodes?dc=dc2", MANAGER), "dc2 is reached", SECONDS)
+        return here, there
 
 
 class CutOff(ClusterTest):
@@ -282,13 +317,97 @@ class Resuming(ClusterTest):
             self.assertEqual(ids(caller.watch(partial).next()), ["a", "b"])
 
 
-class Datacenters(ClusterTest):
-    def start_two(self, **config):
-        here = self.start_ready("here", 2, **SERVER, **config)
-        there = self.start_ready("there", 3, **SERVER, datacenter="dc2", retry_join_wan=[here.address], **config)
-        until(lambda: here.get("catalog/nodes?dc=dc2", MANAGER), "dc2 is reached", SECONDS)
-        return here, there
+class Steering(ClusterTest):
+    def test_every_method_follows_entries_also_on_demand(self):
+        server = self.start_ready("server", 2, **SERVER)
+        client = self.start_ready("client", 3, retry_join=[server.address], catalog_replica="on-demand")
+        register(server, "old", "10.0.0.1", Tags=["v1"])
+        for number, service in enumerate(["blue", "green", "green", "standby", "a", "b", "c"], 2):
+            register(server, f"{service}{number}", f"10.0.0.{number}", Name=service, Tags=["v1"])
+        # Each is the first to need its target.
+        for service in "a", "b", "c":
+            steer(server, "resolver", f"to-{service}", Redirect={"Service": service})
+        caller = Caller(self, client)
+        self.assertEqual(weights(caller.lookup(service="to-a").instances), {"a6": 1})
+        self.assertEqual(caller.check("to-b"), Status.SERVING)
+        self.assertEqual(addresses(caller.endpoints("to-c").next()), {"to-c": ["10.0.0.8"]})
 
+        followers = [Follower(Caller(self, agent)) for agent in (server, client)]
+        plain = caller.lookup()
+
+        def expect(want, *ips):
+            for follower in followers:
+                follower.expect(want, ips)
+
+        expect({"old": 1}, "10.0.0.1")
+        steer(server, "resolver", "orders", Redirect={"Service": "blue"})
+        expect({"blue2": 1}, "10.0.0.2")
+        redirected = caller.lookup()
+        self.assertEqual(ids(caller.watch(plain).next()), ["blue2"])
+        self.assertEqual(caller.watch(redirected).next(), pb.WatchResponse(index=redirected.index, epoch=redirected.epoch))
+        steer(server, "splitter", "blue", Splits=[{"Weight": 90}, {"Weight": 10, "Service": "green"}])
+        expect({"blue2": 65535, "green3": 3641, "green4": 3641}, "10.0.0.2", "10.0.0.3", "10.0.0.4")
+        self.assertEqual(weights(caller.lookup(tags=["v1"]).instances), {"blue2": 1})
+        for membership in {"include": pb.INCLUDE_ALL}, {"filter": "Service.Port == 80"}:
+            self.assertEqual(weights(caller.lookup(**membership).instances), {"old": 1})
+        self.assertEqual(sorted(weights(caller.lookup(limit=2).instances).values()), [7282, 65535])
+        self.assertGreater(sum(caller.lookup(limit=1).instances[0].id == "blue2" for _ in range(100)), 70)
+        put(server, "agent/service/deregister/green4", None)
+        expect({"blue2": 65535, "green3": 7282}, "10.0.0.2", "10.0.0.3")
+        self.assertEqual(server.ask("DELETE", "config/service-splitter/blue").status, 200)
+        expect({"blue2": 1}, "10.0.0.2")
+
+        steer(server, "resolver", "blue", Failover={"*": {"Service": "standby"}})
+        health = caller.watch_health("orders")
+        self.assertEqual(health.next().status, Status.SERVING)
+        put(server, "agent/service/maintenance/blue2?enable=true", None)
+        expect({"standby5": 1}, "10.0.0.5")
+        put(server, "agent/service/maintenance/standby5?enable=true", None)
+        expect({})
+        self.assertEqual(health.next().status, Status.NOT_SERVING)
+        self.assertEqual(server.ask("DELETE", "config/service-resolver/orders").status, 200)
+        expect({"old": 1}, "10.0.0.1")
+        self.assertEqual(health.next().status, Status.SERVING)
+
+    def test_each_token_has_its_own_view_of_another_datacenter(self):
+        here, there = self.start_two(acl=DENY, primary_datacenter="dc1")
+        register(here, "a", "10.1.0.1")
+        register(there, "a", "10.2.0.1")
+        steer(here, "resolver", "orders", Failover={"*": {"Datacenters": ["dc2"]}})
+        steer(here, "resolver", "alias", Redirect={"Service": "orders"})
+        everywhere, local = (Caller(self, here, new_token(here, READ_ORDERS, local=is_local)[0]) for is_local in (False, True))
+        self.assertEqual(everywhere.lookup_code(service="alias"), grpc.StatusCode.NOT_FOUND)
+        far, near = Follower(everywhere), Follower(local)
+        for follower in far, near:
+            follower.expect({"a": 1}, ["10.1.0.1"])
+        put(here, "agent/service/maintenance/a?enable=true", None)
+        far.expect({"a": 1}, ["10.2.0.1"])
+        near.expect({}, [])
+        self.assertEqual(ids(local.watch().next()), [])
+        register(there, "b", "10.2.0.2")
+        far.expect({"a": 1, "b": 1}, ["10.2.0.1", "10.2.0.2"])
+        put(here, "agent/service/maintenance/a?enable=false", None)
+        for follower in far, near:
+            follower.expect({"a": 1}, ["10.1.0.1"])
+
+        # Clients keep instances by node and ID, which are unique only in one datacenter.
+        manager = Caller(self, here, MANAGER)
+        for agent in here, there:
+            put(agent, "catalog/register", {"Node": "twin", "Address": agent.address, "Service": {"Service": "both"}})
+        steer(here, "resolver", "remote", Redirect={"Service": "both", "Datacenter": "dc2"})
+        steer(here, "splitter", "both", Splits=[{"Weight": 90}, {"Weight": 10, "Service": "remote"}])
+        self.assertEqual(weights(manager.watch(service="both").next().changed), {"both": 65535, "both@dc2": 7282})
+
+        there.kill()
+        steer(here, "resolver", "orders", Redirect={"Service": "uncached", "Datacenter": "dc2"})
+        self.assertEqual((ids(far.watch.next()), addresses(far.xds.next())), ([], {"orders": []}))
+        self.assertTrue(far.watch.next().agent_state.datacenter_unreachable)
+        self.assertEqual(manager.lookup_code(), grpc.StatusCode.UNAVAILABLE)
+        self.assertEqual(manager.watch().end(), grpc.StatusCode.UNAVAILABLE)
+        self.assertEqual(manager.check("orders"), Status.UNKNOWN)
+
+
+class Datacenters(ClusterTest):
     def test_every_method_reaches_another_one(self):
         here, there = self.start_two()
         client = self.start_ready("client", 4, retry_join=[here.address], catalog_replica="on-demand", translate_wan_addrs=True)

@@ -77,12 +77,12 @@ class XdsTest(support.AgentTest):
         process.wait_for(lambda lines: any(line.startswith("ready") for line in lines))
         return process
 
-    def caller(self, service="orders", pause=0.002, metadata=None):
+    def caller(self, service="orders", pause=0.002, metadata=None, options=()):
         bootstrap = {"xds_servers": [{"server_uri": self.address,
                                       "channel_creds": [{"type": "insecure"}],
                                       "server_features": ["xds_v3"]}],
                      "node": {"id": "test", "metadata": metadata or {}}}
-        process = Process("xds_caller.py", service, str(pause),
+        process = Process("xds_caller.py", service, str(pause), *options,
                           env={"GRPC_XDS_BOOTSTRAP_CONFIG": json.dumps(bootstrap)})
         self.addCleanup(process.__exit__)
         return process
@@ -112,6 +112,31 @@ class RealClient(XdsTest):
         lines = caller.wait_for(lambda lines: len(lines) > max(seen + 200, 500))
         self.assertEqual([line for line in lines if line.startswith("FAILED")], [])
         self.assertEqual(set(lines[seen + 20:]), {"b0", "b1", "b2"})
+
+    def test_delivers_a_split_and_follows_a_switch_without_a_failed_call(self):
+        def steer(kind, **fields):
+            self.assertEqual(self.agent.ask("PUT", "config", {"Kind": f"service-{kind}", "Name": "shop", **fields}).status, 200)
+
+        def next_calls(count):
+            seen = len(caller.lines)
+            return caller.wait_for(lambda lines: len(lines) >= seen + count)[seen:]
+
+        blue = self.server("blue", "blue")
+        for instance in "green1", "green2":
+            self.server(instance, "green")
+        steer("resolver", Redirect={"Service": "blue"})
+        caller = self.caller("shop", pause=0, options=["fail-fast"])
+        self.assertEqual(set(next_calls(50)), {"blue"})
+        steer("splitter", Splits=[{"Weight": 90, "Service": "blue"}, {"Weight": 10, "Service": "green"}])
+        caller.wait_for(lambda lines: {"green1", "green2"} <= set(lines))
+        calls = next_calls(2000)
+        self.assertAlmostEqual(calls.count("blue") / len(calls), 0.9, delta=0.04)  # Six standard deviations.
+        steer("resolver", Redirect={"Service": "green"})
+        self.assertEqual(self.agent.ask("DELETE", "config/service-splitter/shop").status, 200)
+        caller.wait_for(lambda lines: "blue" not in lines[-50:])
+        self.assertEqual(blue.drain(), 0)
+        self.assertEqual(set(next_calls(50)), {"green1", "green2"})
+        self.assertEqual([line for line in caller.lines if line.startswith("FAILED")], [])
 
     def test_hears_of_a_killed_instance(self):
         killed, stays = self.server("k1", "killed"), self.server("k2", "killed")
