@@ -72,6 +72,7 @@ std::string WebInterface::WhyText(const AskedNames::Row& row, const registry::Sn
   dns::NameQuestion question;
   dns::ParseNameQuestion(row.name, row.qtype, *config, question);
   if (question.form != dns::NameForm::kService || !question.datacenter.empty()) return {};
+  if (snapshot.entries().Steers(question.name)) return "steered, and no instance matches";
   const registry::ServiceEntry* service = snapshot.FindService(question.name);
   if (service == nullptr) return "not registered";
   if (!question.tag.empty()) {

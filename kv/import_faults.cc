@@ -59,7 +59,7 @@ std::vector<ImportFault> FindImportFaults(const Store& store, const registry::Sn
   std::set<std::string> kinds;
   for (const EntryRef& entry : store.keys.In(stops)) {
     if (entry->fields().flags == kStopEndsWithCopies && copies == 0) continue;
-    for (const std::string kind : {"acl", "agents", "keys", "queries", "services"}) {
+    for (const std::string kind : {"acl", "agents", "entries", "keys", "queries", "services"}) {
       if (entry->key().ends_with("/" + kind)) kinds.insert(kind);
     }
   }

@@ -3,6 +3,7 @@
 #include <google/protobuf/arena.h>
 #include <google/protobuf/io/coded_stream.h>
 #include <google/protobuf/io/zero_copy_stream_impl_lite.h>
+#include <google/protobuf/unknown_field_set.h>
 
 #include <algorithm>
 #include <utility>
@@ -164,10 +165,11 @@ class ChunkWriter {
  public:
   explicit ChunkWriter(const std::function<void(std::string)>& take) : take_(take) {}
 
-  ImageRecord& Add() {
-    if (octets_ >= kImageChunkOctets) Flush();
-    if (chunk_ == nullptr) chunk_ = google::protobuf::Arena::CreateMessage<ImageChunk>(&arena_);
-    return *chunk_->add_records();
+  ImageRecord& Add() { return *Chunk().add_records(); }
+  void AddSkippable(const ImageRecord& record) {
+    ImageChunk::GetReflection()->MutableUnknownFields(&Chunk())->AddLengthDelimited(
+        kSkippableRecordsField, record.SerializeAsString());
+    octets_ += record.ByteSizeLong();
   }
   // After the record that was added last has been filled in.
   void Added() { octets_ += chunk_->records(chunk_->records_size() - 1).ByteSizeLong(); }
@@ -179,6 +181,12 @@ class ChunkWriter {
   }
 
  private:
+  ImageChunk& Chunk() {
+    if (octets_ >= kImageChunkOctets) Flush();
+    if (chunk_ == nullptr) chunk_ = google::protobuf::Arena::CreateMessage<ImageChunk>(&arena_);
+    return *chunk_;
+  }
+
   const std::function<void(std::string)>& take_;
   google::protobuf::Arena arena_{ChunkArena()};
   ImageChunk* chunk_ = nullptr;
@@ -314,8 +322,12 @@ void WriteImage(const Snapshot& snapshot, const std::function<void(std::string)>
     writer.Added();
   });
   for (const EntryKind kind : kEntryKinds) {
-    snapshot.entries().ForEach(kind, [&writer](const std::string&, const ConfigEntry& entry) {
-      CopyConfigEntry(entry, writer.Add());
+    snapshot.entries().ForEach(kind, [&](const std::string&, const ConfigEntry& entry) {
+      ImageRecord record;
+      CopyConfigEntry(entry, record);
+      if (secrets != Secrets::kPlain && kind != EntryKind::kGateway)
+        return writer.AddSkippable(record);
+      writer.Add() = std::move(record);
       writer.Added();
     });
   }

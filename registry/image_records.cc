@@ -75,8 +75,9 @@ absl::Status ForEachImageRecord(std::string_view chunk, const RecordTaker& take)
   while (!chunk.empty()) {
     WireField record, node;
     if (!TakeWireField(chunk, record)) return UnreadableChunk();
-    if (record.number != catalog::v1::ImageChunk::kRecordsFieldNumber || !record.has_length)
-      continue;
+    const bool is_record = record.number == catalog::v1::ImageChunk::kRecordsFieldNumber ||
+                           record.number == kSkippableRecordsField;
+    if (!is_record || !record.has_length) continue;
     std::string_view rest = record.value;
     if (rest.size() > 2 * kImagePieceBytes && TakeWireField(rest, node) && rest.empty() &&
         node.number == ImageRecord::kNodeFieldNumber && node.has_length) {

@@ -14,6 +14,10 @@ namespace pharos::registry {
 // A large node comes in pieces of about this size.
 inline constexpr size_t kImagePieceBytes = size_t{64} << 10;
 
+// An image for client agents has its resolvers and splitters in this field of ImageChunk, in place
+// of `records`. 0.6.0 skips the field, but refuses an image with a record that it does not know.
+inline constexpr int kSkippableRecordsField = 2046;
+
 // Each piece has the node itself, and some of its services and checks. `is_last` is false if
 // another piece follows. Returns the first error of `take`, or DataLoss.
 using RecordTaker = std::function<absl::Status(catalog::v1::ImageRecord& record, bool is_last)>;

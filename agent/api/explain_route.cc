@@ -284,7 +284,8 @@ void WriteInstances(const dns::NameQuestion& question, const dns::AnswerConfig& 
   const registry::RecordSet* records = service == nullptr     ? nullptr
                                        : question.tag.empty() ? &service->all
                                                               : service->FindTag(question.tag);
-  if (records != nullptr) {
+  // The instances of a steered name are those of its targets, which the steps list.
+  if (records != nullptr && !snapshot.entries().Steers(question.name)) {
     const http::InDns in_dns(config, http::SeenService(*service), &questions);
     // Those left out are last, and tell more.
     const registry::Selection& everyone = records->everyone;

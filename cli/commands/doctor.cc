@@ -47,6 +47,7 @@
 #include "cli/client/api_command.h"
 #include "cli/client/local_api.h"
 #include "cli/client/moved_node.h"
+#include "cli/client/steered_names.h"
 #include "cli/client/systemd.h"
 #include "cli/doctor/diagnosis.h"
 #include "cli/doctor/import_findings.h"
@@ -58,6 +59,7 @@
 #include "cli/setup/resolver_setup.h"
 #include "cli/setup/secure_steps.h"
 #include "cli/takeover/boot_findings.h"
+#include "cluster/compat/old_agents.h"
 #include "dns/forward/resolv_conf.h"
 
 namespace pharos::agent {
@@ -369,6 +371,10 @@ void LookAtMembers(const ApiClient& client, Evidence& seen) {
       }
     }
     seen.members.push_back(std::move(member));
+  }
+  if (std::ranges::any_of(seen.members, cluster::IgnoresSteering, &Evidence::Member::version)) {
+    const SteeredNames steered = ReadSteeredNames(client).value_or(SteeredNames());
+    seen.steers_names = !steered.names.empty() || !steered.is_complete;
   }
 }
 

@@ -63,16 +63,46 @@ absl::Status ReadKeyScope(const ParsedFlags& parsed, ImportContext& context, std
   return absl::OkStatus();
 }
 
+// Whether the cluster applies resolvers and splitters to DNS. Any token may use this route.
+absl::StatusOr<bool> SteersNames(const ApiClient& cluster) {
+  const absl::StatusOr<nlohmann::json> shown =
+      cluster.GetJson("ui/targets", {{"service", "consul"}});
+  if (absl::IsUnavailable(shown.status()) || absl::IsInternal(shown.status()) ||
+      absl::IsResourceExhausted(shown.status())) {
+    return shown.status();
+  }
+  return shown.ok() && shown->contains("Targets");
+}
+
+// A move must not change answers, so entries are copied only if both clusters steer by them.
+absl::Status KeepEntriesIfBothSteer(const ImportContext& context, bool is_asked,
+                                    std::set<std::string>& groups) {
+  for (const ApiClient* const cluster : {&context.source, &context.target}) {
+    if (!groups.contains("entries")) break;
+    ASSIGN_OR_RETURN(const bool steers, SteersNames(*cluster));
+    if (steers) continue;
+    if (is_asked) {
+      return absl::FailedPreconditionError(absl::StrFormat(
+          "entries are copied only from Pharos to Pharos, and the %s does not steer names",
+          cluster == &context.source ? "source" : "target"));
+    }
+    groups.erase("entries");
+  }
+  return absl::OkStatus();
+}
+
 // Also tells the context which nodes to take.
 absl::StatusOr<std::set<std::string>> ReadImportGroups(const ParsedFlags& parsed,
                                                        ImportContext& context) {
-  const std::set<std::string> all = {"acl", "agents", "keys", "queries", "services"};
+  const std::set<std::string> all = {"acl", "agents", "entries", "keys", "queries", "services"};
   const std::string only(parsed.Last("only"));
   std::set<std::string> groups = absl::StrSplit(only, ',', absl::SkipEmpty());
   if (!std::ranges::includes(all, groups)) {
-    return BadFlag("only", only, "some of acl, agents, keys, queries and services, with commas");
+    return BadFlag("only", only,
+                   "some of acl, agents, entries, keys, queries and services, with commas");
   }
-  if (groups.empty()) groups = {"acl", "keys", "queries", "services"};
+  const bool wants_entries = groups.contains("entries");
+  if (groups.empty()) groups = {"acl", "entries", "keys", "queries", "services"};
   context.takes_agent_nodes = parsed.Has("agent-nodes") || groups.contains("agents");
   context.takes_external_nodes = groups.contains("services");
   if (context.takes_agent_nodes) groups.insert("services");
@@ -97,6 +127,7 @@ absl::StatusOr<std::set<std::string>> ReadImportGroups(const ParsedFlags& parsed
         "the target has ACLs enabled; -verify expects a token with the policy global-management in "
         "-token-file, as data could be missing otherwise");
   }
+  RETURN_IF_ERROR(KeepEntriesIfBothSteer(context, wants_entries, groups));
   return groups;
 }
 
@@ -114,8 +145,12 @@ void ReadTargetLimits(ImportContext& context, std::ostream& err) {
   if (limit != 0) context.value_bytes_max = limit;
 }
 
-// Prints lines such as "sessions: 3", for what the source has that is never copied.
-void ListNotImported(const ApiClient& source, std::ostream& out) {
+// Prints lines such as "sessions: 3", for what the source has that is not copied.
+void ListNotImported(const ApiClient& source, bool copies_entries, std::ostream& out) {
+  const auto is_steering = [](const std::string& path) {
+    return path.ends_with("/service-resolver") || path.ends_with("/service-splitter");
+  };
+  bool has_entries = false;
   std::vector<std::pair<std::string, std::string>> lists = {
       {"session/list", "sessions"}, {"connect/intentions", "intentions"}, {"peerings", "peerings"}};
   for (const std::string kind :
@@ -124,6 +159,7 @@ void ListNotImported(const ApiClient& source, std::ostream& out) {
     lists.emplace_back("config/" + kind, kind + " configuration entries");
   }
   for (const auto& [path, what] : lists) {
+    if (copies_entries && is_steering(path)) continue;
     const absl::StatusOr<ApiReply> reply = source.Ask("GET", path);
     if (!reply.ok() || reply->status == 403) {
       out << "Not copied: " << what << ": unknown, as they cannot be read\n";
@@ -132,7 +168,12 @@ void ListNotImported(const ApiClient& source, std::ostream& out) {
       if (!list.is_array()) continue;
       const auto count = std::count_if(list.begin(), list.end(), std::not_fn(IsImportSession));
       if (count > 0) out << "Not copied: " << what << ": " << count << "\n";
+      has_entries = has_entries || (count > 0 && is_steering(path));
     }
+  }
+  if (has_entries) {
+    out << "Resolvers and splitters are copied only from Pharos to Pharos, as the kind `entries`. "
+           "Pharos applies them to DNS, and Consul does not.\n";
   }
 }
 
@@ -177,7 +218,7 @@ absl::StatusOr<int> Import(ApiOptions to, const ParsedFlags& parsed, const Strea
   streams.out << "Reading both clusters.\n" << std::flush;
   RETURN_IF_ERROR(importer.Round());
   if (verifies) RETURN_IF_ERROR(importer.FinishVerifying());
-  ListNotImported(source, streams.out);
+  ListNotImported(source, groups.contains("entries"), streams.out);
   if (importer.has_found_no_key() && !context.key_prefix.empty()) {
     const std::string nothing =
         absl::StrFormat("the source has no key that begins with \"%s\"", context.key_prefix);
@@ -217,10 +258,10 @@ int RunImport(Arguments arguments, const Streams& streams) {
            {"exclude", "prefix", "Leave out the keys that begin with this. Repeatable."},
            {"follow", "", "Keep copying changes, including deletions, until interrupted."},
            {"force", "", "Go on once although the source has lost data or deleted much."},
-           {"only", "kinds", "Copy only some of acl, agents, services, queries and keys."},
+           {"only", "kinds", "Copy only some of acl, agents, services, queries, entries and keys."},
            {"overwrite", "", "Resolve conflicts by replacing the target's items."},
            {"prefix", "prefix", "Of the keys, take only those that begin with this."},
-           {"prune", "", "Delete keys, queries and external nodes that the source lacks."},
+           {"prune", "", "Delete keys, queries, entries and external nodes that the source lacks."},
            {"verify", "",
             "Write nothing; compare data and DNS answers, and exit 0 if they agree."}}),
       "Error importing", arguments, streams,

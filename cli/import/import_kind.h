@@ -67,6 +67,8 @@ class ImportKind {
     bool is_linked_to = false;     // It belongs in ImportContext::copies.
     bool is_acl = false;           // What only the target has is never pruned.
     bool is_read_in_full = false;  // A change to one item makes all be compared.
+    // The target may refuse an item with InvalidArgument until others have been written.
+    bool has_dependencies = false;
   };
 
   explicit ImportKind(Traits traits) : traits_(std::move(traits)) {}
@@ -129,6 +131,7 @@ using ImportKinds = std::vector<std::unique_ptr<ImportKind>>;
 void AddAclKinds(const ImportContext& context, ImportKinds& kinds);
 void AddNodeKind(const ImportContext& context, ImportKinds& kinds);
 void AddQueryKind(const ImportContext& context, ImportKinds& kinds);
+void AddEntryKind(const ImportContext& context, ImportKinds& kinds);
 void AddKeyKind(const ImportContext& context, ImportKinds& kinds);
 
 }  // namespace pharos::agent

@@ -110,6 +110,7 @@ void Importer::MakeCopiers() {
   if (groups_.contains("acl")) AddAclKinds(context_, kinds);
   if (groups_.contains("services") || groups_.contains("agents")) AddNodeKind(context_, kinds);
   if (groups_.contains("queries")) AddQueryKind(context_, kinds);
+  if (groups_.contains("entries")) AddEntryKind(context_, kinds);
   if (groups_.contains("keys")) AddKeyKind(context_, kinds);
   copiers_.clear();
   for (std::unique_ptr<ImportKind>& kind : kinds) {

@@ -229,7 +229,7 @@ absl::Status KindCopier::Write() {
   }
   const bool has_moved_aside =
       options_.mode == CopyOptions::Mode::kCopy && MoveAsideBlockedRenames();
-  RETURN_IF_ERROR(WriteChanges());
+  RETURN_IF_ERROR(WriteInPasses());
   RETURN_IF_ERROR(journal_.Save());
   RETURN_IF_ERROR(journal_.Compact());
   if (!verifies) PrintCounts();
@@ -376,6 +376,29 @@ void KindCopier::ForgetVanishedItems() {
 
 // Writing ----------------------------------------------------------------------------------------
 
+// Items that depend on each other are tried again for as long as that helps. One pass may complete
+// none, and yet prepare the next.
+absl::Status KindCopier::WriteInPasses() {
+  for (int idle_passes = 0; !changes_.empty();) {
+    postponed_.clear();
+    may_postpone_ = traits_.has_dependencies && idle_passes < 2;
+    RETURN_IF_ERROR(WriteChanges());
+    idle_passes = postponed_.size() < changes_.size() ? 0 : idle_passes + 1;
+    changes_.swap(postponed_);
+  }
+  postponed_ = std::vector<ImportPair>();
+  return absl::OkStatus();
+}
+
+void KindCopier::Postpone(ImportPair pair, std::optional<uint64_t> written_version) {
+  if (written_version && pair.existing != nullptr) {
+    ImportItem& existing = translated_.emplace_back(*pair.existing);
+    existing.version = *written_version;
+    pair.existing = &existing;
+  }
+  postponed_.push_back(std::move(pair));
+}
+
 absl::Status KindCopier::WriteChanges() {
   for (std::span<const ImportPair> rest = changes_; !rest.empty(); rest = rest.subspan(1)) {
     const ImportPair& pair = rest[0];
@@ -464,6 +487,10 @@ absl::Status KindCopier::WriteAlone(const ImportPair& pair) {
   const bool is_gone =
       pair.wanted == nullptr ? written.ok() : record.version == 0 && record.pending_digest == 0;
   Remember(pair, is_gone ? ImportRecord() : record);
+  if (may_postpone_ && absl::IsInvalidArgument(written)) {
+    Postpone(pair, record.version == version ? std::nullopt : std::optional(record.version));
+    return absl::OkStatus();
+  }
   return absl::IsAborted(written) ? ReportRace(pair) : Report(pair, written);
 }
 

@@ -87,10 +87,13 @@ class KindCopier {
   bool MoveAsideBlockedRenames();
   void ForgetVanishedItems();
 
+  absl::Status WriteInPasses();
   absl::Status WriteChanges();
   // Handles the first pairs in a transaction, and returns how many; 0 if the first must go alone.
   absl::StatusOr<size_t> WriteTogether(std::span<const ImportPair> pairs);
   absl::Status WriteAlone(const ImportPair& pair);
+  // `written_version` is set if the attempt has changed the target's item.
+  void Postpone(ImportPair pair, std::optional<uint64_t> written_version);
 
   absl::Status Report(const ImportPair& pair, const absl::Status& outcome);
   absl::Status ReportRace(const ImportPair& pair);
@@ -120,7 +123,8 @@ class KindCopier {
   bool has_work_ = false;
   ImportItems target_;
   std::deque<ImportItem> translated_;
-  std::vector<ImportPair> changes_;
+  std::vector<ImportPair> changes_, postponed_;
+  bool may_postpone_ = false;
   Counts counts_;
 };
 

@@ -23,6 +23,7 @@
 #include "base/text.h"
 #include "base/url.h"
 #include "cli/client/local_api.h"
+#include "cli/client/steered_names.h"
 #include "cli/client/systemd.h"
 #include "cli/client/wait_for.h"
 #include "cli/doctor/security_probes.h"
@@ -432,6 +433,18 @@ absl::Status CheckIsStillClient(const Journal& journal, const Config& consul) {
                          {consul.gossip.lan.bind, static_cast<uint16_t>(consul.ports.serf_lan)}));
 }
 
+absl::Status CheckNothingIsSteered(const ApiClient& pharos) {
+  const absl::StatusOr<SteeredNames> steered = ReadSteeredNames(pharos);
+  RETURN_IF_ERROR(Because("cannot list the names that Pharos steers", steered.status()));
+  std::vector<std::string> names(steered->names.begin(), steered->names.end());
+  if (!steered->is_complete) names.emplace_back("those that the token may not read");
+  if (names.empty()) return absl::OkStatus();
+  return absl::FailedPreconditionError(
+      "Consul's DNS ignores resolvers and splitters, so this node will answer these names with "
+      "only their own healthy instances: " +
+      absl::StrJoin(names, ", "));
+}
+
 }  // namespace
 
 absl::StatusOr<Journal> PlanTakeover(const TakeoverContext& context) {
@@ -536,6 +549,7 @@ absl::Status CheckUndo(const TakeoverContext& context, const Journal& journal) {
   ASSIGN_OR_RETURN(const PoolClient pool, PoolClient::For(context.consul, consul->config));
   RETURN_IF_ERROR(Because("Consul could not join", pool.FindMember(journal.node()).status()));
   context.Warn(CheckImport(context.pharos, "Pharos"));
+  context.Warn(CheckNothingIsSteered(context.pharos));
 
   Losses losses;
   Config config = consul->config;

@@ -143,7 +143,7 @@ void ReplicaCatalog::Settle() {
   requests_.OnApplied(seen_index());
   ScheduleTick();
   if (!link_.is_following()) return;
-  if (has_leader_) requests_.SendWrites();
+  if (has_leader_) requests_.SendWrites(follower_.pulse());
   requests_.SendReads();
 }
 

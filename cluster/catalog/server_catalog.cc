@@ -495,8 +495,8 @@ absl::Status ServerCatalog::CheckIsKept(const catalog::v1::Command& command) {
                       replicating_server_));
 }
 
-void ServerCatalog::OnQueryToken(uint64_t index) {
-  if (desk_ != nullptr) desk_->OnQueryToken(index);
+void ServerCatalog::OnNewerEntry(uint64_t index) {
+  if (desk_ != nullptr) desk_->OnNewerEntry(index);
 }
 
 void ServerCatalog::OnApplied(uint64_t index, Octets entry) {

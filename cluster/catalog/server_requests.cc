@@ -3,6 +3,8 @@
 #include <algorithm>
 #include <memory>
 
+#include "base/status_macros.h"
+#include "cluster/compat/log_version.h"
 #include "cluster/raft/peer_status.h"
 #include "net/grpc/grpc_status.h"
 
@@ -11,6 +13,14 @@ namespace {
 
 // The server may wait for a leader as long as this agent does, and then still has to answer.
 constexpr absl::Duration kCallSlack = absl::Seconds(1);
+
+// An older server would pass on a field that it does not know. A newer one checks by itself.
+absl::Status CheckServerReads(const peer::v1::Pulse& pulse, uint32_t log_version) {
+  if (log_version <= std::max(pulse.log_version(), kLogVersionMin)) return absl::OkStatus();
+  for (const peer::v1::Server& server : pulse.servers())
+    RETURN_IF_ERROR(CheckReads(server, log_version));
+  return CheckReads(peer::v1::Server(), log_version);
+}
 
 }  // namespace
 
@@ -45,19 +55,25 @@ void ServerRequests::Write(ProposalQueue::Proposal proposal) {
   waiting_.push_back({std::move(proposal), MonotonicTime::Now() + parts_.hold});
 }
 
-void ServerRequests::SendWrites() {
+void ServerRequests::SendWrites(const peer::v1::Pulse& pulse) {
   while (!waiting_.empty() && calls_ < kCallsMax) {
     peer::v1::WriteRequest request;
     const auto batch = std::make_shared<std::vector<Waiting>>();
     for (size_t bytes = 0; !waiting_.empty() && batch->size() < kCallCommandsMax;
          waiting_.pop_front()) {
       const ProposalQueue::Proposal& next = waiting_.front().proposal;
+      if (const absl::Status readable = CheckServerReads(pulse, LogVersionOf(next.command));
+          !readable.ok()) {
+        next.done(readable);
+        continue;
+      }
       bytes += next.command.ByteSizeLong();
       if (!batch->empty() && bytes > kCallBytesMax) break;
       *request.add_commands() = next.command;
       *request.add_authors() = next.author.value_or(acl::v1::Author());
       batch->push_back(std::move(waiting_.front()));
     }
+    if (batch->empty()) return;
     const bool begun = Call<peer::v1::WriteResult>(
         request, std::ranges::max_element(*batch, {}, &Waiting::deadline)->deadline,
         &peer::v1::CatalogServer::Stub::AsyncWrite,

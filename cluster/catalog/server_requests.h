@@ -40,7 +40,7 @@ class ServerRequests {
   void Write(ProposalQueue::Proposal proposal);
   void Read(ReadMode mode, PendingRequests::Done done);
   // These send what waits.
-  void SendWrites();
+  void SendWrites(const peer::v1::Pulse& pulse);
   void SendReads();
   void SendHeartbeatIfDue(const peer::v1::Pulse& pulse);
   // Offers the writes that wait to `take`, until it has returned true for them.

@@ -5,13 +5,16 @@
 #include "absl/strings/str_format.h"
 #include "base/check.h"
 #include "base/log.h"
+#include "cluster/compat/log_version.h"
+#include "registry/config_entry.h"
 #include "registry/message_text.h"
 
 namespace pharos::cluster {
 namespace {
 
-// The magic number is "PH" and the form. Stored logs have forms 1 to 3, which are read alike.
-constexpr uint32_t kEntryForm = 3;
+// The magic number is "PH" and the form. All forms are read alike. An entry of kSteeringLogVersion
+// has a form that 0.6.0 refuses, because that release would apply it without its `cas`.
+constexpr uint32_t kPlainEntryForm = 3, kEntryForm = 4;
 constexpr uint32_t kEntryFamily = 0x50480000;
 constexpr size_t kEntryHeaderOctets = 8;
 constexpr size_t kEntryAlignment = 8;
@@ -43,6 +46,8 @@ absl::StatusOr<log::v1::Entry> DecodeWithInvalidText(std::string_view bytes) {
 
 bool IsKnown(const catalog::v1::Command& command) {
   if (command.change_case() == catalog::v1::Command::CHANGE_NOT_SET) return false;
+  if (command.has_set_entry() || command.has_delete_entry())
+    return registry::EntryChangeOf(command).has_value();
   return std::all_of(command.batch().commands().begin(), command.batch().commands().end(), IsKnown);
 }
 
@@ -50,7 +55,8 @@ std::string EncodeEntry(const log::v1::Entry& entry) {
   std::string octets(kEntryHeaderOctets, '\0');
   CHECK(entry.AppendToString(&octets));
   auto* const header = reinterpret_cast<uint8_t*>(octets.data());
-  StoreU32(header, kEntryFamily | kEntryForm);
+  const bool is_plain = LogVersionOf(entry) < kSteeringLogVersion;
+  StoreU32(header, kEntryFamily | (is_plain ? kPlainEntryForm : kEntryForm));
   StoreU32(header + 4, static_cast<uint32_t>(octets.size() - kEntryHeaderOctets));
   octets.append((kEntryAlignment - octets.size() % kEntryAlignment) % kEntryAlignment, '\0');
   return octets;

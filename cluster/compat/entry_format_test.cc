@@ -20,13 +20,13 @@ TEST(EntryFormat, EveryStoredFormIsReadAndALaterOneIsRefused) {
   const log::v1::Entry entry = EntryWithCommand("register { node { name: 'alpha' } }");
   std::string bytes = EncodeEntry(entry);
   ASSERT_EQ(bytes.substr(0, 4), std::string("PH\0\3", 4));
-  for (const char form : {'\1', '\2', '\3'}) {
+  for (const char form : {'\1', '\2', '\3', '\4'}) {
     bytes[3] = form;
     const absl::StatusOr<log::v1::Entry> decoded = DecodeEntry(AsOctets(bytes));
     ASSERT_TRUE(decoded.ok()) << decoded.status();
     EXPECT_EQ(decoded->SerializeAsString(), entry.SerializeAsString());
   }
-  bytes[3] = '\4';
+  bytes[3] = '\5';
   EXPECT_TRUE(absl::IsFailedPrecondition(DecodeEntry(AsOctets(bytes)).status()));
 }
 

@@ -41,6 +41,17 @@ std::string DescribeOldServer(std::string_view name, std::string_view version) {
       PrintablePeerText(name), PrintablePeerText(ReleaseOf(version)), kVersion, kOldestRelease);
 }
 
+bool IgnoresSteering(std::string_view version) {
+  return !version.empty() && strverscmp(ReleaseOf(version).c_str(), kSteeringRelease) < 0;
+}
+
+std::string DescribeServerWithoutSteering(std::string_view name, std::string_view version) {
+  return absl::StrFormat(
+      "server %s runs Pharos %s, and is not added, because it cannot read the cluster's "
+      "service-resolver and service-splitter entries; upgrade it to %s or later",
+      PrintablePeerText(name), PrintablePeerText(ReleaseOf(version)), kSteeringRelease);
+}
+
 absl::Status AdmitReader(std::string_view caller, uint32_t log_version, std::string_view version) {
   if (log_version >= kLogVersionMin) return absl::OkStatus();
   absl::Status refusal = absl::FailedPreconditionError(absl::StrFormat(

@@ -44,7 +44,7 @@ peer::v1::FollowRequest CatalogFollower::Begin() {
   request.set_cluster_id(state_.cluster_id());
   if (begun_at_ == 0) return request;
   request.set_at_least(state_.last_index());
-  if (!broken_) request.set_index(state_.last_index());
+  if (!broken_ && !state_.lacks_steering()) request.set_index(state_.last_index());
   return request;
 }
 

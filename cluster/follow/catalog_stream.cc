@@ -78,15 +78,15 @@ void CatalogStream::OnApplied(uint64_t index, Octets entry, uint64_t previous_fi
   counters_.ring_changes = ring_.size();
 }
 
-void CatalogStream::OnQueryToken(uint64_t index) {
+void CatalogStream::OnNewerEntry(uint64_t index) {
   const MutexLock lock(mutex_);
-  query_token_index_ = index;
+  newer_entry_index_ = index;
 }
 
 void CatalogStream::OnRestored(uint64_t index) {
   const MutexLock lock(mutex_);
   ring_.Reset(index);
-  query_token_index_ = 0;
+  newer_entry_index_ = 0;
 }
 
 void CatalogStream::OnEarlierEntries(const EarlierEntries& earlier) {
@@ -133,7 +133,7 @@ absl::StatusOr<std::unique_ptr<CatalogStream::Follower>> CatalogStream::Follow(
   follower->cluster_id_ = request.cluster_id();
   follower->at_least_ = std::max(request.at_least(), request.index());
   follower->resume_at_ = request.index();
-  follower->reads_query_digests_ = !request.version().empty();
+  follower->reads_newer_entries_ = !request.version().empty();
   follower->connection_ = std::move(connection);
   follower->node_key_ = request.node_key();
   follower->pool_cluster_id_ = request.pool_cluster_id();
@@ -171,9 +171,9 @@ std::vector<uint64_t> CatalogStream::Contacts() const {
   return keys;
 }
 
-// An agent of 0.6.0 reads the digest of a prepared query's token only in an image.
+// An agent of 0.6.0 gets an image in place of an entry that it cannot apply.
 bool CatalogStream::Covers(uint64_t index, const Follower& follower) const {
-  return ring_.Covers(index) && (follower.reads_query_digests_ || index >= query_token_index_);
+  return ring_.Covers(index) && (follower.reads_newer_entries_ || index >= newer_entry_index_);
 }
 
 // Not decided once: a server that is starting takes followers before it has read its log.

@@ -74,7 +74,7 @@ class CatalogStream {
     std::string cluster_id_;  // Of the catalog that it has, which is of this entry.
     uint64_t at_least_ = 0;
     uint64_t resume_at_ = 0;  // The index of the catalog that it came with; 0: none, or unusable.
-    bool reads_query_digests_ = false;
+    bool reads_newer_entries_ = false;
     std::string connection_;
     uint64_t node_key_ = 0, heard_ms_ = 0;
     std::vector<uint64_t> key_fingerprints_;
@@ -95,8 +95,8 @@ class CatalogStream {
   // On the raft thread.
   void SetClusterId(const std::string& cluster_id);
   void OnApplied(uint64_t index, Octets entry, uint64_t previous_fingerprint = 0);
-  // Before OnApplied, if that entry has the digest of a prepared query's token.
-  void OnQueryToken(uint64_t index);
+  // Before OnApplied, if that entry NeedsImageForOldClients (cluster/raft/state_machine.h).
+  void OnNewerEntry(uint64_t index);
   // The catalog is another one, of which no change is known.
   void OnRestored(uint64_t index);
   // Directly after OnRestored: the changes that led there.
@@ -151,7 +151,7 @@ class CatalogStream {
   CatalogStreamCounters counters_;
   mutable Mutex mutex_;
   ChangeRing ring_ ABSL_GUARDED_BY(mutex_);
-  uint64_t query_token_index_ ABSL_GUARDED_BY(mutex_) = 0;
+  uint64_t newer_entry_index_ ABSL_GUARDED_BY(mutex_) = 0;
   std::string cluster_id_ ABSL_GUARDED_BY(mutex_);
   absl::flat_hash_set<Follower*> followers_ ABSL_GUARDED_BY(mutex_);
   std::set<std::pair<std::string_view, Follower*>> by_connection_ ABSL_GUARDED_BY(mutex_);

@@ -62,7 +62,7 @@ class Server {
     ++index;
     ASSERT_TRUE(state.Apply(index, entry).ok());
     state.Publish();
-    if (HasQueryToken(entry)) stream.OnQueryToken(index);
+    if (NeedsImageForOldClients(entry)) stream.OnNewerEntry(index);
     const std::string octets = WithoutSecrets(entry).value_or(EncodeEntry(entry));
     stream.OnApplied(index, AsOctets(octets), state.previous_fingerprint());
     stream.Wake();

@@ -14,8 +14,21 @@ void ForwardedWrites::Pump() {
   // Nothing is queued for a connection that is not up: it can still go to the next leader.
   while (!waiting_.empty() && sent_.size() < WaitingProposals::kInflightMax &&
          node_.host.Reaches(leader)) {
-    if (!Forward(leader, waiting_.TakeBatch())) return;
+    ProposalBatch batch = waiting_.TakeBatch();
+    RefuseUnreadable(leader, batch);
+    if (!batch.empty() && !Forward(leader, std::move(batch))) return;
   }
+}
+
+// An older leader would put a field that it does not know into the log.
+void ForwardedWrites::RefuseUnreadable(uint64_t leader, ProposalBatch& batch) const {
+  std::erase_if(batch, [&](const Proposal& proposal) {
+    if (proposal.log_version <= kLogVersionMin) return false;
+    const absl::Status readable =
+        CheckReads(servers_.Find(leader).value_or(peer::v1::Server()), proposal.log_version);
+    if (!readable.ok()) proposal.done(readable);
+    return !readable.ok();
+  });
 }
 
 bool ForwardedWrites::Forward(uint64_t leader, ProposalBatch batch) {

@@ -5,13 +5,15 @@
 #include <cstdint>
 
 #include "cluster/raft/node_context.h"
+#include "cluster/raft/server_health.h"
 #include "cluster/raft/waiting_proposals.h"
 
 namespace pharos::cluster {
 
 class ForwardedWrites {
  public:
-  ForwardedWrites(NodeContext& node, WaitingProposals& waiting) : node_(node), waiting_(waiting) {}
+  ForwardedWrites(NodeContext& node, WaitingProposals& waiting, const ServerHealth& servers)
+      : node_(node), waiting_(waiting), servers_(servers) {}
 
   // Sends what waits. For a server that does not lead.
   void Pump();
@@ -30,11 +32,13 @@ class ForwardedWrites {
     ProposalBatch batch;
   };
 
+  void RefuseUnreadable(uint64_t leader, ProposalBatch& batch) const;
   // False if sending failed; the batch then waits again.
   bool Forward(uint64_t leader, ProposalBatch batch);
 
   NodeContext& node_;
   WaitingProposals& waiting_;
+  const ServerHealth& servers_;
   DeadlineQueue<uint64_t, Sent> sent_;  // By request ID.
   uint64_t count_ = 0;
 };

@@ -15,9 +15,10 @@
 
 namespace pharos::cluster {
 
-// The newest version; newer ones are refused. Version 2 has blocks of keys and sessions, and
-// version 3 internal entries in them. An image is written in the oldest version that can hold it.
-inline constexpr uint32_t kImageVersion = 3;
+// The newest version; newer ones are refused. Version 2 has blocks of keys and sessions,
+// version 3 internal entries in them, and version 4 a server's resolvers and splitters. An image is
+// written in the oldest version that can hold it.
+inline constexpr uint32_t kImageVersion = 4;
 // How such a block begins, and no serialized message does.
 inline constexpr std::string_view kKeysBlock("\0kv", 3);
 // A longer block is none of ours.

@@ -63,12 +63,12 @@ TEST(ImageFile, EveryDamageIsNoticed) {
 
 TEST(ImageFile, ANewerVersionIsToldApartFromDamage) {
   std::string file = MakeImageFile({"block"});
-  file[11] = 4;
+  file[11] = 5;
   std::vector<std::string> read;
   const absl::Status status = Read(file, read);
   EXPECT_TRUE(absl::IsFailedPrecondition(status));
   EXPECT_EQ(std::string(status.message()),
-            "the catalog snapshot has format version 4; this version of Pharos reads up to 3: "
+            "the catalog snapshot has format version 5; this version of Pharos reads up to 4: "
             "upgrade Pharos");
 }
 

@@ -10,6 +10,7 @@
 #include "base/check.h"
 #include "cluster/raft/peer_status.h"
 #include "cluster/raft/server_names.h"
+#include "registry/records.h"
 
 namespace pharos::cluster {
 namespace {
@@ -56,6 +57,13 @@ bool FreesSpace(const Proposal& proposal) {
           std::ranges::all_of(request.transaction().operations(), deletes));
 }
 
+// Whether the command changes or deletes a resolver or a splitter that exists.
+bool ChangesSteering(const registry::EntryTable& entries, const catalog::v1::Command& command) {
+  if (!command.has_set_entry() && !command.has_delete_entry()) return false;
+  const std::optional<registry::EntryChange> change = registry::EntryChangeOf(command);
+  return change && entries.Find(change->kind, registry::LowerCase(change->name)) != nullptr;
+}
+
 }  // namespace
 
 void LeaderWrites::Accept(Proposal proposal) {
@@ -73,6 +81,7 @@ void LeaderWrites::Accept(Proposal proposal) {
                 !entry->requests().empty())) {
     return proposal.done(absl::InvalidArgumentError("expected a restore or Autopilot settings"));
   }
+  proposal.log_version = std::max(proposal.log_version, LogVersionOf(proposal.command));
   proposal.deadline = node_.HoldDeadline();
   parts_.waiting.Add(std::move(proposal));
 }
@@ -173,10 +182,18 @@ void LeaderWrites::AnswerRenewals(ProposalBatch& batch) {
   });
 }
 
+// An older agent must not keep an operator from switching back, or from removing an entry.
+absl::Status LeaderWrites::CheckReaders(const Proposal& proposal) const {
+  if (ChangesSteering(node_.state.entries(), proposal.command)) return absl::OkStatus();
+  absl::Status readable = parts_.servers.CheckReads(proposal.log_version);
+  if (!readable.ok() || !proposal.command.has_set_entry()) return readable;
+  return node_.host.CheckAgentsSteer();
+}
+
 // The state's limit does not apply to a restore, as the backup may be all that is left.
 void LeaderWrites::RefuseInadmissible(ProposalBatch& batch) {
   std::erase_if(batch, [this](const Proposal& proposal) {
-    absl::Status admitted = parts_.servers.CheckReads(proposal.log_version);
+    absl::Status admitted = CheckReaders(proposal);
     if (admitted.ok()) admitted = node_.engine.Admit(FreesSpace(proposal));
     if (admitted.ok()) {
       admitted =

@@ -44,6 +44,7 @@ class LeaderWrites {
   // Returns whether it has put the end of the batch back.
   bool HoldServerChanges(ProposalBatch& batch);
   void AnswerRenewals(ProposalBatch& batch);
+  absl::Status CheckReaders(const Proposal& proposal) const;
   void RefuseInadmissible(ProposalBatch& batch);
   void ProposeBatch(ProposalBatch batch);
 

@@ -51,8 +51,10 @@ class RaftNodeHost {
   virtual absl::Status CheckIsKept(const catalog::v1::Command& /*command*/) {
     return absl::OkStatus();
   }
-  // Before OnApplied, if the entry sets a prepared query with a token.
-  virtual void OnQueryToken(uint64_t /*index*/) {}
+  // The leader refuses a new resolver or splitter with this error.
+  virtual absl::Status CheckAgentsSteer() { return absl::OkStatus(); }
+  // Before OnApplied, if NeedsImageForOldClients.
+  virtual void OnNewerEntry(uint64_t /*index*/) {}
   // An entry was applied; for who checks that all servers apply the same, and who passes it on.
   virtual void OnApplied(uint64_t /*index*/, Octets /*entry*/) {}
   // The catalog was replaced as a whole by one in which `index` was applied last.

@@ -157,7 +157,7 @@ class RaftNode : private RaftEngineHost {
   SessionTimers sessions_{node_};
   WaitingProposals waiting_;
   LeaderWrites leader_writes_{node_, {waiting_, health_, reads_, sessions_, state_limit_}};
-  ForwardedWrites forwarded_{node_, waiting_};
+  ForwardedWrites forwarded_{node_, waiting_, health_};
 
   uint64_t last_leader_ = 0;  // The last that was known.
   bool is_proposing_cluster_id_ = false;

@@ -250,6 +250,7 @@ TEST(RaftNode, NothingIsPutIntoTheLogThatAServerCannotRead) {
     peer::v1::Server upgraded = trio.node(id).self();
     upgraded.set_log_version(kLogVersion + 1);
     trio.node(leader).Learn(upgraded, true);
+    if (id == leader) trio.node(other).Learn(upgraded, true);
   };
   EXPECT_TRUE(propose(other, kLogVersionMin).ok()) << "no server has to report this version";
   for (uint64_t id = 1; id <= 3; ++id) {

@@ -31,7 +31,8 @@ bool IsLarge(const kv::Store& store) {
          kLargeStoreBytes;
 }
 
-uint32_t ImageVersionFor(const kv::Store& store) {
+uint32_t ImageVersionFor(const registry::Snapshot& catalog, const kv::Store& store) {
+  if (catalog.entries().steering_count() > 0) return 4;
   return store.internal.size() > 0 ? 3 : store.is_in_use() ? 2 : 1;
 }
 
@@ -104,6 +105,10 @@ uint64_t FingerprintOf(uint64_t index, const log::v1::Entry& entry) {
 
 bool HasQueryToken(const log::v1::Entry& entry) {
   return std::ranges::any_of(entry.commands(), SetsQueryToken);
+}
+
+bool NeedsImageForOldClients(const log::v1::Entry& entry) {
+  return HasQueryToken(entry) || LogVersionOf(entry) > kLogVersionMin;
 }
 
 std::optional<std::string> WithoutSecrets(const log::v1::Entry& entry) {
@@ -298,7 +303,8 @@ ByteSource StateMachine::TakeImage(uint64_t term, int64_t time_unix_ms, registry
   info.set_index(last_index_);
   info.set_fingerprint(fingerprint_);
   info.set_term(term);
-  info.set_log_version(kLogVersionMin);
+  const bool steers = lacks_steering_ || entries().steering_count() > 0;
+  info.set_log_version(steers ? kSteeringLogVersion : kLogVersionMin);
   info.set_time_unix_ms(time_unix_ms);
   *info.mutable_autopilot() = autopilot_;
   // What is being restored has secrets, too; who may not have them takes an image of it once it is
@@ -319,7 +325,7 @@ ByteSource StateMachine::TakeImage(uint64_t term, int64_t time_unix_ms, registry
                                : std::make_shared<const Published<registry::Snapshot>::Pin>(guard);
   return [info = std::move(info), pin = std::move(pin), keys = std::move(keys),
           secrets](const ByteSink& sink) {
-    ImageStreamWriter writer(sink, keys == nullptr ? 1 : ImageVersionFor(**keys));
+    ImageStreamWriter writer(sink, keys == nullptr ? 1 : ImageVersionFor(**pin, **keys));
     writer.Add(info.SerializeAsString());
     const auto add = [&writer](const std::string& chunk) { writer.Add(chunk); };
     registry::WriteImage(**pin, add, secrets);
@@ -436,6 +442,7 @@ void StateMachine::Adopt(IncomingImage::Parts read) {
   key_effect_index_ = read.info.key_effect_index();
   if (read.keys.is_in_use() || keys().is_in_use()) keys_.Replace(std::move(read.keys));
   autopilot_ = read.info.autopilot();
+  lacks_steering_ = read.info.log_version() == kSteeringLogVersion && read.header.entries() == 0;
   Replace(std::move(read.catalog));
 }
 

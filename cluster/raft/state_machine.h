@@ -37,6 +37,8 @@ uint64_t FingerprintOf(uint64_t index, const log::v1::Entry& entry);
 
 // Whether the entry sets a prepared query that has a token, or the digest of one.
 bool HasQueryToken(const log::v1::Entry& entry);
+// Whether a client agent of 0.6.0 cannot apply the entry, and must take its effect from an image.
+bool NeedsImageForOldClients(const log::v1::Entry& entry);
 
 // The octets of an entry as agents get it that are no servers: tokens and prepared queries have the
 // digests of their secrets, auth methods and binding rules are left out, and so is a backup that is
@@ -151,6 +153,10 @@ class StateMachine {
   void Adopt(IncomingImage::Parts read);
   // Of all that was applied.
   const acl::State& acl() const { return catalog_->head().acl(); }
+  const registry::EntryTable& entries() const { return catalog_->head().entries(); }
+  // The image that was adopted last had lost its resolvers and splitters: a client agent of 0.6.0
+  // skips them, and keeps the image's log version when it stores it again.
+  bool lacks_steering() const { return lacks_steering_; }
   // What an image says of itself, once all of it was found to be whole.
   struct Contents {
     log::v1::ImageInfo info;
@@ -215,7 +221,7 @@ class StateMachine {
   log::v1::Autopilot autopilot_;
   RestoreParts restore_;
   std::string temporary_directory_;
-  bool unpublished_ = false;
+  bool unpublished_ = false, lacks_steering_ = false;
   Published<registry::Snapshot> published_;
   kv::Writer keys_;
   Published<kv::Store> published_keys_{std::make_unique<const kv::Store>()};

@@ -4,6 +4,7 @@
 
 #include "http/api/catalog_read.h"
 #include "http/ui/row_parts.h"
+#include "http/ui/steered_name.h"
 #include "registry/records.h"
 
 namespace pharos::http {
@@ -59,6 +60,7 @@ void WriteRow(const RowSource& source, const InstanceRow& row, JsonWriter& json)
   json.UintField("Weight", instance.srv_weight);
   json.BoolField("InDns", row.in_dns && !served.is_api_only());
   if (served.is_api_only()) json.BoolField("ApiOnly", row.in_dns);
+  if (IsSteered(source, row.service)) json.BoolField("Steered", true);
   json.Field("State", NameOf(row.state));
   json.UintField("Checks", checks.size());
   json.UintField("CriticalChecks", std::ranges::count_if(checks, [](const auto* check) {
@@ -111,6 +113,7 @@ void WriteInstanceRows(const RowSource& source, const InstancesOf& of, const Lis
       page.next, json);
   if (!of.service.empty() && last) {
     ServedFields(in_dns->count(), in_dns->is_api_only(), json);
+    if (IsSteered(source, *last)) json.BoolField("Steered", true);
     json.UintField("Registered", last->registered());
     json.BeginArray("ServiceTags");
     last->ForEachTag([&json](const std::string& tag) { json.String(tag); });

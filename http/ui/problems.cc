@@ -9,6 +9,7 @@
 #include "dns/answer/answer_limits.h"
 #include "http/api/catalog_read.h"
 #include "http/ui/row_parts.h"
+#include "http/ui/steered_name.h"
 #include "registry/records.h"
 
 namespace pharos::http {
@@ -31,7 +32,7 @@ struct Problem {
   Rank rank = Rank::kWarning;
   std::string kind = {}, name = {};
   size_t in_dns = 0, registered = 0, critical = 0, maintenance = 0, warning = 0, hidden = 0;
-  bool is_api_only = false;
+  bool is_api_only = false, is_steered = false;
   std::string cause_kind = {}, cause_name = {};  // Of a node: gossip, check or maintenance.
   std::string output = {};
   std::set<std::string> services = {};       // Of a node: those that it takes instances from.
@@ -88,22 +89,30 @@ class ServiceJudge {
       : source_(source),
         service_(service),
         bad_nodes_(bad_nodes),
-        in_dns_(source.config, service, source.questions) {}
+        in_dns_(source.config, service, source.questions),
+        resolution_(ResolutionOf(source, service, in_dns_)) {}
 
-  bool resolves() const { return in_dns_.count() > 0; }
+  bool resolves() const { return resolution_ != Resolution::kNone; }
+  bool is_elsewhere() const { return resolution_ == Resolution::kElsewhere; }
   bool is_api_only() const { return in_dns_.is_api_only(); }
 
   // nullopt: nothing is wrong, or only with nodes.
   std::optional<Problem> Judge() {
-    if (in_dns_.count() == service_.registered() && service_.passing() == service_.registered()) {
+    if (resolves() && in_dns_.count() == service_.registered() &&
+        service_.passing() == service_.registered()) {
       return std::nullopt;
     }
     problem_ = {.kind = "service", .name = std::string(service_.name())};
     problem_.in_dns = in_dns_.count();
     problem_.is_api_only = is_api_only();
+    problem_.is_steered = IsSteered(source_, service_);
     problem_.registered = service_.registered();
     problem_.warning = service_.healthy() - service_.passing();
     in_dns_.ForEachLeftOut([this](const registry::Instance& instance) { Count(instance); });
+    if (!resolves() && in_dns_.count() > 0) {
+      all_.own = true;
+      problem_.output = "No target of its resolver or splitter has a healthy instance";
+    }
     if (!resolves()) Blame(problem_.name, "", all_, Rank::kNotInDns);
     for (const auto& [tag, causes] : by_tag_) {
       if (TagResolves(tag)) continue;
@@ -165,10 +174,17 @@ class ServiceJudge {
       if (!own) causes.nodes.insert(node);
     };
     add(all_);
-    if (!resolves() || is_api_only()) return;
+    if (!resolves() || is_api_only() || IsRedirected()) return;
     for (const std::string& tag : instance.service->tags) {
       if (IsHostName(tag)) add(by_tag_[registry::LowerCase(tag)]);
     }
+  }
+
+  // Its tags then stand for the instances of the redirect's target.
+  bool IsRedirected() const {
+    const registry::ConfigEntry* const resolver =
+        source_.snapshot.entries().Find(registry::EntryKind::kResolver, service_.entry().name);
+    return resolver != nullptr && resolver->redirect;
   }
 
   bool TagResolves(const std::string& tag) const {
@@ -215,6 +231,7 @@ class ServiceJudge {
   const SeenService& service_;
   BadNodes& bad_nodes_;
   const InDns in_dns_;
+  const Resolution resolution_;
   Problem problem_;
   Causes all_;
   std::map<std::string, Causes> by_tag_;
@@ -238,6 +255,7 @@ void WriteProblem(const Problem& problem, JsonWriter& json) {
   json.Field("Name", problem.name);
   json.Field("State", problem.rank <= Rank::kNodeFailed ? "critical" : "warning");
   ServedFields(problem.in_dns, problem.is_api_only, json);
+  if (problem.is_steered) json.BoolField("Steered", true);
   json.UintField("Registered", problem.registered);
   json.UintField("Critical", problem.critical);
   json.UintField("Maintenance", problem.maintenance);
@@ -266,7 +284,7 @@ void WriteProblems(const RowSource& source, const std::vector<BadRecursor>& recu
                    JsonWriter& json) {
   BadNodes bad_nodes;
   std::vector<Problem> problems;
-  size_t services = 0, instances = 0, not_in_dns = 0, api_only = 0, nodes = 0;
+  size_t services = 0, instances = 0, not_in_dns = 0, api_only = 0, elsewhere = 0, nodes = 0;
   source.ForEachNode([&](const SeenNode& node) {
     ++nodes;
     if (auto problem = JudgeNode(source, node))
@@ -278,6 +296,7 @@ void WriteProblems(const RowSource& source, const std::vector<BadRecursor>& recu
     ServiceJudge judge(source, service, bad_nodes);
     not_in_dns += judge.resolves() ? 0 : 1;
     api_only += judge.resolves() && judge.is_api_only() ? 1 : 0;
+    elsewhere += judge.is_elsewhere() ? 1 : 0;
     if (std::optional<Problem> problem = judge.Judge()) problems.push_back(*std::move(problem));
   });
   for (auto& [node, problem] : bad_nodes) problems.push_back(std::move(problem));
@@ -297,6 +316,7 @@ void WriteProblems(const RowSource& source, const std::vector<BadRecursor>& recu
   json.UintField("Total", services);
   json.UintField("NotInDns", not_in_dns);
   if (api_only > 0) json.UintField("ApiOnly", api_only);
+  if (elsewhere > 0) json.UintField("Elsewhere", elsewhere);
   json.EndObject();
   json.UintField("Instances", instances);
   json.UintField("Nodes", nodes);

@@ -51,13 +51,18 @@ absl::StatusOr<ListQuery> ReadQuery(const Request& request,
 constexpr std::array<std::string_view, 1> kStatusSort = {"status"};
 
 // What may change any list of the whole catalog.
-std::vector<Topic> AllTopics() { return {Topic::Services(), Topic::Checks(), Topic::Nodes()}; }
+std::vector<Topic> AllTopics() {
+  return {Topic::Services(), Topic::Checks(), Topic::Nodes(), Topic::Entries()};
+}
 
 // Of a whole catalog, or of what the request's token sees.
 Reading MakeReading(const UiSources& sources, const std::shared_ptr<Access>& access, Write write) {
   return {
       .topics = AllTopics(),
-      .index = &Snapshot::instances_index,
+      .index =
+          [](const Snapshot& snapshot) {
+            return std::max(snapshot.instances_index(), snapshot.entries_index());
+          },
       .write =
           [&sources, access, write = std::move(write)](const Snapshot& snapshot, JsonWriter& json) {
             static const dns::AnswerConfig kUsual;
@@ -111,9 +116,9 @@ absl::StatusOr<Reading> ReadInstances(const UiSources& sources, const Request& r
                     WriteInstanceRows(source, of, query, json);
                   });
   if (!of.service.empty()) {
-    reading.topics = {Topic::Service(of.service)};
+    reading.topics = {Topic::Service(of.service), Topic::Entries()};
     reading.index = [name = of.service](const Snapshot& snapshot) {
-      return snapshot.ServiceIndex(name);
+      return std::max(snapshot.ServiceIndex(name), snapshot.entries_index());
     };
   }
   return reading;

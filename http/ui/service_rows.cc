@@ -3,6 +3,7 @@
 #include <limits>
 
 #include "http/ui/row_parts.h"
+#include "http/ui/steered_name.h"
 
 namespace pharos::http {
 namespace {
@@ -13,14 +14,14 @@ struct ServiceRow {
   SortKey key = {};
   SeenService service;
   size_t in_dns = 0, maintenance = 0;
-  bool is_api_only = false;
+  bool is_api_only = false, resolves = false;
   const registry::Instance* failing = nullptr;  // The first that is not well.
 
   size_t registered() const { return service.registered(); }
-  bool partly() const { return in_dns > 0 && in_dns < registered(); }
+  bool partly() const { return resolves && in_dns < registered(); }
   bool warns() const { return service.passing() < registered(); }
   // What fails more comes first.
-  uint64_t rank() const { return in_dns == 0 ? 0 : partly() ? 1 : warns() ? 2 : 3; }
+  uint64_t rank() const { return !resolves ? 0 : partly() ? 1 : warns() ? 2 : 3; }
 };
 
 ServiceRow MakeRow(const RowSource& source, const SeenService& service) {
@@ -28,6 +29,7 @@ ServiceRow MakeRow(const RowSource& source, const SeenService& service) {
   const InDns in_dns(source.config, service, source.questions);
   row.in_dns = in_dns.count();
   row.is_api_only = in_dns.is_api_only();
+  row.resolves = ResolutionOf(source, service, in_dns) != Resolution::kNone;
   in_dns.ForEachLeftOut([&](const registry::Instance& instance) {
     const bool rests = StateOf(source.snapshot, instance) == RowState::kMaintenance;
     if (rests) ++row.maintenance;
@@ -42,7 +44,7 @@ ServiceRow MakeRow(const RowSource& source, const SeenService& service) {
 
 bool IsWanted(const ServiceRow& row, std::string_view status) {
   if (status.empty()) return true;
-  if (status == "not-in-dns") return row.in_dns == 0;
+  if (status == "not-in-dns") return !row.resolves;
   if (status == "partly") return row.partly();
   if (status == "critical") return row.service.healthy() < row.registered();
   if (status == "warning") return row.rank() == 2;
@@ -53,9 +55,10 @@ void WriteRow(const RowSource& source, const ServiceRow& row, JsonWriter& json) 
   json.BeginObject();
   json.Field("Name", row.service.name());
   ServedFields(row.in_dns, row.is_api_only, json);
+  if (IsSteered(source, row.service)) json.BoolField("Steered", true);
   json.UintField("Registered", row.registered());
   json.UintField("Maintenance", row.maintenance);
-  json.Field("State", NameOf(row.in_dns == 0  ? RowState::kCritical
+  json.Field("State", NameOf(!row.resolves    ? RowState::kCritical
                              : row.rank() < 3 ? RowState::kWarning
                                               : RowState::kPassing));
   json.BeginArray("Tags");
@@ -83,7 +86,7 @@ void WriteServices(const RowSource& source, const ListQuery& query, JsonWriter& 
     if (!query.words.empty() && !Fits(query.words, source.snapshot, service)) return;
     ServiceRow row = MakeRow(source, service);
     ++all;
-    not_in_dns += row.in_dns == 0 ? 1 : 0;
+    not_in_dns += !row.resolves ? 1 : 0;
     partly += row.partly() ? 1 : 0;
     warning += row.rank() == 2 ? 1 : 0;
     maintenance += row.maintenance > 0 ? 1 : 0;

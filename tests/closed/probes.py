@@ -35,6 +35,7 @@ HTTP_REQUESTS = {
     "reads a key": ("GET", f"kv/{KEY}?stale"),
     "writes a key": ("PUT", "kv/intruder", "1"),
     "registers a service": ("PUT", "agent/service/register", {"Name": "intruder"}),
+    "steers a name": ("PUT", "config", {"Kind": "service-resolver", "Name": "intruder"}),
     "reads the gossip key": ("GET", "operator/keyring?local-only=true"),
     "saves a snapshot": ("GET", "snapshot?stale"),
 }

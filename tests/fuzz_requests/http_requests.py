@@ -28,7 +28,13 @@ BODIES = {
         {"Name": "web", "Service": {"Service": "web", "Tags": ["a"], "Near": "_agent", "NodeMeta": {"k": "v"},
                                     "Failover": {"NearestN": 1, "Datacenters": ["dc2"]}}, "DNS": {"TTL": "1s"}},
         {"Name": "", "Template": {"Type": "name_prefix_match", "Regexp": "(.*)"}, "Service": {"Service": "${match(1)}"}}],
-    "/v1/config": [{"Kind": "ingress-gateway", "Name": "web", "Listeners": [{"Port": 1, "Services": [{"Name": "web"}]}]}],
+    "/v1/config": [
+        {"Kind": "ingress-gateway", "Name": "web", "Listeners": [{"Port": 1, "Services": [{"Name": "web"}]}]},
+        {"Kind": "service-resolver", "Name": "web", "DefaultSubset": "a", "ConnectTimeout": "1s", "Meta": {"k": "v"},
+         "Subsets": {"a": {"Filter": "a in Service.Tags", "OnlyPassing": True}, "b": {}},
+         "Failover": {"a": {"Targets": [{"ServiceSubset": "b"}, {"Datacenter": "dc2"}]}, "*": {"Service": "db", "Datacenters": ["dc1"]}}},
+        {"Kind": "service-resolver", "Name": "db", "Redirect": {"Service": "web", "Namespace": "default"}, "LoadBalancer": {}},
+        {"Kind": "service-splitter", "Name": "web", "Splits": [{"Weight": 99.5}, {"Weight": 0.5, "Service": "db"}]}],
     "/v1/acl/policy": [{"Name": "web", "Description": "d", "Rules": 'node "a" { policy = "read" }', "Datacenters": ["dc1"]}],
     "/v1/acl/role": [{"Name": "web", "Policies": [{"Name": "web"}], "ServiceIdentities": [{"ServiceName": "web"}]}],
     "/v1/acl/auth-method": [{"Name": "web", "Type": "kubernetes", "MaxTokenTTL": "1m", "Description": "d",
@@ -45,7 +51,9 @@ BODIES = {
 ENDINGS = {
     "/v1/agent/token/": ["default", "agent_master"], "/v1/agent/check/": ["alive", "service:web-1"],
     "/v1/agent/service/": ["web-1", "web-1?enable=true", "web-1?enable=false"],
-    "/v1/agent/maintenance": ["?enable=true", "?enable=false"], "/v1/config/": ["ingress-gateway", "ingress-gateway/web"],
+    "/v1/agent/maintenance": ["?enable=true", "?enable=false"],
+    "/v1/config/": ["ingress-gateway", "ingress-gateway/web", "service-resolver", "service-resolver/web", "service-splitter/web?cas=1"],
+    "/v1/config": ["", "?cas=0"], "/v1/ui/targets": ["?service=web", "?service=db"],
     "/v1/query/": ["{id}", "{id}/execute", "{id}/explain"], "/v1/acl/token/": ["{id}", "{id}/clone"],
     "/v1/dns/explain": ["?name=web.service.consul", "?name=web.query.consul"], "/v1/ui/instances": ["?service=web"],
 }

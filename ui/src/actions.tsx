@@ -56,8 +56,8 @@ export function Action({ title, verb, danger, command, typed, unsaved, run, done
   );
 }
 
-const whereServed = (row: InstanceRow) => (row.ApiOnly === undefined ? 'in DNS' : 'in the API');
-const withoutInstances = (row: InstanceRow) => (row.ApiOnly === undefined ? 'clients get NXDOMAIN' : 'clients find no healthy one');
+const whereServed = (row: InstanceRow) => (row.ApiOnly !== undefined ? 'in the API' : row.Steered ? 'healthy' : 'in DNS');
+const withoutInstances = (row: InstanceRow) => (row.ApiOnly !== undefined ? 'clients find no healthy one' : `clients get NXDOMAIN${row.Steered ? ', unless another target is healthy' : ''}`);
 
 export function Maintenance({ id, name, resting, row, onClose }: { id: string; name: string; resting: boolean; row: InstanceRow; onClose: () => void }) {
   const stays = othersServed(row);

@@ -21,6 +21,7 @@ export interface PageOf<Row> {
 export interface Served {
   InDns: number;
   ApiOnly?: number;
+  Steered?: boolean; // A resolver or splitter decides which of these instances the name has.
 }
 export interface ServiceRow extends Served {
   Name: string;
@@ -43,6 +44,7 @@ export interface InstanceRow {
   Weight: number;
   InDns: boolean;
   ApiOnly?: boolean;
+  Steered?: boolean;
   State: State;
   Checks: number;
   CriticalChecks: number;
@@ -56,7 +58,24 @@ export interface Instances extends PageOf<InstanceRow> {
   InDns?: number; // Of the whole service; not there if nobody has registered it.
   ApiOnly?: number;
   Registered?: number;
+  Steered?: boolean;
   ServiceTags?: string[];
+}
+export interface Target {
+  Name: string;
+  Service: string;
+  Datacenter: string;
+  Weight: number; // In percent, as is Share.
+  Share: number;
+  Instances: number;
+  Healthy: number;
+  Failover: boolean;
+  Stale: boolean;
+  Fault: string;
+}
+export interface Steering {
+  Targets: Target[]; // Empty if the name is not steered.
+  Subsets: { Name: string; Filter: string; Instances: number; Healthy: number }[];
 }
 export interface Group {
   Output: string;
@@ -97,7 +116,7 @@ export interface Problem extends Served {
   Since: string | null;
 }
 export interface Problems {
-  Services: { Total: number; NotInDns: number; ApiOnly?: number };
+  Services: { Total: number; NotInDns: number; ApiOnly?: number; Elsewhere?: number };
   Instances: number;
   Nodes: number;
   Total: number;

@@ -34,6 +34,10 @@ function getsOfAll(problem: Problem): [string, string, boolean] {
     return all > inDns ? [excluded, `affecting ${list(problem.Services, problem.ServicesTotal)}`, false] : ['no impact', all ? 'its instances stay in DNS' : 'nothing is registered on this node', false];
   }
   if (problem.ApiOnly !== undefined) return [`${num(problem.ApiOnly)} of ${count(all, 'instance')}`, `through the API only${warning ? `; ${num(warning)} with a warning` : ''}`, !problem.ApiOnly];
+  if (problem.Steered) {
+    const healthy = `${num(inDns)} of ${count(all, 'instance')}`;
+    return lost ? ['NXDOMAIN', `for ${lost}; ${healthy} healthy`, true] : [healthy, 'healthy; the name is steered', false];
+  }
   if (lost && inDns) return ['NXDOMAIN', `for ${lost}; ${num(inDns)} of ${num(all)} instances are in DNS`, true];
   if (problem.Hidden) return [`${num(inDns)} of ${num(all)} instances`, `${num(problem.Hidden)} hidden from DNS`, !inDns];
   const warned = all - inDns - critical - rests; // Excluded by only_passing.

@@ -35,6 +35,7 @@ SERVICE = {"Name": HIDDEN, "ID": HIDDEN, "Port": 1}
 CHECK = {"Name": "c", "TTL": "1h", "ServiceID": HIDDEN}
 POLICY, ROLE, TOKEN = {"Name": "p"}, {"Name": "r"}, {"Description": "t"}
 KEY = {"Key": "ICEiIyQlJicoKSorLC0uLzAxMjM0NTY3ODk6Ozw9Pj8="}
+ENTRY_KINDS = ["ingress-gateway", "service-resolver", "service-splitter"]
 BODIES = {
     "/v1/acl/policy": POLICY, "/v1/acl/role": ROLE, "/v1/acl/token": TOKEN,
     "/v1/agent/check/register": CHECK,
@@ -43,7 +44,9 @@ BODIES = {
     "/v1/agent/token/": {"Token": "x"},
     "/v1/catalog/deregister": {"Node": HIDDEN},
     "/v1/catalog/register": {"Node": HIDDEN, "Address": "10.0.0.1"},
-    "/v1/config": {"Kind": "ingress-gateway", "Name": HIDDEN, "Listeners": []},
+    "/v1/config": [{"Kind": "ingress-gateway", "Name": HIDDEN, "Listeners": []}, {"Kind": "service-resolver", "Name": HIDDEN},
+                   {"Kind": "service-resolver", "Name": "web", "Failover": {"*": {"Service": HIDDEN}}},
+                   {"Kind": "service-splitter", "Name": "web", "Splits": [{"Weight": 100, "Service": HIDDEN}]}],
     "/v1/coordinate/update": {"Node": HIDDEN, "Coord": {"Vec": [0.0] * 8, "Error": 1.5, "Adjustment": 0, "Height": 1e-5}},
     "/v1/operator/autopilot/configuration": {"CleanupDeadServers": True},
     "/v1/operator/keyring": KEY,
@@ -52,16 +55,18 @@ BODIES = {
     "/v1/internal/acl/authorize": [{"Resource": "service", "Segment": HIDDEN, "Access": "read"}],
     "/v1/txn": [{"KV": {"Verb": "delete", "Key": HIDDEN}}, {"Node": {"Verb": "delete", "Node": {"Node": HIDDEN}}}],
 }
-ARGUMENTS = {"/v1/agent/token/": ["default"], "/v1/config/": [f"ingress-gateway/{HIDDEN}"],
+ARGUMENTS = {"/v1/agent/token/": ["default"],
+             "/v1/config/": [f"{kind}/{HIDDEN}" for kind in ENTRY_KINDS],
              "/v1/health/state/": ["any", "critical"],
              "/v1/query/": ["{query}"],
              **{f"/v1/session/{verb}/": ["{session}"] for verb in ("destroy", "info", "renew")}}
-READS = {"/v1/query/": ["{query}", f"{HIDDEN}/execute", f"{HIDDEN}/explain"]}
+READS = {"/v1/query/": ["{query}", f"{HIDDEN}/execute", f"{HIDDEN}/explain"],
+         "/v1/config/": ENTRY_KINDS + ARGUMENTS["/v1/config/"]}
 PARAMETERS = {
     "/v1/agent/maintenance": "enable=true", "/v1/agent/service/maintenance/": "enable=true",
     "/v1/dns/explain": f"name={HIDDEN}.service.consul", "/v1/ui/find": f"q={HIDDEN}",
     "/v1/ui/instances": f"service={HIDDEN}", "/v1/operator/raft/peer": "id=x",
-    "/v1/kv/": "raw", "/v1/event/list": f"name={HIDDEN}"}
+    "/v1/ui/targets": f"service={HIDDEN}", "/v1/kv/": "raw", "/v1/event/list": f"name={HIDDEN}"}
 # Who asks what it may do is told that it may not.
 HARMLESS = {"/v1/internal/acl/authorize"}
 
@@ -84,6 +89,9 @@ class EveryWayIn(unittest.TestCase):
             "Name": HIDDEN, "Address": SECRETS[0], "Tags": [SECRETS[2]],
             "Check": {"CheckID": HIDDEN, "TTL": "1h", "Notes": SECRETS[1]}})
         cls.query = cls.manage("POST", "/v1/query", {"Name": HIDDEN, "Service": {"Service": HIDDEN}})["ID"]
+        cls.manage("PUT", "/v1/config", {"Kind": "service-resolver", "Name": HIDDEN, "DefaultSubset": "all",
+                                         "Subsets": {"all": {"Filter": f'"{SECRETS[2]}" in Service.Tags'}}})
+        cls.manage("PUT", "/v1/config", {"Kind": "service-splitter", "Name": HIDDEN, "Splits": [{"Weight": 100}]})
         cls.session = cls.manage("PUT", "/v1/session/create", {"Node": HIDDEN, "NodeChecks": [], "Name": SECRETS[1]})["ID"]
         cls.manage("PUT", f"/v1/kv/{HIDDEN}", SECRETS[1])
         cls.manage("PUT", f"/v1/event/fire/{HIDDEN}")
@@ -108,7 +116,7 @@ class EveryWayIn(unittest.TestCase):
         return [self.manage("GET", path) for path in (
             f"/v1/catalog/node-services/{HIDDEN}", "/v1/agent/services", "/v1/query", "/v1/acl/tokens",
             "/v1/acl/policies", "/v1/acl/roles", "/v1/event/list", "/v1/kv/?recurse", "/v1/session/list",
-            "/v1/operator/autopilot/configuration")]
+            "/v1/operator/autopilot/configuration", *(f"/v1/config/{kind}" for kind in ENTRY_KINDS))]
 
     def requests(self):
         """Of every route: its right, and requests about what is hidden."""
@@ -124,7 +132,8 @@ class EveryWayIn(unittest.TestCase):
                 if path in PARAMETERS:
                     whole += "?" + PARAMETERS[path]
                 body = BODIES.get(path, {}) if route["Method"] in ("PUT", "POST") else None
-                yield route, whole, body
+                for each in body if path == "/v1/config" else [body]:
+                    yield route, whole, each
 
     def assert_hides(self, text, asked):
         names = [] if HIDDEN in asked or self.query in asked else [HIDDEN]

@@ -108,7 +108,7 @@ export function InstanceTable({ route, read, open, ofNode }: { route: Route; rea
                   <td class="mono"><span class="line" title={hostPort(row.Address, row.Port)}>{hostPort(row.Address, row.Port)}</span></td>
                   <td class="off"><Folded title={row.Tags.join('\n')}><Tags tags={row.Tags} /></Folded></td>
                   <td class="second off"><span class="line">{row.Meta.version ?? ''}</span></td>
-                  <td>{row.InDns ? 'in DNS' : row.ApiOnly ? 'API only' : 'excluded'}</td>
+                  <td>{row.InDns ? row.Steered ? 'steered' : 'in DNS' : row.ApiOnly ? 'API only' : 'excluded'}</td>
                   <td class={`below ${row.Failing && row.State !== 'maintenance' ? 'out' : 'second'}`}><Folded title={checksText(row)}>{checksText(row)}</Folded></td>
                 </tr>
                 {opened && !ofNode && <Open dc={route.dc} row={row} after={read.index} />}

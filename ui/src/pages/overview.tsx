@@ -104,6 +104,7 @@ function headline(problems: Problems, partial?: boolean): string {
   if (missing) return `${num(missing)} of ${count(services, readable)} ${verb} not resolve`;
   if (problems.Rows.some((row) => row.Kind === 'recursor' && row.State === 'critical')) return 'External names do not resolve';
   if (problems.Rows.some((row) => row.NotResolvingTotal)) return `Some tags ${partial ? 'may' : 'do'} not resolve`;
+  if (problems.Services.Elsewhere) return `${count(problems.Services.Elsewhere, `${readable} depends`, `${readable}s depend`)} on other datacenters`;
   const named = services - (problems.Services.ApiOnly ?? 0), which = named < services ? ' with a DNS name' : '';
   if (!named && which) return `No ${readable} has a DNS name`;
   return named === 1 ? `The only ${readable}${which} resolves` : `All ${count(named, readable)}${which} resolve`;

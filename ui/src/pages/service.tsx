@@ -6,12 +6,13 @@ import { age, count, num } from '../format';
 import { useRead, type Read } from '../live';
 import { Filter, Mark, Section, Table, Top } from '../parts';
 import { go, to, type Route } from '../route';
-import type { Explained, Group, Instances } from '../shapes';
+import type { Explained, Group, Instances, Steering } from '../shapes';
 import { Shown } from '../shown';
 import { useTitle } from '../title';
 import { isServed, nameOf, served, whyApiOnly } from '../words';
 import { InstanceTable, instanceStates } from './instances';
 import { listQuery, NoneFits } from './services';
+import { steeredState, Targets } from './targets';
 
 const shownReply = 8;
 
@@ -85,7 +86,20 @@ function Missing({ route, name }: { route: Route; name: string }) {
   );
 }
 
-function ServiceDetails({ route, read, page }: { route: Route; read: Read<Instances>; page: Instances }) {
+/** A name without instances of its own. */
+function Alias({ route, name, steering, after }: { route: Route; name: string; steering: Read<Steering>; after?: string }) {
+  return (
+    <Shown read={steering} what={`the service ${name}`} page empty={(data) => !data.Targets.length}>{(data) => data.Targets.length ? (
+      <>
+        <Top path={<a href={to(route.dc, ['services'])}>Services</a>} title={`${name}: ${steeredState(data)}`}>This name has no {steering.partial && 'readable '}instances of its own.</Top>
+        <Targets read={steering} />
+        <Answer route={route} name={name} tags={[]} after={after} />
+      </>
+    ) : <Missing route={route} name={name} />}</Shown>
+  );
+}
+
+function ServiceDetails({ route, read, page, steering }: { route: Route; read: Read<Instances>; page: Instances; steering: Read<Steering> }) {
   const [name = '', , node, id] = route.parts;
   const open = node && id ? `${node}/${id}` : undefined;
   const all = page.Registered ?? 0, inDns = served(page), left = all - inDns, rests = page.States.Maintenance ?? 0;
@@ -97,14 +111,16 @@ function ServiceDetails({ route, read, page }: { route: Route; read: Read<Instan
   const newest = page.Rows.filter((row) => !isServed(row) && row.Since).map((row) => row.Since ?? '').sort().at(-1);
   const dashboard = agent.Dashboard.replaceAll('{{Service.Name}}', encodeURIComponent(name)).replaceAll('{{Datacenter}}', encodeURIComponent(route.dc));
   const instance = read.partial ? 'readable instance' : 'instance';
-  const apiOnly = page.ApiOnly !== undefined, where = apiOnly ? 'healthy' : 'in DNS';
+  const apiOnly = page.ApiOnly !== undefined, where = apiOnly || page.Steered ? 'healthy' : 'in DNS';
   const state = all === 1 ? `its only ${instance} is ${inDns ? where : apiOnly ? 'not healthy' : 'excluded from DNS'}` : `${left ? `${num(inDns)} of` : 'all'} ${count(all, instance)} ${inDns === 1 ? 'is' : 'are'} ${where}`;
   return (
     <>
       <Top path={<a href={to(route.dc, ['services'])}>Services</a>} title={`${name}: ${state}`} actions={dashboard && <a class="button" href={new URL(dashboard, api).href} rel="noreferrer">Dashboard</a>}>
         {apiOnly && `${whyApiOnly(name)}, so clients find this service through the API only. `}
+        {page.Steered && steering.data && `Its name is ${steeredState(steering.data)}. `}
         {left > 0 && !route.query.get('filter') && `${count(left, 'instance is', 'instances are')} excluded${rests ? `, ${num(rests)} for maintenance` : ''}${newest ? `. The last change was ${age(newest)} ago` : ''}.`}
       </Top>
+      {(page.Steered || !!steering.data?.Subsets.length) && <Targets read={steering} />}
       {left >= 10 && <Groups route={route} name={name} />}
       {!apiOnly && <Answer route={route} name={name} tags={page.ServiceTags ?? []} after={read.index} />}
       <Section title="Instances">
@@ -120,10 +136,13 @@ export function Service({ route }: { route: Route }) {
   const name = route.parts[0] ?? '';
   const read = useRead<Instances>('v1/ui/instances', { ...listQuery(route), service: name }, { held: true });
   const all = read.data?.Registered ?? 0, inDns = served(read.data ?? {});
-  useTitle(read.data && !inDns && !read.partial ? `${name} does not resolve` : inDns < all ? `${name}: ${num(inDns)} of ${num(all)}` : name);
+  const steering = useRead<Steering>('v1/ui/targets', { dc: dcOf(route.dc), service: name, stale: '1' }, { after: read.index, every: 5, aside: true });
+  const targets = steering.data?.Targets ?? [];
+  const fails = targets.length ? targets.every((target) => !target.Share && !target.Fault) : !inDns && !read.data?.Steered && steering.state !== 'loading';
+  useTitle(read.data && fails && !read.partial && !steering.partial ? `${name} does not resolve` : inDns < all ? `${name}: ${num(inDns)} of ${num(all)}` : name);
   return (
-    <Shown read={read} what={`the service ${name}`} page empty={(page) => page.Registered === undefined}>
-      {(page) => page.Registered === undefined ? <Missing route={route} name={name} /> : <ServiceDetails route={route} read={read} page={page} />}
+    <Shown read={read} what={`the service ${name}`} page empty={(page) => page.Registered === undefined && !targets.length}>
+      {(page) => page.Registered === undefined ? <Alias route={route} name={name} steering={steering} after={read.index} /> : <ServiceDetails route={route} read={read} page={page} steering={steering} />}
     </Shown>
   );
 }

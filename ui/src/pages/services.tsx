@@ -39,7 +39,7 @@ export function Services({ route }: { route: Route }) {
           {rows.map((row) => (
             <tr key={row.Name}>
               <td><Mark state={row.State} label={row.State === 'critical' ? 'does not resolve' : row.State} /><a class="line" href={to(route.dc, ['services', row.Name])} title={row.Name}>{row.Name}</a></td>
-              <td class={`n${served(row) ? '' : ' bad'}`}>{num(served(row))} <span class="quiet">of {num(row.Registered)}</span>{row.ApiOnly !== undefined && <div class="quiet" title={whyApiOnly(row.Name)}>API only</div>}</td>
+              <td class={`n${served(row) ? '' : ' bad'}`}>{num(served(row))} <span class="quiet">of {num(row.Registered)}</span>{row.ApiOnly !== undefined && <div class="quiet" title={whyApiOnly(row.Name)}>API only</div>}{row.Steered && <div class="quiet" title="A resolver or splitter decides which instances the name has">steered</div>}</td>
               <td class="off"><Folded title={row.Tags.join('\n')}><Tags tags={row.Tags} />{row.TagsTotal > row.Tags.length && <> <a href={to(route.dc, ['services', row.Name])}>and {num(row.TagsTotal - row.Tags.length)} more</a></>}</Folded></td>
               <td class="below out">{row.Failing && <Folded title={checkText(row.Failing)}>{row.Failing.Node}: {checkText(row.Failing)}</Folded>}</td>
               <td class="n second off" title={row.Since ? clock(row.Since) : undefined}>{age(row.Since)}</td>
