@@ -62,7 +62,9 @@ std::string EncodeCluster(const std::string& name) {
          BytesField(10, BytesField(1, max_requests));
 }
 
-// gRPC looks at the weights of localities only, so endpoints of one weight form a locality.
+// gRPC looks at the weights of localities only, so endpoints of one weight form a locality. It
+// keeps a removed locality for 15 minutes, and fails calls if that returns alone after its old
+// endpoints have died. So localities are named by rank, and the first is always there.
 std::string EncodeEndpoints(const std::string& name, const Endpoints& endpoints) {
   struct Locality {
     std::string endpoints;
@@ -78,8 +80,9 @@ std::string EncodeEndpoints(const std::string& name, const Endpoints& endpoints)
     sum += weight;
   }
   std::string assignment = BytesField(1, name);
+  size_t rank = localities.size();
   for (const auto& [weight, locality] : localities) {
-    const std::string sub_zone = BytesField(3, "weight-" + std::to_string(weight));
+    const std::string sub_zone = BytesField(3, "rank-" + std::to_string(rank--));
     const uint64_t share = std::max<uint64_t>(locality.weight / (sum / kWeightSumMax + 1), 1);
     assignment += BytesField(
         2, BytesField(1, sub_zone) + locality.endpoints + BytesField(3, NumberField(1, share)));

@@ -97,6 +97,26 @@ class Balancing(support.AgentTest):
         self.assertEqual(set(shares), {"heavy", "light"})
         self.assertLess(shares["light"], 100)  # 50 are expected, with a standard deviation of 7.
 
+    def test_a_canary_of_another_service_takes_over_without_a_failed_call(self):
+        def steer(kind, **fields):
+            self.assertEqual(self.agent.ask("PUT", "config", {"Kind": f"service-{kind}", "Name": self.service, **fields}).status, 200)
+
+        old, canary = self.add("old"), self.service + "-canary"
+        for name in "one", "two":
+            self.agent.register(canary, "127.0.0.1", ID=canary + name, Port=self.serve(name).port)
+        self.balance()
+        self.reaches("old")
+        steer("splitter", Splits=[{"Weight": 90}, {"Weight": 10, "Service": canary}])
+        self.reaches("one")
+        self.reaches("two")
+        self.assertGreater([self.program("call") for _ in range(500)].count("old"), 400)  # 450 are expected.
+        steer("splitter", Splits=[{"Weight": 100, "Service": canary}])
+        until(lambda: "old" not in {self.program("call") for _ in range(50)}, "no call goes to the old instance", 60)
+        old.server.stop(0).wait()
+        steer("resolver", Redirect={"Service": canary})
+        self.assertEqual(self.agent.ask("DELETE", f"config/service-splitter/{self.service}").status, 200)
+        self.assertEqual({self.program("call") for _ in range(200)}, {"one", "two"})
+
     def test_a_kept_channel_follows_the_service_through_having_no_instance(self):
         self.add("a")
         self.balance()

@@ -128,6 +128,14 @@ class Scenarios(unittest.TestCase):
         programs.run("close")
         self.eventually_registered("second-NAME")
 
+    def test_a_watcher_follows_a_redirect(self):
+        programs = self.start(REMOTE)
+        programs.run("watch alias")
+        for service, port in ("blue", 81), ("green", 82):
+            secured.must(self.server, "PUT", "agent/service/register", {"Name": service, "Port": port})
+            secured.must(self.server, "PUT", "config", {"Kind": "service-resolver", "Name": "alias", "Redirect": {"Service": service}})
+            programs.eventually_list(f"{SERVER_IP}:{port}")
+
     def test_a_program_that_closes_before_the_first_response_releases_its_lease(self):
         self.enterContext(slow_link.running("127.0.0.1:7001", REMOTE, 0.4))
         expired = self.server.metric("pharos_leases_expired_total", MANAGER)
