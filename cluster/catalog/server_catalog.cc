@@ -507,8 +507,8 @@ kv::Records::Sees ServerCatalog::VisibilityOf(const acl::v1::Author& author) {
   };
 }
 
-void ServerCatalog::OnQueryToken(uint64_t index) {
-  if (desk_ != nullptr) desk_->OnQueryToken(index);
+void ServerCatalog::OnNewerEntry(uint64_t index) {
+  if (desk_ != nullptr) desk_->OnNewerEntry(index);
 }
 
 void ServerCatalog::OnApplied(uint64_t index, Octets entry) {

@@ -10,6 +10,7 @@
 #include "acl/sees.h"
 #include "base/status_macros.h"
 #include "http/api/catalog_read.h"
+#include "http/ui/targets.h"
 #include "registry/records.h"
 
 namespace pharos::http {
@@ -50,13 +51,18 @@ absl::StatusOr<ListQuery> ReadQuery(const Request& request,
 constexpr std::array<std::string_view, 1> kStatusSort = {"status"};
 
 // What may change any list of the whole catalog.
-std::vector<Topic> AllTopics() { return {Topic::Services(), Topic::Checks(), Topic::Nodes()}; }
+std::vector<Topic> AllTopics() {
+  return {Topic::Services(), Topic::Checks(), Topic::Nodes(), Topic::Entries()};
+}
 
 // Of a whole catalog, or of what the request's token sees.
 Reading MakeReading(const UiSources& sources, const std::shared_ptr<Access>& access, Write write) {
   return {
       .topics = AllTopics(),
-      .index = &Snapshot::instances_index,
+      .index =
+          [](const Snapshot& snapshot) {
+            return std::max(snapshot.instances_index(), snapshot.entries_index());
+          },
       .write =
           [&sources, access, write = std::move(write)](const Snapshot& snapshot, JsonWriter& json) {
             static const dns::AnswerConfig kUsual;
@@ -110,9 +116,9 @@ absl::StatusOr<Reading> ReadInstances(const UiSources& sources, const Request& r
                     WriteInstanceRows(source, of, query, json);
                   });
   if (!of.service.empty()) {
-    reading.topics = {Topic::Service(of.service)};
+    reading.topics = {Topic::Service(of.service), Topic::Entries()};
     reading.index = [name = of.service](const Snapshot& snapshot) {
-      return snapshot.ServiceIndex(name);
+      return std::max(snapshot.ServiceIndex(name), snapshot.entries_index());
     };
   }
   return reading;
@@ -158,6 +164,10 @@ void AddUiRoutes(Api& api, const UiSources& sources) {
       [&api, &sources](const Request& request, const ReadOptions& options, const std::string&) {
         return ReadNodes(api, sources, request, options);
       });
+  api.router().Add(Method::kGet, "/v1/ui/targets", Right::Known(),
+                   [&api, &sources](const std::shared_ptr<Exchange>& exchange, const std::string&) {
+                     AnswerTargets(api, sources, exchange);
+                   });
   api.AddRead("/v1/ui/changes", Right::Known(),
               [&sources](const Request& request, const ReadOptions& options, const std::string&) {
                 return ReadChanges(sources, request, options);
