@@ -96,6 +96,14 @@ class Takeover(unittest.TestCase):
         self.assertIn("runs Pharos", self.takeover())
         self.assert_runs("pharos")
 
+    def test_going_back_lists_the_steered_names(self):
+        self.start_node()
+        self.takeover()
+        for name, fields in {"alias": {"Redirect": {"Service": "db"}}, "plain": {"Subsets": {"all": {}}}}.items():
+            must(self.new, "PUT", "config", {"Kind": "service-resolver", "Name": name, **fields}, "")
+            self.addCleanup(must, self.new, "DELETE", f"config/service-resolver/{name}", token="")
+        self.assertRegex(self.takeover("-undo", "-dry-run"), r"(?s)only their own healthy instances: alias\n.*can go back")
+
     def test_consul_is_put_back_if_pharos_does_not_start(self):
         self.start_node()
         self.enterContext(socket.create_server((self.node.address, 8502)))
