@@ -34,7 +34,7 @@ bool IsChangingVoters(const RaftEngine& engine) {
 }
 
 bool CannotRead(const StateMachine& state, const Candidate& candidate) {
-  return state.entries().steering_count() > 0 &&
+  return state.head().entries().steering_count() > 0 &&
          candidate.server.log_version() < kSteeringLogVersion;
 }
 
