@@ -41,6 +41,7 @@ class Workload:
 
 WORKLOADS = {
     "A": Workload(traffic.ADDRESSES, ("agent", "echo", *CACHING, "consul")),
+    "records": Workload(traffic.OWN_RECORDS, ("agent, records", "echo"), traffic.RECORD_NAMES),
     "SRV": Workload(traffic.SRV_RECORDS, ("agent", PADDED_ECHO, "knot", "nsd")),
     "node": Workload(traffic.MIXES["node"], ("agent", "echo", *CACHING)),
     "forwarder": Workload(traffic.MIXES["forwarder"], ("agent", "echo", *AUTHORITATIVE)),

@@ -154,6 +154,8 @@ SERVERS: dict[str, Callable[[Setup], rivals.Server]] = {
     "agent, 2 threads": lambda setup: rivals.agent(setup.build, setup.pin, CATALOG, 2, upstream=setup.upstream),
     "agent, 8 threads": lambda setup: rivals.agent(setup.build, setup.pin, CATALOG, 8, upstream=setup.upstream),
     "agent, production": production_agent,
+    "agent, records": lambda setup: rivals.agent(setup.build, setup.pin, CATALOG, upstream=setup.upstream, records=[
+        f"{traffic.own_name(i)} A 10.0.{i // 250}.{i % 250}" for i in range(traffic.RECORD_NAMES)]),
     "relay": lambda setup: rivals.echo(setup.build, setup.pin, CATALOG, "relay", str(setup.upstream.port)),
     "knot": lambda setup: knot_with_zones(setup.pin, 0, CACHED_TTL_S, setup.cookies),
     "nsd": nsd,

@@ -130,12 +130,12 @@ def write_agent_config(place: pathlib.Path, threads: int = 1, upstream: Running 
 @contextlib.contextmanager
 def agent(build: pathlib.Path, pin: Sequence[str], catalog: Catalog, threads: int = 1,
           environment: dict[str, str] | None = None, upstream: Running | None = None,
-          dnssec: bool = False, settings: Mapping[str, object] | None = None) -> Iterator[Running]:
+          dnssec: bool = False, settings: Mapping[str, object] | None = None, records: Sequence[str] = ()) -> Iterator[Running]:
     """A whole agent, with everything on that is on by default, and with `settings`."""
     services, instances = catalog
     with folder() as place:
         config, ports = write_agent_config(place, threads, upstream, **(settings or {}),
-                                           dns_config={"threads": threads, "dnssec": {"enabled": dnssec}})
+                                           dns_config={"threads": threads, "dnssec": {"enabled": dnssec}, "records": list(records)})
         log = place / "log"
         binary = build / "bench/catalog_agent/catalog_agent"
         command: Command = [*pin, binary, config, str(services), str(instances)]

@@ -13,6 +13,7 @@ from tests.support import wire
 # Of each kind: services, missing services, external names.
 NAMES = 1000
 INSTANCES = 3
+RECORD_NAMES = 10_000
 SOURCE_PORTS = 2000
 EDNS_BYTES = 1232
 DNSSEC_OK = 0x8000
@@ -58,6 +59,11 @@ def missing(number: int) -> str:
 def external(number: int) -> str:
     """It has one IPv4 address and no IPv6 address."""
     return f"host-{number % NAMES}.example"
+
+
+def own_name(number: int) -> str:
+    """It has one IPv4 address in `dns_config.records`."""
+    return f"host-{number}.corp.example"
 
 
 def found(name: str, addresses: int) -> Group:
@@ -116,6 +122,7 @@ MIXES: dict[str, Mix] = {
 
 ADDRESSES: Mix = [(1, lambda n: [found(service(n), INSTANCES)[:1]])]
 SRV_RECORDS: Mix = [(1, lambda n: [(srv(n),)])]
+OWN_RECORDS: Mix = [(1, lambda n: [found(own_name(n), 1)[:1]])]
 EXTERNAL_NAMES: Mix = [(1, lambda n: [found(external(n), 1)])]
 
 

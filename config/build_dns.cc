@@ -3,6 +3,7 @@
 #include <sys/un.h>
 #include <algorithm>
 #include <array>
+#include <memory>
 #include <optional>
 #include <set>
 #include <utility>
@@ -11,6 +12,7 @@
 #include "absl/strings/str_cat.h"
 #include "absl/strings/str_format.h"
 #include "absl/strings/str_split.h"
+#include "config/record_text.h"
 #include "config/recursor_address.h"
 #include "config/rules.h"
 #include "config/syntax/template_hint.h"
@@ -119,6 +121,40 @@ void BuildForwardZones(const Settings& settings, DnsConfig& config) {
   }
 }
 
+// After the domains and the forward zones.
+void BuildRecords(const Settings& settings, DnsConfig& config) {
+  const Value* const list = settings.Find("dns_config.records");
+  if (list == nullptr) return;
+  const auto refuse = [&settings](const Value& element, std::string_view why) {
+    settings.ProblemAt(
+        element, absl::StrFormat("dns_config.records contains \"%s\": %s", element.text, why));
+  };
+  std::vector<dns::Record> records;
+  std::vector<const Value*> elements;  // Of `records`.
+  for (const Value& element : list->list) {
+    absl::StatusOr<dns::Record> record = ParseRecordText(element.text);
+    if (!record.ok()) {
+      refuse(element, std::string(record.status().message()));
+    } else if (IsOurs(record->owner, config)) {
+      refuse(element,
+             "the name is inside domain or alt_domain; for an alias of a service, use a "
+             "service-resolver with a Redirect");
+    } else {
+      records.push_back(*std::move(record));
+      elements.push_back(&element);
+    }
+  }
+  if (records.empty()) return;
+  std::vector<dns::Name> zones;
+  for (const std::string& domain : {config.domain, config.alt_domain}) {
+    const std::optional<dns::Name> name = dns::Name::FromText(domain);
+    if (name && !name->is_root()) zones.push_back(*name);
+  }
+  for (const dns::ForwardZone& zone : config.forward_zones) zones.push_back(zone.domain);
+  const auto refuse_at = [&](size_t index, std::string_view why) { refuse(*elements[index], why); };
+  config.records = std::make_shared<const dns::OwnRecords>(records, zones, refuse_at);
+}
+
 void CheckCount(const Settings& settings, std::string_view key, size_t count, size_t max,
                 std::string_view what) {
   if (count > max)
@@ -143,6 +179,7 @@ void BuildDns(const Settings& settings, Config& config) {
     dns.recursors = ReadUpstreams(settings, "recursors", "recursors", *recursors);
   }
   BuildForwardZones(settings, dns);
+  BuildRecords(settings, dns);
   dns.allow_own_addresses = !settings.Has("dns_config.allow_recursion");
   if (dns.allow_own_addresses) {
     for (const char* network : kNearNetworks) dns.allow_recursion.push_back(*Cidr::Parse(network));

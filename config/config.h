@@ -3,6 +3,7 @@
 #pragma once
 
 #include <cstdint>
+#include <memory>
 #include <string>
 #include <utility>
 #include <vector>
@@ -14,6 +15,7 @@
 #include "cluster/gossip/profile.h"
 #include "config/definition.h"
 #include "config/watch.h"
+#include "dns/answer/own_records.h"
 #include "dns/forward/forward_zone.h"
 #include "dns/kernel_cache/options.h"
 #include "dns/querylog/observer_options.h"
@@ -95,6 +97,8 @@ struct DnsConfig {
   std::string alt_domain;          // Empty: none.
   std::vector<dns::Upstream> recursors;
   std::vector<dns::ForwardZone> forward_zones;
+  // Shared with the DNS threads. Null: there are none.
+  std::shared_ptr<const dns::OwnRecords> records;
   dns::RecursorStrategy recursor_strategy = dns::RecursorStrategy::kSequential;
   bool loop_detection = true;
   bool recursor_randomize_case = true;

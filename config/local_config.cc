@@ -1,6 +1,7 @@
 #include "config/local_config.h"
 
 #include <algorithm>
+#include <iterator>
 #include <set>
 #include <utility>
 
@@ -144,19 +145,26 @@ Value MergeLocalConfig(Value files, Value local, const SourceNames& names, Probl
 
 void DropRepeatedEntries(uint32_t source, Value& settings) {
   for (Entry& entry : settings.map) DropRepeatedEntries(source, entry.value);
-  std::vector<Value> kept;
-  for (Value& entry : settings.list) {
-    const auto twin = std::ranges::find_if(kept, [&](const Value& earlier) {
-      return (earlier.at.source == source) != (entry.at.source == source) &&
-             SameContent(earlier, entry);
-    });
-    if (twin != kept.end()) {
+  // Indexes of the entries that stay. Only one of `source` is compared with one of a file.
+  std::vector<size_t> of_source, of_files;
+  for (size_t i = 0; i < settings.list.size(); ++i) {
+    const Value& entry = settings.list[i];
+    const bool is_of_source = entry.at.source == source;
+    std::vector<size_t>& others = is_of_source ? of_files : of_source;
+    const auto twin = std::ranges::find_if(
+        others, [&](size_t earlier) { return SameContent(settings.list[earlier], entry); });
+    if (twin != others.end()) {
       // Among addresses the first has priority, but among definitions with one ID the last.
       if (!entry.is(Value::Kind::kMap)) continue;
-      kept.erase(twin);
+      others.erase(twin);
     }
-    kept.push_back(std::move(entry));
+    (is_of_source ? of_source : of_files).push_back(i);
   }
+  std::vector<size_t> order;
+  std::ranges::merge(of_source, of_files, std::back_inserter(order));
+  std::vector<Value> kept;
+  kept.reserve(order.size());
+  for (const size_t i : order) kept.push_back(std::move(settings.list[i]));
   settings.list = std::move(kept);
 }
 

@@ -39,9 +39,10 @@ config_lib = static_library('config',
   'syntax/value_json.cc',
   'template_parser.cc',
   'watch.cc',
+  'record_text.cc',
   override_options: one_unit,
   include_directories: source_root,
-  dependencies: [base, discover, dns, xdp, gossip, http, json, re2])
+  dependencies: [base, discover, dns, xdp, gossip, http, json, ldns, re2])
 config = declare_dependency(link_with: config_lib, dependencies: [base, discover, dns, xdp, gossip, http])
 
 config_test = executable('config_test',
@@ -58,6 +59,7 @@ config_test = executable('config_test',
   'local_config_test.cc',
   'package_server_test.cc',
   'published_test.cc',
+  'record_text_test.cc',
   'recursor_address_test.cc',
   'reload_test.cc',
   'schema_test.cc',

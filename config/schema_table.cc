@@ -409,6 +409,7 @@ const std::vector<Key>& KeysInOrderOfReading() {
       Custom("dns_config.zone_update.server", kText, kReload),
       Custom("dns_config.zone_update.zone", kText, kReload),
       Custom("enable_syslog", kBool, kRestart),
+      Custom("dns_config.records", kTextList, kReload),
       Custom("forward_zones", kTextListMap, kReload),
       Custom("recursors", kTextList, kReload),
       Custom("serf_lan", kText, kRestart),

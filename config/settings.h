@@ -77,6 +77,10 @@ class Settings {
   // a key that MayBeElsewhere it is no problem.
   void Problem(std::string_view path, std::string message) const;
   void Warn(std::string_view path, std::string message) const;
+  // A problem with one element of a list, at its place.
+  void ProblemAt(const Value& element, std::string_view message) const {
+    problems_.Add(element.at, message);
+  }
   // The message, after the place where `path` was given.
   std::string Locate(std::string_view path, std::string message) const;
   // A problem whose message is the key followed by `rest`.

@@ -18,6 +18,12 @@ bool CatalogMayKnow(const Name& lower, const AnswerContext& context) {
          !context.snapshot.FindAddress(reverse.address).empty();
 }
 
+[[gnu::noinline]] size_t AnswerRecord(const ReadQuery& read, const AnswerContext& context,
+                                      MutableOctets reply) {
+  if (!context.config.MayRecurse(context.client) || CatalogMayKnow(read.lower, context)) return 0;
+  return WriteRecordReply(read.query, read.records, context, reply);
+}
+
 // A query that gets signatures is for SignedAnswers, which uses its look-up.
 [[gnu::noinline, gnu::flatten]] bool MayAnswerWithEdns(ReadQuery& read,
                                                        const AnswerContext& context) {
@@ -54,6 +60,10 @@ ReadQuery::Kind FastPath::Classify(ReadQuery& read) const {
   }
   read.lower.AssignLower(query.qname);
   if (ready_.Match(read.lower, read.service)) return ReadQuery::kService;
+  if (config_->records != nullptr) {
+    read.records = config_->records->Find(read.lower);
+    if (!read.records.empty()) return ReadQuery::kRecord;
+  }
   // The general path may change the response code of a cached DS answer.
   if (cache_ == nullptr || query.qtype == kTypeDs || IsInZones(*config_, read.lower))
     return ReadQuery::kOther;
@@ -90,7 +100,10 @@ ReadQuery::Kind FastPath::Classify(ReadQuery& read) const {
 size_t FastPath::Answer(ReadQuery& read, const AnswerContext& context, MutableOctets reply) {
   if (read.kind == ReadQuery::kOther) return 0;
   if (read.query.edns && !MayAnswerWithEdns(read, context)) return 0;
-  if (read.kind == ReadQuery::kExternal) return AnswerFromCache(read, context, reply);
+  if (read.kind != ReadQuery::kService) {
+    return read.kind == ReadQuery::kExternal ? AnswerFromCache(read, context, reply)
+                                             : AnswerRecord(read, context, reply);
+  }
   const size_t octets = ReadyAnswers::Answer(read.query, read.service, context, reply);
   return octets > 0 ? octets : AnswerHostName(read, context, reply);
 }
@@ -101,11 +114,12 @@ size_t FastPath::Answer(ReadQuery& read, const AnswerContext& context, MutableOc
   UpstreamQuestion question{.qname = {}, .qtype = read.query.qtype};
   const CacheEntry* entry = nullptr;
   const auto find = [&](const Name& host) {
+    if (context.config.HasRecords(host)) return Octets();
     question.qname.AssignLower(host);
     if (!cache_now_) cache_now_ = cache_reader_->Now();
     entry = cache_->FindFresh(CacheKey::Of(question, question.qname), *cache_now_);
     const bool is_complete =
-        entry != nullptr &&
+        entry != nullptr && !LeadsToRecords(context.config, *entry) &&
         !(entry->has_alias_end() && IsOpenAlias(context.config, host, entry->alias_end()));
     return is_complete ? entry->plain_reply() : Octets();
   };

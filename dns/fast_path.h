@@ -1,6 +1,7 @@
-// The fast path: queries for this datacenter's services (answer/ready_answer.h) and for external
-// names whose answer is in the cache. It looks up a whole batch in stages, so that the waits for
-// memory overlap. It writes the same bytes as the general path, which takes all other queries.
+// The fast path: queries for this datacenter's services (answer/ready_answer.h), for own records,
+// and for external names whose answer is in the cache. It looks up a whole batch in stages, so that
+// the waits for memory overlap. It writes the same bytes as the general path, which takes all other
+// queries.
 #pragma once
 
 #include <array>
@@ -14,6 +15,7 @@
 #include "dns/answer/alias.h"
 #include "dns/answer/answer.h"
 #include "dns/answer/ready_answer.h"
+#include "dns/answer/record_answer.h"
 #include "dns/forward/answer_cache.h"
 #include "dns/forward/cache_key.h"
 #include "dns/rebind.h"
@@ -31,11 +33,13 @@ struct ReadQuery {
     kOther,     // For the general path.
     kService,   // `service` is set.
     kExternal,  // `key` is set.
+    kRecord,    // `records` is set.
     kHostName,  // Was kService; FastPath::Answer has used the answer cache for its reply.
   } kind = kOther;
   ParseResult parsed = ParseResult::kDrop;
   ServiceLookup service;
   CacheKey key;
+  OwnName records;
   Query query;
   Name lower;  // The QNAME in lower case.
 };
@@ -43,6 +47,7 @@ struct ReadQuery {
 // Whether the cached answer for an external name needs no check, and no records added to it.
 inline bool IsPlainAnswer(const AnswerConfig& config, const Name& lower, const CacheEntry& entry) {
   return config.CanForward(lower) && !MayBeRebinding(config, lower, entry) &&
+         !LeadsToRecords(config, entry) &&
          !(entry.has_alias_end() && IsOpenAlias(config, lower, entry.alias_end()));
 }
 

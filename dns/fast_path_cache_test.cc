@@ -9,6 +9,9 @@
 #include "absl/strings/str_format.h"
 #include "base/check.h"
 #include "base/testing/manual_clock.h"
+#include "dns/answer/handler.h"
+#include "dns/answer/own_records.h"
+#include "dns/testing/judge.h"
 #include "dns/testing/query_shapes.h"
 #include "dns/testing/upstream_test_message.h"
 #include "dns/worker.h"
@@ -290,6 +293,84 @@ TEST_F(FastCacheTest, AHostNameNeedsAFreshEntryAndSomebodyToForwardTo) {
   config_.only_forward_zones = false;
   clock_.Advance(absl::Seconds(60));
   EXPECT_EQ(Compare("hosted.service.consul.", RrType::kA), 0);
+}
+
+class OwnRecordsTest : public FastCacheTest {
+ protected:
+  void SetRecords(const Lines& lines) {
+    const std::vector<Name> zones = {config_.zones.front().name};
+    config_.records = std::make_shared<const OwnRecords>(
+        Reply(Rcode::kNoError, lines).answer, zones,
+        [](size_t, std::string_view why) { ADD_FAILURE() << why; });
+  }
+  Judged Read(const std::string& name, RrType type) {
+    return Judge(Ask(*MakeWorker(true), MakeQuery(name, type))).value();
+  }
+};
+
+TEST_F(OwnRecordsTest, TheFastPathWritesWhatTheGeneralPathDoes) {
+  Lines lines = {"nas.corp. 5 IN A 10.0.0.2", "*.apps.corp. 7 IN CNAME nas.corp.",
+                 "out.corp. 0 IN CNAME www.example."};
+  for (int i = 0; i < 60; ++i) lines.push_back(absl::StrFormat("many.corp. 0 IN A 10.0.1.%d", i));
+  SetRecords(lines);
+  const std::shared_ptr<const registry::Snapshot> snapshot = OneNode();
+  CookieMaker cookies(config_.cookies);
+  for (const char* name : {"NAS.corp.", "a.b.apps.corp.", "many.corp."}) {
+    for (const RrType type : {RrType::kA, RrType::kAaaa, RrType::kCname, RrType::kAny}) {
+      for (const Message& request : Shapes(name, type)) {
+        Random random(1);
+        AnswerScratch scratch;
+        const std::vector<ExternalAnswer> nothing;
+        AnswerContext context{config_, *snapshot, Transport::kUdp, random, scratch, nothing};
+        context.client = path_.client.ip;
+        context.cookies = &cookies;
+        context.clock = &clock_;
+        Query query;
+        Message general(kMessageOctetsMax);
+        general.resize(HandleQuery(request, context, query, general).reply_octets);
+        const std::unique_ptr<Worker> worker = MakeWorker(true);
+        EXPECT_EQ(Ask(*worker, request), general) << name;
+        EXPECT_EQ(worker->counters().fast_path.value(), 1u) << name;
+      }
+    }
+  }
+  EXPECT_EQ(Read("x.apps.corp.", RrType::kA).answer,
+            (Lines{"nas.corp. 5 IN A 10.0.0.2", "x.apps.corp. 7 IN CNAME nas.corp."}));
+  EXPECT_EQ(Read("x.apps.corp.", RrType::kAaaa).authority,
+            Lines{"nas.corp. 0 IN SOA localhost. nobody.invalid. 1 3600 1200 604800 0"});
+  const Judged cut = Read("many.corp.", RrType::kA);
+  EXPECT_EQ(cut.Status(), "NOERROR QR AA TC RD RA");
+  EXPECT_EQ(cut.answer.size(), 30u);
+  EXPECT_EQ(Read("out.corp.", RrType::kA).rcode, static_cast<int>(Rcode::kServFail))
+      << "the recursors fail, and a bare CNAME would deny the address";
+}
+
+TEST_F(OwnRecordsTest, NoCachedAnswerHidesARecordOrKeepsOne) {
+  cache_.Insert({.qname = *Name::FromText("www.example.")},
+                Reply(Rcode::kNoError, {"www.example. 60 IN CNAME edge.example.",
+                                        "edge.example. 60 IN A 192.0.2.1"}),
+                clock_.Monotonic());
+  const struct {
+    const char* shows;
+    Lines records;
+    std::string address;
+  } rows[] = {
+      {"the cached name", {"www.example. 0 IN A 10.0.0.2"}, "10.0.0.2"},
+      {"its target", {"edge.example. 0 IN A 10.0.0.3"}, "10.0.0.3"},
+      {"another name", {"other.example. 0 IN A 10.0.0.4"}, "192.0.2.1"},
+  };
+  for (const auto& row : rows) {
+    SetRecords(row.records);
+    for (const char* name : {"www.example.", "hosted.service.consul."}) {
+      Lines addresses;
+      for (const std::string& line : Read(name, RrType::kA).answer) {
+        const size_t type = line.find(" IN A ");
+        if (type != std::string::npos) addresses.push_back(line.substr(type + 6));
+      }
+      EXPECT_EQ(addresses, Lines{row.address}) << row.shows << ", " << name;
+    }
+  }
+  EXPECT_GT(Compare("hosted.service.consul.", RrType::kA), 0) << "other names stay fast";
 }
 
 TEST_F(FastCacheTest, APopularAnswerIsReportedOnceAndAFlushIsSeenAtOnce) {

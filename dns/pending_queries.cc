@@ -8,6 +8,7 @@
 #include "base/recycling_allocator.h"
 #include "dns/answer/alias.h"
 #include "dns/answer/handler.h"
+#include "dns/answer/record_answer.h"
 #include "dns/answer/reverse_name.h"
 #include "dns/forward/forward_zone.h"
 #include "dns/forward/forwarded_reply.h"
@@ -60,7 +61,8 @@ struct PendingQueries::Waiting {
   int part_rounds = 0;
   size_t missing = 0;
   int rounds = 0;
-  bool forwarded = false;  // Its own name is external.
+  bool forwarded = false;     // Its own name is external.
+  bool from_records = false;  // Its own name has an own record.
   bool can_relay = false;
   bool is_unsigned = false;  // It waits only for a signature, and not within its client's limit.
   std::optional<MonotonicTime> held_at;  // By Hold. The infinite future after AnswerHeld.
@@ -90,7 +92,7 @@ std::optional<size_t> PendingQueries::Add(const Query& query, const Handled& han
                                           MutableOctets reply) {
   // A flood of uncached names can outrun the resolver. Cached ones must not fail because of that.
   std::vector<ExternalAnswer> cached;
-  if (questions_ >= kQuestionsMax) {
+  if (questions_ >= kQuestionsMax && !handled.from_records) {
     cached = FindCached(query, handled);
     if (cached.empty()) {
       counters_.refused_at_bound.Add();
@@ -98,7 +100,9 @@ std::optional<size_t> PendingQueries::Add(const Query& query, const Handled& han
     }
   }
   const std::shared_ptr<Waiting> waiting = BeginWaiting(query, random_before, path, reply);
-  if (handled.outcome == Outcome::kForward) {
+  if (handled.from_records) {
+    FollowRecords(waiting);
+  } else if (handled.outcome == Outcome::kForward) {
     counters_.forwarded.Add();
     if (query.qtype == RrType::kPtr) counters_.reverse_forwarded.Add();
     waiting->forwarded = true;
@@ -205,7 +209,8 @@ std::vector<ExternalAnswer> PendingQueries::FindCached(const Query& query, const
     const UpstreamQuestion question = QuestionOf(query);
     std::optional<UpstreamAnswer> answer = resolver_.FindCached(question);
     // Following an alias may mean waiting.
-    if (answer && !FindOpenAlias(sources_.config(), question, *answer)) {
+    if (answer && !FindOpenAlias(sources_.config(), question, *answer) &&
+        !CutAtRecords(sources_.config(), question, *answer)) {
       cached.push_back({question, *std::move(answer)});
     }
   } else if (handled.outcome == Outcome::kResolve) {
@@ -255,17 +260,38 @@ void PendingQueries::FailAll() {
 
 void PendingQueries::AskFor(const std::shared_ptr<Waiting>& waiting,
                             const UpstreamQuestion& question) {
+  // Add has admitted this query, since its CNAME might have needed no recursor.
+  if (waiting->from_records && questions_ >= kQuestionsMax) {
+    return OnUpstreamAnswer(waiting, resolver_.FindCached(question).value_or(UpstreamAnswer()));
+  }
   ++questions_;
   const auto done = [this, number = waiting->number](const UpstreamAnswer& answer) {
     const std::shared_ptr<Waiting> found = TakeCallback(number);
     if (found == nullptr) return;
-    OnForwarded(found, answer);
+    OnUpstreamAnswer(found, answer);
   };
   // The NXDOMAIN of a zone's server is an answer if the recursors fail.
   const bool is_optional = waiting->chain != nullptr && waiting->chain->rcode == Rcode::kNxDomain &&
                            sources_.config().forward_zones.Find(question.qname) == nullptr;
   if (is_optional) return resolver_.ResolveOptional(question, sources_.Monotonic(), done);
   resolver_.Resolve(question, sources_.Monotonic(), done);
+}
+
+void PendingQueries::FollowRecords(const std::shared_ptr<Waiting>& waiting) {
+  waiting->from_records = true;
+  waiting->chain = nullptr;
+  waiting->chain_end = Name();
+  waiting->aliases = 0;
+  OnForwarded(waiting, *FindRecordAnswer(sources_.config(), QuestionOf(waiting->query)));
+}
+
+void PendingQueries::OnUpstreamAnswer(const std::shared_ptr<Waiting>& waiting,
+                                      const UpstreamAnswer& answer) {
+  if (sources_.config().records == nullptr) return OnForwarded(waiting, answer);
+  UpstreamQuestion question = QuestionOf(waiting->query);
+  if (waiting->chain != nullptr) question.qname = waiting->chain_end;
+  const std::optional<UpstreamAnswer> cut = CutAtRecords(sources_.config(), question, answer);
+  OnForwarded(waiting, cut ? *cut : answer);
 }
 
 void PendingQueries::OnForwarded(const std::shared_ptr<Waiting>& waiting,
@@ -277,7 +303,8 @@ void PendingQueries::OnForwarded(const std::shared_ptr<Waiting>& waiting,
     waiting->chain = std::make_unique<UpstreamAnswer>(answer);
   } else if (answer.rcode == Rcode::kNoError || answer.rcode == Rcode::kNxDomain ||
              (waiting->chain->rcode != Rcode::kNxDomain && !waiting->chain->authority.empty()) ||
-             sources_.config().forward_zones.Find(waiting->chain_end) != nullptr) {
+             sources_.config().forward_zones.Find(waiting->chain_end) != nullptr ||
+             sources_.config().HasRecords(waiting->chain->answer.back().owner)) {
     // A failure replaces only the word of a server that does not know the target.
     JoinAnswers(answer, *waiting->chain);
   }
@@ -292,8 +319,12 @@ void PendingQueries::FollowAliases(const std::shared_ptr<Waiting>& waiting) {
     if (!next || *next == waiting->chain_end) break;
     if (!IsInZones(sources_.config(), *next)) {
       ++waiting->aliases;
-      question.qname = waiting->chain_end = *next;
-      return AskFor(waiting, question);
+      UpstreamQuestion rest = question;
+      rest.qname = waiting->chain_end = *next;
+      const std::optional<UpstreamAnswer> records = FindRecordAnswer(sources_.config(), rest);
+      if (!records) return AskFor(waiting, rest);
+      JoinAnswers(*records, chain);
+      continue;
     }
     sources_.BeginBatch();
     AnswerContext context = sources_.MakeContext(waiting->path);
@@ -314,6 +345,12 @@ void PendingQueries::FollowAliases(const std::shared_ptr<Waiting>& waiting) {
     ++waiting->aliases;
     waiting->chain_end = *next;
     if (own.handled.outcome != Outcome::kReply) break;
+    if (holds_failures_ && waiting->from_records && waiting->at_once &&
+        own.answer.rcode == Rcode::kServFail) {
+      waiting->can_relay = true;
+      waiting->held_at = sources_.Monotonic();
+      return;
+    }
     JoinAnswers(own.answer, chain);
     chain.truncated = chain.truncated || own.cut;
   }
@@ -465,6 +502,7 @@ void PendingQueries::AnswerResolved(const std::shared_ptr<Waiting>& waiting) {
     case Outcome::kElsewhere:
     case Outcome::kTransfer:
     case Outcome::kForward: {
+      if (handled.from_records) return FollowRecords(waiting);
       // A reload has moved the zones from under the query. The client asks again.
       ReplyWriter writer(waiting->query, target, kPlainUdpOctetsMax, true);
       return Deliver(waiting, writer.Finish(Rcode::kServFail, kFlagRa));
@@ -474,6 +512,7 @@ void PendingQueries::AnswerResolved(const std::shared_ptr<Waiting>& waiting) {
 
 void PendingQueries::Deliver(const std::shared_ptr<Waiting>& waiting, size_t reply_octets) {
   const auto finish = [&](AnswerSource source, MutableOctets reply) {
+    if (waiting->from_records) source = AnswerSource::kRecord;
     return finisher_.FinishReply({waiting->path, waiting->query, source, &waiting->asked}, reply,
                                  reply_octets);
   };

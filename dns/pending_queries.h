@@ -44,6 +44,9 @@ class PendingQueries {
   // How many of one client's queries may wait; one more takes the place of its oldest.
   void SetClientLimit(size_t queries_max) { per_client_max_ = queries_max; }
 
+  // Whether a query waits as after Hold if its own CNAME leads to a SERVFAIL from the catalog.
+  void SetHoldsFailures(bool holds) { holds_failures_ = holds; }
+
   // In a batch: continues a query that HandleQuery left with kForward, kResolve or kNeedsPart.
   // `random_before` is the generator as it was before that call. If the reply is ready at once, it
   // is finished in `reply` and its length returned. Otherwise it goes to the path later.
@@ -87,6 +90,10 @@ class PendingQueries {
   // Gives a query what the cache has, or SERVFAIL, and counts that.
   void Shed(uint64_t number, Counter& counter);
   void AskFor(const std::shared_ptr<Waiting>& waiting, const UpstreamQuestion& question);
+  // For a QNAME whose own CNAME leads beyond the records.
+  void FollowRecords(const std::shared_ptr<Waiting>& waiting);
+  // OnForwarded, without what the recursors said about names that have own records.
+  void OnUpstreamAnswer(const std::shared_ptr<Waiting>& waiting, const UpstreamAnswer& answer);
   void OnForwarded(const std::shared_ptr<Waiting>& waiting, const UpstreamAnswer& answer);
   // Goes on from an alias that leads to names the recursors do not know, as far as that leads.
   void FollowAliases(const std::shared_ptr<Waiting>& waiting);
@@ -118,6 +125,7 @@ class PendingQueries {
   SignedAnswers& signed_answers_;
   WorkerCounters& counters_;
   size_t per_client_max_ = 0;
+  bool holds_failures_ = false;
   UntouchedVector<uint8_t> late_reply_;  // Where answers that come later are written.
   UntouchedVector<uint8_t> shed_reply_;  // Separate, since late_reply_ may be in use meanwhile.
   // By number, which rises. Callbacks hold only the number, so a query that is given up frees its

@@ -44,7 +44,8 @@ bool IsInside(Octets address) {
 
 bool MayBeInside(const AnswerConfig& config, const Name& qname) {
   return config.rebind_allow.Find(qname) != nullptr ||
-         config.forward_zones.Find(qname) != nullptr || IsSpecialName(qname);
+         config.forward_zones.Find(qname) != nullptr || IsSpecialName(qname) ||
+         config.HasRecords(qname);
 }
 
 }  // namespace

@@ -58,6 +58,7 @@ void Worker::Change(const std::function<void(WorkerSettings&)>& edit) {
   finisher_.SetNames(settings_.names);
   finisher_.SetRateLimit(settings_.options.rate_limit);
   finisher_.SetPadding(settings_.options.pads_replies);
+  pending_.SetHoldsFailures(settings_.holds_failures || settings_.is_starting);
   pending_.SetClientLimit(settings_.options.forwards_per_client_max);
 }
 
@@ -104,14 +105,16 @@ std::optional<size_t> Worker::HandleAhead(size_t i, Octets request, const ReplyP
   if (octets == 0) return ServeGeneral(read, context, path, reply);
   CountQuery(query, context);
   counters_.fast_path.Add();
-  const bool cached = read.kind != ReadQuery::kService;
-  if (cached) {
+  AnswerSource source = AnswerSource::kZone;
+  if (read.kind == ReadQuery::kRecord) {
+    source = AnswerSource::kRecord;
+  } else if (read.kind != ReadQuery::kService) {
+    source = AnswerSource::kCache;
     (read.kind == ReadQuery::kExternal ? counters_.forwarded : counters_.resolved).Add();
     counters_.fast_cache_hits.Add();
     if (query.qtype == RrType::kPtr) counters_.reverse_forwarded.Add();
   }
-  return finisher_.FinishReply({path, query, cached ? AnswerSource::kCache : AnswerSource::kZone},
-                               reply, octets);
+  return finisher_.FinishReply({path, query, source}, reply, octets);
 }
 
 // Not inlined, so that the fast path does not pay for this function's registers and stack.
@@ -145,7 +148,9 @@ std::optional<size_t> Worker::HandleAhead(size_t i, Octets request, const ReplyP
         pending_.Hold(query, random_before, path);
         return std::nullopt;
       }
-      return finisher_.FinishReply({path, query, AnswerSource::kZone}, reply, handled.reply_octets);
+      return finisher_.FinishReply(
+          {path, query, handled.from_records ? AnswerSource::kRecord : AnswerSource::kZone}, reply,
+          handled.reply_octets);
     case Outcome::kDrop:
     case Outcome::kElsewhere:
       counters_.dropped.Add();

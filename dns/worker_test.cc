@@ -9,6 +9,8 @@
 
 #include "base/check.h"
 #include "base/testing/manual_clock.h"
+#include "dns/answer/own_records.h"
+#include "dns/testing/upstream_test_message.h"
 #include "dns/transfer/transfer.h"
 #include "registry/catalog.h"
 
@@ -358,6 +360,26 @@ TEST_F(WorkerTest, AtTheStartOnlyQueriesThatWouldFailWait) {
   worker_->pending().AnswerHeld(MonotonicTime::InfiniteFuture());
   ASSERT_EQ(listener_.sent.size(), 2u);
   EXPECT_EQ(listener_.sent[1].rcode, Rcode::kNxDomain);
+}
+
+TEST_F(WorkerTest, AnOwnCnameWaitsForTheCatalogAsItsTargetWould) {
+  const std::vector<Record> records = {MakeRecord("a.example. 0 IN A 10.0.0.2"),
+                                       MakeRecord("b.example. 0 IN CNAME node-1.node.consul.")};
+  config_.records = std::make_shared<const OwnRecords>(
+      records, std::span<const Name>(), [](size_t, std::string_view why) { ADD_FAILURE() << why; });
+  UseConfig();
+  registry::SharedFreshness freshness(registry::Freshness::kAbsent);
+  worker_->Change([&](WorkerSettings& settings) { settings.freshness = &freshness; });
+  EXPECT_EQ(RcodeOf(Ask("a.example.")), Rcode::kNoError);
+  EXPECT_EQ(RcodeOf(Ask("b.example.")), Rcode::kServFail);
+
+  worker_->Change([](WorkerSettings& settings) { settings.is_starting = true; });
+  EXPECT_TRUE(Ask("b.example.").empty());
+  freshness.Set(registry::Freshness::kFresh);
+  worker_->pending().AnswerHeld(MonotonicTime::InfiniteFuture());
+  ASSERT_EQ(listener_.sent.size(), 1u);
+  EXPECT_EQ(listener_.sent[0].rcode, Rcode::kNoError);
+  EXPECT_EQ(LoadU16(&listener_.sent[0].message[6]), 2) << "the CNAME and the address";
 }
 
 }  // namespace

@@ -150,7 +150,7 @@ using DownOf = std::function<std::string(const dns::Name& name)>;
 void TellOutcome(const dns::Handled& handled, const Asked& asked, const dns::Query& query,
                  const dns::AnswerConfig& config, const DownOf& down_of,
                  dns::Explanation& explanation) {
-  if (handled.outcome == dns::Outcome::kForward) {
+  if (handled.outcome == dns::Outcome::kForward && !handled.from_records) {
     const dns::Name name = NameForUpstreams(query, config);
     explanation.Add("reply", ForwardingText(asked, name, config, down_of(name)));
   }
@@ -387,7 +387,9 @@ absl::StatusOr<Explained> Explain(const http::ApiContext& api, const AgentApi& a
     RETURN_IF_ERROR(
         asker.Check(acl::Resource::kAgent, acl::Level::kRead, agent.access.options().node_name));
   }
-  const bool sees_records = sees_service || question.form == dns::NameForm::kOutside;
+  // An own record may lead to any service.
+  const bool sees_records =
+      sees_service || (question.form == dns::NameForm::kOutside && !config.HasRecords(query.qname));
   const bool sees_agent =
       asker.May(acl::Resource::kAgent, acl::Level::kRead, agent.access.options().node_name);
 

@@ -64,6 +64,7 @@ void SetRecursion(const DnsConfig& given, dns::AnswerConfig& answers) {
   for (const dns::ForwardZone& zone : given.forward_zones) {
     answers.forward_zones.Set(zone.domain, {});
   }
+  answers.records = given.records;
   answers.may_recurse = given.allow_recursion;
   answers.rebind_protection = given.rebind_protection;
   for (const dns::Name& domain : given.rebind_allow) answers.rebind_allow.Set(domain, {});

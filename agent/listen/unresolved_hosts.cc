@@ -27,7 +27,7 @@ std::string UnresolvedHostOf(const registry::Instance& instance, const dns::Answ
   const std::string_view own = instance.service->address;
   const std::string_view host = own.empty() ? std::string_view(instance.node->address) : own;
   const std::optional<dns::Name> name = dns::Name::FromText(host);
-  if (!name || config.CanForward(*name)) return "";
+  if (!name || config.CanForward(*name) || config.HasRecords(*name)) return "";
   const auto is_below = [&name](const dns::Zone& zone) { return name->IsAtOrBelow(zone.name); };
   return std::ranges::any_of(config.zones, is_below) ? "" : std::string(host);
 }

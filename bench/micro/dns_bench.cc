@@ -12,6 +12,7 @@
 #include "base/testing/manual_clock.h"
 #include "dns/answer/handler.h"
 #include "dns/answer/name_question.h"
+#include "dns/answer/own_records.h"
 #include "dns/answer/sample.h"
 #include "dns/worker.h"
 #include "registry/catalog.h"
@@ -191,17 +192,13 @@ void BM_HandleClientCookie(benchmark::State& state) {
   Handle(state, "svc", RrType::kA, With::kClientCookie);
 }
 void BM_HandleCookie(benchmark::State& state) { Handle(state, "svc", RrType::kA, With::kCookie); }
-// A batch of 64 as a listener has it answered, without the kernel. With two threads each has a
-// worker of its own, as the agent's have, and they share the catalog: what they cost beyond one
-// thread's time would be lines of memory that both write.
-void BM_Batch(benchmark::State& state) {
+// A batch of 64 as a listener has it answered, without the kernel.
+void AnswerBatches(benchmark::State& state, const World& world, const AnswerConfig& config,
+                   const std::vector<std::vector<uint8_t>>& requests) {
   StayRegisteredAsReader();
-  const World& world = WorldOf(state.range(0));
   const ManualClock clock;
-  Worker worker({&world.published, std::make_shared<AnswerConfig>(Config())},
+  Worker worker({&world.published, std::make_shared<AnswerConfig>(config)},
                 std::make_unique<NoResolver>(), clock, 1);
-  Random random(static_cast<uint64_t>(state.thread_index()) + 1);
-  const auto requests = DrawRequests(state.range(0), "svc", RrType::kA, random);
   std::array<Octets, Worker::kBatchMax> batch;
   const ReplyPath path;
   std::vector<uint8_t> reply(kMessageOctetsMax);
@@ -218,6 +215,28 @@ void BM_Batch(benchmark::State& state) {
   }
   state.SetItemsProcessed(state.iterations() * static_cast<int64_t>(batch.size()));
 }
+// With two threads each has a worker of its own, as the agent's have, and they share the catalog:
+// what they cost beyond one thread's time would be lines of memory that both write.
+void BM_Batch(benchmark::State& state) {
+  Random random(static_cast<uint64_t>(state.thread_index()) + 1);
+  AnswerBatches(state, WorldOf(state.range(0)), Config(),
+                DrawRequests(state.range(0), "svc", RrType::kA, random));
+}
+// The same for names drawn from so many own records.
+void BM_BatchOfRecords(benchmark::State& state) {
+  const auto count = static_cast<uint32_t>(state.range(0));
+  const auto name = [](uint32_t i) { return absl::StrFormat("host-%d.corp.example.", i); };
+  std::vector<Record> records(count, {.owner = {}, .rdata = {10, 0, 0, 1}});
+  for (uint32_t i = 0; i < count; ++i) records[i].owner = *Name::FromText(name(i));
+  AnswerConfig config = Config();
+  config.records = std::make_shared<const OwnRecords>(
+      records, std::span<const Name>(), [](size_t, std::string_view why) { CHECK(why.empty()); });
+  Random random(1);
+  std::vector<std::vector<uint8_t>> requests(100'000);
+  for (auto& request : requests) request = MakeRequest(name(random.Below(count)), RrType::kA);
+  AnswerBatches(state, WorldOf(1'000), config, requests);
+}
+BENCHMARK(BM_BatchOfRecords)->Arg(10)->Arg(10'000);
 BENCHMARK(BM_Batch)->Arg(1'000)->Arg(100'000)->Arg(1'000'000)->Threads(1)->Threads(2);
 BENCHMARK(BM_HandleA)->Arg(1'000)->Arg(100'000)->Arg(1'000'000);
 BENCHMARK(BM_HandleSrv)->Arg(1'000)->Arg(100'000)->Arg(1'000'000);

@@ -4,6 +4,7 @@
 #include <utility>
 #include <vector>
 
+#include "dns/forward/special_names.h"
 #include "dns/forward/upstream_message.h"
 
 namespace pharos::dns {
@@ -36,6 +37,7 @@ bool IsOpenAlias(const AnswerConfig& config, const Name& qname, const AliasEnd& 
   // also below a forward zone, CutAlias has removed what the recursor said about it.
   if (IsInZones(config, end.name))
     return end.was_looked_for || asked_zone != nullptr || zone != nullptr;
+  if (config.HasRecords(end.name)) return true;
   if (!config.CanForward(end.name)) return false;
   // After NODATA from a zone's server, the target exists there, and the recursors might deny it.
   const bool others_know = zone != asked_zone && (zone != nullptr || end.is_nxdomain);
@@ -45,8 +47,14 @@ bool IsOpenAlias(const AnswerConfig& config, const Name& qname, const AliasEnd& 
 std::optional<Name> FindOpenAlias(const AnswerConfig& config, const UpstreamQuestion& question,
                                   const UpstreamAnswer& answer) {
   const std::optional<AliasEnd> end = FindAliasEnd(question, answer);
-  if (!end || !IsOpenAlias(config, question.qname, *end)) return std::nullopt;
-  return end->name;
+  if (!end) return std::nullopt;
+  if (IsOpenAlias(config, question.qname, *end)) return end->name;
+  // The CNAME of an own record is followed to every name that the agent can answer.
+  if (config.HasRecords(answer.answer.back().owner) &&
+      (IsInZones(config, end->name) || IsSpecialName(end->name))) {
+    return end->name;
+  }
+  return std::nullopt;
 }
 
 std::vector<Record> WildcardProofs(const UpstreamAnswer& answer) {

@@ -7,6 +7,7 @@
 #include "dns/answer/datacenters.h"
 #include "dns/answer/explain.h"
 #include "dns/answer/prepared_choice.h"
+#include "dns/answer/record_answer.h"
 #include "dns/answer/service_answer.h"
 #include "dns/answer/zone_answer.h"
 #include "dns/forward/forward_zone.h"
@@ -148,6 +149,9 @@ Handled AnswerZone(PendingReply& reply) {
 
 Handled Dispatch(PendingReply& reply) {
   ParseNameQuestion(reply.query.qname, reply.query.qtype, reply.config, reply.question);
+  if (reply.config.records != nullptr) {
+    if (std::optional<Handled> own = AnswerFromRecords(reply)) return *std::move(own);
+  }
   if (reply.explains()) ExplainForm(reply);
   if (reply.question.form == NameForm::kReverse) return AnswerReverse(reply);
   if (reply.question.form == NameForm::kOutside) {

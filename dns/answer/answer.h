@@ -117,6 +117,7 @@ enum class Outcome : uint8_t {
 
 struct Handled {
   Outcome outcome = Outcome::kDrop;
+  bool from_records = false;                   // kReply, kForward: the QNAME has an own record.
   size_t reply_octets = 0;                     // kReply
   std::vector<UpstreamQuestion> needed = {};   // kResolve; bounded by kExternalNamesMax
   std::unique_ptr<NeededPart> part = nullptr;  // kNeedsPart

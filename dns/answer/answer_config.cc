@@ -5,6 +5,7 @@
 #include "absl/strings/ascii.h"
 #include "absl/strings/str_format.h"
 #include "absl/strings/string_view.h"
+#include "dns/answer/own_records.h"
 
 namespace pharos::dns {
 
@@ -51,6 +52,10 @@ absl::StatusOr<Zone> Zone::Make(std::string_view domain, std::string_view datace
   zone.mname = *Name::FromText("ns." + lower);
   zone.rname = *Name::FromText("hostmaster." + lower);
   return zone;
+}
+
+bool AnswerConfig::HasRecords(const Name& name) const {
+  return records != nullptr && !records->Find(name.Lower()).empty();
 }
 
 }  // namespace pharos::dns

@@ -73,6 +73,7 @@ enum class LocalityPreference : uint8_t { kOff, kPrefer };
 // How long a round trip from one node to another takes; InfiniteDuration where that is not known.
 using RoundTrips = std::function<absl::Duration(const registry::Node& to)>;
 
+class OwnRecords;
 struct SigningKeys;
 struct TransferConfig;
 
@@ -121,6 +122,7 @@ struct AnswerConfig {
   // and forward_zones.
   bool rebind_protection = false;
   SuffixMap<std::monostate> rebind_allow;
+  std::shared_ptr<const OwnRecords> records;  // Null: there are none.
   // Null: answers are not signed (dns/dnssec/signing_keys.h).
   std::shared_ptr<const SigningKeys> dnssec;
 
@@ -128,6 +130,8 @@ struct AnswerConfig {
   bool CanForward(const Name& name) const {
     return recursion_available && (!only_forward_zones || forward_zones.Find(name) != nullptr);
   }
+  // Whether `records` answers the name, in any letter case.
+  bool HasRecords(const Name& name) const;
   // Whether the client gets signatures for records of our zones.
   bool SignsFor(const Query& query) const {
     return dnssec != nullptr && query.edns && query.edns->dnssec_ok;

@@ -5,6 +5,7 @@
 #include <iterator>
 
 #include "dns/answer/explain.h"
+#include "dns/answer/record_answer.h"
 #include "dns/answer/soa_record.h"
 #include "dns/answer/zone_answer.h"
 #include "dns/forward/upstream_message.h"
@@ -203,7 +204,7 @@ std::optional<Octets> ChainFollower::FollowInstances(const Candidates& candidate
 std::optional<Name> ChainFollower::FollowOutside(const Name& target, uint16_t target_offset,
                                                  RrType type, Section section,
                                                  std::optional<uint32_t> ttl_s) {
-  if (!reply_.config.CanForward(target)) return std::nullopt;
+  if (!reply_.config.CanForward(target) && !reply_.config.HasRecords(target)) return std::nullopt;
   const bool wants_proofs = WantsProofs(section);
   const UpstreamQuestion question{
       .qname = target,
@@ -213,11 +214,13 @@ std::optional<Name> ChainFollower::FollowOutside(const Name& target, uint16_t ta
   const auto known = std::ranges::find_if(
       reply_.context.external,
       [&question](const auto& external) { return external.question == question; });
-  if (known == reply_.context.external.end()) {
+  std::optional<UpstreamAnswer> own = FindRecordAnswer(reply_.config, question);
+  if (!own && known == reply_.context.external.end()) {
     Need(question);
     return std::nullopt;
   }
-  const UpstreamAnswer& answer = known->answer;
+  if (!own) own = CutAtRecords(reply_.config, question, known->answer);
+  const UpstreamAnswer& answer = own ? *own : known->answer;
   if (answer.extended_error) reply_.writer.SetError(*answer.ErrorToTell());
   if (answer.truncated) {
     // Part of an RRset needs TC, which is only for the answer section (RFC 2181 section 9).

@@ -201,10 +201,11 @@ void ExplainCandidates(const Lookup& lookup, const Candidates& candidates) {
 void ExplainTarget(const Lookup& lookup, const Name& target) {
   NameQuestion question;
   ParseNameQuestion(target, lookup.query.qtype, lookup.config, question);
-  const std::string_view source = question.zone != nullptr ? "is resolved locally"
-                                  : lookup.config.recursion_available
-                                      ? "is resolved through the recursors"
-                                      : "is external, and no recursors are configured";
+  const std::string_view source =
+      question.zone != nullptr            ? "is resolved locally"
+      : lookup.config.HasRecords(target)  ? "has an own record (dns_config.records)"
+      : lookup.config.recursion_available ? "is resolved through the recursors"
+                                          : "is external, and no recursors are configured";
   lookup.Tell("chain", absl::StrFormat("the address is the host name %s, which %s", target.ToText(),
                                        source));
 }

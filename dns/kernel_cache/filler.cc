@@ -105,6 +105,8 @@ std::optional<KernelEntry> KernelFiller::MakeEntry(Octets query, uint64_t now_ns
     entry = {.why_not = context.config.compression
                             ? "the name is neither a service of this datacenter nor external"
                             : "dns_config.disable_compression is set"};
+  } else if (read.kind == ReadQuery::kRecord) {
+    entry = {.why_not = "the name has an own record"};
   } else if (query.size() !=
                  kHeaderOctets + read.query.question.size() + (edns ? kOptBaseOctets : 0) ||
              (edns && edns->version > 0)) {
@@ -123,7 +125,8 @@ std::optional<KernelEntry> KernelFiller::MakeEntry(Octets query, uint64_t now_ns
   if (!entry) return std::nullopt;
   entry->head.epoch = epoch;
   if (!entry->replies.empty()) return entry;
-  if (read.kind == ReadQuery::kOther) entry->head.version = std::numeric_limits<uint64_t>::max();
+  if (read.kind == ReadQuery::kOther || read.kind == ReadQuery::kRecord)
+    entry->head.version = std::numeric_limits<uint64_t>::max();
   entry->head.expires_ns = now_ns + kUncacheableNs;
   return entry;
 }

@@ -76,6 +76,8 @@ std::string_view SourceName(AnswerSource source) {
   switch (source) {
     case AnswerSource::kZone:
       return "zone";
+    case AnswerSource::kRecord:
+      return "record";
     case AnswerSource::kCache:
       return "cache";
     case AnswerSource::kUpstream:

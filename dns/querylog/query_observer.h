@@ -12,6 +12,7 @@ namespace pharos::dns {
 // Where a reply came from.
 enum class AnswerSource : uint8_t {
   kZone,       // The catalog and what belongs to it; refusals and errors, too.
+  kRecord,     // An own record, and what its CNAME leads to.
   kCache,      // The recursors, earlier.
   kUpstream,   // The recursors, now.
   kBound,      // SERVFAIL because too many were waiting.

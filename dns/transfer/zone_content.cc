@@ -30,6 +30,7 @@ AnswerConfig ForZone(AnswerConfig config, const ZoneOptions& options) {
   config.node_meta_txt = false;
   config.a_record_limit = 0;
   config.recursion_available = false;
+  config.records = nullptr;
   return config;
 }
 

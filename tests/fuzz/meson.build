@@ -27,6 +27,7 @@ fuzz_targets = {
   'message': 'dns',
   'name': 'dns',
   'peer_stream': 'cluster',
+  'records': 'agent',
   'snapshot_archive': 'http',
   'system_file': 'agent',
   'transfer_request': 'dns',

@@ -61,6 +61,23 @@ class Responses(KernelCacheTest):
         self.wait_for_hit(other)
         self.assertEqual(self.count("stored"), stored + number + 1)
 
+    def test_it_neither_hides_nor_keeps_an_own_record(self):
+        recursor = self.enterContext(upstream.Upstream())
+        address = wire.record("edge.example", "A", 600, socket.inet_aton("192.0.2.80"))
+        recursor.add("edge.example", "A", address)
+        recursor.add("www.example", "A", wire.record("www.example", "CNAME", 600, wire.name("edge.example")), address)
+        agent = self.start(recursors=[recursor.address])
+        queries = [wire.query("edge.example"), wire.query("www.example")]
+        for query in queries:
+            self.assertEqual(addresses_in(self.wait_for_hit(query)), ["192.0.2.80"])
+        for records in ["edge.example A 10.0.0.2"], []:
+            agent.configure(dns_config={"kernel_cache": ["lo"], "records": records})
+            self.assertEqual(agent.ask("PUT", "agent/reload").status, 200)
+            for query in queries:
+                self.assertEqual(addresses_in(self.ask(query)), ["10.0.0.2" if records else "192.0.2.80"])
+                if records:
+                    self.assert_never_hit(query)
+
     def test_a_reload_outdates_it_and_the_rate_limit_stops_it(self):
         agent = self.start()
         self.wait_for_hit()

@@ -227,6 +227,13 @@ class Packets(XdpTest):
                 until(is_sent_as_expected, f"{size} bytes over IPv{version}", SECONDS)
         self.assertEqual(self.metric("send_failed_total") + self.metric("kernel_events_total", 'event="tx_invalid_descs"'), 0)
 
+    def test_own_records_are_answered(self):
+        self.start({"records": ["nas.example A 10.0.0.2", f"git.example CNAME {WEB}"]})
+        self.wait_until_taken()
+        taken = self.count()
+        self.assertEqual([wire.Head(self.ask(wire.query(name))).answers for name in ("nas.example", "git.example")], [1, 2])
+        until(lambda: self.count() >= taken + 2, "AF_XDP has taken both")
+
     def test_the_guards_see_the_clients_address(self):
         recursor = self.enterContext(upstream.Upstream())
         agent = self.start({"allow_recursion": ["192.0.2.0/24"]}, recursors=[recursor.address])

@@ -1,0 +1,67 @@
+// The records of `dns_config.records`, by name. Immutable, so any thread may read them.
+#pragma once
+
+#include <bitset>
+#include <cstddef>
+#include <cstdint>
+#include <span>
+#include <string>
+#include <string_view>
+#include <vector>
+
+#include "absl/container/flat_hash_map.h"
+#include "absl/functional/function_ref.h"
+#include "dns/forward/resolver.h"
+#include "dns/wire/name.h"
+
+namespace pharos::dns {
+
+struct OwnRecord {
+  RrType type = RrType::kA;
+  uint32_t ttl_s = 0;
+  std::string rdata;  // Uncompressed.
+};
+
+// The records of one name, sorted by type and without duplicates. Those of one type have the same
+// TTL, and a CNAME is alone. Empty: the name has none.
+using OwnName = std::span<const OwnRecord>;
+
+class OwnRecords {
+ public:
+  // CNAME records that may follow each other.
+  static constexpr size_t kChainMax = 16;
+  // Of one name's records in a message, which leaves room for a whole chain before them.
+  static constexpr size_t kNameBytesMax = 56 * 1024;
+
+  // Called with an index into `records`, and a reason that can follow the quoted record.
+  using Refuse = absl::FunctionRef<void(size_t index, std::string_view why)>;
+
+  // An owner `*.PARENT` stands for all names below PARENT. The names in `zones` are answered
+  // elsewhere, unless they have an exact record or a wildcard whose parent is in that zone. The
+  // result must not be used if `refuse` was called.
+  OwnRecords(std::span<const Record> records, std::span<const Name> zones, Refuse refuse);
+
+  // `lower` is in lower case. Takes at most one look-up for each label, and does not allocate.
+  OwnName Find(const Name& lower) const;
+
+ private:
+  // A part of records_.
+  struct Range {
+    uint32_t begin = 0, count = 0;
+  };
+  struct Node {
+    Range exact, wildcard;  // The wildcard's parent is this node.
+    bool is_zone = false;
+  };
+
+  // `indexes` are those of one owner's records.
+  Range AddName(std::span<const Record> records, std::vector<size_t>& indexes, Refuse refuse);
+  bool EndsInTime(Name target) const;
+  OwnName At(Range range) const { return OwnName(records_).subspan(range.begin, range.count); }
+
+  std::vector<OwnRecord> records_;
+  absl::flat_hash_map<std::string, Node> nodes_;  // By name, in wire format and lower case.
+  std::bitset<kNameOctetsMax + 1> parent_sizes_;  // Of the nodes with a wildcard or a zone.
+};
+
+}  // namespace pharos::dns
