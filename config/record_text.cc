@@ -103,8 +103,15 @@ absl::StatusOr<dns::RrType> ParseRecordType(const std::string& text) {
   return static_cast<dns::RrType>(number);
 }
 
-// ldns wraps a number that is out of range, and reads `@` as the root. In all types, the numbers
-// come before any field that can have spaces.
+absl::Status CheckRecordNumber(const std::string& text, uint64_t max) {
+  uint64_t number = 0;
+  if (absl::SimpleAtoi(text, &number) && number <= max) return absl::OkStatus();
+  return absl::InvalidArgumentError(
+      absl::StrFormat("%s is out of range; expected a number from 0 to %d", text, max));
+}
+
+// ldns wraps a number that is out of range, reads `@` as the root, and takes any other character
+// for a part of a name. In all types, the numbers come before any field that can have spaces.
 absl::Status CheckRecordFields(const ldns_rr& record, const std::vector<std::string>& words) {
   constexpr std::array kNumbers = {LDNS_RDF_TYPE_INT8,          LDNS_RDF_TYPE_INT16,
                                    LDNS_RDF_TYPE_INT32,         LDNS_RDF_TYPE_ALG,
@@ -112,18 +119,25 @@ absl::Status CheckRecordFields(const ldns_rr& record, const std::vector<std::str
                                    LDNS_RDF_TYPE_MATCHING_TYPE, LDNS_RDF_TYPE_CERTIFICATE_USAGE};
   for (size_t i = 0; i < std::min(ldns_rr_rd_count(&record), words.size()); ++i) {
     const ldns_rdf* const field = ldns_rr_rdf(&record, i);
-    if (ldns_rdf_get_type(field) == LDNS_RDF_TYPE_DNAME && words[i].starts_with('@')) {
-      return absl::InvalidArgumentError("there is no origin for \"@\"; expected a whole name");
+    if (ldns_rdf_get_type(field) == LDNS_RDF_TYPE_DNAME &&
+        (words[i].starts_with('@') || words[i].starts_with('"') ||
+         !std::ranges::all_of(words[i], absl::ascii_isascii))) {
+      return absl::InvalidArgumentError(
+          "expected a whole domain name in ASCII as the target, without quotes");
     }
     if (std::ranges::count(kNumbers, ldns_rdf_get_type(field)) == 0 ||
         absl::ascii_isalpha(static_cast<unsigned char>(words[i][0]))) {
       continue;
     }
-    const uint64_t max = (uint64_t{1} << (8 * ldns_rdf_size(field))) - 1;
-    if (uint64_t number = 0; !absl::SimpleAtoi(words[i], &number) || number > max) {
-      return absl::InvalidArgumentError(
-          absl::StrFormat("%s is out of range; expected a number from 0 to %d", words[i], max));
-    }
+    RETURN_IF_ERROR(CheckRecordNumber(words[i], (uint64_t{1} << (8 * ldns_rdf_size(field))) - 1));
+  }
+  const ldns_rr_type type = ldns_rr_get_type(&record);
+  if (type != LDNS_RR_TYPE_SVCB && type != LDNS_RR_TYPE_HTTPS) return absl::OkStatus();
+  for (const std::string& word : words) {
+    if (!word.starts_with("port=")) continue;
+    std::string port = word.substr(5);
+    std::erase(port, '"');
+    RETURN_IF_ERROR(CheckRecordNumber(port, UINT16_MAX));
   }
   return absl::OkStatus();
 }

@@ -88,8 +88,10 @@ TEST(ParseRecordText, RefusesWhatLdnsWouldChangeSilently) {
       {"a MX -1 b", "-1 is out of range"},
       {"a CAA 256 issue \"b\"", "from 0 to 255"},
       {"a SSHFP 257 1 ab", "257 is out of range"},
-      {"a HTTPS 1 . port=99999", "not valid"},
-      {"a MX 1 @", "no origin"},
+      {"a HTTPS 1 . port=99999", "99999 is out of range"},
+      {"a MX 1 @", "whole domain name"},
+      {"a CNAME b\u00a0", "in ASCII"},
+      {"a CNAME \"b\"", "without quotes"},
       {"a CNAME .", "as the target"},
   };
   for (const auto& row : kRows) {

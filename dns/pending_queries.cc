@@ -354,6 +354,8 @@ void PendingQueries::FollowAliases(const std::shared_ptr<Waiting>& waiting) {
     JoinAnswers(own.answer, chain);
     chain.truncated = chain.truncated || own.cut;
   }
+  // AA is about the first name of a chain (RFC 1035 section 4.1.1).
+  if (waiting->from_records) chain.authoritative = true;
   Deliver(waiting, WriteForwarded(*waiting, chain, BufferFor(*waiting)));
 }
 

@@ -2,39 +2,34 @@
 
 #include <algorithm>
 #include <tuple>
+#include <utility>
 
+#include "absl/container/flat_hash_map.h"
 #include "absl/strings/str_format.h"
-#include "absl/strings/string_view.h"
 #include "dns/forward/special_names.h"
 #include "dns/wire/reply_writer.h"
 
 namespace pharos::dns {
-namespace {
-
-std::string NodeKey(const Name& name) { return std::string(AsText(name.Lower().wire())); }
-
-}  // namespace
 
 OwnRecords::OwnRecords(std::span<const Record> records, std::span<const Name> zones,
                        Refuse refuse) {
-  absl::flat_hash_map<std::string, std::vector<size_t>> by_owner;
-  for (size_t i = 0; i < records.size(); ++i) by_owner[NodeKey(records[i].owner)].push_back(i);
-  records_.reserve(records.size());
+  absl::flat_hash_map<Name, std::vector<size_t>> by_owner;
+  for (size_t i = 0; i < records.size(); ++i) by_owner[records[i].owner].push_back(i);
   // In the order of the configuration, which is then that of the errors.
-  for (size_t i = 0; i < records.size(); ++i) {
-    const std::string owner = NodeKey(records[i].owner);
-    auto indexes = by_owner.extract(owner);
+  for (const Record& record : records) {
+    auto indexes = by_owner.extract(record.owner);
     if (indexes.empty()) continue;
-    const Range range = AddName(records, indexes.mapped(), refuse);
-    if (owner.starts_with("\1*")) {
-      nodes_[owner.substr(2)].wildcard = range;
-      parent_sizes_.set(owner.size() - 2);
+    Records collected = Collect(records, indexes.mapped(), refuse);
+    if (AsText(record.owner.wire()).starts_with("\1*")) {
+      const Name parent = record.owner.Parent();
+      NodeOf(parent).wildcard = std::move(collected);
+      parent_sizes_.set(parent.size());
     } else {
-      nodes_[owner].exact = range;
+      NodeOf(record.owner).exact = std::move(collected);
     }
   }
   for (const Name& zone : zones) {
-    nodes_[NodeKey(zone)].is_zone = true;
+    NodeOf(zone).is_zone = true;
     parent_sizes_.set(zone.size());
   }
   for (size_t i = 0; i < records.size(); ++i) {
@@ -45,8 +40,8 @@ OwnRecords::OwnRecords(std::span<const Record> records, std::span<const Name> zo
   }
 }
 
-OwnRecords::Range OwnRecords::AddName(std::span<const Record> records, std::vector<size_t>& indexes,
-                                      Refuse refuse) {
+OwnRecords::Records OwnRecords::Collect(std::span<const Record> records,
+                                        std::vector<size_t>& indexes, Refuse refuse) {
   const auto content = [records](size_t i) { return std::tie(records[i].type, records[i].rdata); };
   std::ranges::sort(indexes, {}, content);
   // An RRset has one TTL, the lowest (RFC 2181 section 5.2).
@@ -58,7 +53,7 @@ OwnRecords::Range OwnRecords::AddName(std::span<const Record> records, std::vect
   const auto is_same = [&content](size_t a, size_t b) { return content(a) == content(b); };
   indexes.erase(std::unique(indexes.begin(), indexes.end(), is_same), indexes.end());
 
-  const Range range{static_cast<uint32_t>(records_.size()), static_cast<uint32_t>(indexes.size())};
+  Records collected;
   size_t bytes = 0;
   for (const size_t i : indexes) {
     const Record& record = records[i];
@@ -66,14 +61,20 @@ OwnRecords::Range OwnRecords::AddName(std::span<const Record> records, std::vect
       refuse(i, "a name with a CNAME record can have no other record");
     }
     bytes += kPointerOctets + kRecordFixedOctets + record.rdata.size();
-    records_.push_back({record.type, ttls_s[record.type], std::string(AsText(record.rdata))});
+    collected.push_back({record.type, ttls_s[record.type], std::string(AsText(record.rdata))});
   }
   if (bytes > kNameBytesMax) {
     refuse(indexes.back(),
            absl::StrFormat("the records of this name have %d bytes; expected at most %d", bytes,
                            kNameBytesMax));
   }
-  return range;
+  return collected;
+}
+
+OwnRecords::Node& OwnRecords::NodeOf(const Name& name) {
+  const Name lower = name.Lower();
+  const std::string_view wire = AsText(lower.wire());
+  return nodes_[Key(wire.begin(), wire.end())];
 }
 
 bool OwnRecords::EndsInTime(Name target) const {
@@ -90,11 +91,11 @@ OwnName OwnRecords::Find(const Name& lower) const {
   for (size_t at = 0; at < wire.size(); at += static_cast<size_t>(wire[at]) + 1) {
     const size_t size = wire.size() - at;
     if (at > 0 && !parent_sizes_[size]) continue;
-    const auto found = nodes_.find(absl::string_view(wire.data() + at, size));
+    const auto found = nodes_.find(wire.substr(at));
     if (found == nodes_.end()) continue;
-    const Range range = at == 0 ? found->second.exact : found->second.wildcard;
+    const OwnName records = at == 0 ? found->second.exact : found->second.wildcard;
     // `localhost` and its like are more specific than the wildcard of the root.
-    if (range.count > 0) return size == 1 && IsSpecialName(lower) ? OwnName() : At(range);
+    if (!records.empty()) return size == 1 && IsSpecialName(lower) ? OwnName() : records;
     if (found->second.is_zone) break;
   }
   return {};

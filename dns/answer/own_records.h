@@ -9,8 +9,11 @@
 #include <string_view>
 #include <vector>
 
-#include "absl/container/flat_hash_map.h"
+#include "absl/container/inlined_vector.h"
+#include "absl/container/node_hash_map.h"
 #include "absl/functional/function_ref.h"
+#include "absl/hash/hash.h"
+#include "absl/strings/string_view.h"
 #include "dns/forward/resolver.h"
 #include "dns/wire/name.h"
 
@@ -45,22 +48,34 @@ class OwnRecords {
   OwnName Find(const Name& lower) const;
 
  private:
-  // A part of records_.
-  struct Range {
-    uint32_t begin = 0, count = 0;
-  };
+  // A usual name and its first record are in one allocation, because most of a look-up's time is
+  // the wait for memory.
+  using Key = absl::InlinedVector<char, 40>;  // Wire format, lower case.
+  using Records = absl::InlinedVector<OwnRecord, 1>;
   struct Node {
-    Range exact, wildcard;  // The wildcard's parent is this node.
+    Records exact, wildcard;  // The wildcard's parent is this node.
     bool is_zone = false;
+  };
+  struct HashKey {
+    using is_transparent = void;
+    size_t operator()(const auto& key) const {
+      return absl::HashOf(absl::string_view(key.data(), key.size()));
+    }
+  };
+  struct EqualKeys {
+    using is_transparent = void;
+    bool operator()(const auto& a, const auto& b) const {
+      return std::string_view(a.data(), a.size()) == std::string_view(b.data(), b.size());
+    }
   };
 
   // `indexes` are those of one owner's records.
-  Range AddName(std::span<const Record> records, std::vector<size_t>& indexes, Refuse refuse);
+  static Records Collect(std::span<const Record> records, std::vector<size_t>& indexes,
+                         Refuse refuse);
+  Node& NodeOf(const Name& name);
   bool EndsInTime(Name target) const;
-  OwnName At(Range range) const { return OwnName(records_).subspan(range.begin, range.count); }
 
-  std::vector<OwnRecord> records_;
-  absl::flat_hash_map<std::string, Node> nodes_;  // By name, in wire format and lower case.
+  absl::node_hash_map<Key, Node, HashKey, EqualKeys> nodes_;
   std::bitset<kNameOctetsMax + 1> parent_sizes_;  // Of the nodes with a wildcard or a zone.
 };
 

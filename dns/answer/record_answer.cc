@@ -91,6 +91,7 @@ std::optional<Handled> ExplainRecords(PendingReply& reply) {
       AnswerOwnName(reply.query, end->name, question.qtype, reply.context, kMessageOctetsMax);
   if (own.handled.outcome != Outcome::kReply) return std::move(own.handled);
   JoinAnswers(own.answer, chain);
+  chain.authoritative = true;
   chain.truncated = own.cut;
   return Handled{.outcome = Outcome::kReply,
                  .reply_octets = WriteForwardedReply(reply.query, chain, reply.limits.octets_max,

@@ -68,6 +68,7 @@ class WithoutRecursors(RecordsTest):
         agent = self.start()
         self.assert_answers(self.ROWS)
         self.assertEqual(agent.dig("hosted.service.consul", "SRV").rdata("additional", "A"), [NAS])
+        self.assertIn("aa", agent.dig("git.corp.example").flags)
         self.assertEqual(agent.dig("round.corp.example").rdata(type="A"), [])
         self.assertEqual(self.reload(disable_compression=True)[0], 200)
         self.assert_answers(self.ROWS)
