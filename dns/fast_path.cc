@@ -10,7 +10,7 @@ namespace pharos::dns {
 namespace {
 
 // Under `arpa`, the catalog may know the name, or a name below it.
-bool CatalogMayKnow(const Name& lower, const AnswerContext& context) {
+[[gnu::always_inline]] inline bool CatalogMayKnow(const Name& lower, const AnswerContext& context) {
   if (!EndsWithArpa(lower)) return false;
   const ReverseName reverse = ReadReverseName(lower);
   if (reverse.kind == ReverseName::kPart) return true;
@@ -60,7 +60,7 @@ ReadQuery::Kind FastPath::Classify(ReadQuery& read) const {
   }
   read.lower.AssignLower(query.qname);
   if (ready_.Match(read.lower, read.service)) return ReadQuery::kService;
-  if (config_->records != nullptr) {
+  if (config_->records != nullptr) [[unlikely]] {
     read.records = config_->records->Find(read.lower);
     if (!read.records.empty()) return ReadQuery::kRecord;
   }
@@ -100,10 +100,7 @@ ReadQuery::Kind FastPath::Classify(ReadQuery& read) const {
 size_t FastPath::Answer(ReadQuery& read, const AnswerContext& context, MutableOctets reply) {
   if (read.kind == ReadQuery::kOther) return 0;
   if (read.query.edns && !MayAnswerWithEdns(read, context)) return 0;
-  if (read.kind != ReadQuery::kService) {
-    return read.kind == ReadQuery::kExternal ? AnswerFromCache(read, context, reply)
-                                             : AnswerRecord(read, context, reply);
-  }
+  if (read.kind != ReadQuery::kService) return AnswerFromCache(read, context, reply);
   const size_t octets = ReadyAnswers::Answer(read.query, read.service, context, reply);
   return octets > 0 ? octets : AnswerHostName(read, context, reply);
 }
@@ -134,6 +131,8 @@ size_t FastPath::Answer(ReadQuery& read, const AnswerContext& context, MutableOc
 [[gnu::noinline]] size_t FastPath::AnswerFromCache(const ReadQuery& read,
                                                    const AnswerContext& context,
                                                    MutableOctets reply) {
+  // With this branch in Answer, GCC would no longer inline that function.
+  if (read.kind == ReadQuery::kRecord) return AnswerRecord(read, context, reply);
   if (!cache_now_) cache_now_ = cache_reader_->Now();
   const CacheEntry* const entry = cache_->FindFresh(read.key, *cache_now_);
   if (entry == nullptr) return 0;

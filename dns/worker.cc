@@ -106,14 +106,7 @@ std::optional<size_t> Worker::HandleAhead(size_t i, Octets request, const ReplyP
   CountQuery(query, context);
   counters_.fast_path.Add();
   AnswerSource source = AnswerSource::kZone;
-  if (read.kind == ReadQuery::kRecord) {
-    source = AnswerSource::kRecord;
-  } else if (read.kind != ReadQuery::kService) {
-    source = AnswerSource::kCache;
-    (read.kind == ReadQuery::kExternal ? counters_.forwarded : counters_.resolved).Add();
-    counters_.fast_cache_hits.Add();
-    if (query.qtype == RrType::kPtr) counters_.reverse_forwarded.Add();
-  }
+  if (read.kind != ReadQuery::kService) source = CountOtherKind(read);
   return finisher_.FinishReply({path, query, source}, reply, octets);
 }
 
@@ -194,6 +187,19 @@ size_t Worker::RefuseRecursion(const Query& query, const ReplyPath& path, Mutabl
     octets = writer.Finish(Rcode::kRefused, 0);
   }
   return finisher_.FinishReply({path, query, AnswerSource::kZone}, reply, octets);
+}
+
+[[gnu::always_inline]] inline AnswerSource Worker::CountOtherKind(const ReadQuery& read) {
+  if (read.kind == ReadQuery::kExternal) [[likely]] {
+    counters_.forwarded.Add();
+    if (read.query.qtype == RrType::kPtr) counters_.reverse_forwarded.Add();
+  } else if (read.kind == ReadQuery::kHostName) {
+    counters_.resolved.Add();
+  } else {
+    return AnswerSource::kRecord;
+  }
+  counters_.fast_cache_hits.Add();
+  return AnswerSource::kCache;
 }
 
 inline void Worker::CountQuery(const Query& query, const AnswerContext& context) {

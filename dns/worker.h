@@ -93,6 +93,8 @@ class Worker : public ThreadHandler {
   // What a client gets that may ask about our own names only: REFUSED, but for names above those of
   // registered addresses, which exist.
   size_t RefuseRecursion(const Query& query, const ReplyPath& path, MutableOctets reply);
+  // Counts an answer of the fast path that is not only from the catalog, and returns its source.
+  AnswerSource CountOtherKind(const ReadQuery& read);
   void CountQuery(const Query& query, const AnswerContext& context);
 
   WorkerCounters counters_;
