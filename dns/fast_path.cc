@@ -10,12 +10,18 @@ namespace pharos::dns {
 namespace {
 
 // Under `arpa`, the catalog may know the name, or a name below it.
-bool CatalogMayKnow(const Name& lower, const AnswerContext& context) {
+[[gnu::always_inline]] inline bool CatalogMayKnow(const Name& lower, const AnswerContext& context) {
   if (!EndsWithArpa(lower)) return false;
   const ReverseName reverse = ReadReverseName(lower);
   if (reverse.kind == ReverseName::kPart) return true;
   return reverse.kind == ReverseName::kAddress &&
          !context.snapshot.FindAddress(reverse.address).empty();
+}
+
+[[gnu::noinline]] size_t AnswerRecord(const ReadQuery& read, const AnswerContext& context,
+                                      MutableOctets reply) {
+  if (!context.config.MayRecurse(context.client) || CatalogMayKnow(read.lower, context)) return 0;
+  return WriteRecordReply(read.query, read.records, context, reply);
 }
 
 // A query that gets signatures is for SignedAnswers, which uses its look-up.
@@ -54,6 +60,10 @@ ReadQuery::Kind FastPath::Classify(ReadQuery& read) const {
   }
   read.lower.AssignLower(query.qname);
   if (ready_.Match(read.lower, read.service)) return ReadQuery::kService;
+  if (config_->records != nullptr) [[unlikely]] {
+    read.records = config_->records->Find(read.lower);
+    if (!read.records.empty()) return ReadQuery::kRecord;
+  }
   // The general path may change the response code of a cached DS answer.
   if (cache_ == nullptr || query.qtype == kTypeDs || IsInZones(*config_, read.lower))
     return ReadQuery::kOther;
@@ -90,7 +100,7 @@ ReadQuery::Kind FastPath::Classify(ReadQuery& read) const {
 size_t FastPath::Answer(ReadQuery& read, const AnswerContext& context, MutableOctets reply) {
   if (read.kind == ReadQuery::kOther) return 0;
   if (read.query.edns && !MayAnswerWithEdns(read, context)) return 0;
-  if (read.kind == ReadQuery::kExternal) return AnswerFromCache(read, context, reply);
+  if (read.kind != ReadQuery::kService) return AnswerFromCache(read, context, reply);
   const size_t octets = ReadyAnswers::Answer(read.query, read.service, context, reply);
   return octets > 0 ? octets : AnswerHostName(read, context, reply);
 }
@@ -101,11 +111,12 @@ size_t FastPath::Answer(ReadQuery& read, const AnswerContext& context, MutableOc
   UpstreamQuestion question{.qname = {}, .qtype = read.query.qtype};
   const CacheEntry* entry = nullptr;
   const auto find = [&](const Name& host) {
+    if (context.config.HasRecords(host)) return Octets();
     question.qname.AssignLower(host);
     if (!cache_now_) cache_now_ = cache_reader_->Now();
     entry = cache_->FindFresh(CacheKey::Of(question, question.qname), *cache_now_);
     const bool is_complete =
-        entry != nullptr &&
+        entry != nullptr && !LeadsToRecords(context.config, *entry) &&
         !(entry->has_alias_end() && IsOpenAlias(context.config, host, entry->alias_end()));
     return is_complete ? entry->plain_reply() : Octets();
   };
@@ -120,6 +131,8 @@ size_t FastPath::Answer(ReadQuery& read, const AnswerContext& context, MutableOc
 [[gnu::noinline]] size_t FastPath::AnswerFromCache(const ReadQuery& read,
                                                    const AnswerContext& context,
                                                    MutableOctets reply) {
+  // With this branch in Answer, GCC would no longer inline that function.
+  if (read.kind == ReadQuery::kRecord) return AnswerRecord(read, context, reply);
   if (!cache_now_) cache_now_ = cache_reader_->Now();
   const CacheEntry* const entry = cache_->FindFresh(read.key, *cache_now_);
   if (entry == nullptr) return 0;

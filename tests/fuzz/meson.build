@@ -28,6 +28,7 @@ fuzz_targets = {
   'name': 'dns',
   'peer_stream': 'cluster',
   'relay_link': 'cluster',
+  'records': 'agent',
   'snapshot_archive': 'http',
   'system_file': 'agent',
   'transfer_request': 'dns',
