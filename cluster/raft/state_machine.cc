@@ -305,7 +305,7 @@ ByteSource StateMachine::TakeImage(uint64_t term, int64_t time_unix_ms, registry
   info.set_index(last_index_);
   info.set_fingerprint(fingerprint_);
   info.set_term(term);
-  const bool steers = lacks_steering_ || entries().steering_count() > 0;
+  const bool steers = lacks_steering_ || head().entries().steering_count() > 0;
   info.set_log_version(steers ? kSteeringLogVersion : kLogVersionMin);
   info.set_time_unix_ms(time_unix_ms);
   *info.mutable_autopilot() = autopilot_;
