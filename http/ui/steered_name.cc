@@ -13,12 +13,12 @@ bool IsSteered(const RowSource& source, const SeenService& service) {
 Resolution ResolutionOf(const RowSource& source, const SeenService& service, const InDns& in_dns) {
   if (in_dns.is_api_only() || !IsSteered(source, service))
     return in_dns.count() > 0 ? Resolution::kHere : Resolution::kNone;
-  const auto may_read = [&source](const std::string& name) {
+  const auto may_read = [&source](std::string_view, const std::string& name) {
     return (source.viewer == nullptr || source.viewer->SeesService(name)) &&
            (source.questions == nullptr ||
             source.questions->May(acl::Resource::kService, acl::Level::kRead, name));
   };
-  const auto accepts = [&](const registry::Instance& instance) {
+  const auto accepts = [&](std::string_view, const registry::Instance& instance) {
     return service.Sees(instance) && in_dns.WhyHidden(instance).empty();
   };
   const registry::SteeredInstances steered = registry::ListSteered(
