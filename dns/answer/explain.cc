@@ -164,7 +164,7 @@ void ExplainSteering(const Lookup& lookup, const registry::Steering& steering) {
         absl::StrFormat("%s: %.4g%% of lookups", DescribeTarget(target, lookup.config.datacenter),
                         100 * target.share);
     if (!target.is_failover && std::abs(target.weight - target.share) > 1e-9)
-      absl::StrAppendFormat(&text, " (%.4g%% when all are healthy)", 100 * target.weight);
+      absl::StrAppendFormat(&text, " (normally %.4g%%)", 100 * target.weight);
     if (target.fault == registry::TargetFault::kNone) {
       absl::StrAppendFormat(&text, "; %d of %d instances %s", target.healthy, target.count,
                             target.only_passing() ? "passing" : "healthy");

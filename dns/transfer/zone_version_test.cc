@@ -643,6 +643,7 @@ TEST_F(SteeredZoneTest, ARemoteTargetIsAnAliasOrAReferral) {
   Add("db", 1, "CRITICAL");
   EXPECT_THAT(Records("db"), ElementsAre("CNAME db.service.dc2.consul."));
   datacenters_ = {"dc2", "dc3"};
+  Add("other", 2);  // A version needs a new serial.
   EXPECT_THAT(Records("db"), ElementsAre("NS ns.consul."));
   Add("db", 1);
   EXPECT_THAT(Records("db"), ElementsAre("A 10.7.0.1", "SRV 1 1 80 n1.node.dc1.consul."));
