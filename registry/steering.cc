@@ -123,13 +123,14 @@ class SteeringWalk {
     const std::vector<Destination>* const order = resolver.FindFailover(from.subset);
     if (order == nullptr || is_failover_) return false;
     // A failover means what its name means, whichever entries have led here.
-    Path outer = std::exchange(path_, {});
+    const Path outer = path_;
+    path_.clear();
     is_failover_ = true;
     bool answers = false;
     for (auto to = order->begin(); !answers && to != order->end() && steps_ <= kSteeringStepsMax;)
       answers = Follow(from, PlaceOf(*to++, from), weight);
     is_failover_ = false;
-    path_ = std::move(outer);
+    path_ = outer;
     return answers;
   }
 

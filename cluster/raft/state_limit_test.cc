@@ -120,26 +120,6 @@ TEST_F(StateLimitTest, HealthChangesAddABoundedSizeWhenFull) {
   EXPECT_EQ(change(catalog::v1::HEALTH_STATUS_WARNING, 100'000), 100'000U);
 }
 
-TEST_F(StateLimitTest, DropGrowthLeavesWhatAFullStateAccepts) {
-  Apply(kWeb);
-  limit_.SetOwn({1});
-  const auto batch = [](const std::string& records) {
-    return Parse(R"(commands { batch { commands { deregister { node: "a" check_id: "old" } }
-        commands { register { node { name: "a" } )" +
-                 records + " } } } }")
-        .commands(0);
-  };
-  const std::string accepted =
-      R"(services { name: "web" port: 81 } checks { id: "c" service_id: "web" })";
-  catalog::v1::Command command = batch(accepted + R"(services { name: "db" } checks { id: "new" }
-      checks { id: "_service_maintenance:db" service_id: "db" })");
-  EXPECT_TRUE(IsStateFull(limit_.Admit(command, nullptr, index_, index_)));
-  const Published<registry::Snapshot>::ReadGuard catalog(machine_.published());
-  DropGrowth(*command.mutable_batch(), *catalog->FindNode("a"));
-  EXPECT_EQ(command.DebugString(), batch(accepted).DebugString());
-  EXPECT_TRUE(limit_.Admit(command, nullptr, index_, index_).ok());
-}
-
 TEST_F(StateLimitTest, DeletingEverythingReturnsToTheEmptySize) {
   const uint64_t empty = Apply("");
   const uint64_t with_service = Apply(kWeb);

@@ -256,19 +256,4 @@ void ShortenHealthChanges(kv::v1::Request& request, const registry::Snapshot& ca
   }
 }
 
-void DropGrowth(catalog::v1::Batch& batch, const registry::NodeEntry& node) {
-  const auto drop = [](auto& records, const auto& is_dropped) {
-    records.erase(std::remove_if(records.begin(), records.end(), is_dropped), records.end());
-  };
-  const auto grows = [&node](const auto& record) { return RecordGrowth(record, &node) > 0; };
-  for (catalog::v1::Command& single : *batch.mutable_commands()) {
-    if (!single.has_register_()) continue;
-    drop(*single.mutable_register_()->mutable_services(), grows);
-    drop(*single.mutable_register_()->mutable_checks(), [&](const catalog::v1::HealthCheck& check) {
-      return grows(check) ||
-             (!check.service_id().empty() && node.FindService(check.service_id()) == nullptr);
-    });
-  }
-}
-
 }  // namespace pharos::cluster

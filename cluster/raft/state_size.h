@@ -29,8 +29,4 @@ uint64_t GrowthBytes(const kv::v1::Request& request, const registry::Snapshot& c
 void ShortenHealthChanges(catalog::v1::Command& command, const registry::Snapshot& catalog);
 void ShortenHealthChanges(kv::v1::Request& request, const registry::Snapshot& catalog);
 
-// Removes the services and checks that count as growth from the registrations of a batch, and the
-// checks of services that would then be missing.
-void DropGrowth(catalog::v1::Batch& batch, const registry::NodeEntry& node);
-
 }  // namespace pharos::cluster
