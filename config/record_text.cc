@@ -14,6 +14,7 @@
 #include "absl/strings/str_cat.h"
 #include "absl/strings/str_format.h"
 #include "absl/strings/str_split.h"
+#include "base/ip_address.h"
 #include "base/owned.h"
 #include "base/status_macros.h"
 
@@ -125,6 +126,13 @@ absl::Status CheckRecordFields(const ldns_rr& record, const std::vector<std::str
       return absl::InvalidArgumentError(
           "expected a whole domain name in ASCII as the target, without quotes");
     }
+    // The names of DNS-SD instances, which PTR records lead to, may have any characters.
+    if (ldns_rdf_get_type(field) == LDNS_RDF_TYPE_DNAME &&
+        ldns_rr_get_type(&record) != LDNS_RR_TYPE_PTR &&
+        (IpAddress::Parse(words[i]) || words[i].find(':') != std::string::npos)) {
+      return absl::InvalidArgumentError(
+          "expected a domain name as the target, not an address, a URL or a port");
+    }
     if (std::ranges::count(kNumbers, ldns_rdf_get_type(field)) == 0 ||
         absl::ascii_isalpha(static_cast<unsigned char>(words[i][0]))) {
       continue;
@@ -145,11 +153,12 @@ absl::Status CheckRecordFields(const ldns_rr& record, const std::vector<std::str
 absl::StatusOr<std::vector<uint8_t>> ParseRecordData(const RecordWords& text) {
   // ldns would close a quotation at the end of the text, and drop what follows a stray parenthesis.
   static const RE2& balanced = *new RE2(
-      R"((?:[^"\\();]|\\.|"(?:[^"\\]|\\.)*"|\((?:[^"\\();]|\\.|"(?:[^"\\]|\\.)*")*\))*(?:;.*)?)",
+      R"((?:[^"\\();]|\\.|"(?:[^"\\]|\\.)*"|\((?:[^"\\();]|\\.|"(?:[^"\\]|\\.)*")*\))*(?:\s;.*)?)",
       RE2::Latin1);
   const auto invalid = [&text] {
-    return absl::InvalidArgumentError(
-        absl::StrFormat("the data is not valid for type %s", text.type));
+    return absl::InvalidArgumentError(absl::StrFormat(
+        "the data is not valid for type %s%s", text.type,
+        text.data.find(';') == std::string::npos ? "" : "; quote text that has a semicolon"));
   };
   ldns_rr* parsed = nullptr;
   if (!RE2::FullMatch(text.data, balanced) ||
@@ -184,6 +193,10 @@ absl::StatusOr<dns::Record> ParseRecordText(std::string_view text) {
   if (!words.rr_class.empty() && words.rr_class != "IN") {
     return absl::InvalidArgumentError(
         absl::StrFormat("the class is %s; expected IN", words.rr_class));
+  }
+  if (IpAddress::Parse(words.owner)) {
+    return absl::InvalidArgumentError(
+        "expected a domain name first; that of a PTR record is like 1.0.0.10.in-addr.arpa");
   }
   dns::Record record;
   ASSIGN_OR_RETURN(record.owner, ParseRecordOwner(words.owner));

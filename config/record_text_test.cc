@@ -93,6 +93,10 @@ TEST(ParseRecordText, RefusesWhatLdnsWouldChangeSilently) {
       {"a CNAME b\u00a0", "in ASCII"},
       {"a CNAME \"b\"", "without quotes"},
       {"a CNAME .", "as the target"},
+      {"a CNAME 10.0.0.1", "not an address"},
+      {"a CNAME http://b.example", "a URL"},
+      {"10.0.0.1 PTR a", "in-addr.arpa"},
+      {"a TXT v=DMARC1; p=reject", "quote text"},
   };
   for (const auto& row : kRows) {
     EXPECT_THAT(ParseRecordText(row.text).status().ToString(), HasSubstr(std::string(row.why)))

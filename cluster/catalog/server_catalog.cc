@@ -495,14 +495,16 @@ absl::Status ServerCatalog::CheckIsKept(const catalog::v1::Command& command) {
                       replicating_server_));
 }
 
-// A token that has just been deleted sees nothing.
+// This only saves copies, as the server that has admitted the request filters the records again. So
+// it hides nothing if that server has a more open policy, or the token has been deleted since.
 kv::Records::Sees ServerCatalog::VisibilityOf(const acl::v1::Author& author) {
   if (options_.access == nullptr) return nullptr;
+  if (!author.default_deny() && options_.access->policy() == acl::Policy::kDeny) return nullptr;
   const acl::AccessControl::Result resolved = options_.access->Resolve(
       node_->state_machine().head(), author.secrets().empty() ? "" : author.secrets(0),
       clock_.Now(), author.default_deny() ? acl::Policy::kDeny : acl::Policy::kOff);
-  return [authorizer = resolved.value_or(acl::Authorizer::Nothing())](acl::Resource resource,
-                                                                      std::string_view name) {
+  if (!resolved.ok()) return nullptr;
+  return [authorizer = *resolved](acl::Resource resource, std::string_view name) {
     return authorizer->May(resource, acl::Level::kRead, name);
   };
 }

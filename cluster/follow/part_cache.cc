@@ -305,7 +305,8 @@ void PartCache::OnUpdate(const PartLinks::Key& key, const peer::v1::PartUpdate& 
   paths_.OnGood(datacenter, part.path.address);
   SetUnreached(datacenter, part.path, absl::OkStatus());
   of.heard_ms = NowMs();
-  of.lost = false;
+  // A stale update comes from a server that cannot reach the datacenter either.
+  if (!update.stale()) of.lost = false;
   part.refusals = 0;
   // What is known here is no older, so that nothing is gained by it.
   if (update.stale() && part.there && part.heard_ms == 0 &&

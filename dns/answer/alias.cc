@@ -83,6 +83,7 @@ void JoinAnswers(const UpstreamAnswer& rest, UpstreamAnswer& chain) {
   chain.cached = rest.cached;
   chain.stale = chain.stale || rest.stale;
   chain.truncated = chain.truncated || rest.truncated;
+  chain.may_omit_addresses = rest.may_omit_addresses;
   if (rest.extended_error) {
     chain.extended_error = rest.extended_error;
     chain.error_text = rest.error_text;
@@ -118,6 +119,11 @@ OwnAnswer AnswerOwnName(const Query& like, const Name& name, RrType type,
   if (ReadUpstreamReply(known, Transport::kTcp, message, own.answer) != ReplyKind::kAnswer) {
     own.handled.outcome = Outcome::kDrop;
   }
+  // A signature follows its addresses, and needs all of them.
+  const std::vector<Record>& records = own.answer.answer;
+  own.answer.may_omit_addresses = own.handled.is_drawn && !records.empty() &&
+                                  (type == RrType::kA || type == RrType::kAaaa) &&
+                                  records.back().type == type;
   return own;
 }
 

@@ -142,8 +142,8 @@ size_t WriteForwardedReply(const Query& query, const UpstreamAnswer& answer, siz
 
   const bool dnssec = query.edns && query.edns->dnssec_ok;
   const bool negative = answer.rcode == Rcode::kNxDomain || answer.answer.empty();
-  const bool truncated =
-      answer.truncated || !answer_whole || (!authority_whole && (negative || dnssec));
+  const bool is_cut = !answer_whole || (!authority_whole && (negative || dnssec));
+  const bool truncated = answer.truncated || (is_cut && !answer.may_omit_addresses);
   const uint16_t flags =
       static_cast<uint16_t>(kFlagRa | (answer.authoritative ? kFlagAa : 0) |
                             (answer.authentic_data && query.WantsAuthenticData() ? kFlagAd : 0) |

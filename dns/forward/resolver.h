@@ -48,6 +48,8 @@ struct UpstreamAnswer {
   bool cached = false;
   bool stale = false;      // From the cache past its TTL, as no upstream answered (RFC 8767).
   bool truncated = false;  // Not all of it could be had.
+  // It ends with addresses that were drawn under a split. TC would make the client draw again.
+  bool may_omit_addresses = false;
   bool ends_in_other_zone =
       false;  // Set by CutAlias: it denies nothing, although it ends with a CNAME.
   std::optional<ExtendedError> extended_error;        // For the client's eyes.

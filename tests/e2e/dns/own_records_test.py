@@ -6,6 +6,7 @@ import unittest
 from tests import support
 from tests.support import Agent, encrypted_dns, secured, until, upstream, wire
 from tests.support.dns_client import dig_all
+from tests.support.steering import VERSIONS, add_instance, split, write
 
 NAS, WEB, PUBLIC = "10.0.0.2", "10.0.0.1", "203.0.113.9"
 RECORDS = [f"nas.corp.example A {NAS}", "nas.corp.example TXT \"a b\"", "*.apps.corp.example 30 CNAME nas.corp.example",
@@ -106,6 +107,16 @@ class WithoutRecursors(RecordsTest):
         status, text = agent.cli("validate", agent.config_path, one_line=True)
         self.assertEqual(status, 1)
         self.assertIn(f'"{bad}": 99999 is out of range', text)
+
+    def test_a_cname_to_a_large_split_is_not_truncated(self):
+        agent = self.start({"records": ["shop.corp.example CNAME shop.service.consul"]})
+        for number in range(80):
+            add_instance(agent, "shop", f"10.1.0.{number}")
+        write(agent, "resolver", "shop", Subsets=VERSIONS)
+        split(agent, "shop", 10)
+        reply = agent.dig("shop.corp.example", "A", "+ignore", "+bufsize=1232")
+        self.assertNotIn("tc", reply.flags, "the retry would draw again")
+        self.assertGreater(len(reply.answer), 60)
 
     def test_the_services_part_of_a_chain_is_signed(self):
         agent = self.start({"dnssec": {"enabled": True}})
