@@ -12,13 +12,13 @@ OPERATIONS = [{"KV": {"Verb": "set", "Key": "a/written", "Value": "eA=="}}, {"KV
 class Results(unittest.TestCase):
     def test_a_token_that_is_deleted_meanwhile(self):
         agent = self.enterContext(Agent({"acl": secured.deny(initial_management=MANAGER, agent=MANAGER)}, mode="server"))
-        secured.must(agent, "PUT", "kv/a/read", b"1")
+        secured.must(agent, "PUT", "kv/a/read", "1")
         policy = secured.must(agent, "PUT", "acl/policy", {"Name": "a", "Rules": 'key_prefix "a/" { policy = "write" }'})
         counts = []
 
         def transact(secret):
             while (response := agent.ask("PUT", "txn", OPERATIONS, secret)).status == 200:
-                counts.append(len(response.json["Results"] or []))
+                counts.append(len(response.json()["Results"] or []))
             return response.status
 
         with concurrent.futures.ThreadPoolExecutor(4) as pool:
