@@ -15,6 +15,7 @@
 #include <utility>
 
 #include "agent_settings.h"
+#include "base/container_id.h"
 #include "base/mutex.h"
 #include "connection.h"
 #include "proto/discovery.grpc.pb.h"
@@ -518,10 +519,11 @@ class Registration::Impl {
     stream_ = &stream;
     cut_off_ = false;
     *stream.request_.mutable_open() = MakeOpen();
-    if (at_home) stream.request_.mutable_open()->set_holder_address(seen);
+    v1::HoldOpen& open = *stream.request_.mutable_open();
+    if (at_home || (home_address_.empty() && stated_address_.empty())) open.set_holder_address(seen);
+    if (stated_address_.empty()) open.set_container_id(container_id_);
     if (at_home) {
-      for (const std::string& address : client::MachineAddresses())
-        stream.request_.mutable_open()->add_machine_addresses(address);
+      for (const std::string& address : client::MachineAddresses()) open.add_machine_addresses(address);
     }
     stub->async()->Hold(&context, &stream);
     writing_ = true;
@@ -591,6 +593,7 @@ class Registration::Impl {
 
   const client::Origin origin_;
   const RegistrationOptions options_;
+  const std::string container_id_ = ReadContainerId();
   client::Connection connection_;
   Mutex mutex_;
   std::condition_variable_any changed_;

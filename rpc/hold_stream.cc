@@ -5,7 +5,6 @@
 
 #include <utility>
 
-#include "absl/strings/match.h"
 #include "base/status_macros.h"
 #include "net/grpc/peer_address.h"
 #include "registry/records.h"
@@ -17,21 +16,6 @@
 namespace pharos::rpc {
 
 using discovery::v1::HoldRequest;
-
-namespace {
-
-// The registrar may replace a container's default ID, which another service can then use. So such
-// an ID has a key that no other has, as those are in lower case.
-std::string DefaultIdKey(const std::string& id) { return registry::LowerCase(id) + "/DEFAULT"; }
-
-std::string HeldKey(const discovery::v1::InstanceSpec& instance, const HolderPlace& place) {
-  const std::string& id = IdOf(instance);
-  return place.is_container && absl::EqualsIgnoreCase(id, instance.service())
-             ? DefaultIdKey(id)
-             : registry::LowerCase(id);
-}
-
-}  // namespace
 
 HoldStream* HoldStream::Start(const Context& context, const ::grpc::CallbackServerContext& call) {
   const auto stream = std::make_shared<HoldStream>(context, TokenOf(call), call.peer());
@@ -156,17 +140,14 @@ void HoldStream::Take() {
 
 absl::Status HoldStream::Prepare() {
   RETURN_IF_ERROR(Validate(*request_));
-  if (const std::optional<IpAddress> own = HolderAddressOf(request_->open())) {
-    std::vector<IpAddress> machine;
-    for (const std::string& text : request_->open().machine_addresses()) {
-      if (const std::optional<IpAddress> address = IpAddress::Parse(text))
-        machine.push_back(*address);
-    }
-    place_ = context_.registrar.Locate(*own, net::PeerAddress(peer_), machine);
-    place_.own = own->ToString();
+  if (request_->has_open()) {
+    holder_ = context_.registrar.Locate(request_->open(), net::PeerAddress(peer_));
+    names_ = HolderNames(holder_.place);
   }
-  if (place_.is_container || place_.host.empty()) return absl::OkStatus();
-  ApplyHolderAddress(place_.host, held_, *request_);
+  facts_ = names_.Translate(*request_);
+  const HolderPlace& place = names_.place();
+  if (place.kind == HolderPlace::Kind::kAgentsHost && place.container.empty())
+    return absl::OkStatus();
   return Validate(*request_);  // An ID may have become too long.
 }
 
@@ -200,14 +181,9 @@ void HoldStream::OnAccessChanged(const absl::Status&) {
 void HoldStream::Open() {
   reports_state_ = request_->open().report_agent_state();
   for (const discovery::v1::InstanceSpec& instance : request_->open().instances()) {
-    held_[HeldKey(instance, place_)] = instance.service();
+    held_[registry::LowerCase(instance.id())] = instance.service();
   }
-  Registrar::Holder holder;
-  holder.place = place_;
-  holder.token = access_->secret();
-  if (const auto ip = net::PeerAddress(peer_))
-    holder.host = context_.registrar.Locate(*ip, ip, {}).host;
-  if (place_.is_container && place_.host.empty()) holder.host.clear();
+  Registrar::Holder holder = std::move(holder_);
   holder.taken = [weak = weak_from_this()](const absl::Status& why) {
     if (const auto self = weak.lock()) {
       self->Post([why](HoldStream& stream) { stream.OnTaken(why); });
@@ -216,12 +192,15 @@ void HoldStream::Open() {
   if (request_->open().has_maintenance()) {
     holder.on_maintenance = [weak = weak_from_this()](discovery::v1::MaintenanceState state) {
       if (const auto self = weak.lock()) {
-        self->Post([state = std::move(state)](HoldStream& stream) { stream.OnMaintenance(state); });
+        self->Post([state = std::move(state)](HoldStream& stream) {
+          stream.names_.OnReport(state);
+          stream.WriteNext();
+        });
       }
     };
   }
   context_.registrar.Open(
-      access_, std::move(*request_->mutable_open()), std::move(holder),
+      access_, std::move(*request_->mutable_open()), std::move(facts_), std::move(holder),
       [self = shared_from_this()](const absl::StatusOr<Registrar::Opened>& opened) {
         self->Post([opened](HoldStream& stream) { stream.OnOpened(opened); });
       });
@@ -235,6 +214,8 @@ void HoldStream::OnOpened(const absl::StatusOr<Registrar::Opened>& opened) {
     return;
   }
   session_ = opened->session;
+  names_.OnAnswer(true);
+  names_.OnOpened(opened->response.node_address());
   response_.Clear();
   response_.set_request_number(request_number_);
   *response_.mutable_opened() = opened->response;
@@ -242,7 +223,7 @@ void HoldStream::OnOpened(const absl::StatusOr<Registrar::Opened>& opened) {
 }
 
 void HoldStream::Change() {
-  context_.registrar.Change(access_, *session_, *request_,
+  context_.registrar.Change(access_, *session_, *request_, std::move(facts_),
                             [self = shared_from_this()](const absl::StatusOr<uint64_t>& outcome) {
                               self->Post([outcome](HoldStream& stream) {
                                 if (outcome.ok()) stream.NoteHeld();
@@ -252,13 +233,10 @@ void HoldStream::Change() {
 }
 
 void HoldStream::NoteHeld() {
-  if (request_->has_deregister() &&
-      held_.erase(registry::LowerCase(request_->deregister().id())) == 0) {
-    held_.erase(DefaultIdKey(request_->deregister().id()));
-  }
+  if (request_->has_deregister()) held_.erase(registry::LowerCase(request_->deregister().id()));
   if (!request_->has_register_()) return;
   const discovery::v1::InstanceSpec& instance = request_->register_().instance();
-  held_[HeldKey(instance, place_)] = instance.service();
+  held_[registry::LowerCase(instance.id())] = instance.service();
 }
 
 void HoldStream::Release() {
@@ -276,16 +254,9 @@ void HoldStream::OnTaken(const absl::Status& why) {
   End(why);
 }
 
-void HoldStream::OnMaintenance(const discovery::v1::MaintenanceState& state) {
-  maintenance_due_ = state;
-  // The holder is about to leave for another agent, where it may have been drained.
-  if (state.instances().empty() && context_.contact.ForHolders().cut_off())
-    maintenance_due_->clear_lease_id();
-  WriteNext();
-}
-
 void HoldStream::Respond(const absl::StatusOr<uint64_t>& outcome) {
   if (finished_) return;
+  names_.OnAnswer(outcome.ok());
   response_.Clear();
   response_.set_request_number(request_number_);
   if (outcome.ok()) {
@@ -318,11 +289,11 @@ void HoldStream::WriteNext() {
     return Send(response_);
   }
   if (!session_) return;
-  if (maintenance_due_) {
-    *maintenance_report_.mutable_maintenance() = *std::move(maintenance_due_);
-    maintenance_due_.reset();
+  if (std::optional<discovery::v1::MaintenanceState> news = names_.TakeReport()) {
+    discovery::v1::HoldResponse report;
+    *report.mutable_maintenance() = *std::move(news);
     writing_ = Writing::kReport;
-    return Send(maintenance_report_);
+    return Send(report);
   }
   if (!reports_state_) return;
   discovery::v1::AgentState state = context_.contact.ForHolders();

@@ -13,7 +13,7 @@
 #include "proto/discovery.pb.h"
 #include "rpc/access.h"
 #include "rpc/context.h"
-#include "rpc/holder_address.h"
+#include "rpc/holder_names.h"
 
 namespace pharos::rpc {
 
@@ -53,7 +53,7 @@ class HoldStream final : public ::grpc::ServerBidiReactor<::grpc::ByteBuffer, ::
   void Receive();
   void OnReceived(const absl::StatusOr<std::shared_ptr<discovery::v1::HoldRequest>>& request);
   void Take();
-  // Validates `request_`, and sets the defaults of a holder on another host.
+  // Validates `request_`, and replaces the holder's names in it.
   absl::Status Prepare();
   void VerifyAndOpen();
   absl::Status RefreshAccess() const;
@@ -64,7 +64,6 @@ class HoldStream final : public ::grpc::ServerBidiReactor<::grpc::ByteBuffer, ::
   void Release();
   void OnOpened(const absl::StatusOr<Registrar::Opened>& opened);
   void OnTaken(const absl::Status& why);
-  void OnMaintenance(const discovery::v1::MaintenanceState& state);
   void Respond(const absl::StatusOr<uint64_t>& outcome);
   // Sends `response_`, after a report that may be in flight.
   void Write();
@@ -83,9 +82,9 @@ class HoldStream final : public ::grpc::ServerBidiReactor<::grpc::ByteBuffer, ::
   std::shared_ptr<discovery::v1::HoldRequest> request_;  // Until it is answered.
   discovery::v1::HoldResponse response_;
   discovery::v1::HoldResponse report_;                              // The last state that was sent.
-  discovery::v1::HoldResponse maintenance_report_;                  // Likewise.
-  std::optional<discovery::v1::MaintenanceState> maintenance_due_;  // The newest, until it is sent.
-  HolderPlace place_;
+  Registrar::Holder holder_;  // Until the lease is opened.
+  HolderNames names_;
+  FactsByKey facts_;  // Of `request_`.
   std::optional<Registrar::Session> session_;
   std::map<std::string, std::string> held_;  // The service of each id, which is in lower case.
   bool released_ = false;

@@ -8,14 +8,13 @@
 #include <memory>
 #include <optional>
 #include <string>
-#include <vector>
 
 #include "absl/status/status.h"
 #include "absl/status/statusor.h"
 #include "base/ip_address.h"
 #include "http/server/access.h"
 #include "proto/discovery.pb.h"
-#include "rpc/holder_address.h"
+#include "rpc/holder_names.h"
 
 namespace pharos::rpc {
 
@@ -50,19 +49,19 @@ class Registrar {
     // The IP address that it connects from; empty on the agent's host.
     std::string host;
     HolderPlace place;
-    std::string token;
     Taken taken;
-    // Called for each change, also before `OpenDone`. Null if the holder has not asked.
+    // Called whenever the state may have changed, also before `OpenDone`. It has the instances' IDs
+    // in lower case. Null if the holder has not asked.
     std::function<void(discovery::v1::MaintenanceState)> on_maintenance;
   };
 
-  // Begins or resumes a lease.
-  virtual void Open(Caller caller, discovery::v1::HoldOpen request, Holder holder,
+  // Begins or resumes a lease. Requests and `facts` come from HolderNames::Translate.
+  virtual void Open(Caller caller, discovery::v1::HoldOpen request, FactsByKey facts, Holder holder,
                     OpenDone done) = 0;
   // register, deregister or health of an open session, in the order called. Aborted when the
   // session is over.
   virtual void Change(Caller caller, Session session, discovery::v1::HoldRequest request,
-                      Done done) = 0;
+                      FactsByKey facts, Done done) = 0;
   // Gives all of it up.
   virtual void Release(Session session, Done done) = 0;
   // The stream broke: the lease's grace begins.
@@ -70,10 +69,10 @@ class Registrar {
 
   // Why DNS excludes every instance of this agent's node; empty if it does not. Answers at once.
   virtual std::string NodeFault(const registry::Snapshot& catalog) const = 0;
-  // Of a program that has the address `own` and connects from `peer`, which is null for a Unix
-  // socket. `machine` is HoldOpen.machine_addresses. Answers at once; for one thread only.
-  virtual HolderPlace Locate(const IpAddress& own, const std::optional<IpAddress>& peer,
-                             const std::vector<IpAddress>& machine) = 0;
+  // Where a holder runs that connects from `peer`, which is null for a Unix socket. Sets `host` and
+  // `place`. Answers at once; for one thread only.
+  virtual Holder Locate(const discovery::v1::HoldOpen& open,
+                        const std::optional<IpAddress>& peer) = 0;
 };
 
 }  // namespace pharos::rpc

@@ -13,6 +13,7 @@
 #include "base/text.h"
 #include "registry/command.h"
 #include "registry/records.h"
+#include "rpc/default_id.h"
 #include "rpc/errors.h"
 
 namespace pharos::rpc {
@@ -154,6 +155,10 @@ absl::Status CheckOpen(const discovery::v1::HoldOpen& open) {
   CheckMs(fields, "grace_ms", open.grace_ms(), 1);
   fields.Check(open.holder_address().empty() || HolderAddressOf(open), "holder_address",
                open.holder_address(), "an IP address other than 0.0.0.0 and ::");
+  const std::string& container = open.container_id();
+  fields.Check(container.empty() || (container.size() >= kContainerIdDigits && container.size() <= 64 &&
+                                     container.find_first_not_of("0123456789abcdef") == std::string::npos),
+               "container_id", container, "12 to 64 hexadecimal digits in lower case");
   const auto& carried = open.maintenance().instances();
   fields.Check(carried.size() <= kInstancesPerLeaseMax, "maintenance.instances",
                absl::StrFormat("%d instances", carried.size()),

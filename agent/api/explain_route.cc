@@ -583,7 +583,7 @@ void BeginExplain(http::Api& api, const AgentApi& agent, const std::shared_ptr<J
       if (service.source == Source::kLease &&
           asked.find(registry::LowerCase(name)) != std::string::npos &&
           job->addresses.count(registry::LowerCase(name)) < kExplainedAddressesMax) {
-        job->addresses.emplace(registry::LowerCase(name), agent.local.leases().ExplainAddress(id));
+        job->addresses.emplace(registry::LowerCase(name), agent.local.addresses().Explain(id));
       }
       const std::string refused = agent.local.tokens().WhyRefused(id);
       job->here[registry::LowerCase(name)] = {id,

@@ -10,7 +10,7 @@
 #include "absl/strings/str_format.h"
 #include "agent/api/agent_api.h"
 #include "agent/api/service_hash.h"
-#include "agent/local/leases.h"
+#include "agent/local/permissions.h"
 #include "agent/local/registration.h"
 #include "base/status_macros.h"
 #include "http/filter/read_filter.h"
@@ -185,7 +185,7 @@ absl::Status MaySee(const http::Access& access, const std::string& service) {
 
 Response HealthById(const LocalAgent& local, const http::Access& access, const std::string& id,
                     bool text, JsonWriter json) {
-  const absl::StatusOr<std::string> exact = local.leases().ResolveId(id);
+  const absl::StatusOr<std::string> exact = Permissions(access, local).ResolveId(id);
   if (!exact.ok()) return http::ErrorResponse(exact.status());
   const LocalService* service = local.state().FindService(*exact);
   if (service == nullptr) {
@@ -249,7 +249,7 @@ http::Router::Handler HealthRoute(http::Api& api, const AgentApi& agent, std::st
 
 Response OneService(const LocalAgent& local, const http::Access& access, const std::string& id,
                     JsonWriter json, std::string& hash) {
-  const absl::StatusOr<std::string> exact = local.leases().ResolveId(id);
+  const absl::StatusOr<std::string> exact = Permissions(access, local).ResolveId(id);
   if (!exact.ok()) return http::ErrorResponse(exact.status());
   const LocalService* service = local.state().FindService(*exact);
   if (service == nullptr) {
@@ -278,7 +278,7 @@ void AnswerOther(LocalAgent& local, const std::shared_ptr<http::Access>& access,
   if (refused || hash.empty() || hash != now_hash || left <= absl::ZeroDuration()) {
     return answer(std::move(response));
   }
-  local.WaitForService(local.leases().ResolveId(id).value_or(id), left,
+  local.WaitForService(Permissions(*access, local).ResolveId(id).value_or(id), left,
                        [&local, access, id, json, hash, deadline, answer] {
                          AnswerOther(local, access, id, json, hash, deadline, answer);
                        });

@@ -128,7 +128,7 @@ void RegisterCheck(http::Api& api, const AgentApi& agent, const Shared& exchange
       api, agent, exchange,
       [asker = exchange->access(), body = std::move(kept), check = *std::move(check)](
           LocalAgent& local, LocalAgent::Done done) mutable {
-        const absl::StatusOr<std::string> id = local.leases().ResolveId(check.service_id);
+        const absl::StatusOr<std::string> id = Permissions(*asker, local).ResolveId(check.service_id);
         if (!id.ok()) return done(id.status());
         if (std::exchange(check.service_id, *id) != *id) body = WithServiceId(body, *id);
         if (const absl::Status may = Permissions(*asker, local).MayRegister(check); !may.ok())
@@ -190,10 +190,10 @@ void SetMaintenance(http::Api& api, const AgentApi& agent, const Shared& exchang
       api, agent, exchange,
       [asker = exchange->access(), service_id, enable = *enabled, reason](LocalAgent& local,
                                                                           LocalAgent::Done done) {
-        const absl::StatusOr<std::string> id = local.leases().ResolveId(service_id);
-        const absl::Status may = id.ok() ? Permissions(*asker, local).MayChange(*id) : id.status();
+        const Permissions permissions(*asker, local);
+        const absl::StatusOr<std::string> id = permissions.ResolveId(service_id);
+        const absl::Status may = id.ok() ? permissions.MaySetMaintenance(*id) : id.status();
         if (!may.ok()) return done(may);
-        if (!service_id.empty()) local.UpdateRenamedMaintenance(service_id, *id, enable);
         local.SetMaintenance(*id, enable, reason, std::move(done));
       },
       NotFoundIs404);

@@ -5,10 +5,10 @@
 
 #include "absl/strings/str_format.h"
 #include "agent/local/body.h"
-#include "agent/local/container_instances.h"
 #include "agent/local/leases.h"
 #include "agent/local/permissions.h"
 #include "agent/local/standing.h"
+#include "base/container_id.h"
 #include "base/status_macros.h"
 #include "dns/xdp/netlink.h"
 #include "http/json/service_body.h"
@@ -70,12 +70,12 @@ absl::StatusOr<HostNetworks> ReadHostNetworks(const HostNetworks::Options& optio
 
 GrpcRegistrar::GrpcRegistrar(LocalAgent& local, std::optional<bool> uses_container_addresses)
     : local_(local),
-      mailbox_(std::make_shared<LoopMailbox>(local.loop())),
-      is_configured_(uses_container_addresses.has_value()) {
+      mailbox_(std::make_shared<LoopMailbox>(local.loop())) {
   local.loop().PostAndWait([this] { node_ = local_.node(); });
   network_options_ = {.node = IpAddress::Parse(node_.address()).value_or(IpAddress()),
-                      .uses_container_addresses = uses_container_addresses == true,
-                      .is_in_pod = net::IsInPod()};
+                      .uses_container_addresses = uses_container_addresses,
+                      .is_in_pod = net::IsInPod(),
+                      .container_id = ReadContainerId()};
   networks_ = HostNetworks(network_options_, {}, {});
 }
 
@@ -88,14 +88,33 @@ absl::Status GrpcRegistrar::Admit(const http::Access& caller,
 }
 
 absl::Status GrpcRegistrar::Admit(const http::Access& caller,
-                                  const discovery::v1::HoldOpen& request) {
-  // Resuming a lease changes or removes all that it holds.
-  for (const std::string& id : local_.leases().HeldBy(request.lease_id())) {
-    RETURN_IF_ERROR(Permissions(caller, local_).MayChange(id));
+                                  const discovery::v1::HoldRequest& request) {
+  if (request.has_register_()) return Admit(caller, request.register_().instance());
+  // What else a stream asks for is about what it holds. Resuming a lease changes or removes all that.
+  if (const Lease* const lease = local_.leases().Find(request.open().lease_id())) {
+    for (const auto& [key, held] : lease->instances)
+      RETURN_IF_ERROR(Permissions(caller, local_).MayChange(held.id()));
   }
-  for (const discovery::v1::InstanceSpec& instance : request.instances())
+  for (const discovery::v1::InstanceSpec& instance : request.open().instances())
     RETURN_IF_ERROR(Admit(caller, instance));
   return absl::OkStatus();
+}
+
+void GrpcRegistrar::Prepare(const Caller& caller, discovery::v1::HoldRequest request,
+                            const rpc::FactsByKey& facts, const rpc::HolderPlace& place,
+                            const std::string& lease_id,
+                            std::function<void(const absl::Status&)> refuse,
+                            AddressChooser::Then then) {
+  // Only a caller that may register can make the agent connect to a port.
+  if (const absl::Status may = Admit(*caller, request); !may.ok()) return refuse(may);
+  if (!place.host) return then(request, {});
+  local_.addresses().Choose(
+      std::move(request), facts, place, lease_id,
+      [this, caller, refuse = std::move(refuse), then = std::move(then)](
+          const discovery::v1::HoldRequest& chosen, const Placements& placements) {
+        const absl::Status may = Admit(*caller, chosen);
+        may.ok() ? then(chosen, placements) : refuse(may);
+      });
 }
 
 void GrpcRegistrar::Register(Caller caller, discovery::v1::RegisterRequest request, Done done) {
@@ -131,29 +150,34 @@ void GrpcRegistrar::UpdateHealth(Caller caller, discovery::v1::UpdateHealthReque
   });
 }
 
-void GrpcRegistrar::Open(Caller caller, discovery::v1::HoldOpen request, Holder holder,
-                         OpenDone done) {
-  LoopMailbox::Post(mailbox_, [this, caller = std::move(caller), request = std::move(request),
-                               holder = std::move(holder), done = std::move(done)]() mutable {
-    const Placements placements = local_.containers().ApplyDefaults(request, holder);
-    if (const absl::Status may = Admit(*caller, request); !may.ok()) return done(may);
-    local_.leases().Open(request, holder, done, placements);
-    local_.containers().TestPorts(placements);
+void GrpcRegistrar::Open(Caller caller, discovery::v1::HoldOpen request, rpc::FactsByKey facts,
+                         Holder holder, OpenDone done) {
+  LoopMailbox::Post(mailbox_, [this, caller = std::move(caller), open = std::move(request),
+                               facts = std::move(facts), holder = std::move(holder),
+                               done = std::move(done)]() mutable {
+    const std::string lease_id = open.lease_id();
+    discovery::v1::HoldRequest whole;
+    *whole.mutable_open() = std::move(open);
+    Prepare(caller, std::move(whole), facts, holder.place, lease_id, done,
+            [this, facts, holder, done](const auto& chosen, const Placements& placements) {
+              local_.leases().Open(chosen.open(), facts, placements, holder, done);
+            });
   });
 }
 
 void GrpcRegistrar::Change(Caller caller, Session session, discovery::v1::HoldRequest request,
-                           Done done) {
-  LoopMailbox::Post(mailbox_, [this, caller = std::move(caller), session,
-                               request = std::move(request), done = std::move(done)]() mutable {
-    const Placements placements = local_.containers().ApplyDefaults(request, session);
-    // What else a stream asks for is about what it holds.
-    if (request.has_register_()) {
-      if (const absl::Status may = Admit(*caller, request.register_().instance()); !may.ok())
-        return done(may);
-    }
-    local_.leases().Change(session, request, done, placements);
-    local_.containers().TestPorts(placements);
+                           rpc::FactsByKey facts, Done done) {
+  LoopMailbox::Post(mailbox_, [this, caller = std::move(caller), session, request = std::move(request),
+                               facts = std::move(facts), done = std::move(done)]() mutable {
+    if (request.has_health())
+      request.mutable_health()->set_output(local_.LimitHeldOutput(request.health().output()));
+    const Lease* const lease = local_.leases().FindSession(session);
+    if (lease == nullptr || !request.has_register_())
+      return local_.leases().Change(session, request, facts, {}, done);
+    Prepare(caller, std::move(request), facts, lease->holder.place, lease->id, done,
+            [this, session, facts, done](const auto& chosen, const Placements& placements) {
+              local_.leases().Change(session, chosen, facts, placements, done);
+            });
   });
 }
 
@@ -171,17 +195,18 @@ std::string GrpcRegistrar::NodeFault(const registry::Snapshot& catalog) const {
   return WhyNotInStanding(catalog, node_);
 }
 
-rpc::HolderPlace GrpcRegistrar::Locate(const IpAddress& own, const std::optional<IpAddress>& peer,
-                                       const std::vector<IpAddress>& machine) {
-  if (own.IsLoopback() || own == network_options_.node) return {};
-  if (MonotonicTime::Now() >= networks_expire_) {
+rpc::Registrar::Holder GrpcRegistrar::Locate(const discovery::v1::HoldOpen& open,
+                                             const std::optional<IpAddress>& peer) {
+  const auto may_be_elsewhere = [this](const std::optional<IpAddress>& address) {
+    return address && !address->IsLoopback() && address != network_options_.node;
+  };
+  if ((may_be_elsewhere(rpc::HolderAddressOf(open)) || may_be_elsewhere(peer)) &&
+      MonotonicTime::Now() >= networks_expire_) {
     networks_ = ReadHostNetworks(network_options_).value_or(networks_);
     // Less than a container needs to start, as its bridge may be new.
     networks_expire_ = MonotonicTime::Now() + absl::Milliseconds(50);
   }
-  rpc::HolderPlace place = networks_.Locate(own, peer, machine);
-  place.is_configured = is_configured_;
-  return place;
+  return networks_.Locate(open, peer);
 }
 
 void GrpcRegistrar::Once(const std::string& key, const std::function<void(Done)>& work, Done done) {
@@ -253,7 +278,7 @@ void GrpcRegistrar::DoDeregister(const std::string& id, Done done) {
 
 void GrpcRegistrar::DoUpdateHealth(const discovery::v1::UpdateHealthRequest& request, Done done) {
   const std::string& id = request.id();
-  if (local_.leases().Holds(id)) return done(HeldByStream(id));
+  if (local_.leases().holdings().Has(id)) return done(HeldByStream(id));
   if (local_.state().FindService(id) == nullptr) return done(Unknown(id));
   local_.UpdateTtl(FindTtlCheck(local_.state(), id), rpc::FromMessage(request.health()),
                    request.output(),

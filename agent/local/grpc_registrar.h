@@ -29,14 +29,14 @@ class GrpcRegistrar final : public rpc::Registrar {
   void Register(Caller caller, discovery::v1::RegisterRequest request, Done done) override;
   void Deregister(Caller caller, discovery::v1::DeregisterRequest request, Done done) override;
   void UpdateHealth(Caller caller, discovery::v1::UpdateHealthRequest request, Done done) override;
-  void Open(Caller caller, discovery::v1::HoldOpen request, Holder holder, OpenDone done) override;
+  void Open(Caller caller, discovery::v1::HoldOpen request, rpc::FactsByKey facts, Holder holder,
+            OpenDone done) override;
   void Change(Caller caller, Session session, discovery::v1::HoldRequest request,
-              Done done) override;
+              rpc::FactsByKey facts, Done done) override;
   void Release(Session session, Done done) override;
   void Lost(Session session) override;
   std::string NodeFault(const registry::Snapshot& catalog) const override;
-  rpc::HolderPlace Locate(const IpAddress& own, const std::optional<IpAddress>& peer,
-                          const std::vector<IpAddress>& machine) override;
+  Holder Locate(const discovery::v1::HoldOpen& open, const std::optional<IpAddress>& peer) override;
 
  private:
   // A request by its method and request id, and who else waits for its answer.
@@ -51,7 +51,11 @@ class GrpcRegistrar final : public rpc::Registrar {
   void Once(const std::string& key, const std::function<void(Done)>& work, Done done);
   // If the caller may register the instance, that goes by its token from now on.
   absl::Status Admit(const http::Access& caller, const discovery::v1::InstanceSpec& instance);
-  absl::Status Admit(const http::Access& caller, const discovery::v1::HoldOpen& request);
+  absl::Status Admit(const http::Access& caller, const discovery::v1::HoldRequest& request);
+  // Chooses the addresses of a request that is admitted, and calls `then` if it still is.
+  void Prepare(const Caller& caller, discovery::v1::HoldRequest request, const rpc::FactsByKey& facts,
+               const rpc::HolderPlace& place, const std::string& lease_id,
+               std::function<void(const absl::Status&)> refuse, AddressChooser::Then then);
   void DoRegister(const discovery::v1::RegisterRequest& request, const std::string& token,
                   Done done);
   void DoDeregister(const std::string& id, Done done);
@@ -61,7 +65,6 @@ class GrpcRegistrar final : public rpc::Registrar {
 
   LocalAgent& local_;
   const std::shared_ptr<LoopMailbox> mailbox_;
-  const bool is_configured_;  // See rpc::HolderPlace.
   catalog::v1::Node node_;    // A copy for other threads; its name and ID never change.
   HostNetworks::Options network_options_;
   // For Locate. Thousands of holders may connect at once, so this is cached.

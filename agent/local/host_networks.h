@@ -3,40 +3,41 @@
 #pragma once
 
 #include <optional>
+#include <string>
 #include <vector>
 
 #include "base/cidr.h"
 #include "config/interface_list.h"
 #include "dns/xdp/link.h"
-#include "rpc/holder_address.h"
+#include "rpc/registrar.h"
 
 namespace pharos::agent {
-
-// Whether Docker or Podman assigns it by default. Data centers use 172.16.0.0/12 too, so only the
-// start of each of Docker's networks counts.
-bool IsUsualContainerAddress(const IpAddress& address);
 
 class HostNetworks {
  public:
   struct Options {
     IpAddress node;  // The address that the agent advertises.
-    bool uses_container_addresses = false;
-    bool is_in_pod = false;  // The agent is.
+    std::optional<bool> uses_container_addresses = {};
+    bool is_in_pod = false;         // The agent is.
+    std::string container_id = {};  // The agent's.
   };
 
   HostNetworks(const Options& options, const InterfaceList& interfaces,
                const std::vector<dns::Link>& links);
 
   // See rpc::Registrar::Locate.
-  rpc::HolderPlace Locate(const IpAddress& own, const std::optional<IpAddress>& peer,
-                          const std::vector<IpAddress>& machine = {}) const;
+  rpc::Registrar::Holder Locate(const discovery::v1::HoldOpen& open,
+                                const std::optional<IpAddress>& peer) const;
 
  private:
+  rpc::HolderPlace FindPlace(const IpAddress& own, const std::optional<IpAddress>& peer,
+                             bool has_node_address, bool has_container_id) const;
   bool IsLocal(const IpAddress& address) const;
   bool IsLocalContainer(const IpAddress& address) const;
 
   IpAddress node_;
-  bool uses_published_ports_;
+  bool uses_published_ports_, is_configured_;
+  std::string container_id_;
   std::vector<IpAddress> addresses_;
   std::vector<Cidr> container_networks_;  // Those that end at this host.
 };

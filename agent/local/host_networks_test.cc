@@ -19,13 +19,19 @@ class HostNetworksTest : public testing::Test {
     if (kind == "bridge") links_.push_back({.kind = port_kind, .master_index = index});
   }
   // By default, the connection comes from the program's own address.
+  rpc::HolderPlace Place(const std::string& own, const std::string& peer = "") const {
+    discovery::v1::HoldOpen open = open_;
+    open.set_holder_address(own);
+    return HostNetworks(options_, interfaces_, links_)
+        .Locate(open, IpAddress::Parse(peer.empty() ? own : peer))
+        .place;
+  }
   std::string Host(const std::string& own, const std::string& peer = "") const {
-    const rpc::HolderPlace place = HostNetworks(options_, interfaces_, links_)
-                                       .Locate(IpAddress::Parse(own).value_or(IpAddress()),
-                                               IpAddress::Parse(peer.empty() ? own : peer));
-    return place.host.empty() ? "node" : place.host;
+    const std::string guess = Place(own, peer).guess();
+    return guess.empty() ? "node" : guess;
   }
 
+  discovery::v1::HoldOpen open_;
   HostNetworks::Options options_ = {.node = IpAddress::V4({10, 7, 0, 1})};
   InterfaceList interfaces_;
   std::vector<dns::Link> links_;
@@ -62,24 +68,32 @@ TEST_F(HostNetworksTest, MachinesAndPodsOnABridgeKeepTheirAddresses) {
 
 TEST_F(HostNetworksTest, ARemoteContainerIsNotTestedAtALocalOnesAddress) {
   Add("docker0", "bridge", "172.17.0.1/16");
-  const HostNetworks networks(options_, interfaces_, links_);
-  const IpAddress own = IpAddress::V4({172, 17, 0, 2});
-  EXPECT_TRUE(networks.Locate(own, IpAddress::V4({10, 7, 0, 2})).is_own_ambiguous);
-  EXPECT_FALSE(networks.Locate(own, own).is_own_ambiguous);
+  EXPECT_TRUE(Place("172.17.0.2", "10.7.0.2").is_own_ambiguous);
+  EXPECT_FALSE(Place("172.17.0.2").is_own_ambiguous);
 }
 
 TEST_F(HostNetworksTest, TheNodesAddressIdentifiesAMachineUnlessAllHaveIt) {
-  const IpAddress own = IpAddress::V4({10, 8, 0, 2});
-  EXPECT_EQ(HostNetworks(options_, {}, {}).Locate(own, own, {options_.node}).host, "");
+  open_.add_machine_addresses("10.7.0.1");
+  EXPECT_EQ(Host("10.8.0.2"), "node");
   options_.node = IpAddress::V4({172, 17, 0, 1});
-  EXPECT_EQ(HostNetworks(options_, {}, {}).Locate(own, own, {options_.node}).host, "10.8.0.2");
+  open_.add_machine_addresses("172.17.0.1");
+  EXPECT_EQ(Host("10.8.0.2"), "10.8.0.2");
 }
 
 TEST_F(HostNetworksTest, AMachineWithAnAddressOfTheAgentIsNotItsHost) {
   Add("eth0", "", "10.7.0.1/24");
-  const IpAddress own = IpAddress::V4({10, 8, 0, 2});
-  const HostNetworks networks(options_, interfaces_, links_);
-  EXPECT_EQ(networks.Locate(own, own, {options_.node}).host, "10.8.0.2");
+  open_.add_machine_addresses("10.7.0.1");
+  EXPECT_EQ(Host("10.8.0.2"), "10.8.0.2");
+}
+
+TEST_F(HostNetworksTest, ARemoteContainerInAnyPoolIsTestedAtItsHost) {
+  EXPECT_EQ(Place("192.168.16.2", "10.7.0.2").host, "10.7.0.2");
+  EXPECT_EQ(Place("10.200.0.2", "10.7.0.2").host, std::nullopt) << "a machine behind a proxy";
+  open_.set_container_id("0123456789ab");
+  EXPECT_EQ(Place("10.200.0.2", "10.7.0.2").host, "10.7.0.2");
+  EXPECT_EQ(Place("10.200.0.2").host, std::nullopt) << "a pod";
+  options_.container_id = "0123456789abcdef";
+  EXPECT_EQ(Place("10.200.0.2").container, "") << "it shares the agent's container";
 }
 
 TEST_F(HostNetworksTest, AProxyIsNotTheHost) {

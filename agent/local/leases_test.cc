@@ -8,7 +8,8 @@
 #include <atomic>
 #include <filesystem>
 #include <latch>
-#include <optional>
+#include <map>
+#include <memory>
 #include <string>
 #include <utility>
 #include <vector>
@@ -104,18 +105,27 @@ class LeasesTest : public testing::Test {
     for (const InstanceSpec& instance : instances) *open.add_instances() = instance;
     return OpenWith(open);
   }
-  absl::StatusOr<Registrar::Opened> OpenWith(const HoldOpen& open, const std::string& host = "",
-                                             const Placements& placements = {}) {
+  absl::StatusOr<Registrar::Opened> OpenWith(const HoldOpen& open, const std::string& host = "") {
     Registrar::Holder holder;
     holder.host = host;
+    holder.place.is_fallback = open.fallback();
     holder.taken = [this](const absl::Status& why) { taken_ = why; };
+    const auto names = std::make_shared<rpc::HolderNames>(holder.place);
     if (open.has_maintenance()) {
-      holder.on_maintenance = [this](MaintenanceState state) { reported_ = std::move(state); };
+      holder.on_maintenance = [this, names](MaintenanceState state) {
+        names->OnReport(std::move(state));
+        reported_ = names->TakeReport().value_or(reported_);
+      };
     }
-    // Leases::Open can still read the placements after `done` has let this function return.
-    return Do<Registrar::Opened>([&](Leases& leases, Registrar::OpenDone done) {
-      leases.Open(open, holder, std::move(done), Placements(placements));
+    HoldRequest request;
+    *request.mutable_open() = open;
+    const rpc::FactsByKey facts = names->Translate(request);
+    names->OnAnswer(true);
+    auto opened = Do<Registrar::Opened>([=](Leases& leases, Registrar::OpenDone done) {
+      leases.Open(request.open(), facts, {}, holder, std::move(done));
     });
+    if (opened.ok()) names_[opened->session] = names;
+    return opened;
   }
   // As a library does it: with what the previous agent has reported.
   Registrar::Opened Arrive(const InstanceSpec& instance, const MaintenanceState& carried,
@@ -126,18 +136,6 @@ class LeasesTest : public testing::Test {
     open.set_fallback(fallback);
     open.set_lease_id(lease_id);
     return OpenWith(open).value();
-  }
-  // A container with a default ID, at its preferred agent.
-  Registrar::Opened ArriveInContainer(const InstanceSpec& instance, const std::string& container,
-                                      const MaintenanceState& carried,
-                                      const std::string& lease_id) {
-    HoldOpen open;
-    open.set_lease_id(lease_id);
-    *open.add_instances() = instance;
-    *open.mutable_maintenance() = carried;
-    const Placement placement{
-        .own = container, .host = "", .has_default_id = true, .state = Placement::State::kAnswered};
-    return OpenWith(open, "", {{instance.id(), placement}}).value();
   }
   MaintenanceState Reported() {
     MaintenanceState state;
@@ -167,9 +165,15 @@ class LeasesTest : public testing::Test {
     request.mutable_health()->set_health(health);
     return Change(session, request);
   }
-  absl::StatusOr<uint64_t> Change(Registrar::Session session, const HoldRequest& request) {
-    return Do<uint64_t>([&](Leases& leases, Registrar::Done done) {
-      leases.Change(session, request, std::move(done));
+  absl::StatusOr<uint64_t> Change(Registrar::Session session, HoldRequest request) {
+    rpc::HolderNames& names = *names_.at(session);
+    return Do<uint64_t>([&](Leases& leases, const Registrar::Done& done) {
+      HoldRequest translated = std::move(request);
+      leases.Change(session, translated, names.Translate(translated), {},
+                    [&names, done](const absl::StatusOr<uint64_t>& index) {
+                      names.OnAnswer(index.ok());
+                      done(index);
+                    });
     });
   }
   void Lose(Registrar::Session session) {
@@ -254,6 +258,7 @@ class LeasesTest : public testing::Test {
   Config config_;
   absl::Status taken_;
   MaintenanceState reported_;
+  std::map<Registrar::Session, std::shared_ptr<rpc::HolderNames>> names_;
   Loop control_{"control"};
   std::unique_ptr<LocalAgent> agent_;
 };
@@ -468,74 +473,14 @@ TEST_F(LeasesTest, OnlyThePreferredAgentsNodeMaintenanceFollows) {
   Arrive(AtFallback(), Reported(), true);
   EXPECT_THAT(Found(), ElementsAre("web@10.0.0.9:80=passing")) << "the fallback agent forgets it";
   SetMaintenance("", true);
-  EXPECT_EQ(Reported().instances(0).reason(), "");
-}
-
-TEST_F(LeasesTest, ANeighborDoesNotInheritMaintenanceAtAFallbackAgent) {
-  MaintenanceState healthy;
-  healthy.set_lease_id("at-home");
-  healthy.add_instances()->set_id("admin");  // Its maintenance has ended.
-  MaintenanceState drained = healthy;
-  drained.add_instances()->set_id("web");
-  drained.mutable_instances(1)->set_reason("disk");
-  InstanceSpec other = AtFallback();
-  other.set_port(81);
-
-  Lose(Arrive(AtFallback(), drained, true).session);
-  const auto restarted = Arrive(other, {}, true);
-  EXPECT_THAT(Found(), ElementsAre("web@10.0.0.9:81=critical")) << "it may be the same program";
-  Lose(restarted.session);
-  const auto neighbor = Arrive(other, healthy, true);
-  EXPECT_THAT(Found(), ElementsAre("web@10.0.0.9:81=passing"));
-
-  SetMaintenance("web@10.0.0.9", true);
-  HoldRequest removal;
-  removal.mutable_deregister()->set_id("web@10.0.0.9");
-  ASSERT_TRUE(Change(neighbor.session, removal).ok());
-  ASSERT_TRUE(Register(neighbor.session, other).ok());
-  EXPECT_THAT(Found(), ElementsAre("web@10.0.0.9:81=critical")) << "its report is outdated";
-}
-
-MaintenanceState FromFallback(const std::string& reason) {
-  MaintenanceState carried;
-  carried.set_lease_id("at-fallback");
-  carried.add_instances()->set_id("web");
-  carried.mutable_instances(0)->set_reason(reason);
-  return carried;
-}
-
-TEST_F(LeasesTest, AContainerBringsMaintenanceBackUnderAnIdThatItsLeaseDidNotHave) {
-  const std::string drained = Open({Spec("web")})->response.lease_id(),
-                    empty = Open({})->response.lease_id();
-  Start();
-  ArriveInContainer(Spec("web@172.17.0.2", 81), "172.17.0.2", FromFallback("disk"), drained);
-  ArriveInContainer(Spec("web@172.17.0.3", 82), "172.17.0.3", FromFallback("disk"), empty);
-  EXPECT_THAT(Found(), ElementsAre("web@172.17.0.2:81=critical", "web@172.17.0.3:82=critical"));
-}
-
-TEST_F(LeasesTest, AFallbackAgentShowsTheOperatorsReasonWithoutTheContainer) {
-  const auto notes = [this] {
-    std::optional<std::string> reason;
-    agent_->loop().PostAndWait([&] { reason = agent_->maintenance().ReasonOf("web@10.0.0.9"); });
-    return reason;
-  };
-  const std::string no_address = "The container at the dock is in maintenance: rust";
-  const std::vector<std::pair<std::string, std::string>> cases = {
-      {"The container at fd00::2 is in maintenance: disk", "disk"}, {no_address, no_address}};
-  for (const auto& [brought, shown] : cases) {
-    const auto opened = Arrive(AtFallback(), FromFallback(brought), true);
-    EXPECT_EQ(notes(), shown);
-    EXPECT_EQ(Reported().instances(0).reason(), shown);
-    SetMaintenance("web@10.0.0.9", false);
-    EXPECT_EQ(Reported().instances(0).reason(), "");
-    Lose(opened.session);
-  }
+  EXPECT_THAT(Reported().instances(), IsEmpty());
 }
 
 TEST_F(LeasesTest, AHoldersOldReportDoesNotUndoTheOperatorsChange) {
   const auto first = Arrive(Spec("a"), {}, false);
   SetMaintenance("a", true);
-  const MaintenanceState old = Reported();
+  MaintenanceState old = Reported();
+  old.mutable_instances(0)->clear_time_ms();  // As the Node library of 0.6.0 does.
   Start();
   SetMaintenance("a", false);
   Arrive(Spec("a"), old, false, first.response.lease_id());

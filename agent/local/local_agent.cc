@@ -13,10 +13,9 @@
 #include "absl/strings/strip.h"
 #include "agent/local/alias.h"
 #include "agent/local/check_ids.h"
-#include "agent/local/container_instances.h"
-#include "agent/local/leases.h"
 #include "agent/local/registration.h"
 #include "agent/local/stored_registrations.h"
+#include "agent/local/tcp_port_tester.h"
 #include "base/descriptors.h"
 #include "base/fault.h"
 #include "base/log.h"
@@ -184,7 +183,8 @@ void LocalAgent::Open(bool goes_on) {
       .runner = *runner_,
       .clock = clock_,
       .on_service = [this](const std::string& id) { OnServiceChanged(id); },
-      .on_taken_from_lease = [this](const std::string& id) { leases_->OnTaken(id); }});
+      .on_taken_from_lease = [this](const std::string& id) { leases_->OnTaken(id); },
+      .find_ids = IdFinder()});
   using enum LocalRegistry::Earlier;
   const auto earlier = catalog_.freshness().was_current() ? kCurrent : kUnconfirmed;
   registry_->SetEarlierChecks([this](const std::string& id) { return FindInCatalog(id); },
@@ -202,17 +202,15 @@ void LocalAgent::Open(bool goes_on) {
   reap_timer_->Every(kReapInterval, [this] {
     DeregisterLongCritical();
     maintenance_.ForgetOld();
-    maintenance_.ForgetSubjects();
   });
-  leases_ = std::make_unique<Leases>(*this, store_, loop_, SecureRandomU64());
-  containers_ = std::make_unique<ContainerInstances>(*this);
-  maintenance_.Load();
+  OpenLeases();
+  const auto node_reasons = maintenance_.Load();
   maintenance_.Resume("");
   for (ServiceDefinition& service : LoadStoredServices(store_, remote_scripts_)) {
     registry_->AddService(std::move(service), Source::kApi);
   }
   state_.changed.clear();  // The first comparison finds what the catalog lacks of it.
-  leases_->Restore();
+  leases_->Restore(node_reasons);
   subscription_ = catalog_.Subscribe([this, name = registry::LowerCase(node_name())](
                                          const registry::Changes& changes) {
     if (changes.replaced ||
@@ -232,11 +230,38 @@ void LocalAgent::Open(bool goes_on) {
   });
 }
 
+FindServiceIds LocalAgent::IdFinder() const {
+  return [this](const std::string& name) { return leases_->FindIds(name); };
+}
+
+void LocalAgent::OpenLeases() {
+  lease_timer_ = std::make_unique<LoopTimer>(loop_.uv());
+  const auto set_timer = [this](absl::Duration delay) {
+    lease_timer_->Once(std::max(delay, absl::ZeroDuration()), [this] { leases_->OnTimer(); });
+  };
+  leases_ = std::make_unique<Leases>(
+      Leases::Parts{.state = state_,
+                    .store = store_,
+                    .maintenance = maintenance_,
+                    .clock = clock_,
+                    .node_address = node().address(),
+                    .catalog_index = std::bind_front(&LocalAgent::catalog_index, this),
+                    .change = std::bind_front(&LocalAgent::ChangeHeld, this),
+                    .publish = std::bind_front(&LocalAgent::PublishHeld, this),
+                    .report_health = std::bind_front(&LocalAgent::ReportHeld, this),
+                    .set_timer = set_timer},
+      SecureRandomU64());
+  port_tester_ = std::make_unique<TcpPortTester>(loop_);
+  addresses_ = std::make_unique<AddressChooser>(*leases_, *port_tester_);
+}
+
 void LocalAgent::Close() {
   mailbox_->Close();
   sync_.reset();
   if (leases_ != nullptr) leases_->Flush();
-  containers_.reset();
+  port_tester_.reset();
+  addresses_.reset();
+  lease_timer_.reset();
   leases_.reset();
   registry_.reset();
   runner_.reset();
@@ -300,7 +325,7 @@ void LocalAgent::Reload(const Config& config) {
 }
 
 void LocalAgent::RestoreChecks(const registry::NodeEntry* entry) {
-  for (const CheckDefinition& check : LoadStoredChecks(store_, state_, entry, remote_scripts_)) {
+  for (const CheckDefinition& check : LoadStoredChecks(store_, state_, IdFinder(), entry, remote_scripts_)) {
     registry_->AddCheck(check, Source::kApi);
   }
   maintenance_.ResumeAll();
@@ -332,7 +357,7 @@ void LocalAgent::RestoreLate() {
   // Until a check has run, it keeps its status in the catalog.
   registry_->SetEarlierChecks([this](const std::string& id) { return FindInCatalog(id); },
                               LocalRegistry::Earlier::kAdopted);
-  maintenance_.Load();
+  const auto node_reasons = maintenance_.Load();
   maintenance_.Resume("");
   for (ServiceDefinition& service : LoadStoredServices(store_, remote_scripts_)) {
     if (state_.FindService(service.id) != nullptr) continue;
@@ -341,11 +366,11 @@ void LocalAgent::RestoreLate() {
     maintenance_.Resume(service.id);
     registry_->AddService(std::move(service), Source::kApi);
   }
-  leases_->Restore();
+  leases_->Restore(node_reasons);
   const Published<registry::Snapshot>::Pin snapshot{
       Published<registry::Snapshot>::ReadGuard(catalog_.published())};
   for (const CheckDefinition& check :
-       LoadStoredChecks(store_, state_, FindOwnNode(*snapshot, node_), remote_scripts_)) {
+       LoadStoredChecks(store_, state_, IdFinder(), FindOwnNode(*snapshot, node_), remote_scripts_)) {
     registry_->AddCheck(check, Source::kApi);
   }
   maintenance_.ResumeAll();
@@ -437,6 +462,7 @@ void LocalAgent::DeregisterService(const std::string& id, Done done) {
   store_.BeginRequest();
   registry_->TakeFromLease(id);
   registry_->RemoveService(id);
+  registry_->PlaceFileChecks({registry::LowerCase(id)});
   sync_->Push(AfterStoring(ServiceText(id), std::move(done)));
 }
 
@@ -478,11 +504,11 @@ void LocalAgent::DeregisterCheck(const std::string& id, Done done) {
         "Unknown check ID \"%s\". Ensure that the check ID is passed, not the check name.", id)));
   }
   if (IsOfLease(id)) return done(HeldCheck(id));
+  if (found->second.type == "maintenance")
+    return SetMaintenance(std::string(found->second.definition.service_id), false, "", std::move(done));
   store_.BeginRequest();
   StoreServiceWithout(store_, state_, found->second);
-  const CheckDefinition removed = found->second.definition;
   registry_->RemoveCheck(id);
-  if (id == MaintenanceCheckId(removed.service_id)) leases_->OnMaintenance({removed.service_id});
   sync_->Push(AfterStoring(CheckText(id), std::move(done)));
 }
 
@@ -515,7 +541,7 @@ std::string LocalAgent::LimitHeldOutput(std::string_view output) const {
   return ToUtf8(output, std::max(runner_options_.output_octets_max, kHeldOutputBytes));
 }
 
-void LocalAgent::ReportHeld(Held held, Indexed done) {
+void LocalAgent::ReportHeld(HeldInstance held, Indexed done) {
   const LocalCheck* const check = state_.FindCheckLike(LeaseCheckId(held.service.id));
   if (check != nullptr && check->status == held.health && check->output == held.output) {
     return done(catalog_index());
@@ -524,8 +550,9 @@ void LocalAgent::ReportHeld(Held held, Indexed done) {
   const TimedWaits::Id wait =
       sync_->waits().Add(ReportWait(absl::Milliseconds(rpc::kLeaseTtlDefaultMs)),
                          [this, done = std::move(done)] { done(catalog_index()); });
-  ChangeHeld({std::move(held)}, {},
-             [this, wait](const absl::StatusOr<uint64_t>&) { sync_->waits().End(wait); });
+  const std::string id = held.service.id;
+  ChangeHeld({.set = {std::move(held)}});
+  PublishHeld({id}, [this, wait](const absl::StatusOr<uint64_t>&) { sync_->waits().End(wait); });
 }
 
 void LocalAgent::WhenServed(const std::string& service_id, Indexed done) {
@@ -544,106 +571,66 @@ void LocalAgent::WhenFirstSynced(std::function<void()> done) {
   });
 }
 
-void LocalAgent::UpdateRenamedMaintenance(const std::string& named_id,
-                                          const std::string& resolved_id, bool enable) {
-  if (enable) {
-    if (const Maintenance::Subject* const drained = maintenance_.SubjectOf(resolved_id);
-        drained != nullptr && drained->former_id != named_id &&
-        state_.FindService(resolved_id) != nullptr) {
-      Maintenance::Subject subject = *drained;
-      subject.is_drained_again = true;
-      maintenance_.SetSubject(resolved_id, subject);
-    }
-    return;
-  }
-  const LocalService* const named = state_.FindService(named_id);
-  if (named == nullptr) {
-    if (state_.is_complete) maintenance_.Forget(named_id);
-    return;
-  }
-  for (const std::string& id : maintenance_.RenamedFrom(named_id)) {
-    // The request's token was checked only for the service that it names.
-    const LocalService* const drained = state_.FindService(id);
-    if (drained != nullptr && drained->definition.name == named->definition.name)
-      SetMaintenance(id, false, "", [](const absl::Status&) {});
-  }
+void LocalAgent::NoteToken(const std::string& service_id, const std::string& token) {
+  tokens_.Note(service_id, token);
+  if (tokens_.WhyRefused(service_id).empty()) return;
+  // The response to this request then waits for the new attempt.
+  state_.changed.insert(RecordKey::Service(service_id));
+  for (const LocalCheck* check : state_.ChecksOf(service_id))
+    state_.changed.insert(RecordKey::Check(check->definition.id));
+  sync_->Wake();
 }
 
 void LocalAgent::SetMaintenance(const std::string& service_id, bool enable,
                                 const std::string& reason, Done done) {
   if (sync_->leaving()) return done(Leaving());
-  if (!enable && !service_id.empty()) {
-    for (const std::string& renamed : maintenance_.RenamedFrom(service_id))
-      maintenance_.Forget(renamed);
-  }
-  if (!service_id.empty() && state_.FindService(service_id) == nullptr) {
-    if (state_.is_complete) maintenance_.Forget(service_id);
+  if (!service_id.empty() && state_.FindService(service_id) == nullptr &&
+      (enable || maintenance_.Find(service_id) == nullptr)) {
     return done(Unknown(absl::StrFormat("No service registered with ID \"%s\"", service_id)));
   }
-  const std::string id = MaintenanceCheckId(service_id);
-  const auto found = state_.checks.find(id);
-  const std::string what = "maintenance mode for " + (service_id.empty() ? std::string("this node")
-                                                                         : ServiceText(service_id));
-  store_.BeginRequest();
-  if (enable == (found != state_.checks.end())) {
-    // The request may be repeated because the first was not stored.
-    if (enable) {
-      maintenance_.Save(service_id);
-    } else {
-      store_.Remove(Kept::kMaintenance, service_id);
-    }
-    if (!state_.is_complete) {  // The catalog may have it from a file that could not be read.
-      state_.changed.insert(RecordKey::Check(id));
-      return sync_->Push(AfterStoring(what, std::move(done)));
-    }
-    return AfterStoring(what, std::move(done))(absl::OkStatus());
-  }
-  if (!enable) {
-    registry_->RemoveCheck(id);
-    leases_->OnMaintenance({service_id});
-    PHAROS_LOG(kInfo, "agent", "Left maintenance mode: %s", id);
-    return sync_->Push(AfterStoring(what, std::move(done)));
-  }
   const CheckDefinition check = MakeMaintenanceCheck(service_id, reason).definition;
-  if (const absl::Status valid = ValidateCheck(node_.node(), check); !valid.ok()) {
+  if (const absl::Status valid = ValidateCheck(node_.node(), check); enable && !valid.ok())
     return done(valid);
-  }
-  maintenance_.Enter(service_id, reason);
-  leases_->OnMaintenance({service_id});
-  PHAROS_LOG(kInfo, "agent", "Entered maintenance mode: %s", id);
-  sync_->Push(AfterStoring(what, std::move(done)));
+  store_.BeginRequest();
+  const auto found = state_.checks.find(check.id);
+  if (!enable && found != state_.checks.end() && found->second.type != "maintenance")
+    registry_->RemoveCheck(check.id);
+  leases_->SetMaintenance(service_id, enable ? check.notes : "");
+  done = AfterStoring(
+      "maintenance mode for " + (service_id.empty() ? "this node" : ServiceText(service_id)),
+      std::move(done));
+  // The catalog may have it from a file that could not be read.
+  if (!state_.is_complete) state_.changed.insert(RecordKey::Check(check.id));
+  if (!state_.changed.contains(RecordKey::Check(check.id))) return done(absl::OkStatus());
+  sync_->Push(std::move(done));
 }
 
-void LocalAgent::ChangeHeld(std::vector<Held> set, const std::vector<std::string>& removed,
-                            Indexed done) {
-  done = AfterTrying(absl::Milliseconds(rpc::kLeaseTtlDefaultMs) / 4, std::move(done));
-  if (set.empty() && removed.empty()) return WhenInStep(std::move(done));
-  for (const std::string& id : removed) {
-    maintenance_.Suspend(id);
+void LocalAgent::ChangeHeld(HeldChanges changes) {
+  // First, because a service's checks are removed with it.
+  for (const auto& [from, to] : changes.renamed) registry_->MoveChecks(from, to);
+  registry_->PlaceFileChecks(changes.names);
+  for (const std::string& id : changes.removed) {
     registry_->RemoveService(id);
+    if (!leases_->holdings().Has(id)) tokens_.Note(id, "");
   }
-  std::vector<std::string> ids;  // Of what is set.
-  for (Held& held : set) {
-    const std::string id = held.service.id;
-    registry_->AddService(std::move(held.service), Source::kLease);
+  for (HeldInstance& held : changes.set) {
     LocalCheck check;
-    check.definition.id = LeaseCheckId(id);
+    check.definition.id = LeaseCheckId(held.service.id);
     check.definition.name = "Lease";
-    check.definition.service_id = id;
+    check.definition.service_id = held.service.id;
     check.source = Source::kLease;
     check.type = "lease";
     check.status = held.health;
     check.output = std::move(held.output);
     if (check.status == registry::Health::kCritical) check.critical_since = clock_.Monotonic();
+    registry_->AddService(std::move(held.service), Source::kLease);
     state_.changed.insert(RecordKey::Check(check.definition.id));
     state_.SetCheck(std::move(check));
-    if (const LocalCheck* maintenance = maintenance_.Resume(id)) {
-      PHAROS_LOG(kInfo, "agent", "Still in maintenance mode: %s", maintenance->definition.id);
-    }
-    if (held.maintenance) CarryMaintenance(id, *held.maintenance);
-    ids.push_back(id);
   }
-  leases_->OnMaintenance(ids);
+}
+
+void LocalAgent::PublishHeld(std::vector<std::string> ids, Indexed done) {
+  done = AfterTrying(absl::Milliseconds(rpc::kLeaseTtlDefaultMs) / 4, std::move(done));
   sync_->Push([this, ids = std::move(ids), done = std::move(done)](const absl::Status& status) {
     if (status.ok()) return ids.empty() ? WhenInStep(done) : WhenServed(ids.back(), done);
     if (absl::IsInvalidArgument(status)) {
@@ -651,23 +638,6 @@ void LocalAgent::ChangeHeld(std::vector<Held> set, const std::vector<std::string
     }
     done(status);
   });
-}
-
-void LocalAgent::CarryMaintenance(const std::string& service_id, const std::string& reason) {
-  const std::string id = MaintenanceCheckId(service_id);
-  const bool enable = !reason.empty();
-  if (enable == state_.checks.contains(id)) return;
-  if (!enable) {
-    registry_->RemoveCheck(id);
-  } else if (ValidateCheck(node_.node(), MakeMaintenanceCheck(service_id, reason).definition)
-                 .ok()) {
-    maintenance_.Enter(service_id, reason);
-  } else {
-    PHAROS_LOG(kWarn, "agent", "Cannot enter maintenance mode, as the ID is too long: %s", id);
-    return;
-  }
-  PHAROS_LOG(kInfo, "agent", "%s maintenance mode, as at the instance's previous agent: %s",
-             enable ? "Entered" : "Left", id);
 }
 
 std::optional<AliasResult> LocalAgent::ReadAlias(const CheckDefinition& definition) const {

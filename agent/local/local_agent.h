@@ -14,8 +14,10 @@
 #include "absl/status/status.h"
 #include "acl/access_control.h"
 #include "agent/checks/runner.h"
+#include "agent/local/address_chooser.h"
 #include "agent/local/catalog_sync.h"
 #include "agent/local/check_reports.h"
+#include "agent/local/leases.h"
 #include "agent/local/local_registry.h"
 #include "agent/local/registration_tokens.h"
 #include "agent/local/state.h"
@@ -29,9 +31,6 @@
 #include "proto/catalog.pb.h"
 
 namespace pharos::agent {
-
-class ContainerInstances;
-class Leases;
 
 class LocalAgent {
  public:
@@ -110,20 +109,15 @@ class LocalAgent {
   // NotFound and FailedPrecondition as CheckRunner::UpdateTtl. The caller's next report must not
   // be late, so only a new status waits for the catalog, and only for a part of the TTL.
   void UpdateTtl(const std::string& id, registry::Health status, std::string output, Done done);
-  // Of a service, or with an empty id of the node. NotFound for an unknown service.
+  // Of a service, or with an empty id of the node. NotFound for an unknown service, unless this
+  // ends the maintenance of a leased instance that has gone.
   void SetMaintenance(const std::string& service_id, bool enable, const std::string& reason,
                       Done done);
-  // Call it first, with the ID as a request has given it, and as it resolves. After a rollback, a
-  // drained container is back under another ID, and that request may still mean it.
-  void UpdateRenamedMaintenance(const std::string& named_id, const std::string& resolved_id,
-                                bool enable);
 
   const RegistrationTokens& tokens() const { return tokens_; }
   const cluster::CatalogAccess& catalog() const { return catalog_; }
   // The token (empty: none) that the service of an id goes by, if its definition has none.
-  void NoteToken(const std::string& service_id, const std::string& token) {
-    tokens_.Note(service_id, token);
-  }
+  void NoteToken(const std::string& service_id, const std::string& token);
 
   // Calls `done` with the catalog's index once it has all that was registered here so far: at once,
   // unless it could not be reached meanwhile.
@@ -133,25 +127,12 @@ class LocalAgent {
   void WhenServed(const std::string& service_id, Indexed done);
   uint64_t catalog_index() const { return sync_->index(); }
 
-  // An instance that a lease holds (agent/local/leases.h), and how it does.
-  struct Held {
-    ServiceDefinition service;  // Without checks.
-    registry::Health health = registry::Health::kPassing;
-    std::string output;
-    // The reason to enter maintenance mode, or an empty string to leave it.
-    std::optional<std::string> maintenance;
-  };
   // The output of a holder's report, as it is stored.
   std::string LimitHeldOutput(std::string_view output) const;
-  // Sets and removes such instances. After InvalidArgument, none of `set` is registered. If the
-  // servers' state is full, `done` gets that error, but the agent keeps the change and retries it.
-  void ChangeHeld(std::vector<Held> set, const std::vector<std::string>& removed, Indexed done);
-  // Sets the health of such an instance. As UpdateTtl, it waits for the catalog only briefly.
-  void ReportHeld(Held held, Indexed done);
   Leases& leases() { return *leases_; }
   const Leases& leases() const { return *leases_; }
-  ContainerInstances& containers() { return *containers_; }
-  Maintenance& maintenance() { return maintenance_; }
+  AddressChooser& addresses() { return *addresses_; }
+  const Maintenance& maintenance() const { return maintenance_; }
 
   // Calls `tell` once, when the service of that id has changed, come or gone, or after `wait`.
   void WaitForService(const std::string& id, absl::Duration wait, std::function<void()> tell);
@@ -184,8 +165,13 @@ class LocalAgent {
   std::optional<registry::HealthCheck> FindInCatalog(const std::string& check_id) const;
   bool IsOfLease(const std::string& check_id) const;
   std::optional<AliasResult> ReadAlias(const CheckDefinition& definition) const;
-  // Makes the change in `Held::maintenance`.
-  void CarryMaintenance(const std::string& service_id, const std::string& reason);
+  FindServiceIds IdFinder() const;
+  void OpenLeases();
+  // These three are the Leases::Parts of their names.
+  void ChangeHeld(HeldChanges changes);
+  void PublishHeld(std::vector<std::string> ids, Indexed done);
+  // As UpdateTtl, it waits for the catalog only briefly.
+  void ReportHeld(HeldInstance held, Indexed done);
   void DeregisterLongCritical();
   void OnServiceChanged(const std::string& id);
   void AdoptTags(const registry::Service& there);
@@ -211,9 +197,10 @@ class LocalAgent {
   std::unique_ptr<CheckRunner> runner_;
   std::unique_ptr<LocalRegistry> registry_;
   std::unique_ptr<Leases> leases_;
-  std::unique_ptr<ContainerInstances> containers_;
+  std::unique_ptr<PortTester> port_tester_;
+  std::unique_ptr<AddressChooser> addresses_;
   std::unique_ptr<CatalogSync> sync_;
-  std::unique_ptr<LoopTimer> reap_timer_, read_timer_;
+  std::unique_ptr<LoopTimer> reap_timer_, read_timer_, lease_timer_;
   bool stopped_ = false;
 };
 

@@ -6,7 +6,6 @@
 #include "absl/strings/str_format.h"
 #include "agent/local/check_ids.h"
 #include "agent/local/sidecars.h"
-#include "agent/local/stored_registrations.h"
 #include "base/ip_address.h"
 #include "base/log.h"
 #include "registry/records.h"
@@ -69,9 +68,10 @@ void LocalRegistry::TakeDefinitions(const Config& config) {
   for (const std::string& id : gone) RemoveService(id);
 
   for (ServiceDefinition& service : given) AddService(std::move(service), Source::kConfig);
-  for (const CheckDefinition& check : file_checks_) {
-    const bool has_owner = check.service_id.empty() || state_.FindService(check.service_id);
-    if (has_owner) AddCheck(check, Source::kConfig);
+  for (CheckDefinition check : file_checks_) {
+    const std::vector<std::string> owners = parts_.find_ids(check.service_id);
+    if (!owners.empty()) check.service_id = owners.front();
+    if (!owners.empty() || check.service_id.empty()) AddCheck(check, Source::kConfig);
   }
   has_definitions_ = true;
 }
@@ -88,7 +88,7 @@ void LocalRegistry::AddService(ServiceDefinition definition, Source source) {
   const std::string id = definition.id;
   parts_.maintenance.OnServiceAdded(id);
   if (source != Source::kLease) TakeFromLease(id);
-  if (source != Source::kLease && has_definitions_) parts_.maintenance.Forget(id);
+  if (source != Source::kLease && has_definitions_) parts_.maintenance.ForgetIfSuspended(id);
   const std::vector<CheckDefinition> checks = definition.checks;
   const LocalService* const before = state_.FindService(id);
   // What the files say takes the place of a request, for good.
@@ -100,10 +100,44 @@ void LocalRegistry::AddService(ServiceDefinition definition, Source source) {
   for (const CheckDefinition& check : checks) AddCheck(check, source);
   // Those of the files that have waited for it.
   for (const CheckDefinition& check : file_checks_) {
-    if (check.service_id == id && !state_.checks.contains(check.id)) {
-      AddCheck(check, Source::kConfig);
-    }
+    if (check.service_id == id) PlaceFileCheck(check);
   }
+}
+
+void LocalRegistry::PlaceFileChecks(const std::set<std::string>& names) {
+  if (names.empty()) return;
+  for (const CheckDefinition& check : file_checks_) {
+    if (names.contains(registry::LowerCase(check.service_id))) PlaceFileCheck(check);
+  }
+}
+
+void LocalRegistry::PlaceFileCheck(CheckDefinition check) {
+  const std::vector<std::string> owners = parts_.find_ids(check.service_id);
+  if (owners.empty()) return;
+  check.service_id = owners.front();
+  const auto placed = state_.checks.find(check.id);
+  if (placed == state_.checks.end()) return AddCheck(check, Source::kConfig);
+  const LocalCheck& before = placed->second;
+  if (before.source != Source::kConfig || before.definition.service_id == check.service_id) return;
+  AddCheck(check, Source::kConfig);
+  // It has kept the status that it had for the other instance.
+  parts_.runner.RunAfter(check.id, absl::ZeroDuration());
+}
+
+void LocalRegistry::MoveChecks(const std::string& from, const std::string& to) {
+  std::vector<LocalCheck> moved;
+  for (const LocalCheck* check : state_.ChecksOf(from)) {
+    if (check->source != Source::kLease && check->type != "maintenance") moved.push_back(*check);
+  }
+  for (LocalCheck& check : moved) {
+    check.definition.service_id = to;
+    AddCheck(check.definition, check.source);
+  }
+}
+
+void LocalRegistry::RemoveCheckFile(const LocalCheck& check) {
+  if (check.type == "maintenance") return parts_.maintenance.Forget(check.definition.service_id);
+  if (check.source == Source::kApi) parts_.store.Remove(Kept::kCheck, check.definition.id);
 }
 
 void LocalRegistry::AddCheck(const CheckDefinition& definition, Source source) {
@@ -120,7 +154,7 @@ void LocalRegistry::AddCheck(const CheckDefinition& definition, Source source) {
   std::optional<absl::Duration> first_run;  // Otherwise at some time within its interval.
   if (before != state_.checks.end()) {
     // As AddService.
-    if (source == Source::kConfig) RemoveCheckFile(parts_.store, before->second);
+    if (source == Source::kConfig) RemoveCheckFile(before->second);
     // It goes on where it was: registering a service again is no news of its health.
     check.status = before->second.status;
     check.output = before->second.output;
@@ -172,7 +206,7 @@ void LocalRegistry::RemoveCheck(const std::string& id) {
   const auto found = state_.checks.find(id);
   if (found == state_.checks.end()) return;
   if (found->second.type == "alias") --alias_checks_;
-  RemoveCheckFile(parts_.store, found->second);
+  RemoveCheckFile(found->second);
   if (found->second.type == "ttl") parts_.store.Remove(Kept::kTtl, id);
   ForgetCarriedResult(id);
   parts_.runner.Remove(id);

@@ -13,6 +13,7 @@
 
 #include "agent/checks/runner.h"
 #include "agent/local/maintenance.h"
+#include "agent/local/stored_registrations.h"
 #include "config/config.h"
 
 namespace pharos::agent {
@@ -29,6 +30,7 @@ class LocalRegistry {
     std::function<void(const std::string& id)> on_service;
     // Something else has replaced or removed an instance that a lease held.
     std::function<void(const std::string& id)> on_taken_from_lease;
+    FindServiceIds find_ids;
   };
   // A check as the catalog had it before this agent started; nullopt if it had none.
   using FindEarlier = std::function<std::optional<registry::HealthCheck>(const std::string& id)>;
@@ -55,6 +57,11 @@ class LocalRegistry {
   void RemoveService(const std::string& id);
   void RemoveCheck(const std::string& id);
   void TakeFromLease(const std::string& id);
+  // Gives the checks that requests and files have added to one service to another, with their status.
+  void MoveChecks(const std::string& from, const std::string& to);
+  // Gives each check of the files that refers to one of these names, which are in lower case, to the
+  // service that the name means now.
+  void PlaceFileChecks(const std::set<std::string>& names);
   // Once the check has run. `pharos takeover` waits for this.
   void ForgetCarriedResult(const std::string& check_id);
 
@@ -65,6 +72,10 @@ class LocalRegistry {
   bool has_alias_checks() const { return alias_checks_ > 0; }
 
  private:
+  void PlaceFileCheck(CheckDefinition check);
+  // Removes the check's own file, if it has one.
+  void RemoveCheckFile(const LocalCheck& check);
+
   const Parts parts_;
   LocalState& state_ = parts_.state;
   FindEarlier find_earlier_;

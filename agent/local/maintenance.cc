@@ -1,180 +1,174 @@
 #include "agent/local/maintenance.h"
 
+#include <algorithm>
 #include <nlohmann/json.hpp>
 #include <utility>
 #include <vector>
 
-#include "agent/local/host_networks.h"
+#include "base/log.h"
+#include "registry/command.h"
+#include "rpc/default_id.h"
 
 namespace pharos::agent {
 namespace {
 
-std::optional<Maintenance::Subject> ParseSubject(const std::string& text) {
-  nlohmann::json stored = nlohmann::json::parse(text, nullptr, false);
-  if (!stored.is_object() || !stored["address"].is_string() || !stored["port"].is_number_unsigned())
-    return std::nullopt;
-  Maintenance::Subject subject{stored["address"],
-                               stored["port"],
-                               stored["default_id"] == true,
-                               {},
-                               stored["neighbors"] == true};
-  if (stored["former_id"].is_string()) subject.former_id = stored["former_id"];
-  subject.is_drained_again = stored["drained_again"] == true;
-  if (stored["host"].is_string()) subject.host = stored["host"].get<std::string>();
-  for (const nlohmann::json& container : stored["containers"]) {
-    if (container.is_string()) subject.containers.insert(container.get<std::string>());
-  }
-  return subject;
-}
-
-std::string SubjectText(const Maintenance::Subject& subject) {
-  nlohmann::json stored = {{"address", subject.address},
-                           {"port", subject.port},
-                           {"default_id", subject.has_default_id},
-                           {"containers", subject.containers},
-                           {"neighbors", subject.has_neighbors},
-                           {"former_id", subject.former_id},
-                           {"drained_again", subject.is_drained_again}};
-  if (subject.host) stored["host"] = *subject.host;
-  return stored.dump(-1, ' ', false, nlohmann::json::error_handler_t::replace);
-}
-
-}  // namespace
-
-bool Maintenance::Subject::Includes(const Placement& container) const {
-  if (!MayBeOn(container.host)) return false;
-  if (containers.empty() || containers.contains(container.own)) return true;
-  // A program on the host of the agent's container has a placement only once it reports the node's
-  // address as its own. It may have been drained before that.
-  return container.own == address && containers.contains("") &&
-         !IsUsualContainerAddress(IpAddress::Parse(address).value_or(IpAddress()));
-}
-
-bool Maintenance::Subject::Matches(uint32_t given_port, const Placement& placement) const {
-  // Neighbors reuse each other's container addresses, so a published port identifies one better.
-  if (!has_neighbors && Includes(placement)) return true;
-  return port == given_port &&
-         (address == placement.host || (address == placement.own && Includes(placement)));
-}
-
-void Maintenance::Load() {
-  for (const KeptRegistration& kept : store_.Load(Kept::kMaintenance, &damaged_)) {
-    remembered_[kept.id] = {kept.body, clock_.Monotonic()};
-    if (const auto subject = ParseSubject(kept.subject)) subjects_[kept.id] = *subject;
-  }
-  OnServiceAdded("");
-}
-
-const LocalCheck& Maintenance::AddCheck(const std::string& service_id, const std::string& reason) {
-  LocalCheck check = MakeMaintenanceCheck(service_id, reason);
-  check.critical_since = clock_.Monotonic();
-  return state_.SetCheck(std::move(check));
-}
-
-const LocalCheck* Maintenance::Resume(const std::string& service_id) {
-  if (remembered_.contains(service_id)) ForgetOld();
-  const auto past = remembered_.extract(service_id);
-  return past.empty() ? nullptr : &AddCheck(service_id, past.mapped().reason);
-}
-
-void Maintenance::ResumeAll() {
-  std::erase_if(remembered_, [this](const auto& past) {
-    if (state_.FindService(past.first) == nullptr) return false;
-    AddCheck(past.first, past.second.reason);
-    return true;
-  });
-}
-
-void Maintenance::Enter(const std::string& service_id, const std::string& reason) {
-  subjects_.erase(service_id);
-  AddCheck(service_id, reason);
-  Save(service_id);
-}
-
-void Maintenance::Save(const std::string& service_id) {
-  const Subject* const subject = SubjectOf(service_id);
-  store_.Put(Kept::kMaintenance, service_id, ReasonOf(service_id).value_or(""),
-             subject == nullptr ? "" : SubjectText(*subject));
-}
-
-void Maintenance::SetSubject(const std::string& service_id, const Subject& subject) {
-  if (std::exchange(subjects_[service_id], subject) != subject) Save(service_id);
-}
-
-void Maintenance::Rename(const std::string& service_id, const std::string& new_id) {
-  if (new_id == service_id || !remembered_.contains(service_id)) return;
-  if (!ReasonOf(new_id)) {
-    remembered_[new_id] = remembered_.at(service_id);
-    subjects_[new_id] = subjects_.at(service_id);
-    Save(new_id);
-  }
-  Forget(service_id);
-}
-
-std::optional<std::string> Maintenance::ReasonOf(const std::string& service_id) const {
-  const auto check = state_.checks.find(MaintenanceCheckId(service_id));
-  if (check != state_.checks.end()) return check->second.definition.notes;
-  const auto past = remembered_.find(service_id);
-  return past == remembered_.end() ? std::nullopt : std::optional(past->second.reason);
-}
-
-const Maintenance::Subject* Maintenance::SubjectOf(const std::string& service_id) const {
-  const auto found = subjects_.find(service_id);
-  return found == subjects_.end() || !ReasonOf(service_id) ? nullptr : &found->second;
-}
-
-std::map<std::string, Maintenance::Subject> Maintenance::DefaultIdsOf(
-    const std::string& service_name) const {
-  std::map<std::string, Subject> found;
-  for (auto each = subjects_.lower_bound(service_name);
-       each != subjects_.end() && each->first.starts_with(service_name); ++each) {
-    const std::string& id = each->first;
-    const bool is_of_service = id == service_name || id.rfind('@') == service_name.size();
-    if (is_of_service && each->second.has_default_id && ReasonOf(id)) found.insert(*each);
-  }
-  return found;
-}
-
-void Maintenance::Suspend(const std::string& service_id) {
-  const auto check = state_.checks.find(MaintenanceCheckId(service_id));
-  if (check == state_.checks.end()) return;
-  ForgetOld();
-  if (remembered_.size() >= kRememberedMax) return;
-  remembered_[service_id] = {check->second.definition.notes, clock_.Monotonic()};
-  // Its file stays in the data directory, in case the agent restarts as well.
-  state_.EraseCheck(MaintenanceCheckId(service_id));
-}
-
-void Maintenance::OnServiceAdded(const std::string& service_id) {
-  if (damaged_.empty() || damaged_.erase(Store::FileName(service_id)) == 0) return;
-  const std::string reason = "The stored reason for this maintenance was damaged";
-  store_.Put(Kept::kMaintenance, service_id, reason);
-  remembered_[service_id] = {reason, clock_.Monotonic()};
-}
-
-void Maintenance::Forget(const std::string& service_id) {
-  if (remembered_.erase(service_id) == 0) return;
-  store_.Remove(Kept::kMaintenance, service_id);
-}
-
-std::vector<std::string> Maintenance::RenamedFrom(const std::string& former_id) const {
+// Version 0.6.0 stored the containers that a default ID stood for. Returns their IDs by address.
+std::vector<std::string> EarlierContainerIds(const std::string& id, nlohmann::json& subject) {
   std::vector<std::string> ids;
-  for (const auto& [id, subject] : DefaultIdsOf(former_id.substr(0, former_id.rfind('@')))) {
-    if (subject.former_id == former_id && id != former_id && !subject.is_drained_again)
-      ids.push_back(id);
+  if (subject["default_id"] != true || !subject["port"].is_number_unsigned()) return ids;
+  const std::string host = subject["host"].is_string() ? subject["host"] : "";
+  for (const nlohmann::json& own : subject["containers"]) {
+    if (own.is_string() && own != "")
+      ids.push_back(rpc::IdOnBridge(id.substr(0, id.rfind('@')), subject["port"], own, host));
   }
   return ids;
 }
 
-void Maintenance::ForgetSubjects() {
-  std::erase_if(subjects_, [this](const auto& each) { return !ReasonOf(each.first); });
+}  // namespace
+
+std::map<std::string, std::string> Maintenance::Load() {
+  std::map<std::string, std::string> node_reasons;
+  // An ID has both files only after a crash, or after version 0.6.0 has run. The drain wins.
+  for (const Kept kind : {Kept::kMaintenance, Kept::kMaintenanceEnd}) {
+    const bool drains = kind == Kept::kMaintenance;
+    for (const KeptRegistration& kept : store_.Load(kind, drains ? &damaged_ : nullptr)) {
+      if (entries_.contains(kept.id)) continue;
+      nlohmann::json subject = nlohmann::json::parse(kept.subject, nullptr, false);
+      if (!subject.is_object()) subject = nlohmann::json::object();
+      Record record;
+      if (drains) record.reason = MakeMaintenanceCheck(kept.id, kept.body).definition.notes;
+      if (subject["service"].is_string()) record.service = subject["service"];
+      if (subject["time_ms"].is_number_unsigned()) {
+        record.time_ms = subject["time_ms"];
+        entries_[kept.id] = {record, clock_.Monotonic()};
+      } else if (!kept.id.empty() && kept.body.starts_with(kNodeMaintenancePrefix)) {
+        node_reasons[kept.id] = kept.body;
+        Forget(kept.id);
+      } else {
+        for (const std::string& id : EarlierContainerIds(kept.id, subject)) Merge(id, record);
+        Merge(kept.id, record);
+      }
+    }
+  }
+  OnServiceAdded("");
+  return node_reasons;
+}
+
+bool Maintenance::IsOld(const Entry& entry) const {
+  // Its service may be among the files that could not be read.
+  return entry.gone_since && clock_.Monotonic() - *entry.gone_since > kRememberedFor &&
+         !store_.has_unread();
+}
+
+const Maintenance::Record* Maintenance::Find(const std::string& id) const {
+  const auto found = entries_.find(id);
+  return found == entries_.end() || IsOld(found->second) ? nullptr : &found->second.record;
+}
+
+uint64_t Maintenance::NextTime(const std::string& id) const {
+  const Record* const known = Find(id);
+  const auto now = static_cast<uint64_t>(std::max<int64_t>(absl::ToUnixMillis(clock_.Now().date()), 1));
+  return known == nullptr ? now : std::max(now, known->time_ms + 1);
+}
+
+void Maintenance::Set(const std::string& id, Record record) {
+  const bool drains = !record.reason.empty();
+  const Kept kind = drains ? Kept::kMaintenance : Kept::kMaintenanceEnd;
+  const nlohmann::json subject = {{"time_ms", record.time_ms}, {"service", record.service}};
+  store_.Put(kind, id, record.reason,
+             subject.dump(-1, ' ', false, nlohmann::json::error_handler_t::replace));
+  store_.Remove(drains ? Kept::kMaintenanceEnd : Kept::kMaintenance, id);
+  const auto [at, is_new] = entries_.try_emplace(id);
+  at->second.record = std::move(record);
+  if (is_new || at->second.gone_since) at->second.gone_since = clock_.Monotonic();
+}
+
+void Maintenance::Request(const std::string& id, const std::string& reason) {
+  const LocalService* const service = state_.FindService(id);
+  // Only holders can bring back a drain that has ended.
+  if (reason.empty() && (id.empty() || (service != nullptr && service->source != Source::kLease)))
+    return Forget(id);
+  Record record = Find(id) == nullptr ? Record() : *Find(id);
+  if (reason.empty() || record.reason.empty()) record.reason = reason;
+  record.time_ms = NextTime(id);
+  if (service != nullptr) record.service = service->definition.name;
+  Set(id, std::move(record));
+}
+
+bool Maintenance::Merge(const std::string& id, Record record) {
+  if (record.time_ms == 0) record.time_ms = NextTime(id);
+  const auto rank = [](const Record& of) { return std::pair(of.time_ms, !of.reason.empty()); };
+  if (const Record* const known = Find(id); known != nullptr && rank(*known) >= rank(record))
+    return false;
+  Set(id, std::move(record));
+  return true;
+}
+
+void Maintenance::Resume(const std::string& id, const std::string& node_reason) {
+  std::string reason = node_reason;
+  if (const Record* const record = Find(id)) {
+    if (!record->reason.empty()) reason = record->reason;
+    entries_.at(id).gone_since.reset();
+  }
+  const std::string check_id = MaintenanceCheckId(id);
+  const auto shown = state_.checks.find(check_id);
+  if (shown != state_.checks.end()) {
+    // A request or a file may have registered a check of its own with this ID.
+    if (shown->second.type != "maintenance" || shown->second.definition.notes == reason) return;
+    state_.EraseCheck(check_id);
+    if (reason.empty()) PHAROS_LOG(kInfo, "agent", "Left maintenance mode: %s", check_id);
+  }
+  if (reason.empty()) return;
+  if (check_id.size() > registry::kNameBytesMax) {
+    PHAROS_LOG(kWarn, "agent", "Cannot enter maintenance mode, as the ID is too long: %s", check_id);
+    return;
+  }
+  LocalCheck check = MakeMaintenanceCheck(id, reason);
+  check.critical_since = clock_.Monotonic();
+  state_.SetCheck(std::move(check));
+  PHAROS_LOG(kInfo, "agent", "Entered maintenance mode: %s", check_id);
+}
+
+void Maintenance::ResumeAll() {
+  for (auto& [id, entry] : entries_) {
+    if (!entry.gone_since || state_.FindService(id) == nullptr) continue;
+    entry.gone_since.reset();
+    Resume(id);
+  }
+}
+
+void Maintenance::Suspend(const std::string& id) {
+  const auto shown = state_.checks.find(MaintenanceCheckId(id));
+  if (shown != state_.checks.end() && shown->second.type == "maintenance")
+    state_.EraseCheck(MaintenanceCheckId(id));
+  const auto found = entries_.find(id);
+  if (found == entries_.end() || found->second.gone_since) return;
+  found->second.gone_since = clock_.Monotonic();
+  if (entries_.size() > kRememberedMax + state_.services.size()) Forget(id);
+}
+
+void Maintenance::OnServiceAdded(const std::string& id) {
+  if (damaged_.empty() || damaged_.erase(Store::FileName(id)) == 0) return;
+  Set(id, {"The stored reason for this maintenance was damaged", NextTime(id), ""});
+}
+
+void Maintenance::Forget(const std::string& id) {
+  entries_.erase(id);
+  store_.Remove(Kept::kMaintenance, id);
+  store_.Remove(Kept::kMaintenanceEnd, id);
+}
+
+void Maintenance::ForgetIfSuspended(const std::string& id) {
+  const auto found = entries_.find(id);
+  if (found != entries_.end() && found->second.gone_since) Forget(id);
 }
 
 void Maintenance::ForgetOld() {
-  if (store_.has_unread()) return;  // The services may be among those files.
   std::vector<std::string> old;
-  for (const auto& [id, past] : remembered_) {
-    if (clock_.Monotonic() - past.since > kRememberedFor) old.push_back(id);
+  for (auto& [id, entry] : entries_) {
+    if (!entry.gone_since && !id.empty() && state_.FindService(id) == nullptr)
+      entry.gone_since = clock_.Monotonic();
+    if (IsOld(entry)) old.push_back(id);
   }
   for (const std::string& id : old) Forget(id);
 }

@@ -25,7 +25,7 @@ class MaintenanceTest : public testing::Test {
 };
 
 TEST_F(MaintenanceTest, OutlastsARestartOfTheAgent) {
-  maintenance_.Enter("web", "patching");
+  maintenance_.Request("web", "patching");
   LocalState restarted;
   Maintenance next(restarted, store_, clock_);
   next.Load();
@@ -35,16 +35,31 @@ TEST_F(MaintenanceTest, OutlastsARestartOfTheAgent) {
 }
 
 TEST_F(MaintenanceTest, OutlastsALeaseForALimitedTime) {
-  maintenance_.Enter("web", "patching");
+  maintenance_.Request("web", "patching");
+  maintenance_.Resume("web");
   maintenance_.Suspend("web");
   EXPECT_TRUE(state_.checks.empty());
   clock_.StepWallClock(absl::Hours(3));
-  ASSERT_NE(maintenance_.Resume("web"), nullptr);
+  maintenance_.Resume("web");
+  EXPECT_EQ(state_.checks.size(), 1U);
 
   maintenance_.Suspend("web");
   clock_.Advance(Maintenance::kRememberedFor + absl::Seconds(1));
-  EXPECT_EQ(maintenance_.Resume("web"), nullptr);
+  EXPECT_EQ(maintenance_.Find("web"), nullptr);
+  maintenance_.ForgetOld();
   EXPECT_EQ(store_.Find(Kept::kMaintenance, "web"), std::nullopt);
+}
+
+TEST_F(MaintenanceTest, TheLaterRecordWinsAndARequestIsAlwaysTheLater) {
+  constexpr uint64_t kFuture = uint64_t{1} << 50;
+  EXPECT_TRUE(maintenance_.Merge("web", {"", kFuture, "web"}));
+  EXPECT_FALSE(maintenance_.Merge("web", {"disk", kFuture - 1, "web"}));
+  EXPECT_TRUE(maintenance_.Merge("web", {"disk", kFuture, "web"})) << "a drain wins a tie";
+  maintenance_.Request("web", "");
+  EXPECT_FALSE(maintenance_.Merge("web", {"disk", kFuture, "web"}));
+  EXPECT_EQ(store_.Find(Kept::kMaintenance, "web"), std::nullopt) << "0.6.0 would read a drain";
+  EXPECT_TRUE(maintenance_.Merge("web", {"fan", 0, "web"})) << "without a time, it is new";
+  EXPECT_EQ(maintenance_.Find("web")->time_ms, kFuture + 2);
 }
 
 }  // namespace

@@ -1,8 +1,11 @@
 #include "agent/local/permissions.h"
 
 #include "absl/strings/match.h"
+#include "absl/strings/str_format.h"
+#include "absl/strings/str_join.h"
 #include "base/status_macros.h"
 #include "registry/records.h"
+#include "rpc/errors.h"
 
 namespace pharos::agent {
 namespace {
@@ -13,6 +16,30 @@ using CatalogGuard = Published<registry::Snapshot>::ReadGuard;
 
 absl::Status Permissions::MayWriteService(const std::string& name) const {
   return access_.Check(acl::Resource::kService, acl::Level::kWrite, name);
+}
+
+absl::StatusOr<std::string> Permissions::ResolveId(const std::string& name) const {
+  constexpr size_t kListedMax = 20;
+  std::vector<std::string> ids = local_.leases().FindIds(name);
+  if (ids.size() <= 1) return ids.empty() ? name : ids.front();
+  const size_t count = ids.size();
+  ids.resize(std::min(count, kListedMax));
+  for (const std::string& id : ids) {
+    const Holding& held = *local_.leases().holdings().Best(registry::LowerCase(id));
+    RETURN_IF_ERROR(
+        access_.Check(acl::Resource::kService, acl::Level::kRead, held.instance.service()));
+  }
+  return absl::InvalidArgumentError(
+      absl::StrFormat("service ID \"%s\" matches %d instances; expected one of %s%s",
+                      rpc::Excerpt(name), count, absl::StrJoin(ids, ", "),
+                      count > kListedMax ? ", ..." : ""));
+}
+
+absl::Status Permissions::MaySetMaintenance(const std::string& service_id) const {
+  const Maintenance::Record* const record = local_.maintenance().Find(service_id);
+  if (record == nullptr || local_.state().FindService(service_id) != nullptr)
+    return MayChange(service_id);
+  return record->service.empty() ? MayChange("") : MayWriteService(record->service);
 }
 
 absl::Status Permissions::MayChange(const std::string& service_id) const {

@@ -18,6 +18,11 @@ class Permissions {
   Permissions(const http::Access& access, const LocalAgent& local)
       : access_(access), local_(local) {}
 
+  // The ID that a request means by `name` (Leases::FindIds), or else `name`. InvalidArgument with a
+  // list if it fits several instances.
+  absl::StatusOr<std::string> ResolveId(const std::string& name) const;
+  // As MayChange, and also for the maintenance record of an instance that has gone.
+  absl::Status MaySetMaintenance(const std::string& service_id) const;
   // The service of an id, or with an empty one the node. An id that nothing has needs no
   // permission.
   absl::Status MayChange(const std::string& service_id) const;

@@ -2,7 +2,6 @@
 
 #include <gtest/gtest.h>
 
-#include <nlohmann/json.hpp>
 #include <string>
 #include <string_view>
 
@@ -15,13 +14,14 @@ std::string Decision(PortTest::Side preferred, std::string_view host, std::strin
   PortTest test(preferred);
   while (true) {
     std::string_view& replies = test.side() == PortTest::Side::kHost ? host : own;
-    if (replies.empty()) return "open";
+    const std::string best = test.best() == PortTest::Side::kHost ? "host" : "own";
+    if (replies.empty()) return best + "?";
     const PortTest::Reply reply = replies[0] == 'y'   ? kAccepted
                                   : replies[0] == 'n' ? kRefused
                                                       : kNone;
     replies.remove_prefix(1);
     if (test.OnReply(reply) == PortTest::Next::kDecided)
-      return test.side() == PortTest::Side::kHost ? "host" : "own";
+      return test.best() == PortTest::Side::kHost ? "host" : "own";
   }
 }
 
@@ -31,26 +31,18 @@ TEST(PortTest, LeavesTheHostOnlyIfItRefusesWhileTheProgramListens) {
   EXPECT_EQ(Decision(kGuess, "nnnn", "nnyy"), "own");
   EXPECT_EQ(Decision(kGuess, "ny", "yy"), "host") << "it began to listen between two connections";
   EXPECT_EQ(Decision(kGuess, "nnny", "ynyy"), "host") << "it stopped for a moment";
-  EXPECT_EQ(Decision(kGuess, "n-n-", "yyyy"), "open");
-  EXPECT_EQ(Decision(kGuess, "nnnn", "----"), "open");
+  EXPECT_EQ(Decision(kGuess, "n-n-", "yyyy"), "host?");
+  EXPECT_EQ(Decision(kGuess, "nnnn", "----"), "host?");
 }
 
-TEST(PortTest, KeepsAnInheritedAddressUnlessOnlyTheHostAnswers) {
-  constexpr auto kInherited = PortTest::Side::kOwn;
-  EXPECT_EQ(Decision(kInherited, "yy", "-y"), "own");
-  EXPECT_EQ(Decision(kInherited, "n-n", "-n-"), "open");
-  EXPECT_EQ(Decision(kInherited, "yy", "n-"), "host");
-}
-
-TEST(Placement, IsStoredWholeAndIgnoredIfDamaged) {
-  const Placement placement{"172.17.0.2", "10.7.0.2", true, Placement::State::kAnswered};
-  const nlohmann::json stored = nlohmann::json::parse(PlacementJson(placement).dump());
-  EXPECT_EQ(ParsePlacement(stored), placement);
-  for (const auto& field : stored.items()) {
-    nlohmann::json damaged = stored;
-    damaged[field.key()] = 258U;
-    EXPECT_EQ(ParsePlacement(damaged), std::nullopt) << field.key();
-  }
+TEST(PortTest, LeavesTheOwnAddressOnlyWhileTheHostAccepts) {
+  constexpr auto kGuess = PortTest::Side::kOwn;
+  EXPECT_EQ(Decision(kGuess, "yy", "y"), "own");
+  EXPECT_EQ(Decision(kGuess, "n-n", "-n-"), "own?");
+  EXPECT_EQ(Decision(kGuess, "y", ""), "host?") << "a silent address takes longer than a program waits";
+  EXPECT_EQ(Decision(kGuess, "yy", "-"), "host");
+  EXPECT_EQ(Decision(kGuess, "yyy", "nn"), "host?");
+  EXPECT_EQ(Decision(kGuess, "yyy", "nny"), "own") << "it was behind a proxy, and listened late";
 }
 
 }  // namespace

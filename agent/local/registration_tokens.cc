@@ -16,6 +16,8 @@ void RegistrationTokens::Note(const std::string& service_id, const std::string& 
   } else {
     noted_[service_id] = token;
   }
+  // A lease's token is not stored, so after a restart its instance is here before its token.
+  Remember(RecordKey::Service(service_id));
 }
 
 std::string RegistrationTokens::TokenOf(const LocalService& service) const {

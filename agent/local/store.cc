@@ -63,6 +63,8 @@ std::string FolderOf(Kept kept) {
       return "leases";
     case Kept::kTtl:
       return "checks/state";
+    case Kept::kMaintenanceEnd:
+      return "maintenance/ended";
     case Kept::kMaintenance:
       break;
   }
@@ -95,7 +97,7 @@ std::optional<absl::Status> PendingWrites::Result(std::function<void()> then) {
 
 Store::Store(std::string data_dir, bool is_owner) : data_dir_(std::move(data_dir)) {
   for (const Kept kept :
-       {Kept::kService, Kept::kCheck, Kept::kMaintenance, Kept::kLease, Kept::kTtl}) {
+       {Kept::kService, Kept::kCheck, Kept::kMaintenance, Kept::kMaintenanceEnd, Kept::kLease, Kept::kTtl}) {
     files_.try_emplace(kept);
     if (!data_dir_.empty()) unread_.emplace(kept, "");
   }
@@ -164,7 +166,7 @@ bool Store::AddRead(const Texts& texts) {
     Content& content = *(files_[kept][name] = std::make_shared<Content>());
     content.text = text.value_or("");
     content.is_stored = true;
-    if (kept == Kept::kTtl || IsRegistration(content.text)) continue;
+    if (kept == Kept::kTtl || kept == Kept::kMaintenanceEnd || IsRegistration(content.text)) continue;
     ReportLoss(
         kept, name,
         absl::DataLossError(absl::StrFormat("%s. Register it again, or remove the file and restart",
@@ -190,6 +192,7 @@ bool Store::Supersede(const Name& name) {
 }
 
 void Store::Submit(const DataFile& file, size_t bytes, std::function<absl::Status()> run) {
+  if (is_in_memory_) return;
   writes_->Add();
   DiskWriter::Shared().Write(
       {.path = file.path(),
@@ -208,7 +211,7 @@ void Store::Put(Kept kept, const std::string& id, std::string_view body, std::st
 }
 
 void Store::PutText(Kept kept, const std::string& id, std::string text) {
-  if (data_dir_.empty()) return;
+  if (data_dir_.empty() && !is_in_memory_) return;
   const std::string name = FileName(id);
   Supersede({kept, name});
   std::shared_ptr<Content>& content = files_[kept][name];

@@ -25,12 +25,12 @@ namespace pharos::agent {
 
 // Leases and TTL states survive the process, but perhaps not the machine: a holder's connection is
 // lost with it, and a check is told again within its TTL.
-enum class Kept { kService, kCheck, kMaintenance, kLease, kTtl };
+enum class Kept { kService, kCheck, kMaintenance, kMaintenanceEnd, kLease, kTtl };
 
 struct KeptRegistration {
   std::string id;            // Of a maintenance, the service's; empty for the node's.
   std::string body;          // As it was requested: JSON, or of a maintenance its reason.
-  std::string subject = {};  // Of a maintenance: Maintenance::Subject as JSON, if it has one.
+  std::string subject = {};  // Of a maintenance: the rest of its record, as JSON.
 };
 
 struct KeptTtl {
@@ -61,6 +61,9 @@ class Store {
   // Reads all files, so not on an event loop. An empty path keeps nothing (-dev). Only the
   // owner of the files repairs them.
   explicit Store(std::string data_dir, bool is_owner = true);
+  // For simulations: what is put can be loaded, but there are no files.
+  struct InMemory {};
+  explicit Store(InMemory) : Store("") { is_in_memory_ = true; }
 
   using Name = std::pair<Kept, std::string>;  // Of a file; an empty one stands for the folder.
   using Texts = std::map<Name, absl::StatusOr<std::string>>;
@@ -115,6 +118,7 @@ class Store {
   void Submit(const DataFile& file, size_t bytes, std::function<absl::Status()> run);
 
   const std::string data_dir_;
+  bool is_in_memory_ = false;
   std::map<Kept, std::map<std::string, std::shared_ptr<Content>>> files_;  // By file name.
   std::set<Name> unread_;
   std::set<Name> superseded_;  // Only of files that may be unread.

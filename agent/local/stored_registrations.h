@@ -3,6 +3,7 @@
 // file of its own when it no longer matches that request.
 #pragma once
 
+#include <functional>
 #include <string>
 #include <string_view>
 #include <vector>
@@ -13,21 +14,22 @@
 
 namespace pharos::agent {
 
+// As Leases::FindIds.
+using FindServiceIds = std::function<std::vector<std::string>(const std::string& name)>;
+
 std::vector<ServiceDefinition> LoadStoredServices(const Store& store, bool scripts_enabled);
 
 // The stored checks that are to be added to `state`, which has all services already. A damaged file
 // yields a critical check, so that no instance returns to DNS unchecked. `in_catalog` is this node,
 // or null.
 std::vector<CheckDefinition> LoadStoredChecks(Store& store, const LocalState& state,
+                                              const FindServiceIds& find_ids,
                                               const registry::NodeEntry* in_catalog,
                                               bool scripts_enabled);
 
 // Stores `service` as requested in `body`. Its earlier checks stay, except those in `replaced`.
 void StoreService(Store& store, const LocalState& state, const ServiceDefinition& service,
                   std::string_view body, const std::vector<std::string>& replaced);
-
-// Removes the check's own file, if it has one.
-void RemoveCheckFile(Store& store, const LocalCheck& check);
 
 // Removes the check from the file of its service.
 void StoreServiceWithout(Store& store, const LocalState& state, const LocalCheck& check);

@@ -29,7 +29,8 @@ TEST(StoredRegistrations, ACheckThatARequestNoLongerNamesGetsItsOwnFile) {
 
   LocalState restarted;
   restarted.services["web"].definition = LoadStoredServices(store, false).at(0);
-  EXPECT_THAT(LoadStoredChecks(store, restarted, nullptr, false),
+  const auto exact = [](const std::string& id) { return std::vector{id}; };
+  EXPECT_THAT(LoadStoredChecks(store, restarted, exact, nullptr, false),
               testing::ElementsAre(testing::Field(&CheckDefinition::id, "a")));
 }
 

@@ -26,6 +26,7 @@ var (
 	addressPattern = regexp.MustCompile(`^(?:(https?)://)?([^/]+:(\d+))/?$`)
 	hostPattern    = regexp.MustCompile(`^([\w-]+\.)*\d*[A-Za-z_-][\w-]*\.?$`)
 	tokenPattern   = regexp.MustCompile(`^[ -~]*$`)
+	mountPattern   = regexp.MustCompile(`(?m)^.*([0-9a-f]{64}).* /etc/hostname `)
 )
 
 // Agents says where the agents are and how to authenticate. What is not set here comes from the
@@ -232,6 +233,16 @@ func (a Agents) call(ctx context.Context, address string, use func(context.Conte
 	}
 	defer conn.Close()
 	return use(ctx, conn)
+}
+
+// containerID returns the ID of this container, or an empty string. Container engines mount
+// /etc/hostname from a folder that is named for it.
+func containerID() (id string) {
+	mounts, _ := os.ReadFile("/proc/self/mountinfo")
+	for _, found := range mountPattern.FindAllSubmatch(mounts, -1) {
+		id = string(found[1])
+	}
+	return id
 }
 
 // machineAddresses returns up to 256 IP addresses of this machine, or none if a sandbox hides them.

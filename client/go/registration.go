@@ -39,6 +39,7 @@ type Registration struct {
 	leaseIDs    map[int]string // By agent.
 	oneByOne    map[int]bool   // Agents that refused the instances as a whole.
 	stated      string         // The address from the environment.
+	container   string
 	homeAddress string
 	maintenance *pb.MaintenanceState // The last report of any agent.
 	requests    chan *pb.HoldRequest // Nil unless there is a stream.
@@ -62,7 +63,9 @@ func Register(options RegistrationOptions, instances ...InstanceSpec) *Registrat
 		r.lease.put(key, entry{spec: spec, health: instance.Health})
 		r.lease.accepted[key] = spec
 	}
-	r.stated, r.final = serviceAddress()
+	if r.stated, r.final = serviceAddress(); r.stated == "" {
+		r.container = containerID()
+	}
 	r.start("Registration", options.Agents, options.OnError, r)
 	return r
 }
@@ -175,20 +178,21 @@ func (r *Registration) sendNext() {
 }
 
 func (r *Registration) openRequest(ctx context.Context, agent int) *pb.HoldRequest {
-	grace, address := r.options.Grace, r.stated
+	grace, address, own := r.options.Grace, r.stated, ""
 	if agent != 0 {
 		if address == "" {
 			address = r.homeAddress
 		}
 		if address == "" {
-			address = localAddress(ctx, r.agents.Addresses[agent])
+			own = localAddress(ctx, r.agents.Addresses[agent])
+			address = own
 		}
 		if grace < remoteGraceMin {
 			grace = remoteGraceMin
 		}
 	}
 	open := &pb.HoldOpen{TtlMs: uint32(r.options.TTL.Milliseconds()), GraceMs: uint32(grace.Milliseconds()),
-		ReportAgentState: true, Maintenance: r.maintenance, Fallback: agent != 0}
+		ReportAgentState: true, Maintenance: r.maintenance, Fallback: agent != 0, HolderAddress: own, ContainerId: r.container}
 	if agent == 0 {
 		open.HolderAddress = localAddress(ctx, r.agents.Addresses[agent])
 		open.MachineAddresses = machineAddresses()

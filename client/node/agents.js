@@ -118,6 +118,15 @@ function machineAddresses() {
   }
 }
 
+/** Container engines mount /etc/hostname from a folder that is named for the container. Empty elsewhere. */
+function containerId() {
+  try {
+    return [...fs.readFileSync('/proc/self/mountinfo', 'latin1').matchAll(/^.*([0-9a-f]{64}).* \/etc\/hostname /gm)].at(-1)?.[1] ?? '';
+  } catch {
+    return '';
+  }
+}
+
 /** @param {Agents} agents */
 function xdsBootstrap(agents = {}) {
   if (agents.tls) throw misconfigured('the tls option cannot be written to an xDS bootstrap; set the TLS variables instead');
@@ -131,4 +140,4 @@ function xdsBootstrap(agents = {}) {
   return JSON.stringify({ xds_servers: servers, node: { id: os.hostname(), locality: {}, metadata: tokenMetadata(agents) } });
 }
 
-module.exports = { addressesOf, endpointOf, localAddress, machineAddresses, serviceAddress, xdsBootstrap };
+module.exports = { addressesOf, containerId, endpointOf, localAddress, machineAddresses, serviceAddress, xdsBootstrap };

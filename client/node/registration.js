@@ -1,6 +1,6 @@
 // Keeps instances registered.
 'use strict';
-const { localAddress, machineAddresses, serviceAddress } = require('./agents');
+const { containerId, localAddress, machineAddresses, serviceAddress } = require('./agents');
 const { PharosError, status } = require('./error');
 const { Failover } = require('./failover');
 const { Lease } = require('./lease');
@@ -51,6 +51,7 @@ class Registration {
   /** Agents that refused the instances as a whole. @type {Set<number>} */
   #oneByOne = new Set();
   #statedAddress = serviceAddress();
+  #containerId = this.#statedAddress ? '' : containerId();
   #homeAddress = '';
   /** The last report of any agent. */
   #maintenance = {};
@@ -132,7 +133,8 @@ class Registration {
     return { open: {
       leaseId: empty ? '' : this.#leaseIds.get(agent), ttlMs: this.#options.ttlMs,
       graceMs: Math.max(this.#options.graceMs ?? 0, fallback ? REMOTE_GRACE_MIN_MS : 0),
-      instances: this.#lease.open(address, empty), holderAddress: fallback ? '' : own,
+      instances: this.#lease.open(address, empty), containerId: this.#containerId,
+      holderAddress: fallback && (this.#statedAddress || this.#homeAddress) ? '' : own,
       reportAgentState: true, maintenance: this.#maintenance, fallback, machineAddresses: fallback ? [] : machineAddresses(),
     } };
   }

@@ -8,8 +8,8 @@ import grpc
 
 from . import _agents, _messages, _process
 from ._failover import Code, Failover, Stream
-from ._interfaces import machine_addresses
 from ._lease import Entry, Lease
+from ._machine import container_id, machine_addresses
 from ._messages import Message
 from ._types import Error, Health, InstanceSpec, tag_list
 
@@ -48,6 +48,7 @@ class Registration(Failover):
         self._lease_ids: dict[int, str] = {}  # By agent.
         self._one_by_one: set[int] = set()  # Agents that refused the instances as a whole.
         self._stated_address = _agents.service_address()
+        self._container_id = "" if self._stated_address else container_id()
         self._home_address = ""
         self._maintenance: Message = {}  # The last report of any agent.
         self._requests: queue.SimpleQueue[Message | None] = _process.new_queue()
@@ -109,7 +110,8 @@ class Registration(Failover):
             self._requests.put(_messages.HoldRequest(open={
                 "lease_id": "" if empty else self._lease_ids.get(stream.agent, ""), "ttl_ms": round(1000 * self._ttl),
                 "grace_ms": round(1000 * max(self._grace, REMOTE_GRACE_MIN if fallback else 0)),
-                "instances": self._lease.open(address, empty), "holder_address": "" if fallback else own,
+                "instances": self._lease.open(address, empty), "container_id": self._container_id,
+                "holder_address": "" if fallback and (self._stated_address or self._home_address) else own,
                 "report_agent_state": True, "maintenance": self._maintenance, "fallback": fallback,
                 "machine_addresses": [] if fallback else machine_addresses()}))
         hold = channel.stream_stream(f"/{self._service}/Hold", _messages.HoldRequest.SerializeToString,

@@ -127,7 +127,7 @@ class Addresses(unittest.TestCase):
         agent.stop()
         agent.__enter__()
         self.command(drivers[1:], "set web 4", WAIT)
-        self.assertEqual({name: each["Port"] for name, each in agent.get("agent/services").items()}, {"web@172.17.0.3": 4})
+        self.assertEqual({name: each["Port"] for name, each in agent.get("agent/services").items()}, {"web@172.17.0.3:3": 4})
         self.assertEqual(agent.addresses("web.service.consul"), [NODE_ADDRESS])
 
     def test_a_fallback_agent_gets_the_same_address_and_id(self):

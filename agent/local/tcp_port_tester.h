@@ -2,40 +2,34 @@
 #pragma once
 
 #include <cstddef>
-#include <cstdint>
 #include <functional>
 #include <map>
 #include <memory>
 #include <string>
+#include <utility>
 
 #include "agent/checks/stream.h"
 #include "agent/local/placement.h"
-#include "base/deadline_queue.h"
+#include "base/deadline_timer.h"
 #include "base/loop.h"
 
 namespace pharos::agent {
 
-class PortTester {
+class TcpPortTester final : public PortTester {
  public:
   static constexpr size_t kConnectionsMax = 32;
 
-  struct Target {
-    std::string host, own;  // IP addresses. An empty one counts as silent.
-    uint16_t port = 0;
-    PortTest::Side preferred = PortTest::Side::kHost;
-    std::function<bool()> is_wanted;  // Asked before each connection; false ends the test.
-    std::function<void(PortTest::Side)> done;
-  };
+  explicit TcpPortTester(Loop& loop) : loop_(loop), timer_(loop.uv()), waits_(loop.uv()) {}
 
-  explicit PortTester(Loop& loop) : loop_(loop), timer_(loop.uv()) {}
-
-  // Starts in a later turn of the loop. Replaces the test of that name.
-  void Start(const std::string& name, Target target);
+  void Start(const std::string& name, Target target) override;
+  void After(absl::Duration delay, std::function<void()> then) override {
+    waits_.Add(delay, std::move(then));
+  }
 
  private:
   struct Test {
     Target target;
-    PortTest rule{PortTest::Side::kHost};
+    PortTest rule;
     MonotonicTime start;
   };
   struct Connection {
@@ -50,6 +44,7 @@ class PortTester {
 
   Loop& loop_;
   LoopTimer timer_;
+  TimedWaits waits_;
   TlsClient no_tls_{{}};
   DeadlineQueue<std::string, Test> waiting_;
   std::map<std::string, Connection> connections_;

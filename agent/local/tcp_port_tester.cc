@@ -1,4 +1,4 @@
-#include "agent/local/port_tester.h"
+#include "agent/local/tcp_port_tester.h"
 
 #include <algorithm>
 #include <utility>
@@ -14,7 +14,7 @@ constexpr absl::Duration kPortPausePerTest = absl::Milliseconds(5);  // Limits t
 
 }  // namespace
 
-void PortTester::Start(const std::string& name, Target target) {
+void TcpPortTester::Start(const std::string& name, Target target) {
   connections_.erase(name);
   const MonotonicTime now = MonotonicTime::Now();
   const PortTest rule(target.preferred);
@@ -22,7 +22,7 @@ void PortTester::Start(const std::string& name, Target target) {
   Arm();
 }
 
-void PortTester::Arm() {
+void TcpPortTester::Arm() {
   if (waiting_.empty() || connections_.size() >= kConnectionsMax) return timer_.Cancel();
   const absl::Duration delay = waiting_.next_deadline() - MonotonicTime::Now();
   timer_.Once(std::max(delay, absl::Milliseconds(1)), [this] {
@@ -34,7 +34,7 @@ void PortTester::Arm() {
   });
 }
 
-void PortTester::Connect(const std::string& name, Test test) {
+void TcpPortTester::Connect(const std::string& name, Test test) {
   using enum PortTest::Reply;
   const Endpoint endpoint{
       test.rule.side() == PortTest::Side::kHost ? test.target.host : test.target.own,
@@ -55,11 +55,14 @@ void PortTester::Connect(const std::string& name, Test test) {
   if (const auto why = connection.stream->Start(endpoint, std::nullopt)) failed(*why);
 }
 
-void PortTester::OnReply(const std::string& name, PortTest::Reply reply) {
+void TcpPortTester::OnReply(const std::string& name, PortTest::Reply reply) {
   const auto connection = connections_.extract(name);
   Test& test = connection.mapped().test;
   const PortTest::Next next = test.rule.OnReply(reply);
   const MonotonicTime now = MonotonicTime::Now();
+  // The callback may start a test of the same name, which then replaces this one.
+  const Target target = test.target;
+  const PortTest::Side best = test.rule.best();
   if (next != PortTest::Next::kDecided) {
     absl::Duration pause = next == PortTest::Next::kAtOnce ? absl::ZeroDuration() : kPortPauseMin;
     // A program may need minutes to start, and one that serves only UDP never accepts.
@@ -69,9 +72,8 @@ void PortTester::OnReply(const std::string& name, PortTest::Reply reply) {
       pause = std::clamp(pause, kPortPauseMin, kPortPauseMax);
     }
     waiting_.Set(name, now + pause, std::move(test));
-  } else if (test.target.is_wanted()) {
-    test.target.done(test.rule.side());
   }
+  if (target.is_wanted()) target.on_reply(next, best);
   Arm();
 }
 

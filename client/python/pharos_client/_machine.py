@@ -1,13 +1,23 @@
-"""The IP addresses of this machine, which the standard library cannot list."""
+"""Facts about where the program runs, from which the agent derives default addresses and IDs."""
 import contextlib
+import pathlib
+import re
 import socket
 
 ADDRESSES_MAX = 256
 _SOCKADDR_SIZES = (16, 28)  # IPv4 and IPv6.
 
 
+def container_id() -> str:
+    """Container engines mount /etc/hostname from a folder that is named for the container. Empty elsewhere."""
+    with contextlib.suppress(OSError):
+        mounts = pathlib.Path("/proc/self/mountinfo").read_text(errors="replace")
+        return str(["", *re.findall(r"(?m)^.*([0-9a-f]{64}).* /etc/hostname ", mounts)][-1])
+    return ""
+
+
 def machine_addresses() -> list[str]:
-    """Empty where getifaddrs(3) is missing or forbidden."""
+    """The standard library cannot list them. Empty where getifaddrs(3) is missing or forbidden."""
     with contextlib.suppress(ImportError, AttributeError, OSError, TypeError):
         return _read()[:ADDRESSES_MAX]
     return []
