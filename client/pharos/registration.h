@@ -33,8 +33,8 @@ struct RegistrationOptions {
 // time, in order, and again after a reconnect, so that the agent comes to know the newest state.
 //
 // Instances without an address are on this machine, whichever agent has them. At an agent on
-// another machine, those without an ID are `SERVICE@ADDRESS`, as that machine may run the same
-// service. The methods below still take the service's name. Processes that register the same
+// another machine, or in a container, those without an ID get a longer one, as there may be others
+// of the same service. The methods below still take the service's name. Processes that register the same
 // instance share it. The variable PHAROS_SERVICE_ADDRESS states the default address, and makes
 // `SERVICE@ADDRESS` the default ID at every agent.
 //
