@@ -520,10 +520,12 @@ class Registration::Impl {
     cut_off_ = false;
     *stream.request_.mutable_open() = MakeOpen();
     v1::HoldOpen& open = *stream.request_.mutable_open();
-    if (at_home || (home_address_.empty() && stated_address_.empty())) open.set_holder_address(seen);
+    if (at_home || (home_address_.empty() && stated_address_.empty()))
+      open.set_holder_address(seen);
     if (stated_address_.empty()) open.set_container_id(container_id_);
     if (at_home) {
-      for (const std::string& address : client::MachineAddresses()) open.add_machine_addresses(address);
+      for (const std::string& address : client::MachineAddresses())
+        open.add_machine_addresses(address);
     }
     stub->async()->Hold(&context, &stream);
     writing_ = true;

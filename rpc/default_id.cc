@@ -14,9 +14,8 @@ ChosenId ChooseDefaultId(const std::string& service, uint32_t port, const Holder
   if (!is_on_bridge && place.container.empty()) return {at_own};
   const std::string host = place.host.value_or("");
   const std::string by_address = is_on_bridge ? IdOnBridge(service, port, place.own, host) : at_own;
-  ChosenId chosen = {place.container.empty() ? by_address : service + "@" + place.container,
-                     {at_own},
-                     by_address};
+  ChosenId chosen = {
+      place.container.empty() ? by_address : service + "@" + place.container, {at_own}, by_address};
   if (is_on_bridge) chosen.aliases.push_back(by_address);
   if (!host.empty()) {
     chosen.aliases.push_back(absl::StrCat(service, "@", host));

@@ -81,8 +81,8 @@ class HoldStream final : public ::grpc::ServerBidiReactor<::grpc::ByteBuffer, ::
   ::grpc::ByteBuffer read_, written_;
   std::shared_ptr<discovery::v1::HoldRequest> request_;  // Until it is answered.
   discovery::v1::HoldResponse response_;
-  discovery::v1::HoldResponse report_;                              // The last state that was sent.
-  Registrar::Holder holder_;  // Until the lease is opened.
+  discovery::v1::HoldResponse report_;  // The last state that was sent.
+  Registrar::Holder holder_;            // Until the lease is opened.
   HolderNames names_;
   FactsByKey facts_;  // Of `request_`.
   std::optional<Registrar::Session> session_;

@@ -25,8 +25,8 @@ const HolderNames::Held* HolderNames::Find(const std::string& name) const {
 }
 
 void HolderNames::Add(discovery::v1::InstanceSpec& instance, FactsByKey& facts) {
-  Held held = {registry::LowerCase(IdOf(instance)), instance.service(), {},
-               HasDefaultName(instance)};
+  Held held = {
+      registry::LowerCase(IdOf(instance)), instance.service(), {}, HasDefaultName(instance)};
   // A library that has not reached its first agent knows only its own address.
   const bool has_only_own = place_.is_fallback && place_.host && instance.address() == place_.own &&
                             place_.kind != HolderPlace::Kind::kAgentsHost;
@@ -89,7 +89,8 @@ FactsByKey HolderNames::Translate(discovery::v1::HoldRequest& request) {
   }
   for (const std::string& key : added_) {
     const Held& held = held_.at(key);
-    const auto brought = brought_.find(brought_.contains(held.name) ? held.name : CarriedName(held));
+    const auto brought =
+        brought_.find(brought_.contains(held.name) ? held.name : CarriedName(held));
     if (brought == brought_.end()) continue;
     facts[key].maintenance = brought->second;
     taken_.push_back(brought->first);

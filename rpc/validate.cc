@@ -156,9 +156,10 @@ absl::Status CheckOpen(const discovery::v1::HoldOpen& open) {
   fields.Check(open.holder_address().empty() || HolderAddressOf(open), "holder_address",
                open.holder_address(), "an IP address other than 0.0.0.0 and ::");
   const std::string& container = open.container_id();
-  fields.Check(container.empty() || (container.size() >= kContainerIdDigits && container.size() <= 64 &&
-                                     container.find_first_not_of("0123456789abcdef") == std::string::npos),
-               "container_id", container, "12 to 64 hexadecimal digits in lower case");
+  fields.Check(
+      container.empty() || (container.size() >= kContainerIdDigits && container.size() <= 64 &&
+                            container.find_first_not_of("0123456789abcdef") == std::string::npos),
+      "container_id", container, "12 to 64 hexadecimal digits in lower case");
   const auto& carried = open.maintenance().instances();
   fields.Check(carried.size() <= kInstancesPerLeaseMax, "maintenance.instances",
                absl::StrFormat("%d instances", carried.size()),

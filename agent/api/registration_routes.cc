@@ -128,7 +128,8 @@ void RegisterCheck(http::Api& api, const AgentApi& agent, const Shared& exchange
       api, agent, exchange,
       [asker = exchange->access(), body = std::move(kept), check = *std::move(check)](
           LocalAgent& local, LocalAgent::Done done) mutable {
-        const absl::StatusOr<std::string> id = Permissions(*asker, local).ResolveId(check.service_id);
+        const absl::StatusOr<std::string> id =
+            Permissions(*asker, local).ResolveId(check.service_id);
         if (!id.ok()) return done(id.status());
         if (std::exchange(check.service_id, *id) != *id) body = WithServiceId(body, *id);
         if (const absl::Status may = Permissions(*asker, local).MayRegister(check); !may.ok())

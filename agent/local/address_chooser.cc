@@ -168,7 +168,8 @@ std::string AddressChooser::Explain(const std::string& id) const {
   } else if (address == lease.holder.place.own) {
     why = "the program's own address";
   }
-  return absl::StrFormat("\"%s\" has %s, %s", id, address.empty() ? leases_.node_address() : address, why);
+  return absl::StrFormat("\"%s\" has %s, %s", id,
+                         address.empty() ? leases_.node_address() : address, why);
 }
 
 }  // namespace pharos::agent

@@ -1,5 +1,6 @@
 // Chooses between a container's address and its host's, for instances whose program has set none,
-// and corrects the choice (docs/decisions/0060-the-address-of-a-program.md). On the thread of Leases.
+// and corrects the choice (docs/decisions/0060-the-address-of-a-program.md). On the thread of
+// Leases.
 #pragma once
 
 #include <cstdint>
@@ -24,8 +25,8 @@ class AddressChooser {
   // Both are borrowed.
   AddressChooser(Leases& leases, PortTester& tester) : leases_(leases), tester_(tester) {}
 
-  // Replaces the guessed addresses in an `open` or `register`, and calls `then`, which is to pass it to Leases.
-  // `lease_id` may be unknown.
+  // Replaces the guessed addresses in an `open` or `register`, and calls `then`, which is to pass
+  // it to Leases. `lease_id` may be unknown.
   void Choose(discovery::v1::HoldRequest request, const rpc::FactsByKey& facts,
               const rpc::HolderPlace& place, const std::string& lease_id, Then then);
 

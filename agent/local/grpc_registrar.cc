@@ -69,8 +69,7 @@ absl::StatusOr<HostNetworks> ReadHostNetworks(const HostNetworks::Options& optio
 }  // namespace
 
 GrpcRegistrar::GrpcRegistrar(LocalAgent& local, std::optional<bool> uses_container_addresses)
-    : local_(local),
-      mailbox_(std::make_shared<LoopMailbox>(local.loop())) {
+    : local_(local), mailbox_(std::make_shared<LoopMailbox>(local.loop())) {
   local.loop().PostAndWait([this] { node_ = local_.node(); });
   network_options_ = {.node = IpAddress::Parse(node_.address()).value_or(IpAddress()),
                       .uses_container_addresses = uses_container_addresses,
@@ -90,7 +89,8 @@ absl::Status GrpcRegistrar::Admit(const http::Access& caller,
 absl::Status GrpcRegistrar::Admit(const http::Access& caller,
                                   const discovery::v1::HoldRequest& request) {
   if (request.has_register_()) return Admit(caller, request.register_().instance());
-  // What else a stream asks for is about what it holds. Resuming a lease changes or removes all that.
+  // What else a stream asks for is about what it holds. Resuming a lease changes or removes all
+  // that.
   if (const Lease* const lease = local_.leases().Find(request.open().lease_id())) {
     for (const auto& [key, held] : lease->instances)
       RETURN_IF_ERROR(Permissions(caller, local_).MayChange(held.id()));
@@ -167,18 +167,19 @@ void GrpcRegistrar::Open(Caller caller, discovery::v1::HoldOpen request, rpc::Fa
 
 void GrpcRegistrar::Change(Caller caller, Session session, discovery::v1::HoldRequest request,
                            rpc::FactsByKey facts, Done done) {
-  LoopMailbox::Post(mailbox_, [this, caller = std::move(caller), session, request = std::move(request),
-                               facts = std::move(facts), done = std::move(done)]() mutable {
-    if (request.has_health())
-      request.mutable_health()->set_output(local_.LimitHeldOutput(request.health().output()));
-    const Lease* const lease = local_.leases().FindSession(session);
-    if (lease == nullptr || !request.has_register_())
-      return local_.leases().Change(session, request, facts, {}, done);
-    Prepare(caller, std::move(request), facts, lease->holder.place, lease->id, done,
-            [this, session, facts, done](const auto& chosen, const Placements& placements) {
-              local_.leases().Change(session, chosen, facts, placements, done);
-            });
-  });
+  LoopMailbox::Post(
+      mailbox_, [this, caller = std::move(caller), session, request = std::move(request),
+                 facts = std::move(facts), done = std::move(done)]() mutable {
+        if (request.has_health())
+          request.mutable_health()->set_output(local_.LimitHeldOutput(request.health().output()));
+        const Lease* const lease = local_.leases().FindSession(session);
+        if (lease == nullptr || !request.has_register_())
+          return local_.leases().Change(session, request, facts, {}, done);
+        Prepare(caller, std::move(request), facts, lease->holder.place, lease->id, done,
+                [this, session, facts, done](const auto& chosen, const Placements& placements) {
+                  local_.leases().Change(session, chosen, facts, placements, done);
+                });
+      });
 }
 
 void GrpcRegistrar::Release(Session session, Done done) {

@@ -53,9 +53,10 @@ class GrpcRegistrar final : public rpc::Registrar {
   absl::Status Admit(const http::Access& caller, const discovery::v1::InstanceSpec& instance);
   absl::Status Admit(const http::Access& caller, const discovery::v1::HoldRequest& request);
   // Chooses the addresses of a request that is admitted, and calls `then` if it still is.
-  void Prepare(const Caller& caller, discovery::v1::HoldRequest request, const rpc::FactsByKey& facts,
-               const rpc::HolderPlace& place, const std::string& lease_id,
-               std::function<void(const absl::Status&)> refuse, AddressChooser::Then then);
+  void Prepare(const Caller& caller, discovery::v1::HoldRequest request,
+               const rpc::FactsByKey& facts, const rpc::HolderPlace& place,
+               const std::string& lease_id, std::function<void(const absl::Status&)> refuse,
+               AddressChooser::Then then);
   void DoRegister(const discovery::v1::RegisterRequest& request, const std::string& token,
                   Done done);
   void DoDeregister(const std::string& id, Done done);
@@ -65,7 +66,7 @@ class GrpcRegistrar final : public rpc::Registrar {
 
   LocalAgent& local_;
   const std::shared_ptr<LoopMailbox> mailbox_;
-  catalog::v1::Node node_;    // A copy for other threads; its name and ID never change.
+  catalog::v1::Node node_;  // A copy for other threads; its name and ID never change.
   HostNetworks::Options network_options_;
   // For Locate. Thousands of holders may connect at once, so this is cached.
   HostNetworks networks_{{}, {}, {}};

@@ -112,7 +112,9 @@ rpc::Registrar::Holder HostNetworks::Locate(const discovery::v1::HoldOpen& open,
   if (container == container_id_) container.clear();
   rpc::Registrar::Holder holder;
   if (const std::optional<IpAddress> own = rpc::HolderAddressOf(open)) {
-    const auto is_node = [this](const std::string& text) { return IpAddress::Parse(text) == node_; };
+    const auto is_node = [this](const std::string& text) {
+      return IpAddress::Parse(text) == node_;
+    };
     holder.place = FindPlace(*own, peer, std::ranges::any_of(open.machine_addresses(), is_node),
                              !container.empty());
   }

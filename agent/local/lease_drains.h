@@ -18,8 +18,10 @@ inline constexpr size_t kCarriedReasonBytesMax = 256;
 bool TakeCarriedMaintenance(Lease& lease, const std::string& key, const rpc::InstanceFacts& facts,
                             const Holdings& holdings, Maintenance& maintenance);
 
-// Sets Holding::node_maintenance in all leases of an instance. Returns whether that has changed any.
-bool SetNodeMaintenance(const std::string& key, const std::string& reason, const Holdings& holdings);
+// Sets Holding::node_maintenance in all leases of an instance. Returns whether that has changed
+// any.
+bool SetNodeMaintenance(const std::string& key, const std::string& reason,
+                        const Holdings& holdings);
 
 // What the lease's holder is to carry, by key.
 discovery::v1::MaintenanceState MakeMaintenanceReport(const Lease& lease,

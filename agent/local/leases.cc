@@ -149,7 +149,8 @@ absl::Status Leases::CheckOpen(const HoldOpen& request, const std::string& host)
   }
   RETURN_IF_ERROR(CheckRoom(more));
   if (lease != nullptr || leases_.size() < kLeasesMax) return absl::OkStatus();
-  return rpc::WithRetry(absl::ResourceExhaustedError("this agent has too many leases"), kRetryDelay);
+  return rpc::WithRetry(absl::ResourceExhaustedError("this agent has too many leases"),
+                        kRetryDelay);
 }
 
 void Leases::TakeOverAddress(Lease& lease, const rpc::ChosenId& names, Holding& holding,
@@ -169,8 +170,8 @@ void Leases::TakeOverAddress(Lease& lease, const rpc::ChosenId& names, Holding& 
   for (const std::string& key : keys) {
     for (Lease* other : holdings_.OwnersOf(key)) {
       const Holding& earlier = other->instances.at(key);
-      const bool is_same = earlier.has_earlier_id ? Key(earlier.aliases.front()) == by_address
-                                                  : key == by_address;
+      const bool is_same =
+          earlier.has_earlier_id ? Key(earlier.aliases.front()) == by_address : key == by_address;
       // The caller's token was checked only for this service.
       if (!is_same || key == Key(names.id) || (other != &lease && other->is_connected()) ||
           earlier.instance.service() != holding.instance.service()) {
@@ -200,8 +201,8 @@ bool Leases::Hold(Lease& lease, InstanceSpec instance, const rpc::FactsByKey& al
   if (instance.health() == discovery::v1::HEALTH_UNSPECIFIED)
     instance.set_health(before.instance.health());
   const bool is_same = !is_new && FingerprintOf(before.instance) == fingerprint;
-  const bool has_same_health = !is_new && rpc::FromMessage(before.instance.health()) ==
-                                              rpc::FromMessage(instance.health());
+  const bool has_same_health =
+      !is_new && rpc::FromMessage(before.instance.health()) == rpc::FromMessage(instance.health());
   Holding holding = before;
   holding.instance = std::move(instance);
   if (!has_same_health) holding.output.clear();

@@ -1,6 +1,6 @@
-// The leases of Registration.Hold (proto/discovery.proto): instances that are registered for as long
-// as a stream holds them. A lease outlives its stream by its grace, and the agent by its ttl. One
-// thread; all I/O goes through Parts.
+// The leases of Registration.Hold (proto/discovery.proto): instances that are registered for as
+// long as a stream holds them. A lease outlives its stream by its grace, and the agent by its ttl.
+// One thread; all I/O goes through Parts.
 #pragma once
 
 #include <cstdint>

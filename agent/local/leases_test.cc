@@ -15,6 +15,7 @@
 #include <vector>
 
 #include "agent/local/body.h"
+#include "agent/local/local_agent.h"
 #include "agent/local/registration.h"
 #include "base/check.h"
 #include "base/clock.h"

@@ -325,7 +325,8 @@ void LocalAgent::Reload(const Config& config) {
 }
 
 void LocalAgent::RestoreChecks(const registry::NodeEntry* entry) {
-  for (const CheckDefinition& check : LoadStoredChecks(store_, state_, IdFinder(), entry, remote_scripts_)) {
+  for (const CheckDefinition& check :
+       LoadStoredChecks(store_, state_, IdFinder(), entry, remote_scripts_)) {
     registry_->AddCheck(check, Source::kApi);
   }
   maintenance_.ResumeAll();
@@ -369,8 +370,8 @@ void LocalAgent::RestoreLate() {
   leases_->Restore(node_reasons);
   const Published<registry::Snapshot>::Pin snapshot{
       Published<registry::Snapshot>::ReadGuard(catalog_.published())};
-  for (const CheckDefinition& check :
-       LoadStoredChecks(store_, state_, IdFinder(), FindOwnNode(*snapshot, node_), remote_scripts_)) {
+  for (const CheckDefinition& check : LoadStoredChecks(
+           store_, state_, IdFinder(), FindOwnNode(*snapshot, node_), remote_scripts_)) {
     registry_->AddCheck(check, Source::kApi);
   }
   maintenance_.ResumeAll();
@@ -505,7 +506,8 @@ void LocalAgent::DeregisterCheck(const std::string& id, Done done) {
   }
   if (IsOfLease(id)) return done(HeldCheck(id));
   if (found->second.type == "maintenance")
-    return SetMaintenance(std::string(found->second.definition.service_id), false, "", std::move(done));
+    return SetMaintenance(std::string(found->second.definition.service_id), false, "",
+                          std::move(done));
   store_.BeginRequest();
   StoreServiceWithout(store_, state_, found->second);
   registry_->RemoveCheck(id);

@@ -57,10 +57,11 @@ class LocalRegistry {
   void RemoveService(const std::string& id);
   void RemoveCheck(const std::string& id);
   void TakeFromLease(const std::string& id);
-  // Gives the checks that requests and files have added to one service to another, with their status.
+  // Gives the checks that requests and files have added to one service to another, with their
+  // status.
   void MoveChecks(const std::string& from, const std::string& to);
-  // Gives each check of the files that refers to one of these names, which are in lower case, to the
-  // service that the name means now.
+  // Gives each check of the files that refers to one of these names, which are in lower case, to
+  // the service that the name means now.
   void PlaceFileChecks(const std::set<std::string>& names);
   // Once the check has run. `pharos takeover` waits for this.
   void ForgetCarriedResult(const std::string& check_id);

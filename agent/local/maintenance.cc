@@ -67,7 +67,8 @@ const Maintenance::Record* Maintenance::Find(const std::string& id) const {
 
 uint64_t Maintenance::NextTime(const std::string& id) const {
   const Record* const known = Find(id);
-  const auto now = static_cast<uint64_t>(std::max<int64_t>(absl::ToUnixMillis(clock_.Now().date()), 1));
+  const auto now =
+      static_cast<uint64_t>(std::max<int64_t>(absl::ToUnixMillis(clock_.Now().date()), 1));
   return known == nullptr ? now : std::max(now, known->time_ms + 1);
 }
 
@@ -120,7 +121,8 @@ void Maintenance::Resume(const std::string& id, const std::string& node_reason) 
   }
   if (reason.empty()) return;
   if (check_id.size() > registry::kNameBytesMax) {
-    PHAROS_LOG(kWarn, "agent", "Cannot enter maintenance mode, as the ID is too long: %s", check_id);
+    PHAROS_LOG(kWarn, "agent", "Cannot enter maintenance mode, as the ID is too long: %s",
+               check_id);
     return;
   }
   LocalCheck check = MakeMaintenanceCheck(id, reason);

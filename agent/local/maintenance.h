@@ -1,6 +1,6 @@
-// Maintenance mode of the node and of its services. Each ID has a stored record of its last request,
-// and a critical check in LocalState while that is a drain. The record of a leased instance outlasts
-// the instance, for a while. An empty ID means the node. One thread.
+// Maintenance mode of the node and of its services. Each ID has a stored record of its last
+// request, and a critical check in LocalState while that is a drain. The record of a leased
+// instance outlasts the instance, for a while. An empty ID means the node. One thread.
 #pragma once
 
 #include <cstdint>

@@ -29,10 +29,9 @@ absl::StatusOr<std::string> Permissions::ResolveId(const std::string& name) cons
     RETURN_IF_ERROR(
         access_.Check(acl::Resource::kService, acl::Level::kRead, held.instance.service()));
   }
-  return absl::InvalidArgumentError(
-      absl::StrFormat("service ID \"%s\" matches %d instances; expected one of %s%s",
-                      rpc::Excerpt(name), count, absl::StrJoin(ids, ", "),
-                      count > kListedMax ? ", ..." : ""));
+  return absl::InvalidArgumentError(absl::StrFormat(
+      "service ID \"%s\" matches %d instances; expected one of %s%s", rpc::Excerpt(name), count,
+      absl::StrJoin(ids, ", "), count > kListedMax ? ", ..." : ""));
 }
 
 absl::Status Permissions::MaySetMaintenance(const std::string& service_id) const {

@@ -39,7 +39,8 @@ TEST(PortTest, LeavesTheOwnAddressOnlyWhileTheHostAccepts) {
   constexpr auto kGuess = PortTest::Side::kOwn;
   EXPECT_EQ(Decision(kGuess, "yy", "y"), "own");
   EXPECT_EQ(Decision(kGuess, "n-n", "-n-"), "own?");
-  EXPECT_EQ(Decision(kGuess, "y", ""), "host?") << "a silent address takes longer than a program waits";
+  EXPECT_EQ(Decision(kGuess, "y", ""), "host?")
+      << "a silent address takes longer than a program waits";
   EXPECT_EQ(Decision(kGuess, "yy", "-"), "host");
   EXPECT_EQ(Decision(kGuess, "yyy", "nn"), "host?");
   EXPECT_EQ(Decision(kGuess, "yyy", "nny"), "own") << "it was behind a proxy, and listened late";

@@ -96,8 +96,8 @@ std::optional<absl::Status> PendingWrites::Result(std::function<void()> then) {
 }
 
 Store::Store(std::string data_dir, bool is_owner) : data_dir_(std::move(data_dir)) {
-  for (const Kept kept :
-       {Kept::kService, Kept::kCheck, Kept::kMaintenance, Kept::kMaintenanceEnd, Kept::kLease, Kept::kTtl}) {
+  for (const Kept kept : {Kept::kService, Kept::kCheck, Kept::kMaintenance, Kept::kMaintenanceEnd,
+                          Kept::kLease, Kept::kTtl}) {
     files_.try_emplace(kept);
     if (!data_dir_.empty()) unread_.emplace(kept, "");
   }
@@ -166,7 +166,8 @@ bool Store::AddRead(const Texts& texts) {
     Content& content = *(files_[kept][name] = std::make_shared<Content>());
     content.text = text.value_or("");
     content.is_stored = true;
-    if (kept == Kept::kTtl || kept == Kept::kMaintenanceEnd || IsRegistration(content.text)) continue;
+    if (kept == Kept::kTtl || kept == Kept::kMaintenanceEnd || IsRegistration(content.text))
+      continue;
     ReportLoss(
         kept, name,
         absl::DataLossError(absl::StrFormat("%s. Register it again, or remove the file and restart",

@@ -10,10 +10,10 @@
 namespace pharos::agent {
 namespace {
 
-constexpr char kOutputsKey[] = "outputs", kRevisionsKey[] = "revisions", kInitialsKey[] = "initials",
-               kInitialRevisionsKey[] = "initial_revisions", kPlacementsKey[] = "placements",
-               kAliasesKey[] = "aliases", kArrivalsKey[] = "arrivals",
-               kNodeMaintenanceKey[] = "node_maintenance";
+constexpr char kOutputsKey[] = "outputs", kRevisionsKey[] = "revisions",
+               kInitialsKey[] = "initials", kInitialRevisionsKey[] = "initial_revisions",
+               kPlacementsKey[] = "placements", kAliasesKey[] = "aliases",
+               kArrivalsKey[] = "arrivals", kNodeMaintenanceKey[] = "node_maintenance";
 
 template <typename T>
 T StoredValue(const nlohmann::json& lease, const char* table, const std::string& key, T otherwise) {
@@ -29,7 +29,8 @@ void DecodePlacement(nlohmann::json stored, Holding& holding) {
     return;
   }
   Placement& placement = holding.placement.emplace(Placement{stored["own"], stored["host"]});
-  for (const Placement::State state : {Placement::State::kAnswered, Placement::State::kConfigured}) {
+  for (const Placement::State state :
+       {Placement::State::kAnswered, Placement::State::kConfigured}) {
     if (stored["state"] == state) placement.state = state;
   }
   if (stored["default_id"] != true || !holding.aliases.empty()) return;

@@ -206,8 +206,8 @@ class LeaseSimulation {
     const bool is_tested = program.listens && !Find(program, agent) &&
                            (agent == program.first_agent || worker->home.empty());
     const bool is_masqueraded = agent != program.host;
-    worker->stream = SimulatedAgent::Connect(is_masqueraded ? SimulatedHost(program.host)
-                                                            : program.address);
+    worker->stream =
+        SimulatedAgent::Connect(is_masqueraded ? SimulatedHost(program.host) : program.address);
     agents_[agent]->Open(
         worker->stream, MakeOpen(program, *worker),
         [this, &program, worker, agent, is_tested, stream = std::weak_ptr(worker->stream),
@@ -216,8 +216,7 @@ class LeaseSimulation {
             program.known[agent] = brought;
           if (worker->stream == nullptr || worker->stream != stream.lock()) return;
           OnOpened(program, *worker, opened);
-          if (opened.ok() && is_tested && program.workers.size() == 1)
-            CheckAddress(program, agent);
+          if (opened.ok() && is_tested && program.workers.size() == 1) CheckAddress(program, agent);
         });
   }
 
@@ -308,7 +307,8 @@ class LeaseSimulation {
     if (kind < 1) return OutlastRecords();
     if (kind < 4 || (kind < 14 && !agents_[agent]->runs())) return CrashOrStart(agent);
     if (kind < 6 && agents_[agent]->runs()) {
-      Note(absl::StrFormat("node maintenance of agent %d becomes %d", agent, !drained_nodes_[agent]));
+      Note(absl::StrFormat("node maintenance of agent %d becomes %d", agent,
+                           !drained_nodes_[agent]));
       return agents_[agent]->SetMaintenance("", drained_nodes_[agent] = !drained_nodes_[agent]);
     }
     if (kind < 25) return Request(program, agent);

@@ -34,8 +34,8 @@ struct RegistrationOptions {
 //
 // Instances without an address are on this machine, whichever agent has them. At an agent on
 // another machine, or in a container, those without an ID get a longer one, as there may be others
-// of the same service. The methods below still take the service's name. Processes that register the same
-// instance share it. The variable PHAROS_SERVICE_ADDRESS states the default address, and makes
+// of the same service. The methods below still take the service's name. Processes that register the
+// same instance share it. The variable PHAROS_SERVICE_ADDRESS states the default address, and makes
 // `SERVICE@ADDRESS` the default ID at every agent.
 //
 // If initial instances without an ID differ in address or port, the last has the default ID and the
