@@ -18,7 +18,7 @@ class Results(unittest.TestCase):
 
         def transact(secret):
             while (response := agent.ask("PUT", "txn", OPERATIONS, secret)).status == 200:
-                counts.append(len(response.json()["Results"] or []))
+                counts.append(len(response.json["Results"] or []))
             return response.status
 
         with concurrent.futures.ThreadPoolExecutor(4) as pool:
