@@ -358,6 +358,8 @@ class LeaseSimulation {
   }
 
   void CheckInstance(Program& program, size_t agent, const SimulatedAgent::Instance& instance) {
+    // At a fallback agent, containers without an ID share their host's name and its maintenance.
+    if (program.is_anonymous() && agent != program.first_agent) return;
     if (!program.is_anonymous()) {
       Expect(program.ids.try_emplace(agent, instance.id).first->second == instance.id, program,
              agent, "the ID has changed");
@@ -369,7 +371,7 @@ class LeaseSimulation {
     if (known.drains || has_node)
       return Expect(instance.is_drained, program, agent, "a drain is lost");
     const bool may_have_node =
-        agent != program.first_agent && (program.has_carried_node || program.is_anonymous());
+        agent != program.first_agent && program.has_carried_node;
     Expect(!instance.is_drained || may_have_node, program, agent,
            known.number == 0 ? "another's drain applies" : "an ended drain has returned");
   }

@@ -26,6 +26,8 @@ CORRECTIONS = [
     ("tests/support/podman.py", r"str\(ROOT\)", f'"{ROOT}"'),
     # It prepares its data by saving ambiguous policies, which are now refused.
     ("tests/e2e/docs/security_guide_test.py", r"def test_(find_and_save_policies_with_unusual_characters)", r"def \1"),
+    # The upgrade step for scripts that read the IDs of containers.
+    ("tests/e2e/grpc/library_address_test.py", r'"web@172.17.0.3": 4', '"web@172.17.0.3:3": 4'),
     # It compares two files of one checkout.
     (CHART_TEST, r"def test_(the_example_is_the_output)", r"def \1"),
     # They give the chart the image of a still earlier release.

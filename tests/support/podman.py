@@ -44,10 +44,14 @@ class Podman:
         return self
 
     def __exit__(self, *unused):
-        self._run("rm", "--all", "--force", "--time=0")
+        self.run("pod", "rm", "--all", "--force", "--time=0")
+        self.run("rm", "--all", "--force", "--time=0")
 
-    def _run(self, *words):
-        subprocess.run([*self._command, *words], stdin=subprocess.DEVNULL, stdout=subprocess.DEVNULL, check=True)
+    def run(self, *words):
+        return subprocess.check_output([*self._command, *words], stdin=subprocess.DEVNULL, text=True).strip()
+
+    def short_id(self, name):
+        return self.run("inspect", "--format={{.Id}}", name)[:12]
 
     def add_network(self, bridge, subnet):
         """It has the name of its bridge, which `podman network create` cannot set in Debian 12."""
@@ -61,6 +65,6 @@ class Podman:
         root.mkdir()
         node = pathlib.Path(shutil.which("node")).resolve().parent
         folders = {"/usr", "/bin", "/lib", "/lib64", str(ROOT), str(PHAROS.parent), str(node)}
-        self._run("run", "--detach", f"--name={name}", "--http-proxy=false", f"--env=PATH={node}:/usr/bin:/bin",
-                  *(f"--volume={each}:{each}:ro" for each in folders if os.path.exists(each)), *options, "--rootfs", root, "sleep", "1200")
+        self.run("run", "--detach", f"--name={name}", "--http-proxy=false", f"--env=PATH={node}:/usr/bin:/bin",
+                 *(f"--volume={each}:{each}:ro" for each in folders if os.path.exists(each)), *options, "--rootfs", root, "sleep", "1200")
         return [*self._command, "exec", "--interactive", "--env=CONSUL_*", "--env=PYTHON*", name]

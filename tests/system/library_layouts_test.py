@@ -80,6 +80,15 @@ class Layouts(unittest.TestCase):
                 self.assertEqual({driver(command) for driver in drivers}, {"OK"})
             yield
 
+    def id_suffix(self, place, release, address="", port=0):
+        """What follows the service's name in the default ID. An empty address is the node's."""
+        if place not in NETWORKS:
+            return address and f"@{address}"
+        if not release:
+            return "@" + self.podman.short_id(f"{place}-10")
+        own, port = f"{NETWORKS[place][1]}.10", port or PORTS[place]
+        return f"@{own}" if address == own else f"@{address}:{port}@{own}" if address else f"@{own}:{port}"
+
     def expect(self, agent_place, node, port, **expected):
         """`node` is what the agent advertises. `expected` has the address of a program in each place."""
         self.start_agent(agent_place, node, port)
@@ -89,8 +98,9 @@ class Layouts(unittest.TestCase):
         for place, release in itertools.product(PORTS, RELEASES):
             address, agent = expected[place], HOST if is_shared and place != "shared" else node
             with self.subTest(program=place, release=release), self.registered(place, f"{agent}:{port}", languages_of(release), release):
-                self.assertEqual(self.instances(), dict(
-                    (each, "") if address == node else (f"{each}@{address}", address) for each in languages_of(release)))
+                stated = "" if address == node else address
+                suffix = self.id_suffix(place, release, stated)
+                self.assertEqual(self.instances(), {each + suffix: stated for each in languages_of(release)})
                 connect = [*observer, "timeout", "10", "bash", "-c", f"cat </dev/tcp/{address}/{PORTS[place]}"]
                 until(lambda: subprocess.run(connect, input="", capture_output=True, text=True, check=False).stdout == str(PORTS[place]),
                       f"another machine reaches {address}", 60)
@@ -116,20 +126,20 @@ class Layouts(unittest.TestCase):
         for place, port in ("host", 9070), ("shared", 9080):
             self.start_agent(place, HOST, port, number=21)
             for release in RELEASES:
-                expected = dict.fromkeys(languages_of(release), "172.18.0.10")
-                with self.subTest(agent=place, release=release), self.registered("unpublished", f"{HOST}:{port}", expected, release):
-                    until(lambda expected=expected: self.instances() == expected, "they have their container's address", 60)
+                suffix = self.id_suffix("shared", release, port=UNPUBLISHED_PORT)
+                with self.subTest(agent=place, release=release), self.registered("unpublished", f"{HOST}:{port}", languages_of(release), release):
+                    self.assertEqual(self.instances(), {each + suffix: "172.18.0.10" for each in languages_of(release)})
                 until(lambda: not self.instances(), "the instances are gone", 60)
 
     def test_two_containers_of_one_service_with_different_ports(self):
         self.start_agent("host", HOST, 9050)
         with self.registered("published", f"{HOST}:9050", ["go"]), self.registered("shared", f"{HOST}:9050", ["go"]):
-            self.assertEqual(self.instances(), {"go": "", "go@172.18.0.10": ""})
+            self.assertEqual(self.instances(), {"go" + self.id_suffix(place, ""): "" for place in ("published", "shared")})
 
     def test_the_setting_for_container_addresses(self):
         self.start_agent("host", HOST, 9060, "grpc_config { use_container_addresses = true }")
         with self.registered("published", f"{HOST}:9060", ["go"]):
-            self.assertEqual(self.instances(), {"go@10.88.0.10": "10.88.0.10"})
+            self.assertEqual(self.instances(), {"go" + self.id_suffix("published", ""): "10.88.0.10"})
 
 
 if __name__ == "__main__":
