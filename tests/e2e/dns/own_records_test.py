@@ -110,8 +110,8 @@ class WithoutRecursors(RecordsTest):
 
     def test_a_cname_to_a_large_split_is_not_truncated(self):
         agent = self.start({"records": ["shop.corp.example CNAME shop.service.consul"]})
-        for number in range(80):
-            add_instance(agent, "shop", f"10.1.0.{number}")
+        for number in range(160):
+            add_instance(agent, "shop", f"10.1.0.{number}", 1 + number % 2)
         write(agent, "resolver", "shop", Subsets=VERSIONS)
         split(agent, "shop", 10)
         reply = agent.dig("shop.corp.example", "A", "+ignore", "+bufsize=1232")
