@@ -44,7 +44,8 @@ FewAddresses FewAddresses::Of(const ServiceEntry& entry) {
       all.aaaa.size() > 0 || all.names.size() > 0) {
     return few;
   }
-  for (; few.count < size; ++few.count) few.v4[few.count] = entry.ready->v4(few.count);
+  for (size_t i = 0; i < size; ++i) few.v4[i] = entry.ready->v4(i);
+  few.count = static_cast<uint8_t>(size);
   return few;
 }
 

@@ -192,7 +192,7 @@ void SetMaintenance(http::Api& api, const AgentApi& agent, const Shared& exchang
       [asker = exchange->access(), service_id, enable = *enabled, reason](LocalAgent& local,
                                                                           LocalAgent::Done done) {
         const Permissions permissions(*asker, local);
-        const absl::StatusOr<std::string> id = permissions.ResolveId(service_id);
+        const absl::StatusOr<std::string> id = permissions.ResolveId(service_id, !enable);
         const absl::Status may = id.ok() ? permissions.MaySetMaintenance(*id) : id.status();
         if (!may.ok()) return done(may);
         local.SetMaintenance(*id, enable, reason, std::move(done));

@@ -32,10 +32,12 @@ bool IsUsualContainerAddress(const IpAddress& address) {
   return address.is_v4() && (is_docker || is_podman || IsSlirp4netns(address));
 }
 
-// Docker takes networks of /20 from 192.168.0.0/16 once it has used up the usual ones.
+// Docker takes networks of /20 from 192.168.0.0/16 once it has used up the usual ones. The first is
+// left out, because it is also the most common LAN.
 bool IsInLaterDockerNetwork(const IpAddress& address) {
   const Octets octets = address.octets();
-  return address.is_v4() && octets[0] == 192 && octets[1] == 168 && octets[2] % 16 == 0;
+  return address.is_v4() && octets[0] == 192 && octets[1] == 168 && octets[2] != 0 &&
+         octets[2] % 16 == 0;
 }
 
 }  // namespace

@@ -88,7 +88,7 @@ TEST_F(HostNetworksTest, AMachineWithAnAddressOfTheAgentIsNotItsHost) {
 
 TEST_F(HostNetworksTest, ARemoteContainerInAnyPoolIsTestedAtItsHost) {
   EXPECT_EQ(Place("192.168.16.2", "10.7.0.2").host, "10.7.0.2");
-  EXPECT_EQ(Place("10.200.0.2", "10.7.0.2").host, std::nullopt) << "a machine behind a proxy";
+  EXPECT_EQ(Place("192.168.0.20", "10.7.0.2").host, std::nullopt) << "a machine behind a proxy";
   open_.set_container_id("0123456789ab");
   EXPECT_EQ(Place("10.200.0.2", "10.7.0.2").host, "10.7.0.2");
   EXPECT_EQ(Place("10.200.0.2").host, std::nullopt) << "a pod";

@@ -16,7 +16,7 @@ bool TakeCarriedMaintenance(Lease& lease, const std::string& key, const rpc::Ins
   if (facts.maintenance) {
     Maintenance::Record record = {ToUtf8(facts.maintenance->reason(), kCarriedReasonBytesMax),
                                   std::min(facts.maintenance->time_ms(), kTimeMax),
-                                  holding.instance.service()};
+                                  holding.instance.service(), holding.aliases};
     // With the prefix, a time is that of the instance's own last request, which was an end.
     const bool is_of_node = record.reason.starts_with(kNodeMaintenancePrefix);
     if (is_of_node) node_reason = std::exchange(record.reason, "");

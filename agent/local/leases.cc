@@ -41,11 +41,6 @@ HeldInstance MakeHeld(const Holding& holding) {
           holding.output};
 }
 
-void AddNames(const Holding& holding, HeldChanges& changes) {
-  changes.names.insert(Key(holding.id()));
-  for (const std::string& alias : holding.aliases) changes.names.insert(Key(alias));
-}
-
 // Whether the lease has room for the instance, which may replace one.
 absl::Status CheckLeaseSize(const Lease& lease, const InstanceSpec& instance) {
   const auto known = lease.instances.find(Key(rpc::IdOf(instance)));
@@ -99,8 +94,9 @@ void Leases::Restore(const std::map<std::string, std::string>& node_reasons) {
              leases_.size() - before, restored.size());
   HeldChanges changes;
   for (const std::string& key : restored) {
-    changes.set.push_back(MakeHeld(*holdings_.Best(key)));
-    AddNames(*holdings_.Best(key), changes);
+    const Holding& best = *holdings_.Best(key);
+    changes.set.push_back(MakeHeld(best));
+    changes.names.insert(best.aliases.begin(), best.aliases.end());
   }
   Apply(std::move(changes), nullptr);
 }
@@ -153,6 +149,14 @@ absl::Status Leases::CheckOpen(const HoldOpen& request, const std::string& host)
                         kRetryDelay);
 }
 
+// The successor of a host's oldest container takes its place, so that the checks of the files,
+// which often name a published port, do not pass to a neighbor.
+uint64_t Leases::NextArrival(const std::string& service, const rpc::ChosenId& names) {
+  if (std::ranges::count(names.aliases, service) == 0) return ++last_arrival_;
+  const std::vector<std::string> others = holdings_.KeysOfAlias(service);
+  return others.empty() || holdings_.Best(others.front())->arrival != 0 ? 0 : ++last_arrival_;
+}
+
 void Leases::TakeOverAddress(Lease& lease, const rpc::ChosenId& names, Holding& holding,
                              HeldChanges& changes) {
   Maintenance& maintenance = parts_.maintenance;
@@ -160,6 +164,7 @@ void Leases::TakeOverAddress(Lease& lease, const rpc::ChosenId& names, Holding& 
     if (from == to || maintenance.Find(from) == nullptr) return;
     Maintenance::Record record = *maintenance.Find(from);
     record.service = holding.instance.service();
+    record.aliases = names.aliases;
     maintenance.Merge(to, std::move(record));
     if (!holdings_.Has(from)) maintenance.Forget(from);
   };
@@ -178,7 +183,7 @@ void Leases::TakeOverAddress(Lease& lease, const rpc::ChosenId& names, Holding& 
         continue;
       }
       const std::string id = earlier.id();
-      holding.arrival = std::min(holding.arrival, earlier.arrival);
+      holding.arrival = earlier.arrival;
       Unhold(*other, key, changes);
       if (other != &lease) KeepChange(*other);
       if (!holdings_.Has(id)) changes.renamed.emplace_back(id, names.id);
@@ -210,7 +215,8 @@ bool Leases::Hold(Lease& lease, InstanceSpec instance, const rpc::FactsByKey& al
   if (is_new) {
     holding.initial = fingerprint;
     holding.initial_revision = holding.revision;
-    holding.arrival = shown != nullptr ? shown->arrival : ++last_arrival_;
+    holding.arrival =
+        shown != nullptr ? shown->arrival : NextArrival(holding.instance.service(), facts.names);
   }
   holding.placement.reset();
   if (const auto placed = placements.find(key); placed != placements.end())
@@ -221,10 +227,7 @@ bool Leases::Hold(Lease& lease, InstanceSpec instance, const rpc::FactsByKey& al
     KeepLater(lease);
   // In another spelling it is another one to this agent.
   if (shown != nullptr && shown->id() != holding.id()) changes.removed.push_back(shown->id());
-  if (is_new || holding.aliases != before.aliases) {
-    if (shown != nullptr) AddNames(*shown, changes);
-    AddNames(holding, changes);
-  }
+  if (shown == nullptr) changes.names.insert(holding.aliases.begin(), holding.aliases.end());
   if (is_new && !facts.names.by_address.empty())
     TakeOverAddress(lease, facts.names, holding, changes);
   for (Lease* other : holdings_.OwnersOf(key)) {
@@ -245,7 +248,6 @@ void Leases::Unhold(Lease& lease, const std::string& key, HeldChanges& changes) 
   const Holding& holding = lease.instances.at(key);
   const std::string id = holding.id();
   const bool was_best = holdings_.Best(key) == &holding;
-  AddNames(holding, changes);
   holdings_.Drop(lease, key);
   if (const Holding* const best = holdings_.Best(key); best == nullptr) {
     changes.removed.push_back(id);
@@ -431,9 +433,10 @@ void Leases::Move(Lease& lease, const std::string& key, const std::string& addre
 }
 
 void Leases::SetMaintenance(const std::string& id, const std::string& reason) {
-  parts_.maintenance.Request(id, reason);
   const Holding* held = holdings_.Best(Key(id));
   if (held != nullptr && held->id() != id) held = nullptr;
+  parts_.maintenance.Request(id, reason,
+                             held == nullptr ? std::vector<std::string>() : held->aliases);
   if (held != nullptr && reason.empty()) SetNodeMaintenance(Key(id), "", holdings_);
   if (id.empty() || parts_.state.FindService(id) != nullptr) parts_.maintenance.Resume(id);
   if (held != nullptr) TellOwners(Key(id), nullptr);
@@ -469,8 +472,7 @@ std::string Leases::DefaultAddress(const Lease& lease, bool is_tested) const {
 }
 
 std::vector<std::string> Leases::FindIds(const std::string& name) const {
-  const LocalService* const exact = parts_.state.FindService(name);
-  if (exact != nullptr && (exact->source != Source::kLease || holdings_.Has(name))) return {name};
+  if (parts_.state.FindService(name) != nullptr) return {name};
   std::vector<std::string> ids = holdings_.KeysOfAlias(name);
   for (std::string& id : ids) id = holdings_.Best(id)->id();
   return ids;
@@ -517,7 +519,7 @@ void Leases::Expire(const std::vector<std::string>& lease_ids) {
     PHAROS_LOG(kInfo, "agent", "Deregistered a service whose lease holder disconnected: service=%s",
                id);
   }
-  if (!changes.names.empty()) Apply(std::move(changes), nullptr);
+  if (!changes.set.empty() || !changes.removed.empty()) Apply(std::move(changes), nullptr);
 }
 
 void Leases::ExpireIn(const Lease& lease, absl::Duration delay) {

@@ -39,8 +39,7 @@ struct HeldChanges {
   std::vector<std::string> removed = {};
   // From a removed ID to one that is set.
   std::vector<std::pair<std::string, std::string>> renamed = {};
-  // The IDs and aliases, in lower case, that may now mean another instance.
-  std::set<std::string> names = {};
+  std::set<std::string> names = {};  // The aliases of new instances.
 };
 
 class Leases {
@@ -126,6 +125,7 @@ class Leases {
   // Adds or replaces an instance that Claim has allowed. Returns whether the lease has changed.
   bool Hold(Lease& lease, discovery::v1::InstanceSpec instance, const rpc::FactsByKey& facts,
             const Placements& placements, HeldChanges& changes);
+  uint64_t NextArrival(const std::string& service, const rpc::ChosenId& names);
   // A container's new instance replaces what stood for it by address: an instance whose holders are
   // away, with its checks, and a maintenance record.
   void TakeOverAddress(Lease& lease, const rpc::ChosenId& names, Holding& holding,

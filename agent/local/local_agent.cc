@@ -184,7 +184,7 @@ void LocalAgent::Open(bool goes_on) {
       .clock = clock_,
       .on_service = [this](const std::string& id) { OnServiceChanged(id); },
       .on_taken_from_lease = [this](const std::string& id) { leases_->OnTaken(id); },
-      .find_ids = IdFinder()});
+      .find_ids = [this](const std::string& name) { return leases_->FindIds(name); }});
   using enum LocalRegistry::Earlier;
   const auto earlier = catalog_.freshness().was_current() ? kCurrent : kUnconfirmed;
   registry_->SetEarlierChecks([this](const std::string& id) { return FindInCatalog(id); },
@@ -228,10 +228,6 @@ void LocalAgent::Open(bool goes_on) {
     if (!registry_->has_alias_checks() || !(changes.checks || changes.services)) return;
     LoopMailbox::Post(mailbox_, [this] { runner_->AliasesChanged(); });
   });
-}
-
-FindServiceIds LocalAgent::IdFinder() const {
-  return [this](const std::string& name) { return leases_->FindIds(name); };
 }
 
 void LocalAgent::OpenLeases() {
@@ -325,8 +321,7 @@ void LocalAgent::Reload(const Config& config) {
 }
 
 void LocalAgent::RestoreChecks(const registry::NodeEntry* entry) {
-  for (const CheckDefinition& check :
-       LoadStoredChecks(store_, state_, IdFinder(), entry, remote_scripts_)) {
+  for (const CheckDefinition& check : LoadStoredChecks(store_, state_, entry, remote_scripts_)) {
     registry_->AddCheck(check, Source::kApi);
   }
   maintenance_.ResumeAll();
@@ -370,8 +365,8 @@ void LocalAgent::RestoreLate() {
   leases_->Restore(node_reasons);
   const Published<registry::Snapshot>::Pin snapshot{
       Published<registry::Snapshot>::ReadGuard(catalog_.published())};
-  for (const CheckDefinition& check : LoadStoredChecks(
-           store_, state_, IdFinder(), FindOwnNode(*snapshot, node_), remote_scripts_)) {
+  for (const CheckDefinition& check :
+       LoadStoredChecks(store_, state_, FindOwnNode(*snapshot, node_), remote_scripts_)) {
     registry_->AddCheck(check, Source::kApi);
   }
   maintenance_.ResumeAll();
@@ -463,7 +458,6 @@ void LocalAgent::DeregisterService(const std::string& id, Done done) {
   store_.BeginRequest();
   registry_->TakeFromLease(id);
   registry_->RemoveService(id);
-  registry_->PlaceFileChecks({registry::LowerCase(id)});
   sync_->Push(AfterStoring(ServiceText(id), std::move(done)));
 }
 
@@ -610,7 +604,6 @@ void LocalAgent::SetMaintenance(const std::string& service_id, bool enable,
 void LocalAgent::ChangeHeld(HeldChanges changes) {
   // First, because a service's checks are removed with it.
   for (const auto& [from, to] : changes.renamed) registry_->MoveChecks(from, to);
-  registry_->PlaceFileChecks(changes.names);
   for (const std::string& id : changes.removed) {
     registry_->RemoveService(id);
     if (!leases_->holdings().Has(id)) tokens_.Note(id, "");
@@ -629,6 +622,7 @@ void LocalAgent::ChangeHeld(HeldChanges changes) {
     state_.changed.insert(RecordKey::Check(check.definition.id));
     state_.SetCheck(std::move(check));
   }
+  registry_->PlaceFileChecks(changes.names);
 }
 
 void LocalAgent::PublishHeld(std::vector<std::string> ids, Indexed done) {
@@ -649,12 +643,15 @@ std::optional<AliasResult> LocalAgent::ReadAlias(const CheckDefinition& definiti
   if (is_on_demand_ && !is_own) return AliasResult();
   const Published<registry::Snapshot>::ReadGuard snapshot(catalog_.published());
   const registry::NodeEntry* const entry = snapshot->FindNode(node);
-  const std::string& service = definition.alias_service;
+  CheckDefinition resolved = definition;
+  std::string& service = resolved.alias_service;
+  if (const std::vector<std::string> ids = leases_->FindIds(service); is_own && !ids.empty())
+    service = ids.front();
   const bool is_on_its_way =
       is_own ? state_.FindService(service) != nullptr && acl::FindService(entry, service) == nullptr
              : entry == nullptr && !catalog_.freshness().is_whole();
   if (is_on_its_way) return std::nullopt;
-  return JudgeAlias(definition, entry);
+  return JudgeAlias(resolved, entry);
 }
 
 void LocalAgent::DeregisterLongCritical() {

@@ -165,7 +165,6 @@ class LocalAgent {
   std::optional<registry::HealthCheck> FindInCatalog(const std::string& check_id) const;
   bool IsOfLease(const std::string& check_id) const;
   std::optional<AliasResult> ReadAlias(const CheckDefinition& definition) const;
-  FindServiceIds IdFinder() const;
   void OpenLeases();
   // These three are the Leases::Parts of their names.
   void ChangeHeld(HeldChanges changes);

@@ -4,8 +4,10 @@
 
 #include "absl/container/flat_hash_set.h"
 #include "absl/strings/str_format.h"
+#include "agent/local/body.h"
 #include "agent/local/check_ids.h"
 #include "agent/local/sidecars.h"
+#include "agent/local/stored_registrations.h"
 #include "base/ip_address.h"
 #include "base/log.h"
 #include "registry/records.h"
@@ -107,7 +109,7 @@ void LocalRegistry::AddService(ServiceDefinition definition, Source source) {
 void LocalRegistry::PlaceFileChecks(const std::set<std::string>& names) {
   if (names.empty()) return;
   for (const CheckDefinition& check : file_checks_) {
-    if (names.contains(registry::LowerCase(check.service_id))) PlaceFileCheck(check);
+    if (names.contains(check.service_id)) PlaceFileCheck(check);
   }
 }
 
@@ -132,6 +134,8 @@ void LocalRegistry::MoveChecks(const std::string& from, const std::string& to) {
   for (LocalCheck& check : moved) {
     check.definition.service_id = to;
     AddCheck(check.definition, check.source);
+    if (const auto kept = parts_.store.Find(Kept::kCheck, check.definition.id))
+      parts_.store.Put(Kept::kCheck, kept->id, WithServiceId(kept->body, to));
   }
 }
 

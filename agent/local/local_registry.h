@@ -13,7 +13,6 @@
 
 #include "agent/checks/runner.h"
 #include "agent/local/maintenance.h"
-#include "agent/local/stored_registrations.h"
 #include "config/config.h"
 
 namespace pharos::agent {
@@ -30,7 +29,8 @@ class LocalRegistry {
     std::function<void(const std::string& id)> on_service;
     // Something else has replaced or removed an instance that a lease held.
     std::function<void(const std::string& id)> on_taken_from_lease;
-    FindServiceIds find_ids;
+    // As Leases::FindIds.
+    std::function<std::vector<std::string>(const std::string& name)> find_ids;
   };
   // A check as the catalog had it before this agent started; nullopt if it had none.
   using FindEarlier = std::function<std::optional<registry::HealthCheck>(const std::string& id)>;
@@ -60,8 +60,7 @@ class LocalRegistry {
   // Gives the checks that requests and files have added to one service to another, with their
   // status.
   void MoveChecks(const std::string& from, const std::string& to);
-  // Gives each check of the files that refers to one of these names, which are in lower case, to
-  // the service that the name means now.
+  // Gives each check of the files that has one of these names to the service that it means now.
   void PlaceFileChecks(const std::set<std::string>& names);
   // Once the check has run. `pharos takeover` waits for this.
   void ForgetCarriedResult(const std::string& check_id);

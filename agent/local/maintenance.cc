@@ -18,7 +18,7 @@ std::vector<std::string> EarlierContainerIds(const std::string& id, nlohmann::js
   if (subject["default_id"] != true || !subject["port"].is_number_unsigned()) return ids;
   const std::string host = subject["host"].is_string() ? subject["host"] : "";
   for (const nlohmann::json& own : subject["containers"]) {
-    if (own.is_string() && own != "")
+    if (own.is_string() && !own.get<std::string>().empty())
       ids.push_back(rpc::IdOnBridge(id.substr(0, id.rfind('@')), subject["port"], own, host));
   }
   return ids;
@@ -38,6 +38,9 @@ std::map<std::string, std::string> Maintenance::Load() {
       Record record;
       if (drains) record.reason = MakeMaintenanceCheck(kept.id, kept.body).definition.notes;
       if (subject["service"].is_string()) record.service = subject["service"];
+      for (const nlohmann::json& alias : subject["aliases"]) {
+        if (alias.is_string()) record.aliases.push_back(alias);
+      }
       if (subject["time_ms"].is_number_unsigned()) {
         record.time_ms = subject["time_ms"];
         entries_[kept.id] = {record, clock_.Monotonic()};
@@ -45,8 +48,9 @@ std::map<std::string, std::string> Maintenance::Load() {
         node_reasons[kept.id] = kept.body;
         Forget(kept.id);
       } else {
-        for (const std::string& id : EarlierContainerIds(kept.id, subject)) Merge(id, record);
         Merge(kept.id, record);
+        record.aliases = {kept.id};
+        for (const std::string& id : EarlierContainerIds(kept.id, subject)) Merge(id, record);
       }
     }
   }
@@ -65,6 +69,17 @@ const Maintenance::Record* Maintenance::Find(const std::string& id) const {
   return found == entries_.end() || IsOld(found->second) ? nullptr : &found->second.record;
 }
 
+std::vector<std::string> Maintenance::FindSuspended(const std::string& alias) const {
+  std::vector<std::string> ids;
+  for (const auto& [id, entry] : entries_) {
+    if (entry.gone_since && !IsOld(entry) && !entry.record.reason.empty() &&
+        std::ranges::count(entry.record.aliases, alias) > 0) {
+      ids.push_back(id);
+    }
+  }
+  return ids;
+}
+
 uint64_t Maintenance::NextTime(const std::string& id) const {
   const Record* const known = Find(id);
   const auto now =
@@ -75,7 +90,8 @@ uint64_t Maintenance::NextTime(const std::string& id) const {
 void Maintenance::Set(const std::string& id, Record record) {
   const bool drains = !record.reason.empty();
   const Kept kind = drains ? Kept::kMaintenance : Kept::kMaintenanceEnd;
-  const nlohmann::json subject = {{"time_ms", record.time_ms}, {"service", record.service}};
+  const nlohmann::json subject = {
+      {"time_ms", record.time_ms}, {"service", record.service}, {"aliases", record.aliases}};
   store_.Put(kind, id, record.reason,
              subject.dump(-1, ' ', false, nlohmann::json::error_handler_t::replace));
   store_.Remove(drains ? Kept::kMaintenanceEnd : Kept::kMaintenance, id);
@@ -84,7 +100,8 @@ void Maintenance::Set(const std::string& id, Record record) {
   if (is_new || at->second.gone_since) at->second.gone_since = clock_.Monotonic();
 }
 
-void Maintenance::Request(const std::string& id, const std::string& reason) {
+void Maintenance::Request(const std::string& id, const std::string& reason,
+                          const std::vector<std::string>& aliases) {
   const LocalService* const service = state_.FindService(id);
   // Only holders can bring back a drain that has ended.
   if (reason.empty() && (id.empty() || (service != nullptr && service->source != Source::kLease)))
@@ -93,6 +110,7 @@ void Maintenance::Request(const std::string& id, const std::string& reason) {
   if (reason.empty() || record.reason.empty()) record.reason = reason;
   record.time_ms = NextTime(id);
   if (service != nullptr) record.service = service->definition.name;
+  if (!aliases.empty()) record.aliases = aliases;
   Set(id, std::move(record));
 }
 

@@ -9,6 +9,7 @@
 #include <set>
 #include <string>
 #include <string_view>
+#include <vector>
 
 #include "agent/local/state.h"
 #include "agent/local/store.h"
@@ -29,6 +30,7 @@ class Maintenance {
     std::string reason;    // Empty: maintenance was ended.
     uint64_t time_ms = 0;  // Since 1970. In Merge, 0 means now.
     std::string service;   // Whoever may write it may end the maintenance. Empty if unknown.
+    std::vector<std::string> aliases = {};  // As in rpc::ChosenId.
   };
 
   Maintenance(LocalState& state, Store& store, const Clock& clock)
@@ -40,8 +42,11 @@ class Maintenance {
 
   // Null if there is none.
   const Record* Find(const std::string& id) const;
+  // The IDs of the drained instances that have gone, and had this alias.
+  std::vector<std::string> FindSuspended(const std::string& alias) const;
   // An operator's request; an empty reason ends maintenance. A second drain keeps the first reason.
-  void Request(const std::string& id, const std::string& reason);
+  void Request(const std::string& id, const std::string& reason,
+               const std::vector<std::string>& aliases = {});
   // The later record wins, and a drain if both have the same time. Returns whether this one has.
   bool Merge(const std::string& id, Record record);
 

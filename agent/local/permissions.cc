@@ -18,17 +18,16 @@ absl::Status Permissions::MayWriteService(const std::string& name) const {
   return access_.Check(acl::Resource::kService, acl::Level::kWrite, name);
 }
 
-absl::StatusOr<std::string> Permissions::ResolveId(const std::string& name) const {
+absl::StatusOr<std::string> Permissions::ResolveId(const std::string& name, bool ends_drain) const {
   constexpr size_t kListedMax = 20;
   std::vector<std::string> ids = local_.leases().FindIds(name);
+  if (ids.empty() && ends_drain) ids = local_.maintenance().FindSuspended(name);
   if (ids.size() <= 1) return ids.empty() ? name : ids.front();
   const size_t count = ids.size();
   ids.resize(std::min(count, kListedMax));
-  for (const std::string& id : ids) {
-    const Holding& held = *local_.leases().holdings().Best(registry::LowerCase(id));
-    RETURN_IF_ERROR(
-        access_.Check(acl::Resource::kService, acl::Level::kRead, held.instance.service()));
-  }
+  // An alias starts with the name of its service.
+  RETURN_IF_ERROR(
+      access_.Check(acl::Resource::kService, acl::Level::kRead, name.substr(0, name.find('@'))));
   return absl::InvalidArgumentError(absl::StrFormat(
       "service ID \"%s\" matches %d instances; expected one of %s%s", rpc::Excerpt(name), count,
       absl::StrJoin(ids, ", "), count > kListedMax ? ", ..." : ""));

@@ -19,8 +19,8 @@ class Permissions {
       : access_(access), local_(local) {}
 
   // The ID that a request means by `name` (Leases::FindIds), or else `name`. InvalidArgument with a
-  // list if it fits several instances.
-  absl::StatusOr<std::string> ResolveId(const std::string& name) const;
+  // list if it fits several instances. A request that `ends_drain` may mean one that has gone.
+  absl::StatusOr<std::string> ResolveId(const std::string& name, bool ends_drain = false) const;
   // As MayChange, and also for the maintenance record of an instance that has gone.
   absl::Status MaySetMaintenance(const std::string& service_id) const;
   // The service of an id, or with an empty one the node. An id that nothing has needs no

@@ -75,9 +75,10 @@ std::optional<std::string> EncodeLease(const Lease& lease) {
       tables[kArrivalsKey][key] = held.arrival;
     }
     if (held.placement) {
+      // A further port has only one alias, and is not the instance that the service's name means.
       tables[kPlacementsKey][key] = {{"own", held.placement->own},
                                      {"host", held.placement->host},
-                                     {"default_id", !held.aliases.empty()},
+                                     {"default_id", held.has_earlier_id || held.aliases.size() > 1},
                                      {"state", held.placement->state}};
     }
     if (held.revision == 0) continue;

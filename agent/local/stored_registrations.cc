@@ -58,7 +58,6 @@ std::vector<ServiceDefinition> LoadStoredServices(const Store& store, bool scrip
 }
 
 std::vector<CheckDefinition> LoadStoredChecks(Store& store, const LocalState& state,
-                                              const FindServiceIds& find_ids,
                                               const registry::NodeEntry* in_catalog,
                                               bool scripts_enabled) {
   std::vector<CheckDefinition> checks;
@@ -67,10 +66,6 @@ std::vector<CheckDefinition> LoadStoredChecks(Store& store, const LocalState& st
   std::set<std::string> damaged;
   for (const KeptRegistration& kept : store.Load(Kept::kCheck, &damaged)) {
     absl::StatusOr<CheckDefinition> check = ParseCheckBody(kept.body, scripts_enabled);
-    if (check.ok()) {
-      const std::vector<std::string> owners = find_ids(check->service_id);
-      if (!owners.empty()) check->service_id = owners.front();
-    }
     const bool has_service =
         check.ok() && (check->service_id.empty() || state.FindService(check->service_id));
     if (!has_service) {

@@ -3,7 +3,6 @@
 // file of its own when it no longer matches that request.
 #pragma once
 
-#include <functional>
 #include <string>
 #include <string_view>
 #include <vector>
@@ -14,16 +13,12 @@
 
 namespace pharos::agent {
 
-// As Leases::FindIds.
-using FindServiceIds = std::function<std::vector<std::string>(const std::string& name)>;
-
 std::vector<ServiceDefinition> LoadStoredServices(const Store& store, bool scripts_enabled);
 
 // The stored checks that are to be added to `state`, which has all services already. A damaged file
 // yields a critical check, so that no instance returns to DNS unchecked. `in_catalog` is this node,
 // or null.
 std::vector<CheckDefinition> LoadStoredChecks(Store& store, const LocalState& state,
-                                              const FindServiceIds& find_ids,
                                               const registry::NodeEntry* in_catalog,
                                               bool scripts_enabled);
 

@@ -29,8 +29,7 @@ TEST(StoredRegistrations, ACheckThatARequestNoLongerNamesGetsItsOwnFile) {
 
   LocalState restarted;
   restarted.services["web"].definition = LoadStoredServices(store, false).at(0);
-  const auto exact = [](const std::string& id) { return std::vector{id}; };
-  EXPECT_THAT(LoadStoredChecks(store, restarted, exact, nullptr, false),
+  EXPECT_THAT(LoadStoredChecks(store, restarted, nullptr, false),
               testing::ElementsAre(testing::Field(&CheckDefinition::id, "a")));
 }
 

@@ -370,8 +370,7 @@ class LeaseSimulation {
     });
     if (known.drains || has_node)
       return Expect(instance.is_drained, program, agent, "a drain is lost");
-    const bool may_have_node =
-        agent != program.first_agent && program.has_carried_node;
+    const bool may_have_node = agent != program.first_agent && program.has_carried_node;
     Expect(!instance.is_drained || may_have_node, program, agent,
            known.number == 0 ? "another's drain applies" : "an ended drain has returned");
   }

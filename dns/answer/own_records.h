@@ -34,7 +34,7 @@ class OwnRecords {
   // CNAME records that may follow each other.
   static constexpr size_t kChainMax = 16;
   // Of one name's records in a message, which leaves room for a whole chain before them.
-  static constexpr size_t kNameBytesMax = 56 * 1024;
+  static constexpr size_t kNameBytesMax = size_t{56} * 1024;
 
   // Called with an index into `records`, and a reason that can follow the quoted record.
   using Refuse = absl::FunctionRef<void(size_t index, std::string_view why)>;

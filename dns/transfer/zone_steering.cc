@@ -150,8 +150,7 @@ ZoneRecords ZoneContent::RemoteTargetRecords(const registry::Steering& steering,
       remote.push_back(&target);
   }
   if (remote.empty()) return {};
-  const ZoneRecords referral =
-      options_.is_whole_zone ? Referral(options_.ttls.min_s) : ZoneRecords();
+  ZoneRecords referral = options_.is_whole_zone ? Referral(options_.ttls.min_s) : ZoneRecords();
   if (remote.size() > 1 || !steering.shares.empty() || !remote.front()->subset_name.empty() ||
       (has_tags_elsewhere && !referral.empty())) {
     return referral;

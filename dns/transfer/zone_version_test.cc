@@ -586,8 +586,8 @@ TEST_F(SteeredZoneTest, FollowsLargeTargetsChangeByChange) {
       "resolver { name: 'alias' redirect { service: 'big' } }",
       "resolver { name: 'alias' redirect { service: 'big' subset: 'one' } }",
       "resolver { name: 'big' " + subsets + "default_subset: 'one' }",
-      "splitter { name: 'big' splits { weight: 9000 subset: 'one' } splits { weight: 1000 service: "
-      "'web' } }",
+      R"(splitter { name: 'big' splits { weight: 9000 subset: 'one' }
+                                splits { weight: 1000 service: 'web' } })",
       "resolver { name: 'alias' redirect { service: 'web' } }"};
   Random random(5);
   for (int i = 0; i < 400; ++i) Load(registry::RandomChange("big", 400, 0, random));

@@ -73,7 +73,8 @@ ObjectReader::ReadValue AsList(ObjectReader::ReadValue read) {
 // Go's clients send the fields that were not set, too.
 bool IsUnsetField(const EntryJson& value) {
   if (value.is_structured()) return std::all_of(value.begin(), value.end(), IsUnsetField);
-  return value.is_null() || value == false || value == 0 || value == "" || value == "0s";
+  if (value.is_string()) return value.get_ref<const std::string&>().empty() || value == "0s";
+  return value.is_null() || value == false || value == 0;
 }
 
 // `prefix` is the path of the object in messages.

@@ -139,11 +139,13 @@ class Containers(unittest.TestCase):
 
     def test_the_drain_of_a_stopped_container_can_be_ended(self):
         driver = self.register(FIRST)
-        self.assertEqual(self.drain("web"), 200)
-        self.command(driver, "close")
-        self.assertEqual((self.drain(BLUE), self.drain(BLUE, "false")), (404, 200))
-        self.register(SECOND)
-        self.assertEqual(self.passing(), {BLUE: f"{NODE}:80"})
+        for name in BLUE, "web", f"web@{FIRST}":
+            self.assertEqual(self.drain(name), 200)
+            self.command(driver, "close")
+            self.restart()
+            self.assertEqual((self.drain(name), self.drain(name, "false")), (404, 200))
+            self.command(driver, "register web 80", WAIT)
+            self.assertEqual(self.passing(), {BLUE: f"{NODE}:80"})
 
     def test_without_a_container_id_an_instance_is_its_address(self):
         host = "10.8.0.2"
@@ -244,9 +246,17 @@ class Containers(unittest.TestCase):
         self.restart(blue, green)
         self.assertEqual(checked(), GREEN)
         self.command(green, "close")
-        self.assertEqual((checked(), self.passing()), (BLUE, {}))
-        self.command(blue, "close")
-        self.assertIsNone(checked())
+        self.assertEqual((checked(), list(self.passing())), (None, [BLUE]), "it may test a port that only the first has")
+        self.command(green, "register web 80", WAIT)
+        self.restart(blue, green)
+        self.assertEqual(checked(), GREEN)
+
+    def test_an_alias_check_may_name_the_service(self):
+        self.register(FIRST)
+        self.agent.register("front", Check={"AliasService": "web"})
+        until(lambda: self.passing("front"), "it follows the container's health")
+        self.assertEqual(self.drain("web"), 200)
+        self.wait_for({}, "front")
 
     def expect_at_fallback(self, service, address, port):
         fallback = self.start_agent(8503)
