@@ -120,7 +120,10 @@ void PartCache::Want(const std::string& datacenter, const registry::Topic& topic
     if (part->there) return done(absl::OkStatus());
     // Those who watch through this agent may have given up other parts since.
     if (part->refusals > 0 && part->stream == 0) Open(datacenter, topic, *part);
-    if (datacenters_[datacenter].lost) return done(NoPathTo(datacenter));
+    // A server that sends stale updates may have other parts cached, but not one that it has
+    // lacked.
+    const Datacenter& of = datacenters_[datacenter];
+    if (of.lost || part->lost_ms > of.fresh_ms) return done(NoPathTo(datacenter));
     const auto wait = static_cast<uint64_t>(absl::ToInt64Milliseconds(options_.wait));
     part->waiters.push_back({done, NowMs() + wait});
   });
@@ -305,8 +308,8 @@ void PartCache::OnUpdate(const PartLinks::Key& key, const peer::v1::PartUpdate& 
   paths_.OnGood(datacenter, part.path.address);
   SetUnreached(datacenter, part.path, absl::OkStatus());
   of.heard_ms = NowMs();
-  // A stale update comes from a server that cannot reach the datacenter either.
-  if (!update.stale()) of.lost = false;
+  if (!update.stale()) of.fresh_ms = of.heard_ms;
+  of.lost = false;
   part.refusals = 0;
   // What is known here is no older, so that nothing is gained by it.
   if (update.stale() && part.there && part.heard_ms == 0 &&
@@ -633,6 +636,7 @@ void PartCache::ExpireWaiters(const std::string& datacenter, Datacenter& of) {
   if (!lacking) of.lost = false;
   for (auto& [topic, part] : of.parts) {
     if (part.waiters.empty()) continue;
+    if (of.lost) part.lost_ms = now;
     std::vector<Waiter> late;
     for (Waiter& waiter : std::exchange(part.waiters, {})) {
       const bool waits = !of.lost && now < waiter.deadline_ms;

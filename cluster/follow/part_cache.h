@@ -181,6 +181,7 @@ class PartCache {
     int64_t age_ms = 0;
     uint64_t told_ms = 0;
     uint64_t heard_ms = 0;  // 0: the present stream has said nothing yet.
+    uint64_t lost_ms = 0;   // When a wait for it last ended because its datacenter was lost.
   };
   using Parts = std::map<registry::Topic, Part>;
   struct Datacenter {
@@ -197,6 +198,7 @@ class PartCache {
     uint64_t heard_ms = 0;                                        // When it last said anything.
     // Somebody has waited for it in vain, and it has said nothing since.
     bool lost = false;
+    uint64_t fresh_ms = 0;                      // When it last sent an update that was not stale.
     std::map<registry::Freshness, int> counts;  // Of the parts that are there; none is 0.
     bool is_current = false;                    // All parts are, so none has a deadline.
 

@@ -76,6 +76,20 @@ class Datacenters(unittest.TestCase):
             self.assertEqual(home.dig(f"{name}.query.consul").status, dns_status)
             self.assertEqual(home.ask("GET", f"query/{name}/execute").status, http_status)
 
+    def test_a_client_agent_gets_what_its_server_has_cached_of_a_lost_one(self):
+        home = self.server("home", "127.0.0.2")
+        far = self.server("far", "127.0.1.2", retry_join_wan=["127.0.0.2"])
+        client = self.cluster.start("client", "127.0.0.3", datacenter="home", retry_join=["127.0.0.2"])
+        meet(home, far, client)
+        for name in "first", "second":
+            far.register(name, "10.1.0.1")
+            self.wait_addresses(home, f"{name}.service.far.consul", ["10.1.0.1"])
+        far.kill()
+        self.assertEqual(client.dig("uncached.service.far.consul").status, "SERVFAIL")
+        until(lambda: client.dig("first.service.far.consul").status == "NOERROR", "the server sends what it has")
+        self.assertEqual(client.addresses("second.service.far.consul"), ["10.1.0.1"])
+        self.assertEqual(client.dig("uncached.service.far.consul").status, "SERVFAIL")
+
     def test_servers_come_datacenters_go(self):
         home = self.server("home-1", "127.0.0.2", "home")
         away = self.server("away", "127.0.1.2", retry_join_wan=["127.0.0.2"])
