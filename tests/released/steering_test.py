@@ -117,7 +117,7 @@ class Steering(unittest.TestCase):
         new.stop()
         new.binary = releases.PROGRAM
         self.assertEqual(new.start().wait_exit(), 1)
-        self.assertIn("upgrade Pharos", new.log())
+        self.assertIn("Upgrade this server", new.log())
         self.cluster.wait_ready([run(new, support.PHAROS)])
         self.assertTrue(new.get("config/service-resolver/web"))
         must(new, "DELETE", "config/service-resolver/web")
