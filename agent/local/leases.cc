@@ -149,8 +149,7 @@ absl::Status Leases::CheckOpen(const HoldOpen& request, const std::string& host)
                         kRetryDelay);
 }
 
-// The successor of a host's oldest container takes its place, so that the checks of the files,
-// which often name a published port, do not pass to a neighbor.
+// A new container of this host takes the first place, which is 0, unless another has it.
 uint64_t Leases::NextArrival(const std::string& service, const rpc::ChosenId& names) {
   if (std::ranges::count(names.aliases, service) == 0) return ++last_arrival_;
   const std::vector<std::string> others = holdings_.KeysOfAlias(service);
@@ -476,6 +475,15 @@ std::vector<std::string> Leases::FindIds(const std::string& name) const {
   std::vector<std::string> ids = holdings_.KeysOfAlias(name);
   for (std::string& id : ids) id = holdings_.Best(id)->id();
   return ids;
+}
+
+std::optional<std::string> Leases::FindChecked(const std::string& name) const {
+  const std::vector<std::string> ids = FindIds(name);
+  if (ids.empty()) return std::nullopt;
+  const Holding* const held = ids.front() == name ? nullptr : holdings_.Best(Key(ids.front()));
+  if (held != nullptr && held->arrival != 0 && Key(name) == Key(held->instance.service()))
+    return std::nullopt;
+  return ids.front();
 }
 
 absl::Status Leases::CheckFree(const std::string& id) const {

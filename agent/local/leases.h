@@ -7,6 +7,7 @@
 #include <functional>
 #include <map>
 #include <memory>
+#include <optional>
 #include <set>
 #include <string>
 #include <utility>
@@ -112,6 +113,9 @@ class Leases {
   // The services that a request or a file may mean by `name`: the one with that ID, or else the
   // containers' instances with that alias, the oldest first.
   std::vector<std::string> FindIds(const std::string& name) const;
+  // The first of these, for a check of the files. The service's name means only the container that
+  // has the first place, because such a check often names its published port.
+  std::optional<std::string> FindChecked(const std::string& name) const;
   LeaseCounts counts() const;
 
  private:

@@ -184,7 +184,7 @@ void LocalAgent::Open(bool goes_on) {
       .clock = clock_,
       .on_service = [this](const std::string& id) { OnServiceChanged(id); },
       .on_taken_from_lease = [this](const std::string& id) { leases_->OnTaken(id); },
-      .find_ids = [this](const std::string& name) { return leases_->FindIds(name); }});
+      .find_checked = [this](const std::string& name) { return leases_->FindChecked(name); }});
   using enum LocalRegistry::Earlier;
   const auto earlier = catalog_.freshness().was_current() ? kCurrent : kUnconfirmed;
   registry_->SetEarlierChecks([this](const std::string& id) { return FindInCatalog(id); },

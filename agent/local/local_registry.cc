@@ -71,9 +71,9 @@ void LocalRegistry::TakeDefinitions(const Config& config) {
 
   for (ServiceDefinition& service : given) AddService(std::move(service), Source::kConfig);
   for (CheckDefinition check : file_checks_) {
-    const std::vector<std::string> owners = parts_.find_ids(check.service_id);
-    if (!owners.empty()) check.service_id = owners.front();
-    if (!owners.empty() || check.service_id.empty()) AddCheck(check, Source::kConfig);
+    const std::optional<std::string> owner = parts_.find_checked(check.service_id);
+    if (owner) check.service_id = *owner;
+    if (owner || check.service_id.empty()) AddCheck(check, Source::kConfig);
   }
   has_definitions_ = true;
 }
@@ -114,9 +114,9 @@ void LocalRegistry::PlaceFileChecks(const std::set<std::string>& names) {
 }
 
 void LocalRegistry::PlaceFileCheck(CheckDefinition check) {
-  const std::vector<std::string> owners = parts_.find_ids(check.service_id);
-  if (owners.empty()) return;
-  check.service_id = owners.front();
+  const std::optional<std::string> owner = parts_.find_checked(check.service_id);
+  if (!owner) return;
+  check.service_id = *owner;
   const auto placed = state_.checks.find(check.id);
   if (placed == state_.checks.end()) return AddCheck(check, Source::kConfig);
   const LocalCheck& before = placed->second;

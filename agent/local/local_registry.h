@@ -29,8 +29,8 @@ class LocalRegistry {
     std::function<void(const std::string& id)> on_service;
     // Something else has replaced or removed an instance that a lease held.
     std::function<void(const std::string& id)> on_taken_from_lease;
-    // As Leases::FindIds.
-    std::function<std::vector<std::string>(const std::string& name)> find_ids;
+    // As Leases::FindChecked.
+    std::function<std::optional<std::string>(const std::string& name)> find_checked;
   };
   // A check as the catalog had it before this agent started; nullopt if it had none.
   using FindEarlier = std::function<std::optional<registry::HealthCheck>(const std::string& id)>;

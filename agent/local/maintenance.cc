@@ -69,15 +69,18 @@ const Maintenance::Record* Maintenance::Find(const std::string& id) const {
   return found == entries_.end() || IsOld(found->second) ? nullptr : &found->second.record;
 }
 
-std::vector<std::string> Maintenance::FindSuspended(const std::string& alias) const {
-  std::vector<std::string> ids;
+std::optional<std::string> Maintenance::FindSuspended(const std::string& alias) const {
+  std::optional<std::string> found;
+  uint64_t latest_ms = 0;
   for (const auto& [id, entry] : entries_) {
-    if (entry.gone_since && !IsOld(entry) && !entry.record.reason.empty() &&
-        std::ranges::count(entry.record.aliases, alias) > 0) {
-      ids.push_back(id);
+    const Record& record = entry.record;
+    if (entry.gone_since && !IsOld(entry) && !record.reason.empty() && record.time_ms > latest_ms &&
+        std::ranges::count(record.aliases, alias) > 0) {
+      found = id;
+      latest_ms = record.time_ms;
     }
   }
-  return ids;
+  return found;
 }
 
 uint64_t Maintenance::NextTime(const std::string& id) const {

@@ -42,8 +42,8 @@ class Maintenance {
 
   // Null if there is none.
   const Record* Find(const std::string& id) const;
-  // The IDs of the drained instances that have gone, and had this alias.
-  std::vector<std::string> FindSuspended(const std::string& alias) const;
+  // Of the instances that have gone and had this alias, the one that was drained last.
+  std::optional<std::string> FindSuspended(const std::string& alias) const;
   // An operator's request; an empty reason ends maintenance. A second drain keeps the first reason.
   void Request(const std::string& id, const std::string& reason,
                const std::vector<std::string>& aliases = {});

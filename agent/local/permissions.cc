@@ -21,7 +21,7 @@ absl::Status Permissions::MayWriteService(const std::string& name) const {
 absl::StatusOr<std::string> Permissions::ResolveId(const std::string& name, bool ends_drain) const {
   constexpr size_t kListedMax = 20;
   std::vector<std::string> ids = local_.leases().FindIds(name);
-  if (ids.empty() && ends_drain) ids = local_.maintenance().FindSuspended(name);
+  if (ids.empty() && ends_drain) return local_.maintenance().FindSuspended(name).value_or(name);
   if (ids.size() <= 1) return ids.empty() ? name : ids.front();
   const size_t count = ids.size();
   ids.resize(std::min(count, kListedMax));

@@ -138,6 +138,9 @@ class Containers(unittest.TestCase):
         self.assertEqual(self.passing()[BLUE], f"{NODE}:9002")
 
     def test_the_drain_of_a_stopped_container_can_be_ended(self):
+        predecessor = self.register(FIRST, name="green")
+        self.assertEqual(self.drain("web"), 200)
+        self.command(predecessor, "close")
         driver = self.register(FIRST)
         for name in BLUE, "web", f"web@{FIRST}":
             self.assertEqual(self.drain(name), 200)
@@ -246,6 +249,7 @@ class Containers(unittest.TestCase):
         self.restart(blue, green)
         self.assertEqual(checked(), GREEN)
         self.command(green, "close")
+        self.restart(blue)
         self.assertEqual((checked(), list(self.passing())), (None, [BLUE]), "it may test a port that only the first has")
         self.command(green, "register web 80", WAIT)
         self.restart(blue, green)
@@ -284,7 +288,7 @@ class Containers(unittest.TestCase):
         self.command(drivers[1], "health web passing told", WAIT)
         self.agent.kill()
         self.agent = fallback
-        until(lambda: len(fallback.get("agent/services")) == 3, "all have failed over")
+        until(lambda: len(fallback.get("health/service/web")) == 3, "all have failed over")
         self.assertEqual(self.passing(), {BLUE: f"{NODE}:1", RED: f"{NODE}:3"})
 
     def test_a_container_that_starts_at_a_fallback_agent_gets_its_published_port(self):
