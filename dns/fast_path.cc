@@ -1,5 +1,8 @@
 #include "dns/fast_path.h"
 
+#include "absl/base/optimization.h"
+#include "absl/container/inlined_vector.h"
+#include "base/prefetch.h"
 #include "dns/answer/alias.h"
 #include "dns/answer/handler.h"
 #include "dns/answer/reverse_name.h"
@@ -42,6 +45,39 @@ void FindServices(std::span<ReadQuery* const, kSize> batch, const registry::Snap
     each->service.Find(at_random && (type == RrType::kA || type == RrType::kAaaa));
   }
   for (const ReadQuery* each : batch) each->service.PrefetchRecords(each->query.qtype);
+}
+
+template <typename Object>
+void PrefetchObject(const Object& object) {
+  const auto* const bytes = static_cast<const char*>(static_cast<const void*>(&object));
+  for (size_t offset = 0; offset < sizeof object; offset += ABSL_CACHELINE_SIZE)
+    PrefetchLine(bytes + offset);
+  PrefetchLine(bytes + sizeof object - 1);
+}
+
+// Prefetches what registry::Steer reads first for the steered names of a batch.
+[[gnu::noinline]] void PrefetchSteering(std::span<ReadQuery* const> batch,
+                                        const registry::Snapshot& snapshot) {
+  absl::InlinedVector<const registry::ConfigEntry*, 2 * FastPath::kBatchMax> entries;
+  for (const ReadQuery* each : batch) {
+    if (!each->service.is_steered) continue;
+    const registry::NamedEntries& named = snapshot.entries().Find(each->service.name);
+    for (const registry::EntryKind kind : registry::kSteeringKinds) {
+      const registry::ConfigEntry* const entry = named[kind];
+      if (entry == nullptr) continue;
+      PrefetchObject(*entry);
+      entries.push_back(entry);
+    }
+    if (const registry::ServiceEntry* const service = snapshot.FindService(each->service.name))
+      PrefetchObject(*service);
+  }
+  constexpr size_t kUsualCount = 2;
+  for (const registry::ConfigEntry* entry : entries) {
+    for (size_t i = 0; i < kUsualCount; ++i) {
+      if (i < entry->splits.size()) PrefetchObject(entry->splits[i]);
+      if (i < entry->subsets.size()) PrefetchObject(entry->subsets[i]);
+    }
+  }
 }
 
 }  // namespace
@@ -95,6 +131,7 @@ ReadQuery::Kind FastPath::Classify(ReadQuery& read) const {
   // A quiet agent gets one query at a time, which needs no loops.
   if (batch.size() == 1) return FindServices(batch.first<1>(), snapshot, at_random);
   FindServices(batch, snapshot, at_random);
+  if (snapshot.entries().steering_count() > 0) PrefetchSteering(batch, snapshot);
 }
 
 size_t FastPath::Answer(ReadQuery& read, const AnswerContext& context, MutableOctets reply) {
