@@ -15,9 +15,9 @@
 #include <utility>
 
 #include "agent_settings.h"
-#include "base/container_id.h"
 #include "base/mutex.h"
 #include "connection.h"
+#include "proto/container_id.h"
 #include "proto/discovery.grpc.pb.h"
 
 namespace pharos {

@@ -8,8 +8,8 @@
 #include <string>
 #include <vector>
 
-#include "base/container_id.h"
 #include "net/grpc/peer_address.h"
+#include "proto/container_id.h"
 #include "rpc/validate.h"
 
 namespace pharos::rpc {

@@ -1,5 +1,4 @@
-// Finds the ID of the container that a process runs in. The client library uses it too, so it needs
-// nothing else of base/.
+// Finds the `container_id` of the process for a HoldOpen message. The client library uses it too.
 #pragma once
 
 #include <cstddef>
