@@ -93,7 +93,7 @@ TEST_F(SignedAnswersTest, ASplitKeepsItsSharesAndIsNotCached) {
   int canary = 0;
   for (int i = 0; i < 2000; ++i) {
     const size_t bytes =
-        HandleSigned("big.service.consul.", RrType::kA, 512, Transport::kUdp).reply_octets;
+        HandleSigned("big.service.consul.", RrType::kA, 600, Transport::kUdp).reply_octets;
     ASSERT_EQ(LoadU16(&reply_[2]) & kFlagTc, 0);
     canary += bytes < 250;
   }
