@@ -217,18 +217,17 @@ class Effects(AclTest):
         secured.revoke(server, web)
         self.assert_denied(next, held)
 
-    def test_a_containers_instance_needs_its_permission_when_another_service_has_its_default_id(self):
-        token, requests = make_token(self.server, writes("service", "web") + writes("service", "db")), queue.Queue()
-        neighbor = self.hold(token, holder_address="172.17.0.2", instances=[pb.InstanceSpec(service="web", port=1)])
-        next(neighbor)
-        held = self.hold(token, requests, holder_address="172.17.0.3", instances=[pb.InstanceSpec(service="web")])
-        next(held)
-        neighbor.cancel()
-        until(lambda: list(must(self.server, "GET", "agent/services")) == ["web@172.17.0.3"], "the default ID is free")
-        requests.put(pb.HoldRequest(register=pb.HoldRegister(instance=pb.InstanceSpec(service="db", id="web"))))
-        self.assertTrue(next(held).HasField("done"))
-        secured.set_rules(self.server, token, writes("service", "db"))
-        self.assert_denied(next, held)
+    def test_a_containers_instance_needs_its_permission_until_its_holder_replaces_it(self):
+        for name, services in ("db", ["db", "web"]), ("web", ["db"]):
+            token, requests = make_token(self.server, writes("service", "web") + writes("service", "db")), queue.Queue()
+            held = self.hold(token, requests, holder_address="172.17.0.3", instances=[pb.InstanceSpec(service="web")])
+            next(held)
+            requests.put(pb.HoldRequest(register=pb.HoldRegister(instance=pb.InstanceSpec(service="db", id=name))))
+            self.assertTrue(next(held).HasField("done"))
+            self.assertCountEqual([each["Service"] for each in must(self.server, "GET", "agent/services").values()], services)
+            secured.set_rules(self.server, token, writes("service", "db" if "web" in services else "web"))
+            self.assert_denied(next, held)
+            until(lambda: not must(self.server, "GET", "agent/services"), "the lease has ended")
 
 
 class Rotation(AclTest):
