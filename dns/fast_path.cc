@@ -49,7 +49,7 @@ void FindServices(std::span<ReadQuery* const, kSize> batch, const registry::Snap
 
 template <typename Object>
 void PrefetchObject(const Object& object) {
-  const auto* const bytes = static_cast<const char*>(static_cast<const void*>(&object));
+  const auto* const bytes = reinterpret_cast<const char*>(&object);
   for (size_t offset = 0; offset < sizeof object; offset += ABSL_CACHELINE_SIZE)
     PrefetchLine(bytes + offset);
   PrefetchLine(bytes + sizeof object - 1);
