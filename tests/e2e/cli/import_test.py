@@ -22,7 +22,7 @@ class Import(TwoClusters):
         self.assertEqual(login["Roles"][0]["Name"], "apps")
         must(self.target, "POST", "acl/logout", token=login["SecretID"])
         must(self.target, "PUT", "kv/own", 1)
-        self.assertEqual(self.copy().count(": 0 new, 0 changed, 0 deleted"), 8)
+        self.assertEqual(self.copy().count(": 0 new, 0 changed, 0 deleted"), 9)
         self.assertIn("keys: 0 new, 0 changed, 0 deleted", self.copy("-prune", "-prefix=app/"))
         must(self.source, "DELETE", f"acl/token/{must(self.source, 'GET', 'acl/token/self', token=self.secret)['AccessorID']}")
         self.assertRegex(self.copy("-prune"), r"(?s)Only in the target, and kept: token.*tokens: 0 new, 0 changed, 1 deleted.*keys: 0 new, 0 changed, 1 deleted")

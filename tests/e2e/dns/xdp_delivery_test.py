@@ -49,8 +49,8 @@ class Sizes(DeliveryTest):
         server = self.address(version)
         self.wait_until_taken(server=server)
         with self.udp(server) as asker:
-            asker.send(BIG)  # The router drops the response, and says why.
-        until(lambda: f"mtu {mtu}" in veth.sh(f"ip route get {FAR[version]}"), "the path MTU is known", SECONDS)
+            # The router drops the response, and says why. Any of these datagrams can be lost.
+            until(lambda: asker.send(BIG) and f"mtu {mtu}" in veth.sh(f"ip route get {FAR[version]}"), "the path MTU is known", SECONDS)
         self.assertEqual(wire.Head(self.ask(BIG, server=server)).answers, instances)
 
     def test_an_ipv4_path_mtu_applies_to_the_next_response(self):
