@@ -33,6 +33,7 @@ enum class FaultKind : uint8_t {
   kRestartFailed,
   kProtectionNotEnforced,
   kListenAddress,
+  kCannotListen,
   kAdvertisedAddressLost,
   // A server that does not store its log.
   kLogNotWritten,
@@ -62,6 +63,7 @@ enum class FaultKind : uint8_t {
   kSharedDatacenterName,
   kAclReplication,
   kAclsRefused,
+  kServiceTokenLapsed,
   // Gossip.
   kMissingFromGossip,
   kAddressUnreachable,

@@ -2,6 +2,7 @@ configure_file(input: 'version.h.in', output: 'version.h',
   configuration: {'VERSION': meson.project_version()})
 
 base_lib = static_library('base',
+  'acceptor.cc',
   'cidr.cc',
   'data_file.cc',
   'descriptors.cc',
@@ -74,6 +75,7 @@ base = declare_dependency(link_with: base_lib, include_directories: source_root,
 
 base_test = executable('base_test',
   'blob_test.cc',
+  'acceptor_test.cc',
   'cidr_test.cc',
   'data_file_test.cc',
   'disk_writer_test.cc',

@@ -74,7 +74,8 @@ void AnswerStatusReady(http::Api& api, const AgentApi& agent,
   cluster::CatalogAccess& catalog = api.context().catalog;
   for (const auto& [fault, cause] : CurrentFaults()) {
     // A leader stays only if no server can do better, and deletions must reach it.
-    if (StopsStoring(fault.kind) && !catalog.is_leader())
+    if ((StopsStoring(fault.kind) && !catalog.is_leader()) ||
+        fault.kind == FaultKind::kCannotListen)
       return exchange->Respond(ReadyUnless(fault.title()));
   }
   if (!catalog.has_leader()) return exchange->Respond(ReadyUnless("no leader is known"));

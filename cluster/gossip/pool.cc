@@ -12,6 +12,7 @@
 #include "base/check.h"
 #include "base/fault.h"
 #include "base/log.h"
+#include "base/poll_readable.h"
 #include "base/random.h"
 #include "base/status_macros.h"
 #include "cluster/gossip/keyring_file.h"
@@ -125,20 +126,11 @@ absl::Status Pool::OpenSockets() {
     if (setsockopt(udp_.fd(), SOL_SOCKET, SO_RCVBUF, &size, sizeof size) == 0) break;
   }
   udp_poll_.Init(this, uv_poll_init, loop_.uv(), udp_.fd());
-  uv_poll_start(udp_poll_.get(), UV_READABLE, [](uv_poll_t* poll, int, int) {
-    auto* const pool = static_cast<Pool*>(poll->data);
-    pool->ReadPackets();
-    pool->Flush();
-  });
-  listener_.Init(this, uv_tcp_init, loop_.uv());
-  CHECK(uv_tcp_open(listener_.get(), tcp.Release()) == 0);
-  const int error = uv_listen(listener_.stream(), SOMAXCONN, [](uv_stream_t* listener, int failed) {
-    if (failed == 0) static_cast<Pool*>(listener->data)->AcceptStream();
-  });
-  if (error != 0) {
-    return absl::UnavailableError(
-        absl::StrFormat("cannot listen on tcp %s: %s", address_.ToString(), uv_strerror(error)));
-  }
+  PollReadable<Pool, &Pool::OnReadable>(udp_poll_.get());
+  const std::string name = "tcp " + address_.ToString();
+  RETURN_IF_ERROR(StartListening(tcp, name, SOMAXCONN));
+  acceptor_.emplace(loop_.uv(), std::move(tcp), name, SOMAXCONN,
+                    [this](Socket accepted, const auto&) { AcceptStream(std::move(accepted)); });
   return absl::OkStatus();
 }
 
@@ -184,7 +176,7 @@ void Pool::CloseAll() {
   streams_.clear();
   lookups_.clear();
   udp_poll_.Close();
-  listener_.Close();
+  acceptor_.reset();
   for (const auto& done : std::exchange(leave_done_, {})) done();
 }
 
@@ -201,6 +193,11 @@ bool Pool::IsAllowed(const SocketAddress& from) const {
 }
 
 // Packets.
+
+void Pool::OnReadable() {
+  ReadPackets();
+  Flush();
+}
 
 void Pool::ReadPackets() {
   static thread_local std::array<uint8_t, 64 << 10> buffer;
@@ -399,9 +396,9 @@ void Pool::OpenStream(const Dial& dial) {
   stream.socket->Connect(dial.to, std::move(request));
 }
 
-void Pool::AcceptStream() {
+void Pool::AcceptStream(Socket accepted) {
   auto socket = std::make_unique<StreamSocket>(loop_.uv());
-  if (!socket->Accept(listener_.stream()).ok()) return;
+  if (!socket->Adopt(std::move(accepted)).ok()) return;
   if (incoming_ >= kStreamsMax) {
     ++counters_.streams_refused;
     return;

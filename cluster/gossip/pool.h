@@ -14,6 +14,7 @@
 
 #include "absl/status/status.h"
 #include "absl/status/statusor.h"
+#include "base/acceptor.h"
 #include "base/cidr.h"
 #include "base/data_file.h"
 #include "base/loop.h"
@@ -156,6 +157,7 @@ class Pool {
   void StartSerf();
   void CloseAll();
 
+  void OnReadable();
   void ReadPackets();
   void ReadPacket(const SocketAddress& from, Octets datagram, MonotonicTime now);
   void OnTimer();
@@ -164,7 +166,7 @@ class Pool {
   void Flush();
   void SendPacket(const gossip::SendPacket& packet);
   void OpenStream(const Dial& dial);
-  void AcceptStream();
+  void AcceptStream(Socket accepted);
   // Counts further bytes of a stream's message or answer, and closes the largest incoming streams
   // until all fit in memory. False if this one was closed.
   bool HoldForStream(uint64_t id, size_t bytes);
@@ -221,7 +223,7 @@ class Pool {
 
   Socket udp_;
   UvHandle<uv_poll_t> udp_poll_;
-  UvHandle<uv_tcp_t> listener_;
+  std::optional<Acceptor> acceptor_;
   std::unique_ptr<LoopTimer> timer_, retry_timer_;
   MonotonicTime timer_at_ = MonotonicTime::InfiniteFuture();
   struct Stream {

@@ -34,8 +34,9 @@ void StreamSocket::Fail(absl::Status status) {
   on_read_copy(std::move(status));
 }
 
-absl::Status StreamSocket::Accept(uv_stream_t* listener) {
-  const int error = uv_accept(listener, AsStream(&handle_->tcp));
+absl::Status StreamSocket::Adopt(Socket accepted) {
+  const int error = uv_tcp_open(&handle_->tcp, accepted.fd());
+  if (error == 0) accepted.Release();
   return error == 0 ? absl::OkStatus() : UvError(error);
 }
 

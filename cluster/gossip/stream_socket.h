@@ -13,6 +13,7 @@
 #include "absl/time/time.h"
 #include "base/ip_address.h"
 #include "base/loop.h"
+#include "base/socket.h"
 #include "cluster/gossip/stream.h"
 
 namespace pharos::gossip {
@@ -26,7 +27,7 @@ class StreamSocket {
   StreamSocket& operator=(const StreamSocket&) = delete;
 
   // Takes the connection that waits at a listener.
-  absl::Status Accept(uv_stream_t* listener);
+  absl::Status Adopt(Socket accepted);
   // Connects, sends `octets`, then reads.
   void Connect(const SocketAddress& to, std::string octets);
   void Read();

@@ -7,7 +7,7 @@
 #include <functional>
 #include <utility>
 
-#include "base/check.h"
+#include "base/poll_readable.h"
 #include "base/uv_handle.h"
 
 namespace pharos::dns {
@@ -36,10 +36,7 @@ class ReadPoll {
       return;
     }
     uv_idle_stop(idle_.get());
-    // After an error on the socket, libuv stops polling.
-    CHECK(uv_poll_start(poll_.get(), UV_READABLE, [](uv_poll_t* poll, int, int) {
-            static_cast<ReadPoll*>(poll->data)->read_();
-          }) == 0);
+    PollReadable<ReadPoll, &ReadPoll::Read>(poll_.get());
   }
 
   // There are no more calls afterwards. It must come before the socket is closed.
@@ -49,6 +46,8 @@ class ReadPoll {
   }
 
  private:
+  void Read() { read_(); }
+
   uv_loop_t* const loop_;
   const std::function<void()> read_;
   UvHandle<uv_poll_t> poll_;

@@ -7,6 +7,8 @@
 #include <optional>
 #include <utility>
 
+#include "base/check.h"
+
 namespace pharos::dns {
 namespace {
 

@@ -11,6 +11,7 @@
 
 #include "absl/strings/str_format.h"
 #include "base/check.h"
+#include "base/status_macros.h"
 #include "base/uv_handle.h"
 #include "dns/transport/encryption.h"
 #include "dns/transport/framing.h"
@@ -102,7 +103,6 @@ TcpListener::TcpListener(uv_loop_t* loop, QueryHandler& handler, const TcpLimits
       read_buffer_(kReadBufferOctets),
       reply_buffer_(kMessageOctetsMax) {
   counters_.transport = transport;
-  listening_.Init(this, uv_tcp_init, loop);
 }
 
 TcpListener::~TcpListener() {
@@ -112,32 +112,23 @@ TcpListener::~TcpListener() {
 }
 
 absl::Status TcpListener::Listen(Socket socket) {
-  const SocketAddress address = bound_ = BoundAddress(socket);
+  bound_ = BoundAddress(socket);
   // Accepted sockets inherit it.
   setsockopt(socket.fd(), IPPROTO_TCP, TCP_NOTSENT_LOWAT, &kKernelUnsentBytes,
              sizeof kKernelUnsentBytes);
-  int error = uv_tcp_open(listening_.get(), socket.fd());
-  if (error == 0) {
-    socket.Release();
-    error = uv_listen(listening_.stream(), kBacklog, [](uv_stream_t* stream, int status) {
-      if (status == 0) static_cast<TcpListener*>(stream->data)->Accept();
-    });
-  }
-  if (error == 0) return absl::OkStatus();
-  return absl::UnavailableError(
-      absl::StrFormat("cannot listen on tcp %s: %s", address.ToString(), uv_strerror(error)));
+  const std::string name = "tcp " + bound_.ToString();
+  RETURN_IF_ERROR(StartListening(socket, name, kBacklog));
+  acceptor_.emplace(loop_, std::move(socket), name, kBacklog,
+                    std::bind_front(&TcpListener::Accept, this));
+  return absl::OkStatus();
 }
 
-int TcpListener::descriptor() const {
-  uv_os_fd_t fd = -1;
-  if (listening_) uv_fileno(reinterpret_cast<const uv_handle_t*>(listening_.get()), &fd);
-  return fd;
-}
+int TcpListener::descriptor() const { return acceptor_ ? acceptor_->fd() : -1; }
 
 bool TcpListener::Drain() {
   const MonotonicTime now = MonotonicTime::Now();
-  if (listening_) reads_until_ = now + kDrainReadsMax;
-  listening_.Close();
+  if (acceptor_) reads_until_ = now + kDrainReadsMax;
+  acceptor_.reset();
   const std::vector<Connection*> open(by_activity_.begin(), by_activity_.end());
   for (Connection* connection : open) {
     if (!IsInUse(*connection)) {
@@ -159,7 +150,7 @@ bool TcpListener::IsInUse(const Connection& connection) const {
   return ioctl(fd, FIONREAD, &unread) == 0 && unread > 0;
 }
 
-void TcpListener::Accept() {
+void TcpListener::Accept(Socket socket, const sockaddr_storage& peer) {
   if (connections_.size() >= limits_.connections_max) CloseLongestIdle();
   auto* connection = new Connection;
   connection->listener = this;
@@ -177,14 +168,9 @@ void TcpListener::Accept() {
   counters_.accepted.Add();
   counters_.open.Set(connections_.size());
   Touch(*connection);
-  if (uv_accept(listening_.stream(), connection->stream()) != 0) {
-    Close(*connection);
-    return;
-  }
+  if (uv_tcp_open(&connection->handle, socket.fd()) != 0) return Close(*connection);
+  socket.Release();
   uv_tcp_nodelay(&connection->handle, 1);
-  sockaddr_storage peer{};
-  int size = sizeof peer;
-  uv_tcp_getpeername(&connection->handle, reinterpret_cast<sockaddr*>(&peer), &size);
   connection->client = SocketAddress::FromSockaddr(peer);
   const bool room = MakeRoomFor(connection->client.ip);
   clients_.Add(connection->client.ip);

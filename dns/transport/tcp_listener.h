@@ -15,6 +15,7 @@
 #include "absl/container/flat_hash_map.h"
 #include "absl/container/flat_hash_set.h"
 #include "absl/status/status.h"
+#include "base/acceptor.h"
 #include "base/counter.h"
 #include "base/loop.h"
 #include "base/socket.h"
@@ -72,7 +73,7 @@ class TcpListener : public SocketListener {
   struct Connection;
   struct PendingWrite;
 
-  void Accept();
+  void Accept(Socket socket, const sockaddr_storage& peer);
   // Never on a plain port, which the proxy's own machine uses too.
   bool IsTrustedProxy(const IpAddress& peer) const;
   // Makes room for one more connection of `client`; false if there is none.
@@ -122,7 +123,7 @@ class TcpListener : public SocketListener {
   QueryHandler& handler_;
   const TcpLimits limits_;
   Encryption* const encryption_;  // Null for plain TCP.
-  UvHandle<uv_tcp_t> listening_;
+  std::optional<Acceptor> acceptor_;
   SocketAddress bound_;
   LoopTimer sweep_;
   bool is_sweeping_ = false;

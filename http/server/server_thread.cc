@@ -1,10 +1,14 @@
 #include "http/server/server_thread.h"
 
+#include <fcntl.h>
+
 #include <algorithm>
+#include <functional>
 #include <utility>
 
 #include "absl/strings/str_format.h"
 #include "base/check.h"
+#include "base/status_macros.h"
 #include "base/times.h"
 #include "base/uv_handle.h"
 
@@ -64,18 +68,6 @@ void ConnectionCounts::SetPerClientMax(int max) {
 }
 
 // Deleted by libuv's close callback.
-struct ServerThread::Listener {
-  ServerThread* thread;
-  bool is_pipe;
-  bool tls;
-  union {
-    uv_handle_t handle;
-    uv_stream_t stream;
-    uv_tcp_t tcp;
-    uv_pipe_t pipe;
-  };
-};
-
 ServerThread::ServerThread(Loop& loop, const ServerOptions& options, ConnectionCounts& counts,
                            std::unique_ptr<ThreadHandler> handler)
     : loop_(loop),
@@ -87,9 +79,8 @@ ServerThread::ServerThread(Loop& loop, const ServerOptions& options, ConnectionC
 
 ServerThread::~ServerThread() {
   mailbox_->Close();
-  for (Listener* listener : listeners_) {
-    CloseAndDelete<Listener>(&listener->handle);
-  }
+  acceptors_.clear();
+  socket_files_.clear();
   std::vector<Connection*> open;
   for (const auto& [id, connection] : connections_) open.push_back(connection);
   for (Connection* connection : open) connection->Close();
@@ -97,52 +88,45 @@ ServerThread::~ServerThread() {
 }
 
 absl::Status ServerThread::Listen(Socket socket, bool tls) {
-  const SocketAddress address = BoundAddress(socket);
-  auto* listener = new Listener{.thread = this, .is_pipe = false, .tls = tls, .handle = {}};
-  CHECK(uv_tcp_init(loop_.uv(), &listener->tcp) == 0);
-  const int error = uv_tcp_open(&listener->tcp, socket.fd());
-  if (error == 0) socket.Release();
-  return StartAccepting(*listener, error, "tcp " + address.ToString());
+  const std::string name = "tcp " + BoundAddress(socket).ToString();
+  return StartAccepting(std::move(socket), name, tls);
 }
 
 absl::Status ServerThread::ListenUnix(const std::string& path, bool tls) {
-  auto* listener = new Listener{.thread = this, .is_pipe = true, .tls = tls, .handle = {}};
-  CHECK(uv_pipe_init(loop_.uv(), &listener->pipe, 0) == 0);
-  return StartAccepting(*listener, uv_pipe_bind(&listener->pipe, path.c_str()),
-                        "unix socket " + path);
-}
-
-absl::Status ServerThread::StartAccepting(Listener& listener, int error, const std::string& name) {
-  listener.handle.data = &listener;
-  listeners_.push_back(&listener);
-  if (error == 0) {
-    error = uv_listen(&listener.stream, kBacklog, [](uv_stream_t* stream, int status) {
-      auto& self = *static_cast<Listener*>(stream->data);
-      if (status == 0) self.thread->Accept(self);
-    });
-  }
-  if (error == 0) return absl::OkStatus();
+  const std::string name = "unix socket " + path;
+  uv_pipe_t* const file = socket_files_.emplace_back().Init(this, uv_pipe_init, loop_.uv(), 0);
+  uv_os_fd_t fd = -1;
+  int error = uv_pipe_bind(file, path.c_str());
+  if (error == 0) error = uv_fileno(reinterpret_cast<uv_handle_t*>(file), &fd);
+  if (error == 0) return StartAccepting(Socket(fcntl(fd, F_DUPFD_CLOEXEC, 0)), name, tls);
   return absl::UnavailableError(
       absl::StrFormat("cannot listen on %s: %s", name, uv_strerror(error)));
 }
 
-void ServerThread::Accept(Listener& listener) {
-  auto* connection = new Connection(*this, ++last_id_, listener.is_pipe, listener.tls);
+absl::Status ServerThread::StartAccepting(Socket socket, const std::string& name, bool tls) {
+  RETURN_IF_ERROR(StartListening(socket, name, kBacklog));
+  acceptors_.emplace_back(loop_.uv(), std::move(socket), name, kBacklog,
+                          std::bind_front(&ServerThread::Accept, this, tls));
+  return absl::OkStatus();
+}
+
+void ServerThread::Accept(bool tls, Socket socket, const sockaddr_storage& peer) {
+  const bool is_pipe = peer.ss_family == AF_UNIX;
+  auto* connection = new Connection(*this, ++last_id_, is_pipe, tls);
   if (!std::exchange(is_sweeping_, true))
     sweep_.Every(SweepInterval(options_), [this] { Sweep(); });
   connections_.emplace(connection->id(), connection);
-  if (uv_accept(&listener.stream, connection->stream()) != 0) {
+  auto* const tcp = reinterpret_cast<uv_tcp_t*>(connection->stream());
+  auto* const pipe = reinterpret_cast<uv_pipe_t*>(connection->stream());
+  if ((is_pipe ? uv_pipe_open(pipe, socket.fd()) : uv_tcp_open(tcp, socket.fd())) != 0) {
     connections_.erase(connection->id());
     CloseAndDelete<Connection>(connection->stream());
     return;
   }
+  socket.Release();
   std::optional<IpAddress> client;
-  if (!listener.is_pipe) {
-    auto* tcp = reinterpret_cast<uv_tcp_t*>(connection->stream());
+  if (!is_pipe) {
     uv_tcp_nodelay(tcp, 1);
-    sockaddr_storage peer{};
-    int size = sizeof peer;
-    uv_tcp_getpeername(tcp, reinterpret_cast<sockaddr*>(&peer), &size);
     const SocketAddress address = SocketAddress::FromSockaddr(peer);
     connection->set_peer(address.ToString());
     client = address.ip;

@@ -5,6 +5,7 @@
 
 #include <array>
 #include <atomic>
+#include <list>
 #include <memory>
 #include <string>
 #include <string_view>
@@ -12,6 +13,7 @@
 
 #include "absl/container/flat_hash_map.h"
 #include "absl/container/flat_hash_set.h"
+#include "base/acceptor.h"
 #include "base/clock.h"
 #include "base/counter.h"
 #include "base/ip_address.h"
@@ -103,10 +105,8 @@ class ServerThread {
   bool IsNearConnectionLimit(const Connection& connection);
 
  private:
-  struct Listener;
-  // Takes ownership of `listener`. `error` is libuv's, from giving it its socket.
-  absl::Status StartAccepting(Listener& listener, int error, const std::string& name);
-  void Accept(Listener& listener);
+  absl::Status StartAccepting(Socket socket, const std::string& name, bool tls);
+  void Accept(bool tls, Socket socket, const sockaddr_storage& peer);
   // Makes room for who has just come; false when all of this thread's are at work.
   bool CloseLongestIdle();
   void Sweep();
@@ -117,7 +117,9 @@ class ServerThread {
   ConnectionCounts& counts_;
   std::unique_ptr<ThreadHandler> handler_;
   TlsSource* tls_ = nullptr;
-  std::vector<Listener*> listeners_;
+  std::list<Acceptor> acceptors_;
+  // libuv removes the file of a Unix socket when its handle is closed.
+  std::list<UvHandle<uv_pipe_t>> socket_files_;
   absl::flat_hash_map<uint64_t, Connection*> connections_;
   // Those of them beyond the bounds, which are told so and not counted.
   absl::flat_hash_set<uint64_t> refused_;

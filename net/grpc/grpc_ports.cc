@@ -14,10 +14,11 @@
 #include <utility>
 
 #include "absl/strings/str_format.h"
+#include "base/acceptor.h"
 #include "base/fault.h"
 #include "base/log.h"
+#include "base/status_macros.h"
 #include "base/times.h"
-#include "base/uv_handle.h"
 #include "net/grpc/arriving_messages.h"
 #include "net/grpc/first_octet.h"
 #include "net/grpc/handshake_queue.h"
@@ -29,9 +30,6 @@ constexpr uint8_t kTlsHandshake = 22;  // RFC 8446 section 5.1; HTTP/2 begins wi
 constexpr int kBacklog = 4096;
 // A connection keeps its read buffer, which would grow to 4 MiB.
 constexpr int kReadBufferBytesMax = 64 << 10;
-constexpr absl::Duration kRetry = absl::Milliseconds(200);
-// Taken in one go, before the other ports have their turn.
-constexpr int kAtOnce = 1024;
 constexpr absl::Duration kHandshakePoll = absl::Milliseconds(1);
 // A client is asked by TCP's own keepalive (RFC 9293 section 3.8.4) after so many seconds without a
 // word. Kernels answer for programs that are busy, and a machine that has started again says at
@@ -52,15 +50,15 @@ void SetTcpOptions(int fd, absl::Duration silence_max) {
 
 }  // namespace
 
-using Acceptor = grpc::experimental::ExternalConnectionAcceptor;
+using GrpcAcceptor = grpc::experimental::ExternalConnectionAcceptor;
 
 struct GrpcPorts::Port {
-  GrpcPorts* ports = nullptr;
-  Socket socket;
+  std::string name;
+  Socket socket;  // Until Start.
   std::shared_ptr<grpc::ServerCredentials> credentials;
-  std::unique_ptr<Acceptor> acceptor;
-  std::unique_ptr<Acceptor> plain;  // For who begins without TLS; null: there is one way.
-  UvHandle<uv_poll_t> readable;
+  std::unique_ptr<GrpcAcceptor> acceptor;
+  std::unique_ptr<GrpcAcceptor> plain;  // For who begins without TLS; null: there is one way.
+  std::optional<Acceptor> listening;
 };
 
 GrpcPorts::GrpcPorts(Loop& loop, Options options)
@@ -70,12 +68,10 @@ GrpcPorts::GrpcPorts(Loop& loop, Options options)
 
 GrpcPorts::~GrpcPorts() {
   loop_.PostAndWait([this] {
-    if (retry_ == nullptr) return;
-    retry_.reset();
     first_octet_.reset();
     handshake_timer_.reset();
     handshakes_.reset();
-    for (const auto& port : ports_) port->readable.Close();
+    for (const auto& port : ports_) port->listening.reset();
   });
 }
 
@@ -83,13 +79,10 @@ absl::Status GrpcPorts::Add(Socket bound,
                             const std::shared_ptr<grpc::ServerCredentials>& credentials,
                             grpc::ServerBuilder& builder,
                             const std::shared_ptr<grpc::ServerCredentials>& plain) {
-  if (listen(bound.fd(), kBacklog) != 0) {
-    return absl::UnavailableError(absl::StrFormat("cannot listen on %s: %s",
-                                                  BoundAddress(bound).ToString(),
-                                                  std::generic_category().message(errno)));
-  }
+  const std::string name = BoundAddress(bound).ToString();
+  RETURN_IF_ERROR(StartListening(bound, name, kBacklog));
   Port& port = *ports_.emplace_back(std::make_unique<Port>());
-  port.ports = this;
+  port.name = name;
   port.socket = std::move(bound);
   const auto accept = [&builder](const std::shared_ptr<grpc::ServerCredentials>& by) {
     return builder.experimental().AddExternalConnectionAcceptor(
@@ -104,70 +97,42 @@ absl::Status GrpcPorts::Add(Socket bound,
 
 void GrpcPorts::Start() {
   loop_.PostAndWait([this] {
-    retry_ = std::make_unique<LoopTimer>(loop_.uv());
     first_octet_ = std::make_unique<FirstOctet>(
         loop_.uv(), std::min(options_.first_byte_timeout, FirstOctet::kPatience));
     handshake_timer_ = std::make_unique<LoopTimer>(loop_.uv());
     handshakes_ = std::make_unique<HandshakeQueue>();
     for (const auto& port : ports_) {
-      port->readable.Init(port.get(), uv_poll_init, loop_.uv(), port->socket.fd());
+      port->listening.emplace(loop_.uv(), std::move(port->socket), port->name, kBacklog,
+                              std::bind_front(&GrpcPorts::Accept, this, std::cref(*port)));
     }
-    Watch();
   });
 }
 
-void GrpcPorts::Watch() {
-  for (const auto& port : ports_) {
-    uv_poll_start(port->readable.get(), UV_READABLE, [](uv_poll_t* readable, int, int) {
-      Port& waiting = *static_cast<Port*>(readable->data);
-      waiting.ports->Accept(waiting);
-    });
+void GrpcPorts::Accept(const Port& port, Socket client, const sockaddr_storage& peer) {
+  const IpAddress address = SocketAddress::FromSockaddr(peer).ip;
+  if (options_.admits && !options_.admits(address)) {
+    ++refused_;
+    PHAROS_LOG(kWarn, "grpc",
+               "Refused a connection from %s: no member of the gossip pool has this address. Set "
+               "verify_incoming to authenticate by certificate instead",
+               address.ToString());
+    return;
   }
-}
-
-void GrpcPorts::Accept(Port& port) {
-  bool recounted = false;
-  for (int i = 0; i < kAtOnce; ++i) {
-    sockaddr_storage from{};
-    socklen_t size = sizeof from;
-    Socket client(accept4(port.socket.fd(), reinterpret_cast<sockaddr*>(&from), &size,
-                          SOCK_NONBLOCK | SOCK_CLOEXEC));
-    if (client.fd() < 0) {
-      const int error = errno;
-      if (error == EAGAIN || error == EWOULDBLOCK) return;
-      if (error == EINTR || error == ECONNABORTED) continue;
-      // Who is not taken waits in the kernel's queue, and would wake this thread without end.
-      PHAROS_LOG(kWarn, "grpc", "Cannot accept gRPC connections for the moment: %s",
-                 std::generic_category().message(error));
-      for (const auto& each : ports_) uv_poll_stop(each->readable.get());
-      retry_->Once(kRetry, [this] { Watch(); });
-      return;
-    }
-    const IpAddress address = SocketAddress::FromSockaddr(from).ip;
-    if (options_.admits && !options_.admits(address)) {
-      ++refused_;
-      PHAROS_LOG(kWarn, "grpc",
-                 "Refused a connection from %s: no member of the gossip pool has this address. Set "
-                 "verify_incoming to authenticate by certificate instead",
-                 address.ToString());
-      continue;
-    }
-    if (!Admit(client, address, recounted)) {
-      ++refused_;
-      continue;
-    }
-    ++accepted_;
-    SetTcpOptions(client.fd(), options_.silence_max);
-    LimitArrivals(client.fd(), {.client = address.ToString(),
-                                .message_bytes_max = options_.message_bytes_max,
-                                .has_exempt_calls = options_.has_exempt_calls});
-    if (port.plain == nullptr && !options_.take_other) {
-      HandOn(port, std::move(client), std::nullopt);
-    } else {
-      first_octet_->Await(std::move(client), [this, &port](Socket spoken, uint8_t first) {
-        HandOn(port, std::move(spoken), first);
-      });
-    }
+  if (!Admit(client, address)) {
+    ++refused_;
+    return;
+  }
+  ++accepted_;
+  SetTcpOptions(client.fd(), options_.silence_max);
+  LimitArrivals(client.fd(), {.client = address.ToString(),
+                              .message_bytes_max = options_.message_bytes_max,
+                              .has_exempt_calls = options_.has_exempt_calls});
+  if (port.plain == nullptr && !options_.take_other) {
+    HandOn(port, std::move(client), std::nullopt);
+  } else {
+    first_octet_->Await(std::move(client), [this, &port](Socket spoken, uint8_t first) {
+      HandOn(port, std::move(spoken), first);
+    });
   }
 }
 
@@ -176,8 +141,8 @@ void GrpcPorts::HandOn(const Port& port, Socket client, std::optional<uint8_t> f
     if (options_.take_other && options_.is_other(*first))
       return options_.take_other(std::move(started));
     const bool tls = port.plain == nullptr || first == kTlsHandshake;
-    Acceptor::NewConnectionParameters taken;
-    taken.listener_fd = port.socket.fd();
+    GrpcAcceptor::NewConnectionParameters taken;
+    taken.listener_fd = port.listening->fd();
     taken.fd = started.Release();
     (tls ? port.acceptor : port.plain)->HandleNewConnection(&taken);
   });
@@ -194,7 +159,7 @@ void GrpcPorts::StartHandshakes() {
   handshake_timer_->Once(kHandshakePoll, [this] { StartHandshakes(); });
 }
 
-bool GrpcPorts::Admit(const Socket& client, const IpAddress& address, bool& recounted) {
+bool GrpcPorts::Admit(const Socket& client, const IpAddress& address) {
   const MutexLock lock(mutex_);
   if (!connections_.ok()) return true;
   OpenConnections& open = *connections_;
@@ -203,7 +168,9 @@ bool GrpcPorts::Admit(const Socket& client, const IpAddress& address, bool& reco
   const auto has_too_many = [&] {
     return per_client_max > 0 && open.count(address) >= per_client_max;
   };
-  if ((is_full() || has_too_many()) && !std::exchange(recounted, true)) open.RemoveClosed();
+  const uint64_t turn_ms = uv_now(loop_.uv());
+  if ((is_full() || has_too_many()) && std::exchange(recounted_ms_, turn_ms) != turn_ms)
+    open.RemoveClosed();
   if (is_full()) {
     PHAROS_LOG(kWarn, "grpc",
                "Refused a gRPC client: %d are connected, and the remaining file descriptors "

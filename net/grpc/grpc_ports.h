@@ -76,18 +76,17 @@ class GrpcPorts {
  private:
   struct Port;
 
-  void Watch();
-  void Accept(Port& port);
+  void Accept(const Port& port, Socket client, const sockaddr_storage& peer);
   // `first` is nullopt if the port has only one protocol.
   void HandOn(const Port& port, Socket client, std::optional<uint8_t> first);
   void StartHandshakes();
-  // Counts the connection, or logs which limit refuses it. `recounted` spares a burst of refused
-  // clients all but one recount.
-  bool Admit(const Socket& client, const IpAddress& address, bool& recounted);
+  // Counts the connection, or logs which limit refuses it.
+  bool Admit(const Socket& client, const IpAddress& address);
 
   const Options options_;
   std::vector<std::unique_ptr<Port>> ports_;
-  std::unique_ptr<LoopTimer> retry_, handshake_timer_;
+  std::unique_ptr<LoopTimer> handshake_timer_;
+  uint64_t recounted_ms_ = 0;  // A burst of refused clients causes one recount.
   std::unique_ptr<HandshakeQueue> handshakes_;
   std::unique_ptr<FirstOctet> first_octet_;
   std::atomic<uint64_t> accepted_{0}, refused_{0};
