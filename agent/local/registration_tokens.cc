@@ -4,6 +4,7 @@
 
 #include "absl/strings/str_format.h"
 #include "agent/local/registration.h"
+#include "base/fault.h"
 #include "base/log.h"
 #include "registry/records.h"
 
@@ -205,6 +206,23 @@ bool RegistrationTokens::Review::MayRemove(const RecordKey& key,
   // Without node:write, the servers also refuse to remove what is not there. That is no fault.
   Note(key, IsInCatalog(entry_, key) ? missing : "");
   return missing.empty();
+}
+
+void RegistrationTokens::Review::ReportLapsedToken() {
+  absl::Status lapsed;
+  // A server keeps its services when it stops, and a lease ends with its token.
+  if (author_ && !lacks_token_ && catalog_.acl().index() != 0) {
+    for (const auto& [id, service] : tokens_.state_.services) {
+      if (service.source == Source::kLease || acl::FindService(entry_, id) == nullptr) continue;
+      const std::string missing =
+          CheckToken(tokens_.TokenOf(service), acl::Resource::kService, service.definition.name);
+      if (missing.empty()) continue;
+      lapsed = absl::PermissionDeniedError(absl::StrFormat("service \"%s\": %s", id, missing));
+      break;
+    }
+  }
+  if (std::exchange(tokens_.has_lapsed_token_, !lapsed.ok()) || !lapsed.ok())
+    ReportFault(FaultKind::kServiceTokenLapsed, lapsed);
 }
 
 }  // namespace pharos::agent

@@ -31,6 +31,8 @@ class RegistrationTokens {
     bool MayRegister(const LocalService& service, const catalog::v1::Service& record);
     bool MayRegister(const catalog::v1::HealthCheck& check);
     bool MayRemove(const RecordKey& key, const catalog::v1::Command& removal);
+    // Reports a service that is in the catalog, but that its token could not register again.
+    void ReportLapsedToken();
 
    private:
     // Both return what is missing; empty if nothing is.
@@ -72,6 +74,7 @@ class RegistrationTokens {
   std::string WhyRefused(const std::string& service_id) const;
   // The same of one that is refused, with their number; empty if none is.
   std::string DescribeRefusals() const;
+  bool has_lapsed_token() const { return has_lapsed_token_; }
   // Neither this agent nor the catalog has the record.
   void Forget(const RecordKey& key) { refusals_.erase(key); }
 
@@ -86,6 +89,7 @@ class RegistrationTokens {
   const acl::AccessControl* const access_;
   const LocalState& state_;
   const bool is_server_;
+  bool has_lapsed_token_ = false;
   std::set<std::string> used_;
   size_t used_max_ = kSpareTokens;
   bool has_changed_ = false;  // Since the last Refresh, as are the next two.

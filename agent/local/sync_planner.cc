@@ -302,6 +302,7 @@ SyncPlanner::Plan SyncPlanner::Next(const registry::Snapshot& before,
     while (sends_batch && !queued_.empty()) {
       Send(queued_, std::numeric_limits<size_t>::max(), entry, review);
     }
+    if (has_new_tokens || tokens_.has_lapsed_token()) review.ReportLapsedToken();
   }
 
   plan_.next = std::min(retry_at_, repair_at_);

@@ -35,6 +35,18 @@ class LeaseTokens(unittest.TestCase):
         self.assertEqual(self.driver("close"), "OK")
         self.assertEqual([call(self.client, "PUT", path + "false", token=token)[0] for token in ("", self.token)], [403, 200])
 
+    def test_status_warns_of_another_service_whose_token_is_deleted(self):
+        def warns():
+            return 'service "db": its token does not exist' in self.client.cli("status", f"-token={MANAGER}", one_line=True)[1]
+        for _ in range(2):
+            token = secured.make_token(self.server, secured.writes("service", "db"), self.client)
+            secured.must(self.client, "PUT", "agent/service/register", {"Name": "db"}, token)
+            until(lambda: not warns(), "a valid token ends the warning")
+            secured.revoke(self.server, token)
+            until(warns, "status names the service")
+        secured.must(self.client, "PUT", "agent/service/deregister/db")
+        until(lambda: not warns(), "the warning ends with the service")
+
 
 if __name__ == "__main__":
     namespace.enter()
