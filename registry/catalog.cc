@@ -41,11 +41,12 @@ struct ComparedChecks {
     for (const HealthCheck* check : is) {
       worst = std::max(worst, check->status);
       has_other |= IsInOtherState(*check);
+      is_drained |= Drains(*check);
     }
     identical = std::ranges::equal(was, is);
     same_statuses = identical || std::ranges::equal(was, is, [](const auto* a, const auto* b) {
                       return a->id == b->id && a->status == b->status &&
-                             IsInOtherState(*a) == IsInOtherState(*b);
+                             IsInOtherState(*a) == IsInOtherState(*b) && Drains(*a) == Drains(*b);
                     });
   }
   // In another state than Health has.
@@ -53,8 +54,12 @@ struct ComparedChecks {
     return check.status == Health::kWarning && !OtherState(check.definition.get()).empty();
   }
 
-  Health worst = Health::kPassing;  // After the change, as is has_other.
-  bool has_other = false;
+  static bool Drains(const HealthCheck& check) {
+    return check.status == Health::kCritical && IsMaintenance(check);
+  }
+
+  Health worst = Health::kPassing;  // After the change, as are has_other and is_drained.
+  bool has_other = false, is_drained = false;
   bool identical = false, same_statuses = false;
 };
 
@@ -335,7 +340,10 @@ void Catalog::UpdateInstances(uint64_t index, const NodeEntry& before, const Nod
     }
     UpdateAddress(was == nullptr ? nullptr : was->get(), is);
     Ref<const Instance> instance;
-    if (is != nullptr) instance = MakeInstance(node, *is, std::max(of_node.worst, own.worst));
+    if (is != nullptr) {
+      instance = MakeInstance(node, *is, std::max(of_node.worst, own.worst),
+                              of_node.is_drained || own.is_drained);
+    }
     if (instance && (of_node.has_other || own.has_other)) {
       instance = WithWeight(*instance, kOtherStateWeight);
     }

@@ -41,7 +41,7 @@ bool HasHostName(const Instance& instance) { return !instance.dns.name_wire.empt
 
 TreeEntry MakeEntry(const Instance& instance, uint64_t weight) {
   const LocalityView locality = LocalityOf(instance);
-  return {.place = PlaceOf(instance.health, locality.region, locality.zone),
+  return {.place = PlaceOf(instance.tier, locality.region, locality.zone),
           .instance = &instance,
           .weight_sum = static_cast<uint32_t>(std::min(weight, kRecordWeightMax)),
           .v4 = instance.dns.v4};
@@ -68,7 +68,7 @@ void ChangeEntry(SelectionTree& tree, const Instance& instance, uint64_t weight,
   }
 }
 
-// The instance that stands for a record, and the weight of all with its record and health.
+// The instance that stands for a record, and the weight of all with its record and tier.
 struct Representative {
   const Instance* instance = nullptr;
   uint64_t weight = 0;
@@ -92,16 +92,15 @@ void ChangeMember(SelectionTree& tree, KeyFor key_for, const Instance& instance,
   const auto find_representative = [&]() -> Representative {
     const auto first = find([](const Instance&) { return false; });
     if (first.element == nullptr || key_for(*first.element->instance) != key) return {};
-    const Health health = first.element->instance->health;
-    const auto last = find([health](const Instance& other) { return other.health <= health; });
+    const Tier tier = first.element->instance->tier;
+    const auto last = find([tier](const Instance& other) { return other.tier <= tier; });
     return {first.element->instance,
             tree.members.WeightBefore(last.position) - tree.members.WeightBefore(first.position)};
   };
 
   const Representative before = find_representative();
   const size_t position = find([&instance](const Instance& other) {
-                            if (other.health != instance.health)
-                              return other.health < instance.health;
+                            if (other.tier != instance.tier) return other.tier < instance.tier;
                             return Compare(KeyOf(other), KeyOf(instance)) < 0;
                           }).position;
   if (add) {
@@ -154,11 +153,11 @@ class TreeBuilder {
     }
     if (keyed.empty()) return {};
     const auto key_of = [&](Keyed each) { return *key_for(*instances_[each.index]); };
-    const auto health_of = [this](Keyed each) { return instances_[each.index]->health; };
+    const auto tier_of = [this](Keyed each) { return instances_[each.index]->tier; };
     std::ranges::sort(keyed, [&](Keyed a, Keyed b) {
       if (a.hash != b.hash) return a.hash < b.hash;
-      return std::tuple(key_of(a), health_of(a), a.index) <
-             std::tuple(key_of(b), health_of(b), b.index);
+      return std::tuple(key_of(a), tier_of(a), a.index) <
+             std::tuple(key_of(b), tier_of(b), b.index);
     });
     std::vector<std::optional<uint64_t>> weights(instances_.size());
     std::vector<TreeMember> members;
@@ -168,7 +167,7 @@ class TreeBuilder {
       if (each.hash != first.hash || key_of(each) != key_of(first)) first = each;
       const Instance* const instance = instances_[each.index];
       members.push_back({instance, each.hash, instance->srv_weight});
-      if (health_of(each) != health_of(first)) continue;
+      if (tier_of(each) != tier_of(first)) continue;
       weights[first.index] = weights[first.index].value_or(0) + instance->srv_weight;
     }
     SelectionTree tree = Select([&weights](uint32_t i) { return weights[i]; });
@@ -195,8 +194,8 @@ Selection MakeSubset(SelectionTree tree, const Selection& everyone) {
 
 }  // namespace
 
-Place PlaceOf(Health health, std::string_view region, std::string_view zone) {
-  return static_cast<Place>(health) * kPlacesInHealth + HashLocality(region) * kPlacesInRegion +
+Place PlaceOf(Tier tier, std::string_view region, std::string_view zone) {
+  return static_cast<Place>(tier) * kPlacesInTier + HashLocality(region) * kPlacesInRegion +
          HashLocality(zone);
 }
 

@@ -137,7 +137,7 @@ class SeenKeys {
   absl::flat_hash_map<Key, uint32_t> many_;
 };
 
-// Adds the positions that give a new key, by health. One that stands for several instances weighs
+// Adds the positions that give a new key, by tier. One that stands for several instances weighs
 // as much as they do together.
 template <typename KeyOf>
 Selection SelectDistinct(const InstanceList& instances, const std::vector<uint32_t>& positions,
@@ -145,11 +145,11 @@ Selection SelectDistinct(const InstanceList& instances, const std::vector<uint32
   using Key = typename decltype(key_of(instances[0]))::value_type;
   Selection::Parts parts;
   SeenKeys<Key> seen;
-  for (const Health health : {Health::kPassing, Health::kWarning, Health::kCritical}) {
-    const auto first_of_health = static_cast<uint32_t>(parts.positions.size());
+  for (const Tier tier : {Tier::kPassing, Tier::kWarning, Tier::kCritical, Tier::kDrained}) {
+    const auto first_of_tier = static_cast<uint32_t>(parts.positions.size());
     for (const uint32_t position : positions) {
       const Instance& instance = instances[position];
-      if (instance.health != health) continue;
+      if (instance.tier != tier) continue;
       const std::optional<Key> key = key_of(instance);
       if (!key) continue;
       const auto [number, is_new] = seen.Add(*key);
@@ -159,11 +159,12 @@ Selection SelectDistinct(const InstanceList& instances, const std::vector<uint32
         continue;
       }
       parts.merged = true;
-      if (number >= first_of_health) parts.weights[number] += instance.srv_weight;
+      if (number >= first_of_tier) parts.weights[number] += instance.srv_weight;
     }
     const auto count = static_cast<uint32_t>(parts.positions.size());
-    if (health == Health::kPassing) parts.passing_count = count;
-    if (health != Health::kCritical) parts.healthy_count = count;
+    if (tier == Tier::kPassing) parts.passing_count = count;
+    if (tier == Tier::kWarning) parts.healthy_count = count;
+    if (tier == Tier::kCritical) parts.undrained_count = count;
   }
   KeepDifferentWeights(parts.weights);
   return pool.Make(parts);
@@ -272,7 +273,8 @@ void FillNodeRecords(Node& node) {
   node.name_labels = WireLabels(node.name);
 }
 
-Ref<const Instance> MakeInstance(Ref<const Node> node, Ref<const Service> service, Health health) {
+Ref<const Instance> MakeInstance(Ref<const Node> node, Ref<const Service> service, Health health,
+                                 bool is_drained) {
   const Source own = SourceOf(*service);
   const Source nodes = SourceOf(*node);
   // The service's own address decides wherever it has one.
@@ -287,6 +289,7 @@ Ref<const Instance> MakeInstance(Ref<const Node> node, Ref<const Service> servic
   instance->srv_weight =
       health == Health::kPassing ? service->weight_passing : service->weight_warning;
   instance->health = health;
+  instance->tier = is_drained ? Tier::kDrained : static_cast<Tier>(health);
   instance->node = std::move(node);
   instance->service = std::move(service);
   return Ref<const Instance>(instance);

@@ -33,7 +33,8 @@ std::string MetaTxt(const StringPairs& meta);
 void FillNodeRecords(Node& node);
 
 // The instance of `service` on `node` with its ready-made parts.
-Ref<const Instance> MakeInstance(Ref<const Node> node, Ref<const Service> service, Health health);
+Ref<const Instance> MakeInstance(Ref<const Node> node, Ref<const Service> service, Health health,
+                                 bool is_drained = false);
 
 // The records of the instances at these positions, as arrays. For a small list of instances.
 RecordSet MakeRecordSet(const InstanceList& instances, const std::vector<uint32_t>& positions,

@@ -196,8 +196,11 @@ TEST(MakeInstance, ChoosesAddressesAsTheRulesSay) {
 // What every service of three instances has, is there once.
 TEST(SelectionPool, SharesWhatMostServicesHave) {
   SelectionPool pool;
-  const Selection::Parts three{
-      .positions = {0, 1, 2}, .passing_count = 3, .healthy_count = 3, .weights = {}};
+  const Selection::Parts three{.positions = {0, 1, 2},
+                               .passing_count = 3,
+                               .healthy_count = 3,
+                               .undrained_count = 3,
+                               .weights = {}};
   const Selection shared = pool.Make(three);
   EXPECT_TRUE(shared.SharesWith(pool.Make(three)));
   Selection::Parts sick = three;

@@ -16,6 +16,7 @@ Selection::Selection(const Parts& parts) {
   block->size = static_cast<uint32_t>(size);
   block->passing_count = parts.passing_count;
   block->healthy_count = parts.healthy_count;
+  block->undrained_count = parts.undrained_count;
   block->weighted = weighted;
   block->merged = parts.merged;
   block->plain = !weighted && size <= kSmallServiceMax;
@@ -34,8 +35,8 @@ Selection::Selection(SelectionTree tree) {
   const PersistentList<SelectionTree::Entry>& entries = tree.entries;
   const size_t size = entries.size();
   if (size == 0) return;
-  const auto count_better_than = [&entries](Health health) {
-    const Place first = static_cast<Place>(health) * kPlacesInHealth;
+  const auto count_better_than = [&entries](Tier tier) {
+    const Place first = static_cast<Place>(tier) * kPlacesInTier;
     return static_cast<uint32_t>(
         entries.PartitionPoint([first](const auto& entry) { return entry.place < first; })
             .position);
@@ -43,8 +44,9 @@ Selection::Selection(SelectionTree tree) {
   void* memory = ::operator new(kTreeOffset + sizeof(Tree));
   auto* block = new (memory) Block;
   block->size = static_cast<uint32_t>(size);
-  block->passing_count = count_better_than(Health::kWarning);
-  block->healthy_count = count_better_than(Health::kCritical);
+  block->passing_count = count_better_than(Tier::kWarning);
+  block->healthy_count = count_better_than(Tier::kCritical);
+  block->undrained_count = count_better_than(Tier::kDrained);
   // The variance of the weights is zero only if all are equal.
   const absl::uint128 sum = entries.WeightBefore(size);
   block->weighted = tree.squares * size != sum * sum;
@@ -57,7 +59,8 @@ Selection::Selection(SelectionTree tree) {
 bool operator==(const Selection& a, const Selection& b) {
   if (a.SharesWith(b)) return true;
   return a.passing_count() == b.passing_count() && a.healthy_count() == b.healthy_count() &&
-         a.merged() == b.merged() && std::ranges::equal(a.positions(), b.positions()) &&
+         a.undrained_count() == b.undrained_count() && a.merged() == b.merged() &&
+         std::ranges::equal(a.positions(), b.positions()) &&
          std::ranges::equal(a.WeightSums(Include::kAll), b.WeightSums(Include::kAll));
 }
 

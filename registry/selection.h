@@ -21,13 +21,14 @@ namespace pharos::registry {
 // Which instances count, by their health.
 enum class Include : uint8_t {
   kPassing,
-  kHealthy,  // All but the critical ones.
+  kHealthy,    // All but the critical ones.
+  kUndrained,  // All but those in maintenance mode.
   kAll,
 };
 
-inline bool IsIncluded(Health health, Include include) {
-  return include == Include::kAll || health == Health::kPassing ||
-         (include == Include::kHealthy && health == Health::kWarning);
+// Each value of Include adds one tier to the value before it.
+inline bool IsIncluded(const Instance& instance, Include include) {
+  return static_cast<uint8_t>(instance.tier) <= static_cast<uint8_t>(include);
 }
 
 // Selection::At for a loop, which needs to get the selection's tree only once.
@@ -36,12 +37,12 @@ inline const Instance& InstanceAt(const InstanceList& instances, const Selection
   return tree != nullptr ? *tree->entries[position].instance : instances[position];
 }
 
-// The passing instances, then the warning ones, then the critical ones, so that those who want
-// fewer take the first. Immutable; made, copied and destroyed on one thread (base/ref.h), read
+// The instances in the order of their tiers, so that those who want fewer take the first.
+// Immutable; made, copied and destroyed on one thread (base/ref.h), read
 // by reference on any.
 //
 // A "position" names one of them for At. In the array form it is a position in the list of
-// instances, rising within each health. In the tree form it is the index of an entry.
+// instances, rising within each tier. In the tree form it is the index of an entry.
 class Selection {
  public:
   // What a selection is made of.
@@ -49,6 +50,7 @@ class Selection {
     std::vector<uint32_t> positions;
     uint32_t passing_count = 0;
     uint32_t healthy_count = 0;  // Passing and warning.
+    uint32_t undrained_count = 0;
     // Of each position; empty where all weigh the same.
     std::vector<uint32_t> weights;
     // Whether somebody was left out for an address that another one has too.
@@ -62,10 +64,12 @@ class Selection {
   size_t size() const { return block_ ? block_->size : 0; }
   size_t passing_count() const { return block_ ? block_->passing_count : 0; }
   size_t healthy_count() const { return block_ ? block_->healthy_count : 0; }
+  size_t undrained_count() const { return block_ ? block_->undrained_count : 0; }
   size_t Count(Include include) const {
-    return include == Include::kPassing   ? passing_count()
-           : include == Include::kHealthy ? healthy_count()
-                                          : size();
+    return include == Include::kHealthy     ? healthy_count()
+           : include == Include::kPassing   ? passing_count()
+           : include == Include::kUndrained ? undrained_count()
+                                            : size();
   }
   // `instances` is the list that the selection was made from.
   const Instance& At(const InstanceList& instances, uint32_t position) const {
@@ -115,6 +119,7 @@ class Selection {
     uint32_t size = 0;
     uint32_t passing_count = 0;
     uint32_t healthy_count = 0;
+    uint32_t undrained_count = 0;
     bool weighted = false;
     bool merged = false;
     bool is_tree = false;

@@ -11,12 +11,12 @@
 
 namespace pharos::registry {
 
-// A sort key of health, region and zone, in this order, so that the instances of each are
+// A sort key of tier, region and zone, in this order, so that the instances of each are
 // adjacent. Region and zone are 31-bit hashes that are the same in every process.
 using Place = uint64_t;
 inline constexpr Place kPlacesInRegion = Place{1} << 31;
-inline constexpr Place kPlacesInHealth = Place{1} << 62;
-Place PlaceOf(Health health, std::string_view region, std::string_view zone);
+inline constexpr Place kPlacesInTier = Place{1} << 62;
+Place PlaceOf(Tier tier, std::string_view region, std::string_view zone);
 
 // Borrows the instances.
 struct SelectionTree {
@@ -36,7 +36,7 @@ struct SelectionTree {
 
   // By place, then by InstanceKey.
   PersistentList<Entry> entries;
-  // By record, then by health and InstanceKey: the first of each record has the entry. Empty in
+  // By record, then by tier and InstanceKey: the first of each record has the entry. Empty in
   // selections that do not remove duplicates.
   PersistentList<Member> members;
   // The sum of the squares of the entries' weights, which shows whether all weights are equal.

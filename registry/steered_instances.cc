@@ -35,7 +35,8 @@ class ListingInput final : public SteeringInput {
       if (target.subset != nullptr && !target.subset->Has(*instance)) continue;
       if (view_.accepts && !view_.accepts(target.datacenter, *instance)) continue;
       ++target.count;
-      if (IsIncluded(instance->health, include)) result_.healthy[index].push_back(instance.get());
+      if (instance->tier == Tier::kDrained) ++target.drained;
+      if (IsIncluded(*instance, include)) result_.healthy[index].push_back(instance.get());
     }
     target.healthy = result_.healthy[index].size();
   }

@@ -183,6 +183,18 @@ class SteeringWalk {
 // Shares that are meant to be equal may differ by rounding.
 bool IsHeavier(double a, double b) { return a > b * (1 + 1e-9); }
 
+std::optional<size_t> FindHeaviest(const Steering& steering,
+                                   bool (*accepts)(const SteeredTarget&)) {
+  const auto& targets = steering.targets;
+  std::optional<size_t> heaviest;
+  for (size_t i = 0; i < targets.size(); ++i) {
+    if (accepts(targets[i]) &&
+        IsHeavier(targets[i].weight, heaviest ? targets[*heaviest].weight : 0))
+      heaviest = i;
+  }
+  return heaviest;
+}
+
 void CollectShares(Steering& steering) {
   auto& shares = steering.shares;
   for (size_t i = 0; i < steering.targets.size(); ++i) {
@@ -238,13 +250,12 @@ absl::Status CheckTarget(const std::string& name, const SteeredTarget& target) {
 }  // namespace
 
 std::optional<size_t> Steering::FindHeaviestWithInstances() const {
-  std::optional<size_t> heaviest;
-  for (size_t i = 0; i < targets.size(); ++i) {
-    if (targets[i].count > 0 &&
-        IsHeavier(targets[i].weight, heaviest ? targets[*heaviest].weight : 0))
-      heaviest = i;
-  }
-  return heaviest;
+  return FindHeaviest(*this, [](const SteeredTarget& target) { return target.count > 0; });
+}
+
+std::optional<size_t> Steering::FindHeaviestUndrained() const {
+  return FindHeaviest(*this,
+                      [](const SteeredTarget& target) { return target.count > target.drained; });
 }
 
 bool Steering::IsUncertain(std::string_view own_datacenter) const {

@@ -46,7 +46,7 @@ struct SteeredTarget {
   bool is_failover = false;
   double weight = 0;  // The fraction of lookups that the entries give it, if it is healthy.
   double share = 0;   // The fraction that it gets now.
-  size_t count = 0, healthy = 0;  // Of its instances.
+  size_t count = 0, healthy = 0, drained = 0;  // Of its instances.
 
   bool only_passing() const { return subset != nullptr && subset->only_passing; }
 };
@@ -59,6 +59,8 @@ struct TargetShare {
 struct Steering {
   // The heaviest target that has any instances, and a primary before its failover. nullopt: none.
   std::optional<size_t> FindHeaviestWithInstances() const;
+  // The same among the targets with an instance that is not drained, for `panic_threshold`.
+  std::optional<size_t> FindHeaviestUndrained() const;
   // Whether a target that might have answered is not known to be empty. Stale data counts as known
   // only in the agent's own datacenter.
   bool IsUncertain(std::string_view own_datacenter) const;

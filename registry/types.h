@@ -149,6 +149,12 @@ struct HealthCheck : RefCounted {
   uint64_t modify_index = 0;
 };
 
+// Whether the check is the maintenance mode of an instance or of a node.
+inline bool IsMaintenance(const HealthCheck& check) {
+  return check.type == "maintenance" || check.id == "_node_maintenance" ||
+         check.id.starts_with("_service_maintenance:");
+}
+
 // What an SRV record of an instance points at.
 enum class SrvTarget : uint8_t {
   kNone,  // No usable address: no SRV record.
@@ -157,9 +163,13 @@ enum class SrvTarget : uint8_t {
   kName,  // The host name itself.
 };
 
+// The groups of a selection, in their order: as Health, with drained instances apart.
+enum class Tier : uint8_t { kPassing, kWarning, kCritical, kDrained };
+
 // A service on a node with its health: what an answer is made of.
 struct Instance : RefCounted {
   Health health = Health::kPassing;  // The worst of its node's checks and its own.
+  Tier tier = Tier::kPassing;
   SrvTarget srv_target = SrvTarget::kNone;
   uint16_t srv_weight = 1;  // By health.
   Ref<const Node> node;

@@ -29,21 +29,9 @@ registry::Include FromMessage(discovery::v1::Include include) {
   }
 }
 
-bool Counts(registry::Health health, registry::Include include) {
-  switch (include) {
-    case registry::Include::kPassing:
-      return health == registry::Health::kPassing;
-    case registry::Include::kHealthy:
-      return health != registry::Health::kCritical;
-    case registry::Include::kAll:
-      break;
-  }
-  return true;
-}
-
 bool Fits(const InstanceQuery& query, const http::ReadFilter<http::HealthServiceView>& filter,
           const registry::Snapshot& snapshot, const registry::Instance& instance) {
-  if (!Counts(instance.health, query.include)) return false;
+  if (!registry::IsIncluded(instance, query.include)) return false;
   if (filter == nullptr) return true;
   const registry::NodeEntry& node = http::EntryOf(snapshot, *instance.node);
   const std::vector<http::CheckView> checks =

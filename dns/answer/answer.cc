@@ -9,6 +9,7 @@
 #include "dns/answer/prepared_choice.h"
 #include "dns/answer/record_answer.h"
 #include "dns/answer/service_answer.h"
+#include "dns/answer/soa_record.h"
 #include "dns/answer/zone_answer.h"
 #include "dns/forward/forward_zone.h"
 #include "dns/forward/special_names.h"
@@ -143,6 +144,23 @@ Handled AnswerZone(PendingReply& reply) {
   }
 }
 
+// Programs such as PgBouncer poll the SOA record of a host's parent name, and resolve the host
+// again when the serial changes. A resolver that sets DO would reject a record of another name.
+bool IsSerialPoll(const PendingReply& reply) {
+  const Query& query = reply.query;
+  return query.qtype == RrType::kSoa && !reply.config.standard &&
+         !(query.edns && query.edns->dnssec_ok) && reply.question.form != NameForm::kApex &&
+         !reply.config.IsTransferred(query.qname);
+}
+
+// The serial is the present time, because the catalog's own would miss a second change within a
+// second, and changes in other datacenters.
+Handled AnswerSerialPoll(PendingReply& reply) {
+  reply.must_truncate =
+      !AddPolledSoaRecord(reply.writer, reply.ZoneOwner(), *reply.question.zone, reply.context);
+  return reply.Positive();
+}
+
 Handled Dispatch(PendingReply& reply) {
   ParseNameQuestion(reply.query.qname, reply.query.qtype, reply.config, reply.question);
   if (reply.config.records != nullptr) {
@@ -185,7 +203,7 @@ Handled Dispatch(PendingReply& reply) {
     return reply.Refuse(Rcode::kServFail,
                         {InfoCode::kNoReachableAuthority, "servers unreachable for too long"});
   }
-  return AnswerZone(reply);
+  return IsSerialPoll(reply) ? AnswerSerialPoll(reply) : AnswerZone(reply);
 }
 
 }  // namespace

@@ -89,7 +89,7 @@ inline size_t UncompressedRoom(size_t question_octets) {
 }
 
 // Which instances count. When too few are healthy, it is rather the health checks that are wrong,
-// or what is left would be overrun: then all are tried.
+// or what is left would be overrun: then all are tried. Drained instances take no part in this.
 inline registry::Include IncludeFor(const AnswerConfig& config, const registry::RecordSet& records,
                                     bool only_passing = false) {
   const registry::Include include = config.only_passing || only_passing
@@ -98,8 +98,8 @@ inline registry::Include IncludeFor(const AnswerConfig& config, const registry::
   if (config.panic_percent == 0) return include;
   const registry::Selection& everyone = records.everyone;
   const bool panic =
-      everyone.Count(include) * 100 < uint64_t{config.panic_percent} * everyone.size();
-  return panic ? registry::Include::kAll : include;
+      everyone.Count(include) * 100 < uint64_t{config.panic_percent} * everyone.undrained_count();
+  return panic ? registry::Include::kUndrained : include;
 }
 
 }  // namespace pharos::dns

@@ -110,6 +110,8 @@ TEST_F(AnswerTest, AnswersEveryFormOfName) {
        RrType::kNs,
        {"consul. 0 IN NS beta.node.dc1.consul."}},
       {"the zone's SOA", "consul.", RrType::kSoa, {kSoa}},
+      {"the zone's SOA below the apex", "web.service.consul.", RrType::kSoa, {kSoa}},
+      {"the zone's SOA at a missing name", "none.service.dc9.consul.", RrType::kSoa, {kSoa}},
       {"the SOA's MNAME resolves", "ns.consul.", RrType::kA, {"ns.consul. 0 IN A 10.0.0.2"}},
       {"a node's reverse name",
        "1.0.0.10.in-addr.arpa.",

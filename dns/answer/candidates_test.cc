@@ -362,5 +362,37 @@ TEST_F(QueryAnswerTest, AnswersEveryInstanceWhenTooFewAreHealthy) {
   }
 }
 
+TEST_F(QueryAnswerTest, DrainedInstancesTakeNoPartInAPanic) {
+  config_.panic_percent = 50;
+  config_.udp_answer_limit = 0;
+  // The larger service has its records in trees.
+  for (const int third : {1, 30}) {
+    const std::string service = absl::StrCat("s", third), name = service + ".service.consul.";
+    const auto set = [&](int group, std::string_view check, std::string_view status) {
+      for (int i = group * third; i < (group + 1) * third; ++i) {
+        LoadText(absl::StrFormat(
+            R"(commands { register { node { name: "%s-%d" address: "10.6.%d.%d" } services { name: "%s" }
+               checks { id: "%s" status: HEALTH_STATUS_%s } } } )",
+            service, i, group, i, service, check, status));
+      }
+    };
+    const auto expect_groups = [&](size_t groups) {
+      const auto reply = Ask(name, RrType::kA, 4096);
+      EXPECT_EQ(reply.answer.size(), groups * static_cast<size_t>(third));
+      EXPECT_THAT(reply.answer, testing::Each(testing::Not(testing::HasSubstr(" 10.6.0."))));
+    };
+    for (const int group : {0, 1, 2}) set(group, "c", group == 0 ? "CRITICAL" : "PASSING");
+    set(0, "_node_maintenance", "CRITICAL");
+    set(1, "c", "CRITICAL");
+    expect_groups(1);
+    set(2, "c", "CRITICAL");
+    expect_groups(2);
+    set(1, "_node_maintenance", "CRITICAL");
+    expect_groups(1);
+    set(2, "_node_maintenance", "CRITICAL");
+    EXPECT_THAT(Ask(name, RrType::kA).Status(), testing::StartsWith("NXDOMAIN"));
+  }
+}
+
 }  // namespace
 }  // namespace pharos::dns

@@ -87,8 +87,25 @@ std::string FailingChecks(const registry::Snapshot& snapshot, const Instance& in
   return absl::StrJoin(failing, "; ");
 }
 
+// Names the checks that have a definition, which only the catalog's API stores.
+std::string DescribeUnrunChecks(const registry::Snapshot& snapshot, const Instance& instance) {
+  const auto* node = snapshot.FindNode(registry::LowerCase(instance.node->name));
+  if (node == nullptr) return {};
+  std::string text;
+  for (const std::string_view service_id : {std::string_view(), instance.service->id.view()}) {
+    for (const registry::HealthCheck* check : node->ChecksOf(service_id)) {
+      if (check->definition.get().empty() || check->type.empty() || check->type == "session")
+        continue;
+      absl::StrAppendFormat(
+          &text, "; check \"%s\" was registered in the catalog, so no agent runs it", check->id);
+    }
+  }
+  return text;
+}
+
 std::string_view IncludeText(Include include) {
   if (include == Include::kPassing) return "only passing instances are included (only_passing)";
+  if (include == Include::kUndrained) return "instances in maintenance are excluded";
   return include == Include::kHealthy ? "critical instances are excluded"
                                       : "all instances are included";
 }
@@ -186,14 +203,10 @@ void ExplainCandidates(const Lookup& lookup, const registry::Snapshot& catalog,
               absl::StrFormat("%d of %d instances match%s; %d healthy; %s", everyone.size(), total,
                               lookup.question.tag.empty() ? "" : " the tag",
                               everyone.healthy_count(), IncludeText(candidates.include)));
-  const Include usual = lookup.config.only_passing ? Include::kPassing : Include::kHealthy;
-  if (lookup.config.panic_percent > 0 && candidates.include == Include::kAll &&
-      everyone.Count(usual) < everyone.size()) {
-    lookup.Tell(
-        "panic",
-        absl::StrFormat(
-            "fewer than %d percent are healthy (panic_threshold), so all instances are included",
-            lookup.config.panic_percent));
+  if (candidates.include == Include::kUndrained) {
+    lookup.Tell("panic", absl::StrFormat("fewer than %d percent are healthy (panic_threshold), so "
+                                         "failing instances are included",
+                                         lookup.config.panic_percent));
   }
   // Of a large service, only the matching instances are listed, the least healthy first.
   const bool is_large = everyone.tree() != nullptr;
@@ -205,7 +218,7 @@ void ExplainCandidates(const Lookup& lookup, const registry::Snapshot& catalog,
     std::string text = Describe(instance, lookup.question.port);
     if (!is_large && std::ranges::count(everyone.positions(), i) == 0) {
       absl::StrAppendFormat(&text, ": excluded, does not have the tag \"%s\"", lookup.question.tag);
-    } else if (!registry::IsIncluded(instance.health, candidates.include)) {
+    } else if (!registry::IsIncluded(instance, candidates.include)) {
       absl::StrAppend(&text, ": excluded, ", FailingChecks(catalog, instance));
     } else if (instance.srv_target == registry::SrvTarget::kNone) {
       absl::StrAppend(&text, ": healthy, but its address is not an IP address or host name");
@@ -215,7 +228,7 @@ void ExplainCandidates(const Lookup& lookup, const registry::Snapshot& catalog,
     } else {
       absl::StrAppend(&text, ": included");
     }
-    lookup.Tell("instance", std::move(text));
+    lookup.Tell("instance", text + DescribeUnrunChecks(catalog, instance));
   }
   if (explained < listed)
     lookup.Tell("instance", absl::StrFormat("and %d more", listed - explained));

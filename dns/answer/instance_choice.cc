@@ -33,19 +33,20 @@ namespace {
 constexpr size_t kNamesTriedFirst = 8;
 
 // This agent's zone first, then the rest of its region, then all others. In the tree, each of these
-// is at most two ranges for each health.
+// is at most two ranges for each tier.
 std::span<const uint32_t> PickByLocality(const AnswerContext& context, registry::Include include,
                                          const registry::Selection& selection, size_t count) {
   const auto position_of = [&entries = selection.tree()->entries](registry::Place place) {
     return entries.PartitionPoint([place](const auto& each) { return each.place < place; })
         .position;
   };
-  const size_t ends[] = {0, selection.passing_count(), selection.healthy_count(), selection.size()};
+  const size_t ends[] = {0, selection.passing_count(), selection.healthy_count(),
+                         selection.undrained_count(), selection.size()};
   const size_t included = selection.Count(include);
-  registry::Place zone = registry::PlaceOf(registry::Health::kPassing, context.config.region,
+  registry::Place zone = registry::PlaceOf(registry::Tier::kPassing, context.config.region,
                                            context.config.zone_in_region);
   TreePopulation in_zone(selection), in_region(selection), others(selection);
-  for (size_t i = 0; ends[i] < included; ++i, zone += registry::kPlacesInHealth) {
+  for (size_t i = 0; ends[i] < included; ++i, zone += registry::kPlacesInTier) {
     if (ends[i] == ends[i + 1]) continue;
     const registry::Place region = zone - zone % registry::kPlacesInRegion;
     const size_t region_first = position_of(region), zone_first = position_of(zone);

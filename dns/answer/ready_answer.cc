@@ -307,11 +307,10 @@ bool ReadyAnswers::Match(const Name& lower, ServiceLookup& lookup) const {
   const Freshness freshness = FreshnessOf(lookup, context);
   if (freshness != Freshness::kFresh && freshness != Freshness::kStale) return 0;
   const ExtendedError* const why = freshness == Freshness::kStale ? &kStaleCatalog : nullptr;
-  if (lookup.name.empty()) {
-    if (type == RrType::kSoa && context.config.standard) return 0;
-    return WriteNegative(query, lookup, context, Rcode::kNoError, why, reply);
-  }
   if (lookup.few != nullptr) return WriteFew(query, lookup, context, why, reply);
+  if (type == RrType::kSoa) return 0;
+  if (lookup.name.empty())
+    return WriteNegative(query, lookup, context, Rcode::kNoError, why, reply);
   const Found found = FindInService(context, lookup.entry, lookup.name, lookup.tag);
   if (!found.candidates) {
     if (lookup.is_steered) return 0;

@@ -75,8 +75,8 @@ class ReadyAnswers {
 
   // Writes the reply to a query of class IN whose look-up in the context's snapshot is complete,
   // with compressed names, and returns its length. Returns 0, and draws no random number, if
-  // HandleQuery has to answer: for ANY, transfers, steered names, host names as addresses, and a
-  // catalog that is missing or expired.
+  // HandleQuery has to answer: for ANY, SOA, transfers, steered names, host names as addresses, and
+  // a catalog that is missing or expired.
   static size_t Answer(const Query& query, const ServiceLookup& lookup,
                        const AnswerContext& context, MutableOctets reply);
 

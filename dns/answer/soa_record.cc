@@ -28,10 +28,10 @@ size_t SoaRdataOctets(const Zone& zone) {
 }
 
 [[gnu::always_inline]] inline void PutSoaRdata(uint8_t* at, const Zone& zone,
-                                               const AnswerContext& context) {
+                                               const AnswerContext& context, uint32_t serial) {
   const SoaTimes& times = context.config.soa;
   at = PutBytes(PutBytes(at, zone.mname.wire()), zone.rname.wire());
-  at = Put32(Put32(Put32(at, SoaSerial(context)), times.refresh_s), times.retry_s);
+  at = Put32(Put32(Put32(at, serial), times.refresh_s), times.retry_s);
   Put32(Put32(at, times.expire_s), times.minimum_s);
 }
 
@@ -55,12 +55,24 @@ bool AddSoaRecord(ReplyWriter& writer, Section section, const NameParts& owner, 
   uint8_t* const at =
       writer.AddEmptyRecord(section, RrType::kSoa, owner, ttl_s, SoaRdataOctets(zone));
   if (at == nullptr) return false;
-  PutSoaRdata(at, zone, context);
+  PutSoaRdata(at, zone, context, SoaSerial(context));
+  return true;
+}
+
+bool AddPolledSoaRecord(ReplyWriter& writer, const NameParts& owner, const Zone& zone,
+                        const AnswerContext& context) {
+  uint8_t* const at =
+      writer.AddEmptyRecord(Section::kAnswer, RrType::kSoa, owner, 0, SoaRdataOctets(zone));
+  if (at == nullptr) return false;
+  const uint32_t serial = context.clock == nullptr
+                              ? SoaSerial(context)
+                              : static_cast<uint32_t>(absl::ToUnixSeconds(context.clock->Now()));
+  PutSoaRdata(at, zone, context, serial);
   return true;
 }
 
 Octets WriteSoaRdata(const Zone& zone, const AnswerContext& context, SoaRdataBuffer& buffer) {
-  PutSoaRdata(buffer.data(), zone, context);
+  PutSoaRdata(buffer.data(), zone, context, SoaSerial(context));
   return Octets(buffer).first(SoaRdataOctets(zone));
 }
 

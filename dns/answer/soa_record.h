@@ -16,6 +16,10 @@ NameParts ZoneInQuestion(const Query& query, const Zone& zone);
 bool AddSoaRecord(ReplyWriter& writer, Section section, const NameParts& owner, const Zone& zone,
                   const AnswerContext& context, uint32_t ttl_s);
 
+// Adds it to the answer section, with the present time as its serial.
+bool AddPolledSoaRecord(ReplyWriter& writer, const NameParts& owner, const Zone& zone,
+                        const AnswerContext& context);
+
 // The RDATA of that record alone. The result borrows from `buffer`.
 using SoaRdataBuffer = std::array<uint8_t, 2 * kNameOctetsMax + 5 * sizeof(uint32_t)>;
 Octets WriteSoaRdata(const Zone& zone, const AnswerContext& context, SoaRdataBuffer& buffer);

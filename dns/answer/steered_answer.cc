@@ -168,7 +168,7 @@ Handled AnswerSteered(PendingReply& reply) {
   if (std::optional<Handled> waiting = finder.RequestMissing()) return *std::move(waiting);
   if (reply.explains()) ExplainSteering(reply, steering);
   if (steering.shares.empty()) {
-    const std::optional<size_t> heaviest = steering.FindHeaviestWithInstances();
+    const std::optional<size_t> heaviest = steering.FindHeaviestUndrained();
     if (!heaviest || reply.config.panic_percent == 0) return DenySteered(reply, steering, finder);
     steering.shares.push_back({*heaviest, 1});
   }

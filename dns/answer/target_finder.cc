@@ -113,6 +113,7 @@ void TargetFinder::Count(size_t index, registry::SteeredTarget& target) {
   }
   const registry::Selection& everyone = found.records->everyone;
   target.count = everyone.size();
+  target.drained = everyone.size() - everyone.undrained_count();
   target.healthy = reply_.config.only_passing || target.only_passing() ? everyone.passing_count()
                                                                        : everyone.healthy_count();
   records_.resize(index);

@@ -30,7 +30,7 @@ std::set<size_t> LargeRrsets::Update(const registry::RecordSet& before,
   const auto update = [&](Rrset& rrset, const registry::Selection& was,
                           const registry::Selection& is) {
     const auto counts = [this](const Entry* entry) {
-      return entry != nullptr && registry::IsIncluded(entry->instance->health, include_);
+      return entry != nullptr && registry::IsIncluded(*entry->instance, include_);
     };
     const auto rdata_of = [&](const Entry& entry) {
       return rrset.type == RrType::kSrv

@@ -691,7 +691,8 @@ TEST_F(ZoneTest, PublishesOnlyWhatIsChosen) {
 TEST_F(ZoneTest, TheDatacenterIsAZoneOfItsOwnIfOffered) {
   const Lines whole = Rebuild();
   zone_ = *Name::FromText("DC1.consul.");
-  EXPECT_TRUE(Ask("dc1.consul.", RrType::kSoa).answer.empty());
+  EXPECT_THAT(Ask("dc1.consul.", RrType::kSoa).answer,
+              testing::ElementsAre(StartsWith("consul. 0 IN SOA")));
   config_.transferred_zones.push_back(zone_);
   zone_ = zone_.Lower();
   EXPECT_THAT(Ask("dc1.consul.", RrType::kSoa).answer,

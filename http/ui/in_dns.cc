@@ -37,7 +37,7 @@ InDns::InDns(const dns::AnswerConfig& config, const SeenService& service,
 }
 
 bool InDns::Has(const registry::Instance& instance) const {
-  return WhyHidden(instance).empty() && registry::IsIncluded(instance.health, include_);
+  return WhyHidden(instance).empty() && registry::IsIncluded(instance, include_);
 }
 
 std::string_view InDns::WhyHidden(const registry::Instance& instance) const {
@@ -47,11 +47,6 @@ std::string_view InDns::WhyHidden(const registry::Instance& instance) const {
            "scheme";
   if (questions_ == nullptr || acl::Sees(*questions_, instance)) return {};
   return "The agent's DNS token (acl.tokens.dns, or default) cannot read the service or its node";
-}
-
-bool IsMaintenance(const registry::HealthCheck& check) {
-  return check.type == "maintenance" || check.id == "_node_maintenance" ||
-         check.id.starts_with("_service_maintenance:");
 }
 
 }  // namespace pharos::http

@@ -46,8 +46,6 @@ class InDns {
   size_t first_to_look_at_;  // All before it in `everyone` are in DNS.
 };
 
-// Whether the check is maintenance, of an instance or of a node.
-bool IsMaintenance(const registry::HealthCheck& check);
 // Critical, and not because it is maintenance.
 inline bool IsCritical(const registry::HealthCheck& check) {
   return check.status == registry::Health::kCritical && !IsMaintenance(check);

@@ -30,7 +30,7 @@ Resolution ResolutionOf(const RowSource& source, const SeenService& service, con
        .accepts = accepts});
   const registry::Steering& steering = steered.steering;
   if (!steering.shares.empty() ||
-      (source.config.panic_percent > 0 && steering.FindHeaviestWithInstances()))
+      (source.config.panic_percent > 0 && steering.FindHeaviestUndrained()))
     return Resolution::kHere;
   const bool has_remote = std::ranges::any_of(steering.targets, [&source](const auto& target) {
     return target.datacenter != source.snapshot.datacenter();

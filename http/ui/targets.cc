@@ -97,7 +97,7 @@ void WriteSubsetCounts(const registry::ConfigEntry& resolver, const registry::Se
       for (const auto& instance : service->instances) {
         if (!job.options.access->Sees(*instance) || !subset.Has(*instance)) continue;
         ++count;
-        healthy += registry::IsIncluded(instance->health, include) ? 1 : 0;
+        healthy += registry::IsIncluded(*instance, include) ? 1 : 0;
       }
     }
     json.BeginObject();

@@ -19,6 +19,12 @@ class Consul(catalog.CatalogTest):
             for qtype in "A", "SRV":
                 self.assertNotIn("tc", self.dig(MANY, qtype, "+ignore", *options).flags)
 
+    def test_the_serial_below_the_apex_changes_unless_a_resolver_asks(self):
+        first = self.dig("web.service.consul", "SOA").answer
+        self.assertEqual([record.owner for record in first], ["consul."])
+        until(lambda: self.dig("web.service.consul", "SOA").answer != first, "the serial changes")
+        self.assertEqual(self.dig("web.service.consul", "SOA", "+dnssec").answer, [])
+
     def test_negative_ttl_is_0(self):
         self.assertEqual(self.dig("nosuch.service.consul").authority[0].ttl, 0)
 

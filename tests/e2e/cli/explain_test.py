@@ -38,6 +38,13 @@ class ExplainTest(support.AgentTest):
         self.assertEqual(reply.status, 200, reply)
         return ["%s: %s" % (step["Topic"], step["Text"]) for step in reply.json["Steps"]]
 
+    def test_a_check_that_nobody_runs_is_named(self):
+        self.http.put("catalog/register", {"Node": "n8", "Address": "10.0.0.8", "Service": {"Service": "outside"}, "Check": {
+            "CheckID": "port", "Name": "port", "ServiceID": "outside", "Status": "passing", "Definition": {"TCP": "10.0.0.8:1"}}})
+        self.addCleanup(self.http.put, "catalog/deregister", {"Node": "n8", "ServiceID": "outside"})
+        self.assertIn('instance: outside on n8 (10.0.0.8 port 0), passing: included; check "port" was registered in the catalog, '
+                      "so no agent runs it", self.steps("name=outside.service.consul"))
+
     def test_steps(self):
         rows = [
             ("name=web.service.consul&edns=0", [
