@@ -1,6 +1,7 @@
 // The program: picks the subcommand.
 #include <openssl/crypto.h>
 
+#include <csignal>
 #include <cstdlib>
 #include <iostream>
 #include <string>
@@ -63,6 +64,12 @@ const Command kCommands[] = {
 }  // namespace pharos::agent
 
 int main(int argc, char** argv) {
+  // The machine's openssl.cnf is for its own OpenSSL, and modules named there crash a static
+  // program. The first call decides for the process, so libcurl and gRPC cannot load it either.
+  // No cleanup at exit: gRPC's threads may still use OpenSSL then.
+  OPENSSL_init_crypto(OPENSSL_INIT_NO_LOAD_CONFIG | OPENSSL_INIT_NO_ATEXIT, nullptr);
+  // If the parent left it ignored, child processes would have no exit status.
+  std::signal(SIGCHLD, SIG_DFL);
   pharos::agent::EscapeOutputOnTerminals();
   // A shell asks how the line that is being typed may go on (bash's `complete -C`).
   if (const char* line = std::getenv("COMP_LINE"); line != nullptr) {
@@ -71,8 +78,6 @@ int main(int argc, char** argv) {
     }
     return pharos::agent::kExitOk;
   }
-  // gRPC's threads may still use OpenSSL while the process exits.
-  OPENSSL_init_crypto(OPENSSL_INIT_NO_ATEXIT, nullptr);
   pharos::DisableDeadlockDetection();
   pharos::TakeProcessArguments(argc, argv);
   const std::vector<std::string>& words = pharos::ProcessArguments();

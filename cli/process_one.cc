@@ -31,7 +31,6 @@ void ForkIfProcessOne() {
   sigset_t all, before;
   sigfillset(&all);
   sigprocmask(SIG_BLOCK, &all, &before);
-  signal(SIGCHLD, SIG_DFL);
   // If this fails, the agent runs as process 1 itself.
   if (const pid_t child = fork(); child > 0) Supervise(child, all);
   sigprocmask(SIG_SETMASK, &before, nullptr);

@@ -43,8 +43,6 @@ absl::StatusOr<int> RunChildCommand(const std::vector<std::string>& args,
   sigemptyset(&awaited);
   sigaddset(&awaited, SIGCHLD);
   for (const int passed_on : kPassedOn) sigaddset(&awaited, passed_on);
-  signal(SIGCHLD,
-         SIG_DFL);  // Ignored, as somebody may have left it, it would take the status away.
   pthread_sigmask(SIG_BLOCK, &awaited, &before);
   const absl::StatusOr<pid_t> child = StartChildCommand(args, input_fd, before);
   close(input_fd);

@@ -222,7 +222,6 @@ absl::StatusOr<std::unique_ptr<Supervisor>> Supervisor::Make(
   if (socketpair(AF_UNIX, SOCK_SEQPACKET | SOCK_CLOEXEC, 0, ends) != 0) return failed();
   Socket ours(ends[0]);
   const Socket theirs(ends[1]);
-  signal(SIGCHLD, SIG_DFL);  // If it is ignored, children leave no status.
   const pid_t process = fork();
   if (process < 0) return failed();
   if (process > 0) return std::make_unique<Supervisor>(process, std::move(ours));
