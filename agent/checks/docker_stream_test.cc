@@ -14,7 +14,7 @@ std::string Text(const char (&literal)[N]) {
   return std::string(literal, N - 1);
 }
 
-TEST(ReadDockerStream, JoinsTheFrames) {
+TEST(DockerStream, JoinsTheFramesHoweverTheyArrive) {
   const struct {
     std::string_view shows;
     std::string octets, want;
@@ -26,7 +26,13 @@ TEST(ReadDockerStream, JoinsTheFrames) {
       {"a length no stream reaches", Text("\1\0\0\0\xff\xff\xff\xff") + "abc", "abc"},
       {"output of a terminal", "plain text\n", "plain text\n"},
   };
-  for (const auto& row : kRows) EXPECT_EQ(ReadDockerStream(row.octets), row.want) << row.shows;
+  for (const auto& row : kRows) {
+    EXPECT_EQ(DockerStream().Read(row.octets), row.want) << row.shows;
+    DockerStream stream;
+    std::string output;
+    for (const char byte : row.octets) output += stream.Read({&byte, 1});
+    EXPECT_EQ(output, row.want) << row.shows << ", byte by byte";
+  }
 }
 
 }  // namespace

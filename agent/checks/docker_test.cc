@@ -5,8 +5,11 @@
 #include <sys/un.h>
 #include <unistd.h>
 
+#include <algorithm>
 #include <array>
 #include <cstdlib>
+#include <future>
+#include <optional>
 #include <string>
 #include <string_view>
 #include <thread>
@@ -16,6 +19,7 @@
 #include "agent/checks/options.h"
 #include "agent/checks/testing/test_runner.h"
 #include "base/mutex.h"
+#include "base/testing/manual_clock.h"
 
 namespace pharos::agent {
 namespace {
@@ -74,6 +78,11 @@ class FakeDaemon {
     return asked_;
   }
 
+  void SetInspected(std::string answer) {
+    const MutexLock lock(mutex_);
+    script_.inspected = std::move(answer);
+  }
+
  private:
   void Run() {
     while (true) {
@@ -105,10 +114,8 @@ class FakeDaemon {
 
   std::string Answer(const std::string& request) {
     const std::string line = request.substr(0, request.find(" HTTP/"));
-    {
-      const MutexLock lock(mutex_);
-      asked_.push_back(line + " " + request.substr(request.find("\r\n\r\n") + 4));
-    }
+    const MutexLock lock(mutex_);
+    asked_.push_back(line + " " + request.substr(request.find("\r\n\r\n") + 4));
     if (line.ends_with("/exec")) return script_.created;
     if (line.ends_with("/start")) return "200 " + script_.printed;
     return script_.inspected;
@@ -239,6 +246,95 @@ TEST(DockerCheck, KeepsTheEndOfWhatIsPrinted) {
   EXPECT_EQ(report.status, Health::kPassing);
   EXPECT_LT(report.output.size(), 300u);
   EXPECT_TRUE(report.output.ends_with("the end"));
+}
+
+TEST(DockerCheck, ReadsAllThatIsPrintedBeforeItAsksForTheExitCode) {
+  Script script;
+  for (int i = 0; i < 50; ++i) script.printed += Frame(1, std::string(60'000, 'x'));
+  script.printed += Frame(1, "the end");
+  FakeDaemon daemon(script);
+  const CheckReport report = RunAgainst(daemon.path(), InContainer("web"));
+  EXPECT_THAT(report.output, testing::StartsWith("Captured 4096 of 3000007 bytes"));
+  EXPECT_TRUE(report.output.ends_with("the end"));
+}
+
+// Runs one check on demand. Its clock stands still, and so decides only how long it waits for a
+// command that has not ended.
+class UnfinishedDockerCommands : public testing::Test {
+ protected:
+  static constexpr char kRunning[] = R"(200 {"ExitCode":null,"Running":true})";
+
+  UnfinishedDockerCommands() {
+    options_.docker_socket = daemon_.path();
+    loop_.PostAndWait([this] {
+      curl_.emplace(loop_.uv());
+      tls_.emplace(loop_, options_.tls);
+      children_.emplace(loop_.uv());
+    });
+  }
+  ~UnfinishedDockerCommands() override {
+    loop_.PostAndWait([this] {
+      children_.reset();
+      tls_.reset();
+      curl_.reset();
+    });
+  }
+
+  ProbeResult Run() {
+    const ProbeContext context{loop_, clock_, *curl_, *tls_, *children_, options_};
+    std::promise<ProbeResult> result;
+    std::unique_ptr<Probe> probe;
+    loop_.PostAndWait([&] {
+      probe = MakeDockerProbe(context, check_, 100, check_.timeout, history_);
+      probe->Start([&result](const ProbeResult& done) { result.set_value(done); });
+    });
+    ProbeResult done = result.get_future().get();
+    loop_.PostAndWait([&] { probe.reset(); });
+    return done;
+  }
+
+  // How many commands `runs` runs start.
+  int64_t CommandsOf(int runs) {
+    const auto count = [this] {
+      return std::ranges::count_if(daemon_.asked(), [](const std::string& request) {
+        return request.starts_with("POST /exec/");
+      });
+    };
+    const int64_t before = count();
+    for (int i = 0; i < runs; ++i) EXPECT_EQ(Run().status, Health::kCritical);
+    return count() - before;
+  }
+
+  FakeDaemon daemon_{{.inspected = kRunning}};
+  const CheckDefinition check_ = InContainer("web");
+  RunnerOptions options_;
+  ManualClock clock_;
+  ProbeHistory history_;
+  Loop loop_{"checks"};
+  std::optional<net::CurlMulti> curl_;
+  std::optional<net::TlsLoader> tls_;
+  std::optional<Children> children_;
+};
+
+TEST_F(UnfinishedDockerCommands, AreFollowedByOthersEverMoreRarely) {
+  EXPECT_EQ(CommandsOf(5), 2);
+  EXPECT_THAT(Run().output, HasSubstr("an earlier run timed out and is still running"));
+  clock_.Advance(10 * check_.timeout);
+  EXPECT_EQ(CommandsOf(3), 1);
+  clock_.Advance(99 * check_.timeout);
+  EXPECT_EQ(CommandsOf(3), 0);
+  clock_.Advance(check_.timeout);
+  EXPECT_EQ(CommandsOf(3), 1);
+}
+
+TEST_F(UnfinishedDockerCommands, DelayNothingOnceTheLastHasEnded) {
+  EXPECT_EQ(CommandsOf(3), 2);
+  daemon_.SetInspected(R"(404 {"message":"No such exec instance"})");
+  EXPECT_EQ(CommandsOf(1), 1);
+  daemon_.SetInspected(kRunning);
+  EXPECT_EQ(CommandsOf(3), 1);
+  daemon_.SetInspected(Script().inspected);
+  EXPECT_EQ(Run().status, Health::kPassing);
 }
 
 }  // namespace

@@ -14,11 +14,11 @@
 #include <thread>
 
 #include "absl/strings/str_cat.h"
-#include "agent/checks/stream.h"
 #include "agent/checks/testing/test_runner.h"
 #include "agent/checks/testing/test_server.h"
 #include "base/ip_address.h"
 #include "base/octets.h"
+#include "net/dialer.h"
 
 namespace pharos::agent {
 namespace {
@@ -88,33 +88,28 @@ class FullPort {
   sockaddr_storage address_{};
 };
 
-TEST(Stream, TriesTheNextAddressWhileTheFirstIsSilent) {
+TEST(Dialer, TriesTheNextAddressWhileTheFirstIsSilent) {
   FullPort silent;
   ClosedPort closed;
   TestServer server(DoNothing);
-  Loop loop("stream");
-  TlsClient tls({});
-  std::promise<std::string> outcome;
-  std::unique_ptr<Stream> stream;
+  Loop loop("dialer");
+  std::promise<absl::Status> outcome;
+  std::unique_ptr<net::Dialer> dialer;
   const auto address_of = [](const std::string& text) {
     sockaddr_storage address{};
     ParseSocketAddress(text, 0)->ToSockaddr(address);
     return address;
   };
   loop.PostAndWait([&] {
-    stream = std::make_unique<Stream>(
-        loop.uv(), tls,
-        Stream::Events{.connected = [&outcome] { outcome.set_value("connected"); },
-                       .received = [](std::string_view) {},
-                       .failed = [](const std::string&) {}});
-    EXPECT_EQ(stream->Start(
-                  {silent.address(), address_of(closed.address()), address_of(server.address())},
-                  std::nullopt),
-              std::nullopt);
+    dialer = std::make_unique<net::Dialer>(
+        loop.uv(),
+        [&outcome](const absl::StatusOr<Socket>& socket) { outcome.set_value(socket.status()); });
+    dialer->Start(net::SocketAddresses{silent.address(), address_of(closed.address()),
+                                       address_of(server.address())});
   });
   // The system itself would go on trying the first for two minutes.
-  EXPECT_EQ(outcome.get_future().get(), "connected");
-  loop.PostAndWait([&] { stream.reset(); });
+  EXPECT_EQ(outcome.get_future().get(), absl::OkStatus());
+  loop.PostAndWait([&] { dialer.reset(); });
 }
 
 TEST(TcpCheck, ShakesHandsUnderTls) {
@@ -187,18 +182,46 @@ TEST(UdpCheck, PassesWhenTheDatagramIsAnswered) {
   answers.join();
   EXPECT_EQ(report.status, Health::kPassing);
   EXPECT_EQ(report.output, "UDP connect " + check.udp + ": Success");
+}
 
+TEST(UdpCheck, PassesOnSilenceButNotOnARefusal) {
+  UdpSocket server;
+  TestRunner runner;
+  CheckDefinition check;
   check.udp = server.address();
   check.timeout = absl::Milliseconds(20);
-  report = runner.RunOnce(check);
-  EXPECT_EQ(report.status, Health::kCritical) << "nobody answers";
-  EXPECT_EQ(report.output, "read udp " + server.address() + ": i/o timeout");
+  CheckReport report = runner.RunOnce(check);
+  EXPECT_EQ(report.status, Health::kPassing);
+  EXPECT_EQ(report.output, "UDP connect " + check.udp + ": Success (no answer, and no refusal)");
+  EXPECT_EQ(runner.Counts().timeouts, 0u);
 
   server.Close();
   check.timeout = absl::Seconds(30);
   report = runner.RunOnce(check);
   EXPECT_EQ(report.status, Health::kCritical);
   EXPECT_THAT(report.output, HasSubstr("connection refused"));
+}
+
+TEST(UdpCheck, FailsOnSilenceOnceItsTargetHasAnswered) {
+  UdpSocket server, other;
+  TestRunner runner;
+  CheckDefinition check;
+  check.id = "udp";
+  check.interval = absl::Hours(1000);
+  const auto run = [&](const std::string& target, absl::Duration timeout) {
+    check.udp = target;
+    check.timeout = timeout;
+    runner.Set(check);
+    runner.Do([](CheckRunner& its) { its.RunAfter("udp", absl::ZeroDuration()); });
+    return runner.Next("udp");
+  };
+  std::thread answers([&server] { server.AnswerOne(); });
+  EXPECT_TRUE(run(server.address(), absl::Seconds(30)).has_answered);
+  answers.join();
+  const CheckReport report = run(server.address(), absl::Milliseconds(20));
+  EXPECT_EQ(report.status, Health::kCritical) << "another definition, with the same target";
+  EXPECT_EQ(report.output, "read udp " + check.udp + ": i/o timeout, but it has answered before");
+  EXPECT_EQ(run(other.address(), absl::Milliseconds(20)).status, Health::kPassing);
 }
 
 // Speaks HTTP/2 as far as nghttp2 does by itself: settings and the answers to pings.
@@ -299,7 +322,11 @@ TEST(GrpcCheck, PassesWhenTheServiceIsServing) {
       {server.address() + "/up", Health::kPassing, "success"},
       {server.address() + "/down", Health::kCritical, "NOT_SERVING"},
       {server.address() + "/unknown", Health::kCritical, "unknown"},
-      {port.address(), Health::kCritical, "onnect"},
+      {server.address() + "/" + std::string(20'000, 'x'), Health::kCritical,
+       "could not parse request"},
+      {server.address().substr(server.address().find(':')), Health::kPassing, "success"},
+      {port.address(), Health::kCritical, "connection refused"},
+      {"localhost:none", Health::kCritical, "expected host:port"},
   };
   for (const auto& row : kRows) {
     CheckDefinition check;
@@ -326,6 +353,43 @@ TEST(GrpcCheck, SpeaksTlsAndVerifiesUnlessToldNotTo) {
   EXPECT_EQ(trusting_runner.RunOnce(check).status, Health::kPassing);
   check.tls_skip_verify = true;
   EXPECT_EQ(runner.RunOnce(check).status, Health::kPassing);
+}
+
+TEST(GrpcCheck, IsCriticalWhenTheStreamIsResetOrTheResponseHasNoEnd) {
+  const auto frame = [](char type, char stream, const std::string& payload) {
+    return std::string{0,
+                       static_cast<char>(payload.size() >> 8),
+                       static_cast<char>(payload.size()),
+                       type,
+                       0,
+                       0,
+                       0,
+                       0,
+                       stream} +
+           payload;
+  };
+  std::string data;
+  for (int i = 0; i < 5; ++i) data += frame(NGHTTP2_DATA, 1, std::string(16384, 'x'));
+  std::string header = frame(NGHTTP2_HEADERS, 1, "\x88");  // :status 200.
+  header[4] = NGHTTP2_FLAG_END_HEADERS;
+  const struct {
+    std::string frames, why;
+  } kRows[] = {
+      {frame(NGHTTP2_RST_STREAM, 1, {0, 0, 0, NGHTTP2_REFUSED_STREAM}), "reset: REFUSED_STREAM"},
+      {header + data, "exceeds 65536 bytes"},
+  };
+  for (const auto& row : kRows) {
+    TestServer server([&](TestPeer& peer) {
+      peer.Read();
+      peer.Write(frame(NGHTTP2_SETTINGS, 0, "") + row.frames);
+      while (!peer.Read().empty()) continue;
+    });
+    CheckDefinition check;
+    check.grpc = server.address();
+    const CheckReport report = TestRunner().RunOnce(check);
+    EXPECT_EQ(report.status, Health::kCritical);
+    EXPECT_THAT(report.output, HasSubstr(row.why));
+  }
 }
 
 TEST(GrpcCheck, CanBeGivenUpWhileItConnects) {

@@ -13,6 +13,7 @@
 #include "agent/checks/children.h"
 #include "agent/checks/options.h"
 #include "agent/checks/tls.h"
+#include "base/clock.h"
 #include "base/loop.h"
 #include "config/definition.h"
 #include "net/http/curl_multi.h"
@@ -24,6 +25,15 @@ namespace pharos::agent {
 struct ProbeResult {
   registry::Health status = registry::Health::kCritical;
   std::string output;
+};
+
+// What the runs of a check leave for later ones. It lasts as long as the check keeps its target.
+struct ProbeHistory {
+  bool has_answered = false;  // Whether the target of a UDP check ever has.
+  // Of a Docker check: how many commands in a row were not seen to end, and the last of them.
+  int unfinished_execs = 0;
+  std::string exec_id;
+  MonotonicTime exec_started;
 };
 
 // All calls are on the loop's thread.
@@ -61,6 +71,7 @@ class Probe {
 // What runs have in common. Everything is borrowed and outlives them.
 struct ProbeContext {
   Loop& loop;
+  const Clock& clock;
   net::CurlMulti& curl;
   net::TlsLoader& tls;
   Children& children;
@@ -73,12 +84,13 @@ inline constexpr char kTlsFilesTimedOut[] = "TLS: timed out reading the CA and c
 std::unique_ptr<Probe> AfterTlsFiles(const ProbeContext& context, bool uses_tls,
                                      std::unique_ptr<Probe> probe);
 
-// A run of a check of the type of its name. `definition` outlives the probe; `octets_max` bounds
-// what is kept of its output.
+// A run of a check of the type of its name. `definition` and `history` outlive the probe;
+// `octets_max` bounds what is kept of its output.
 std::unique_ptr<Probe> MakeHttpProbe(const ProbeContext& context, const CheckDefinition& definition,
                                      size_t octets_max);
 std::unique_ptr<Probe> MakeTcpProbe(const ProbeContext& context, const CheckDefinition& definition);
-std::unique_ptr<Probe> MakeUdpProbe(const ProbeContext& context, const CheckDefinition& definition);
+std::unique_ptr<Probe> MakeUdpProbe(const ProbeContext& context, const CheckDefinition& definition,
+                                    ProbeHistory& history);
 std::unique_ptr<Probe> MakeGrpcProbe(const ProbeContext& context, const CheckDefinition& definition,
                                      absl::Duration timeout);
 std::unique_ptr<Probe> MakeH2PingProbe(const ProbeContext& context,
@@ -86,7 +98,8 @@ std::unique_ptr<Probe> MakeH2PingProbe(const ProbeContext& context,
 std::unique_ptr<Probe> MakeScriptProbe(const ProbeContext& context,
                                        const CheckDefinition& definition, size_t octets_max);
 std::unique_ptr<Probe> MakeDockerProbe(const ProbeContext& context,
-                                       const CheckDefinition& definition, size_t octets_max);
+                                       const CheckDefinition& definition, size_t octets_max,
+                                       absl::Duration timeout, ProbeHistory& history);
 std::unique_ptr<Probe> MakeOsServiceProbe(const ProbeContext& context,
                                           const CheckDefinition& definition, size_t octets_max);
 

@@ -41,6 +41,11 @@ absl::Duration TimeoutOf(const CheckDefinition& definition, CheckRun run) {
   return run == CheckRun::kRequest ? kTimeoutDefault : kCommandTimeoutDefault;
 }
 
+// Of the kinds that have a ProbeHistory.
+bool HasSameTarget(const CheckDefinition& a, const CheckDefinition& b) {
+  return a.udp == b.udp && a.docker_container_id == b.docker_container_id && a.args == b.args;
+}
+
 // What a TTL check was told, as Consul cuts it.
 std::string CutTtlOutput(std::string output, size_t octets_max) {
   if (output.size() <= octets_max) return output;
@@ -63,6 +68,7 @@ struct CheckRunner::Check {
   absl::Duration pause;  // After the next run.
   size_t output_octets_max = 0;
   Thresholds thresholds;
+  ProbeHistory history;
   Health status = Health::kCritical;
   std::string output;  // As last reported.
   bool reported = false;
@@ -91,7 +97,7 @@ CheckRunner::CheckRunner(Loop& loop, const Clock& clock, RunnerOptions options, 
       curl_(loop.uv()),
       tls_(loop, options_.tls),
       children_(loop.uv()),
-      context_{loop_, curl_, tls_, children_, options_},
+      context_{loop_, clock_, curl_, tls_, children_, options_},
       aliases_timer_(loop.uv()),
       early_timer_(loop.uv()) {
   network_.runs_max = options_.network_runs_max;
@@ -112,8 +118,10 @@ absl::Status CheckRunner::Set(const CheckDefinition& definition, Health initial,
   }
   const auto found = checks_.find(definition.id);
   if (found != checks_.end() && found->second->definition == definition) return absl::OkStatus();
-  Remove(definition.id);
   auto check = std::make_unique<Check>(definition, *kind, loop_.uv());
+  if (found != checks_.end() && HasSameTarget(found->second->definition, definition))
+    check->history = found->second->history;
+  Remove(definition.id);
   check->status = initial;
   check->output_octets_max = definition.output_octets_max > 0
                                  ? static_cast<size_t>(definition.output_octets_max)
@@ -151,6 +159,11 @@ void CheckRunner::Schedule(Check& check, MonotonicTime ttl_deadline) {
 
 absl::Duration CheckRunner::RandomPart(absl::Duration whole) {
   return whole * (static_cast<double>(random_.Below(1'000'000)) / 1'000'000);
+}
+
+void CheckRunner::SetAnswered(const std::string& id) {
+  const auto found = checks_.find(id);
+  if (found != checks_.end()) found->second->history.has_answered = true;
 }
 
 void CheckRunner::RunAfter(std::string_view id, absl::Duration delay) {
@@ -234,7 +247,7 @@ void CheckRunner::Begin(Check& check) {
   if (result) Complete(check, *std::move(result), /*timed_out=*/false);
 }
 
-std::unique_ptr<Probe> CheckRunner::MakeProbe(const Check& check) const {
+std::unique_ptr<Probe> CheckRunner::MakeProbe(Check& check) const {
   const CheckDefinition& definition = check.definition;
   const size_t octets_max = check.output_octets_max;
   switch (check.type) {
@@ -243,13 +256,13 @@ std::unique_ptr<Probe> CheckRunner::MakeProbe(const Check& check) const {
     case CheckType::kTcp:
       return MakeTcpProbe(context_, definition);
     case CheckType::kUdp:
-      return MakeUdpProbe(context_, definition);
+      return MakeUdpProbe(context_, definition, check.history);
     case CheckType::kGrpc:
       return MakeGrpcProbe(context_, definition, check.timeout);
     case CheckType::kH2Ping:
       return MakeH2PingProbe(context_, definition);
     case CheckType::kDocker:
-      return MakeDockerProbe(context_, definition, octets_max);
+      return MakeDockerProbe(context_, definition, octets_max, check.timeout, check.history);
     case CheckType::kScript:
       return MakeScriptProbe(context_, definition, octets_max);
     case CheckType::kOsService:
@@ -282,8 +295,9 @@ void CheckRunner::OnRunDeadline(Check& check, MonotonicTime deadline) {
 }
 
 void CheckRunner::TakeTimeout(Check& check) {
-  ++timeouts_;
-  TakeResult(check, check.probe->TimedOut(check.timeout), /*timed_out=*/true);
+  ProbeResult result = check.probe->TimedOut(check.timeout);
+  if (result.status != Health::kPassing) ++timeouts_;
+  TakeResult(check, std::move(result), /*timed_out=*/true);
 }
 
 // `report` may remove the check: nothing may follow.
@@ -313,7 +327,10 @@ void CheckRunner::Tell(Check& check, Health status, std::string output) {
   check.status = status;
   check.output = ToUtf8(output);
   check.reported = true;
-  report_({.id = check.definition.id, .status = status, .output = check.output});
+  report_({.id = check.definition.id,
+           .status = status,
+           .output = check.output,
+           .has_answered = check.history.has_answered});
 }
 
 absl::Status CheckRunner::UpdateTtl(std::string_view id, Health status, std::string output) {

@@ -34,6 +34,7 @@ struct CheckReport {
   std::string id;
   registry::Health status = registry::Health::kCritical;
   std::string output;
+  bool has_answered = false;  // As in ProbeHistory.
 };
 
 // What an alias check says: the state of what it stands for.
@@ -46,7 +47,7 @@ struct RunnerCounts {
   // [CheckType][registry::Health]: checks by what was last reported, or set as `initial`.
   std::array<std::array<size_t, 3>, registry::kCheckTypes> checks{};
   uint64_t runs = 0;      // Begun, since the start.
-  uint64_t timeouts = 0;  // Of them, those that took too long.
+  uint64_t timeouts = 0;  // Of them, those that failed by taking too long.
   size_t running = 0;     // Now.
   size_t waiting = 0;     // Due, behind network_runs_max or process_runs_max.
   size_t children = 0;    // Processes, those killed and not yet gone among them.
@@ -78,6 +79,8 @@ class CheckRunner {
   // InvalidArgument, in Consul's words: a check of no kind, a timed one without an interval.
   absl::Status Set(const CheckDefinition& definition, registry::Health initial,
                    MonotonicTime ttl_deadline = MonotonicTime::InfinitePast());
+  // Says that the target of a UDP check answered before this runner started.
+  void SetAnswered(const std::string& id);
   // Runs a timed check after `delay`, once its pool has room, and then within one interval, so that
   // checks stay spread. Nothing for any other id.
   void RunAfter(std::string_view id, absl::Duration delay);
@@ -127,7 +130,7 @@ class CheckRunner {
   void WaitForTurn(Check& check);
   void StartWaiting(Pool& pool);
   void Begin(Check& check);
-  std::unique_ptr<Probe> MakeProbe(const Check& check) const;
+  std::unique_ptr<Probe> MakeProbe(Check& check) const;
   void TakeResult(Check& check, ProbeResult result, bool timed_out);
   void OnRunDeadline(Check& check, MonotonicTime deadline);
   void TakeTimeout(Check& check);

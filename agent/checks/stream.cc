@@ -1,34 +1,14 @@
 #include "agent/checks/stream.h"
 
-#include <algorithm>
 #include <utility>
-
-#include "absl/strings/str_format.h"
 
 namespace pharos::agent {
 namespace {
-
-// RFC 8305 section 8, "Connection Attempt Delay".
-constexpr absl::Duration kNextAddressDelay = absl::Milliseconds(250);
 
 struct PendingWrite {
   uv_write_t request;
   std::string octets;
 };
-
-// IPv6 and IPv4 addresses in turns, beginning with the first's (RFC 8305 section 4): a family that
-// is not routed here holds up nothing.
-SocketAddresses InTurns(const SocketAddresses& addresses) {
-  SocketAddresses turns, others;
-  for (const sockaddr_storage& address : addresses) {
-    (address.ss_family == addresses.front().ss_family ? turns : others).push_back(address);
-  }
-  for (size_t i = 0; i < others.size(); ++i) {
-    turns.insert(turns.begin() + static_cast<ptrdiff_t>(std::min(2 * i + 1, turns.size())),
-                 others[i]);
-  }
-  return turns;
-}
 
 }  // namespace
 
@@ -36,91 +16,22 @@ Stream::Stream(uv_loop_t* loop, TlsClient& tls, Events events)
     : loop_(loop),
       tls_client_(tls),
       events_(std::move(events)),
-      resolver_(loop),
-      next_timer_(loop) {}
+      dialer_(loop, [this](absl::StatusOr<Socket> socket) { OnDialed(std::move(socket)); }) {}
 
-std::optional<std::string> Stream::Start(const Endpoint& endpoint, std::optional<TlsRequest> tls) {
+void Stream::Start(const Endpoint& endpoint, std::optional<TlsRequest> tls) {
   tls_request_ = std::move(tls);
-  auto addresses = resolver_.Start(endpoint, [this](const absl::StatusOr<SocketAddresses>& found) {
-    std::optional<std::string> why = TakeAddresses(found);
-    if (why) Fail(*std::move(why));
-  });
-  return addresses ? TakeAddresses(*addresses) : std::nullopt;
+  dialer_.Start(endpoint.host, endpoint.port);
 }
 
-std::optional<std::string> Stream::Start(const SocketAddresses& addresses,
-                                         std::optional<TlsRequest> tls) {
-  tls_request_ = std::move(tls);
-  return TakeAddresses(addresses);
-}
-
-std::optional<std::string> Stream::TakeAddresses(const absl::StatusOr<SocketAddresses>& addresses) {
-  if (!addresses.ok()) return std::string(addresses.status().message());
-  addresses_ = InTurns(*addresses);
-  return ConnectToNext();
-}
-
-// Begins with the next address. Returns why, once all have failed.
-std::optional<std::string> Stream::ConnectToNext() {
-  while (next_address_ < addresses_.size()) {
-    const sockaddr_storage& address = addresses_[next_address_++];
-    const int error = Connect(address);
-    if (error != 0) {
-      AddFailure(SocketAddressText(address), error);
-      continue;
-    }
-    if (next_address_ < addresses_.size()) {
-      next_timer_.Once(kNextAddressDelay, [this] { GoOn(); });
-    }
-    return std::nullopt;
-  }
-  next_timer_.Cancel();
-  return attempts_.empty() ? std::optional(why_) : std::nullopt;
-}
-
-int Stream::Connect(const sockaddr_storage& address) {
-  Attempt& attempt = attempts_.emplace_back();
-  attempt.stream = this;
-  attempt.address = SocketAddressText(address);
-  int error = attempt.tcp.Open(&attempt, [this](uv_tcp_t* tcp) { return uv_tcp_init(loop_, tcp); });
-  if (error == 0) {
-    auto* connect = new uv_connect_t;
-    error = uv_tcp_connect(connect, attempt.tcp.get(), reinterpret_cast<const sockaddr*>(&address),
-                           [](uv_connect_t* request, int status) {
-                             auto* tried = static_cast<Attempt*>(request->handle->data);
-                             delete request;
-                             if (tried != nullptr) tried->stream->TakeConnect(*tried, status);
-                           });
-    if (error != 0) delete connect;
-  }
-  if (error != 0) attempts_.pop_back();
-  return error;
-}
-
-void Stream::AddFailure(const std::string& address, int error) {
-  if (!why_.empty()) return;  // The first address is the one that is meant most likely.
-  why_ = absl::StrFormat("dial tcp %s: connect: %s", address, ErrorText(error));
-}
-
-void Stream::TakeConnect(Attempt& attempt, int status) {
-  if (status == 0) return TakeConnected(attempt);
-  AddFailure(attempt.address, status);
-  attempts_.remove_if([&attempt](const Attempt& other) { return &other == &attempt; });
-  GoOn();
-}
-
-void Stream::GoOn() {
-  std::optional<std::string> why = ConnectToNext();
-  if (why) Fail(*std::move(why));
-}
-
-void Stream::TakeConnected(Attempt& attempt) {
-  next_timer_.Cancel();
-  attempts_.remove_if([&attempt](const Attempt& other) { return &other != &attempt; });
-  tcp_ = attempt.tcp.get();
-  tcp_->data = this;
+void Stream::OnDialed(absl::StatusOr<Socket> socket) {
+  if (!socket.ok()) return Fail(std::string(socket.status().message()));
+  uv_tcp_t* const tcp = tcp_.Init(this, uv_tcp_init, loop_);
+  if (const int error = uv_tcp_open(tcp, socket->fd()); error != 0)
+    return Fail(net::ErrorText(error));
+  socket->Release();
+  uv_tcp_nodelay(tcp, 1);
   uv_read_start(
-      reinterpret_cast<uv_stream_t*>(tcp_),
+      tcp_.stream(),
       [](uv_handle_t* handle, size_t, uv_buf_t* buffer) {
         auto* self = static_cast<Stream*>(handle->data);
         *buffer = uv_buf_init(self->buffer_.data(), self->buffer_.size());
@@ -148,7 +59,8 @@ void Stream::BeginTls() {
 void Stream::TakeRead(ssize_t count) {
   if (count == 0) return;
   if (count < 0) {
-    Fail(count == UV_EOF ? "the peer closed the connection" : ErrorText(static_cast<int>(count)));
+    Fail(count == UV_EOF ? "the peer closed the connection"
+                         : net::ErrorText(static_cast<int>(count)));
     return;
   }
   const std::string_view octets(buffer_.data(), static_cast<size_t>(count));
@@ -192,7 +104,7 @@ void Stream::Write(std::string octets) {
   const uv_buf_t buffer =
       uv_buf_init(write->octets.data(), static_cast<unsigned>(write->octets.size()));
   const int error =
-      uv_write(&write->request, reinterpret_cast<uv_stream_t*>(tcp_), &buffer, 1,
+      uv_write(&write->request, tcp_.stream(), &buffer, 1,
                [](uv_write_t* request, int) { delete static_cast<PendingWrite*>(request->data); });
   if (error != 0) delete write;
 }
@@ -209,7 +121,7 @@ void Stream::TellReceived(std::string_view octets) {
 }
 
 void Stream::Fail(std::string why) {
-  attempts_.clear();
+  tcp_.Close();
   const auto failed = std::move(events_.failed);
   failed(std::move(why));
 }

@@ -34,9 +34,8 @@ class TcpProbe : public Probe {
     }
     std::optional<TlsRequest> tls;
     if (definition_.tcp_use_tls) tls = TlsRequestOf(definition_, *endpoint);
-    std::optional<std::string> why = stream_.Start(*endpoint, std::move(tls));
-    if (!why) return std::nullopt;
-    return ProbeResult{Health::kCritical, *std::move(why)};
+    stream_.Start(*endpoint, std::move(tls));
+    return std::nullopt;
   }
 
  private:

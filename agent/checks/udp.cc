@@ -1,12 +1,17 @@
-// UDP checks: whether a datagram is answered, whatever the answer is.
+// UDP checks. An answer to an empty datagram passes, and an ICMP error fails. Many servers ignore
+// such a datagram, so silence passes too, unless the target has answered before.
+#include <netinet/in.h>
+#include <sys/socket.h>
+
 #include <array>
 #include <list>
 
 #include "absl/strings/str_format.h"
 #include "agent/checks/endpoint.h"
 #include "agent/checks/probe.h"
-#include "agent/checks/resolver.h"
 #include "base/uv_handle.h"
+#include "net/dialer.h"
+#include "net/resolver.h"
 
 namespace pharos::agent {
 namespace {
@@ -15,20 +20,25 @@ using registry::Health;
 
 class UdpProbe : public Probe {
  public:
-  UdpProbe(const ProbeContext& context, const CheckDefinition& definition)
-      : loop_(context.loop.uv()), definition_(definition), resolver_(loop_) {}
+  UdpProbe(const ProbeContext& context, const CheckDefinition& definition, ProbeHistory& history)
+      : loop_(context.loop.uv()), definition_(definition), history_(history), resolver_(loop_) {}
 
   ProbeResult TimedOut(absl::Duration) override {
-    return Failure(absl::StrFormat("%s udp %s: i/o timeout", sockets_.empty() ? "lookup" : "read",
-                                   definition_.udp));
+    const std::string& target = definition_.udp;
+    if (sockets_.empty()) return Failure(absl::StrFormat("lookup udp %s: i/o timeout", target));
+    if (history_.has_answered)
+      return Failure(
+          absl::StrFormat("read udp %s: i/o timeout, but it has answered before", target));
+    return {Health::kPassing,
+            absl::StrFormat("UDP connect %s: Success (no answer, and no refusal)", target)};
   }
 
  protected:
   std::optional<ProbeResult> Begin() override {
     const absl::StatusOr<Endpoint> endpoint = ParseEndpoint(definition_.udp);
     if (!endpoint.ok()) return Failure(std::string(endpoint.status().message()));
-    const auto addresses =
-        resolver_.Start(*endpoint, [this](const absl::StatusOr<SocketAddresses>& found) {
+    const auto addresses = resolver_.Start(
+        endpoint->host, endpoint->port, [this](const absl::StatusOr<net::SocketAddresses>& found) {
           std::optional<ProbeResult> result = TakeAddresses(found);
           if (result) Finish(*std::move(result));
         });
@@ -45,12 +55,12 @@ class UdpProbe : public Probe {
 
   // There is no connection that would tell which address of a name is served, so all are asked, and
   // one answer is enough. Returns why none could be.
-  std::optional<ProbeResult> TakeAddresses(const absl::StatusOr<SocketAddresses>& addresses) {
+  std::optional<ProbeResult> TakeAddresses(const absl::StatusOr<net::SocketAddresses>& addresses) {
     if (!addresses.ok()) return Failure(std::string(addresses.status().message()));
     for (const sockaddr_storage& address : *addresses) {
       Socket& socket = sockets_.emplace_back();
       socket.probe = this;
-      socket.address = SocketAddressText(address);
+      socket.address = net::SocketAddressText(address);
       const int error = SendTo(address, socket);
       if (error != 0) TakeFailure(socket, "dial", error);
     }
@@ -64,6 +74,13 @@ class UdpProbe : public Probe {
     if (error != 0) return error;
     error = uv_udp_connect(socket.udp.get(), reinterpret_cast<const sockaddr*>(&address));
     if (error != 0) return error;
+    uv_os_fd_t fd = -1;
+    uv_fileno(reinterpret_cast<const uv_handle_t*>(socket.udp.get()), &fd);
+    if (net::IsConnectedToItself(fd)) return UV_ECONNREFUSED;
+    // Without these, the kernel does not report that a host or network is unreachable.
+    const int on = 1;
+    setsockopt(fd, IPPROTO_IP, IP_RECVERR, &on, sizeof on);
+    if (address.ss_family == AF_INET6) setsockopt(fd, IPPROTO_IPV6, IPV6_RECVERR, &on, sizeof on);
     error = uv_udp_recv_start(
         socket.udp.get(),
         [](uv_handle_t* handle, size_t, uv_buf_t* buffer) {
@@ -85,6 +102,7 @@ class UdpProbe : public Probe {
 
   void TakeAnswer(Socket& socket, ssize_t count) {
     if (count >= 0) {
+      history_.has_answered = true;
       Finish({Health::kPassing, absl::StrFormat("UDP connect %s: Success", definition_.udp)});
       return;
     }
@@ -96,14 +114,15 @@ class UdpProbe : public Probe {
     socket.udp.Close();
     ++failed_;
     if (!why_.empty()) return;  // The first address is the one that is meant most likely.
-    why_ = absl::StrFormat("%s udp %s: %s", doing, socket.address, ErrorText(error));
+    why_ = absl::StrFormat("%s udp %s: %s", doing, socket.address, net::ErrorText(error));
   }
 
   static ProbeResult Failure(std::string why) { return {Health::kCritical, std::move(why)}; }
 
   uv_loop_t* loop_;
   const CheckDefinition& definition_;
-  Resolver resolver_;
+  ProbeHistory& history_;
+  net::Resolver resolver_;
   std::list<Socket> sockets_;  // In their places: libuv's handles point to them.
   size_t failed_ = 0;          // Of them.
   std::string why_;            // The first that failed.
@@ -112,9 +131,9 @@ class UdpProbe : public Probe {
 
 }  // namespace
 
-std::unique_ptr<Probe> MakeUdpProbe(const ProbeContext& context,
-                                    const CheckDefinition& definition) {
-  return std::make_unique<UdpProbe>(context, definition);
+std::unique_ptr<Probe> MakeUdpProbe(const ProbeContext& context, const CheckDefinition& definition,
+                                    ProbeHistory& history) {
+  return std::make_unique<UdpProbe>(context, definition, history);
 }
 
 }  // namespace pharos::agent

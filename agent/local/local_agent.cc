@@ -173,6 +173,7 @@ void LocalAgent::Open(bool goes_on) {
       loop_, clock_, runner_options_,
       [this](CheckReport report) {
         registry_->ForgetCarriedResult(report.id);
+        if (report.has_answered) registry_->StoreAnswered(report.id);
         reports_->OnReport(std::move(report));
       },
       [this](const CheckDefinition& definition) { return ReadAlias(definition); });

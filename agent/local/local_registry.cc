@@ -201,6 +201,10 @@ void LocalRegistry::AddCheck(const CheckDefinition& definition, Source source) {
     PHAROS_LOG(kError, "agent", "Cannot start check \"%s\": %s", id,
                std::string(started.message()));
   }
+  if (const auto answered = parts_.store.Find(Kept::kAnswered, id)) {
+    answered->body == definition.udp ? parts_.runner.SetAnswered(id)
+                                     : parts_.store.Remove(Kept::kAnswered, id);
+  }
   if (first_run) parts_.runner.RunAfter(id, *first_run);
   // One that was critical is the more likely to hang.
   if (runs_early) parts_.runner.RunEarly(id, /*goes_first=*/!find_earlier_(id));
@@ -212,6 +216,7 @@ void LocalRegistry::RemoveCheck(const std::string& id) {
   if (found->second.type == "alias") --alias_checks_;
   RemoveCheckFile(found->second);
   if (found->second.type == "ttl") parts_.store.Remove(Kept::kTtl, id);
+  if (!found->second.definition.udp.empty()) parts_.store.Remove(Kept::kAnswered, id);
   ForgetCarriedResult(id);
   parts_.runner.Remove(id);
   state_.changed_outputs.erase(id);
@@ -220,6 +225,12 @@ void LocalRegistry::RemoveCheck(const std::string& id) {
 
 void LocalRegistry::ForgetCarriedResult(const std::string& check_id) {
   if (carried_.erase(check_id) > 0) parts_.store.Remove(Kept::kTtl, check_id);
+}
+
+void LocalRegistry::StoreAnswered(const std::string& check_id) {
+  const auto found = state_.checks.find(check_id);
+  if (found == state_.checks.end() || parts_.store.Find(Kept::kAnswered, check_id)) return;
+  parts_.store.Put(Kept::kAnswered, check_id, found->second.definition.udp);
 }
 
 void LocalRegistry::RemoveService(const std::string& id) {

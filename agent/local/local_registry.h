@@ -64,6 +64,8 @@ class LocalRegistry {
   void PlaceFileChecks(const std::set<std::string>& names);
   // Once the check has run. `pharos takeover` waits for this.
   void ForgetCarriedResult(const std::string& check_id);
+  // The target of this UDP check has answered, so its silence is a failure also after a restart.
+  void StoreAnswered(const std::string& check_id);
 
   // The checks that go when a service is registered anew: those that are not named, if `all`, and
   // those that had to have other IDs before.

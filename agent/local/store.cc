@@ -63,6 +63,8 @@ std::string FolderOf(Kept kept) {
       return "leases";
     case Kept::kTtl:
       return "checks/state";
+    case Kept::kAnswered:
+      return "checks/answered";
     case Kept::kMaintenanceEnd:
       return "maintenance/ended";
     case Kept::kMaintenance:
@@ -97,7 +99,7 @@ std::optional<absl::Status> PendingWrites::Result(std::function<void()> then) {
 
 Store::Store(std::string data_dir, bool is_owner) : data_dir_(std::move(data_dir)) {
   for (const Kept kept : {Kept::kService, Kept::kCheck, Kept::kMaintenance, Kept::kMaintenanceEnd,
-                          Kept::kLease, Kept::kTtl}) {
+                          Kept::kLease, Kept::kTtl, Kept::kAnswered}) {
     files_.try_emplace(kept);
     if (!data_dir_.empty()) unread_.emplace(kept, "");
   }
@@ -166,7 +168,8 @@ bool Store::AddRead(const Texts& texts) {
     Content& content = *(files_[kept][name] = std::make_shared<Content>());
     content.text = text.value_or("");
     content.is_stored = true;
-    if (kept == Kept::kTtl || kept == Kept::kMaintenanceEnd || IsRegistration(content.text))
+    if (kept == Kept::kTtl || kept == Kept::kMaintenanceEnd || kept == Kept::kAnswered ||
+        IsRegistration(content.text))
       continue;
     ReportLoss(
         kept, name,

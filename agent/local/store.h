@@ -25,7 +25,8 @@ namespace pharos::agent {
 
 // Leases and TTL states survive the process, but perhaps not the machine: a holder's connection is
 // lost with it, and a check is told again within its TTL.
-enum class Kept { kService, kCheck, kMaintenance, kMaintenanceEnd, kLease, kTtl };
+// kAnswered has the target of a UDP check, once that has answered.
+enum class Kept { kService, kCheck, kMaintenance, kMaintenanceEnd, kLease, kTtl, kAnswered };
 
 struct KeptRegistration {
   std::string id;            // Of a maintenance, the service's; empty for the node's.

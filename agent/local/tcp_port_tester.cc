@@ -3,6 +3,7 @@
 #include <algorithm>
 #include <utility>
 
+#include "absl/strings/match.h"
 #include "agent/checks/endpoint.h"
 
 namespace pharos::agent {
@@ -42,17 +43,16 @@ void TcpPortTester::Connect(const std::string& name, Test test) {
   Connection& connection = connections_[name];
   connection.test = std::move(test);
   if (endpoint.host.empty()) return OnReply(name, kNone);
-  const auto failed = [this, name](const std::string& why) {
-    OnReply(name, why.ends_with(ErrorText(UV_ECONNREFUSED)) ? kRefused : kNone);
-  };
   connection.timeout = std::make_unique<LoopTimer>(loop_.uv());
   connection.timeout->Once(kPortTimeout, [this, name] { OnReply(name, kNone); });
-  connection.stream = std::make_unique<Stream>(
-      loop_.uv(), no_tls_,
-      Stream::Events{.connected = [this, name] { OnReply(name, kAccepted); },
-                     .received = [](std::string_view) {},
-                     .failed = failed});
-  if (const auto why = connection.stream->Start(endpoint, std::nullopt)) failed(*why);
+  connection.dialer =
+      std::make_unique<net::Dialer>(loop_.uv(), [this, name](const absl::StatusOr<Socket>& socket) {
+        if (socket.ok()) return OnReply(name, kAccepted);
+        const bool is_refused =
+            absl::EndsWith(socket.status().message(), net::ErrorText(UV_ECONNREFUSED));
+        OnReply(name, is_refused ? kRefused : kNone);
+      });
+  connection.dialer->Start(endpoint.host, endpoint.port);
 }
 
 void TcpPortTester::OnReply(const std::string& name, PortTest::Reply reply) {

@@ -8,10 +8,10 @@
 #include <string>
 #include <utility>
 
-#include "agent/checks/stream.h"
 #include "agent/local/placement.h"
 #include "base/deadline_timer.h"
 #include "base/loop.h"
+#include "net/dialer.h"
 
 namespace pharos::agent {
 
@@ -35,7 +35,7 @@ class TcpPortTester final : public PortTester {
   struct Connection {
     Test test;
     std::unique_ptr<LoopTimer> timeout;
-    std::unique_ptr<Stream> stream;
+    std::unique_ptr<net::Dialer> dialer;
   };
 
   void Arm();
@@ -45,7 +45,6 @@ class TcpPortTester final : public PortTester {
   Loop& loop_;
   LoopTimer timer_;
   TimedWaits waits_;
-  TlsClient no_tls_{{}};
   DeadlineQueue<std::string, Test> waiting_;
   std::map<std::string, Connection> connections_;
 };

@@ -23,6 +23,7 @@ class CurlMulti {
   CurlMulti(const CurlMulti&) = delete;
   CurlMulti& operator=(const CurlMulti&) = delete;
 
+  uv_loop_t* loop() const { return loop_; }
   // Starts a transfer; `easy` is borrowed until `done` or Remove. `done` is called later, and may
   // add and remove transfers.
   void Add(CURL* easy, Done done);

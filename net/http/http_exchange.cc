@@ -12,6 +12,7 @@
 #include "base/check.h"
 #include "net/http/http_redirect.h"
 #include "net/http/url.h"
+#include "net/tls/issuers.h"
 
 namespace pharos::net {
 namespace {
@@ -38,6 +39,12 @@ int ShrinkReceiveWindow(void*, curl_socket_t socket, curlsocktype) {
   setsockopt(socket, SOL_SOCKET, SO_RCVBUF, &kBytes, sizeof kBytes);
   return CURL_SOCKOPT_OK;
 }
+
+curl_socket_t TakeSocket(void* socket, curlsocktype, curl_sockaddr*) {
+  return static_cast<Socket*>(socket)->Release();
+}
+
+int SayConnected(void*, curl_socket_t, curlsocktype) { return CURL_SOCKOPT_ALREADY_CONNECTED; }
 
 void SetText(CURL* handle, CURLoption option, const std::string& text) {
   if (!text.empty()) curl_easy_setopt(handle, option, text.c_str());
@@ -146,6 +153,22 @@ void HttpExchange::ConfigureConnection() {
     curl_easy_setopt(handle_, CURLOPT_OPENSOCKETFUNCTION, OpenLoopbackSocket);
 }
 
+bool HttpExchange::is_direct() const {
+  return request_.unix_socket.empty() && request_.proxy.empty() && !request_.use_proxy &&
+         !request_.loopback_only;
+}
+
+void HttpExchange::UseConnection(Socket connection) {
+  connection_ = std::move(connection);
+  progress_.was_connected = true;
+  curl_easy_setopt(handle_, CURLOPT_OPENSOCKETFUNCTION, TakeSocket);
+  curl_easy_setopt(handle_, CURLOPT_OPENSOCKETDATA, &connection_);
+  curl_easy_setopt(handle_, CURLOPT_SOCKOPTFUNCTION, SayConnected);
+  // Any address keeps libcurl from looking up the name. It does not connect to it.
+  curl_slist_free_all(std::exchange(connect_to_, curl_slist_append(nullptr, "::127.0.0.1:")));
+  curl_easy_setopt(handle_, CURLOPT_CONNECT_TO, connect_to_);
+}
+
 // Unless the request has it. An empty value keeps libcurl from adding its own.
 void HttpExchange::AddHeader(const std::string& name, const std::string& value) {
   const auto is_it = [&name](const std::string& header) { return HasName(header, name.c_str()); };
@@ -182,11 +205,9 @@ void HttpExchange::ConfigureTls() {
   SetPem(handle_, CURLOPT_CAINFO_BLOB, request_.ca_pem);
   SetPem(handle_, CURLOPT_SSLCERT_BLOB, request_.certificate_pem);
   SetPem(handle_, CURLOPT_SSLKEY_BLOB, request_.key_pem);
-  if (request_.ca_pem.empty()) {
-    CHECK(curl_easy_setopt(handle_, CURLOPT_SSL_CTX_FUNCTION, &HttpExchange::OnTlsContext) ==
-          CURLE_OK);
-    curl_easy_setopt(handle_, CURLOPT_SSL_CTX_DATA, this);
-  }
+  CHECK(curl_easy_setopt(handle_, CURLOPT_SSL_CTX_FUNCTION, &HttpExchange::OnTlsContext) ==
+        CURLE_OK);
+  curl_easy_setopt(handle_, CURLOPT_SSL_CTX_DATA, this);
   curl_easy_setopt(handle_, CURLOPT_SSL_VERIFYPEER, request_.tls_skip_verify ? 0L : 1L);
   curl_easy_setopt(handle_, CURLOPT_SSL_VERIFYHOST, request_.tls_skip_verify ? 0L : 2L);
   if (request_.tls_server_name.empty()) return;
@@ -204,6 +225,10 @@ void HttpExchange::ConfigureTls() {
 
 CURLcode HttpExchange::OnTlsContext(CURL*, void* context, void* self) {
   auto& exchange = *static_cast<HttpExchange*>(self);
+  if (!exchange.request_.ca_pem.empty()) {
+    FindIssuersBySignature(SSL_CTX_get_cert_store(static_cast<SSL_CTX*>(context)));
+    return CURLE_OK;
+  }
   exchange.progress_.error = exchange.tls_.ApplyTo(static_cast<SSL_CTX*>(context));
   return exchange.progress_.error.ok() ? CURLE_OK : CURLE_SSL_CERTPROBLEM;
 }
@@ -279,6 +304,9 @@ std::optional<HttpReply> HttpExchange::ReplySoFar() const {
 
 absl::Status HttpExchange::Failure(CURLcode code) const {
   if (!progress_.error.ok()) return progress_.error;
+  // libcurl would name the address from UseConnection.
+  if (progress_.was_connected && code == CURLE_COULDNT_CONNECT)
+    return absl::UnavailableError("connection reset by peer");
   const std::string message = progress_.curl_error.data();
   // In TLS 1.3 a server refuses a client after the handshake, and libcurl then says only this.
   if (message.starts_with("getpeername() failed")) {

@@ -11,6 +11,7 @@
 
 #include "absl/status/status.h"
 #include "absl/status/statusor.h"
+#include "base/socket.h"
 #include "net/http/http_request.h"
 #include "net/tls/tls_client.h"
 
@@ -25,6 +26,10 @@ class HttpExchange {
   HttpExchange& operator=(const HttpExchange&) = delete;
 
   const std::string& url() const { return request_.url; }
+  // Whether the request goes straight to the URL's host, which may be any host.
+  bool is_direct() const;
+  // Makes the next perform use this connection to that host, instead of opening its own.
+  void UseConnection(Socket connection);
   // Ready to be performed.
   CURL* handle() const { return handle_; }
   // Takes libcurl's result. nullopt: the handle must be performed again, for a redirect. An error
@@ -37,6 +42,7 @@ class HttpExchange {
   // What is reset for a redirect.
   struct Progress {
     HttpReply reply;
+    bool was_connected = false;  // By UseConnection.
     bool has_header = false;
     bool is_abandoned = false;  // The rest of the body is not wanted.
     size_t header_bytes = 0, body_bytes = 0;
@@ -63,6 +69,7 @@ class HttpExchange {
   CURL* const handle_;
   curl_slist* headers_ = nullptr;
   curl_slist* connect_to_ = nullptr;
+  Socket connection_;  // Until libcurl takes it.
   Progress progress_;
   int redirects_ = 0;
 };

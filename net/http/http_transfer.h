@@ -5,6 +5,7 @@
 #include <optional>
 
 #include "absl/status/statusor.h"
+#include "net/dialer.h"
 #include "net/http/curl_multi.h"
 #include "net/http/http_exchange.h"
 #include "net/http/http_request.h"
@@ -29,6 +30,7 @@ class HttpTransfer {
 
  private:
   void Begin();
+  void Connect();
   void Perform();
 
   CurlMulti& curl_;
@@ -37,6 +39,7 @@ class HttpTransfer {
   Done done_;
   bool waits_for_tls_files_ = false;
   Subscription loading_;
+  std::optional<Dialer> dialer_;
 };
 
 }  // namespace pharos::net

@@ -38,6 +38,13 @@ std::string Url::Get(CURLUPart part, unsigned flags) const {
 
 std::string Url::host() const { return absl::AsciiStrToLower(Get(CURLUPART_HOST)); }
 
+std::string Url::host_to_resolve() const {
+  std::string name = host();
+  if (!name.starts_with('[')) return name;
+  const std::string zone = Get(CURLUPART_ZONEID);
+  return absl::StrCat(name.substr(1, name.size() - 2), zone.empty() ? "" : "%", zone);
+}
+
 std::string Url::host_and_explicit_port() const {
   const std::string port = Get(CURLUPART_PORT);
   return port.empty() ? host() : absl::StrCat(host(), ":", port);

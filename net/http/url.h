@@ -20,6 +20,8 @@ class Url {
   // brackets.
   std::string scheme() const { return Get(CURLUPART_SCHEME); }
   std::string host() const;
+  // As getaddrinfo takes it: an IPv6 address without brackets, and with its zone.
+  std::string host_to_resolve() const;
   std::string port() const { return Get(CURLUPART_PORT, CURLU_DEFAULT_PORT); }
   std::string host_and_explicit_port() const;
   std::string text() const { return Get(CURLUPART_URL); }

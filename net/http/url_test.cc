@@ -22,6 +22,12 @@ TEST(RedactUrl, HidesOnlyThePassword) {
   }
 }
 
+TEST(Url, HasTheHostToResolve) {
+  EXPECT_EQ(Url("http://user@Web:1/").host_to_resolve(), "web");
+  EXPECT_EQ(Url("http://[::1]:1/").host_to_resolve(), "::1");
+  EXPECT_EQ(Url("http://[fe80::1%25eth0]/").host_to_resolve(), "fe80::1%eth0");
+}
+
 TEST(Url, KnowsLoopback) {
   for (const char* url :
        {"http://127.0.0.1:80/x", "https://127.9.9.9", "http://[::1]:1/", "http://localhost/"}) {

@@ -10,6 +10,7 @@
 
 #include "absl/strings/str_format.h"
 #include "base/owned.h"
+#include "net/tls/issuers.h"
 
 namespace pharos {
 namespace {
@@ -45,14 +46,6 @@ std::pair<bool, absl::Time> RankOf(const Validity& validity, absl::Time now) {
 void KeepWorse(const X509* certificate, absl::Time now, std::optional<Validity>& worst) {
   const Validity validity = ValidityOf(certificate);
   if (!worst || RankOf(validity, now) < RankOf(*worst, now)) worst = validity;
-}
-
-// An old and a new CA often have the same name, so the signature counts.
-bool HasSigned(X509* issuer, X509* certificate) {
-  const bool has_signed = X509_check_issued(issuer, certificate) == X509_V_OK &&
-                          X509_verify(certificate, X509_get0_pubkey(issuer)) == 1;
-  ERR_clear_error();
-  return has_signed;
 }
 
 // Null if there is none. A null `certificate` stands for any.

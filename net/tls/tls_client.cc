@@ -9,6 +9,7 @@
 #include "base/check.h"
 #include "base/ip_address.h"
 #include "base/status_macros.h"
+#include "net/tls/issuers.h"
 #include "net/tls/system_authorities.h"
 
 namespace pharos {
@@ -163,6 +164,7 @@ absl::Status TlsClient::LoadAuthorities() {
   SSL_CTX* const context = context_.get();
   // As in Go, an intermediate authority that is listed is trusted without its root.
   X509_STORE_set_flags(SSL_CTX_get_cert_store(context), X509_V_FLAG_PARTIAL_CHAIN);
+  FindIssuersBySignature(SSL_CTX_get_cert_store(context));
   if (files_.ca_file.empty() && files_.ca_path.empty()) {
     TrustSystemAuthorities(context);
     return absl::OkStatus();

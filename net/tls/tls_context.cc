@@ -19,6 +19,7 @@
 #include "base/log.h"
 #include "base/owned.h"
 #include "base/status_macros.h"
+#include "net/tls/issuers.h"
 #include "net/tls/session_tickets.h"
 #include "net/tls/system_authorities.h"
 
@@ -89,6 +90,7 @@ absl::Status UseAuthorities(const TlsSettings& settings, const TlsRole& role, SS
   X509_STORE* const store = SSL_CTX_get_cert_store(context);
   // As in Go, an intermediate authority that is listed is trusted without its root.
   X509_STORE_set_flags(store, X509_V_FLAG_PARTIAL_CHAIN);
+  FindIssuersBySignature(store);
   if (!settings.has_authorities()) {
     if (!role.is_server) {
       TrustSystemAuthorities(context);
@@ -121,7 +123,7 @@ absl::Status UseAuthorities(const TlsSettings& settings, const TlsRole& role, SS
 
 // gRPC says no more than that verification failed.
 int LogRefusal(int valid, X509_STORE_CTX* verification) {
-  if (valid == 1) return 1;
+  if (CompleteChain(valid, verification) == 1) return 1;
   std::array<char, 256> subject{};
   X509_NAME_oneline(X509_get_subject_name(X509_STORE_CTX_get0_cert(verification)), subject.data(),
                     subject.size());
@@ -137,7 +139,11 @@ int LogRefusal(int valid, X509_STORE_CTX* verification) {
 
 void UseVerification(TlsRole::Verify verify, SSL_CTX* context) {
   if (verify == TlsRole::Verify::kAfterHandshake) {
-    return SSL_CTX_set_verify(context, SSL_VERIFY_PEER, [](int, X509_STORE_CTX*) { return 1; });
+    return SSL_CTX_set_verify(context, SSL_VERIFY_PEER,
+                              [](int valid, X509_STORE_CTX* verification) {
+                                CompleteChain(valid, verification);
+                                return 1;
+                              });
   }
   const int required = verify == TlsRole::Verify::kAlways ? SSL_VERIFY_FAIL_IF_NO_PEER_CERT : 0;
   SSL_CTX_set_verify(context, SSL_VERIFY_PEER | required, LogRefusal);

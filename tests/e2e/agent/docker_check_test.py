@@ -92,6 +92,19 @@ class ResettingHandler(Handler):
         self.reply(200, {"ExitCode": code or 0, "Running": code is None})
 
 
+class HangingHandler(Handler):
+    """A command runs until the server's `released` is set."""
+
+    def do_POST(self):
+        if not self.path.endswith("/start") or self.server.released.is_set():
+            return super().do_POST()
+        self.close_connection = True
+        return self.server.released.wait()
+
+    def do_GET(self):
+        self.reply(200, {"ExitCode": 0, "Running": not self.server.released.is_set()})
+
+
 class DaemonOverTcp(unittest.TestCase):
     def test_is_asked_where_the_environment_says(self):
         daemon = self.enterContext(http.server.ThreadingHTTPServer(("127.0.0.1", 0), Handler))
@@ -139,6 +152,18 @@ class DockerCheck(unittest.TestCase):
             self.wait_for("passing", "the end")
             daemon.containers["web"] = None
             self.wait_for("critical", "no exit code", "reset")
+
+    def test_waits_for_commands_that_hang(self):
+        with Daemon(self.socket) as daemon:
+            daemon.released = threading.Event()
+            self.addCleanup(daemon.released.set)
+            daemon.RequestHandlerClass = HangingHandler
+            self.client.put("agent/check/register", {"ID": "alive", "Name": "alive", "ServiceID": "web", "DockerContainerID": "web",
+                                                     "Args": ["/bin/alive"], "Interval": "1s", "Timeout": "500ms"})
+            daemon.containers["web"] = 0
+            self.wait_for("critical", "is still running")
+            daemon.released.set()
+            self.wait_for("passing", "run-in-web ran")
 
     def test_follows_the_container_and_the_daemon(self):
         self.wait_for("critical", f"Docker at {self.socket}: ", "connect to server")

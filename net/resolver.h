@@ -4,6 +4,7 @@
 #include <netinet/in.h>
 #include <uv.h>
 
+#include <cstdint>
 #include <functional>
 #include <memory>
 #include <optional>
@@ -11,10 +12,9 @@
 #include <vector>
 
 #include "absl/status/statusor.h"
-#include "agent/checks/endpoint.h"
 #include "net/host_lookup.h"
 
-namespace pharos::agent {
+namespace pharos::net {
 
 // At least one, with the port; in the order to try them, at most 16.
 using SocketAddresses = std::vector<sockaddr_storage>;
@@ -29,7 +29,8 @@ class Resolver {
   // Returns what is known at once (`host` is an address), else
   // calls `done` later; the resolver may be destroyed within. Unavailable: `lookup HOST: why`.
   // Once.
-  std::optional<absl::StatusOr<SocketAddresses>> Start(const Endpoint& endpoint, Done done);
+  std::optional<absl::StatusOr<SocketAddresses>> Start(const std::string& host, uint16_t port,
+                                                       Done done);
 
  private:
   uv_loop_t* loop_;
@@ -42,4 +43,4 @@ std::string SocketAddressText(const sockaddr_storage& address);
 // What libuv says to an error, as Go spells it: `connection refused`.
 std::string ErrorText(int uv_error);
 
-}  // namespace pharos::agent
+}  // namespace pharos::net
