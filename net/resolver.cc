@@ -17,9 +17,15 @@ constexpr size_t kAddressesMax = 16;
 absl::StatusOr<SocketAddresses> WithPort(const std::string& host, uint16_t port,
                                          HostAddresses found) {
   // RFC 6761 section 6.3. Only some machines know these names.
-  if (found.addresses.empty() && absl::EndsWithIgnoreCase("." + host, ".localhost")) {
-    for (const char* loopback : {"127.0.0.1", "::1"})
-      ParseSocketAddress(loopback, port)->ToSockaddr(found.addresses.emplace_back());
+  if (absl::EndsWithIgnoreCase("." + host, ".localhost")) {
+    for (const char* loopback : {"127.0.0.1", "::1"}) {
+      const SocketAddress address = *ParseSocketAddress(loopback, port);
+      const auto is_it = [&address](const sockaddr_storage& each) {
+        return SocketAddress::FromSockaddr(each).ip == address.ip;
+      };
+      if (std::ranges::none_of(found.addresses, is_it))
+        address.ToSockaddr(found.addresses.emplace_back());
+    }
   }
   if (found.addresses.empty()) {
     const bool is_unknown =
