@@ -28,6 +28,7 @@ enum class FaultKind : uint8_t {
   // The process and its configuration.
   kFileLimit,
   kGrpcLimits,
+  kCheckWaits,
   kReloadFailed,
   kRestartNeeded,
   kRestartFailed,

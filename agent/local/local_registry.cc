@@ -4,10 +4,12 @@
 
 #include "absl/container/flat_hash_set.h"
 #include "absl/strings/str_format.h"
+#include "absl/strings/str_join.h"
 #include "agent/local/body.h"
 #include "agent/local/check_ids.h"
 #include "agent/local/sidecars.h"
 #include "agent/local/stored_registrations.h"
+#include "base/fault.h"
 #include "base/ip_address.h"
 #include "base/log.h"
 #include "registry/records.h"
@@ -18,6 +20,7 @@ namespace {
 // Until the first run of a check whose result was carried over from Consul. The check may depend on
 // this agent's DNS or API, which open after it has been added.
 constexpr absl::Duration kCarriedCheckDelay = absl::Seconds(3);
+constexpr size_t kWaitingChecksShownMax = 10;
 
 // The addresses of a service as each family's tagged ones, unless they were given.
 void FillTaggedAddresses(ServiceDefinition& service) {
@@ -76,6 +79,7 @@ void LocalRegistry::TakeDefinitions(const Config& config) {
     if (owner || check.service_id.empty()) AddCheck(check, Source::kConfig);
   }
   has_definitions_ = true;
+  ReportWaitingChecks();
 }
 
 void LocalRegistry::AddService(ServiceDefinition definition, Source source) {
@@ -104,6 +108,7 @@ void LocalRegistry::AddService(ServiceDefinition definition, Source source) {
   for (const CheckDefinition& check : file_checks_) {
     if (check.service_id == id) PlaceFileCheck(check);
   }
+  ReportWaitingChecks();
 }
 
 void LocalRegistry::PlaceFileChecks(const std::set<std::string>& names) {
@@ -111,6 +116,25 @@ void LocalRegistry::PlaceFileChecks(const std::set<std::string>& names) {
   for (const CheckDefinition& check : file_checks_) {
     if (names.contains(check.service_id)) PlaceFileCheck(check);
   }
+  ReportWaitingChecks();
+}
+
+void LocalRegistry::ReportWaitingChecks() const {
+  std::vector<std::string> waiting;
+  for (const CheckDefinition& check : file_checks_) {
+    // A check that a request has removed from its service does not wait.
+    if (check.service_id.empty() || state_.checks.contains(check.id) ||
+        parts_.find_checked(check.service_id))
+      continue;
+    if (waiting.size() == kWaitingChecksShownMax) {
+      waiting.emplace_back("and more");
+      break;
+    }
+    waiting.push_back(
+        absl::StrFormat(R"(check "%s" waits for service "%s")", check.id, check.service_id));
+  }
+  if (waiting.empty()) return ForgetFault(FaultKind::kCheckWaits);
+  ReportFault(FaultKind::kCheckWaits, absl::NotFoundError(absl::StrJoin(waiting, ", ")));
 }
 
 void LocalRegistry::PlaceFileCheck(CheckDefinition check) {
@@ -233,6 +257,7 @@ void LocalRegistry::RemoveService(const std::string& id) {
   for (const std::string& check : checks) RemoveCheck(check);
   state_.EraseService(id);
   parts_.on_service(id);
+  ReportWaitingChecks();
 }
 
 void LocalRegistry::TakeFromLease(const std::string& id) {

@@ -73,6 +73,8 @@ class LocalRegistry {
 
  private:
   void PlaceFileCheck(CheckDefinition check);
+  // Reports the checks of the files that lack their service as FaultKind::kCheckWaits.
+  void ReportWaitingChecks() const;
   // Removes the check's own file, if it has one.
   void RemoveCheckFile(const LocalCheck& check);
 

@@ -552,8 +552,12 @@ Finding FindingOf(const Evidence& seen, const Fault& fault, const std::string& c
   const bool is_about_disk = StopsStoring(fault.kind) || fault.kind == FaultKind::kDiskSlow ||
                              (!seen.data_dir.empty() && absl::StrContains(what, seen.data_dir));
   if (remedy.empty()) remedy = is_about_disk ? FixForDisk(seen, what, kShowLog) : kShowLog;
-  return {fault.type().severity == FaultSeverity::kCritical, std::string(advice.name), what,
-          std::string(advice.impact), remedy};
+  return {fault.type().severity == FaultSeverity::kCritical,
+          std::string(advice.name),
+          what,
+          std::string(advice.impact),
+          remedy,
+          /*is_note=*/fault.kind == FaultKind::kCheckWaits};
 }
 
 std::vector<Finding> Diagnose(const Evidence& seen) {

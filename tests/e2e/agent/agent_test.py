@@ -460,9 +460,16 @@ class Reload(unittest.TestCase):
                         'check { name = "beat" ttl = "1m" status = "passing" service_id = "late" }')
             self.assertIn('check "beat" refers to service "late", which no file defines', reload(agent))
             self.assertNotIn("beat", client.get("agent/checks").json)
+            waiting = 'check "beat" waits for service "late"'
+            status, said = agent.cli("status", one_line=True)
+            self.assertEqual(status, 0, said)
+            self.assertIn(waiting, said)
             self.assertEqual(client.put("agent/service/register", {"Name": "late"}).status, 200)
             until(lambda: client.get(
                 "agent/checks").json.get("beat", {}).get("ServiceID") == "late", "the check is there", strict=True)
+            self.assertNotIn(waiting, agent.cli("status", one_line=True)[1])
+            self.assertEqual(client.put("agent/service/deregister/late").status, 200)
+            self.assertIn(waiting, agent.cli("status", one_line=True)[1])
 
     def test_changes_dns_config(self):
         text = 'service { name = "warm" check { id = "c" ttl = "1m" status = "warning" } }'
