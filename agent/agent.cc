@@ -34,6 +34,7 @@
 #include "base/status_macros.h"
 #include "base/times.h"
 #include "cluster/catalog/freshness_stamp.h"
+#include "config/default_address.h"
 #include "http/api/forward.h"
 #include "http/routes/routes.h"
 #include "registry/records.h"
@@ -267,6 +268,13 @@ void Agent::WatchListenAddresses() {
     const std::string absent = DescribeAbsentAddresses(config, network_.interfaces());
     ReportFault(FaultKind::kListenAddress,
                 absent.empty() ? absl::OkStatus() : absl::UnavailableError(absent));
+    // After a rollback, another attempt would follow at once, and so on forever.
+    if (HasBetterDefaultAddress(config, network_.interfaces()) && !config.dev_mode &&
+        !CurrentFaults().contains(FaultKind::kRestartFailed)) {
+      PHAROS_LOG(kInfo, "agent", "This machine now has a better address to advertise than %s",
+                 config.advertise_addr.ToString());
+      Request(Action::kRestart, [](const absl::Status&) {});
+    }
   };
   stops_.Add(network_.OnChange(report));
   control_.PostAndWait(report);

@@ -55,7 +55,8 @@ absl::StatusOr<Value> Read(std::string_view given) {
   ASSIGN_OR_RETURN(const std::string text, DecodeText(std::string(given), kSource));
   RETURN_IF_ERROR(RefuseAmbiguousText(text, kSource));
   const bool is_json = absl::StartsWith(absl::StripLeadingAsciiWhitespace(text), "{");
-  ASSIGN_OR_RETURN(Value tree, (is_json ? ReadJson : ReadHcl)(text, kSource, 0, Dialect::kPolicy));
+  ASSIGN_OR_RETURN(Value tree, is_json ? ReadJson(text, kSource, 0)
+                                       : ReadHcl(text, kSource, 0, Dialect::kPolicy));
   RETURN_IF_ERROR(CheckKeywords(tree));
   return tree;
 }

@@ -142,6 +142,7 @@ TEST(AclRules, AreRefusedWhereSyntaxCouldHideADenial) {
       {"acl = 'WRITE'", "1:1: \"acl\" has a level with capitals"},
       {"key a {policy = 'WRITE'}\nkey a {policy = 'read'}", "2:17: this name has several levels"},
       {"key a {policy = 'read'}\nkey a {policy = 'WRITE'}", "2:17: this name has several levels"},
+      {"# Keys\rkey 'a' {policy = 'read'}\r", "1:7: U+000D"},
       {"acl = # 'write'", "1:16: end of file"},
       {"key_prefix = 'deny'", "1:1: \"key_prefix\" has no name"},
       {"k\u0435y 'a' {policy = 'deny'}", R"(1:1: "k\xd0\xb5y" is not ASCII)"},

@@ -6,6 +6,7 @@
 #include <variant>
 
 #include "absl/strings/ascii.h"
+#include "absl/strings/match.h"
 #include "absl/strings/numbers.h"
 #include "absl/strings/str_cat.h"
 #include "absl/strings/str_format.h"
@@ -32,6 +33,23 @@ absl::Status Bad(const std::string& message) { return absl::InvalidArgumentError
 std::string JoinAddresses(const InterfaceList& list) {
   return absl::StrJoin(list, " ", [](std::string* out, const InterfaceAddress& entry) {
     out->append(entry.address.ToString());
+  });
+}
+
+// An IPv6 link-local address is useless without its interface. One of IPv4 stays if the list has
+// nothing better, because the template may have asked for it.
+void DropLinkLocal(InterfaceList& list) {
+  const bool has_better = std::ranges::any_of(list, IsForwardable, &InterfaceAddress::address);
+  std::erase_if(list, [has_better](const InterfaceAddress& entry) {
+    return IsLinkLocal(entry.address) && (has_better || entry.address.is_v6());
+  });
+}
+
+// Keeps the forwardable addresses, or else those of loopback, which serve a cluster on one machine.
+void KeepReachable(InterfaceList& list) {
+  const bool has_better = std::ranges::any_of(list, IsForwardable, &InterfaceAddress::address);
+  std::erase_if(list, [has_better](const InterfaceAddress& entry) {
+    return has_better ? !IsForwardable(entry.address) : !entry.address.IsLoopback();
   });
 }
 
@@ -82,8 +100,10 @@ class Arguments {
 
 class Expansion {
  public:
-  explicit Expansion(std::span<const InterfaceAddress> interfaces)
-      : all_(interfaces.begin(), interfaces.end()) {}
+  Expansion(std::span<const InterfaceAddress> interfaces, AddressUse use)
+      : use_(use), all_(interfaces.begin(), interfaces.end()) {
+    if (use_ == AddressUse::kAdvertised) all_ = WithAliasesOnTheirLinks(std::move(all_));
+  }
 
   absl::Status Run(const std::vector<TemplateNode>& nodes, const TemplateValue& dot) {
     for (const TemplateNode& node : nodes) RETURN_IF_ERROR(RunNode(node, dot));
@@ -211,10 +231,12 @@ class Expansion {
       return TemplateValue(JoinAddresses(list));
     };
     if (name == "GetAllInterfaces") return TemplateValue(all_);
-    if (name == "GetPrivateInterfaces") return TemplateValue(PrivateInterfaces(all_));
-    if (name == "GetPublicInterfaces") return TemplateValue(PublicInterfaces(all_));
-    if (name == "GetPrivateIP" || name == "GetPrivateIPs") return address(PrivateInterfaces(all_));
-    if (name == "GetPublicIP" || name == "GetPublicIPs") return address(PublicInterfaces(all_));
+    if (name == "GetPrivateInterfaces") return TemplateValue(PrivateInterfaces(all_, use_));
+    if (name == "GetPublicInterfaces") return TemplateValue(PublicInterfaces(all_, use_));
+    if (name == "GetPrivateIP" || name == "GetPrivateIPs")
+      return address(PrivateInterfaces(all_, use_));
+    if (name == "GetPublicIP" || name == "GetPublicIPs")
+      return address(PublicInterfaces(all_, use_));
     if (name == "GetDefaultInterfaces") {
       InterfaceList found;
       std::ranges::copy_if(all_, std::back_inserter(found), &InterfaceAddress::default_route);
@@ -229,14 +251,19 @@ class Expansion {
   // regular expression.
   InterfaceList OfInterface(const std::string& name) const {
     InterfaceList found;
-    std::ranges::copy_if(all_, std::back_inserter(found),
-                         [&name](const InterfaceAddress& entry) { return entry.name == name; });
+    std::ranges::copy_if(all_, std::back_inserter(found), [&name](const InterfaceAddress& entry) {
+      return entry.name == name || entry.label == name;
+    });
+    const bool is_advertised = use_ == AddressUse::kAdvertised;
+    // As in Consul, "bond0" finds bond0.10 if only that has an address for other machines.
+    if (is_advertised) KeepReachable(found);
     if (found.empty()) found = FilterInterfaces(all_, "name", name, true).value_or(InterfaceList());
     std::erase_if(found, [](const InterfaceAddress& entry) { return !entry.up; });
+    if (is_advertised) KeepReachable(found);
     return SortInterfaces(std::move(found), "type,size").value_or(InterfaceList());
   }
 
-  static absl::StatusOr<TemplateValue> CallOnList(const std::string& name, Arguments& arguments) {
+  absl::StatusOr<TemplateValue> CallOnList(const std::string& name, Arguments& arguments) const {
     if (name == "attr" || name == "Attr" || name == "join") {
       ASSIGN_OR_RETURN(const std::string attribute, arguments.Text("an attribute such as address"));
       std::string between;
@@ -244,6 +271,8 @@ class Expansion {
         ASSIGN_OR_RETURN(between, arguments.Text("a separator"));
       }
       ASSIGN_OR_RETURN(InterfaceList list, arguments.List());
+      if (use_ == AddressUse::kAdvertised && !absl::EqualsIgnoreCase(attribute, "name"))
+        DropLinkLocal(list);
       if (name != "join" && list.size() > 1) list.resize(1);
       return Attributes(list, attribute, between);
     }
@@ -298,6 +327,7 @@ class Expansion {
                                kFunctions));
   }
 
+  const AddressUse use_;
   InterfaceList all_;
   std::map<std::string, TemplateValue> variables_;
   std::string text_;
@@ -318,14 +348,14 @@ std::string DescribeAll(const InterfaceList& list) {
 }  // namespace
 
 absl::StatusOr<PartialExpansion> ExpandAvailableTemplates(
-    std::string_view text, std::span<const InterfaceAddress> interfaces) {
+    std::string_view text, std::span<const InterfaceAddress> interfaces, AddressUse use) {
   if (text.find("{{") == std::string_view::npos) return PartialExpansion{std::string(text), ""};
   // Of other languages, such as `{{ ansible_host }}`.
   const std::string_view placeholder = FindPlaceholder(text);
   const bool is_foreign = !placeholder.empty() && text.find("Get") == std::string_view::npos;
   if (is_foreign) return Bad(PlaceholderMessage(placeholder));
   ASSIGN_OR_RETURN(const std::vector<TemplateNode> nodes, ParseTemplate(text));
-  Expansion expansion(interfaces);
+  Expansion expansion(interfaces, use);
   const TemplateValue dot = expansion.all();
   std::string missing;
   for (const TemplateNode& node : nodes) {
@@ -351,16 +381,6 @@ absl::StatusOr<std::string> ExpandAddressTemplates(std::string_view text,
   // A port is no address.
   if (expanded.text.empty() || expanded.text.starts_with(':')) return Bad(expanded.missing);
   return std::move(expanded.text);
-}
-
-std::vector<IpAddress> PrivateV4Addresses(std::span<const InterfaceAddress> interfaces) {
-  std::vector<IpAddress> found;
-  for (const InterfaceAddress& candidate : interfaces) {
-    if (candidate.up && candidate.address.is_v4() && candidate.address.IsPrivate()) {
-      found.push_back(candidate.address);
-    }
-  }
-  return found;
 }
 
 }  // namespace pharos::agent

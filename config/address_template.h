@@ -5,10 +5,8 @@
 #include <span>
 #include <string>
 #include <string_view>
-#include <vector>
 
 #include "absl/status/statusor.h"
-#include "base/ip_address.h"
 #include "config/interface_list.h"
 
 namespace pharos::agent {
@@ -29,10 +27,11 @@ struct PartialExpansion {
 };
 
 // The same, but a template that gives nothing is left out: its interface may appear later.
+//
+// For kAdvertised, GetInterfaceIP gives no link-local address, and loopback only if the interface
+// has nothing else. A pipeline gives a link-local address only if it is IPv4 and there is no other.
 absl::StatusOr<PartialExpansion> ExpandAvailableTemplates(
-    std::string_view text, std::span<const InterfaceAddress> interfaces);
-
-// The private IPv4 addresses of interfaces that are up, without loopback.
-std::vector<IpAddress> PrivateV4Addresses(std::span<const InterfaceAddress> interfaces);
+    std::string_view text, std::span<const InterfaceAddress> interfaces,
+    AddressUse use = AddressUse::kLocal);
 
 }  // namespace pharos::agent

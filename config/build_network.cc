@@ -2,9 +2,11 @@
 #include <optional>
 
 #include "absl/container/flat_hash_map.h"
+#include "absl/strings/ascii.h"
 #include "absl/strings/str_cat.h"
 #include "absl/strings/str_format.h"
 #include "absl/strings/str_split.h"
+#include "config/default_address.h"
 #include "config/rules.h"
 #include "config/syntax/template_hint.h"
 
@@ -16,11 +18,11 @@ constexpr std::string_view kUnixPrefix = "unix://";
 // The words of an address key, templates expanded; nullopt if the key is not set or its templates
 // give nothing at all (which is then a problem). `missing` describes one that gives nothing.
 std::optional<std::vector<std::string>> ReadWords(const Settings& settings, std::string_view path,
-                                                  std::string* missing = nullptr) {
+                                                  AddressUse use, std::string* missing = nullptr) {
   const std::string text = settings.Text(path);
   if (text.empty()) return std::nullopt;
   const absl::StatusOr<PartialExpansion> expanded =
-      ExpandAvailableTemplates(text, settings.machine().interfaces);
+      ExpandAvailableTemplates(text, settings.machine().interfaces, use);
   if (!expanded.ok()) {
     settings.Problem(path,
                      absl::StrFormat("%s: %s", path, std::string(expanded.status().message())));
@@ -67,7 +69,8 @@ std::optional<IpAddress> ParseIp(const Settings& settings, std::string_view path
 void ReadListeners(const Settings& settings, std::string_view path,
                    std::vector<ListenAddress>& target, PendingAddresses& pending) {
   std::string missing;
-  const std::optional<std::vector<std::string>> words = ReadWords(settings, path, &missing);
+  const std::optional<std::vector<std::string>> words =
+      ReadWords(settings, path, AddressUse::kLocal, &missing);
   if (!words) return;
   target.clear();
   pending = {};
@@ -220,42 +223,23 @@ void WarnOfIpv6Alone(const Settings& settings, const Config& config) {
       "use \"0.0.0.0 ::\" or \"127.0.0.1 ::\"");
 }
 
-// The address other machines reach this one at when none was given and it binds to all it has.
-IpAddress DetectAdvertiseAddress(const Settings& settings, const IpAddress& bind) {
-  if (bind.is_v6()) {
-    for (const InterfaceList& list : {PublicInterfaces(settings.machine().interfaces),
-                                      PrivateInterfaces(settings.machine().interfaces)}) {
-      for (const InterfaceAddress& candidate : list) {
-        if (candidate.address.is_v6()) return candidate.address;
-      }
-    }
-  }
-  const std::vector<IpAddress> candidates = PrivateV4Addresses(settings.machine().interfaces);
-  if (candidates.size() == 1) return candidates[0];
-  if (candidates.size() > 1) {
-    settings.Problem("bind_addr",
-                     "Multiple private IPv4 addresses found. Please configure one with 'bind' "
-                     "and/or 'advertise'.");
-    return candidates[0];
-  }
-  for (const InterfaceAddress& candidate : settings.machine().interfaces) {
-    if (candidate.up && candidate.address.is_v4() && !candidate.address.IsLoopback()) {
-      return candidate.address;
-    }
-  }
-  settings.Warn(
-      "",
-      "No private IPv4 address found: advertising 127.0.0.1, which other machines cannot reach; "
-      "set advertise_addr");
-  return IpAddress::V4({127, 0, 0, 1});
+// The ports for other agents must be bound to the address that is advertised, so their templates
+// choose alike. But behind NAT, which `advertise_addr` describes, any address will do.
+AddressUse UseOfKey(const Settings& settings, std::string_view path) {
+  if (path.starts_with("advertise_addr") || settings.Text("advertise_addr").empty())
+    return AddressUse::kAdvertised;
+  const absl::StatusOr<PartialExpansion> reachable = ExpandAvailableTemplates(
+      settings.Text(path), settings.machine().interfaces, AddressUse::kAdvertised);
+  return reachable.ok() && absl::StripAsciiWhitespace(reachable->text).empty()
+             ? AddressUse::kLocal
+             : AddressUse::kAdvertised;
 }
 
 void BuildAdvertised(const Settings& settings, Config& config) {
   ReadIp(settings, "bind_addr", config.bind_addr);
   if (!ReadIp(settings, "advertise_addr", config.advertise_addr)) {
-    config.advertise_addr = config.bind_addr.IsUnspecified()
-                                ? DetectAdvertiseAddress(settings, config.bind_addr)
-                                : config.bind_addr;
+    config.advertise_addr = config.bind_addr;
+    if (config.bind_addr.IsUnspecified()) ChooseDefaultAddress(settings, config);
   }
   config.advertise_addr_wan = config.advertise_addr;
   ReadIp(settings, "advertise_addr_wan", config.advertise_addr_wan);
@@ -374,7 +358,8 @@ void CheckClashes(const Settings& settings, const Config& config) {
 }  // namespace
 
 bool ReadIp(const Settings& settings, std::string_view path, IpAddress& target) {
-  const std::optional<std::vector<std::string>> words = ReadWords(settings, path);
+  const std::optional<std::vector<std::string>> words =
+      ReadWords(settings, path, UseOfKey(settings, path));
   if (!words) return false;
   if (words->size() != 1) {
     settings.Problem(

@@ -124,6 +124,7 @@ struct DnsConfig {
   int panic_threshold = 0;   // Percent of healthy instances; 0: off.
   // How old a client agent's copy of the catalog may be while no server answers.
   absl::Duration max_stale = absl::Hours(87600);
+  bool allow_stale = true;                   // If false, `max_stale` has been lowered.
   int threads = 0;                           // 0: as many as the machine has cores.
   int64_t cache_octets = int64_t{64} << 20;  // Of answers from upstreams, in the whole process.
   absl::Duration cache_negative_ttl_max = absl::Hours(3);
@@ -372,6 +373,7 @@ struct Config {
 
   IpAddress bind_addr;  // 0.0.0.0 unless given.
   IpAddress advertise_addr;
+  bool is_advertise_addr_provisional = false;  // See default_address.h.
   IpAddress advertise_addr_wan;
   TextPairs tagged_addresses;  // lan, lan_ipv4, wan, wan_ipv4 ..., and those given.
   bool translate_wan_addrs = false;

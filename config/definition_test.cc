@@ -4,6 +4,7 @@
 
 #include <string>
 
+#include "config/repeated_keys.h"
 #include "config/syntax/hcl.h"
 #include "config/syntax/json_reader.h"
 
@@ -20,9 +21,10 @@ struct Definitions {
 };
 
 Definitions ReadDefinitions(std::string_view text, bool scripts_enabled = true) {
-  const auto tree = text.starts_with("{") ? ReadJson(text, "f", 0) : ReadHcl(text, "f", 0);
+  auto tree = text.starts_with("{") ? ReadJson(text, "f", 0) : ReadHcl(text, "f", 0);
   EXPECT_TRUE(tree.ok()) << tree.status();
   Problems problems(kNames);
+  ResolveRepeatedKeys(*tree, Joined::kBlocksAndLists, problems);
   Definitions read;
   read.services =
       ReadServices(tree->Find("services"), scripts_enabled, kNames, problems, read.notes);

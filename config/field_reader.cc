@@ -7,6 +7,7 @@
 #include "absl/strings/str_format.h"
 #include "base/go_duration.h"
 #include "base/json_body.h"
+#include "config/repeated_keys.h"
 #include "config/schema.h"
 #include "config/syntax/template_hint.h"
 
@@ -37,8 +38,9 @@ const Value* FieldReader::Any(std::string_view name) {
   const std::string folded = FoldFieldName(name);
   const Value* found = nullptr;
   for (const Entry& entry : object_->map) {
-    if (FoldFieldName(entry.key) == folded && !entry.value.is(Value::Kind::kNull))
-      found = &entry.value;
+    if (FoldFieldName(entry.key) != folded || entry.value.is(Value::Kind::kNull)) continue;
+    if (found != nullptr) WarnIfReplaced(*found, entry, problems_);
+    found = &entry.value;
   }
   return found;
 }

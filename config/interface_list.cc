@@ -79,7 +79,10 @@ constexpr std::string_view kNotForwardable =
     "0.0.0.0/8 127.0.0.0/8 169.254.0.0/16 192.0.0.0/24 224.0.0.0/4 240.0.0.0/4 ::/128 ::1/128 "
     "fe80::/10 ff00::/8";
 
-bool IsForwardable(const IpAddress& address) { return !IsInAny(address, kNotForwardable); }
+bool IsPrivateFor(AddressUse use, const IpAddress& address) {
+  return address.IsPrivate() ||
+         (use == AddressUse::kAdvertised && IsInAny(address, "198.18.0.0/15"));
+}
 
 // The blocks that an RFC sets aside.
 constexpr std::pair<int, std::string_view> kRfcs[] = {
@@ -129,7 +132,7 @@ std::optional<bool> HasFlag(const InterfaceAddress& entry, std::string_view flag
   if (flag == "multicast") return has(IFF_MULTICAST) || IsInAny(address, "224.0.0.0/4 ff00::/8");
   if (flag == "forwardable") return IsForwardable(address);
   if (flag == "unspecified") return address.IsUnspecified();
-  if (flag == "link-local unicast") return IsInAny(address, "169.254.0.0/16 fe80::/10");
+  if (flag == "link-local unicast") return IsLinkLocal(address);
   if (flag == "link-local multicast") return IsInAny(address, "224.0.0.0/24 ff02::/16");
   if (flag == "interface-local multicast") return IsInAny(address, "ff01::/16");
   if (flag == "global unicast") {
@@ -161,7 +164,8 @@ absl::StatusOr<Wanted> MatchExpression(std::string_view pattern, bool by_name) {
   }
   return [expression, by_name](const InterfaceAddress& entry) {
     const std::string text = by_name ? entry.name : WithPrefix(entry.address, PrefixBits(entry));
-    return RE2::PartialMatch(text, *expression);
+    return RE2::PartialMatch(text, *expression) ||
+           (by_name && !entry.label.empty() && RE2::PartialMatch(entry.label, *expression));
   };
 }
 
@@ -316,6 +320,21 @@ int CountMaskBits(const sockaddr* mask, bool v4) {
 
 }  // namespace
 
+InterfaceList WithAliasesOnTheirLinks(InterfaceList list) {
+  for (InterfaceAddress& entry : list) {
+    const size_t colon = entry.name.find(':');
+    if (colon == std::string::npos) continue;
+    entry.label = entry.name;
+    entry.name.resize(colon);
+    entry.default_route = entry.link_has_default_route;
+  }
+  return list;
+}
+
+bool IsForwardable(const IpAddress& address) { return !IsInAny(address, kNotForwardable); }
+
+bool IsLinkLocal(const IpAddress& address) { return IsInAny(address, "169.254.0.0/16 fe80::/10"); }
+
 absl::StatusOr<InterfaceList> ReadInterfaceAddresses() {
   ifaddrs* first = nullptr;
   if (getifaddrs(&first) != 0) {
@@ -331,23 +350,26 @@ absl::StatusOr<InterfaceList> ReadInterfaceAddresses() {
     if (!v4 && entry->ifa_addr->sa_family != AF_INET6) continue;
     sockaddr_storage storage{};
     std::memcpy(&storage, entry->ifa_addr, v4 ? sizeof(sockaddr_in) : sizeof(sockaddr_in6));
-    interfaces.push_back({.name = entry->ifa_name,
+    const std::string name = entry->ifa_name;
+    interfaces.push_back({.name = name,
                           .address = SocketAddress::FromSockaddr(storage).ip,
                           .up = (entry->ifa_flags & IFF_UP) != 0,
                           .prefix_bits = CountMaskBits(entry->ifa_netmask, v4),
                           .flags = entry->ifa_flags,
-                          .default_route = default_route == entry->ifa_name});
+                          .default_route = default_route == name,
+                          .link_has_default_route = name.starts_with(default_route + ":")});
   }
   return interfaces;
 }
 
-InterfaceList PrivateInterfaces(const InterfaceList& list) {
-  return SelectUp(list, [](const InterfaceAddress& entry) { return entry.address.IsPrivate(); });
+InterfaceList PrivateInterfaces(const InterfaceList& list, AddressUse use) {
+  return SelectUp(
+      list, [use](const InterfaceAddress& entry) { return IsPrivateFor(use, entry.address); });
 }
 
-InterfaceList PublicInterfaces(const InterfaceList& list) {
-  return SelectUp(list, [](const InterfaceAddress& entry) {
-    return !entry.address.IsPrivate() && IsForwardable(entry.address);
+InterfaceList PublicInterfaces(const InterfaceList& list, AddressUse use) {
+  return SelectUp(list, [use](const InterfaceAddress& entry) {
+    return !IsPrivateFor(use, entry.address) && IsForwardable(entry.address);
   });
 }
 

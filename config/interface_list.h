@@ -20,6 +20,10 @@ struct InterfaceAddress {
   int prefix_bits = -1;        // Of the network that the address is in; -1: it is alone there.
   uint32_t flags = 0;          // Of the interface, as in net/if.h; `up` is told above.
   bool default_route = false;  // Whether the machine's default route leaves by this interface.
+  // The same for the interface that has this alias: eth0, if `name` is the label eth0:1.
+  bool link_has_default_route = false;
+  // Another name that selects this address; see WithAliasesOnTheirLinks.
+  std::string label = {};
 };
 
 using InterfaceList = std::vector<InterfaceAddress>;
@@ -28,11 +32,24 @@ using InterfaceList = std::vector<InterfaceAddress>;
 // kernel refuses.
 absl::StatusOr<InterfaceList> ReadInterfaceAddresses();
 
-// Those that are up and have an address of a private network (RFC 1918, 6598, 4193), or one that is
-// neither private, loopback nor link-local. Interfaces with the default route come first, then IPv4
-// before IPv6, then larger networks.
-InterfaceList PrivateInterfaces(const InterfaceList& list);
-InterfaceList PublicInterfaces(const InterfaceList& list);
+enum class AddressUse : uint8_t {
+  kLocal,       // Such as a listener or a recursor, which may be loopback or link-local.
+  kAdvertised,  // Other machines must reach it.
+};
+
+// Gives each alias the name and the default route of its interface, as go-sockaddr sees them. Its
+// own name becomes its `label`.
+InterfaceList WithAliasesOnTheirLinks(InterfaceList list);
+
+// False for loopback, link-local and other addresses that routers do not forward.
+bool IsForwardable(const IpAddress& address);
+bool IsLinkLocal(const IpAddress& address);
+
+// Those that are up and have an address of a private network (RFC 1918, 6598, 4193, and for
+// kAdvertised 2544), or any other forwardable one. Interfaces with the default route come first,
+// then IPv4 before IPv6, then larger networks.
+InterfaceList PrivateInterfaces(const InterfaceList& list, AddressUse use);
+InterfaceList PublicInterfaces(const InterfaceList& list, AddressUse use);
 
 // The functions of templates. Names of selectors and attributes are taken in any case;
 // InvalidArgument, with what was given and expected, for those that there are not.

@@ -4,10 +4,12 @@
 
 #include <algorithm>
 #include <filesystem>
+#include <iterator>
 #include <system_error>
 #include <utility>
 
 #include "absl/strings/ascii.h"
+#include "absl/strings/str_cat.h"
 #include "absl/strings/str_format.h"
 #include "absl/strings/str_join.h"
 #include "absl/strings/str_split.h"
@@ -19,6 +21,7 @@
 #include "config/merge.h"
 #include "config/no_effect.h"
 #include "config/package_server.h"
+#include "config/repeated_keys.h"
 #include "config/schema.h"
 #include "config/syntax/hcl.h"
 #include "config/syntax/json_reader.h"
@@ -45,7 +48,8 @@ constexpr std::string_view kDevDefaults = R"(
 // Reads sources one after the other and lays each over those before it.
 class Sources {
  public:
-  explicit Sources(const ConfigRequest& request) : request_(request), problems_(names_) {}
+  Sources(const ConfigRequest& request, Joined joined_in_hcl)
+      : request_(request), joined_in_hcl_(joined_in_hcl), problems_(names_) {}
 
   void ReadAll(const Machine& machine) {
     names_.emplace_back("-dev");
@@ -103,12 +107,14 @@ class Sources {
   void LayText(const std::string& text, uint32_t source, bool is_json) {
     absl::StatusOr<std::string> decoded = DecodeText(text, names_[source]);
     if (!decoded.ok()) return AddUnread(std::string(decoded.status().message()));
-    EndLinesInLf(*decoded);
     // HCL readers take JSON too, whatever the file is called.
     const size_t first = decoded->find_first_not_of(" \t\r\n");
     is_json |= first != std::string::npos && (*decoded)[first] == '{';
-    const absl::StatusOr<Value> tree = is_json ? ReadJson(*decoded, names_[source], source)
-                                               : ReadHcl(*decoded, names_[source], source);
+    if (is_json) EndLinesInLf(*decoded);
+    absl::StatusOr<Value> tree = is_json ? ReadJson(*decoded, names_[source], source)
+                                         : ReadHcl(*decoded, names_[source], source);
+    if (tree.ok())
+      ResolveRepeatedKeys(*tree, is_json ? Joined::kNothing : joined_in_hcl_, problems_);
     if (tree.ok() && HasPackageServer(names_[source], *tree)) {
       package_source_ = source;
       before_package_ = merged_;
@@ -227,6 +233,11 @@ class Sources {
     const uint32_t source = AddName(kLocalConfigVariable);
     Value files = std::exchange(merged_, Value::Map({}));
     LayText(request_.local_config, source, /*is_json=*/false);
+    for (uint32_t file = 0; file < source; ++file) {
+      std::error_code error;
+      if (std::filesystem::equivalent(names_[file], request_.local_config_file, error))
+        DropOutdatedEntries(file, merged_, files, problems_);
+    }
     merged_ = MergeLocalConfig(std::move(files), std::move(merged_), names_, problems_, warnings_);
     return source;
   }
@@ -252,6 +263,7 @@ class Sources {
   }
 
   const ConfigRequest& request_;
+  const Joined joined_in_hcl_;
   std::string_view format_ = request_.format;
   SourceNames names_;
   Problems problems_;
@@ -264,6 +276,43 @@ class Sources {
   PackageServer package_server_ = PackageServer::kUnaffected;
 };
 
+absl::StatusOr<LoadedConfig> LoadSources(const ConfigRequest& request, const Machine& machine,
+                                         Joined joined_in_hcl) {
+  Sources sources(request, joined_in_hcl);
+  sources.ReadAll(machine);
+  // All that is wrong is said at once, and of each place only the first thing.
+  sources.problems().HideKnownPlaces();
+
+  LoadedConfig loaded;
+  BuildNotes notes;
+  loaded.config = BuildConfig(sources.merged(), sources.names(), machine, request.dev_mode,
+                              sources.problems(), notes);
+  loaded.broken_links = sources.broken_links();
+  loaded.is_broken_link_named = sources.is_broken_link_named();
+  loaded.package_server = sources.package_server();
+  std::vector<std::string>& refusals = loaded.config.refusals;
+  refusals.insert(refusals.begin(), loaded.broken_links.begin(), loaded.broken_links.end());
+  if (!sources.problems().empty()) {
+    // Their targets may have what is missing.
+    for (const std::string& link : loaded.broken_links) sources.problems().Add(link);
+    return sources.problems().ToStatus();
+  }
+  loaded.warnings = std::move(sources.warnings());
+  std::ranges::copy(sources.problems().warnings(), std::back_inserter(loaded.warnings));
+  loaded.warnings.insert(loaded.warnings.end(), notes.warnings.begin(), notes.warnings.end());
+  NoEffect no_effect = FindNoEffect(sources.merged(), sources.names(), kDevSource);
+  loaded.warnings.insert(loaded.warnings.end(), no_effect.warnings.begin(),
+                         no_effect.warnings.end());
+  loaded.no_effect_keys = std::move(no_effect.keys);
+  loaded.no_effect_keys.insert(loaded.no_effect_keys.end(), notes.no_effect_keys.begin(),
+                               notes.no_effect_keys.end());
+  std::sort(loaded.no_effect_keys.begin(), loaded.no_effect_keys.end());
+  loaded.settings = sources.merged();
+  loaded.names = sources.names();
+  loaded.machine = machine;
+  return loaded;
+}
+
 // What keys alone do not say: the machine's addresses may have changed since the start.
 void KeepWhatWasStarted(const Config& running, Config& next) {
   next.data_dir = running.data_dir;
@@ -272,6 +321,7 @@ void KeepWhatWasStarted(const Config& running, Config& next) {
   next.bootstrap_expect = running.bootstrap_expect;
   next.bind_addr = running.bind_addr;
   next.advertise_addr = running.advertise_addr;
+  next.is_advertise_addr_provisional = running.is_advertise_addr_provisional;
   next.advertise_addr_wan = running.advertise_addr_wan;
   next.tagged_addresses = running.tagged_addresses;
   next.addresses = running.addresses;
@@ -350,38 +400,16 @@ absl::StatusOr<LoadedConfig> LoadConfig(const ConfigRequest& request, const Mach
     return absl::InvalidArgumentError(
         absl::StrFormat("-config-format is \"%s\"; expected hcl or json", request.format));
   }
-  Sources sources(request);
-  sources.ReadAll(machine);
-  // All that is wrong is said at once, and of each place only the first thing.
-  sources.problems().HideKnownPlaces();
-
-  LoadedConfig loaded;
-  BuildNotes notes;
-  loaded.config = BuildConfig(sources.merged(), sources.names(), machine, request.dev_mode,
-                              sources.problems(), notes);
-  loaded.broken_links = sources.broken_links();
-  loaded.is_broken_link_named = sources.is_broken_link_named();
-  loaded.package_server = sources.package_server();
-  std::vector<std::string>& refusals = loaded.config.refusals;
-  refusals.insert(refusals.begin(), loaded.broken_links.begin(), loaded.broken_links.end());
-  if (!sources.problems().empty()) {
-    // Their targets may have what is missing.
-    for (const std::string& link : loaded.broken_links) sources.problems().Add(link);
-    return sources.problems().ToStatus();
-  }
-  loaded.warnings = std::move(sources.warnings());
-  loaded.warnings.insert(loaded.warnings.end(), notes.warnings.begin(), notes.warnings.end());
-  NoEffect no_effect = FindNoEffect(sources.merged(), sources.names(), kDevSource);
-  loaded.warnings.insert(loaded.warnings.end(), no_effect.warnings.begin(),
-                         no_effect.warnings.end());
-  loaded.no_effect_keys = std::move(no_effect.keys);
-  loaded.no_effect_keys.insert(loaded.no_effect_keys.end(), notes.no_effect_keys.begin(),
-                               notes.no_effect_keys.end());
-  std::sort(loaded.no_effect_keys.begin(), loaded.no_effect_keys.end());
-  loaded.settings = sources.merged();
-  loaded.names = sources.names();
-  loaded.machine = machine;
-  return loaded;
+  absl::StatusOr<LoadedConfig> loaded = LoadSources(request, machine, Joined::kBlocksAndLists);
+  if (loaded.ok()) return loaded;
+  // Up to 0.6.0, a repeated list replaced the earlier one, so agents run with errors in those.
+  absl::StatusOr<LoadedConfig> partly = LoadSources(request, machine, Joined::kBlocks);
+  if (!partly.ok()) return loaded;
+  partly->joined_lists = loaded.status();
+  partly->warnings.push_back(
+      absl::StrCat("Repeated lists are not joined, because the result would be invalid: ",
+                   loaded.status().message()));
+  return partly;
 }
 
 std::vector<std::string> KeysThatNeedRestart(const LoadedConfig& running,
@@ -400,7 +428,9 @@ std::vector<std::string> KeysThatNeedRestart(const LoadedConfig& running,
 
 absl::StatusOr<LoadedConfig> ReloadedConfig(const LoadedConfig& running,
                                             const LoadedConfig& fresh) {
+  if (running.joined_lists.ok() && !fresh.joined_lists.ok()) return fresh.joined_lists;
   LoadedConfig next;
+  next.joined_lists = fresh.joined_lists;
   next.names = fresh.names;
   next.names.emplace_back("the running configuration");
   const Position kept{static_cast<uint32_t>(next.names.size() - 1), 0, 0};

@@ -31,7 +31,8 @@ struct ConfigRequest {
   std::vector<FlagSetting> flags = {};
   // Set if all of the above was written for Consul. These files and directories are read last.
   std::optional<std::vector<std::string>> overrides = {};
-  std::string local_config = {};  // The text of CONSUL_LOCAL_CONFIG; see local_config.h.
+  std::string local_config = {};       // The text of CONSUL_LOCAL_CONFIG; see local_config.h.
+  std::string local_config_file = {};  // Where Consul's image wrote that variable.
   // Shared by the copies of a request, so that each load has what an earlier one took from a pipe.
   std::shared_ptr<PipedTexts> pipes = std::make_shared<PipedTexts>();
   bool keeps_package_server = false;  // Although the agent joins others; see package_server.h.
@@ -62,6 +63,8 @@ struct LoadedConfig {
   std::vector<std::string> broken_links;
   bool is_broken_link_named = false;  // One is a path of the request, not a file of a directory.
   PackageServer package_server = PackageServer::kUnaffected;
+  // The errors that repeated lists would cause if they were joined. Only the last ones then apply.
+  absl::Status joined_lists;
 };
 
 // The host's name and interfaces. What cannot be read stays empty.
@@ -84,7 +87,7 @@ std::vector<std::string> KeysThatNeedRestart(const LoadedConfig& running,
 // What an agent that is `running` goes on with when its files say `fresh`: of the keys that a
 // reload changes (schema_table.cc) the fresh values, of all others the running ones.
 // InvalidArgument where these do not go together, as with a check that runs a script before the
-// restart that allows it.
+// restart that allows it, or if repeated lists can no longer be joined.
 absl::StatusOr<LoadedConfig> ReloadedConfig(const LoadedConfig& running, const LoadedConfig& fresh);
 
 }  // namespace pharos::agent

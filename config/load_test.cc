@@ -700,6 +700,21 @@ TEST(LoadConfig, AsksWhichOfSeveralPrivateAddressesToUse) {
   EXPECT_EQ(alone->warnings.size(), 1U);
 }
 
+TEST(LoadConfig, LimitsStaleAnswersIfTheyAreNotAllowed) {
+  const std::pair<std::string, absl::Duration> kRows[] = {
+      {"allow_stale = false", absl::Seconds(5)},
+      {R"(allow_stale = false max_stale = "1h")", absl::Seconds(5)},
+      {R"(allow_stale = false max_stale = "2s")", absl::Seconds(2)},
+      {R"(allow_stale = true max_stale = "1h")", absl::Hours(1)},
+  };
+  for (const auto& [hcl, want] : kRows) {
+    const auto loaded = LoadHcl({"dns_config { " + hcl + " }"}, /*dev_mode=*/true);
+    ASSERT_TRUE(loaded.ok()) << loaded.status();
+    EXPECT_EQ(loaded->config.dns.max_stale, want) << hcl;
+    EXPECT_THAT(loaded->no_effect_keys, IsEmpty());
+  }
+}
+
 TEST(LoadConfig, LaysFilesOverTheDefaultsOfDev) {
   const auto loaded = LoadHcl(
       {"log_level = \"INFO\" data_dir = \"/ignored\" server_rejoin_age_max = \"1s\""}, true);

@@ -8,6 +8,7 @@
 #include "absl/strings/match.h"
 #include "absl/strings/str_cat.h"
 #include "absl/strings/str_format.h"
+#include "base/text.h"
 #include "config/merge.h"
 
 namespace pharos::agent {
@@ -134,6 +135,29 @@ std::vector<SecuritySetting> SecuritySettings() {
   add_check("tls.internal_rpc.", "verify_outgoing");
   add_check("tls.internal_rpc.", "verify_server_hostname");
   return all;
+}
+
+void DropOutdatedEntries(uint32_t source, const Value& local, Value& files, Problems& problems) {
+  for (Entry& entry : files.map) {
+    const Value* const current = local.Find(entry.key);
+    const bool is_replaced =
+        IsOneOf(entry.key, {"services", "checks", "watches"}) ||
+        (current != nullptr && IsOneOf(entry.key, {"recursors", "retry_join", "retry_join_wan",
+                                                   "start_join", "start_join_wan"}));
+    if (!is_replaced) continue;
+    std::erase_if(entry.value.list, [&](const Value& old) {
+      if (old.at.source != source) return false;
+      const auto is_same = [&old](const Value& each) { return SameContent(each, old); };
+      if (current == nullptr || std::ranges::none_of(current->list, is_same)) {
+        problems.Warn(
+            old.at,
+            absl::StrFormat(
+                "ignoring this entry of %s, because %s replaces it; to keep it, rename the file",
+                entry.key, kLocalConfigVariable));
+      }
+      return true;
+    });
+  }
 }
 
 Value MergeLocalConfig(Value files, Value local, const SourceNames& names, Problems& problems,

@@ -28,6 +28,11 @@ struct SecuritySetting {
 };
 std::vector<SecuritySetting> SecuritySettings();
 
+// Consul's image overwrote the file `source` with the variable at each start. So this removes that
+// file's services, checks and watches from `files`, and its addresses of a kind that `local` lists.
+// Its other settings stay, because an operator may have written them. Warns if anything is lost.
+void DropOutdatedEntries(uint32_t source, const Value& local, Value& files, Problems& problems);
+
 // Merges `local` over `files`. Adds a problem for each security setting that either would lose, and
 // a warning for each value of a file that is replaced, and each list that is extended. Neither
 // shows a value. A value that both have keeps the file's position. Source 0, the defaults of -dev,

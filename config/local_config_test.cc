@@ -17,12 +17,16 @@ namespace pharos::agent {
 namespace {
 
 absl::StatusOr<LoadedConfig> LoadWithVariable(const std::string& file, const std::string& variable,
-                                              std::vector<std::string> options = {}) {
+                                              std::vector<std::string> options = {},
+                                              bool is_local_json = false) {
   const std::string path = testing::TempDir() + NewUuid() + "-file.hcl";
   std::ofstream(path) << file;
-  absl::StatusOr<LoadedConfig> loaded = LoadConfig(
-      {.dev_mode = true, .paths = {path}, .hcl = std::move(options), .local_config = variable},
-      FakeMachine());
+  absl::StatusOr<LoadedConfig> loaded = LoadConfig({.dev_mode = true,
+                                                    .paths = {path},
+                                                    .hcl = std::move(options),
+                                                    .local_config = variable,
+                                                    .local_config_file = is_local_json ? path : ""},
+                                                   FakeMachine());
   std::remove(path.c_str());
   return loaded;
 }
@@ -125,16 +129,43 @@ TEST(LocalConfig, KeepsThePriorityOfRepeatedEntries) {
   EXPECT_EQ(loaded->config.services[0].port, 1);
 }
 
+TEST(LocalConfig, ReplacesTheEntriesThatConsulsImageLeftBehind) {
+  const std::string old = R"({"service": {"name": "old"}, "check": {"name": "old", "ttl": "1s"},
+      "watches": [{"type": "nodes", "args": ["old"]}], "recursors": ["10.0.0.1"], "retry_join": ["a"],
+      "datacenter": "east", "acl": {"enabled": true, "default_policy": "deny"}})";
+  const std::string variable =
+      R"({"watches": [{"type": "nodes", "args": ["new"]}], "recursors": ["10.0.0.2"]})";
+  const auto loaded = LoadWithVariable(old, variable, {}, /*is_local_json=*/true);
+  const auto want =
+      LoadWithVariable(R"({"services": [], "checks": [], "retry_join": ["a"], "datacenter": "east",
+      "acl": {"enabled": true, "default_policy": "deny"}})",
+                       variable);
+  ASSERT_TRUE(loaded.ok()) << loaded.status();
+  ASSERT_TRUE(want.ok()) << want.status();
+  EXPECT_TRUE(SameContent(loaded->settings, want->settings));
+  EXPECT_THAT(loaded->warnings,
+              testing::Contains(testing::HasSubstr("ignoring this entry")).Times(4));
+
+  for (const std::string& same : {old, std::string()}) {
+    const auto unchanged = LoadWithVariable(old, same, {}, /*is_local_json=*/true);
+    ASSERT_TRUE(unchanged.ok()) << unchanged.status();
+    EXPECT_EQ(unchanged->config.services.size(), 1U);
+    EXPECT_EQ(unchanged->config.watches.size(), 1U);
+    EXPECT_THAT(unchanged->warnings,
+                testing::Not(testing::Contains(testing::HasSubstr("ignoring"))));
+  }
+}
+
 TEST(SecuritySettings, FollowTheSchema) {
   const std::vector<Key>& rows = KeysInOrderOfReading();
   const auto row_of = [&rows](const std::string& key) {
     return std::ranges::find(rows, key, &Key::path);
   };
   // These have security words in their names, but replacing them opens no access.
-  std::set<std::string> known = {"acl.enable_token_persistence",   "acl.enable_token_replication",
-                                 "enable_acl_replication",         "auto_encrypt",
-                                 "dns_config.cookie_secret",       "tls.grpc.use_auto_cert",
-                                 "tls_prefer_server_cipher_suites"};
+  std::set<std::string> known = {"acl.enable_token_persistence",    "acl.enable_token_replication",
+                                 "enable_acl_replication",          "auto_encrypt",
+                                 "dns_config.cookie_secret",        "tls.grpc.use_auto_cert",
+                                 "tls_prefer_server_cipher_suites", "dns_config.allow_stale"};
   for (const SecuritySetting& setting : SecuritySettings()) {
     EXPECT_TRUE(std::ranges::is_sorted(setting.keys, {}, row_of) ||
                 setting.guard == SecuritySetting::kStaysOff)

@@ -11,13 +11,9 @@ namespace {
 
 // Of these, true is what is so in any case; of all other bools, false is.
 constexpr std::string_view kSoWhenTrue[] = {
-    "disable_anonymous_signature",
-    "disable_host_node_id",
-    "disable_remote_exec",
-    "disable_update_check",
-    "dns_config.allow_stale",
-    "telemetry.disable_compat_1.9",
-    "telemetry.disable_per_tenancy_usage_metrics",
+    "disable_anonymous_signature",  "disable_host_node_id",
+    "disable_remote_exec",          "disable_update_check",
+    "telemetry.disable_compat_1.9", "telemetry.disable_per_tenancy_usage_metrics",
 };
 
 bool IsFalse(const Value* value) {

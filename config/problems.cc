@@ -19,6 +19,11 @@ void Problems::Add(std::string message) {
   if (!full()) listed_.push_back(std::move(message));
 }
 
+void Problems::Warn(const Position& at, std::string_view message) {
+  if (warnings_.size() < kListedMax)
+    warnings_.push_back(AtPosition(names_[at.source], at, message));
+}
+
 absl::Status Problems::ToStatus() const {
   if (count_ == 0) return absl::OkStatus();
   if (count_ == 1) return absl::InvalidArgumentError(listed_[0]);

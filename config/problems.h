@@ -25,6 +25,9 @@ class Problems {
   // HideKnownPlaces, what was complained of before it is not complained of again.
   void Add(const Position& at, std::string_view message);
   void Add(std::string message);
+  // A part of a source that is ignored. It does not make the configuration invalid.
+  void Warn(const Position& at, std::string_view message);
+  const std::vector<std::string>& warnings() const { return warnings_; }
 
   void HideKnownPlaces() { hidden_.swap(places_); }
   // A source could not be read: what seems to be missing may stand there.
@@ -40,7 +43,7 @@ class Problems {
 
  private:
   const SourceNames& names_;
-  std::vector<std::string> listed_;
+  std::vector<std::string> listed_, warnings_;
   size_t count_ = 0;
   std::set<std::tuple<uint32_t, uint32_t, uint32_t>> places_, hidden_;  // Source, line, column.
   bool incomplete_ = false;

@@ -34,7 +34,8 @@ void BuildDns(const Settings& settings, Config& config);
 void BuildZone(const Settings& settings, Config& config);
 void BuildTls(const Settings& settings, Config& config);
 
-// Reads a key that holds one IP address or its template. False if it is not set or wrong.
+// Reads a key that holds one IP address for traffic between agents, or its template. False if it
+// is not set or wrong.
 bool ReadIp(const Settings& settings, std::string_view path, IpAddress& target);
 
 }  // namespace pharos::agent

@@ -13,6 +13,7 @@
 #include "absl/strings/str_join.h"
 #include "base/go_duration.h"
 #include "base/nearest_word.h"
+#include "config/repeated_keys.h"
 #include "config/retired_keys.h"
 #include "config/syntax/map_builder.h"
 #include "config/syntax/template_hint.h"
@@ -85,6 +86,8 @@ class SchemaCheck {
         const std::string path = JoinPath(group, *known);
         const Key* key = FindKey(path);
         Value value = key != nullptr ? CheckKey(*key, entry.value) : CheckMap(path, entry.value);
+        if (const Value* const earlier = checked.Find(std::string(*known)))
+          WarnIfReplaced(*earlier, {entry.key, entry.at, value}, problems_);
         checked.Set(std::string(*known), entry.at, std::move(value));
       }
     }

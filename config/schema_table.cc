@@ -188,6 +188,12 @@ const std::vector<Key>& KeysInOrderOfReading() {
       Row("dns_config.enable_additional_node_meta_txt", kReload,
           MEMBER(dns.enable_additional_node_meta_txt)),
       Row("dns_config.max_stale", kRestart, MEMBER(dns.max_stale)),
+      Row("dns_config.allow_stale", kRestart, MEMBER(dns.allow_stale)),
+      Derive([](Config& config) {
+        // An answer counts as stale after this time, which an election does not reach.
+        if (!config.dns.allow_stale)
+          config.dns.max_stale = std::min(config.dns.max_stale, absl::Seconds(5));
+      }),
       Row("dns_config.cookies", kReload, MEMBER(dns.cookies)),
       Row("dns_config.require_cookie", kReload, MEMBER(dns.require_cookie)),
       List("dns_config.cookie_secret", kReload, MEMBER(dns.cookie_secrets), ParseCookieSecret),
@@ -457,7 +463,6 @@ const std::vector<Key>& KeysInOrderOfReading() {
       Unused("disable_host_node_id", kBool),
       Unused("disable_remote_exec", kBool),
       Unused("disable_update_check", kBool),
-      Unused("dns_config.allow_stale", kBool, kReload),
       Unused("dns_config.cache_max_age", kDuration, kReload),
       Unused("dns_config.prefer_namespace", kBool, kReload),
       Unused("dns_config.use_cache", kBool, kReload),

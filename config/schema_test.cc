@@ -6,6 +6,7 @@
 #include <string>
 
 #include "config/merge.h"
+#include "config/repeated_keys.h"
 #include "config/syntax/hcl.h"
 
 namespace pharos::agent {
@@ -14,7 +15,11 @@ namespace {
 Value ReadTree(std::string_view hcl) {
   absl::StatusOr<Value> tree = ReadHcl(hcl, "f", 0);
   EXPECT_TRUE(tree.ok()) << tree.status();
-  return tree.ok() ? *std::move(tree) : Value::Map({});
+  if (!tree.ok()) return Value::Map({});
+  const SourceNames names = {"f"};
+  Problems problems(names);
+  ResolveRepeatedKeys(*tree, Joined::kBlocksAndLists, problems);
+  return *std::move(tree);
 }
 
 std::string Check(std::string_view hcl) {

@@ -3,6 +3,7 @@
 #include <gmock/gmock.h>
 #include <gtest/gtest.h>
 
+#include "config/repeated_keys.h"
 #include "config/syntax/hcl.h"
 
 namespace pharos::agent {
@@ -20,9 +21,10 @@ struct Read {
 
 Read ReadText(std::string_view text) {
   const SourceNames names = {"f"};
-  const auto tree = ReadHcl(text, "f", 0);
+  auto tree = ReadHcl(text, "f", 0);
   EXPECT_TRUE(tree.ok()) << tree.status();
   Problems problems(names);
+  ResolveRepeatedKeys(*tree, Joined::kBlocksAndLists, problems);
   Read read;
   read.watches = ReadWatches(tree->Find("watches"), problems, read.notes);
   read.problems = std::string(problems.ToStatus().message());

@@ -95,7 +95,7 @@ void WritePorts(const Ports& ports, JsonWriter& json) {
 
 void WriteDns(const DnsConfig& dns, JsonWriter& json) {
   json.IntField("DNSARecordLimit", dns.a_record_limit);
-  json.BoolField("DNSAllowStale", dns.max_stale > absl::ZeroDuration());
+  json.BoolField("DNSAllowStale", dns.allow_stale && dns.max_stale > absl::ZeroDuration());
   json.Field("DNSAltDomain", dns.alt_domain);
   json.BoolField("DNSDisableCompression", dns.disable_compression);
   json.Field("DNSDomain", dns.domain);

@@ -76,8 +76,8 @@ absl::StatusOr<EntryFile> ReadEntryFile(const std::string& path) {
   EndLinesInLf(text);
   const bool is_json = absl::EndsWithIgnoreCase(path, ".json") ||
                        absl::StartsWith(absl::StripLeadingAsciiWhitespace(text), "{");
-  ASSIGN_OR_RETURN(const Value tree,
-                   (is_json ? ReadJson : ReadHcl)(text, source, 0, Dialect::kPolicy));
+  ASSIGN_OR_RETURN(const Value tree, is_json ? ReadJson(text, source, 0)
+                                             : ReadHcl(text, source, 0, Dialect::kPolicy));
   ASSIGN_OR_RETURN(const json entry, EntryToJson(tree, source));
   EntryFile file;
   RETURN_IF_ERROR(Because(source, ObjectReader(entry, "ConfigEntry")

@@ -142,6 +142,8 @@ absl::StatusOr<LoadedConfig> LoadAgentConfig(const ConfigRequest& given) {
 
   ConfigRequest request = given;
   request.local_config = ImageVariable(kLocalConfigVariable);
+  const std::string folder = ImageVariable("CONSUL_CONFIG_DIR");
+  request.local_config_file = (folder.empty() ? "/consul/config" : folder) + "/local.json";
   ASSIGN_OR_RETURN(LoadedConfig loaded, LoadWithRemedy(request));
   if (request.dev_mode) return loaded;
   if (!CanLoadAgain(request)) {

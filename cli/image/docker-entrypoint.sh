@@ -31,7 +31,11 @@ case $1 in
     # Data that an earlier version stored in spite of this variable stays in use.
     [ -z "$CONSUL_DATA_DIR" ] || [ -e /consul/data/node-id ] || data=-data-dir=$CONSUL_DATA_DIR
     # The given options come last, and so take precedence.
-    [ -z "$CONSUL_BIND_INTERFACE" ] || set -- "-bind={{ GetInterfaceIP \"$CONSUL_BIND_INTERFACE\" }}" "$@"
+    if [ -n "$CONSUL_BIND_INTERFACE" ]; then
+      # As in Consul's image, the first IPv4 address, which may be loopback or link-local.
+      first="GetAllInterfaces | include \"name\" \"^$CONSUL_BIND_INTERFACE\$\" | include \"type\" \"IPv4\" | attr \"address\""
+      set -- "-bind={{ or ($first) (GetInterfaceIP \"$CONSUL_BIND_INTERFACE\") }}" "$@"
+    fi
     [ -z "$CONSUL_CLIENT_INTERFACE" ] || set -- "-client={{ GetInterfaceIP \"$CONSUL_CLIENT_INTERFACE\" }}" "$@"
     # Obeying them could expose the API of an agent that has listened on loopback so far.
     for name in ${CONSUL_BIND:+BIND} ${CONSUL_CLIENT:+CLIENT}; do

@@ -7,7 +7,6 @@
 #include "absl/strings/str_format.h"
 #include "base/status_macros.h"
 #include "config/syntax/hcl_scanner.h"
-#include "config/syntax/map_builder.h"
 #include "config/syntax/template_hint.h"
 
 namespace pharos::agent {
@@ -19,10 +18,10 @@ class HclReader {
       : scanner_(text, source_name, source), dialect_(dialect) {}
 
   absl::StatusOr<Value> ReadFile() {
-    MapBuilder map(scanner_.position());
+    Value map = Value::Map(scanner_.position());
     while (true) {
       RETURN_IF_ERROR(scanner_.SkipBlanks());
-      if (scanner_.AtEnd()) return std::move(map).Take();
+      if (scanner_.AtEnd()) return map;
       RETURN_IF_ERROR(ReadEntry(map, 1));
     }
   }
@@ -34,7 +33,7 @@ class HclReader {
   };
 
   // `key = value`, `key { ... }` or `key "label" { ... }`, and a comma after it if there is one.
-  absl::Status ReadEntry(MapBuilder& map, int depth) {
+  absl::Status ReadEntry(Value& map, int depth) {
     std::vector<Key> keys;
     RETURN_IF_ERROR(ReadKeys(keys));
     Value value;
@@ -51,11 +50,11 @@ class HclReader {
       return Unexpected(absl::StrFormat("= or { after the key %s", keys[0].text));
     }
     for (size_t i = keys.size() - 1; i > 0; --i) {
-      MapBuilder outer(value.at);
-      outer.Set(std::move(keys[i].text), keys[i].at, std::move(value));
-      value = std::move(outer).Take();
+      Value outer = Value::Map(value.at);
+      outer.map.push_back({std::move(keys[i].text), keys[i].at, std::move(value)});
+      value = std::move(outer);
     }
-    Store(map, std::move(keys[0]), std::move(value));
+    map.map.push_back({std::move(keys[0].text), keys[0].at, std::move(value)});
     RETURN_IF_ERROR(scanner_.SkipBlanks());
     if (scanner_.Peek() == ',') scanner_.Advance();
     return absl::OkStatus();
@@ -86,24 +85,6 @@ class HclReader {
       }
       RETURN_IF_ERROR(scanner_.SkipBlanks());
     }
-  }
-
-  // Objects under one key are kept all, as a list; of anything else the last one counts.
-  void Store(MapBuilder& map, Key key, Value value) const {
-    if (dialect_ == Dialect::kPolicy) map.Keep(key.text);
-    Value* before = map.Find(key.text);
-    const bool both_objects = before != nullptr && value.is(Value::Kind::kMap) &&
-                              (before->is(Value::Kind::kMap) || before->is(Value::Kind::kList));
-    if (!both_objects) {
-      map.Set(std::move(key.text), key.at, std::move(value));
-      return;
-    }
-    if (before->is(Value::Kind::kMap)) {
-      Value list = Value::List(before->at);
-      list.list.push_back(std::move(*before));
-      *before = std::move(list);
-    }
-    before->list.push_back(std::move(value));
   }
 
   absl::Status ReadValue(Value& value, int depth) {
@@ -161,16 +142,15 @@ class HclReader {
   absl::Status ReadObject(Value& value, int depth) {
     if (depth >= kConfigDepthMax) return TooDeep();
     const Position start = scanner_.position();
-    MapBuilder map(start);
+    value = Value::Map(start);
     scanner_.Advance();
     while (true) {
       RETURN_IF_ERROR(scanner_.SkipBlanks());
       if (scanner_.AtEnd()) return scanner_.Error(start, "unterminated object; expected }");
       if (scanner_.Peek() == '}') break;
-      RETURN_IF_ERROR(ReadEntry(map, depth + 1));
+      RETURN_IF_ERROR(ReadEntry(value, depth + 1));
     }
     scanner_.Advance();
-    value = std::move(map).Take();
     return absl::OkStatus();
   }
 

@@ -15,18 +15,17 @@ inline constexpr int kConfigDepthMax = 32;                   // Of objects and l
 
 enum class Dialect : uint8_t {
   kConfiguration,
-  // A repeated key gets an entry each time, in the order written. A block of HCL has at most one
-  // label, on the line of its key. Otherwise a stray word would turn the next rule into labels.
+  // A block has at most one label, on the line of its key. Otherwise a stray word would turn the
+  // next rule into labels.
   kPolicy,
 };
 
 // Reads a whole file into a map. What is taken: `key = value`, blocks `key { ... }` and `key = {
 // ... }`, labelled blocks (`service "x" { ... }` is `service { x { ... } }`), quoted keys, `#`,
 // `//` and `/* */` comments, texts with escapes, heredocs `<<EOT` and `<<-EOT`, decimal,
-// hexadecimal and octal integers, floats, true and false, lists, and commas between entries. An
-// object given several times under one key becomes a list of objects; of anything else the last one
-// counts.
-// `${...}` inside a text is kept as it stands.
+// hexadecimal and octal integers, floats, true and false, lists, and commas between entries. A
+// repeated key gets an entry each time; see config/repeated_keys.h. `${...}` inside a text is kept
+// as it stands. Lines end in LF, CRLF or CR, and within a text always in LF.
 //
 // InvalidArgument, `NAME:LINE:COLUMN: what was given, what was expected`, for anything else and
 // beyond kConfigOctetsMax or kConfigDepthMax. `text` comes from DecodeText. `source` goes into

@@ -60,12 +60,12 @@ size_t LeadingBlanks(std::string_view line) {
 std::string JoinUnindented(const std::vector<std::string_view>& lines, std::string_view indent) {
   bool all_indented = true;
   for (const std::string_view line : lines) {
-    if (!line.starts_with(indent) && LeadingBlanks(line) + 1 < line.size()) all_indented = false;
+    if (!line.starts_with(indent) && LeadingBlanks(line) < line.size()) all_indented = false;
   }
   std::string text;
   for (const std::string_view line : lines) {
     const size_t cut = all_indented ? std::min(indent.size(), LeadingBlanks(line)) : 0;
-    text.append(line.substr(cut));
+    text.append(line.substr(cut)).push_back('\n');
   }
   return text;
 }
@@ -74,7 +74,7 @@ std::string JoinUnindented(const std::vector<std::string_view>& lines, std::stri
 
 void HclScanner::Advance(size_t octets) {
   for (; octets > 0 && !AtEnd(); --octets, ++offset_) {
-    if (text_[offset_] == '\n') {
+    if (Peek() == '\n' || (Peek() == '\r' && Peek(1) != '\n')) {
       ++position_.line;
       position_.column = 1;
     } else {
@@ -102,7 +102,7 @@ absl::Status HclScanner::SkipBlanks() {
     } else if (const size_t length = UnicodeBlankLength(rest()); length > 0) {
       Advance(length);
     } else if (Peek() == '#' || (Peek() == '/' && Peek(1) == '/')) {
-      TakeLine();
+      Advance(std::min(rest().find_first_of("\r\n"), rest().size()));
     } else if (Peek() == '/' && Peek(1) == '*') {
       const size_t end = rest().find("*/", 2);
       if (end == std::string_view::npos) {
@@ -114,13 +114,6 @@ absl::Status HclScanner::SkipBlanks() {
     }
   }
   return absl::OkStatus();
-}
-
-std::string_view HclScanner::TakeLine() {
-  const size_t end = rest().find('\n');
-  const std::string_view line = rest().substr(0, end == std::string_view::npos ? end : end + 1);
-  Advance(line.size());
-  return line;
 }
 
 bool HclScanner::AtWord() const {
@@ -144,7 +137,7 @@ absl::StatusOr<std::string> HclScanner::TakeQuoted() {
   int braces = 0;  // Inside ${...} a quote does not end the text, nor does a backslash escape.
   while (true) {
     const char c = Peek();
-    if (AtEnd() || (c == '\n' && braces == 0)) {
+    if (AtEnd() || ((c == '\n' || c == '\r') && braces == 0)) {
       return Error(start, "unterminated string; expected a closing \" on the same line");
     }
     if (c == '\0') return Error(position_, "NUL byte in a string; expected text");
@@ -155,7 +148,7 @@ absl::StatusOr<std::string> HclScanner::TakeQuoted() {
     }
     if (c == '{' && (braces > 0 || text_[offset_ - 1] == '$')) ++braces;
     if (c == '}' && braces > 0) --braces;
-    text.push_back(c);
+    if (c != '\r' || Peek(1) != '\n') text.push_back(c);
     Advance();
   }
   Advance();
@@ -209,14 +202,18 @@ absl::StatusOr<std::string> HclScanner::TakeHeredoc() {
   const bool unindent = Peek() == '-';
   if (unindent) Advance();
   const std::string_view marker = TakeWord();
-  const std::string_view line_end = TakeLine();
-  if (marker.empty() || line_end.find_first_not_of(" \t\r\n") != std::string_view::npos ||
-      !line_end.ends_with('\n')) {
+  Advance(LeadingBlanks(rest()));
+  if (marker.empty() || (Peek() != '\r' && Peek() != '\n')) {
     return Error(start, "heredoc has no marker; expected <<MARKER followed by a newline");
   }
+  // As in Consul, a CR without LF is part of the text, unless it is how this file ends its lines.
+  const size_t padding = std::min(rest().find_first_not_of(" \t\r"), rest().size());
+  const bool ends_in_lf = Peek(padding) == '\n';
+  Advance(ends_in_lf ? padding + 1 : 1);
   std::vector<std::string_view> lines;
   while (!AtEnd()) {
-    const std::string_view line = rest().substr(0, rest().find('\n'));
+    const std::string_view line =
+        rest().substr(0, rest().find_first_of(ends_in_lf ? "\n" : "\r\n"));
     const size_t indent = std::min(line.find_first_not_of(" \t\r\v\f"), line.size());
     std::string_view word = line.substr(indent);
     while (word.ends_with('\r')) word.remove_suffix(1);
@@ -224,7 +221,8 @@ absl::StatusOr<std::string> HclScanner::TakeHeredoc() {
       Advance(line.size());  // Its line end is a blank like any other.
       return JoinUnindented(lines, unindent ? line.substr(0, indent) : std::string_view());
     }
-    lines.push_back(TakeLine());
+    lines.push_back(line.substr(0, line.size() - (line.ends_with('\r') ? 1 : 0)));
+    Advance(line.size() + 1);
   }
   return Error(start, absl::StrFormat("unterminated heredoc; expected a line with %s", marker));
 }

@@ -49,7 +49,6 @@ class HclScanner {
   // Takes an escape sequence; Peek() is the backslash.
   absl::Status TakeEscape(std::string& text);
   absl::StatusOr<uint32_t> TakeCodePoint(int base, int digits);
-  std::string_view TakeLine();
 
   std::string_view text_;
   std::string_view source_name_;

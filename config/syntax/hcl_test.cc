@@ -29,9 +29,6 @@ TEST(ReadHcl, GivesTheTreeOfTheEquivalentJson) {
       {"labels nest", R"(service "x" "y" { port = 1 })", R"({"service":{"x":{"y":{"port":1}}}})"},
       {"quoted keys", R"("a b" = 1 m { "*" = "5s" })", R"({"a b":1,"m":{"*":"5s"}})"},
       {"dots and dashes belong to a key", "a.b-c = 1", R"({"a.b-c":1})"},
-      {"repeated blocks are a list", "s { a = 1 }\ns { a = 2 }\ns { a = 3 }",
-       R"({"s":[{"a":1},{"a":2},{"a":3}]})"},
-      {"of a repeated scalar the last counts", "a = 1\na = 2", R"({"a":2})"},
       {"lists, trailing comma, comments", "a = [1, 2, # two\n 3,\n]", R"({"a":[1,2,3]})"},
       {"an empty list", "a = []", R"({"a":[]})"},
       {"objects and lists in a list", R"(a = [{ b = 1 }, { b = 2 c = [true] }])",
@@ -46,6 +43,11 @@ TEST(ReadHcl, GivesTheTreeOfTheEquivalentJson) {
        R"({"a":"  one\n    two\n"})"},
       {"an empty heredoc at the end of the file", "a = <<EOT\nEOT", R"({"a":""})"},
       {"a heredoc in a list", "a = [<<EOT\nx\nEOT\n, \"y\"]", R"({"a":["x\n","y"]})"},
+      {"CRLF in a heredoc is LF", "a = <<E\r\nx\r\n\r\ny\r\nE\r\n", R"({"a":"x\n\ny\n"})"},
+      {"also without its indent", "a = <<-E\r\n  x\r\n\r\n  y\r\n  E\r\n", R"({"a":"x\n\ny\n"})"},
+      {"and in an interpolation", "a = \"${x\r\ny}\"", R"({"a":"${x\ny}"})"},
+      {"any other CR stays in a heredoc", "a = <<E\nx\ry\r\r\nE\n", R"({"a":"x\ry\r\n"})"},
+      {"CR as the line end", "# c\ra = <<E\rx\r\ry\rE\r// c\rb = 1\r", R"({"a":"x\n\ny\n","b":1})"},
       {"hexadecimal, octal, negative, exponents", "a=0x1F b=0755 c=-8 d=1e3 e=-1.5E-2 f=0",
        R"({"a":31,"b":493,"c":-8,"d":1000.0,"e":-0.015,"f":0})"},
       {"the ends of 64 bits", "a=9223372036854775807 b=-9223372036854775808",
@@ -71,6 +73,8 @@ TEST(ReadHcl, SaysWhereAndWhatIsWrong) {
     std::string_view shows, hcl, want;
   } kRows[] = {
       {"no value", "a =\n", "f.hcl:2:1: end of file found; expected a value"},
+      {"lines that end in CR", "a = 1\r\rb = \"x\r\"",
+       "f.hcl:3:5: unterminated string; expected a closing \" on the same line"},
       {"no =", "a 1", "f.hcl:1:4: end of file found; expected = or { after the key a"},
       {"a bare word", "server = yes",
        "f.hcl:1:10: \"yes\" is not a value; expected true, false, a number, a list, an object, or "

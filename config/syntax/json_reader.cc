@@ -11,7 +11,6 @@
 #include "absl/strings/str_format.h"
 #include "config/syntax/hcl.h"
 #include "config/syntax/json_tidy.h"
-#include "config/syntax/map_builder.h"
 #include "config/syntax/template_hint.h"
 
 namespace pharos::agent {
@@ -83,8 +82,8 @@ class TokenCursor {
 // What nlohmann's parser calls; each call returns whether to go on.
 class TreeMaker : public nlohmann::json_sax<nlohmann::json> {
  public:
-  TreeMaker(std::string_view text, std::string_view source_name, uint32_t source, Dialect dialect)
-      : text_(text), source_name_(source_name), cursor_(text, source), dialect_(dialect) {}
+  TreeMaker(std::string_view text, std::string_view source_name, uint32_t source)
+      : text_(text), source_name_(source_name), cursor_(text, source) {}
 
   bool null() override { return Put(Value::Null(cursor_.Next())); }
   bool boolean(bool value) override { return Put(Value::Bool(cursor_.Next(), value)); }
@@ -139,13 +138,12 @@ class TreeMaker : public nlohmann::json_sax<nlohmann::json> {
  private:
   // An object or a list whose end was not seen yet.
   struct Container {
-    MapBuilder map;
-    Value list;
-    bool is_object;
+    Value value;
     std::string key;
     Position key_at;
   };
 
+  bool IsInObject() const { return open_.back().value.is(Value::Kind::kMap); }
   bool Open(bool is_object) {
     const Position at = cursor_.Next();
     if (open_.size() >= static_cast<size_t>(kConfigDepthMax)) {
@@ -153,24 +151,23 @@ class TreeMaker : public nlohmann::json_sax<nlohmann::json> {
                                kConfigDepthMax));
       return false;
     }
-    open_.push_back(Container{MapBuilder(at), Value::List(at), is_object, {}, {}});
+    open_.push_back(Container{is_object ? Value::Map(at) : Value::List(at), {}, {}});
     return true;
   }
   bool Close() {
     cursor_.Next();
-    Container closed = std::move(open_.back());
+    Value closed = std::move(open_.back().value);
     open_.pop_back();
-    return Put(closed.is_object ? std::move(closed.map).Take() : std::move(closed.list));
+    return Put(std::move(closed));
   }
   bool Put(Value value) {
     if (open_.empty()) {
       root_ = std::move(value);
-    } else if (open_.back().is_object) {
+    } else if (IsInObject()) {
       Container& object = open_.back();
-      if (dialect_ == Dialect::kPolicy) object.map.Keep(object.key);
-      object.map.Set(std::move(object.key), object.key_at, std::move(value));
+      object.value.map.push_back({std::move(object.key), object.key_at, std::move(value)});
     } else {
-      open_.back().list.list.push_back(std::move(value));
+      open_.back().value.list.push_back(std::move(value));
     }
     return true;
   }
@@ -218,7 +215,7 @@ class TreeMaker : public nlohmann::json_sax<nlohmann::json> {
     }
     if (says("parsing object") || says("parsing array")) {
       return absl::StrFormat("%s found; expected a comma before it, or %c", token,
-                             open_.back().is_object ? '}' : ']');
+                             IsInObject() ? '}' : ']');
     }
     return absl::StrFormat(
         "%s is not a value; expected true, false, null, a number, a list, an object, or a "
@@ -241,10 +238,10 @@ class TreeMaker : public nlohmann::json_sax<nlohmann::json> {
   }
   std::string ExplainEnd() const {
     if (open_.empty()) return "end of file; expected an object";
-    const bool is_object = open_.back().is_object;
+    const bool is_object = IsInObject();
     return absl::StrFormat("end of file; expected %c for the %s that starts on line %d",
                            is_object ? '}' : ']', is_object ? "object" : "list",
-                           open_.back().list.at.line);
+                           open_.back().value.at.line);
   }
   // A placeholder that the token at `offset` is, or begins within: `{{ x }}` is an object up to its
   // second brace.
@@ -274,13 +271,12 @@ class TreeMaker : public nlohmann::json_sax<nlohmann::json> {
   std::vector<Container> open_;
   Value root_;
   absl::Status status_;
-  const Dialect dialect_;
 };
 
 }  // namespace
 
-absl::StatusOr<Value> ReadJson(std::string_view text, std::string_view source_name, uint32_t source,
-                               Dialect dialect) {
+absl::StatusOr<Value> ReadJson(std::string_view text, std::string_view source_name,
+                               uint32_t source) {
   const Position start{source, 1, 1};
   if (text.size() > kConfigOctetsMax) {
     return absl::InvalidArgumentError(AtPosition(
@@ -289,7 +285,7 @@ absl::StatusOr<Value> ReadJson(std::string_view text, std::string_view source_na
   }
   if (text.find_first_not_of(" \t\r\n") == std::string_view::npos) return Value::Map(start);
   const std::string tidy = BlankExtras(text);
-  TreeMaker maker(tidy, source_name, source, dialect);
+  TreeMaker maker(tidy, source_name, source);
   nlohmann::json::sax_parse(tidy.begin(), tidy.end(), &maker);
   return std::move(maker).Result();
 }

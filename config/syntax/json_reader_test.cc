@@ -39,11 +39,12 @@ TEST(ReadJson, RemembersWhereKeysAndValuesStand) {
   EXPECT_EQ(AtPosition("f", got->Find("b")->map[1].at, ""), "f:3:18: ");
 }
 
-TEST(ReadJson, KeepsTheLastOfTwoEqualKeys) {
+TEST(ReadJson, KeepsEachOfTwoEqualKeys) {
   const auto got = ReadJson(R"({"a":1,"b":2,"a":3})", "f.json", 0);
   ASSERT_TRUE(got.ok()) << got.status();
-  EXPECT_EQ(got->map.size(), 2U);
-  EXPECT_EQ(got->Find("a")->integer, 3);
+  ASSERT_EQ(got->map.size(), 3U);
+  EXPECT_EQ(got->map[0].value.integer, 1);
+  EXPECT_EQ(got->map[2].value.integer, 3);
 }
 
 TEST(ReadJson, PassesOverCommentsAndLastCommas) {

@@ -33,8 +33,6 @@ class MapBuilder {
       map_.map[found->second].value = std::move(value);
     }
   }
-  // The next Set of `key` adds another entry, instead of replacing one.
-  void Keep(const std::string& key) { index_.erase(key); }
   Value Take() && { return std::move(map_); }
 
  private:

@@ -40,7 +40,7 @@ struct Value {
   double number = 0;        // kFloat
   std::string text;         // kText
   std::vector<Value> list;  // kList
-  std::vector<Entry> map;   // kMap, in the order written; no key twice, except in a policy.
+  std::vector<Entry> map;  // kMap, in the order written; a key repeats only as a reader returns it.
 
   static Value Null(Position at);
   static Value Bool(Position at, bool boolean);

@@ -177,6 +177,12 @@ class AsConsulsImage(unittest.TestCase):
             self.assertNotIn("east", found["ps"])
         self.assertEqual(os.listdir(self.root / "consul/config"), ["z.hcl"])
 
+    def test_the_local_configuration_replaces_the_services_that_consuls_image_left(self):
+        (self.root / "consul/config/local.json").write_text('{"services": [{"name": "old"}]}')
+        self.start("agent", "-dev", CONSUL_LOCAL_CONFIG='{"services": [{"name": "new"}]}')
+        with urllib.request.urlopen("http://127.0.0.1:8500/v1/agent/services", timeout=30) as response:
+            self.assertEqual(list(json.load(response)), ["new"])
+
     def test_all_files_may_be_read_as_json(self):
         (self.root / "consul/config/agent.conf").write_text('{"datacenter": "east"}')
         self.assertEqual(self.settings("agent", "-dev", "-config-format=json", "-config-file=/consul/config/agent.conf")["Datacenter"], "east")

@@ -105,6 +105,12 @@ class ChangingNetwork(unittest.TestCase):
         self.wait_for_external("172.17.0.1", "+tcp")
         until(lambda: "for HTTP and gRPC to listen on it" in self.warnings(), "the warning changes", 20)
 
+    def test_the_default_address_is_advertised_once_it_appears(self):
+        self.add_interface("fe80::5/64")
+        agent = self.enterContext(Agent({"bind_addr": "0.0.0.0", "services": [{"name": "web"}]}, mode="server"))
+        ip("address add 10.9.0.5/24 dev late0")
+        until(lambda: agent.addresses("web.service.consul") == ["10.9.0.5"], "the new address", 60)
+
     def test_a_link_local_recursor_is_used_whenever_its_interface_exists(self):
         relay = {"addresses": {"dns": "127.0.0.1 ::"}, "recursors": [self.recursor.address]}
         port = self.enterContext(Agent(relay)).dns_port
