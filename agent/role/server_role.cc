@@ -170,8 +170,12 @@ void ServerRole::OnServers(const std::vector<PoolServer>& servers) {
 
 Subscription ServerRole::Begin(const Config& config, LocalAgent& local, Pools* gossip) {
   if (access_.enabled()) {
-    token_keeper_ = std::make_unique<TokenKeeper>(local.loop(), *catalog_, clock_,
-                                                  config.acl.initial_management_token);
+    // A -dev agent is a guest in the cluster that it joins.
+    const auto may_bootstrap = [this, is_guest = config.dev_mode] {
+      return !is_guest && !access_.is_secondary();
+    };
+    token_keeper_ = std::make_unique<TokenKeeper>(
+        local.loop(), *catalog_, clock_, config.acl.initial_management_token, may_bootstrap);
   }
   if (gossip != nullptr && in_cluster_) {
     gossip_catalog_ = std::make_unique<cluster::GossipCatalog>(

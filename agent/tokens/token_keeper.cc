@@ -23,14 +23,31 @@ void Propose(cluster::CatalogAccess& catalog, catalog::v1::Command command, cons
   });
 }
 
+void ProposeInitialToken(cluster::CatalogAccess& catalog, const std::string& secret, WallTime now) {
+  catalog::v1::Command command;
+  acl::v1::Change& change = *command.mutable_acl();
+  change.mutable_bootstrap()->set_configured(true);
+  acl::v1::Token& token = *change.mutable_bootstrap()->mutable_token();
+  token.set_accessor_id(NewUuid());
+  token.set_secret(secret);
+  token.set_description("Initial Management Token");
+  token.set_created_unix_ms(absl::ToUnixMillis(now));
+  Propose(catalog, std::move(command), "Cannot create the initial management token yet");
+}
+
+bool HasAcls(const cluster::CatalogAccess& catalog) {
+  return Published<registry::Snapshot>::ReadGuard(catalog.published())->acl().index() != 0;
+}
+
 }  // namespace
 
 TokenKeeper::TokenKeeper(Loop& loop, cluster::CatalogAccess& catalog, const Clock& clock,
-                         std::string initial_management)
+                         std::string initial_management, std::function<bool()> may_bootstrap)
     : loop_(loop),
       catalog_(catalog),
       clock_(clock),
-      initial_management_(std::move(initial_management)) {
+      initial_management_(std::move(initial_management)),
+      may_bootstrap_(std::move(may_bootstrap)) {
   loop_.PostAndWait([this] {
     timer_ = std::make_unique<LoopTimer>(loop_.uv());
     timer_->Every(kTokenCheckInterval, [this] { Look(); });
@@ -49,8 +66,9 @@ void TokenKeeper::SetInitialManagement(const std::string& secret) {
 }
 
 void TokenKeeper::Look() {
+  if (!catalog_.is_leader()) return BootstrapAsFollower();
   // A new leader may not have applied a deletion yet.
-  if (!catalog_.is_leader() || !catalog_.IsReadable(cluster::ReadMode::kDefault)) return;
+  if (!catalog_.IsReadable(cluster::ReadMode::kDefault)) return;
   const Published<registry::Snapshot>::ReadGuard snapshot(catalog_.published());
   MakeFirst(snapshot->acl());
   RemoveExpired(snapshot->acl());
@@ -66,15 +84,21 @@ void TokenKeeper::MakeFirst(const acl::State& state) {
                "remove the key or set a new secret");
     return;
   }
-  catalog::v1::Command command;
-  acl::v1::Change& change = *command.mutable_acl();
-  change.mutable_bootstrap()->set_configured(true);
-  acl::v1::Token& token = *change.mutable_bootstrap()->mutable_token();
-  token.set_accessor_id(NewUuid());
-  token.set_secret(initial_management_);
-  token.set_description("Initial Management Token");
-  token.set_created_unix_ms(absl::ToUnixMillis(clock_.Now()));
-  Propose(catalog_, std::move(command), "Cannot create the initial management token yet");
+  ProposeInitialToken(catalog_, initial_management_, clock_.Now());
+}
+
+// The leader may lack the setting. Until the first token exists, anybody may bootstrap the ACLs, so
+// this grants nothing new.
+void TokenKeeper::BootstrapAsFollower() {
+  if (initial_management_.empty() || !catalog_.has_leader() || HasAcls(catalog_) ||
+      !may_bootstrap_())
+    return;
+  catalog_.WhenReadable(cluster::ReadMode::kConsistent,
+                        [&catalog = catalog_, secret = initial_management_,
+                         now = clock_.Now()](const absl::Status& read) {
+                          if (read.ok() && !HasAcls(catalog))
+                            ProposeInitialToken(catalog, secret, now);
+                        });
 }
 
 void TokenKeeper::RemoveExpired(const acl::State& state) {

@@ -102,6 +102,18 @@ class Policy(unittest.TestCase):
             self.assertFalse(stores(client, secret))
 
 
+class InitialToken(unittest.TestCase):
+    def test_a_follower_creates_it_only_in_a_cluster_without_tokens(self):
+        cluster, late = self.enterContext(Cluster()), "0b1a5c3e-7d42-4f6a-9e18-2c5d8f7a3b90"
+        leader = cluster.start("leader", SERVER_IP, **SERVER)
+        follower = cluster.start("follower", OTHER_IP, server=True, retry_join=[SERVER_IP], acl=deny(initial_management=MANAGER))
+        until(lambda: is_valid(follower, MANAGER), "the token exists")
+        joiner = cluster.start("joiner", AWAY_IP, server=True, retry_join=[SERVER_IP], acl=deny(initial_management=late))
+        until(lambda: is_valid(joiner, MANAGER), "the joiner has caught up")
+        self.assertEqual(follower.leader(), leader.raft_address)
+        self.assertFalse(is_valid(joiner, late))
+
+
 class Datacenters(unittest.TestCase):
     def setUp(self):
         self.cluster = self.enterContext(Cluster())
