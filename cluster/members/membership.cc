@@ -36,6 +36,17 @@ bool MayBeOneCluster(const std::string& ours, const std::string& theirs) {
   return ours.empty() || theirs.empty() || ours == theirs;
 }
 
+// Whether a cluster has anything that its agents would not create again in another.
+bool HasData(const registry::Snapshot& catalog, const kv::Store& keys) {
+  bool has_data = keys.keys_index != 0 || keys.sessions_index != 0 || catalog.query_count() > 0 ||
+                  catalog.entries_index() != 0 ||
+                  catalog.acl().index() > catalog.acl().bootstrap_index();
+  catalog.ForEachNode([&](const registry::NodeEntry& entry) {
+    has_data = has_data || FindSerfHealth(entry) == nullptr;
+  });
+  return has_data;
+}
+
 }  // namespace
 
 Membership::Membership(Parts parts, std::vector<std::string> join, bool bootstrap)
@@ -117,6 +128,12 @@ peer::v1::IntroduceResponse Membership::Answer(const peer::v1::IntroduceRequest&
   answer.set_commit_index(node_.engine().known_commit_index());
   answer.set_last_index(node_.engine().last_index());
   answer.set_commit_term(node_.engine().log().TermAt(answer.commit_index()));
+  if (node_.self().storage() == peer::v1::Server::STORAGE_MEMORY) {
+    const Published<registry::Snapshot>::ReadGuard catalog(node_.state_machine().published());
+    const Published<kv::Store>::ReadGuard keys(node_.state_machine().published_keys());
+    answer.set_content(HasData(*catalog, *keys) ? peer::v1::IntroduceResponse::CONTENT_DATA
+                                                : peer::v1::IntroduceResponse::CONTENT_EMPTY);
+  }
   return answer;
 }
 
@@ -190,8 +207,7 @@ void Membership::NoticeCluster(const peer::v1::IntroduceResponse& answer) {
   const bool awaits_members =
       is_in_memory && (host_.leaderless() < kReplacedAfter * TimeoutFactor() ||
                        !memory_quorum_.HasNewcomer(node_.servers().State().servers));
-  if (MergesInto(node_.self(), host_.cluster_id(),
-                 awaits_members ? absl::ZeroDuration() : host_.leaderless(), answer)) {
+  if (MergesInto(Answer({}), awaits_members ? absl::ZeroDuration() : host_.leaderless(), answer)) {
     of_other_clusters_.clear();
     return host_.merge_into(answer.cluster_id());
   }

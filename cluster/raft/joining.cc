@@ -12,15 +12,19 @@ constexpr absl::Duration kQuorumLostAfter = absl::Seconds(10);  // Longer than a
 
 }  // namespace
 
-bool MergesInto(const peer::v1::Server& self, const std::string& cluster_id,
-                absl::Duration leaderless, const peer::v1::IntroduceResponse& other) {
+bool MergesInto(const peer::v1::IntroduceResponse& own, absl::Duration leaderless,
+                const peer::v1::IntroduceResponse& other) {
+  using Response = peer::v1::IntroduceResponse;
   using Server = peer::v1::Server;
   // A follower may name a leader that is gone.
-  if (self.storage() != Server::STORAGE_MEMORY || other.leader() != other.self().raft_id())
+  if (own.self().storage() != Server::STORAGE_MEMORY || other.leader() != other.self().raft_id())
     return false;
-  if (other.self().storage() != Server::STORAGE_MEMORY) return true;
+  if (other.self().storage() != Server::STORAGE_MEMORY || leaderless > kQuorumLostAfter)
+    return true;
+  if (other.content() != Response::CONTENT_UNSPECIFIED && other.content() != own.content())
+    return other.content() == Response::CONTENT_DATA;
   // IDs sort by time.
-  return other.cluster_id() < cluster_id || leaderless > kQuorumLostAfter;
+  return other.cluster_id() < own.cluster_id();
 }
 
 std::vector<Joining::Ask> Joining::Due(uint64_t now_ms, const Own& own) {

@@ -20,10 +20,10 @@
 namespace pharos::cluster {
 
 // Each -dev agent starts as a cluster of its own. Whether this server gives up its cluster for that
-// of `other`, which is in its pool. `leaderless` is the time since it last had a leader, or zero
-// if it may have the last copy of its cluster's data.
-bool MergesInto(const peer::v1::Server& self, const std::string& cluster_id,
-                absl::Duration leaderless, const peer::v1::IntroduceResponse& other);
+// of `other`, which is in its pool. `own` is what it answers itself. `leaderless` is the time since
+// it last had a leader, or zero if it may have the last copy of its cluster's data.
+bool MergesInto(const peer::v1::IntroduceResponse& own, absl::Duration leaderless,
+                const peer::v1::IntroduceResponse& other);
 
 class Joining {
  public:

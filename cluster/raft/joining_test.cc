@@ -96,15 +96,41 @@ TEST(MergesInto, OnlyAServerInMemoryGivesUpItsCluster) {
                {"a newer cluster with disks", "c", kMemory, kDisk, 0, true, true},
                {"a server with a disk", "a", kDisk, kDisk, 11, true, false}};
   for (const auto& row : kRows) {
-    peer::v1::Server self = ServerOf(1, 0);
-    self.set_storage(row.own);
-    peer::v1::IntroduceResponse other;
+    peer::v1::IntroduceResponse own, other;
+    own.mutable_self()->set_storage(row.own);
+    own.set_cluster_id("b");
     *other.mutable_self() = ServerOf(2, 0);
     other.mutable_self()->set_storage(row.other);
     other.set_cluster_id(row.other_cluster);
     other.set_leader(row.other_leads ? 2 : 3);
-    EXPECT_EQ(MergesInto(self, "b", absl::Seconds(row.leaderless_s), other), row.merges)
-        << row.shows;
+    EXPECT_EQ(MergesInto(own, absl::Seconds(row.leaderless_s), other), row.merges) << row.shows;
+  }
+}
+
+TEST(MergesInto, AnEmptyClusterYieldsWhateverItsAge) {
+  using Response = peer::v1::IntroduceResponse;
+  constexpr auto kEmpty = Response::CONTENT_EMPTY, kData = Response::CONTENT_DATA;
+  const auto leader = [](const char* cluster_id, Response::Content content) {
+    Response answer;
+    answer.mutable_self()->set_storage(peer::v1::Server::STORAGE_MEMORY);
+    answer.mutable_self()->set_raft_id(1);
+    answer.set_leader(1);
+    answer.set_cluster_id(cluster_id);
+    answer.set_content(content);
+    return answer;
+  };
+  const auto merges = [](const Response& own, const Response& other) {
+    return MergesInto(own, absl::ZeroDuration(), other);
+  };
+  for (const Response::Content older : {kEmpty, kData}) {
+    for (const Response::Content newer : {kEmpty, kData}) {
+      const bool older_yields = older == kEmpty && newer == kData;
+      EXPECT_EQ(merges(leader("a", older), leader("b", newer)), older_yields) << older << newer;
+      EXPECT_EQ(merges(leader("b", newer), leader("a", older)), !older_yields) << older << newer;
+    }
+    // A server that does not tell decides by age, so the other must too.
+    EXPECT_FALSE(merges(leader("a", older), leader("b", Response::CONTENT_UNSPECIFIED)));
+    EXPECT_TRUE(merges(leader("b", older), leader("a", Response::CONTENT_UNSPECIFIED)));
   }
 }
 

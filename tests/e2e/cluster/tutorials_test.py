@@ -65,6 +65,15 @@ class Tutorials(unittest.TestCase):
         self.assertEqual(len(second.get("kv/?keys&stale")), 20)
         self.assertNotIn("damaged", first.log() + second.log())
 
+    def test_an_empty_dev_agent_joins_a_later_one_that_has_data(self):
+        empty = self.start(2, "-dev")
+        until(empty.leader, "a leader")
+        filled = self.start(3, "-dev")
+        until(lambda: filled.ask("PUT", "kv/a", 7).status == 200, "a write")
+        self.assertEqual(empty.cli("join", filled.address)[0], 0)
+        self.expect_one_cluster(empty, filled)
+        self.assertEqual([agent.get("kv/a?raw") for agent in (empty, filled)], [7, 7])
+
     def test_either_of_two_dev_agents_restarts(self):
         first = self.start(2, "-dev")
         until(first.leader, "a leader")
