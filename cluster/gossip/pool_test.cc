@@ -58,7 +58,6 @@ PoolOptions OptionsOf(const std::string& name, const std::string& key = "") {
   options.serf.name = name;
   options.serf.profile = Profile::Local();
   options.serf.profile.gossip_interval = absl::Milliseconds(20);
-  options.serf.leave_propagate_delay = absl::Milliseconds(100);
   options.encrypt_key = key;
   return options;
 }

@@ -558,10 +558,10 @@ void Serf::ContinueLeave(MonotonicTime now) {
   const bool nobody = swim_->alive_count() == 0;  // We count no more ourselves.
   if (leave_ == LeavePhase::kDead &&
       (nobody || swim_->IsBroadcast(leave_broadcast_) || now >= leave_deadline_)) {
-    leave_ = LeavePhase::kPropagate;
-    leave_deadline_ = nobody ? now : now + options_.leave_propagate_delay;
+    // Serf stays for some seconds to answer probes. But the news spreads faster than a suspicion
+    // runs out, and the node's services are out of DNS until its agent can start again.
+    leave_ = LeavePhase::kLeft;
   }
-  if (leave_ == LeavePhase::kPropagate && now >= leave_deadline_) leave_ = LeavePhase::kLeft;
 }
 
 void Serf::ForceLeave(const std::string& name, bool prune, MonotonicTime now) {

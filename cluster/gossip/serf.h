@@ -114,7 +114,6 @@ struct SerfOptions {
   LamportTime clock = 0, event_clock = 0, query_clock = 0;
 
   absl::Duration broadcast_timeout = absl::Seconds(5);
-  absl::Duration leave_propagate_delay = absl::Seconds(3);
   absl::Duration reap_interval = absl::Seconds(15);
   absl::Duration reconnect_interval = absl::Seconds(30);
   absl::Duration reconnect_timeout = absl::Hours(72);
@@ -213,7 +212,7 @@ class Serf final : public SwimDelegate {
   uint64_t broadcasts_dropped() const;
 
  private:
-  enum class LeavePhase { kNone, kIntent, kDead, kPropagate, kLeft };
+  enum class LeavePhase { kNone, kIntent, kDead, kLeft };
   enum class IntentKind { kJoin, kLeave };
   struct Intent {
     IntentKind kind;

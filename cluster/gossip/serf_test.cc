@@ -164,16 +164,20 @@ TEST(Serf, TagsChange) {
 }
 
 TEST(Serf, WhoLeavesIsKnownToHaveLeft) {
-  Net net(4);
-  net.serf(3).Leave(net.now);
-  net.Flush(3);
-  net.Run(absl::Seconds(1));
-  EXPECT_FALSE(net.serf(3).has_left()) << "it stays for a while";
-  net.Run(absl::Seconds(5));
-  EXPECT_TRUE(net.serf(3).has_left());
-  for (size_t i = 0; i < 3; ++i) {
-    EXPECT_EQ(net.Status(i, "n3"), MemberStatus::kLeft);
-    EXPECT_THAT(net.Said(i), ElementsAre("leave n3"));
+  for (const size_t size : {4, 60}) {
+    Net net(size);
+    net.serf(3).Leave(net.now);
+    net.Flush(3);
+    const MonotonicTime deadline = net.now + absl::Milliseconds(1500);
+    while (!net.serf(3).has_left() && net.now < deadline) net.Run(absl::Milliseconds(10));
+    EXPECT_TRUE(net.serf(3).has_left()) << size;
+    net.Kill(3);
+    net.Run(absl::Seconds(20));
+    for (size_t i = 0; i < size; ++i) {
+      if (i == 3) continue;
+      EXPECT_EQ(net.Status(i, "n3"), MemberStatus::kLeft);
+      EXPECT_THAT(net.Said(i), ElementsAre("leave n3"));
+    }
   }
 }
 
