@@ -14,7 +14,8 @@ class AddressCheck {
 
   struct Round {
     bool has_received = false;      // Any gossip, since the last round.
-    bool was_confirmed = false;     // A server has reached this address at some time.
+    int servers = 0;                // In the pool, including failed ones.
+    int confirmations = 0;          // Those of them that have reached this address at some time.
     bool has_server = false;        // The agent follows one now, so its network is up.
     bool has_third_member = false;  // Otherwise the fault may as well be the server's.
     bool has_other_key = false;     // Which would explain the silence.
@@ -22,8 +23,12 @@ class AddressCheck {
 
   // Returns whether members are to be pinged in this round.
   bool Next(const Round& round) {
-    const bool is_explained = round.has_received || !round.was_confirmed || round.has_other_key;
-    const bool can_tell = is_unreachable() || (round.has_server && round.has_third_member);
+    // If only a minority has reached it, those servers may have stopped. A majority would take the
+    // leader with it.
+    const bool was_confirmed = 2 * round.confirmations > round.servers;
+    const bool is_explained = round.has_received || round.has_other_key;
+    const bool can_tell =
+        is_unreachable() || (was_confirmed && round.has_server && round.has_third_member);
     silent_rounds_ = is_explained || !can_tell ? 0 : std::min(silent_rounds_, kRoundsMax) + 1;
     return silent_rounds_ > 0;
   }

@@ -290,8 +290,7 @@ absl::Status Pools::StartPools(const Config& config, const std::string& node_id,
                                    if (publish_timer_ == nullptr) return;  // Stop has begun.
                                    TellServers();
                                    Flood();
-                                   if (!is_server_ && !lan_->was_address_confirmed())
-                                     TestAddress(/*at_servers=*/true, /*also_tcp=*/false);
+                                   if (!is_server_) ConfirmAddress();
                                  });
                                }
                              },
@@ -463,19 +462,27 @@ void Pools::CheckAddress(const Events& events) {
 
   // A server that the leader does not reach has no leader, and so reports no contact.
   if (is_server_ || serf.leaving()) return;
-  const bool was_confirmed = lan_->was_address_confirmed();
   const bool was_unreachable = address_check_.is_unreachable();
-  const auto stays = [](const auto& each) {
-    return each.second.status != gossip::MemberStatus::kLeft;
-  };
-  const bool is_silent =
-      address_check_.Next({.has_received = has_received,
-                           .was_confirmed = was_confirmed,
-                           .has_server = events.has_server(),
-                           .has_third_member = std::ranges::count_if(serf.members(), stays) > 2,
-                           .has_other_key = lan_->has_met_other_key()});
-  if (is_silent || !was_confirmed) TestAddress(/*at_servers=*/true, /*also_tcp=*/is_silent);
-  if (is_silent) TestAddress(/*at_servers=*/false, /*also_tcp=*/false);
+  int members = 0, servers = 0, confirmations = 0;
+  for (const auto& [name, member] : serf.members()) {
+    if (member.status == gossip::MemberStatus::kLeft) continue;
+    ++members;
+    if (!IsServer(member)) continue;
+    ++servers;
+    if (lan_->was_reached_by(name)) ++confirmations;
+  }
+  const bool is_silent = address_check_.Next({.has_received = has_received,
+                                              .servers = servers,
+                                              .confirmations = confirmations,
+                                              .has_server = events.has_server(),
+                                              .has_third_member = members > 2,
+                                              .has_other_key = lan_->has_met_other_key()});
+  if (is_silent) {
+    TestAddress(/*at_servers=*/true, /*also_tcp=*/true);
+    TestAddress(/*at_servers=*/false, /*also_tcp=*/false);
+  } else if (confirmations < servers) {
+    ConfirmAddress();
+  }
   if (address_check_.should_exchange_state()) {
     lan_->Run([this](gossip::Serf& running, MonotonicTime now) {
       const std::vector<const Member*> servers = ChooseMembers(running, /*are_servers=*/true);
@@ -491,6 +498,16 @@ void Pools::CheckAddress(const Events& events) {
                                     serf.self().address.ToString(),
                                     ", although it reaches a server. Check advertise_addr, and the "
                                     "firewall for ports.serf_lan (TCP and UDP)")));
+}
+
+void Pools::ConfirmAddress() {
+  lan_->Run([this](gossip::Serf& serf, MonotonicTime) {
+    for (const auto& [name, member] : serf.members()) {
+      if (member.status == gossip::MemberStatus::kAlive && IsServer(member) &&
+          !lan_->was_reached_by(name))
+        serf.TestAddress(member, /*also_tcp=*/false);
+    }
+  });
 }
 
 std::vector<const Member*> Pools::ChooseMembers(const gossip::Serf& serf, bool are_servers) const {

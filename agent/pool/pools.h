@@ -113,6 +113,8 @@ class Pools {
   void TellKeys(const Events& events);
   void CountAnsweredRounds();
   void CheckAddress(const Events& events);
+  // Pings the live servers that have never reached this agent.
+  void ConfirmAddress();
   // A few random ones that have not left.
   std::vector<const gossip::Member*> ChooseMembers(const gossip::Serf& serf,
                                                    bool are_servers) const;

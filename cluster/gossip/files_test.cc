@@ -42,6 +42,18 @@ TEST(SnapshotFile, RemembersWhoWasAlive) {
   EXPECT_EQ(again->memory().query_clock, 9u);
 }
 
+TEST(SnapshotFile, RemembersWhoReachedTheNodeEvenAfterItLeft) {
+  const DataFile stored = MemberListFile(NewFolder(), "local");
+  const auto file = SnapshotFile::Open(stored, RejoinAfter::kNoLeave);
+  file->SetConfirmedAddress("10.0.0.9:8301", {"a", "b with blanks"});
+  file->SetLeft(LeaveReason::kStop);
+  file->Flush();
+  FlushWritesAtStop();
+  const auto again = SnapshotFile::Open(stored, RejoinAfter::kNoLeave);
+  EXPECT_EQ(again->memory().confirmed_address, "10.0.0.9:8301");
+  EXPECT_THAT(again->memory().reached_by, ElementsAre("a", "b with blanks"));
+}
+
 TEST(SnapshotFile, ForgetsWhereTheNodeLeft) {
   const struct {
     LeaveReason reason;

@@ -168,6 +168,8 @@ void Pool::StartSerf() {
     serf.clock = snapshot_->memory().clock;
     serf.event_clock = snapshot_->memory().event_clock;
     serf.query_clock = snapshot_->memory().query_clock;
+    if (snapshot_->memory().confirmed_address == serf.address.ToString())
+      reached_by_ = snapshot_->memory().reached_by;
   }
   serf_ = std::make_unique<Serf>(std::move(serf), SecureRandomU64(), MonotonicTime::Now());
   timer_ = std::make_unique<LoopTimer>(loop_.uv());
@@ -326,6 +328,7 @@ void Pool::Flush() {
   for (const gossip::SendPacket& packet : outputs.swim.packets) SendPacket(packet);
   for (const Dial& dial : outputs.swim.dials) OpenStream(dial);
   LogNotes(outputs.swim.notes);
+  for (const std::string& name : outputs.swim.reached_by) NoteReachedBy(name);
   HandleEvents(outputs);
   if (snapshot_ != nullptr && MonotonicTime::Now() - snapshot_flushed_at_ >= kSnapshotEvery)
     FlushSnapshot();
@@ -558,15 +561,17 @@ void Pool::FlushSnapshot() {
   if (!serf_->leaving()) {
     snapshot_->SetClocks(serf_->clock(), serf_->event_clock(), serf_->query_clock());
   }
-  if (serf_->swim().is_address_confirmed())
-    snapshot_->SetConfirmedAddress(serf_->self().address.ToString());
+  if (!reached_by_.empty())
+    snapshot_->SetConfirmedAddress(serf_->self().address.ToString(), reached_by_);
   snapshot_->Flush();
 }
 
-bool Pool::was_address_confirmed() const {
-  return serf_->swim().is_address_confirmed() ||
-         (snapshot_ != nullptr &&
-          snapshot_->memory().confirmed_address == serf_->self().address.ToString());
+void Pool::NoteReachedBy(const std::string& name) {
+  const auto& members = serf_->members();
+  const auto member = members.find(name);
+  if (member == members.end() || !options_.is_needed(member->second)) return;
+  std::erase_if(reached_by_, [&](const std::string& each) { return !members.contains(each); });
+  reached_by_.insert(name);
 }
 
 void Pool::Run(const std::function<void(Serf& serf, MonotonicTime now)>& work) {

@@ -9,6 +9,7 @@
 #include <list>
 #include <map>
 #include <memory>
+#include <set>
 #include <string>
 #include <vector>
 
@@ -138,8 +139,9 @@ class Pool {
   bool was_join_rejected() const {
     return absl::IsUnauthenticated(join_error_) || absl::IsOutOfRange(join_error_);
   }
-  // As Swim::is_address_confirmed, but also before a restart with the same address.
-  bool was_address_confirmed() const;
+  // Whether this needed member has answered Serf::TestAddress, also before a restart with the same
+  // address.
+  bool was_reached_by(const std::string& name) const { return reached_by_.contains(name); }
   // Whether a response could recently not be decrypted.
   bool has_met_other_key() const { return !other_keys_.empty(); }
   // Whether somebody is known who may be in the pool, and nobody was joined yet.
@@ -171,6 +173,7 @@ class Pool {
   void AnswerStream(uint64_t id, StreamReader& reader, absl::StatusOr<Octets> octets);
   void CloseStream(uint64_t id);
   void HandleEvents(SerfOutputs& outputs);
+  void NoteReachedBy(const std::string& name);
   void LogMember(const MemberEvent& event);
   void LogNotes(const std::vector<Note>& notes);
   void LogHeldBack();
@@ -217,6 +220,7 @@ class Pool {
   Security security_;
   std::unique_ptr<SnapshotFile> snapshot_;
   std::unique_ptr<Serf> serf_;
+  std::set<std::string> reached_by_;
   PoolCounters counters_;
 
   Socket udp_;

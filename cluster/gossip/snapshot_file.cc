@@ -42,6 +42,8 @@ void ReadLine(std::string_view line, PoolMemory& memory) {
     ReadClock(*query_clock, memory.query_clock);
   } else if (const auto address = Behind(line, "confirmed-address: ")) {
     memory.confirmed_address = *address;
+  } else if (const auto name = Behind(line, "reached-by: ")) {
+    memory.reached_by.emplace(*name);
   }
 }
 
@@ -101,8 +103,10 @@ void SnapshotFile::SetClocks(LamportTime clock, LamportTime event_clock, Lamport
   is_changed_ |= std::exchange(memory_.query_clock, query_clock) != query_clock;
 }
 
-void SnapshotFile::SetConfirmedAddress(const std::string& address) {
+void SnapshotFile::SetConfirmedAddress(const std::string& address,
+                                       const std::set<std::string>& reached_by) {
   is_changed_ |= std::exchange(memory_.confirmed_address, address) != address;
+  is_changed_ |= std::exchange(memory_.reached_by, reached_by) != reached_by;
 }
 
 void SnapshotFile::SetLeft(LeaveReason reason) {
@@ -121,9 +125,12 @@ void SnapshotFile::Flush() {
   absl::StrAppend(&text, "clock: ", memory_.clock, "\nevent-clock: ", memory_.event_clock,
                   "\nquery-clock: ", memory_.query_clock, "\n");
   if (left_) text += left_ == LeaveReason::kStop ? "stop\nleave\n" : "leave\n";
-  // After "leave", which clears all that comes before it. Older versions skip the line.
+  // After "leave", which clears all that comes before it. Older versions skip these lines.
   if (!memory_.confirmed_address.empty())
     absl::StrAppend(&text, "confirmed-address: ", memory_.confirmed_address, "\n");
+  for (const std::string& name : memory_.reached_by) {
+    if (name.find('\n') == std::string::npos) absl::StrAppend(&text, "reached-by: ", name, "\n");
+  }
   StoreLater(file_, std::move(text), {FaultKind::kMembersNotSaved, file_.path()});
 }
 

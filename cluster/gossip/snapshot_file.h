@@ -6,6 +6,7 @@
 #include <map>
 #include <memory>
 #include <optional>
+#include <set>
 #include <string>
 #include <string_view>
 
@@ -17,8 +18,9 @@ namespace pharos::gossip {
 struct PoolMemory {
   std::map<std::string, std::string> alive;  // Names and addresses with ports.
   LamportTime clock = 0, event_clock = 0, query_clock = 0;
-  std::string confirmed_address;  // Of this node, as in Swim::is_address_confirmed.
-  bool has_left = false;          // The members were forgotten because the node left.
+  std::string confirmed_address;     // Of this node.
+  std::set<std::string> reached_by;  // The members that have reached it there.
+  bool has_left = false;             // The members were forgotten because the node left.
 };
 
 // Why a node leaves its pool: it is only being stopped, or it was told to leave.
@@ -45,7 +47,7 @@ class SnapshotFile {
   void SetAlive(const std::string& name, const std::string& address);
   void SetGone(const std::string& name);
   void SetClocks(LamportTime clock, LamportTime event_clock, LamportTime query_clock);
-  void SetConfirmedAddress(const std::string& address);
+  void SetConfirmedAddress(const std::string& address, const std::set<std::string>& reached_by);
   // This node leaves on purpose. The next Open decides whether the members are forgotten.
   void SetLeft(LeaveReason reason);
   // Has the DiskWriter store what was set since the last time.

@@ -172,7 +172,8 @@ void Swim::ReceiveIndirectPing(const SocketAddress& from, const IndirectPing& pi
 
 void Swim::ReceiveAck(const Ack& ack, MonotonicTime now) {
   ++counters_.acks_received;
-  is_address_confirmed_ |= ack.sequence == kAddressTestSequence;
+  if (const auto test = address_tests_.extract(ack.sequence))
+    return outputs_.reached_by.push_back(test.mapped());
   if (former_place_ && former_place_->sequences.contains(ack.sequence)) {
     former_place_->sequences.clear();
     former_place_->taken = true;

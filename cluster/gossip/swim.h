@@ -127,6 +127,7 @@ struct SwimOutputs {
   std::vector<SendPacket> packets;
   std::vector<Dial> dials;
   std::vector<Note> notes;
+  std::vector<std::string> reached_by;  // The nodes whose ack for TestAddress has arrived.
 };
 
 struct SwimCounters {
@@ -202,8 +203,6 @@ class Swim {
   bool is_copy() const { return former_place_ && former_place_->taken; }
   // Whether another node has probed this one, and so has accepted its name and address.
   bool is_in_pool() const { return is_in_pool_; }
-  // Whether an ack for TestAddress has arrived.
-  bool is_address_confirmed() const { return is_address_confirmed_; }
   const SwimNode& self() const { return *self_; }
   const SwimNode* Find(std::string_view name) const;
   // Alive, suspected, and dead ones that are not yet forgotten.
@@ -227,7 +226,7 @@ class Swim {
   uint64_t broadcasts_dropped() const { return broadcasts_.dropped(); }
 
  private:
-  static constexpr uint32_t kAddressTestSequence = UINT32_MAX;
+  static constexpr size_t kAddressTestsMax = 64;
 
   struct Probe {
     uint32_t sequence = 0;
@@ -357,7 +356,8 @@ class Swim {
     bool taken = false;  // Somebody answered: this node is a copy of that one.
   };
   std::optional<FormerPlace> former_place_;
-  bool is_in_pool_ = false, is_address_confirmed_ = false;
+  std::map<uint32_t, std::string> address_tests_;  // The latest unanswered ones, by sequence.
+  bool is_in_pool_ = false;
   bool is_name_taken_ = false;  // By a node with another ID, at some time since the start.
   DeadlineQueue<uint32_t, Relay> relays_;  // By our own sequence number.
   uint64_t next_dial_ = 1;

@@ -103,9 +103,11 @@ void Swim::FailProbe(MonotonicTime now) {
 }
 
 void Swim::TestAddress(const std::string& name, const SocketAddress& address, bool also_tcp) {
+  if (address_tests_.size() >= kAddressTestsMax) address_tests_.erase(address_tests_.begin());
+  address_tests_[++next_sequence_] = name;
   // Without the source's name, since a node joins the pool of an unknown source.
   const std::string ping =
-      EncodeMessage(MessageType::kPing, Ping{.sequence = kAddressTestSequence,
+      EncodeMessage(MessageType::kPing, Ping{.sequence = next_sequence_,
                                              .node = name,
                                              .source_address = PackAddress(options_.address.ip),
                                              .source_port = options_.address.port});

@@ -237,6 +237,22 @@ def crash_without_udp(site):
     site.mend("")
 
 
+@event(servers=3)
+def only_server_in_gossip_range_stops(site):
+    """From inside, it looks like the next one."""
+    near, *far = site.servers
+    branch = site.add_client("branch", retry_join=[near.address])
+    site.cut([branch], [*far, *site.clients], "th dport 8301")
+    branch.start()
+    site.wait(lambda: "reached-by" in (branch.folder / "data/serf/local.snapshot").read_text(), "that server has reached it")
+    near.stop()
+    site.let_pass(15)
+    assert "nothing arrives" not in branch.log()
+    site.wait_for_health(far[0], [branch], "passing")
+    site.mend("")
+    near.start()
+
+
 @event()
 def address_changed(site):
     """Unlike in the last one, nobody reaches the node. It stays out of DNS until it advertises its new address."""
@@ -267,6 +283,7 @@ IN_CI = [
     "restart_in_place_beside_a_rebuilt_seed-host_name-defaults",
     "address_changed-address-defaults",
     "crash_without_udp-address-defaults",
+    "only_server_in_gossip_range_stops-address-defaults",
     "blue_green-discovery-everything",
     "blue_green-join-defaults",
     "blue_green_in_one_pool-host_name-defaults",
