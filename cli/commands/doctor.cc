@@ -311,6 +311,11 @@ void LookAtMachine(Evidence& seen) {
   seen.clock_synchronized = adjtimex(&clock) != TIME_ERROR;
   seen.nameservers = dns::NameserversOf(ReadFile("/etc/resolv.conf", kFileOctetsMax).value_or(""));
   seen.resolver_asks_us = MachineResolves(absl::StrCat("consul.service.", seen.domain));
+  // In a container, the runtime chooses the resolver.
+  if (seen.resolver_asks_us && seen.unit.loaded) {
+    seen.remote_resolver =
+        FindRemoteResolver(ReadResolverFiles(), std::string(absl::StripSuffix(seen.domain, ".")));
+  }
 }
 
 // The errno of an attempt to connect; 0 if it succeeds. The kernel accepts connections for a
@@ -515,6 +520,11 @@ void LookAtAgent(const ApiClient& client, const json& self, Evidence& seen) {
   const absl::StatusOr<ApiReply> metrics = client.Get("agent/metrics", {{"format", "prometheus"}});
   if (metrics.ok()) {
     seen.gossip_refused = Metric(metrics->body, "pharos_gossip_refused_total");
+    if (Metric(metrics->body, "pharos_forwarder_loops_total") > 0) {
+      std::vector<std::string> zones(seen.forward_zones.size());
+      std::ranges::transform(seen.forward_zones, zones.begin(), &dns::ZoneStatus::domain);
+      seen.looping_zones = FindLoopingZones(seen.recursors, zones, client);
+    }
   }
 }
 

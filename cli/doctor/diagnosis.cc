@@ -263,6 +263,12 @@ void JudgeDns(const Evidence& seen, Findings& findings) {
                         "Large answers are truncated.",
                         CommandForRecursor(address, "debian.org +tcp")});
   }
+  for (const std::string& zone : seen.looping_zones) {
+    findings.push_back(
+        {false, "dns-loop", absl::StrFormat("A recursor forwards %s back to this agent", zone),
+         "Reverse lookups of unregistered addresses are slow or fail.",
+         absl::StrFormat(R"(pharos setup  # or set forward_zones { "%s" = [] })", zone)});
+  }
   if (!seen.unresolved_service.empty()) {
     findings.push_back(
         {false, "host-name",
@@ -287,6 +293,13 @@ void JudgeDns(const Evidence& seen, Findings& findings) {
              "This machine's resolver (nameserver %s) does not forward queries to the agent",
              absl::StrJoin(seen.nameservers, ", ")),
          absl::StrFormat("Programs on this machine cannot resolve names under %s", seen.domain),
+         "pharos setup"});
+  } else if (agent_answers && !seen.remote_resolver.empty()) {
+    findings.push_back(
+        {false, "resolver",
+         absl::StrFormat("Programs get service names from the name server %s, not from this agent",
+                         seen.remote_resolver),
+         "They lose those names when that server, or the agent that it asks, fails.",
          "pharos setup"});
   }
 }

@@ -65,6 +65,7 @@ struct Evidence {
   std::vector<Port> taken;
   std::vector<std::string> nameservers;  // Of /etc/resolv.conf.
   bool resolver_asks_us = true;          // The machine's resolver knows the names of the domain.
+  std::string remote_resolver;           // Its address, if it knows them but is on another machine.
 
   // The running agent; nothing below is known unless it answers.
   std::string agent_error;       // Why it does not answer; empty: it does.
@@ -80,8 +81,9 @@ struct Evidence {
   std::string join_error;      // Why nobody was joined.
   int64_t gossip_refused = 0;  // Packets and streams that were encrypted otherwise, or not at all.
   bool encrypts = false;
-  std::string leader;         // Empty: none is known.
-  bool leader_asked = false;  // The agent said who leads, which needs no token.
+  std::vector<std::string> looping_zones;  // Reverse zones that a recursor forwards back.
+  std::string leader;                      // Empty: none is known.
+  bool leader_asked = false;               // The agent said who leads, which needs no token.
   struct Member {
     std::string name, address, version;
     bool server = false, alive = true;

@@ -107,6 +107,10 @@ TEST(Diagnose, NamesEachFaultAndWhatMendsIt) {
        },
        "pharos status"},
       {"resolver", false, [](Evidence& seen) { seen.resolver_asks_us = false; }, "pharos setup"},
+      {"resolver", false, [](Evidence& seen) { seen.remote_resolver = "10.0.0.53"; },
+       "pharos setup"},
+      {"dns-loop", false, [](Evidence& seen) { seen.looping_zones = {"10.in-addr.arpa"}; },
+       "pharos setup"},
       {"nodes-failed", false,
        [](Evidence& seen) {
          Evidence::Member failed = seen.members[0];

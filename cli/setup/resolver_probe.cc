@@ -5,15 +5,26 @@
 
 #include "absl/strings/str_cat.h"
 #include "absl/strings/str_format.h"
+#include "absl/strings/strip.h"
+#include "agent/listen/dns_setup.h"
 #include "base/file.h"
+#include "base/random.h"
+#include "base/status_macros.h"
 #include "cli/client/dns_client.h"
 #include "cli/setup/resolver_setup.h"
 #include "dns/forward/resolv_conf.h"
+#include "dns/wire/types.h"
+#include "re2/re2.h"
 
 namespace pharos::agent {
 namespace {
 
 constexpr absl::Duration kProbeTimeout = absl::Seconds(2);
+// A counted query need only arrive. In a forwarding loop, its answer takes seconds.
+constexpr absl::Duration kCountedTimeout = absl::Milliseconds(250);
+// The count must rise in every round, as others may ask too. A round has several queries, as the
+// server may spread them over several agents.
+constexpr int kCountedRounds = 3, kQueriesPerRound = 8;
 
 absl::StatusOr<LookupReply> AskServer(const SocketAddress& server, const std::string& name,
                                       const char* type = "A") {
@@ -25,6 +36,15 @@ absl::StatusOr<LookupReply> AskServer(const SocketAddress& server, const std::st
 
 bool HasRecords(const absl::StatusOr<LookupReply>& reply) {
   return reply.ok() && reply->no_error && !reply->text.empty();
+}
+
+absl::StatusOr<std::string> ReadCnameQueryCount(const ApiClient& client) {
+  ASSIGN_OR_RETURN(const ApiReply metrics, client.Get("agent/metrics", {{"format", "prometheus"}}));
+  std::string count;
+  if (RE2::PartialMatch(metrics.body, R"(\npharos_dns_questions_total\{type="CNAME"\} (\S+))",
+                        &count))
+    return count;
+  return absl::NotFoundError("the agent does not count its queries");
 }
 
 // The first server that resolves the domain, and the first that denies it.
@@ -84,6 +104,55 @@ DomainProbe ProbeDomain(const SocketAddress& server, const std::string& domain) 
     return {.denies = true, .what = "has an address for every name under " + domain};
   }
   return {.resolves = true, .what = "resolves " + name};
+}
+
+bool IsOnThisMachine(const SocketAddress& server) {
+  return server.ip.IsLoopback() || server.ip.IsUnspecified() ||
+         std::ranges::count(LocalAddresses(), server.ip) > 0;
+}
+
+absl::StatusOr<bool> ForwardsToAgent(const SocketAddress& server, const std::string& zone,
+                                     const ApiClient& client) {
+  for (int round = 0; round < kCountedRounds; ++round) {
+    ASSIGN_OR_RETURN(const std::string before, ReadCnameQueryCount(client));
+    for (int i = 0; i < kQueriesPerRound; ++i) {
+      const DnsQuery query = {
+          .server = server,
+          .name = absl::StrFormat("pharos-setup-%x.%s", SecureRandomU64(), zone),
+          .type = "CNAME",
+          .timeout = kCountedTimeout};
+      bool over_tcp = false;
+      if (!AskDns(query, over_tcp).ok()) break;
+    }
+    ASSIGN_OR_RETURN(const std::string after, ReadCnameQueryCount(client));
+    if (after == before) return false;
+  }
+  return true;
+}
+
+std::vector<std::string> FindLoopingZones(const std::vector<std::string>& recursors,
+                                          std::vector<std::string> forward_zones,
+                                          const ApiClient& client) {
+  std::vector<std::string> looping;
+  for (const std::string& zone : ReverseZonesAround(LocalAddresses())) {
+    const auto covers = [&zone](const std::string& other) {
+      return ("." + zone).ends_with(absl::StrCat(".", absl::StripSuffix(other, ".")));
+    };
+    const auto returns = [&](const std::string& recursor) {
+      const absl::StatusOr<SocketAddress> server = ParseSocketAddress(recursor, dns::kDnsPort);
+      return server.ok() && ForwardsToAgent(*server, zone, client).value_or(false);
+    };
+    if (std::ranges::any_of(forward_zones, covers) || std::ranges::none_of(recursors, returns))
+      continue;
+    looping.push_back(zone);
+    forward_zones.push_back(zone);
+  }
+  return looping;
+}
+
+std::string FindRemoteResolver(const ResolverFiles& files, const std::string& domain) {
+  const SocketAddress first = NameserversInUse(TextOf(files, kResolvConf))[0];
+  return !IsOnThisMachine(first) && ProbeDomain(first, domain).resolves ? first.ip.ToString() : "";
 }
 
 bool ExternalNamesResolve() {

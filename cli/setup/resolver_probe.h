@@ -3,8 +3,11 @@
 #pragma once
 
 #include <string>
+#include <vector>
 
+#include "absl/status/statusor.h"
 #include "base/ip_address.h"
+#include "cli/client/api_client.h"
 #include "cli/setup/resolved_config.h"
 
 namespace pharos::agent {
@@ -21,6 +24,20 @@ struct DomainProbe {
 // Asks `server` for a name that every agent knows. `domain` has no final dot.
 DomainProbe ProbeDomain(const SocketAddress& server, const std::string& domain);
 
+// Whether `server` is on this machine.
+bool IsOnThisMachine(const SocketAddress& server);
+
+// Whether `server` forwards the names in `zone` to the agent of `client`. Every agent gives the
+// same answers, so this sends queries of a rare type and watches the agent's count of them.
+absl::StatusOr<bool> ForwardsToAgent(const SocketAddress& server, const std::string& zone,
+                                     const ApiClient& client);
+
+// The widest reverse zones that any of `recursors` forwards to the agent of `client`, except for
+// those within `forward_zones`.
+std::vector<std::string> FindLoopingZones(const std::vector<std::string>& recursors,
+                                          std::vector<std::string> forward_zones,
+                                          const ApiClient& client);
+
 // Whether a server of /etc/resolv.conf has a final answer for an external name.
 bool ExternalNamesResolve();
 
@@ -29,7 +46,11 @@ bool ExternalNamesResolve();
 // this asks each server.
 std::string FindResolverConflict(const ResolverFiles& files, const std::string& domain);
 
-// The same among the global servers of systemd-resolved alone.
+// The first server of /etc/resolv.conf, if it resolves the domain but is on another machine.
+// Otherwise empty.
+std::string FindRemoteResolver(const ResolverFiles& files, const std::string& domain);
+
+// FindResolverConflict among the global servers of systemd-resolved alone.
 std::string FindResolvedConflict(const ResolverFiles& files, const std::string& domain);
 
 }  // namespace pharos::agent

@@ -131,9 +131,21 @@ std::string RecursorText(const SocketAddress& server) {
   return is_simple ? server.ip.ToString() : server.ToString();
 }
 
-std::string RecursorsLine(const std::vector<std::string>& recursors) {
+// Returns the agent's settings for them.
+std::string UseRecursors(const std::vector<std::string>& recursors,
+                         const ResolverSituation& situation, ResolverPlan& plan) {
+  plan.recursors = recursors;
   if (recursors.empty()) return "recursors = []\n";
-  return absl::StrCat("recursors = [\"", absl::StrJoin(recursors, "\", \""), "\"]\n");
+  std::string text = absl::StrCat("recursors = [\"", absl::StrJoin(recursors, "\", \""), "\"]\n");
+  if (situation.looping_zones.empty()) return text;
+  plan.warnings.push_back(absl::StrFormat(
+      "the name servers forward %s to this agent. To prevent a forwarding loop, it will not ask "
+      "them for those names. If they have records there, add that subzone to forward_zones.",
+      absl::StrJoin(situation.looping_zones, ", ")));
+  text += "forward_zones {\n";
+  for (const std::string& zone : situation.looping_zones)
+    absl::StrAppend(&text, "  \"", zone, "\" = []\n");
+  return text + "}\n";
 }
 
 // Docker gives containers the machine's name servers, except for those on loopback.
@@ -197,8 +209,8 @@ absl::Status ForwardFromResolved(const ResolverSituation& situation, ResolverPla
     return absl::OkStatus();
   }
   // The name puts them before any other recursors, which may not know the same names.
-  plan.files.push_back(
-      {"/etc/pharos.d/00-recursors.hcl", absl::StrCat("# ", kHead, RecursorsLine(others))});
+  plan.files.push_back({"/etc/pharos.d/00-recursors.hcl",
+                        absl::StrCat("# ", kHead, UseRecursors(others, situation, plan))});
   plan.reloads_agent = true;
   plan.warnings.push_back(
       replaces + " and forwards external names to them. Run setup again after you change them.");
@@ -408,8 +420,9 @@ ResolverPlan ForPlain(const ResolverSituation& situation) {
   if (DockerCopiesServers(situation)) plan.warnings.push_back(absl::StrCat(kDockerAdvice, "."));
   const std::string earlier_port =
       situation.dns_port == 53 ? "" : absl::StrCat("  dns_alt = ", situation.dns_port);
-  plan.files.push_back({kAgentAsResolver, absl::StrFormat("# %sports { dns = 53%s }\n%s", kHead,
-                                                          earlier_port, RecursorsLine(recursors))});
+  plan.files.push_back(
+      {kAgentAsResolver, absl::StrFormat("# %sports { dns = 53%s }\n%s", kHead, earlier_port,
+                                         UseRecursors(recursors, situation, plan))});
   plan.files.push_back({kResolvConf, resolv_conf});
   return plan;
 }
@@ -492,6 +505,29 @@ std::string WithRecursorsInstead(const std::string& resolv_conf,
   }
   for (const std::string& server : recursors) absl::StrAppend(&rest, "nameserver ", server, "\n");
   return rest;
+}
+
+std::vector<std::string> ReverseZonesAround(const std::vector<IpAddress>& addresses) {
+  std::vector<std::string> zones;
+  const auto add = [&zones](const std::string& zone) {
+    if (std::ranges::count(zones, zone) == 0) zones.push_back(zone);
+  };
+  for (const IpAddress& ip : addresses) {
+    if (ip.IsLoopback() || ip.ToString().starts_with("fe80:")) continue;
+    // Networks of whole bytes, up to the usual /24 and /64.
+    std::string zone = ip.is_v4() ? "in-addr.arpa" : "ip6.arpa";
+    for (const uint8_t byte : ip.octets().first(ip.is_v4() ? 3 : 8)) {
+      zone = ip.is_v4() ? absl::StrFormat("%d.%s", byte, zone)
+                        : absl::StrFormat("%x.%x.%s", byte % 16, byte / 16, zone);
+      add(zone);
+    }
+  }
+  add("10.in-addr.arpa");
+  add("168.192.in-addr.arpa");
+  for (int network = kPrivate172First; network <= kPrivate172Last; ++network)
+    add(absl::StrCat(network, ".172.in-addr.arpa"));
+  std::ranges::stable_sort(zones, {}, [](const std::string& zone) { return zone.size(); });
+  return zones;
 }
 
 std::vector<SocketAddress> NameserversInUse(const std::string& resolv_conf) {

@@ -35,10 +35,11 @@ struct ResolverSituation {
   ResolverFiles files{};
   std::string resolv_conf_target{};  // Where /etc/resolv.conf leads, if it is a link.
   SocketAddress resolver{};          // The name server that is to get the domain's queries.
-  bool forwards = false;             // It resolves the domain already.
+  bool forwards = false;             // It gets the domain from this agent already.
   bool has_docker = false;
   bool has_tls_recursor = false;                // The agent has one already.
   std::vector<std::string> implicit_servers{};  // See ImplicitServers.
+  std::vector<std::string> looping_zones{};  // Those that the plan's recursors send to this agent.
 };
 
 struct FileChange {
@@ -51,7 +52,8 @@ struct ResolverPlan {
   std::vector<FileChange> files{};
   // The units to restart, in this order, once the files are written.
   std::vector<std::string> units{};
-  bool reloads_agent = false;  // Before those.
+  bool reloads_agent = false;            // Before those.
+  std::vector<std::string> recursors{};  // That it gives the agent.
   std::vector<std::string> warnings{};
   std::string hint{};  // What to check if the resolver then fails to resolve the domain.
 };
@@ -82,6 +84,10 @@ std::string WithoutAgent(const std::string& now, const std::string& written,
 std::string WithRecursorsInstead(const std::string& resolv_conf,
                                  const std::vector<std::string>& agent,
                                  const std::vector<std::string>& recursors);
+
+// The reverse zones that a resolver may forward to an agent with these addresses: those of their
+// networks, and the private ones of IPv4. A zone comes before the zones within it.
+std::vector<std::string> ReverseZonesAround(const std::vector<IpAddress>& addresses);
 
 // The servers that the C library asks: the first three, or else this machine.
 std::vector<SocketAddress> NameserversInUse(const std::string& resolv_conf);

@@ -59,6 +59,31 @@ TEST(PlanResolver, AddsNoPlainRecursorBesideOneOverTls) {
   }
 }
 
+TEST(PlanResolver, DoesNotForwardZonesThatWouldComeBack) {
+  for (ResolverSituation machine :
+       {MachineWith(ResolverKind::kPlain, {{kResolvConf, "nameserver 10.0.0.1\n"}}),
+        MachineWith(ResolverKind::kResolved,
+                    {{"/etc/systemd/resolved.conf", "[Resolve]\nDNS=10.0.0.1\n"}})}) {
+    const char* const path = machine.kind == ResolverKind::kPlain ? kAgentAsResolver : kRecursors;
+    EXPECT_THAT(PlanResolver(machine)->recursors, ElementsAre("10.0.0.1"));
+    EXPECT_THAT(Planned(machine)[path], Not(HasSubstr("forward_zones")));
+    machine.looping_zones = {"10.in-addr.arpa"};
+    EXPECT_THAT(Planned(machine)[path],
+                HasSubstr("forward_zones {\n  \"10.in-addr.arpa\" = []\n}"));
+  }
+}
+
+TEST(ReverseZonesAround, ListsWiderZonesFirst) {
+  const std::vector<std::string> zones =
+      ReverseZonesAround({*IpAddress::Parse("127.0.0.1"), *IpAddress::Parse("10.9.8.7"),
+                          *IpAddress::Parse("fd12::1")});
+  std::vector<std::string> own = zones;
+  std::erase_if(own, [](const std::string& zone) { return !zone.ends_with("10.in-addr.arpa"); });
+  EXPECT_THAT(own, ElementsAre("10.in-addr.arpa", "9.10.in-addr.arpa", "8.9.10.in-addr.arpa"));
+  EXPECT_THAT(zones, testing::IsSupersetOf({"2.1.d.f.ip6.arpa", "31.172.in-addr.arpa"}));
+  EXPECT_THAT(zones, Not(testing::Contains("127.in-addr.arpa")));
+}
+
 TEST(DetectResolver, KnowsWhoAnswersTheMachinesPrograms) {
   const struct {
     std::string resolv_conf, holder;

@@ -6,12 +6,15 @@
 
 #include <algorithm>
 #include <cerrno>
+#include <csignal>
 #include <cstring>
 #include <filesystem>
 #include <fstream>
 #include <functional>
 #include <nlohmann/json.hpp>
+#include <sstream>
 
+#include "absl/strings/numbers.h"
 #include "absl/strings/str_cat.h"
 #include "absl/strings/str_format.h"
 #include "absl/strings/str_split.h"
@@ -26,6 +29,8 @@
 #include "cli/client/api_command.h"
 #include "cli/client/child_command.h"
 #include "cli/client/moved_node.h"
+#include "cli/client/rolling.h"
+#include "cli/client/systemd.h"
 #include "cli/client/wait_for.h"
 #include "cli/doctor/port_holder.h"
 #include "cli/setup/resolver_probe.h"
@@ -92,12 +97,6 @@ bool HoldsSoon(const std::function<bool()>& condition) {
 }
 
 absl::Status Systemctl(const std::string& verb, const std::string& unit, std::ostream& out) {
-  // A moved node may have no such unit, and a restart of Consul's would restart those that need it.
-  if (unit == "pharos" && IsMovedNode()) {
-    out << "==> pharos reload -restart\n" << std::flush;
-    if (RunChildCommand({"/proc/self/exe", "reload", "-restart", "-wait"}, "").value_or(1) == 0)
-      return absl::OkStatus();
-  }
   out << "==> systemctl " << verb << " " << ShellWord(unit) << "\n" << std::flush;
   ASSIGN_OR_RETURN(const int status, RunChildCommand({"systemctl", verb, unit}, ""));
   if (status == 0) return absl::OkStatus();
@@ -106,12 +105,33 @@ absl::Status Systemctl(const std::string& verb, const std::string& unit, std::os
                       ShellWord(unit), status));
 }
 
+// In place, because a client agent that is stopped takes its services out of DNS.
+absl::Status RestartAgent(const ApiClient& client, std::ostream& out) {
+  if (client.Ask("GET", "status/leader").ok()) {
+    out << "==> pharos reload -restart\n" << std::flush;
+    std::ostringstream said;
+    absl::Status restarted = RestartAndWait(client, {}, said).status();
+    if (!absl::IsPermissionDenied(restarted)) return restarted;
+  }
+  // The signal needs no token. On a moved node, the main process may be a script.
+  pid_t pid = 0;
+  if (!IsMovedNode() && absl::SimpleAtoi(UnitProperty(kPharosUnit, "MainPID"), &pid) && pid > 0) {
+    out << "==> kill -USR2 " << pid << "\n" << std::flush;
+    if (kill(pid, SIGUSR2) == 0) return absl::OkStatus();
+  }
+  return Systemctl("restart", "pharos", out);
+}
+
 // Makes the programs of a journal read their files again. Tries all, and returns the first error.
-absl::Status Restart(const json& journal, std::ostream& out) {
+absl::Status Restart(const json& journal, const ApiClient& client, std::ostream& out) {
   absl::Status status;
-  if (journal.value("ReloadsAgent", false)) status = Systemctl("reload-or-restart", "pharos", out);
+  if (journal.value("ReloadsAgent", false)) {
+    // A moved node may have no such unit.
+    status =
+        IsMovedNode() ? RestartAgent(client, out) : Systemctl("reload-or-restart", "pharos", out);
+  }
   for (const std::string& unit : journal.value("Units", std::vector<std::string>())) {
-    status.Update(Systemctl("restart", unit, out));
+    status.Update(unit == "pharos" ? RestartAgent(client, out) : Systemctl("restart", unit, out));
   }
   return status;
 }
@@ -185,7 +205,7 @@ absl::StatusOr<json> ReadJournal() {
   return absl::DataLossError(absl::StrCat(kJournal, " is not a valid undo file"));
 }
 
-absl::StatusOr<int> Undo(std::ostream& out) {
+absl::StatusOr<int> Undo(const ApiClient& client, std::ostream& out) {
   ASSIGN_OR_RETURN(const json journal, ReadJournal());
   if (journal.empty()) {
     out << "Nothing to undo.\n";
@@ -202,7 +222,7 @@ absl::StatusOr<int> Undo(std::ostream& out) {
     if (!back.ok()) status = kExitError;
   }
   RETURN_IF_ERROR(RemoveFile(kJournal));
-  RETURN_IF_ERROR(Restart(journal, out));
+  RETURN_IF_ERROR(Restart(journal, client, out));
   return status;
 }
 
@@ -331,8 +351,36 @@ bool AnchorsChanged(const json& earlier, const ResolverSituation& situation) {
          earlier.value("Anchors", json::array()) != json(situation.anchors);
 }
 
+// Whether the resolver knows the domain, but would lose it together with another machine.
+bool ResolvesElsewhere(const SocketAddress& resolver, const std::string& domain,
+                       const ApiClient& client) {
+  return ProbeDomain(resolver, domain).resolves &&
+         !(IsOnThisMachine(resolver) &&
+           ForwardsToAgent(resolver, "node." + domain, client).value_or(true));
+}
+
+// The zones that would loop with the plan's recursors. An empty forward zone may be that of an
+// earlier setup.
+std::vector<std::string> LoopingZonesOf(const ResolverPlan& plan, const ApiClient& client) {
+  const absl::StatusOr<LoadedConfig> loaded = LoadAgentConfig();
+  if (!loaded.ok()) return {};
+  std::vector<std::string> recursors = plan.recursors;
+  if (std::ranges::all_of(loaded->config.addresses.dns, &IpAddress::IsLoopback)) {
+    // No other machine can reach the agent.
+    std::erase_if(recursors, [](const std::string& recursor) {
+      const absl::StatusOr<SocketAddress> server = ParseSocketAddress(recursor, kDnsPort);
+      return !server.ok() || !IsOnThisMachine(*server);
+    });
+  }
+  std::vector<std::string> forward_zones;
+  for (const dns::ForwardZone& zone : loaded->config.dns.forward_zones) {
+    if (!zone.upstreams.empty() || zone.awaits_file) forward_zones.push_back(zone.domain.ToText());
+  }
+  return FindLoopingZones(recursors, forward_zones, client);
+}
+
 // Completes `situation`, and plans the change from the machine as it was before any setup.
-absl::StatusOr<ResolverPlan> MakePlan(const json& earlier, bool works,
+absl::StatusOr<ResolverPlan> MakePlan(const json& earlier, bool works, const ApiClient& client,
                                       ResolverSituation& situation) {
   const bool has_mixed_servers =
       !works && !FindResolvedConflict(situation.files, situation.domain).empty();
@@ -341,7 +389,8 @@ absl::StatusOr<ResolverPlan> MakePlan(const json& earlier, bool works,
   situation.resolver = ChooseResolver(situation);
   situation.forwards = earlier.value("ForwardedBefore", earlier.empty()) && !has_mixed_servers &&
                        (works || AnchorsChanged(earlier, situation) ||
-                        ProbeDomain(situation.resolver, situation.domain).resolves);
+                        ProbeDomain(situation.resolver, situation.domain).resolves) &&
+                       !ResolvesElsewhere(situation.resolver, situation.domain, client);
   const IpAddress& ip = situation.resolver.ip;
   absl::StatusOr<ResolverKind> kind = DetectResolver(ip, FindPortHolder(kDnsPort, ip));
   if (situation.forwards && kind.value_or(ResolverKind::kPlain) == ResolverKind::kPlain) {
@@ -357,7 +406,7 @@ absl::StatusOr<ResolverPlan> MakePlan(const json& earlier, bool works,
           holder, situation.dns_address, kResolvConf));
     }
   }
-  ASSIGN_OR_RETURN(ResolverPlan plan, PlanResolver(situation));
+  ASSIGN_OR_RETURN(const ResolverPlan plan, PlanResolver(situation));
   const auto units = earlier.value("Units", std::vector<std::string>());
   if (!units.empty() && units != plan.units) {
     return absl::FailedPreconditionError(absl::StrFormat(
@@ -365,7 +414,8 @@ absl::StatusOr<ResolverPlan> MakePlan(const json& earlier, bool works,
         "first",
         units[0]));
   }
-  return plan;
+  situation.looping_zones = LoopingZonesOf(plan, client);
+  return PlanResolver(situation);
 }
 
 // The files that the plan changes, with those of an earlier setup that it does not need.
@@ -447,9 +497,19 @@ absl::Status Verify(const ResolverPlan& plan, const ResolverSituation& situation
   return absl::OkStatus();
 }
 
+// Setup keeps an operator's rule that forwards the domain to another agent. Empty without one.
+std::string DescribeDetour(const ResolverSituation& situation, const ApiClient& client) {
+  const SocketAddress first = NameserversInUse(ReadText(kResolvConf).value_or(""))[0];
+  if (!ResolvesElsewhere(first, situation.domain, client)) return "";
+  return absl::StrFormat(
+      "The resolver at %s already gets these names from another machine, and loses them when that "
+      "fails. Make its rule for %s forward to %s port %d.\n",
+      first.ip.ToString(), situation.domain, situation.dns_address, situation.dns_port);
+}
+
 // After a failure the machine is as before this run, with any earlier setup.
 absl::StatusOr<int> Apply(const ResolverPlan& plan, const ResolverSituation& situation,
-                          const json& earlier, std::ostream& out) {
+                          const json& earlier, const ApiClient& client, std::ostream& out) {
   const bool had_external_names = ExternalNamesResolve();
   json before = json::array();
   for (const FileChange& change : plan.files) before.push_back(Remember(change));
@@ -463,16 +523,17 @@ absl::StatusOr<int> Apply(const ResolverPlan& plan, const ResolverSituation& sit
                   {"ForwardedBefore", situation.forwards},
                   {"ImplicitServers", situation.implicit_servers}};
   absl::Status done = WritePlan(plan, earlier, journal);
-  if (done.ok()) done = Restart(journal, out);
+  if (done.ok()) done = Restart(journal, client, out);
   if (done.ok()) done = Verify(plan, situation, had_external_names);
   if (done.ok()) {
-    out << "Programs on this machine can now resolve NAME.service." << situation.domain << ".\n";
+    out << "Programs on this machine can now resolve NAME.service." << situation.domain << ".\n"
+        << DescribeDetour(situation, client);
     return kExitOk;
   }
   out << "Setup failed, reverting the changes: " << std::string(done.message()) << "\n";
   absl::Status reverted;
   for (const json& entry : before) reverted.Update(RestoreFile(entry));
-  reverted.Update(Restart(journal, out));
+  reverted.Update(Restart(journal, client, out));
   RETURN_IF_ERROR(reverted);
   return kExitError;
 }
@@ -480,7 +541,8 @@ absl::StatusOr<int> Apply(const ResolverPlan& plan, const ResolverSituation& sit
 // For a machine whose programs resolve the domain.
 bool IsUpToDate(const absl::StatusOr<ResolverPlan>& plan, const ResolverSituation& situation,
                 const json& earlier) {
-  if (earlier.empty()) return situation.kind == ResolverKind::kOther || HasAnchors(situation);
+  if (earlier.empty())
+    return situation.forwards && (situation.kind == ResolverKind::kOther || HasAnchors(situation));
   if (AnchorsChanged(earlier, situation)) return false;
   const json files = earlier.value("Files", json::array());
   return !plan.ok() || std::any_of(files.begin(), files.end(), WasEdited) ||
@@ -490,19 +552,21 @@ bool IsUpToDate(const absl::StatusOr<ResolverPlan>& plan, const ResolverSituatio
 absl::StatusOr<int> SetUpResolver(const ApiClient& client, const ParsedFlags& parsed,
                                   std::ostream& out) {
   if (parsed.Has("uninstall")) {
-    absl::StatusOr<int> undone = Undo(out);
+    absl::StatusOr<int> undone = Undo(client, out);
     RETURN_IF_ERROR(RemoveAgentAsOnlyResolver(out));
     return undone;
   }
-  if (parsed.Has("undo")) return Undo(out);
+  if (parsed.Has("undo")) return Undo(client, out);
   ASSIGN_OR_RETURN(ResolverSituation situation, LookAround(client));
   ASSIGN_OR_RETURN(const json earlier, ReadJournal());
   situation.files = ReadResolverFiles();
   const std::string conflict = FindResolverConflict(situation.files, situation.domain);
   const bool works = conflict.empty() && Works(situation.domain);
-  const absl::StatusOr<ResolverPlan> plan = MakePlan(earlier, works, situation);
+  const absl::StatusOr<ResolverPlan> plan = MakePlan(earlier, works, client, situation);
   if (works && IsUpToDate(plan, situation, earlier)) {
-    out << "This machine's resolver already forwards queries to the agent.\n";
+    const std::string detour = DescribeDetour(situation, client);
+    out << (detour.empty() ? "This machine's resolver already forwards queries to the agent.\n"
+                           : detour);
     if (situation.kind == ResolverKind::kOther && !situation.anchors.empty()) {
       out << "No trust anchor was installed. If the resolver at "
           << situation.resolver.ip.ToString()
@@ -529,7 +593,7 @@ absl::StatusOr<int> SetUpResolver(const ApiClient& client, const ParsedFlags& pa
   }
   if (geteuid() != 0)
     return absl::PermissionDeniedError("-yes modifies system files; run it as root");
-  return Apply(*plan, situation, earlier, out);
+  return Apply(*plan, situation, earlier, client, out);
 }
 
 }  // namespace

@@ -16,6 +16,7 @@ EXTERNAL = "getent hosts www.example.com"
 BOTH = f"for i in 1 2 3 4 5 6; do {EXTERNAL} && {FOUND} || exit; done"
 AUTHENTIC = "dig +dnssec @127.0.0.1 consul.service.consul | grep 'flags:.* ad'"
 ALREADY = "already forwards queries to the agent"
+PID = "systemctl show -p MainPID pharos"
 CHECKSUMS = "find /etc -type f -exec md5sum {} + | sort"
 # What Docker does at each boot, for its own network and for one of Compose, with a container on each.
 DOCKER = """set -e
@@ -233,6 +234,43 @@ class InUse(SetupTest):
         self.run_script("getent hosts www && dig @127.0.0.1 -p 8600 consul.service.consul")
         self.assertEqual(self.run_script("pharos setup -undo >/dev/null; cat /etc/resolv.conf").stdout,
                          "nameserver 10.0.0.53\nsearch example.com\n")
+
+    def company_resolver(self, *rules):
+        """Another machine, whose dnsmasq knows an external name and one address."""
+        company = machine.Machine("company", "10.0.0.2/24")
+        self.enterContext(company)
+        company.path("/etc/dnsmasq.d/company.conf").write_text(
+            "\n".join(["no-resolv", "address=/#/", "host-record=www.example.com,192.0.2.1", *rules, ""]))
+        self.write("/etc/resolv.conf", "nameserver 10.0.0.2\n")
+        company.run("systemctl restart dnsmasq")
+        return company
+
+    def test_the_networks_resolver_knows_the_zone(self):
+        company = self.company_resolver("server=/consul/127.0.0.1#8600")
+        company.install()
+        self.succeeds(FOUND)
+        self.assertIn("from the name server 10.0.0.2", self.finding("resolver"))
+        for resolver, prepare in ("none", "true"), ("dnsmasq", "echo server=10.0.0.2 >/etc/dnsmasq.d/company.conf; "
+                                                    "echo nameserver 127.0.0.1 >/etc/resolv.conf; systemctl restart dnsmasq"):
+            self.run_script(prepare)
+            self.succeeds(FOUND)
+            pid = self.run_script(PID).stdout
+            self.assertIn(f"Detected resolver: {resolver}", self.set_up())
+            company.run("systemctl stop pharos")
+            self.run_script(BOTH)
+            company.run("systemctl start pharos")
+            self.run_script("pharos setup -undo")
+            self.assertEqual(self.run_script(PID).stdout, pid, "the agent restarts in place")
+
+    def test_the_networks_resolver_forwards_a_reverse_zone_to_the_agent(self):
+        self.write("/etc/pharos.d/listen.hcl", 'addresses { dns = "127.0.0.1 10.0.0.1" }')
+        self.run_script("systemctl restart pharos")
+        self.company_resolver("server=/consul/10.0.0.1#8600", "server=/0.10.in-addr.arpa/10.0.0.1#8600",
+                              "host-record=printer.example.com,10.1.0.7")
+        self.set_up()
+        self.assertEqual(re.findall(r'"(.*)" = \[\]', self.run_script("cat /etc/pharos.d/resolver.hcl").stdout), ["0.10.in-addr.arpa"])
+        self.assertIn("NXDOMAIN", self.run_script("dig -x 10.0.9.9").stdout)
+        self.assertIn("printer", self.run_script("getent hosts 10.1.0.7").stdout)
 
     def test_forwarding_by_hand_gets_the_trust_anchor(self):
         guide = Guide("dns-forwarding")
