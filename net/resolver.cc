@@ -2,6 +2,7 @@
 
 #include <netdb.h>
 
+#include <algorithm>
 #include <utility>
 
 #include "absl/strings/ascii.h"
@@ -16,8 +17,9 @@ constexpr size_t kAddressesMax = 16;
 
 absl::StatusOr<SocketAddresses> WithPort(const std::string& host, uint16_t port,
                                          HostAddresses found) {
-  // RFC 6761 section 6.3. Only some machines know these names.
-  if (absl::EndsWithIgnoreCase("." + host, ".localhost")) {
+  // RFC 6761 section 6.3. Only some machines know these names, or list both addresses.
+  if (absl::EqualsIgnoreCase(host, "localhost") ||
+      (found.addresses.empty() && absl::EndsWithIgnoreCase(host, ".localhost"))) {
     for (const char* loopback : {"127.0.0.1", "::1"}) {
       const SocketAddress address = *ParseSocketAddress(loopback, port);
       const auto is_it = [&address](const sockaddr_storage& each) {

@@ -61,6 +61,11 @@ class Dialing(unittest.TestCase):
         for check in checks:
             wait_for(agent, check["name"], "passing")
 
+    def test_localhost_has_both_families(self):
+        self.replace("/etc/hosts", "127.0.0.1 localhost\n")
+        port = self.enterContext(socket.create_server(("::1", 0), family=socket.AF_INET6)).getsockname()[1]
+        wait_for(self.enterContext(Agent({"checks": [every_second("six", tcp=f"localhost:{port}")]})), "six", "passing")
+
     def test_an_unknown_name_below_localhost_is_this_machine(self):
         self.replace("/etc/resolv.conf", "nameserver 127.0.0.53\n")
         port = self.enterContext(socket.create_server(("127.0.0.1", 0))).getsockname()[1]
