@@ -244,7 +244,7 @@ def only_server_in_gossip_range_stops(site):
     branch = site.add_client("branch", retry_join=[near.address])
     site.cut([branch], [*far, *site.clients], "th dport 8301")
     branch.start()
-    site.wait(lambda: "reached-by" in (branch.folder / "data/serf/local.snapshot").read_text(), "that server has reached it")
+    site.wait(lambda: "confirmed-address" in (branch.folder / "data/serf/local.snapshot").read_text(), "that server has reached it")
     near.stop()
     site.let_pass(15)
     assert "nothing arrives" not in branch.log()
