@@ -122,6 +122,12 @@ bool AnswerCache::IsChangedBy(const UpstreamQuestion& question, const UpstreamAn
          std::ranges::count(fallback.answer, cached.answer.back().rdata, &Record::rdata) == 0;
 }
 
+bool AnswerCache::IsDenied(const UpstreamQuestion& question) const {
+  const CacheEntry* const entry = Lookup(question);
+  return entry != nullptr &&
+         (question.qtype == RrType::kAaaa ? entry->IsNxDomain() : entry->IsDenial());
+}
+
 bool AnswerCache::IsKnownToFallback(const UpstreamQuestion& question) const {
   const CacheEntry* const entry = Lookup(question);
   return entry != nullptr && entry->known_to_fallback;

@@ -107,6 +107,9 @@ class AnswerCache {
   // Whether a fallback upstream's answer would replace the cached one with something else.
   bool IsChangedBy(const UpstreamQuestion& question, const UpstreamAnswer& fallback,
                    MonotonicTime now) const;
+  // Whether the cached answer, of any age, is negative. An empty AAAA answer does not count, since
+  // it usually accompanies IPv4 addresses.
+  bool IsDenied(const UpstreamQuestion& question) const;
   // Whether a fallback upstream has given records for the question.
   bool IsKnownToFallback(const UpstreamQuestion& question) const;
   // Whether FindStale would find records, and only the preferred upstream has ever given any.

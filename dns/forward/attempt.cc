@@ -14,6 +14,16 @@ bool SaysSomething(const UpstreamAnswer& answer) {
   return !answer.answer.empty() || !answer.authority.empty();
 }
 
+// Whether the server only names others to ask, because it does not recurse for us (RFC 2308 section
+// 2.2).
+bool IsReferral(const UpstreamAnswer& answer) {
+  const auto has = [&answer](RrType type) {
+    return std::ranges::count(answer.authority, type, &Record::type) > 0;
+  };
+  return answer.answer.empty() && answer.rcode == Rcode::kNoError && !answer.authoritative &&
+         has(RrType::kNs) && !has(RrType::kSoa);
+}
+
 // The replies of servers without EDNS: the standard one (RFC 6891 section 7) and those seen in use.
 bool MayDislikeEdns(const UpstreamAnswer& answer, bool knows_edns) {
   if (answer.rcode == Rcode::kFormErr || answer.rcode == Rcode::kNotImp) return true;
@@ -40,38 +50,20 @@ MonotonicTime Attempt::FailsAt(const Step& step) const {
   return std::min(hopeless_at(), waiting_since_ + upstream_->Patience(step.context.timeout));
 }
 
-MonotonicTime Attempt::YieldsAt(const UpstreamAnswer& later, const Step& step) const {
-  // Most names lack the other types.
-  const bool denies =
-      later.rcode == Rcode::kNxDomain || (later.answer.empty() && question_->qtype == RrType::kA);
-  return std::min(hopeless_at(),
-                  waiting_since_ + upstream_->PatienceBeforeFallback(
-                                       question_->qname, denies, step.context.timeout, step.now));
-}
-
 MonotonicTime Attempt::GivesUpAt(const Step& step) const {
   // A stub resolver tries twice, so no longer failure can be bridged.
   const absl::Duration bridged = step.context.deadline * 2;
   const absl::Duration timeout = step.context.timeout;
   const Name& qname = question_->qname;
+  const IgnoredDomains& ignored = upstream_->ignored();
+  MonotonicTime fails_since = upstream_->silent_since();
   // A refusal shows that the upstream restarts, which says nothing about the domain.
-  const bool was_refused =
-      state_ == State::kRefused || waiting_since_ == MonotonicTime::InfinitePast();
-  const MonotonicTime for_domain =
-      was_refused ? MonotonicTime::InfiniteFuture()
-                  : std::max(upstream_->ignored().FailingSince(qname, step.now) + bridged,
-                             std::max(started_, waiting_since_) + timeout);
-  if (!upstream_->down() || upstream_->IsRunning(step.now))
-    return std::min(hopeless_at(), for_domain);
-  const MonotonicTime for_upstream =
-      std::max(upstream_->down_since() + bridged,
-               waiting_since_ + upstream_->PatienceWhenGone(qname, timeout, step.now));
-  return std::min({hopeless_at(), for_domain, for_upstream});
-}
-
-bool Attempt::MayStillBeServed(const Step& step) const {
-  return state_ == State::kAsked && step.now < started_ + step.context.timeout &&
-         upstream_->MayStillServe(question_->qname, step.now);
+  if (state_ != State::kRefused && waiting_since_ != MonotonicTime::InfinitePast())
+    fails_since = std::min(fails_since, ignored.FailingSince(qname, step.now));
+  // Ignored probes alone are no reason for an early SERVFAIL.
+  const bool has_just_failed = ignored.Contains(qname, step.now - kFailureLifetime);
+  const absl::Duration patience = has_just_failed ? upstream_->Patience(timeout) : timeout;
+  return std::min(hopeless_at(), std::max(fails_since + bridged, waiting_since_ + patience));
 }
 
 void Attempt::Restart(Transport transport, Step& step) {
@@ -125,8 +117,9 @@ void Attempt::OnTimer(Step& step) {
   if (state_ == State::kRefused) return Restart(Transport::kUdp, step);
   if (state_ != State::kAsked) return;
   if (exchange_->IsTcpFallback()) return OnTcpFailure(step);
-  // While the upstream is down, its connection is replaced again and again, and OnRecovery follows.
-  const bool replaced = exchange_->connection != upstream_->connection() && !upstream_->down();
+  // During an outage, the connection is replaced again and again, and OnRecovery follows.
+  const bool replaced =
+      exchange_->connection != upstream_->connection() && !upstream_->HasOutage(step.now);
   if (transmissions_ < kTransmissionsMax || replaced) return Retransmit(step);
   if (upstream_->upstream().tls) timer_ = step.now + kTlsRetransmitAfter;
 }
@@ -301,6 +294,11 @@ void Attempt::OnAnswer(UpstreamAnswer&& answer, bool has_edns, Step& step, Upstr
   const Exchange& exchange = *exchange_;
   UpstreamHealth& upstream = *upstream_;
   if (has_edns) upstream.NoteEdns();
+  if (question_->recursion_desired && IsReferral(answer)) {
+    answer = {};
+    answer.rcode = Rcode::kRefused;
+    answer.extended_error = {InfoCode::kOther, "recursor sent a referral"};
+  }
   if (exchange.query.edns && MayDislikeEdns(answer, upstream.KnowsEdns())) {
     without_edns_ = true;
     return Restart(exchange.transport, step);
@@ -367,7 +365,8 @@ UpstreamNews Attempt::OnSocketError(uint64_t exchange, Step& step) {
     OnTcpFailure(step);
     return news;
   }
-  news.went_down = upstream_->NoteFailure(step.now);
+  upstream_->NoteFailure();
+  news.refused = true;
   if (exchange_->sent >= started_) waiting_since_ = MonotonicTime::InfinitePast();
   exchange_->Close(step);
   exchange_.reset();

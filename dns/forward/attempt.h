@@ -48,7 +48,7 @@ class Attempt {
   UpstreamNews OnReply(uint64_t exchange, const SocketAddress& source, MutableOctets message,
                        Step& step);
   UpstreamNews OnSocketError(uint64_t exchange, Step& step);
-  // The upstream was down and is back. A query that it may have missed is sent again.
+  // The upstream is back from an outage. A query that it may have missed is sent again.
   void OnRecovery(Step& step);
   // The upstream sends names like this one back to us. It gets only the time to answer one that it
   // serves itself.
@@ -84,13 +84,9 @@ class Attempt {
   bool IsStalled(MonotonicTime now) const;
   // When a forwarder that asks in order would give up on this upstream. A reply is still used.
   MonotonicTime FailsAt(const Step& step) const;
-  // The same if a later upstream has an answer, which takes more evidence that this one is down.
-  MonotonicTime YieldsAt(const UpstreamAnswer& later, const Step& step) const;
   // The same for a client without any answer, which waits longer to bridge a restart or a slow
   // answer. The infinite future until the upstream or the name's domain has failed.
   MonotonicTime GivesUpAt(const Step& step) const;
-  // Its upstream is down, but may still answer this name within the timeout.
-  bool MayStillBeServed(const Step& step) const;
   // From then on no reply is expected, although one is still used.
   MonotonicTime hopeless_at() const {
     return state_ == State::kFailed ? MonotonicTime::InfinitePast() : hopeless_at_;

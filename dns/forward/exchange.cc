@@ -73,9 +73,9 @@ bool Exchange::NoteReply(MonotonicTime now) const {
     upstream->NoteTcpReply();
     return false;
   }
-  // Karn's rule, except for an upstream that is so slow that it was taken to be down: all of its
+  // Karn's rule, except for an upstream that is so slow that it seems to have an outage: all of its
   // queries are retransmitted, so its round trip would never be learned.
-  const bool is_sample = sends == 1 || upstream->down();
+  const bool is_sample = sends == 1 || upstream->HasOutage(now);
   return upstream->NoteReply(is_sample ? std::optional(now - sent) : std::nullopt, now);
 }
 

@@ -98,7 +98,8 @@ struct Step {
 // What an event has shown about an upstream, which also matters to other questions.
 struct UpstreamNews {
   bool went_down = false;
-  bool recovered = false;
+  bool recovered = false;       // An outage has ended (UpstreamHealth::HasOutage).
+  bool refused = false;         // A socket error.
   bool case_sensitive = false;  // Denials that were not checked may be wrong.
   bool failed = false;          // It answered with an error.
   bool loops = false;           // A forwarding loop was proved.
@@ -134,7 +135,7 @@ struct Exchange {
   // As ReadUpstreamReply, and checks the source. Counts the message as a reply or a mismatch.
   ReplyKind Read(const SocketAddress& source, MutableOctets message, UpstreamAnswer& answer,
                  ReplyTraits& traits, Step& step) const;
-  // Records in the upstream's health that a reply has arrived. True if the upstream was down.
+  // Records in the upstream's health that a reply has arrived. True if that ends an outage.
   bool NoteReply(MonotonicTime now) const;
   // TCP to an upstream that is normally asked over UDP.
   bool IsTcpFallback() const { return transport == Transport::kTcp && !upstream->upstream().tls; }

@@ -292,13 +292,20 @@ void Forwarder::Advance(Flight& flight, Step& step) {
   SetWake(flight, wake);
 }
 
-MonotonicTime Forwarder::NextFallbackTime(const Flight& flight, const Step& step) {
+MonotonicTime Forwarder::NextFallbackTime(const Flight& flight, const Step& step) const {
   const auto if_ahead = [&step](MonotonicTime time) {
     return time > step.now ? time : MonotonicTime::InfiniteFuture();
   };
   if (flight.failed) return if_ahead(flight.race.GivesUpAt(step));
-  return if_ahead(flight.asked +
-                  (flight.HasFailedRecently(step.now) ? kRepeatPatience : kStalePatience));
+  return if_ahead(flight.HasFailedRecently(step.now) ? flight.asked + kRepeatPatience
+                                                     : StaleTime(flight, step.now));
+}
+
+MonotonicTime Forwarder::StaleTime(const Flight& flight, MonotonicTime now) const {
+  const MonotonicTime usual = flight.asked + kStalePatience;
+  if (now < usual || !cache_.IsDenied(flight.question)) return usual;
+  // A stale denial would fail a lookup that may yet succeed, so its wait grows with the timeout.
+  return std::max(usual, flight.asked + context_.timeout * 9 / 10);
 }
 
 MonotonicTime Forwarder::EndTime(const Flight& flight, const Step& step) {
@@ -340,11 +347,6 @@ void Forwarder::Accept(Flight& flight, Attempt& winner, Step& step) {
   std::optional<MonotonicTime> fallback_until;
   zone_failures_.NoteAnswer(question, upstreams_);
   if (flight.race.IsFallback(winner)) {
-    for (const Attempt& ahead : flight.race.attempts()) {
-      if (&ahead == &winner) break;
-      if (ahead.upstream()->last_reply() <= ahead.started())
-        ahead.upstream()->NoteMissedAnswer(!was_denial);
-    }
     // A fallback upstream may not know internal names, so its denial counts as a failure.
     // An alias whose target it denies may replace another alias, but no addresses.
     const bool denies =
@@ -398,13 +400,11 @@ void Forwarder::HandleFailure(Flight& flight, Step& step) {
   const bool is_late = now >= flight.deadline;
   const bool fails_again = flight.HasFailedRecently(now) && now >= flight.asked + kRepeatPatience;
   if (!flight.failed && !fails_again && !is_late) {
-    if (now >= flight.asked + kStalePatience) AnswerStale(flight, step);
+    if (now >= StaleTime(flight, now)) AnswerStale(flight, step);
     return;
   }
 
   UpstreamAnswer answer = MakeFallback(flight, now);
-  const auto may_be_served = [&step](const Attempt& each) { return each.MayStillBeServed(step); };
-  if (!answer.stale && !is_late && std::ranges::any_of(race.attempts(), may_be_served)) return;
   const bool gives_up =
       flight.failed && !flight.hopeless && !answer.stale && now >= race.GivesUpAt(step);
   const bool ends_waiting = answer.stale || flight.hopeless || gives_up || is_late;
@@ -515,21 +515,20 @@ void Forwarder::OnFailure(uint64_t exchange, MonotonicTime now, ForwarderOutput&
     Attempt& attempt = *flight->race.AttemptWith(exchange);
     return OnNews(attempt.upstream(), attempt.OnSocketError(exchange, step), flight, step);
   }
-  const ProbeResult result = liveness_.Has(exchange) ? liveness_.OnSocketError(exchange, step)
-                                                     : loops_.OnSocketError(exchange, step);
-  OnNews(result.upstream, result.news, nullptr, step);
+  if (liveness_.Has(exchange)) return liveness_.OnSocketError(exchange, step);
+  loops_.OnSocketError(exchange, step);
 }
 
 void Forwarder::OnNews(const UpstreamHandle& upstream, UpstreamNews news, Flight* flight,
                        Step& step) {
   if (news.case_sensitive) cache_.FlushDenials();
   if (news.failed) loops_.Suspect(upstream, step);
+  if (news.refused) liveness_.Watch(upstream, step);
   if (!news.went_down && !news.recovered && !news.loops) {
     if (flight != nullptr) Advance(*flight, step);
     return;
   }
   if (news.recovered) zone_failures_.NoteRecovery(upstream, upstreams_);
-  if (news.went_down) liveness_.Watch(upstream, step);
   // The handle may belong to a flight that ends here.
   const std::shared_ptr<const UpstreamHealth> kept = upstream;
   for (Flight* const each : ListFlights()) {

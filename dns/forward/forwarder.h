@@ -34,7 +34,7 @@ namespace pharos::dns {
 // then wait only briefly, until the failure is kFailureLifetime old.
 inline constexpr absl::Duration kRepeatAfter = absl::Seconds(2);
 inline constexpr absl::Duration kRepeatPatience = absl::Milliseconds(100);
-// The longest wait for a stale answer. Many clients give up after 2 seconds (RFC 8767 section 5).
+// The longest wait for stale records. Many clients give up after 2 seconds (RFC 8767 section 5).
 inline constexpr absl::Duration kStalePatience = absl::Milliseconds(1800);
 // If working upstreams ignore a question with a stale answer, it is asked again in the background
 // until kRecheckFor after its last client. Its clients then wait only kRepeatPatience, and yet the
@@ -179,7 +179,9 @@ class Forwarder {
   // Does what follows from the state of a flight and the time. May end the flight.
   void Advance(Flight& flight, Step& step);
   // When HandleFailure may next answer the clients, apart from changes in the race.
-  static MonotonicTime NextFallbackTime(const Flight& flight, const Step& step);
+  MonotonicTime NextFallbackTime(const Flight& flight, const Step& step) const;
+  // When a stale answer no longer waits for upstreams that have not failed yet.
+  MonotonicTime StaleTime(const Flight& flight, MonotonicTime now) const;
   // For a flight without clients.
   static MonotonicTime EndTime(const Flight& flight, const Step& step);
   void ProbeUpstreams(Flight& flight, Step& step);

@@ -69,6 +69,20 @@ TEST_F(Lookups, FindInternalNamesAtARecursorWithoutUplink) {
   }
 }
 
+TEST_F(Lookups, FindInternalNamesAtTheEndOfAStall) {
+  for (const int length_s : {1, 4, 8}) {
+    SCOPED_TRACE(length_s);
+    site_ = {.has_second = true};
+    Add(Site::kFirst, Fault::kStalled, 1, 1 + length_s);
+    const int failed = LookupJudge(site_).Run(
+        {{.name = "db*.corp.example.", .pause = absl::Milliseconds(250), .overlaps = true},
+         {"www*.public.example.", absl::Milliseconds(500)}},
+        absl::Seconds(10));
+    EXPECT_EQ(failed, std::max(0, (length_s - 2) * 4 + 1))
+        << "those that wait for the whole timeout";
+  }
+}
+
 TEST_F(Lookups, CacheAnAliasIntoAForwardZone) {
   Add(Site::kFirst, Fault::kSilent, 20);
   Judge({{"files.cloud.example"}, {"files.service.consul"}});
@@ -136,8 +150,8 @@ class LookupsSeed : public Lookups, public testing::WithParamInterface<int> {
 
   void AddFault(Site::Server server, Fault::Kind kind, int from_s, int until_s) {
     constexpr std::array kKinds = {
-        "stopped",     "silent",        "refuses names", "no uplink", "no uplink, no CHAOS",
-        "dead domain", "forwards back", "loses a packet"};
+        "stopped",     "silent",        "refuses names",  "no uplink", "no uplink, no CHAOS",
+        "dead domain", "forwards back", "loses a packet", "stalled"};
     if (server == Site::kSecond && !site_.has_second) return;
     Add(server, kind, from_s, until_s);
     absl::StrAppendFormat(&story_, "\nserver %d from %d s to %d s: %s", server, from_s, until_s,
@@ -152,8 +166,10 @@ class LookupsSeed : public Lookups, public testing::WithParamInterface<int> {
     for (int from_s = Pick({1, 10}); from_s < 100; from_s += Pick({15, 30, 60})) {
       const Fault::Kind kind =
           Pick({Fault::kStopped, Fault::kStopped, Fault::kSilent, Fault::kSilent, Fault::kNoUplink,
-                Fault::kNoUplinkNoChaos, Fault::kDeadDomain, Fault::kLosesPacket});
-      const int until_s = from_s + Pick({2, 25, 50});
+                Fault::kNoUplinkNoChaos, Fault::kDeadDomain, Fault::kLosesPacket, Fault::kStalled,
+                Fault::kStalled, Fault::kStalled});
+      const int until_s =
+          from_s + (kind == Fault::kStalled ? Pick({1, 2, 3, 4, 5, 6, 7, 8}) : Pick({2, 25, 50}));
       const bool hits_both = kind == Fault::kDeadDomain || random_.Below(5) == 0;
       if (hits_both) AddFault(Site::kSecond, kind, from_s, until_s);
       AddFault(hits_both ? Site::kFirst
@@ -163,14 +179,18 @@ class LookupsSeed : public Lookups, public testing::WithParamInterface<int> {
     for (const Site::Server server : {Site::kFirst, Site::kZoneServer}) {
       if (random_.Below(3) != 0) continue;
       const Fault::Kind kind = Pick({Fault::kForwardsBack, Fault::kRefusesNames});
-      // A documented limit: after a lost query, a recursor that loops has only 100 ms for its own
-      // names.
-      const bool is_slow = server == Site::kFirst && site_.internal_delay > absl::Milliseconds(100);
+      // A documented limit: a recursor that loops gets less than its timeout for its own names, and
+      // only 100 ms after a lost query.
+      const bool stalls = std::ranges::any_of(site_.faults, [](const Fault& fault) {
+        return fault.server == Site::kFirst && fault.kind == Fault::kStalled;
+      });
+      const bool is_slow =
+          server == Site::kFirst && (stalls || site_.internal_delay > absl::Milliseconds(100));
       AddFault(server, is_slow ? Fault::kRefusesNames : kind, 0, 3600);
     }
     // A server needs no uplink to refuse a name or to forward it back.
     std::stable_partition(site_.faults.begin(), site_.faults.end(), [](const Fault& fault) {
-      return fault.is_dead() || fault.from == absl::ZeroDuration();
+      return fault.is_dead() || fault.kind == Fault::kStalled || fault.from == absl::ZeroDuration();
     });
   }
 

@@ -1,6 +1,7 @@
 // Pairs of situations that look alike to the forwarder, and need different results.
 #include <gtest/gtest.h>
 
+#include "dns/forward/special_names.h"
 #include "dns/testing/forwarder_simulation.h"
 
 namespace pharos::dns {
@@ -45,7 +46,7 @@ TEST(ForwarderOutage, AStoppedRecursorIsWaitedForAsLongAsAClientTries) {
   simulation.Wait(absl::Seconds(1));
   for (int i = 0; i < 2; ++i) EXPECT_EQ(Timed(simulation, "b.example."), "SERVFAIL 10ms");
   simulation.upstream(0).udp = Does::kNothing;
-  EXPECT_EQ(Timed(simulation, "b.example."), "SERVFAIL 400ms") << "its host limits ICMP errors";
+  EXPECT_EQ(Timed(simulation, "b.example."), "SERVFAIL 2s") << "its host limits ICMP errors";
   simulation.upstream(0) = {.delay = absl::Milliseconds(300)};
   EXPECT_EQ(Timed(simulation, "b.example."), "1 300ms");
   simulation.upstream(0).udp = Does::kRefuseConnection;
@@ -90,25 +91,116 @@ TEST(ForwarderOutage, ARecursorWithoutUplinkIsWaitedForAndADeadOneIsNot) {
                            Serving({"org."}, Does::kNxDomain)});
     EXPECT_EQ(Timed(simulation, "a.example.com."), "NXDOMAIN 2s");
     simulation.Wait(absl::Minutes(1));
-    EXPECT_EQ(Timed(simulation, "a.example.com."),
-              is_running ? "stale NXDOMAIN 1.8s" : "NXDOMAIN 100ms");
-    EXPECT_EQ(Timed(simulation, "example.org."), is_running ? "2 2s" : "2 100ms");
-    for (const char* const name : {"b.example.com.", "c.example.com."})
-      EXPECT_EQ(Timed(simulation, name), is_running ? "NXDOMAIN 2s" : "NXDOMAIN 400ms");
-    simulation.Wait(absl::Seconds(5));
-    EXPECT_EQ(Timed(simulation, "d.example.com."), "NXDOMAIN 100ms");
-    EXPECT_EQ(Timed(simulation, "other.org."), is_running ? "2 400ms" : "2 100ms");
+    for (int i = 0; i < 10; ++i) {
+      EXPECT_EQ(Timed(simulation, absl::StrFormat("a.domain%d.org.", i)),
+                is_running ? "2 2s" : "2 400ms");
+      EXPECT_EQ(Timed(simulation, absl::StrFormat("n%d.example.com.", i)),
+                is_running ? "NXDOMAIN 2s" : "NXDOMAIN 400ms");
+    }
     simulation.upstream(0).delay = absl::Milliseconds(1500);
     EXPECT_EQ(Timed(simulation, "db.corp.example.com."), is_running ? "1 1.5s" : "NXDOMAIN 400ms");
   }
 }
 
-TEST(ForwarderOutage, ARecursorWithoutUplinkDelaysTheDenialsOfOnlyAFewDomains) {
-  Simulation simulation(
-      {Serving({"id.server."}, Does::kNothing), Serving({"org."}, Does::kNxDomain)});
-  Timed(simulation, "example.org.");
-  for (int i = 0; i < 10; ++i) Timed(simulation, absl::StrFormat("a.domain%d.", i));
-  EXPECT_EQ(Timed(simulation, "a.example."), "NXDOMAIN 400ms");
+TEST(ForwarderOutage, ARecursorHasItsTimeoutForNineSecondsOfAnyFailure) {
+  for (const Does failure : {Does::kNothing, Does::kRefuseConnection}) {
+    for (const bool is_long : {false, true}) {
+      Simulation simulation({{}, {}});
+      Timed(simulation, "a.example.");
+      simulation.upstream(0).udp = failure;
+      simulation.Ask(Ask("b.example."), [](const UpstreamAnswer&) {});
+      simulation.Wait(absl::Milliseconds(is_long ? 9300 : 7900));
+      EXPECT_EQ(simulation.forwarder().upstreams()[0]->down(), is_long);
+      simulation.upstream(0) = {.delay = absl::Seconds(1)};
+      EXPECT_EQ(Timed(simulation, "c.example."), is_long ? "2 400ms" : "1 1s");
+      simulation.Wait(absl::Seconds(1));
+      EXPECT_EQ(Timed(simulation, "d.example."), "1 1s");
+    }
+  }
+}
+
+TEST(ForwarderOutage, ARouterThatIgnoresQueriesForTheRootBeatsAnOldAddress) {
+  Simulation simulation({Serving({"db.example.", "id.server."}, Does::kNothing)});
+  Timed(simulation, "db.example.");
+  Timed(simulation, "ignored.example.");
+  simulation.Wait(absl::Seconds(100));
+  simulation.upstream(0).delay = absl::Seconds(1);
+  EXPECT_EQ(Timed(simulation, "db.example."), "1 1s");
+}
+
+TEST(ForwarderOutage, ARouterThatIgnoresAllProbesBeatsServFail) {
+  Simulation simulation({Serving({"db.example."}, Does::kNothing)});
+  Timed(simulation, "ignored.example.");
+  simulation.Wait(absl::Seconds(100));
+  ASSERT_TRUE(simulation.forwarder().upstreams()[0]->down());
+  simulation.upstream(0).delay = absl::Seconds(1);
+  EXPECT_EQ(Timed(simulation, "db.example."), "1 1s");
+}
+
+TEST(ForwarderOutage, OnlyAnExpiredDenialWaitsForALongerTimeout) {
+  ResolverOptions options;
+  options.upstream_timeout = absl::Seconds(5);
+  for (const bool existed : {false, true}) {
+    Simulation simulation({{existed ? Does::kAnswer : Does::kNxDomain}}, options);
+    Timed(simulation, "db.example.");
+    simulation.Wait(absl::Seconds(100));
+    simulation.upstream(0) = {.delay = absl::Milliseconds(2500)};
+    EXPECT_EQ(Timed(simulation, "db.example."), existed ? "stale 1 1.8s" : "1 2.5s");
+  }
+  options.upstream_timeout = absl::Seconds(4);
+  Simulation simulation({{Does::kNxDomain}}, options);
+  Timed(simulation, "db.example.");
+  simulation.Wait(absl::Seconds(100));
+  simulation.upstream(0).udp = Does::kNothing;
+  EXPECT_EQ(Timed(simulation, "db.example."), "stale NXDOMAIN 3.6s");
+}
+
+TEST(ForwarderOutage, AnEmptyAaaaAnswerDoesNotHoldUpStaleAddresses) {
+  ResolverOptions options;
+  options.upstream_timeout = absl::Seconds(5);
+  Simulation simulation({Simulated{}}, options);
+  simulation.upstream(0).serve = [](const UpstreamQuestion&, const auto& respond) {
+    const UpstreamAnswer empty = MakeDenial(Name(), true, 60);
+    respond(&empty);
+  };
+  for (const RrType type : {RrType::kA, RrType::kAaaa}) Timed(simulation, "db.example.", type);
+  simulation.Wait(absl::Seconds(100));
+  simulation.upstream(0) = {.silent_about = "db"};
+  EXPECT_EQ(Timed(simulation, "db.example.", RrType::kAaaa), "stale NODATA 1.8s");
+  EXPECT_EQ(Timed(simulation, "db.example."), "stale NODATA 4.5s");
+}
+
+TEST(ForwarderOutage, AReferralIsNotAnAnswerButAnEmptyAnswerIs) {
+  const Record ns = MakeRecord("example. 60 IN NS ns.example.");
+  const Record soa = MakeRecord("example. 60 IN SOA ns.example. root.example. 1 2 3 4 60");
+  const struct {
+    std::string_view shows;
+    std::vector<Record> authority;
+    bool authoritative, recursion_desired, is_answer;
+  } kRows[] = {
+      {"a referral", {ns}, false, true, false},
+      {"the client wants no recursion", {ns}, false, false, true},
+      {"NODATA with NS records", {soa, ns}, false, true, true},
+      {"the zone's own server omits its SOA record", {ns}, true, true, true},
+      {"NODATA without records", {}, false, true, true},
+  };
+  for (const auto& row : kRows) {
+    SCOPED_TRACE(row.shows);
+    Simulation simulation({{}, {}});
+    simulation.upstream(0).serve = [&row](const UpstreamQuestion&, const auto& respond) {
+      UpstreamAnswer answer;
+      answer.rcode = Rcode::kNoError;
+      answer.authoritative = row.authoritative;
+      answer.authority = row.authority;
+      respond(&answer);
+    };
+    UpstreamQuestion question = kWwwHost;
+    question.recursion_desired = row.recursion_desired;
+    EXPECT_EQ(simulation.AskAndRun(question).answer->answer.empty(), row.is_answer);
+    KeepOnlyFirstRecursor(simulation);
+    EXPECT_EQ(simulation.AskAndRun(question).answer->rcode,
+              row.is_answer ? Rcode::kNoError : Rcode::kServFail);
+  }
 }
 
 TEST(ForwarderOutage, AnOldDenialOfTheFallbackIsNotServedWhenBothFail) {

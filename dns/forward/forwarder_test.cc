@@ -32,7 +32,12 @@ TEST(Forwarder, GoesFromUpstreamToUpstreamUntilOneAnswers) {
        Rcode::kServFail,
        40,
        0},
-      {"nobody listens", {{Does::kRefuseConnection}, {}}, "1u 2u", Rcode::kNoError, 20, 2},
+      {"nobody listens: a probe, and the next",
+       {{Does::kRefuseConnection}, {}},
+       "1u 1u 2u",
+       Rcode::kNoError,
+       20,
+       2},
       {"a dead one has its timeout", {{Does::kNothing}, {}}, "", Rcode::kNoError, 2000, 2},
       {"a lost datagram is sent again", {{Does::kLoseFirst}}, "", Rcode::kNoError, 310, 1},
       {"the only one is dead", {{Does::kNothing}}, "", Rcode::kServFail, 4500, 0},
@@ -228,7 +233,7 @@ TEST(Forwarder, AClientThatJoinsARefreshGetsAStaleAnswer) {
   const MonotonicTime asked = simulation.now();
   const auto result = simulation.AskAndRun(kWwwHost);
   EXPECT_TRUE(result.answer->stale);
-  EXPECT_EQ(result.when - asked, kRepeatPatience);
+  EXPECT_EQ(result.when - asked, kStalePatience) << "7 s of silence may be a stall";
 }
 
 TEST(Forwarder, APopularAnswerIsRenewedBeforeItExpires) {
@@ -365,10 +370,9 @@ TEST(Forwarder, AnUpstreamThatFailsIsHardlyWaitedForAndIsProbed) {
   EXPECT_TRUE(first.down());
   EXPECT_EQ(first.counters().down.value(), 1u);
   for (int i = 0; i < 3; ++i) {
-    EXPECT_EQ(ask(), "100 ms: 1u 2u");
-    simulation.Wait(kProbeInterval - absl::Milliseconds(100));
-    EXPECT_EQ(simulation.TakeSent(), i < 2 ? "1u" : "1u 1u")
-        << "one probe, and at times one for its identity";
+    EXPECT_EQ(ask(), "400 ms: 1u 2u 1u");
+    simulation.Wait(kProbeInterval - absl::Milliseconds(400));
+    EXPECT_EQ(simulation.TakeSent(), "1u") << "one probe";
   }
   simulation.upstream(0).udp = Does::kAnswer;
   simulation.Wait(kProbeInterval);

@@ -144,10 +144,11 @@ TEST(Forwarder, GivesStaleAnswersQuicklyWhereAllAreDown) {
   simulation.Wait(absl::Seconds(100));
   simulation.upstream(0).udp = Does::kNothing;
   simulation.AskAndRun(Ask("other.example."));
+  simulation.Wait(absl::Seconds(5));
   const MonotonicTime asked = simulation.now();
   const auto stale = simulation.AskAndRun(kWwwHost);
   EXPECT_TRUE(stale.answer->stale);
-  EXPECT_EQ(stale.when - asked, absl::Milliseconds(100));
+  EXPECT_EQ(stale.when - asked, absl::Milliseconds(400));
   simulation.Finish();
   EXPECT_EQ(simulation.open(), 0u);
 }
@@ -164,7 +165,7 @@ TEST(Forwarder, AnOptionalQueryWaitsOnlyForTheTimeout) {
   };
   EXPECT_EQ(ask(kWwwHost), absl::Seconds(2));
   simulation.Wait(absl::Seconds(1));
-  EXPECT_EQ(ask(Ask("other.example.")), absl::Milliseconds(100)) << "it is down";
+  EXPECT_EQ(ask(Ask("other.example.")), absl::Milliseconds(400)) << "it is down";
 }
 
 TEST(Forwarder, KeepsTheDeadlineItIsGiven) {
@@ -220,6 +221,7 @@ TEST(Forwarder, AnUpstreamByTlsIsAskedByTlsOnly) {
   EXPECT_EQ(simulation.forwarder().counters().tcp.value(), 0u);
   simulation.upstream(0).tcp = Does::kNothing;
   simulation.AskAndRun(Ask("other.example."));
+  simulation.Wait(absl::Seconds(5));
   const std::string sent = simulation.TakeSent();
   EXPECT_EQ(sent.find_first_not_of("1s "), std::string::npos) << sent << ": sent in the clear";
   EXPECT_TRUE(simulation.forwarder().upstreams()[0]->down());
@@ -426,7 +428,7 @@ TEST(Forwarder, AnUpstreamThatIgnoresProbesAndDeadNamesIsStillWaitedFor) {
   simulation.AskAndRun(kWwwHost);
   simulation.AskAndRun(Ask("dead.example."));
   simulation.Wait(absl::Seconds(10));
-  ASSERT_TRUE(simulation.forwarder().upstreams()[0]->down());
+  EXPECT_FALSE(simulation.forwarder().upstreams()[0]->down());
   simulation.upstream(0).delay = absl::Milliseconds(1500);
   EXPECT_EQ(simulation.AskAndRun(Ask("wiki.corp.example.")).answer->rcode, Rcode::kNoError);
 }

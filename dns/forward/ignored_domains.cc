@@ -51,9 +51,4 @@ MonotonicTime IgnoredDomains::Find(const Name& qname, MonotonicTime oldest) cons
   return name == domain->names.end() ? MonotonicTime::InfiniteFuture() : name->since;
 }
 
-size_t IgnoredDomains::Count(MonotonicTime since) const {
-  return std::ranges::count_if(domains_,
-                               [since](const Domain& each) { return each.last >= since; });
-}
-
 }  // namespace pharos::dns

@@ -36,8 +36,6 @@ class IgnoredDomains {
   bool Contains(const Name& qname, MonotonicTime since) const {
     return Find(qname, since) != MonotonicTime::InfiniteFuture();
   }
-  // The number of domains with such a timeout.
-  size_t Count(MonotonicTime since) const;
 
  private:
   struct IgnoredName {

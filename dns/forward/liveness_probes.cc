@@ -1,8 +1,16 @@
 #include "dns/forward/liveness_probes.h"
 
 #include <algorithm>
+#include <array>
 
 namespace pharos::dns {
+namespace {
+
+bool HasReplied(const UpstreamHealth& upstream) {
+  return upstream.silent_since() == MonotonicTime::InfiniteFuture();
+}
+
+}  // namespace
 
 bool LivenessProbes::Watched::Has(uint64_t exchange) const {
   return std::ranges::count(probes, exchange, &Exchange::number) > 0;
@@ -11,40 +19,43 @@ bool LivenessProbes::Watched::Has(uint64_t exchange) const {
 MonotonicTime LivenessProbes::Watched::NextTime() const { return std::min(next_probe, down_at); }
 
 void LivenessProbes::Watch(const UpstreamHandle& upstream, Step& step) {
-  if (std::ranges::count(watched_, upstream, &Watched::upstream) > 0) return;
-  const absl::Duration patience = std::max(step.context.timeout, upstream->RoundTrip() * 2);
-  watched_.push_back({.upstream = upstream, .since = step.now, .down_at = step.now + patience});
+  if (const auto known = std::ranges::find(watched_, upstream, &Watched::upstream);
+      known != watched_.end()) {
+    if (HasReplied(*upstream))
+      known->down_at = upstream->NoteSilence(step.context.timeout, step.now);
+    return;
+  }
+  watched_.push_back(
+      {.upstream = upstream, .down_at = upstream->NoteSilence(step.context.timeout, step.now)});
   Send(watched_.back(), step);
 }
 
 void LivenessProbes::Send(Watched& watched, Step& step) {
-  static const Name kIdentity = *Name::FromText("id.server.");
-  const auto send = [&](const UpstreamQuestion& question) {
-    if (watched.probes.size() == kOpenProbesMax) {
-      watched.probes.front().Close(step);
-      watched.probes.erase(watched.probes.begin());
-    }
-    watched.probes.emplace_back(nullptr, *watched.upstream, question,
-                                Exchange::Style{.edns = false, .client_spelling = true}, step);
-  };
-  // A probe that was refused is no longer open.
-  const bool asks_identity = watched.rounds++ % kProbesPerIdentity == 1 && !watched.probes.empty();
-  send({.qname = {}, .qtype = RrType::kNs, .recursion_desired = false});
-  if (asks_identity) send({.qname = kIdentity, .qtype = RrType::kTxt, .qclass = RrClass::kChaos});
-  watched.next_probe = step.now + std::max(kProbeInterval, watched.upstream->Usual());
+  static const std::array<UpstreamQuestion, 2> kQuestions = {{
+      {.qname = {}, .qtype = RrType::kNs, .recursion_desired = false},
+      {.qname = *Name::FromText("id.server."), .qtype = RrType::kTxt, .qclass = RrClass::kChaos},
+  }};
+  if (watched.probes.size() == kOpenProbesMax) {
+    watched.probes.front().Close(step);
+    watched.probes.erase(watched.probes.begin());
+  }
+  watched.probes.emplace_back(nullptr, *watched.upstream,
+                              kQuestions[watched.rounds++ % kQuestions.size()],
+                              Exchange::Style{.edns = false, .client_spelling = true}, step);
+  watched.next_probe = step.now + watched.upstream->ProbeInterval();
 }
 
 ProbeResult LivenessProbes::OnTimer(std::span<const UpstreamHandle> configured, Step& step) {
   const Position watched = std::ranges::min_element(watched_, {}, &Watched::NextTime);
   UpstreamHealth& upstream = *watched->upstream;
-  const bool has_replied = upstream.last_reply() > watched->since && !upstream.down();
-  if (has_replied || std::ranges::count(configured, watched->upstream) == 0) {
+  if (HasReplied(upstream) || std::ranges::count(configured, watched->upstream) == 0) {
     End(watched, step);
     return {};
   }
   if (step.now >= watched->down_at) {
     watched->down_at = MonotonicTime::InfiniteFuture();
-    return {watched->upstream, {.went_down = upstream.NoteSilence(step.now)}};
+    upstream.GoDown();
+    return {watched->upstream, {.went_down = true}};
   }
   // The connection or its handshake may be stuck while the server is fine.
   if (upstream.upstream().tls) upstream.ReplaceConnection();
@@ -59,28 +70,19 @@ ProbeResult LivenessProbes::OnReply(uint64_t exchange, const SocketAddress& sour
   UpstreamAnswer answer;
   ReplyTraits traits;
   if (probe.Read(source, message, answer, traits, step) == ReplyKind::kMismatch) return {};
-  if (probe.query.question.qclass == RrClass::kChaos) {
-    watched->upstream->NoteRunning(step.now);
-    Close(*watched, exchange, step);
-    return {};
-  }
   ProbeResult result{watched->upstream, {.recovered = probe.NoteReply(step.now)}};
   if (result.news.recovered) result.upstream->ignored().Clear();  // They were not to blame.
   End(watched, step);
   return result;
 }
 
-ProbeResult LivenessProbes::OnSocketError(uint64_t exchange, Step& step) {
+void LivenessProbes::OnSocketError(uint64_t exchange, Step& step) {
   const Position watched = OwnerOf(exchange);
-  Close(*watched, exchange, step);
-  step.context.counters.failures.Add();
-  return {watched->upstream, {.went_down = watched->upstream->NoteFailure(step.now)}};
-}
-
-void LivenessProbes::Close(Watched& watched, uint64_t exchange, Step& step) {
-  const auto probe = std::ranges::find(watched.probes, exchange, &Exchange::number);
+  const auto probe = std::ranges::find(watched->probes, exchange, &Exchange::number);
   probe->Close(step);
-  watched.probes.erase(probe);
+  watched->probes.erase(probe);
+  step.context.counters.failures.Add();
+  watched->upstream->NoteFailure();
 }
 
 bool LivenessProbes::Has(uint64_t exchange) const {

@@ -91,11 +91,11 @@ ProbeResult LoopDetector::OnReply(uint64_t exchange, const SocketAddress& source
   return result;
 }
 
-ProbeResult LoopDetector::OnSocketError(uint64_t exchange, Step& step) {
+void LoopDetector::OnSocketError(uint64_t exchange, Step& step) {
   const Test test = Take(exchange, step);
   step.context.counters.failures.Add();
   test.upstream->NoteNoLoop(test.domain);
-  return {test.upstream, {.went_down = test.upstream->NoteFailure(step.now)}};
+  test.upstream->NoteFailure();
 }
 
 void LoopDetector::OnTimer(Step& step) {

@@ -36,7 +36,7 @@ class LoopDetector {
   // For an exchange of its own.
   ProbeResult OnReply(uint64_t exchange, const SocketAddress& source, MutableOctets message,
                       Step& step);
-  ProbeResult OnSocketError(uint64_t exchange, Step& step);
+  void OnSocketError(uint64_t exchange, Step& step);
   // Handles one timer, when NextTime is due.
   void OnTimer(Step& step);
   MonotonicTime NextTime() const { return tests_.next_deadline(); }

@@ -16,24 +16,23 @@ void LogLack(const Upstream& upstream, const char* how) {
 
 bool UpstreamHealth::NoteReply(std::optional<absl::Duration> round_trip, MonotonicTime now) {
   counters_.replies.Add();
-  const bool was_down = down();
+  const bool had_outage = HasOutage(now);
+  const bool was_down = std::exchange(down_, false);
   if (was_down) {
-    down_since_ = MonotonicTime::InfiniteFuture();
     PHAROS_LOG(kInfo, "agent.dns", "Recursor is responding again: address=%s",
                upstream_.ToString());
   }
-  failures_in_row_ = 0;
-  missed_answer_ = missed_records_ = false;
+  silent_since_ = MonotonicTime::InfiniteFuture();
   last_reply_ = now;
   counters_.down.Set(0);
-  if (!round_trip) return was_down;
+  if (!round_trip) return had_outage;
   const int64_t ns = std::max<int64_t>(absl::ToInt64Nanoseconds(*round_trip), 0);
   counters_.round_trips.Add(static_cast<uint64_t>(ns));
   // It may have counted as down because it is slower than we knew.
   SetRoundTrip(round_trip_ns_ == 0 || (was_down && ns > round_trip_ns_)
                    ? ns
                    : (round_trip_ns_ * 7 + ns) / 8);
-  return was_down;
+  return had_outage;
 }
 
 void UpstreamHealth::SetRoundTrip(int64_t round_trip_ns) {
@@ -45,60 +44,27 @@ void UpstreamHealth::SetRoundTrip(int64_t round_trip_ns) {
   }
 }
 
-bool UpstreamHealth::NoteFailure(MonotonicTime now) {
-  last_failure_ = now;
-  counters_.failures.Add();
-  if (down() || ++failures_in_row_ < kFailuresToAvoid) return false;
-  GoDown(now);
-  return true;
+MonotonicTime UpstreamHealth::NoteSilence(absl::Duration timeout, MonotonicTime now) {
+  silent_since_ = now;
+  const bool has_replied = last_reply_ != MonotonicTime::InfinitePast();
+  return now + (has_replied ? std::max(kDownAfter, timeout) : timeout);
 }
 
-bool UpstreamHealth::NoteSilence(MonotonicTime now) {
+void UpstreamHealth::GoDown() {
+  down_ = true;
   counters_.failures.Add();
-  if (down()) return false;
-  GoDown(now);
-  return true;
-}
-
-void UpstreamHealth::GoDown(MonotonicTime now) {
-  down_since_ = now;
-  failures_in_row_ = kFailuresToAvoid;
   counters_.down.Set(1);
   PHAROS_LOG(kWarn, "agent.dns",
              "Recursor not responding, not waiting for it until it recovers: address=%s",
              upstream_.ToString());
 }
 
-absl::Duration UpstreamHealth::LongPatience(absl::Duration timeout) const {
-  return std::clamp(std::max(kUsualMin, slowest_answer_) * 2, ShortPatience(timeout), timeout);
-}
-
-absl::Duration UpstreamHealth::PatienceBeforeFallback(const Name& qname, bool denies,
-                                                      absl::Duration timeout,
-                                                      MonotonicTime now) const {
-  if (!down() || !missed_answer_) return timeout;
-  if (IsStopped(now)) return ShortPatience(timeout);
-  const bool is_running = IsRunning(now);
-  // Names that no upstream knows may just be dead ones, in a domain that it still serves.
-  if (is_running && !missed_records_) return timeout;
-  if (ignored_.Contains(qname, last_reply_)) return ShortPatience(timeout);
-  // Each of the two suggests an internal name, which it can answer without an uplink.
-  const bool ignores_many = ignored_.Count(last_reply_) >= kManyDomains;
-  if (is_running && denies) return ignores_many ? LongPatience(timeout) : timeout;
-  return (is_running || denies) && !ignores_many ? LongPatience(timeout) : ShortPatience(timeout);
-}
-
-absl::Duration UpstreamHealth::PatienceWhenGone(const Name& qname, absl::Duration timeout,
-                                                MonotonicTime now) const {
-  // A query that is not refused may have found it just started, with an empty cache.
-  const bool has_just_failed = IsStopped(now) || ignored_.Contains(qname, now - kFailureLifetime);
-  return has_just_failed ? LongPatience(timeout) : timeout;
-}
-
 absl::Duration UpstreamHealth::PatienceInLoop(absl::Duration timeout, MonotonicTime now) const {
   if (!looping()) return ShortPatience(timeout);
-  if (now >= hides_loop_until_) return LongPatience(timeout);
-  return std::clamp(std::min(kUsualMin, slowest_answer_) * 2, ShortPatience(timeout), timeout);
+  const absl::Duration answer_time = now >= hides_loop_until_
+                                         ? std::max(kUsualMin, slowest_answer_)
+                                         : std::min(kUsualMin, slowest_answer_);
+  return std::clamp(answer_time * 2, ShortPatience(timeout), timeout);
 }
 
 void UpstreamHealth::NoteEdns() {

@@ -27,11 +27,17 @@ struct UpstreamCounters {
   DurationHistogram round_trips;
 };
 
+// Probes are repeated this often until the upstream replies; less often for a slow one.
+inline constexpr absl::Duration kProbeInterval = absl::Milliseconds(700);
+
+// An upstream is up, and gets its whole timeout, until it has replied to no query and no probe for
+// kDownAfter. It is then down, and gets kPatienceWhenDown, until it replies.
 class UpstreamHealth {
  public:
-  // It is down after this many socket errors in a row, or when it ignores probes for a whole
-  // timeout.
-  static constexpr int kFailuresToAvoid = 3;
+  // A shorter silence may be a stall, after which it answers all that has queued.
+  static constexpr absl::Duration kDownAfter = absl::Seconds(9);
+  // It may be down only because it ignores probes and was asked for dead names.
+  static constexpr absl::Duration kPatienceWhenDown = absl::Milliseconds(400);
   // How often it is looked whether what it is asked comes back to us.
   static constexpr absl::Duration kLoopProbeInterval = absl::Seconds(60);
   // The same for single zones; how long one that does is remembered, and how many are.
@@ -57,10 +63,6 @@ class UpstreamHealth {
   static constexpr int kSilencesToBelieve = 2;
   // Replies with REFUSED in a row before it is reported.
   static constexpr int kRefusalsToReport = 8;
-  // How long a reply to the identity probe shows that it runs. One probe may be lost.
-  static constexpr absl::Duration kRunningLifetime = absl::Seconds(8);
-  // After ignoring this many domains, it is expected to ignore others too.
-  static constexpr size_t kManyDomains = 8;
   // Its slowest answer counts until it has given this many quicker ones.
   static constexpr int kAnswersToForget = 128;
 
@@ -69,16 +71,14 @@ class UpstreamHealth {
   const Upstream& upstream() const { return upstream_; }
 
   void NoteQuery() { counters_.queries.Add(); }
-  // nullopt: it is not known which of two messages was answered (Karn's rule). True: it was down.
+  // nullopt: it is not known which of two messages was answered (Karn's rule). True if that ends an
+  // outage.
   bool NoteReply(std::optional<absl::Duration> round_trip, MonotonicTime now);
-  // Refused, or broken off. True: it is down from now on.
-  bool NoteFailure(MonotonicTime now);
-  // It has answered neither probes nor queries. True: it is down from now on.
-  bool NoteSilence(MonotonicTime now);
-  // It has answered the identity probe. If it is down, it has lost its uplink or ignores the other
-  // probe.
-  void NoteRunning(MonotonicTime now) { running_until_ = now + kRunningLifetime; }
-  bool IsRunning(MonotonicTime now) const { return now < running_until_; }
+  // Refused, or broken off.
+  void NoteFailure() { counters_.failures.Add(); }
+  // It is probed from now on. Returns when it is down unless it replies.
+  MonotonicTime NoteSilence(absl::Duration timeout, MonotonicTime now);
+  void GoDown();
   // It has given a usable answer to a client's query that began at `sent`.
   void NoteAnswer(const Name& qname, MonotonicTime sent, MonotonicTime now) {
     if (now - sent >= slowest_answer_ || ++answers_since_slowest_ == kAnswersToForget) {
@@ -92,15 +92,14 @@ class UpstreamHealth {
   IgnoredDomains& ignored() { return ignored_; }
   // One query got no reply in time, which may be the name's fault.
   void NoteTimeout() { counters_.failures.Add(); }
-  // Since its last reply, it has ignored a name that another upstream answered. Until then, it may
-  // count as down only because it ignores probes and was asked for dead names.
-  void NoteMissedAnswer(bool has_records) {
-    missed_answer_ = true;
-    missed_records_ = missed_records_ || has_records;
+  bool down() const { return down_; }
+  // When the probes began; the infinite future if it has replied since.
+  MonotonicTime silent_since() const { return silent_since_; }
+  absl::Duration ProbeInterval() const { return std::max(kProbeInterval, usual_); }
+  // It has ignored both kinds of probe, so queries may have been lost. This shortens no wait.
+  bool HasOutage(MonotonicTime now) const {
+    return down_ || now >= silent_since_ + ProbeInterval() * 2;
   }
-  bool down() const { return failures_in_row_ >= kFailuresToAvoid; }
-  // The infinite future unless it is down.
-  MonotonicTime down_since() const { return down_since_; }
   MonotonicTime last_reply() const { return last_reply_; }
 
   // The number of its current TLS connection.
@@ -111,25 +110,9 @@ class UpstreamHealth {
   absl::Duration RoundTrip() const { return absl::Nanoseconds(round_trip_ns_); }
   // What a reply takes at most as a rule; who waits longer looks for another way.
   absl::Duration Usual() const { return usual_; }
-  // How long a query waits for it. One that is down is still asked and gets a moment: it may have
-  // lost only its uplink, and answer its own zones.
+  // How long another upstream's answer or a stale one waits for it.
   absl::Duration Patience(absl::Duration timeout) const {
-    return down() ? ShortPatience(timeout) : timeout;
-  }
-  absl::Duration ShortPatience(absl::Duration timeout) const {
-    const int handshake_factor = upstream_.tls ? 2 : 1;
-    return std::min(std::max(kUsualMin / 2, RoundTrip() * 2) * handshake_factor, timeout);
-  }
-
-  // How long a later upstream's answer waits for it. `denies`: that one does not know the name.
-  absl::Duration PatienceBeforeFallback(const Name& qname, bool denies, absl::Duration timeout,
-                                        MonotonicTime now) const;
-  // How long SERVFAIL waits for it, once it has been down for longer than a restart takes.
-  absl::Duration PatienceWhenGone(const Name& qname, absl::Duration timeout,
-                                  MonotonicTime now) const;
-  // It is down, but it runs and has not ignored the name's domain.
-  bool MayStillServe(const Name& qname, MonotonicTime now) const {
-    return down() && IsRunning(now) && !ignored_.Contains(qname, last_reply_);
+    return down_ ? std::min(kPatienceWhenDown, timeout) : timeout;
   }
 
   // One that only answers REFUSED is reported. It is still asked, as it may serve other names.
@@ -172,6 +155,11 @@ class UpstreamHealth {
   // While it loops, how long it has to answer a name that it serves itself. That is brief once a
   // query has not visibly come back, because then every name that loops may wait that long.
   absl::Duration PatienceInLoop(absl::Duration timeout, MonotonicTime now) const;
+  // The least of these waits.
+  absl::Duration ShortPatience(absl::Duration timeout) const {
+    const int handshake_factor = upstream_.tls ? 2 : 1;
+    return std::min(std::max(kUsualMin / 2, RoundTrip() * 2) * handshake_factor, timeout);
+  }
   void NoteHiddenLoop(MonotonicTime now) {
     if (now >= hides_loop_until_) hides_loop_until_ = now + kLoopProbeInterval;
   }
@@ -189,26 +177,15 @@ class UpstreamHealth {
   const UpstreamCounters& counters() const { return counters_; }
 
  private:
-  void GoDown(MonotonicTime now);
-  // Its host has just refused a packet. That may not happen to each, since hosts limit ICMP errors.
-  bool IsStopped(MonotonicTime now) const {
-    return last_failure_ > last_reply_ && now < last_failure_ + kFailureLifetime;
-  }
-  // Enough for the slowest answer that it has given.
-  absl::Duration LongPatience(absl::Duration timeout) const;
   void PublishLooping();
   void SetRoundTrip(int64_t round_trip_ns);
 
   const Upstream upstream_;
-  int failures_in_row_ = 0;
-  bool missed_answer_ = false;
-  bool missed_records_ = false;
+  bool down_ = false;
   uint32_t connection_ = 0;
   MonotonicTime last_reply_ = MonotonicTime::InfinitePast();
   MonotonicTime last_answer_ = MonotonicTime::InfinitePast();
-  MonotonicTime last_failure_ = MonotonicTime::InfinitePast();
-  MonotonicTime down_since_ = MonotonicTime::InfiniteFuture();
-  MonotonicTime running_until_ = MonotonicTime::InfinitePast();
+  MonotonicTime silent_since_ = MonotonicTime::InfiniteFuture();
   IgnoredDomains ignored_;
   absl::Duration slowest_answer_;
   int answers_since_slowest_ = 0;

@@ -85,9 +85,7 @@ Attempt* UpstreamRace::Winner(bool urgent, const Step& step) {
   if (!DiscardEchoes(step) && !urgent) return nullptr;
   const auto answered = std::ranges::find(attempts_, AttemptState::kAnswered, &Attempt::state);
   if (answered == attempts_.end()) return nullptr;
-  const auto holds_back = [&](const Attempt& ahead) {
-    return step.now < ahead.YieldsAt(answered->answer(), step);
-  };
+  const auto holds_back = [&](const Attempt& ahead) { return step.now < ahead.FailsAt(step); };
   return ordered_ && !urgent && std::ranges::any_of(attempts_.begin(), answered, holds_back)
              ? nullptr
              : &*answered;
@@ -130,10 +128,6 @@ MonotonicTime UpstreamRace::NextTime(const Step& step) const {
   for (const Attempt& attempt : attempts_) {
     consider(attempt.timer());
     consider(attempt.FailsAt(step));
-    if (attempt.upstream()->down()) {
-      consider(attempt.started() + step.context.timeout);
-      if (const UpstreamAnswer* const held = HeldAnswer()) consider(attempt.YieldsAt(*held, step));
-    }
     if (attempt.state() != AttemptState::kAsked) continue;
     // The second time is for LoopDetector::Suspect.
     const MonotonicTime late = attempt.late_at();

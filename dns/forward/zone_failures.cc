@@ -25,10 +25,8 @@ std::string ZoneFailures::ProblemOf(const ForwardZone& zone, const UpstreamList&
                                     MonotonicTime now) const {
   const std::span<const UpstreamHandle> servers = upstreams.ServersOf(zone.domain);
   if (servers.empty()) return zone.awaits_file ? "none of its servers is available" : "";
-  const auto is_dead = [now](const UpstreamHandle& each) {
-    return each->down() && !each->IsRunning(now);
-  };
-  if (std::ranges::all_of(servers, is_dead)) return "none of its servers is responding";
+  if (std::ranges::all_of(servers, &UpstreamHealth::down))
+    return "none of its servers is responding";
   const auto found = by_zone_.find(zone.domain);
   if (found == by_zone_.end()) return "";
   const Failures& failures = found->second;

@@ -2,6 +2,7 @@
 // judges the two. The figures are the rules' own, so that they do not follow the forwarder's.
 #pragma once
 
+#include <array>
 #include <deque>
 #include <set>
 
@@ -58,6 +59,12 @@ class LookupJudge {
  private:
   using Fault = Site::Fault;
 
+  // Between the agent and one server.
+  struct Contact {
+    bool has_replied = false;
+    absl::Duration silent_since = absl::InfiniteDuration();
+  };
+
   struct Lookup {
     std::string name;
     absl::Duration began;
@@ -65,6 +72,10 @@ class LookupJudge {
     StubLookup::Result ours = {}, reference = {};
     int unanswered = 0;
     bool bridges = false;
+    bool has_servfail = false;
+    bool may_find_down = false;  // A stall is part of a silence that is long enough for that.
+    // The questions on which a stall outlasts the timeout, on each side.
+    std::set<std::string> timeouts = {}, reference_timeouts = {};
     absl::Duration case_checks =
         {};  // What it may cost to repeat denials in the client's spelling.
     std::string trace = {};
@@ -79,7 +90,9 @@ class LookupJudge {
                     << ", and with the reference " << reference.took << lookup.trace;
     };
     require(!lookup.was_cached || !ours.address.empty(), "a cached name resolves");
-    if (lookup.bridges || MeetsChange(lookup)) return;
+    if (lookup.bridges || lookup.may_find_down || MeetsChange(lookup)) return;
+    // The two sides may send a query at different times, so that only ours is too early.
+    if (!std::ranges::includes(lookup.reference_timeouts, lookup.timeouts)) return;
     require(reference.address.empty() || ours.address == reference.address,
             "a lookup finds what the reference finds");
     absl::Duration took = ours.took - lookup.case_checks;
@@ -88,6 +101,10 @@ class LookupJudge {
         took -= Site::kTimeout;
     }
     if (!reference.address.empty()) {
+      // After a timeout, glibc skips the rest of its search list. After a quicker SERVFAIL it does
+      // not.
+      if (lookup.has_servfail && ours.names_tried > reference.names_tried)
+        took -= Site::kTimeout * (ours.names_tried - reference.names_tried);
       require(took <= reference.took, "a lookup succeeds no later");
     } else if (ours.address.empty() && ours.names_tried <= reference.names_tried) {
       require(took <= reference.took, "a lookup fails no later");
@@ -97,14 +114,16 @@ class LookupJudge {
         "a dead first recursor costs little");
   }
 
-  // A fault that begins during a lookup may hit only one side. Its effect may outlast it by 5 s.
+  // A fault that begins during a lookup may hit only one side. Its effect may outlast it by 5 s,
+  // unless it is a stall.
   bool MeetsChange(const Lookup& lookup) const {
     const absl::Duration ended = lookup.began + lookup.ours.took;
     return std::ranges::any_of(site_.faults, [&](const Fault& fault) {
-      return fault.kind != Fault::kLosesPacket &&
-             ((lookup.began < fault.from && fault.from <= ended) ||
-              (fault.until <= lookup.began + std::max(lookup.ours.took, lookup.reference.took) &&
-               lookup.began < fault.until + absl::Seconds(5)));
+      if (fault.kind == Fault::kLosesPacket) return false;
+      if (lookup.began < fault.from && fault.from <= ended) return true;
+      return fault.kind != Fault::kStalled &&
+             fault.until <= lookup.began + std::max(lookup.ours.took, lookup.reference.took) &&
+             lookup.began < fault.until + absl::Seconds(5);
     });
   }
 
@@ -113,7 +132,7 @@ class LookupJudge {
     for (const Fault& fault : site_.faults) {
       if (when < fault.from || when >= fault.until) continue;
       if (fault.server != Site::kFirst && fault.kind != Fault::kForwardsBack) return false;
-      is_dead |= fault.is_dead() && when - FailingSince(fault, Name()) >= absl::Seconds(6);
+      is_dead |= fault.is_dead() && when - FailingSince(fault, Name()) >= absl::Seconds(11);
     }
     return is_dead && site_.has_second;
   }
@@ -138,9 +157,15 @@ class LookupJudge {
   // Where the reference gives up, the agent may wait for a server that has only just begun to fail.
   void NoteExceptions(Lookup& lookup, const UpstreamQuestion& question) {
     const Site::Reference reference = site_.AskReference(question, now());
+    // The waits for an alias and for its target add up, and may outlast the client.
+    std::set<std::string> ignored;
     for (const auto& [qname, reply] : reference.replies) {
+      if (reply.kind == Site::Reply::kSilence || reply.stall != nullptr)
+        ignored.insert(qname.Lower().ToText());
+      if (ignored.size() > 1) lookup.was_cached = false;
       if (question.qtype == RrType::kA && reply.kind != Site::Reply::kRecords)
-        lookup.case_checks += reply.delay;
+        lookup.case_checks += reply.delay - reply.queued;
+      NoteStall(lookup, {qname, question.qtype}, reply);
       if (reply.is_usable() || reference.replies.back().second.is_usable() ||
           reply.fault->kind == Fault::kRefusesNames)
         continue;
@@ -149,6 +174,22 @@ class LookupJudge {
       lookup.bridges = true;
       bridges_until_ = now() + absl::Milliseconds(4500);
     }
+  }
+
+  void NoteStall(Lookup& lookup, const UpstreamQuestion& question, const Site::Reply& reply) {
+    // The result of a timeout may be given to other clients for 5 s.
+    const std::string text = QuestionText(question);
+    if (IsStallTimeout(reply)) timed_out_[text] = now();
+    if (timed_out_.contains(text) && now() < timed_out_[text] + absl::Seconds(5))
+      lookup.timeouts.insert(text);
+    if (reply.stall == nullptr) return;
+    const Contact& contact = contacts_[reply.stall->server];
+    lookup.may_find_down |= reply.stall->until - contact.silent_since >=
+                            (contact.has_replied ? absl::Seconds(9) : Site::kTimeout);
+  }
+
+  static bool IsStallTimeout(const Site::Reply& reply) {
+    return reply.stall != nullptr && reply.fault == reply.stall;
   }
 
   // An answer of the preferred server is held from the end of its check for letter case until it
@@ -164,17 +205,41 @@ class LookupJudge {
       ADD_FAILURE() << "Broken rule: a held answer is not asked for again\n"
                     << QuestionText(question) << " at " << now() << ", held since " << from;
     }
+    if (reply.stall != nullptr && now() <= from) from += Site::kTimeout;  // The check is queued.
     if (now() < until || !reply.is_usable() || server == Site::kSecond) return;
+    if (reply.delay >= Site::kTimeout) return;
     if (site_.IsDoubted(server, reply) && reply.answer.rcode == Rcode::kNxDomain) return;
     // A server that stops before it has replied leaves us nothing to hold.
     if (!site_.ReplyOf(server, question, now() + reply.delay).is_usable()) return;
     const absl::Duration ttl = absl::Seconds(site_.ttl_s);
     from = now() + reply.delay * 2;
+    if (site_.IsDoubted(server, reply)) from += Site::kTimeout;  // It waits for the second.
     until = now() + ttl - std::max(ttl / 10, absl::Seconds(2));
   }
 
+  // After a server's outage, nobody knows which names were failing for a reason of their own.
+  void NoteReply(Site::Server server) {
+    const bool ends_outage = std::ranges::any_of(site_.faults, [&](const Fault& fault) {
+      const bool hides_server =
+          fault.is_dead() || fault.kind == Fault::kStalled || fault.kind == Fault::kNoUplinkNoChaos;
+      return fault.server == server && hides_server &&
+             contacts_[server].silent_since < fault.until && fault.until <= now();
+    });
+    if (ends_outage) {
+      std::erase_if(failing_since_,
+                    [server](const auto& each) { return each.first.first->server == server; });
+    }
+    contacts_[server] = {.has_replied = true};
+  }
+
   void Serve(Site::Server server, const UpstreamQuestion& question,
-             const Simulated::Respond& respond) {
+             const Simulated::Respond& send) {
+    Contact& contact = contacts_[server];
+    contact.silent_since = std::min(contact.silent_since, now());
+    const auto respond = [this, server, send](const UpstreamAnswer* answer) {
+      if (answer != nullptr) NoteReply(server);
+      send(answer);
+    };
     for (const Fault& fault : site_.faults) {
       const bool may_lose = fault.kind == Fault::kLosesPacket && fault.server == server;
       if (may_lose && now() >= fault.from && lost_.emplace(&fault, now()).second) {
@@ -185,14 +250,18 @@ class LookupJudge {
     const Site::Reply reply = site_.ReplyOf(server, question, now());
     if (question.qtype == RrType::kA || question.qtype == RrType::kAaaa) {
       JudgeUpstreamQuery(server, question, reply);
-      if (reply.fault != nullptr)
+      // While a loop is assumed to last, silence is expected and tells nothing.
+      const bool is_expected = server == Site::kFirst && reply.fault != nullptr &&
+                               reply.fault->kind == Fault::kSilent &&
+                               simulation_.forwarder().upstreams()[0]->HasAnyLoop();
+      if (reply.fault != nullptr && !is_expected)
         failing_since_[FailureOf(*reply.fault, question.qname)].emplace(question.qname, now());
     }
     if (reply.kind != Site::Reply::kSilence) {
       const bool is_stopped = reply.fault != nullptr && reply.fault->kind == Fault::kStopped;
       simulation_.After(reply.delay, [=] { respond(is_stopped ? nullptr : &reply.answer); });
     } else if (reply.fault->kind == Fault::kForwardsBack) {
-      simulation_.After(absl::Milliseconds(1), [=, this] {
+      simulation_.After(reply.queued + absl::Milliseconds(1), [=, this] {
         agent_(question, [respond](const UpstreamAnswer& answer) { respond(&answer); });
       });
     }
@@ -210,7 +279,7 @@ class LookupJudge {
       ++running_;
       std::make_shared<StubLookup>(simulation_, program.stub, server, done)->Begin(name);
     };
-    begin(program.behind_dnsmasq ? reference_dnsmasq_ : reference_,
+    begin(ObservedReference(program.behind_dnsmasq ? reference_dnsmasq_ : reference_, lookup),
           [this, &lookup](const auto& result) {
             --running_;
             lookup.reference = result;
@@ -226,12 +295,29 @@ class LookupJudge {
     if (program.overlaps) Schedule(program, program.pause);
   }
 
+  NameServer ObservedReference(const NameServer& server, Lookup& lookup) {
+    return [this, &server, &lookup](const UpstreamQuestion& question, const Resolver::Done& done) {
+      const Site::Reference reference = site_.AskReference(question, now());
+      for (const auto& [qname, reply] : reference.replies) {
+        const std::string text = QuestionText({qname, question.qtype});
+        if (IsStallTimeout(reply)) {
+          lookup.reference_timeouts.insert(text);
+        } else if (&reply == &reference.replies.front().second) {
+          lookup.reference_timeouts.erase(
+              text);  // The stub has tried again, this time late enough.
+        }
+      }
+      server(question, done);
+    };
+  }
+
   NameServer Observed(const NameServer& server, Lookup& lookup) {
     return [this, &server, &lookup](const UpstreamQuestion& question, const Resolver::Done& done) {
       NoteExceptions(lookup, question);
       ++lookup.unanswered;
       server(question, [=, this, &lookup, asked = now()](const UpstreamAnswer& answer) {
         lookup.unanswered -= IsUsable(answer);
+        lookup.has_servfail |= answer.rcode == Rcode::kServFail;
         // The queries that wait have filled dnsmasq.
         if (answer.rcode == Rcode::kRefused && now() <= bridges_until_) {
           lookup.bridges = true;
@@ -269,6 +355,9 @@ class LookupJudge {
   std::map<Failure, absl::flat_hash_map<Name, absl::Duration>>
       failing_since_;                            // Probes do not count.
   std::map<const Fault*, absl::Duration> lost_;  // When each packet was lost.
+  std::map<std::string, absl::Duration>
+      timed_out_;  // When each was last asked too early in a stall.
+  std::array<Contact, 3> contacts_;
   std::set<std::string> broken_;
 };
 

@@ -33,6 +33,7 @@ struct Site {
       kDeadDomain,    // It is silent about partner.example.
       kForwardsBack,  // It asks the agent about names other than its own.
       kLosesPacket,   // Only one, and none of the reference's.
+      kStalled,       // It queues all queries, and handles them when the fault ends.
     };
 
     bool is_dead() const { return kind == kStopped || kind == kSilent; }
@@ -45,6 +46,8 @@ struct Site {
   struct Reply : RecursorReply {
     UpstreamAnswer answer = {};
     const Fault* fault = nullptr;  // Why it is not usable.
+    const Fault* stall = nullptr;
+    absl::Duration queued = {};  // The part of the delay that is the stall's.
   };
 
   struct Reference {
@@ -65,6 +68,13 @@ struct Site {
     for (const Fault& fault : faults) {
       if (fault.server != server || when < fault.from || when >= fault.until) continue;
       const Fault::Kind kind = fault.kind;
+      if (kind == Fault::kStalled) {
+        Reply reply = ReplyOf(server, question, fault.until);
+        reply.stall = &fault;
+        reply.queued = fault.until - when;
+        reply.delay += reply.queued;
+        return reply;
+      }
       if (kind == Fault::kStopped || (kind == Fault::kRefusesNames && !is_local)) {
         Reply reply{{Reply::kError, absl::Milliseconds(1)}, {}, &fault};
         reply.answer.rcode = Rcode::kRefused;
@@ -119,17 +129,23 @@ struct Site {
     return name.IsAtOrBelow(*Name::FromText(domain));
   }
 
+  // To the reference, a late reply is silence.
+  Reply AwaitReply(Server server, const UpstreamQuestion& question, absl::Duration when) const {
+    const Reply reply = ReplyOf(server, question, when);
+    return reply.delay < kTimeout ? reply : Reply{{}, {}, reply.stall, reply.stall};
+  }
+
   UpstreamAnswer Forward(const UpstreamQuestion& question, absl::Duration when,
                          Reference& result) const {
     for (const Server server : ServersFor(question.qname)) {
-      const Reply reply = ReplyOf(server, question, when + result.took);
+      const Reply reply = AwaitReply(server, question, when + result.took);
       result.replies.emplace_back(question.qname, reply);
       result.took += reply.Costs(kTimeout);
       if (!reply.is_usable()) continue;
       if (!IsDoubted(server, reply)) return reply.answer;
       if (reply.answer.rcode == Rcode::kNxDomain) continue;
       // The second does not know the first one's own names.
-      result.took += ReplyOf(kSecond, question, when + result.took).Costs(kTimeout);
+      result.took += AwaitReply(kSecond, question, when + result.took).Costs(kTimeout);
       return reply.answer;
     }
     return {};

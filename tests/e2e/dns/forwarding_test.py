@@ -179,6 +179,11 @@ class Failover(ForwardingTest):
         first.silent = True
         self.assertEqual(agent.dig(WWW, "A", seconds=20).rdata(), ["192.0.2.2"])
 
+    def test_next_after_a_referral(self):
+        agent, first, _ = self.start(2)
+        first.zone[WWW, wire.TYPES["A"]] = upstream.Answer(wire.NOERROR, (), [wire.record("com", "NS", 60, wire.name("ns.example"))])
+        self.assertEqual(agent.dig(WWW).rdata(), ["192.0.2.2"])
+
     def test_nxdomain_is_final(self):
         agent, _, second = self.start(2)
         second.silent = True
