@@ -119,6 +119,13 @@ TEST(ForwarderOutage, ARecursorHasItsTimeoutForNineSecondsOfAnyFailure) {
   }
 }
 
+TEST(ForwarderOutage, AClosedPortThatHasNeverAnsweredIsReportedAtOnce) {
+  Simulation simulation({{Does::kRefuseConnection}, {}});
+  EXPECT_EQ(Timed(simulation, "a.example."), "2 20ms");
+  simulation.Wait(absl::Milliseconds(10));
+  EXPECT_TRUE(simulation.forwarder().upstreams()[0]->down());
+}
+
 TEST(ForwarderOutage, ARouterThatIgnoresQueriesForTheRootBeatsAnOldAddress) {
   Simulation simulation({Serving({"db.example.", "id.server."}, Does::kNothing)});
   Timed(simulation, "db.example.");

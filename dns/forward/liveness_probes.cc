@@ -82,7 +82,11 @@ void LivenessProbes::OnSocketError(uint64_t exchange, Step& step) {
   probe->Close(step);
   watched->probes.erase(probe);
   step.context.counters.failures.Add();
-  watched->upstream->NoteFailure();
+  UpstreamHealth& upstream = *watched->upstream;
+  upstream.NoteFailure();
+  // A closed port of a server that has never replied is most likely a wrong address.
+  if (upstream.last_reply() == MonotonicTime::InfinitePast() && !upstream.down())
+    watched->down_at = step.now;
 }
 
 bool LivenessProbes::Has(uint64_t exchange) const {
