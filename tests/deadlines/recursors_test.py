@@ -12,6 +12,7 @@ from tests.support import SERVER, until, upstream, wire
 RECURSOR_TIMEOUT = 2
 CLIENT_TIMEOUT = 5  # That of glibc.
 RECOVERY_SECONDS = 5
+DOWN_SECONDS = 9
 FIRST, SECOND = "192.0.2.1", "192.0.2.2"
 
 
@@ -29,13 +30,15 @@ class Recursors(DeadlineTest):
             recursor.add(name, "A", wire.record(name, "A", 3600, socket.inet_aton(address)))
         return name
 
-    def test_a_silent_recursor_costs_one_timeout_and_is_used_again(self):
+    def test_a_silent_recursor_soon_costs_little_and_is_used_again(self):
         with self.always_resolving([self.agent]):
             self.first.silent = True
             with self.within(RECURSOR_TIMEOUT + AT_ONCE, "the second recursor answers"):
-                self.assertEqual(self.resolve(self.agent, name := self.new_name(), SETUP_SECONDS).addresses, [SECOND])
+                self.assertEqual(self.resolve(self.agent, self.new_name(), SETUP_SECONDS).addresses, [SECOND])
+            with self.within(DOWN_SECONDS, "the first one is down"):
+                until(lambda: self.agent.get("dns/cache")["Upstreams"][0]["State"] == "down", "it is down", SETUP_SECONDS)
             for _ in range(5):
-                self.resolves(self.agent, self.new_name(), SECOND)
+                self.resolves(self.agent, name := self.new_name(), SECOND)
             with self.within(RECOVERY_SECONDS, "the first one's answer is back"):
                 self.first.silent = False
                 until(lambda: self.resolves(self.agent, name, FIRST), "its answer", SETUP_SECONDS)
