@@ -227,7 +227,8 @@ TEST_F(UvResolverTest, ARefusedConnectionLeadsToTheNextUpstreamAtOnce) {
   first_->Close();
   EXPECT_EQ(Resolve(kWww).rcode, Rcode::kNoError);
   EXPECT_EQ(second_->udp_queries, 1);
-  EXPECT_EQ(forwarder().counters().failures.value(), 1u);
+  // The refusal starts a probe, which may have been refused too.
+  EXPECT_THAT(forwarder().counters().failures.value(), testing::AnyOf(1u, 2u));
   EXPECT_EQ(forwarder().counters().timeouts.value(), 0u);
 }
 
