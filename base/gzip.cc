@@ -13,6 +13,7 @@ namespace pharos {
 namespace {
 
 constexpr int kGzip = 15 + 16;  // zlib's window bits for the gzip format (RFC 1952).
+constexpr int kGzipOrZlib = 15 + 32;
 constexpr size_t kStepOctets = size_t{64} << 10;
 
 // Calls `step` until it has consumed `input`, and passes on what it produces. Returns its last
@@ -60,7 +61,7 @@ absl::Status Gzip(const ByteSource& plain, const ByteSink& packed) {
 
 absl::Status Gunzip(const ByteSource& packed, const ByteSink& plain) {
   z_stream stream{};
-  if (inflateInit2(&stream, kGzip) != Z_OK) return absl::InternalError("out of memory");
+  if (inflateInit2(&stream, kGzipOrZlib) != Z_OK) return absl::InternalError("out of memory");
   const absl::Cleanup end = [&stream] { inflateEnd(&stream); };
   const auto corrupt = [] {
     return absl::DataLossError("the data is corrupt or not in gzip format");

@@ -32,7 +32,7 @@ class GzipWriter {
 
 // Both also return the errors of the source and the sink.
 absl::Status Gzip(const ByteSource& plain, const ByteSink& packed);
-// DataLoss for what is not in the format or is damaged.
+// Also reads the zlib format (RFC 1950). DataLoss for what is in neither, or is damaged.
 absl::Status Gunzip(const ByteSource& packed, const ByteSink& plain);
 
 }  // namespace pharos

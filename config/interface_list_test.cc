@@ -5,7 +5,7 @@
 namespace pharos::agent {
 namespace {
 
-InterfaceAddress Entry(std::string_view address, int prefix_bits) {
+InterfaceAddress AddressEntry(std::string_view address, int prefix_bits) {
   return {.name = "eth0", .address = *IpAddress::Parse(address), .prefix_bits = prefix_bits};
 }
 
@@ -42,13 +42,14 @@ TEST(InterfaceAttribute, KnowsWhatAnAddressIs) {
       {"::1", 128, "uint128", "1"},
   };
   for (const auto& row : kRows) {
-    const auto got = InterfaceAttribute(Entry(row.address, row.prefix_bits), row.attribute);
+    const auto got = InterfaceAttribute(AddressEntry(row.address, row.prefix_bits), row.attribute);
     ASSERT_TRUE(got.ok()) << row.attribute << ": " << got.status();
     EXPECT_EQ(*got, row.want) << row.attribute;
   }
-  EXPECT_EQ(std::string(InterfaceAttribute(Entry("::1", 128), "broadcast").status().message()),
-            "unknown attribute \"broadcast\"; expected an attribute such as address, name, "
-            "network, netmask, string or type");
+  EXPECT_EQ(
+      std::string(InterfaceAttribute(AddressEntry("::1", 128), "broadcast").status().message()),
+      "unknown attribute \"broadcast\"; expected an attribute such as address, name, "
+      "network, netmask, string or type");
 }
 
 TEST(MoveAddresses, StaysWithinAddressesAndNetworks) {
@@ -68,14 +69,15 @@ TEST(MoveAddresses, StaysWithinAddressesAndNetworks) {
       {"fd00::5", 64, "network", "-1", "fd00::ffff:ffff:ffff:ffff/64"},
   };
   for (const auto& row : kRows) {
-    const auto got = MoveAddresses({Entry(row.address, row.prefix_bits)}, row.operation, row.value);
+    const auto got =
+        MoveAddresses({AddressEntry(row.address, row.prefix_bits)}, row.operation, row.value);
     ASSERT_TRUE(got.ok()) << row.want << ": " << got.status();
     EXPECT_EQ(*InterfaceAttribute(got->at(0), "string"), row.want)
         << row.operation << " " << row.value;
   }
-  EXPECT_FALSE(MoveAddresses({Entry("10.1.2.3", 24)}, "address", "1").ok())
+  EXPECT_FALSE(MoveAddresses({AddressEntry("10.1.2.3", 24)}, "address", "1").ok())
       << "the sign is missing";
-  EXPECT_FALSE(MoveAddresses({Entry("10.1.2.3", 24)}, "mask", "33").ok());
+  EXPECT_FALSE(MoveAddresses({AddressEntry("10.1.2.3", 24)}, "mask", "33").ok());
 }
 
 TEST(ReadInterfaceAddresses, FindsLoopbackAndItsNetwork) {

@@ -11,6 +11,7 @@
 #include "absl/strings/numbers.h"
 #include "absl/strings/str_cat.h"
 #include "absl/strings/str_format.h"
+#include "acl/bootstrap_token.h"
 #include "acl/names.h"
 #include "acl/replication.h"
 #include "agent/api/acl_body.h"
@@ -353,7 +354,7 @@ absl::StatusOr<uint64_t> TakeResetIndex(const std::string& path, uint64_t wanted
 void BootstrapWith(Routes& routes, const Shared& exchange, acl::v1::Token token, uint64_t reset) {
   token.set_accessor_id(NewUuid());
   if (token.secret().empty()) token.set_secret(NewUuid());
-  token.set_description("Bootstrap Token (Global Management)");
+  token.set_description(acl::kBootstrapTokenDescription);
   token.set_created_unix_ms(absl::ToUnixMillis(WallTime::Now()));
   const std::string id = token.accessor_id();
   acl::v1::Change change;

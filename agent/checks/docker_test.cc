@@ -280,7 +280,7 @@ class UnfinishedDockerCommands : public testing::Test {
     });
   }
 
-  ProbeResult Run() {
+  ProbeResult RunOnce() {
     const ProbeContext context{loop_, clock_, *curl_, *tls_, *children_, options_};
     std::promise<ProbeResult> result;
     std::unique_ptr<Probe> probe;
@@ -301,7 +301,7 @@ class UnfinishedDockerCommands : public testing::Test {
       });
     };
     const int64_t before = count();
-    for (int i = 0; i < runs; ++i) EXPECT_EQ(Run().status, Health::kCritical);
+    for (int i = 0; i < runs; ++i) EXPECT_EQ(RunOnce().status, Health::kCritical);
     return count() - before;
   }
 
@@ -318,7 +318,7 @@ class UnfinishedDockerCommands : public testing::Test {
 
 TEST_F(UnfinishedDockerCommands, AreFollowedByOthersEverMoreRarely) {
   EXPECT_EQ(CommandsOf(5), 2);
-  EXPECT_THAT(Run().output, HasSubstr("an earlier run timed out and is still running"));
+  EXPECT_THAT(RunOnce().output, HasSubstr("an earlier run timed out and is still running"));
   clock_.Advance(10 * check_.timeout);
   EXPECT_EQ(CommandsOf(3), 1);
   clock_.Advance(99 * check_.timeout);
@@ -334,7 +334,7 @@ TEST_F(UnfinishedDockerCommands, DelayNothingOnceTheLastHasEnded) {
   daemon_.SetInspected(kRunning);
   EXPECT_EQ(CommandsOf(3), 1);
   daemon_.SetInspected(Script().inspected);
-  EXPECT_EQ(Run().status, Health::kPassing);
+  EXPECT_EQ(RunOnce().status, Health::kPassing);
 }
 
 }  // namespace

@@ -28,6 +28,9 @@ TEST(JudgeGrpcHealth, NeedsASuccessfulCallThatSaysServing) {
   } kRows[] = {
       {"serving", {ok, GrpcFrame(serving)}, ""},
       {"compressed", {ok, GrpcFrame(packed, 1)}, ""},
+      {"deflated",
+       {ok, GrpcFrame(std::string("\x78\x9c\xe3\x60\x04\x00\x00\x13\x00\x0a", 10), 1)},
+       ""},
       {"not serving", {ok, GrpcFrame("\x08\x02")}, "NOT_SERVING"},
       {"an empty message", {ok, GrpcFrame("")}, "UNKNOWN"},
       {"a status of the future", {ok, GrpcFrame("\x08\x63")}, "unknown status"},

@@ -469,7 +469,7 @@ void Pools::CheckAddress(const Events& events) {
     ++members;
     if (!IsServer(member)) continue;
     ++servers;
-    if (lan_->was_reached_by(name)) ++confirmations;
+    if (lan_->was_reached_by(name) || lan_->was_reached_by_unknown()) ++confirmations;
   }
   const bool is_silent = address_check_.Next({.has_received = has_received,
                                               .servers = servers,
@@ -480,7 +480,7 @@ void Pools::CheckAddress(const Events& events) {
   if (is_silent) {
     TestAddress(/*at_servers=*/true, /*also_tcp=*/true);
     TestAddress(/*at_servers=*/false, /*also_tcp=*/false);
-  } else if (confirmations < servers) {
+  } else {
     ConfirmAddress();
   }
   if (address_check_.should_exchange_state()) {

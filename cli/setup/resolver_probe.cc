@@ -14,6 +14,7 @@
 #include "cli/setup/resolver_setup.h"
 #include "dns/forward/resolv_conf.h"
 #include "dns/wire/types.h"
+#include "net/http/url.h"
 #include "re2/re2.h"
 
 namespace pharos::agent {
@@ -111,8 +112,16 @@ bool IsOnThisMachine(const SocketAddress& server) {
          std::ranges::count(LocalAddresses(), server.ip) > 0;
 }
 
+bool IsOnThisMachine(const ApiClient& client) {
+  const std::string host = net::Url(client.options().base_url).host_to_resolve();
+  const std::optional<IpAddress> ip = IpAddress::Parse(host);
+  return !client.options().unix_path.empty() || host == "localhost" ||
+         (ip && IsOnThisMachine(SocketAddress{.ip = *ip}));
+}
+
 absl::StatusOr<bool> ForwardsToAgent(const SocketAddress& server, const std::string& zone,
                                      const ApiClient& client) {
+  if (!IsOnThisMachine(client)) return absl::FailedPreconditionError("the agent may be remote");
   for (int round = 0; round < kCountedRounds; ++round) {
     ASSIGN_OR_RETURN(const std::string before, ReadCnameQueryCount(client));
     for (int i = 0; i < kQueriesPerRound; ++i) {

@@ -26,6 +26,8 @@ DomainProbe ProbeDomain(const SocketAddress& server, const std::string& domain);
 
 // Whether `server` is on this machine.
 bool IsOnThisMachine(const SocketAddress& server);
+// Whether the agent of `client` is known to be. CONSUL_HTTP_ADDR may name another machine.
+bool IsOnThisMachine(const ApiClient& client);
 
 // Whether `server` forwards the names in `zone` to the agent of `client`. Every agent gives the
 // same answers, so this sends queries of a rare type and watches the agent's count of them.

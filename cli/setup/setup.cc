@@ -107,7 +107,7 @@ absl::Status Systemctl(const std::string& verb, const std::string& unit, std::os
 
 // In place, because a client agent that is stopped takes its services out of DNS.
 absl::Status RestartAgent(const ApiClient& client, std::ostream& out) {
-  if (client.Ask("GET", "status/leader").ok()) {
+  if ((IsOnThisMachine(client) || IsMovedNode()) && client.Ask("GET", "status/leader").ok()) {
     out << "==> pharos reload -restart\n" << std::flush;
     std::ostringstream said;
     absl::Status restarted = RestartAndWait(client, {}, said).status();

@@ -563,6 +563,11 @@ void Pool::FlushSnapshot() {
   snapshot_->Flush();
 }
 
+bool Pool::was_reached_by_unknown() const {
+  return reached_by_.empty() && snapshot_ != nullptr &&
+         snapshot_->memory().confirmed_address == serf_->self().address.ToString();
+}
+
 void Pool::NoteReachedBy(const std::string& name) {
   const auto& members = serf_->members();
   const auto member = members.find(name);

@@ -143,6 +143,9 @@ class Pool {
   // Whether this needed member has answered Serf::TestAddress, also before a restart with the same
   // address.
   bool was_reached_by(const std::string& name) const { return reached_by_.contains(name); }
+  // Whether the stored address was reached, but no member is known that did so, as in the data of
+  // format 7.
+  bool was_reached_by_unknown() const;
   // Whether a response could recently not be decrypted.
   bool has_met_other_key() const { return !other_keys_.empty(); }
   // Whether somebody is known who may be in the pool, and nobody was joined yet.

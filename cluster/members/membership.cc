@@ -10,6 +10,7 @@
 #include "absl/strings/str_cat.h"
 #include "absl/strings/str_format.h"
 #include "absl/strings/str_join.h"
+#include "acl/bootstrap_token.h"
 #include "base/log.h"
 #include "base/timeout_factor.h"
 #include "base/times.h"
@@ -38,9 +39,12 @@ bool MayBeOneCluster(const std::string& ours, const std::string& theirs) {
 
 // Whether a cluster has anything that its agents would not create again in another.
 bool HasData(const registry::Snapshot& catalog, const kv::Store& keys) {
-  bool has_data = keys.keys_index != 0 || keys.sessions_index != 0 || catalog.query_count() > 0 ||
+  bool has_data = !keys.keys.empty() || !keys.sessions.empty() || catalog.query_count() > 0 ||
                   catalog.entries_index() != 0 ||
                   catalog.acl().index() > catalog.acl().bootstrap_index();
+  catalog.acl().ForEachToken([&](const acl::v1::Token& token) {
+    has_data = has_data || token.description() == acl::kBootstrapTokenDescription;
+  });
   catalog.ForEachNode([&](const registry::NodeEntry& entry) {
     has_data = has_data || FindSerfHealth(entry) == nullptr;
   });

@@ -1,5 +1,6 @@
 #include "dns/forward/uv_resolver.h"
 
+#include <gmock/gmock.h>
 #include <gtest/gtest.h>
 
 #include <functional>
