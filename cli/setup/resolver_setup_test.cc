@@ -3,6 +3,8 @@
 #include <gmock/gmock.h>
 #include <gtest/gtest.h>
 
+#include "cli/setup/resolver_probe.h"
+
 namespace pharos::agent {
 namespace {
 
@@ -241,6 +243,19 @@ TEST(ResolverSetup, ReplacesTheAgentOnlyWhereItIsTheOnlyNameServer) {
             "search a\nnameserver 10.0.0.53\n");
   const std::string two = "nameserver ::1\nnameserver 10.0.0.2\n";
   EXPECT_EQ(WithRecursorsInstead(two, {"::1"}, {"10.0.0.53"}), two);
+}
+
+TEST(SetupAgent, IsOnThisMachineOnlyAtALocalAddress) {
+  const auto is_local = [](const std::string& url) {
+    ApiOptions options;
+    options.base_url = url;
+    return IsOnThisMachine(ApiClient(options));
+  };
+  EXPECT_TRUE(is_local("http://127.0.0.1:8500"));
+  EXPECT_TRUE(is_local("https://[::1]:8501"));
+  EXPECT_TRUE(is_local("https://localhost:8501"));
+  EXPECT_FALSE(is_local("http://203.0.113.77:8500"));
+  EXPECT_FALSE(is_local("https://consul.example:8501"));
 }
 
 }  // namespace

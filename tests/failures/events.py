@@ -265,9 +265,13 @@ def address_changed(site):
     site.wait_for_health(server, [moved], "critical")
     assert not server.must_eventually("GET", "kv/lock").json[0].get("Session")
     if not site.has_everything:
-        moved.kill()
-        moved.start()
-        site.wait_for_report(moved, "nothing arrives at its advertised address")
+        for is_format_7 in False, True:
+            moved.kill()
+            if is_format_7:
+                stored = moved.folder / "data/serf/local.snapshot"
+                stored.write_text("".join(line for line in stored.read_text().splitlines(True) if not line.startswith("reached-by")))
+            moved.start()
+            site.wait_for_report(moved, "nothing arrives at its advertised address")
         assert moved.cli("status")[0] != 0
         site.wait(lambda: "nobody reaches" in str(server.get("health/node/moved")), "the check says why")
         status, text = server.cli("force-leave", "moved")

@@ -74,6 +74,16 @@ class Tutorials(unittest.TestCase):
         self.expect_one_cluster(empty, filled)
         self.assertEqual([agent.get("kv/a?raw") for agent in (empty, filled)], [7, 7])
 
+    def test_a_bootstrapped_token_counts_as_data(self):
+        acls = '-hcl=acl { enabled = true, default_policy = "allow" }'
+        first = self.start(2, "-dev", acls)
+        token = until(lambda: first.ask("PUT", "acl/bootstrap").json["SecretID"], "a token")
+        second = self.start(3, "-dev", acls)
+        until(lambda: second.ask("PUT", "kv/a", 7).status == 200, "a write")
+        self.assertEqual(second.cli("join", first.address)[0], 0)
+        self.expect_one_cluster(first, second)
+        self.assertEqual(first.ask("GET", "acl/token/self", token=token).status, 200)
+
     def test_either_of_two_dev_agents_restarts(self):
         first = self.start(2, "-dev")
         until(first.leader, "a leader")
