@@ -1,6 +1,7 @@
 """Five validators in front of an agent that signs, and what its clients without DO see."""
 import collections
 import json
+import re
 import socket
 import unittest
 
@@ -169,7 +170,8 @@ class OneAgent(unittest.TestCase):
                      ("dangling.service.consul", "A"), ("web.service.consul", "DNSKEY"), ("consul", "ANY"), ("service.consul", "SOA")]
 
         def answers():
-            return [(reply.status, reply.flags, reply.answer, reply.types("authority"), reply.additional)
+            # The serial of an SOA record below the apex is the present time.
+            return [(reply.status, reply.flags, re.sub(r"\b\d{10}\b", "SERIAL", str(reply.answer)), reply.types("authority"), reply.additional)
                     for reply in (agent.dig(name, type, edns) for name, type in questions for edns in ("+edns", "+noedns"))]
 
         with Agent({}, self.definitions) as agent:

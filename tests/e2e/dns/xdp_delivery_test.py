@@ -1,4 +1,5 @@
 """AF_XDP sends a response only if it arrives as that of a socket would."""
+import re
 import socket
 
 from tests import support
@@ -49,8 +50,9 @@ class Sizes(DeliveryTest):
         server = self.address(version)
         self.wait_until_taken(server=server)
         with self.udp(server) as asker:
-            # The router drops the response, and says why. Any of these datagrams can be lost.
-            until(lambda: asker.send(BIG) and f"mtu {mtu}" in veth.sh(f"ip route get {FAR[version]}"), "the path MTU is known", SECONDS)
+            asker.send(BIG)  # The router drops the response, and says why.
+        # Some kernels lock a small IPv4 path MTU at a higher value, and let routers fragment.
+        until(lambda: re.search(f"mtu ({mtu}|lock) ", veth.sh(f"ip route get {FAR[version]}")), "the path MTU is known", SECONDS)
         self.assertEqual(wire.Head(self.ask(BIG, server=server)).answers, instances)
 
     def test_an_ipv4_path_mtu_applies_to_the_next_response(self):
