@@ -39,7 +39,7 @@ bool MayBeOneCluster(const std::string& ours, const std::string& theirs) {
 
 // Whether a cluster has anything that its agents would not create again in another.
 bool HasData(const registry::Snapshot& catalog, const kv::Store& keys) {
-  bool has_data = !keys.keys.empty() || !keys.sessions.empty() || catalog.query_count() > 0 ||
+  bool has_data = keys.keys.size() > 0 || !keys.sessions.empty() || catalog.query_count() > 0 ||
                   catalog.entries_index() != 0 ||
                   catalog.acl().index() > catalog.acl().bootstrap_index();
   catalog.acl().ForEachToken([&](const acl::v1::Token& token) {
