@@ -121,7 +121,8 @@ class MemoryBudget(unittest.TestCase):
             self.assertTrue(list(pool.map(read, range(2 * KEYS))) == 2 * list(self.values.values()))
 
     def test_one_client_leaves_room_for_others_and_for_its_own_small_requests(self):
-        self.fill_own_share()
+        # Only a refusal shows that the share stays full; a wait may be brief.
+        until(lambda: b" 429 " in self.announce(300_000).recv(999), "the client's share is full", 60)
         self.assertIn(b" 100 ", self.announce(1 << 20, "127.0.0.2").recv(999))
         session = must(self.agent, "PUT", "session/create", {"TTL": "60s", "Checks": [], "NodeChecks": []})["ID"]
         self.assertIs(must(self.agent, "PUT", f"kv/lock?acquire={session}", "x" * 60_000), True)
