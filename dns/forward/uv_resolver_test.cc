@@ -234,12 +234,14 @@ TEST_F(UvResolverTest, ARefusedConnectionLeadsToTheNextUpstreamAtOnce) {
 }
 
 TEST_F(UvResolverTest, ASilentUpstreamIsGivenUpInTime) {
-  options_.upstream_timeout = absl::Milliseconds(1);  // Raised to the least there is.
+  options_.upstream_timeout = absl::Milliseconds(1);
   first_->reply = NoReply;
   EXPECT_EQ(Resolve(kWww).rcode, Rcode::kNoError);
   EXPECT_GE(first_->udp_queries, 1);
   EXPECT_EQ(second_->udp_queries, 1);
-  EXPECT_EQ(forwarder().counters().timeouts.value(), 1u);
+  // The second upstream may miss that timeout too, and its late answer still counts.
+  EXPECT_THAT(forwarder().counters().timeouts.value(), testing::AnyOf(1u, 2u));
+  EXPECT_GE(forwarder().upstreams()[0]->counters().failures.value(), 1u);
 }
 
 TEST_F(UvResolverTest, ATruncatedReplyIsAskedForOverTcp) {
