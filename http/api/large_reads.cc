@@ -95,21 +95,29 @@ void LargeReads::Finish(const std::string& key) {
 }
 
 void LargeReads::Respond(const std::shared_ptr<Exchange>& exchange, size_t cost,
-                         std::function<Response()> make) {
-  RespondWithRoom(mailbox_, exchange,
-                  [this, cost, make = std::move(make), wants_gzip = exchange->accepts_gzip()](
-                      size_t granted_bytes, const Responder& respond) {
-                    const size_t bytes = std::max(cost, granted_bytes);
-                    if (bytes < kLargeReadBytes) return respond(make());
-                    const auto response = std::make_shared<Response>();
-                    tasks_.Run(
-                        PoolTasks::LengthOf(bytes),
-                        [response, make, wants_gzip] {
-                          *response = make();
-                          if (wants_gzip) CompressIfLarge(*response);
-                        },
-                        [response, respond] { respond(std::move(*response)); });
-                  });
+                         std::function<std::optional<Response>()> make,
+                         std::function<void()> retry) {
+  RespondWithRoom(
+      mailbox_, exchange,
+      [this, cost, make = std::move(make), retry = std::move(retry),
+       wants_gzip = exchange->accepts_gzip()](size_t granted_bytes, const Responder& respond) {
+        const auto response = std::make_shared<std::optional<Response>>();
+        const auto end = [response, respond, retry] {
+          *response ? respond(std::move(**response)) : retry();
+        };
+        const size_t bytes = std::max(cost, granted_bytes);
+        if (bytes < kLargeReadBytes) {
+          *response = make();
+          return end();
+        }
+        tasks_.Run(
+            PoolTasks::LengthOf(bytes),
+            [response, make, wants_gzip] {
+              *response = make();
+              if (*response && wants_gzip) CompressIfLarge(**response);
+            },
+            end);
+      });
 }
 
 }  // namespace pharos::http

@@ -47,9 +47,10 @@ class LargeReads {
   // then share the latest one.
   void Run(Read read);
   // For a response that is not shared. Calls `make` at once if the cost is low, and a second time
-  // as for Read::make.
+  // as for Read::make. `retry` is as in Read, and is needed if `make` may return nothing.
   void Respond(const std::shared_ptr<Exchange>& exchange, size_t cost,
-               std::function<Response()> make);
+               std::function<std::optional<Response>()> make,
+               std::function<void()> retry = nullptr);
 
  private:
   struct Job {

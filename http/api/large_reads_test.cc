@@ -96,6 +96,18 @@ TEST_F(LargeReadsTest, LaterReadsShareAVersionThatIsNewerThanTheirArrival) {
   EXPECT_EQ(made_, 2);
 }
 
+TEST_F(LargeReadsTest, AnUnsharedReadWithoutAResultStartsOver) {
+  for (const size_t cost : {size_t{1}, kLargeReadBytes}) {
+    const auto exchange = std::make_shared<TestExchange>();
+    const auto retry = [&] {
+      reads_[0]->Respond(exchange, cost, [] { return JsonResponse("loaded"); });
+    };
+    const auto while_loading = [] { return std::nullopt; };
+    loop_.PostAndWait([&] { reads_[0]->Respond(exchange, cost, while_loading, retry); });
+    EXPECT_EQ(BodyOf(exchange)->plain(), "loaded");
+  }
+}
+
 TEST_F(LargeReadsTest, OthersGetTheResponseOfAClientThatHasLeft) {
   const auto first = Ask("all"), second = Ask("all");
   loop_.PostAndWait([&] { first->Leave(); });

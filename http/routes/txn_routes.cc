@@ -1,6 +1,7 @@
 // /v1/txn: several operations on keys, nodes, services and checks, all or none.
 
 #include <memory>
+#include <optional>
 #include <string>
 #include <utility>
 
@@ -105,12 +106,12 @@ Response ResultResponse(const cluster::CatalogAccess& catalog, const PendingTran
   });
 }
 
-// Any thread.
-Response ReadAll(cluster::CatalogAccess& source, const PendingTransaction& pending,
-                 const std::shared_ptr<MemoryShare>& share) {
+// Any thread. Nothing if the server has begun to load a snapshot.
+std::optional<Response> ReadAll(cluster::CatalogAccess& source, const PendingTransaction& pending,
+                                const std::shared_ptr<MemoryShare>& share) {
   const Published<kv::Store>::Pin store{
       Published<kv::Store>::ReadGuard(source.keys()->published())};
-  if (store->is_loading) return TextResponse(500, "The server is loading a snapshot; try again");
+  if (store->is_loading) return std::nullopt;
   const Published<registry::Snapshot>::Pin catalog{
       Published<registry::Snapshot>::ReadGuard(source.published())};
   const Access& access = *pending.exchange->access();
@@ -133,7 +134,8 @@ void AnswerReads(Api& api, const std::shared_ptr<PendingTransaction>& pending) {
         pending->exchange, CostOfReads(store, pending->body.transaction),
         [&catalog = api.context().catalog, pending, share = pending->exchange->response_share()] {
           return ReadAll(catalog, *pending, share);
-        });
+        },
+        [&api, pending] { AnswerReads(api, pending); });
   };
   WhenKeysReadable(api, pending->exchange,
                    [&api, read](const ReadOptions&) { api.key_watchers()->WithStore(read); });
