@@ -1,41 +1,25 @@
 #include "cluster/catalog/replica_files.h"
 
-#include <fcntl.h>
 #include <google/protobuf/unknown_field_set.h>
 #include <unistd.h>
 
 #include <algorithm>
-#include <array>
 #include <cerrno>
 #include <filesystem>
 #include <vector>
 
-#include "absl/cleanup/cleanup.h"
 #include "base/crc32.h"
 #include "base/data_file_checksum.h"
 #include "base/file.h"
 #include "base/log.h"
 #include "base/mount_watch.h"
+#include "base/record_log.h"
 #include "base/status_macros.h"
 #include "cluster/catalog/freshness_stamp.h"
 #include "cluster/raft/image_file.h"
 
 namespace pharos::cluster {
 namespace {
-
-constexpr size_t kRecordHeaderBytes = 8;
-
-absl::Status AppendDurably(const std::string& path, bool is_new, std::string_view header,
-                           std::string_view data, absl::Time stamp) {
-  const int fd = open(path.c_str(), O_WRONLY | O_APPEND | O_CLOEXEC | (is_new ? O_CREAT : 0), 0600);
-  if (fd < 0) return FileError("open", path, errno);
-  const absl::Cleanup closes = [fd] { close(fd); };
-  RETURN_IF_ERROR(WriteAll(fd, header, path));
-  RETURN_IF_ERROR(WriteAll(fd, data, path));
-  WriteStamp(path, stamp);  // After the sync, it would cost a second journal commit.
-  if (fdatasync(fd) != 0) return FileError("sync", path, errno);
-  return is_new ? SyncDirectoryOf(path) : absl::OkStatus();
-}
 
 // Adds a chunk with only an unknown field, which every version skips.
 absl::StatusOr<std::string> PadImage(std::string_view image, size_t bytes) {
@@ -89,19 +73,6 @@ absl::StatusOr<size_t> ReplaceImage(const std::string& path, const ByteSource& i
   return file->size();
 }
 
-// Nothing if the file has no intact record at `offset`.
-std::optional<std::string> ReadChangeRecord(const Blob& file, uint64_t offset) {
-  const absl::StatusOr<std::string> header = file.Read(offset, kRecordHeaderBytes);
-  if (!header.ok() || header->size() < kRecordHeaderBytes) return std::nullopt;
-  const uint8_t* const fields = AsOctets(*header).data();
-  const size_t size = LoadU32(fields);
-  // A power cut can leave zeros, which look like an empty record.
-  if (size == 0 || size > file.size() - offset - kRecordHeaderBytes) return std::nullopt;
-  absl::StatusOr<std::string> changes = file.Read(offset + kRecordHeaderBytes, size);
-  if (!changes.ok() || Crc32(*changes) != LoadU32(fields + 4)) return std::nullopt;
-  return *std::move(changes);
-}
-
 // When the last of the changes was proposed; the infinite past if they do not say.
 absl::Time TimeOfLastChange(std::string_view changes) {
   peer::v1::FollowResponse response;
@@ -151,10 +122,10 @@ bool ReplicaFiles::LoadChanges(CatalogFollower& follower, absl::Time& changed_at
   if (file == nullptr || file->size() > image_bytes_) return false;
   uint64_t offset = 0;
   std::string last;
-  while (std::optional<std::string> changes = ReadChangeRecord(*file, offset)) {
+  while (std::optional<std::string> changes = ReadLogRecord(*file, offset)) {
     if (!follower.LoadChanges(*changes).ok()) break;
     last = *std::move(changes);
-    offset += kRecordHeaderBytes + last.size();
+    offset += kLogRecordHeaderBytes + last.size();
   }
   if (offset < file->size()) {
     changed_at = TimeOfLastChange(last);
@@ -166,19 +137,15 @@ bool ReplicaFiles::LoadChanges(CatalogFollower& follower, absl::Time& changed_at
 
 bool ReplicaFiles::CanAppend(size_t bytes, bool is_urgent) const {
   const size_t limit = is_urgent ? image_bytes_ : image_bytes_ / 2;
-  return intact_ && change_bytes_ + kRecordHeaderBytes + bytes <= limit;
+  return intact_ && change_bytes_ + kLogRecordHeaderBytes + bytes <= limit;
 }
 
 absl::Status ReplicaFiles::Append(std::string_view changes, absl::Time current_at) {
-  std::array<uint8_t, kRecordHeaderBytes> header{};
-  StoreU32(header.data(), static_cast<uint32_t>(changes.size()));
-  StoreU32(header.data() + 4, Crc32(changes));
   intact_ = false;
   if (access(image_path_.c_str(), F_OK) != 0) return FileError("find", image_path_, errno);
-  RETURN_IF_ERROR(
-      AppendDurably(changes_path_, change_bytes_ == 0, AsText(header), changes, current_at));
+  RETURN_IF_ERROR(AppendLogRecord(changes_path_, change_bytes_ == 0, changes, current_at));
   intact_ = true;
-  change_bytes_ += header.size() + changes.size();
+  change_bytes_ += kLogRecordHeaderBytes + changes.size();
   return absl::OkStatus();
 }
 

@@ -2,7 +2,7 @@
 // modification time of the newer file says when the catalog was last known to be current. Versions
 // that do not know `changes` read the image alone, with its own time.
 //
-// `changes` is a sequence of records: a 32-bit length, a CRC-32, and a FollowResponse.
+// Each record of `changes` (base/record_log.h) is a FollowResponse.
 #pragma once
 
 #include <cstddef>

@@ -1,20 +1,67 @@
 #include "cluster/follow/kept_parts.h"
 
+#include <map>
 #include <utility>
 
+#include "base/crc32.h"
 #include "base/status_macros.h"
 #include "cluster/raft/image_file.h"
-#include "registry/part_records.h"
 
 namespace pharos::cluster {
+namespace {
+
+peer::v1::KeptPart WithoutRecords(const ToldPart& part) {
+  peer::v1::KeptPart kept;
+  kept.set_datacenter(part.datacenter);
+  kept.set_topic(part.topic);
+  kept.set_fresh_unix_ms(part.fresh_unix_ms);
+  kept.set_is_current(part.is_current);
+  return kept;
+}
+
+peer::v1::PartUpdate UnsavedRecordsOf(const ToldPart& part) {
+  const registry::Topic topic(part.topic);
+  peer::v1::PartUpdate update;
+  if (!part.changed) {
+    update.set_first(true);
+    *update.mutable_records() = registry::WholePart(*part.snapshot, topic);
+    return update;
+  }
+  registry::PartWriter writer(*part.snapshot, topic, *update.mutable_records());
+  for (const registry::PartKey& key : *part.changed) {
+    if (writer.Add(key)) continue;
+    peer::v1::PartUpdate::Key& removed = *update.add_removed();
+    removed.set_group(key.group);
+    removed.set_id(key.id);
+  }
+  return update;
+}
+
+// Drops the updates that precede a part's eviction or its last whole copy, and dates the others.
+std::vector<peer::v1::KeptPart> LatestUpdates(std::vector<peer::v1::KeptPart> updates,
+                                              int64_t saved_unix_ms) {
+  struct Latest {
+    int64_t fresh_unix_ms;
+    bool is_complete = false;
+  };
+  std::map<std::pair<std::string, std::string>, Latest> parts;
+  for (auto at = updates.rbegin(); at != updates.rend(); ++at) {
+    const Latest dated{at->is_current() && saved_unix_ms > 0 ? saved_unix_ms : at->fresh_unix_ms()};
+    Latest& part = parts.try_emplace({at->datacenter(), at->topic()}, dated).first->second;
+    if (part.is_complete) at->clear_update();
+    at->set_fresh_unix_ms(part.fresh_unix_ms);
+    part.is_complete = !at->has_update() || at->update().first();
+  }
+  std::erase_if(updates, [](const peer::v1::KeptPart& each) { return !each.has_update(); });
+  return updates;
+}
+
+}  // namespace
 
 std::string EncodeKeptParts(const std::vector<ToldPart>& parts) {
   std::vector<std::string> blocks;
   for (const ToldPart& part : parts) {
-    peer::v1::KeptPart kept;
-    kept.set_datacenter(part.datacenter);
-    kept.set_topic(part.topic);
-    kept.set_fresh_unix_ms(part.fresh_unix_ms);
+    peer::v1::KeptPart kept = WithoutRecords(part);
     peer::v1::WatchResponse response;
     *response.mutable_part() = registry::WholePart(*part.snapshot, registry::Topic(part.topic));
     kept.set_response(response.SerializeAsString());
@@ -23,15 +70,40 @@ std::string EncodeKeptParts(const std::vector<ToldPart>& parts) {
   return MakeImageFile(blocks);
 }
 
-absl::StatusOr<std::vector<peer::v1::KeptPart>> DecodeKeptParts(Octets file) {
-  std::vector<peer::v1::KeptPart> parts;
-  RETURN_IF_ERROR(ReadImageFile(file, [&parts](std::string_view block) {
-    if (!parts.emplace_back().ParseFromArray(block.data(), static_cast<int>(block.size()))) {
+std::string EncodeKeptChanges(uint32_t image_crc, int64_t now_unix_ms,
+                              const std::vector<ToldPart>& parts) {
+  peer::v1::KeptChanges changes;
+  changes.set_image_crc32(image_crc);
+  changes.set_saved_unix_ms(now_unix_ms);
+  for (const ToldPart& part : parts) {
+    peer::v1::KeptPart& kept = *changes.add_parts() = WithoutRecords(part);
+    if (part.snapshot != nullptr) *kept.mutable_update() = UnsavedRecordsOf(part);
+  }
+  return changes.SerializeAsString();
+}
+
+absl::StatusOr<std::vector<peer::v1::KeptPart>> DecodeKeptParts(
+    Octets image, const std::vector<std::string>& changes) {
+  std::vector<peer::v1::KeptPart> updates;
+  RETURN_IF_ERROR(ReadImageFile(image, [&updates](std::string_view block) {
+    peer::v1::KeptPart& kept = updates.emplace_back();
+    if (!kept.ParseFromArray(block.data(), static_cast<int>(block.size()))) {
       return absl::DataLossError("a cached catalog entry cannot be read");
     }
+    peer::v1::WatchResponse response;
+    if (response.ParseFromString(std::exchange(*kept.mutable_response(), std::string())))
+      *kept.mutable_update() = AsUpdate(std::move(response));
     return absl::OkStatus();
   }));
-  return parts;
+  const uint32_t image_crc = Crc32(AsText(image));
+  int64_t saved_unix_ms = 0;
+  for (const std::string& bytes : changes) {
+    peer::v1::KeptChanges record;
+    if (!record.ParseFromString(bytes) || record.image_crc32() != image_crc) break;
+    saved_unix_ms = record.saved_unix_ms();
+    for (peer::v1::KeptPart& kept : *record.mutable_parts()) updates.push_back(std::move(kept));
+  }
+  return LatestUpdates(std::move(updates), saved_unix_ms);
 }
 
 peer::v1::PartUpdate AsUpdate(peer::v1::WatchResponse response) {

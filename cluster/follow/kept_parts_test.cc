@@ -29,23 +29,22 @@ TEST(KeptParts, AreReadAsTheyWereWritten) {
   EXPECT_EQ((*read)[0].datacenter(), "dc1");
   EXPECT_EQ((*read)[0].topic(), "sweb");
   EXPECT_EQ((*read)[0].fresh_unix_ms(), 1234);
-  peer::v1::WatchResponse web;
-  ASSERT_TRUE(web.ParseFromString((*read)[0].response()));
-  ASSERT_EQ(web.part().records_size(), 1);
-  EXPECT_EQ(web.part().records(0).node().services(0).service().name(), "web");
+  const catalog::v1::ImageChunk& web = (*read)[0].update().records();
+  ASSERT_EQ(web.records_size(), 1);
+  EXPECT_EQ(web.records(0).node().services(0).service().name(), "web");
   EXPECT_EQ((*read)[1].topic(), "Q");
 }
 
 TEST(KeptParts, NotesThatAnOctetWasChanged) {
   const auto snapshot = SnapshotWithWeb();
   std::string file = EncodeKeptParts({{"dc1", "sweb", 1, snapshot.get()}});
-  const std::string response = DecodeKeptParts(AsOctets(file))->at(0).response();
+  const std::string part = DecodeKeptParts(AsOctets(file))->at(0).SerializeAsString();
   for (size_t at = 0; at < file.size(); ++at) {
     file[at] = static_cast<char>(file[at] ^ 1);
     const auto read = DecodeKeptParts(AsOctets(file));
     // Padding means nothing; everything else is noticed.
     if (read.ok()) {
-      EXPECT_EQ(read->at(0).response(), response);
+      EXPECT_EQ(read->at(0).SerializeAsString(), part);
     }
     file[at] = static_cast<char>(file[at] ^ 1);
   }

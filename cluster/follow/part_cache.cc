@@ -4,15 +4,12 @@
 #include <numeric>
 #include <utility>
 
-#include "base/disk_writer.h"
 #include "base/log.h"
 #include "base/memory_budget.h"
 #include "base/status_macros.h"
 #include "base/store_later.h"
 #include "base/times.h"
-#include "base/utf8.h"
 #include "cluster/follow/freshness_limits.h"
-#include "cluster/follow/kept_parts.h"
 #include "cluster/follow/leader_probe.h"
 #include "cluster/follow/server_choice.h"
 #include "cluster/follow/server_connection.h"
@@ -37,7 +34,6 @@ constexpr uint64_t kDirectMs = 60'000;
 constexpr size_t kEarlyMax = 64;
 // The memory of a part without records, and of a record beyond twice its encoded size.
 constexpr size_t kCachedPartBytes = 1400, kCachedRecordBytes = 768;
-constexpr size_t kKeptOctetsMax = size_t{1} << 30;
 // For so long without a word from a datacenter nothing is called stale: another of its servers is
 // found in less.
 const auto kMoveMs = static_cast<uint64_t>(absl::ToInt64Milliseconds(kFindServer));
@@ -48,9 +44,6 @@ absl::StatusOr<std::unique_ptr<PartCache>> PartCache::Start(PartCacheOptions opt
                                                             PathFinder& paths, const Clock& clock) {
   RETURN_IF_ERROR(CheckPeerTls(options.tls));
   std::unique_ptr<PartCache> catalog(new PartCache(std::move(options), paths, clock));
-  catalog->kept_file_ = {catalog->options_.data_dir,
-                         "replica/parts",
-                         {.bytes_max = kKeptOctetsMax, .repairable = false}};
   catalog->loop_.PostAndWait([&] {
     catalog->LoadKept();
     catalog->ticker_ = std::make_unique<LoopTimer>(catalog->loop_.uv());
@@ -94,8 +87,8 @@ void PartCache::Stop() {
   // Its calls need the loop to end.
   calls_.Stop();
   http_.Stop();
-  loop_.PostAndWait([this] { Keep(true); });
-  encoder_.Stop();
+  loop_.PostAndWait([this] { saver_.SaveAtStop(NowMs()); });
+  saver_.FinishEncoding();
   loop_.PostAndWait([this] {
     published_.Publish(std::make_unique<registry::RemoteCatalogs>());
     for (auto& [name, of] : datacenters_) of.feed->Advance(nullptr);
@@ -170,7 +163,7 @@ PartCache::Part& PartCache::Add(const std::string& datacenter, const registry::T
       of.translated = std::make_unique<registry::PartialCatalog>(datacenter, true);
     of.feed = relay_.FeedOf(datacenter);
     of.uses = std::make_shared<const registry::PartUses>();
-    MakeSnapshots(of);
+    MakeSnapshots(datacenter, of);
   }
   const auto [at, is_new] = of.parts.try_emplace(topic);
   Part& part = at->second;
@@ -181,9 +174,10 @@ PartCache::Part& PartCache::Add(const std::string& datacenter, const registry::T
   return part;
 }
 
-void PartCache::MakeSnapshots(Datacenter& of) {
+void PartCache::MakeSnapshots(const std::string& datacenter, Datacenter& of) {
   std::shared_ptr<const registry::Snapshot> next = of.catalog->MakeSnapshot();
   of.feed->Advance(next.get());
+  if (of.original != nullptr) saver_.NoteChanges(datacenter, *of.original, *next);
   of.original = std::move(next);
   of.snapshot = of.original;
   if (of.translated != nullptr) of.snapshot = of.translated->MakeSnapshot();
@@ -205,7 +199,7 @@ PartCache::Parts::iterator PartCache::LetGo(const std::string& datacenter, Datac
   of.feed->SetStanding(topic, std::nullopt);
   of.catalog->Remove(topic);
   if (of.translated != nullptr) of.translated->Remove(topic);
-  MakeSnapshots(of);
+  MakeSnapshots(datacenter, of);
   auto uses = std::make_shared<registry::PartUses>(*of.uses);
   uses->Erase(topic);
   of.uses = std::move(uses);
@@ -217,7 +211,7 @@ PartCache::Parts::iterator PartCache::LetGo(const std::string& datacenter, Datac
   }
   counters_.parts = --part_count_;
   of.feed->Wake();
-  unkept_ = true;
+  saver_.NoteChange();
   return of.parts.erase(at);
 }
 
@@ -324,7 +318,6 @@ void PartCache::OnUpdate(const PartLinks::Key& key, const peer::v1::PartUpdate& 
   }
   // A neighbor's records must not pass for direct ones even for a moment.
   if (part.there && part.path.by_neighbour && part.heard_ms == 0) TellStanding(topic, of, part);
-  const std::shared_ptr<const registry::Snapshot> before = of.original;
   Take(datacenter, topic, of, part, update);
   if (update.more()) {
     part.opened_ms = NowMs();  // The path works, however long the whole takes.
@@ -340,8 +333,7 @@ void PartCache::OnUpdate(const PartLinks::Key& key, const peer::v1::PartUpdate& 
   Publish();
   for (const Waiter& waiter : std::exchange(part.waiters, {})) waiter.done(absl::OkStatus());
   TellStanding(topic, of, part);
-  if (kept_file_.is_stored() && LosesAclRecords(before->acl(), of.original->acl()))
-    SaveRevocation();
+  if (saver_.has_revocation()) saver_.SaveIfDue(NowMs());
   if (begins && part.always && !part.stale) caught_up_.Emit();
 }
 
@@ -353,9 +345,9 @@ void PartCache::Take(const std::string& datacenter, const registry::Topic& topic
                topic.text(), left_out);
   }
   if (of.translated != nullptr) of.translated->Update(topic, update);
-  MakeSnapshots(of);
+  MakeSnapshots(datacenter, of);
   if (options_.own && datacenter == options_.datacenter) PublishOwn(of);
-  unkept_ = true;
+  saver_.NoteChange();
   if (!update.more() && !std::exchange(part.there, true)) {
     auto uses = std::make_shared<registry::PartUses>(*of.uses);
     uses->Set(topic, part.use);
@@ -504,7 +496,7 @@ void PartCache::SetFreshness(const std::string& datacenter, const registry::Topi
   }
   part.use->freshness.store(freshness, std::memory_order_relaxed);
   // Saves when it was last current.
-  if (before == Freshness::kFresh && freshness != before) unkept_ = true;
+  if (before == Freshness::kFresh && freshness != before) saver_.NoteChange();
   // That it is as new as it gets again, a response of a server has said, which is told as it is.
   const bool aged = before == Freshness::kFresh || now - part.told_ms >= kTellAgeMs;
   if (freshness != Freshness::kFresh && aged) TellStanding(topic, of, part);
@@ -610,7 +602,7 @@ void PartCache::Tick() {
   while (part_octets_ > options_.octets_max && LetOldestGo()) changed = true;
   EvictIfShortOfMemory();
   if (changed) Publish();
-  Keep(false);
+  saver_.SaveIfDue(now);
   // A client agent without entries only follows the list of datacenters, which it gets once a
   // second.
   const bool is_idle = part_count_ == 0 && complete_ && !options_.connect_early;
@@ -691,7 +683,7 @@ void PartCache::ApplyLocally(catalog::v1::Command command) {
     for (const registry::Topic& topic : options_.own_always) {
       if (topic.kind() == registry::Topic::Kind::kWholeNode) of.parts.at(topic).needs_whole = true;
     }
-    MakeSnapshots(of);
+    MakeSnapshots(options_.datacenter, of);
     PublishOwn(of);
   });
 }
@@ -703,17 +695,9 @@ void PartCache::AfterLocalChanges(const std::function<void()>& then) {
 // The copy on disk --------------------------------------------------------------------------------
 
 void PartCache::LoadKept() {
-  const absl::StatusOr<std::string> file = kept_file_.Read();
-  if (!absl::IsNotFound(file.status())) {
-    const auto kept = file.ok() ? DecodeKeptParts(AsOctets(*file)) : file.status();
-    if (!kept.ok()) {
-      PHAROS_LOG(kWarn, "agent.remote", "Ignoring the cached catalog entries in %s: %s",
-                 kept_file_.path(), std::string(kept.status().message()));
-    } else {
-      for (const peer::v1::KeptPart& each : *kept) TakeKept(each);
-      PHAROS_LOG(kInfo, "agent.remote", "Loaded cached catalog entries: count=%d", part_count_);
-    }
-  }
+  for (const peer::v1::KeptPart& each : saver_.Load()) TakeKept(each);
+  if (part_count_ > 0)
+    PHAROS_LOG(kInfo, "agent.remote", "Loaded cached catalog entries: count=%d", part_count_);
   for (const registry::Topic& topic : options_.own_always) {
     Datacenter& of = datacenters_[options_.datacenter];
     const auto found = of.parts.find(topic);
@@ -726,71 +710,37 @@ void PartCache::LoadKept() {
   // Those that parts were kept of are known from before.
   for (const auto& [name, of] : datacenters_) known_.emplace_back(name, 0);
   UpdateKnown();
-  unkept_ = false;
   Publish();
 }
 
 // Until a server is heard, nobody can say what has changed since.
 void PartCache::TakeKept(const peer::v1::KeptPart& kept) {
-  peer::v1::WatchResponse response;
-  const bool own = kept.datacenter() == options_.datacenter;
-  if (own != (own && options_.own) || part_count_ >= options_.parts_max ||
-      !response.ParseFromString(kept.response())) {
-    return;
-  }
+  const std::string& datacenter = kept.datacenter();
+  if (datacenter == options_.datacenter && !options_.own) return;
   const registry::Topic topic(kept.topic());
-  Part& part = Add(kept.datacenter(), topic);
+  if (!datacenters_.contains(datacenter) || !datacenters_[datacenter].parts.contains(topic)) {
+    if (!kept.update().first() || part_count_ >= options_.parts_max) return;
+    Add(datacenter, topic);
+  }
+  Datacenter& of = datacenters_[datacenter];
+  Part& part = of.parts.at(topic);
   part.stale = true;
   part.age_ms = std::max<int64_t>(1, absl::ToUnixMillis(clock_.Now()) - kept.fresh_unix_ms());
   part.since_ms = NowMs();
-  Take(kept.datacenter(), topic, datacenters_[kept.datacenter()], part,
-       AsUpdate(std::move(response)));
+  Take(datacenter, topic, of, part, kept.update());
 }
 
-// Each save writes the whole cache, so a stream of logouts must not cause one each.
-void PartCache::SaveRevocation() {
-  constexpr uint64_t kBurst = 10;
-  const uint64_t now = NowMs();
-  if (revocations_paid_ms_ > now + (kBurst - 1) * kKeepMs) return;
-  revocations_paid_ms_ = std::max(revocations_paid_ms_, now) + kKeepMs;
-  Keep(true);
-}
-
-void PartCache::Keep(bool at_once) {
-  if (!kept_file_.is_stored() || (part_count_ == 0 && !unkept_)) return;
-  const uint64_t now = NowMs();
-  // After a crash, parts count as being as old as the file. A short `max_stale` would notice.
-  const uint64_t stamp_ms =
-      std::clamp<uint64_t>(absl::ToInt64Milliseconds(options_.max_stale / 10), kKeepMs, kStampMs);
-  if (!at_once && now - kept_ms_ < (unkept_ ? kKeepMs : stamp_ms)) return;
-  std::vector<ToldPart> parts;
-  const int64_t now_unix_ms = absl::ToUnixMillis(clock_.Now());
-  auto& snapshots = saving_.emplace_back();
+std::vector<PartSaver::Part> PartCache::ListParts() const {
+  std::vector<PartSaver::Part> parts;
   for (const auto& [name, of] : datacenters_) {
-    snapshots.push_back(of.original);
     for (const auto& [topic, part] : of.parts) {
-      // A topic that is not UTF-8 would make the whole file unreadable.
-      if (!part.there || !IsUtf8(topic.text())) continue;
-      parts.push_back({name, topic.text(), now_unix_ms - AgeMs(part, now), of.original.get()});
+      if (!part.there) continue;
+      parts.push_back({{name, topic}, of.original, std::nullopt});
+      if (part.since_ms != 0)
+        parts.back().stale_since_ms = static_cast<int64_t>(part.since_ms) - part.age_ms;
     }
   }
-  unkept_ = false;
-  kept_ms_ = now;
-  const auto done = [this, mailbox = mailbox_](const absl::Status& kept) {
-    LoopMailbox::Post(mailbox, [this, kept] {
-      ++(kept.ok() ? counters_.kept : counters_.keep_failures);
-      if (!kept.ok()) unkept_ = true;
-    });
-  };
-  encoder_.Post([this, parts = std::move(parts), done] {
-    const auto bytes = std::make_shared<const std::string>(EncodeKeptParts(parts));
-    loop_.Post([this] { saving_.pop_front(); });
-    DiskWriter::Shared().Write({.path = kept_file_.path(),
-                                .run = [file = kept_file_, bytes] { return file.Write(*bytes); },
-                                .bytes = bytes->size(),
-                                .done = done,
-                                .fault = Fault(FaultKind::kNotSaved, "cached catalog entries")});
-  });
+  return parts;
 }
 
 // Who passes it on --------------------------------------------------------------------------------

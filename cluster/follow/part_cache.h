@@ -7,7 +7,6 @@
 #include <atomic>
 #include <cstdint>
 #include <functional>
-#include <list>
 #include <map>
 #include <memory>
 #include <optional>
@@ -17,17 +16,16 @@
 #include "absl/status/statusor.h"
 #include "absl/time/time.h"
 #include "base/clock.h"
-#include "base/data_file.h"
 #include "base/loop.h"
 #include "base/loop_mailbox.h"
 #include "base/mutex.h"
 #include "base/published.h"
 #include "base/subscription.h"
 #include "base/timeout_factor.h"
-#include "base/work_queue.h"
 #include "cluster/follow/http_relay.h"
 #include "cluster/follow/part_links.h"
 #include "cluster/follow/part_relay.h"
+#include "cluster/follow/part_saver.h"
 #include "cluster/follow/path_finder.h"
 #include "cluster/follow/server_connections.h"
 #include "cluster/peer/byte_limits.h"
@@ -79,10 +77,6 @@ class PartCache {
  public:
   // How often those who watch what is stale are told how old it is.
   static constexpr uint64_t kTellAgeMs = 30'000;
-  // How often what is kept on disk is written at most, and at least while it may be believed.
-  // A change is on disk within 10 s, which includes the write.
-  static constexpr uint64_t kKeepMs = 9'000;
-  static constexpr uint64_t kStampMs = 3'600'000;
 
   // `paths` and `clock` are borrowed. What was kept on disk is there from the beginning.
   static absl::StatusOr<std::unique_ptr<PartCache>> Start(PartCacheOptions options,
@@ -210,8 +204,7 @@ class PartCache {
 
   void LoadKept();
   void TakeKept(const peer::v1::KeptPart& kept);
-  void Keep(bool at_once);
-  void SaveRevocation();
+  std::vector<PartSaver::Part> ListParts() const;
   static int64_t AgeMs(const Part& part, uint64_t now);
   void Tick();
   // Notes which datacenters there are; true if that has changed.
@@ -224,7 +217,7 @@ class PartCache {
   void Take(const std::string& datacenter, const registry::Topic& topic, Datacenter& of, Part& part,
             const peer::v1::PartUpdate& update);
   // After a change of its catalogs.
-  void MakeSnapshots(Datacenter& of);
+  void MakeSnapshots(const std::string& datacenter, Datacenter& of);
   Parts::iterator LetGo(const std::string& datacenter, Datacenter& of, Parts::iterator part);
   // The part that was used longest ago, of those that nobody needs and that `may_go`; false: there
   // is none.
@@ -276,14 +269,7 @@ class PartCache {
   Signal<> caught_up_, datacenters_changed_;
   std::map<std::string, Datacenter> datacenters_;
   UseOrder use_order_;
-  uint64_t revocations_paid_ms_ = 0;  // When the rate limit of SaveRevocation is fully restored.
   size_t part_count_ = 0, part_octets_ = 0;
-  bool unkept_ = false;  // Something has changed since it was last written.
-  uint64_t kept_ms_ = 0;
-  DataFile kept_file_;
-  // The snapshots that `encoder_` borrows, for each save. Only the loop may free them.
-  std::list<std::vector<std::shared_ptr<const registry::Snapshot>>> saving_;
-  WorkQueue encoder_;
   bool closing_ = false;
   // Datacenters, the nearest first, and since when nobody has told of them; 0: somebody does.
   std::vector<std::pair<std::string, uint64_t>> known_;
@@ -293,6 +279,8 @@ class PartCache {
   std::unique_ptr<LoopTimer> ticker_;
   Loop loop_{"remote"};
   const std::shared_ptr<LoopMailbox> mailbox_ = std::make_shared<LoopMailbox>(loop_);
+  PartSaver saver_{{options_.data_dir, options_.max_stale, clock_, mailbox_,
+                    [this] { return ListParts(); }, counters_.kept, counters_.keep_failures}};
   SharedHttpRelay http_{loop_,
                         {paths_, servers_, options_.tls, options_.datacenter, options_.hold,
                          counters_.http, counters_.http_bytes}};

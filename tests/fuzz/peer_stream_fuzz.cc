@@ -5,8 +5,10 @@
 #include <cstddef>
 #include <cstdint>
 #include <iterator>
+#include <string>
 
 #include "base/check.h"
+#include "base/crc32.h"
 #include "base/octets.h"
 #include "cluster/follow/catalog_follower.h"
 #include "cluster/follow/kept_parts.h"
@@ -21,6 +23,10 @@ extern "C" int LLVMFuzzerTestOneInput(const uint8_t* data, size_t size) {
   pharos::cluster::CatalogFollower follower("dc1", "node");
   pharos::registry::PartialCatalog plain("dc2", false), translated("dc2", true);
   (void)pharos::cluster::DecodeKeptParts(pharos::Octets(data, size));
+  const std::string no_parts = pharos::cluster::EncodeKeptParts({});
+  const std::string changes = pharos::cluster::EncodeKeptChanges(pharos::Crc32(no_parts), 1, {}) +
+                              std::string(pharos::AsText({data, size}));
+  CHECK(pharos::cluster::DecodeKeptParts(pharos::AsOctets(no_parts), {changes}).ok());
   while (size >= 3) {
     const uint8_t kind = data[0];
     const size_t length = std::min<size_t>(LoadU16(data + 1), size - 3);
