@@ -5,6 +5,7 @@ fuzz_targets = {
   'acl_rules': 'agent',
   'address_template': 'agent',
   'catalog_image': 'cluster',
+  'check_reply': 'agent',
   'command': 'registry',
   'config_json': 'agent',
   'consul_file': 'agent',
