@@ -3,7 +3,6 @@
 #include <cerrno>
 #include <utility>
 
-#include "absl/strings/str_format.h"
 #include "base/fault.h"
 #include "base/log.h"
 #include "base/poll_readable.h"
@@ -14,11 +13,6 @@ namespace {
 constexpr absl::Duration kRetryDelay = absl::Milliseconds(200);
 // Connections in one turn of the loop, so that its other work is not held up.
 constexpr int kAcceptedAtOnceMax = 1024;
-
-absl::Status ListenError(const std::string& name, int error) {
-  return absl::UnavailableError(
-      absl::StrFormat("cannot listen on %s: %s", name, uv_strerror(uv_translate_sys_error(error))));
-}
 
 }  // namespace
 

@@ -13,19 +13,17 @@
 namespace pharos {
 namespace {
 
-absl::Status ListenError(Transport transport, const SocketAddress& address, int error) {
-  std::string reason = std::generic_category().message(error);
-  if (!reason.empty()) reason[0] = absl::ascii_tolower(static_cast<unsigned char>(reason[0]));
-  return absl::UnavailableError(absl::StrFormat("cannot listen on %s %s: %s",
-                                                transport == Transport::kUdp ? "udp" : "tcp",
-                                                address.ToString(), reason));
-}
-
 bool SetOption(int fd, int level, int option, int value) {
   return setsockopt(fd, level, option, &value, sizeof value) == 0;
 }
 
 }  // namespace
+
+absl::Status ListenError(const std::string& listener, int error) {
+  std::string reason = std::generic_category().message(error);
+  if (!reason.empty()) reason[0] = absl::ascii_tolower(static_cast<unsigned char>(reason[0]));
+  return absl::UnavailableError(absl::StrFormat("cannot listen on %s: %s", listener, reason));
+}
 
 Socket::~Socket() {
   if (fd_ >= 0) close(fd_);
@@ -47,8 +45,9 @@ absl::StatusOr<Socket> OpenListeningSocket(Transport transport, const SocketAddr
   sockaddr_storage storage;
   const socklen_t size = address.ToSockaddr(storage);
   ok = ok && bind(opened.fd(), reinterpret_cast<const sockaddr*>(&storage), size) == 0;
-  if (!ok) return ListenError(transport, address, errno);
-  return opened;
+  if (ok) return opened;
+  const int error = errno;
+  return ListenError((type == SOCK_DGRAM ? "udp " : "tcp ") + address.ToString(), error);
 }
 
 SocketAddress BoundAddress(const Socket& socket) {

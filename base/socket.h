@@ -2,6 +2,7 @@
 #pragma once
 
 #include <cstdint>
+#include <string>
 #include <utility>
 
 #include "absl/status/status.h"
@@ -34,6 +35,9 @@ class Socket {
  private:
   int fd_;
 };
+
+// `error` is an errno.
+absl::Status ListenError(const std::string& listener, int error);
 
 // A socket bound to `address`, non-blocking; for TCP not yet listening. `shared`: several threads
 // bind the same address and the kernel spreads queries over them (SO_REUSEPORT). IPv6 sockets take

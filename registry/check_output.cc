@@ -81,8 +81,8 @@ std::string CauseOf(std::string_view output) {
 }
 
 std::string DescribeFailure(const HealthCheck& check) {
-  const bool of_node = check.id == "_node_maintenance";
-  if (of_node || check.id.starts_with("_service_maintenance:")) {
+  if (IsMaintenance(check)) {
+    const bool of_node = check.id == "_node_maintenance";
     const std::string& reason = check.notes;
     return absl::StrFormat("the %s is in maintenance: %s", of_node ? "node" : "service", reason);
   }

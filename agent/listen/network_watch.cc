@@ -6,7 +6,7 @@
 
 #include <utility>
 
-#include "base/check.h"
+#include "base/poll_readable.h"
 
 namespace pharos::agent {
 namespace {
@@ -43,9 +43,7 @@ void NetworkWatch::Subscribe() {
   const int on = 1;
   if (setsockopt(fd, SOL_NETLINK, NETLINK_NO_ENOBUFS, &on, sizeof on) != 0) return;
   poll_.Init(this, uv_poll_init, loop_.uv(), fd);
-  CHECK(uv_poll_start(poll_.get(), UV_READABLE, [](uv_poll_t* poll, int, int) {
-          static_cast<NetworkWatch*>(poll->data)->OnNotification();
-        }) == 0);
+  PollReadable<NetworkWatch, &NetworkWatch::OnNotification>(poll_.get());
 }
 
 void NetworkWatch::OnNotification() {

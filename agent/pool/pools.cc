@@ -469,18 +469,19 @@ void Pools::CheckAddress(const Events& events) {
     ++members;
     if (!IsServer(member)) continue;
     ++servers;
-    if (lan_->was_reached_by(name) || lan_->was_reached_by_unknown()) ++confirmations;
+    if (lan_->was_reached_by(name)) ++confirmations;
   }
+  const int counted = lan_->was_reached_by_unknown() ? servers : confirmations;
   const bool is_silent = address_check_.Next({.has_received = has_received,
                                               .servers = servers,
-                                              .confirmations = confirmations,
+                                              .confirmations = counted,
                                               .has_server = events.has_server(),
                                               .has_third_member = members > 2,
                                               .has_other_key = lan_->has_met_other_key()});
   if (is_silent) {
     TestAddress(/*at_servers=*/true, /*also_tcp=*/true);
     TestAddress(/*at_servers=*/false, /*also_tcp=*/false);
-  } else {
+  } else if (confirmations < servers) {
     ConfirmAddress();
   }
   if (address_check_.should_exchange_state()) {

@@ -74,31 +74,35 @@ std::string Describe(const Instance& instance, std::string_view port_name) {
 }
 
 // The checks of the instance, or of its node, that do not pass.
-std::string FailingChecks(const registry::Snapshot& snapshot, const Instance& instance) {
+// The checks of its node, and then its own.
+std::vector<const registry::HealthCheck*> ChecksThatApply(const registry::Snapshot& snapshot,
+                                                          const Instance& instance) {
   const auto* node = snapshot.FindNode(registry::LowerCase(instance.node->name));
   if (node == nullptr) return {};
-  std::vector<std::string> failing;
+  std::vector<const registry::HealthCheck*> checks;
   for (const std::string_view service_id : {std::string_view(), instance.service->id.view()}) {
-    for (const registry::HealthCheck* check : node->ChecksOf(service_id)) {
-      if (check->status == registry::Health::kPassing) continue;
+    for (const registry::HealthCheck* check : node->ChecksOf(service_id)) checks.push_back(check);
+  }
+  return checks;
+}
+
+std::string FailingChecks(const registry::Snapshot& snapshot, const Instance& instance) {
+  std::vector<std::string> failing;
+  for (const registry::HealthCheck* check : ChecksThatApply(snapshot, instance)) {
+    if (check->status != registry::Health::kPassing)
       failing.push_back(registry::DescribeFailure(*check));
-    }
   }
   return absl::StrJoin(failing, "; ");
 }
 
 // Names the checks that have a definition, which only the catalog's API stores.
 std::string DescribeUnrunChecks(const registry::Snapshot& snapshot, const Instance& instance) {
-  const auto* node = snapshot.FindNode(registry::LowerCase(instance.node->name));
-  if (node == nullptr) return {};
   std::string text;
-  for (const std::string_view service_id : {std::string_view(), instance.service->id.view()}) {
-    for (const registry::HealthCheck* check : node->ChecksOf(service_id)) {
-      if (check->definition.get().empty() || check->type.empty() || check->type == "session")
-        continue;
-      absl::StrAppendFormat(
-          &text, "; check \"%s\" was registered in the catalog, so no agent runs it", check->id);
-    }
+  for (const registry::HealthCheck* check : ChecksThatApply(snapshot, instance)) {
+    if (check->definition.get().empty() || check->type.empty() || check->type == "session")
+      continue;
+    absl::StrAppendFormat(
+        &text, "; check \"%s\" was registered in the catalog, so no agent runs it", check->id);
   }
   return text;
 }

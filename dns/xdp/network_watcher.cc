@@ -3,6 +3,7 @@
 #include <utility>
 
 #include "base/check.h"
+#include "base/poll_readable.h"
 
 namespace pharos::dns {
 
@@ -12,17 +13,10 @@ NetworkWatcher::NetworkWatcher(uv_loop_t* loop, Netlink& netlink,
   for (const int descriptor : netlink.ChangesDescriptors()) {
     const auto init = [&](uv_poll_t* poll) { return uv_poll_init(loop, poll, descriptor); };
     CHECK(polls_.emplace_back().Open(this, init) == 0);
-    Wait(polls_.back().get());
+    PollReadable<NetworkWatcher, &NetworkWatcher::Read>(polls_.back().get());
   }
 }
 
-void NetworkWatcher::Wait(uv_poll_t* socket) {
-  CHECK(uv_poll_start(socket, UV_READABLE, [](uv_poll_t* poll, int error, int) {
-          const NetworkWatcher& self = *static_cast<NetworkWatcher*>(poll->data);
-          self.on_changes_(self.netlink_.TakeChanges());
-          // An overflow of the socket is an error, after which libuv has stopped polling.
-          if (error != 0) Wait(poll);
-        }) == 0);
-}
+void NetworkWatcher::Read() { on_changes_(netlink_.TakeChanges()); }
 
 }  // namespace pharos::dns

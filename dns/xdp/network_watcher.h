@@ -18,7 +18,7 @@ class NetworkWatcher {
                  std::function<void(const NetworkChanges&)> on_changes);
 
  private:
-  static void Wait(uv_poll_t* socket);
+  void Read();
 
   Netlink& netlink_;
   const std::function<void(const NetworkChanges&)> on_changes_;
