@@ -71,20 +71,29 @@ class JsonWriter {
  private:
   void Begin(char open);
   void End(char close);
-  // What stands between this value and the one before it.
-  void Separate();
+  // Writes what stands between this value and the one before it. Returns as Reserve does.
+  char* Separate(size_t bytes);
   void NewLine();
-  // Before `bytes` are appended.
-  void MakeRoom(size_t bytes) {
-    if (text_.size() + bytes > room_) Draw(bytes);
+  // Appends the text in quotes, followed by `suffix`.
+  void Quote(std::string_view text, std::string_view suffix);
+  void AppendEscaping(std::string_view text);
+  void Append(std::string_view text);
+  template <typename Value>
+  void Number(Value value);
+  // The end of the text, behind which `bytes` may be written. The caller then adds to `size_`.
+  char* Reserve(size_t bytes) {
+    if (size_ + bytes > buffer_.size()) Grow(bytes);
+    return buffer_.data() + size_;
   }
+  void Grow(size_t bytes);
   void Draw(size_t bytes);
 
   bool indented_;
   bool first_ = true;       // Nothing was written into the innermost container yet.
   bool after_key_ = false;  // The next value belongs to a key.
   size_t depth_ = 0;
-  std::string text_;
+  std::string buffer_;
+  size_t size_ = 0;  // Of the text in `buffer_`.
   std::shared_ptr<MemoryShare> share_;
   size_t room_ = SIZE_MAX;
   size_t dropped_bytes_ = 0;

@@ -1,5 +1,6 @@
 #include "base/json_writer.h"
 
+#include "absl/strings/str_cat.h"
 #include "gtest/gtest.h"
 
 namespace pharos {
@@ -29,6 +30,18 @@ TEST(JsonWriter, EscapesStringsAsGoDoes) {
       {"DEL stays", "\x7F", "\"\x7F\""},
   };
   for (const auto& row : kRows) EXPECT_EQ(Quoted(row.text), row.want) << row.shows;
+}
+
+TEST(JsonWriter, EscapesEachByteAtEachPositionOfALongString) {
+  for (int byte = 0; byte < 256; ++byte) {
+    const std::string alone(1, static_cast<char>(byte));
+    const std::string quoted = Quoted(alone), escaped = quoted.substr(1, quoted.size() - 2);
+    for (size_t before = 0; before < 40; ++before) {
+      const std::string head(before, 'a'), tail(40 - before, 'z');
+      ASSERT_EQ(Quoted(absl::StrCat(head, alone, tail)), absl::StrCat("\"", head, escaped, tail, "\""))
+          << byte << " at " << before;
+    }
+  }
 }
 
 void WriteSample(JsonWriter& writer) {
