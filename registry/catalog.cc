@@ -298,6 +298,7 @@ void Catalog::Replace(uint64_t index, const NodeEntry* before,
   CountChecks(key, was, is);
   UpdateInstances(index, was, is);
   UpdateAddress(was.node.get(), after ? &after->node : nullptr);
+  head_.node_index_.Replace(was.node.get(), is.node.get());
   unpublished_.nodes.insert(key);
   if (before == nullptr) CountSuffixes(head_.node_suffixes_, key, 1);
   if (!after) CountSuffixes(head_.node_suffixes_, key, -1);

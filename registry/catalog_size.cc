@@ -16,7 +16,7 @@ namespace {
 
 // A pointer in a PersistentList, and what the list's first block takes besides its elements.
 constexpr uint64_t kListSlotBytes = 10, kListBytes = 24;
-constexpr uint64_t kAddressEntryBytes = 40;
+constexpr uint64_t kAddressEntryBytes = 40, kNodeIndexEntryBytes = 24;
 // An instance's part of ReadyRecords, with a node name of usual length.
 constexpr uint64_t kReadyInstanceBytes = 32;
 constexpr uint64_t kSelectionTreeBytes = 96;
@@ -276,6 +276,7 @@ uint64_t ServiceDifference(const ServiceEntry& before, const ServiceEntry& after
 uint64_t RecordBytes(const Node& node) {
   const Locality& locality = node.locality;
   return HeapBytes(sizeof(Node)) + HeapBytes(sizeof(NodeEntry)) + MapEntryBytes(node.name) +
+         kNodeIndexEntryBytes * (node.meta.size() + (node.id.empty() ? 0 : 1)) +
          kAddressEntryBytes + LongTextBytes(node.name) + LongTextBytes(node.id) +
          LongTextBytes(node.datacenter) + LongTextBytes(node.address) +
          LongTextBytes(node.meta_txt) + LongTextBytes(node.name_labels) + PairBytes(node.meta) +

@@ -18,6 +18,7 @@
 #include "registry/entry_table.h"
 #include "registry/identity.h"
 #include "registry/node_entry.h"
+#include "registry/node_index.h"
 #include "registry/prepared_query.h"
 #include "registry/service_entry.h"
 #include "registry/types.h"
@@ -69,6 +70,7 @@ class Snapshot {
   }
   // The nodes whose plain address it is, and the instances whose service address.
   AddressHolders FindAddress(const IpAddress& address) const { return addresses_.Find(address); }
+  const NodeIndex& node_index() const { return node_index_; }
   // The proxies that stand for a service in a mesh, and its native instances.
   const ServiceEntry* FindConnect(std::string_view lower_name) const;
   const EntryTable& entries() const { return entries_; }
@@ -216,6 +218,7 @@ class Snapshot {
   PersistentMap<std::string, uint32_t> tags_;
   // How many checks of each node are not passing.
   PersistentMap<std::string, uint32_t> failing_nodes_;
+  NodeIndex node_index_;
   std::array<uint64_t, 3> instance_counts_{}, check_counts_{};
   acl::State acl_;
   Identity identity_;

@@ -93,9 +93,24 @@ bool HasTags(const registry::Service& service, const std::vector<std::string>& w
   return std::ranges::all_of(wanted, [&](const std::string& tag) { return HasTag(service, tag); });
 }
 
+std::optional<registry::NodeIndex::Candidates> CandidateNodes(const registry::Snapshot& snapshot,
+                                                              const ReadScope& scope) {
+  if (scope.node_meta.empty() || !scope.access->SeesAll(acl::Resource::kNode)) return std::nullopt;
+  std::optional<registry::NodeIndex::Candidates> rarest;
+  for (const auto& [key, value] : scope.node_meta) {
+    const registry::NodeIndex::Candidates each = snapshot.node_index().WithMeta(key, value);
+    if (!rarest || each.size < rarest->size) rarest = each;
+  }
+  return rarest;
+}
+
 std::vector<const registry::NodeEntry*> NodesWith(const registry::Snapshot& snapshot,
                                                   const ReadScope& scope) {
-  return SortedNodesWith(scope, [&snapshot](auto visit) { snapshot.ForEachNode(visit); });
+  return SortedNodesWith(scope, [&](auto visit) {
+    const auto candidates = CandidateNodes(snapshot, scope);
+    if (!candidates) return snapshot.ForEachNode(visit);
+    for (const auto& each : candidates->entries) visit(EntryOf(snapshot, *each.node));
+  });
 }
 
 std::vector<const registry::NodeEntry*> FailingNodesWith(const registry::Snapshot& snapshot,
@@ -181,10 +196,8 @@ const registry::NodeEntry* FindNodeByNameOrId(const registry::Snapshot& snapshot
   const std::string lower = registry::LowerCase(name_or_id);
   const registry::NodeEntry* found = snapshot.FindNode(lower);
   if (found != nullptr || lower.size() != kUuidOctets) return found;
-  snapshot.ForEachNode([&](const registry::NodeEntry& entry) {
-    if (registry::CompareIgnoringCase(entry.node->id, lower) == 0) found = &entry;
-  });
-  return found;
+  const registry::Node* const node = snapshot.node_index().FindId(lower);
+  return node == nullptr ? nullptr : &EntryOf(snapshot, *node);
 }
 
 }  // namespace pharos::http

@@ -1,6 +1,7 @@
 // What the catalog's and health's reads share: which nodes and instances a request is about.
 #pragma once
 
+#include <optional>
 #include <string>
 #include <vector>
 
@@ -17,6 +18,10 @@ bool HasMeta(const registry::Node& node, const TextPairs& wanted);
 // Whether the instance has all the tags asked for, without regard to case.
 bool HasTags(const registry::Service& service, const std::vector<std::string>& wanted);
 
+// The nodes with the rarest pair of the metadata. Nothing if none is asked for, or if a node may be
+// hidden: the header about hidden results must not depend on what was asked.
+std::optional<registry::NodeIndex::Candidates> CandidateNodes(const registry::Snapshot& snapshot,
+                                                              const ReadScope& scope);
 // All nodes that have the metadata and may be seen, by name.
 std::vector<const registry::NodeEntry*> NodesWith(const registry::Snapshot& snapshot,
                                                   const ReadScope& scope);
