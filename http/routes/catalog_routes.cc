@@ -1,7 +1,5 @@
 // /v1/catalog: nodes and services as they are registered, whatever their health.
 
-#include <map>
-#include <set>
 #include <string>
 
 #include "base/status_macros.h"
@@ -12,6 +10,7 @@
 #include "http/json/catalog_write.h"
 #include "http/json/shapes.h"
 #include "http/routes/routes.h"
+#include "http/routes/service_list.h"
 #include "http/server/errors.h"
 #include "registry/records.h"
 
@@ -24,54 +23,28 @@ constexpr size_t kNodeIdOctets = 36;  // A UUID in text.
 
 absl::StatusOr<Reading> ReadNodes(Api& api, const ReadOptions& options) {
   ASSIGN_OR_RETURN(const auto filter, ParseReadFilter(options.filter, kNodeSchema));
-  return Reading{
-      .topics = {Topic::Nodes()},
-      .index = [](const Snapshot& snapshot) { return snapshot.nodes_index(); },
-      .write =
-          [&api, filter, near = options.near, scope = ReadScope(options)](const Snapshot& snapshot,
-                                                                          JsonWriter& json) {
-            std::vector<const registry::NodeEntry*> nodes = NodesWith(snapshot, scope);
-            api.context().DistancesFrom(near).Sort(
-                nodes, [](const auto* entry) -> const auto& { return *entry->node; });
-            json.BeginArray();
-            for (const registry::NodeEntry* entry : nodes) {
-              if (PassesFilter(filter, *entry->node)) WriteNode(*entry->node, json);
-            }
-            json.EndArray();
-            return absl::OkStatus();
-          },
-      .sharing = Sharing::kWhileSameIndex,
-      .cost = [](const Snapshot& snapshot) { return snapshot.node_count() * kWrittenRecordBytes; }};
-}
-
-// Every name with all tags that any of its instances has, of those that fit.
-std::map<std::string, std::set<std::string>> TagsByName(
-    const Snapshot& snapshot, const ReadScope& scope,
-    const ReadFilter<CatalogServiceView>& filter) {
-  std::map<std::string, std::set<std::string>> tags_by_name;
-  const registry::Node hidden_node{};
-  snapshot.ForEachService([&](const registry::ServiceEntry& entry) {
-    if (entry.is_large() && filter == nullptr && scope.node_meta.empty()) {
-      for (const registry::Spelling& spelling : entry.spellings) {
-        if (!scope.access->SeesService(spelling.name)) continue;
-        std::set<std::string>& tags = tags_by_name[spelling.name];
-        if (spelling.tag) tags.insert(*spelling.tag);
-      }
-      return;
-    }
-    for (const auto& instance : entry.instances) {
-      if (!scope.access->SeesService(instance->service->name.str())) continue;
-      // The service is listed without permission for its node, but filters must not see that.
-      const bool sees_node =
-          scope.access->May(acl::Resource::kNode, acl::Level::kRead, instance->node->name);
-      const registry::Node& node = sees_node ? *instance->node : hidden_node;
-      const CatalogServiceView view{&node, instance->service.get()};
-      if (!HasMeta(node, scope.node_meta) || !PassesFilter(filter, view)) continue;
-      std::set<std::string>& tags = tags_by_name[instance->service->name.str()];
-      tags.insert(instance->service->tags.begin(), instance->service->tags.end());
-    }
-  });
-  return tags_by_name;
+  return Reading{.topics = {Topic::Nodes()},
+                 .index = [](const Snapshot& snapshot) { return snapshot.nodes_index(); },
+                 .write =
+                     [&api, filter, near = options.near, scope = ReadScope(options)](
+                         const Snapshot& snapshot, JsonWriter& json) {
+                       std::vector<const registry::NodeEntry*> nodes = NodesWith(snapshot, scope);
+                       api.context().DistancesFrom(near).Sort(
+                           nodes, [](const auto* entry) -> const auto& { return *entry->node; });
+                       json.BeginArray();
+                       for (const registry::NodeEntry* entry : nodes) {
+                         if (PassesFilter(filter, *entry->node)) WriteNode(*entry->node, json);
+                       }
+                       json.EndArray();
+                       return absl::OkStatus();
+                     },
+                 .sharing = Sharing::kWhileSameIndex,
+                 .cost =
+                     [scope = ReadScope(options)](const Snapshot& snapshot) {
+                       const auto candidates = CandidateNodes(snapshot, scope);
+                       return (candidates ? candidates->size : snapshot.node_count()) *
+                              kWrittenRecordBytes;
+                     }};
 }
 
 absl::StatusOr<Reading> ReadServices(const Request&, const ReadOptions& options,
@@ -81,7 +54,9 @@ absl::StatusOr<Reading> ReadServices(const Request&, const ReadOptions& options,
   const bool by_node = !options.node_meta.empty() || filter != nullptr;
   Reading reading;
   reading.sharing = Sharing::kWhileSameIndex;
-  reading.cost = CostOfScan;
+  reading.cost = [scope = ReadScope(options)](const Snapshot& snapshot) {
+    return CostOfServiceList(snapshot, scope);
+  };
   reading.topics = {Topic::Services()};
   if (by_node) reading.topics.push_back(Topic::Nodes());
   reading.index = [by_node](const Snapshot& snapshot) {
@@ -89,11 +64,7 @@ absl::StatusOr<Reading> ReadServices(const Request&, const ReadOptions& options,
                    : snapshot.services_index();
   };
   reading.write = [filter, scope = ReadScope(options)](const Snapshot& snapshot, JsonWriter& json) {
-    json.BeginObject();
-    for (const auto& [name, tags] : TagsByName(snapshot, scope, filter)) {
-      json.StringsField(name, tags);
-    }
-    json.EndObject();
+    WriteServiceList(snapshot, scope, filter, json);
     return absl::OkStatus();
   };
   return reading;

@@ -1,8 +1,8 @@
 // /v1/internal/ui/services: Consul's summary of each service, which third-party consoles read.
 
 #include <algorithm>
+#include <array>
 #include <map>
-#include <set>
 #include <string>
 #include <string_view>
 #include <vector>
@@ -14,6 +14,7 @@
 #include "http/filter/record_schemas.h"
 #include "http/json/shapes.h"
 #include "http/routes/routes.h"
+#include "http/routes/text_set.h"
 #include "registry/records.h"
 
 namespace pharos::http {
@@ -22,51 +23,68 @@ namespace {
 // Borrows from the snapshot.
 struct ServiceSummary {
   std::string_view kind, datacenter;
-  std::multiset<std::string_view> nodes;  // One for each instance.
-  std::set<std::string_view> tags, sources;
-  std::set<const registry::HealthCheck*> checks;  // Instances on one node share its checks.
+  std::vector<std::string_view> nodes;  // One for each instance.
+  TextSet tags, sources;
+  std::array<uint64_t, 3> checks{};  // By Health.
 };
+
+// The instances of one node follow each other, and share its checks.
+void AddToSummary(const registry::NodeEntry& node, const registry::Service& service,
+                  ServiceSummary& summary) {
+  const auto count_checks = [&](std::string_view service_id) {
+    for (const registry::HealthCheck* check : node.ChecksOf(service_id))
+      ++summary.checks[static_cast<size_t>(check->status)];
+  };
+  const std::string_view name = node.node->name;
+  if (summary.nodes.empty() || summary.nodes.back() != name) count_checks("");
+  count_checks(service.id);
+  summary.kind = service.details->kind;
+  summary.datacenter = node.node->datacenter;
+  summary.nodes.push_back(name);
+  for (const std::string& tag : service.tags) summary.tags.Add(tag);
+  for (const auto& [key, value] : service.meta) {
+    if (key == "external-source" && !value.empty()) summary.sources.Add(value);
+  }
+}
 
 std::map<std::string_view, ServiceSummary> SummarizeServices(
     const registry::Snapshot& snapshot, const Access& access,
     const ReadFilter<HealthServiceView>& filter) {
   std::map<std::string_view, ServiceSummary> summaries;
+  auto last = summaries.end();
   snapshot.ForEachService([&](const registry::ServiceEntry& entry) {
     for (const auto& instance : entry.instances) {
       if (!access.Sees(*instance)) continue;
       const registry::Service& service = *instance->service;
-      const auto checks = ChecksOf(EntryOf(snapshot, *instance->node), service);
-      const std::vector<CheckView> views = ViewsOf(checks, *instance);
-      if (!PassesFilter(filter, HealthServiceView{instance->node.get(), &service, views})) continue;
-      ServiceSummary& summary = summaries[service.name];
-      summary.kind = service.details->kind;
-      summary.datacenter = instance->node->datacenter;
-      summary.nodes.emplace(instance->node->name);
-      summary.tags.insert(service.tags.begin(), service.tags.end());
-      summary.checks.insert(checks.begin(), checks.end());
-      for (const auto& [key, value] : service.meta) {
-        if (key == "external-source" && !value.empty()) summary.sources.emplace(value);
+      const registry::NodeEntry& node = EntryOf(snapshot, *instance->node);
+      if (filter != nullptr) {
+        const std::vector<CheckView> views = ViewsOf(ChecksOf(node, service), *instance);
+        if (!filter->Matches(HealthServiceView{instance->node.get(), &service, views})) continue;
       }
+      if (last == summaries.end() || last->first != service.name.view())
+        last = summaries.try_emplace(service.name.view()).first;
+      AddToSummary(node, service, last->second);
     }
   });
   return summaries;
 }
 
-void WriteServiceSummary(std::string_view name, const ServiceSummary& summary, JsonWriter& json) {
+void WriteServiceSummary(std::string_view name, ServiceSummary& summary, JsonWriter& json) {
   const auto count = [&summary](registry::Health status) {
-    return std::ranges::count(summary.checks, status, &registry::HealthCheck::status);
+    return summary.checks[static_cast<size_t>(status)];
   };
+  std::ranges::sort(summary.nodes);
   json.BeginObject();
   if (!summary.kind.empty()) json.Field("Kind", summary.kind);
   json.Field("Name", name);
   json.Field("Datacenter", summary.datacenter);
-  json.StringsField("Tags", summary.tags);
+  json.StringsField("Tags", summary.tags.Sorted());
   json.StringsField("Nodes", summary.nodes);
-  json.StringsField("ExternalSources", summary.sources);
+  json.StringsField("ExternalSources", summary.sources.Sorted());
   json.UintField("InstanceCount", summary.nodes.size());
-  json.IntField("ChecksPassing", count(registry::Health::kPassing));
-  json.IntField("ChecksWarning", count(registry::Health::kWarning));
-  json.IntField("ChecksCritical", count(registry::Health::kCritical));
+  json.UintField("ChecksPassing", count(registry::Health::kPassing));
+  json.UintField("ChecksWarning", count(registry::Health::kWarning));
+  json.UintField("ChecksCritical", count(registry::Health::kCritical));
   json.RawField("GatewayConfig", "{}");
   json.EndObject();
 }
@@ -80,7 +98,7 @@ absl::StatusOr<Reading> ReadServiceSummaries(const Request&, const ReadOptions& 
       .write =
           [filter, access = options.access](const registry::Snapshot& snapshot, JsonWriter& json) {
             json.BeginArray();
-            for (const auto& [name, summary] : SummarizeServices(snapshot, *access, filter))
+            for (auto& [name, summary] : SummarizeServices(snapshot, *access, filter))
               WriteServiceSummary(name, summary, json);
             json.EndArray();
             return absl::OkStatus();
