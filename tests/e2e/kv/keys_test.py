@@ -86,6 +86,17 @@ class Keys(unittest.TestCase):
             self.assertEqual(status, 1)
             self.assertRegex(error, "413.*too large")
 
+    def test_large_folders_are_listed_once_and_report_a_hidden_key(self):
+        names = [f"top/{folder}/{number:02}" for folder in "abc" for number in range(40)] + ["top/a", "top/a0", "top/b/"]
+        for first in range(0, len(names), 60):
+            must(self.client, "PUT", "txn", [{"KV": {"Verb": "set", "Key": name}} for name in names[first:first + 60]])
+        listed = ["top/a", "top/a/", "top/a0", "top/b/", "top/c/"]
+        for denial, expected, is_cut in (("", listed, None), ('key "top/b/39"', listed, "true"), ('key_prefix "top/c/"', listed[:-1], "true")):
+            rules = 'key_prefix "top/" { policy = "read" } ' + (denial and denial + ' { policy = "deny" }')
+            token = secured.make_token(self.server, rules, self.client)
+            _, found, headers = call(self.client, "GET", "kv/top/?keys&separator=/", token=token)
+            self.assertEqual((found, headers.get("X-Consul-Results-Filtered-By-ACLs")), (expected, is_cut), denial)
+
     def test_a_token_sees_and_deletes_only_its_keys(self):
         token = secured.make_token(self.server, 'key_prefix "app/" { policy = "write" } key "app/secret" { policy = "deny" }',
                                    self.client)
