@@ -205,7 +205,8 @@ void JsonWriter::String(std::string_view value) { Quote(value, ""); }
 template <typename Value>
 void JsonWriter::Number(Value value) {
   char* const digits = Separate(kNumberOctetsMax);
-  size_ += static_cast<size_t>(std::to_chars(digits, digits + kNumberOctetsMax, value).ptr - digits);
+  size_ +=
+      static_cast<size_t>(std::to_chars(digits, digits + kNumberOctetsMax, value).ptr - digits);
 }
 
 void JsonWriter::Int(int64_t value) { Number(value); }

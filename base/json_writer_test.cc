@@ -38,7 +38,8 @@ TEST(JsonWriter, EscapesEachByteAtEachPositionOfALongString) {
     const std::string quoted = Quoted(alone), escaped = quoted.substr(1, quoted.size() - 2);
     for (size_t before = 0; before < 40; ++before) {
       const std::string head(before, 'a'), tail(40 - before, 'z');
-      ASSERT_EQ(Quoted(absl::StrCat(head, alone, tail)), absl::StrCat("\"", head, escaped, tail, "\""))
+      ASSERT_EQ(Quoted(absl::StrCat(head, alone, tail)),
+                absl::StrCat("\"", head, escaped, tail, "\""))
           << byte << " at " << before;
     }
   }

@@ -11,11 +11,13 @@ import concurrent.futures
 import contextlib
 import dataclasses
 import functools
+import itertools
 import json
 import pathlib
 import re
 import subprocess
 import sys
+import uuid
 from collections.abc import Callable, Mapping
 
 ROOT = pathlib.Path(__file__).resolve().parent.parent
@@ -55,7 +57,7 @@ DNS_RULES = 'node_prefix "" { policy = "read" } service_prefix "" { policy = "re
 def registration(shape: str, i: int, status: str = "passing") -> Body:
     node, service = SHAPES[shape](i)
     name = f"{shape}-{i}"
-    return {"Node": f"node-{node}", "Address": address(node),
+    return {"Node": f"node-{node}", "ID": str(uuid.UUID(int=node + 1)), "Address": address(node), "NodeMeta": {"rack": f"r{node // 10}"},
             "Service": {"ID": name, "Service": shape, "Port": 80, **service},
             "Check": {"CheckID": name, "Name": "alive", "ServiceID": name, "Status": status}}
 
@@ -90,6 +92,7 @@ class Agent:
         self.api.call("PUT", "catalog/register", [registration(shape, i) for shape in SHAPES for i in range(size)])
         self.api.call("PUT", "agent/service/register", [local_service(i) for i in range(size)])
         self.api.call("POST", "query", [prepared_query(name) for name in QUERIES])
+        self.api.call("PUT", "txn", [[{"KV": {"Verb": "set", "Key": f"folder/{i}/{j}"}} for j in range(10)] for i in range(size)])
         self.failing: set[str] = set()
         self.socket = stack.enter_context(wire.udp(self.ports["dns"]))
         self.socket.settimeout(callgrind.WAIT_SECONDS)
@@ -177,6 +180,12 @@ def read(path: str, limit: float) -> Row:
     return Row(step, times=1, limit=limit, rounds=6)
 
 
+def uncached_read(path: str) -> Row:
+    """A parameter that the agent ignores makes each request miss the cache."""
+    numbers = itertools.count()
+    return Row(lambda agent: agent.api.call("GET", f"{path}n={next(numbers)}"), times=5, rounds=6)
+
+
 def change(step: Callable[[Agent], object], thread: str = "") -> Row:
     """The timers of all threads together cost as much as a change, so that needs many short rounds."""
     return Row(step, thread) if thread else Row(step, times=1, rounds=6)
@@ -202,6 +211,10 @@ MODES: list[tuple[Callable[[Agent], None], dict[str, Row]]] = [
         "lookup after a change, query filtered": Row(lambda agent: agent.toggle_and_ask("filtered.query.consul"),
                                                      "dns-0", 10),
         "read, one tag": read("health/service/own-tags?tag=pod-8.eu", CONSTANT),
+        "read, nodes of a rack": uncached_read("catalog/nodes?node-meta=rack:r1&"),
+        "read, services of a rack": uncached_read("catalog/services?node-meta=rack:r1&"),
+        "read, node by ID": uncached_read(f"catalog/node/{uuid.UUID(int=8)}?"),
+        "read, top folder of keys": uncached_read("kv/?keys&separator=/&"),
         "read, health of one node's instances": read("health/service/one-node", LINEAR),
     }),
     (lambda agent: agent.configure({"locality": "prefer"}), {
