@@ -153,9 +153,9 @@ void JsonWriter::NewLine() {
 
 void JsonWriter::AppendEscaping(std::string_view text) {
   // A writer that was refused would allocate room for all the rest again after each escape.
-  constexpr size_t kPieceBytes = 1024;
+  constexpr size_t kCopiedBytesMax = 1024;
   while (!text.empty()) {
-    const std::string_view piece = text.substr(0, kPieceBytes);
+    const std::string_view piece = text.substr(0, kCopiedBytesMax);
     const size_t plain = CopyPlainPrefix(piece, Reserve(piece.size()));
     size_ += plain;
     text.remove_prefix(plain);
