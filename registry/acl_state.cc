@@ -204,6 +204,27 @@ const std::vector<std::string>& State::deleted_digests() const {
   return deleted_digests_ == nullptr ? none : *deleted_digests_;
 }
 
+void State::ErasePolicy(const std::string& id) {
+  const PolicyRecord* const policy = FindIn(policies_, id);
+  if (policy == nullptr) return;
+  policies_by_name_.Erase(std::string(policy->definition.name()));
+  policies_.Erase(id);
+}
+
+void State::EraseRole(const std::string& id) {
+  const RoleRecord* const role = FindRole(id);
+  if (role == nullptr) return;
+  roles_by_name_.Erase(std::string(role->definition.name()));
+  roles_.Erase(id);
+}
+
+void State::EraseToken(const std::string& id) {
+  const TokenRecord* const token = FindToken(id);
+  if (token == nullptr) return;
+  tokens_by_digest_.Erase(std::string(token->definition.secret_digest()));
+  tokens_.Erase(id);
+}
+
 void State::PutPolicy(Ref<const PolicyRecord> policy) {
   const std::string id = policy->definition.id();
   if (const PolicyRecord* before = FindPolicy(id)) {
@@ -266,10 +287,7 @@ absl::Status State::Apply(uint64_t index, const v1::Change& change) {
       applied = SetRole(index, change.set_role());
       break;
     case v1::Change::kDeleteRole:
-      if (const RoleRecord* role = FindRole(change.delete_role().id())) {
-        roles_by_name_.Erase(std::string(role->definition.name()));
-        roles_.Erase(change.delete_role().id());
-      }
+      EraseRole(change.delete_role().id());
       break;
     case v1::Change::kSetToken:
       applied = SetToken(index, change.set_token());
@@ -349,10 +367,7 @@ absl::Status State::DeletePolicy(const std::string& id) {
     return absl::InvalidArgumentError(
         "Delete operation not permitted on the builtin global-read-only policy");
   }
-  if (const PolicyRecord* policy = FindPolicy(id)) {
-    policies_by_name_.Erase(std::string(policy->definition.name()));
-    policies_.Erase(id);
-  }
+  ErasePolicy(id);
   return absl::OkStatus();
 }
 
@@ -465,9 +480,8 @@ absl::Status State::DeleteToken(const std::string& id) {
       digests.push_back(token->definition.secret_digest());
       deleted_digests_ = std::make_shared<const std::vector<std::string>>(std::move(digests));
     }
-    tokens_by_digest_.Erase(std::string(token->definition.secret_digest()));
-    tokens_.Erase(id);
   }
+  EraseToken(id);
   return absl::OkStatus();
 }
 

@@ -103,6 +103,10 @@ class State {
   // As an image has them; DataLoss for a record that no state could have. A record that equals the
   // one in `former` is shared with it.
   absl::Status AddFromImage(const v1::ImageAcl& record, const State* former = nullptr);
+  // Each removes a record if it exists, without the checks of Apply.
+  void ErasePolicy(const std::string& id);
+  void EraseRole(const std::string& id);
+  void EraseToken(const std::string& id);
   // All of it changed at `index`.
   void MoveTo(uint64_t index);
 

@@ -194,34 +194,26 @@ void PartialCatalog::RemoveOfNode(const Topic& topic, Part& part, const PartKey&
   }
 }
 
-size_t PartialCatalog::ApplyAcls(Waiting changes, bool is_whole) {
-  const bool only_tokens = !is_whole && std::ranges::all_of(changes, [](const auto& each) {
-    return each.first.group == kTokenGroup && each.first.id != acl::kAnonymousTokenId;
-  });
-  acl::State state;
-  if (only_tokens) {
-    // Every login is such a change. For the others, the state is rebuilt.
-    if (changes.empty()) return 0;
-    state = catalog_.head().acl();
-    for (const auto& [key, record] : changes) {
-      acl::v1::Change deletion;
-      deletion.mutable_delete_token()->set_id(key.id);
-      state.Apply(++index_, deletion).IgnoreError();  // Only the anonymous token is refused.
-    }
-  } else {
-    if (!is_whole) {
-      const catalog::v1::ImageChunk had = WholePart(catalog_.head(), Topic::Acl());
-      for (const auto& record : had.records()) changes.try_emplace(KeyOfRecord(record), record);
-    }
+size_t PartialCatalog::ApplyAcls(const Waiting& changes, bool is_whole) {
+  if (changes.empty() && !is_whole) return 0;
+  const acl::State& former = catalog_.head().acl();
+  acl::State state = former;
+  if (is_whole) {
     // Gives the state an index even if it is empty: that tells readers that it has arrived.
     acl::v1::ImageAcl first;
     first.set_bootstrap_index(0);
     first.set_modify_index(1);
     state.AddFromImage(first).IgnoreError();  // Such a record is always accepted.
   }
+  // All are removed first, because a name may have moved from one record to another.
+  for (const auto& [key, record] : changes) {
+    if (key.group == kPolicyGroup) state.ErasePolicy(key.id);
+    if (key.group == kRoleGroup) state.EraseRole(key.id);
+    if (key.group == kTokenGroup) state.EraseToken(key.id);
+  }
   size_t left_out = 0;
   for (const auto& [key, record] : changes) {
-    if (record && !state.AddFromImage(record->acl()).ok()) ++left_out;
+    if (record && !state.AddFromImage(record->acl(), &former).ok()) ++left_out;
   }
   catalog_.ReplaceAcl(++index_, std::move(state));
   return left_out;
@@ -234,7 +226,7 @@ size_t PartialCatalog::ApplyWaiting(const Topic& topic, Part& part) {
   }
   for (const auto& [key, record] : changes)
     record ? Note(part, key, record->ByteSizeLong()) : Forget(part, key);
-  if (topic == Topic::Acl()) return ApplyAcls(std::move(changes), part.is_in_pass);
+  if (topic == Topic::Acl()) return ApplyAcls(changes, part.is_in_pass);
   // All are removed first, because a name may have moved from one query to another.
   for (const auto& [key, record] : changes) {
     catalog::v1::Command command;

@@ -65,7 +65,7 @@ class PartialCatalog {
   // Removes the service from the catalog, unless another part has it.
   void ReleaseService(Part& part, const PartKey& key);
   size_t ApplyWaiting(const Topic& topic, Part& part);
-  size_t ApplyAcls(Waiting changes, bool is_whole);
+  size_t ApplyAcls(const Waiting& changes, bool is_whole);
 
   const bool translate_;
   Catalog catalog_;

@@ -2,7 +2,9 @@
 
 #include <gtest/gtest.h>
 
+#include <set>
 #include <string>
+#include <utility>
 #include <vector>
 
 #include "absl/strings/str_cat.h"
@@ -128,6 +130,50 @@ TEST(PartialCatalog, HasTheIngressGatewaysThatItWasToldOfLast) {
   EXPECT_EQ(IngressGateways(*seen, "api"), (std::vector<std::string>{"edge"}));
   partial.Remove(Topic::Entries());
   EXPECT_TRUE(IngressGateways(*partial.MakeSnapshot(), "api").empty());
+}
+
+TEST(PartialCatalog, AChangeOfAclsTouchesOnlyItsRecords) {
+  PartialCatalog partial("dc1", false);
+  std::unique_ptr<const Snapshot> snapshot = partial.MakeSnapshot();
+  const auto changed_by = [&](const peer::v1::PartUpdate& update) {
+    EXPECT_EQ(partial.Update(Topic::Acl(), update), 0u);
+    const auto before = std::exchange(snapshot, partial.MakeSnapshot());
+    EXPECT_GT(snapshot->acl().index(), before->acl().index());
+    std::set<std::string> ids;
+    ForEachPartChange(*before, *snapshot, [&](const PartChange& each) { ids.insert(each.key.id); });
+    return ids;
+  };
+  const auto add_policy = [](peer::v1::PartUpdate& update, const char* id, const char* name) {
+    acl::v1::Policy& policy =
+        *update.mutable_records()->add_records()->mutable_acl()->mutable_policy();
+    policy.set_id(id);
+    policy.set_name(name);
+  };
+  peer::v1::PartUpdate whole, swap, removal;
+  whole.set_first(true);
+  add_policy(whole, "p1", "a");
+  add_policy(whole, "p2", "b");
+  acl::v1::Token& token = *whole.mutable_records()->add_records()->mutable_acl()->mutable_token();
+  token.set_accessor_id("t1");
+  token.set_secret_digest("digest");
+  using Ids = std::set<std::string>;
+  EXPECT_EQ(changed_by(whole), (Ids{"p1", "p2", "t1"}));
+  EXPECT_EQ(changed_by(whole), Ids());
+
+  add_policy(swap, "p1", "b");
+  add_policy(swap, "p2", "a");
+  EXPECT_EQ(changed_by(swap), (Ids{"p1", "p2"}));
+  EXPECT_EQ(snapshot->acl().FindPolicyByName("a"), snapshot->acl().FindPolicy("p2"));
+  EXPECT_EQ(snapshot->acl().FindPolicyByName("b"), snapshot->acl().FindPolicy("p1"));
+
+  peer::v1::PartUpdate::Key& removed = *removal.add_removed();
+  removed.set_group(kPolicyGroup);
+  removed.set_id("p1");
+  EXPECT_EQ(changed_by(removal), Ids{"p1"});
+  EXPECT_EQ(snapshot->acl().FindPolicyByName("b"), nullptr);
+  whole.clear_records();
+  EXPECT_EQ(changed_by(whole), (Ids{"p2", "t1"}));
+  EXPECT_EQ(snapshot->acl().FindTokenByDigest("digest"), nullptr);
 }
 
 TEST(PartialCatalog, TranslatesToWhatIsReachedFromOutside) {
