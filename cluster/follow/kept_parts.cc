@@ -10,6 +10,8 @@
 namespace pharos::cluster {
 namespace {
 
+constexpr uint32_t kVersionWithChanges = 4;
+
 peer::v1::KeptPart WithoutRecords(const ToldPart& part) {
   peer::v1::KeptPart kept;
   kept.set_datacenter(part.datacenter);
@@ -58,7 +60,7 @@ std::vector<peer::v1::KeptPart> LatestUpdates(std::vector<peer::v1::KeptPart> up
 
 }  // namespace
 
-std::string EncodeKeptParts(const std::vector<ToldPart>& parts) {
+std::string EncodeKeptParts(const std::vector<ToldPart>& parts, bool is_final) {
   std::vector<std::string> blocks;
   for (const ToldPart& part : parts) {
     peer::v1::KeptPart kept = WithoutRecords(part);
@@ -67,7 +69,7 @@ std::string EncodeKeptParts(const std::vector<ToldPart>& parts) {
     kept.set_response(response.SerializeAsString());
     blocks.push_back(kept.SerializeAsString());
   }
-  return MakeImageFile(blocks);
+  return MakeImageFile(blocks, is_final ? 1 : kVersionWithChanges);
 }
 
 std::string EncodeKeptChanges(uint32_t image_crc, int64_t now_unix_ms,

@@ -26,7 +26,8 @@ struct ToldPart {
   std::optional<std::set<registry::PartKey>> changed{};
 };
 
-std::string EncodeKeptParts(const std::vector<ToldPart>& parts);
+// Unless it `is_final`, changes may follow, so it gets a version that their readers alone accept.
+std::string EncodeKeptParts(const std::vector<ToldPart>& parts, bool is_final = true);
 // A record of changes that belongs to the image with that checksum.
 std::string EncodeKeptChanges(uint32_t image_crc, int64_t now_unix_ms,
                               const std::vector<ToldPart>& parts);

@@ -26,20 +26,17 @@ class PartSaver::Files {
   uint32_t image_crc() const { return image_crc_; }
   bool is_log_full() const { return log_bytes_ > std::max(image_bytes_.load(), kLogBytesMin); }
 
-  // Up to the first damaged record.
-  std::vector<std::string> ReadLog() const {
-    std::vector<std::string> records;
-    const std::shared_ptr<Blob> log = Blob::Open(log_path_).value_or(nullptr);
-    for (uint64_t offset = 0; log != nullptr && offset < std::min(log->size(), kBytesMax);) {
+  // Adds the records up to the first damaged one.
+  absl::Status ReadLog(std::vector<std::string>& records) const {
+    if (!Exists(log_path_)) return absl::OkStatus();
+    ASSIGN_OR_RETURN(const std::shared_ptr<Blob> log, Blob::Open(log_path_));
+    for (uint64_t offset = 0; offset < log->size();) {
       std::optional<std::string> record = ReadLogRecord(*log, offset);
-      if (!record) {
-        PHAROS_LOG(kWarn, "agent.remote", "Ignoring the damaged end of %s", log_path_);
-        break;
-      }
+      if (!record) return absl::DataLossError(log_path_ + " is damaged");
       offset += kLogRecordHeaderBytes + record->size();
       records.push_back(*std::move(record));
     }
-    return records;
+    return absl::OkStatus();
   }
 
   // A crash may leave the former log, whose records name the former image.
@@ -60,7 +57,7 @@ class PartSaver::Files {
   }
 
  private:
-  static constexpr uint64_t kBytesMax = uint64_t{1} << 30;
+  static constexpr size_t kBytesMax = size_t{1} << 30;
 
   const DataFile image_;
   const std::string log_path_;
@@ -74,11 +71,23 @@ PartSaver::PartSaver(Options options)
 std::vector<peer::v1::KeptPart> PartSaver::Load() const {
   const absl::StatusOr<std::string> image = files_->image().Read();
   if (absl::IsNotFound(image.status())) return {};
-  auto parts = image.ok() ? DecodeKeptParts(AsOctets(*image), files_->ReadLog()) : image.status();
-  if (parts.ok()) return *std::move(parts);
-  PHAROS_LOG(kWarn, "agent.remote", "Ignoring the cached catalog entries in %s: %s",
-             files_->image().path(), parts.status().message());
-  return {};
+  std::vector<std::string> changes;
+  const absl::Status log = files_->ReadLog(changes);
+  auto parts = image.ok() ? DecodeKeptParts(AsOctets(*image), changes) : image.status();
+  if (!parts.ok()) {
+    PHAROS_LOG(kWarn, "agent.remote", "Ignoring the cached catalog entries in %s: %s",
+               files_->image().path(), parts.status().message());
+    return {};
+  }
+  if (!log.ok()) {
+    PHAROS_LOG(kWarn, "agent.remote",
+               "Ignoring the stored ACLs, and some changes of the cached catalog entries: %s",
+               log.message());
+    std::erase_if(*parts, [](const peer::v1::KeptPart& part) {
+      return part.topic() == registry::Topic::Acl().text();
+    });
+  }
+  return *std::move(parts);
 }
 
 void PartSaver::NoteChanges(const std::string& datacenter, const registry::Snapshot& before,
@@ -109,7 +118,7 @@ void PartSaver::SaveIfDue(uint64_t now_ms) {
 
 void PartSaver::SaveAtStop(uint64_t now_ms) {
   needs_image_ = true;
-  if (!saved_.empty() || has_changed_ || is_writing_) Save(now_ms);
+  if (!saved_.empty() || has_changed_ || is_writing_) Save(now_ms, /*is_final=*/true);
 }
 
 std::vector<ToldPart> PartSaver::TakeUnsaved(bool is_image, uint64_t now_ms, int64_t now_unix_ms) {
@@ -139,15 +148,16 @@ std::vector<ToldPart> PartSaver::TakeUnsaved(bool is_image, uint64_t now_ms, int
   return unsaved;
 }
 
-void PartSaver::Save(uint64_t now_ms) {
+void PartSaver::Save(uint64_t now_ms, bool is_final) {
   if (!files_->image().is_stored()) return;
   const bool is_image = std::exchange(needs_image_, false) || files_->is_log_full();
   const int64_t now_unix_ms = absl::ToUnixMillis(options_.clock.Now());
   is_writing_ = true;
   saved_ms_ = now_ms;
-  encoder_.Post([this, is_image, now_unix_ms, parts = TakeUnsaved(is_image, now_ms, now_unix_ms)] {
+  encoder_.Post([this, is_image, is_final, now_unix_ms,
+                 parts = TakeUnsaved(is_image, now_ms, now_unix_ms)] {
     const auto bytes = std::make_shared<const std::string>(
-        is_image ? EncodeKeptParts(parts)
+        is_image ? EncodeKeptParts(parts, is_final)
                  : EncodeKeptChanges(files_->image_crc(), now_unix_ms, parts));
     LoopMailbox::Post(options_.mailbox, [this] { encoding_.pop_front(); });
     DiskWriter::Shared().Write(

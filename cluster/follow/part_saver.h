@@ -54,7 +54,8 @@ class PartSaver {
 
   explicit PartSaver(Options options);
 
-  // As DecodeKeptParts. Damaged files are logged and ignored.
+  // As DecodeKeptParts. Damage is logged. A damaged log may have lost a revocation, so the ACLs are
+  // then left out.
   std::vector<peer::v1::KeptPart> Load() const;
   // After each new snapshot of a datacenter. A revocation is saved by the next SaveIfDue.
   void NoteChanges(const std::string& datacenter, const registry::Snapshot& before,
@@ -75,7 +76,7 @@ class PartSaver {
     std::optional<std::set<registry::PartKey>> changed = std::set<registry::PartKey>();
   };
 
-  void Save(uint64_t now_ms);
+  void Save(uint64_t now_ms, bool is_final = false);
   // Lists the parts, or only those that differ from the files, and counts them as saved.
   std::vector<ToldPart> TakeUnsaved(bool is_image, uint64_t now_ms, int64_t now_unix_ms);
   void OnWritten(bool is_image, const absl::Status& written);

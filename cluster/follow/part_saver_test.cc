@@ -10,6 +10,7 @@
 #include "base/disk_writer.h"
 #include "base/file.h"
 #include "base/testing/manual_clock.h"
+#include "cluster/raft/image_file.h"
 #include "registry/catalog.h"
 #include "registry/partial_catalog.h"
 #include "registry/testing/random_change.h"
@@ -170,12 +171,14 @@ TEST_F(PartSaverTest, LaterSavesDateOnlyThePartsThatAreCurrent) {
   EXPECT_EQ(CheckFiles().at(db), Date());
 }
 
-TEST_F(PartSaverTest, ADamagedRecordLeavesTheDateOfTheOneBefore) {
+TEST_F(PartSaverTest, ADamagedRecordLeavesTheDateOfTheOneBeforeAndNoAcls) {
+  Fetch(Topic::Acl());
   SaveLargeService();
   SaveOneChange();
   const int64_t date = Date();
   SaveAfter(PartSaver::kDateMs);
   std::filesystem::resize_file(log_path_, std::filesystem::file_size(log_path_) - 1);
+  cached_.erase(Topic::Acl());
   EXPECT_EQ(CheckFiles().at(web_), date);
 }
 
@@ -199,13 +202,21 @@ TEST_F(PartSaverTest, AFailedAppendIsFollowedByAnImageAtOnce) {
   EXPECT_EQ(CheckFiles().at(web_), Date());
 }
 
-TEST_F(PartSaverTest, AStopLeavesOnlyTheImage) {
+// Without the log, an earlier version would take an outdated image for the whole cache.
+TEST_F(PartSaverTest, OnlyAStopLeavesAnImageThatEarlierVersionsRead) {
+  const auto version = [this] {
+    ImageStreamReader reader([](std::string_view) { return absl::OkStatus(); });
+    EXPECT_TRUE(reader.Add(ReadFile(image_path_, 1 << 20).value()).ok());
+    return reader.version();
+  };
   SaveLargeService();
   SaveOneChange();
+  EXPECT_GT(version(), 3u);
   loop_.PostAndWait([&] { saver_.SaveAtStop(now_ms_); });
   saver_.FinishEncoding();
   ASSERT_TRUE(DiskWriter::Shared().Flush(absl::Minutes(10)).ok());
   EXPECT_FALSE(Exists(log_path_));
+  EXPECT_EQ(version(), 1u);
   EXPECT_EQ(CheckFiles().at(web_), Date());
 }
 

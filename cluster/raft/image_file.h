@@ -16,8 +16,9 @@
 namespace pharos::cluster {
 
 // The newest version; newer ones are refused. Version 2 has blocks of keys and sessions,
-// version 3 internal entries in them, and version 4 a server's resolvers and splitters. An image is
-// written in the oldest version that can hold it.
+// version 3 internal entries in them, and version 4 a server's resolvers and splitters, or
+// cached entries that a log of changes may follow. An image is written in the oldest version that
+// can hold it.
 inline constexpr uint32_t kImageVersion = 4;
 // How such a block begins, and no serialized message does.
 inline constexpr std::string_view kKeysBlock("\0kv", 3);
