@@ -14,6 +14,7 @@
 #include "cli/setup/resolver_setup.h"
 #include "dns/forward/resolv_conf.h"
 #include "dns/wire/types.h"
+#include "net/host_lookup.h"
 #include "net/http/url.h"
 #include "re2/re2.h"
 
@@ -113,10 +114,12 @@ bool IsOnThisMachine(const SocketAddress& server) {
 }
 
 bool IsOnThisMachine(const ApiClient& client) {
-  const std::string host = net::Url(client.options().base_url).host_to_resolve();
-  const std::optional<IpAddress> ip = IpAddress::Parse(host);
-  return !client.options().unix_path.empty() || host == "localhost" ||
-         (ip && IsOnThisMachine(SocketAddress{.ip = *ip}));
+  if (!client.options().unix_path.empty()) return true;
+  const HostAddresses found = LookUpHostNow(net::Url(client.options().base_url).host_to_resolve());
+  return !found.addresses.empty() &&
+         std::ranges::all_of(found.addresses, [](const sockaddr_storage& address) {
+           return IsOnThisMachine(SocketAddress::FromSockaddr(address));
+         });
 }
 
 absl::StatusOr<bool> ForwardsToAgent(const SocketAddress& server, const std::string& zone,

@@ -255,7 +255,8 @@ TEST(SetupAgent, IsOnThisMachineOnlyAtALocalAddress) {
   EXPECT_TRUE(is_local("https://[::1]:8501"));
   EXPECT_TRUE(is_local("https://localhost:8501"));
   EXPECT_FALSE(is_local("http://203.0.113.77:8500"));
-  EXPECT_FALSE(is_local("https://consul.example:8501"));
+  // This name has no address, and is too long to reach a name server.
+  EXPECT_FALSE(is_local("https://" + std::string(64, 'a') + ".example:8501"));
 }
 
 }  // namespace
