@@ -46,4 +46,11 @@ std::optional<std::string> ReadLogRecord(const Blob& file, uint64_t offset) {
   return *std::move(record);
 }
 
+bool MayBeUnfinished(const Blob& file, uint64_t offset) {
+  const absl::StatusOr<std::string> header = file.Read(offset, kLogRecordHeaderBytes);
+  if (!header.ok() || header->size() < kLogRecordHeaderBytes) return header.ok();
+  const size_t size = LoadU32(AsOctets(*header).data());
+  return size == 0 || size >= file.size() - offset - kLogRecordHeaderBytes;
+}
+
 }  // namespace pharos

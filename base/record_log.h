@@ -23,5 +23,8 @@ absl::Status AppendLogRecord(const std::string& path, bool is_new, std::string_v
 
 // Nothing if the file has no intact record at `offset`.
 std::optional<std::string> ReadLogRecord(const Blob& file, uint64_t offset);
+// Whether the record at `offset`, which is not intact, may be the last one, as a power cut leaves
+// it.
+bool MayBeUnfinished(const Blob& file, uint64_t offset);
 
 }  // namespace pharos

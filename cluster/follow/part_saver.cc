@@ -26,12 +26,13 @@ class PartSaver::Files {
   uint32_t image_crc() const { return image_crc_; }
   bool is_log_full() const { return log_bytes_ > std::max(image_bytes_.load(), kLogBytesMin); }
 
-  // Adds the records up to the first damaged one.
+  // Adds the records up to the first damaged one. An unfinished last record is no error.
   absl::Status ReadLog(std::vector<std::string>& records) const {
     if (!Exists(log_path_)) return absl::OkStatus();
     ASSIGN_OR_RETURN(const std::shared_ptr<Blob> log, Blob::Open(log_path_));
     for (uint64_t offset = 0; offset < log->size();) {
       std::optional<std::string> record = ReadLogRecord(*log, offset);
+      if (!record && MayBeUnfinished(*log, offset)) break;
       if (!record) return absl::DataLossError(log_path_ + " is damaged");
       offset += kLogRecordHeaderBytes + record->size();
       records.push_back(*std::move(record));

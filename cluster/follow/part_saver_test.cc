@@ -171,13 +171,25 @@ TEST_F(PartSaverTest, LaterSavesDateOnlyThePartsThatAreCurrent) {
   EXPECT_EQ(CheckFiles().at(db), Date());
 }
 
-TEST_F(PartSaverTest, ADamagedRecordLeavesTheDateOfTheOneBeforeAndNoAcls) {
+TEST_F(PartSaverTest, AnUnfinishedRecordLeavesTheDateOfTheOneBefore) {
   Fetch(Topic::Acl());
   SaveLargeService();
   SaveOneChange();
   const int64_t date = Date();
   SaveAfter(PartSaver::kDateMs);
   std::filesystem::resize_file(log_path_, std::filesystem::file_size(log_path_) - 1);
+  EXPECT_EQ(CheckFiles().at(web_), date);
+}
+
+TEST_F(PartSaverTest, DamageBeforeTheLastRecordLeavesNoAcls) {
+  Fetch(Topic::Acl());
+  SaveLargeService();
+  const int64_t date = Date();
+  SaveAfter(PartSaver::kDateMs);
+  SaveAfter(PartSaver::kDateMs);
+  std::string log = ReadFile(log_path_, 1 << 20).value();
+  log[10] = static_cast<char>(log[10] ^ 1);
+  ASSERT_TRUE(ReplaceFile(log_path_, log).ok());
   cached_.erase(Topic::Acl());
   EXPECT_EQ(CheckFiles().at(web_), date);
 }
