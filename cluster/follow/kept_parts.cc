@@ -12,31 +12,28 @@ namespace {
 
 constexpr uint32_t kVersionWithChanges = 4;
 
-peer::v1::KeptPart WithoutRecords(const ToldPart& part) {
+peer::v1::KeptPart AsKept(const ToldPart& part) {
   peer::v1::KeptPart kept;
   kept.set_datacenter(part.datacenter);
   kept.set_topic(part.topic);
   kept.set_fresh_unix_ms(part.fresh_unix_ms);
   kept.set_is_current(part.is_current);
-  return kept;
-}
-
-peer::v1::PartUpdate UnsavedRecordsOf(const ToldPart& part) {
+  if (part.snapshot == nullptr) return kept;
   const registry::Topic topic(part.topic);
-  peer::v1::PartUpdate update;
   if (!part.changed) {
-    update.set_first(true);
-    *update.mutable_records() = registry::WholePart(*part.snapshot, topic);
-    return update;
+    peer::v1::WatchResponse response;
+    *response.mutable_part() = registry::WholePart(*part.snapshot, topic);
+    kept.set_response(response.SerializeAsString());
+    return kept;
   }
-  registry::PartWriter writer(*part.snapshot, topic, *update.mutable_records());
+  registry::PartWriter writer(*part.snapshot, topic, *kept.mutable_update()->mutable_records());
   for (const registry::PartKey& key : *part.changed) {
     if (writer.Add(key)) continue;
-    peer::v1::PartUpdate::Key& removed = *update.add_removed();
+    peer::v1::PartUpdate::Key& removed = *kept.mutable_update()->add_removed();
     removed.set_group(key.group);
     removed.set_id(key.id);
   }
-  return update;
+  return kept;
 }
 
 // Drops the updates that precede a part's eviction or its last whole copy, and dates the others.
@@ -50,11 +47,12 @@ std::vector<peer::v1::KeptPart> LatestUpdates(std::vector<peer::v1::KeptPart> up
   for (auto at = updates.rbegin(); at != updates.rend(); ++at) {
     const Latest dated{at->is_current() && saved_unix_ms > 0 ? saved_unix_ms : at->fresh_unix_ms()};
     Latest& part = parts.try_emplace({at->datacenter(), at->topic()}, dated).first->second;
-    if (part.is_complete) at->clear_update();
     at->set_fresh_unix_ms(part.fresh_unix_ms);
-    part.is_complete = !at->has_update() || at->update().first();
+    if (std::exchange(part.is_complete, part.is_complete || !at->has_update())) at->Clear();
   }
-  std::erase_if(updates, [](const peer::v1::KeptPart& each) { return !each.has_update(); });
+  std::erase_if(updates, [](const peer::v1::KeptPart& each) {
+    return each.response().empty() && !each.has_update();
+  });
   return updates;
 }
 
@@ -62,13 +60,8 @@ std::vector<peer::v1::KeptPart> LatestUpdates(std::vector<peer::v1::KeptPart> up
 
 std::string EncodeKeptParts(const std::vector<ToldPart>& parts, bool is_final) {
   std::vector<std::string> blocks;
-  for (const ToldPart& part : parts) {
-    peer::v1::KeptPart kept = WithoutRecords(part);
-    peer::v1::WatchResponse response;
-    *response.mutable_part() = registry::WholePart(*part.snapshot, registry::Topic(part.topic));
-    kept.set_response(response.SerializeAsString());
-    blocks.push_back(kept.SerializeAsString());
-  }
+  blocks.reserve(parts.size());
+  for (const ToldPart& part : parts) blocks.push_back(AsKept(part).SerializeAsString());
   return MakeImageFile(blocks, is_final ? 1 : kVersionWithChanges);
 }
 
@@ -77,10 +70,7 @@ std::string EncodeKeptChanges(uint32_t image_crc, int64_t now_unix_ms,
   peer::v1::KeptChanges changes;
   changes.set_image_crc32(image_crc);
   changes.set_saved_unix_ms(now_unix_ms);
-  for (const ToldPart& part : parts) {
-    peer::v1::KeptPart& kept = *changes.add_parts() = WithoutRecords(part);
-    if (part.snapshot != nullptr) *kept.mutable_update() = UnsavedRecordsOf(part);
-  }
+  for (const ToldPart& part : parts) *changes.add_parts() = AsKept(part);
   return changes.SerializeAsString();
 }
 
@@ -88,13 +78,9 @@ absl::StatusOr<std::vector<peer::v1::KeptPart>> DecodeKeptParts(
     Octets image, const std::vector<std::string>& changes) {
   std::vector<peer::v1::KeptPart> updates;
   RETURN_IF_ERROR(ReadImageFile(image, [&updates](std::string_view block) {
-    peer::v1::KeptPart& kept = updates.emplace_back();
-    if (!kept.ParseFromArray(block.data(), static_cast<int>(block.size()))) {
+    if (!updates.emplace_back().ParseFromArray(block.data(), static_cast<int>(block.size()))) {
       return absl::DataLossError("a cached catalog entry cannot be read");
     }
-    peer::v1::WatchResponse response;
-    if (response.ParseFromString(std::exchange(*kept.mutable_response(), std::string())))
-      *kept.mutable_update() = AsUpdate(std::move(response));
     return absl::OkStatus();
   }));
   const uint32_t image_crc = Crc32(AsText(image));
@@ -106,6 +92,13 @@ absl::StatusOr<std::vector<peer::v1::KeptPart>> DecodeKeptParts(
     for (peer::v1::KeptPart& kept : *record.mutable_parts()) updates.push_back(std::move(kept));
   }
   return LatestUpdates(std::move(updates), saved_unix_ms);
+}
+
+std::optional<peer::v1::PartUpdate> UpdateOf(const peer::v1::KeptPart& kept) {
+  if (kept.has_update()) return kept.update();
+  peer::v1::WatchResponse response;
+  if (!response.ParseFromString(kept.response())) return std::nullopt;
+  return AsUpdate(std::move(response));
 }
 
 peer::v1::PartUpdate AsUpdate(peer::v1::WatchResponse response) {

@@ -37,6 +37,8 @@ std::string EncodeKeptChanges(uint32_t image_crc, int64_t now_unix_ms,
 // `image` is damaged.
 absl::StatusOr<std::vector<peer::v1::KeptPart>> DecodeKeptParts(
     Octets image, const std::vector<std::string>& changes = {});
+// Parses one of them; all at once would take several times the memory. Nothing if it is invalid.
+std::optional<peer::v1::PartUpdate> UpdateOf(const peer::v1::KeptPart& kept);
 
 // A whole part as one update.
 peer::v1::PartUpdate AsUpdate(peer::v1::WatchResponse response);

@@ -29,7 +29,7 @@ TEST(KeptParts, AreReadAsTheyWereWritten) {
   EXPECT_EQ((*read)[0].datacenter(), "dc1");
   EXPECT_EQ((*read)[0].topic(), "sweb");
   EXPECT_EQ((*read)[0].fresh_unix_ms(), 1234);
-  const catalog::v1::ImageChunk& web = (*read)[0].update().records();
+  const catalog::v1::ImageChunk web = UpdateOf((*read)[0]).value().records();
   ASSERT_EQ(web.records_size(), 1);
   EXPECT_EQ(web.records(0).node().services(0).service().name(), "web");
   EXPECT_EQ((*read)[1].topic(), "Q");

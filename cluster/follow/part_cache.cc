@@ -716,10 +716,11 @@ void PartCache::LoadKept() {
 // Until a server is heard, nobody can say what has changed since.
 void PartCache::TakeKept(const peer::v1::KeptPart& kept) {
   const std::string& datacenter = kept.datacenter();
-  if (datacenter == options_.datacenter && !options_.own) return;
+  const std::optional<peer::v1::PartUpdate> update = UpdateOf(kept);
+  if (!update || (datacenter == options_.datacenter && !options_.own)) return;
   const registry::Topic topic(kept.topic());
   if (!datacenters_.contains(datacenter) || !datacenters_[datacenter].parts.contains(topic)) {
-    if (!kept.update().first() || part_count_ >= options_.parts_max) return;
+    if (!update->first() || part_count_ >= options_.parts_max) return;
     Add(datacenter, topic);
   }
   Datacenter& of = datacenters_[datacenter];
@@ -727,7 +728,7 @@ void PartCache::TakeKept(const peer::v1::KeptPart& kept) {
   part.stale = true;
   part.age_ms = std::max<int64_t>(1, absl::ToUnixMillis(clock_.Now()) - kept.fresh_unix_ms());
   part.since_ms = NowMs();
-  Take(datacenter, topic, of, part, kept.update());
+  Take(datacenter, topic, of, part, *update);
 }
 
 std::vector<PartSaver::Part> PartCache::ListParts() const {

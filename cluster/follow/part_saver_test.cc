@@ -75,7 +75,7 @@ class PartSaverTest : public testing::Test {
     registry::PartialCatalog loaded("dc1", false);
     std::map<Topic, int64_t> dates;
     for (const peer::v1::KeptPart& each : saver_.Load()) {
-      EXPECT_EQ(loaded.Update(Topic(each.topic()), each.update()), 0u);
+      EXPECT_EQ(loaded.Update(Topic(each.topic()), UpdateOf(each).value()), 0u);
       dates[Topic(each.topic())] = each.fresh_unix_ms();
     }
     EXPECT_EQ(dates.size(), cached_.size());
