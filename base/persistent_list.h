@@ -7,6 +7,7 @@
 #pragma once
 
 #include <algorithm>
+#include <atomic>
 #include <cstddef>
 #include <cstdint>
 #include <iterator>
@@ -15,6 +16,7 @@
 #include <span>
 #include <type_traits>
 #include <utility>
+#include <variant>
 #include <vector>
 
 #include "absl/container/flat_hash_set.h"
@@ -27,9 +29,11 @@ namespace pharos {
 template <typename T>
 concept WeightedElement = std::is_same_v<decltype(T::weight_sum), uint32_t>;
 
-template <typename T>
+// `NumberOf` is only for lists that use Highest: a function object from an element to a uint64_t.
+template <typename T, typename NumberOf = void>
 class PersistentList {
   struct Block;
+  static constexpr bool kHasNumbers = !std::is_void_v<NumberOf>;
   // A number of elements and their weight. Arithmetic is modular, so it can be a decrease.
   struct Extent {
     uint32_t count = 0;
@@ -68,6 +72,10 @@ class PersistentList {
     uint16_t size = 0;
     uint8_t capacity;
     uint8_t height;
+    // The highest number in the block, once a reader has needed it; otherwise 0.
+    [[no_unique_address]] mutable std::conditional_t<kHasNumbers, std::atomic<uint64_t>,
+                                                     std::monostate>
+        highest{};
   };
 
  public:
@@ -181,6 +189,12 @@ class PersistentList {
     const T* const found = std::partition_point(first, first + block->size, is_before);
     return {position + static_cast<size_t>(found - first),
             found == first + block->size ? nullptr : found};
+  }
+
+  // The highest number of the elements from `begin` to before `end`, or 0. It takes O(log n), plus
+  // the blocks that have changed since a reader of any copy last looked at them.
+  uint64_t Highest(size_t begin, size_t end) const requires kHasNumbers {
+    return begin < end ? HighestIn(*root_, begin, end) : 0;
   }
 
   // The weight of the first `count` elements.
@@ -366,6 +380,25 @@ class PersistentList {
     }
     return *block;
   }
+  static uint64_t HighestIn(const Block& block, size_t begin, size_t end) {
+    const bool is_whole = end - begin == ExtentOf(block).count;
+    uint64_t highest = is_whole ? block.highest.load(std::memory_order_relaxed) : 0;
+    if (highest != 0) return highest;
+    if (block.height == 0) {
+      for (size_t i = begin; i < end; ++i)
+        highest = std::max(highest, NumberOf()(block.template items<T>()[i]));
+    } else {
+      for (size_t i = ChildFor(block, begin); begin < end; ++i) {
+        const Child& child = block.template items<Child>()[i];
+        const size_t before = EndOf<Child>(block, i).count;
+        const size_t last = std::min<size_t>(end, child.end.count);
+        highest = std::max(highest, HighestIn(*child.block, begin - before, last - before));
+        begin = last;
+      }
+    }
+    if (is_whole) block.highest.store(highest, std::memory_order_relaxed);
+    return highest;
+  }
   static const T& LastOf(const Block& root) {
     const Block* block = &root;
     while (block->height > 0) block = block->template items<Child>()[block->size - 1].block.get();
@@ -426,7 +459,10 @@ class PersistentList {
   template <typename Item>
   static Block& Own(Ref<Block>& block, size_t more = 0) {
     const size_t size = block->size;
-    if (block.unique() && size + more <= block->capacity) return *block;
+    if (block.unique() && size + more <= block->capacity) {
+      if constexpr (kHasNumbers) block->highest.store(0, std::memory_order_relaxed);
+      return *block;
+    }
     const size_t spare = block.unique() ? size / 4 : 0;
     Ref<Block> copy = Make<Item>(block->height, std::min(size + more + spare, Capacity<Item>()));
     Append<Item>(*copy, *block, 0, size);

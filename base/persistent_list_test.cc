@@ -3,6 +3,7 @@
 #include <gtest/gtest.h>
 
 #include <algorithm>
+#include <functional>
 #include <numeric>
 #include <string>
 #include <vector>
@@ -63,6 +64,38 @@ TEST(PersistentList, BehavesLikeASortedVectorAndLeavesItsCopiesAlone) {
   }
   EXPECT_TRUE(list.empty());
   EXPECT_EQ(list.begin(), list.end());
+}
+
+TEST(PersistentList, KnowsTheHighestNumberOfAnyRangeWhileItAndItsCopiesChange) {
+  using List = PersistentList<uint64_t, std::identity>;
+  Random random(1);
+  std::vector<uint64_t> numbers(20'000, 1), copied_numbers = numbers;
+  List list(numbers), copy = list;
+  const auto check = [&random](const List& each, const std::vector<uint64_t>& expected) {
+    const auto size = static_cast<uint32_t>(expected.size());
+    const uint32_t begin = random.Below(2) * random.Below(size);
+    const uint32_t end = size - random.Below(2) * random.Below(size - begin);
+    ASSERT_EQ(each.Highest(begin, end),
+              *std::max_element(&expected[begin], &expected[end - 1] + 1));
+  };
+  size_t at = 0;
+  for (uint64_t step = 2; step < 3000; ++step) {
+    // Half of the changes are where the last one has put the highest number.
+    if (random.Below(2) == 0) at = random.Below(15'000);
+    if (const uint32_t kind = random.Below(3); kind == 0) {
+      list.Erase(at);
+      numbers.erase(numbers.begin() + static_cast<ptrdiff_t>(at));
+    } else if (kind == 1) {
+      list.Insert(at, step);
+      numbers.insert(numbers.begin() + static_cast<ptrdiff_t>(at), step);
+    } else {
+      list.Replace(at, numbers[at] = step);
+    }
+    check(list, numbers);
+    if (step % 50 != 0) continue;
+    check(std::exchange(copy, list), std::exchange(copied_numbers, numbers));
+  }
+  EXPECT_EQ(List().Highest(0, 0), 0U);
 }
 
 TEST(PersistentList, IsBuiltFromAVectorOfAnySize) {

@@ -2,24 +2,25 @@
 #pragma once
 
 #include <cstddef>
+#include <cstdint>
 #include <string_view>
 #include <vector>
 
 #include "base/persistent_list.h"
+#include "base/positions.h"
 #include "kv/entry.h"
 
 namespace pharos::kv {
 
 using EntryRef = Ref<const Entry>;
-using Entries = PersistentList<EntryRef>;
+struct ModifyIndexOf {
+  uint64_t operator()(const EntryRef& entry) const { return entry->modify_index(); }
+};
+using Entries = PersistentList<EntryRef, ModifyIndexOf>;
 
 class EntryList {
  public:
-  // Positions from `begin` up to `end`.
-  struct Span {
-    size_t begin = 0, end = 0;
-    size_t size() const { return end - begin; }
-  };
+  using Span = Positions;
 
   EntryList() = default;
   // `sorted` has no key twice.

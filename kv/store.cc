@@ -9,11 +9,8 @@ namespace {
 constexpr size_t kPrefixStepsMax = 4096;
 
 uint64_t HighestIndex(const EntryList& list, std::string_view prefix) {
-  uint64_t highest = 0;
-  for (const EntryRef& entry : list.In(list.WithPrefix(prefix))) {
-    highest = std::max(highest, entry->modify_index());
-  }
-  return highest;
+  const Positions span = list.WithPrefix(prefix);
+  return list.entries().Highest(span.begin, span.end);
 }
 
 }  // namespace
