@@ -1,5 +1,6 @@
 #include "base/data_file.h"
 
+#include <fcntl.h>
 #include <sys/stat.h>
 #include <unistd.h>
 
@@ -11,6 +12,7 @@
 #include <optional>
 #include <set>
 
+#include "absl/cleanup/cleanup.h"
 #include "absl/strings/str_cat.h"
 #include "base/crc32.h"
 #include "base/data_file_checksum.h"
@@ -62,6 +64,19 @@ absl::Status PutFile(const std::string& path, std::string_view content, bool dur
   return durable ? ReplaceFile(path, content) : ReplaceFileLoosely(path, content);
 }
 
+// False unless the file had that size and has been written. The end of a process cannot interrupt a
+// write within one page.
+bool Overwrite(const std::string& path, std::string_view content) {
+  constexpr size_t kPageBytes = 4096;
+  if (content.size() > kPageBytes) return false;
+  const int file = open(path.c_str(), O_WRONLY | O_CLOEXEC | O_NOFOLLOW | O_NONBLOCK);
+  if (file < 0) return false;
+  const absl::Cleanup closes = [file] { close(file); };
+  const auto size = static_cast<off_t>(content.size());
+  return lseek(file, 0, SEEK_END) == size &&
+         pwrite(file, content.data(), content.size(), 0) == size;
+}
+
 }  // namespace
 
 absl::StatusOr<std::string> DataFile::Load(bool repairs) const {
@@ -97,6 +112,11 @@ absl::StatusOr<std::string> DataFile::Load(bool repairs) const {
 absl::Status DataFile::Write(std::string_view content) const {
   if (!is_stored()) return absl::OkStatus();
   RETURN_IF_ERROR(CheckStillMounted(directory_));
+  // After a crash between these two, Read repairs the file from the new copy.
+  if (!options_.durable && options_.repairable && Overwrite(CopyPath(), CopyOf(content)) &&
+      Overwrite(path(), content)) {
+    return absl::OkStatus();
+  }
   RETURN_IF_ERROR(Unlink(CopyPath()));
   RETURN_IF_ERROR(PutFile(path(), content, options_.durable));
   WriteCopy(content);
@@ -114,10 +134,13 @@ std::string DataFile::CopyPath() const {
   return absl::StrCat(directory_, kCopiesFolder, "/", name_);
 }
 
+std::string DataFile::CopyOf(std::string_view content) const {
+  return CopyHeaderOf(Crc32(content)).append(options_.repairable ? content : "");
+}
+
 // Needs no fsync and may fail: the file is complete without it, and the next Read tries again.
 void DataFile::WriteCopy(std::string_view content) const {
-  const absl::Status written = PutFile(
-      CopyPath(), CopyHeaderOf(Crc32(content)).append(options_.repairable ? content : ""), false);
+  const absl::Status written = PutFile(CopyPath(), CopyOf(content), false);
   if (!written.ok()) PHAROS_LOG(kDebug, "agent", "%s has no copy: %s", path(), written.message());
 }
 

@@ -11,7 +11,7 @@
 // moved aside as a whole, such as raft/, pass that folder as `directory`, so its copies go with it.
 //
 // A file without a copy, such as one of an older version, is accepted if it `is_valid`, and gets a
-// copy. Write and Remove delete the copy first, so a crash cannot leave an outdated one.
+// copy. Write and Remove begin with the copy, so a crash cannot leave an outdated one.
 //
 // One thread at a time for each file. Nothing here throws.
 #pragma once
@@ -31,7 +31,8 @@ struct DataFileOptions {
   size_t bytes_max = size_t{1} << 20;
   // Whether content that no checksum vouches for is well-formed. Null: any content is.
   bool (*is_valid)(std::string_view content) = nullptr;
-  // False: no fsync. A write then survives a crash of the process, but not of the machine.
+  // False: no fsync. A write then survives a crash of the process, but not of the machine. A small
+  // file that keeps its size is written in place, which is several times faster.
   bool durable = true;
   // False: only the checksum is stored. For large files that can be fetched again.
   bool repairable = true;
@@ -68,6 +69,7 @@ class DataFile {
  private:
   absl::StatusOr<std::string> Load(bool repairs) const;
   std::string CopyPath() const;
+  std::string CopyOf(std::string_view content) const;
   void WriteCopy(std::string_view content) const;
   absl::Status Unlink(const std::string& file) const;
 

@@ -54,6 +54,22 @@ TEST_F(DataFileTest, RepairsAnyDamageToTheFileOrItsCopy) {
   }
 }
 
+TEST_F(DataFileTest, OnlyAFileWithoutFsyncThatKeepsItsSizeIsWrittenInPlace) {
+  const auto is_in_place = [this](bool durable, const std::string& content) {
+    const DataFile file = Stored({.durable = durable});
+    const std::string link = directory_ + "/link";
+    std::filesystem::remove(link);
+    std::filesystem::create_hard_link(path_, link);
+    EXPECT_TRUE(file.Write(content).ok());
+    EXPECT_EQ(*ReadFile(path_, 1000), content);
+    EXPECT_EQ(file.Read().value_or("error"), content);
+    return std::filesystem::equivalent(path_, link);
+  };
+  EXPECT_TRUE(is_in_place(false, "192.0.2.11;"));
+  EXPECT_FALSE(is_in_place(false, "192.0.2.1;"));
+  EXPECT_FALSE(is_in_place(true, "192.0.2.11;"));
+}
+
 TEST_F(DataFileTest, ReportsDamageThatItCannotRepair) {
   const DataFile cache = Stored({.repairable = false});
   Overwrite(path_, "192.0.2.11;");

@@ -1,5 +1,9 @@
 #include "base/json_writer.h"
 
+#include <openssl/evp.h>
+#include <sys/mman.h>
+#include <unistd.h>
+
 #include <algorithm>
 #include <array>
 #include <bit>
@@ -20,6 +24,19 @@ constexpr size_t kUncountedTextBytes = size_t{64} << 10;
 
 // How far the text may grow before the share is resized again.
 size_t WithHeadroom(size_t bytes) { return bytes + bytes / 16 + 2 * kUncountedTextBytes; }
+
+// Each move of a long text touches new pages, which costs more than writing them. Spare capacity
+// takes only address space, but that may be limited too.
+size_t CapacityFor(size_t bytes, MemoryBudget& budget) {
+  return bytes + std::min<size_t>(7 * bytes, budget.LargestShare() / 8);
+}
+
+// One system call costs a third less than a fault for each page. Old kernels refuse it.
+void MapPages(char* begin, size_t bytes) {
+  static const auto kPageBytes = static_cast<size_t>(sysconf(_SC_PAGESIZE));
+  const size_t offset = reinterpret_cast<uintptr_t>(begin) % kPageBytes;
+  madvise(begin - offset, offset + bytes, MADV_POPULATE_WRITE);
+}
 
 // Whether a byte cannot stand for itself in a string. For a vector, a mask of such bytes.
 constexpr auto IsSpecial(auto byte) {
@@ -86,10 +103,13 @@ size_t JsonWriter::needed_bytes() const {
 
 void JsonWriter::Grow(size_t bytes) {
   // Resizing fills the new bytes, so a long text grows in steps that stay in the processor's cache.
-  constexpr size_t kStepMin = 256, kStepMax = size_t{16} << 10;
+  constexpr size_t kStepMin = 256, kStepMax = size_t{64} << 10;
   if (size_ + bytes > room_) Draw(bytes);
-  const size_t step = std::clamp(size_, kStepMin, kStepMax);
-  buffer_.resize(std::max(size_ + bytes, std::min(size_ + step, room_)));
+  const size_t step = std::clamp(size_ / 2, kStepMin, kStepMax);
+  const size_t end = std::max(size_ + bytes, std::min(size_ + step, room_));
+  if (size_ >= kUncountedTextBytes && end <= buffer_.capacity())
+    MapPages(buffer_.data() + size_, end - size_);
+  buffer_.resize(end);
 }
 
 void JsonWriter::Draw(size_t bytes) {
@@ -99,7 +119,7 @@ void JsonWriter::Draw(size_t bytes) {
       is_refused_ = !share_->TryResize(room_);
     } else if (share_->TryResize(std::max(WithHeadroom(2 * size_ + bytes), room_))) {
       // The text exists twice while it is moved. The rest of the capacity is not touched yet.
-      buffer_.reserve(room_);
+      buffer_.reserve(CapacityFor(room_, share_->budget()));
       share_->ForceResize(room_);
     } else {
       is_refused_ = true;
@@ -201,6 +221,15 @@ void JsonWriter::Key(std::string_view name) {
 }
 
 void JsonWriter::String(std::string_view value) { Quote(value, ""); }
+
+void JsonWriter::Base64(std::string_view bytes) {
+  const size_t size = (bytes.size() + 2) / 3 * 4;
+  char* const text = Separate(size + 2);
+  EVP_EncodeBlock(reinterpret_cast<uint8_t*>(text + 1),
+                  reinterpret_cast<const uint8_t*>(bytes.data()), static_cast<int>(bytes.size()));
+  text[0] = text[size + 1] = '"';
+  size_ += size + 2;
+}
 
 template <typename Value>
 void JsonWriter::Number(Value value) {

@@ -34,6 +34,7 @@ class JsonWriter {
   void Key(std::string_view name);
 
   void String(std::string_view value);
+  void Base64(std::string_view bytes);  // As a string.
   void Int(int64_t value);
   void Uint(uint64_t value);
   void Double(double value);  // Finite; else null.

@@ -1,5 +1,6 @@
 #include "base/json_writer.h"
 
+#include "absl/strings/escaping.h"
 #include "absl/strings/str_cat.h"
 #include "gtest/gtest.h"
 
@@ -61,6 +62,19 @@ void WriteSample(JsonWriter& writer) {
   writer.Null();
   writer.EndArray();
   writer.EndObject();
+}
+
+TEST(JsonWriter, WritesBytesOfAnyLengthInBase64) {
+  for (const size_t size : {0U, 1U, 2U, 3U, 48U, 49U, 200'000U}) {
+    std::string bytes;
+    for (size_t i = 0; i < size; ++i) bytes += static_cast<char>(i * 251);
+    JsonWriter writer;
+    writer.BeginArray();
+    writer.Base64(bytes);
+    writer.Base64("a");
+    writer.EndArray();
+    EXPECT_EQ(writer.Take(), absl::StrCat("[\"", absl::Base64Escape(bytes), "\",\"YQ==\"]"));
+  }
 }
 
 TEST(JsonWriter, WritesCompactText) {

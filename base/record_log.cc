@@ -23,6 +23,10 @@ absl::Status AppendLogRecord(const std::string& path, bool is_new, std::string_v
   const int fd = open(path.c_str(), O_WRONLY | O_APPEND | O_CLOEXEC | (is_new ? O_CREAT : 0), 0600);
   if (fd < 0) return FileError("open", path, errno);
   const absl::Cleanup closes = [fd] { close(fd); };
+  // Blocks that exist already keep the file system's allocation tables out of most syncs.
+  constexpr off_t kReservedBytes = off_t{256} << 10;
+  const off_t end = lseek(fd, 0, SEEK_END) + static_cast<off_t>(header.size() + record.size());
+  fallocate(fd, FALLOC_FL_KEEP_SIZE, end - end % kReservedBytes, kReservedBytes);
   RETURN_IF_ERROR(WriteAll(fd, AsText(header), path));
   RETURN_IF_ERROR(WriteAll(fd, record, path));
   // After the sync, setting the time would cost a second journal commit.
