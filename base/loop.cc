@@ -1,5 +1,6 @@
 #include "base/loop.h"
 
+#include <poll.h>
 #include <pthread.h>
 #include <sys/eventfd.h>
 #include <unistd.h>
@@ -19,7 +20,8 @@ constexpr int kBatchesPerTurn = 16;
 
 }  // namespace
 
-Loop::Loop(std::string name, Priority priority) : name_(std::move(name)), priority_(priority) {
+Loop::Loop(std::string name, Priority priority, Visits visits)
+    : name_(std::move(name)), priority_(priority), visits_(visits) {
   CHECK(uv_loop_init(&loop_) == 0);
   wake_fd_ = eventfd(0, EFD_NONBLOCK | EFD_CLOEXEC);
   CHECK(wake_fd_ >= 0);
@@ -57,8 +59,42 @@ void Loop::Run() {
   if (priority_ == Priority::kPreferred) PreferThisThread();
   pthread_setname_np(pthread_self(), name_.substr(0, 15).c_str());
   StayRegisteredAsReader();
-  uv_run(&loop_, UV_RUN_DEFAULT);
+  // libuv has no hook between its own wait and the callbacks, where a visitor could be waited for.
+  const uv_run_mode mode = visits_ == Visits::kAllowed ? UV_RUN_NOWAIT : UV_RUN_DEFAULT;
+  while (uv_run(&loop_, mode) != 0 && !is_suspending_) WaitForEvents();
   if (!std::exchange(is_suspending_, false)) CHECK(uv_loop_close(&loop_) == 0);
+}
+
+// The timeout is also 0 while libuv has yet to tell the kernel of a new socket.
+uint64_t Loop::NextTurnMs() {
+  uv_update_time(&loop_);
+  const int timeout_ms = uv_backend_timeout(&loop_);
+  return timeout_ms < 0 ? UINT64_MAX : uv_now(&loop_) + static_cast<uint64_t>(timeout_ms);
+}
+
+void Loop::WaitForEvents() {
+  wakes_at_ms_ = NextTurnMs();
+  const int timeout_ms =
+      wakes_at_ms_ == UINT64_MAX ? -1 : static_cast<int>(wakes_at_ms_ - uv_now(&loop_));
+  if (timeout_ms == 0) return;
+  pollfd events{.fd = uv_backend_fd(&loop_), .events = POLLIN, .revents = 0};
+  MutexLock lock(mutex_);
+  is_idle_ = true;
+  lock.Unlock();
+  const uint64_t began_ns = uv_hrtime();
+  poll(&events, 1, timeout_ms);
+  const uint64_t waited_ns = uv_hrtime() - began_ns;
+  lock.Lock();
+  is_idle_ = false;
+  while (has_visitor_) visitor_left_.wait(mutex_);
+  idle_ns_ += waited_ns;
+}
+
+bool Loop::Dispatch(std::function<void()> work) {
+  const LoopVisit visit(*this);
+  if (!visit) return Post(std::move(work));
+  std::exchange(work, nullptr)();
+  return true;
 }
 
 bool Loop::Post(std::function<void()> work) {
@@ -109,6 +145,24 @@ void Loop::Stop(const std::function<void()>& last) {
   }
   if (wake) Wake();
   thread_.join();
+}
+
+LoopVisit::LoopVisit(Loop& loop) {
+  {
+    const MutexLock lock(loop.mutex_);
+    if (!loop.is_idle_ || loop.woken_ || std::exchange(loop.has_visitor_, true)) return;
+  }
+  loop_ = &loop;
+  uv_update_time(loop.uv());
+}
+
+LoopVisit::~LoopVisit() {
+  if (loop_ == nullptr) return;
+  if (loop_->NextTurnMs() < loop_->wakes_at_ms_) loop_->Wake();
+  // The loop may end as soon as the lock is free.
+  const MutexLock lock(loop_->mutex_);
+  loop_->has_visitor_ = false;
+  loop_->visitor_left_.notify_one();
 }
 
 LoopTimer::LoopTimer(uv_loop_t* loop) { timer_.Init(this, uv_timer_init, loop); }

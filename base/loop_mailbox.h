@@ -5,8 +5,10 @@
 #include <functional>
 #include <memory>
 #include <mutex>
+#include <optional>
 #include <utility>
 
+#include "absl/functional/function_ref.h"
 #include "base/loop.h"
 #include "base/mutex.h"
 
@@ -23,10 +25,15 @@ class LoopMailbox {
     // Shared, as the thread that is woken asks whether the mailbox is open before this one is done.
     const ReaderLock lock(mailbox->mutex_);
     if (mailbox->loop_ == nullptr) return false;
-    return mailbox->loop_->Post([mailbox, work = std::move(work)] {
-      const std::lock_guard running(mailbox->running_);
-      if (mailbox->IsOpen()) work();
-    });
+    return mailbox->loop_->Post([mailbox, work = std::move(work)] { mailbox->Run(work); });
+  }
+
+  // The same as Executor::Dispatch. If the work is short only at times, `is_short` tells; it may
+  // use what the work does.
+  static bool Dispatch(
+      const std::shared_ptr<LoopMailbox>& mailbox, std::function<void()> work,
+      absl::FunctionRef<bool()> is_short = [] { return true; }) {
+    return mailbox->Visit(work, is_short) || Post(mailbox, std::move(work));
   }
 
   // From any thread, also from posted work. Waits for work that is running on another thread;
@@ -39,6 +46,24 @@ class LoopMailbox {
   }
 
  private:
+  void Run(const std::function<void()>& work) {
+    const std::lock_guard running(running_);
+    if (IsOpen()) work();
+  }
+
+  // False if the work has not run.
+  bool Visit(const std::function<void()>& work, absl::FunctionRef<bool()> is_short) {
+    std::optional<LoopVisit> visit;
+    {
+      const ReaderLock lock(mutex_);
+      if (loop_ == nullptr || !visit.emplace(*loop_)) return false;
+    }
+    const std::lock_guard running(running_);
+    if (!IsOpen() || !is_short()) return false;
+    work();
+    return true;
+  }
+
   bool IsOpen() {
     const ReaderLock lock(mutex_);
     return loop_ != nullptr;

@@ -6,15 +6,16 @@
 #include <utility>
 
 #include "absl/time/time.h"
+#include "base/loop.h"
 #include "base/uv_handle.h"
 
 namespace pharos {
 
 class LoopMeter {
  public:
-  explicit LoopMeter(uv_loop_t* loop) : loop_(loop), busy_ns_(ReadBusyNs()) {
-    uv_loop_configure(loop, UV_METRICS_IDLE_TIME);
-    uv_prepare_start(prepare_.Init(this, uv_prepare_init, loop), [](uv_prepare_t* prepare) {
+  // For a loop that allows visits.
+  explicit LoopMeter(Loop& loop) : loop_(loop), busy_ns_(ReadBusyNs()) {
+    uv_prepare_start(prepare_.Init(this, uv_prepare_init, loop.uv()), [](uv_prepare_t* prepare) {
       static_cast<LoopMeter*>(prepare->data)->OnIteration();
     });
   }
@@ -23,15 +24,15 @@ class LoopMeter {
   absl::Duration longest() const { return absl::Nanoseconds(std::max(longest_ns_, former_ns_)); }
 
  private:
-  uint64_t ReadBusyNs() const { return uv_hrtime() - uv_metrics_idle_time(loop_); }
+  uint64_t ReadBusyNs() const { return uv_hrtime() - loop_.idle_ns(); }
   void OnIteration() {
-    const uint64_t minute = uv_now(loop_) / 60'000;
+    const uint64_t minute = uv_now(loop_.uv()) / 60'000;
     if (std::exchange(minute_, minute) != minute) former_ns_ = std::exchange(longest_ns_, 0);
     const uint64_t before = std::exchange(busy_ns_, ReadBusyNs());
     longest_ns_ = std::max(longest_ns_, busy_ns_ - before);
   }
 
-  uv_loop_t* const loop_;
+  Loop& loop_;
   uint64_t busy_ns_, longest_ns_ = 0, former_ns_ = 0, minute_ = 0;
   UvHandle<uv_prepare_t> prepare_;
 };

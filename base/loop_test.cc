@@ -9,6 +9,7 @@
 #include <vector>
 
 #include "absl/time/clock.h"
+#include "base/loop_mailbox.h"
 #include "base/loop_meter.h"
 #include "base/times.h"
 
@@ -16,14 +17,14 @@ namespace pharos {
 namespace {
 
 TEST(LoopMeter, CountsCallbacksButNotTheWaitForThem) {
-  Loop loop("test");
+  Loop loop("test", Loop::Visits::kAllowed);
   std::optional<LoopMeter> meter;
   std::optional<LoopTimer> timer;
   absl::Duration longest;
   std::latch read(1);
   const MonotonicTime start = MonotonicTime::Now();
   loop.PostAndWait([&] {
-    meter.emplace(loop.uv());
+    meter.emplace(loop);
     absl::SleepFor(absl::Milliseconds(30));
     uv_update_time(loop.uv());
     timer.emplace(loop.uv()).Once(absl::Seconds(1), [&] {
@@ -79,6 +80,82 @@ TEST(Loop, StopRunsWhatWasPostedAndNothingLater) {
   EXPECT_EQ(ran, 1);
   EXPECT_FALSE(loop.Post([&] { ++ran; }));
   EXPECT_EQ(ran, 1);
+}
+
+// Tries until the loop is idle.
+void Visit(Loop& loop, const std::function<void()>& work) {
+  for (;; std::this_thread::yield()) {
+    if (const LoopVisit visit(loop); visit) return work();
+  }
+}
+
+TEST(LoopVisit, IsRefusedByALoopThatIsBusyOrHasAVisitorOrAllowsNone) {
+  Loop loop("test", Loop::Visits::kAllowed), closed("closed");
+  loop.PostAndWait([&] { EXPECT_FALSE(LoopVisit(loop)); });
+  Visit(loop, [&] { EXPECT_FALSE(LoopVisit(loop)); });
+  closed.PostAndWait([] {});
+  EXPECT_FALSE(LoopVisit(closed));
+  loop.Stop();
+  EXPECT_FALSE(LoopVisit(loop));
+  EXPECT_FALSE(loop.Dispatch([] { ADD_FAILURE(); }));
+}
+
+TEST(LoopVisit, ATimerThatAVisitorStartsWakesTheLoop) {
+  Loop loop("test", Loop::Visits::kAllowed);
+  std::optional<LoopTimer> timer;
+  for (int i = 0; i < 3; ++i) {
+    std::latch fired(1);
+    Visit(loop, [&] {
+      if (!timer) timer.emplace(loop.uv());
+      timer->Once(absl::Milliseconds(i), [&] {
+        EXPECT_TRUE(loop.IsCurrentThread());
+        fired.count_down();
+      });
+    });
+    fired.wait();
+    loop.PostAndWait([] {});
+  }
+  loop.Stop([&] { timer.reset(); });
+}
+
+TEST(LoopVisit, DispatchedWorkRunsAloneAndInTheOrderOfEachThread) {
+  constexpr size_t kThreads = 3, kCalls = 3000;
+  Loop loop("test", Loop::Visits::kAllowed);
+  std::vector<size_t> done(kThreads);
+  size_t total = 0;
+  std::vector<std::jthread> callers;
+  for (size_t& own : done) {
+    callers.emplace_back([&] {
+      for (size_t i = 0; i < kCalls; ++i) {
+        const auto work = [&, i] {
+          EXPECT_EQ(own++, i);
+          ++total;
+        };
+        i % 7 == 0 ? loop.Post(work) : loop.Dispatch(work);
+        if (i % 10 == 0) Visit(loop, [] {});
+      }
+    });
+  }
+  callers.clear();
+  loop.Stop();
+  EXPECT_EQ(total, kThreads * kCalls);
+}
+
+TEST(LoopMailbox, DispatchesOnlyShortWorkOnTheCallingThreadAndNoneOnceClosed) {
+  Loop loop("test", Loop::Visits::kAllowed);
+  const auto mailbox = std::make_shared<LoopMailbox>(loop);
+  const auto runs_on_loop = [&](bool is_short) {
+    bool is_on_loop = false;
+    Visit(loop, [] {});
+    EXPECT_TRUE(LoopMailbox::Dispatch(
+        mailbox, [&] { is_on_loop = loop.IsCurrentThread(); }, [is_short] { return is_short; }));
+    loop.PostAndWait([] {});
+    return is_on_loop;
+  };
+  EXPECT_TRUE(runs_on_loop(false));
+  EXPECT_FALSE(runs_on_loop(true));
+  mailbox->Close();
+  EXPECT_FALSE(LoopMailbox::Dispatch(mailbox, [] { ADD_FAILURE(); }));
 }
 
 TEST(LoopTimer, FiresWhileWorkPostsMoreWork) {

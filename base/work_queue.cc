@@ -4,6 +4,7 @@
 
 #include <condition_variable>
 #include <csignal>
+#include <deque>
 #include <map>
 
 #include "base/mutex.h"
@@ -14,7 +15,7 @@ namespace {
 using ScheduledWork = std::multimap<MonotonicTime, std::function<void()>>;
 
 // One idle thread waits for the earliest item. Other idle threads are spares, which wait to take
-// its place.
+// its place, or for an item that is due at once.
 class ThreadPool {
  public:
   // It outlives its threads. A forked child has none of them, so it gets a new pool.
@@ -28,6 +29,12 @@ class ThreadPool {
 
   void Add(std::function<void()> work, MonotonicTime due) {
     MutexLock lock(mutex_);
+    // The waiter would have to wake a spare as its successor.
+    if (spares_ > for_spares_.size() && due <= MonotonicTime::Now()) {
+      for_spares_.push_back(std::move(work));
+      lock.Unlock();
+      return needs_spare_.notify_one();
+    }
     const auto added = waiting_.emplace(due, std::move(work));
     if (!has_waiter_) return FindWaiter();
     if (added != waiting_.begin()) return;
@@ -45,7 +52,7 @@ class ThreadPool {
   static constexpr std::chrono::seconds kSpareStays{2};
 
   void FindWaiter() ABSL_EXCLUSIVE_LOCKS_REQUIRED(mutex_) {
-    if (spares_ > 0) return needs_waiter_.notify_one();
+    if (spares_ > 0) return needs_spare_.notify_one();
     const auto run = [](void* pool) -> void* {
       pthread_setname_np(pthread_self(), "pool");
       static_cast<ThreadPool*>(pool)->Work();
@@ -69,11 +76,13 @@ class ThreadPool {
 
   void Work() {
     MutexLock lock(mutex_);
-    const auto is_needed = [this]() ABSL_EXCLUSIVE_LOCKS_REQUIRED(mutex_) { return !has_waiter_; };
-    while (needs_waiter_.wait_for(mutex_, kSpareStays, is_needed)) {
+    const auto is_needed = [this]() ABSL_EXCLUSIVE_LOCKS_REQUIRED(mutex_) {
+      return !has_waiter_ || !for_spares_.empty();
+    };
+    while (needs_spare_.wait_for(mutex_, kSpareStays, is_needed)) {
       --spares_;
       std::function<void()> work = WaitForWork();
-      if (!waiting_.empty()) FindWaiter();
+      if (!has_waiter_ && !waiting_.empty()) FindWaiter();
       lock.Unlock();
       std::exchange(work, nullptr)();
       lock.Lock();
@@ -84,6 +93,11 @@ class ThreadPool {
   }
 
   std::function<void()> WaitForWork() ABSL_EXCLUSIVE_LOCKS_REQUIRED(mutex_) {
+    if (!for_spares_.empty()) {
+      std::function<void()> work = std::move(for_spares_.front());
+      for_spares_.pop_front();
+      return work;
+    }
     has_waiter_ = true;
     while (waiting_.empty()) earliest_changed_.wait(mutex_);
     for (auto now = MonotonicTime::Now(); now < waiting_.begin()->first; now = MonotonicTime::Now())
@@ -93,8 +107,9 @@ class ThreadPool {
   }
 
   Mutex mutex_;
-  std::condition_variable_any earliest_changed_, needs_waiter_;
+  std::condition_variable_any earliest_changed_, needs_spare_;
   ScheduledWork waiting_ ABSL_GUARDED_BY(mutex_);
+  std::deque<std::function<void()>> for_spares_ ABSL_GUARDED_BY(mutex_);  // At most one for each.
   bool has_waiter_ ABSL_GUARDED_BY(mutex_) = false;
   size_t spares_ ABSL_GUARDED_BY(mutex_) = 0;  // Including threads that are starting.
   ThreadPoolFigures figures_ ABSL_GUARDED_BY(mutex_);

@@ -23,6 +23,19 @@ TEST(WorkQueue, StopWaitsForDueWorkInOrderAndDropsTheRest) {
   EXPECT_TRUE(std::ranges::is_sorted(done));
 }
 
+TEST(WorkQueue, SpareThreadsTakeWorkAndLeaveOneToWaitForDelayedWork) {
+  std::array<WorkQueue, 6> queues;
+  for (int round = 0; round < 200; ++round) {
+    // All of them block until the delayed one has run.
+    std::latch all(queues.size());
+    queues[0].Post([&all] { all.arrive_and_wait(); }, absl::Microseconds(round));
+    for (size_t i = 1; i < queues.size(); ++i) queues[i].Post([&all] { all.arrive_and_wait(); });
+    all.wait();
+    for (WorkQueue& queue : queues) queue.PostAndWait([] {});
+  }
+  EXPECT_LE(ReadThreadPool().threads, 4 * queues.size());
+}
+
 TEST(WorkQueue, DelayedWorkDoesNotRunEarly) {
   std::latch ran(1);
   WorkQueue queue;
