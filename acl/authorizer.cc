@@ -1,6 +1,8 @@
 #include "acl/authorizer.h"
 
 #include <algorithm>
+#include <bit>
+#include <numeric>
 #include <utility>
 
 #include "absl/strings/str_cat.h"
@@ -112,6 +114,51 @@ bool Authorizer::MayAllWithPrefix(Resource resource, Level level, std::string_vi
          !HasRule(resource, [&](std::string_view name, Level given) {
            return given < level && name.starts_with(prefix);
          });
+}
+
+std::vector<size_t> Authorizer::FindBorders(Resource resource, Positions all,
+                                            NameAt name_at) const {
+  size_t rules = 0;
+  for (const auto& table : tables_)
+    rules += table->of(resource).exact.size() + table->of(resource).prefixes.size();
+  if (2 * rules * static_cast<size_t>(std::bit_width(all.size())) >= all.size()) {
+    std::vector<size_t> every(all.size() + 1);
+    std::iota(every.begin(), every.end(), all.begin);
+    return every;
+  }
+  std::vector<size_t> borders = {all.begin, all.end};
+  const auto add_first_not = [&](auto is_before) {
+    size_t low = all.begin;
+    for (size_t high = all.end; low < high;) {
+      const size_t middle = std::midpoint(low, high);
+      is_before(name_at(middle)) ? low = middle + 1 : high = middle;
+    }
+    borders.push_back(low);
+  };
+  // A rule covers the names whose first `length` bytes equal its own name.
+  const auto add_rule = [&](std::string_view rule, size_t length) {
+    add_first_not([&](std::string_view name) { return name < rule; });
+    add_first_not([&](std::string_view name) { return name.substr(0, length) <= rule; });
+  };
+  for (const auto& table : tables_) {
+    for (const auto& [name, level] : table->of(resource).exact) add_rule(name, std::string::npos);
+    for (const auto& [name, level] : table->of(resource).prefixes) add_rule(name, name.size());
+  }
+  std::ranges::sort(borders);
+  borders.erase(std::unique(borders.begin(), borders.end()), borders.end());
+  return borders;
+}
+
+std::vector<Positions> Authorizer::AllowedIn(Resource resource, Level level, Positions all,
+                                             NameAt name_at) const {
+  const std::vector<size_t> borders = FindBorders(resource, all, name_at);
+  std::vector<Positions> runs;
+  for (size_t i = 1; i < borders.size(); ++i) {
+    if (!May(resource, level, name_at(borders[i - 1]))) continue;
+    if (runs.empty() || runs.back().end != borders[i - 1]) runs.push_back({borders[i - 1], 0});
+    runs.back().end = borders[i];
+  }
+  return runs;
 }
 
 bool Authorizer::IsLike(const Authorizer& other) const {

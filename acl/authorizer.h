@@ -7,8 +7,10 @@
 #include <string_view>
 #include <vector>
 
+#include "absl/functional/function_ref.h"
 #include "absl/status/status.h"
 #include "acl/rule_table.h"
+#include "base/positions.h"
 #include "registry/acl_rule.h"
 
 namespace pharos::acl {
@@ -40,6 +42,11 @@ class Authorizer {
   bool MayAll(Resource resource, Level level) const;
   // The same of whatever name begins with `prefix`.
   bool MayAllWithPrefix(Resource resource, Level level, std::string_view prefix) const;
+  // The same for the names at some positions of a sorted list: the runs that it allows, in order.
+  // The cost depends on the number of rules or of names, whichever is lower.
+  using NameAt = absl::FunctionRef<std::string_view(size_t position)>;
+  std::vector<Positions> AllowedIn(Resource resource, Level level, Positions all,
+                                   NameAt name_at) const;
   // The same of at least one name.
   bool MayAny(Resource resource, Level level) const;
   bool MayWriteAnything() const;
@@ -62,6 +69,8 @@ class Authorizer {
   // Whether matches(name, level) is true for some rule, with the level of all tables together.
   template <typename Matches>
   bool HasRule(Resource resource, Matches matches) const;
+  // The positions at which the level may differ from that of the name before, and both ends.
+  std::vector<size_t> FindBorders(Resource resource, Positions all, NameAt name_at) const;
 
   Tables tables_;
   Otherwise otherwise_;

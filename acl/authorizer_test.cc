@@ -4,6 +4,7 @@
 
 #include "base/random.h"
 
+#include <algorithm>
 #include <string>
 #include <string_view>
 #include <vector>
@@ -89,6 +90,36 @@ TEST(Authorizer, KnowsWhetherAllNamesAreAllowed) {
     EXPECT_EQ(Authorizer(row.rules, Authorizer::Otherwise::kAllow, "").MayAll(kService, kRead),
               row.allow)
         << row.shows;
+  }
+}
+
+TEST(Authorizer, FindsTheAllowedRunsOfASortedList) {
+  Random random(1);
+  const auto random_name = [&random](uint32_t length_max) {
+    std::string name(random.Below(length_max + 1), 'a');
+    for (char& each : name) each = "aAb\xFF"[random.Below(4)];
+    return name;
+  };
+  for (int round = 0; round < 300; ++round) {
+    std::vector<std::string> names(random.Below(600));
+    for (std::string& name : names) name = random_name(5);
+    std::ranges::sort(names);
+    std::vector<Rule> rules;
+    for (uint32_t i = random.Below(12); i > 0; --i) {
+      rules.push_back({random.Below(5) == 0 ? kNode : kService, random.Below(2) == 0,
+                       random_name(3), random.Below(2) == 0 ? kDeny : kRead});
+    }
+    const Authorizer authorizer(
+        rules, round % 2 == 0 ? Authorizer::Otherwise::kDeny : Authorizer::Otherwise::kAllow, "id");
+    const Positions part{names.size() / 10, names.size() - names.size() / 7};
+    std::vector<Positions> expected;
+    for (size_t at = part.begin; at < part.end; ++at) {
+      if (!authorizer.May(kService, kRead, names[at])) continue;
+      if (expected.empty() || expected.back().end != at) expected.push_back({at, at});
+      ++expected.back().end;
+    }
+    const auto name_at = [&names](size_t at) -> std::string_view { return names.at(at); };
+    EXPECT_EQ(authorizer.AllowedIn(kService, kRead, part, name_at), expected) << round;
   }
 }
 

@@ -299,6 +299,10 @@ void Catalog::Replace(uint64_t index, const NodeEntry* before,
   UpdateInstances(index, was, is);
   UpdateAddress(was.node.get(), after ? &after->node : nullptr);
   head_.node_index_.Replace(was.node.get(), is.node.get());
+  if (!was.node || !is.node || was.node->name != is.node->name) {
+    if (was.node) head_.node_names_.Remove(was.node->name);
+    if (is.node) head_.node_names_.Add(is.node->name);
+  }
   unpublished_.nodes.insert(key);
   if (before == nullptr) CountSuffixes(head_.node_suffixes_, key, 1);
   if (!after) CountSuffixes(head_.node_suffixes_, key, -1);
@@ -423,9 +427,10 @@ void Catalog::FinishService(const std::string& name, ServiceChange& changed) {
     return;
   }
   const ServiceEntry* before = slot == nullptr ? nullptr : slot->entry.get();
-  Ref<const ServiceEntry> entry(
-      UpdateService(name, before, changed.instances.Sorted(), selections_).release());
+  const auto& changes = changed.instances.Sorted();
+  Ref<const ServiceEntry> entry(UpdateService(name, before, changes, selections_).release());
   CountService(before, entry.get());
+  ListService(before, entry.get(), changes);
   if (before != nullptr && !entry) head_.extinction_index_ = changed.index;
   SetServiceSlot(name, {{}, is_steered, std::move(entry), changed.index});
 }
@@ -558,7 +563,7 @@ absl::Status Catalog::ChangeEntry(uint64_t index, const catalog::v1::Command& co
 void Catalog::CountService(const ServiceEntry* before, const ServiceEntry* after) {
   const auto count_instances = [this](const ServiceEntry* entry, int change) {
     if (entry == nullptr) return;
-    head_.service_count_ += static_cast<size_t>(change);
+    if (!entry->IsRegular()) Count(head_.irregular_services_, entry->name, change);
     const Selection& everyone = entry->all.everyone;
     const size_t by_health[] = {everyone.passing_count(),
                                 everyone.healthy_count() - everyone.passing_count(),
@@ -577,6 +582,26 @@ void Catalog::CountService(const ServiceEntry* before, const ServiceEntry* after
         Count(head_.tags_, (is != nullptr ? is : was)->tag, is != nullptr ? 1 : -1);
       },
       [](const TagRecords& a, const TagRecords& b) { return a.tag == b.tag; });
+}
+
+void Catalog::ListService(const ServiceEntry* before, const ServiceEntry* after,
+                          std::span<const InstanceChange> changes) {
+  if (before == nullptr && after != nullptr) head_.service_names_.Add(after->name);
+  if (before != nullptr && after == nullptr) head_.service_names_.Remove(before->name);
+  std::optional<std::string_view> last;
+  const auto update = [&](const Instance* instance) {
+    if (instance == nullptr) return;
+    const std::string_view spelling = instance->service->name;
+    if (std::exchange(last, spelling) == spelling) return;
+    const bool was = before != nullptr && before->IsSpelled(spelling);
+    const bool is = after != nullptr && after->IsSpelled(spelling);
+    if (is && !was) head_.service_spellings_.Add(spelling);
+    if (was && !is) head_.service_spellings_.Remove(spelling);
+  };
+  for (const InstanceChange& change : changes) {
+    if (before != nullptr) update(before->FindInstance({change.node.get(), change.service.get()}));
+    update(change.instance.get());
+  }
 }
 
 void Catalog::BeginImage(std::string datacenter) {

@@ -4,6 +4,7 @@
 
 #include <cstdint>
 #include <memory>
+#include <span>
 #include <string>
 #include <vector>
 
@@ -128,6 +129,9 @@ class Catalog {
   void FinishConnect(const std::string& name, ServiceChange& change);
   // Keeps the counts of tags and instances true for a service that changes (null: is not there).
   void CountService(const ServiceEntry* before, const ServiceEntry* after);
+  // The same for the lists of names.
+  void ListService(const ServiceEntry* before, const ServiceEntry* after,
+                   std::span<const InstanceChange> changes);
 
   SelectionPool selections_;
   Snapshot head_;

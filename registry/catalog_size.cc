@@ -218,12 +218,17 @@ size_t CountCommonTags(const ServiceEntry& entry) {
   return common.size();
 }
 
+// In a NameList.
+uint64_t ListedNameBytes(std::string_view name) {
+  return sizeof(CompactString) + 2 + LongTextBytes(name);
+}
+
 // Without its lists by tag. ServiceDifference counts the records of common tags, so they are
 // subtracted here, in modular arithmetic.
 uint64_t ServiceEntryBytes(const ServiceEntry& entry) {
   if (entry.instances.empty()) return 0;
   const uint64_t records = RecordSetBytes(entry.all);
-  return HeapBytes(sizeof(entry)) + LongTextBytes(entry.name) +
+  return HeapBytes(sizeof(entry)) + LongTextBytes(entry.name) + 2 * ListedNameBytes(entry.name) +
          MapEntryBytes(entry.name, sizeof(ServiceSlot)) + ListBytes(entry.instances) +
          ListBytes(entry.steps) + (entry.by_tag.empty() ? 0 : kListBytes) +
          (entry.ready ? kListBytes + kReadyInstanceBytes * entry.instances.size() : 0) +
@@ -276,6 +281,7 @@ uint64_t ServiceDifference(const ServiceEntry& before, const ServiceEntry& after
 uint64_t RecordBytes(const Node& node) {
   const Locality& locality = node.locality;
   return HeapBytes(sizeof(Node)) + HeapBytes(sizeof(NodeEntry)) + MapEntryBytes(node.name) +
+         ListedNameBytes(node.name) +
          kNodeIndexEntryBytes * (node.meta.size() + (node.id.empty() ? 0 : 1)) +
          kAddressEntryBytes + LongTextBytes(node.name) + LongTextBytes(node.id) +
          LongTextBytes(node.datacenter) + LongTextBytes(node.address) +
@@ -305,8 +311,8 @@ uint64_t RecordBytes(const Service& service) {
 }
 
 uint64_t SharedBytesMax(const Service& service) {
-  uint64_t bytes = HeapBytes(sizeof(ServiceEntry)) + 2 * MapEntryBytes(service.name) +
-                   3 * kListBytes + kReadyInstanceBytes;
+  uint64_t bytes = HeapBytes(sizeof(ServiceEntry)) + 3 * MapEntryBytes(service.name) +
+                   2 * ListedNameBytes(service.name) + 3 * kListBytes + kReadyInstanceBytes;
   for (const std::string& tag : service.tags) bytes += kOwnTagBytes + 4 * LongTextBytes(tag);
   return bytes;
 }

@@ -4,6 +4,26 @@
 
 namespace pharos::registry {
 
+bool IsOneLabel(std::string_view name) {
+  constexpr size_t kLabelBytesMax = 63;
+  return name.size() <= kLabelBytesMax && name.find('.') == std::string_view::npos;
+}
+
+bool ServiceEntry::IsRegular() const {
+  return all.srv.passing_count() == instances.size() && IsOneLabel(name);
+}
+
+bool ServiceEntry::IsSpelled(std::string_view spelling) const {
+  if (!is_large()) {
+    return std::ranges::any_of(
+        instances, [spelling](const auto& each) { return each->service->name == spelling; });
+  }
+  const Spelling* const found =
+      spellings.PartitionPoint([spelling](const Spelling& each) { return each.name < spelling; })
+          .element;
+  return found != nullptr && found->name == spelling;
+}
+
 const RecordSet* ServiceEntry::FindTag(std::string_view tag) const {
   const TagRecords* const found =
       by_tag.PartitionPoint([tag](const TagRecords& each) { return each.tag < tag; }).element;

@@ -44,6 +44,9 @@ struct Spelling {
   uint32_t count = 0;
 };
 
+// Whether DNS can ask for a service with this name.
+bool IsOneLabel(std::string_view name);
+
 // All instances of the services that share a name without regard to case.
 struct ServiceEntry : RefCounted {
   // What most questions need comes first, so that it is on one cache line.
@@ -64,6 +67,10 @@ struct ServiceEntry : RefCounted {
   PersistentList<InstanceStep> steps;
 
   bool is_large() const { return all.everyone.tree() != nullptr; }
+  // Whether DNS can ask for its name, and all instances pass and have an SRV record of their own.
+  bool IsRegular() const;
+  // Whether some instance spells the name in this way.
+  bool IsSpelled(std::string_view spelling) const;
   // The records with `tag` (lower case), or null when no instance has it.
   const RecordSet* FindTag(std::string_view tag) const;
   // Whether some instance has a tag that ends in `.<tag>`: then names below `tag` exist.

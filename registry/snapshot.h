@@ -17,6 +17,7 @@
 #include "registry/address_index.h"
 #include "registry/entry_table.h"
 #include "registry/identity.h"
+#include "registry/name_list.h"
 #include "registry/node_entry.h"
 #include "registry/node_index.h"
 #include "registry/prepared_query.h"
@@ -71,6 +72,11 @@ class Snapshot {
   // The nodes whose plain address it is, and the instances whose service address.
   AddressHolders FindAddress(const IpAddress& address) const { return addresses_.Find(address); }
   const NodeIndex& node_index() const { return node_index_; }
+  // As they were registered. ACLs tell the case of letters apart.
+  const NameList& node_names() const { return node_names_; }
+  const NameList& service_spellings() const { return service_spellings_; }
+  // In lower case, of the services that have instances.
+  const NameList& service_names() const { return service_names_; }
   // The proxies that stand for a service in a mesh, and its native instances.
   const ServiceEntry* FindConnect(std::string_view lower_name) const;
   const EntryTable& entries() const { return entries_; }
@@ -132,6 +138,12 @@ class Snapshot {
   void ForEachFailingNode(Visit visit) const {
     failing_nodes_.ForEach([&](const std::string& name, uint32_t) { visit(*FindNode(name)); });
   }
+  // The services that are not ServiceEntry::IsRegular.
+  template <typename Visit>
+  void ForEachIrregularService(Visit visit) const {
+    irregular_services_.ForEach(
+        [&](const std::string& name, uint32_t) { visit(*FindService(name)); });
+  }
   // Each calls visit(lower_name, entry_before, entry_now) for the entries that differ from those in
   // another snapshot. A null pointer means that there is none. The cost depends on the differences.
   template <typename Visit>
@@ -157,11 +169,12 @@ class Snapshot {
         before.queries_, [](const Ref<const PreparedQuery>& query) { return query.get(); }, visit);
   }
   // Calls visit(key, exists_now) for each key that has come or gone in the tables that count tags,
-  // networks, name suffixes and failing checks.
+  // networks, name suffixes, failing checks and irregular services.
   template <typename Visit>
   void ForEachChangedCounter(const Snapshot& before, Visit visit) const {
-    for (const auto table : {&Snapshot::tags_, &Snapshot::networks_, &Snapshot::node_suffixes_,
-                             &Snapshot::query_suffixes_, &Snapshot::failing_nodes_}) {
+    for (const auto table :
+         {&Snapshot::tags_, &Snapshot::networks_, &Snapshot::node_suffixes_,
+          &Snapshot::query_suffixes_, &Snapshot::failing_nodes_, &Snapshot::irregular_services_}) {
       (this->*table)
           .Diff(
               before.*table, [this](uint32_t) { return this; },
@@ -175,7 +188,7 @@ class Snapshot {
   const std::array<uint64_t, 3>& check_counts() const { return check_counts_; }
   size_t query_count() const { return queries_.size(); }
   size_t node_count() const { return nodes_.size(); }
-  size_t service_count() const { return service_count_; }
+  size_t service_count() const { return service_names_.size(); }
   // Whether the name of some node ends in `.<lower_suffix>`.
   bool HasNodeBelow(std::string_view lower_suffix) const;
   // Whether FindAddress knows some address in the network, or in a somewhat larger one: prefixes
@@ -202,8 +215,7 @@ class Snapshot {
   std::string datacenter_;
   PersistentMap<std::string, Ref<const NodeEntry>> nodes_;
   ServiceMap services_;
-  size_t service_count_ = 0;  // Of those that have instances.
-  ServiceMap connect_;        // By the name of the service in the mesh.
+  ServiceMap connect_;  // By the name of the service in the mesh.
   AddressIndex addresses_;
   // How many addresses_ are in the network (NetworkKey in registry/network_key.h).
   PersistentMap<std::string, uint32_t> networks_;
@@ -218,7 +230,9 @@ class Snapshot {
   PersistentMap<std::string, uint32_t> tags_;
   // How many checks of each node are not passing.
   PersistentMap<std::string, uint32_t> failing_nodes_;
+  PersistentMap<std::string, uint32_t> irregular_services_;  // Each has the count 1.
   NodeIndex node_index_;
+  NameList node_names_, service_names_, service_spellings_;
   std::array<uint64_t, 3> instance_counts_{}, check_counts_{};
   acl::State acl_;
   Identity identity_;
