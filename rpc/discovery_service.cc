@@ -127,15 +127,11 @@ absl::Status DiscoveryService::AddInstances(const InstanceQuery& query,
 void DiscoveryService::AddServices(const http::Access& access, const std::string& lower_prefix,
                                    ResponseBuilder& builder) {
   const Published<Snapshot>::ReadGuard snapshot(context_.catalog.published());
-  std::vector<const registry::ServiceEntry*> services;
-  snapshot->ForEachService([&](const registry::ServiceEntry& service) {
-    const bool wanted = service.name.starts_with(lower_prefix);
-    if (wanted && FindVisible(access, *snapshot, service.name)) services.push_back(&service);
-  });
-  std::sort(services.begin(), services.end(),
-            [](const auto* a, const auto* b) { return a->name < b->name; });
+  const registry::NameList& names = snapshot->service_names();
   discovery::v1::ListServicesResponse response;
-  for (const registry::ServiceEntry* service : services) {
+  for (const registry::CompactString& name : names.In(names.WithPrefix(lower_prefix))) {
+    const registry::ServiceEntry* const service = FindVisible(access, *snapshot, name.str());
+    if (service == nullptr) continue;
     FillSummary(*service, *response.add_services());
     builder.Add(response);
     response.Clear();

@@ -343,9 +343,11 @@ View::AddFields ServicesView::Update(const Catalogs& catalogs,
       if (FindVisible(*access_, snapshot, name) == nullptr) gone.push_back(name);
     }
     for (const std::string& name : gone) UpdateOne(name, nullptr, changes);
-    snapshot.ForEachService([&](const registry::ServiceEntry& service) {
-      if (FindVisible(*access_, snapshot, service.name)) UpdateOne(service.name, &service, changes);
-    });
+    const registry::NameList& names = snapshot.service_names();
+    for (const registry::CompactString& name : names.In(names.WithPrefix(lower_prefix_))) {
+      if (const auto* service = FindVisible(*access_, snapshot, name.str()))
+        UpdateOne(service->name, service, changes);
+    }
   }
   if (changes.changed.empty() && changes.removed.empty()) return nullptr;
   return [changes = std::move(changes)](ResponseBuilder& builder) {

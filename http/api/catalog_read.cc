@@ -2,7 +2,6 @@
 
 #include <algorithm>
 
-#include "acl/sees.h"
 #include "base/check.h"
 #include "registry/prepared_query.h"
 #include "registry/records.h"
@@ -75,9 +74,10 @@ std::vector<const registry::NodeEntry*> SortedNodesWith(const ReadScope& scope, 
       nodes.push_back(&entry);
     }
   });
-  std::sort(nodes.begin(), nodes.end(), [](const auto* a, const auto* b) {
+  const auto is_before = [](const auto* a, const auto* b) {
     return registry::LessIgnoringCase(a->node->name, b->node->name);
-  });
+  };
+  if (!std::ranges::is_sorted(nodes, is_before)) std::ranges::sort(nodes, is_before);
   return nodes;
 }
 
@@ -95,7 +95,6 @@ bool HasTags(const registry::Service& service, const std::vector<std::string>& w
 
 std::optional<registry::NodeIndex::Candidates> CandidateNodes(const registry::Snapshot& snapshot,
                                                               const ReadScope& scope) {
-  if (scope.node_meta.empty() || !scope.access->SeesAll(acl::Resource::kNode)) return std::nullopt;
   std::optional<registry::NodeIndex::Candidates> rarest;
   for (const auto& [key, value] : scope.node_meta) {
     const registry::NodeIndex::Candidates each = snapshot.node_index().WithMeta(key, value);
@@ -106,17 +105,50 @@ std::optional<registry::NodeIndex::Candidates> CandidateNodes(const registry::Sn
 
 std::vector<const registry::NodeEntry*> NodesWith(const registry::Snapshot& snapshot,
                                                   const ReadScope& scope) {
+  const registry::NameList& names = snapshot.node_names();
+  const std::vector<Positions> seen = scope.access->SeenIn(acl::Resource::kNode, names);
   return SortedNodesWith(scope, [&](auto visit) {
-    const auto candidates = CandidateNodes(snapshot, scope);
-    if (!candidates) return snapshot.ForEachNode(visit);
-    for (const auto& each : candidates->entries) visit(EntryOf(snapshot, *each.node));
+    if (const auto candidates = CandidateNodes(snapshot, scope)) {
+      for (const auto& each : candidates->entries) visit(EntryOf(snapshot, *each.node));
+      return;
+    }
+    for (const Positions& run : seen) {
+      for (const std::string_view name : names.In(run))
+        visit(*snapshot.FindNode(registry::LowerCase(name)));
+    }
   });
 }
 
 std::vector<const registry::NodeEntry*> FailingNodesWith(const registry::Snapshot& snapshot,
                                                          const ReadScope& scope) {
-  if (!acl::SeesAll(scope.access->authorizer())) return NodesWith(snapshot, scope);
+  scope.access->NoteHidden(acl::Resource::kNode, snapshot.node_names());
   return SortedNodesWith(scope, [&snapshot](auto visit) { snapshot.ForEachFailingNode(visit); });
+}
+
+std::vector<const registry::ServiceEntry*> ServicesSeenBy(const registry::Snapshot& snapshot,
+                                                          const Access& access) {
+  std::vector<const registry::ServiceEntry*> services;
+  if (access.SeesAll(acl::Resource::kService)) {
+    snapshot.ForEachService([&services](const auto& service) { services.push_back(&service); });
+    return services;
+  }
+  const registry::NameList& names = snapshot.service_spellings();
+  for (const Positions& run : access.SeenIn(acl::Resource::kService, names)) {
+    for (const std::string_view name : names.In(run))
+      services.push_back(snapshot.FindService(registry::LowerCase(name)));
+  }
+  std::ranges::sort(services);
+  services.erase(std::unique(services.begin(), services.end()), services.end());
+  return services;
+}
+
+std::vector<const registry::Instance*> InstancesOfSeenServices(const registry::Snapshot& snapshot,
+                                                               const Access& access) {
+  std::vector<const registry::Instance*> instances;
+  for (const registry::ServiceEntry* service : ServicesSeenBy(snapshot, access)) {
+    for (const auto& instance : service->instances) instances.push_back(instance.get());
+  }
+  return instances;
 }
 
 std::vector<const registry::Instance*> InstancesWith(const registry::Snapshot& snapshot,
@@ -154,6 +186,22 @@ size_t CostOf(const registry::NodeEntry* node) {
 size_t CostOfScan(const registry::Snapshot& snapshot) {
   const auto& [passing, warning, critical] = snapshot.instance_counts();
   return (passing + warning + critical + snapshot.node_count()) * kExaminedRecordBytes;
+}
+
+size_t CostOfSeenServices(const registry::Snapshot& snapshot, const acl::Authorizer& authorizer) {
+  const registry::NameList& names = snapshot.service_spellings();
+  size_t cost = 0;
+  for (const Positions& run :
+       authorizer.AllowedIn(acl::Resource::kService, acl::Level::kRead, {0, names.size()},
+                            [&names](size_t at) { return names[at]; })) {
+    if (run.size() >= kFewRecords) return CostOfScan(snapshot);
+    for (const std::string_view name : names.In(run)) {
+      cost +=
+          snapshot.FindService(registry::LowerCase(name))->instances.size() * kExaminedRecordBytes;
+      if (cost >= kLargeReadBytes) return CostOfScan(snapshot);
+    }
+  }
+  return cost;
 }
 
 void CountServiceQuery(Api& api, AskedIn asked_in, const std::string& service,

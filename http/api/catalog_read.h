@@ -18,8 +18,7 @@ bool HasMeta(const registry::Node& node, const TextPairs& wanted);
 // Whether the instance has all the tags asked for, without regard to case.
 bool HasTags(const registry::Service& service, const std::vector<std::string>& wanted);
 
-// The nodes with the rarest pair of the metadata. Nothing if none is asked for, or if a node may be
-// hidden: the header about hidden results must not depend on what was asked.
+// The nodes with the rarest pair of the metadata. Nothing if none is asked for.
 std::optional<registry::NodeIndex::Candidates> CandidateNodes(const registry::Snapshot& snapshot,
                                                               const ReadScope& scope);
 // All nodes that have the metadata and may be seen, by name.
@@ -28,6 +27,12 @@ std::vector<const registry::NodeEntry*> NodesWith(const registry::Snapshot& snap
 // The same, but it may leave out nodes whose checks all pass.
 std::vector<const registry::NodeEntry*> FailingNodesWith(const registry::Snapshot& snapshot,
                                                          const ReadScope& scope);
+// The services whose name may be seen in some spelling, in no order. Their instances may be hidden.
+std::vector<const registry::ServiceEntry*> ServicesSeenBy(const registry::Snapshot& snapshot,
+                                                          const Access& access);
+// All instances of those, hidden ones too. The instances of one service follow each other.
+std::vector<const registry::Instance*> InstancesOfSeenServices(const registry::Snapshot& snapshot,
+                                                               const Access& access);
 // The instances of a service that have the tags, on nodes that have the metadata, and may be seen,
 // by node name and service id.
 std::vector<const registry::Instance*> InstancesWith(const registry::Snapshot& snapshot,
@@ -45,6 +50,8 @@ std::vector<const registry::Instance*> IngressInstancesWith(const registry::Snap
 size_t CostOf(const registry::ServiceEntry* service);
 size_t CostOf(const registry::NodeEntry* node);
 size_t CostOfScan(const registry::Snapshot& snapshot);
+// Of examining the instances of ServicesSeenBy.
+size_t CostOfSeenServices(const registry::Snapshot& snapshot, const acl::Authorizer& authorizer);
 // Counts a read of a service's instances.
 void CountServiceQuery(Api& api, AskedIn asked_in, const std::string& service,
                        const ReadScope& scope);

@@ -26,8 +26,7 @@ KeyListSize MeasureKeyList(const KeyList& list, const kv::Store& store, const Ac
 class KeyListWriter {
  public:
   // Borrows all three.
-  KeyListWriter(const KeyList& list, const kv::Store& store, const Access& access)
-      : list_(list), store_(store), access_(access), rest_(store.keys.WithPrefix(list.prefix)) {}
+  KeyListWriter(const KeyList& list, const kv::Store& store, const Access& access);
 
   // Continues the array until the cost (http/api/large_reads.h) exceeds `cost_max`. True once the
   // array is complete.
@@ -38,7 +37,7 @@ class KeyListWriter {
   const KeyList& list_;
   const kv::Store& store_;
   const Access& access_;
-  kv::EntryList::Span rest_;
+  Positions rest_;
   std::string_view last_name_;
   bool has_begun_ = false, has_entries_ = false;
 };

@@ -22,6 +22,7 @@ inline constexpr size_t kWrittenRecordBytes = 1024;
 inline constexpr size_t kExaminedRecordBytes = 128;
 // A cheaper read takes well under a millisecond, and is encoded on the loop.
 inline constexpr size_t kLargeReadBytes = size_t{128} << 10;
+inline constexpr size_t kFewRecords = kLargeReadBytes / kWrittenRecordBytes;
 
 // On the loop's thread.
 class LargeReads {

@@ -3,7 +3,6 @@
 #include <string>
 #include <vector>
 
-#include "absl/strings/escaping.h"
 #include "http/json/shapes.h"
 #include "registry/make_records.h"
 
@@ -28,7 +27,7 @@ void WriteEntry(const kv::Entry::Fields& entry, JsonWriter& json) {
   if (entry.value.empty()) {
     json.Null();
   } else {
-    json.String(absl::Base64Escape({entry.value.data(), entry.value.size()}));
+    json.Base64(entry.value);
   }
   if (!entry.session.empty()) json.Field("Session", entry.session);
   json.UintField("CreateIndex", entry.create_index);

@@ -12,6 +12,7 @@
 #include "http/routes/routes.h"
 #include "http/routes/service_list.h"
 #include "http/server/errors.h"
+#include "registry/record_prefetch.h"
 #include "registry/records.h"
 
 namespace pharos::http {
@@ -32,9 +33,9 @@ absl::StatusOr<Reading> ReadNodes(Api& api, const ReadOptions& options) {
                        api.context().DistancesFrom(near).Sort(
                            nodes, [](const auto* entry) -> const auto& { return *entry->node; });
                        json.BeginArray();
-                       for (const registry::NodeEntry* entry : nodes) {
-                         if (PassesFilter(filter, *entry->node)) WriteNode(*entry->node, json);
-                       }
+                       VisitNodes(nodes, [&](const registry::NodeEntry& entry) {
+                         if (PassesFilter(filter, *entry.node)) WriteNode(*entry.node, json);
+                       });
                        json.EndArray();
                        return absl::OkStatus();
                      },

@@ -3,7 +3,6 @@
 #include <algorithm>
 #include <string>
 
-#include "acl/sees.h"
 #include "base/status_macros.h"
 #include "base/text.h"
 #include "http/api/api.h"
@@ -12,6 +11,7 @@
 #include "http/filter/record_schemas.h"
 #include "http/json/shapes.h"
 #include "http/routes/routes.h"
+#include "registry/record_prefetch.h"
 #include "registry/records.h"
 
 namespace pharos::http {
@@ -87,15 +87,14 @@ absl::StatusOr<Reading> ReadServiceChecks(const Api& api, const ReadOptions& opt
             api.context().DistancesFrom(near).Sort(
                 instances, [](const auto* instance) -> const auto& { return *instance->node; });
             json.BeginArray();
-            for (const Instance* instance : instances) {
-              const NodeEntry& node = EntryOf(snapshot, *instance->node);
-              for (const HealthCheck* check : ChecksOf(node, *instance->service)) {
-                if (check->service_id.empty()) continue;
-                const CheckView view{check, node.node->name, instance->service->tags};
-                if (!PassesFilter(filter, view)) continue;
-                WriteCheck(*check, node.node->name, instance->service->tags, json);
-              }
-            }
+            VisitInstances(snapshot, instances,
+                           [&](const Instance& instance, const NodeEntry& node) {
+                             for (const HealthCheck* check : node.ChecksOf(instance.service->id)) {
+                               const CheckView view{check, node.node->name, instance.service->tags};
+                               if (!PassesFilter(filter, view)) continue;
+                               WriteCheck(*check, node.node->name, instance.service->tags, json);
+                             }
+                           });
             json.EndArray();
             return absl::OkStatus();
           },
@@ -168,17 +167,18 @@ void WriteInstances(Api& api, const InstanceQuery& query, const Snapshot& snapsh
       .DistancesFrom(query.near)
       .Sort(
           instances, [](const Instance* instance) -> const auto& { return *instance->node; });
+  std::erase_if(instances, [&query](const Instance* instance) {
+    return query.only_passing && instance->health != registry::Health::kPassing;
+  });
   json.BeginArray();
-  for (const Instance* instance : instances) {
-    if (query.only_passing && instance->health != registry::Health::kPassing) continue;
-    const NodeEntry& node = EntryOf(snapshot, *instance->node);
+  VisitInstances(snapshot, instances, [&](const Instance& instance, const NodeEntry& node) {
     if (query.filter != nullptr) {
-      const std::vector<CheckView> checks = ViewsOf(ChecksOf(node, *instance->service), *instance);
-      const HealthServiceView view{instance->node.get(), instance->service.get(), checks};
-      if (!query.filter->Matches(view)) continue;
+      const std::vector<CheckView> checks = ViewsOf(ChecksOf(node, *instance.service), instance);
+      const HealthServiceView view{instance.node.get(), instance.service.get(), checks};
+      if (!query.filter->Matches(view)) return;
     }
-    WriteHealthEntry(node, *instance->service, json);
-  }
+    WriteHealthEntry(node, *instance.service, json);
+  });
   json.EndArray();
 }
 
@@ -207,13 +207,13 @@ Api::MakeReading ReadInstances(Api& api, InstanceSource source) {
   };
 }
 
-size_t CostOfState(const std::string& state, const Access& access, const Snapshot& snapshot) {
+bool HasPassing(const std::string& state) { return state == "any" || state == "passing"; }
+
+size_t CostOfState(const std::string& state, const Snapshot& snapshot) {
   const auto& [passing, warning, critical] = snapshot.check_counts();
   const size_t failing = (warning + critical) * kWrittenRecordBytes;
   const size_t nodes = snapshot.node_count() * kExaminedRecordBytes;
-  if (state == "any" || state == "passing") return failing + nodes + passing * kWrittenRecordBytes;
-  return acl::SeesAll(access.authorizer()) ? failing
-                                           : failing + nodes + passing * kExaminedRecordBytes;
+  return HasPassing(state) ? failing + nodes + passing * kWrittenRecordBytes : failing;
 }
 
 absl::StatusOr<Reading> ReadState(const Api& api, const ReadOptions& options,
@@ -229,27 +229,29 @@ absl::StatusOr<Reading> ReadState(const Api& api, const ReadOptions& options,
       .write =
           [&api, filter, state, near = options.near, scope = ReadScope(options)](
               const Snapshot& snapshot, JsonWriter& json) {
-            std::vector<const NodeEntry*> nodes = state == "any" || state == "passing"
-                                                      ? NodesWith(snapshot, scope)
-                                                      : FailingNodesWith(snapshot, scope);
+            std::vector<const NodeEntry*> nodes =
+                HasPassing(state) ? NodesWith(snapshot, scope) : FailingNodesWith(snapshot, scope);
             api.context().DistancesFrom(near).Sort(
                 nodes, [](const auto* entry) -> const auto& { return *entry->node; });
+            const auto write = [&](const NodeEntry& node) {
+              const auto takes = [&](const HealthCheck& check) {
+                return scope.access->Sees(check, node.node->name) &&
+                       (state == "any" || HealthName(check.status) == state);
+              };
+              WriteChecksOf(node, filter, takes, json);
+            };
             json.BeginArray();
-            for (const NodeEntry* node : nodes) {
-              WriteChecksOf(
-                  *node, filter,
-                  [&](const HealthCheck& check) {
-                    return scope.access->Sees(check, node->node->name) &&
-                           (state == "any" || HealthName(check.status) == state);
-                  },
-                  json);
+            if (HasPassing(state)) {
+              VisitChecksOf(nodes, write);
+            } else {
+              scope.access->NoteHidden(acl::Resource::kService, snapshot.service_spellings());
+              for (const NodeEntry* node : nodes) write(*node);
             }
             json.EndArray();
             return absl::OkStatus();
           },
       .sharing = Sharing::kWhileSameSnapshot,
-      .cost = [state, access = options.access](
-                  const Snapshot& snapshot) { return CostOfState(state, *access, snapshot); }};
+      .cost = [state](const Snapshot& snapshot) { return CostOfState(state, snapshot); }};
 }
 
 }  // namespace

@@ -28,13 +28,14 @@ uint64_t UsageIndex(const Snapshot& snapshot) {
 }
 
 void WriteUsage(const std::string& datacenter, const Snapshot& snapshot, JsonWriter& json) {
-  uint64_t instances = 0, of_servers = 0;
-  snapshot.ForEachService([&](const registry::ServiceEntry& service) {
-    instances += service.instances.size();
-    for (const auto& instance : service.instances) {
+  const auto& [passing, warning, critical] = snapshot.instance_counts();
+  const uint64_t instances = passing + warning + critical;
+  uint64_t of_servers = 0;
+  if (const registry::ServiceEntry* const servers = snapshot.FindService(kServerService)) {
+    for (const auto& instance : servers->instances) {
       of_servers += instance->service->name == kServerService ? 1 : 0;
     }
-  });
+  }
   json.BeginObject();
   json.BeginObject("Usage");
   json.BeginObject(datacenter);

@@ -15,6 +15,7 @@
 #include "http/json/shapes.h"
 #include "http/routes/routes.h"
 #include "http/routes/text_set.h"
+#include "registry/record_prefetch.h"
 #include "registry/records.h"
 
 namespace pharos::http {
@@ -41,7 +42,7 @@ void AddToSummary(const registry::NodeEntry& node, const registry::Service& serv
   summary.kind = service.details->kind;
   summary.datacenter = node.node->datacenter;
   summary.nodes.push_back(name);
-  for (const std::string& tag : service.tags) summary.tags.Add(tag);
+  summary.tags.AddAll(service.tags);
   for (const auto& [key, value] : service.meta) {
     if (key == "external-source" && !value.empty()) summary.sources.Add(value);
   }
@@ -52,20 +53,18 @@ std::map<std::string_view, ServiceSummary> SummarizeServices(
     const ReadFilter<HealthServiceView>& filter) {
   std::map<std::string_view, ServiceSummary> summaries;
   auto last = summaries.end();
-  snapshot.ForEachService([&](const registry::ServiceEntry& entry) {
-    for (const auto& instance : entry.instances) {
-      if (!access.Sees(*instance)) continue;
-      const registry::Service& service = *instance->service;
-      const registry::NodeEntry& node = EntryOf(snapshot, *instance->node);
-      if (filter != nullptr) {
-        const std::vector<CheckView> views = ViewsOf(ChecksOf(node, service), *instance);
-        if (!filter->Matches(HealthServiceView{instance->node.get(), &service, views})) continue;
-      }
-      if (last == summaries.end() || last->first != service.name.view())
-        last = summaries.try_emplace(service.name.view()).first;
-      AddToSummary(node, service, last->second);
+  const auto add = [&](const registry::Instance& instance, const registry::NodeEntry& node) {
+    if (!access.Sees(instance)) return;
+    const registry::Service& service = *instance.service;
+    if (filter != nullptr) {
+      const std::vector<CheckView> views = ViewsOf(ChecksOf(node, service), instance);
+      if (!filter->Matches(HealthServiceView{instance.node.get(), &service, views})) return;
     }
-  });
+    if (last == summaries.end() || last->first != service.name.view())
+      last = summaries.try_emplace(service.name.view()).first;
+    AddToSummary(node, service, last->second);
+  };
+  VisitInstances(snapshot, InstancesOfSeenServices(snapshot, access), add);
   return summaries;
 }
 

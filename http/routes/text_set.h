@@ -17,6 +17,9 @@ class TextSet {
         texts_.begin() + static_cast<ptrdiff_t>(std::min(texts_.size(), kComparedMax));
     if (std::find(texts_.begin(), compared, text) == compared) texts_.push_back(text);
   }
+  void AddAll(const auto& texts) {
+    for (const auto& text : texts) Add(text);
+  }
 
   const std::vector<std::string_view>& Sorted() {
     std::ranges::sort(texts_);

@@ -39,6 +39,13 @@ absl::Status Access::Refresh(const registry::Snapshot& catalog) {
   return found.status();
 }
 
+std::vector<Positions> Access::SeenIn(acl::Resource resource, Positions all,
+                                      acl::Authorizer::NameAt name_at) const {
+  std::vector<Positions> runs = authorizer().AllowedIn(resource, acl::Level::kRead, all, name_at);
+  if (all.size() > 0 && runs != std::vector{all}) has_cut_ = true;
+  return runs;
+}
+
 absl::StatusOr<bool> Access::IsCurrent(const registry::Snapshot& catalog) const {
   if (control_ == nullptr) return true;
   const acl::AccessControl::Result now = Resolve(catalog);

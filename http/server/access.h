@@ -72,6 +72,17 @@ class Access {
     if (authorizer().everything()) return true;
     return SeesNode(node) && (check.service_id.empty() || SeesService(check.service_name.get()));
   }
+  // The runs that it may see among some positions of a sorted list. Hidden ones are noted.
+  std::vector<Positions> SeenIn(acl::Resource resource, Positions all,
+                                acl::Authorizer::NameAt name_at) const;
+  std::vector<Positions> SeenIn(acl::Resource resource, const registry::NameList& names) const {
+    return SeenIn(resource, {0, names.size()}, [&names](size_t at) { return names[at]; });
+  }
+  // For a read that skips records by an index. The header about hidden results must not depend on
+  // what was asked, or it would tell what hidden records are like.
+  void NoteHidden(acl::Resource resource, const registry::NameList& names) const {
+    SeenIn(resource, names);
+  }
   // Whether something was left out since it was last asked, of an answer to a token: one without
   // is not told.
   bool TakeHasCut() const { return !secret_.empty() && std::exchange(has_cut_, false); }

@@ -27,7 +27,11 @@ constexpr std::string_view kKeysPath = "/v1/kv/";
 constexpr std::string_view kTakeControls[] = {"/v1/agent/service/deregister/",
                                               "/v1/agent/check/deregister/"};
 
-Response WithAllow(Response response, std::string allowed) {
+Response WithAllow(Response response, const auto& methods) {
+  std::string allowed = "OPTIONS";
+  for (const auto& [method, handler] : methods) {
+    absl::StrAppendFormat(&allowed, ",%s", MethodName(method));
+  }
   response.headers.emplace_back("Allow", std::move(allowed));
   return response;
 }
@@ -114,18 +118,14 @@ void Router::Route(const std::shared_ptr<Exchange>& exchange) const {
     }
     return exchange->Respond(LeadOn(request, std::move(clean)));
   }
-  std::string allowed = "OPTIONS";
-  for (const auto& [method, handler] : *methods) {
-    absl::StrAppendFormat(&allowed, ",%s", MethodName(method));
-  }
   if (request.method == Method::kOptions) {
-    return exchange->Respond(WithAllow(EmptyResponse(200), std::move(allowed)));
+    return exchange->Respond(WithAllow(EmptyResponse(200), *methods));
   }
   const auto found = methods->find(request.method);
   if (found == methods->end()) {
     return exchange->Respond(
         WithAllow(TextResponse(405, absl::StrFormat("method %s not allowed", request.method_name)),
-                  std::move(allowed)));
+                  *methods));
   }
   if (!Admits(exchange)) return;
   const std::optional<std::string> argument =

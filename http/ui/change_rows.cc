@@ -1,5 +1,7 @@
 // /v1/ui/changes
 
+#include <algorithm>
+
 #include "http/ui/row_parts.h"
 
 namespace pharos::http {
@@ -64,31 +66,68 @@ void WriteRow(const Change& change, const Access* viewer, JsonWriter& json) {
 }
 
 struct ChangeRow {
-  SortKey key = {};
-  const Change* change = nullptr;
+  // The newest first.
+  explicit ChangeRow(const Change& of) : key{~of.sequence, {}, {}}, change(&of) {}
+
+  SortKey key;
+  const Change* change;
 };
+
+struct Listing {
+  void Count(What what, size_t count) {
+    all += count;
+    failed += IsFailure(what) ? count : 0;
+    registered += what == What::kRegistered ? count : 0;
+    deregistered += what == What::kDeregistered ? count : 0;
+  }
+
+  std::vector<ChangeRow> rows;
+  size_t total = 0, skipped = 0;  // Those that are skipped come before `rows`.
+  size_t all = 0, failed = 0, registered = 0, deregistered = 0;
+};
+
+Listing ListFitting(const RowSource& source, const ListQuery& query) {
+  Listing listing;
+  for (const Change& change : source.history.changes()) {
+    if (!IsSeen(change, source.viewer) || !Fits(change, source.viewer, query.words)) continue;
+    listing.Count(change.what, 1);
+    if (IsWanted(change, query.status)) listing.rows.emplace_back(change);
+  }
+  listing.total = listing.rows.size();
+  return listing;
+}
+
+// Without a filter, it takes only one row more than the page holds.
+Listing ListAll(const History& history, const PageOptions& options) {
+  Listing listing;
+  for (uint8_t what = 0; what <= static_cast<uint8_t>(What::kMaintenanceEnded); ++what)
+    listing.Count(What{what}, history.CountOf(What{what}));
+  const std::deque<Change>& changes = history.changes();
+  const std::optional<SortKey> after = FromCursor(options.after);
+  auto at = std::partition_point(changes.rbegin(), changes.rend(), [&](const Change& change) {
+    return after && !(*after < ChangeRow(change).key);
+  });
+  listing.total = changes.size();
+  listing.skipped = static_cast<size_t>(at - changes.rbegin());
+  for (; at != changes.rend() && listing.rows.size() <= options.limit; ++at)
+    listing.rows.emplace_back(*at);
+  return listing;
+}
 
 }  // namespace
 
 void WriteChanges(const RowSource& source, const ListQuery& query, JsonWriter& json) {
-  std::vector<ChangeRow> rows;
-  size_t all = 0, failed = 0, registered = 0, deregistered = 0;
-  for (const Change& change : source.history.changes()) {
-    if (!IsSeen(change, source.viewer) || !Fits(change, source.viewer, query.words)) continue;
-    ++all;
-    failed += IsFailure(change.what) ? 1 : 0;
-    registered += change.what == What::kRegistered ? 1 : 0;
-    deregistered += change.what == What::kDeregistered ? 1 : 0;
-    // The newest first.
-    if (IsWanted(change, query.status)) rows.push_back({{~change.sequence, {}, {}}, &change});
-  }
-  const Page<ChangeRow> page = TakePage(rows, query.page);
+  const bool is_filtered =
+      source.viewer != nullptr || !query.words.empty() || !query.status.empty();
+  const Listing listing =
+      is_filtered ? ListFitting(source, query) : ListAll(source.history, query.page);
+  const Page<ChangeRow> page = TakePage(listing.rows, query.page);
   json.BeginObject();
-  WritePageHead(rows.size(), page.before,
-                {{"All", all},
-                 {"Failed", failed},
-                 {"Registered", registered},
-                 {"Deregistered", deregistered}},
+  WritePageHead(listing.total, listing.skipped + page.before,
+                {{"All", listing.all},
+                 {"Failed", listing.failed},
+                 {"Registered", listing.registered},
+                 {"Deregistered", listing.deregistered}},
                 page.next, json);
   TimeField("KeptSince", source.history.started(), json);
   json.BeginArray("Rows");

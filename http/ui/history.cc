@@ -213,10 +213,12 @@ void History::Add(Change change) {
   change.sequence = ++sequence_;
   change.time = now_;
   change.index = index_;
+  ++counts_[static_cast<size_t>(change.what)];
   changes_bytes_ += BytesOf(changes_.emplace_back(std::move(change)));
   while (changes_.size() > kChangesMax ||
          !share_.TryResize(changes_bytes_ - std::min(changes_bytes_, kBytesMin))) {
     changes_bytes_ -= BytesOf(changes_.front());
+    --counts_[static_cast<size_t>(changes_.front().what)];
     changes_.pop_front();
   }
 }

@@ -2,6 +2,7 @@
 // next. The caller locks and says the time.
 #pragma once
 
+#include <array>
 #include <cstddef>
 #include <cstdint>
 #include <deque>
@@ -64,6 +65,7 @@ class History {
 
   // The newest last.
   const std::deque<Change>& changes() const { return changes_; }
+  size_t CountOf(Change::What what) const { return counts_[static_cast<size_t>(what)]; }
   absl::Time started() const { return started_; }
 
   // When the health of any of a service's instances changed last, or one came or went; nullopt:
@@ -111,6 +113,7 @@ class History {
   uint64_t index_ = 0;
   uint64_t sequence_ = 0;
   std::deque<Change> changes_;
+  std::array<size_t, static_cast<size_t>(Change::What::kMaintenanceEnded) + 1> counts_{};
   size_t changes_bytes_ = 0;
   MemoryShare share_;  // For the changes beyond kBytesMin.
   // The services and tags (empty: all instances) that the comparison has met, in lower case.

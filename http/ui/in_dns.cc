@@ -5,19 +5,12 @@
 #include "dns/answer/answer_limits.h"
 
 namespace pharos::http {
-namespace {
-
-bool IsOneLabel(std::string_view name) {
-  return name.size() <= dns::kLabelOctetsMax && name.find('.') == std::string_view::npos;
-}
-
-}  // namespace
 
 InDns::InDns(const dns::AnswerConfig& config, const SeenService& service,
              const acl::Authorizer* questions)
     : service_(service),
       questions_(questions),
-      is_label_(IsOneLabel(service.entry().name)),
+      is_label_(registry::IsOneLabel(service.entry().name)),
       include_(is_label_ ? dns::IncludeFor(config, service.entry().all)
                          : registry::Include::kHealthy) {
   const registry::Selection& everyone = service.entry().all.everyone;

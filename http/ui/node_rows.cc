@@ -2,6 +2,7 @@
 
 #include "absl/container/flat_hash_map.h"
 #include "http/ui/row_parts.h"
+#include "registry/records.h"
 
 namespace pharos::http {
 namespace {
@@ -11,7 +12,6 @@ constexpr std::string_view kNodeHealth = "serfHealth";
 struct NodeRow {
   SortKey key = {};
   SeenNode node;
-  size_t left_out = 0, api_only = 0;
   const registry::HealthCheck* worst = nullptr;  // Null: all pass.
   const registry::HealthCheck* pool = nullptr;   // What gossip says; null: it has no agent.
   bool drained = false;                          // The node itself is in maintenance.
@@ -37,6 +37,7 @@ NodeRow MakeRow(const SeenNode& node) {
   NodeRow row{.node = node};
   node.ForEachCheck([&](const registry::HealthCheck& check) {
     if (check.id == kNodeHealth && check.service_id.empty()) row.pool = &check;
+    if (check.status == registry::Health::kPassing) return;
     row.drained |= IsMaintenance(check) && check.service_id.empty();
     row.critical |= IsCritical(check);
     row.warning |= check.status == registry::Health::kWarning;
@@ -53,8 +54,40 @@ bool IsNodeWanted(const NodeRow& row, std::string_view status) {
   return status == NameOf(row.state());
 }
 
-void WriteNodeRow(const NodeRow& row, const RowSource& source, const Distances& distances,
-                  JsonWriter& json) {
+// Counts the instances of a node that clients get.
+class ServedCounter {
+ public:
+  struct Counts {
+    size_t in_dns = 0, api_only = 0;
+  };
+
+  explicit ServedCounter(const RowSource& source) : source_(source) {}
+
+  Counts Of(const SeenNode& node) {
+    Counts counts;
+    node.ForEachService([&](const registry::Service& service) {
+      const registry::ServiceEntry& entry =
+          *source_.snapshot.FindService(registry::LowerCase(service.name));
+      auto found = by_service_.find(&entry);
+      if (found == by_service_.end()) {
+        const SeenService seen(entry, source_.viewer);
+        found = by_service_.try_emplace(&entry, source_.config, seen, source_.questions).first;
+      }
+      const InDns& served = found->second;
+      if (served.Has(*entry.FindInstance({&node.node(), &service})))
+        ++(served.is_api_only() ? counts.api_only : counts.in_dns);
+    });
+    return counts;
+  }
+
+ private:
+  const RowSource& source_;
+  // Making one may read all instances of the service.
+  absl::flat_hash_map<const registry::ServiceEntry*, InDns> by_service_;
+};
+
+void WriteNodeRow(const NodeRow& row, ServedCounter::Counts served, const RowSource& source,
+                  const Distances& distances, JsonWriter& json) {
   const registry::Node& node = row.node.node();
   const size_t instances = row.node.service_count();
   json.BeginObject();
@@ -69,8 +102,8 @@ void WriteNodeRow(const NodeRow& row, const RowSource& source, const Distances& 
     return service.id.str() == "consul";
   }));
   json.UintField("Instances", instances);
-  json.UintField("InDns", instances - row.left_out - row.api_only);
-  if (row.api_only > 0) json.UintField("ApiOnly", row.api_only);
+  json.UintField("InDns", served.in_dns);
+  if (served.api_only > 0) json.UintField("ApiOnly", served.api_only);
   json.PairsField("Meta", node.meta);
   const absl::Duration distance = distances.To(node);
   json.Key("RoundTripMs");
@@ -91,27 +124,14 @@ void WriteNodeRow(const NodeRow& row, const RowSource& source, const Distances& 
 
 void WriteNodes(const RowSource& source, const ListQuery& query, const Distances& distances,
                 JsonWriter& json) {
-  absl::flat_hash_map<const registry::Node*, size_t> left_out, api_only;
-  source.ForEachService([&](const SeenService& service) {
-    const InDns served(source.config, service, source.questions);
-    served.ForEachLeftOut(
-        [&](const registry::Instance& instance) { ++left_out[instance.node.get()]; });
-    if (!served.is_api_only()) return;
-    service.ForEach([&](const registry::Instance& instance) {
-      if (served.Has(instance)) ++api_only[instance.node.get()];
-    });
-  });
   std::vector<NodeRow> rows;
   size_t all = 0, failed = 0, failing = 0, warning = 0, maintenance = 0;
-  source.ForEachNode([&](const SeenNode& node) {
+  const auto rank_of = [&query](RowState state) {
+    return query.sort == "name" ? 0 : static_cast<uint64_t>(state) + 1;
+  };
+  const auto add = [&](const SeenNode& node) {
     if (!Fits(query.words, node)) return;
     NodeRow row = MakeRow(node);
-    if (const auto found = left_out.find(&node.node()); found != left_out.end()) {
-      row.left_out = found->second;
-    }
-    if (const auto found = api_only.find(&node.node()); found != api_only.end()) {
-      row.api_only = found->second;
-    }
     const RowState state = row.state();
     ++all;
     failed += row.failed() ? 1 : 0;
@@ -119,13 +139,31 @@ void WriteNodes(const RowSource& source, const ListQuery& query, const Distances
     warning += state == RowState::kWarning ? 1 : 0;
     maintenance += row.drained ? 1 : 0;
     if (!IsNodeWanted(row, query.status)) return;
-    const uint64_t rank = row.failed() ? 0 : static_cast<uint64_t>(state) + 1;
-    row.key = {query.sort == "name" ? 0 : rank, node.node().name, {}};
+    row.key = {row.failed() ? 0 : rank_of(state), node.node().name, {}};
     rows.push_back(row);
-  });
+  };
+  const Access* const viewer = source.viewer;
+  if (viewer != nullptr)
+    viewer->NoteHidden(acl::Resource::kService, source.snapshot.service_spellings());
+  PlainRows plain;
+  if (!query.words.empty() || (viewer != nullptr && !viewer->SeesAll(acl::Resource::kNode))) {
+    source.ForEachNode(add);
+  } else {
+    std::vector<std::string_view> others;
+    source.ForEachFailingNode([&](const SeenNode& node) {
+      others.push_back(node.node().name);
+      add(node);
+    });
+    plain = FindPlainRows(source.snapshot.node_names(), std::move(others),
+                          rank_of(RowState::kPassing), query.page);
+    for (const std::string_view name : plain.names)
+      add(*source.FindNode(registry::LowerCase(name)));
+  }
+  all += plain.unlisted();
+  if (!query.status.empty()) plain = {};
   const Page<NodeRow> page = TakePage(rows, query.page);
   json.BeginObject();
-  WritePageHead(rows.size(), page.before,
+  WritePageHead(rows.size() + plain.unlisted(), page.before + plain.before,
                 {{"All", all},
                  {"Failed", failed},
                  {"Failing", failing},
@@ -133,7 +171,9 @@ void WriteNodes(const RowSource& source, const ListQuery& query, const Distances
                  {"Maintenance", maintenance}},
                 page.next, json);
   json.BeginArray("Rows");
-  for (const NodeRow* row : page.rows) WriteNodeRow(*row, source, distances, json);
+  ServedCounter served(source);
+  for (const NodeRow* row : page.rows)
+    WriteNodeRow(*row, served.Of(row->node), source, distances, json);
   json.EndArray();
   json.EndObject();
 }

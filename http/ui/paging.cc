@@ -35,6 +35,29 @@ std::optional<SortKey> FromCursor(std::string_view cursor) {
   return SortKey{*major, cursor.substr(0, *octets), cursor.substr(*octets)};
 }
 
+PlainRows FindPlainRows(const registry::NameList& names, std::vector<std::string_view> others,
+                        uint64_t major, const PageOptions& options) {
+  size_t first = 0;
+  if (const std::optional<SortKey> after = FromCursor(options.after);
+      after && after->major >= major)
+    first = after->major > major ? names.size() : names.UpperBound(after->minor);
+  std::ranges::sort(others);
+  auto other =
+      first == names.size() ? others.end() : std::ranges::lower_bound(others, names[first]);
+  PlainRows plain{.count = names.size() - others.size(),
+                  .before = first - static_cast<size_t>(other - others.begin()),
+                  .names = {}};
+  for (const std::string_view name : names.In({first, names.size()})) {
+    if (plain.names.size() > options.limit) break;
+    if (other != others.end() && *other == name) {
+      ++other;
+    } else {
+      plain.names.push_back(name);
+    }
+  }
+  return plain;
+}
+
 absl::StatusOr<PageOptions> ParsePageOptions(const Request& request) {
   PageOptions options;
   if (const auto text = request.Parameter("limit")) {

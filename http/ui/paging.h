@@ -13,6 +13,7 @@
 
 #include "absl/status/statusor.h"
 #include "http/server/message.h"
+#include "registry/name_list.h"
 
 namespace pharos::http {
 
@@ -41,6 +42,19 @@ absl::StatusOr<PageOptions> ParsePageOptions(const Request& request);
 
 // Of a cursor; nullopt for what is none. Borrows the text.
 std::optional<SortKey> FromCursor(std::string_view cursor);
+
+// The rows of a list that are alike but for their names, so that only those of a page are made.
+struct PlainRows {
+  size_t unlisted() const { return count - names.size(); }
+
+  size_t count = 0;
+  size_t before = 0;                    // Of them, those that come before the page.
+  std::vector<std::string_view> names;  // The next ones: one more than the page holds.
+};
+// Each of `names` that is not among `others` has the key {major, name}. `others` are some of the
+// names.
+PlainRows FindPlainRows(const registry::NameList& names, std::vector<std::string_view> others,
+                        uint64_t major, const PageOptions& options);
 
 template <typename Row>
 struct Page {

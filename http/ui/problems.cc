@@ -285,12 +285,14 @@ void WriteProblems(const RowSource& source, const std::vector<BadRecursor>& recu
   BadNodes bad_nodes;
   std::vector<Problem> problems;
   size_t services = 0, instances = 0, not_in_dns = 0, api_only = 0, elsewhere = 0, nodes = 0;
-  source.ForEachNode([&](const SeenNode& node) {
-    ++nodes;
+  const Access& viewer = source.viewer == nullptr ? *Access::Everything() : *source.viewer;
+  for (const Positions& run : viewer.SeenIn(acl::Resource::kNode, source.snapshot.node_names()))
+    nodes += run.size();
+  source.ForEachFailingNode([&](const SeenNode& node) {
     if (auto problem = JudgeNode(source, node))
       bad_nodes.emplace(&node.node(), *std::move(problem));
   });
-  source.ForEachService([&](const SeenService& service) {
+  const bool has_skipped = source.ForEachSuspectService([&](const SeenService& service) {
     ++services;
     instances += service.registered();
     ServiceJudge judge(source, service, bad_nodes);
@@ -299,6 +301,11 @@ void WriteProblems(const RowSource& source, const std::vector<BadRecursor>& recu
     elsewhere += judge.is_elsewhere() ? 1 : 0;
     if (std::optional<Problem> problem = judge.Judge()) problems.push_back(*std::move(problem));
   });
+  if (has_skipped) {
+    const auto& [passing, warning, critical] = source.snapshot.instance_counts();
+    instances = passing + warning + critical;
+    services = source.snapshot.service_count();
+  }
   for (auto& [node, problem] : bad_nodes) problems.push_back(std::move(problem));
   for (const BadRecursor& recursor : recursors) {
     Problem problem{.rank = recursor.none_is_up ? Rank::kNoRecursor : Rank::kRecursor,

@@ -1,5 +1,6 @@
 #include "http/ui/row_parts.h"
 
+#include "absl/container/flat_hash_set.h"
 #include "http/api/catalog_read.h"
 #include "registry/check_output.h"
 
@@ -17,6 +18,42 @@ std::string_view NameOf(RowState state) {
       break;
   }
   return "passing";
+}
+
+void RowSource::ForEachService(absl::FunctionRef<void(const SeenService&)> visit) const {
+  for (const registry::ServiceEntry* entry :
+       ServicesSeenBy(snapshot, viewer == nullptr ? *Access::Everything() : *viewer)) {
+    const SeenService service(*entry, viewer);
+    if (service.registered() > 0) visit(service);
+  }
+}
+
+void RowSource::ForEachNode(absl::FunctionRef<void(const SeenNode&)> visit) const {
+  snapshot.ForEachNode([&](const registry::NodeEntry& entry) {
+    if (viewer == nullptr || viewer->SeesNode(entry.node->name)) visit(SeenNode(entry, viewer));
+  });
+}
+
+void RowSource::ForEachFailingNode(absl::FunctionRef<void(const SeenNode&)> visit) const {
+  snapshot.ForEachFailingNode([&](const registry::NodeEntry& entry) {
+    if (viewer == nullptr || viewer->SeesNode(entry.node->name)) visit(SeenNode(entry, viewer));
+  });
+}
+
+bool RowSource::ForEachSuspectService(absl::FunctionRef<void(const SeenService&)> visit) const {
+  if (viewer != nullptr || questions != nullptr) {
+    ForEachService(visit);
+    return false;
+  }
+  absl::flat_hash_set<const registry::ServiceEntry*> suspects;
+  snapshot.ForEachIrregularService([&suspects](const auto& entry) { suspects.insert(&entry); });
+  for (const registry::EntryKind kind : registry::kSteeringKinds) {
+    snapshot.entries().ForEach(kind, [&](const std::string& name, const auto&) {
+      if (const auto* const entry = snapshot.FindService(name)) suspects.insert(entry);
+    });
+  }
+  for (const registry::ServiceEntry* entry : suspects) visit(SeenService(*entry));
+  return true;
 }
 
 std::optional<SeenService> RowSource::FindService(std::string_view lower_name) const {

@@ -10,6 +10,7 @@
 #include <string_view>
 #include <vector>
 
+#include "absl/functional/function_ref.h"
 #include "base/json_writer.h"
 #include "dns/answer/answer_config.h"
 #include "http/api/near.h"
@@ -37,20 +38,15 @@ struct RowSource {
   const Access* viewer = nullptr;              // Null: who sees everything.
   const acl::Authorizer* questions = nullptr;  // The rights of DNS; null: all.
 
-  // What the viewer sees something of: visit(const SeenService&), visit(const SeenNode&).
-  template <typename Visit>
-  void ForEachService(Visit visit) const {
-    snapshot.ForEachService([&](const registry::ServiceEntry& entry) {
-      const SeenService service(entry, viewer);
-      if (service.registered() > 0) visit(service);
-    });
-  }
-  template <typename Visit>
-  void ForEachNode(Visit visit) const {
-    snapshot.ForEachNode([&](const registry::NodeEntry& entry) {
-      if (viewer == nullptr || viewer->SeesNode(entry.node->name)) visit(SeenNode(entry, viewer));
-    });
-  }
+  // What the viewer sees something of.
+  void ForEachService(absl::FunctionRef<void(const SeenService&)> visit) const;
+  void ForEachNode(absl::FunctionRef<void(const SeenNode&)> visit) const;
+  // The same, but only nodes with a check that does not pass.
+  void ForEachFailingNode(absl::FunctionRef<void(const SeenNode&)> visit) const;
+  // Visits at least the services that have an instance which does not pass or is not in DNS.
+  // Returns false if it had to visit all, as it does when ACLs hide some from the viewer or from
+  // DNS.
+  bool ForEachSuspectService(absl::FunctionRef<void(const SeenService&)> visit) const;
   // By a name in lower case; nullopt: there is none, or the viewer sees nothing of it.
   std::optional<SeenService> FindService(std::string_view lower_name) const;
   std::optional<SeenNode> FindNode(std::string_view lower_name) const;

@@ -85,6 +85,42 @@ TEST_F(RowsTest, APageBeginsBehindTheOneBeforeWhateverComesAbove) {
   EXPECT_EQ(second["Next"], "");
 }
 
+// A search that everything fits makes a row for each node and service.
+TEST_F(RowsTest, PagesFromTheIndexEqualThoseFromAScan) {
+  for (int i = 0; i < 30; ++i) {
+    const std::string node = absl::StrCat(i % 4 == 0 ? "Nx-" : "nx-", i);
+    const char* const status = i % 5 == 0 ? "CRITICAL" : i % 7 == 0 ? "WARNING" : "PASSING";
+    Register(node, absl::StrCat(i % 9 == 1 ? "a.x" : i % 2 == 0 ? "Sx" : "sx", i % 23), status);
+    if (i % 11 == 3) Fail(node);
+  }
+  const auto nodes = [this](const ListQuery& query) {
+    return Read([&](JsonWriter& json) { WriteNodes(source(), query, {"", nullptr}, json); });
+  };
+  const auto compare = [](ListQuery query, const auto& list) {
+    size_t rows = 0;
+    json page;
+    do {
+      ListQuery scan = query;
+      scan.words = ParseWords("x");
+      page = list(query);
+      EXPECT_EQ(page, list(scan)) << query.sort << " " << query.status << " " << query.page.after;
+      rows += page["Rows"].size();
+      query.page.after = page["Next"];
+    } while (!query.page.after.empty());
+    EXPECT_EQ(page["Total"], rows);
+    EXPECT_GT(rows, 0U);
+  };
+  for (const char* sort : {"", "name"}) {
+    for (const char* status : {"", "warning"}) {
+      for (const size_t limit : {1U, 4U, 50U}) {
+        const ListQuery query{.status = status, .sort = sort, .page = {.limit = limit}};
+        compare(query, nodes);
+        compare(query, [this](const ListQuery& each) { return Services(each); });
+      }
+    }
+  }
+}
+
 TEST_F(RowsTest, AWarningThatOnlyPassingExcludesIsNotCritical) {
   Register("a-1", "web", "PASSING");
   Register("b-1", "web", "WARNING");

@@ -11,6 +11,8 @@ namespace {
 constexpr size_t kTagsMax = 16;
 
 struct ServiceRow {
+  static constexpr uint64_t kPassingRank = 3;
+
   SortKey key = {};
   SeenService service;
   size_t in_dns = 0, maintenance = 0;
@@ -21,7 +23,7 @@ struct ServiceRow {
   bool partly() const { return resolves && in_dns < registered(); }
   bool warns() const { return service.passing() < registered(); }
   // What fails more comes first.
-  uint64_t rank() const { return !resolves ? 0 : partly() ? 1 : warns() ? 2 : 3; }
+  uint64_t rank() const { return !resolves ? 0 : partly() ? 1 : warns() ? 2 : kPassingRank; }
 };
 
 ServiceRow MakeRow(const RowSource& source, const SeenService& service) {
@@ -82,7 +84,7 @@ void WriteRow(const RowSource& source, const ServiceRow& row, JsonWriter& json) 
 void WriteServices(const RowSource& source, const ListQuery& query, JsonWriter& json) {
   std::vector<ServiceRow> rows;
   size_t not_in_dns = 0, partly = 0, warning = 0, maintenance = 0, all = 0;
-  source.ForEachService([&](const SeenService& service) {
+  const auto add = [&](const SeenService& service) {
     if (!query.words.empty() && !Fits(query.words, source.snapshot, service)) return;
     ServiceRow row = MakeRow(source, service);
     ++all;
@@ -99,10 +101,25 @@ void WriteServices(const RowSource& source, const ListQuery& query, JsonWriter& 
           std::numeric_limits<int64_t>::max() - (since ? absl::ToUnixMillis(*since) : 0);
     }
     rows.push_back(row);
-  });
+  };
+  std::vector<std::string_view> suspects;
+  const auto add_suspect = [&](const SeenService& service) {
+    suspects.push_back(service.entry().name);
+    add(service);
+  };
+  PlainRows plain;
+  if (!query.words.empty() || query.sort == "changed") {
+    source.ForEachService(add);
+  } else if (source.ForEachSuspectService(add_suspect)) {
+    plain = FindPlainRows(source.snapshot.service_names(), std::move(suspects),
+                          query.sort == "name" ? 0 : ServiceRow::kPassingRank, query.page);
+    for (const std::string_view name : plain.names) add(*source.FindService(name));
+  }
+  all += plain.unlisted();
+  if (!query.status.empty()) plain = {};
   const Page<ServiceRow> page = TakePage(rows, query.page);
   json.BeginObject();
-  WritePageHead(rows.size(), page.before,
+  WritePageHead(rows.size() + plain.unlisted(), page.before + plain.before,
                 {{"All", all},
                  {"NotInDns", not_in_dns},
                  {"Partly", partly},
