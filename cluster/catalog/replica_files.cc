@@ -105,7 +105,12 @@ absl::StatusOr<std::optional<absl::Time>> ReplicaFiles::Load(CatalogFollower& fo
   image_bytes_ = image->size();
   const std::optional<absl::Time> changes_time = ReadStamp(changes_path_);
   absl::Time changed_at = absl::InfinitePast();
-  intact_ = !changes_time || LoadChanges(follower, changed_at);
+  const Log log = changes_time ? LoadChanges(follower, changed_at) : Log::kWhole;
+  intact_ = log == Log::kWhole;
+  if (log == Log::kDamaged && follower.has_tokens()) {
+    follower.Unload();
+    return absl::DataLossError(changes_path_ + " is damaged, and may have revoked a token");
+  }
   if (!intact_) {
     PHAROS_LOG(kWarn, "agent.client",
                "Ignoring changes in %s that are damaged or do not follow the stored replica: "
@@ -117,26 +122,25 @@ absl::StatusOr<std::optional<absl::Time>> ReplicaFiles::Load(CatalogFollower& fo
   return change_bytes_ > 0 ? changes_time : image_time;
 }
 
-bool ReplicaFiles::LoadChanges(CatalogFollower& follower, absl::Time& changed_at) {
+ReplicaFiles::Log ReplicaFiles::LoadChanges(CatalogFollower& follower, absl::Time& changed_at) {
   const std::shared_ptr<Blob> file = Blob::Open(changes_path_).value_or(nullptr);
-  if (file == nullptr || file->size() > image_bytes_) return false;
-  uint64_t offset = 0;
+  if (file == nullptr) return Log::kDamaged;
+  if (file->size() > image_bytes_) return Log::kCut;
   std::string last;
-  while (std::optional<std::string> changes = ReadLogRecord(*file, offset)) {
-    if (!follower.LoadChanges(*changes).ok()) break;
+  for (uint64_t offset = 0; offset < file->size(); offset += kLogRecordHeaderBytes + last.size()) {
+    std::optional<std::string> changes = ReadLogRecord(*file, offset);
+    if (!changes || !follower.LoadChanges(*changes).ok()) {
+      changed_at = TimeOfLastChange(last);
+      return changes || MayBeUnfinished(*file, offset) ? Log::kCut : Log::kDamaged;
+    }
     last = *std::move(changes);
-    offset += kLogRecordHeaderBytes + last.size();
-  }
-  if (offset < file->size()) {
-    changed_at = TimeOfLastChange(last);
-    return false;
   }
   change_bytes_ = file->size();
-  return true;
+  return Log::kWhole;
 }
 
 bool ReplicaFiles::CanAppend(size_t bytes, bool is_urgent) const {
-  const size_t limit = is_urgent ? image_bytes_ : image_bytes_ / 2;
+  const size_t limit = is_urgent ? image_bytes_ : image_bytes_ / 8 * 7;
   return intact_ && change_bytes_ + kLogRecordHeaderBytes + bytes <= limit;
 }
 

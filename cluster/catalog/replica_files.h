@@ -6,6 +6,7 @@
 #pragma once
 
 #include <cstddef>
+#include <cstdint>
 #include <optional>
 #include <string>
 #include <string_view>
@@ -23,7 +24,7 @@ class ReplicaFiles {
  public:
   // A smaller image is padded to this size. That leaves room for changes, because no version reads
   // a `changes` file that is larger than the image.
-  static constexpr size_t kImageBytesMin = size_t{64} << 10;
+  static constexpr size_t kImageBytesMin = size_t{512} << 10;
 
   explicit ReplicaFiles(const std::string& data_dir);
 
@@ -31,10 +32,11 @@ class ReplicaFiles {
   size_t bytes() const { return image_bytes_ + change_bytes_; }
 
   // Loads the image, and the changes up to the first damaged one. Returns when the result was last
-  // current; nullopt if there is no image.
+  // current; nullopt if there is no image. DataLoss, with nothing loaded, if a revocation may be
+  // among the changes that are lost.
   absl::StatusOr<std::optional<absl::Time>> Load(CatalogFollower& follower);
-  // False if an image must be written instead. Changes are limited to half the size of the image.
-  // Urgent ones may use the other half, since a large image takes seconds to write.
+  // False if an image must be written instead. Changes are limited to seven eighths of the image's
+  // size. Urgent ones may use the rest, since a large image takes seconds to write.
   bool CanAppend(size_t bytes, bool is_urgent = false) const;
   // `changes` is from CatalogFollower::TakeUnsaved.
   absl::Status Append(std::string_view changes, absl::Time current_at);
@@ -42,8 +44,13 @@ class ReplicaFiles {
   void SetCurrentAt(absl::Time time) const;
 
  private:
-  // False unless all of them were applied. `changed_at` is then the time of the last that was.
-  bool LoadChanges(CatalogFollower& follower, absl::Time& changed_at);
+  enum class Log : uint8_t {
+    kWhole,
+    kCut,      // The rest is unfinished, or belongs to another image.
+    kDamaged,  // The rest had been stored.
+  };
+  // Unless the log is whole, `changed_at` becomes the time of the last change that was applied.
+  Log LoadChanges(CatalogFollower& follower, absl::Time& changed_at);
 
   const std::string image_path_, changes_path_;
   // Some versions keep the image's checksum there, and refuse an image that does not match it.

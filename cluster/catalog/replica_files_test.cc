@@ -78,7 +78,7 @@ TEST_F(ReplicaFilesTest, SmallChangesLeaveTheImageAndItsTimeAlone) {
   EXPECT_EQ(std::filesystem::last_write_time(files_.image_path()), written);
   EXPECT_LT(std::filesystem::file_size(changes_path_), 2000U);
   EXPECT_EQ(Restart(), (Loaded{server_.last_index(), At(30), true}));
-  EXPECT_FALSE(files_.CanAppend(std::filesystem::file_size(files_.image_path()) / 2));
+  EXPECT_FALSE(files_.CanAppend(std::filesystem::file_size(files_.image_path()) / 8 * 7));
 
   ASSERT_TRUE(files_.WriteImage(SourceOf(ServerImage()), At(40)).ok());
   EXPECT_FALSE(std::filesystem::exists(changes_path_));
@@ -99,6 +99,29 @@ TEST_F(ReplicaFilesTest, ADamagedRecordEndsTheChangesAndTheirTimeIsNotBelieved) 
     ASSERT_TRUE(ReplaceFileLoosely(changes_path_, flipped).ok());
     EXPECT_EQ(Restart(), expected) << "changed at " << at;
   }
+}
+
+TEST_F(ReplicaFilesTest, NothingIsLoadedIfADamagedRecordMayHaveRevokedAToken) {
+  log::v1::Entry entry;
+  acl::v1::Token& token =
+      *entry.add_commands()->mutable_acl()->mutable_bootstrap()->mutable_token();
+  token.set_accessor_id("11111111-2222-4333-8444-555555555555");
+  token.set_secret("secret");
+  ASSERT_TRUE(server_.Apply(server_.last_index() + 1, entry).ok());
+  SaveImage(1);
+  SaveChanges(1, At(10));
+  const uint64_t first_index = server_.last_index();
+  SaveChanges(1, At(20));
+  std::string log = ReadFile(changes_path_, 10'000).value();
+  ASSERT_TRUE(ReplaceFileLoosely(changes_path_, log.substr(0, log.size() - 1)).ok());
+  EXPECT_EQ(Restart().index, first_index) << "an unfinished record is no damage";
+
+  log[10] ^= 1;
+  ASSERT_TRUE(ReplaceFileLoosely(changes_path_, log).ok());
+  CatalogFollower follower("dc1", "client");
+  EXPECT_TRUE(absl::IsDataLoss(ReplicaFiles(directory_).Load(follower).status()));
+  EXPECT_FALSE(follower.has_tokens());
+  EXPECT_EQ(follower.index(), 0U);
 }
 
 class SmallReplicaFilesTest : public ReplicaFilesTest {

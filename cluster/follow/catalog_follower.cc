@@ -5,6 +5,7 @@
 
 #include "absl/strings/match.h"
 #include "absl/strings/str_format.h"
+#include "base/check.h"
 #include "base/status_macros.h"
 #include "base/usable_memory.h"
 #include "base/version.h"
@@ -157,6 +158,12 @@ absl::Status CatalogFollower::Load(const ByteSource& image) {
   has_catalog_ = true;
   unsaved_.emplace();
   return absl::OkStatus();
+}
+
+void CatalogFollower::Unload() {
+  CHECK(Load(StateMachine(datacenter_).TakeImage(0, 0)).ok());
+  has_catalog_ = false;
+  unsaved_.reset();
 }
 
 bool CatalogFollower::HasQuerySecrets() const {

@@ -78,6 +78,9 @@ class CatalogFollower {
   absl::Status Load(const ByteSource& image);
   // After Load: what TakeUnsaved returned. Fails at a change that does not directly follow.
   absl::Status LoadChanges(std::string_view changes);
+  // Before anything is published: forgets what was loaded.
+  void Unload();
+  bool has_tokens() const { return state_.acl().token_count() > 0; }
   // The changes since Load or the last call, serialized. nullopt if they do not lead from there to
   // the present catalog.
   std::optional<std::string> TakeUnsaved() { return std::exchange(unsaved_, std::string()); }
