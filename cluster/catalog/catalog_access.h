@@ -88,6 +88,8 @@ class CatalogAccess {
   CatalogAccess(const CatalogAccess&) = delete;
   CatalogAccess& operator=(const CatalogAccess&) = delete;
 
+  // "The catalog's thread" below may be any that visits its loop (base/loop.h), also the caller's.
+  //
   // Called once, on the catalog's thread: the index at which the command is visible to every reader
   // of this agent, or why not: InvalidArgument, NotFound and Aborted in words for the author of the
   // command; Unavailable and ResourceExhausted when nothing was changed; Unknown when nobody can

@@ -2,6 +2,8 @@
 
 #include <malloc.h>
 
+#include <algorithm>
+
 #include "absl/strings/str_format.h"
 #include "base/log.h"
 #include "base/status_macros.h"
@@ -73,6 +75,13 @@ bool RaftTransport::Reaches(uint64_t to) {
   return !address.empty() && client_->Reaches(to, address);
 }
 
+void RaftTransport::SendTogether(absl::FunctionRef<void()> work) {
+  if (client_ == nullptr) return work();
+  client_->HoldMessages();
+  work();
+  client_->ReleaseMessages();
+}
+
 void RaftTransport::SendSnapshot(uint64_t to, peer::v1::InstallSnapshot info,
                                  const std::shared_ptr<const Blob>& image) {
   const auto verified = std::make_shared<absl::Status>();
@@ -140,7 +149,9 @@ absl::Status RaftTransport::OnPeer(const peer::v1::Server& from, uint64_t to,
 }
 
 void RaftTransport::OnMessages(uint64_t from, peer::v1::Envelope envelope) {
+  constexpr size_t kQuickBytesMax = size_t{64} << 10;
   const size_t bytes = envelope.ByteSizeLong();
+  if (bytes <= kQuickBytesMax && ReceiveAtOnce(from, envelope)) return;
   const MutexLock lock(mutex_);
   // As a network would: what was lost is sent again.
   if (inbox_bytes_ + bytes > options_.queue_bytes && !inbox_.empty()) {
@@ -153,6 +164,22 @@ void RaftTransport::OnMessages(uint64_t from, peer::v1::Envelope envelope) {
   if (wake) loop_.Post([this] { ReadInbox(); });
 }
 
+bool RaftTransport::ReceiveAtOnce(uint64_t from, peer::v1::Envelope& envelope) {
+  const LoopVisit visit(loop_);
+  const auto is_quick = [this](const peer::v1::Message& each) { return node_.IsQuick(each); };
+  if (!visit || !std::ranges::all_of(envelope.messages(), is_quick)) return false;
+  SendTogether([&] {
+    Receive(from, envelope);
+    events_.visited();
+  });
+  return true;
+}
+
+void RaftTransport::Receive(uint64_t from, peer::v1::Envelope& envelope) {
+  for (peer::v1::Message& message : *envelope.mutable_messages())
+    node_.Receive(from, std::move(message));
+}
+
 void RaftTransport::ReadInbox() {
   std::vector<std::pair<uint64_t, peer::v1::Envelope>> inbox;
   {
@@ -160,11 +187,7 @@ void RaftTransport::ReadInbox() {
     inbox.swap(inbox_);
     inbox_bytes_ = 0;
   }
-  for (auto& [from, envelope] : inbox) {
-    for (peer::v1::Message& message : *envelope.mutable_messages()) {
-      node_.Receive(from, std::move(message));
-    }
-  }
+  for (auto& [from, envelope] : inbox) Receive(from, envelope);
 }
 
 void RaftTransport::OnSnapshot(uint64_t from, peer::v1::InstallSnapshot info,

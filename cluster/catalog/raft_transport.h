@@ -10,6 +10,7 @@
 #include <utility>
 #include <vector>
 
+#include "absl/functional/function_ref.h"
 #include "base/loop.h"
 #include "base/mutex.h"
 #include "base/work_queue.h"
@@ -23,11 +24,12 @@ namespace pharos::cluster {
 
 class RaftTransport : public PeerEvents {
  public:
-  // Both are called on the raft thread.
+  // All are called on the raft thread, or during a visit to its loop.
   struct Events {
     // A member of this cluster has called, and this server belongs to none yet.
     std::function<absl::Status(const std::string& cluster_id)> adopt_cluster;
     std::function<peer::v1::IntroduceResponse(const peer::v1::IntroduceRequest&)> introduce;
+    std::function<void()> visited;  // The node has received messages during a visit.
   };
 
   RaftTransport(const ServerCatalogOptions& options, Loop& loop, RaftNode& node,
@@ -55,6 +57,8 @@ class RaftTransport : public PeerEvents {
   // As in RaftNodeHost.
   bool Send(uint64_t to, peer::v1::Message message);
   bool Reaches(uint64_t to);
+  // What the short `work` sends to one server shares a packet, and the wake-ups of its receiver.
+  void SendTogether(absl::FunctionRef<void()> work);
   void SendSnapshot(uint64_t to, peer::v1::InstallSnapshot info,
                     const std::shared_ptr<const Blob>& image);
   void RunElsewhere(std::function<void()> work, std::function<void()> done);
@@ -76,6 +80,9 @@ class RaftTransport : public PeerEvents {
 
   // Empty if nothing can be sent there.
   std::string AddressOf(uint64_t id) const;
+  // False if the envelope has to wait for the raft thread.
+  bool ReceiveAtOnce(uint64_t from, peer::v1::Envelope& envelope);
+  void Receive(uint64_t from, peer::v1::Envelope& envelope);
   void ReadInbox();
 
   const ServerCatalogOptions& options_;

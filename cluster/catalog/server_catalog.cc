@@ -61,7 +61,7 @@ ServerCatalog::ServerCatalog(ServerCatalogOptions options, const Clock& clock, s
       last_contact_(
           options_.data_dir.empty() ? "" : DataDirectory::LastContactPath(options_.data_dir),
           clock),
-      loop_(std::make_unique<Loop>("raft")),
+      loop_(std::make_unique<Loop>("raft", Loop::Visits::kAllowed)),
       proposals_(
           *loop_, clock_, counters_, [this] { Drain(); }, options_.queue_bytes) {}
 
@@ -132,7 +132,8 @@ absl::Status ServerCatalog::MakeNode(const StoredServer& stored) {
       options_, *loop_, *node_, counters_,
       RaftTransport::Events{
           .adopt_cluster = [this](const std::string& id) { return storage_.AdoptCluster(id); },
-          .introduce = [this](const auto& request) { return membership_->Answer(request); }});
+          .introduce = [this](const auto& request) { return membership_->Answer(request); },
+          .visited = [this] { SettleIfVisited(); }});
   if (!options_.listen.empty() && !options_.alone) RETURN_IF_ERROR(transport_->Connect());
   membership_ = MakeMembership();
   storage_.Attach(*node_, *transport_, *membership_, stored);
@@ -177,7 +178,7 @@ std::unique_ptr<AgentDesk> ServerCatalog::MakeDesk() {
               if (!status.ok()) return done(status);
               done(node_->state_machine().last_index());
             };
-            if (!loop_->Post([this, mode, answer] { node_->Read(mode, answer); })) {
+            if (!Read(mode, answer)) {
               done(absl::UnavailableError("the agent is stopping"));
             }
           }});
@@ -530,7 +531,7 @@ void ServerCatalog::OnEarlierEntries(const EarlierEntries& earlier) {
 
 void ServerCatalog::Tick() {
   node_->RunKeyTimers(absl::ToUnixMillis(clock_.Now()));
-  node_->Tick();
+  transport_->SendTogether([this] { node_->Tick(); });
   const bool is_pulse_due = MonotonicTime::Now() >= next_pulse_;
   if (is_pulse_due) next_pulse_ = MonotonicTime::Now() + kPulseInterval;
   if (is_pulse_due && desk_ != nullptr) Pulse();
@@ -578,9 +579,19 @@ void ServerCatalog::WhenReadable(ReadMode mode, StatusDone done) {
     if (status.ok()) OnFresh();
     (*shared)(status);
   };
-  if (!loop_->Post([this, mode, answer] { node_->Read(mode, answer); })) {
-    (*shared)(absl::UnavailableError("the agent is stopping"));
-  }
+  if (!Read(mode, answer)) (*shared)(absl::UnavailableError("the agent is stopping"));
+}
+
+bool ServerCatalog::Read(ReadMode mode, StatusDone done) {
+  return loop_->Dispatch([this, mode, done = std::move(done)] {
+    node_->Read(mode, done);
+    SettleIfVisited();
+  });
+}
+
+// The loop's own thread settles once for all the events of a turn.
+void ServerCatalog::SettleIfVisited() {
+  if (!loop_->IsCurrentThread() && prepare_) Settle();
 }
 
 absl::Duration ServerCatalog::last_contact() const {
@@ -590,7 +601,7 @@ absl::Duration ServerCatalog::last_contact() const {
 }
 
 void ServerCatalog::WithStatus(View view, std::function<void(ConsensusStatus)> done) {
-  loop_->Post([this, view, done = std::move(done)] {
+  loop_->Dispatch([this, view, done = std::move(done)] {
     if (view == View::kOwn) return done(MakeStatus());
     node_->AskAutopilot([this, done](AutopilotState state) {
       ConsensusStatus status = MakeStatus();

@@ -150,6 +150,9 @@ class ServerCatalog : public CatalogAccess, private RaftNodeHost {
   // Gives the node what is queued, but for what its author may not do.
   void Drain();
   void Settle();
+  void SettleIfVisited();
+  // RaftNode::Read from any thread. False if the loop has ended.
+  bool Read(ReadMode mode, StatusDone done);
   void Tick();
   // Finds out whether what it has is as new as the leader had it since the start.
   void CatchUp();

@@ -15,6 +15,7 @@
 #include "base/status_macros.h"
 #include "base/times.h"
 #include "cluster/peer/peer_channel.h"
+#include "cluster/peer/peer_grpc.h"
 #include "net/grpc/grpc_status.h"
 
 namespace pharos::cluster {
@@ -76,10 +77,9 @@ class PeerClient::Pipe : public std::enable_shared_from_this<Pipe> {
 
   const std::string& address() const { return address_; }
 
-  bool Send(peer::v1::Message message) {
+  bool Queue(peer::v1::Message message) {
     const size_t octets = message.ByteSizeLong();
     Stream* begin = nullptr;
-    Stream* write = nullptr;
     {
       const MutexLock lock(mutex_);
       // A single larger message passes, or an entry of that size would block the log for good.
@@ -94,12 +94,18 @@ class PeerClient::Pipe : public std::enable_shared_from_this<Pipe> {
       }
       queued_octets_ += octets;
       queue_.push_back(std::move(message));
-      if (begin == nullptr && !writing_) write = stream_;
-      if (write != nullptr) TakeEnvelope(write->envelope);
     }
     if (begin != nullptr) begin->Begin();
-    if (write != nullptr) write->StartWrite(&write->envelope);
     return true;
+  }
+
+  void Flush() {
+    MutexLock lock(mutex_);
+    Stream* const stream = stream_;
+    if (queue_.empty() || writing_ || !stream->held || stream->over) return;
+    TakeEnvelope(stream->envelope);
+    lock.Unlock();
+    stream->StartWrite(&stream->envelope);
   }
 
   bool Reaches() {
@@ -329,15 +335,22 @@ void PeerClient::SetSelf(const peer::v1::Server& self) {
 }
 
 bool PeerClient::Send(uint64_t to, const std::string& address, peer::v1::Message message) {
-  if (message.raft().overtakes()) {
-    return PipeTo(heartbeat_pipes_, to, address).Send(std::move(message));
-  }
-  Pipe& pipe = PipeTo(pipes_, to, address);
+  const bool overtakes = message.raft().overtakes();
+  Pipe& pipe = PipeTo(overtakes ? heartbeat_pipes_ : pipes_, to, address);
   // Connects ahead of need, as that takes too long once a large entry fills the link.
-  if (message.raft().has_append_entries() && pipe.Reaches()) {
+  if (!overtakes && message.raft().has_append_entries() && pipe.Reaches()) {
     PipeTo(heartbeat_pipes_, to, address).Reaches();
   }
-  return pipe.Send(std::move(message));
+  const bool is_queued = pipe.Queue(std::move(message));
+  if (!is_holding_) pipe.Flush();
+  return is_queued;
+}
+
+void PeerClient::ReleaseMessages() {
+  is_holding_ = false;
+  for (const Pipes* const pipes : {&pipes_, &heartbeat_pipes_}) {
+    for (const auto& [to, pipe] : *pipes) pipe->Flush();
+  }
 }
 
 bool PeerClient::Reaches(uint64_t to, const std::string& address) {

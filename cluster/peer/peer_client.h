@@ -43,6 +43,9 @@ class PeerClient {
   // False: the message was dropped, and never leaves. Else it may be lost on the way, which is told
   // by `on_lost`.
   bool Send(uint64_t to, const std::string& address, peer::v1::Message message);
+  // Between these two calls, Send only queues.
+  void HoldMessages() { is_holding_ = true; }
+  void ReleaseMessages();
   // Whether there is a connection that has carried something already. Begins one when there is none
   // and it is time to try again.
   bool Reaches(uint64_t to, const std::string& address);
@@ -68,6 +71,7 @@ class PeerClient {
   Pipe& PipeTo(Pipes& pipes, uint64_t to, const std::string& address);
 
   std::shared_ptr<Shared> shared_;
+  bool is_holding_ = false;
   Pipes pipes_;
   Pipes heartbeat_pipes_;  // For messages that overtake.
 };

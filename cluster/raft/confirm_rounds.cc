@@ -27,14 +27,15 @@ ConfirmRounds::Reads ConfirmRounds::OnFollower(uint64_t number, uint64_t from,
   if (found == rounds_.end()) return {};
   Round& round = found->second;
   round.heard[from] = round.started - silence;
-  size_t votes = voters.count(self);
+  std::vector<uint64_t> followers;
   MonotonicTime earliest = round.started;
   for (const auto& [id, heard] : round.heard) {
     if (id == self || !voters.contains(id)) continue;
-    ++votes;
+    followers.push_back(id);
     earliest = std::min(earliest, heard);
   }
-  if (votes <= voters.size() / 2) return {};
+  if (followers.size() + voters.count(self) <= voters.size() / 2) return {};
+  quickest_ = std::move(followers);
   confirmed_at_ = std::max(confirmed_at_, earliest);
   Reads reads = std::move(round.reads);
   for (auto earlier = rounds_.begin(); earlier != found; ++earlier)

@@ -8,6 +8,7 @@
 #include <cstdint>
 #include <map>
 #include <set>
+#include <vector>
 
 #include "base/times.h"
 
@@ -32,6 +33,8 @@ class ConfirmRounds {
                    const std::set<uint64_t>& voters);
   // A majority of the voters has heard from this leader at this time or later.
   MonotonicTime confirmed_at() const { return confirmed_at_; }
+  // The followers whose answers made the last majority.
+  const std::vector<uint64_t>& quickest() const { return quickest_; }
 
  private:
   struct Round {
@@ -42,6 +45,7 @@ class ConfirmRounds {
 
   std::map<uint64_t, Round> rounds_;  // By number.
   MonotonicTime confirmed_at_ = MonotonicTime::InfinitePast();
+  std::vector<uint64_t> quickest_;
 };
 
 }  // namespace pharos::cluster

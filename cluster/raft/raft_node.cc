@@ -248,12 +248,28 @@ void RaftNode::Receive(uint64_t from, Message message) {
   }
 }
 
+bool RaftNode::IsQuick(const Message& message) const {
+  const uint64_t commit = engine_.log_commit_index();
+  if (engine_.last_applied() < commit) return false;
+  const peer::v1::Raft& raft = message.raft();
+  if (raft.has_append_entries()) return raft.append_entries().leader_commit() <= commit;
+  if (raft.has_append_entries_result())
+    return raft.append_entries_result().last_log_index() <= commit;
+  return message.has_confirm() || message.has_confirm_result() || message.has_read_index() ||
+         message.has_read_index_result() || message.has_write() || message.has_write_result();
+}
+
 void RaftNode::OnRaft(uint64_t from, const peer::v1::Raft& message) {
   // Only an answer shows that the connection works in both directions.
   const bool is_answer = message.has_append_entries_result() && node_.led_term != 0;
   if (is_answer) health_.progress().OnHeard(from, node_.Now());
   history_.BeforeMessage();
+  is_taking_hint_ =
+      message.has_append_entries() && message.append_entries().terms().empty() &&
+      std::min(message.append_entries().leader_commit(),
+               message.append_entries().prev_log_index()) > engine_.log_commit_index();
   engine_.Receive(from, message);
+  is_taking_hint_ = false;
   if (is_answer) health_.OnAppendResult(from, message);
   if (message.has_append_entries() && engine_.followed_leader() == from &&
       message.term() == engine_.term()) {
@@ -327,6 +343,11 @@ void RaftNode::Send(uint64_t to, peer::v1::Raft raft) {
   if (retired_) return;
   if (raft.has_append_entries()) {
     commit_sent_[to] = std::max(commit_sent_[to], raft.append_entries().leader_commit());
+  }
+  if (raft.has_append_entries_result() && raft.append_entries_result().rejected() == 0) {
+    const std::pair position(raft.term(), raft.append_entries_result().last_log_index());
+    // The answer to a hint would only repeat what has made the leader send it.
+    if (std::exchange(acknowledged_, position) == position && is_taking_hint_) return;
   }
   Message message;
   *message.mutable_raft() = std::move(raft);

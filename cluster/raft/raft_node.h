@@ -52,6 +52,8 @@ class RaftNode : private RaftEngineHost {
   // As often, before Tick.
   void RunKeyTimers(int64_t now_unix_ms);
   void Receive(uint64_t from, peer::v1::Message message);
+  // Whether receiving the message applies no entry, and so takes little time and memory.
+  bool IsQuick(const peer::v1::Message& message) const;
   bool ReceiveSnapshot(uint64_t from, const peer::v1::InstallSnapshot& info,
                        std::shared_ptr<Blob> image);
   void SnapshotSent(uint64_t to) { engine_.SnapshotSent(to); }
@@ -162,7 +164,10 @@ class RaftNode : private RaftEngineHost {
   uint64_t last_leader_ = 0;  // The last that was known.
   bool is_proposing_cluster_id_ = false;
   std::map<uint64_t, uint64_t> commit_sent_;  // The newest commit index that a server was told.
-  std::function<void()> step_down_;           // While StepDown waits.
+  // The term and the last index in this follower's latest acknowledgement.
+  std::pair<uint64_t, uint64_t> acknowledged_;
+  bool is_taking_hint_ = false;
+  std::function<void()> step_down_;  // While StepDown waits.
   bool closing_ = false;
   bool retired_ = false;
 };

@@ -53,6 +53,7 @@ class Trio {
   MemoryDisk& disk(uint64_t id) { return *at(id).disk; }
   uint64_t now_ms() const { return now_ms_; }
   int read_requests() const { return read_requests_; }
+  int acknowledgements() const { return acknowledgements_; }
   // 0: none, as far as those know that are up.
   uint64_t leader() {
     for (uint64_t id = 1; id <= kServers; ++id) {
@@ -114,6 +115,7 @@ class Trio {
     bool SendTo(uint64_t to, peer::v1::Message message) override {
       if (!Reaches(to)) return false;
       if (message.has_read_index()) ++trio->read_requests_;
+      if (message.raft().has_append_entries_result()) ++trio->acknowledgements_;
       trio->later_.push_back([this, to, message = std::move(message)] {
         Server& target = trio->at(to);
         if (down == Down::kNot && target.down == Down::kNot) target.node->Receive(id, message);
@@ -156,7 +158,7 @@ class Trio {
   }
 
   uint64_t now_ms_ = 1'000;
-  int read_requests_ = 0;
+  int read_requests_ = 0, acknowledgements_ = 0;
   std::deque<std::function<void()>> later_;
   std::array<Server, kServers> servers_;
 };
@@ -480,6 +482,41 @@ TEST(RaftNode, AReadThatAStoppingLeaderRefusesIsAskedAgain) {
   EXPECT_EQ(read, std::nullopt);
   for (int i = 0; i < 50 && !read; ++i) trio.Beat();
   EXPECT_EQ(read, absl::OkStatus());
+}
+
+TEST(RaftNode, AFollowerAcknowledgesAnEntryAndEachHeartbeatButNotTheCommit) {
+  Trio trio;
+  trio.Beat();
+  const int before = trio.acknowledgements();
+  std::optional<absl::StatusOr<uint64_t>> outcome;
+  trio.node(trio.leader()).Propose(Change(outcome));
+  trio.node(trio.leader()).Settle();
+  trio.Run();
+  ASSERT_TRUE(outcome && outcome->ok());
+  EXPECT_EQ(trio.node(trio.follower()).state_machine().last_index(), **outcome);
+  EXPECT_EQ(trio.acknowledgements() - before, 2);
+  trio.Beat();
+  EXPECT_EQ(trio.acknowledgements() - before, 4);
+}
+
+TEST(RaftNode, AFailedFollowerDelaysAConsistentReadByAtMostOneTick) {
+  for (const Trio::Down how : {Trio::Down::kRefuses, Trio::Down::kSwallows}) {
+    Trio trio;
+    trio.Beat();
+    const auto read = [&trio](int& confirmed) {
+      RaftNode& leader = trio.node(trio.leader());
+      leader.Read(ReadMode::kConsistent, [&](const absl::Status& got) { confirmed += got.ok(); });
+      leader.Settle();
+      trio.Run();
+    };
+    trio.TakeDown(trio.follower(), how);  // It has answered first so far.
+    int confirmed = 0;
+    read(confirmed);
+    EXPECT_EQ(confirmed, how == Trio::Down::kRefuses ? 1 : 0);
+    trio.Beat();
+    read(confirmed);
+    EXPECT_EQ(confirmed, 2);
+  }
 }
 
 TEST(RaftNode, ARefusedReadIsAskedAgainOncePerTick) {

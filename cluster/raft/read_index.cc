@@ -1,5 +1,7 @@
 #include "cluster/raft/read_index.h"
 
+#include <algorithm>
+
 #include "cluster/raft/peer_status.h"
 
 namespace pharos::cluster {
@@ -41,7 +43,7 @@ void ReadIndex::PumpAsLeader() {
   }
   for (const uint64_t id : covered) node_.pending.SetIndex(id, node_.engine.commit_index());
   // One round at a time carries reads; those that come meanwhile share the next.
-  if (!node_.pending.unasked().empty() && !rounds_.has_reads()) StartRound();
+  if (!node_.pending.unasked().empty() && !rounds_.has_reads()) StartRound(Asked::kQuickest);
   node_.pending.OnApplied(node_.engine.last_applied());
 }
 
@@ -60,7 +62,7 @@ void ReadIndex::AskLeader(uint64_t leader) {
   }
 }
 
-void ReadIndex::StartRound() {
+void ReadIndex::StartRound(Asked asked) {
   if (node_.led_term == 0) return;
   ConfirmRounds::Reads reads;
   while (node_.may_confirm_reads() && !node_.pending.unasked().empty()) {
@@ -73,8 +75,11 @@ void ReadIndex::StartRound() {
   message.mutable_confirm()->set_number(last_round_);
   message.mutable_confirm()->set_term(node_.led_term);
   extend_(*message.mutable_confirm());
+  const auto send = [&](uint64_t to) { return node_.host.SendTo(to, message); };
+  const std::vector<uint64_t>& quickest = rounds_.quickest();
+  if (asked == Asked::kQuickest && !quickest.empty() && std::ranges::all_of(quickest, send)) return;
   for (const RaftServer& server : node_.engine.configuration()) {
-    if (server.id != node_.engine.id()) node_.host.SendTo(server.id, message);
+    if (server.id != node_.engine.id()) send(server.id);
   }
 }
 

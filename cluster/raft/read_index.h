@@ -31,9 +31,10 @@ class ReadIndex {
   void Read(ReadMode mode, StatusDone done);
   // Asks for the index of each read that has none.
   void Pump();
-  // For the leader. It calls this on each tick too, which renews the lease and replaces a lost
-  // round.
-  void StartRound();
+  // For the leader. On each tick it asks all servers, which renews the lease and replaces a lost
+  // round. In between, reads ask only those that answered first.
+  enum class Asked : uint8_t { kAll, kQuickest };
+  void StartRound(Asked asked = Asked::kAll);
   void OnLeadershipChanged();
   // On each tick. Asking again at once would flood a deposed leader until the next is elected.
   void RetryRefused();
