@@ -143,7 +143,7 @@ class Agent {
 
   Subscription flushes_writes_{FlushWritesAtStop};  // First, so that it ends after all parts.
   // Each part closes its handles when it stops. The loop stops last.
-  Loop control_{"control"};
+  Loop control_{"control", Loop::Visits::kAllowed};
   LoadedConfig loaded_;
   std::string node_id_;
   RealClock clock_;

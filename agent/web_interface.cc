@@ -137,7 +137,7 @@ void WebInterface::AddAgentRoutes(http::Api& api, const AgentApi& agent) {
   }
   api.router().Add(http::Method::kGet, "/v1/agent/metrics/history", http::kReadAgent,
                    [this, &api, &agent](const Shared& exchange, const std::string&) {
-                     AnswerFromLocal(api, agent, exchange,
+                     AnswerFromLocal(api, agent, exchange, NeverShort,
                                      [this, json = api.MakeJson(exchange->request())](LocalAgent&) {
                                        return http::JsonResponse(parts_.metrics.HistoryJson(json));
                                      });
@@ -150,7 +150,7 @@ void WebInterface::AddAgentRoutes(http::Api& api, const AgentApi& agent) {
           return exchange->Respond(http::ErrorResponse(absl::InvalidArgumentError(
               absl::StrFormat("by is \"%s\"; expected queries or failures", by.substr(0, 32)))));
         }
-        AnswerFromLocal(api, agent, exchange,
+        AnswerFromLocal(api, agent, exchange, NeverShort,
                         [this, by, json = api.MakeJson(exchange->request())](LocalAgent&) {
                           return http::JsonResponse(NamesJson(by == "failures", json));
                         });

@@ -128,9 +128,13 @@ void AddCoordinateRoutes(http::Api& api, const AgentApi& agent);
 void WriteMember(const gossip::Member& member, JsonWriter& json);
 void WriteCoordinate(const gossip::Coordinate& coordinate, JsonWriter& json);
 
-// Runs `work` on the agent's thread, and answers with what it returns.
+// Runs `work` on the control loop, and answers with what it returns. `is_short` is as for
+// LoopMailbox::Dispatch.
+using IsShort = bool (*)(const LocalAgent&);
+inline bool AlwaysShort(const LocalAgent&) { return true; }
+inline bool NeverShort(const LocalAgent&) { return false; }
 void AnswerFromLocal(http::Api& api, const AgentApi& agent,
-                     const std::shared_ptr<http::Exchange>& exchange,
+                     const std::shared_ptr<http::Exchange>& exchange, IsShort is_short,
                      std::function<http::Response(LocalAgent&)> work);
 
 }  // namespace pharos::agent

@@ -307,7 +307,7 @@ void AnswerSelf(http::Api& api, const AgentApi& agent, const Shared& exchange) {
   api.WithStatus([&api, &agent, exchange](const cluster::ConsensusStatus& status) {
     const auto answer = [&api, &agent, exchange, status](const PoolView& pools) {
       AnswerFromLocal(
-          api, agent, exchange,
+          api, agent, exchange, NeverShort,
           [&api, &agent, pools, status,
            json = api.MakeJson(exchange->request())](LocalAgent& local) {
             const CatalogState catalog = ReadCatalogState(agent, api.context().catalog, status);

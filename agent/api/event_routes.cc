@@ -4,7 +4,6 @@
 #include <cstdint>
 #include <vector>
 
-#include "absl/strings/escaping.h"
 #include "absl/strings/numbers.h"
 #include "absl/strings/str_cat.h"
 #include "absl/strings/str_replace.h"
@@ -27,7 +26,7 @@ void WriteEvent(const AgentEvent& event, JsonWriter& json) {
   if (event.payload.empty()) {
     json.Null();
   } else {
-    json.String(absl::Base64Escape(event.payload));
+    json.Base64(event.payload);
   }
   json.Field("NodeFilter", event.node_filter);
   json.Field("ServiceFilter", event.service_filter);
@@ -51,8 +50,8 @@ void FireEvent(http::Api& api, const AgentApi& agent, const Shared& exchange,
   if (status.ok()) status = CheckEvent(event);
   if (!status.ok()) return exchange->Respond(http::ErrorResponse(status));
   Pool* const pool = agent.gossip->lan();
-  LoopMailbox::Post(agent.to_gossip, [pool, event, answer = Answer(api, exchange),
-                                      json = api.MakeJson(request)]() mutable {
+  LoopMailbox::Dispatch(agent.to_gossip, [pool, event, answer = Answer(api, exchange),
+                                          json = api.MakeJson(request)]() mutable {
     absl::Status fired;
     pool->Run([&](gossip::Serf& serf, MonotonicTime now) {
       fired = serf.FireEvent(EventNameInPool(event.name), PackEvent(event), false, now);

@@ -83,10 +83,10 @@ MemberView ViewOf(const Member& member) {
           .status = static_cast<int>(member.status)};
 }
 
-void WriteMembers(const std::vector<Member>& members, const http::ReadFilter<MemberView>& filter,
+void WriteMembers(const gossip::Serf& serf, const http::ReadFilter<MemberView>& filter,
                   const http::Access& access, JsonWriter& json) {
   json.BeginArray();
-  for (const Member& member : members) {
+  for (const auto& [name, member] : serf.members()) {
     if (!access.SeesNode(member.name)) continue;
     if (filter == nullptr || filter->Matches(ViewOf(member))) WriteMember(member, json);
   }
@@ -103,18 +103,20 @@ void AnswerMembers(http::Api& api, const AgentApi& agent, const Shared& exchange
   Pool* const pool = ChoosePool(agent, exchange);
   if (pool == nullptr) return;
   const auto write = [filter = *std::move(filter), access = exchange->access(),
-                      empty = api.MakeLargeJson(*exchange)](const std::vector<Member>& members) {
+                      empty = api.MakeLargeJson(*exchange)](const gossip::Serf& serf) {
     JsonWriter json = empty;
-    WriteMembers(members, filter, *access, json);
+    WriteMembers(serf, filter, *access, json);
     Response response = JsonResponse(json);
     if (access->TakeHasCut()) response.headers.emplace_back(http::kCutHeader, "true");
     return response;
   };
   const auto make = [&agent, pool, write, mailbox = api.mailbox()](size_t,
                                                                    const http::Responder& respond) {
-    agent.gossip->ReadMembers(*pool, [write, mailbox, respond](const auto& members) {
-      LoopMailbox::Post(mailbox, [respond, response = write(members)] { respond(response); });
-    });
+    const auto run = [pool, write, mailbox, respond] {
+      LoopMailbox::Post(mailbox, [respond, response = write(pool->serf())] { respond(response); });
+    };
+    LoopMailbox::Dispatch(agent.to_gossip, run,
+                          [pool] { return pool->serf().members().size() <= http::kFewRecords; });
   };
   http::RespondWithRoom(api.mailbox(), exchange, make);
 }

@@ -113,10 +113,14 @@ absl::StatusOr<Response> WriteChecks(const LocalAgent& local, const std::string&
 using WriteAll = absl::StatusOr<Response> (*)(const LocalAgent&, const std::string&,
                                               const http::Access&, JsonWriter);
 
+bool HasFewRecords(const LocalAgent& local) {
+  return local.state().services.size() + local.state().checks.size() <= http::kFewRecords;
+}
+
 http::Router::Handler ListRoute(http::Api& api, const AgentApi& agent, WriteAll write) {
   return [&api, &agent, write](const std::shared_ptr<Exchange>& exchange, const std::string&) {
     const std::string filter(exchange->request().Parameter("filter").value_or(""));
-    AnswerFromLocal(api, agent, exchange,
+    AnswerFromLocal(api, agent, exchange, HasFewRecords,
                     [write, filter, access = exchange->access(),
                      json = api.MakeLargeJson(*exchange)](LocalAgent& local) {
                       absl::StatusOr<Response> written = write(local, filter, *access, json);
@@ -237,7 +241,7 @@ http::Router::Handler HealthRoute(http::Api& api, const AgentApi& agent, std::st
              const std::shared_ptr<Exchange>& exchange, const std::string& argument) {
     if (argument.empty()) return exchange->Respond(http::TextResponse(400, missing));
     AnswerFromLocal(
-        api, agent, exchange,
+        api, agent, exchange, HasFewRecords,
         [write, argument, access = exchange->access(), text = WantsText(exchange->request()),
          json = api.MakeJson(exchange->request())](LocalAgent& local) {
           return write(local, *access, argument, text, json);
@@ -286,8 +290,8 @@ void AnswerOther(LocalAgent& local, const std::shared_ptr<http::Access>& access,
 
 void AnswerService(http::Api& api, const AgentApi& agent, const std::shared_ptr<Exchange>& exchange,
                    const std::string& id, const http::ReadOptions& options) {
-  LoopMailbox::Post(agent.to_control, [&local = agent.local, mailbox = api.mailbox(), exchange, id,
-                                       options, json = api.MakeJson(exchange->request())] {
+  LoopMailbox::Dispatch(agent.to_control, [&local = agent.local, mailbox = api.mailbox(), exchange,
+                                           id, options, json = api.MakeJson(exchange->request())] {
     const auto answer = [mailbox, exchange](Response response) {
       LoopMailbox::Post(
           mailbox, [exchange, response = std::move(response)] { exchange->Respond(response); });
@@ -300,13 +304,14 @@ void AnswerService(http::Api& api, const AgentApi& agent, const std::shared_ptr<
 }  // namespace
 
 void AnswerFromLocal(http::Api& api, const AgentApi& agent,
-                     const std::shared_ptr<Exchange>& exchange,
+                     const std::shared_ptr<Exchange>& exchange, IsShort is_short,
                      std::function<Response(LocalAgent&)> work) {
-  const auto make = [&agent, mailbox = api.mailbox(), work = std::move(work)](
-                        size_t, const http::Responder& respond) {
-    LoopMailbox::Post(agent.to_control, [&local = agent.local, mailbox, work, respond] {
+  const auto make = [&local = agent.local, to_control = agent.to_control, mailbox = api.mailbox(),
+                     is_short, work = std::move(work)](size_t, const http::Responder& respond) {
+    const auto run = [&local, mailbox, work, respond] {
       LoopMailbox::Post(mailbox, [respond, response = work(local)] { respond(response); });
-    });
+    };
+    LoopMailbox::Dispatch(to_control, run, [&] { return is_short(local); });
   };
   http::RespondWithRoom(api.mailbox(), exchange, make);
 }

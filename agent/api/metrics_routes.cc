@@ -12,6 +12,8 @@
 #include "http/api/catalog_read.h"
 #include "http/json/shapes.h"
 #include "http/server/errors.h"
+#include "registry/record_prefetch.h"
+#include "registry/records.h"
 
 namespace pharos::agent {
 namespace {
@@ -22,7 +24,8 @@ constexpr const char* kPrometheusType = "text/plain; version=0.0.4; charset=utf-
 
 void AnswerMetrics(http::Api& api, const AgentApi& agent, const Shared& exchange) {
   const bool prometheus = exchange->request().Parameter("format") == "prometheus";
-  AnswerFromLocal(api, agent, exchange,
+  // Only that format collects them now, which waits for other threads.
+  AnswerFromLocal(api, agent, exchange, prometheus ? NeverShort : AlwaysShort,
                   [&agent, prometheus, json = api.MakeJson(exchange->request())](LocalAgent&) {
                     if (!prometheus) return http::JsonResponse(agent.metrics_json(json));
                     http::Response response = http::TextResponse(200, agent.metrics_text());
@@ -55,6 +58,37 @@ bool IsWanted(const registry::Instance& instance, const http::Request& request) 
   return (service.empty() || instance.service->name == service) &&
          (tag.empty() || std::find(tags.begin(), tags.end(), tag) != tags.end()) &&
          (!request.HasParameter("passing") || instance.health == registry::Health::kPassing);
+}
+
+// Null if the request names no service; otherwise it may be an empty one.
+const registry::ServiceEntry* NamedService(const registry::Snapshot& snapshot,
+                                           const http::Request& request) {
+  static const registry::ServiceEntry kMissing;
+  const std::string_view name = request.Parameter("service").value_or("");
+  if (name.empty()) return nullptr;
+  const registry::ServiceEntry* const found = snapshot.FindService(registry::LowerCase(name));
+  return found == nullptr ? &kMissing : found;
+}
+
+std::vector<const registry::Instance*> FindTargets(const registry::Snapshot& snapshot,
+                                                   const http::Exchange& exchange) {
+  std::vector<const registry::Instance*> instances;
+  if (const registry::ServiceEntry* const named = NamedService(snapshot, exchange.request())) {
+    for (const auto& instance : named->instances) instances.push_back(instance.get());
+  } else {
+    instances = http::InstancesOfSeenServices(snapshot, *exchange.access());
+  }
+  std::erase_if(instances, [&exchange](const registry::Instance* instance) {
+    return !IsWanted(*instance, exchange.request()) || !exchange.access()->Sees(*instance);
+  });
+  return instances;
+}
+
+size_t CostOfTargets(const registry::Snapshot& snapshot, const http::Request& request) {
+  const registry::ServiceEntry* const named = NamedService(snapshot, request);
+  return named != nullptr ? http::CostOf(named)
+                          : http::CostOfScan(snapshot) *
+                                (http::kWrittenRecordBytes / http::kExaminedRecordBytes);
 }
 
 // As in the name of a label.
@@ -112,21 +146,18 @@ void WriteTarget(const registry::NodeEntry& node, const registry::Instance& inst
 void WriteTargets(http::Api& api, const Shared& exchange) {
   using Catalog = Published<registry::Snapshot>;
   const Catalog& catalog = api.context().catalog.published();
-  const auto make = [&catalog, exchange, json = api.MakeJson(exchange->request())]() mutable {
+  const auto make = [&catalog, exchange, empty = api.MakeLargeJson(*exchange)] {
     const Catalog::Pin snapshot{Catalog::ReadGuard(catalog)};
+    JsonWriter json = empty;
     json.BeginArray();
-    snapshot->ForEachService([&](const registry::ServiceEntry& service) {
-      for (const auto& instance : service.instances) {
-        if (!IsWanted(*instance, exchange->request())) continue;
-        if (!exchange->access()->Sees(*instance)) continue;
-        WriteTarget(http::EntryOf(*snapshot, *instance->node), *instance, json);
-      }
-    });
+    VisitInstances(*snapshot, FindTargets(*snapshot, *exchange),
+                   [&json](const registry::Instance& instance, const registry::NodeEntry& node) {
+                     WriteTarget(node, instance, json);
+                   });
     json.EndArray();
-    return http::JsonResponse(json.Take());
+    return http::JsonResponse(json);
   };
-  const size_t cost = http::CostOfScan(*Catalog::ReadGuard(catalog)) *
-                      (http::kWrittenRecordBytes / http::kExaminedRecordBytes);
+  const size_t cost = CostOfTargets(*Catalog::ReadGuard(catalog), exchange->request());
   api.large_reads().Respond(exchange, cost, make);
 }
 

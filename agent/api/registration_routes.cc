@@ -27,15 +27,16 @@ using Work = std::function<void(LocalAgent&, LocalAgent::Done)>;
 using ErrorToResponse = http::Response (*)(const absl::Status&);
 
 void Write(http::Api& api, const AgentApi& agent, const Shared& exchange, Work work,
-           ErrorToResponse respond) {
-  LoopMailbox::Post(agent.to_control, [&local = agent.local, mailbox = api.mailbox(), exchange,
-                                       respond, work = std::move(work)] {
+           ErrorToResponse respond, IsShort is_short = NeverShort) {
+  auto run = [&local = agent.local, mailbox = api.mailbox(), exchange, respond,
+              work = std::move(work)] {
     work(local, [mailbox, exchange, respond](const absl::Status& status) {
       LoopMailbox::Post(mailbox, [exchange, respond, status] {
         exchange->Respond(status.ok() ? http::EmptyResponse(200) : respond(status));
       });
     });
-  });
+  };
+  LoopMailbox::Dispatch(agent.to_control, std::move(run), [&] { return is_short(agent.local); });
 }
 
 // Whatever is wrong with the agent's own state is 500 in Consul, which has nothing that a program
@@ -158,7 +159,7 @@ void UpdateTtl(http::Api& api, const AgentApi& agent, const Shared& exchange, co
         };
         local.UpdateTtl(id, status, output, answer);
       },
-      InternalError);
+      InternalError, AlwaysShort);
 }
 
 http::Router::Handler TtlRoute(http::Api& api, const AgentApi& agent, registry::Health status) {

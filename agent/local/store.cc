@@ -276,7 +276,11 @@ void Store::PutTtl(const std::string& id, const KeptTtl& ttl) {
   writer.Field("Output", ttl.output);
   writer.IntField("ExpiresUnixMs", absl::ToUnixMillis(ttl.deadline));
   writer.EndObject();
-  PutText(Kept::kTtl, id, writer.Take());
+  // With the padding, most updates keep the file's size, and are written in place.
+  constexpr size_t kSizeStepBytes = 512;
+  std::string text = writer.Take();
+  text.append(kSizeStepBytes - text.size() % kSizeStepBytes, ' ');
+  PutText(Kept::kTtl, id, std::move(text));
 }
 
 std::optional<KeptTtl> Store::LoadTtl(const std::string& id) const {

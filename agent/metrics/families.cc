@@ -316,12 +316,12 @@ void Families::Summary(const std::string& name, const std::string& help, const D
   metric.sample_sum = durations.mean_s() * events * kMillisecondsPerSecond;
 }
 
-std::string PrometheusText(const Families& now, const Families& before, const Families& last) {
+std::string PrometheusText(Families now, const Families& before, const Families& last) {
   std::vector<MetricFamily> shown;
-  for (const Families::Family& family : now.all()) {
+  for (Families::Family& family : std::move(now).TakeAll()) {
     if (!family.shown) continue;
-    shown.push_back(family.metrics);
-    if (family.metrics.type == MetricType::Summary) FillQuantiles(before, last, shown.back());
+    MetricFamily& metrics = shown.emplace_back(std::move(family.metrics));
+    if (metrics.type == MetricType::Summary) FillQuantiles(before, last, metrics);
   }
   return prometheus::TextSerializer().Serialize(shown);
 }

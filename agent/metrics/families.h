@@ -83,6 +83,7 @@ class Families {
     std::map<Labels, size_t> by_labels;
   };
   const std::vector<Family>& all() const { return families_; }
+  std::vector<Family> TakeAll() && { return std::move(families_); }
   // Where the metric of a family is in this reading; null if it is not.
   const prometheus::ClientMetric* Find(const std::string& name, const Labels& labels) const;
   const Timing* FindTiming(const std::string& name, const Labels& labels) const;
@@ -98,7 +99,7 @@ class Families {
 };
 
 // Text exposition format 0.0.4. Quantiles are of what happened between the other two readings.
-std::string PrometheusText(const Families& now, const Families& before, const Families& last);
+std::string PrometheusText(Families now, const Families& before, const Families& last);
 
 // What happened between two readings `seconds` apart, in the shape of Consul's /v1/agent/metrics:
 // names with dots, gauges as they are, counters as what was added, and histograms and summaries

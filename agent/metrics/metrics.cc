@@ -28,7 +28,7 @@ Subscription Metrics::Start(Sources sources, const std::vector<StatsdTarget>& ta
   Loop& loop = local_.loop();
   loop.PostAndWait([&] {
     sources_ = std::move(sources);
-    control_loop_.emplace(loop.uv());
+    control_loop_.emplace(loop);
     for (const StatsdTarget& target : targets) statsd_.emplace_back(loop.uv(), target);
   });
   return Subscription([this, &loop] {

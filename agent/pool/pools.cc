@@ -218,7 +218,7 @@ absl::StatusOr<std::unique_ptr<Pools>> Pools::Start(const Config& config,
                                                     const Events& events) {
   if (config.ports.serf_lan <= 0) return nullptr;
   std::unique_ptr<Pools> gossip(new Pools);
-  gossip->loop_ = std::make_unique<Loop>("gossip");
+  gossip->loop_ = std::make_unique<Loop>("gossip", Loop::Visits::kAllowed);
   gossip->loop_->Post(UseDefaultTimeSlice);
   RETURN_IF_ERROR(gossip->StartPools(config, node_id, events));
   return gossip;

@@ -26,8 +26,6 @@
 namespace pharos::agent {
 namespace {
 
-constexpr absl::Duration kSupervisorPoll = absl::Milliseconds(20);
-
 // Between the two processes, which are the same program.
 struct Message {
   enum Kind : uint8_t { kClosed, kStart, kDeadline, kSignal, kLeave, kEnded, kFailed };
@@ -92,8 +90,9 @@ class Descendants {
     const absl::Duration deadline = SinceBoot() + kStopGrace;
     signal_all(SIGTERM);
     signal_all(SIGCONT);
+    GrowingPauses pauses;
     do {
-      absl::SleepFor(kSupervisorPoll);
+      absl::SleepFor(pauses.Next());
       for (pid_t ended = 0; (ended = waitpid(-1, nullptr, WNOHANG)) > 0;) {
         if (ended == child_) child_ = 0;
       }
@@ -178,14 +177,14 @@ class SupervisorProcess {
  private:
   // Returns whether the command must be stopped.
   bool Watch() {
-    while (true) {
+    for (GrowingPauses pauses;;) {
       int status = 0;
       for (pid_t ended = 0; (ended = waitpid(-1, &status, WNOHANG)) > 0;) {
         if (ended != child_) continue;
         child_ = 0;
         SendMessage(socket_, Message::kEnded, status);
       }
-      const std::optional<Message> message = ReceiveMessage(socket_, kSupervisorPoll);
+      const std::optional<Message> message = ReceiveMessage(socket_, pauses.Next());
       if (!message) {
         if (child_ == 0 || SinceBoot() < deadline_) continue;
         SendMessage(socket_, Message::kDeadline);

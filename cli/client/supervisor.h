@@ -9,6 +9,7 @@
 
 #include <signal.h>
 #include <sys/types.h>
+#include <algorithm>
 #include <memory>
 #include <optional>
 #include <string>
@@ -25,6 +26,16 @@ namespace pharos::agent {
 inline constexpr absl::Duration kStopGrace = absl::Seconds(5);
 
 bool HasControllingTerminal();
+
+// The pauses of a loop that polls. They begin short, so that a short wait ends soon.
+class GrowingPauses {
+ public:
+  absl::Duration Next() { return pause_ = std::min(pause_ + absl::Milliseconds(1), kPauseMax); }
+
+ private:
+  static constexpr absl::Duration kPauseMax = absl::Milliseconds(20);
+  absl::Duration pause_;
+};
 
 class Supervisor {
  public:

@@ -37,7 +37,6 @@ constexpr absl::Duration kRenewInterval = absl::Seconds(3);
 constexpr absl::Duration kLockRetryInterval = absl::Seconds(1);
 // The TTL and the grace period: by then a holder that cannot be reached has killed its command.
 constexpr absl::Duration kLockDelay = absl::Seconds(20);
-constexpr absl::Duration kLockPoll = absl::Milliseconds(25);
 constexpr int kExitChildFailed = 2;
 
 struct LockOptions {
@@ -237,8 +236,9 @@ class LockSignals {
 
 absl::Status AwaitLock(const LockHolder& holder, const LockSignals& signals,
                        absl::Duration deadline) {
+  GrowingPauses pauses;
   while (!holder.has_acquired() && holder.status().ok()) {
-    if (signals.WaitForStop(kLockPoll) ||
+    if (signals.WaitForStop(pauses.Next()) ||
         (holder.has_tried() && !holder.has_acquired() && SinceBoot() >= deadline)) {
       return absl::CancelledError("Shutdown triggered or timeout during lock acquisition");
     }
@@ -257,10 +257,11 @@ absl::StatusOr<int> RunLocked(std::unique_ptr<Supervisor> command, const std::st
   command->Start({"CONSUL_LOCK_HELD=true", "CONSUL_LOCK_SESSION=" + session}, deadline);
   std::optional<absl::StatusOr<int>> result;
   absl::Status held;
+  GrowingPauses pauses;
   while (!result && held.ok()) {
     result = command->TakeResult();
     // After the result, as Ctrl-C also reaches the command, which may end before we see the signal.
-    if (signals.WaitForStop(result ? absl::ZeroDuration() : kLockPoll, command.get())) {
+    if (signals.WaitForStop(result ? absl::ZeroDuration() : pauses.Next(), command.get())) {
       err << "Interrupted, stopping the command\n";
       return kExitOk;
     }
