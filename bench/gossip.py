@@ -55,8 +55,9 @@ class Node:
                 "gossip_lan": {"profile": self.kind},
                 "ports": {"serf_lan": self.port, "dns": self.port + 1, "http": -1, "grpc": -1,
                           "serf_wan": -1, "server": self.port + 4}}))
-            # As client agents, since joined -dev agents would also exchange Raft's heartbeats.
-            command = [str(PHAROS), "agent", "-data-dir", str(self.folder / "data"), "-config-file", str(config), *joins]
+            # Clients without a server would keep looking for one, and more servers would exchange Raft's heartbeats.
+            role = ["-server", "-bootstrap"] if self.number == 0 else []
+            command = [str(PHAROS), "agent", "-data-dir", str(self.folder / "data"), "-config-file", str(config), *role, *joins]
         with open(self.log, "wb") as log:
             self.process = subprocess.Popen(command, stdin=subprocess.DEVNULL, stdout=log,
                                             stderr=log)
@@ -144,15 +145,15 @@ def measure(kind: str, count: int, trials: int, idle_seconds: float, folder: pat
 
 
 def stall(nodes: Sequence[Node], seconds: float) -> str:
-    """Stops and continues the first node; which one that was."""
-    assert nodes[0].process
+    """Stops and continues the last node; which one that was."""
+    assert nodes[-1].process
     end = time.monotonic() + seconds
     while time.monotonic() < end:
-        nodes[0].process.send_signal(signal.SIGSTOP)
+        nodes[-1].process.send_signal(signal.SIGSTOP)
         time.sleep(0.9)
-        nodes[0].process.send_signal(signal.SIGCONT)
+        nodes[-1].process.send_signal(signal.SIGCONT)
         time.sleep(0.1)
-    return nodes[0].name
+    return nodes[-1].name
 
 
 def keep_busy(nodes: Sequence[Node], seconds: float) -> None:
