@@ -48,7 +48,7 @@ WORKLOADS = {
     "forwarder": Workload(traffic.MIXES["forwarder"], ("agent", "echo", *AUTHORITATIVE)),
     "pod": Workload(traffic.MIXES["pod"], ("agent", "echo", *CACHING)),
     "production": Workload(traffic.MIXES["node"], ("agent, production", PADDED_ECHO), mix_servers.LARGE_CATALOG[0]),
-    "signed": Workload(traffic.MIXES["forwarder"], ("agent, signed", "echo", "knot, signed")),
+    "signed": Workload(traffic.MIXES["forwarder"], ("agent, signed", "echo", PADDED_ECHO, "knot, signed")),
 }
 
 

@@ -51,6 +51,9 @@ QUERIES: dict[str, Body] = {
     "near": {"Near": "node-7"},
 }
 MANAGER = "11111111-2222-3333-4444-555555555555"
+READER = "11111111-2222-3333-4444-666666666666"
+READER_RULES = """node "many" { policy = "read" } node "node-2" { policy = "read" }
+                  service "single-7" { policy = "read" } key_prefix "folder/7/" { policy = "read" }"""
 DNS_RULES = 'node_prefix "" { policy = "read" } service_prefix "" { policy = "read" } service "x" { policy = "deny" }'
 
 
@@ -93,6 +96,10 @@ class Agent:
         self.api.call("PUT", "agent/service/register", [local_service(i) for i in range(size)])
         self.api.call("POST", "query", [prepared_query(name) for name in QUERIES])
         self.api.call("PUT", "txn", [[{"KV": {"Verb": "set", "Key": f"folder/{i}/{j}"}} for j in range(10)] for i in range(size)])
+        self.api.call("PUT", "catalog/register", [
+            {"Node": "many", "Address": "13.0.0.1", "Service": {"Service": f"single-{i}", "Port": 80}} for i in range(size)])
+        self.api.call("PUT", "acl/policy", [{"Name": "reader", "Rules": READER_RULES}])
+        self.api.call("PUT", "acl/token", [{"SecretID": READER, "Policies": [{"Name": "reader"}]}])
         self.failing: set[str] = set()
         self.socket = stack.enter_context(wire.udp(self.ports["dns"]))
         self.socket.settimeout(callgrind.WAIT_SECONDS)
@@ -215,6 +222,12 @@ MODES: list[tuple[Callable[[Agent], None], dict[str, Row]]] = [
         "read, services of a rack": uncached_read("catalog/services?node-meta=rack:r1&"),
         "read, node by ID": uncached_read(f"catalog/node/{uuid.UUID(int=8)}?"),
         "read, top folder of keys": uncached_read("kv/?keys&separator=/&"),
+        "read, one name for a folder of keys": uncached_read("kv/fold?keys&separator=/&"),
+        "read, failing checks": uncached_read("health/state/critical?"),
+        **{f"read, ui/{page}": uncached_read(f"ui/{page}?limit=20&") for page in ("services", "nodes", "problems", "changes")},
+        "read, targets of one service": uncached_read("prometheus/sd?service=single-7&"),
+        **{f"read, restricted {path}": uncached_read(f"{path}token={READER}&")
+           for path in ("health/state/critical?", "catalog/services?", "catalog/nodes?", "kv/?keys&")},
         "read, health of one node's instances": read("health/service/one-node", LINEAR),
     }),
     (lambda agent: agent.configure({"locality": "prefer"}), {
