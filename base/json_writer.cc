@@ -25,12 +25,6 @@ constexpr size_t kUncountedTextBytes = size_t{64} << 10;
 // How far the text may grow before the share is resized again.
 size_t WithHeadroom(size_t bytes) { return bytes + bytes / 16 + 2 * kUncountedTextBytes; }
 
-// Each move of a long text touches new pages, which costs more than writing them. Spare capacity
-// takes only address space, but that may be limited too.
-size_t CapacityFor(size_t bytes, MemoryBudget& budget) {
-  return bytes + std::min<size_t>(7 * bytes, budget.LargestShare() / 8);
-}
-
 // One system call costs a third less than a fault for each page. Old kernels refuse it.
 void MapPages(char* begin, size_t bytes) {
   static const auto kPageBytes = static_cast<size_t>(sysconf(_SC_PAGESIZE));
@@ -119,7 +113,7 @@ void JsonWriter::Draw(size_t bytes) {
       is_refused_ = !share_->TryResize(room_);
     } else if (share_->TryResize(std::max(WithHeadroom(2 * size_ + bytes), room_))) {
       // The text exists twice while it is moved. The rest of the capacity is not touched yet.
-      buffer_.reserve(CapacityFor(room_, share_->budget()));
+      buffer_.reserve(room_);
       share_->ForceResize(room_);
     } else {
       is_refused_ = true;

@@ -21,7 +21,9 @@ class LoopMeter {
   }
 
   // In this minute and the one before. The callbacks of one iteration count as one.
-  absl::Duration longest() const { return absl::Nanoseconds(std::max(longest_ns_, former_ns_)); }
+  absl::Duration longest() const {
+    return absl::Nanoseconds(std::max({longest_ns_, former_ns_, ReadBusyNs() - busy_ns_}));
+  }
 
  private:
   uint64_t ReadBusyNs() const { return uv_hrtime() - loop_.idle_ns(); }

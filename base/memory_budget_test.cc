@@ -96,5 +96,16 @@ TEST_F(MemoryBudgetTest, JsonWithoutRoomIsMeasuredAndFitsAShareOfThatSize) {
   EXPECT_EQ(second.needed_bytes(), 0);
 }
 
+// The response cache and a limit on address space count the capacity.
+TEST_F(MemoryBudgetTest, JsonHasLittleSpareCapacity) {
+  for (const size_t strings : {100U, 1000U, 5000U}) {
+    JsonWriter json;
+    const auto share = std::make_shared<MemoryShare>("a", budget_);
+    json.DrawOn(share);
+    const std::string text = WriteStrings(json, strings);
+    EXPECT_LE(text.capacity(), 2 * share->bytes()) << text.size();
+  }
+}
+
 }  // namespace
 }  // namespace pharos

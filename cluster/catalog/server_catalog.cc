@@ -565,6 +565,8 @@ void ServerCatalog::Tick() {
   UpdateCounters(*node_, counters_);
   if (const PeerClient* client = transport_->client())
     counters_.messages_dropped = client->counters().dropped;
+  // From version 1.45 on, libuv runs timers last, after the hooks that settle.
+  if (prepare_) Settle();
 }
 
 bool ServerCatalog::IsReadable(ReadMode mode) const {

@@ -118,12 +118,12 @@ uint64_t NodeDifference(std::string_view name, const registry::NodeEntry* before
 }
 
 // `key_of` gives what the lists are sorted by.
-template <typename Record, typename KeyOf>
-uint64_t ListDifference(const PersistentList<Ref<const Record>>& before,
-                        const PersistentList<Ref<const Record>>& after, KeyOf key_of) {
+template <typename Record, typename NumberOf, typename KeyOf>
+uint64_t ListDifference(const PersistentList<Ref<const Record>, NumberOf>& before,
+                        const PersistentList<Ref<const Record>, NumberOf>& after, KeyOf key_of) {
   using Element = Ref<const Record>;
   uint64_t sum = 0;
-  PersistentList<Element>::Diff(
+  PersistentList<Element, NumberOf>::Diff(
       before, after,
       [&](const Element& a, const Element& b) { return key_of(*a).compare(key_of(*b)); },
       [&sum](const Element* was, const Element* is) {
