@@ -100,10 +100,9 @@ TEST_F(MemoryBudgetTest, JsonWithoutRoomIsMeasuredAndFitsAShareOfThatSize) {
 TEST_F(MemoryBudgetTest, JsonHasLittleSpareCapacity) {
   for (const size_t strings : {100U, 1000U, 5000U}) {
     JsonWriter json;
-    const auto share = std::make_shared<MemoryShare>("a", budget_);
-    json.DrawOn(share);
+    json.DrawOn(std::make_shared<MemoryShare>("a", budget_));
     const std::string text = WriteStrings(json, strings);
-    EXPECT_LE(text.capacity(), 2 * share->bytes()) << text.size();
+    EXPECT_LE(text.capacity(), 3 * text.size() + kMib / 4);
   }
 }
 

@@ -228,8 +228,10 @@ uint64_t ListedNameBytes(std::string_view name) {
 uint64_t ServiceEntryBytes(const ServiceEntry& entry) {
   if (entry.instances.empty()) return 0;
   const uint64_t records = RecordSetBytes(entry.all);
+  // Any failed check can add the service to the counters of irregular ones.
+  const uint64_t reserved = entry.IsRegular() ? MapEntryBytes(entry.name) : 0;
   return HeapBytes(sizeof(entry)) + LongTextBytes(entry.name) + 2 * ListedNameBytes(entry.name) +
-         MapEntryBytes(entry.name, sizeof(ServiceSlot)) + ListBytes(entry.instances) +
+         reserved + MapEntryBytes(entry.name, sizeof(ServiceSlot)) + ListBytes(entry.instances) +
          ListBytes(entry.steps) + (entry.by_tag.empty() ? 0 : kListBytes) +
          (entry.ready ? kListBytes + kReadyInstanceBytes * entry.instances.size() : 0) +
          (records == 0 ? 0 : records - records * CountCommonTags(entry));

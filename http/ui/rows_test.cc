@@ -121,6 +121,29 @@ TEST_F(RowsTest, PagesFromTheIndexEqualThoseFromAScan) {
   }
 }
 
+TEST_F(RowsTest, UnfilteredPagesOfChangesEqualFilteredOnes) {
+  Register("nx-1", "first", "PASSING");
+  for (const char* status : {"PASSING", "CRITICAL", "PASSING"}) {
+    for (int i = 0; i < 5; ++i) {
+      Register("nx-1", absl::StrCat("s", i), status);
+      history_.Compare(catalog_.before(), catalog_.now(), absl::FromUnixSeconds(1'700'000'000));
+    }
+  }
+  const auto changes = [this](const ListQuery& query) {
+    return Read([&](JsonWriter& json) { WriteChanges(source(), query, json); });
+  };
+  size_t rows = 0;
+  PageOptions options{.limit = 4};
+  do {
+    const json page = changes({.page = options});
+    EXPECT_EQ(page, changes({.words = ParseWords("x"), .page = options}));
+    EXPECT_EQ(page["States"]["Failed"], 5);
+    rows += page["Rows"].size();
+    options.after = page["Next"];
+  } while (!options.after.empty());
+  EXPECT_EQ(rows, history_.changes().size());
+}
+
 TEST_F(RowsTest, AWarningThatOnlyPassingExcludesIsNotCritical) {
   Register("a-1", "web", "PASSING");
   Register("b-1", "web", "WARNING");
