@@ -104,6 +104,11 @@ def loopback() -> tuple[int, int]:
     raise SystemExit("no loopback")
 
 
+def datagrams() -> int:
+    names, values = (line.split() for line in pathlib.Path("/proc/net/snmp").read_text().splitlines() if line.startswith("Udp:"))
+    return int(values[names.index("OutDatagrams")])
+
+
 def measure(kind: str, count: int, trials: int, idle_seconds: float, folder: pathlib.Path) -> None:
     nodes = [Node(kind, number, folder) for number in range(count)]
     try:
@@ -114,10 +119,11 @@ def measure(kind: str, count: int, trials: int, idle_seconds: float, folder: pat
             node.start(nodes[0])
             joins.append(wait_for(nodes[:number], "EventMemberJoin", node.name)[-1])
         time.sleep(8)
-        packets, octets = loopback()
+        (packets, octets), gossip = loopback(), datagrams()
         cpu_before = [node.cpu_seconds() for node in nodes]
         time.sleep(idle_seconds)
         packets, octets = (after - before for after, before in zip(loopback(), (packets, octets)))
+        gossip = datagrams() - gossip
         cpu = sum(node.cpu_seconds() for node in nodes) - sum(cpu_before)
         first, last = [], []
         for trial in range(trials):
@@ -136,7 +142,7 @@ def measure(kind: str, count: int, trials: int, idle_seconds: float, folder: pat
         each = idle_seconds * count
         print(f"| {kind} | {count} | {statistics.median(joins):.2f} | {statistics.median(first):.2f} "
               f"({min(first):.2f}-{max(first):.2f}) | {statistics.median(last):.2f} "
-              f"({min(last):.2f}-{max(last):.2f}) | {packets / each:.1f} | {octets / each:.0f} | "
+              f"({min(last):.2f}-{max(last):.2f}) | {gossip / each:.1f} | {packets / each:.1f} | {octets / each:.0f} | "
               f"{100 * cpu / each:.2f} |", flush=True)
     finally:
         for node in nodes:
@@ -221,7 +227,7 @@ def main() -> None:
                     disturb(kind, count, options.d, pathlib.Path(folder))
         return
     print("| pool | nodes | join until all know, s | failure known to the first, s | to all, s | "
-          "packets/s per node | bytes/s per node | CPU % per node |\n" + "| --- " * 8 + "|", flush=True)
+          "gossip packets/s per node | all packets/s | bytes/s | CPU % |\n" + "| --- " * 9 + "|", flush=True)
     for count in (int(number) for number in options.n.split(",")):
         for kind in options.kinds:
             with tempfile.TemporaryDirectory() as folder:

@@ -76,7 +76,7 @@ ReadingState StateIn(const kv::Store& store, const KeyReading& reading) {
 // In the pool. It reads the current store, because one from when the read was queued would keep all
 // values that have been replaced since.
 std::optional<ReadResult> ReadInPool(const Published<kv::Store>& published, const Access& access,
-                                     const KeyReading& reading) {
+                                     const KeyReading& reading, MemoryShare& share) {
   std::shared_ptr<const kv::Store> store = PinStore(published);
   if (store->is_loading) return std::nullopt;
   ReadResult result;
@@ -84,6 +84,8 @@ std::optional<ReadResult> ReadInPool(const Published<kv::Store>& published, cons
   const KeyListSize size =
       reading.list ? MeasureKeyList(*reading.list, *store, access) : KeyListSize();
   if (size.bytes == 0 || size.bytes <= WholeKeyListBytesMax()) {
+    // The text then gets its memory at once, and is not copied as it grows.
+    if (size.bytes > share.bytes()) (void)share.TryResize(size.bytes);
     result.response = reading.respond(*store, access);
   } else {
     result.store = std::move(store);
@@ -155,7 +157,8 @@ class KeyWatchers::Round {
          .version = {store_->restore_index, std::max(store_->keys_index, store_->sessions_index)},
          .cost = cost,
          .make = [&published = catalog_.keys()->published(), access = exchange->access(),
-                  reading] { return ReadInPool(published, *access, reading); },
+                  share = exchange->response_share(),
+                  reading] { return ReadInPool(published, *access, reading, *share); },
          .done =
              [&owner = owner_, reader](const ReadResult& result) {
                if (result.store != nullptr) return owner.RespondWithStream(reader, result);
