@@ -51,6 +51,7 @@ QUERIES: dict[str, Body] = {
     "near": {"Near": "node-7"},
 }
 MANAGER = "11111111-2222-3333-4444-555555555555"
+AFTER_NODE_0 = "0:6:node-0"  # A cursor. The nodes up to this one have thousands of instances.
 READER = "11111111-2222-3333-4444-666666666666"
 READER_RULES = """node "many" { policy = "read" } node "node-2" { policy = "read" }
                   service "single-7" { policy = "read" } key_prefix "folder/7/" { policy = "read" }"""
@@ -150,6 +151,9 @@ class Agent:
         self.toggle("own-tags")
         self.ask(name)
 
+    def read_page_of_nodes(self) -> None:
+        self.api.call("GET", f"ui/nodes?sort=name&limit=20&after={AFTER_NODE_0}&n={uuid.uuid4()}")
+
     def restrict_dns_token(self) -> None:
         self.api.call("PUT", "acl/policy", [{"Name": "dns", "Rules": DNS_RULES}])
         token = json.loads(self.api.call("PUT", "acl/token", [{"Policies": [{"Name": "dns"}]}]))
@@ -190,7 +194,7 @@ def read(path: str, limit: float) -> Row:
 def uncached_read(path: str) -> Row:
     """A parameter that the agent ignores makes each request miss the cache."""
     numbers = itertools.count()
-    return Row(lambda agent: agent.api.call("GET", f"{path}n={next(numbers)}"), times=5, rounds=6)
+    return Row(lambda agent: agent.api.call("GET", f"{path}n={next(numbers)}"), times=25, rounds=3)
 
 
 def change(step: Callable[[Agent], object], thread: str = "") -> Row:
@@ -217,17 +221,19 @@ MODES: list[tuple[Callable[[Agent], None], dict[str, Row]]] = [
         "lookup after a change, query tagged": Row(lambda agent: agent.toggle_and_ask("tagged.query.consul"), "dns-0"),
         "lookup after a change, query filtered": Row(lambda agent: agent.toggle_and_ask("filtered.query.consul"),
                                                      "dns-0", 10),
-        "read, one tag": read("health/service/own-tags?tag=pod-8.eu", CONSTANT),
         "read, nodes of a rack": uncached_read("catalog/nodes?node-meta=rack:r1&"),
         "read, services of a rack": uncached_read("catalog/services?node-meta=rack:r1&"),
         "read, node by ID": uncached_read(f"catalog/node/{uuid.UUID(int=8)}?"),
         "read, top folder of keys": uncached_read("kv/?keys&separator=/&"),
         "read, one name for a folder of keys": uncached_read("kv/fold?keys&separator=/&"),
         "read, failing checks": uncached_read("health/state/critical?"),
-        **{f"read, ui/{page}": uncached_read(f"ui/{page}?limit=20&") for page in ("services", "nodes", "problems", "changes")},
+        **{f"read, ui/{page}": uncached_read(f"ui/{page}?limit=20&") for page in ("services", "problems", "changes")},
+        "read, ui/nodes with few instances": Row(Agent.read_page_of_nodes, times=25),
         "read, targets of one service": uncached_read("prometheus/sd?service=single-7&"),
         **{f"read, restricted {path}": uncached_read(f"{path}token={READER}&")
            for path in ("health/state/critical?", "catalog/services?", "catalog/nodes?", "kv/?keys&")},
+        # From here on, the node with the most checks may be failing.
+        "read, one tag": read("health/service/own-tags?tag=pod-8.eu", CONSTANT),
         "read, health of one node's instances": read("health/service/one-node", LINEAR),
     }),
     (lambda agent: agent.configure({"locality": "prefer"}), {
