@@ -75,8 +75,6 @@ void SetLimits(const ServerOptions& options, ::grpc::ServerBuilder& builder) {
   // Clients may ping as often as they like, with calls and without: that costs less than to have
   // sent one away (GOAWAY, too_many_pings). What waits for one that does not read is bounded.
   builder.AddChannelArgument(GRPC_ARG_HTTP2_MAX_PING_STRIKES, 0);
-  // Requests are small, so the pings that size the receive window would only cost wake-ups.
-  builder.AddChannelArgument(GRPC_ARG_HTTP2_BDP_PROBE, 0);
 }
 
 // Of the whole process: the plugins register themselves with every builder. Channelz tells
