@@ -41,14 +41,14 @@ size_t Moved(Octets name, size_t shift, size_t from) {
 class ReplySigner::Rewrite {
  public:
   Rewrite(ReplySigner& signer, const Query& query, const AnswerContext& context, const Zone& zone,
-          absl::Time now, MutableOctets reply, MaySign may_sign)
+          MutableOctets reply, MaySign may_sign)
       : signer_(signer),
         query_(query),
         context_(context),
         zone_(zone),
         may_sign_(may_sign),
         limits_(ReplyLimits::For(query, context.transport)),
-        now_unix_s_(static_cast<uint32_t>(absl::ToUnixSeconds(now))),
+        now_unix_s_(static_cast<uint32_t>(absl::ToUnixSeconds(context.clock->Now()))),
         source_(signer.unsigned_),
         records_(signer.records_),
         question_end_(kHeaderOctets + query.question.size()),
@@ -112,27 +112,14 @@ class ReplySigner::Rewrite {
     return name.Lower();
   }
 
-  static bool IsQname(const RecordPlace& record) {
-    return record.owner.size() == kPointerOctets &&
-           LoadU16(record.owner.data()) == (kPointerFlags | kHeaderOctets);
-  }
-
-  void ReadOwner(const RecordPlace& record, Name& owner) const {
-    if (IsQname(record)) return owner.AssignLower(qname_);
-    Name written;
-    CHECK(ReadName(source_, record.owner_at(), written).has_value());
-    owner.AssignLower(written);
-  }
-
   Name OwnerOf(const RecordPlace& record) const {
-    Name owner;
-    ReadOwner(record, owner);
-    return owner;
+    const bool is_qname = record.owner.size() == kPointerOctets &&
+                          LoadU16(record.owner.data()) == (kPointerFlags | kHeaderOctets);
+    return is_qname ? qname_ : NameAt(record.owner_at());
   }
 
   bool HaveOneOwner(const RecordPlace& a, const RecordPlace& b) const {
-    return (IsQname(a) && IsQname(b)) || AsText(a.owner) == AsText(b.owner) ||
-           OwnerOf(a) == OwnerOf(b);
+    return AsText(a.owner) == AsText(b.owner) || OwnerOf(a) == OwnerOf(b);
   }
 
   // Groups those of `records` that our zones own. Only in the answer section can the records of an
@@ -154,10 +141,10 @@ class ReplySigner::Rewrite {
         ++same->count;
         continue;
       }
-      OwnRrset& added = rrsets.emplace_back(index);
-      ReadOwner(record, added.owner);
-      added.zone = IsQname(record) ? &zone_ : FindZone(added.owner, context_.config);
-      if (added.zone == nullptr) rrsets.pop_back();
+      const Name owner = OwnerOf(record);
+      const Zone* const zone =
+          AsText(owner.wire()) == AsText(qname_.wire()) ? &zone_ : FindZone(owner, context_.config);
+      if (zone != nullptr) rrsets.push_back({owner, zone, index, index, 1});
     }
   }
 
@@ -378,14 +365,11 @@ class ReplySigner::Rewrite {
 
   // That of our SOA record in the unsigned reply, which is 0 if a split has drawn the answer.
   uint32_t NegativeTtl() const {
-    const uint32_t usual_s = context_.config.soa.minimum_s;
-    for (const RecordPlace& record : records_) {
-      if (record.type == RrType::kSoa && record.ttl_s() < usual_s &&
-          record.section == Section::kAuthority &&
-          FindZone(OwnerOf(record), context_.config) != nullptr)
-        return record.ttl_s();
+    for (const RecordPlace& record : InSection(Section::kAuthority)) {
+      if (record.type == RrType::kSoa && FindZone(OwnerOf(record), context_.config) != nullptr)
+        return std::min(record.ttl_s(), context_.config.soa.minimum_s);
     }
-    return usual_s;
+    return context_.config.soa.minimum_s;
   }
 
   // Adds an RRset of one record, which has the negative TTL (RFC 9077), and its signature.
@@ -504,8 +488,7 @@ std::optional<size_t> ReplySigner::Sign(const Query& query, const AnswerContext&
   const auto signatures =
       std::ranges::find(keys.signatures, zone->name, &SigningKeys::ZoneSignatures::zone);
   const bool has_keys = keys.zone_key && signatures != keys.signatures.end();
-  const absl::Time now = context.clock->Now().date();
-  if (!has_keys || now >= keys.expires) {
+  if (!has_keys || context.clock->Now().date() >= keys.expires) {
     counters_.without_key.Add();
     // Resolvers that validate reject an unsigned answer, but others set DO too and can use it.
     if (query.qtype != kTypeDnskey && !context.config.AsksForProof(query)) return bytes;
@@ -520,7 +503,7 @@ std::optional<size_t> ReplySigner::Sign(const Query& query, const AnswerContext&
   unsigned_.assign(reply.begin(), reply.begin() + static_cast<ptrdiff_t>(bytes));
   FindRecords(unsigned_, records_);
   const std::optional<size_t> signed_bytes =
-      Rewrite(*this, query, context, *zone, now, reply, may_sign).Run(*signatures);
+      Rewrite(*this, query, context, *zone, reply, may_sign).Run(*signatures);
   if (signed_bytes) counters_.signed_replies.Add();
   return signed_bytes;
 }

@@ -41,12 +41,10 @@ class ReplySigner {
   // An RRset of our zones in the unsigned reply. Its records are among those from `first` to
   // `last`.
   struct OwnRrset {
-    explicit OwnRrset(size_t record) : first(record), last(record) {}
-
     Name owner;  // In lower case.
-    const Zone* zone = nullptr;
+    const Zone* zone;
     size_t first, last;
-    size_t count = 1;
+    size_t count;
   };
 
   SigningCounters& counters_;

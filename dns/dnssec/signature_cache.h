@@ -7,7 +7,6 @@
 
 #include "absl/container/flat_hash_map.h"
 #include "absl/hash/hash.h"
-#include "absl/strings/string_view.h"
 #include "base/octets.h"
 #include "dns/wire/name.h"
 #include "dns/wire/types.h"
@@ -19,12 +18,12 @@ class RrsetHash {
  public:
   // `owner` is in lower case, and at or below `zone`.
   RrsetHash(const Name& owner, RrType type, uint32_t ttl_s, const Name& zone)
-      : header_(absl::HashOf(Hashable(owner.wire()), zone.size() << 48 | uint64_t{ttl_s} << 16 |
-                                                         static_cast<uint16_t>(type))) {}
+      : header_(absl::HashOf(AsText(owner.wire()), zone.size() << 48 | uint64_t{ttl_s} << 16 |
+                                                       static_cast<uint16_t>(type))) {}
 
   void Add(Octets rdata) {
     // The hashes of similar addresses are mixed again, so that their sums do not coincide.
-    const uint64_t hash = absl::HashOf(Hashable(rdata));
+    const uint64_t hash = absl::HashOf(AsText(rdata));
     const uint64_t mixed = (hash ^ (hash >> 30)) * 0xbf58476d1ce4e5b9;
     records_ += (mixed ^ (mixed >> 27)) * 0x94d049bb133111eb;
   }
@@ -33,9 +32,6 @@ class RrsetHash {
   friend bool operator==(const RrsetHash&, const RrsetHash&) = default;
 
  private:
-  // abseil hashes a std::string_view with the slower std::hash.
-  static absl::string_view Hashable(Octets bytes) { return {AsText(bytes).data(), bytes.size()}; }
-
   uint64_t header_;
   uint64_t records_ = 0;
 };

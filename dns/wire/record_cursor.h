@@ -44,22 +44,20 @@ class RecordCursor {
   }
 
   // Goes to the next record; false after the last one, or where the message is malformed.
-  bool Next() { return ReadNext(record_); }
-  // The same, but it leaves record() alone. Copying a record that was just written is slow.
-  bool ReadNext(RecordPlace& next) {
+  bool Next() {
     if (read_ == count_) return false;
     ++read_;
     const size_t owner_at = reader_.offset();
     SkipName();
-    next.fixed_at = reader_.offset();
+    record_.fixed_at = reader_.offset();
     const Octets fixed = reader_.Take(kRecordFixedOctets);
     if (!reader_.ok()) return false;
-    next.type = static_cast<RrType>(LoadU16(fixed.data()));
-    next.section = read_ <= answers_end_     ? Section::kAnswer
-                   : read_ <= authority_end_ ? Section::kAuthority
-                                             : Section::kAdditional;
-    next.owner = message_.subspan(owner_at, next.fixed_at - owner_at);
-    next.rdata = reader_.Take(LoadU16(&fixed[8]));
+    record_.type = static_cast<RrType>(LoadU16(fixed.data()));
+    record_.section = read_ <= answers_end_     ? Section::kAnswer
+                      : read_ <= authority_end_ ? Section::kAuthority
+                                                : Section::kAdditional;
+    record_.owner = message_.subspan(owner_at, record_.fixed_at - owner_at);
+    record_.rdata = reader_.Take(LoadU16(&fixed[8]));
     return reader_.ok();
   }
 
@@ -85,10 +83,9 @@ class RecordCursor {
 // Replaces `records` with all records but OPT, of a reply that this agent wrote.
 inline void FindRecords(Octets reply, std::vector<RecordPlace>& records) {
   records.clear();
-  for (RecordCursor cursor(reply); cursor.ReadNext(records.emplace_back());) {
-    if (records.back().type == RrType::kOpt) records.pop_back();
+  for (RecordCursor cursor(reply); cursor.Next();) {
+    if (cursor.record().type != RrType::kOpt) records.push_back(cursor.record());
   }
-  records.pop_back();
 }
 
 }  // namespace pharos::dns
