@@ -124,6 +124,7 @@ TEST(LoopVisit, DispatchedWorkRunsAloneAndInTheOrderOfEachThread) {
   std::vector<size_t> done(kThreads);
   size_t total = 0;
   std::vector<std::jthread> callers;
+  callers.reserve(kThreads);
   for (size_t& own : done) {
     callers.emplace_back([&] {
       for (size_t i = 0; i < kCalls; ++i) {
