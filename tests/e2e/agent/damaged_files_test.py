@@ -84,6 +84,7 @@ class DamagedFiles(unittest.TestCase):
         shutil.rmtree(data / "copies")
         for path in files_in(data):
             if path.parent.name != "replica":
+                path.write_bytes(path.read_bytes().rstrip(b" "))  # Losing only its padding would not damage a file.
                 DAMAGES["truncated"](path)
         self.restart(client)
         self.expect(client, web=[], alive=[], **{f"start-{self.starts}": [ADDRESS]})

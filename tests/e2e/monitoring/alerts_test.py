@@ -2,6 +2,7 @@
 Minutes in the rules become seconds, and the faults overlap to save time."""
 import json
 import math
+import os
 import pathlib
 import re
 import shutil
@@ -166,12 +167,20 @@ class Alerts(unittest.TestCase):
             return not missing
         until(have_fired, lambda: f"these fire: {sorted(missing)}", SECONDS, pause=0.2)
 
+    def fill_disk(self):
+        """False if a log had reserved room behind its end, which is then released."""
+        disks.fill(self.disk)
+        roomy = [log for log in self.disk.glob("replica/*changes") if log.stat().st_blocks * 512 - log.stat().st_size >= 4096]
+        for log in roomy:
+            os.truncate(log, log.stat().st_size)
+        return not roomy
+
     def break_all_but_quorum(self):
         self.recursor.stop()
         # Nothing refreshes this copy of the idle server's node.
         status, said = self.small.cli("import", f"-from={self.idle.address}:{self.idle.ports['http']}", "-only=agents")
         self.assertEqual(status, 0, said)
-        disks.fill(self.disk)
+        until(self.fill_disk, "the disk is full", SECONDS)
         # More than fits into the last block of a file.
         self.assertEqual(self.small.ask("PUT", "catalog/register", {"Node": "large", "Address": "192.0.2.1", "Service": {
             "Service": "large", "Meta": {f"key{number}": "x" * 500 for number in range(20)}}}).status, 200)
