@@ -8,7 +8,8 @@ import signal
 from tests.support import until
 
 PTRACE_DETACH, PTRACE_SEIZE, PTRACE_INTERRUPT, WAIT_ALL = 17, 0x4206, 0x4207, 0x40000000
-EPOLL_WAIT_NUMBERS = {"x86_64": ("232", "281"), "aarch64": ("22",)}
+# Of epoll_wait, poll and their variants, and of restart_syscall, which continues an interrupted poll.
+WAIT_NUMBERS = {"x86_64": ("232", "281", "7", "219"), "aarch64": ("22", "73", "128")}
 
 
 def _ptrace(request, thread):
@@ -17,12 +18,12 @@ def _ptrace(request, thread):
 
 
 def _stop_if_idle(task):
-    """Outside epoll_wait, it might hold a lock that other threads need."""
+    """Unless it waits for events, it might hold a lock that other threads need."""
     thread = int(task.name)
     _ptrace(PTRACE_SEIZE, thread)
     _ptrace(PTRACE_INTERRUPT, thread)
     os.waitpid(thread, WAIT_ALL)
-    if (task / "syscall").read_text().split()[0] in EPOLL_WAIT_NUMBERS[os.uname().machine]:
+    if (task / "syscall").read_text().split()[0] in WAIT_NUMBERS[os.uname().machine]:
         return True
     _ptrace(PTRACE_DETACH, thread)
     return False

@@ -30,6 +30,8 @@ class StuckThread(unittest.TestCase):
             with self.subTest(names), Agent() as agent:
                 register(agent, "web")
                 with held(agent, *names):
+                    # With this work waiting for it, the control loop is not idle, and no other thread takes its place.
+                    self.addCleanup(secured.begin(agent, "PUT", "agent/service/deregister/none").close)
                     self.send_update(agent)
                 self.expect_update_and_then_expiry(agent)
 
