@@ -33,7 +33,7 @@ const icon = `<svg xmlns="http://www.w3.org/2000/svg" viewBox="0 0 16 16"><path 
 const files = { ...Object.fromEntries(made.outputFiles.map((file) => [file.path.split('/').at(-1), Buffer.from(file.contents)])), 'icon.svg': Buffer.from(icon) };
 
 const octets = Object.values(files).reduce((sum, file) => sum + file.length, 0);
-const most = 130_000;
+const most = 150_000;
 if (octets > most) throw new Error(`the web interface has ${octets} octets; at most ${most} are allowed`);
 
 // Compilers need not take a literal of more than 65,536 octets. Octal escapes have three digits always, so

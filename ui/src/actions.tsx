@@ -1,60 +1,13 @@
 // What can be done, each with what clients will see of it, and the same as a command.
-import type { ComponentChildren } from 'preact';
 import { useState } from 'preact/hooks';
 import { agent } from './agent';
 import { dcOf, request, send, url, type Query } from './api';
+import { Action, Dialog } from './dialog';
 import { count, num } from './format';
-import { Button, Command, Dialog, Input, Mark } from './parts';
+import { Button, Command } from './parts';
 import type { Health, InstanceRow, NodeRow } from './shapes';
 import { operands, quote } from './shell';
 import { othersServed } from './words';
-
-interface Act {
-  title: string;
-  verb: string;
-  danger?: boolean;
-  command?: string;
-  typed?: string; // The name that has to be typed first.
-  unsaved?: boolean; // A stray click or Escape does not close it.
-  run: () => Promise<string | void>;
-  done?: (answer: string) => ComponentChildren; // What to say afterwards; else the dialog closes.
-  onClose: () => void;
-  children?: ComponentChildren;
-}
-
-export function Action({ title, verb, danger, command, typed, unsaved, run, done, onClose, children }: Act) {
-  const [busy, setBusy] = useState(false), [error, setError] = useState(''), [said, setSaid] = useState<ComponentChildren>(null), [name, setName] = useState('');
-  const go = async () => {
-    setBusy(true);
-    setError('');
-    try {
-      const answer = await run();
-      if (done) setSaid(done(answer ?? ''));
-      else onClose();
-    } catch (problem) {
-      setError(problem instanceof Error ? problem.message : String(problem));
-    } finally {
-      setBusy(false);
-    }
-  };
-  return (
-    <Dialog title={title} unsaved={unsaved} onClose={onClose}>
-      {said ? <div role="status">{said}</div> : (
-        <form onSubmit={(event) => { event.preventDefault(); void go(); }}>
-          {children}
-          {command && <Command text={command} />}
-          {typed && <label class="typed">Type {typed} to confirm<Input value={name} onValue={setName} /></label>}
-          {error && <p class="bad error" role="alert"><Mark state="critical" label="error" inline />{error}</p>}
-          <div class="actions">
-            <Button data-first onClick={onClose}>Cancel</Button>
-            <button class={danger ? 'danger' : 'main'} disabled={busy || (!!typed && name !== typed)}>{verb}</button>
-          </div>
-        </form>
-      )}
-      {said && <div class="actions"><Button onClick={onClose}>Close</Button></div>}
-    </Dialog>
-  );
-}
 
 const whereServed = (row: InstanceRow) => (row.ApiOnly !== undefined ? 'in the API' : row.Steered ? 'healthy' : 'in DNS');
 const withoutInstances = (row: InstanceRow) => (row.ApiOnly !== undefined ? 'clients find no healthy one' : `clients get NXDOMAIN${row.Steered ? ', unless another target is healthy' : ''}`);
@@ -128,17 +81,6 @@ export function ForceLeave({ node, instances, lost, onClose }: { node: string; i
     <Action title={`Force ${node} to leave?`} verb={`Force ${node} to leave`} danger typed={node} command={`pharos force-leave ${operands(node)}`} onClose={onClose} run={() => send('PUT', `v1/agent/force-leave/${encodeURIComponent(node)}`)}>
       <p>This removes the node and its {count(instances, 'instance')} from the catalog. They return if its agent starts again.</p>
       {lost.length > 0 && <><p>These services on the node have no other instance in DNS:</p><ul>{lost.slice(0, 10).map((service) => <li>{service}</li>)}{lost.length > 10 && <li>and {lost.length - 10} more</li>}</ul></>}
-    </Action>
-  );
-}
-
-export function ForgetAnswers({ onClose }: { onClose: () => void }) {
-  const [name, setName] = useState('');
-  return (
-    <Action title="Flush the DNS cache?" verb={name ? `Flush ${name}` : 'Flush all entries'} command={`pharos cache flush${name ? ` ${operands(name)}` : ''}`} onClose={onClose}
-      run={() => send('DELETE', 'v1/dns/cache', { name })} done={(answer) => `Flushed ${count((JSON.parse(answer) as { Flushed: number }).Flushed, 'entry', 'entries')}.`}>
-      <p>The next query for a flushed name goes to a recursor. This affects only {agent.Node}; each agent has its own cache.</p>
-      <label>Domain, including subdomains (leave empty to flush everything)<Input value={name} placeholder="example.com" onValue={(value) => setName(value.trim())} /></label>
     </Action>
   );
 }

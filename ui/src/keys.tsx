@@ -1,6 +1,7 @@
 // Keys of one letter. They do nothing in fields, and can be turned off (WCAG 2.1.4).
 import { useEffect, useState } from 'preact/hooks';
-import { Button, copyText, Dialog } from './parts';
+import { Dialog } from './dialog';
+import { Button, copyText } from './parts';
 import { go, to } from './route';
 
 const offKey = 'pharos-keys-off';

@@ -215,25 +215,6 @@ export async function copyText(text: string): Promise<boolean> {
   return copied;
 }
 
-/** A dialog that is open as long as it is there; the focus begins on its first button, which is the safe one. */
-export function Dialog({ title, unsaved, onClose, children }: { title: ComponentChildren; unsaved?: boolean; onClose: () => void; children: ComponentChildren }) {
-  const dialog = useRef<HTMLDialogElement>(null);
-  useLayoutEffect(() => {
-    const before = document.activeElement as HTMLElement | null;
-    dialog.current?.showModal();
-    dialog.current?.querySelector<HTMLElement>('[data-first]')?.focus();
-    return () => before?.focus();
-  }, []);
-  return (
-    <dialog ref={dialog} aria-labelledby="dialog-title" onClose={onClose} onCancel={(event) => unsaved && event.preventDefault()} onClick={(event) => event.target === dialog.current && !unsaved && onClose()}>
-      <div class="within">
-        <h2 id="dialog-title">{title}</h2>
-        {children}
-      </div>
-    </dialog>
-  );
-}
-
 export interface Line {
   values: (number | null)[];
   tone?: 'bad' | 'faint';

@@ -1,8 +1,8 @@
 // Access control: tokens, policies, roles and auth methods.
 import { useState } from 'preact/hooks';
-import { Action } from '../actions';
 import { agent } from '../agent';
 import { dcOf, send, token } from '../api';
+import { Action } from '../dialog';
 import { age, clock, num } from '../format';
 import { useRead, type Read } from '../live';
 import { Button, Command, Input, Mark, Nothing, Section, Table, Top } from '../parts';

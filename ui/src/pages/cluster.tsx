@@ -2,9 +2,10 @@
 import { useState } from 'preact/hooks';
 import { ForceLeave, LetLead, RemoveServer, saveSnapshot } from '../actions';
 import { dcOf } from '../api';
+import { Dialog } from '../dialog';
 import { clock, count, hostPort, num, spaced } from '../format';
 import { usePageState, useRead } from '../live';
-import { Button, Command, Dialog, Mark, Nothing, Section, Share, Table, Top } from '../parts';
+import { Button, Command, Mark, Nothing, Section, Share, Table, Top } from '../parts';
 import { useMayRead, useMayWrite } from '../rights';
 import { to, type Route } from '../route';
 import type { Health, Member, PageOf, InstanceRow } from '../shapes';

@@ -1,14 +1,16 @@
 // Rates, replies, time to answer, recursors, names and cache of this agent.
 import { useState } from 'preact/hooks';
-import { ForgetAnswers } from '../actions';
 import { agent } from '../agent';
+import { send } from '../api';
+import { Action } from '../dialog';
 import { DnsFigures } from '../figures';
-import { millis, num, octets, percent, rate } from '../format';
+import { count, millis, num, octets, percent, rate } from '../format';
 import { useRead, type Read } from '../live';
-import { Button, Mark, Nothing, Section, Share, Table, Top } from '../parts';
+import { Button, Input, Mark, Nothing, Section, Share, Table, Top } from '../parts';
 import { useMayWrite } from '../rights';
 import { to, type Route } from '../route';
 import type { AskedNames, DnsCache, History } from '../shapes';
+import { operands } from '../shell';
 import { Shown } from '../shown';
 import { useTitle } from '../title';
 
@@ -44,6 +46,17 @@ function Names({ route, title, read }: { route: Route; title: string; read: Read
         </Table>
       ) : <Nothing>None in the last few minutes</Nothing>}</Shown>
     </Section>
+  );
+}
+
+function ForgetAnswers({ onClose }: { onClose: () => void }) {
+  const [name, setName] = useState('');
+  return (
+    <Action title="Flush the DNS cache?" verb={name ? `Flush ${name}` : 'Flush all entries'} command={`pharos cache flush${name ? ` ${operands(name)}` : ''}`} onClose={onClose}
+      run={() => send('DELETE', 'v1/dns/cache', { name })} done={(answer) => `Flushed ${count((JSON.parse(answer) as { Flushed: number }).Flushed, 'entry', 'entries')}.`}>
+      <p>The next query for a flushed name goes to a recursor. This affects only {agent.Node}; each agent has its own cache.</p>
+      <label>Domain, including subdomains (leave empty to flush everything)<Input value={name} placeholder="example.com" onValue={(value) => setName(value.trim())} /></label>
+    </Action>
   );
 }
 

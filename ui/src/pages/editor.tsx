@@ -1,6 +1,6 @@
 // Writes a key, but never over a version that the user has not seen.
 import { useMemo, useState } from 'preact/hooks';
-import { Action } from '../actions';
+import { Action } from '../dialog';
 import { Button, Input, Mark } from '../parts';
 import type { KeyEntry } from '../shapes';
 import { writeKey } from '../store';

@@ -1,8 +1,9 @@
 // Which keys are there, what do they hold, and who has locked them?
 import { useMemo, useState } from 'preact/hooks';
-import { Action, download } from '../actions';
+import { download } from '../actions';
 import { agent } from '../agent';
 import { dcOf, token } from '../api';
+import { Action } from '../dialog';
 import { octets } from '../format';
 import { Button, Filter, Nothing, Section, Table, Top, useSteady } from '../parts';
 import { useMayWrite } from '../rights';

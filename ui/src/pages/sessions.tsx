@@ -1,7 +1,7 @@
 // Which sessions does a node have, and which one holds a lock?
 import { useState } from 'preact/hooks';
-import { Action } from '../actions';
 import { dcOf, send } from '../api';
+import { Action } from '../dialog';
 import { num } from '../format';
 import { useRead } from '../live';
 import { Button, Nothing, Section, Table } from '../parts';
