@@ -9,40 +9,11 @@ namespace {
 
 using What = Change::What;
 
-bool IsFailure(What what) {
-  return what == What::kCritical || what == What::kWarning || what == What::kMaintenance;
-}
+bool IsFailure(What what) { return what == What::kCritical || what == What::kWarning; }
 
 bool IsWanted(const Change& change, std::string_view status) {
   if (status.empty()) return true;
   return status == "failed" ? IsFailure(change.what) : status == WordOf(change.what);
-}
-
-// That of a node which comes or goes counts all its instances, also those that a viewer may not
-// see.
-std::string_view DetailOf(const Change& change, const Access* viewer) {
-  const bool counts = change.what == What::kRegistered || change.what == What::kDeregistered;
-  return counts && viewer != nullptr ? std::string_view() : change.detail;
-}
-
-bool Fits(const Change& change, const Access* viewer, const std::vector<Word>& words) {
-  const auto has = [&](const Word& word) {
-    switch (word.about) {
-      case Word::About::kService:
-        return Holds(change.service, word.value) && change.service.size() == word.value.size();
-      case Word::About::kNode:
-        return Holds(change.node, word.value) && change.node.size() == word.value.size();
-      case Word::About::kName:
-        return Holds(change.name, word.value) || Holds(change.service, word.value) ||
-               Holds(change.node, word.value);
-      default:
-        return Holds(DetailOf(change, viewer), word.value) || Holds(change.to, word.value);
-    }
-  };
-  for (const Word& word : words) {
-    if (has(word) == word.without) return false;
-  }
-  return true;
 }
 
 bool IsSeen(const Change& change, const Access* viewer) {
@@ -59,9 +30,10 @@ void WriteRow(const Change& change, const Access* viewer, JsonWriter& json) {
   json.Field("Service", change.service);
   json.Field("Node", change.node);
   json.Field("Change", WordOf(change.what));
+  json.Field("State", change.state ? NameOf(*change.state) : "left");
   json.Field("From", change.from);
   json.Field("To", change.to);
-  json.Field("Detail", DetailOf(change, viewer));
+  json.Field("Detail", change.DetailFor(viewer));
   json.EndObject();
 }
 
@@ -89,7 +61,7 @@ struct Listing {
 Listing ListFitting(const RowSource& source, const ListQuery& query) {
   Listing listing;
   for (const Change& change : source.history.changes()) {
-    if (!IsSeen(change, source.viewer) || !Fits(change, source.viewer, query.words)) continue;
+    if (!IsSeen(change, source.viewer) || !Fits(query.words, change, source.viewer)) continue;
     listing.Count(change.what, 1);
     if (IsWanted(change, query.status)) listing.rows.emplace_back(change);
   }
@@ -97,7 +69,7 @@ Listing ListFitting(const RowSource& source, const ListQuery& query) {
   return listing;
 }
 
-// Without a filter, it takes only one row more than the page holds.
+// Without a filter, it takes one row more than a page holds on each side of the page's start.
 Listing ListAll(const History& history, const PageOptions& options) {
   Listing listing;
   for (uint8_t what = 0; what <= static_cast<uint8_t>(What::kMaintenanceEnded); ++what)
@@ -108,8 +80,10 @@ Listing ListAll(const History& history, const PageOptions& options) {
     return after && !(*after < ChangeRow(change).key);
   });
   listing.total = changes.size();
+  const size_t earlier = std::min(static_cast<size_t>(at - changes.rbegin()), options.limit + 1);
+  at -= static_cast<std::ptrdiff_t>(earlier);
   listing.skipped = static_cast<size_t>(at - changes.rbegin());
-  for (; at != changes.rend() && listing.rows.size() <= options.limit; ++at)
+  for (; at != changes.rend() && listing.rows.size() <= earlier + options.limit; ++at)
     listing.rows.emplace_back(*at);
   return listing;
 }
@@ -128,8 +102,8 @@ void WriteChanges(const RowSource& source, const ListQuery& query, JsonWriter& j
                  {"Failed", listing.failed},
                  {"Registered", listing.registered},
                  {"Deregistered", listing.deregistered}},
-                page.next, json);
-  TimeField("KeptSince", source.history.started(), json);
+                page.cursors, json);
+  TimeField("KeptSince", source.history.kept_since(), json);
   json.BeginArray("Rows");
   for (const ChangeRow* row : page.rows) WriteRow(*row->change, source.viewer, json);
   json.EndArray();

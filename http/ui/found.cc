@@ -20,6 +20,7 @@ class Best {
   // `exact`: it is what was asked for, whatever its name.
   void Offer(std::string_view name, const Item& item, bool exact = false) {
     if (!exact && !Holds(name, text_)) return;
+    ++total_;
     const bool begins = registry::CompareIgnoringCase(name.substr(0, text_.size()), text_) == 0;
     uint64_t rank = begins ? 1 : 2;
     if (exact || name.size() == text_.size()) rank = 0;
@@ -32,10 +33,12 @@ class Best {
     if (found_.size() > limit_) found_.pop_back();
   }
   const std::vector<std::pair<SortKey, Item>>& found() const { return found_; }
+  size_t total() const { return total_; }
 
  private:
   std::string text_;
   size_t limit_;
+  size_t total_ = 0;
   std::vector<std::pair<SortKey, Item>> found_;
 };
 
@@ -103,6 +106,7 @@ void WriteFound(const RowSource& source, const std::string& text, size_t limit, 
     });
   }
   json.BeginObject();
+  json.UintField("Total", services.total() + nodes.total() + instances.total());
   json.BeginArray("Services");
   for (const auto& [key, service] : services.found()) {
     json.BeginObject();

@@ -11,7 +11,6 @@
 #include "absl/strings/str_join.h"
 #include "http/json/shapes.h"
 #include "http/ui/in_dns.h"
-#include "registry/check_output.h"
 #include "registry/records.h"
 
 namespace pharos::http {
@@ -50,10 +49,57 @@ void Differences(const Service& before, const Service& after, std::vector<std::s
   note("address", AddressOf(before), AddressOf(after));
 }
 
+size_t BytesOfPairs(const registry::StringPairs& pairs) {
+  size_t bytes = 0;
+  for (const auto& pair : pairs) bytes += sizeof pair + pair.first.size() + pair.second.size();
+  return bytes;
+}
+
 size_t BytesOf(const Change& change) {
-  return sizeof change + change.name.capacity() + change.service.capacity() +
-         change.node.capacity() + change.from.capacity() + change.to.capacity() +
-         change.detail.capacity();
+  size_t bytes = sizeof change + change.name.capacity() + change.service.capacity() +
+                 change.node.capacity() + change.from.capacity() + change.to.capacity() +
+                 change.detail.capacity() + BytesOfPairs(change.node_meta);
+  for (const Change::Instance& instance : change.instances) {
+    bytes += sizeof instance + instance.id.size() + instance.service.size() +
+             instance.address.size() + BytesOfPairs(instance.meta);
+    for (const std::string& tag : instance.tags) bytes += sizeof(std::string) + tag.size();
+  }
+  return bytes;
+}
+
+Change::Instance Describe(const NodeEntry& node, const Service& service) {
+  return {.id = service.id.str(),
+          .service = service.name.str(),
+          .address = (service.address.empty() ? node.node->address.str() : "") + AddressOf(service),
+          .tags = service.tags.get(),
+          .meta = service.meta};
+}
+
+// Of the service with this ID, or of the node if that is empty.
+const HealthCheck* WorstOwnCheck(const NodeEntry& node, std::string_view service_id) {
+  std::vector<const HealthCheck*> checks;
+  for (const HealthCheck* check : node.ChecksOf(service_id)) checks.push_back(check);
+  return WorstOf(checks);
+}
+
+// A change of the node, with its state as `node` has it.
+Change OfNode(const NodeEntry& node) {
+  Change change{.kind = Change::Kind::kNode, .name = node.node->name, .node = node.node->name};
+  change.state = StateOf(WorstOwnCheck(node, ""));
+  change.instances.reserve(node.services.size());
+  for (const auto& service : node.services) change.instances.push_back(Describe(node, *service));
+  change.node_meta = node.node->meta;
+  return change;
+}
+
+// The same for one of its instances.
+Change OfInstance(const NodeEntry& node, const Service& service) {
+  return {.name = service.id.str(),
+          .service = service.name.str(),
+          .node = node.node->name,
+          .state = StateOf(WorstOf(ChecksOf(node, service))),
+          .instances = {Describe(node, service)},
+          .node_meta = node.node->meta};
 }
 
 Change::What WhatOf(registry::Health health) {
@@ -107,18 +153,27 @@ void History::Compare(const registry::Snapshot& before, const registry::Snapshot
     for (const auto& check : entry.checks) {
       if (check->status != registry::Health::kPassing) Note(Of::kCheck, name, check->id);
     }
-    Change change{.kind = Change::Kind::kNode,
-                  .what = old == nullptr ? Change::What::kRegistered : Change::What::kDeregistered,
-                  .name = entry.node->name,
-                  .node = entry.node->name};
+    Change change = OfNode(entry);
+    change.what = old == nullptr ? Change::What::kRegistered : Change::What::kDeregistered;
     if (!entry.services.empty()) {
       change.detail = absl::StrFormat("with %d instance%s", entry.services.size(),
                                       entry.services.size() == 1 ? "" : "s");
     }
     Add(std::move(change));
+    if (old == nullptr) AddUnhealthyInstances(entry);
   }
   for (const auto& [name, tag] : std::exchange(touched_, {})) NoteOutages(before, after, name, tag);
   if (times_ms_.size() > kTimesMax) Forget();
+}
+
+void History::AddUnhealthyInstances(const NodeEntry& node) {
+  for (const auto& service : node.services) {
+    const HealthCheck* const worst = WorstOwnCheck(node, service->id);
+    if (worst == nullptr) continue;
+    Change change = OfInstance(node, *service);
+    change.detail = CauseOf(*worst);
+    Add(std::move(change));
+  }
 }
 
 void History::CompareNode(const NodeEntry& before, const NodeEntry& after) {
@@ -134,7 +189,7 @@ void History::CompareServices(const NodeEntry& before, const NodeEntry& after) {
         if (old != nullptr) Touch(*old);
         if (next != nullptr) Touch(*next);
         // NOLINTNEXTLINE(clang-analyzer-core.CallAndMessage): one of the two is set.
-        Change change{.name = service.id.str(), .service = service.name.str(), .node = node};
+        Change change = OfInstance(after, service);
         if (old != nullptr && next != nullptr) {
           std::vector<std::string> from, to;
           Differences(*old, *next, from, to);
@@ -142,8 +197,11 @@ void History::CompareServices(const NodeEntry& before, const NodeEntry& after) {
           change.what = Change::What::kChanged;
           change.from = absl::StrJoin(from, ", ");
           change.to = absl::StrJoin(to, ", ");
+          change.instances.push_back(Describe(before, *old));
         } else {
           change.what = old == nullptr ? Change::What::kRegistered : Change::What::kDeregistered;
+          const HealthCheck* const worst = WorstOf(ChecksOf(after, service));
+          if (next != nullptr && worst != nullptr) change.detail = CauseOf(*worst);
           Note(Of::kInstance, node, service.id);
           Note(Of::kService, service.name, "");
         }
@@ -156,41 +214,45 @@ void History::CompareChecks(const NodeEntry& before, const NodeEntry& after) {
                            [&](const HealthCheck* old, const HealthCheck* next) {
                              if (old != nullptr && next != nullptr && old->status == next->status)
                                return;
-                             NoteCheck(after, old, next);
+                             NoteCheck(before, after, old, next);
                            });
 }
 
-void History::NoteCheck(const NodeEntry& node, const HealthCheck* before,
+void History::NoteCheck(const NodeEntry& old_node, const NodeEntry& node, const HealthCheck* before,
                         const HealthCheck* after) {
   // NOLINTNEXTLINE(clang-analyzer-core.NullDereference): one of the two is set.
   const HealthCheck& check = after == nullptr ? *before : *after;
   const std::string& name = node.node->name;
   Note(Of::kCheck, name, check.id);
-  Change change{.node = name};
+  const Service* service = nullptr;
   if (check.service_id.empty()) {
-    change.kind = Change::Kind::kNode;
-    change.name = name;
     NoteAllOf(node);
   } else {
-    change.name = check.service_id;
-    change.service = check.service_name;
     Note(Of::kInstance, name, check.service_id.get());
     Note(Of::kService, check.service_name.get(), "");
-    if (const auto* service = node.FindService(check.service_id.get())) Touch(**service);
+    const auto* const found = node.FindService(check.service_id.get());
+    if (found != nullptr) Touch(**found);
+    // A check that comes or goes with its instance is part of that change.
+    if (found == nullptr || old_node.FindService(check.service_id.get()) == nullptr) return;
+    service = found->get();
   }
+  const auto status_of = [](const HealthCheck* each) {
+    return each == nullptr ? registry::Health::kPassing : each->status;
+  };
+  if (status_of(before) == status_of(after)) return;
+  Change change = service == nullptr ? OfNode(node) : OfInstance(node, *service);
   if (IsMaintenance(check)) {
     change.what = after == nullptr ? Change::What::kMaintenanceEnded : Change::What::kMaintenance;
     change.detail = check.notes;
     return Add(std::move(change));
   }
-  // A check that comes or goes does so with what it is of.
-  if (before == nullptr || after == nullptr) return;
-  change.what = WhatOf(after->status);
-  change.from = HealthName(before->status);
-  change.to = HealthName(after->status);
-  change.detail = registry::CauseOf(after->output.get());
+  change.what = WhatOf(status_of(after));
+  change.from = before == nullptr ? "none" : HealthName(before->status);
+  change.to = after == nullptr ? "none" : HealthName(after->status);
+  change.detail = after == nullptr ? "the check was removed" : CauseOf(*after);
   if (check.service_id.empty() && check.id != kSerfHealth) {
-    change.detail = absl::StrCat("check \"", check.id, "\": ", change.detail);
+    change.detail =
+        absl::StrCat("check \"", check.id, change.detail.empty() ? "\"" : "\": ", change.detail);
   }
   Add(std::move(change));
 }
@@ -213,10 +275,12 @@ void History::Add(Change change) {
   change.sequence = ++sequence_;
   change.time = now_;
   change.index = index_;
+  if (change.what == Change::What::kDeregistered) change.state.reset();
   ++counts_[static_cast<size_t>(change.what)];
   changes_bytes_ += BytesOf(changes_.emplace_back(std::move(change)));
-  while (changes_.size() > kChangesMax ||
+  while (changes_.size() > kChangesMax || changes_bytes_ > kBytesMax ||
          !share_.TryResize(changes_bytes_ - std::min(changes_bytes_, kBytesMin))) {
+    kept_since_ = changes_.front().time;
     changes_bytes_ -= BytesOf(changes_.front());
     --counts_[static_cast<size_t>(changes_.front().what)];
     changes_.pop_front();

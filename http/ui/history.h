@@ -15,35 +15,10 @@
 #include "absl/container/flat_hash_map.h"
 #include "absl/time/time.h"
 #include "base/memory_budget.h"
+#include "http/ui/change.h"
 #include "registry/snapshot.h"
 
 namespace pharos::http {
-
-struct Change {
-  enum class Kind : uint8_t { kInstance, kNode };
-  enum class What : uint8_t {
-    kRegistered,
-    kChanged,  // Registered again, as something else.
-    kDeregistered,
-    kCritical,
-    kWarning,
-    kPassing,
-    kMaintenance,
-    kMaintenanceEnded,
-  };
-
-  uint64_t sequence = 0;  // Above that of all before.
-  absl::Time time = {};
-  uint64_t index = 0;  // Of the catalog that had it first.
-  Kind kind = Kind::kInstance;
-  What what = What::kRegistered;
-  std::string name = {};     // The instance's id, or the node.
-  std::string service = {};  // Of an instance.
-  std::string node = {};
-  // What differs (a check's status, or the metadata and tags), as it was and is.
-  std::string from = {}, to = {};
-  std::string detail = {};  // A check's output, or the reason of a maintenance.
-};
 
 // As a member of JSON, and as a word in `status`.
 std::string_view WordOf(Change::What what);
@@ -51,6 +26,7 @@ std::string_view WordOf(Change::What what);
 class History {
  public:
   static constexpr size_t kChangesMax = 10'000;
+  static constexpr size_t kBytesMax = size_t{16} << 20;
   // Changes up to this size are kept even if other caches leave no room in the memory budget.
   static constexpr size_t kBytesMin = size_t{1} << 20;
   // Of nodes, services, instances and checks of which a time is kept; the older half goes first.
@@ -58,7 +34,7 @@ class History {
 
   // What was proposed before `started` was so already, and is no news.
   explicit History(absl::Time started, MemoryBudget& budget = MemoryBudget::Shared())
-      : started_(started), share_(MemoryShare::Cache{"history"}, budget) {}
+      : started_(started), kept_since_(started), share_(MemoryShare::Cache{"history"}, budget) {}
 
   // Notes what differs between the two. The cost depends on the differences.
   void Compare(const registry::Snapshot& before, const registry::Snapshot& after, absl::Time now);
@@ -66,7 +42,8 @@ class History {
   // The newest last.
   const std::deque<Change>& changes() const { return changes_; }
   size_t CountOf(Change::What what) const { return counts_[static_cast<size_t>(what)]; }
-  absl::Time started() const { return started_; }
+  // All changes after this time are there.
+  absl::Time kept_since() const { return kept_since_; }
 
   // When the health of any of a service's instances changed last, or one came or went; nullopt:
   // not since the start, or it is forgotten. So for the others.
@@ -97,11 +74,13 @@ class History {
   void NoteOutages(const registry::Snapshot& before, const registry::Snapshot& after,
                    const std::string& name, const std::string& tag);
 
+  // Of a new node, whose own change stands for the healthy ones.
+  void AddUnhealthyInstances(const registry::NodeEntry& node);
   void CompareNode(const registry::NodeEntry& before, const registry::NodeEntry& after);
   void CompareServices(const registry::NodeEntry& before, const registry::NodeEntry& after);
   void CompareChecks(const registry::NodeEntry& before, const registry::NodeEntry& after);
-  void NoteCheck(const registry::NodeEntry& node, const registry::HealthCheck* before,
-                 const registry::HealthCheck* after);
+  void NoteCheck(const registry::NodeEntry& old_node, const registry::NodeEntry& node,
+                 const registry::HealthCheck* before, const registry::HealthCheck* after);
   void NoteAllOf(const registry::NodeEntry& node);
   void Note(Of of, std::string_view first, std::string_view second);
   void Add(Change change);
@@ -109,6 +88,7 @@ class History {
   void Forget();
 
   const absl::Time started_;
+  absl::Time kept_since_;
   absl::Time now_;  // Of the comparison under way, as the index.
   uint64_t index_ = 0;
   uint64_t sequence_ = 0;

@@ -97,6 +97,16 @@ TEST_F(HistoryTest, IsBounded) {
     After(absl::StrCat(R"(register { node { name: "app-1" address: "10.0.0.1" })", services, " }"));
   }
   EXPECT_EQ(history_.changes().size(), History::kChangesMax);
+
+  constexpr size_t kTagBytes = 1 << 15;
+  for (int64_t i = 1; i <= 140; ++i) {
+    After(absl::StrCat(R"(register { node { name: "app-1" address: "10.0.0.1" }
+                          services { name: "web" tags: ")",
+                       std::string(kTagBytes, 't'), i, "\" } }"),
+          kStart + i);
+  }
+  ASSERT_LT(history_.changes().size(), History::kBytesMax / (4 * kTagBytes));
+  EXPECT_EQ(history_.kept_since(), history_.changes().front().time - absl::Seconds(1));
 }
 
 TEST_F(HistoryTest, EvictsTheOldestChangesWhenMemoryIsShort) {
@@ -110,8 +120,9 @@ TEST_F(HistoryTest, EvictsTheOldestChangesWhenMemoryIsShort) {
     small.Compare(catalog_.before(), catalog_.now(), absl::FromUnixSeconds(kStart));
   }
   EXPECT_EQ(history_.changes().size(), kChanges) << "with plenty of memory";
-  EXPECT_LE(small.changes().size(), (size_t{2} << 20) / (2 * kTagBytes));
-  ASSERT_GT(small.changes().size(), History::kBytesMin / (2 * kTagBytes));
+  // A change has the old tag and the new one, each as text and for filters.
+  EXPECT_LE(small.changes().size(), (size_t{2} << 20) / (4 * kTagBytes));
+  ASSERT_GT(small.changes().size(), History::kBytesMin / (4 * kTagBytes));
   EXPECT_EQ(small.changes().back().to, history_.changes().back().to);
 }
 

@@ -34,11 +34,15 @@ bool InDns::Has(const registry::Instance& instance) const {
 }
 
 std::string_view InDns::WhyHidden(const registry::Instance& instance) const {
-  if (!is_label_) return {};
+  return is_label_ ? WhyHiddenFromDns(instance, questions_) : std::string_view();
+}
+
+std::string_view WhyHiddenFromDns(const registry::Instance& instance,
+                                  const acl::Authorizer* questions) {
   if (instance.srv_target == registry::SrvTarget::kNone)
     return "The address is not an IP address or host name. Register it without a port or URL "
            "scheme";
-  if (questions_ == nullptr || acl::Sees(*questions_, instance)) return {};
+  if (questions == nullptr || acl::Sees(*questions, instance)) return {};
   return "The agent's DNS token (acl.tokens.dns, or default) cannot read the service or its node";
 }
 

@@ -46,6 +46,10 @@ class InDns {
   size_t first_to_look_at_;  // All before it in `everyone` are in DNS.
 };
 
+// InDns::WhyHidden for a service that DNS can query.
+std::string_view WhyHiddenFromDns(const registry::Instance& instance,
+                                  const acl::Authorizer* questions);
+
 // Critical, and not because it is maintenance.
 inline bool IsCritical(const registry::HealthCheck& check) {
   return check.status == registry::Health::kCritical && !IsMaintenance(check);

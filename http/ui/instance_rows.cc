@@ -3,6 +3,7 @@
 #include <algorithm>
 
 #include "http/api/catalog_read.h"
+#include "http/ui/lost_names.h"
 #include "http/ui/row_parts.h"
 #include "http/ui/steered_name.h"
 #include "registry/records.h"
@@ -74,6 +75,21 @@ void WriteRow(const RowSource& source, const InstanceRow& row, JsonWriter& json)
   json.EndObject();
 }
 
+void WriteNotResolving(const RowSource& source, const SeenService& service, JsonWriter& json) {
+  LostNames names(source);
+  const registry::ServiceEntry& entry = service.entry();
+  json.BeginArray("NotResolving");
+  if (names.Resolves(entry.name, "")) {
+    service.ForEachTag([&](const std::string& tag) {
+      if (names.HasTagName(entry, tag) && !names.Resolves(entry.name, tag))
+        json.String(WithTag(tag, service.name()));
+    });
+  } else {
+    json.String(service.name());
+  }
+  json.EndArray();
+}
+
 }  // namespace
 
 void WriteInstanceRows(const RowSource& source, const InstancesOf& of, const ListQuery& query,
@@ -110,7 +126,7 @@ void WriteInstanceRows(const RowSource& source, const InstancesOf& of, const Lis
   WritePageHead(
       rows.size(), page.before,
       {{"All", all}, {"LeftOut", left_out}, {"Warning", warning}, {"Maintenance", maintenance}},
-      page.next, json);
+      page.cursors, json);
   if (!of.service.empty() && last) {
     ServedFields(in_dns->count(), in_dns->is_api_only(), json);
     if (IsSteered(source, *last)) json.BoolField("Steered", true);
@@ -118,6 +134,7 @@ void WriteInstanceRows(const RowSource& source, const InstancesOf& of, const Lis
     json.BeginArray("ServiceTags");
     last->ForEachTag([&json](const std::string& tag) { json.String(tag); });
     json.EndArray();
+    WriteNotResolving(source, *last, json);
   }
   json.BeginArray("Rows");
   for (const InstanceRow* row : page.rows) WriteRow(source, *row, json);

@@ -169,7 +169,7 @@ void WriteNodes(const RowSource& source, const ListQuery& query, const Distances
                  {"Failing", failing},
                  {"Warning", warning},
                  {"Maintenance", maintenance}},
-                page.next, json);
+                page.cursors, json);
   json.BeginArray("Rows");
   ServedCounter served(source);
   for (const NodeRow* row : page.rows)

@@ -42,13 +42,16 @@ PlainRows FindPlainRows(const registry::NameList& names, std::vector<std::string
       after && after->major >= major)
     first = after->major > major ? names.size() : names.UpperBound(after->minor);
   std::ranges::sort(others);
+  size_t earlier = 0;
+  while (first > 0 && earlier <= options.limit)
+    earlier += std::ranges::binary_search(others, names[--first]) ? 0U : 1U;
   auto other =
       first == names.size() ? others.end() : std::ranges::lower_bound(others, names[first]);
   PlainRows plain{.count = names.size() - others.size(),
                   .before = first - static_cast<size_t>(other - others.begin()),
                   .names = {}};
   for (const std::string_view name : names.In({first, names.size()})) {
-    if (plain.names.size() > options.limit) break;
+    if (plain.names.size() > earlier + options.limit) break;
     if (other != others.end() && *other == name) {
       ++other;
     } else {

@@ -48,19 +48,26 @@ struct PlainRows {
   size_t unlisted() const { return count - names.size(); }
 
   size_t count = 0;
-  size_t before = 0;                    // Of them, those that come before the page.
-  std::vector<std::string_view> names;  // The next ones: one more than the page holds.
+  size_t before = 0;  // Of them, those that come before `names`.
+  // On each side of the page's start, one more than a page holds.
+  std::vector<std::string_view> names;
 };
 // Each of `names` that is not among `others` has the key {major, name}. `others` are some of the
 // names.
 PlainRows FindPlainRows(const registry::NameList& names, std::vector<std::string_view> others,
                         uint64_t major, const PageOptions& options);
 
+// The values of `after` for the pages beside one.
+struct Cursors {
+  std::string previous;  // Empty: that is the first page, or there is none.
+  std::string next;      // Empty: there is none.
+};
+
 template <typename Row>
 struct Page {
   std::vector<const Row*> rows;  // In order.
   size_t before = 0;             // Rows that come first.
-  std::string next;              // The cursor of the page behind; empty: there is none.
+  Cursors cursors;
 };
 
 // The page of rows that `options` say, by their member `key`. Borrows the rows.
@@ -68,15 +75,25 @@ template <typename Row>
 Page<Row> TakePage(const std::vector<Row>& rows, const PageOptions& options) {
   Page<Row> page;
   const std::optional<SortKey> after = FromCursor(options.after);
+  std::vector<SortKey> earlier;
   page.rows.reserve(rows.size());
   for (const Row& row : rows) {
-    if (!after || *after < row.key) page.rows.push_back(&row);
+    if (!after || *after < row.key) {
+      page.rows.push_back(&row);
+    } else {
+      earlier.push_back(row.key);
+    }
   }
-  page.before = rows.size() - page.rows.size();
+  page.before = earlier.size();
+  if (earlier.size() > options.limit) {
+    const auto previous = earlier.end() - static_cast<std::ptrdiff_t>(options.limit) - 1;
+    std::nth_element(earlier.begin(), previous, earlier.end());
+    page.cursors.previous = ToCursor(*previous);
+  }
   const size_t count = std::min(options.limit, page.rows.size());
   std::partial_sort(page.rows.begin(), page.rows.begin() + static_cast<std::ptrdiff_t>(count),
                     page.rows.end(), [](const Row* a, const Row* b) { return a->key < b->key; });
-  if (count < page.rows.size()) page.next = ToCursor(page.rows[count - 1]->key);
+  if (count < page.rows.size()) page.cursors.next = ToCursor(page.rows[count - 1]->key);
   page.rows.resize(count);
   return page;
 }

@@ -4,10 +4,8 @@
 #include <map>
 #include <set>
 
-#include "absl/strings/str_cat.h"
-#include "base/text.h"
-#include "dns/answer/answer_limits.h"
 #include "http/api/catalog_read.h"
+#include "http/ui/lost_names.h"
 #include "http/ui/row_parts.h"
 #include "http/ui/steered_name.h"
 #include "registry/records.h"
@@ -33,6 +31,7 @@ struct Problem {
   std::string kind = {}, name = {};
   size_t in_dns = 0, registered = 0, critical = 0, maintenance = 0, warning = 0, hidden = 0;
   bool is_api_only = false, is_steered = false;
+  bool only_warns = false;                       // Of a node: none of its own checks is critical.
   std::string cause_kind = {}, cause_name = {};  // Of a node: gossip, check or maintenance.
   std::string output = {};
   std::set<std::string> services = {};       // Of a node: those that it takes instances from.
@@ -47,17 +46,21 @@ std::string TitleOf(const registry::HealthCheck& check) {
   return check.name.empty() ? check.id : check.name;
 }
 
-// The nodes whose own checks exclude all their instances.
+// The nodes with a check of their own that does not pass.
 using BadNodes = std::map<const registry::Node*, Problem>;
 
-std::optional<Problem> JudgeNode(const RowSource& source, const SeenNode& node) {
-  const registry::HealthCheck *gossip = nullptr, *critical = nullptr, *drained = nullptr;
-  node.ForEachCheck([&](const registry::HealthCheck& check) {
-    if (check.status != registry::Health::kCritical || !check.service_id.empty()) return;
-    (check.id == "serfHealth" ? gossip : IsMaintenance(check) ? drained : critical) = &check;
-  });
-  const registry::HealthCheck* cause = gossip;
-  if (cause == nullptr) cause = critical == nullptr ? drained : critical;
+std::optional<Problem> JudgeNode(const RowSource& source, const SeenNode& node, LostNames& names) {
+  const registry::HealthCheck *gossip = nullptr, *critical = nullptr, *drained = nullptr,
+                              *warning = nullptr;
+  for (const registry::HealthCheck* check : node.entry().ChecksOf("")) {
+    if (check->status == registry::Health::kWarning) warning = check;
+    if (check->status != registry::Health::kCritical) continue;
+    (check->id == "serfHealth" ? gossip : IsMaintenance(*check) ? drained : critical) = check;
+  }
+  const registry::HealthCheck* cause = nullptr;
+  for (const registry::HealthCheck* check : {warning, drained, critical, gossip}) {
+    if (check != nullptr) cause = check;
+  }
   if (cause == nullptr) return std::nullopt;
   Problem problem{.rank = Rank::kNodeFailed, .kind = "node", .name = node.node().name};
   problem.cause_kind = cause == gossip ? "gossip" : "check";
@@ -65,11 +68,16 @@ std::optional<Problem> JudgeNode(const RowSource& source, const SeenNode& node) 
     problem.rank = Rank::kNodeDrained;
     problem.cause_kind = "maintenance";
   }
+  problem.only_warns = cause == warning;
+  if (problem.only_warns) problem.rank = Rank::kWarning;
   problem.maintenance = drained == nullptr ? 0 : node.service_count();
   problem.cause_name = TitleOf(*cause);
   problem.output = CauseOf(*cause);
   problem.in_dns = problem.registered = node.service_count();
   problem.since = source.history.CheckSince(node.node().name, cause->id);
+  if (problem.only_warns && !source.config.only_passing) return problem;
+  problem.not_resolving = names.Of(node).not_resolving;
+  if (!problem.not_resolving.empty()) problem.rank = Rank::kNodeTakesNames;
   node.ForEachCheck([&](const registry::HealthCheck& check) {
     if (&check == cause || !IsCritical(check)) return;
     ++problem.critical;
@@ -79,15 +87,14 @@ std::optional<Problem> JudgeNode(const RowSource& source, const SeenNode& node) 
   return problem;
 }
 
-// Tags such as Traefik's `a.b=c` are settings, which nobody looks up.
-bool IsHostName(const std::string& tag) { return !tag.empty() && IsAlphanumericOr("-_.", tag); }
-
 // Judges one service, and adds to `bad_nodes` what they alone cause.
 class ServiceJudge {
  public:
-  ServiceJudge(const RowSource& source, const SeenService& service, BadNodes& bad_nodes)
+  ServiceJudge(const RowSource& source, const SeenService& service, LostNames& names,
+               BadNodes& bad_nodes)
       : source_(source),
         service_(service),
+        names_(names),
         bad_nodes_(bad_nodes),
         in_dns_(source.config, service, source.questions),
         resolution_(ResolutionOf(source, service, in_dns_)) {}
@@ -110,17 +117,16 @@ class ServiceJudge {
     problem_.warning = service_.healthy() - service_.passing();
     in_dns_.ForEachLeftOut([this](const registry::Instance& instance) { Count(instance); });
     if (!resolves() && in_dns_.count() > 0) {
-      all_.own = true;
+      has_own_cause_ = true;
       problem_.output = "No target of its resolver or splitter has a healthy instance";
     }
-    if (!resolves()) Blame(problem_.name, "", all_, Rank::kNotInDns);
-    for (const auto& [tag, causes] : by_tag_) {
-      if (TagResolves(tag)) continue;
-      Blame(absl::StrCat(tag, ".", problem_.name), tag, causes, Rank::kTagNotInDns);
+    if (!resolves() && has_own_cause_) Blame("", Rank::kNotInDns);
+    for (const std::string& tag : tags_) {
+      if (!names_.Resolves(service_.entry().name, tag)) Blame(tag, Rank::kTagNotInDns);
     }
-    if (!all_.own && !FindFailingInDns()) return std::nullopt;
+    if (!has_own_cause_ && !FindFailingInDns()) return std::nullopt;
     if (problem_.rank == Rank::kWarning) {
-      if (all_.own) problem_.rank = Rank::kPartly;
+      if (has_own_cause_) problem_.rank = Rank::kPartly;
       problem_.since = source_.history.DegradedSince(service_.entry().name);
     }
     if (shown_ != nullptr && problem_.hidden == 0) problem_.output = CauseOf(*shown_);
@@ -129,11 +135,18 @@ class ServiceJudge {
   }
 
  private:
-  // Why some instances are excluded.
-  struct Causes {
-    bool own = false;
-    std::set<Problem*> nodes;
-  };
+  // The row of the instance's node, if that explains the instance's state. A warning on the node
+  // explains nothing about an instance that has a failing check of its own.
+  Problem* NodeToBlame(const registry::Instance& instance) const {
+    const auto found = bad_nodes_.find(instance.node.get());
+    if (found == bad_nodes_.end()) return nullptr;
+    if (!found->second.only_warns) return &found->second;
+    const registry::NodeEntry& node = EntryOf(source_.snapshot, *instance.node);
+    for (const registry::HealthCheck* check : node.ChecksOf(instance.service->id)) {
+      if (check->status != registry::Health::kPassing) return nullptr;
+    }
+    return &found->second;
+  }
 
   void Show(const registry::HealthCheck* check) {
     const bool better =
@@ -145,7 +158,7 @@ class ServiceJudge {
     if (const std::string_view why = in_dns_.WhyHidden(instance); !why.empty()) {
       ++problem_.hidden;
       problem_.output = why;
-      all_.own = true;
+      has_own_cause_ = true;
       return;
     }
     const std::vector<const registry::HealthCheck*> checks =
@@ -159,8 +172,7 @@ class ServiceJudge {
     if (state != RowState::kWarning) {
       ++(state == RowState::kMaintenance && !fails ? problem_.maintenance : problem_.critical);
     }
-    const auto found = bad_nodes_.find(instance.node.get());
-    Problem* const node = found == bad_nodes_.end() ? nullptr : &found->second;
+    Problem* const node = NodeToBlame(instance);
     if (node != nullptr) {
       --node->in_dns;
       node->services.insert(problem_.name);
@@ -168,51 +180,21 @@ class ServiceJudge {
     // On a failed or drained node, services are expected to fail; its row lists their checks.
     const bool own =
         node == nullptr || (fails && node->cause_kind == "check" && node->maintenance == 0);
-    if (own) Show(fails ? *critical : WorstOf(checks));
-    const auto add = [&](Causes& causes) {
-      causes.own |= own;
-      if (!own) causes.nodes.insert(node);
-    };
-    add(all_);
-    if (!resolves() || is_api_only() || IsRedirected()) return;
+    if (!own) return;
+    Show(fails ? *critical : WorstOf(checks));
+    has_own_cause_ = true;
+    if (!resolves()) return;
     for (const std::string& tag : instance.service->tags) {
-      if (IsHostName(tag)) add(by_tag_[registry::LowerCase(tag)]);
+      if (names_.HasTagName(service_.entry(), tag)) tags_.insert(registry::LowerCase(tag));
     }
   }
 
-  // Its tags then stand for the instances of the redirect's target.
-  bool IsRedirected() const {
-    const registry::ConfigEntry* const resolver =
-        source_.snapshot.entries().Find(registry::EntryKind::kResolver, service_.entry().name);
-    return resolver != nullptr && resolver->redirect;
-  }
-
-  bool TagResolves(const std::string& tag) const {
-    const registry::ServiceEntry& entry = service_.entry();
-    const registry::RecordSet* const records = entry.FindTag(tag);
-    if (records == nullptr) return false;
-    const size_t included = records->everyone.Count(dns::IncludeFor(source_.config, *records));
-    for (size_t i = 0; i < included; ++i) {
-      const registry::Instance& instance =
-          records->everyone.Nth(registry::InstanceList(entry.instances), i);
-      if (service_.Sees(instance) && in_dns_.WhyHidden(instance).empty()) return true;
-    }
-    return false;
-  }
-
-  // `name` does not resolve.
-  void Blame(const std::string& name, const std::string& tag, const Causes& causes, Rank rank) {
-    if (!causes.own) {
-      for (Problem* node : causes.nodes) {
-        node->not_resolving.insert(name);
-        node->rank = Rank::kNodeTakesNames;
-      }
-      return;
-    }
+  // The name with this tag, which may be empty, does not resolve.
+  void Blame(const std::string& tag, Rank rank) {
     const std::optional<absl::Time> since =
         source_.history.OutageSince(service_.entry().name, tag, source_.config.only_passing);
     problem_.since = problem_.not_resolving.empty() ? since : std::min(problem_.since, since);
-    problem_.not_resolving.insert(name);
+    problem_.not_resolving.insert(WithTag(tag, problem_.name));
     problem_.rank = rank;
   }
 
@@ -220,7 +202,7 @@ class ServiceJudge {
   bool FindFailingInDns() {
     bool found = false;
     service_.ForEachFailing([&](const registry::Instance& instance) {
-      if (!in_dns_.Has(instance) || bad_nodes_.contains(instance.node.get())) return;
+      if (!in_dns_.Has(instance) || NodeToBlame(instance) != nullptr) return;
       found = true;
       Show(WorstOf(source_.snapshot, instance));
     });
@@ -229,12 +211,13 @@ class ServiceJudge {
 
   const RowSource& source_;
   const SeenService& service_;
+  LostNames& names_;
   BadNodes& bad_nodes_;
   const InDns in_dns_;
   const Resolution resolution_;
   Problem problem_;
-  Causes all_;
-  std::map<std::string, Causes> by_tag_;
+  bool has_own_cause_ = false;  // Some instance is excluded, and not because of its node.
+  std::set<std::string> tags_;  // Of those instances.
   const registry::HealthCheck* shown_ = nullptr;
 };
 
@@ -271,7 +254,8 @@ void WriteProblem(const Problem& problem, JsonWriter& json) {
     json.EndObject();
   }
   WriteNames("Services", problem.services, json);
-  WriteNames("NotResolving", problem.not_resolving, json);
+  json.StringsField("NotResolving", problem.not_resolving);
+  json.UintField("NotResolvingTotal", problem.not_resolving.size());
   WriteNames("CriticalChecks", problem.checks, json);
   json.Field("Output", problem.output);
   TimeField("Since", problem.since, json);
@@ -282,6 +266,7 @@ void WriteProblem(const Problem& problem, JsonWriter& json) {
 
 void WriteProblems(const RowSource& source, const std::vector<BadRecursor>& recursors, size_t limit,
                    JsonWriter& json) {
+  LostNames names(source);
   BadNodes bad_nodes;
   std::vector<Problem> problems;
   size_t services = 0, instances = 0, not_in_dns = 0, api_only = 0, elsewhere = 0, nodes = 0;
@@ -289,13 +274,13 @@ void WriteProblems(const RowSource& source, const std::vector<BadRecursor>& recu
   for (const Positions& run : viewer.SeenIn(acl::Resource::kNode, source.snapshot.node_names()))
     nodes += run.size();
   source.ForEachFailingNode([&](const SeenNode& node) {
-    if (auto problem = JudgeNode(source, node))
+    if (auto problem = JudgeNode(source, node, names))
       bad_nodes.emplace(&node.node(), *std::move(problem));
   });
   const bool has_skipped = source.ForEachSuspectService([&](const SeenService& service) {
     ++services;
     instances += service.registered();
-    ServiceJudge judge(source, service, bad_nodes);
+    ServiceJudge judge(source, service, names, bad_nodes);
     not_in_dns += judge.resolves() ? 0 : 1;
     api_only += judge.resolves() && judge.is_api_only() ? 1 : 0;
     elsewhere += judge.is_elsewhere() ? 1 : 0;

@@ -18,7 +18,7 @@ namespace {
 
 using registry::Snapshot;
 
-constexpr size_t kProblemsMax = 20;
+constexpr size_t kProblemsByDefault = 20;
 constexpr size_t kFoundMax = 8;
 
 // Writes one list; what the request says was read before.
@@ -148,17 +148,40 @@ absl::StatusOr<Reading> ReadChanges(const UiSources& sources, const Request& req
                      });
 }
 
+absl::StatusOr<Reading> ReadMaintenance(const UiSources& sources, const Request& request,
+                                        const ReadOptions& options) {
+  constexpr std::array<std::string_view, 1> kStates = {"maintenance"};
+  ASSIGN_OR_RETURN(ListQuery query, ReadQuery(request, kStates, kStatusSort));
+  return MakeReading(sources, options.access,
+                     [query = std::move(query)](const RowSource& source, JsonWriter& json) {
+                       WriteMaintenance(source, query, json);
+                     });
+}
+
+absl::StatusOr<Reading> ReadLoss(const UiSources& sources, const Request& request,
+                                 const ReadOptions& options) {
+  const std::string node = registry::LowerCase(request.Parameter("node").value_or(""));
+  if (node.empty()) return absl::InvalidArgumentError("expected node=NAME");
+  return MakeReading(
+      sources, options.access,
+      [node, id = std::string(request.Parameter("id").value_or(""))](
+          const RowSource& source, JsonWriter& json) { WriteLoss(source, node, id, json); });
+}
+
 }  // namespace
 
 void AddUiRoutes(Api& api, const UiSources& sources) {
-  api.AddRead("/v1/ui/services", Right::Known(),
-              [&sources](const Request& request, const ReadOptions& options, const std::string&) {
-                return ReadServices(sources, request, options);
-              });
-  api.AddRead("/v1/ui/instances", Right::Known(),
-              [&sources](const Request& request, const ReadOptions& options, const std::string&) {
-                return ReadInstances(sources, request, options);
-              });
+  using Read = absl::StatusOr<Reading> (*)(const UiSources&, const Request&, const ReadOptions&);
+  const auto add = [&api, &sources](const char* path, Read read) {
+    api.AddRead(path, Right::Known(),
+                [&sources, read](const Request& request, const ReadOptions& options,
+                                 const std::string&) { return read(sources, request, options); });
+  };
+  add("/v1/ui/services", ReadServices);
+  add("/v1/ui/instances", ReadInstances);
+  add("/v1/ui/changes", ReadChanges);
+  add("/v1/ui/maintenance", ReadMaintenance);
+  add("/v1/ui/lost", ReadLoss);
   api.AddRead(
       "/v1/ui/nodes", Right::Known(),
       [&api, &sources](const Request& request, const ReadOptions& options, const std::string&) {
@@ -168,26 +191,22 @@ void AddUiRoutes(Api& api, const UiSources& sources) {
                    [&api, &sources](const std::shared_ptr<Exchange>& exchange, const std::string&) {
                      AnswerTargets(api, sources, exchange);
                    });
-  api.AddRead("/v1/ui/changes", Right::Known(),
-              [&sources](const Request& request, const ReadOptions& options, const std::string&) {
-                return ReadChanges(sources, request, options);
+  api.AddRead("/v1/ui/problems", Right::Known(),
+              [&api, &sources](const Request& request, const ReadOptions& options,
+                               const std::string&) -> absl::StatusOr<Reading> {
+                ASSIGN_OR_RETURN(const PageOptions page, ParsePageOptions(request));
+                return MakeReading(
+                    sources, options.access,
+                    [&api, &sources, access = options.access,
+                     limit = request.HasParameter("limit") ? page.limit : kProblemsByDefault](
+                        const RowSource& source, JsonWriter& json) {
+                      // Recursors are this agent's matter.
+                      const bool sees_agent = api.SeesThisAgent(*access);
+                      WriteProblems(
+                          source, sees_agent ? sources.bad_recursors() : std::vector<BadRecursor>(),
+                          limit, json);
+                    });
               });
-  api.AddRead(
-      "/v1/ui/problems", Right::Known(),
-      [&api, &sources](const Request& request, const ReadOptions& options,
-                       const std::string&) -> absl::StatusOr<Reading> {
-        ASSIGN_OR_RETURN(const PageOptions page, ParsePageOptions(request));
-        return MakeReading(
-            sources, options.access,
-            [&api, &sources, access = options.access, limit = std::min(page.limit, kProblemsMax)](
-                const RowSource& source, JsonWriter& json) {
-              // Recursors are this agent's matter.
-              const bool sees_agent = api.SeesThisAgent(*access);
-              WriteProblems(source,
-                            sees_agent ? sources.bad_recursors() : std::vector<BadRecursor>(),
-                            limit, json);
-            });
-      });
   api.AddRead("/v1/ui/find", Right::Known(),
               [&sources](const Request& request, const ReadOptions& options,
                          const std::string&) -> absl::StatusOr<Reading> {

@@ -2,23 +2,8 @@
 
 #include "absl/container/flat_hash_set.h"
 #include "http/api/catalog_read.h"
-#include "registry/check_output.h"
 
 namespace pharos::http {
-
-std::string_view NameOf(RowState state) {
-  switch (state) {
-    case RowState::kCritical:
-      return "critical";
-    case RowState::kMaintenance:
-      return "maintenance";
-    case RowState::kWarning:
-      return "warning";
-    case RowState::kPassing:
-      break;
-  }
-  return "passing";
-}
 
 void RowSource::ForEachService(absl::FunctionRef<void(const SeenService&)> visit) const {
   for (const registry::ServiceEntry* entry :
@@ -72,8 +57,7 @@ std::optional<SeenNode> RowSource::FindNode(std::string_view lower_name) const {
 RowState StateOf(const registry::Snapshot& snapshot, const registry::Instance& instance) {
   if (instance.health == registry::Health::kPassing) return RowState::kPassing;
   if (instance.health == registry::Health::kWarning) return RowState::kWarning;
-  const registry::HealthCheck* worst = WorstOf(snapshot, instance);
-  return worst != nullptr && IsMaintenance(*worst) ? RowState::kMaintenance : RowState::kCritical;
+  return StateOf(WorstOf(snapshot, instance));
 }
 
 void TimeField(std::string_view name, std::optional<absl::Time> time, JsonWriter& json) {
@@ -85,10 +69,6 @@ void TimeField(std::string_view name, std::optional<absl::Time> time, JsonWriter
 void ServedFields(size_t count, bool is_api_only, JsonWriter& json, const std::string& prefix) {
   json.UintField(prefix + "InDns", is_api_only ? 0 : count);
   if (is_api_only) json.UintField(prefix + "ApiOnly", count);
-}
-
-std::string CauseOf(const registry::HealthCheck& check) {
-  return IsMaintenance(check) ? check.notes.get() : registry::CauseOf(check.output.get());
 }
 
 void FailingField(const registry::HealthCheck* check, std::string_view node, JsonWriter& json) {
@@ -104,32 +84,20 @@ void FailingField(const registry::HealthCheck* check, std::string_view node, Jso
   json.EndObject();
 }
 
-const registry::HealthCheck* WorstOf(const std::vector<const registry::HealthCheck*>& checks) {
-  const auto rank = [](const registry::HealthCheck& check) {
-    if (check.status == registry::Health::kPassing) return 0;
-    if (check.status == registry::Health::kWarning) return 1;
-    return IsMaintenance(check) ? 3 : 2;
-  };
-  const registry::HealthCheck* worst = nullptr;
-  for (const registry::HealthCheck* check : checks) {
-    if (rank(*check) > (worst == nullptr ? 0 : rank(*worst))) worst = check;
-  }
-  return worst;
-}
-
 const registry::HealthCheck* WorstOf(const registry::Snapshot& snapshot,
                                      const registry::Instance& instance) {
   return WorstOf(ChecksOf(EntryOf(snapshot, *instance.node), *instance.service));
 }
 
 void WritePageHead(size_t total, size_t before, const std::vector<StateCount>& states,
-                   const std::string& next, JsonWriter& json) {
+                   const Cursors& cursors, JsonWriter& json) {
   json.UintField("Total", total);
   json.UintField("Before", before);
   json.BeginObject("States");
   for (const StateCount& state : states) json.UintField(state.name, state.count);
   json.EndObject();
-  json.Field("Next", next);
+  json.Field("Previous", cursors.previous);
+  json.Field("Next", cursors.next);
 }
 
 }  // namespace pharos::http

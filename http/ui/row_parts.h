@@ -8,13 +8,10 @@
 #include "base/json_writer.h"
 #include "http/json/shapes.h"
 #include "http/ui/in_dns.h"
+#include "http/ui/row_state.h"
 #include "http/ui/rows.h"
 
 namespace pharos::http {
-
-// How an instance or a node is, the worst first.
-enum class RowState : uint8_t { kCritical, kMaintenance, kWarning, kPassing };
-std::string_view NameOf(RowState state);
 
 // By its checks and its node's.
 RowState StateOf(const registry::Snapshot& snapshot, const registry::Instance& instance);
@@ -24,17 +21,12 @@ void TimeField(std::string_view name, std::optional<absl::Time> time, JsonWriter
 // The member `Failing`: the check that says most of why, with the cause of its output (at most 200
 // octets); null where none fails.
 void FailingField(const registry::HealthCheck* check, std::string_view node, JsonWriter& json);
-// Of those that do not pass: maintenance, then critical ones, then warnings; null: all pass.
-const registry::HealthCheck* WorstOf(const std::vector<const registry::HealthCheck*>& checks);
-// Of an instance.
+// WorstOf its checks and its node's.
 const registry::HealthCheck* WorstOf(const registry::Snapshot& snapshot,
                                      const registry::Instance& instance);
 
 // The member `InDns`. If DNS cannot query the service, that is 0, and `ApiOnly` has the count.
 void ServedFields(size_t count, bool is_api_only, JsonWriter& json, const std::string& prefix = "");
-
-// What a check says of the cause, in one line; of maintenance, its reason.
-std::string CauseOf(const registry::HealthCheck& check);
 
 // The begin of a page: how many rows fit, how many come before it, and the number of each state.
 struct StateCount {
@@ -42,6 +34,6 @@ struct StateCount {
   size_t count;
 };
 void WritePageHead(size_t total, size_t before, const std::vector<StateCount>& states,
-                   const std::string& next, JsonWriter& json);
+                   const Cursors& cursors, JsonWriter& json);
 
 }  // namespace pharos::http

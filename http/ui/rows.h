@@ -1,6 +1,6 @@
 // The lists of the web interface, as scripts may read them too: /v1/ui/services, instances, nodes,
-// problems, find and changes. Each is written from one snapshot, filtered and sorted here, and
-// holds no more rows than were asked for.
+// maintenance, problems, lost, find and changes. Each is written from one snapshot, filtered and
+// sorted here, and holds no more rows than were asked for.
 #pragma once
 
 #include <functional>
@@ -76,6 +76,13 @@ void WriteOutputGroups(const RowSource& source, const std::string& service, Json
 void WriteNodes(const RowSource& source, const ListQuery& query, const Distances& distances,
                 JsonWriter& json);
 
+// The nodes and the instances that were put in maintenance, the nodes first.
+void WriteMaintenance(const RowSource& source, const ListQuery& query, JsonWriter& json);
+
+// The names that are lost with a node (in lower case), or with its instance `id` if that is given.
+void WriteLoss(const RowSource& source, const std::string& node, const std::string& id,
+               JsonWriter& json);
+
 // What is wrong, the worst first.
 void WriteProblems(const RowSource& source, const std::vector<BadRecursor>& recursors, size_t limit,
                    JsonWriter& json);
@@ -84,7 +91,7 @@ void WriteProblems(const RowSource& source, const std::vector<BadRecursor>& recu
 // those that have it within. Nodes and instances are also found by their addresses.
 void WriteFound(const RowSource& source, const std::string& text, size_t limit, JsonWriter& json);
 
-// `status`: a word of WordOf, or `failed` for critical, warning and maintenance together.
+// `status`: a word of WordOf, or `failed` for critical and warning together.
 void WriteChanges(const RowSource& source, const ListQuery& query, JsonWriter& json);
 
 }  // namespace pharos::http

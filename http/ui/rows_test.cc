@@ -6,6 +6,7 @@
 
 #include "absl/strings/str_cat.h"
 #include "absl/strings/str_format.h"
+#include "absl/strings/str_join.h"
 #include "http/testing/test_catalog.h"
 
 namespace pharos::http {
@@ -41,6 +42,26 @@ class RowsTest : public testing::Test {
   }
   json Problems(const std::vector<BadRecursor>& recursors = {}) const {
     return Read([&](JsonWriter& writer) { WriteProblems(source(), recursors, 20, writer); });
+  }
+  // `not resolving | at risk`.
+  std::string Lost(const std::string& node, const std::string& id = "") const {
+    const json loss = Read([&](JsonWriter& writer) { WriteLoss(source(), node, id, writer); });
+    return absl::StrCat(absl::StrJoin(loss["NotResolving"].get<std::vector<std::string>>(), " "),
+                        "|", absl::StrJoin(loss["AtRisk"].get<std::vector<std::string>>(), " "));
+  }
+  void NoteChanges() {
+    history_.Compare(catalog_.before(), catalog_.now(), absl::FromUnixSeconds(1'700'000'000));
+  }
+  // `name change state` of each, the newest first.
+  std::string Changes(const std::string& filter, const std::string& status = "") const {
+    const ListQuery query{.words = ParseWords(filter), .status = status};
+    const json page = Read([&](JsonWriter& writer) { WriteChanges(source(), query, writer); });
+    std::vector<std::string> rows;
+    for (const json& row : page["Rows"]) {
+      rows.push_back(absl::StrCat(row.value("Name", ""), " ", row.value("Change", ""), " ",
+                                  row.value("State", "")));
+    }
+    return absl::StrJoin(rows, "; ");
   }
   static std::string Names(const json& list, const char* member = "Name") {
     std::string names;
@@ -99,11 +120,14 @@ TEST_F(RowsTest, PagesFromTheIndexEqualThoseFromAScan) {
   const auto compare = [](ListQuery query, const auto& list) {
     size_t rows = 0;
     json page;
+    std::string previous;
     do {
       ListQuery scan = query;
       scan.words = ParseWords("x");
       page = list(query);
       EXPECT_EQ(page, list(scan)) << query.sort << " " << query.status << " " << query.page.after;
+      EXPECT_EQ(page["Before"], rows);
+      EXPECT_EQ(page["Previous"], std::exchange(previous, query.page.after));
       rows += page["Rows"].size();
       query.page.after = page["Next"];
     } while (!query.page.after.empty());
@@ -134,10 +158,12 @@ TEST_F(RowsTest, UnfilteredPagesOfChangesEqualFilteredOnes) {
   };
   size_t rows = 0;
   PageOptions options{.limit = 4};
+  std::string previous;
   do {
     const json page = changes({.page = options});
     EXPECT_EQ(page, changes({.words = ParseWords("x"), .page = options}));
     EXPECT_EQ(page["States"]["Failed"], 5);
+    EXPECT_EQ(page["Previous"], std::exchange(previous, options.after));
     rows += page["Rows"].size();
     options.after = page["Next"];
   } while (!options.after.empty());
@@ -194,6 +220,113 @@ TEST_F(RowsTest, ATagThatDoesNotResolveIsCritical) {
   const json row = Problems()["Rows"][0];
   EXPECT_EQ(row["State"], "critical");
   EXPECT_EQ(row["NotResolving"], json::parse(R"(["primary.db"])"));
+}
+
+TEST_F(RowsTest, ANodeHasTheSameLostNamesOnTheOverviewAndOnItsPage) {
+  for (int i = 10; i < 40; ++i) Register("a-1", absl::StrCat("s", i), "PASSING");
+  Register("a-1", "db", "PASSING", "", R"(tags: "Primary" tags: "sql" tags: "a.b=c")");
+  Register("b-1", "db", "PASSING", "", R"(tags: "sql")");
+  const auto loss = [&] {
+    return Read([&](JsonWriter& writer) { WriteLoss(source(), "a-1", "", writer); });
+  };
+  const json at_risk = loss()["AtRisk"];
+  ASSERT_EQ(at_risk.size(), 31);
+  EXPECT_EQ(at_risk[0], "primary.db");
+  EXPECT_EQ(loss()["Instances"], 31);
+  Fail("a-1");
+  EXPECT_EQ(loss()["NotResolving"], at_risk);
+  EXPECT_TRUE(loss()["AtRisk"].empty());
+  EXPECT_EQ(Names(Problems()), "a-1");
+  EXPECT_EQ(Problems()["Rows"][0]["NotResolving"], at_risk);
+  const json db =
+      Read([&](JsonWriter& writer) { WriteInstanceRows(source(), {.service = "db"}, {}, writer); });
+  EXPECT_EQ(db["NotResolving"], json::parse(R"(["primary.db"])"));
+}
+
+TEST_F(RowsTest, AnInstanceTakesOnlyTheNamesThatNoOtherHas) {
+  Register("a-1", "Db", "PASSING", "", R"(tags: "replica")");
+  catalog_.Apply(R"(register { node { name: "a-1" address: "10.0.0.1" }
+                               services { id: "second" name: "Db" port: 81 } })");
+  EXPECT_EQ(Lost("a-1", "db-a-1"), "|replica.Db");
+  EXPECT_EQ(Lost("a-1", "second"), "|");
+  EXPECT_EQ(Lost("a-1"), "|Db") << "the service stands for its tags";
+  EXPECT_EQ(Lost("unknown"), "|");
+}
+
+TEST_F(RowsTest, LostNamesFollowTheSettingsOfDns) {
+  Register("a-1", "web", "PASSING");
+  Register("b-1", "web", "WARNING");
+  Register("c-1", "web", "PASSING", "", R"(address: "10.0.0.9:83")");
+  EXPECT_EQ(Lost("a-1"), "|");
+  config_.only_passing = true;
+  EXPECT_EQ(Lost("a-1"), "|web") << "the third has no usable address";
+  config_.panic_percent = 50;
+  EXPECT_EQ(Lost("a-1"), "|");
+
+  Register("d-1", "solo", "PASSING");
+  Fail("d-1");
+  EXPECT_EQ(Lost("d-1"), "|solo") << "panic keeps it in DNS until it is removed";
+}
+
+TEST_F(RowsTest, ANodeWarningIsOneProblemAndHidesNoOtherCheck) {
+  for (int i = 0; i < 30; ++i)
+    Register("a-1", absl::StrCat("s", i), i == 7 ? "WARNING" : i == 8 ? "CRITICAL" : "PASSING");
+  catalog_.Apply(R"(register { node { name: "a-1" address: "10.0.0.1" }
+      checks { id: "disk" status: HEALTH_STATUS_WARNING output: "91 % full" } })");
+  json problems = Problems();
+  EXPECT_EQ(Names(problems), "s8 a-1 s7");
+  EXPECT_EQ(problems["Rows"][1]["Cause"], json::parse(R"({"Kind": "check", "Name": "disk"})"));
+  EXPECT_EQ(problems["Rows"][1]["State"], "warning");
+  EXPECT_EQ(problems["Rows"][1]["NotResolvingTotal"], 0);
+  config_.only_passing = true;
+  problems = Problems();
+  EXPECT_EQ(Names(problems), "a-1 s7 s8");
+  EXPECT_EQ(problems["Rows"][0]["NotResolvingTotal"], 30);
+}
+
+TEST_F(RowsTest, AChangeOfANodeIsFoundByItsInstances) {
+  Register("db-1", "other", "PASSING");
+  Register("db-1", "ledger", "PASSING", "", R"(tags: "two words" meta { key: "Tier" value: "1" })");
+  Fail("db-1");
+  catalog_.Apply(R"(deregister { node: "db-1" })");
+  NoteChanges();
+  for (const char* filter : {"service:ledger", "ledger", "service:led*", "node:db*", "meta.tier:1",
+                             "meta.zone:d", R"(tag:"two words")", "10.0.0.1:80"}) {
+    EXPECT_EQ(Changes(filter), "db-1 deregistered left") << filter;
+  }
+  for (const char* filter : {"service:web", "service:other meta.tier:1", "-node:db*"})
+    EXPECT_EQ(Changes(filter), "") << filter;
+
+  const acl::Authorizer rules(
+      std::vector<acl::Rule>{{acl::Resource::kNode, false, "db-1", acl::Level::kRead}},
+      acl::Authorizer::Otherwise::kDeny, "id");
+  const Access reader(rules, "secret");
+  EXPECT_TRUE(Fits(ParseWords("db-1"), history_.changes().back(), &reader));
+  EXPECT_FALSE(Fits(ParseWords("ledger"), history_.changes().back(), &reader));
+}
+
+TEST_F(RowsTest, AChangeHasTheStateThatItLeaves) {
+  Register("a-1", "other", "PASSING");
+  Register("a-1", "web", "CRITICAL", "refused");
+  NoteChanges();
+  for (const char* command : {
+           R"(register { node { name: "a-1" address: "10.0.0.1" } checks { id: "of-web"
+              service_id: "web-a-1" status: HEALTH_STATUS_PASSING } })",
+           R"(register { node { name: "a-1" address: "10.0.0.1" } checks { id: "added"
+              service_id: "web-a-1" status: HEALTH_STATUS_WARNING } })",
+           R"(register { node { name: "a-1" address: "10.0.0.1" } checks { service_id: "web-a-1"
+              id: "_service_maintenance:web-a-1" status: HEALTH_STATUS_CRITICAL } })",
+           R"(deregister { node: "a-1" service_id: "web-a-1" })"}) {
+    catalog_.Apply(command);
+    NoteChanges();
+  }
+  EXPECT_EQ(Changes(""),
+            "web-a-1 deregistered left; web-a-1 maintenance maintenance; web-a-1 warning warning; "
+            "web-a-1 passing passing; web-a-1 registered critical");
+  EXPECT_EQ(Changes("", "failed"), "web-a-1 warning warning");
+  Register("b-1", "web", "CRITICAL");
+  NoteChanges();
+  EXPECT_EQ(Changes("node:b-1"), "web-b-1 registered critical; b-1 registered passing");
 }
 
 TEST_F(RowsTest, AServiceThatDnsCannotQueryIsJudgedByItsHealth) {
@@ -277,6 +410,7 @@ TEST_F(RowsTest, FindsTheExactNameFirst) {
   EXPECT_EQ(found["Services"][0]["Name"], "pay");
   EXPECT_EQ(found["Services"][1]["Name"], "payments");
   EXPECT_EQ(found["Nodes"][0]["Name"], "pay-1");
+  EXPECT_EQ(found["Total"], 7) << "three services, their instances and the node";
 }
 
 TEST_F(RowsTest, NodesSayWhatTheyHaveInDns) {
@@ -313,6 +447,8 @@ TEST_F(RowsTest, AReaderFindsAndCountsOnlyWhatItSees) {
       read([&](JsonWriter& json) { WriteOutputGroups(seen, "web", json); }),
       read([&](JsonWriter& json) { WriteNodes(seen, {}, Distances("", nullptr), json); }),
       read([&](JsonWriter& json) { WriteFound(seen, "e", 9, json); }),
+      read([&](JsonWriter& json) { WriteLoss(seen, "a-1", "", json); }),
+      read([&](JsonWriter& json) { WriteLoss(seen, "b-1", "", json); }),
       read([&](JsonWriter& json) { WriteProblems(seen, {}, 20, json); }));
   for (const char* hidden : {"b-1", "ledger", "hidden", "refused", "secret"}) {
     EXPECT_EQ(all.find(hidden), std::string::npos) << hidden << " in " << all;

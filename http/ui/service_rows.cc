@@ -125,7 +125,7 @@ void WriteServices(const RowSource& source, const ListQuery& query, JsonWriter& 
                  {"Partly", partly},
                  {"Warning", warning},
                  {"Maintenance", maintenance}},
-                page.next, json);
+                page.cursors, json);
   json.BeginArray("Rows");
   for (const ServiceRow* row : page.rows) WriteRow(source, *row, json);
   json.EndArray();

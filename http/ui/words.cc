@@ -20,8 +20,11 @@ std::vector<std::string> Split(std::string_view text) {
   std::vector<std::string> parts;
   std::string part;
   bool quoted = false;
-  for (const char c : text) {
-    if (c == '"') {
+  for (size_t i = 0; i < text.size(); ++i) {
+    const char c = text[i];
+    if (quoted && (text.substr(i, 2) == R"(\")" || text.substr(i, 2) == R"(\\)")) {
+      part += text[++i];
+    } else if (c == '"') {
       quoted = !quoted;
     } else if (!quoted && absl::ascii_isspace(static_cast<unsigned char>(c))) {
       if (!part.empty()) parts.push_back(std::exchange(part, {}));
@@ -51,12 +54,13 @@ bool Equals(std::string_view text, std::string_view wanted) {
 
 bool HasPair(const registry::StringPairs& pairs, const Word& word) {
   return std::ranges::any_of(pairs, [&word](const auto& pair) {
-    return pair.first == word.key && Equals(pair.second, word.value);
+    return registry::CompareIgnoringCase(pair.first, word.key) == 0 &&
+           Equals(pair.second, word.value);
   });
 }
 
-bool HasTag(const registry::Service& service, const Word& word) {
-  return std::ranges::any_of(service.tags.get(),
+bool HasTag(const std::vector<std::string>& tags, const Word& word) {
+  return std::ranges::any_of(tags,
                              [&word](const std::string& tag) { return Equals(tag, word.value); });
 }
 
@@ -80,7 +84,7 @@ bool Has(const Word& word, const registry::Snapshot& snapshot, const registry::I
     case Word::About::kName:
       return IsNamedIn(instance, word.value);
     case Word::About::kTag:
-      return HasTag(*instance.service, word);
+      return HasTag(instance.service->tags.get(), word);
     case Word::About::kNode:
       return Equals(instance.node->name, word.value);
     case Word::About::kService:
@@ -93,6 +97,26 @@ bool Has(const Word& word, const registry::Snapshot& snapshot, const registry::I
   return std::ranges::any_of(
       ChecksOf(EntryOf(snapshot, *instance.node), *instance.service),
       [&word](const registry::HealthCheck* check) { return HasOutput(*check, word); });
+}
+
+bool Has(const Word& word, const Change& change, const Change::Instance& instance,
+         const Access* viewer) {
+  switch (word.about) {
+    case Word::About::kName:
+      return Holds(change.node, word.value) || Holds(instance.id, word.value) ||
+             Holds(instance.service, word.value) || Holds(instance.address, word.value);
+    case Word::About::kTag:
+      return HasTag(instance.tags, word);
+    case Word::About::kNode:
+      return Equals(change.node, word.value);
+    case Word::About::kService:
+      return !instance.service.empty() && Equals(instance.service, word.value);
+    case Word::About::kMeta:
+      return HasPair(instance.meta, word) || HasPair(change.node_meta, word);
+    case Word::About::kOutput:
+      break;
+  }
+  return Holds(change.DetailFor(viewer), word.value) || Holds(change.to, word.value);
 }
 
 }  // namespace
@@ -169,7 +193,7 @@ bool Fits(const std::vector<Word>& words, const SeenNode& node) {
         return HasPair(node.node().meta, word);
       case Word::About::kTag:
         return node.AnyService(
-            [&word](const registry::Service& service) { return HasTag(service, word); });
+            [&word](const registry::Service& service) { return HasTag(service.tags.get(), word); });
       case Word::About::kService:
         return node.AnyService(
             [&word](const registry::Service& service) { return Equals(service.name, word.value); });
@@ -180,6 +204,22 @@ bool Fits(const std::vector<Word>& words, const SeenNode& node) {
         [&word](const registry::HealthCheck& check) { return HasOutput(check, word); });
   };
   return std::ranges::all_of(words, [&](const Word& word) { return has(word) != word.without; });
+}
+
+bool Fits(const std::vector<Word>& words, const Change& change, const Access* viewer) {
+  if (words.empty()) return true;
+  const auto fits = [&](const Change::Instance& instance) {
+    return std::ranges::all_of(words, [&](const Word& word) {
+      return Has(word, change, instance, viewer) != word.without;
+    });
+  };
+  bool sees_any = false;
+  for (const Change::Instance& instance : change.instances) {
+    if (viewer != nullptr && !viewer->SeesService(instance.service)) continue;
+    if (fits(instance)) return true;
+    sees_any = true;
+  }
+  return !sees_any && fits({});
 }
 
 }  // namespace pharos::http

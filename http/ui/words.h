@@ -1,11 +1,13 @@
 // What a list is narrowed to, in words that all have to fit: `web`, `tag:v2`, `-tag:canary`,
-// `node:app-11`, `meta.version:3`, `output:timeout`. A word in double quotes may have blanks.
+// `node:app-11`, `meta.version:3`, `output:timeout`. A word in double quotes may have blanks,
+// and there `\"` and `\\` stand for a quote and a backslash.
 #pragma once
 
 #include <string>
 #include <string_view>
 #include <vector>
 
+#include "http/ui/change.h"
 #include "http/ui/seen.h"
 #include "registry/snapshot.h"
 
@@ -15,7 +17,7 @@ struct Word {
   enum class About { kName, kTag, kNode, kService, kMeta, kOutput };
   About about = About::kName;
   bool without = false;  // Nothing of the kind may be there.
-  std::string key;       // Of kMeta, as registered.
+  std::string key;       // Of kMeta.
   std::string value;     // In lower case.
 };
 
@@ -34,5 +36,7 @@ bool Fits(const std::vector<Word>& words, const registry::Snapshot& snapshot,
           const SeenService& service);
 // Whether a node does: its name and address, its metadata, and what is registered on it.
 bool Fits(const std::vector<Word>& words, const SeenNode& node);
+// Whether a change does, with one of its instances that the viewer (null: anybody) sees.
+bool Fits(const std::vector<Word>& words, const Change& change, const Access* viewer);
 
 }  // namespace pharos::http

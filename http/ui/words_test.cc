@@ -32,6 +32,7 @@ TEST(Words, NarrowInstancesAndServicesAndNodes) {
       {"a node", "node:app-11", true, true, true},
       {"metadata of the instance", "meta.version:3", true, true, false},
       {"metadata of its node", "meta.zone:b", true, true, true},
+      {"a key of metadata, whatever its case", "meta.Zone:b", true, true, true},
       {"the output of a failing check", "output:TIMEOUT", true, true, true},
       {"blanks in quotes", "output:\"connection timeout\"", true, true, true},
       {"all words have to fit", "tag:v2 node:app-12", false, false, false},
@@ -43,6 +44,13 @@ TEST(Words, NarrowInstancesAndServicesAndNodes) {
     EXPECT_EQ(Fits(words, snapshot, SeenService(web)), row.service) << row.shows;
     EXPECT_EQ(Fits(words, SeenNode(*snapshot.FindNode("app-11"))), row.node) << row.shows;
   }
+}
+
+TEST(Words, QuotesCanHoldQuotesAndBackslashes) {
+  const std::vector<Word> words = ParseWords(R"(tag:"a \"b\" c\\" "d:\e")");
+  ASSERT_EQ(words.size(), 2);
+  EXPECT_EQ(words[0].value, R"(a "b" c\)");
+  EXPECT_EQ(words[1].value, R"(d:\e)");
 }
 
 }  // namespace

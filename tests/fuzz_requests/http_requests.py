@@ -56,6 +56,7 @@ ENDINGS = {
     "/v1/config": ["", "?cas=0"], "/v1/ui/targets": ["?service=web", "?service=db"],
     "/v1/query/": ["{id}", "{id}/execute", "{id}/explain"], "/v1/acl/token/": ["{id}", "{id}/clone"],
     "/v1/dns/explain": ["?name=web.service.consul", "?name=web.query.consul"], "/v1/ui/instances": ["?service=web"],
+    "/v1/ui/lost": ["?node=web", "?node=web&id=web-1"], "/v1/ui/changes": ['?filter=tag:%22a+%5C%22b%22+-node:n*'],
 }
 HEADERS = ["Accept", "Accept-Encoding", "Cache-Control", "Content-Type", "Origin", "Authorization", "X-Consul-Namespace"]
 # Without an answer after this long, a request counts as waiting, which some do by design.

@@ -66,6 +66,7 @@ PARAMETERS = {
     "/v1/agent/maintenance": "enable=true", "/v1/agent/service/maintenance/": "enable=true",
     "/v1/dns/explain": f"name={HIDDEN}.service.consul", "/v1/ui/find": f"q={HIDDEN}",
     "/v1/ui/instances": f"service={HIDDEN}", "/v1/operator/raft/peer": "id=x",
+    "/v1/ui/lost": f"node={HIDDEN}",
     "/v1/ui/targets": f"service={HIDDEN}", "/v1/kv/": "raw", "/v1/event/list": f"name={HIDDEN}"}
 # Who asks what it may do is told that it may not.
 HARMLESS = {"/v1/internal/acl/authorize"}
