@@ -1,5 +1,6 @@
 # Prometheus alert rules for Pharos. See docs/reference/monitoring.md.
-# Targets need the job name "pharos" and a "datacenter" label. "critical" is meant for a pager, "warning" for a ticket.
+# Targets need the job name "pharos" or "pharos-services", and a "datacenter" label.
+# "critical" is meant for a pager, "warning" for a ticket.
 groups:
   - name: pharos-scraping
     rules:
@@ -105,6 +106,36 @@ groups:
         annotations:
           summary: "Data that pharos import copies to or from {{ $labels.datacenter }} is out of date: {{ $labels.fault }}."
           runbook_url: docs/guides/troubleshooting.md#import-stopped
+
+  - name: pharos-services
+    rules:
+      # Only the server with the newest catalog counts, so one that is cut off neither causes nor hides the alert.
+      - alert: PharosServiceDown
+        expr: |
+          max by (job, datacenter, service) (
+            (
+              pharos_service_instances{state="critical"} > 0
+              unless ignoring (state) pharos_service_instances{state=~"passing|warning"} > 0
+            )
+            and on (job, datacenter, instance) topk by (job, datacenter) (1, pharos_services_index)
+          )
+        for: 2m
+        labels: { severity: critical }
+        annotations:
+          summary: "The service {{ $labels.service }} in {{ $labels.datacenter }} has no healthy instance."
+          runbook_url: docs/guides/troubleshooting.md#service-down
+
+      # The last condition is for a datacenter whose servers are scraped, but not for services.
+      - alert: PharosServicesNotMonitored
+        expr: |
+          group by (datacenter) (pharos_services_hidden > 0)
+          or group by (datacenter) (pharos_services_omitted > 0)
+          or (group by (datacenter) (pharos_raft_leader{job="pharos"}) unless group by (datacenter) (pharos_services_index))
+        for: 10m
+        labels: { severity: warning }
+        annotations:
+          summary: "Prometheus does not get the health of all services in {{ $labels.datacenter }}."
+          runbook_url: docs/guides/troubleshooting.md#services-not-monitored
 
   - name: pharos-agents
     rules:

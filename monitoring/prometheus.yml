@@ -6,12 +6,12 @@ global:
 rule_files: [pharos-alerts.yml]
 
 scrape_configs:
-  # The alert rules and the dashboard expect this job name.
+  # The alert rules and the dashboard expect these job names.
   - job_name: pharos
     metrics_path: /v1/agent/metrics
     params: { format: [prometheus] }
     scheme: https
-    tls_config:
+    tls_config: &tls
       ca_file: pharos-ca.pem
       cert_file: pharos-cert.pem
       key_file: pharos-key.pem
@@ -20,6 +20,17 @@ scrape_configs:
     authorization:
       credentials_file: pharos-token
     # One entry for each datacenter, with its servers and client agents.
+    static_configs:
+      - targets: ["10.0.0.1:8501", "10.0.0.2:8501", "10.0.0.3:8501"]
+        labels: { datacenter: dc1 }
+
+  - job_name: pharos-services
+    metrics_path: /v1/prometheus/services
+    scheme: https
+    tls_config: *tls
+    authorization:
+      credentials_file: pharos-token
+    # One entry for each datacenter, with its servers only.
     static_configs:
       - targets: ["10.0.0.1:8501", "10.0.0.2:8501", "10.0.0.3:8501"]
         labels: { datacenter: dc1 }

@@ -109,7 +109,7 @@ void AddDnssecRoutes(http::Api& api, const AgentApi& agent);
 void AddDefaultPolicyRoute(http::Api& api, const AgentApi& agent);
 void AddRestoreRoute(http::Api& api, const AgentApi& agent);
 void AddMetricsRoutes(http::Api& api, const AgentApi& agent);
-// Services as targets for Prometheus.
+// Services as targets for Prometheus, and their health as metrics.
 void AddTargetRoutes(http::Api& api);
 void AddExplainRoute(http::Api& api, const AgentApi& agent);
 void AddReadyRoute(http::Api& api, const AgentApi& agent);

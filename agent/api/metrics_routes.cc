@@ -1,4 +1,4 @@
-// /v1/agent/metrics, and targets for Prometheus.
+// /v1/agent/metrics, and targets and the health of services for Prometheus.
 
 #include <algorithm>
 #include <atomic>
@@ -8,6 +8,7 @@
 #include "absl/strings/ascii.h"
 #include "absl/strings/str_join.h"
 #include "agent/api/agent_api.h"
+#include "agent/api/service_metrics.h"
 #include "agent/local/state.h"
 #include "http/api/catalog_read.h"
 #include "http/json/shapes.h"
@@ -161,15 +162,30 @@ void WriteTargets(http::Api& api, const Shared& exchange) {
   api.large_reads().Respond(exchange, cost, make);
 }
 
+void WriteServiceMetrics(http::Api& api, const Shared& exchange) {
+  using Catalog = Published<registry::Snapshot>;
+  const Catalog& catalog = api.context().catalog.published();
+  const auto make = [&catalog, exchange] {
+    const Catalog::Pin snapshot{Catalog::ReadGuard(catalog)};
+    http::Response response =
+        http::TextResponse(200, ServiceMetricsText(*snapshot, *exchange->access()));
+    response.content_type = kPrometheusType;
+    return response;
+  };
+  const size_t cost = http::CostOfScan(*Catalog::ReadGuard(catalog));
+  api.large_reads().Respond(exchange, cost, make);
+}
+
 // Prometheus keeps the targets that it has when it gets an error, and drops those that it is not
 // told of.
-void AnswerTargets(http::Api& api, const Shared& exchange) {
+void AnswerPrometheus(http::Api& api, const Shared& exchange,
+                      void (*write)(http::Api&, const Shared&)) {
   auto options = http::ParseReadOptions(exchange->request(), api.context().defaults);
   if (!options.ok()) return exchange->Respond(http::ErrorResponse(options.status()));
   // Without a leader, those last heard of are better than none.
   options->consistency = http::Consistency::kStale;
   api.WhenReadable(exchange, *options, {registry::Topic::Services()},
-                   [&api, exchange] { WriteTargets(api, exchange); });
+                   [&api, exchange, write] { write(api, exchange); });
 }
 
 }  // namespace
@@ -186,9 +202,14 @@ void AddMetricsRoutes(http::Api& api, const AgentApi& agent) {
 }
 
 void AddTargetRoutes(http::Api& api) {
-  api.router().Add(
-      http::Method::kGet, "/v1/prometheus/sd", http::Right::Known(),
-      [&api](const Shared& exchange, const std::string&) { AnswerTargets(api, exchange); });
+  api.router().Add(http::Method::kGet, "/v1/prometheus/sd", http::Right::Known(),
+                   [&api](const Shared& exchange, const std::string&) {
+                     AnswerPrometheus(api, exchange, WriteTargets);
+                   });
+  api.router().Add(http::Method::kGet, "/v1/prometheus/services", http::Right::Known(),
+                   [&api](const Shared& exchange, const std::string&) {
+                     AnswerPrometheus(api, exchange, WriteServiceMetrics);
+                   });
 }
 
 }  // namespace pharos::agent

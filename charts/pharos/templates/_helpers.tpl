@@ -196,7 +196,7 @@ dns: 'node_prefix "" { policy = "read" } service_prefix "" { policy = "read" } q
 sync: {{ printf `node %[1]q { policy = "write" } service_prefix "" { policy = "write" } key_prefix "pharos/sync/%[1]s/" { policy = "write" } session %[1]q { policy = "write" }` .Values.sync.nodeName | quote }}
 {{- end }}
 {{- if include "pharos.hasMetrics" . }}
-metrics: 'agent_prefix "" { policy = "read" }'
+metrics: 'agent_prefix "" { policy = "read" } node_prefix "" { policy = "read" } service_prefix "" { policy = "read" }'
 {{- end }}
 {{- end }}
 

@@ -20,6 +20,16 @@ spec:
       relabelings:
         - {action: replace, targetLabel: job, replacement: pharos}
         - {action: replace, targetLabel: datacenter, replacement: {{ quote $.Values.datacenter }}}
+    # The health of services, from the servers only.
+    - port: http
+      path: /v1/prometheus/services
+      interval: {{ .interval | default "15s" }}
+      authorization:
+        credentials: {name: {{ $name }}-metrics, key: token}
+      relabelings:
+        - {action: keep, sourceLabels: [__meta_kubernetes_pod_label_app_kubernetes_io_component], regex: server}
+        - {action: replace, targetLabel: job, replacement: pharos-services}
+        - {action: replace, targetLabel: datacenter, replacement: {{ quote $.Values.datacenter }}}
     # The sync.
     - port: metrics
       interval: {{ .interval | default "15s" }}

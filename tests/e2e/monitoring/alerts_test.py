@@ -82,9 +82,11 @@ class Alerts(unittest.TestCase):
 
         rules = folder / files.RULES_FILE.name
         rules.write_text(files.minutes_to_seconds(rules.read_text()))
-        targets = [{"targets": [target(agent)], "labels": {"datacenter": agent.settings["datacenter"]}} for agent in self.cluster.agents]
+        self.scraped = [self.cluster.agents, [*self.servers, self.small, self.idle]]
+        targets = iter(json.dumps([{"targets": [target(agent)], "labels": {"datacenter": agent.settings["datacenter"]}} for agent in job])
+                       for job in self.scraped)
         example = replaced((files.FOLDER / "prometheus.yml").read_text(), {"15s": "1s"})
-        (folder / "prometheus.yml").write_text(f"{example.partition('static_configs:')[0]}static_configs: {json.dumps(targets)}\n")
+        (folder / "prometheus.yml").write_text(re.sub(r"(?<=static_configs:)\n.*\n.*", lambda _: f" {next(targets)}", example))
         return folder
 
     def test_each_alert_fires_for_its_fault_and_none_without(self):
@@ -92,6 +94,7 @@ class Alerts(unittest.TestCase):
             self.expect_no_alert()
             self.check_the_dashboard()
         self.check_the_names_in_rules()
+        self.fail_and_repair_a_service()
         self.break_all_but_quorum()
         self.lose_quorum()
         self.assertEqual(self.fired, {(rule.name, rule.severity) for rule in files.rules()})
@@ -111,7 +114,7 @@ class Alerts(unittest.TestCase):
         """Not even a pending one, for five seconds in which all agents were scraped."""
         def is_quiet():
             scraped = self.prometheus.query("sum_over_time(up[5s]) >= 4")
-            return len(scraped) == len(self.cluster.agents) and not self.prometheus.query("count_over_time(ALERTS[5s])")
+            return len(scraped) == sum(map(len, self.scraped)) and not self.prometheus.query("count_over_time(ALERTS[5s])")
         until(is_quiet, lambda: f"no alert: {self.prometheus.get('alerts')} {self.prometheus.query('up == 0')}", SECONDS, pause=0.5)
 
     def check_the_dashboard(self):
@@ -167,6 +170,22 @@ class Alerts(unittest.TestCase):
             return not missing
         until(have_fired, lambda: f"these fire: {sorted(missing)}", SECONDS, pause=0.2)
 
+    def fail_and_repair_a_service(self):
+        def set_health(node, status):
+            secured.must(self.servers[0], "PUT", "catalog/register", {
+                "Node": node, "Address": "192.0.2.1", "Service": {"Service": "shop"},
+                "Check": {"Name": "ready", "ServiceID": "shop", "Status": status}})
+
+        def alerts():
+            return [labels["service"] for labels, _ in self.prometheus.query('ALERTS{alertname="PharosServiceDown", alertstate="firing"}')]
+
+        for node in "shop-1", "shop-2":
+            set_health(node, "critical")
+        self.expect([("ServiceDown", "critical", "dc1")])
+        self.assertEqual(until(alerts, "the alert is stored", SECONDS), ["shop"], "once for three servers and two instances")
+        set_health("shop-2", "passing")
+        until(lambda: not alerts(), "the alert has cleared", SECONDS, pause=0.2)
+
     def fill_disk(self):
         """False if a log had reserved room behind its end, which is then released."""
         disks.fill(self.disk)
@@ -190,6 +209,9 @@ class Alerts(unittest.TestCase):
                                         dns_config={"zone_update": {"server": "127.0.0.99"}})[0], 200)
         # Its tokens allow neither.
         self.assertEqual(secured.reload(self.client, service={"name": "denied"}, dns_config=SIGNS)[0], 200)
+        policy = secured.must(self.servers[0], "GET", "acl/policy/name/metrics")
+        secured.must(self.servers[0], "PUT", f"acl/policy/{policy['ID']}",
+                     policy | {"Rules": policy["Rules"] + '\nservice "shop" { policy = "deny" }'})
         secured.set_reviewer(self.servers[0], self.authority, {"exp": int(time.time()) + 3600})
 
         with Askers({"overload": self.overload, "too large": self.ask_for_too_much,
@@ -202,7 +224,7 @@ class Alerts(unittest.TestCase):
                 ("RecursorDown", "warning", self.busy), ("ServfailRatioHigh", "critical", self.busy),
                 ("QueriesDropped", "warning", self.busy), ("DiskFailing", "warning", self.busy),
                 ("StateNearlyFull", "warning", "dc2"), ("StateNearlyFull", "critical", "dc2"), ("ImportStopped", "warning", "dc2"),
-                ("RequestsRefused", "warning", self.small),
+                ("RequestsRefused", "warning", self.small), ("ServicesNotMonitored", "warning", "dc1"),
                 ("MetricsMissing", "warning", self.small), ("ZoneNotPublished", "warning", self.small),
                 ("NotSynced", "warning", self.client), ("CannotSign", "critical", self.client),
                 ("CredentialExpiring", "warning", self.servers[0]), ("CredentialExpiring", "critical", self.servers[0])])

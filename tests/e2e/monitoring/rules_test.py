@@ -19,19 +19,21 @@ def always(value):
 
 def agent(instance, role, datacenter="dc1", **changes):
     """Series -> values, one a minute for an hour, of a healthy agent with these changes. None leaves a metric out."""
-    labels = f'job="pharos", instance="{instance}", datacenter="{datacenter}"'
+    labels = f'instance="{instance}", datacenter="{datacenter}"'
     series = {}
     for name, values in ({"up": 1, "pharos_agent_sync_age_seconds": 30, "pharos_credentials_expiring": 0, **role} | changes).items():
         name, _, own = name.partition(" ")
+        job = "pharos-services" if name.startswith("pharos_service") else "pharos"
         if values is not None:
-            series[f"{name}{{{labels}, {own}}}"] = values if isinstance(values, str) else always(values)
+            series[f'{name}{{job="{job}", {labels}, {own}}}'] = values if isinstance(values, str) else always(values)
     return series
 
 
 def server(instance, datacenter="dc1", **changes):
     return agent(instance, {"pharos_raft_leader": 0, "pharos_raft_has_leader": 1, "pharos_raft_voters": 3,
                             "pharos_raft_last_contact_seconds": 0, "pharos_state_bytes": 10, "pharos_state_max_bytes": 100,
-                            "consul_autopilot_healthy": 1, "consul_autopilot_failure_tolerance": 1}, datacenter, **changes)
+                            "consul_autopilot_healthy": 1, "consul_autopilot_failure_tolerance": 1,
+                            "pharos_services_index": 9, "pharos_services_hidden": 0, "pharos_services_omitted": 0}, datacenter, **changes)
 
 
 def client(instance, **changes):
@@ -49,6 +51,11 @@ def replies(noerror, servfail):
 
 def recursor(failures):
     return {'pharos_upstream_down upstream="r"': 1, 'pharos_upstream_failures_total upstream="r"': failures}
+
+
+def web(**counts):
+    return {f'pharos_service_instances service="web", state="{state}"': counts.get(state, 0)
+            for state in ("passing", "warning", "critical", "maintenance")}
 
 
 def certificate(seconds, expiring):
@@ -81,6 +88,18 @@ CASES = [
     ("steady refusals", client("c", pharos_memory_budget_refused_total="0+1x60"), ["RequestsRefused warning"]),
     ("an import that works", server("a", **{'pharos_import_faults fault="import-stale"': 0}), []),
     ("an import that has ended", server("a", **{'pharos_import_faults fault="import-stale"': "0+0x9 1+0x50"}), ["ImportStopped warning"]),
+    ("a service with one instance left", server("a", **web(warning=1, critical=5)), []),
+    ("a service that is down", server("a", **web(critical=2, maintenance=1)), ["ServiceDown critical"]),
+    ("a drained service", server("a", **web(maintenance=2)), []),
+    ("a service that is down for a minute", server("a", **web(critical="0+0x9 1 0+0x49", passing="1+0x9 0 1+0x49")), []),
+    ("an outdated server causes no outage", server("a", **web(passing=1)) | server("b", pharos_services_index=8, **web(critical=1)), []),
+    ("an outdated server hides no outage", server("a", pharos_services_index=8, **web(passing=1)) | server("b", **web(critical=1)),
+     ["ServiceDown critical"]),
+    ("another datacenter hides no outage", server("a", **web(critical=1)) | server("b", "dc2", pharos_services_index=99, **web(passing=1)),
+     ["ServiceDown critical"]),
+    ("hidden services", server("a", pharos_services_hidden=1), ["ServicesNotMonitored warning"]),
+    ("too many services", server("a", pharos_services_omitted=3), ["ServicesNotMonitored warning"]),
+    ("services are not scraped", server("a", pharos_services_index=None), ["ServicesNotMonitored warning"]),
     ("an agent that was in sync long ago", client("c", pharos_agent_sync_age_seconds="0+60x60"), ["NotSynced warning"]),
     ("an agent that was never in sync", client("c", pharos_agent_sync_age_seconds=-1), ["NotSynced warning"]),
     ("a disk that was full long ago", server("a", pharos_raft_disk_full_total=7), []),
