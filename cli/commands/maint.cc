@@ -8,6 +8,7 @@
 #include "base/status_macros.h"
 #include "base/url.h"
 #include "cli/client/api_command.h"
+#include "cli/client/list_view.h"
 
 namespace pharos::agent {
 namespace {
@@ -32,16 +33,37 @@ absl::Status ListMaintenance(const ApiClient& client, std::ostream& out) {
   return absl::OkStatus();
 }
 
+std::vector<std::string> CellsOfDrained(const json& row) {
+  return {row.value("Node", ""), row.value("Service", ""), row.value("ID", ""),
+          TimeCell(row, "Since"), row.value("Reason", "")};
+}
+
 absl::StatusOr<int> Maintain(const ApiClient& client, const ParsedFlags& parsed,
-                             std::ostream& out) {
+                             const Streams& streams) {
+  std::ostream& out = streams.out;
   const bool enable = parsed.Has("enable"), disable = parsed.Has("disable");
   const std::string service(parsed.Last("service")), reason(parsed.Last("reason"));
   if (enable && disable) {
     return absl::InvalidArgumentError("Only one of -enable or -disable may be specified");
   }
+  if (parsed.Has("all") && (enable || disable)) {
+    return absl::InvalidArgumentError(
+        "-all only lists, and cannot be used with -enable or -disable");
+  }
+  if (!parsed.Has("all") && !(parsed.Last("filter").empty() && parsed.Last("format").empty())) {
+    return absl::InvalidArgumentError("-filter and -format require -all");
+  }
   if (!enable && !disable) {
     if (!service.empty() || !reason.empty()) {
       return absl::InvalidArgumentError("-service and -reason require -enable or -disable");
+    }
+    if (parsed.Has("all")) {
+      return ShowList(client, parsed,
+                      {.path = "maintenance",
+                       .none = "No nodes or instances in maintenance match.",
+                       .heading = {"Node", "Service", "ID", "Since", "Reason"},
+                       .cells = CellsOfDrained},
+                      streams);
     }
     RETURN_IF_ERROR(ListMaintenance(client, out));
     return kExitOk;
@@ -87,12 +109,18 @@ int RunMaint(Arguments arguments, const Streams& streams) {
   return RunApiCommand(
       "Usage: pharos maint [options]\n\n"
       "  Enables or disables maintenance mode for the node or a service. Without\n"
-      "  options, lists what is in maintenance mode.",
-      {{"enable", "", "Enable maintenance mode."},
+      "  options, lists what is in maintenance mode on this node.",
+      {{"all", "", "List what is in maintenance mode in the whole datacenter."},
+       kFilterFlag,
+       kFormatFlag,
+       {"enable", "", "Enable maintenance mode."},
        {"disable", "", "Disable maintenance mode."},
        {"reason", "text", "Reason for the maintenance."},
        {"service", "id", "Apply to this service instead of the node."}},
-      "Error accessing maintenance mode", arguments, streams, Maintain);
+      "Error accessing maintenance mode", arguments, streams,
+      [&streams](const ApiClient& client, const ParsedFlags& parsed, std::ostream&) {
+        return Maintain(client, parsed, streams);
+      });
 }
 
 int RunInfo(Arguments arguments, const Streams& streams) {

@@ -114,6 +114,7 @@ int RunServices(Arguments arguments, const Streams& streams) {
                    "  Deregisters services from the agent.",
                    {{"id", "id", "ID of the service to deregister."}},
                    "Error deregistering service", Deregister, Operands::kAnywhere)},
+       {"list", "Lists services with their health", RunServicesList},
        {"register", "Registers services with the agent",
         ApiCommand(
             "Usage: pharos services register [options] [FILE...]\n\n"
@@ -129,7 +130,8 @@ int RunServices(Arguments arguments, const Streams& streams) {
              {"meta", "key=value", "Service metadata entry. Repeatable."},
              {"kind", "kind", "Service kind, such as connect-proxy."},
              {"tagged-address", "name=address:port", "Tagged address. Repeatable."}},
-            "Error registering service", Register, Operands::kAnywhere)}})(arguments, streams);
+            "Error registering service", Register, Operands::kAnywhere)},
+       {"show", "Shows the instances of a service", RunServicesShow}})(arguments, streams);
 }
 
 }  // namespace pharos::agent
