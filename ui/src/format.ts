@@ -42,8 +42,7 @@ export function clock(time: string | Date): string {
 /** `1 instance`, `3 instances`. */
 export const count = (n: number, one: string, many = `${one}s`) => `${num(n)} ${n === 1 ? one : many}`;
 
-/** `a, b and 3 more`. `total` is for a list that was cut. */
-export const list = (items: string[], total = items.length, shown = 2) =>
-  total <= shown + 1 ? items.join(', ').replace(/, ([^,]*)$/, ' and $1') : `${items.slice(0, shown).join(', ')} and ${num(total - shown)} more`;
+/** A term of a filter, such as `tag:"two words"`. */
+export const term = (key: string, value: string) => `${key && `${key}:`}${/[\s"]/.test(value) ? `"${value.replace(/["\\]/g, '\\$&')}"` : value}`;
 
 export const hostPort = (host: string, port: number) => (!port ? host : host.includes(':') ? `[${host}]:${port}` : `${host}:${port}`);

@@ -94,13 +94,15 @@ export function Table({ columns: given, label, route, waiting, children }: { col
 }
 
 /** Rows stay where they are while somebody points at them or has the focus there; `moved` says how many others wait. */
-export function useSteady<Row>(rows: Row[] | undefined, keyOf: (row: Row) => string, question: string) {
+export function useSteady<Row>(read: Read<PageOf<Row>>, keyOf: (row: Row) => string) {
   const area = useRef<HTMLDivElement>(null);
-  const order = useRef<{ question: string; keys: string[] }>({ question: '', keys: [] });
+  const order = useRef<{ question?: string; keys: string[] }>({ keys: [] });
   const [, setShown] = useState(0);
-  const given = rows ?? [];
+  // While it loads, the rows are those of the previous filter or page, so their order must not be kept.
+  const question = read.state === 'loading' ? undefined : location.search;
+  const given = read.data?.Rows ?? [];
   const keys = given.map(keyOf);
-  const busy = order.current.question === question && !!area.current?.querySelector('tbody:hover, tbody :focus-visible, tr.opened');
+  const busy = question !== undefined && order.current.question === question && !!area.current?.querySelector('tbody:hover, tbody :focus-visible, tr.opened');
   if (!busy) order.current = { question, keys };
   const known = new Map(given.map((row) => [keyOf(row), row]));
   const held = order.current.keys.filter((key) => known.has(key));
@@ -123,19 +125,28 @@ export function Filter<Row>({ route, hint, states, read }: { route: Route; hint:
   const asked = route.query.get('filter') ?? '';
   const [words, setWords] = useState(asked);
   const timer = useRef<ReturnType<typeof setTimeout> | undefined>(undefined);
-  const field = useRef<HTMLInputElement>(null);
+  // The filter that this field has put in the address. Any other comes from a link or the back button.
+  const sent = useRef(asked);
   useEffect(() => {
-    if (document.activeElement !== field.current) setWords(asked);
+    if (asked === sent.current) return;
+    clearTimeout(timer.current);
+    sent.current = asked;
+    setWords(asked);
   }, [asked]);
   useEffect(() => () => clearTimeout(timer.current), []);
   // The address may have changed since the last letter was typed.
-  const lead = (value: string) => go(withQuery(here(), { filter: value }), true);
+  const lead = (value: string) => {
+    sent.current = value;
+    go(withQuery(here(), { filter: value }), true);
+  };
+  // A cursor belongs to the rows that are shown, so it is of no use while others are on their way.
+  const turn = (after: string) => read.state !== 'loading' && words === asked && go(withQuery(route, { after }));
   const page = read.data;
   const first = page ? page.Before + (page.Rows.length ? 1 : 0) : 0;
   const status = route.query.get('status') ?? '';
   return (
     <form class="filter" role="search" aria-label="Filter this list" onSubmit={(event) => { event.preventDefault(); clearTimeout(timer.current); lead(words); }}>
-      <input ref={field} data-key="f" type="search" aria-label={hint} placeholder={hint} value={words} spellcheck={false} autocomplete="off"
+      <input data-key="f" type="search" aria-label={hint} placeholder={hint} value={words} spellcheck={false} autocomplete="off"
         onInput={(event) => {
           const value = event.currentTarget.value;
           setWords(value);
@@ -152,8 +163,8 @@ export function Filter<Row>({ route, hint, states, read }: { route: Route; hint:
       {page && (page.Next || page.Before > 0) ? (
         <div class="pager">
           <span class="second">{num(first)} to {num(page.Before + page.Rows.length)} of {num(page.Total)}</span>
-          <Button data-key="[" disabled={page.Before === 0} aria-label="Previous page" onClick={() => (history.state as { paged?: boolean } | null)?.paged ? history.back() : go(withQuery(route, {}))}>Previous</Button>
-          <Button data-key="]" disabled={!page.Next} aria-label="Next page" onClick={() => { go(withQuery(route, { after: page.Next })); history.replaceState({ paged: true }, ''); }}>Next</Button>
+          <Button data-key="[" disabled={page.Before === 0} aria-label="Previous page" onClick={() => turn(page.Previous)}>Previous</Button>
+          <Button data-key="]" disabled={!page.Next} aria-label="Next page" onClick={() => turn(page.Next)}>Next</Button>
         </div>
       ) : null}
     </form>
@@ -162,6 +173,14 @@ export function Filter<Row>({ route, hint, states, read }: { route: Route; hint:
 
 export function Tags({ tags }: { tags: string[] }) {
   return <>{tags.map((tag) => <span class="tag">{tag}</span>)}</>;
+}
+
+/** `a, b and 3 more`, which opens. If the agent has sent fewer than `total`, the link `rest` leads to all. */
+export function Names({ names, shown = 2, total = names.length, rest }: { names: string[]; shown?: number; total?: number; rest?: string }) {
+  const [isOpen, setOpen] = useState(false);
+  const listed = isOpen || total <= shown + 1 ? names : names.slice(0, shown), more = `${num(total - listed.length)} more`;
+  if (listed.length === total) return <span class="whole">{listed.length > 1 && `${listed.slice(0, -1).join(', ')} and `}{listed.at(-1)}</span>;
+  return <span class="whole">{listed.join(', ')} and {isOpen ? <a href={rest}>{more}</a> : <Button class="plain" aria-expanded={false} onClick={() => setOpen(true)}>{more}</Button>}</span>;
 }
 
 /** Text in a list, of which only some lines show until the reader asks for more. */

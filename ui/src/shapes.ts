@@ -14,6 +14,7 @@ export interface PageOf<Row> {
   Total: number;
   Before: number;
   States: Record<string, number>;
+  Previous: string;
   Next: string;
   Rows: Row[];
 }
@@ -60,6 +61,12 @@ export interface Instances extends PageOf<InstanceRow> {
   Registered?: number;
   Steered?: boolean;
   ServiceTags?: string[];
+  NotResolving?: string[];
+}
+export interface Loss {
+  Instances: number;
+  NotResolving: string[];
+  AtRisk: string[];
 }
 export interface Target {
   Name: string;
@@ -109,7 +116,6 @@ export interface Problem extends Served {
   Services: string[];
   ServicesTotal: number;
   NotResolving: string[];
-  NotResolvingTotal: number;
   CriticalChecks: string[];
   CriticalChecksTotal: number;
   Output: string;
@@ -131,6 +137,7 @@ export interface Change {
   Service: string;
   Node: string;
   Change: string;
+  State?: State | 'left'; // After the change; not from another datacenter that is still to be upgraded.
   From: string;
   To: string;
   Detail: string;
@@ -139,6 +146,7 @@ export interface Changes extends PageOf<Change> {
   KeptSince: string;
 }
 export interface Found {
+  Total: number;
   Services: (Served & { Name: string; Registered: number })[];
   Nodes: { Name: string; Address: string }[];
   Instances: { ID: string; Service: string; Node: string; State: State }[];

@@ -1,6 +1,8 @@
 // Sentences that several pages say.
+import type { ComponentChildren } from 'preact';
 import { agent } from './agent';
-import { count, list, num } from './format';
+import { count, num } from './format';
+import { Names } from './parts';
 import type { Change, Failing, InstanceRow, Problem, Served } from './shapes';
 import { to } from './route';
 
@@ -11,39 +13,42 @@ export function nameOf(service: string, dc: string, tag = ''): string {
 
 export const served = (row: Partial<Served>) => (row.InDns ?? 0) + (row.ApiOnly ?? 0);
 export const isServed = (row: InstanceRow) => row.InDns || !!row.ApiOnly;
-export const servedOfService = (row: InstanceRow) => row.ServiceInDns + (row.ServiceApiOnly ?? 0);
 /** How many instances of its service are served without this one. */
-export const othersServed = (row: InstanceRow) => servedOfService(row) - Number(isServed(row));
+export const othersServed = (row: InstanceRow) => row.ServiceInDns + (row.ServiceApiOnly ?? 0) - Number(isServed(row));
 
 export const whyApiOnly = (service: string) => `DNS cannot query a name that ${service.includes('.') ? 'contains a dot' : 'exceeds 63 bytes'}`;
 
-/** What clients get of what is wrong: a word in front, which may be loud, and the rest. */
-export function gets(problem: Problem, partial?: boolean): [string, string, boolean] {
-  const [front, rest, loud] = getsOfAll(problem);
-  // Instances that the token cannot read may be healthy.
-  return partial && front === 'NXDOMAIN' ? ['No readable instance in DNS', rest.replace('its only instance', 'the one readable instance'), loud] : [front, rest, loud];
+/** What clients get of what is wrong: a word in front, the rest, and whether the word is loud. */
+export type Effect = [string, ComponentChildren, boolean];
+
+/** The services that a node's problem takes instances from, but for `except`. */
+export function Affected({ dc, problem, except }: { dc: string; problem: Problem; except?: string }) {
+  const names = problem.Services.filter((name) => name !== except);
+  return <Names names={names} total={problem.ServicesTotal - (problem.Services.length - names.length)} rest={to(dc, ['nodes', problem.Name], { status: 'left-out' })} />;
 }
 
-function getsOfAll(problem: Problem): [string, string, boolean] {
+export function gets(dc: string, problem: Problem, partial?: boolean): Effect {
+  // Instances that the token cannot read may be healthy.
+  const none = partial ? 'No readable instance in DNS' : 'NXDOMAIN';
   const { Kind: kind, Registered: all, InDns: inDns, Critical: critical, Maintenance: rests, Warning: warning } = problem;
   if (kind === 'recursor') return problem.State === 'critical' ? ['SERVFAIL', 'for external names that are not cached', true] : ['skipped', 'while other recursors respond', false];
-  const lost = list(problem.NotResolving, problem.NotResolvingTotal);
+  const lost = problem.NotResolving.length > 0 && <Names names={problem.NotResolving} />;
   if (kind === 'node') {
     const excluded = `${count(all - inDns, 'instance is', 'instances are')} excluded`;
-    if (lost) return ['NXDOMAIN', `for ${lost}; ${excluded}`, true];
-    return all > inDns ? [excluded, `affecting ${list(problem.Services, problem.ServicesTotal)}`, false] : ['no impact', all ? 'its instances stay in DNS' : 'nothing is registered on this node', false];
+    if (lost) return [none, <>for {lost}; {excluded}</>, true];
+    return all > inDns ? [excluded, <>affecting <Affected dc={dc} problem={problem} /></>, false] : partial ? ['no readable instance is excluded', '', false] : ['no impact', all ? 'this excludes none of its instances' : 'nothing is registered on this node', false];
   }
   if (problem.ApiOnly !== undefined) return [`${num(problem.ApiOnly)} of ${count(all, 'instance')}`, `through the API only${warning ? `; ${num(warning)} with a warning` : ''}`, !problem.ApiOnly];
   if (problem.Steered) {
     const healthy = `${num(inDns)} of ${count(all, 'instance')}`;
-    return lost ? ['NXDOMAIN', `for ${lost}; ${healthy} healthy`, true] : [healthy, 'healthy; the name is steered', false];
+    return lost ? [none, <>for {lost}; {healthy} healthy</>, true] : [healthy, 'healthy; the name is steered', false];
   }
-  if (lost && inDns) return ['NXDOMAIN', `for ${lost}; ${num(inDns)} of ${num(all)} instances are in DNS`, true];
+  if (lost && inDns) return [none, <>for {lost}; {num(inDns)} of {num(all)} instances are in DNS</>, true];
   if (problem.Hidden) return [`${num(inDns)} of ${num(all)} instances`, `${num(problem.Hidden)} hidden from DNS`, !inDns];
   const warned = all - inDns - critical - rests; // Excluded by only_passing.
   if (inDns === 0) {
     const state = [critical && 'critical', rests && 'in maintenance', warned && 'excluded for a warning'].filter(Boolean).join(' or ');
-    return ['NXDOMAIN', all === 1 ? `its only instance is ${state}` : `all ${num(all)} instances are ${state}`, true];
+    return [none, all === 1 ? `${partial ? 'the one readable' : 'its only'} instance is ${state}` : `all ${num(all)} instances are ${state}`, true];
   }
   if (inDns < all) {
     const why = [critical && `${num(critical)} critical`, rests && `${num(rests)} in maintenance`, warned && `${num(warned)} excluded for a warning`].filter(Boolean).join(', ');
@@ -55,9 +60,8 @@ function getsOfAll(problem: Problem): [string, string, boolean] {
 export function causeOf(problem: Problem): string {
   const { Cause: cause, Output: output } = problem;
   const front = cause?.Kind === 'maintenance' ? 'in maintenance' : cause?.Kind === 'check' ? cause.Name : '';
-  const others = problem.CriticalChecksTotal ? `; ${cause?.Kind === 'maintenance' ? '' : 'also '}critical: ${list(problem.CriticalChecks, problem.CriticalChecksTotal)}` : '';
   const drained = cause && cause.Kind !== 'maintenance' && problem.Maintenance ? 'in maintenance; ' : '';
-  return drained + [front, output].filter(Boolean).join(': ') + others;
+  return drained + [front, output].filter(Boolean).join(': ');
 }
 
 /** A check by its name, as generated IDs say nothing. */
@@ -69,6 +73,12 @@ const said: Record<string, string> = {
 };
 
 export function saying(change: Change): string {
+  const what = happening(change), { State: state } = change;
+  // The change alone would hide that something else is wrong.
+  return !state || state === 'passing' || state === 'left' || state === change.Change ? what : `${what} (${state === 'maintenance' ? 'in maintenance' : state})`;
+}
+
+function happening(change: Change): string {
   if (change.Kind === 'node' && !change.Detail.startsWith('check ')) {
     if (change.Change === 'critical') return 'failed';
     if (change.Change === 'passing') return 'recovered';

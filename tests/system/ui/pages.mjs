@@ -54,6 +54,7 @@ await test('the steps of the first page work as shown, and stay in view', async 
   const run = async (step) => execFileSync('sh', ['-c', await page.locator('.lessons pre').nth(step).innerText()], { encoding: 'utf8', stdio: 'pipe' });
   await run(0);
   await heading('1 of 2 services does not resolve');
+  await page.reload();
   await run(1);
   await heading('All 2 services resolve');
   assert.equal(await run(2), '192.0.2.1\n');
@@ -171,7 +172,7 @@ await test('deregistering asks first, and has its effect', async () => {
   await ask('PUT', 'agent/service/register', { Name: 'brief', Port: 1 });
   await open('dc1/services/brief/instances/app-1/brief');
   await page.getByRole('button', { name: 'Deregister…' }).click();
-  await page.getByText('clients get NXDOMAIN').waitFor();
+  await page.getByText('these names will stop resolving: brief').waitFor();
   await page.getByRole('button', { name: 'Cancel' }).click();
   assert.equal(dig('brief.service.consul'), 1);
   await page.getByRole('button', { name: 'Deregister…' }).click();

@@ -1,16 +1,13 @@
 // Who registered, withdrew or failed, and when?
 import { clock } from '../format';
 import { useRead } from '../live';
-import { Filter, Mark, Table, Top } from '../parts';
+import { Filter, Folded, Mark, Table, Top } from '../parts';
 import { to, type Route } from '../route';
-import type { Change, Changes as Page, State } from '../shapes';
+import type { Changes as Page } from '../shapes';
 import { Shown } from '../shown';
 import { useTitle } from '../title';
 import { detailOf, linkOf, saying } from '../words';
 import { isEmpty, listQuery, NoneFits } from './services';
-
-const stateOf = (change: Change): State | 'left' =>
-  change.Change === 'deregistered' ? 'left' : change.Change === 'critical' || change.Change === 'warning' || change.Change === 'maintenance' ? change.Change : 'passing';
 
 export function Changes({ route }: { route: Route }) {
   const read = useRead<Page>('v1/ui/changes', listQuery(route), { held: true });
@@ -18,18 +15,18 @@ export function Changes({ route }: { route: Route }) {
   useTitle('Changes');
   return (
     <Shown read={read} what="the changes" page empty={isEmpty(route)}>{(page) => <>
-      <Top path={<a href={to(route.dc, ['overview'])}>Overview</a>} title="Changes">Changes seen by this agent since it started at {clock(page.KeptSince)} (up to 10 000).</Top>
-      <Filter route={route} read={read} hint="Name, or service:web, node:app-14" states={[
+      <Top path={<a href={to(route.dc, ['overview'])}>Overview</a>} title="Changes">Changes seen by this agent since {clock(page.KeptSince)}.</Top>
+      <Filter route={route} read={read} hint="Name, or service:web, tag:v2, node:app-*" states={[
         { name: 'All', status: '', count: states?.All }, { name: 'Failed', status: 'failed', count: states?.Failed }, { name: 'Registered', status: 'registered', count: states?.Registered }, { name: 'Left', status: 'deregistered', count: states?.Deregistered },
       ]} />
-      <Table label="Changes" waiting={read.state === 'loading'} columns={[{ name: 'Name', width: 'w-16' }, { name: 'Time', width: 'w-time' }, { name: 'Kind', width: 'w-20' }, { name: 'Change', width: 'w-12' }, 'Detail']}>
+      <Table label="Changes" waiting={read.state === 'loading'} columns={[{ name: 'Name', width: 'w-16' }, { name: 'Time', width: 'w-time' }, { name: 'Kind', width: 'w-20' }, { name: 'Change', width: 'w-16' }, 'Detail']}>
         {page.Rows.map((change) => (
           <tr key={`${change.Index} ${change.Node} ${change.Name} ${change.Change}`}>
-            <td><Mark state={stateOf(change)} label={change.Change} /><a class="line" href={linkOf(route.dc, change)} title={change.Name}>{change.Name}</a></td>
+            <td><Mark state={change.State ?? 'unknown'} /><a class="line" href={linkOf(route.dc, change)} title={change.Name}>{change.Name}</a></td>
             <td class="second" title={`index ${change.Index}`}>{clock(change.Time)}</td>
-            <td class="second off"><span class="line">{change.Kind === 'node' ? 'node' : `instance of ${change.Service} on ${change.Node}`}</span></td>
+            <td class="second off">{change.Kind === 'node' ? 'node' : <span class="whole">instance of {change.Service} on {change.Node}</span>}</td>
             <td>{saying(change)}</td>
-            <td class="below out"><span class="line" title={detailOf(change)}>{detailOf(change)}</span></td>
+            <td class="below out"><Folded title={detailOf(change)}>{detailOf(change)}</Folded></td>
           </tr>
         ))}
       </Table>

@@ -2,29 +2,20 @@
 import { useState } from 'preact/hooks';
 import { ForceLeave, LetLead, RemoveServer, saveSnapshot } from '../actions';
 import { dcOf } from '../api';
-import { Dialog } from '../dialog';
 import { clock, count, hostPort, num, spaced } from '../format';
 import { usePageState, useRead } from '../live';
 import { Button, Command, Mark, Nothing, Section, Share, Table, Top } from '../parts';
 import { useMayRead, useMayWrite } from '../rights';
 import { to, type Route } from '../route';
-import type { Health, Member, PageOf, InstanceRow } from '../shapes';
+import type { Health, Member } from '../shapes';
 import { Shown } from '../shown';
 import { useTitle } from '../title';
-import { servedOfService } from '../words';
 import { Datacenters } from './datacenters';
 
 const statuses: Record<number, 'alive' | 'leaving' | 'left' | 'failed'> = { 1: 'alive', 2: 'leaving', 3: 'left', 4: 'failed' };
 const means = {
   alive: '', leaving: 'about to leave', left: 'removed from the catalog with its services', failed: 'the leader excludes it from DNS until it responds again',
 };
-
-function Leaving({ dc, node, onClose }: { dc: string; node: string; onClose: () => void }) {
-  const read = useRead<PageOf<InstanceRow>>('v1/ui/instances', { dc: dcOf(dc), node, stale: '1' }, { aside: true });
-  if (!read.data) return read.fault ? <Dialog title={`Cannot read the instances of ${node}`} onClose={onClose}><p>{read.fault.message}</p></Dialog> : null;
-  const lost = read.data.Rows.filter((row) => servedOfService(row) === 0).map((row) => row.Service);
-  return <ForceLeave node={node} instances={read.data.Total} lost={[...new Set(lost)]} onClose={onClose} />;
-}
 
 function Servers({ servers, known, onRemove }: { servers: Health['Servers']; known: boolean; onRemove?: (server: Health['Servers'][number]) => void }) {
   const newest = Math.max(0, ...servers.map((server) => server.LastIndex));
@@ -53,11 +44,11 @@ function Servers({ servers, known, onRemove }: { servers: Health['Servers']; kno
 }
 
 function Pool({ dc, pool, partial, onLeave }: { dc: string; pool: Member[]; partial?: boolean; onLeave?: (name: string) => void }) {
-  const away = pool.filter((member) => member.Status !== 1).slice(0, 100);
+  const away = pool.filter((member) => member.Status !== 1), [shown, setShown] = useState(100);
   if (!away.length) return <Nothing>All members{partial && ' that you may read'} are alive.</Nothing>;
-  return (
+  return <>
     <Table label="Members that are not alive" columns={['Member', 'State', 'Address', 'Effect', '']}>
-      {away.map((member) => {
+      {away.slice(0, shown).map((member) => {
         const status = statuses[member.Status] ?? 'failed';
         return (
           <tr key={member.Name}>
@@ -68,7 +59,8 @@ function Pool({ dc, pool, partial, onLeave }: { dc: string; pool: Member[]; part
         );
       })}
     </Table>
-  );
+    {away.length > shown && <p class="more"><Button class="plain" onClick={() => setShown(Infinity)}>Show {num(away.length - shown)} more</Button></p>}
+  </>;
 }
 
 function Versions({ pool }: { pool: Member[] }) {
@@ -132,7 +124,7 @@ export function Cluster({ route }: { route: Route }) {
         {local && <Section title="Versions"><Shown read={members} what="the members" empty={isEmpty}>{(pool) => <Versions pool={pool} />}</Shown></Section>}
       </div>
       {doing?.what === 'lead' && <LetLead servers={servers} onClose={() => { setDoing(null); read.again(); }} />}
-      {doing?.what === 'leave' && <Leaving dc={dc} node={doing.name} onClose={() => { setDoing(null); members.again(); }} />}
+      {doing?.what === 'leave' && <ForceLeave dc={dc} node={doing.name} server={members.data?.find((member) => member.Name === doing.name)?.Tags.role === 'consul'} onClose={() => { setDoing(null); members.again(); }} />}
       {doing?.what === 'remove' && <RemoveServer id={doing.id} name={doing.name} tolerance={tolerance} onClose={() => { setDoing(null); read.again(); }} />}
     </>
   );

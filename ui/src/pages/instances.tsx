@@ -1,8 +1,7 @@
 // The instances of a service or of a node, and one of them in full.
 import { Fragment } from 'preact';
 import { useEffect, useRef, useState } from 'preact/hooks';
-import { Deregister, Maintenance } from '../actions';
-import { agent } from '../agent';
+import { Deregister, isThisAgent, Maintenance } from '../actions';
 import { dcOf } from '../api';
 import { clock, count, hostPort } from '../format';
 import { useRead, type Read } from '../live';
@@ -35,15 +34,14 @@ export function Checks({ label, checks }: { label: string; checks: Check[] }) {
 function Controls({ dc, row, checks }: { dc: string; row: InstanceRow; checks: Check[] }) {
   const [doing, setDoing] = useState<'rest' | 'leave' | ''>(''), [may, whyNot] = useMayWrite('service', row.Service);
   const resting = checks.some((check) => check.CheckID === `_service_maintenance:${row.ID}`);
-  const own = !dcOf(dc) && row.Node === agent.Node;
   const gossip = checks.find((check) => check.CheckID === 'serfHealth');
   if (!may) return <p class="second">{whyNot}</p>;
   return (
     <div class="actions">
-      {own && <Button onClick={() => setDoing('rest')}>{resting ? 'End maintenance…' : 'Maintenance…'}</Button>}
+      {(gossip || isThisAgent(dc, row.Node)) && <Button onClick={() => setDoing('rest')}>{resting ? 'End maintenance…' : 'Maintenance…'}</Button>}
       <Button onClick={() => setDoing('leave')}>Deregister…</Button>
-      {doing === 'rest' && <Maintenance id={row.ID} name={row.ID} resting={resting} row={row} onClose={() => setDoing('')} />}
-      {doing === 'leave' && <Deregister row={row} own={own} dc={dc} member={!gossip ? 'none' : gossip.Status === 'critical' ? 'failed' : 'alive'} onClose={() => setDoing('')} />}
+      {doing === 'rest' && <Maintenance dc={dc} node={row.Node} row={row} drained={resting} onClose={() => setDoing('')} />}
+      {doing === 'leave' && <Deregister row={row} dc={dc} member={!gossip ? 'none' : gossip.Status === 'critical' ? 'failed' : 'alive'} onClose={() => setDoing('')} />}
     </div>
   );
 }
@@ -65,7 +63,7 @@ function Open({ dc, row, after }: { dc: string; row: InstanceRow; after?: string
           <div>
             <dl class="facts">
               <dt>ID</dt><dd class="mono">{row.ID}</dd>
-              <dt>Node</dt><dd>{row.Node}{!dcOf(dc) && row.Node === agent.Node && ' (this agent)'}</dd>
+              <dt>Node</dt><dd>{row.Node}{isThisAgent(dc, row.Node) && ' (this agent)'}</dd>
               <dt>Address</dt><dd class="mono">{hostPort(row.Address, row.Port)}</dd>
               {Object.entries(entry?.Service.TaggedAddresses ?? {}).map(([tag, { Address, Port }]) => <><dt>Address {tag}</dt><dd class="mono">{hostPort(Address, Port)}</dd></>)}
               {row.Tags.length > 0 && <><dt>Tags</dt><dd class="mono">{row.Tags.map((tag) => <div>{tag}</div>)}</dd></>}
@@ -89,7 +87,7 @@ function checksText(row: InstanceRow): string {
 }
 
 export function InstanceTable({ route, read, open, ofNode }: { route: Route; read: Read<Instances>; open?: string; ofNode?: boolean }) {
-  const { area, rows, offer } = useSteady(read.data?.Rows, (row) => `${row.Node}/${row.ID}`, location.search);
+  const { area, rows, offer } = useSteady(read, (row) => `${row.Node}/${row.ID}`);
   return (
     <>
       {offer}

@@ -40,13 +40,13 @@ function pageOf(names: string[], prefix: string, query: URLSearchParams): PageOf
   const folders = matching.filter((name) => name !== prefix && isFolder(name)), keys = matching.filter((name) => name === prefix || !isFolder(name));
   const found = status === 'folders' ? folders : status === 'keys' ? keys : matching;
   const Before = after ? found.indexOf(after) + 1 || found.findLastIndex((name) => name < after) + 1 : 0, Rows = found.slice(Before, Before + rowsMax);
-  return { Total: found.length, Before, Rows, Next: Before + rowsMax < found.length ? Rows.at(-1) ?? '' : '', States: { All: matching.length, Folders: folders.length, Keys: keys.length } };
+  return { Total: found.length, Before, Rows, Previous: found[Before - rowsMax - 1] ?? '', Next: Before + rowsMax < found.length ? Rows.at(-1) ?? '' : '', States: { All: matching.length, Folders: folders.length, Keys: keys.length } };
 }
 
 function Folder({ route, prefix }: { route: Route; prefix: string }) {
   const { dc } = route, read = useNames(dc, prefix);
   const page = useMemo(() => read.data && pageOf(read.data, prefix, route.query), [read.data, route]), states = page?.States;
-  const { area, rows, offer } = useSteady(page?.Rows, (name) => name, location.search);
+  const { area, rows, offer } = useSteady({ ...read, data: page }, (name) => name);
   const [writes] = useMayWrite('key', prefix), [doing, setDoing] = useState<'create' | 'delete' | ''>('');
   // A token may be able to write only to a folder that does not exist yet.
   const creates = writes || (!prefix && agent.MayWrite && !!token.get());

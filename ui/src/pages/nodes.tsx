@@ -1,17 +1,18 @@
 // Which nodes are there, do they answer, what is on them, and what do clients lose?
 import { useState } from 'preact/hooks';
-import { ForceLeave, NodeMaintenance } from '../actions';
+import { ForceLeave, Maintenance } from '../actions';
 import { agent } from '../agent';
 import { dcOf } from '../api';
-import { age, clock, count, list, millis, num } from '../format';
+import { age, clock, count, millis, num, term } from '../format';
 import { useRead, type Read } from '../live';
+import { LostNames, useLoss } from '../loss';
 import { Button, Filter, Folded, Mark, Nothing, Section, Table, Top, useSteady } from '../parts';
 import { useMayWrite } from '../rights';
 import { to, type Route } from '../route';
 import type { Check, Instances, NodeRow, PageOf, State } from '../shapes';
 import { Shown } from '../shown';
 import { useTitle } from '../title';
-import { checkText, served, servedOfService } from '../words';
+import { checkText, served } from '../words';
 import { Checks, InstanceTable, instanceStates } from './instances';
 import { isEmpty, listQuery, NoneFits } from './services';
 import { Sessions } from './sessions';
@@ -26,7 +27,7 @@ const metaOf = (row: NodeRow) => Object.entries(row.Meta).filter(([, value]) => 
 
 export function Nodes({ route }: { route: Route }) {
   const read = useRead<PageOf<NodeRow>>('v1/ui/nodes', listQuery(route), { held: true });
-  const { area, rows, offer } = useSteady(read.data?.Rows, (row) => row.Node, location.search);
+  const { area, rows, offer } = useSteady(read, (row) => row.Node);
   const states = read.data?.States;
   useTitle(states?.Failed ? `${num(states.Failed)} failed` : 'Nodes');
   return (
@@ -74,18 +75,18 @@ function NodeDetails({ route, node, read }: { route: Route; node: NodeRow; read:
   const name = node.Node, local = !dcOf(route.dc), failed = node.Member === 'failed';
   const checks = useRead<Check[]>(`v1/health/node/${encodeURIComponent(name)}`, { dc: dcOf(route.dc), stale: '1', filter: 'ServiceID == ""' }, { every: 10, after: read.index, aside: true });
   const [doing, setDoing] = useState<'leave' | 'drain' | ''>(''), [mayRemove] = useMayWrite('operator'), [mayDrain] = useMayWrite('node', name);
-  const lost = [...new Set((read.data?.Rows ?? []).filter((row) => servedOfService(row) === 0).map((row) => row.Service))];
+  const loss = useLoss(route.dc, name, undefined, read.index);
   const dnsName = `${name}.node.${local ? '' : `${route.dc}.`}${agent.Domain}`;
-  const actions = local && <>
-    {name === agent.Node && mayDrain && <Button onClick={() => setDoing('drain')}>{node.Maintenance ? 'End maintenance…' : 'Maintenance…'}</Button>}
-    {failed && mayRemove && <Button onClick={() => setDoing('leave')}>Force leave…</Button>}
+  const actions = <>
+    {node.Member === 'alive' && mayDrain && <Button onClick={() => setDoing('drain')}>{node.Maintenance ? 'End maintenance…' : 'Maintenance…'}</Button>}
+    {local && failed && mayRemove && <Button onClick={() => setDoing('leave')}>Force leave…</Button>}
   </>;
   return (
     <>
       <Top path={<a href={to(route.dc, ['nodes'])}>Nodes</a>} title={titleOf(node, read.partial)} actions={actions}>
         {failed && `No agent can reach this node by gossip, so its ${count(node.Instances, 'instance is', 'instances are')} excluded from DNS until it responds again.`}
-        {lost.length > 0 && ` Services with no ${read.partial ? 'readable ' : ''}instance in DNS: ${list(lost, lost.length, 5)}.`}
       </Top>
+      {node.Instances > 0 && <section class="close" aria-label="Affected names"><LostNames read={loss} without="this node" /></section>}
       <Section title="Instances on this node">
         <Shown read={read} what="the instances" empty={isEmpty(route)}>{(page) => <>
           <Filter route={route} read={read} hint="Instance, service, or tag:v4" states={instanceStates(page)} />
@@ -109,8 +110,8 @@ function NodeDetails({ route, node, read }: { route: Route; node: NodeRow; read:
         </Section>
       </div>
       <Sessions dc={route.dc} node={name} />
-      {doing === 'leave' && <ForceLeave node={name} instances={node.Instances} lost={lost} onClose={() => setDoing('')} />}
-      {doing === 'drain' && <NodeMaintenance drained={node.Maintenance} instances={node.Instances} onClose={() => setDoing('')} />}
+      {doing === 'leave' && <ForceLeave dc={route.dc} node={name} server={node.Server} onClose={() => setDoing('')} />}
+      {doing === 'drain' && <Maintenance dc={route.dc} node={name} drained={node.Maintenance} onClose={() => setDoing('')} />}
     </>
   );
 }
@@ -118,11 +119,11 @@ function NodeDetails({ route, node, read }: { route: Route; node: NodeRow; read:
 export function Node({ route }: { route: Route }) {
   const name = route.parts[0] ?? '';
   const read = useRead<Instances>('v1/ui/instances', { ...listQuery(route), node: name }, { held: true });
-  const about = useRead<PageOf<NodeRow>>('v1/ui/nodes', { dc: dcOf(route.dc), stale: '1', filter: `node:"${name}"`, limit: 1 }, { every: 30, after: read.index });
+  const about = useRead<PageOf<NodeRow>>('v1/ui/nodes', { dc: dcOf(route.dc), stale: '1', filter: term('node', name), limit: 1 }, { every: 30, after: read.index });
   useTitle(about.data?.Rows[0]?.Member === 'failed' ? `${name} failed` : name);
   return (
     <Shown read={about} what={`the node ${name}`} page empty={(page) => !page.Rows.length}>{({ Rows: [node] }) => node ? <NodeDetails route={route} node={node} read={read} /> : (
-      <Top path={<a href={to(route.dc, ['nodes'])}>Nodes</a>} title={`Node not found: ${name}`}><a href={to(route.dc, ['changes'], { filter: `node:${name}` })}>Changes to {name}</a></Top>
+      <Top path={<a href={to(route.dc, ['nodes'])}>Nodes</a>} title={`Node not found: ${name}`}><a href={to(route.dc, ['changes'], { filter: term('node', name) })}>Changes to {name}</a></Top>
     )}</Shown>
   );
 }

@@ -1,16 +1,15 @@
 // What does not resolve, since when, and why?
-import { useRef } from 'preact/hooks';
 import { agent, api } from '../agent';
 import { dcOf } from '../api';
 import { DnsFigures, ofAgent } from '../figures';
-import { age, clock, count, list, num } from '../format';
+import { age, clock, count, num } from '../format';
 import { usePageState, useRead, type Read } from '../live';
-import { Command, Folded, Mark, Nothing, Section, Table, Top } from '../parts';
+import { Command, Folded, Mark, Names, Nothing, Section, Table, Top } from '../parts';
 import { to, type Route } from '../route';
 import type { AgentSelf, Changes, History, Problem, Problems } from '../shapes';
 import { quote } from '../shell';
 import { Shown } from '../shown';
-import { causeOf, detailOf, gets, linkOf, saying } from '../words';
+import { Affected, causeOf, detailOf, gets, linkOf, saying, type Effect } from '../words';
 import { useTitle } from '../title';
 import { Datacenters } from './datacenters';
 import { Outlook, troublesOf, useSelf, type Trouble } from './outlook';
@@ -22,14 +21,15 @@ function linkTo(dc: string, problem: Problem): string {
 }
 
 /** For a failed server, what it means for quorum comes before the instances that it takes along. */
-function effectOf(problem: Problem, quorum: Quorum, partial?: boolean): [string, string, boolean] {
-  const [front, rest, loud] = gets(problem, partial), others = problem.Services.filter((name) => name !== 'consul');
-  const isServer = others.length < problem.Services.length || quorum.read.data?.Servers.some((server) => server.Name === problem.Name);
+function effectOf(dc: string, problem: Problem, quorum: Quorum, partial?: boolean): Effect {
+  const [front, rest, loud] = gets(dc, problem, partial), hasConsul = problem.Services.includes('consul');
+  const isServer = hasConsul || quorum.read.data?.Servers.some((server) => server.Name === problem.Name);
   if (problem.Cause?.Kind !== 'gossip' || !isServer) return [front, rest, loud];
-  const total = problem.ServicesTotal - (problem.Services.length - others.length);
-  const also = loud ? `; ${front} ${rest}` : total ? `; also affects ${list(others, total)}` : '';
-  return [quorum.verdict, quorum.reason + also, loud || quorum.atRisk];
+  const also = loud ? <>; {front} {rest}</> : problem.ServicesTotal > Number(hasConsul) && <>; also affects <Affected dc={dc} problem={problem} except="consul" /></>;
+  return [quorum.verdict, <>{quorum.reason}{also}</>, loud || quorum.atRisk];
 }
+
+const problemsMax = '1000'; // The most that the agent sends.
 
 function Wrong({ dc, problems, troubles, quorum, partial }: { dc: string; problems: Problems; troubles: Trouble[]; quorum: Quorum; partial?: boolean }) {
   const troubleRows = (state: string) => troubles.filter((trouble) => trouble.state === state).map((trouble) => (
@@ -45,19 +45,27 @@ function Wrong({ dc, problems, troubles, quorum, partial }: { dc: string; proble
       <Table label="Problems" columns={[{ name: 'Name', width: 'w-16' }, { name: 'What clients get', width: 'w-36' }, 'Cause', { name: 'Since', width: 'w-since', number: true }]}>
         {troubleRows('critical')}
         {problems.Rows.map((problem) => {
-          const [front, rest, loud] = effectOf(problem, quorum, partial);
+          const [front, rest, loud] = effectOf(dc, problem, quorum, partial);
           return (
             <tr key={`${problem.Kind} ${problem.Name}`}>
               <td><Mark state={problem.State === 'warning' && problem.Cause?.Kind === 'maintenance' && !problem.CriticalChecksTotal ? 'maintenance' : problem.State} /><a href={linkTo(dc, problem)}>{problem.Name}</a> <span class="quiet">{problem.Kind}</span></td>
               <td class="below"><span class={loud ? 'bad' : ''}>{front}</span>{rest && <span class="second">, {rest}</span>}</td>
-              <td class="below out"><Folded lines={3} title={causeOf(problem)}>{causeOf(problem)}</Folded></td>
+              <td class="below out">
+                <Folded lines={3} title={causeOf(problem)}>{causeOf(problem)}</Folded>
+                {problem.CriticalChecksTotal > 0 && <>{problem.Cause?.Kind !== 'maintenance' && 'also '}critical: <Names names={problem.CriticalChecks} total={problem.CriticalChecksTotal} rest={to(dc, ['nodes', problem.Name], { status: 'left-out' })} /></>}
+              </td>
               <td class="n second" title={problem.Since ? clock(problem.Since) : undefined}>{age(problem.Since)}</td>
             </tr>
           );
         })}
         {troubleRows('warning')}
       </Table>
-      {problems.Total > problems.Rows.length && <p class="more">{num(problems.Total - problems.Rows.length)} more: see <a href={to(dc, ['services'])}>Services</a> and <a href={to(dc, ['nodes'])}>Nodes</a></p>}
+      {problems.Total > problems.Rows.length && (
+        <p class="more">
+          {num(problems.Total - problems.Rows.length)} more: {problems.Rows.length < Number(problemsMax) && <><a href={to(dc, ['overview'], { limit: problemsMax })}>show them</a>, or </>}
+          see <a href={to(dc, ['services'])}>Services</a> and <a href={to(dc, ['nodes'])}>Nodes</a>
+        </p>
+      )}
     </>
   );
 }
@@ -83,13 +91,13 @@ function LastChanges({ dc, after }: { dc: string; after?: string }) {
   const read = useRead<Changes>('v1/ui/changes', { dc: dcOf(dc), limit: 6, stale: '1' }, { every: 10, after, aside: true });
   return (
     <Section title="Recent changes" right={<a href={to(dc, ['changes'])}>All changes</a>}>
-      <Shown read={read} what="the changes">{(changes) => changes.Rows.length === 0 ? <Nothing>None since {clock(changes.KeptSince)}, when this agent started.</Nothing> : (
+      <Shown read={read} what="the changes">{(changes) => changes.Rows.length === 0 ? <Nothing>None since {clock(changes.KeptSince)}.</Nothing> : (
         <Table label="Recent changes" columns={[{ name: 'Name', width: 'w-28' }, { name: 'Time', width: 'w-time' }, 'Change']}>
           {changes.Rows.map((change) => (
             <tr key={`${change.Time} ${change.Node} ${change.Name} ${change.Change}`}>
               <td><a class="line" href={linkOf(dc, change)} title={change.Name}>{change.Name}</a></td>
               <td class="second">{clock(change.Time).slice(-8)}</td>
-              <td class="below"><span class="line">{saying(change)}{detailOf(change) && <span class="second">: {detailOf(change)}</span>}</span></td>
+              <td class="below"><Folded title={detailOf(change)}>{saying(change)}{detailOf(change) && <span class="second">: {detailOf(change)}</span>}</Folded></td>
             </tr>
           ))}
         </Table>
@@ -103,7 +111,7 @@ function headline(problems: Problems, partial?: boolean): string {
   const verb = partial ? 'may' : missing === 1 ? 'does' : 'do';
   if (missing) return `${num(missing)} of ${count(services, readable)} ${verb} not resolve`;
   if (problems.Rows.some((row) => row.Kind === 'recursor' && row.State === 'critical')) return 'External names do not resolve';
-  if (problems.Rows.some((row) => row.NotResolvingTotal)) return `Some tags ${partial ? 'may' : 'do'} not resolve`;
+  if (problems.Rows.some((row) => row.NotResolving.length)) return `Some names ${partial ? 'may' : 'do'} not resolve`;
   if (problems.Services.Elsewhere) return `${count(problems.Services.Elsewhere, `${readable} depends`, `${readable}s depend`)} on other datacenters`;
   const named = services - (problems.Services.ApiOnly ?? 0), which = named < services ? ' with a DNS name' : '';
   if (!named && which) return `No ${readable} has a DNS name`;
@@ -137,20 +145,19 @@ function Summary({ dc, read, problems, self, withSteps }: { dc: string; read: Re
 
 export function Overview({ route }: { route: Route }) {
   const { dc } = route;
-  const read = useRead<Problems>('v1/ui/problems', { dc: dcOf(dc), stale: '1' }, { held: true });
+  const read = useRead<Problems>('v1/ui/problems', { dc: dcOf(dc), stale: '1', limit: route.query.get('limit') ?? '' }, { held: true });
   const self = useSelf(dc), troubles = troublesOf(self.data);
   const missing = read.data?.Services.NotInDns ?? 0, critical = (read.data?.Critical ?? 0) + troubles.filter((trouble) => trouble.state === 'critical').length;
   useTitle(missing ? `${num(missing)} ${read.partial ? 'may' : missing === 1 ? 'does' : 'do'} not resolve` : critical ? count(critical, 'critical problem') : 'Overview');
   // A new agent has one service, `consul`.
   const isNew = (problems: Problems) => problems.Instances <= 1 && problems.Nodes <= 1 && !problems.Total && !troubles.length && !read.partial && read.state !== 'stale' && !dcOf(dc);
-  // The first step changes the page, and the reader still needs the others.
-  const wasNew = useRef(false);
-  wasNew.current ||= !!read.data?.Services.Total && isNew(read.data);
+  // The first step adds a service, and the reader still needs the other steps.
+  const isAtFirstSteps = (problems: Problems) => problems.Instances === 2 && problems.Nodes === 1 && !read.partial && !dcOf(dc);
   return (
     <Shown read={read} what="the catalog" page empty={(problems) => !problems.Services.Total}>
       {(problems) => isNew(problems)
         ? <><Top title="Register your first service">The agent is running and serving DNS on port {agent.DnsPort}. Nothing is registered yet.</Top><FirstSteps /></>
-        : <Summary dc={dc} read={read} problems={problems} self={self} withSteps={wasNew.current && problems.Instances <= 2 && !dcOf(dc)} />}
+        : <Summary dc={dc} read={read} problems={problems} self={self} withSteps={isAtFirstSteps(problems)} />}
     </Shown>
   );
 }

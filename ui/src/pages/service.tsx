@@ -1,10 +1,10 @@
 // What does DNS answer for it now? Which instances are left out, and why?
-import { useEffect, useState } from 'preact/hooks';
+import { useEffect, useRef, useState } from 'preact/hooks';
 import { agent, api } from '../agent';
 import { dcOf } from '../api';
-import { age, count, num } from '../format';
+import { age, count, num, term } from '../format';
 import { useRead, type Read } from '../live';
-import { Filter, Mark, Section, Table, Top } from '../parts';
+import { Button, Filter, Mark, Names, Section, Table, Top } from '../parts';
 import { go, to, type Route } from '../route';
 import type { Explained, Group, Instances, Steering } from '../shapes';
 import { Shown } from '../shown';
@@ -14,11 +14,9 @@ import { InstanceTable, instanceStates } from './instances';
 import { listQuery, NoneFits } from './services';
 import { steeredState, Targets } from './targets';
 
-const shownReply = 8;
-
 /** The records of a reply in dig's manner, and the steps that say most. */
 function Answer({ route, name, tags, after }: { route: Route; name: string; tags: string[]; after?: string }) {
-  const [tag, setTag] = useState(''), [type, setType] = useState('A');
+  const [tag, setTag] = useState(''), [type, setType] = useState('A'), [shownReply, setShownReply] = useState(8);
   const asked = nameOf(name, route.dc, tag);
   const read = useRead<Explained>('v1/dns/explain', { name: asked, type }, { after, every: 10, aside: true });
   const explained = read.data;
@@ -39,7 +37,7 @@ function Answer({ route, name, tags, after }: { route: Route; name: string; tags
         <div class="right"><a href={to(route.dc, ['ask'], { name: asked, type })}>Query options</a></div>
       </div>
       <Shown read={read} what="the DNS answer">{() => <div class="answer">
-        <pre class={`reply${bad ? ' bad' : ''}`}>{records.length ? records.slice(0, shownReply).join('\n') : bad ? explained.Rcode : 'no records of this type'}{records.length > shownReply && <span class="quiet">{`\nand ${records.length - shownReply} more`}</span>}</pre>
+        <pre class={`reply${bad ? ' bad' : ''}`}>{records.length ? records.slice(0, shownReply).join('\n') : bad ? explained.Rcode : 'no records of this type'}{records.length > shownReply && <>{'\nand '}<Button class="plain" onClick={() => setShownReply(Infinity)}>{records.length - shownReply} more</Button></>}</pre>
         <dl class="facts">
           {left.length > 0 && <><dt>excluded</dt><dd>{count(left.length, 'instance')}; see below</dd></>}
           {explained?.Steps.filter((step) => topics.includes(step.Topic)).map((step) => <><dt>{step.Topic}</dt><dd>{step.Text}</dd></>)}
@@ -49,9 +47,10 @@ function Answer({ route, name, tags, after }: { route: Route; name: string; tags
   );
 }
 
-function Groups({ route, name }: { route: Route; name: string }) {
+function Groups({ route, name, excluded }: { route: Route; name: string; excluded: number }) {
   const read = useRead<Group[]>('v1/ui/instances', { dc: dcOf(route.dc), service: name, group: 'output', stale: '1' }, { every: 10, aside: true });
   if (!read.data?.length) return null;
+  const others = read.data.reduce((rest, group) => rest - group.Count, excluded);
   return (
     <Section title="Why instances are excluded" note="outputs that differ only in numbers and addresses are grouped">
       <Table label="Why instances are excluded" columns={['Output', { name: 'Instances', number: true }, 'Distinguishing attributes']}>
@@ -60,15 +59,16 @@ function Groups({ route, name }: { route: Route; name: string }) {
           const word = group.Output.split('…').sort((a, b) => b.length - a.length)[0]?.trim() ?? '';
           return (
             <tr key={group.Output}>
-              <td class="out"><Mark state="critical" /><a class="light" href={to(route.dc, ['services', name], { filter: word ? `output:"${word.replaceAll('"', '')}"` : '' })}>{group.Output || 'no output'}</a></td>
+              <td class="out"><Mark state="critical" /><a class="light" href={to(route.dc, ['services', name], { filter: word ? term('output', word) : '' })}>{group.Output || 'no output'}</a></td>
               <td class="n">{num(group.Count)}</td>
               <td class="below">{group.Shared.length ? group.Shared.map((shared) => (
-                <span class="shared"><a href={to(route.dc, ['services', name], { filter: shared.Key === 'tag' ? `tag:${shared.Value}` : `meta.${shared.Key}:${shared.Value}` })}>{shared.Key} {shared.Value}</a> <span class="quiet">{num(shared.Count)} of {num(group.Count)}</span></span>
+                <span class="shared"><a href={to(route.dc, ['services', name], { filter: term(shared.Key === 'tag' ? 'tag' : `meta.${shared.Key}`, shared.Value) })}>{shared.Key} {shared.Value}</a> <span class="quiet">{num(shared.Count)} of {num(group.Count)}</span></span>
               )) : <span class="quiet">none</span>}</td>
             </tr>
           );
         })}
       </Table>
+      {others > 0 && <p class="more">{num(others)} more for other reasons: see <a href={to(route.dc, ['services', name], { status: 'left-out' })}>all excluded instances</a></p>}
     </Section>
   );
 }
@@ -80,7 +80,7 @@ function Missing({ route, name }: { route: Route; name: string }) {
       <Top path={<a href={to(route.dc, ['services'])}>Services</a>} title={`Service not found: ${name}`}>DNS answers <span class="mono">{nameOf(name, route.dc)}</span> with NXDOMAIN.</Top>
       <section><dl class="facts">
         <dt>Similar names</dt><dd><Shown read={near} what="the services">{({ Services: all }) => all.length ? all.map((service, i) => <>{i > 0 && ', '}<a href={to(route.dc, ['services', service.Name])}>{service.Name}</a></>) : 'none'}</Shown></dd>
-        <dt>History</dt><dd><a href={to(route.dc, ['changes'], { filter: `service:${name}` })}>Changes to {name}</a></dd>
+        <dt>History</dt><dd><a href={to(route.dc, ['changes'], { filter: term('service', name) })}>Changes to {name}</a></dd>
       </dl></section>
     </>
   );
@@ -103,11 +103,15 @@ function ServiceDetails({ route, read, page, steering }: { route: Route; read: R
   const [name = '', , node, id] = route.parts;
   const open = node && id ? `${node}/${id}` : undefined;
   const all = page.Registered ?? 0, inDns = served(page), left = all - inDns, rests = page.States.Maintenance ?? 0;
-  // An instance that is not on this page of the list is found by its name.
-  const listed = !open || page.Rows.some((row) => `${row.Node}/${row.ID}` === open);
+  const listed = page.Rows.some((row) => `${row.Node}/${row.ID}` === open), wasListed = useRef(''), loading = read.state === 'loading';
   useEffect(() => {
-    if (!listed && !route.query.get('filter') && id && node) go(to(route.dc, ['services', name, 'instances', node, id], { filter: `node:${node} ${id}` }), true);
-  }, [listed]);
+    if (!open || !node || !id || loading) return;
+    if (listed) wasListed.current = open;
+    // A link to an instance on a later page finds it by a filter. Otherwise, the user has moved on or the instance is gone.
+    else if (wasListed.current !== open && !location.search) go(to(route.dc, ['services', ...route.parts], { filter: `${term('node', node)} ${term('', id)}` }), true);
+    else go(to(route.dc, ['services', name]) + location.search, true);
+  }, [open, listed, loading]);
+  const lostTags = page.NotResolving?.filter((lost) => lost.length > name.length) ?? [];
   const newest = page.Rows.filter((row) => !isServed(row) && row.Since).map((row) => row.Since ?? '').sort().at(-1);
   const dashboard = agent.Dashboard.replaceAll('{{Service.Name}}', encodeURIComponent(name)).replaceAll('{{Datacenter}}', encodeURIComponent(route.dc));
   const instance = read.partial ? 'readable instance' : 'instance';
@@ -118,10 +122,11 @@ function ServiceDetails({ route, read, page, steering }: { route: Route; read: R
       <Top path={<a href={to(route.dc, ['services'])}>Services</a>} title={`${name}: ${state}`} actions={dashboard && <a class="button" href={new URL(dashboard, api).href} rel="noreferrer">Dashboard</a>}>
         {apiOnly && `${whyApiOnly(name)}, so clients find this service through the API only. `}
         {page.Steered && steering.data && `Its name is ${steeredState(steering.data)}. `}
-        {left > 0 && !route.query.get('filter') && `${count(left, 'instance is', 'instances are')} excluded${rests ? `, ${num(rests)} for maintenance` : ''}${newest ? `. The last change was ${age(newest)} ago` : ''}.`}
+        {left > 0 && !route.query.get('filter') && `${count(left, 'instance is', 'instances are')} excluded${rests ? `, ${num(rests)} for maintenance` : ''}${newest ? `. The last change was ${age(newest)} ago` : ''}. `}
+        {lostTags.length > 0 && <><strong class="bad">{read.partial ? 'No readable instance in DNS' : 'Not resolving now'}:</strong> <Names names={lostTags} shown={12} /></>}
       </Top>
       {(page.Steered || !!steering.data?.Subsets.length) && <Targets read={steering} />}
-      {left >= 10 && <Groups route={route} name={name} />}
+      {left >= 10 && <Groups route={route} name={name} excluded={left} />}
       {!apiOnly && <Answer route={route} name={name} tags={page.ServiceTags ?? []} after={read.index} />}
       <Section title="Instances">
         <Filter route={route} read={read} hint="Instance, node, address, or tag:v4" states={instanceStates(page)} />

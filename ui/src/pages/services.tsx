@@ -19,7 +19,7 @@ export const isEmpty = (route: Route) => (page: PageOf<unknown>) => !page.States
 
 export function Services({ route }: { route: Route }) {
   const read = useRead<PageOf<ServiceRow>>('v1/ui/services', listQuery(route), { held: true });
-  const { area, rows, offer } = useSteady(read.data?.Rows, (row) => row.Name, location.search);
+  const { area, rows, offer } = useSteady(read, (row) => row.Name);
   const states = read.data?.States;
   const missing = states?.NotInDns ?? 0;
   useTitle(missing && !route.query.get('filter') ? `${num(missing)} not in DNS` : 'Services');
