@@ -17,11 +17,10 @@ std::optional<Response> RefuseLargeBody(std::string_view path, size_t body_bytes
                                ? options.value_bytes_max
                                : std::max(options.value_bytes_max, options.transaction_bytes_max);
   if (body_bytes <= bytes_max) return std::nullopt;
-  return TextResponse(
-      413,
-      absl::StrFormat("Request body(%d bytes) too large, max size: %d bytes. See "
-                      "https://developer.hashicorp.com/consul/docs/agent/config/config-files#%s",
-                      body_bytes, bytes_max, is_value ? "kv_max_value_size" : "txn_max_req_len"));
+  return TextResponse(413, absl::StrFormat("Request body(%d bytes) too large, max size: %d bytes. "
+                                           "The limit is set by limits.%s.",
+                                           body_bytes, bytes_max,
+                                           is_value ? "kv_max_value_size" : "txn_max_req_len"));
 }
 
 }  // namespace pharos::http

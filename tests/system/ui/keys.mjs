@@ -86,7 +86,7 @@ await test('saving keeps binary values, line endings and 64-bit flags', async ()
   await click('Edit…');
   await dialog.getByLabel('upload').setInputFiles({ name: 'large', mimeType: 'text/html', buffer: Buffer.alloc(600_000) });
   await click('Save key');
-  await dialog.getByText(/too large, max size: 524288/).waitFor();
+  await dialog.getByText('too large, max size: 524288 bytes. The limit is set by limits.kv_max_value_size.').waitFor();
   await click('Remove file');
   await dialog.getByLabel('upload').setInputFiles({ name: 'small', mimeType: 'text/html', buffer });
   await confirm('Save key');
