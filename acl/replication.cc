@@ -29,17 +29,6 @@ v1::Token Comparable(v1::Token token) {
   return WithoutSecret(std::move(token));
 }
 
-// Links to what is gone give nothing, and nobody may make them anew.
-void DropDeadLinks(const State& state, v1::Grants& grants) {
-  const auto drop = [](auto& links, auto is_there) {
-    links.erase(std::remove_if(links.begin(), links.end(),
-                               [&](const std::string& id) { return !is_there(id); }),
-                links.end());
-  };
-  drop(*grants.mutable_policies(), [&](const auto& id) { return state.FindPolicy(id) != nullptr; });
-  drop(*grants.mutable_roles(), [&](const auto& id) { return state.FindRole(id) != nullptr; });
-}
-
 // Those that are there before anybody has made them.
 bool IsBuiltin(const std::string& id) { return id.starts_with(kReservedIds); }
 
@@ -49,6 +38,16 @@ auto* DefinitionOf(const Records* record) {
 }
 
 }  // namespace
+
+void DropDeadLinks(const State& state, v1::Grants& grants) {
+  const auto drop = [](auto& links, auto is_there) {
+    links.erase(std::remove_if(links.begin(), links.end(),
+                               [&](const std::string& id) { return !is_there(id); }),
+                links.end());
+  };
+  drop(*grants.mutable_policies(), [&](const auto& id) { return state.FindPolicy(id) != nullptr; });
+  drop(*grants.mutable_roles(), [&](const auto& id) { return state.FindRole(id) != nullptr; });
+}
 
 catalog::v1::ImageChunk CopyOf(const State& primary) {
   catalog::v1::ImageChunk copy;

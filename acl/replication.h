@@ -10,6 +10,9 @@
 
 namespace pharos::acl {
 
+// Removes the links to policies and roles that have been deleted. A copy does not have them.
+void DropDeadLinks(const State& state, v1::Grants& grants);
+
 // All that counts in other datacenters, too: tokens without their secrets, by whose digests they
 // are known all the same, and none that is local.
 catalog::v1::ImageChunk CopyOf(const State& primary);

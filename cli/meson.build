@@ -1,4 +1,5 @@
 cli_lib = static_library('cli',
+  'client/acl_update.cc',
   'client/act_as_user.cc',
   'client/agent_faults.cc',
   'client/agent_flags.cc',

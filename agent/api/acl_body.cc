@@ -3,13 +3,16 @@
 #include <algorithm>
 #include <nlohmann/json.hpp>
 #include <set>
+#include <utility>
 #include <vector>
 
 #include "absl/strings/ascii.h"
 #include "absl/strings/escaping.h"
 #include "absl/strings/str_cat.h"
 #include "absl/strings/str_format.h"
+#include "acl/check_and_set.h"
 #include "acl/login/binding_rules.h"
+#include "acl/replication.h"
 #include "base/go_duration.h"
 #include "base/json_body.h"
 #include "base/status_macros.h"
@@ -112,7 +115,8 @@ void ReadGrants(ObjectReader& reader, const char* what, acl::v1::Grants& grants)
         return ReadTemplatedPolicy(value, *grants.add_templated_policies());
       });
   // What reads return, and who has read sends back.
-  for (const char* unused : {"Hash", "CreateIndex", "ModifyIndex", "Namespace", "Partition"}) {
+  for (const char* unused :
+       {"Hash", "CreateIndex", "ModifyIndex", kCheckAndSet, "Namespace", "Partition"}) {
     reader.Ignore(unused);
   }
 }
@@ -258,10 +262,31 @@ void WriteGrants(const acl::State& state, const acl::v1::Grants& grants, JsonWri
   });
 }
 
-// Tells one content from another; without secrets, which a digest would help to guess.
+// The content that a hash covers is the same in every datacenter. It has no secrets, which a digest
+// would help to guess.
+std::string ContentOf(const acl::State&, const acl::v1::Policy& policy) {
+  return policy.SerializeAsString();
+}
+
+std::string ContentOf(const acl::State& state, acl::v1::Role role) {
+  acl::DropDeadLinks(state, *role.mutable_grants());
+  return role.SerializeAsString();
+}
+
+std::string ContentOf(const acl::State& state, const acl::v1::Token& token) {
+  acl::v1::Grants grants = token.grants();
+  acl::DropDeadLinks(state, grants);
+  return token.description() + grants.SerializeAsString();
+}
+
 template <typename Record>
-void WriteEnd(const Record& record, const std::string& content, JsonWriter& json) {
-  json.Field("Hash", absl::Base64Escape(acl::DigestOf(content)));
+std::string HashOf(const acl::State& state, const Record& record) {
+  return absl::Base64Escape(acl::DigestOf(ContentOf(state, record.definition)));
+}
+
+template <typename Record>
+void WriteEnd(const acl::State& state, const Record& record, JsonWriter& json) {
+  json.Field("Hash", HashOf(state, record));
   json.UintField("CreateIndex", record.create_index);
   json.UintField("ModifyIndex", record.modify_index);
 }
@@ -282,7 +307,7 @@ void WriteTokenMembers(const acl::State& state, const acl::TokenRecord& token, S
     json.Field("ExpirationTime", ExpiryText(definition));
   }
   json.Field("CreateTime", time(definition.created_unix_ms()));
-  WriteEnd(token, definition.description() + definition.grants().SerializeAsString(), json);
+  WriteEnd(state, token, json);
 }
 
 }  // namespace
@@ -305,7 +330,8 @@ absl::StatusOr<acl::v1::Policy> ParsePolicyBody(const std::string& body,
       .String("Description", *policy.mutable_description())
       .String("Rules", *policy.mutable_text())
       .Strings("Datacenters", datacenters);
-  for (const char* unused : {"Hash", "CreateIndex", "ModifyIndex", "Namespace", "Partition"}) {
+  for (const char* unused :
+       {"Hash", "CreateIndex", "ModifyIndex", kCheckAndSet, "Namespace", "Partition"}) {
     reader.Ignore(unused);
   }
   if (const absl::Status read = reader.Finish(); !read.ok()) return Undecodable("Policy", read);
@@ -384,7 +410,39 @@ absl::StatusOr<acl::v1::Token> ParseBootstrapBody(const std::string& body) {
   return token;
 }
 
-void WritePolicy(const acl::PolicyRecord& policy, Detail detail, JsonWriter& json) {
+absl::StatusOr<std::optional<AclVersion>> ParseExpectedVersion(const std::string& body,
+                                                               const acl::v1::Change& change) {
+  const bool has_hash = change.has_set_policy() || change.has_set_role() || change.has_set_token();
+  if (body.empty() || !(has_hash || change.has_set_auth_method() || change.has_set_binding_rule()))
+    return std::nullopt;
+  ASSIGN_OR_RETURN(const json value, ParseJsonBody(body));
+  ObjectReader reader(value, "ACLVersion");
+  bool checks = false;
+  RETURN_IF_ERROR(reader.IgnoreOthers().Bool(kCheckAndSet, checks).Finish());
+  if (!checks) return std::nullopt;
+  AclVersion version;
+  has_hash ? reader.String("Hash", version.hash) : reader.Int("ModifyIndex", version.modify_index);
+  RETURN_IF_ERROR(reader.Finish());
+  if (!version.hash.empty() || version.modify_index > 0) return version;
+  return absl::InvalidArgumentError(
+      absl::StrFormat("Bad request: %s needs the %s of the object as it was read", kCheckAndSet,
+                      has_hash ? "Hash" : "ModifyIndex"));
+}
+
+bool ReplacesVersion(const acl::State& state, const acl::v1::Change& change,
+                     const AclVersion& version) {
+  const auto has_hash = [&](const auto* record) {
+    return record != nullptr && HashOf(state, *record) == version.hash;
+  };
+  if (change.has_set_policy()) return has_hash(state.FindPolicy(change.set_policy().policy().id()));
+  if (change.has_set_role()) return has_hash(state.FindRole(change.set_role().role().id()));
+  if (change.has_set_token())
+    return has_hash(state.FindToken(change.set_token().token().accessor_id()));
+  return std::cmp_equal(acl::ModifyIndexBefore(state, change), version.modify_index);
+}
+
+void WritePolicy(const acl::State& state, const acl::PolicyRecord& policy, Detail detail,
+                 JsonWriter& json) {
   const acl::v1::Policy& definition = policy.definition;
   json.BeginObject();
   json.Field("ID", definition.id());
@@ -392,7 +450,7 @@ void WritePolicy(const acl::PolicyRecord& policy, Detail detail, JsonWriter& jso
   json.Field("Description", definition.description());
   if (detail == Detail::kAll) json.Field("Rules", definition.text());
   WriteTexts("Datacenters", definition.datacenters(), json);
-  WriteEnd(policy, definition.SerializeAsString(), json);
+  WriteEnd(state, policy, json);
   json.EndObject();
 }
 
@@ -403,7 +461,7 @@ void WriteRole(const acl::State& state, const acl::RoleRecord& role, JsonWriter&
   json.Field("Name", definition.name());
   json.Field("Description", definition.description());
   WriteGrants(state, definition.grants(), json);
-  WriteEnd(role, definition.SerializeAsString(), json);
+  WriteEnd(state, role, json);
   json.EndObject();
 }
 
@@ -430,7 +488,7 @@ void WriteExpandedToken(const acl::State& state, const acl::TokenRecord& token, 
   json.EndArray();
   json.BeginArray("ExpandedPolicies");
   for (const std::string& id : policies) {
-    if (const auto* policy = state.FindPolicy(id)) WritePolicy(*policy, Detail::kAll, json);
+    if (const auto* policy = state.FindPolicy(id)) WritePolicy(state, *policy, Detail::kAll, json);
   }
   json.EndArray();
   json.EndObject();

@@ -6,6 +6,7 @@
 
 #include "absl/strings/ascii.h"
 #include "absl/strings/str_format.h"
+#include "acl/check_and_set.h"
 #include "acl/names.h"
 #include "agent/api/acl_body.h"
 #include "http/api/forward.h"
@@ -53,6 +54,29 @@ void AnswerFromAclState(http::Api& api, const AclRouter::Shared& exchange,
       });
 }
 
+catalog::v1::Command CommandOf(acl::v1::Change change) {
+  catalog::v1::Command command;
+  *command.mutable_acl() = std::move(change);
+  return command;
+}
+
+// With `cas`, the leader refuses the command if the record changes after it was compared here.
+absl::StatusOr<catalog::v1::Command> CheckedCommandOf(const acl::State& state,
+                                                      acl::v1::Change change,
+                                                      const std::optional<AclVersion>& expected) {
+  acl::UseStoredNames(state, change);
+  catalog::v1::Command command = CommandOf(std::move(change));
+  if (!expected) return command;
+  if (!ReplacesVersion(state, command.acl(), *expected)) return acl::ChangedSinceRead();
+  command.set_cas(acl::ModifyIndexBefore(state, command.acl()));
+  return command;
+}
+
+http::Response ChangeErrorResponse(const absl::Status& error) {
+  return absl::IsAborted(error) ? http::TextResponse(409, std::string(error.message()))
+                                : http::ProposalErrorResponse(error);
+}
+
 }  // namespace
 
 void AclRouter::Add(http::Method method, const char* path, http::Right right, Handler handle) {
@@ -85,38 +109,41 @@ void AclRouter::Read(const char* path, http::Right right, Write write) {
 
 void AclRouter::Propose(const Shared& exchange, acl::v1::Change change, std::string argument,
                         Write write) {
-  if (!acl::HasNamesToLookUp(change)) {
-    return ProposeBy(exchange->access()->author(), exchange, std::move(change), std::move(argument),
-                     std::move(write));
+  const absl::StatusOr<std::optional<AclVersion>> expected =
+      ParseExpectedVersion(exchange->request().body, change);
+  if (!expected.ok()) return exchange->Respond(http::ErrorResponse(expected.status()));
+  if (!expected->has_value() && !acl::HasNamesToLookUp(change)) {
+    return ProposeBy(exchange->access()->author(), exchange, CommandOf(std::move(change)),
+                     std::move(argument), std::move(write));
   }
-  // A follower must first have what was just created through another server.
-  api_.WhenReadable(
-      exchange, http::ReadOptions(), {},
-      [this, exchange, change = std::move(change), argument = std::move(argument),
-       write = std::move(write)]() mutable {
-        acl::UseStoredNames(
-            Published<registry::Snapshot>::ReadGuard(api_.context().catalog.published())->acl(),
-            change);
-        ProposeBy(exchange->access()->author(), exchange, std::move(change), std::move(argument),
-                  std::move(write));
-      });
+  // A follower must first have what was just written through another server.
+  api_.WhenReadable(exchange, http::ReadOptions(), {},
+                    [this, exchange, expected = *expected, change = std::move(change),
+                     argument = std::move(argument), write = std::move(write)]() mutable {
+                      absl::StatusOr<catalog::v1::Command> command = CheckedCommandOf(
+                          AclCatalog::ReadGuard(api_.context().catalog.published())->acl(),
+                          std::move(change), expected);
+                      if (!command.ok())
+                        return exchange->Respond(ChangeErrorResponse(command.status()));
+                      ProposeBy(exchange->access()->author(), exchange, *std::move(command),
+                                std::move(argument), std::move(write));
+                    });
 }
 
 void AclRouter::ProposeUnchecked(const Shared& exchange, acl::v1::Change change,
                                  std::string argument, Write write) {
-  ProposeBy(std::nullopt, exchange, std::move(change), std::move(argument), std::move(write));
+  ProposeBy(std::nullopt, exchange, CommandOf(std::move(change)), std::move(argument),
+            std::move(write));
 }
 
 void AclRouter::ProposeBy(cluster::CatalogAccess::Author author, const Shared& exchange,
-                          acl::v1::Change change, std::string argument, Write write) {
-  catalog::v1::Command command;
-  *command.mutable_acl() = std::move(change);
+                          catalog::v1::Command command, std::string argument, Write write) {
   api_.context().catalog.Propose(
       std::move(command), std::move(author),
       [&api = api_, mailbox = api_.mailbox(), exchange, argument = std::move(argument),
        write = std::move(write)](const absl::StatusOr<uint64_t>& outcome) {
         LoopMailbox::Post(mailbox, [&api, exchange, argument, write, status = outcome.status()] {
-          if (!status.ok()) return exchange->Respond(http::ProposalErrorResponse(status));
+          if (!status.ok()) return exchange->Respond(ChangeErrorResponse(status));
           AnswerFromAclState(api, exchange, write, argument);
         });
       });

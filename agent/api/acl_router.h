@@ -25,7 +25,8 @@ class AclRouter {
   // A read of the state, as new as the leader has it.
   void Read(const char* path, http::Right right, Write write);
 
-  // Proposes the change, and answers with what `write` makes of the state that has it.
+  // Proposes the change, and answers with what `write` makes of the state that has it. Answers
+  // 409 if the request's body has kCheckAndSet (acl_body.h), and the record has another version.
   void Propose(const Shared& exchange, acl::v1::Change change, std::string argument, Write write);
   // The same for a change that needs no permission of the request's token.
   void ProposeUnchecked(const Shared& exchange, acl::v1::Change change, std::string argument,
@@ -35,7 +36,7 @@ class AclRouter {
   // False: it is to be made here.
   bool SendToPrimary(const Shared& exchange);
   void ProposeBy(cluster::CatalogAccess::Author author, const Shared& exchange,
-                 acl::v1::Change change, std::string argument, Write write);
+                 catalog::v1::Command command, std::string argument, Write write);
 
   http::Api& api_;
   const AgentApi& agent_;

@@ -53,16 +53,17 @@ Secret SecretFor(const http::Access& access) {
 
 // Policies -------------------------------------------------------------------------------------
 
-absl::Status WriteOnePolicy(const acl::PolicyRecord* policy, JsonWriter& json) {
+absl::Status WriteOnePolicy(const acl::State& state, const acl::PolicyRecord* policy,
+                            JsonWriter& json) {
   if (policy == nullptr) return NotFound();
-  WritePolicy(*policy, Detail::kAll, json);
+  WritePolicy(state, *policy, Detail::kAll, json);
   return absl::OkStatus();
 }
 
 absl::Status WritePolicyById(const acl::State& state, const Exchange&, const std::string& id,
                              JsonWriter& json) {
   RETURN_IF_ERROR(CheckId(id));
-  return WriteOnePolicy(state.FindPolicy(absl::AsciiStrToLower(id)), json);
+  return WriteOnePolicy(state, state.FindPolicy(absl::AsciiStrToLower(id)), json);
 }
 
 void SetPolicy(http::Api& api, Routes& routes, const Shared& exchange,
@@ -93,7 +94,7 @@ void AddPolicyRoutes(http::Api& api, const std::shared_ptr<Routes>& routes) {
                [](const acl::State& state, const Exchange&, const std::string&, JsonWriter& json) {
                  json.BeginArray();
                  for (const acl::PolicyRecord* policy : state.Policies()) {
-                   WritePolicy(*policy, Detail::kListed, json);
+                   WritePolicy(state, *policy, Detail::kListed, json);
                  }
                  json.EndArray();
                  return absl::OkStatus();
@@ -104,7 +105,7 @@ void AddPolicyRoutes(http::Api& api, const std::shared_ptr<Routes>& routes) {
       [](const acl::State& state, const Exchange&, const std::string& name, JsonWriter& json) {
         // Consul's Go client escapes a slash in the name twice.
         const std::string plain = http::PercentDecode(name, false).value_or(name);
-        return WriteOnePolicy(acl::FindPolicyInAnyCase(state, plain), json);
+        return WriteOnePolicy(state, acl::FindPolicyInAnyCase(state, plain), json);
       });
   routes->Change(Method::kPut, "/v1/acl/policy", http::kWriteAcl,
                  [&api, routes](const Shared& exchange, const std::string&) {

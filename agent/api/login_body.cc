@@ -16,7 +16,7 @@ namespace {
 constexpr size_t kLoginMetaBytesMax = size_t{8} << 10;  // Every agent has the description.
 
 absl::Status FinishLoginObject(ObjectReader& reader) {
-  for (const char* unused : {"CreateIndex", "ModifyIndex", "Namespace", "Partition"})
+  for (const char* unused : {"CreateIndex", "ModifyIndex", kCheckAndSet, "Namespace", "Partition"})
     reader.Ignore(unused);
   return reader.Finish();
 }

@@ -13,6 +13,7 @@
 #include "absl/strings/str_split.h"
 #include "base/status_macros.h"
 #include "base/text_file.h"
+#include "cli/client/acl_update.h"
 #include "cli/client/api_command.h"
 #include "registry/acl_state.h"
 
@@ -388,22 +389,32 @@ void KeepLinks(const AclKind& kind, const ParsedFlags& parsed, const json& befor
   }
 }
 
-// Members that no option names stay as they are.
+// Members that no option names stay as they are, unless -no-merge discards them.
+absl::StatusOr<json> SaveUpdate(const ApiClient& client, const AclKind& kind,
+                                const ParsedFlags& parsed) {
+  ASSIGN_OR_RETURN(const std::string id, FindId(client, kind, parsed));
+  const std::string path = PathOf(kind, id);
+  json given = json::object();
+  RETURN_IF_ERROR(AddMembers(client, kind, parsed, given));
+  if (parsed.Has("no-merge")) {
+    ASSIGN_OR_RETURN(const json stored, client.GetJson(path));
+    given.emplace("Name", stored.value("Name", ""));
+    return client.SendJson("PUT", path, given);
+  }
+  return UpdateAclObject(client, path, [&](json& object) {
+    json members = given;
+    KeepLinks(kind, parsed, object, members);
+    object.update(members);
+    object.erase("ExpirationTime");  // Which cannot be changed.
+  });
+}
+
 Runner Update(const AclKind& kind, std::vector<Flag> flags) {
   return ApiCommand(absl::StrFormat("Usage: pharos acl %s update -id ID [options]", kind.word),
                     std::move(flags), "Error updating",
                     [&kind](const ApiClient& client, const ParsedFlags& parsed,
                             std::ostream& out) -> absl::StatusOr<int> {
-                      ASSIGN_OR_RETURN(const std::string id, FindId(client, kind, parsed));
-                      ASSIGN_OR_RETURN(json object, client.GetJson(PathOf(kind, id)));
-                      json given = json::object();
-                      RETURN_IF_ERROR(AddMembers(client, kind, parsed, given));
-                      if (parsed.Has("no-merge")) object = {{"ID", id}, {"Name", object["Name"]}};
-                      KeepLinks(kind, parsed, object, given);
-                      object.update(given);
-                      object.erase("ExpirationTime");  // Which cannot be changed.
-                      ASSIGN_OR_RETURN(const json made,
-                                       client.SendJson("PUT", PathOf(kind, id), object));
+                      ASSIGN_OR_RETURN(const json made, SaveUpdate(client, kind, parsed));
                       return Show(kind, made, parsed, out);
                     });
 }

@@ -4,6 +4,7 @@
 #include <ostream>
 #include <string>
 #include <utility>
+#include <vector>
 
 #include "absl/strings/ascii.h"
 #include "absl/strings/str_format.h"
@@ -11,6 +12,7 @@
 #include "base/status_macros.h"
 #include "base/text_file.h"
 #include "base/url.h"
+#include "cli/client/acl_update.h"
 #include "cli/client/api_command.h"
 
 namespace pharos::agent {
@@ -92,16 +94,30 @@ absl::StatusOr<nlohmann::json> OptionValue(const LoginOption& option, std::strin
       "-config is not a JSON object; to read a file, use -config=@FILE");
 }
 
-absl::Status ApplyLoginOptions(const LoginKind& kind, const ParsedFlags& parsed,
-                               nlohmann::json& object) {
+// The members that the options set, in the order in which they apply.
+using LoginMembers = std::vector<std::pair<nlohmann::json::json_pointer, nlohmann::json>>;
+
+absl::StatusOr<LoginMembers> ReadLoginOptions(const LoginKind& kind, const ParsedFlags& parsed) {
+  LoginMembers members;
   for (const LoginOption& option : kind.options) {
     for (const auto& [name, text] : parsed.values) {
       if (name != option.flag.name) continue;
-      ASSIGN_OR_RETURN(object[nlohmann::json::json_pointer(option.member)],
-                       OptionValue(option, text));
+      ASSIGN_OR_RETURN(nlohmann::json value, OptionValue(option, text));
+      members.emplace_back(option.member, std::move(value));
     }
   }
-  return absl::OkStatus();
+  return members;
+}
+
+void SetLoginMembers(const LoginMembers& members, nlohmann::json& object) {
+  for (const auto& [pointer, value] : members) object[pointer] = value;
+}
+
+nlohmann::json NewLoginObject(const LoginKind& kind, const LoginMembers& members) {
+  nlohmann::json object = nlohmann::json::object();
+  if (&kind == &kRuleKind) object["BindType"] = "service";
+  SetLoginMembers(members, object);
+  return object;
 }
 
 void PrintLoginObject(const LoginKind& kind, const nlohmann::json& object,
@@ -156,22 +172,20 @@ absl::StatusOr<std::string> SelectedPath(const ApiClient& client, const LoginKin
 
 absl::StatusOr<int> CreateLoginObject(const LoginKind& kind, const ApiClient& client,
                                       const ParsedFlags& parsed, std::ostream& out) {
-  nlohmann::json object = nlohmann::json::object();
-  if (&kind == &kRuleKind) object["BindType"] = "service";
-  RETURN_IF_ERROR(ApplyLoginOptions(kind, parsed, object));
-  return ShowLoginObjects(kind, SendLoginRequest(client, "PUT", kind.word, object), parsed, out);
+  ASSIGN_OR_RETURN(const LoginMembers members, ReadLoginOptions(kind, parsed));
+  return ShowLoginObjects(
+      kind, SendLoginRequest(client, "PUT", kind.word, NewLoginObject(kind, members)), parsed, out);
 }
 
 absl::StatusOr<int> UpdateLoginObject(const LoginKind& kind, const ApiClient& client,
                                       const ParsedFlags& parsed, std::ostream& out) {
   ASSIGN_OR_RETURN(const std::string path, SelectedPath(client, kind, parsed));
-  ASSIGN_OR_RETURN(nlohmann::json object, SendLoginRequest(client, "GET", path));
-  if (parsed.Has("no-merge")) {
-    object =
-        &kind == &kRuleKind ? nlohmann::json{{"BindType", "service"}} : nlohmann::json::object();
-  }
-  RETURN_IF_ERROR(ApplyLoginOptions(kind, parsed, object));
-  return ShowLoginObjects(kind, SendLoginRequest(client, "PUT", path, object), parsed, out);
+  ASSIGN_OR_RETURN(const LoginMembers members, ReadLoginOptions(kind, parsed));
+  const absl::StatusOr<nlohmann::json> saved =
+      parsed.Has("no-merge")
+          ? SendLoginRequest(client, "PUT", path, NewLoginObject(kind, members))
+          : UpdateAclObject(client, "acl/" + path, std::bind_front(SetLoginMembers, members));
+  return ShowLoginObjects(kind, saved, parsed, out);
 }
 
 absl::StatusOr<int> ReadLoginObject(const LoginKind& kind, const ApiClient& client,

@@ -7,6 +7,7 @@
 #include <utility>
 
 #include "absl/strings/str_format.h"
+#include "acl/check_and_set.h"
 #include "base/check.h"
 #include "base/memory_budget.h"
 #include "cluster/raft/peer_status.h"
@@ -16,6 +17,17 @@
 namespace pharos::cluster {
 namespace {
 
+// The leader checks the `cas` of an ACL change before it proposes the change. The log does not have
+// that field, so the entry is one that servers and client agents of every version apply alike.
+bool IsAclCheckAndSet(const Proposal& proposal) {
+  return proposal.command.has_acl() && proposal.command.has_cas();
+}
+
+bool MayChangeAcls(const Proposal& proposal) {
+  return proposal.command.has_acl() || (proposal.entry && proposal.entry->has_restore()) ||
+         std::ranges::any_of(proposal.command.batch().commands(), &catalog::v1::Command::has_acl);
+}
+
 // The changes are lent to the entry, to save a copy.
 std::string EncodeBatch(uint64_t proposer, uint64_t number, ProposalBatch& batch) {
   log::v1::Entry entry = batch.front().entry.value_or(log::v1::Entry());
@@ -24,6 +36,8 @@ std::string EncodeBatch(uint64_t proposer, uint64_t number, ProposalBatch& batch
   for (Proposal& proposal : batch) {
     if (proposal.keys != nullptr) {
       entry.add_requests()->Swap(&proposal.keys->request);
+    } else if (IsAclCheckAndSet(proposal)) {
+      (*entry.add_commands() = proposal.command).clear_cas();
     } else if (!proposal.entry) {
       entry.add_commands()->Swap(&proposal.command);
     }
@@ -31,7 +45,9 @@ std::string EncodeBatch(uint64_t proposer, uint64_t number, ProposalBatch& batch
   std::string bytes = EncodeEntry(entry);
   for (int i = 0; i < entry.requests_size(); ++i)
     batch[i].keys->request.Swap(entry.mutable_requests(i));
-  for (int i = 0; i < entry.commands_size(); ++i) batch[i].command.Swap(entry.mutable_commands(i));
+  for (int i = 0; i < entry.commands_size(); ++i) {
+    if (!IsAclCheckAndSet(batch[i])) batch[i].command.Swap(entry.mutable_commands(i));
+  }
   return bytes;
 }
 
@@ -132,7 +148,8 @@ void LeaderWrites::Pump() {
   while (!parts_.waiting.empty() && node_.engine.is_leader() && !node_.engine.transferring() &&
          inflight_.size() < WaitingProposals::kInflightMax) {
     ProposalBatch batch = parts_.waiting.TakeBatch();
-    const bool holds = HoldServerChanges(batch);
+    HoldDependentChanges(batch);
+    if (batch.empty()) return;
     AnswerRenewals(batch);
     RefuseInadmissible(batch);
     for (Proposal& proposal : batch) {
@@ -140,29 +157,33 @@ void LeaderWrites::Pump() {
                        proposal.command);
     }
     if (!batch.empty()) ProposeBatch(std::move(batch));
-    if (holds) return;
   }
 }
 
-// A change that affects the servers' name is completed from the catalog. So it waits until the one
-// before it is applied, and after an election until the whole log is.
-bool LeaderWrites::HoldServerChanges(ProposalBatch& batch) {
+// A change that affects the servers' name is completed from the catalog, and an ACL change with
+// `cas` is checked against it.
+void LeaderWrites::HoldDependentChanges(ProposalBatch& batch) {
   const Published<registry::Snapshot>::ReadGuard snapshot(node_.state.published());
-  const auto affects = [&snapshot](const Proposal& proposal) {
+  const auto affects_name = [&snapshot](const Proposal& proposal) {
     return AffectsServerName(*snapshot, proposal.command);
   };
-  auto held = std::ranges::find_if(batch, affects);
-  if (held == batch.end()) return false;
-  if (node_.is_ready_leader() && std::ranges::none_of(inflight_, [&affects](const auto& sent) {
-        return std::ranges::any_of(sent.second, affects);
+  HoldBehind(affects_name, affects_name, batch);
+  HoldBehind(MayChangeAcls, IsAclCheckAndSet, batch);
+}
+
+void LeaderWrites::HoldBehind(Predicate writes, Predicate reads, ProposalBatch& batch) {
+  auto held = std::ranges::find_if(batch, reads);
+  if (held == batch.end()) return;
+  if (node_.is_ready_leader() && std::ranges::none_of(inflight_, [&writes](const auto& sent) {
+        return std::ranges::any_of(sent.second, writes);
       })) {
-    held = std::find_if(std::next(held), batch.end(), affects);
-    if (held == batch.end()) return false;
+    const auto first_write = std::ranges::find_if(batch, writes);
+    if (first_write == batch.end()) return;
+    held = std::find_if(std::next(first_write), batch.end(), reads);
   }
   parts_.waiting.PutBack(
       ProposalBatch(std::make_move_iterator(held), std::make_move_iterator(batch.end())));
   batch.erase(held, batch.end());
-  return true;
 }
 
 // A renewal is not logged. Only a leader that a majority has just confirmed may promise that a
@@ -187,15 +208,25 @@ void LeaderWrites::AnswerRenewals(ProposalBatch& batch) {
 // An older agent must not keep an operator from switching back, or from removing an entry.
 absl::Status LeaderWrites::CheckReaders(const Proposal& proposal) const {
   if (ChangesSteering(node_.state.head().entries(), proposal.command)) return absl::OkStatus();
+  if (IsAclCheckAndSet(proposal)) return absl::OkStatus();
   absl::Status readable = parts_.servers.CheckReads(proposal.log_version);
   if (!readable.ok() || !proposal.command.has_set_entry()) return readable;
   return node_.host.CheckAgentsSteer();
+}
+
+absl::Status LeaderWrites::CheckAclVersion(const Proposal& proposal) const {
+  const catalog::v1::Command& command = proposal.command;
+  const bool is_stale =
+      IsAclCheckAndSet(proposal) &&
+      command.cas() != acl::ModifyIndexBefore(node_.state.head().acl(), command.acl());
+  return is_stale ? acl::ChangedSinceRead() : absl::OkStatus();
 }
 
 // The state's limit does not apply to a restore, as the backup may be all that is left.
 void LeaderWrites::RefuseInadmissible(ProposalBatch& batch) {
   for (Proposal& proposal : batch) {
     absl::Status admitted = CheckReaders(proposal);
+    if (admitted.ok()) admitted = CheckAclVersion(proposal);
     if (admitted.ok()) admitted = node_.engine.Admit(FreesSpace(proposal));
     if (admitted.ok()) {
       admitted =

@@ -6,6 +6,7 @@
 #include <map>
 #include <vector>
 
+#include "absl/functional/function_ref.h"
 #include "cluster/raft/read_index.h"
 #include "cluster/raft/server_health.h"
 #include "cluster/raft/session_timers.h"
@@ -43,10 +44,14 @@ class LeaderWrites {
   bool IsAwaited(const log::v1::Entry& entry) const {
     return entry.proposer() == node_.engine.id() && inflight_.contains(entry.batch());
   }
-  // Returns whether it has put the end of the batch back.
-  bool HoldServerChanges(ProposalBatch& batch);
+  void HoldDependentChanges(ProposalBatch& batch);
+  // Puts the batch back from the first proposal that `reads` state which is not final yet: one
+  // before it `writes` that state and is not applied, or the log of an earlier term is not.
+  using Predicate = absl::FunctionRef<bool(const Proposal&)>;
+  void HoldBehind(Predicate writes, Predicate reads, ProposalBatch& batch);
   void AnswerRenewals(ProposalBatch& batch);
   absl::Status CheckReaders(const Proposal& proposal) const;
+  absl::Status CheckAclVersion(const Proposal& proposal) const;
   void RefuseInadmissible(ProposalBatch& batch);
   void ProposeBatch(ProposalBatch batch);
 

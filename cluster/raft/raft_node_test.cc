@@ -6,12 +6,14 @@
 #include <cstdlib>
 #include <deque>
 #include <functional>
+#include <map>
 #include <memory>
 #include <optional>
 #include <string>
 #include <utility>
 
 #include "absl/strings/str_cat.h"
+#include "acl/check_and_set.h"
 #include "base/check.h"
 #include "cluster/raft/memory_disk.h"
 #include "cluster/raft/peer_status.h"
@@ -265,6 +267,50 @@ TEST(RaftNode, NothingIsPutIntoTheLogThatAServerCannotRead) {
   }
   upgrade(other);
   EXPECT_TRUE(propose(other, kLogVersion + 1).ok());
+}
+
+TEST(RaftNode, AnAclCheckAndSetSeesTheChangesThatAreNotAppliedYet) {
+  Trio trio;
+  peer::v1::Server leader = trio.node(trio.leader()).self();
+  leader.set_log_version(kLogVersion);  // Otherwise the follower does not forward a `cas`.
+  trio.node(trio.follower()).Learn(leader, true);
+  std::map<std::string, absl::StatusOr<uint64_t>> outcomes;  // By the description that is set.
+  const auto propose = [&](uint64_t at, const std::string& description,
+                           std::optional<uint64_t> cas) {
+    Proposal proposal;
+    acl::v1::SetRole& change = *proposal.command.mutable_acl()->mutable_set_role();
+    change.set_create(description == "created");
+    change.mutable_role()->set_id("id");
+    change.mutable_role()->set_name("role");
+    change.mutable_role()->set_description(description);
+    if (cas) proposal.command.set_cas(*cas);
+    proposal.done = [&outcomes, description](absl::StatusOr<uint64_t> outcome) {
+      outcomes.emplace(description, std::move(outcome));
+    };
+    trio.node(at).Propose(std::move(proposal));
+  };
+  const auto await = [&](const std::string& description) {
+    for (int i = 0; i < 10 && !outcomes.contains(description); ++i) trio.Beat();
+    CHECK(outcomes.contains(description));
+    return outcomes.at(description);
+  };
+  for (const uint64_t at : {trio.leader(), trio.follower()}) {
+    const std::string first = outcomes.empty() ? "created" : "reset";
+    outcomes.clear();
+    propose(at, first, std::nullopt);
+    const uint64_t read = *await(first);
+    propose(at, "revoked", std::nullopt);
+    propose(at, "restored", read);
+    EXPECT_EQ(await("restored").status(), acl::ChangedSinceRead());
+
+    const uint64_t read_again = *await("revoked");
+    for (const char* each : {"winner", "loser", "last"}) propose(at, each, read_again);
+    EXPECT_TRUE(await("winner").ok());
+    for (const char* each : {"loser", "last"})
+      EXPECT_EQ(await(each).status(), acl::ChangedSinceRead()) << each;
+    const acl::State& state = trio.node(at).state_machine().head().acl();
+    EXPECT_EQ(state.FindRole("id")->definition.description(), "winner");
+  }
 }
 
 TEST(RaftNode, AServerThatIsTooOldIsNamedAndNotAdded) {
