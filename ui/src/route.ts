@@ -67,6 +67,9 @@ function fromConsulKey(): void {
   history.replaceState(null, '', to(decode(dc), ['kv'], name.endsWith('/edit') ? { key: name.slice(0, -'/edit'.length) } : { prefix: name.replace(/(^|\/)create$/, '$1') }));
 }
 
+// The address of the page that is shown. In a popstate event, `location` is already another one.
+let shownUrl = location.href;
+
 export function read(): Route {
   fromConsulKey();
   const all = location.pathname.slice(base.length).split('/').filter(Boolean).map(decode);
@@ -77,11 +80,18 @@ export function read(): Route {
   if (all.length < 2 || page !== asked || parts.length !== rest.length || parts.some((part, i) => part !== rest[i])) {
     history.replaceState(null, '', to(dc, [page, ...parts]) + location.search);
   }
+  shownUrl = location.href;
   return { dc, page, parts, query };
 }
 
 const listeners = new Set<() => void>();
 const tell = () => listeners.forEach((listener) => listener());
+
+let mayLeave = () => true;
+/** `guard` is asked before a link or the browser's history leads away, and keeps the page by returning false. */
+export function guardNavigation(guard: () => boolean): void {
+  mayLeave = guard;
+}
 
 // The browser would restore the position before the rows have arrived.
 history.scrollRestoration = 'manual';
@@ -97,6 +107,7 @@ function restoreScroll(): void {
 }
 for (const name of ['wheel', 'touchstart', 'keydown']) addEventListener(name, () => cancelAnimationFrame(restoring), { passive: true });
 addEventListener('popstate', () => {
+  if (!mayLeave()) return history.pushState(null, '', shownUrl);
   tell();
   restoreScroll();
 });
@@ -127,7 +138,7 @@ document.addEventListener('click', (event) => {
   if (!link || link.target || link.hasAttribute('download') || link.origin !== location.origin) return;
   if (!link.pathname.startsWith(base) || link.getAttribute('href')?.startsWith('#')) return;
   event.preventDefault();
-  go(link.href);
+  if (mayLeave()) go(link.href);
 });
 
 export function useRoute(): Route {

@@ -1,7 +1,7 @@
 // Writes a key, but never over a version that the user has not seen.
 import { useMemo, useState } from 'preact/hooks';
-import { Action } from '../dialog';
-import { Button, Input, Mark } from '../parts';
+import { Action, Warning } from '../dialog';
+import { Button, Input } from '../parts';
 import type { KeyEntry } from '../shapes';
 import { writeKey } from '../store';
 import { asBase64, bytesOf, readable } from '../values';
@@ -27,7 +27,7 @@ interface Props {
 export function Editor({ dc, name, entry, onSaved, onClose }: Props) {
   const [opened] = useState(entry), [key, setKey] = useState(name);
   const [value, setValue] = useState(() => readable(opened?.Value ?? '')), [file, setFile] = useState<File>(), [flags, setFlags] = useState<string>();
-  const [edited, setEdited] = useState(false), [problem, setProblem] = useState('');
+  const [problem, setProblem] = useState('');
   // The later version that the user has agreed to replace.
   const [replaced, setReplaced] = useState<KeyEntry | null>();
   const base = replaced === undefined ? opened : replaced;
@@ -50,8 +50,8 @@ export function Editor({ dc, name, entry, onSaved, onClose }: Props) {
     }
   };
   return (
-    <Action title={opened ? `Edit ${name}` : 'New key'} verb={opened ? 'Save key' : 'Create key'} unsaved={edited} onClose={onClose} run={run}>
-      <div class="editor" onInput={() => setEdited(true)}>
+    <Action title={opened ? `Edit ${name}` : 'New key'} verb={opened ? 'Save key' : 'Create key'} onClose={onClose} run={run}>
+      <div class="editor">
         {!opened && <label>Name (slashes separate folders)<Input required value={key} onValue={setKey} /></label>}
         {entry?.Session && <p>This key is locked. Saving changes its value, and the session keeps the lock.</p>}
         {file ? <p>The value is the content of {file.name}. <Button class="plain" onClick={() => setFile(undefined)}>Remove file</Button></p> : <>
@@ -61,7 +61,7 @@ export function Editor({ dc, name, entry, onSaved, onClose }: Props) {
         </>}
         <label>Flags<input inputMode="numeric" autocomplete="off" value={flagsNow} onInput={(event) => setFlags(event.currentTarget.value.trim())} /></label>
         {conflicts && <>
-          <p role="status"><Mark state="warning" inline />{entry ? `The key was changed while you were editing. It now has the flags ${entry.Flags} and this value:` : 'The key was deleted while you were editing.'}</p>
+          <Warning>{entry ? `The key was changed while you were editing. It now has the flags ${entry.Flags} and this value:` : 'The key was deleted while you were editing.'}</Warning>
           {entry && <Value entry={entry} />}
           <label class="row"><input type="checkbox" checked={agreed} onChange={() => setReplaced(agreed ? undefined : entry)} />{entry ? 'Overwrite this version' : 'Create the key again'}</label>
         </>}
