@@ -27,6 +27,7 @@ interface How {
   accepts?: number[];
   parse?: (text: string) => unknown; // In place of JSON.parse.
   aside?: boolean; // If it fails, the rest of the page is still true.
+  confidential?: boolean; // It does not stay on the screen after the token has ended.
   pulse?: 'agent' | 'datacenter'; // It asks for the leader, to learn that this is alive.
 }
 
@@ -57,7 +58,7 @@ async function fetchResult<T>(address: string, how: How, last: Result<T>, signal
     let fault: Fault = error instanceof Failure ? { kind: error.kind, message: error.message } : { kind: 'failed', message: 'The response is not valid JSON.' };
     // Other requests may be slow because they wait for a leader or another datacenter.
     if (fault.kind === 'timeout' && how.pulse === 'agent') fault = { ...fault, kind: 'unreachable' };
-    if (fault.kind === 'forbidden') return { state: 'forbidden', fault };
+    if (fault.kind === 'forbidden' || (fault.kind === 'expired' && how.confidential)) return { state: 'forbidden', fault };
     const keeps = last.data !== undefined && (!how.aside || spoilsAll(fault));
     return keeps ? { ...last, index: undefined, state: 'stale', fault } : { state: fault.kind === 'expired' ? 'forbidden' : 'failed', fault };
   }

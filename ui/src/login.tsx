@@ -16,12 +16,17 @@ function goOn(): void {
   location.replace(next.pathname.startsWith(base) ? next.href : base);
 }
 
+// Chats and web pages add such characters to text that is copied from them.
+const withoutInvisible = (text: string) => text.replace(/[\p{Cc}\p{Cf}\p{Default_Ignorable_Code_Point}]/gu, '').trim();
+
 export function LogIn({ why }: { why?: string }) {
   const [secret, setSecret] = useState(''), [error, setError] = useState('');
   useTitle('Log in');
   const submit = async (event: Event) => {
     event.preventDefault();
     if (!secret) return setError('Enter a token.');
+    const odd = /[^ -~]/u.exec(secret)?.[0];
+    if (odd) return setError(`The token contains the character "${odd}"; expected only ASCII.`);
     try {
       await request(url('v1/acl/token/self?stale'), { secret });
     } catch (failure) {
@@ -36,7 +41,7 @@ export function LogIn({ why }: { why?: string }) {
       <h1>Log in to {agent.Datacenter}</h1>
       <p>{why} An ACL token is required. Ask your administrator for one, or use the value of <code>CONSUL_HTTP_TOKEN</code>.</p>
       <form onSubmit={(event) => void submit(event)}>
-        <label>Token<input type="password" autocomplete="current-password" aria-describedby="why" aria-invalid={!!error} value={secret} onInput={(event) => setSecret(event.currentTarget.value.trim())} /></label>
+        <label>Token<input type="password" autocomplete="current-password" aria-describedby="why" aria-invalid={!!error} value={secret} onInput={(event) => setSecret(withoutInvisible(event.currentTarget.value))} /></label>
         <div id="why" class="bad error" role="alert">{error && <><Mark state="critical" label="error" inline />{error}</>}</div>
         <button class="main">Log in</button>
       </form>

@@ -8,13 +8,13 @@ const pathOf = (key: string) => `v1/kv/${encodeURIComponent(key)}`;
 
 /** The names in a folder, with its prefix. Those of folders end with a slash. */
 export const useNames = (dc: string, prefix: string) => useRead<string[]>(pathOf(prefix), { dc: dcOf(dc), stale: '1', keys: '1', separator: '/' }, {
-  held: true, accepts: [404], parse: (text) => (JSON.parse(text || '[]') as string[]).filter((name) => name.startsWith(prefix)),
+  held: true, confidential: true, accepts: [404], parse: (text) => (JSON.parse(text || '[]') as string[]).filter((name) => name.startsWith(prefix)),
 });
 
 /** The data is null if there is no such key. */
 export const useEntry = (dc: string, key: string) => useRead<KeyEntry | null>(pathOf(key), { dc: dcOf(dc), stale: '1' }, {
   // Flags have 64 bits, more than a number holds.
-  held: true, accepts: [404], parse: (text) => (JSON.parse(text.replace(/("Flags":\s*)(\d+)/, '$1"$2"') || '[]') as KeyEntry[]).find((entry) => entry.Key === key) ?? null,
+  held: true, confidential: true, accepts: [404], parse: (text) => (JSON.parse(text.replace(/("Flags":\s*)(\d+)/, '$1"$2"') || '[]') as KeyEntry[]).find((entry) => entry.Key === key) ?? null,
 });
 
 /** Whether it was written: only if the key still has that index, or does not exist and the index is 0. */
