@@ -16,6 +16,7 @@ import { Node, Nodes } from './pages/nodes';
 import { Overview } from './pages/overview';
 import { Service } from './pages/service';
 import { Services } from './pages/services';
+import { AllSessions } from './pages/sessions';
 import { go, to, useRoute, type Route } from './route';
 import { Liveness, Notice } from './shown';
 import { useTitle } from './title';
@@ -37,6 +38,7 @@ function Page({ route }: { route: Route }) {
     case 'services': return route.parts.length ? <Service key={route.parts[0]} route={route} /> : <Services route={route} />;
     case 'nodes': return route.parts.length ? <Node key={route.parts[0]} route={route} /> : <Nodes route={route} />;
     case 'kv': return <Store route={route} />;
+    case 'sessions': return <AllSessions dc={route.dc} />;
     case 'ask': return <Ask route={route} />;
     case 'dns': return <Dns route={route} />;
     case 'cluster': return <Cluster route={route} />;
@@ -53,7 +55,7 @@ function App() {
   usePulse(route.dc);
   const datacenters = useRead<string[]>('v1/catalog/datacenters', {}, { every: 60, aside: true }).data ?? [agent.Datacenter];
   const known = datacenters.includes(route.dc) ? datacenters : [...datacenters, route.dc];
-  const current = route.page === 'changes' ? 'overview' : route.page;
+  const current = route.page === 'changes' ? 'overview' : route.page === 'sessions' ? 'kv' : route.page;
   return (
     <>
       <a class="skip" href="#main" onClick={(event) => { event.preventDefault(); document.querySelector<HTMLElement>('#main')?.focus(); }}>Skip to content</a>

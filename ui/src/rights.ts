@@ -16,15 +16,23 @@ interface Waiting extends Right {
   tell: (verdict: Verdict) => void;
 }
 
+const rightsPerRequest = 64; // The agent's limit.
+
 // Those that are asked for together, as by one page, go in one request.
 let waiting: Waiting[] = [];
 async function askAll(): Promise<void> {
   const asked = waiting;
   waiting = [];
   try {
-    const text = await send('POST', 'v1/internal/acl/authorize', {}, asked.map(({ Resource, Access, Segment }) => ({ Resource, Access, Segment })));
-    const answers = JSON.parse(text) as { Allow: boolean }[];
-    asked.forEach((right, i) => right.tell({ allowed: !!answers[i]?.Allow, why: `Changes require an ACL token with the permission ${right.Resource}:${right.Access}.` }));
+    // The rows of a list often ask for the same.
+    const keyOf = ({ Resource, Access, Segment }: Right) => JSON.stringify({ Resource, Access, Segment }), keys = [...new Set(asked.map(keyOf))];
+    const allowed = new Map<string, boolean>();
+    for (let from = 0; from < keys.length; from += rightsPerRequest) {
+      const some = keys.slice(from, from + rightsPerRequest);
+      const answers = JSON.parse(await send('POST', 'v1/internal/acl/authorize', {}, new Blob([`[${some.join()}]`]))) as { Allow: boolean }[];
+      some.forEach((key, i) => allowed.set(key, !!answers[i]?.Allow));
+    }
+    asked.forEach((right) => right.tell({ allowed: allowed.get(keyOf(right)), why: `Changes require an ACL token with the permission ${right.Resource}:${right.Access}.` }));
   } catch (failure) {
     // The agent refuses this POST whenever it refuses writes, such as from an origin that is not in allowed_origins.
     asked.forEach((right) => right.tell({ why: `Changes are unavailable. ${failure instanceof Error ? failure.message : ''}` }));

@@ -54,6 +54,7 @@ function Folder({ route, prefix }: { route: Route; prefix: string }) {
   return <>
     <Shown read={read} what="the keys" page empty={(names) => !names.length && !token.get()} needs="the permission key:read">{(names) => <>
       <Top path={prefix && <Path dc={dc} prefix={parentOf(prefix)} />} title={<span class="whole">{prefix || 'Keys'}</span>} actions={<>
+        {!prefix && <a class="button" href={to(dc, ['sessions'])}>Sessions</a>}
         {creates && <Button onClick={() => setDoing('create')}>New key…</Button>}
         {writes && prefix && names.length > 0 && <Button onClick={() => setDoing('delete')}>Delete folder…</Button>}
       </>} />
