@@ -8,6 +8,7 @@ import { Button, Command, Mark, Nothing, Section, Share, Table, Top } from '../p
 import { useMayRead, useMayWrite } from '../rights';
 import { to, type Route } from '../route';
 import type { Health, Member } from '../shapes';
+import { useShortened } from '../shortened';
 import { Shown } from '../shown';
 import { useTitle } from '../title';
 import { Datacenters } from './datacenters';
@@ -44,11 +45,11 @@ function Servers({ servers, known, onRemove }: { servers: Health['Servers']; kno
 }
 
 function Pool({ dc, pool, partial, onLeave }: { dc: string; pool: Member[]; partial?: boolean; onLeave?: (name: string) => void }) {
-  const away = pool.filter((member) => member.Status !== 1), [shown, setShown] = useState(100);
+  const away = pool.filter((member) => member.Status !== 1), { rows, more } = useShortened(away);
   if (!away.length) return <Nothing>All members{partial && ' that you may read'} are alive.</Nothing>;
   return <>
     <Table label="Members that are not alive" columns={['Member', 'State', 'Address', 'Effect', '']}>
-      {away.slice(0, shown).map((member) => {
+      {rows.map((member) => {
         const status = statuses[member.Status] ?? 'failed';
         return (
           <tr key={member.Name}>
@@ -59,7 +60,7 @@ function Pool({ dc, pool, partial, onLeave }: { dc: string; pool: Member[]; part
         );
       })}
     </Table>
-    {away.length > shown && <p class="more"><Button class="plain" onClick={() => setShown(Infinity)}>Show {num(away.length - shown)} more</Button></p>}
+    {more}
   </>;
 }
 
