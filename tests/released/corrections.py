@@ -28,6 +28,14 @@ CORRECTIONS = [
     ("tests/e2e/docs/security_guide_test.py", r"def test_(find_and_save_policies_with_unusual_characters)", r"def \1"),
     # The upgrade step for scripts that read the IDs of containers.
     ("tests/e2e/grpc/library_address_test.py", r'"web@172.17.0.3": 4', '"web@172.17.0.3:3": 4'),
+    # A full disk fails a write to the replica only once the room that its log has reserved is used up, so that is released.
+    ("tests/e2e/monitoring/alerts_test.py", r"        disks.fill\(self.disk\)", """\
+        import os
+        def is_full():
+            disks.fill(self.disk)
+            roomy = [log for log in self.disk.glob("replica/*changes") if log.stat().st_blocks * 512 - log.stat().st_size >= 4096]
+            return not [os.truncate(log, log.stat().st_size) for log in roomy]
+        until(is_full, "the disk is full", SECONDS)"""),
     # It compares two files of one checkout.
     (CHART_TEST, r"def test_(the_example_is_the_output)", r"def \1"),
     # They give the chart the image of a still earlier release.
