@@ -25,8 +25,10 @@ class Counter {
 class DurationHistogram {
  public:
   // Upper bounds of the buckets, in microseconds; what is longer is in a last one of its own.
-  static constexpr std::array<uint64_t, 15> kBoundsUs = {
-      1, 2, 5, 10, 20, 50, 100, 200, 500, 1'000, 2'000, 5'000, 10'000, 100'000, 1'000'000};
+  static constexpr std::array<uint64_t, 22> kBoundsUs = {
+      1,       2,       5,         10,        20,        50,        100,    200,
+      500,     1'000,   2'000,     5'000,     10'000,    20'000,    50'000, 100'000,
+      200'000, 500'000, 1'000'000, 2'000'000, 5'000'000, 10'000'000};
 
   // Begins a new interval for the extremes of every histogram in the process; from any thread.
   static void BeginInterval() { interval_.fetch_add(1, std::memory_order_relaxed); }
@@ -35,7 +37,7 @@ class DurationHistogram {
     size_t bucket = 0;
     while (bucket < kBoundsUs.size() && nanoseconds > kBoundsUs[bucket] * 1000) ++bucket;
     buckets_[bucket].Add(times);
-    sum_ns_.Add(nanoseconds * times);
+    sums_ns_[bucket].Add(nanoseconds * times);
     const double us = static_cast<double>(nanoseconds) / 1000;
     squares_us2_.store(
         squares_us2_.load(std::memory_order_relaxed) + us * us * static_cast<double>(times),
@@ -49,7 +51,7 @@ class DurationHistogram {
   }
   // Of one bucket alone, not of those below it.
   uint64_t bucket(size_t i) const { return buckets_[i].value(); }
-  uint64_t sum_ns() const { return sum_ns_.value(); }
+  uint64_t bucket_sum_ns(size_t i) const { return sums_ns_[i].value(); }
   // The sum of the durations' squares, in square microseconds.
   double squares_us2() const { return squares_us2_.load(std::memory_order_relaxed); }
   // Of the present interval; meaningless while it has none.
@@ -62,8 +64,7 @@ class DurationHistogram {
  private:
   inline static std::atomic<uint64_t> interval_{1};
 
-  std::array<Counter, kBoundsUs.size() + 1> buckets_;
-  Counter sum_ns_;
+  std::array<Counter, kBoundsUs.size() + 1> buckets_, sums_ns_;
   std::atomic<double> squares_us2_{0};
   Counter shortest_ns_, longest_ns_, extremes_of_;
 };

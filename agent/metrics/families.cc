@@ -47,13 +47,14 @@ Labels LabelsOf(const ClientMetric& metric) {
   return labels;
 }
 
-// Of bucket `i`; the last one has no upper bound, and is taken to end at its lower one.
+// Of bucket `i`; the last one has no upper bound.
 double LowerBound(size_t i) {
   return i == 0 ? 0
                 : static_cast<double>(DurationHistogram::kBoundsUs[i - 1]) / kMicrosecondsPerSecond;
 }
 double UpperBound(size_t i) {
-  return LowerBound(std::min(i + 1, DurationHistogram::kBoundsUs.size()));
+  return i < DurationHistogram::kBoundsUs.size() ? LowerBound(i + 1)
+                                                 : std::numeric_limits<double>::infinity();
 }
 
 // What a histogram or summary has that an earlier reading has not.
@@ -173,8 +174,12 @@ std::string PrometheusName(std::string dotted) {
 }
 
 void Durations::Add(const DurationHistogram& histogram) {
-  for (size_t i = 0; i < buckets.size(); ++i) buckets[i] += histogram.bucket(i);
-  sum_s += static_cast<double>(histogram.sum_ns()) / kNanosecondsPerSecond;
+  for (size_t i = 0; i < buckets.size(); ++i) {
+    buckets[i] += histogram.bucket(i);
+    const uint64_t sum_ns = histogram.bucket_sum_ns(i);
+    bucket_sums_ns[i] += sum_ns;
+    sum_s += static_cast<double>(sum_ns) / kNanosecondsPerSecond;
+  }
   squares_s2 += histogram.squares_us2() / (kMicrosecondsPerSecond * kMicrosecondsPerSecond);
   if (!histogram.has_extremes()) return;
   const double shortest = static_cast<double>(histogram.shortest_ns()) / kNanosecondsPerSecond;
@@ -191,7 +196,10 @@ uint64_t Durations::count() const {
 
 Durations Durations::Since(const Durations& earlier) const {
   Durations since = *this;
-  for (size_t i = 0; i < buckets.size(); ++i) since.buckets[i] -= earlier.buckets[i];
+  for (size_t i = 0; i < buckets.size(); ++i) {
+    since.buckets[i] -= earlier.buckets[i];
+    since.bucket_sums_ns[i] -= earlier.bucket_sums_ns[i];
+  }
   since.sum_s -= earlier.sum_s;
   since.squares_s2 -= earlier.squares_s2;
   return since;
@@ -215,7 +223,14 @@ double Durations::Quantile(double share) const {
   for (size_t i = 0; i < buckets.size(); ++i) {
     const auto here = static_cast<double>(buckets[i]);
     if (here > 0 && below + here >= wanted) {
-      return LowerBound(i) + (UpperBound(i) - LowerBound(i)) * (wanted - below) / here;
+      // Another thread may have added to the sum after the count was read.
+      const double mean =
+          std::clamp(static_cast<double>(bucket_sums_ns[i]) / kNanosecondsPerSecond / here,
+                     LowerBound(i), UpperBound(i));
+      double spread = std::min(mean - LowerBound(i), UpperBound(i) - mean);
+      if (longest_s > 0)
+        spread = std::max(0.0, std::min({spread, mean - shortest_s, longest_s - mean}));
+      return mean + spread * (2 * (wanted - below) / here - 1);
     }
     below += here;
   }

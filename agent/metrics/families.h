@@ -30,7 +30,7 @@ std::string PrometheusName(std::string dotted);
 
 // What histograms said when they were read; those of several threads add up.
 struct Durations {
-  std::array<uint64_t, DurationHistogram::kBoundsUs.size() + 1> buckets{};
+  std::array<uint64_t, DurationHistogram::kBoundsUs.size() + 1> buckets{}, bucket_sums_ns{};
   double sum_s = 0;
   double squares_s2 = 0;
   // Of the interval that was then under way; 0 if nothing was measured in it.
@@ -42,7 +42,8 @@ struct Durations {
   Durations Since(const Durations& earlier) const;
   double mean_s() const;
   double deviation_s() const;
-  // The duration that `share` (0 to 1) of them are at most, between the bounds of its bucket.
+  // The duration that `share` (0 to 1) of them are at most. Within its bucket, durations are taken
+  // to be spread evenly around their mean, as far as the bucket's bounds and the extremes allow.
   double Quantile(double share) const;
 };
 

@@ -87,8 +87,29 @@ TEST(PrometheusText, HasQuantilesOfTheLastInterval) {
   EXPECT_THAT(text, HasSubstr("# TYPE consul_took summary"));
   EXPECT_THAT(text, HasSubstr("consul_took_count 102"));
   EXPECT_THAT(text, HasSubstr("consul_took_sum 1450"));
-  EXPECT_THAT(text, HasSubstr(R"(consul_took{quantile="0.5"} 0.35)"));
+  EXPECT_THAT(text, HasSubstr(R"(consul_took{quantile="0.5"} 0.5)"));
   EXPECT_THAT(PrometheusText(last, last, last), HasSubstr(R"(consul_took{quantile="0.5"} Nan)"));
+}
+
+TEST(Durations, QuantilesAreCloseToTheTrueOnes) {
+  const struct {
+    const char* shows;
+    std::vector<std::pair<uint64_t, uint64_t>> times_by_us;
+    double median_s, p99_s;
+  } kRows[] = {
+      {"all are alike", {{299'000, 50}, {301'000, 50}}, 0.3, 0.3},
+      {"most are fast", {{4, 70}, {300'000, 30}}, 4e-6, 0.3},
+      {"most are slow", {{4, 30}, {120'000, 70}}, 0.12, 0.12},
+      {"longer than the last bound", {{30'000'000, 10}}, 30, 30},
+  };
+  for (const auto& row : kRows) {
+    DurationHistogram histogram;
+    for (const auto& [us, times] : row.times_by_us) histogram.Add(us * 1000, times);
+    Durations durations;
+    durations.Add(histogram);
+    EXPECT_NEAR(durations.Quantile(0.5), row.median_s, row.median_s / 100) << row.shows;
+    EXPECT_NEAR(durations.Quantile(0.99), row.p99_s, row.p99_s / 100) << row.shows;
+  }
 }
 
 TEST(TelemetryOptions, ShowWhatTheLongestRuleSays) {
