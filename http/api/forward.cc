@@ -142,6 +142,8 @@ std::optional<std::string> AnsweredElsewhere(const Request& request, const std::
                                              Answers answers) {
   const std::string_view path = request.path;
   if (path == "/v1/agent/connect/ca/roots" && answers != Answers::kAll) return own;
+  // Only servers are in the WAN pool.
+  if (path == "/v1/coordinate/datacenters" && answers != Answers::kAll) return own;
   // It covers all datacenters by itself.
   if (path == "/v1/operator/keyring" && request.Parameter("local-only") != "true")
     return std::nullopt;
@@ -178,7 +180,8 @@ cluster::Hold HoldOf(const peer::v1::HttpRequest& request, const ReadDefaults& d
   // Probes and dashboards are there to report an outage.
   if (path.starts_with("/v1/status/") || path.starts_with("/v1/dns/") ||
       path.starts_with("/v1/ui/") || path == "/v1/internal/acl/authorize" ||
-      path == "/v1/operator/autopilot/health" || path == "/v1/operator/autopilot/state") {
+      path == "/v1/coordinate/datacenters" || path == "/v1/operator/autopilot/health" ||
+      path == "/v1/operator/autopilot/state") {
     return {};
   }
   const bool is_discovery = path.starts_with("/v1/catalog/") || path.starts_with("/v1/health/") ||

@@ -26,6 +26,8 @@ TEST(Forward, SaysWhoAnswers) {
       {"/v1/event/fire/deploy", "dc2", "dc2", "dc2", "dc2"},
       {"/v1/event/list", "dc2", kHere, kHere, kHere},
       {"/v1/catalog/datacenters", "dc2", kHere, kHere, kHere},
+      {"/v1/coordinate/datacenters", "", kHere, "dc1", "dc1"},
+      {"/v1/coordinate/datacenters", "dc2", kHere, "dc1", "dc1"},
       {"/ui/", "dc2", kHere, kHere, kHere},
   };
   for (const Row& row : rows) {
