@@ -18,6 +18,8 @@ void AnswerFlush(http::Api& api, const AgentApi& agent, const Shared& exchange) 
   std::optional<dns::Name> domain;
   if (const auto text = exchange->request().Parameter("name")) {
     domain = dns::Name::FromText(*text);
+    // A flush covers all names below the given one, which is what a wildcard asks for.
+    if (domain && (*text == "*" || text->starts_with("*."))) domain = domain->Parent();
     if (!domain) {
       return exchange->Respond(http::ErrorResponse(absl::InvalidArgumentError(absl::StrFormat(
           "name is \"%s\"; expected a domain name such as \"www.example.com\"", *text))));

@@ -269,6 +269,13 @@ class Cache(RecursionTest):
         self.assertEqual(self.api(agent, "DELETE"), {"Flushed": 2})
         self.assertEqual(agent.addresses(CORP), ["192.0.2.2"])
 
+    def test_flush_of_a_wildcard_covers_its_domain(self):
+        agent = self.start_agent(self.start_upstream())
+        for name in WWW, CORP, "none.example.com":
+            agent.dig(name)
+        self.assertEqual(self.api(agent, "DELETE", "?name=*.example.com"), {"Flushed": 2})
+        self.assertEqual(self.api(agent, "DELETE", "?name=*"), {"Flushed": 1})
+
     def test_flush_says_what_is_wrong_with_a_name(self):
         agent = self.start_agent()
         status, text = agent.ask("DELETE", "dns/cache?name=a..b")
