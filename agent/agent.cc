@@ -180,7 +180,6 @@ absl::Status Agent::StartParts(HandedSockets* sockets, const Opened& opened) {
                                       .clock = clock_,
                                       .network = network_,
                                       .round_trips = RoundTripsByGossip(),
-                                      .add_names = [this] { return web_->AddDnsThread(); },
                                       .handed = sockets}));
   PrepareDnssec();
   WatchListenAddresses();
@@ -209,7 +208,7 @@ absl::Status Agent::StartParts(HandedSockets* sockets, const Opened& opened) {
   stops_.Add(metrics_->Start(std::move(sources), config.telemetry.statsd));
   stops_.Add(local_->Every(Metrics::kInterval, [this] {
     metrics_->Tick();
-    web_->Tick();
+    web_->Tick(dns_.EndInterval());
     WatchStanding();
     if (role_->replica() == nullptr) ReportServerName(role_->tls());
     access_->SetDown((role_->replica() != nullptr && !role_->catalog().has_leader()) ||

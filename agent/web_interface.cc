@@ -1,5 +1,6 @@
 #include "agent/web_interface.h"
 
+#include <algorithm>
 #include <cmath>
 #include <nlohmann/json.hpp>
 #include <utility>
@@ -37,12 +38,9 @@ WebInterface::WebInterface(const Config& config, Parts parts)
                      return parts_.access.ForQuestions(snapshot, parts_.clock.Now());
                    }} {}
 
-std::shared_ptr<dns::NameSample> WebInterface::AddDnsThread() {
-  return settings_.count_names ? names_.AddThread() : nullptr;
-}
-
-void WebInterface::Tick() {
-  names_.Tick();
+void WebInterface::Tick(std::span<const dns::SampledName> names) {
+  most_asked_ = FindMostAsked(names, /*failures=*/false);
+  most_failed_ = FindMostAsked(names, /*failures=*/true);
   NoteRecursors();
 }
 
@@ -52,21 +50,24 @@ void WebInterface::NoteRecursors() {
   std::map<std::string, http::BadRecursor> bad;
   const WallTime now = parts_.clock.Now();
   const MutexLock lock(mutex_);
-  for (const nlohmann::json& upstream : stats.value("Upstreams", nlohmann::json::array())) {
+  const nlohmann::json upstreams = stats.value("Upstreams", nlohmann::json::array());
+  const bool none_is_up = std::ranges::none_of(upstreams, [](const nlohmann::json& upstream) {
+    return upstream.value("IsRecursor", true) && upstream.value("State", "up") == "up";
+  });
+  for (const nlohmann::json& upstream : upstreams) {
     const std::string state = upstream.value("State", "up");
     if (state == "up") continue;
     const std::string address = upstream.value("Address", "");
     const auto known = bad_recursors_.find(address);
     const absl::Time since = known == bad_recursors_.end() ? now.date() : known->second.since;
     bad[address] = {.address = address, .state = state, .since = since};
+    bad[address].none_is_up = none_is_up && upstream.value("IsRecursor", true);
   }
-  const bool none_is_up = bad.size() == stats.value("Upstreams", nlohmann::json::array()).size();
-  for (auto& [address, recursor] : bad) recursor.none_is_up = none_is_up;
   bad_recursors_ = std::move(bad);
 }
 
 // Of a name of ours that does not resolve, what the catalog says; empty: nothing.
-std::string WebInterface::WhyText(const AskedNames::Row& row, const registry::Snapshot& snapshot) {
+std::string WebInterface::WhyText(const AskedName& row, const registry::Snapshot& snapshot) {
   const std::shared_ptr<const dns::AnswerConfig> config = parts_.answer_config();
   if (config == nullptr || row.rcode != dns::Rcode::kNxDomain) return {};
   dns::NameQuestion question;
@@ -85,16 +86,15 @@ std::string WebInterface::WhyText(const AskedNames::Row& row, const registry::Sn
 
 std::string WebInterface::NamesJson(bool failures, JsonWriter json) {
   const Published<registry::Snapshot>::ReadGuard snapshot(parts_.catalog.published());
-  const double rate = parts_.metrics.query_rate();
   json.BeginObject();
   json.BoolField("Counted", settings_.count_names);
   json.BeginArray("Rows");
-  for (const AskedNames::Row& row : names_.Most(failures)) {
+  for (const AskedName& row : failures ? most_failed_ : most_asked_) {
     json.BeginObject();
     json.Field("Name", row.name.ToText());
     json.Field("Type", dns::TypeName(row.qtype));
     json.Key("Rate");
-    json.Double(std::round(row.share * rate * 100) / 100);
+    json.Double(std::round(row.responses / parts_.metrics.interval_s() * 100) / 100);
     json.Key("Share");
     json.Double(std::round(row.share * 10000) / 10000);
     json.Field("Rcode", dns::RcodeName(row.rcode));

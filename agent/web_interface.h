@@ -6,6 +6,7 @@
 #include <functional>
 #include <map>
 #include <memory>
+#include <span>
 #include <string>
 #include <vector>
 
@@ -36,10 +37,8 @@ class WebInterface {
   // What is borrowed outlives this.
   WebInterface(const Config& config, Parts parts);
 
-  // For a DNS thread that is about to start; null: names are not to be counted.
-  std::shared_ptr<dns::NameSample> AddDnsThread();
-  // On the control loop, at the end of each interval of the metrics.
-  void Tick();
+  // On the control loop, after each interval of the metrics, with the names sampled in it.
+  void Tick(std::span<const dns::SampledName> names);
 
   // /v1/ui: what is about the catalog, which other agents may ask as well.
   void AddCatalogRoutes(http::Api& api) const { http::AddUiRoutes(api, sources_); }
@@ -52,7 +51,7 @@ class WebInterface {
  private:
   http::UiPage MakePage() const;
   std::string NamesJson(bool failures, JsonWriter json);
-  std::string WhyText(const AskedNames::Row& row, const registry::Snapshot& snapshot);
+  std::string WhyText(const AskedName& row, const registry::Snapshot& snapshot);
   void NoteRecursors();
 
   const Config config_;
@@ -60,9 +59,9 @@ class WebInterface {
   const Parts parts_;
   http::HistoryKeeper history_;
   const http::UiSources sources_;
-  AskedNames names_;  // Of the control loop, once the DNS threads run.
+  std::vector<AskedName> most_asked_, most_failed_;  // In the last interval; of the control loop.
   Mutex mutex_;
-  // By address: those that do not answer now.
+  // By address: those that are not up.
   std::map<std::string, http::BadRecursor> bad_recursors_ ABSL_GUARDED_BY(mutex_);
 };
 

@@ -67,6 +67,7 @@ struct PendingQueries::Waiting {
   bool is_unsigned = false;  // It waits only for a signature, and not within its client's limit.
   std::optional<MonotonicTime> held_at;  // By Hold. The infinite future after AnswerHeld.
   absl::Time asked;
+  MonotonicTime waits_since;            // Unless `at_once`.
   uint64_t number = 0;                  // In waiting_.
   std::list<uint64_t>::iterator place;  // In by_client_.
   // While Add is still running, where its reply goes.
@@ -152,6 +153,7 @@ void PendingQueries::SignLater(const Query& query, const Random& random_before,
                                const ReplyPath& path) {
   Waiting& waiting = *unsigned_.emplace_back(BeginWaiting(query, random_before, path, {}));
   waiting.at_once = false;
+  waiting.waits_since = sources_.Monotonic();
   waiting.is_unsigned = true;
   uv_idle_start(signing_.get(),
                 [](uv_idle_t* idle) { static_cast<PendingQueries*>(idle->data)->SignNext(); });
@@ -365,6 +367,7 @@ std::optional<size_t> PendingQueries::Leave(Waiting& waiting) {
     return waiting.reply_octets;
   }
   waiting.at_once = false;
+  waiting.waits_since = sources_.Monotonic();
   std::list<uint64_t>& of_client = by_client_[waiting.path.client.ip];
   waiting.place = of_client.insert(of_client.end(), waiting.number);
   // All programs of a node share an address, so the newest query must not be the one to fail.
@@ -377,6 +380,11 @@ std::optional<size_t> PendingQueries::Leave(Waiting& waiting) {
 }
 
 void PendingQueries::EndWaiting(const Waiting& waiting) {
+  if (!waiting.at_once) {
+    const int64_t waited_ns = sources_.Monotonic().nanos() - waiting.waits_since.nanos();
+    (waiting.forwarded ? counters_.forwarded_latency : counters_.latency)
+        .Add(static_cast<uint64_t>(waited_ns));
+  }
   if (!waiting.at_once && !waiting.is_unsigned) {
     const auto of_client = by_client_.find(waiting.path.client.ip);
     of_client->second.erase(waiting.place);

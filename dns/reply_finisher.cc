@@ -11,7 +11,6 @@
 namespace pharos::dns {
 namespace {
 
-constexpr uint64_t kNanosecondsPerSecond = 1'000'000'000;
 // How often the log may say that limiting began somewhere.
 constexpr absl::Duration kLimitLogInterval = absl::Seconds(1);
 
@@ -26,12 +25,6 @@ void ReplyFinisher::SetRateLimit(const RateLimitOptions& options) {
   if (limiter_ != nullptr && limiter_->options() == options) return;
   limiter_ = options.IsOn() ? std::make_unique<RateLimiter>(options, SecureRandomU64()) : nullptr;
   NoteOptionalSteps();
-}
-
-void ReplyFinisher::RefillNames(uint64_t now_ns) {
-  if (names_ == nullptr || now_ns - names_since_ns_ < kNanosecondsPerSecond) return;
-  names_since_ns_ = now_ns;
-  names_left_ = NameSample::kPerSecond;
 }
 
 [[gnu::noinline]] size_t ReplyFinisher::PadAndSign(const ReplyOrigin& origin, MutableOctets reply,
@@ -115,11 +108,8 @@ void ReplyFinisher::LogLimiting(const IpAddress& client, MonotonicTime now) {
              std::exchange(limits_unlogged_, 0));
 }
 
-void ReplyFinisher::NoteName(const Query& query, Rcode rcode) {
-  --names_left_;
-  if (query.question.empty()) return;
-  (void)names_->ring.Push(
-      SampledName{query.qname, query.qtype, rcode});  // A full one has names enough.
+[[gnu::noinline]] void ReplyFinisher::NoteName(const Query& query, size_t rcode) {
+  names_.Add(rcode, query.question.empty() ? nullptr : &query.qname, query.qtype);
 }
 
 }  // namespace pharos::dns

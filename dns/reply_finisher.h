@@ -5,6 +5,7 @@
 #include <algorithm>
 #include <cstdint>
 #include <memory>
+#include <type_traits>
 #include <vector>
 
 #include "absl/time/time.h"
@@ -40,8 +41,9 @@ struct ReplyOrigin {
 class ReplyFinisher {
  public:
   // Borrows all three.
-  ReplyFinisher(const AnswerSources& sources, const Clock& clock, WorkerCounters& counters)
-      : sources_(sources), clock_(clock), counters_(counters) {}
+  ReplyFinisher(const AnswerSources& sources, const Clock& clock, WorkerCounters& counters,
+                uint64_t seed)
+      : sources_(sources), clock_(clock), counters_(counters), names_(seed) {}
 
   // The reply is the first `octets` of `reply` and may be rewritten there. Returns how many bytes
   // to send; 0 if the rate limit drops it.
@@ -50,9 +52,11 @@ class ReplyFinisher {
     if (limits_or_observes_) octets = LimitAndObserve(origin, reply, octets);
     if (octets < kHeaderOctets) return octets;
     const size_t rcode = reply[3] & 0x0f;
-    if (rcode < std::size(counters_.replies_by_rcode)) counters_.replies_by_rcode[rcode].Add();
-    if (names_left_ > 0) [[unlikely]]
-      NoteName(origin.query, static_cast<Rcode>(rcode));
+    static_assert(NameSample::kRcodes == std::extent_v<decltype(counters_.replies_by_rcode)>);
+    if (rcode >= NameSample::kRcodes) return octets;
+    counters_.replies_by_rcode[rcode].Add();
+    if (names_.Wants(rcode)) [[unlikely]]
+      NoteName(origin.query, rcode);
     return octets;
   }
 
@@ -61,8 +65,6 @@ class ReplyFinisher {
   void OnQuery(const ReplyPath& path, Octets message) {
     for (const auto& observer : observers_) observer->OnQuery(path, message, sources_.Now());
   }
-  // Lets the sample of names take more once a second has passed. `now_ns` is monotonic.
-  void RefillNames(uint64_t now_ns);
 
   // A rate limit that has not changed remembers what it counted.
   void SetRateLimit(const RateLimitOptions& options);
@@ -72,7 +74,7 @@ class ReplyFinisher {
   }
   // Whether there are encrypted transports, where a padded query gets a padded reply.
   void SetPadding(bool pads) { pads_ = pads; }
-  void SetNames(std::shared_ptr<NameSample> names) { names_ = std::move(names); }
+  NameSample& names() { return names_; }
   // Null when nothing is limited.
   const RateLimiter* rate_limiter() const { return limiter_.get(); }
 
@@ -87,7 +89,7 @@ class ReplyFinisher {
   size_t LimitAndObserve(const ReplyOrigin& origin, MutableOctets reply, size_t octets);
   size_t LimitRate(const ReplyOrigin& origin, MutableOctets reply, size_t octets);
   void LogLimiting(const IpAddress& client, MonotonicTime now);
-  void NoteName(const Query& query, Rcode rcode);
+  void NoteName(const Query& query, size_t rcode);
 
   const AnswerSources& sources_;
   const Clock& clock_;
@@ -98,9 +100,7 @@ class ReplyFinisher {
   MonotonicTime limit_logged_ = MonotonicTime::InfinitePast();
   uint64_t limits_unlogged_ = 0;
   std::vector<std::unique_ptr<QueryObserver>> observers_;
-  std::shared_ptr<NameSample> names_;
-  uint32_t names_left_ = 0;      // Replies whose names are noted before the next second.
-  uint64_t names_since_ns_ = 0;  // When that second began.
+  NameSample names_;
 };
 
 }  // namespace pharos::dns

@@ -14,9 +14,6 @@
 namespace pharos::dns {
 namespace {
 
-// Reading the clock twice for every batch of one would be felt.
-constexpr uint64_t kBatchesPerSample = 16;
-
 bool HoldsFailure(const WorkerSettings& settings, const Query& query) {
   const AnswerConfig& config = *settings.config;
   return settings.holds_failures || (settings.is_starting && (IsInZones(config, query.qname) ||
@@ -31,9 +28,10 @@ Worker::Worker(WorkerSettings settings, std::unique_ptr<Resolver> resolver, cons
       resolver_(std::move(resolver)),
       sources_(*settings.catalog, clock, settings.config, seed),
       fast_path_(resolver_->cache_reader()),
-      finisher_(sources_, clock, counters_),
+      finisher_(sources_, clock, counters_, seed),
       signed_answers_(counters_, seed),
-      pending_(sources_, *resolver_, finisher_, signed_answers_, counters_) {
+      pending_(sources_, *resolver_, finisher_, signed_answers_, counters_),
+      batch_sample_(seed) {
   sources_.SetPreparedChoices(prepared_choices_);
   Change([&settings](WorkerSettings& first) { first = std::move(settings); });
 }
@@ -55,11 +53,16 @@ void Worker::Change(const std::function<void(WorkerSettings&)>& edit) {
   sources_.SetFreshness(settings_.freshness);
   sources_.SetRights(settings_.rights);
   sources_.SetRemote(settings_.remote);
-  finisher_.SetNames(settings_.names);
+  finisher_.names().SetEnabled(settings_.counts_names);
   finisher_.SetRateLimit(settings_.options.rate_limit);
   finisher_.SetPadding(settings_.options.pads_replies);
   pending_.SetHoldsFailures(settings_.holds_failures || settings_.is_starting);
   pending_.SetClientLimit(settings_.options.forwards_per_client_max);
+}
+
+std::vector<SampledName> Worker::EndInterval() {
+  batch_sample_.Restart();
+  return finisher_.names().Take();
 }
 
 void Worker::BeginBatch() {
@@ -68,14 +71,15 @@ void Worker::BeginBatch() {
   fast_path_.BeginBatch();
   ahead_count_ = 0;
   batch_queries_ = 0;
-  batch_began_ns_ = batches_++ % kBatchesPerSample == 0 ? uv_hrtime() : 0;
-  if (batch_began_ns_ != 0) finisher_.RefillNames(batch_began_ns_);
+  ++batches_;
+  batch_weight_ = batch_sample_.Next();
+  if (batch_weight_ != 0) batch_began_ns_ = uv_hrtime();
 }
 
 void Worker::EndBatch() {
   sources_.EndBatch();
-  if (--batch_depth_ > 0 || batch_began_ns_ == 0 || batch_queries_ == 0) return;
-  counters_.latency.Add(uv_hrtime() - batch_began_ns_, batch_queries_);
+  if (--batch_depth_ > 0 || batch_weight_ == 0 || batch_queries_ == 0) return;
+  counters_.latency.Add(uv_hrtime() - batch_began_ns_, batch_queries_ * batch_weight_);
 }
 
 void Worker::LookAhead(std::span<const Octets> requests) {
@@ -134,11 +138,13 @@ std::optional<size_t> Worker::HandleAhead(size_t i, Octets request, const ReplyP
     case Outcome::kReply:
       if (is_deferred.value_or(false)) {
         pending_.SignLater(query, random_before, path);
+        --batch_queries_;
         return std::nullopt;
       }
       if (static_cast<Rcode>(reply[3] & 0x0f) == Rcode::kServFail &&
           HoldsFailure(settings_, query)) {
         pending_.Hold(query, random_before, path);
+        --batch_queries_;
         return std::nullopt;
       }
       return finisher_.FinishReply(
@@ -152,8 +158,11 @@ std::optional<size_t> Worker::HandleAhead(size_t i, Octets request, const ReplyP
       if (!context.config.MayRecurse(path.client.ip)) return RefuseRecursion(query, path, reply);
       [[fallthrough]];
     case Outcome::kNeedsPart:
-    case Outcome::kResolve:
-      return pending_.Add(query, handled, random_before, path, reply);
+    case Outcome::kResolve: {
+      const std::optional<size_t> octets = pending_.Add(query, handled, random_before, path, reply);
+      if (!octets) --batch_queries_;
+      return octets;
+    }
     case Outcome::kTransfer:
       return Transfer(query, path, reply);
   }

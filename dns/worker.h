@@ -14,6 +14,7 @@
 #include "base/published.h"
 #include "dns/answer/prepared_choice.h"
 #include "dns/answer_sources.h"
+#include "dns/batch_sample.h"
 #include "dns/fast_path.h"
 #include "dns/forward/resolver.h"
 #include "dns/pending_queries.h"
@@ -43,8 +44,8 @@ struct WorkerSettings {
   const registry::SharedFreshness* freshness = nullptr;  // Null: the catalog is always fresh.
   const QuestionRights* rights = nullptr;                // Null: queries may see everything.
   RemoteSource remote{};                                 // One that is replaced calls back no more.
-  WorkerOptions options{};  // A rate limit that has not changed keeps its counts.
-  std::shared_ptr<NameSample> names = nullptr;  // Gets a sample of the answered names.
+  WorkerOptions options{};    // A rate limit that has not changed keeps its counts.
+  bool counts_names = false;  // Whether the answered names are sampled.
   // For a stand-in: a query that would get SERVFAIL from the catalog waits instead.
   bool holds_failures = false;
   // The same until the agent has a current catalog, except for names that may be external.
@@ -75,6 +76,9 @@ class Worker : public ThreadHandler {
   void SetObservers(std::vector<std::unique_ptr<QueryObserver>> observers) {
     finisher_.SetObservers(std::move(observers));
   }
+  // On the worker's thread, at the end of each interval of the metrics. Returns the names that were
+  // sampled in it.
+  std::vector<SampledName> EndInterval();
   PendingQueries& pending() { return pending_; }
   Resolver& resolver() { return *resolver_; }
   // Null when nothing is limited.
@@ -108,8 +112,10 @@ class Worker : public ThreadHandler {
   PendingQueries pending_;
   int batch_depth_ = 0;
   uint64_t batches_ = 0;
-  uint64_t batch_began_ns_ = 0;  // Of one whose latency is taken; else 0.
-  uint64_t batch_queries_ = 0;
+  BatchSample batch_sample_;
+  uint32_t batch_weight_ = 0;    // As BatchSample::Next returned it.
+  uint64_t batch_began_ns_ = 0;  // Of a batch that is measured.
+  uint64_t batch_queries_ = 0;   // Without those that wait.
   size_t ahead_count_ = 0;
   std::array<ReadQuery, kBatchMax> ahead_;
   WorkerSettings settings_;

@@ -35,8 +35,10 @@ struct WorkerCounters {
   Counter prepared_choice_bytes;  // A gauge: the size of dns/answer/prepared_choice.h's cache.
   // Queries with a cookie, by what it was worth (RFC 7873).
   Counter cookies_client_only, cookies_valid, cookies_invalid;
-  // From a batch's first query to its last answer, for each query of every 16th batch.
-  DurationHistogram latency;
+  // The time to answer. Each query is in one of the two: the second has those for external names
+  // that had to wait. A query that waits is measured by itself. The others get the duration of
+  // their batch, and are estimated from a sample of batches (dns/batch_sample.h).
+  DurationHistogram latency, forwarded_latency;
   SigningCounters signing;
 };
 

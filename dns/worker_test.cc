@@ -185,6 +185,35 @@ TEST_F(WorkerTest, AnswersThatAreThereAtOnceDoNotCount) {
   for (int i = 0; i < 10; ++i) EXPECT_EQ(RcodeOf(Ask("a.example.")), Rcode::kNxDomain);
 }
 
+uint64_t CountOf(const DurationHistogram& histogram) {
+  uint64_t count = 0;
+  for (size_t i = 0; i <= DurationHistogram::kBoundsUs.size(); ++i) count += histogram.bucket(i);
+  return count;
+}
+
+TEST_F(WorkerTest, TheLatencyOfAForwardedQueryIsItsWait) {
+  worker_->EndInterval();
+  for (int i = 0; i < 10; ++i) ASSERT_TRUE(Ask("a.example.").empty());
+  for (int i = 0; i < 3; ++i) ASSERT_FALSE(Ask("node-1.node.consul.").empty());
+  clock_.Advance(absl::Milliseconds(300));
+  resolver_->AnswerAll();
+  const DurationHistogram& forwarded = worker_->counters().forwarded_latency;
+  EXPECT_EQ(CountOf(forwarded), 10u);
+  EXPECT_EQ(forwarded.shortest_ns(), 300'000'000u);
+  EXPECT_EQ(forwarded.longest_ns(), 300'000'000u);
+  EXPECT_EQ(CountOf(worker_->counters().latency), 3u);
+}
+
+TEST_F(WorkerTest, SampledLatenciesStandForAllQueriesOfARepeatingPattern) {
+  for (int i = 0; i < 8000; ++i) {
+    Ask("node-1.node.consul.");
+    Ask("a.example.");
+    resolver_->AnswerAll();
+  }
+  EXPECT_NEAR(static_cast<double>(CountOf(worker_->counters().latency)), 8000, 1000);
+  EXPECT_EQ(CountOf(worker_->counters().forwarded_latency), 8000u);
+}
+
 TEST_F(WorkerTest, AClientThatMayNotRecurseIsRefused) {
   config_.may_recurse = {*Cidr::Parse("192.0.2.0/24")};
   UseConfig();

@@ -1,8 +1,10 @@
 #include "agent/listen/dns_cache.h"
 
 #include <cstdint>
+#include <optional>
 #include <string>
 
+#include "dns/wire/type_names.h"
 #include "dns/worker.h"
 
 namespace pharos::agent {
@@ -37,7 +39,13 @@ void WriteUpstream(const dns::UpstreamHealth& health, MonotonicTime now, JsonWri
   const dns::UpstreamCounters& counters = health.counters();
   json.BeginObject();
   json.Field("Address", health.upstream().ToString());
-  json.Field("State", counters.looping.value() != 0 ? "looping" : health.down() ? "down" : "up");
+  const std::optional<dns::Rcode> failure = health.Failure(now);
+  json.Field("State", counters.looping.value() != 0 ? "looping"
+                      : health.down()               ? "down"
+                      : failure                     ? "failing"
+                                                    : "up");
+  json.Field("Error", failure ? dns::RcodeName(*failure) : "");
+  json.BoolField("IsRecursor", health.is_recursor());
   json.Key("RoundTripMs");
   if (health.RoundTrip() == absl::ZeroDuration()) {
     json.Null();

@@ -82,8 +82,6 @@ absl::Status DnsListener::Open(const LoadedConfig& loaded, Sources sources) {
   const bool has_own_thread = options.threads > 1 && answer_config()->recursion_available;
   resolver_ =
       std::make_unique<dns::SharedResolver>(network.resolver, options.threads, has_own_thread);
-  for (int i = 0; i < options.threads; ++i) names_.push_back(sources_->add_names());
-  if (!config.dns.kernel_cache.interfaces.empty()) names_.push_back(sources_->add_names());
   unresolved_hosts_ =
       std::make_unique<UnresolvedHosts>(sources_->catalog, [this] { return answer_config(); });
   if (!config.dns.xdp.interfaces.empty()) xdp_ = dns::XdpFrontEnd::Create(config.dns.xdp);
@@ -143,7 +141,7 @@ absl::Status DnsListener::Serve(const Config& config) {
         dns::KernelCache::Start(config.dns.kernel_cache, {.server = *server_,
                                                           .resolver = *resolver_,
                                                           .clock = sources_->clock,
-                                                          .names = names_.back(),
+                                                          .counts_names = config.ui.count_names,
                                                           .catalog = KernelCatalogOf(source),
                                                           .config = {answer_config(), observer_}});
   }
@@ -288,6 +286,17 @@ void DnsListener::FinishHandOver() {
   Close();
 }
 
+std::vector<dns::SampledName> DnsListener::EndInterval() {
+  if (server_ == nullptr) return {};
+  std::vector<dns::SampledName> names;
+  if (kernel_cache_ != nullptr) names = kernel_cache_->TakeNames();
+  server_->ForEachThread([&names](dns::ThreadHandler& handler, int) {
+    const std::vector<dns::SampledName> sampled = dns::WorkerOf(handler).EndInterval();
+    names.insert(names.end(), sampled.begin(), sampled.end());
+  });
+  return names;
+}
+
 std::unique_ptr<dns::Worker> DnsListener::MakeWorker(const Config& config,
                                                      const VisibleCatalog::Source& source,
                                                      Loop& loop, int thread) {
@@ -298,7 +307,7 @@ std::unique_ptr<dns::Worker> DnsListener::MakeWorker(const Config& config,
                           .rights = source.rights,
                           .remote = MakeRemoteSource(loop),
                           .options = MakeWorkerOptions(config),
-                          .names = names_[static_cast<size_t>(thread)],
+                          .counts_names = config.ui.count_names,
                           .is_starting = !has_predecessor_},
       std::make_unique<dns::ResolverClient>(*resolver_, loop), sources_->clock, SecureRandomU64());
   worker->pending().DeferSigningOn(loop.uv());

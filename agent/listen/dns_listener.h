@@ -52,8 +52,6 @@ class DnsListener {
     NetworkWatch& network;
     // As the coordinates of the pool's nodes estimate them; null without a pool.
     std::function<dns::RoundTrips(const std::string& from)> round_trips;
-    // Called for each thread: what notes the names that are asked; null: they are not noted.
-    std::function<std::shared_ptr<dns::NameSample>()> add_names;
     // What the program before this one has left open, with the questions that wait there; null:
     // nothing. Borrowed until Open returns.
     HandedSockets* handed = nullptr;
@@ -96,6 +94,9 @@ class DnsListener {
   TlsSource* certificates() const { return certificates_.get(); }
   // Returns once each thread has had a turn.
   void WaitForThreads();
+  // Between Serve and Stop, at the end of each interval of the metrics. Returns the names that were
+  // sampled in it.
+  std::vector<dns::SampledName> EndInterval();
 
   // Any thread: how questions are answered now; null before Open.
   std::shared_ptr<const dns::AnswerConfig> answer_config() const;
@@ -153,8 +154,7 @@ class DnsListener {
   std::optional<Predecessor> predecessor_;  // Until Serve.
   std::atomic<bool> has_predecessor_{false};
   std::optional<DnsStandIn::Parts> hand_over_;
-  std::optional<DnsStandIn> stand_in_;                   // From Stop on.
-  std::vector<std::shared_ptr<dns::NameSample>> names_;  // By thread; then the kernel cache's.
+  std::optional<DnsStandIn> stand_in_;  // From Stop on.
   // Each uses those before it, and ends before them.
   std::unique_ptr<QueryTaps> taps_;
   std::unique_ptr<dns::SharedResolver> resolver_;

@@ -1,64 +1,50 @@
 #include "agent/metrics/asked_names.h"
 
 #include <algorithm>
+#include <map>
+#include <utility>
+
+#include "absl/container/flat_hash_map.h"
 
 namespace pharos::agent {
 namespace {
-
-// What is left of a count after an interval (10 s): half after about a minute.
-constexpr double kKept = 0.9;
-// Below it a name has not been asked for some minutes.
-constexpr double kCountMin = 0.05;
 
 bool IsFailure(dns::Rcode rcode) {
   return rcode == dns::Rcode::kNxDomain || rcode == dns::Rcode::kServFail;
 }
 
+struct NameWeights {
+  double sum = 0, largest = 0;
+  std::map<std::pair<dns::RrType, dns::Rcode>, double> by_kind;
+};
+
 }  // namespace
 
-std::shared_ptr<dns::NameSample> AskedNames::AddThread() {
-  samples_.push_back(std::make_shared<dns::NameSample>());
-  return samples_.back();
-}
-
-void AskedNames::Tick() {
-  total_ *= kKept;
-  for (auto& [name, asked] : names_) asked.count *= kKept;
-  for (const auto& sample : samples_) {
-    dns::SampledName sampled;
-    while (sample->ring.Pop(sampled)) {
-      Asked& asked = names_[sampled.qname];
-      asked.count += 1;
-      asked.qtype = sampled.qtype;
-      asked.rcode = sampled.rcode;
-      total_ += 1;
-    }
+std::vector<AskedName> FindMostAsked(std::span<const dns::SampledName> sample, bool failures) {
+  absl::flat_hash_map<dns::Name, NameWeights> by_name;
+  double total = 0;
+  for (const dns::SampledName& sampled : sample) {
+    total += sampled.weight;
+    if (failures && !IsFailure(sampled.rcode)) continue;
+    NameWeights& weights = by_name[sampled.qname];
+    weights.sum += sampled.weight;
+    weights.largest = std::max(weights.largest, sampled.weight);
+    weights.by_kind[{sampled.qtype, sampled.rcode}] += sampled.weight;
   }
-  double least = kCountMin;
-  if (names_.size() > kNamesMax) {
-    std::vector<double> counts;
-    counts.reserve(names_.size());
-    for (const auto& [name, asked] : names_) counts.push_back(asked.count);
-    const auto place = counts.begin() + static_cast<std::ptrdiff_t>(counts.size() - kNamesMax / 2);
-    std::nth_element(counts.begin(), place, counts.end());
-    least = std::max(least, *place);
+  std::vector<AskedName> names;
+  for (const auto& [name, weights] : by_name) {
+    // The response that brought a name into the sample stands only for itself. Otherwise each name
+    // of a flood of different ones would seem frequent.
+    const double responses = weights.sum - weights.largest + 1;
+    const auto [qtype, rcode] = std::ranges::max_element(weights.by_kind, {}, [](const auto& kind) {
+                                  return kind.second;
+                                })->first;
+    names.push_back({name, qtype, rcode, responses, responses / std::max(total, responses)});
   }
-  absl::erase_if(names_, [least](const auto& entry) { return entry.second.count < least; });
-  // Those that are all asked as often do not leave by that.
-  while (names_.size() > kNamesMax) names_.erase(names_.begin());
-}
-
-std::vector<AskedNames::Row> AskedNames::Most(bool failures) const {
-  std::vector<Row> rows;
-  for (const auto& [name, asked] : names_) {
-    if (failures && !IsFailure(asked.rcode)) continue;
-    rows.push_back({name, asked.qtype, asked.rcode, asked.count / total_});
-  }
-  const size_t shown = std::min(rows.size(), kShown);
-  std::partial_sort(rows.begin(), rows.begin() + static_cast<std::ptrdiff_t>(shown), rows.end(),
-                    [](const Row& a, const Row& b) { return a.share > b.share; });
-  rows.resize(shown);
-  return rows;
+  const size_t shown = std::min(names.size(), kAskedNamesMax);
+  std::ranges::partial_sort(names, names.begin() + static_cast<std::ptrdiff_t>(shown),
+                            std::ranges::greater(), &AskedName::responses);
+  return {names.begin(), names.begin() + static_cast<std::ptrdiff_t>(shown)};
 }
 
 }  // namespace pharos::agent

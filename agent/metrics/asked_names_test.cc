@@ -7,41 +7,48 @@
 namespace pharos::agent {
 namespace {
 
-void Ask(dns::NameSample& sample, const std::string& name, int times,
-         dns::Rcode rcode = dns::Rcode::kNoError) {
-  for (int i = 0; i < times; ++i) {
-    sample.ring.Push(dns::SampledName{*dns::Name::FromText(name), dns::RrType::kA, rcode});
-  }
+void AddSamples(std::vector<dns::SampledName>& sample, const std::string& name, size_t count,
+                double weight = 1, dns::Rcode rcode = dns::Rcode::kNoError) {
+  sample.insert(sample.end(), count, {*dns::Name::FromText(name), dns::RrType::kA, rcode, weight});
 }
 
 TEST(AskedNames, ShowsTheMostAskedAndThoseThatFail) {
-  AskedNames names;
-  const auto one = names.AddThread(), other = names.AddThread();
-  Ask(*one, "web.service.consul", 6);
-  Ask(*other, "WEB.service.consul", 2);
-  Ask(*other, "wbe.service.consul", 2, dns::Rcode::kNxDomain);
-  names.Tick();
-  const auto most = names.Most(false);
+  std::vector<dns::SampledName> sample;
+  AddSamples(sample, "web.service.consul", 5);
+  AddSamples(sample, "WEB.service.consul", 2);
+  AddSamples(sample, "web.service.consul", 1, 1, dns::Rcode::kServFail);
+  AddSamples(sample, "wbe.service.consul", 2, 1, dns::Rcode::kNxDomain);
+  const auto most = FindMostAsked(sample, false);
   ASSERT_EQ(most.size(), 2);
   EXPECT_EQ(most[0].name, *dns::Name::FromText("web.service.consul"));
+  EXPECT_EQ(most[0].rcode, dns::Rcode::kNoError);
+  EXPECT_DOUBLE_EQ(most[0].responses, 8);
   EXPECT_DOUBLE_EQ(most[0].share, 0.8);
-  const auto failing = names.Most(true);
-  ASSERT_EQ(failing.size(), 1);
+  const auto failing = FindMostAsked(sample, true);
+  ASSERT_EQ(failing.size(), 2);
   EXPECT_EQ(failing[0].rcode, dns::Rcode::kNxDomain);
-  for (int i = 0; i < 100; ++i) names.Tick();
-  EXPECT_TRUE(names.Most(false).empty()) << "nobody has asked for many minutes";
+  EXPECT_EQ(failing[1].rcode, dns::Rcode::kServFail);
+  EXPECT_DOUBLE_EQ(failing[1].responses, 1) << "the name's good answers are not failures";
 }
 
-TEST(AskedNames, KeepsNoMoreThanItsBound) {
-  AskedNames names;
-  const auto sample = names.AddThread();
-  for (size_t i = 0; i < 3 * AskedNames::kNamesMax; ++i) {
-    Ask(*sample, absl::StrCat("n", i, ".example"), 1);
-    if (i % 500 == 0) names.Tick();
-  }
-  Ask(*sample, "web.service.consul", 50);
-  names.Tick();
-  EXPECT_EQ(names.Most(false).front().name, *dns::Name::FromText("web.service.consul"));
+TEST(AskedNames, WeighsBusyAndQuietThreads) {
+  std::vector<dns::SampledName> sample;
+  AddSamples(sample, "quiet.example", 1000);
+  AddSamples(sample, "busy.example", 1000, 100);
+  const auto most = FindMostAsked(sample, false);
+  ASSERT_EQ(most.size(), 2);
+  EXPECT_NEAR(most[0].responses, 100'000, 100);
+  EXPECT_DOUBLE_EQ(most[1].responses, 1000);
+}
+
+TEST(AskedNames, AFloodOfDifferentNamesMakesNoneFrequent) {
+  std::vector<dns::SampledName> sample;
+  for (int i = 0; i < 1000; ++i) AddSamples(sample, absl::StrCat("n", i, ".example"), 1, 100);
+  AddSamples(sample, "web.service.consul", 50);
+  const auto most = FindMostAsked(sample, false);
+  ASSERT_EQ(most.size(), kAskedNamesMax);
+  EXPECT_EQ(most[0].name, *dns::Name::FromText("web.service.consul"));
+  EXPECT_DOUBLE_EQ(most[1].responses, 1);
 }
 
 }  // namespace

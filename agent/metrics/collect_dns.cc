@@ -84,10 +84,10 @@ void CollectWorker(const dns::WorkerCounters& counters, Families& families) {
   families.Counter("pharos_dns_shed_total",
                    "DNS queries dropped to make way for newer ones, by queue.",
                    counters.shed.value(), {{"where", "recursors"}});
-  families.Histogram(
-      "pharos_dns_answer_seconds",
-      "Time from the first query of a batch to its last response, sampled every 16th batch.",
-      counters.latency);
+  for (const DurationHistogram* latency : {&counters.latency, &counters.forwarded_latency}) {
+    families.Histogram("pharos_dns_answer_seconds",
+                       "Time to answer a DNS query, including any wait for a recursor.", *latency);
+  }
 }
 
 // Nothing is counted where nothing is limited, but the families are there.
@@ -157,7 +157,7 @@ void CollectTcp(const dns::TcpCounters& tcp, Families& families) {
                    tcp.refused_at_client_cap.value());
 }
 
-void CollectUpstream(const dns::UpstreamHealth& health, Families& families) {
+void CollectUpstream(const dns::UpstreamHealth& health, bool is_failing, Families& families) {
   const Labels upstream = {{"upstream", health.upstream().ToString()}};
   const dns::UpstreamCounters& counters = health.counters();
   families.Counter("pharos_upstream_queries_total", "Queries sent, by recursor.",
@@ -165,10 +165,12 @@ void CollectUpstream(const dns::UpstreamHealth& health, Families& families) {
   families.Counter("pharos_upstream_replies_total", "Responses accepted, by recursor.",
                    counters.replies.value(), upstream);
   families.Counter("pharos_upstream_failures_total",
-                   "Queries that timed out, were refused or lost their connection, by recursor.",
+                   "Queries that timed out, lost their connection or got an error, by recursor.",
                    counters.failures.value(), upstream);
   families.Gauge("pharos_upstream_down", "1 if the recursor is not responding.",
                  counters.down.value() == 0 ? 0 : 1, upstream);
+  families.Gauge("pharos_upstream_failing", "1 if the recursor responds only with errors.",
+                 is_failing ? 1 : 0, upstream);
   families.Gauge("pharos_upstream_looping",
                  "1 if the recursor forwards queries back to this agent.",
                  counters.looping.value() == 0 ? 0 : 1, upstream);
@@ -251,16 +253,18 @@ void CollectDns(dns::Server& dns, dns::SharedResolver& resolver, Families& famil
     const auto& client = static_cast<const dns::ResolverClient&>(worker.resolver());
     CollectCacheUse(client.cache_counters(), families);
   });
-  const dns::Forwarder* forwarder = nullptr;  // Its counters need no lock.
-  std::vector<dns::UpstreamHandle> upstreams;
+  const dns::Forwarder* forwarder = nullptr;                    // Its counters need no lock.
+  std::vector<std::pair<dns::UpstreamHandle, bool>> upstreams;  // With whether each is failing.
   resolver.forwarder().Use([&](const dns::Forwarder& locked) {
     forwarder = &locked;
-    upstreams.assign(locked.upstreams().begin(), locked.upstreams().end());
+    for (const dns::UpstreamHandle& upstream : locked.upstreams())
+      upstreams.emplace_back(upstream, upstream->Failure(MonotonicTime::Now()).has_value());
   });
   CollectForwarder(forwarder->counters(), forwarder->cache_counters(), families);
   resolver.Run(
       [&](dns::UvResolver& streams) { CollectConnections(streams.connections(), families); });
-  for (const dns::UpstreamHandle& upstream : upstreams) CollectUpstream(*upstream, families);
+  for (const auto& [upstream, is_failing] : upstreams)
+    CollectUpstream(*upstream, is_failing, families);
   dns.ReadCounters(
       {.udp = [&families](const dns::UdpCounters& udp) { CollectUdp(udp, families); },
        .tcp = [&families](const dns::TcpCounters& tcp) { CollectTcp(tcp, families); }});

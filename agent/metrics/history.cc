@@ -9,9 +9,9 @@ namespace {
 constexpr double kMicroseconds = 1e6;
 
 // The names in JSON, in the order of Point.
-constexpr std::array<const char*, 12> kNames = {
-    "Queries", "QueriesUdp", "NoError",   "NxDomain",    "ServFail",  "Refused",
-    "P50Us",   "P99Us",      "CacheHits", "CacheMisses", "Forwarded", "UpstreamFailures"};
+constexpr std::array<const char*, 14> kNames = {
+    "Queries", "QueriesUdp", "NoError",     "NxDomain",  "ServFail",         "Refused", "P50Us",
+    "P99Us",   "CacheHits",  "CacheMisses", "Forwarded", "UpstreamFailures", "FormErr", "NotImp"};
 
 // Of all values of a family that have the labels given, how much more there is a second.
 class Rates {
@@ -67,7 +67,9 @@ void MetricsHistory::Add(const Families& before, const Families& now, double sec
                  rates.Of("pharos_cache_hits_total"),
                  rates.Of("pharos_cache_misses_total"),
                  rates.Of("pharos_dns_forwarded_total"),
-                 rates.Of("pharos_upstream_failures_total")};
+                 rates.Of("pharos_upstream_failures_total"),
+                 replies("FORMERR"),
+                 replies("NOTIMP")};
   const std::string latency = "pharos_dns_answer_seconds";
   if (const Families::Timing* timing = now.FindTiming(latency, {})) {
     const Families::Timing* earlier = before.FindTiming(latency, {});

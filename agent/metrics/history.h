@@ -19,11 +19,9 @@ class MetricsHistory {
   void Add(const Families& before, const Families& now, double seconds);
   // The member `Series`: each an array with the newest value last, null where nothing was measured.
   void Write(JsonWriter& json) const;
-  // DNS queries a second in the last interval.
-  double query_rate() const { return points_.empty() ? 0 : points_.back()[0].value_or(0); }
 
  private:
-  static constexpr size_t kSeries = 12;
+  static constexpr size_t kSeries = 14;
   using Point = std::array<std::optional<double>, kSeries>;
 
   std::deque<Point> points_;

@@ -29,6 +29,7 @@ Subscription Metrics::Start(Sources sources, const std::vector<StatsdTarget>& ta
   loop.PostAndWait([&] {
     sources_ = std::move(sources);
     control_loop_.emplace(loop);
+    interval_began_ = clock_.Monotonic();
     for (const StatsdTarget& target : targets) statsd_.emplace_back(loop.uv(), target);
   });
   return Subscription([this, &loop] {
@@ -90,7 +91,9 @@ void Metrics::Tick() {
   before_ = std::exchange(last_, Collect());
   DurationHistogram::BeginInterval();
   interval_end_ = clock_.Now();
-  history_.Add(before_, last_, absl::ToDoubleSeconds(kInterval));
+  const MonotonicTime now = clock_.Monotonic();
+  interval_s_ = absl::ToDoubleSeconds(now - std::exchange(interval_began_, now));
+  history_.Add(before_, last_, interval_s_);
   for (StatsdSender& sender : statsd_) sender.Push(before_, last_);
   if (listeners_.empty()) return;
   const std::string line = Json(JsonWriter()) + "\n";
@@ -146,7 +149,7 @@ std::string Metrics::HistoryJson(JsonWriter json) const {
 }
 
 std::string Metrics::Json(JsonWriter json) {
-  WriteMetricsJson(before_, last_, absl::ToDoubleSeconds(kInterval), interval_end_, json);
+  WriteMetricsJson(before_, last_, interval_s_, interval_end_, json);
   return json.Take();
 }
 

@@ -78,7 +78,8 @@ class Metrics {
   std::string Json(JsonWriter json);
   // The last hour of what the web interface draws.
   std::string HistoryJson(JsonWriter json) const;
-  double query_rate() const { return history_.query_rate(); }
+  // The measured length of the last interval, which a stall makes longer than kInterval.
+  double interval_s() const { return interval_s_; }
   // Calls `listener` now and at the end of each interval with its JSON as one line, until it
   // returns false.
   using Listener = std::function<bool(const std::string& line)>;
@@ -99,6 +100,8 @@ class Metrics {
   // The readings at both ends of the last whole interval; of the control loop.
   Families before_, last_;
   absl::Time interval_end_;
+  MonotonicTime interval_began_;  // Of the current one.
+  double interval_s_ = absl::ToDoubleSeconds(kInterval);
   std::vector<Listener> listeners_;
   MetricsHistory history_;
   std::list<StatsdSender> statsd_;

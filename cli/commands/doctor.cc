@@ -510,7 +510,10 @@ void LookAtAgent(const ApiClient& client, const json& self, Evidence& seen) {
     for (const json& upstream : cache.value("Upstreams", json::array())) {
       const std::string address = upstream.value("Address", "");
       seen.recursors.push_back(address);
-      if (upstream.value("State", "up") != "up" || RecursorLacks(upstream, kRefusesQueries)) {
+      if (!upstream.value("IsRecursor", true)) seen.zone_only_servers.insert(address);
+      if (const std::string error = upstream.value("Error", ""); !error.empty())
+        seen.recursor_errors[address] = error;
+      if (upstream.value("State", "up") != "up") {
         seen.recursors_down.push_back(address);
       } else if (RecursorLacks(upstream, kNoTcp)) {
         seen.recursors_without_tcp.push_back(address);

@@ -34,8 +34,18 @@ std::string Statistic(const json& self, const char* section, const char* name) {
   return self.value("Stats", json::object()).value(section, json::object()).value(name, "");
 }
 
+// The agent lists only the services and checks that the token may read, but counts all of them.
+std::string DescribeHidden(const json& self, const char* statistic, const json& listed) {
+  size_t all = 0;
+  const bool filters = self.value("DebugConfig", json::object()).value("ACLsEnabled", false);
+  if (!filters || !absl::SimpleAtoi(Statistic(self, "agent", statistic), &all) ||
+      all <= listed.size())
+    return "";
+  return absl::StrFormat("; %d more that this token cannot read", all - listed.size());
+}
+
 // What speaks against the node's health is added to `reasons`, here and below.
-void ShowChecks(const json& checks, std::ostream& out, Reasons& reasons) {
+void ShowChecks(const json& self, const json& checks, std::ostream& out, Reasons& reasons) {
   std::map<std::string, int> counts = {{"passing", 0}, {"warning", 0}, {"critical", 0}};
   std::vector<std::vector<std::string>> failing;
   int critical = 0;
@@ -56,8 +66,9 @@ void ShowChecks(const json& checks, std::ostream& out, Reasons& reasons) {
       ++critical;
     }
   }
-  out << absl::StrFormat("Checks:   %d passing, %d warning, %d critical\n", counts["passing"],
-                         counts["warning"], counts["critical"]);
+  out << absl::StrFormat("Checks:   %d passing, %d warning, %d critical%s\n", counts["passing"],
+                         counts["warning"], counts["critical"],
+                         DescribeHidden(self, "checks", checks));
   out << FormatProse(failing);
   if (critical > 0)
     reasons.push_back(absl::StrFormat("%d critical check%s", critical, critical == 1 ? "" : "s"));
@@ -131,36 +142,53 @@ void ShowFaults(const json& self, std::ostream& out, Reasons& reasons) {
   }
 }
 
+// `is down`; empty for an upstream that is up.
+std::string DescribeFault(const json& upstream) {
+  const std::string state = upstream.value("State", ""), error = upstream.value("Error", "");
+  if (error == "REFUSED") return "refuses queries and is failing";
+  if (!error.empty()) return absl::StrCat("is failing with ", error);
+  return state == "up" ? "" : absl::StrCat("is ", state);
+}
+
 void ShowRecursors(const json& cache, std::ostream& out, Reasons& reasons) {
-  const json upstreams = cache.value("Upstreams", json::array());
-  if (upstreams.empty()) return;
-  Reasons others;
-  size_t down = 0;
-  for (const json& upstream : upstreams) {
-    const std::string state = upstream.value("State", ""), address = upstream.value("Address", "");
+  std::vector<std::string> parts;
+  int good = 0, bad = 0, unknown = 0;
+  const char* good_word = "responding";
+  for (const json& upstream : cache.value("Upstreams", json::array())) {
+    const std::string address = upstream.value("Address", ""), fault = DescribeFault(upstream);
     if (RecursorLacks(upstream, kNoTcp)) {
       out << FormatProse(
           {{"Warning:",
             absl::StrFormat("Recursor %s does not respond over TCP, so large answers are truncated",
                             address)}});
     }
-    if (state != "up") {
-      ++down;
-      others.push_back(absl::StrCat(address, " is ", state));
-    } else if (RecursorLacks(upstream, kRefusesQueries)) {
-      ++down;
-      others.push_back(absl::StrCat(address, " ", kRefusesQueries));
+    if (!upstream.value("IsRecursor", true)) {
+      if (fault.empty()) continue;
+      out << FormatProse({{"Warning:", absl::StrCat("Forward zone server ", address, " ", fault)}});
+    } else if (!fault.empty()) {
+      ++bad;
+      parts.push_back(absl::StrCat(address, " ", fault));
+      if (upstream.value("State", "") == "failing") good_word = "working";
     } else if (upstream.value("Replies", uint64_t{0}) == 0) {
+      ++unknown;
       const bool asked = upstream.value("Queries", uint64_t{0}) > 0;
-      others.push_back(
+      parts.push_back(
           absl::StrCat(address, asked ? " has not replied yet" : " has not been asked yet"));
+    } else {
+      ++good;
     }
   }
-  out << FormatProse(
-      {{"Forward:", absl::StrFormat("%d of %d recursors responding%s%s",
-                                    upstreams.size() - others.size(), upstreams.size(),
-                                    others.empty() ? "" : "; ", absl::StrJoin(others, ", "))}});
-  if (down == upstreams.size()) reasons.emplace_back("no recursor is responding");
+  if (good + bad + unknown == 0) return;
+  // "1 of 2" would count a recursor of which nothing is known as a bad one.
+  if (unknown == 0) {
+    parts.insert(parts.begin(),
+                 absl::StrFormat("%d of %d recursors %s", good, good + bad, good_word));
+  } else if (good > 0) {
+    parts.insert(parts.begin(),
+                 absl::StrFormat("%d recursor%s %s", good, good == 1 ? "" : "s", good_word));
+  }
+  out << FormatProse({{"Forward:", absl::StrJoin(parts, "; ")}});
+  if (good + unknown == 0) reasons.push_back(absl::StrCat("no recursor is ", good_word));
 }
 
 // Only a warning: scripts wait for a healthy node, also while the VPN to a zone is down.
@@ -210,11 +238,14 @@ absl::StatusOr<int> ShowStatus(const ApiClient& client, const ParsedFlags&, std:
           ? json::object()
           : client.GetJson("operator/raft/configuration?stale").value_or(json::object());
   ShowCluster(self, leader, members, raft, out, reasons);
-  out << absl::StrFormat("DNS:      port %d, zone %s\n", debug.value("DNSPort", -1),
+  const int dns_port = debug.value("DNSPort", -1);
+  out << absl::StrFormat("DNS:      %s, zone %s\n",
+                         dns_port < 0 ? "port disabled" : absl::StrCat("port ", dns_port),
                          debug.value("DNSDomain", ""));
   ShowRecursors(cache, out, reasons);
   ShowForwardZones(cache, out);
-  out << absl::StrFormat("Services: %d\n", services.size());
+  out << absl::StrFormat("Services: %d%s\n", services.size(),
+                         DescribeHidden(self, "services", services));
 
   const json statistics = self.value("Stats", json::object());
   const json of_agent = statistics.value("agent", json::object());
@@ -233,7 +264,7 @@ absl::StatusOr<int> ShowStatus(const ApiClient& client, const ParsedFlags&, std:
   if (!synced || age_s > kSyncAgeMaxS) {
     reasons.emplace_back("this agent has not synced with the catalog recently");
   }
-  ShowChecks(checks, out, reasons);
+  ShowChecks(self, checks, out, reasons);
   if (reasons.empty()) {
     out << "healthy\n";
     return kExitOk;

@@ -221,6 +221,32 @@ std::string CommandForRecursor(const std::string& text, const std::string& query
                          recursor->address.port, query);
 }
 
+Finding DescribeBadRecursors(const Evidence& seen) {
+  std::vector<std::string> silent, failing, parts;
+  for (const std::string& address : seen.recursors_down) {
+    const auto error = seen.recursor_errors.find(address);
+    if (error == seen.recursor_errors.end()) {
+      silent.push_back(address);
+    } else {
+      failing.push_back(absl::StrFormat("%s answers only %s", address, error->second));
+    }
+  }
+  if (!silent.empty()) parts.push_back("not responding: " + absl::StrJoin(silent, ", "));
+  if (!failing.empty()) parts.push_back("failing: " + absl::StrJoin(failing, ", "));
+  const auto is_recursor = [&seen](const std::string& address) {
+    return !seen.zone_only_servers.contains(address);
+  };
+  const auto bad = std::ranges::count_if(seen.recursors_down, is_recursor);
+  const bool all = bad > 0 && bad >= std::ranges::count_if(seen.recursors, is_recursor);
+  const char* const effect =
+      seen.forward_zones.empty()
+          ? "The remaining recursors answer, but queries may take longer."
+          : "Names that have no other server resolve only if they are cached.";
+  return {all, "recursors-down", "Recursors " + absl::StrJoin(parts, "; "),
+          all ? "External names resolve only if they are cached." : effect,
+          CommandForRecursor(seen.recursors_down[0])};
+}
+
 void JudgeDns(const Evidence& seen, Findings& findings) {
   if (!seen.dns_error.empty()) {
     findings.push_back({true, "dns-silent",
@@ -237,18 +263,7 @@ void JudgeDns(const Evidence& seen, Findings& findings) {
                         unverified ? "pharos status; journalctl -u pharos -n 20"
                                    : "pharos acl set-agent-token dns SECRET"});
   }
-  if (!seen.recursors_down.empty()) {
-    const bool all = seen.recursors_down.size() >= seen.recursors.size();
-    const char* const effect =
-        seen.forward_zones.empty()
-            ? "The remaining recursors answer, but queries may take longer."
-            : "Names that have no other server resolve only if they are cached.";
-    findings.push_back(
-        {all, "recursors-down",
-         absl::StrCat("Recursors not responding: ", absl::StrJoin(seen.recursors_down, ", ")),
-         all ? "External names resolve only if they are cached." : effect,
-         CommandForRecursor(seen.recursors_down[0])});
-  }
+  if (!seen.recursors_down.empty()) findings.push_back(DescribeBadRecursors(seen));
   for (const dns::ZoneStatus& zone : seen.forward_zones) {
     if (zone.problem.empty()) continue;
     findings.push_back(

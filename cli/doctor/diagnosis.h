@@ -110,6 +110,9 @@ struct Evidence {
   bool catalog_served = true;   // False: it is absent, or older than max_stale.
   std::string catalog_why;      // Why the catalog is not fresh; empty: it is.
   std::vector<std::string> recursors_down, recursors_without_tcp;
+  std::map<std::string, std::string>
+      recursor_errors;                      // The RCODE of those in recursors_down that respond.
+  std::set<std::string> zone_only_servers;  // Those in `recursors` that serve only forward zones.
   std::vector<dns::ZoneStatus> forward_zones;
   // A service whose address is a host name: this machine resolves the host, but not the service.
   std::string unresolved_service, unresolved_host;

@@ -93,6 +93,12 @@ TEST(Diagnose, NamesEachFaultAndWhatMendsIt) {
        "grep -rn recursors"},
       {"recursors-down", false, [](Evidence& seen) { seen.recursors_down = {"10.0.0.53:53"}; },
        "dig @10.0.0.53 "},
+      {"recursors-down", true,
+       [](Evidence& seen) {
+         seen.recursors_down = {"10.0.0.53:53"};
+         seen.zone_only_servers = {"10.0.1.53:53"};
+       },
+       "dig @10.0.0.53"},
       {"recursors-down", true, [](Evidence& seen) { seen.recursors_down = seen.recursors; },
        "dig @10.0.0.53 "},
       {"recursors-down", false,

@@ -8,7 +8,6 @@
 
 namespace pharos::agent {
 
-inline constexpr char kRefusesQueries[] = "refuses queries";
 inline constexpr char kNoTcp[] = "no TCP";
 
 inline bool RecursorLacks(const nlohmann::json& upstream, const char* what) {

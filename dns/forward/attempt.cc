@@ -341,8 +341,17 @@ void Attempt::CheckSpelling(UpstreamAnswer&& denial, Step& step) {
   timer_ = std::max(timer_, step.now + patience);
 }
 
+void Attempt::CountResult(Rcode rcode, MonotonicTime now) {
+  if (IsGood(rcode)) return upstream_->errors().NoteAnswer(question_->qname, now);
+  upstream_->NoteFailure();
+  // Healthy recursors refuse queries without RD or of other classes, and a loop's error is our own.
+  if (question_->recursion_desired && question_->qclass == RrClass::kIn && !loops_ &&
+      !has_returned_)
+    upstream_->errors().NoteError(question_->qname, rcode, now);
+}
+
 void Attempt::Settle(UpstreamAnswer&& answer, Step& step) {
-  upstream_->NoteRefusal(answer.rcode == Rcode::kRefused);
+  CountResult(answer.rcode, step.now);
   if (IsGood(answer.rcode)) {
     if (without_edns_ && SaysSomething(answer)) upstream_->NoteNoEdns(step.now);
     state_ = State::kAnswered;

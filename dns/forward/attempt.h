@@ -127,6 +127,8 @@ class Attempt {
   void OnAnswer(UpstreamAnswer&& answer, bool has_edns, Step& step, UpstreamNews& news);
   // Asks again in the client's spelling, since the upstream may deny a name in random case.
   void CheckSpelling(UpstreamAnswer&& denial, Step& step);
+  // Records this upstream's result in its metrics and its run of errors.
+  void CountResult(Rcode rcode, MonotonicTime now);
   // Takes the reply as this upstream's result.
   void Settle(UpstreamAnswer&& answer, Step& step);
 

@@ -346,6 +346,7 @@ void Forwarder::Accept(Flight& flight, Attempt& winner, Step& step) {
            [&](const Name& target) { return upstreams_.HasOtherZone(target, question); });
   std::optional<MonotonicTime> fallback_until;
   zone_failures_.NoteAnswer(question, upstreams_);
+  flight.race.NoteSparedBy(winner, step.now);
   if (flight.race.IsFallback(winner)) {
     // A fallback upstream may not know internal names, so its denial counts as a failure.
     // An alias whose target it denies may replace another alias, but no addresses.

@@ -46,6 +46,89 @@ UpstreamQuestion LongName(int number, const char* domain = "internal.example.") 
   return Ask(absl::StrFormat("a-name-with-a-great-many-letters-%d.%s", number, domain));
 }
 
+std::optional<Rcode> FailureOf(Simulation& simulation, size_t index = 0) {
+  return simulation.forwarder().upstreams()[index]->Failure(simulation.now());
+}
+
+// Names that begin with `broken` get the error.
+Simulated FailsBrokenNames(Does error) {
+  return {.zone = [error](const std::string& qname, Transport, uint32_t&) {
+    return qname.starts_with("broken") ? error : Does::kAnswer;
+  }};
+}
+
+// Asks for one name after the other, with its number in place of `#`.
+void AskEach(Simulation& simulation, std::string_view pattern, int count) {
+  for (int i = 0; i < count; ++i) {
+    std::string name(pattern);
+    Simulation::Result result;
+    simulation.Ask(Ask(name.replace(name.find('#'), 1, std::to_string(i))), result);
+    simulation.Wait(absl::Milliseconds(100));
+    ASSERT_EQ(result.calls, 1) << name;
+  }
+}
+
+TEST(Forwarder, AnUpstreamThatGivesOnlyErrorsIsFailingUntilItAnswers) {
+  for (const auto& [does, rcode] :
+       {std::pair(Does::kServFail, Rcode::kServFail), {Does::kRefused, Rcode::kRefused}}) {
+    Simulation simulation({{does}, {does}});
+    AskEach(simulation, "n#.example.com.", 8);
+    for (const size_t index : {0, 1}) {
+      EXPECT_EQ(FailureOf(simulation, index), rcode);
+      EXPECT_EQ(simulation.forwarder().upstreams()[index]->counters().failures.value(), 8u);
+    }
+    simulation.upstream(0).udp = Does::kAnswer;
+    AskEach(simulation, "good#.example.com.", 1);
+    EXPECT_EQ(FailureOf(simulation), std::nullopt);
+  }
+}
+
+TEST(Forwarder, ErrorsAfterAGoodAnswerMustConcernMoreThanOneDomain) {
+  const struct {
+    const char *shows, *pattern;
+    int count, wait_s;
+    bool is_failing;
+  } kRows[] = {
+      {"one broken domain", "broken.n#.example.org.", 50, 600, false},
+      {"a broken subdomain of the answered one", "broken#.sub.example.com.", 50, 600, false},
+      {"many domains, just after an answer", "broken.d#.org.", 50, 0, false},
+      {"a few errors", "broken.d#.org.", 4, 600, false},
+      {"many domains", "broken.d#.org.", 5, 9, true},
+      {"the domain that worked", "broken#.example.com.", 5, 9, true},
+      {"a long run", "broken.n#.example.org.", 500, 0, true},
+  };
+  for (const auto& row : kRows) {
+    Simulation simulation({FailsBrokenNames(Does::kServFail)});
+    AskEach(simulation, "good#.example.com.", 1);
+    AskEach(simulation, row.pattern, row.count);
+    simulation.Wait(absl::Seconds(row.wait_s));
+    EXPECT_EQ(FailureOf(simulation).has_value(), row.is_failing) << row.shows;
+  }
+}
+
+TEST(Forwarder, AFallbackThatGetsOnlyBrokenNamesIsNotFailing) {
+  for (const Does error : {Does::kServFail, Does::kRefused}) {
+    Simulation simulation({FailsBrokenNames(error), FailsBrokenNames(error)});
+    for (int round = 0; round < 10; ++round) {
+      AskEach(simulation, absl::StrFormat("good#.r%d.com.", round), 1);
+      AskEach(simulation, absl::StrFormat("broken.r%d-#.org.", round), 20);
+      EXPECT_EQ(FailureOf(simulation, 0), std::nullopt);
+      EXPECT_EQ(FailureOf(simulation, 1), std::nullopt);
+    }
+  }
+}
+
+TEST(Forwarder, AFallbackThatAloneRefusesQueriesIsFailing) {
+  Simulation simulation({FailsBrokenNames(Does::kServFail), {Does::kRefused}});
+  for (int round = 0; round < 10; ++round) {
+    AskEach(simulation, absl::StrFormat("good#.r%d.com.", round), 1);
+    AskEach(simulation, absl::StrFormat("broken.r%d-#.org.", round), 1);
+    simulation.Wait(absl::Seconds(1));
+  }
+  EXPECT_EQ(FailureOf(simulation, 0), std::nullopt);
+  EXPECT_EQ(FailureOf(simulation, 1), Rcode::kRefused);
+}
+
 TEST(Forwarder, TcpIsUsedAgainAsSoonAsItWorks) {
   for (const Does failure : {Does::kNothing, Does::kRefuseConnection}) {
     for (const int failures : {1, 10}) {

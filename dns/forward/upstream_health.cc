@@ -120,7 +120,6 @@ std::vector<std::string> UpstreamHealth::Lacks(MonotonicTime now) const {
   if (LacksTcp(now)) lacks.emplace_back("no TCP");
   if (loses_case_) lacks.emplace_back("loses letter case");
   if (case_sensitivity_.IsSensitive(now)) lacks.emplace_back("case-sensitive");
-  if (refusals_ == kRefusalsToReport) lacks.emplace_back("refuses queries");
   return lacks;
 }
 

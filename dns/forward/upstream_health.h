@@ -12,6 +12,7 @@
 #include "base/counter.h"
 #include "base/times.h"
 #include "dns/forward/case_sensitivity.h"
+#include "dns/forward/error_run.h"
 #include "dns/forward/ignored_domains.h"
 #include "dns/forward/resolver.h"
 #include "dns/forward/upstream.h"
@@ -21,7 +22,7 @@ namespace pharos::dns {
 struct UpstreamCounters {
   Counter queries;   // Messages to it, those sent again too.
   Counter replies;   // Messages from it that match their query.
-  Counter failures;  // No reply in time, refused, or the connection broke.
+  Counter failures;  // No reply in time, a closed port, a broken connection, or an error response.
   Counter down;      // 1 while it answers nothing at all.
   Counter looping;   // 1 while it forwards names back to us.
   DurationHistogram round_trips;
@@ -61,8 +62,6 @@ class UpstreamHealth {
   // Queries with EDNS that it did not answer, and the same without which it did, before it counts
   // as one that knows no EDNS: datagrams get lost.
   static constexpr int kSilencesToBelieve = 2;
-  // Replies with REFUSED in a row before it is reported.
-  static constexpr int kRefusalsToReport = 8;
   // Its slowest answer counts until it has given this many quicker ones.
   static constexpr int kAnswersToForget = 128;
 
@@ -74,7 +73,7 @@ class UpstreamHealth {
   // nullopt: it is not known which of two messages was answered (Karn's rule). True if that ends an
   // outage.
   bool NoteReply(std::optional<absl::Duration> round_trip, MonotonicTime now);
-  // Refused, or broken off.
+  // A socket error, or an error response.
   void NoteFailure() { counters_.failures.Add(); }
   // It is probed from now on. Returns when it is down unless it replies.
   MonotonicTime NoteSilence(absl::Duration timeout, MonotonicTime now);
@@ -115,9 +114,11 @@ class UpstreamHealth {
     return down_ ? std::min(kPatienceWhenDown, timeout) : timeout;
   }
 
-  // One that only answers REFUSED is reported. It is still asked, as it may serve other names.
-  void NoteRefusal(bool is_refused) {
-    refusals_ = is_refused ? std::min(refusals_ + 1, kRefusalsToReport) : 0;
+  // One that gives only errors is reported. It is still asked, as it may serve other names.
+  ErrorRun& errors() { return errors_; }
+  // Its latest error if it is failing. One that is down or loops is reported as that instead.
+  std::optional<Rcode> Failure(MonotonicTime now) const {
+    return down_ || counters_.looping.value() != 0 ? std::nullopt : errors_.Failure(now);
   }
 
   // What it was seen to do with EDNS.
@@ -137,12 +138,12 @@ class UpstreamHealth {
   CaseSensitivity& case_sensitivity() { return case_sensitivity_; }
   // As CaseSensitivity::NoteDifference, and logs when it returns true.
   bool NoteCaseDifference(MonotonicTime now);
-  // All of this, for people: "no EDNS", "no TCP", "loses letter case", "case-sensitive",
-  // "refuses queries".
+  // All of this, for people: "no EDNS", "no TCP", "loses letter case", "case-sensitive".
   std::vector<std::string> Lacks(MonotonicTime now) const;
 
   // False for a server of forward zones alone, which may well send all other names to us.
   void SetIsRecursor(bool is_recursor);
+  bool is_recursor() const { return is_recursor_; }
   // Probes below `domain` have proved a loop of all names that it does not serve itself. True if
   // that is new and a fault.
   bool NoteLoop(const Name& domain);
@@ -187,6 +188,7 @@ class UpstreamHealth {
   MonotonicTime last_answer_ = MonotonicTime::InfinitePast();
   MonotonicTime silent_since_ = MonotonicTime::InfiniteFuture();
   IgnoredDomains ignored_;
+  ErrorRun errors_;
   absl::Duration slowest_answer_;
   int answers_since_slowest_ = 0;
   int64_t round_trip_ns_ = 0;
@@ -198,7 +200,6 @@ class UpstreamHealth {
   MonotonicTime lacks_tcp_until_ = MonotonicTime::InfinitePast();
   int edns_refusals_ = 0;  // In a row.
   int tcp_failures_ = 0;   // In a row.
-  int refusals_ = 0;       // In a row.
   bool loses_case_ = false;
   CaseSensitivity case_sensitivity_;
 

@@ -34,6 +34,15 @@ void UpstreamRace::Repeat(Flight* flight, const UpstreamQuestion& question, Upst
   before.End(step);
 }
 
+void UpstreamRace::NoteSparedBy(const Attempt& winner, MonotonicTime now) {
+  if (!ordered_) return;
+  for (const Attempt& attempt : attempts_) {
+    if (attempt.state() != AttemptState::kNotAsked) continue;
+    attempt.upstream()->errors().NoteSpared(winner.upstream()->errors(), winner.question().qname,
+                                            now);
+  }
+}
+
 void UpstreamRace::KeepAheadOf(const Attempt& winner, Step& step) {
   KeepFirst(ordered_ ? static_cast<size_t>(&winner - attempts_.data()) : 0, step);
 }

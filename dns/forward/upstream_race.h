@@ -22,6 +22,8 @@ class UpstreamRace {
   void Begin(Flight* flight, const UpstreamQuestion& question, UpstreamPlan&& plan, Step& step);
   // Begins again, with all upstreams at once. Replies to the earlier queries still count.
   void Repeat(Flight* flight, const UpstreamQuestion& question, UpstreamPlan&& plan, Step& step);
+  // Tells the upstreams that were not asked about the winner's answer (ErrorRun::NoteSpared).
+  void NoteSparedBy(const Attempt& winner, MonotonicTime now);
   // Ends the winner's attempt, and all others that cannot give a better answer.
   void KeepAheadOf(const Attempt& winner, Step& step);
   // Closes all exchanges. Begin may follow.

@@ -6,6 +6,7 @@
 #include <array>
 #include <map>
 #include <set>
+#include <span>
 #include <utility>
 
 #include "absl/container/flat_hash_set.h"
@@ -34,6 +35,11 @@ constexpr uint64_t kLeaseNs = 800'000'000;
 constexpr size_t kReportsPerTurn = 256;
 constexpr absl::Duration kReportPause = absl::Milliseconds(1);
 constexpr uint64_t kNewNamesPerTick = 4096, kLargeEntryBytes = 512;
+// The first answers of each second are sampled, and stand for all answers of that second.
+constexpr int32_t kSamplesPerSecond = 32;
+constexpr size_t kSampledNamesMax = 1024;
+// The kernel does not time its answers, so they count in the lowest bucket of the latency.
+constexpr uint64_t kAnswerNs = 1000;
 // Notifications come in bursts.
 constexpr absl::Duration kLinkSettleTime = absl::Milliseconds(20);
 // A firewall that keeps changing is read for at most one part in so many of the time.
@@ -127,6 +133,7 @@ class CacheOnLoop {
         const AnswerKind kind = AnswerKind::Of(i);
         counters.queries_udp.Add(added[i]);
         counters.fast_path.Add(added[i]);
+        if (added[i] > 0) counters.latency.Add(kAnswerNs, added[i]);
         counters.queries_by_type[kind.type_index].Add(added[i]);
         counters.replies_by_rcode[static_cast<size_t>(kind.rcode)].Add(added[i]);
         if (!kind.is_external) continue;
@@ -138,6 +145,12 @@ class CacheOnLoop {
         }
       }
     });
+  }
+
+  std::vector<SampledName> TakeNames() {
+    RestartSampling();
+    weighed_names_ = 0;
+    return std::exchange(names_, {});
   }
 
   KernelCacheStatus Status() {
@@ -152,7 +165,7 @@ class CacheOnLoop {
                              .stored = stored_,
                              .bytes = std::min(table_.bytes_written(), table_.capacity()),
                              .bytes_max = table_.capacity()};
-    for (uint32_t i = 0; i < AnswerKind::kCount; ++i) status.answers += program_.Count(i);
+    status.answers = CountAnswers();
     return status;
   }
 
@@ -184,6 +197,23 @@ class CacheOnLoop {
   }
 
  private:
+  uint64_t CountAnswers() const {
+    uint64_t answers = 0;
+    for (uint32_t i = 0; i < AnswerKind::kCount; ++i) answers += program_.Count(i);
+    return answers;
+  }
+
+  // Divides the answers since the last call among the names that were sampled meanwhile.
+  void RestartSampling() {
+    if (!sources_.counts_names) return;
+    OnReports();
+    const uint64_t answers = CountAnswers();
+    const auto added = static_cast<double>(answers - std::exchange(weighed_answers_, answers));
+    const auto sampled = std::span(names_).subspan(std::exchange(weighed_names_, names_.size()));
+    for (SampledName& name : sampled) name.weight = added / static_cast<double>(sampled.size());
+    table_.SetSamplesLeft(kSamplesPerSecond);
+  }
+
   std::vector<KernelCacheInterface> Interfaces() const {
     std::vector<KernelCacheInterface> interfaces = attachments_.interfaces();
     for (size_t i = 0; i < interfaces.size(); ++i) {
@@ -242,9 +272,7 @@ class CacheOnLoop {
     const uint64_t room = half - std::min(half, table_.bytes_written() - written_before_minute_);
     table_.SetNewNamesLeft(
         static_cast<int32_t>(std::min(kNewNamesPerTick, room / kLargeEntryBytes)));
-    if (ticks_ % kTicksPerSecond == 0 && sources_.names != nullptr) {
-      table_.SetSamplesLeft(NameSample::kPerSecond);
-    }
+    if (ticks_ % kTicksPerSecond == 0) RestartSampling();
     ++ticks_;
     RenewLease();
     OnReports();  // Those of hits do not wake this thread.
@@ -322,8 +350,9 @@ class CacheOnLoop {
 
   void SampleName(Octets message, Rcode rcode) {
     Query query;
-    if (ParseQuery(message, query) != ParseResult::kQuery) return;
-    (void)sources_.names->ring.Push(SampledName{query.qname, query.qtype, rcode});
+    if (names_.size() == kSampledNamesMax || ParseQuery(message, query) != ParseResult::kQuery)
+      return;
+    names_.push_back({query.qname, query.qtype, rcode});
   }
 
   const KernelCache::Sources sources_;
@@ -345,6 +374,9 @@ class CacheOnLoop {
   MonotonicTime next_firewall_read_ = MonotonicTime::Now();
   uint64_t ticks_ = 0, written_before_minute_ = 0, stored_ = 0;
   size_t sockets_ = 0;
+  std::vector<SampledName> names_;
+  size_t weighed_names_ = 0;  // The first ones of names_, which have their weights.
+  uint64_t weighed_answers_ = 0;
   std::array<uint64_t, AnswerKind::kCount> answers_ = {};  // What the worker has been told.
 };
 
@@ -374,6 +406,11 @@ class RunningCache : public KernelCache {
   }
   void UpdateWorkerCounters() override {
     loop_.PostAndWait([this] { on_loop_->UpdateWorkerCounters(); });
+  }
+  std::vector<SampledName> TakeNames() override {
+    std::vector<SampledName> names;
+    loop_.PostAndWait([&] { names = on_loop_->TakeNames(); });
+    return names;
   }
   KernelCacheStatus Status() override {
     KernelCacheStatus status;

@@ -33,7 +33,7 @@ class KernelCache {
     Server& server;
     SharedResolver& resolver;
     const Clock& clock;
-    std::shared_ptr<NameSample> names;  // Null: names are not sampled.
+    bool counts_names = false;  // Whether the answered names are sampled.
     KernelCatalog catalog;
     KernelCacheConfig config;
   };
@@ -49,6 +49,8 @@ class KernelCache {
 
   // Adds the answers since the last call to the counters of the first worker.
   virtual void UpdateWorkerCounters() {}
+  // The sample of the answers since the last call.
+  virtual std::vector<SampledName> TakeNames() { return {}; }
   virtual KernelCacheStatus Status() = 0;
   // Whether the kernel would answer this query, or why not. It continues "the kernel cache".
   virtual std::string Explain(Octets query) = 0;

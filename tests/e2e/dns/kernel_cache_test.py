@@ -210,6 +210,19 @@ class External(KernelCacheTest):
             self.assertRegex(explain(parameters)[0], f"does not answer it: .*{why}")
         self.assertEqual([explain(f"{WEB}&transport=tcp"), explain(f"{WWW}&client=198.51.100.1")], [[], []])
 
+    def test_its_answers_count_for_the_rates_of_names(self):
+        agent = self.start()
+        self.wait_for_hit(QUERY)
+
+        def ask_and_read():
+            for _ in range(200):
+                self.ask(QUERY)
+            rows = agent.get("dns/names")["Rows"]
+            return rows and (rows[0], agent.get("agent/metrics/history")["Series"]["Queries"][-1])
+        row, queries = until(ask_and_read, "an interval has ended", 30)
+        self.assertEqual(row["Name"], WEB + ".")
+        self.assertAlmostEqual(row["Rate"] / queries, 1, delta=0.2)
+
     def test_the_agents_counters_include_its_answers(self):
         self.serve(100, "192.0.2.1")
         agent = self.start(recursors=[self.recursor.address])

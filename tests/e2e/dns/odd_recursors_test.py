@@ -63,17 +63,37 @@ class OddRecursors(unittest.TestCase):
         reply = agent.dig("_dns.resolver.arpa", "SVCB")
         self.assertEqual((reply.status, reply.rdata(), server.asked()), ("NOERROR", [], 0), reply)
 
-    def test_status_and_doctor_name_a_recursor_that_refuses_every_query(self):
-        server = upstream.Upstream()
-        agent = self.start(server)
-        server.rcode = wire.REFUSED
+    def test_a_recursor_that_gives_only_errors_is_reported_as_failing(self):
+        for error, says in ("REFUSED", "refuses queries and is failing"), ("SERVFAIL", "is failing with SERVFAIL"):
+            with self.subTest(error):
+                server = upstream.Upstream()
+                agent = self.start(server)
+                gauge = f'pharos_upstream_failing{{upstream="{server.address}"}}'
+                server.rcode = getattr(wire, error)
+                for number in range(8):
+                    self.assertEqual(agent.dig(f"name-{number}.example.com").status, "SERVFAIL")
+                [recursor] = agent.get("dns/cache")["Upstreams"]
+                self.assertEqual((recursor["State"], recursor["Error"], recursor["Failures"]), ("failing", error, 8))
+                self.assertEqual(agent.metric(gauge), 1)
+                code, status = agent.cli("status", one_line=True)[:2]
+                self.assertEqual(code, 1)
+                self.assertIn(f"0 of 1 recursors working; {server.address} {says}", status)
+                self.assertIn(f"Recursors failing: {server.address} answers only {error}", agent.cli("doctor", one_line=True)[1])
+                self.assertIn(f"none is working: {server.address} is failing", agent.cli("explain", "a.example", one_line=True)[1])
+                server.rcode = None
+                self.assertEqual(agent.dig("missing.example").status, "NXDOMAIN")
+                self.assertEqual((agent.get("dns/cache")["Upstreams"][0]["State"], agent.metric(gauge)), ("up", 0))
+                self.assertIn("1 of 1 recursors responding", agent.cli("status", one_line=True)[1])
+
+    def test_a_working_forward_zone_does_not_hide_that_the_recursor_is_failing(self):
+        server, internal = self.enterContext(upstream.Upstream()), self.enterContext(upstream.Upstream())
+        agent = self.enterContext(Agent({"recursors": [server.address], "forward_zones": {"corp.example": [internal.address]},
+                                         "dns_config": upstream.PATIENT}))
+        server.rcode = wire.SERVFAIL
+        self.assertEqual(agent.dig("a.corp.example").status, "NXDOMAIN")
         for number in range(8):
-            self.assertNotEqual(agent.dig(f"name-{number}.example").status, "NOERROR")
-        self.assertIn(f"{server.address} refuses queries", agent.cli("status", one_line=True)[1])
-        self.assertIn(f"Recursors not responding: {server.address}", agent.cli("doctor", one_line=True)[1])
-        server.rcode = None
-        self.assertEqual(agent.dig("missing.example").status, "NXDOMAIN")
-        self.assertNotIn("refuses queries", self.lacks(agent))
+            self.assertEqual(agent.dig(f"name-{number}.example.com").status, "SERVFAIL")
+        self.assertRegex(agent.cli("status", one_line=True)[1], "0 of 1 recursors working.*NOT healthy: .*no recursor is working")
 
     def test_one_lost_tcp_query_does_not_truncate_the_next_answers(self):
         server = upstream.Upstream()

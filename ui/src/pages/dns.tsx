@@ -44,7 +44,7 @@ function Names({ route, title, read }: { route: Route; title: string; read: Read
             </tr>
           ))}
         </Table>
-      ) : <Nothing>None in the last few minutes</Nothing>}</Shown>
+      ) : <Nothing>None in the last sample of 10 s</Nothing>}</Shown>
     </Section>
   );
 }
@@ -60,6 +60,20 @@ function ForgetAnswers({ onClose }: { onClose: () => void }) {
   );
 }
 
+function Recursor({ upstream }: { upstream: DnsCache['Upstreams'][number] }) {
+  const bad = upstream.State !== 'up', unknown = !bad && !upstream.Replies;
+  const state = unknown ? (upstream.Queries ? 'no reply yet' : 'not asked yet') : upstream.Error ? `failing: ${upstream.Error}` : upstream.State;
+  return (
+    <tr>
+      <td class="mono wrap"><Mark state={bad ? 'critical' : unknown ? 'unknown' : 'passing'} label={state} />{upstream.Address}{!upstream.IsRecursor && <span class="quiet"> forward zones only</span>}</td>
+      <td class={bad ? 'bad' : 'second'}>{state}</td>
+      <td class="n">{upstream.RoundTripMs === null || upstream.State === 'down' ? '' : millis(upstream.RoundTripMs)}</td>
+      <td class="n off">{num(upstream.Queries)}</td><td class="n">{num(upstream.Failures)}</td>
+      <td class="below second">{upstream.Lacks?.join(', ')}</td>
+    </tr>
+  );
+}
+
 export function Dns({ route }: { route: Route }) {
   const history = useRead<History>('v1/agent/metrics/history', {}, { every: 10 });
   const cache = useRead<DnsCache>('v1/dns/cache', {}, { every: 10, aside: true });
@@ -68,8 +82,8 @@ export function Dns({ route }: { route: Route }) {
   const metrics = useRead<Metrics>('v1/agent/metrics', {}, { every: 10, aside: true });
   const [forgetting, setForgetting] = useState(false), [mayForget] = useMayWrite('agent', agent.Node);
   const upstreams = cache.data?.Upstreams ?? [], bad = upstreams.filter((upstream) => upstream.State !== 'up').length;
-  useTitle(bad ? `${bad} of ${upstreams.length} recursors down` : 'DNS');
-  const codes = ({ Series: series }: History) => ['NoError', 'NxDomain', 'ServFail', 'Refused'].map((name): [string, number] => [name.toUpperCase(), series[name]?.at(-1) ?? 0]);
+  useTitle(bad ? `${bad} of ${upstreams.length} recursors failing` : 'DNS');
+  const codes = ({ Series: series }: History) => ['NoError', 'NxDomain', 'ServFail', 'Refused', 'FormErr', 'NotImp'].map((name): [string, number] => [name.toUpperCase(), series[name]?.at(-1) ?? 0]);
   const types = ({ Counters: counters }: Metrics) => counters.filter((counter) => counter.Name === 'pharos.dns.questions').map((counter): [string, number] => [counter.Labels.type ?? '', counter.Rate]);
   const counted = cache.data, hits = counted?.Hits ?? 0, asked = hits + (counted?.Misses ?? 0);
   const facts: [string, string][] = [
@@ -80,18 +94,10 @@ export function Dns({ route }: { route: Route }) {
     <>
       <Top title={`DNS on ${agent.Node}`}>These statistics cover this agent only. For cluster-wide totals, scrape all agents with Prometheus.</Top>
       <section><DnsFigures read={history} tall /></section>
-      <Section title="Recursors" note={`resolve names outside ${agent.Domain}`}>
+      <Section title="Recursors" note={`resolve names outside ${agent.Domain}; counts since the agent started`}>
         <Shown read={cache} what="the recursors">{() => upstreams.length ? (
           <Table label="Recursors" columns={['Recursor', 'State', { name: 'Round trip', number: true }, { name: 'Queries', number: true }, { name: 'Failures', number: true }, 'Unsupported']}>
-            {upstreams.map((upstream) => (
-              <tr key={upstream.Address}>
-                <td class="mono wrap"><Mark state={upstream.State === 'up' ? 'passing' : 'critical'} label={upstream.State} />{upstream.Address}</td>
-                <td class={upstream.State === 'up' ? 'second' : 'bad'}>{upstream.State}</td>
-                <td class="n">{upstream.RoundTripMs === null ? '' : millis(upstream.RoundTripMs)}</td>
-                <td class="n off">{num(upstream.Queries)}</td><td class="n">{num(upstream.Failures)}</td>
-                <td class="below second">{upstream.Lacks?.join(', ')}</td>
-              </tr>
-            ))}
+            {upstreams.map((upstream) => <Recursor key={upstream.Address} upstream={upstream} />)}
           </Table>
         ) : <Nothing>No recursors are configured, so queries for external names get REFUSED.</Nothing>}</Shown>
       </Section>
@@ -101,7 +107,7 @@ export function Dns({ route }: { route: Route }) {
         <Names route={route} title="Top names" read={most} />
         <Names route={route} title="Top failing names" read={failing} />
       </div>
-      <Section title="Cache" note="responses from recursors" right={mayForget && <Button onClick={() => setForgetting(true)}>Flush cache…</Button>}>
+      <Section title="Cache" note="responses from recursors; counts since the agent started" right={mayForget && <Button onClick={() => setForgetting(true)}>Flush cache…</Button>}>
         <Shown read={cache} what="the cache">{() => <dl class="numbers">{facts.map(([name, value]) => <div><dt>{name}</dt><dd>{value}</dd></div>)}</dl>}</Shown>
       </Section>
       {forgetting && <ForgetAnswers onClose={() => { setForgetting(false); cache.again(); }} />}
