@@ -6,6 +6,7 @@
 #include <memory>
 #include <nlohmann/json.hpp>
 #include <optional>
+#include <set>
 #include <string>
 #include <utility>
 #include <vector>
@@ -20,6 +21,7 @@
 #include "agent/api/agent_api.h"
 #include "agent/api/catalog_state.h"
 #include "agent/api/lookup_message.h"
+#include "agent/api/service_elsewhere.h"
 #include "agent/dnssec/signing_status.h"
 #include "agent/listen/visible_catalog.h"
 #include "agent/local/leases.h"
@@ -116,14 +118,16 @@ std::string DownText(const dns::Name& name, const DnsConfig& config, const Upstr
     zone_octets = zone.domain.size();
   }
   std::vector<std::string> down;
+  bool is_any_failing = false;
   for (const dns::Upstream& upstream : *asked) {
     const auto found = states.find(upstream.ToString());
     if (found == states.end() || found->second == "up") continue;
     down.push_back(absl::StrFormat("%s is %s", found->first, found->second));
+    is_any_failing = is_any_failing || found->second == "failing";
   }
   if (down.empty()) return {};
-  return (down.size() == asked->size() ? "; none is responding: " : ": ") +
-         absl::StrJoin(down, ", ");
+  const char* const none = is_any_failing ? "; none is working: " : "; none is responding: ";
+  return (down.size() == asked->size() ? none : ": ") + absl::StrJoin(down, ", ");
 }
 
 // The name that selects the upstreams. A DS query goes to those of the parent, if it has any.
@@ -182,12 +186,15 @@ struct Job {
   std::map<std::string, std::string> unreached;
   bool knows_unreached = false;
   UpstreamStates upstreams;
+  // The other datacenters that have the missing service, once they were asked.
+  std::optional<std::set<std::string>> elsewhere;
 };
 
 // The explanation, or the part that is needed for it.
 struct Explained {
   std::string json;
   std::unique_ptr<dns::NeededPart> needed;
+  std::string missing_service = {};  // The queried one, if this datacenter has none of that name.
 };
 
 // While the catalog is not as new as it gets, that is the likeliest cause of all.
@@ -254,8 +261,8 @@ void TellHidden(const dns::NameQuestion& question, const registry::Snapshot& cat
       question.form == dns::NameForm::kNode ? catalog.FindNode(question.name) : nullptr;
   if (node != nullptr && asker.May(acl::Resource::kNode, acl::Level::kRead, node->node->name) &&
       !questions.May(acl::Resource::kNode, acl::Level::kRead, node->node->name)) {
-    explanation.Add("access",
-                    absl::StrFormat("the node exists, but %s lacks node:read on it", kToken));
+    explanation.AddCause("access",
+                         absl::StrFormat("the node exists, but %s lacks node:read on it", kToken));
   }
   const registry::ServiceEntry* const service =
       question.form == dns::NameForm::kService ? catalog.FindService(question.name) : nullptr;
@@ -264,10 +271,13 @@ void TellHidden(const dns::NameQuestion& question, const registry::Snapshot& cat
     return acl::Sees(asker.authorizer(), *instance) && !acl::Sees(questions, *instance);
   });
   if (hidden == 0) return;
-  explanation.Add("access",
-                  absl::StrFormat("%d of %d instances are hidden: %s needs service:read on \"%s\" "
-                                  "and node:read on their nodes",
-                                  hidden, service->instances.size(), kToken, service->name));
+  std::string text = absl::StrFormat(
+      "%d of %d instances are hidden: %s needs service:read on \"%s\" "
+      "and node:read on their nodes",
+      hidden, service->instances.size(), kToken, service->name);
+  if (std::cmp_less(hidden, service->instances.size()))
+    return explanation.Add("access", std::move(text));
+  explanation.AddCause("access", std::move(text));
 }
 
 // The instances of the service that is asked for, as far as `asker` sees them, and whether DNS
@@ -299,7 +309,8 @@ void WriteInstances(const dns::NameQuestion& question, const dns::AnswerConfig& 
       json.Field("Node", instance.node->name);
       json.BoolField("Taken", in_dns.Has(instance));
       json.Field("Check", worst == nullptr ? "" : worst->id);
-      json.Field("Output", worst == nullptr ? "" : http::CauseOf(*worst));
+      json.Field("Output", worst == nullptr ? std::string(in_dns.WhyHidden(instance))
+                                            : http::CauseOf(*worst));
       json.EndObject();
     }
   }
@@ -326,7 +337,7 @@ void TellNode(const Job& job, const registry::Snapshot& catalog, dns::Explanatio
           return each->id == here->second.id;
         });
     if (known) continue;
-    explanation.Add(
+    explanation.AddCause(
         "this node",
         absl::StrFormat(
             "\"%s\" is registered locally but missing from the catalog: %s", here->second.id,
@@ -344,6 +355,25 @@ void TellDatacenters(const Job& job, dns::Explanation& explanation) {
     }
     explanation.Add("datacenter", absl::StrFormat("\"%s\" is unreachable: %s", name, why));
   }
+}
+
+void TellElsewhere(const Job& job, const dns::NameQuestion& question,
+                   const dns::AnswerConfig& config, dns::Explanation& explanation) {
+  if (!job.elsewhere || job.elsewhere->empty() || question.zone == nullptr) return;
+  const std::string service(question.name);
+  const std::string tag = question.tag.empty() ? "" : std::string(question.tag) + ".";
+  explanation.AddCause(
+      "datacenter",
+      absl::StrFormat("\"%s\" is registered in %s, but not in %s; query %s%s.service.%s.%s",
+                      service, absl::StrJoin(*job.elsewhere, ", "), config.datacenter, tag, service,
+                      *job.elsewhere->begin(), question.zone->name.ToText()));
+}
+
+// The first step that says why the reply has no records; empty if it has some.
+std::string FindCause(const std::vector<dns::Explanation::Step>& steps, Octets reply) {
+  const auto cause = std::ranges::find(steps, true, &dns::Explanation::Step::is_cause);
+  const bool has_records = reply.size() < dns::kHeaderOctets || LoadU16(&reply[6]) > 0;
+  return has_records || cause == steps.end() ? "" : cause->text;
 }
 
 // The query as a stub resolver sends it: with its EDNS size, if any, and without options.
@@ -402,7 +432,9 @@ absl::StatusOr<Explained> Explain(const http::ApiContext& api, const AgentApi& a
     TellNode(job, *snapshot, explanation);
     TellDatacenters(job, explanation);
   }
-  if (question.datacenter.empty() || question.datacenter == config.datacenter) {
+  const bool is_local = question.datacenter.empty() || question.datacenter == config.datacenter;
+  if (is_local) {
+    TellElsewhere(job, question, config, explanation);
     TellHidden(question, *snapshot, asker, questions, explanation);
     for (const auto& [service, text] : job.addresses) {
       if (question.form == dns::NameForm::kService && service == question.name)
@@ -456,8 +488,10 @@ absl::StatusOr<Explained> Explain(const http::ApiContext& api, const AgentApi& a
 
   json.BeginObject();
   json.Field("Name", query.qname.ToText());
+  const std::vector<dns::Explanation::Step> steps =
+      StepsFor(asker, question, sees_records, explanation);
   json.BeginArray("Steps");
-  for (const dns::Explanation::Step& step : StepsFor(asker, question, sees_records, explanation)) {
+  for (const dns::Explanation::Step& step : steps) {
     json.BeginObject();
     json.Field("Topic", step.topic);
     json.Field("Text", step.text);
@@ -468,15 +502,24 @@ absl::StatusOr<Explained> Explain(const http::ApiContext& api, const AgentApi& a
   if (handled.outcome == dns::Outcome::kForward && !config.MayRecurse(asked.client)) {
     json.Field("Rcode", dns::RcodeName(dns::Rcode::kRefused));
   }
+  std::string missing_service;
   if (handled.outcome == dns::Outcome::kReply) {
     const auto rcode = dns::ReadRcode(Octets(reply).first(handled.reply_octets));
     json.Field("Rcode", rcode ? dns::RcodeName(*rcode) : "");
+    if (rcode != dns::Rcode::kServFail)
+      json.Field("Cause", FindCause(steps, Octets(reply).first(handled.reply_octets)));
+    // A token that cannot read everything must not learn that nothing is registered here.
+    if (rcode == dns::Rcode::kNxDomain && is_local && question.form == dns::NameForm::kService &&
+        sees_records && snapshot->FindService(question.name) == nullptr &&
+        used.snapshot.FindService(question.name) == nullptr) {
+      missing_service = question.name;
+    }
     ASSIGN_OR_RETURN(const LookupReply read,
                      ReadLookupReply(Octets(reply).first(handled.reply_octets), query.id, false));
     if (sees_records) json.Field("Reply", read.text);
   }
   json.EndObject();
-  return Explained{json.Take(), nullptr};
+  return Explained{json.Take(), nullptr, std::move(missing_service)};
 }
 
 void AnswerExplain(http::Api& api, const AgentApi& agent, const std::shared_ptr<Job>& job);
@@ -533,6 +576,13 @@ void AnswerExplain(http::Api& api, const AgentApi& agent, const std::shared_ptr<
   if (!explained.ok()) return exchange.Respond(http::ErrorResponse(explained.status()));
   if (explained->needed == nullptr) {
     if (!job->knows_unreached) return AskWhyUnreached(api, agent, job);
+    if (!explained->missing_service.empty() && !job->elsewhere) {
+      return FindServiceElsewhere(api, job->exchange, explained->missing_service,
+                                  [&api, &agent, job](const std::set<std::string>& found) {
+                                    job->elsewhere = found;
+                                    AnswerExplain(api, agent, job);
+                                  });
+    }
     return exchange.Respond(http::JsonResponse(explained->json));
   }
   const dns::NeededPart needed = *explained->needed;

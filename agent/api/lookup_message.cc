@@ -136,7 +136,7 @@ absl::StatusOr<std::vector<uint8_t>> MakeLookupQuery(std::string_view name, std:
                                                      uint16_t id) {
   Rdf owner;
   std::string type_text = absl::AsciiStrToUpper(std::string(type.empty() ? "A" : type));
-  if (type.empty() && IpAddress::Parse(name)) {
+  if ((type.empty() || type_text == "PTR") && IpAddress::Parse(name)) {
     const std::string text(name);
     const bool v6 = text.find(':') != std::string::npos;
     const Rdf address(

@@ -11,7 +11,7 @@
 namespace pharos::agent {
 
 // A query for `name` and `type` (a mnemonic, or TYPE and a number) in wire form. An IP address as
-// name and no type asks for the PTR record of its reverse name; no type otherwise asks for A.
+// name, with PTR or no type, asks for its reverse name; no type otherwise asks for A.
 absl::StatusOr<std::vector<uint8_t>> MakeLookupQuery(std::string_view name, std::string_view type,
                                                      uint16_t id);
 

@@ -40,7 +40,8 @@ TEST(Lookup, AsksForWhatTheWordsSay) {
       {"no type is A", "web.service.consul.", "", "web.service.consul.", 1},
       {"a type without a name of its own", "x.", "TYPE65280", "x.", 65280},
       {"an IPv4 address is asked in reverse", "10.0.0.1", "", "1.0.0.10.in-addr.arpa.", 12},
-      {"... but not when a type is given", "10.0.0.1", "A", "10.0.0.1.", 1},
+      {"... also with the type PTR", "10.0.0.1", "ptr", "1.0.0.10.in-addr.arpa.", 12},
+      {"... but not with another type", "10.0.0.1", "A", "10.0.0.1.", 1},
       {"an IPv6 address in reverse", "::1", "",
        "1.0.0.0.0.0.0.0.0.0.0.0.0.0.0.0.0.0.0.0.0.0.0.0.0.0.0.0.0.0.0.0.ip6.arpa.", 12},
   };

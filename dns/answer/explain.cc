@@ -64,13 +64,15 @@ std::string WhyText(const ExtendedError& why) {
   return absl::StrFormat("extended error %d", static_cast<int>(why.code));
 }
 
+const registry::CompactString& AddressOf(const Instance& instance) {
+  return instance.service->address.empty() ? instance.node->address : instance.service->address;
+}
+
 std::string Describe(const Instance& instance, std::string_view port_name) {
   const registry::NamedPort* const named = registry::FindPort(*instance.service, port_name);
-  const registry::CompactString& own = instance.service->address;
-  return absl::StrFormat("%s on %s (%s port %d), %s", instance.service->id, instance.node->name,
-                         own.empty() ? instance.node->address : own,
-                         named == nullptr ? instance.service->port : named->port,
-                         HealthName(instance.health));
+  return absl::StrFormat(
+      "%s on %s (%s port %d), %s", instance.service->id, instance.node->name, AddressOf(instance),
+      named == nullptr ? instance.service->port : named->port, HealthName(instance.health));
 }
 
 // The checks of the instance, or of its node, that do not pass.
@@ -216,6 +218,7 @@ void ExplainCandidates(const Lookup& lookup, const registry::Snapshot& catalog,
   const bool is_large = everyone.tree() != nullptr;
   const size_t listed = is_large ? everyone.size() : total;
   const size_t explained = std::min(listed, kInstancesExplained);
+  std::string invalid_address;
   for (size_t i = 0; i < explained; ++i) {
     const Instance& instance =
         is_large ? everyone.Nth(candidates.instances, listed - 1 - i) : candidates.instances[i];
@@ -226,6 +229,10 @@ void ExplainCandidates(const Lookup& lookup, const registry::Snapshot& catalog,
       absl::StrAppend(&text, ": excluded, ", FailingChecks(catalog, instance));
     } else if (instance.srv_target == registry::SrvTarget::kNone) {
       absl::StrAppend(&text, ": healthy, but its address is not an IP address or host name");
+      invalid_address = absl::StrFormat(
+          "the address \"%s\" of %s is not an IP address or host name; register it without a port "
+          "or URL scheme",
+          AddressOf(instance), instance.service->id);
     } else if (lookup.query.qtype != RrType::kSrv &&
                KindFor(instance.dns, lookup.query.qtype) == registry::AddressKind::kNone) {
       absl::StrAppend(&text, ": healthy, but has no address for this record type");
@@ -236,6 +243,8 @@ void ExplainCandidates(const Lookup& lookup, const registry::Snapshot& catalog,
   }
   if (explained < listed)
     lookup.Tell("instance", absl::StrFormat("and %d more", listed - explained));
+  if (!invalid_address.empty() && candidates.records->srv.Count(candidates.include) == 0)
+    lookup.TellCause("address", std::move(invalid_address));
   ExplainOrder(lookup, candidates);
   lookup.Tell("ttl", absl::StrFormat("the answer's TTL is %d s", candidates.ttl_s));
 }

@@ -56,28 +56,28 @@ std::string FindDottedService(const Lookup& lookup) {
 
 void ExplainMissing(const Lookup& lookup) {
   if (lookup.context.viewer != nullptr && lookup.context.parts != nullptr) {
-    return lookup.Tell("access",
-                       "the name does not exist in that datacenter, or the agent's DNS token "
-                       "(acl.tokens.dns, or default) lacks permission to read it");
+    return lookup.TellCause("access",
+                            "the name does not exist in that datacenter, or the agent's DNS token "
+                            "(acl.tokens.dns, or default) lacks permission to read it");
   }
   if (lookup.question.form == NameForm::kNode) {
     std::vector<std::string> names;
     lookup.snapshot.ForEachNode([&names](const registry::NodeEntry& entry) {
       names.push_back(registry::LowerCase(entry.node->name));
     });
-    return lookup.Tell("node", "no node has this name" + Suggest(lookup.question.name, names));
+    return lookup.TellCause("node", "no node has this name" + Suggest(lookup.question.name, names));
   }
   if (lookup.question.form == NameForm::kPreparedQuery) {
     std::vector<std::string> names;
     lookup.snapshot.ForEachQuery([&names](const registry::PreparedQuery& query) {
       names.push_back(registry::LowerCase(query.definition.name()));
     });
-    return lookup.Tell(
+    return lookup.TellCause(
         "query", "no prepared query has this name or ID, or no instance of its service matches" +
                      Suggest(lookup.question.name, names));
   }
   if (const std::string dotted = FindDottedService(lookup); !dotted.empty()) {
-    return lookup.Tell(
+    return lookup.TellCause(
         "instances",
         absl::StrFormat(
             "the service \"%s\" is registered, but DNS reads what precedes its last dot as a tag; "
@@ -89,30 +89,31 @@ void ExplainMissing(const Lookup& lookup) {
     std::vector<std::string> names;
     lookup.snapshot.ForEachService(
         [&names](const registry::ServiceEntry& service) { names.push_back(service.name); });
-    return lookup.Tell("instances", "nothing is registered under this name" +
-                                        Suggest(lookup.question.name, names));
+    return lookup.TellCause("instances", "nothing is registered under this name" +
+                                             Suggest(lookup.question.name, names));
   }
   const size_t count = entry->instances.size();
   const std::string registered =
       count == 1 ? "1 instance is registered" : absl::StrCat(count, " instances are registered");
   if (lookup.question.form != NameForm::kService) {
-    return lookup.Tell("instances",
-                       absl::StrFormat("%s, none %s", registered,
-                                       lookup.question.form == NameForm::kIngress
-                                           ? "behind an ingress gateway"
-                                           : "with a mesh proxy or native mesh support"));
+    return lookup.TellCause("instances",
+                            absl::StrFormat("%s, none %s", registered,
+                                            lookup.question.form == NameForm::kIngress
+                                                ? "behind an ingress gateway"
+                                                : "with a mesh proxy or native mesh support"));
   }
   if (!lookup.question.port.empty() &&
       (lookup.question.tag.empty() || entry->FindTag(lookup.question.tag) != nullptr)) {
-    return lookup.Tell("instances", absl::StrFormat("%s, no matching one with a port named \"%s\"",
-                                                    registered, lookup.question.port));
+    return lookup.TellCause(
+        "instances", absl::StrFormat("%s, no matching one with a port named \"%s\"", registered,
+                                     lookup.question.port));
   }
   std::vector<std::string> tags;
   tags.reserve(entry->by_tag.size());
   for (const auto& [tag, records] : entry->by_tag) tags.push_back(tag);
-  lookup.Tell("instances",
-              absl::StrFormat("%s, none with the tag \"%s\" (known tags: %s)%s", registered,
-                              lookup.question.tag, List(tags), Suggest(lookup.question.tag, tags)));
+  lookup.TellCause("instances", absl::StrFormat("%s, none with the tag \"%s\" (known tags: %s)%s",
+                                                registered, lookup.question.tag, List(tags),
+                                                Suggest(lookup.question.tag, tags)));
 }
 
 void ExplainDatacenter(const Lookup& lookup) {
@@ -131,8 +132,8 @@ void ExplainDatacenter(const Lookup& lookup) {
       if (name != lookup.config.datacenter) names.push_back(name);
     }
   }
-  lookup.Tell("datacenter", absl::StrFormat("\"%s\" is unknown (known datacenters: %s)%s", asked,
-                                            List(names), Suggest(asked, names)));
+  lookup.TellCause("datacenter", absl::StrFormat("\"%s\" is unknown (known datacenters: %s)%s",
+                                                 asked, List(names), Suggest(asked, names)));
 }
 
 void ExplainZone(const Lookup& lookup) {
@@ -142,19 +143,19 @@ void ExplainZone(const Lookup& lookup) {
   if (lookup.question.form == NameForm::kOutside) {
     if (keyword == labels.end()) {
       if (labels.empty() || lookup.snapshot.FindService(labels.front()) == nullptr) return;
-      return lookup.Tell(
+      return lookup.TellCause(
           "domain", absl::StrFormat("to look up the service with this name, query %s.service.%s",
                                     labels.front(), lookup.config.zones.front().name.ToText()));
     }
     std::vector<std::string> zones;
     zones.reserve(lookup.config.zones.size());
     for (const Zone& zone : lookup.config.zones) zones.push_back(zone.name.ToText());
-    return lookup.Tell(
+    return lookup.TellCause(
         "domain", absl::StrFormat("this agent serves %s; did you mean %s.%s?", List(zones),
                                   absl::StrJoin(labels.begin(), keyword + 1, "."), zones.front()));
   }
   if (keyword != labels.end()) {
-    return lookup.Tell(
+    return lookup.TellCause(
         "form", absl::StrFormat(
                     "\"%s\" must be preceded by a name and can be followed only by %sa datacenter",
                     *keyword, *keyword == "service" ? "NAME.port and " : ""));
@@ -162,11 +163,11 @@ void ExplainZone(const Lookup& lookup) {
   for (const std::string& label : labels) {
     const std::string_view near = NearestWord(label, kKeywords);
     if (near.empty()) continue;
-    return lookup.Tell(
+    return lookup.TellCause(
         "form", absl::StrFormat("\"%s\" is not a lookup type; did you mean \"%s\"?", label, near));
   }
-  lookup.Tell("form", absl::StrFormat("expected a name such as %s.service.%s", labels.front(),
-                                      lookup.question.zone->name.ToText()));
+  lookup.TellCause("form", absl::StrFormat("expected a name such as %s.service.%s", labels.front(),
+                                           lookup.question.zone->name.ToText()));
 }
 
 }  // namespace pharos::dns

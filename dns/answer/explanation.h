@@ -14,12 +14,16 @@ class Explanation {
   static constexpr size_t kStepsMax = 256;
 
   struct Step {
-    std::string topic;  // One word: name, service, instance, limit, chain, reply ...
-    std::string text;   // A sentence without a full stop.
+    std::string topic;      // One word: name, service, instance, limit, chain, reply ...
+    std::string text;       // A sentence without a full stop.
+    bool is_cause = false;  // It says why the answer has no records.
   };
 
   void Add(std::string topic, std::string text) {
     if (steps_.size() < kStepsMax) steps_.push_back({std::move(topic), std::move(text)});
+  }
+  void AddCause(std::string topic, std::string text) {
+    if (steps_.size() < kStepsMax) steps_.push_back({std::move(topic), std::move(text), true});
   }
   const std::vector<Step>& steps() const { return steps_; }
 

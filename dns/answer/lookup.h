@@ -38,6 +38,9 @@ struct Lookup {
   void Tell(std::string_view topic, std::string text) const {
     context.explanation->Add(std::string(topic), std::move(text));
   }
+  void TellCause(std::string_view topic, std::string text) const {
+    context.explanation->AddCause(std::string(topic), std::move(text));
+  }
 
   const Query& query;
   const AnswerContext& context;

@@ -45,6 +45,17 @@ class ExplainTest(support.AgentTest):
         self.assertIn('instance: outside on n8 (10.0.0.8 port 0), passing: included; check "port" was registered in the catalog, '
                       "so no agent runs it", self.steps("name=outside.service.consul"))
 
+    def test_the_cause_of_an_answer_without_records(self):
+        self.http.put("catalog/register", {"Node": "n8", "Address": "10.0.0.8", "Service": {"Service": "ported", "Address": "10.0.0.9:83"}})
+        self.addCleanup(self.http.put, "catalog/deregister", {"Node": "n8", "ServiceID": "ported"})
+        for name, cause in (
+                ("ported.service.consul", 'the address "10.0.0.9:83" of ported is not an IP address or host name; '
+                                          "register it without a port or URL scheme"),
+                ("blue.web.service.consul", '7 instances are registered, none with the tag "blue" (known tags: v1, v2)'),
+                ("nosuch.service.consul", "nothing is registered under this name"),
+                ("web.service.consul", "")):
+            self.assertEqual(self.http.get(f"dns/explain?name={name}").json["Cause"], cause)
+
     def test_steps(self):
         rows = [
             ("name=web.service.consul&edns=0", [
@@ -149,7 +160,7 @@ class ExplainTest(support.AgentTest):
     def test_recursors_that_are_down(self):
         with Agent({"recursors": ["127.0.0.1:1", "127.0.0.1:2"]}) as agent:
             http = http_client.Client(agent.ports["http"])
-            until(lambda: "0 of 2 recursors responding; 127.0.0.1:1 has not been asked yet" in agent.cli("status", one_line=True)[1],
+            until(lambda: re.search(r"Forward: +127.0.0.1:1 has not been asked yet; 127.0.0.1:2 has not", agent.cli("status", one_line=True)[1]),
                   "status does not vouch for them")
             def says():
                 agent.dig("a.example.com")
