@@ -240,9 +240,9 @@ export interface Line {
 }
 
 /** A value with its last ten minutes, from zero on. */
-export function Figure({ label, value, unit, also, lines, bad, tall, max, times }: { label: string; value: string; unit?: string; also?: string; lines: Line[]; bad?: boolean; tall?: boolean; max?: (top: number) => string; times?: [string, string] }) {
+export function Figure({ label, value, unit, also, lines, bad, tall, max, full, times }: { label: string; value: string; unit?: string; also?: string; lines: Line[]; bad?: boolean; tall?: boolean; max?: (top: number) => string; full?: number; times?: [string, string] }) {
   const known = lines.flatMap((line) => line.values).filter((n): n is number => n !== null);
-  const top = Math.max(...known, 0) * 1.08 || 1;
+  const highest = full ?? Math.max(...known, 0), top = full ?? (highest * 1.08 || 1);
   const path = (values: (number | null)[]) => {
     let text = '', down = false;
     values.forEach((value, i) => {
@@ -262,7 +262,7 @@ export function Figure({ label, value, unit, also, lines, bad, tall, max, times 
       <div class="also">{also}</div>
       {known.length > 1 ? (
         <div class={`chart${tall ? ' tall' : ''}`}>
-          {tall && max && <span class="max">{max(Math.max(...known))}</span>}
+          {tall && max && <span class="max">{max(highest)}</span>}
           <svg viewBox="0 0 100 100" preserveAspectRatio="none" aria-hidden="true">{lines.map((line) => <path class={line.tone ?? ''} d={path(line.values)} />)}</svg>
         </div>
       ) : <p class="chart none">No data yet (sampled every 10 s)</p>}

@@ -156,6 +156,7 @@ export interface Explained {
   Steps: { Topic: string; Text: string }[];
   Instances: { ID: string; Node: string; Taken: boolean; Check: string; Output: string }[];
   Rcode?: string;
+  Cause?: string;
   Reply?: string;
 }
 export interface History {
@@ -202,7 +203,7 @@ export interface DnsCache {
   Stale?: number;
   Prefetches?: number;
   Evictions?: number;
-  Upstreams: { Address: string; State: string; RoundTripMs: number | null; Queries: number; Failures: number; Lacks?: string[] }[];
+  Upstreams: { Address: string; State: string; Error: string; IsRecursor: boolean; RoundTripMs: number | null; Queries: number; Replies: number; Failures: number; Lacks?: string[] }[];
 }
 export interface AskedNames {
   Counted: boolean;

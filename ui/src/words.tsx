@@ -31,7 +31,7 @@ export function gets(dc: string, problem: Problem, partial?: boolean): Effect {
   // Instances that the token cannot read may be healthy.
   const none = partial ? 'No readable instance in DNS' : 'NXDOMAIN';
   const { Kind: kind, Registered: all, InDns: inDns, Critical: critical, Maintenance: rests, Warning: warning } = problem;
-  if (kind === 'recursor') return problem.State === 'critical' ? ['SERVFAIL', 'for external names that are not cached', true] : ['skipped', 'while other recursors respond', false];
+  if (kind === 'recursor') return problem.State === 'critical' ? ['SERVFAIL', 'for external names that are not cached', true] : ['no answers from this server', 'names that other servers resolve still work', false];
   const lost = problem.NotResolving.length > 0 && <Names names={problem.NotResolving} />;
   if (kind === 'node') {
     const excluded = `${count(all - inDns, 'instance is', 'instances are')} excluded`;
