@@ -25,6 +25,8 @@ COMMANDS = Stage("command", [
     *(Row(words, command(*words.split()), Kind.GROWS) for words in (
         "catalog services -tags", "catalog nodes -detailed", "kv get -recurse config/", "kv export config/", "snapshot save saved")),
     *(Row(words, command(*words.split(), statuses=(0, 1, 2)), consul=False) for words in ("explain web-0.service.consul", "status", "doctor")),
+    *(Row(words, command(*words.split()), consul=False) for words in ("services show web-0", "changes", "maint -all")),
+    Row("services list", command("services", "list"), Kind.GROWS, consul=False),
     Row("lock, around `true`", command("lock", "locks/job", "true"), shows_wall=True),
     Row("kv import of 400 keys", import_keys),
     Row("snapshot restore", restore, Kind.ONCE),

@@ -45,8 +45,8 @@ READS = Stage("read", [
     Row("health/state/any, filter selects 30", get("health/state/any", where='ServiceName == "web-0"'), Kind.GROWS),
     *(read(path, consul=False) for path in (
         "prometheus/sd?service=web-0", "ui/services?limit=50", "ui/nodes?limit=50", "ui/problems", "ui/changes?limit=6",
-        "ui/instances?service=big&limit=50", "dns/explain?name=web-0.service.consul")),
-    *(read(path, Kind.GROWS, consul=False) for path in ("prometheus/sd", "ui/find?q=web-&limit=5")),
+        "ui/instances?service=big&limit=50", "ui/lost?node=host-7", "ui/maintenance", "dns/explain?name=web-0.service.consul")),
+    *(read(path, Kind.GROWS, consul=False) for path in ("prometheus/sd", "prometheus/services", "ui/find?q=web-&limit=5")),
     Row("new connection", new_connection(tls=False)),
     Row("new TLS connection", new_connection(tls=True)),
 ])
