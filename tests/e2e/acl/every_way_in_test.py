@@ -83,9 +83,11 @@ class EveryWayIn(unittest.TestCase):
             pass  # The first token is made by who leads.
         cls.manage("PUT", "/v1/catalog/register", {
             "Node": HIDDEN, "Address": SECRETS[0],
-            "Service": {"Service": HIDDEN, "ID": HIDDEN, "Tags": [SECRETS[2], f"only-{SECRETS[2]}"], "Port": 80},
+            "Service": {"Service": HIDDEN, "ID": HIDDEN, "Tags": [SECRETS[2]], "Port": 80},
             "Check": {"CheckID": HIDDEN, "Name": HIDDEN, "ServiceID": HIDDEN, "Status": "passing",
                       "Output": SECRETS[1]}})
+        # DNS has no token, so only a name that it cannot query depends on the node.
+        cls.manage("PUT", "/v1/catalog/register", {"Node": HIDDEN, "Address": SECRETS[0], "Service": {"Service": f"{SECRETS[2]}.api"}})
         cls.manage("PUT", "/v1/catalog/register", {"Node": "drained", "Address": SECRETS[0], "Check": {
             "CheckID": "_node_maintenance", "Name": "drain", "Status": "critical", "Notes": SECRETS[1]}})
         cls.manage("PUT", "/v1/agent/service/register", {
