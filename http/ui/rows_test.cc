@@ -287,7 +287,6 @@ TEST_F(RowsTest, ANodeWarningIsOneProblemAndHidesNoOtherCheck) {
 TEST_F(RowsTest, AChangeOfANodeIsFoundByItsInstances) {
   Register("db-1", "other", "PASSING");
   Register("db-1", "ledger", "PASSING", "", R"(tags: "two words" meta { key: "Tier" value: "1" })");
-  Fail("db-1");
   catalog_.Apply(R"(deregister { node: "db-1" })");
   NoteChanges();
   for (const char* filter : {"service:ledger", "ledger", "service:led*", "node:db*", "meta.tier:1",
