@@ -5,7 +5,6 @@
 
 #include "absl/strings/match.h"
 #include "base/loop_mailbox.h"
-#include "cluster/follow/part_cache.h"
 
 namespace pharos::agent {
 namespace {
@@ -41,7 +40,7 @@ void FindServiceElsewhere(http::Api& api, const std::shared_ptr<http::Exchange>&
       if (has_instances) search->found.insert(datacenter);
       if (--search->pending == 0) api.EndDelay(delay);
     };
-    api.context().remote->Http(
+    api.context().forward(
         api.MakeForwarded(request, datacenter),
         [note, mailbox = api.mailbox()](const absl::StatusOr<peer::v1::HttpResponse>& response) {
           const bool has_instances = response.ok() && response->status() == 200 &&

@@ -10,8 +10,9 @@
 
 namespace pharos::agent {
 
-// Asks with the token of `exchange`. Calls `done` on the API's thread with the datacenters that
-// reported an instance within a second, unless the client has disconnected.
+// Asks as a forwarded request does, so a local token is not sent. Calls `done` on the API's thread
+// with the datacenters that reported an instance within a second, unless the client has
+// disconnected.
 void FindServiceElsewhere(http::Api& api, const std::shared_ptr<http::Exchange>& exchange,
                           const std::string& service,
                           std::function<void(const std::set<std::string>&)> done);

@@ -11,6 +11,12 @@ namespace {
 constexpr int kUpdateAttemptsMax = 50;
 constexpr absl::Duration kUpdatePause = absl::Milliseconds(200);
 
+// Consul refuses the member, and so does a cluster whose upgrade has not reached the leader.
+bool LacksCheckAndSet(const absl::Status& refusal) {
+  return absl::StrContains(refusal.message(), R"(unknown field "CheckAndSet")") ||
+         absl::StrContains(refusal.message(), "Upgrade all servers first");
+}
+
 }  // namespace
 
 absl::StatusOr<nlohmann::json> UpdateAclObject(const ApiClient& client, const std::string& path,
@@ -20,10 +26,9 @@ absl::StatusOr<nlohmann::json> UpdateAclObject(const ApiClient& client, const st
     edit(object);
     object["CheckAndSet"] = true;
     absl::StatusOr<nlohmann::json> saved = client.SendJson("PUT", path, object);
-    if (absl::StrContains(saved.status().message(), R"(unknown field "CheckAndSet")")) {
-      return absl::FailedPreconditionError(
-          "the server cannot check whether someone else has changed the object. Upgrade all "
-          "servers first, also in the primary datacenter; nothing was changed");
+    if (LacksCheckAndSet(saved.status())) {
+      object.erase("CheckAndSet");
+      return client.SendJson("PUT", path, object);
     }
     if (!absl::IsAborted(saved.status()) || attempt == kUpdateAttemptsMax) return saved;
     absl::SleepFor(kUpdatePause);

@@ -12,7 +12,7 @@ namespace pharos::agent {
 
 // Reads the object at `path`, lets `edit` change it, and writes it back unless it has changed since
 // the read. If it has, starts again, so `edit` may be called several times. Returns the saved
-// object. Aborted if the conflicts last; FailedPrecondition if the server cannot check for them.
+// object. Aborted if the conflicts last. A server that cannot check for them gets a plain update.
 absl::StatusOr<nlohmann::json> UpdateAclObject(const ApiClient& client, const std::string& path,
                                                const std::function<void(nlohmann::json&)>& edit);
 

@@ -14,12 +14,14 @@
 namespace pharos::dns {
 
 // An upstream that has never given a good answer is failing after kErrorsMin errors. Any other must
-// also have given none for kQuietMin, and its errors must either concern kDomainsMin domains or
-// form a long run.
+// also have given none for kQuietMin, and its errors must be refusals, concern kDomainsMin
+// domains, or form a long run. The state ends kErrorAgeMax after the last error, as an idle agent
+// would not notice a recovery.
 class ErrorRun {
  public:
   static constexpr uint64_t kErrorsMin = 5;
   static constexpr absl::Duration kQuietMin = absl::Seconds(9);
+  static constexpr absl::Duration kErrorAgeMax = absl::Seconds(30);
   // A domain is a name's last two labels. Siblings of the last answered name each count as a
   // domain, since their parent is known to have worked.
   static constexpr size_t kDomainsMin = 3;

@@ -89,11 +89,12 @@ TEST(Forwarder, ErrorsAfterAGoodAnswerMustConcernMoreThanOneDomain) {
     int count, wait_s;
     bool is_failing;
   } kRows[] = {
-      {"one broken domain", "broken.n#.example.org.", 50, 600, false},
-      {"a broken subdomain of the answered one", "broken#.sub.example.com.", 50, 600, false},
+      {"one broken domain", "broken.n#.example.org.", 50, 20, false},
+      {"a broken subdomain of the answered one", "broken#.sub.example.com.", 50, 20, false},
       {"many domains, just after an answer", "broken.d#.org.", 50, 0, false},
-      {"a few errors", "broken.d#.org.", 4, 600, false},
+      {"a few errors", "broken.d#.org.", 4, 20, false},
       {"many domains", "broken.d#.org.", 5, 9, true},
+      {"errors long ago", "broken.d#.org.", 5, 31, false},
       {"the domain that worked", "broken#.example.com.", 5, 9, true},
       {"a long run", "broken.n#.example.org.", 500, 0, true},
   };
@@ -104,6 +105,15 @@ TEST(Forwarder, ErrorsAfterAGoodAnswerMustConcernMoreThanOneDomain) {
     simulation.Wait(absl::Seconds(row.wait_s));
     EXPECT_EQ(FailureOf(simulation).has_value(), row.is_failing) << row.shows;
   }
+}
+
+TEST(Forwarder, RefusalsOfOneDomainAreEnoughOnceNothingElseIsAnswered) {
+  Simulation simulation({FailsBrokenNames(Does::kRefused)});
+  AskEach(simulation, "good#.example.com.", 1);
+  AskEach(simulation, "broken.n#.example.org.", 8);
+  EXPECT_EQ(FailureOf(simulation), std::nullopt);
+  simulation.Wait(ErrorRun::kQuietMin);
+  EXPECT_EQ(FailureOf(simulation), Rcode::kRefused);
 }
 
 TEST(Forwarder, AFallbackThatGetsOnlyBrokenNamesIsNotFailing) {

@@ -1,7 +1,9 @@
 // One entry in the history of the catalog.
 #pragma once
 
+#include <compare>
 #include <cstdint>
+#include <memory>
 #include <optional>
 #include <string>
 #include <string_view>
@@ -26,12 +28,18 @@ struct Change {
     kMaintenance,
     kMaintenanceEnded,
   };
-  // What filters match of an instance. It is a copy, as a change outlives the catalog's records.
+  // What filters match of an instance or a node. These are copies, as a change outlives the
+  // catalog's records, and changes share the equal ones.
+  struct Labels {
+    std::vector<std::string> tags;
+    registry::StringPairs meta;
+    friend auto operator<=>(const Labels&, const Labels&) = default;
+  };
   struct Instance {
     std::string id, service;
     std::string address;  // With the port.
-    std::vector<std::string> tags;
-    registry::StringPairs meta;
+    std::shared_ptr<const Labels> labels;
+    friend auto operator<=>(const Instance&, const Instance&) = default;
   };
 
   // The detail of a node that comes or goes counts all its instances, so a viewer with limited
@@ -56,8 +64,8 @@ struct Change {
   // Of the instance, or of the node by its own checks, after the change; nullopt: it is gone.
   std::optional<RowState> state = {};
   // The instance, as it was and as it is if that differs. Of a node: all its instances.
-  std::vector<Instance> instances = {};
-  registry::StringPairs node_meta = {};
+  std::vector<std::shared_ptr<const Instance>> instances = {};
+  std::shared_ptr<const Labels> node_labels = {};
 };
 
 }  // namespace pharos::http

@@ -49,30 +49,10 @@ void Differences(const Service& before, const Service& after, std::vector<std::s
   note("address", AddressOf(before), AddressOf(after));
 }
 
-size_t BytesOfPairs(const registry::StringPairs& pairs) {
-  size_t bytes = 0;
-  for (const auto& pair : pairs) bytes += sizeof pair + pair.first.size() + pair.second.size();
-  return bytes;
-}
-
 size_t BytesOf(const Change& change) {
-  size_t bytes = sizeof change + change.name.capacity() + change.service.capacity() +
-                 change.node.capacity() + change.from.capacity() + change.to.capacity() +
-                 change.detail.capacity() + BytesOfPairs(change.node_meta);
-  for (const Change::Instance& instance : change.instances) {
-    bytes += sizeof instance + instance.id.size() + instance.service.size() +
-             instance.address.size() + BytesOfPairs(instance.meta);
-    for (const std::string& tag : instance.tags) bytes += sizeof(std::string) + tag.size();
-  }
-  return bytes;
-}
-
-Change::Instance Describe(const NodeEntry& node, const Service& service) {
-  return {.id = service.id.str(),
-          .service = service.name.str(),
-          .address = (service.address.empty() ? node.node->address.str() : "") + AddressOf(service),
-          .tags = service.tags.get(),
-          .meta = service.meta};
+  return sizeof change + change.name.capacity() + change.service.capacity() +
+         change.node.capacity() + change.from.capacity() + change.to.capacity() +
+         change.detail.capacity() + change.instances.capacity() * sizeof change.instances[0];
 }
 
 // Of the service with this ID, or of the node if that is empty.
@@ -80,26 +60,6 @@ const HealthCheck* WorstOwnCheck(const NodeEntry& node, std::string_view service
   std::vector<const HealthCheck*> checks;
   for (const HealthCheck* check : node.ChecksOf(service_id)) checks.push_back(check);
   return WorstOf(checks);
-}
-
-// A change of the node, with its state as `node` has it.
-Change OfNode(const NodeEntry& node) {
-  Change change{.kind = Change::Kind::kNode, .name = node.node->name, .node = node.node->name};
-  change.state = StateOf(WorstOwnCheck(node, ""));
-  change.instances.reserve(node.services.size());
-  for (const auto& service : node.services) change.instances.push_back(Describe(node, *service));
-  change.node_meta = node.node->meta;
-  return change;
-}
-
-// The same for one of its instances.
-Change OfInstance(const NodeEntry& node, const Service& service) {
-  return {.name = service.id.str(),
-          .service = service.name.str(),
-          .node = node.node->name,
-          .state = StateOf(WorstOf(ChecksOf(node, service))),
-          .instances = {Describe(node, service)},
-          .node_meta = node.node->meta};
 }
 
 Change::What WhatOf(registry::Health health) {
@@ -164,6 +124,45 @@ void History::Compare(const registry::Snapshot& before, const registry::Snapshot
   }
   for (const auto& [name, tag] : std::exchange(touched_, {})) NoteOutages(before, after, name, tag);
   if (times_ms_.size() > kTimesMax) Forget();
+}
+
+Change History::OfNode(const NodeEntry& node) {
+  Change change{.kind = Change::Kind::kNode,
+                .name = node.node->name,
+                .node = node.node->name,
+                .state = StateOf(WorstOwnCheck(node, "")),
+                .node_labels = Share({{}, node.node->meta})};
+  change.instances.reserve(node.services.size());
+  for (const auto& service : node.services) change.instances.push_back(Describe(node, *service));
+  return change;
+}
+
+Change History::OfInstance(const NodeEntry& node, const Service& service) {
+  return {.name = service.id.str(),
+          .service = service.name.str(),
+          .node = node.node->name,
+          .state = StateOf(WorstOf(ChecksOf(node, service))),
+          .instances = {Describe(node, service)},
+          .node_labels = Share({{}, node.node->meta})};
+}
+
+std::shared_ptr<const Change::Instance> History::Describe(const NodeEntry& node,
+                                                          const Service& service) {
+  Change::Instance instance{
+      .id = service.id.str(),
+      .service = service.name.str(),
+      .address = (service.address.empty() ? node.node->address.str() : "") + AddressOf(service),
+      .labels = Share({service.tags.get(), service.meta})};
+  const size_t bytes = instance.id.size() + instance.service.size() + instance.address.size();
+  return instances_.Share(std::move(instance), bytes);
+}
+
+std::shared_ptr<const Change::Labels> History::Share(Change::Labels labels) {
+  size_t bytes = 0;
+  for (const std::string& tag : labels.tags) bytes += sizeof(std::string) + tag.size();
+  for (const auto& pair : labels.meta)
+    bytes += sizeof pair + pair.first.size() + pair.second.size();
+  return labels_.Share(std::move(labels), bytes);
 }
 
 void History::AddUnhealthyInstances(const NodeEntry& node) {
@@ -278,8 +277,8 @@ void History::Add(Change change) {
   if (change.what == Change::What::kDeregistered) change.state.reset();
   ++counts_[static_cast<size_t>(change.what)];
   changes_bytes_ += BytesOf(changes_.emplace_back(std::move(change)));
-  while (changes_.size() > kChangesMax || changes_bytes_ > kBytesMax ||
-         !share_.TryResize(changes_bytes_ - std::min(changes_bytes_, kBytesMin))) {
+  while (!changes_.empty() && (changes_.size() > kChangesMax || bytes() > kBytesMax ||
+                               !share_.TryResize(bytes() - std::min(bytes(), kBytesMin)))) {
     kept_since_ = changes_.front().time;
     changes_bytes_ -= BytesOf(changes_.front());
     --counts_[static_cast<size_t>(changes_.front().what)];

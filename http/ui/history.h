@@ -16,6 +16,7 @@
 #include "absl/time/time.h"
 #include "base/memory_budget.h"
 #include "http/ui/change.h"
+#include "http/ui/shared_values.h"
 #include "registry/snapshot.h"
 
 namespace pharos::http {
@@ -26,7 +27,7 @@ std::string_view WordOf(Change::What what);
 class History {
  public:
   static constexpr size_t kChangesMax = 10'000;
-  static constexpr size_t kBytesMax = size_t{16} << 20;
+  static constexpr size_t kBytesMax = size_t{32} << 20;
   // Changes up to this size are kept even if other caches leave no room in the memory budget.
   static constexpr size_t kBytesMin = size_t{1} << 20;
   // Of nodes, services, instances and checks of which a time is kept; the older half goes first.
@@ -70,6 +71,14 @@ class History {
     kGone
   };
 
+  // A change of the node, or of one of its instances, with the state that `node` has.
+  Change OfNode(const registry::NodeEntry& node);
+  Change OfInstance(const registry::NodeEntry& node, const registry::Service& service);
+  std::shared_ptr<const Change::Instance> Describe(const registry::NodeEntry& node,
+                                                   const registry::Service& service);
+  std::shared_ptr<const Change::Labels> Share(Change::Labels labels);
+  size_t bytes() const { return changes_bytes_ + labels_.bytes() + instances_.bytes(); }
+
   void Touch(const registry::Service& service);
   void NoteOutages(const registry::Snapshot& before, const registry::Snapshot& after,
                    const std::string& name, const std::string& tag);
@@ -92,6 +101,8 @@ class History {
   absl::Time now_;  // Of the comparison under way, as the index.
   uint64_t index_ = 0;
   uint64_t sequence_ = 0;
+  SharedValues<Change::Labels> labels_;  // These two are declared before what points into them.
+  SharedValues<Change::Instance> instances_;
   std::deque<Change> changes_;
   std::array<size_t, static_cast<size_t>(Change::What::kMaintenanceEnded) + 1> counts_{};
   size_t changes_bytes_ = 0;

@@ -99,14 +99,28 @@ TEST_F(HistoryTest, IsBounded) {
   EXPECT_EQ(history_.changes().size(), History::kChangesMax);
 
   constexpr size_t kTagBytes = 1 << 15;
-  for (int64_t i = 1; i <= 140; ++i) {
+  for (int64_t i = 1; i <= 360; ++i) {
     After(absl::StrCat(R"(register { node { name: "app-1" address: "10.0.0.1" }
                           services { name: "web" tags: ")",
                        std::string(kTagBytes, 't'), i, "\" } }"),
           kStart + i);
   }
-  ASSERT_LT(history_.changes().size(), History::kBytesMax / (4 * kTagBytes));
+  ASSERT_LT(history_.changes().size(), History::kBytesMax / (3 * kTagBytes));
   EXPECT_EQ(history_.kept_since(), history_.changes().front().time - absl::Seconds(1));
+}
+
+TEST_F(HistoryTest, AFlappingNodeDoesNotEvictOtherChanges) {
+  const std::string node = R"(register { node { name: "app-1" address: "10.0.0.1" } )";
+  std::string services;
+  for (int i = 0; i < 40; ++i)
+    absl::StrAppend(&services, " services { name: \"s", i, "\" tags: \"", std::string(20'000, 't'),
+                    i, "\" }");
+  After(node + services + "}");
+  for (int i = 0; i < 50; ++i) {
+    After(absl::StrCat(node, R"(checks { id: "serfHealth" status: HEALTH_STATUS_)",
+                       i % 2 == 0 ? "CRITICAL" : "PASSING", "} }"));
+  }
+  EXPECT_EQ(history_.changes().size(), 40 + 50);
 }
 
 TEST_F(HistoryTest, EvictsTheOldestChangesWhenMemoryIsShort) {
@@ -120,9 +134,9 @@ TEST_F(HistoryTest, EvictsTheOldestChangesWhenMemoryIsShort) {
     small.Compare(catalog_.before(), catalog_.now(), absl::FromUnixSeconds(kStart));
   }
   EXPECT_EQ(history_.changes().size(), kChanges) << "with plenty of memory";
-  // A change has the old tag and the new one, each as text and for filters.
-  EXPECT_LE(small.changes().size(), (size_t{2} << 20) / (4 * kTagBytes));
-  ASSERT_GT(small.changes().size(), History::kBytesMin / (4 * kTagBytes));
+  // A change has the old tag and the new one as text, and the new one for filters.
+  EXPECT_LE(small.changes().size(), (size_t{2} << 20) / (3 * kTagBytes));
+  ASSERT_GT(small.changes().size(), History::kBytesMin / (3 * kTagBytes));
   EXPECT_EQ(small.changes().back().to, history_.changes().back().to);
 }
 

@@ -23,17 +23,40 @@ bool IsOffered(const RowSource& source, const registry::Instance& instance) {
          WhyHiddenFromDns(instance, source.questions).empty();
 }
 
+bool IsChosen(const registry::Service& service, std::string_view only) {
+  return only.empty() || registry::CompareIgnoringCase(service.id, only) == 0;
+}
+
 }  // namespace
 
-Loss LostNames::Of(const SeenNode& node, std::string_view only) {
-  const auto is_chosen = [only](const registry::Service& service) {
-    return only.empty() || registry::CompareIgnoringCase(service.id, only) == 0;
+std::set<std::string> LostNames::NotResolving(const SeenNode& node, std::string_view only) {
+  std::set<std::string> lost;
+  for (const auto& [name, is_candidate] : NamesOn(node, only)) {
+    const auto& [service, tag] = name;
+    if (!Resolves(service, tag) && (tag.empty() || Resolves(service, ""))) lost.insert(Spell(name));
+  }
+  return lost;
+}
+
+std::set<std::string> LostNames::AtRisk(const SeenNode& node, std::string_view only) {
+  const IsGone is_gone = [&](const registry::Instance& instance) {
+    return instance.node.get() == &node.node() && IsChosen(*instance.service, only);
   };
-  Loss loss;
-  std::map<Name, bool> names;  // With whether one of the instances can be in the answer.
+  std::set<std::string> at_risk, services;  // A service is sorted before its tags.
+  for (const auto& [name, is_candidate] : NamesOn(node, only)) {
+    const auto& [service, tag] = name;
+    if (!is_candidate || services.contains(service) || !Resolves(service, tag)) continue;
+    if (ResolvesWithout(name, is_gone)) continue;
+    at_risk.insert(Spell(name));
+    if (tag.empty()) services.insert(service);
+  }
+  return at_risk;
+}
+
+std::map<LostNames::Name, bool> LostNames::NamesOn(const SeenNode& node, std::string_view only) {
+  std::map<Name, bool> names;
   node.ForEachService([&](const registry::Service& own) {
-    if (!is_chosen(own)) return;
-    ++loss.instances;
+    if (!IsChosen(own, only)) return;
     const registry::ServiceEntry& service =
         *source_.snapshot.FindService(registry::LowerCase(own.name));
     const registry::Instance& instance = *service.FindInstance({&node.node(), &own});
@@ -41,21 +64,7 @@ Loss LostNames::Of(const SeenNode& node, std::string_view only) {
     for (const Name& name : NamesOf(service, instance))
       names[name] |= registry::IsIncluded(instance, Candidates(source_.config, service.name));
   });
-  const IsGone is_gone = [&](const registry::Instance& instance) {
-    return instance.node.get() == &node.node() && is_chosen(*instance.service);
-  };
-  std::set<std::string> lost_services;  // A service is sorted before its tags.
-  for (const auto& [name, is_candidate] : names) {
-    const auto& [service, tag] = name;
-    if (!Resolves(service, tag)) {
-      if (tag.empty() || Resolves(service, "")) loss.not_resolving.insert(Spell(name));
-    } else if (is_candidate && !lost_services.contains(service) &&
-               !ResolvesWithout(name, is_gone)) {
-      loss.at_risk.insert(Spell(name));
-      if (tag.empty()) lost_services.insert(service);
-    }
-  }
-  return loss;
+  return names;
 }
 
 bool LostNames::Resolves(const std::string& service, const std::string& tag) {
@@ -135,11 +144,16 @@ std::string WithTag(const std::string& tag, std::string_view service) {
 void WriteLoss(const RowSource& source, const std::string& node, const std::string& id,
                JsonWriter& json) {
   const std::optional<SeenNode> seen = source.FindNode(node);
-  const Loss loss = seen ? LostNames(source).Of(*seen, id) : Loss();
+  LostNames names(source);
+  size_t instances = 0;
+  if (seen) {
+    seen->ForEachService(
+        [&](const registry::Service& service) { instances += IsChosen(service, id) ? 1U : 0U; });
+  }
   json.BeginObject();
-  json.UintField("Instances", loss.instances);
-  json.StringsField("NotResolving", loss.not_resolving);
-  json.StringsField("AtRisk", loss.at_risk);
+  json.UintField("Instances", instances);
+  json.StringsField("NotResolving", seen ? names.NotResolving(*seen, id) : std::set<std::string>());
+  json.StringsField("AtRisk", seen ? names.AtRisk(*seen, id) : std::set<std::string>());
   json.EndObject();
 }
 

@@ -14,19 +14,15 @@
 
 namespace pharos::http {
 
-struct Loss {
-  size_t instances = 0;                 // How many were considered.
-  std::set<std::string> not_resolving;  // These have an instance among them, and do not resolve.
-  std::set<std::string> at_risk;        // These resolve, but would not without the instances.
-};
-
 // For one request. It caches what it learns about each name, as many nodes share a service.
 class LostNames {
  public:
   explicit LostNames(const RowSource& source) : source_(source) {}
 
-  // Of all instances on the node, or of the one with the ID `only`.
-  Loss Of(const SeenNode& node, std::string_view only = {});
+  // The names of the node's instances that do not resolve, and those that resolve but would not
+  // without these instances. With `only`, both are about the one instance with that ID.
+  std::set<std::string> NotResolving(const SeenNode& node, std::string_view only = {});
+  std::set<std::string> AtRisk(const SeenNode& node, std::string_view only = {});
   // Whether the name resolves now. Both are in lower case, and the tag may be empty.
   bool Resolves(const std::string& service, const std::string& tag);
   // Whether clients can look the service up with this tag.
@@ -35,6 +31,8 @@ class LostNames {
  private:
   using Name = std::pair<std::string, std::string>;  // A service and a tag, as for Resolves.
 
+  // The names of the instances, each with whether one of these instances can be in its answer.
+  std::map<Name, bool> NamesOn(const SeenNode& node, std::string_view only);
   // The names that the instance is part of, whatever its health.
   std::vector<Name> NamesOf(const registry::ServiceEntry& service,
                             const registry::Instance& instance);

@@ -76,7 +76,7 @@ std::optional<Problem> JudgeNode(const RowSource& source, const SeenNode& node, 
   problem.in_dns = problem.registered = node.service_count();
   problem.since = source.history.CheckSince(node.node().name, cause->id);
   if (problem.only_warns && !source.config.only_passing) return problem;
-  problem.not_resolving = names.Of(node).not_resolving;
+  problem.not_resolving = names.NotResolving(node);
   if (!problem.not_resolving.empty()) problem.rank = Rank::kNodeTakesNames;
   node.ForEachCheck([&](const registry::HealthCheck& check) {
     if (&check == cause || !IsCritical(check)) return;

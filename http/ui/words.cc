@@ -106,13 +106,13 @@ bool Has(const Word& word, const Change& change, const Change::Instance& instanc
       return Holds(change.node, word.value) || Holds(instance.id, word.value) ||
              Holds(instance.service, word.value) || Holds(instance.address, word.value);
     case Word::About::kTag:
-      return HasTag(instance.tags, word);
+      return HasTag(instance.labels->tags, word);
     case Word::About::kNode:
       return Equals(change.node, word.value);
     case Word::About::kService:
       return !instance.service.empty() && Equals(instance.service, word.value);
     case Word::About::kMeta:
-      return HasPair(instance.meta, word) || HasPair(change.node_meta, word);
+      return HasPair(instance.labels->meta, word) || HasPair(change.node_labels->meta, word);
     case Word::About::kOutput:
       break;
   }
@@ -214,12 +214,12 @@ bool Fits(const std::vector<Word>& words, const Change& change, const Access* vi
     });
   };
   bool sees_any = false;
-  for (const Change::Instance& instance : change.instances) {
-    if (viewer != nullptr && !viewer->SeesService(instance.service)) continue;
-    if (fits(instance)) return true;
+  for (const auto& instance : change.instances) {
+    if (viewer != nullptr && !viewer->SeesService(instance->service)) continue;
+    if (fits(*instance)) return true;
     sees_any = true;
   }
-  return !sees_any && fits({});
+  return !sees_any && fits({.id = {}, .service = {}, .address = {}, .labels = change.node_labels});
 }
 
 }  // namespace pharos::http
