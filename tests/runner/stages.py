@@ -241,7 +241,8 @@ class Plan:
     def system(self):
         browser = Job("setup", "setup/browser", ["npm", "--prefix", "tests/system/ui", "ci", "--silent", "--ignore-scripts"],
                       [self.tools], slots=1)
-        return self.agent_files("system", [self.machines, browser, self.packages, self.real_consul, self.libraries], slots=2,
+        grpcurl = Job("setup", "setup/grpcurl", ["scripts/setup", "grpcurl"], [self.tools], slots=1)
+        return self.agent_files("system", [self.machines, browser, grpcurl, self.packages, self.real_consul, self.libraries], slots=2,
                                 env={"PACKAGES": str(PACKAGES)})
 
     def image(self):

@@ -4,8 +4,9 @@ import unittest
 
 from tests import support
 from tests.support import Cluster, namespace, secured, until
-from tests.support.guide import Guide
+from tests.support.guide import Guide, replaced
 from tests.support.shell import AgentShell
+from tests.support.upstream import Upstream
 
 LOCAL = "127.0.0.1"
 
@@ -39,6 +40,17 @@ class Guides(unittest.TestCase):
         for line, in_maintenance in zip(block(guide, "pharos maint").splitlines(), (True, False)):
             self.run_shell(line)
             self.assertEqual("_service_maintenance:redis" in node.get("agent/checks"), in_maintenance)
+
+    def test_the_complete_file_of_a_client_agent(self):
+        server, recursor = self.cluster.start("server", "127.0.0.2", **support.SERVER), self.enterContext(Upstream())
+        client = self.cluster.add("app", "127.0.0.10", kind=secured.Node)
+        (client.etc / "pharos.hcl").write_text(replaced(block("client-agents", "recursors", "hcl"), {
+            "/var/lib/pharos": str(client.folder / "data"), "{{ GetPrivateIP }}": client.address,
+            '"10.0.0.1", "10.0.0.2", "10.0.0.3"': f'"{server.address}"', '"10.0.0.53", "10.0.1.53"': f'"{recursor.address}"'}))
+        client.start()
+        until(lambda: server.get("catalog/service/orders"), "the client agent has registered its service")
+        self.assertEqual(client.addresses("consul.service.consul"), [server.address])
+        self.assertEqual(client.dig("nothing.example.org").status, "NXDOMAIN", "from the recursor")
 
     def test_backup_and_restore(self):
         node = self.start()
