@@ -76,6 +76,8 @@ if cpp.get_id() == 'clang' and not get_option('fuzz') and not meson.is_subprojec
 endif
 
 threads = dependency('threads')
+hint = 'On Debian 12 or 13, `scripts/setup build` provides it.'
+system = {'include_type': 'system', 'not_found_message': 'A library is missing, or has another version. ' + hint}
 
 # Other programs that have this as a subproject get the C++ client (dependency `pharos-client`), which
 # needs nothing else.
@@ -88,19 +90,28 @@ if meson.is_subproject()
   subdir_done()
 endif
 
+fs = import('fs')
+assert(fs.is_file('build-packages/raft/raft_0.22.1.orig.tar.gz'), 'The source of libraft is missing. ' + hint)
+programs = [['pkg-config'], ['protoc'], ['grpc_cpp_plugin'], ['patch']]
+programs += get_option('ui') ? [['node'], ['npm']] : []
+programs += get_option('xdp') ? [['clang-14', 'clang-19', 'clang']] : []
+foreach names : programs
+  assert(find_program(names, required: false).found(), 'The program ' + names[-1] + ' is missing. ' + hint)
+endforeach
+
 # Versions are those of Debian 12 (bookworm), on which the project is built and tested.
 absl_modules = ['status', 'statusor', 'strings', 'str_format', 'time', 'flat_hash_map',
                 'flat_hash_set', 'hash', 'cleanup', 'cord']
 absl = [outside]
 foreach module : absl_modules
-  absl += dependency('absl_' + module, version: '>= 20220623', include_type: 'system')
+  absl += dependency('absl_' + module, version: '>= 20220623', kwargs: system)
 endforeach
-cjose = dependency('cjose', version: '>= 0.6.2', include_type: 'system')
-curl = dependency('libcurl', version: '>= 7.88', include_type: 'system')
-fstrm = dependency('libfstrm', version: '>= 0.6', include_type: 'system')
-fmt = dependency('fmt', version: '>= 9.1', include_type: 'system')
+cjose = dependency('cjose', version: '>= 0.6.2', kwargs: system)
+curl = dependency('libcurl', version: '>= 7.88', kwargs: system)
+fstrm = dependency('libfstrm', version: '>= 0.6', kwargs: system)
+fmt = dependency('fmt', version: '>= 9.1', kwargs: system)
 # net/grpc/arriving_messages.cc wraps internal functions of this version.
-grpc = dependency('grpc++', version: ['>= 1.51', '< 1.52'], include_type: 'system')
+grpc = dependency('grpc++', version: ['>= 1.51', '< 1.52'], kwargs: system)
 if get_option('b_sanitize').contains('thread')
   grpc = declare_dependency(dependencies: grpc,
     link_whole: static_library('tsan_annotations', 'tests/tsan_annotations.cc', dependencies: [outside, grpc]),
@@ -109,38 +120,44 @@ endif
 # Debian gives these no .pc files.
 grpc_reflection = cpp.find_library('grpc++_reflection')
 grpc_channelz = cpp.find_library('grpcpp_channelz')
-json = dependency('nlohmann_json', version: '>= 3.11', include_type: 'system')
+json = dependency('nlohmann_json', version: '>= 3.11', kwargs: system)
 if cpp.get_id() == 'gcc'
   # In a unity build, one file's `using nlohmann::json` is shadowed by another's parameter. Clang still warns of
   # variables that shadow each other.
   json = declare_dependency(dependencies: json, compile_args: '-Wno-shadow')
 endif
-ldns = dependency('ldns', version: '>= 1.8', include_type: 'system')
-libnl = dependency('libnl-3.0', version: '>= 3.7', include_type: 'system')
+ldns = dependency('ldns', version: '>= 1.8', kwargs: system)
+libnl = dependency('libnl-3.0', version: '>= 3.7', kwargs: system)
 # Debian 12 has the archive under another name.
-libuv = dependency(one_file ? ['libuv-static', 'libuv'] : 'libuv', version: '>= 1.44', include_type: 'system')
-openssl = dependency('openssl', version: '>= 3.0', include_type: 'system')
-nghttp2 = dependency('libnghttp2', version: '>= 1.52', include_type: 'system')
-prometheus = dependency('prometheus-cpp-core', version: '>= 1.0', include_type: 'system')
-pugixml = dependency('pugixml', version: '>= 1.13', include_type: 'system')
-protobuf = [dependency('protobuf', version: '>= 3.21', include_type: 'system'), outside]
+libuv = dependency(one_file ? ['libuv-static', 'libuv'] : 'libuv', version: '>= 1.44', kwargs: system)
+openssl = dependency('openssl', version: '>= 3.0', kwargs: system)
+nghttp2 = dependency('libnghttp2', version: '>= 1.52', kwargs: system)
+prometheus = dependency('prometheus-cpp-core', version: '>= 1.0', kwargs: system)
+pugixml = dependency('pugixml', version: '>= 1.13', kwargs: system)
+protobuf = [dependency('protobuf', version: '>= 3.21', kwargs: system), outside]
 subdir('third_party/raft')
-re2 = dependency('re2', include_type: 'system')
-sqlite = dependency('sqlite3', version: '>= 3.40', include_type: 'system')
-spdlog = dependency('spdlog', version: '>= 1.10', include_type: 'system')
-urcu = dependency('liburcu-memb', version: '>= 0.13', include_type: 'system')
-yaml = dependency('yaml-cpp', version: '>= 0.7', include_type: 'system')
-zlib = dependency('zlib', version: '>= 1.2.13', include_type: 'system')
+re2 = dependency('re2', kwargs: system)
+sqlite = dependency('sqlite3', version: '>= 3.40', kwargs: system)
+spdlog = dependency('spdlog', version: '>= 1.10', kwargs: system)
+urcu = dependency('liburcu-memb', version: '>= 0.13', kwargs: system)
+yaml = dependency('yaml-cpp', version: '>= 0.7', kwargs: system)
+zlib = dependency('zlib', version: '>= 1.2.13', kwargs: system)
 # Headers alone, of which Debian's package tells no pkg-config. Without the definition they want Boost.
 msgpack_arguments = ['-DMSGPACK_NO_BOOST']
-cpp.check_header('msgpack/pack.hpp', args: msgpack_arguments, required: true)
+assert(cpp.check_header('msgpack/pack.hpp', args: msgpack_arguments), 'The library msgpack is missing. ' + hint)
 msgpack = declare_dependency(compile_args: msgpack_arguments)
 # utfcpp is also only headers, without a .pc file.
-cpp.check_header('utf8cpp/utf8.h', required: true)
+assert(cpp.check_header('utf8cpp/utf8.h'), 'The library utfcpp is missing. ' + hint)
 
-gmock = dependency('gmock_main', version: '>= 1.12', include_type: 'system')
-gtest = dependency('gtest', version: '>= 1.12', include_type: 'system')
-benchmark = dependency('benchmark', version: '>= 1.7', include_type: 'system')
+# A disabler leaves out every target that depends on it.
+gmock = disabler()
+gtest = disabler()
+benchmark = disabler()
+if get_option('tests')
+  gmock = dependency('gmock_main', version: '>= 1.12', kwargs: system)
+  gtest = dependency('gtest', version: '>= 1.12', kwargs: system)
+  benchmark = dependency('benchmark', version: '>= 1.7', kwargs: system)
+endif
 
 subdir('base')
 subdir('net')
@@ -159,6 +176,8 @@ agent_needs = [base, net_http, discover, proto, dnssec_proto, login, dns, xdp, c
 # The program is linked in agent/, from the libraries of both folders.
 subdir('cli')
 subdir('agent')
-subdir('examples/grpc-service')
-subdir('bench')
-subdir('tests')
+if get_option('tests')
+  subdir('examples/grpc-service')
+  subdir('bench')
+  subdir('tests')
+endif

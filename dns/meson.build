@@ -126,8 +126,8 @@ dns_lib = static_library('dns',
 dns = declare_dependency(link_with: [fast_path_lib, dns_lib], dependencies: [base, net, registry, acl])
 
 if get_option('xdp')
-  libbpf = dependency('libbpf', version: '>= 1.1', include_type: 'system')
-  libxdp = dependency('libxdp', version: '>= 1.3', include_type: 'system')
+  libbpf = dependency('libbpf', version: '>= 1.1', kwargs: system)
+  libxdp = dependency('libxdp', version: '>= 1.3', kwargs: system)
   compile_bpf = [find_program('../scripts/compile-bpf'), find_program('clang-14', 'clang-19', 'clang')]
   bpf_headers = files('bpf/cache.bpf.h', 'bpf/cache_types.h', 'bpf/flow.h', 'bpf/packet.bpf.h')
   xdp_program = custom_target('xdp_program',

@@ -2,6 +2,7 @@
 llhttp = dependency('libllhttp', required: false, include_type: 'system')
 if not llhttp.found()
   llhttp_sources = '/usr/share/llhttp'
+  assert(fs.is_dir(llhttp_sources), 'The library llhttp is missing. ' + hint)
   llhttp_include = include_directories('/usr/share/include/llhttp', is_system: true)
   llhttp_lib = static_library('llhttp',
     llhttp_sources / 'api.c', llhttp_sources / 'http.c', llhttp_sources / 'llhttp.c',
