@@ -1,4 +1,4 @@
-"""The cells of the matrix, those that CI runs, and the exceptions that the manual grants each."""
+"""The cells of the matrix, those that CI runs, and the exceptions that losses.md grants each."""
 import collections
 import itertools
 import re
@@ -89,13 +89,13 @@ assert {ALL[name].fault for name in IN_CI} >= set(FAULTS[1:]), "CI must run each
 def _terms(text, known):
     """`Full disk, read-only disk` names full_disk and read_only_disk; `Any` names all."""
     terms = {re.sub("[ -]", "_", term.strip().lower()) for term in text.split(",")}
-    assert terms <= {*known, "any", "nothing"}, f"the manual's table has {text!r}; expected some of {list(known)}"
+    assert terms <= {*known, "any", "nothing"}, f"losses.md has {text!r}; expected some of {list(known)}"
     return set(known) if "any" in terms else terms - {"nothing"}
 
 
 def losses(cell):
-    """What the rows of the table "What happens when" that match the cell say it loses."""
-    page = (ROOT / "docs/reference/failures.md").read_text()
+    """What the rows of losses.md that match the cell say it loses."""
+    page = (ROOT / "tests/failures/losses.md").read_text()
     rows = re.search(r"^\| Fault \|.*\n.*\n((?:\|.*\n)+)", page, re.MULTILINE)[1]
     fault_names = {name for fault in FAULTS for name in (fault.name, fault.group) if name}
     lost, when = set(), {cell.time}
