@@ -120,8 +120,9 @@ absl::Status Agent::StartParts(HandedSockets* sockets, const Opened& opened) {
     loaded_.config.closed.api.clear();
   cluster::CatalogAccess& catalog = role_->catalog();
   const bool goes_on = sockets != nullptr && !sockets->empty();
-  ASSIGN_OR_RETURN(local_, LocalAgent::Start(control_, config, node_id_, catalog, clock_,
-                                             access_.get(), goes_on));
+  ASSIGN_OR_RETURN(
+      local_, LocalAgent::Start(control_, config, node_id_, catalog, clock_, access_.get(), goes_on,
+                                role_->is_on_demand() ? &role_->remote() : nullptr));
   stops_.AddStopOf(*local_);
   to_control_ = std::make_shared<LoopMailbox>(control_);
   if (role_->replica() == nullptr) {

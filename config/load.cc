@@ -113,8 +113,8 @@ class Sources {
     if (is_json) EndLinesInLf(*decoded);
     absl::StatusOr<Value> tree = is_json ? ReadJson(*decoded, names_[source], source)
                                          : ReadHcl(*decoded, names_[source], source);
-    if (tree.ok())
-      ResolveRepeatedKeys(*tree, is_json ? Joined::kNothing : joined_in_hcl_, problems_);
+    if (tree.ok() && is_json) ResolveRepeatedJsonKeys(*tree, problems_);
+    if (tree.ok() && !is_json) ResolveRepeatedKeys(*tree, joined_in_hcl_, problems_);
     if (tree.ok() && HasPackageServer(names_[source], *tree)) {
       package_source_ = source;
       before_package_ = merged_;

@@ -2,9 +2,12 @@
 
 #include <algorithm>
 #include <iterator>
+#include <map>
+#include <optional>
 #include <utility>
 
 #include "absl/strings/str_format.h"
+#include "config/local_config.h"
 #include "config/names.h"
 #include "config/syntax/map_builder.h"
 
@@ -24,6 +27,17 @@ Value AsList(Value value) {
   Value list = Value::List(value.at);
   list.list.push_back(std::move(value));
   return list;
+}
+
+// Where the setting with this dotted path stands, in any of the repeated blocks.
+std::optional<Position> FindInAnyBlock(const Value& tree, std::string_view path) {
+  const size_t dot = path.find('.');
+  for (const Entry& entry : tree.map) {
+    if (entry.key != path.substr(0, dot)) continue;
+    if (dot == std::string_view::npos) return entry.at;
+    if (const auto found = FindInAnyBlock(entry.value, path.substr(dot + 1))) return found;
+  }
+  return std::nullopt;
 }
 
 }  // namespace
@@ -46,6 +60,22 @@ void ResolveRepeatedKeys(Value& tree, Joined joined, Problems& problems) {
     resolved.Set(std::move(entry.key), entry.at, std::move(entry.value));
   }
   tree = std::move(resolved).Take();
+}
+
+void ResolveRepeatedJsonKeys(Value& tree, Problems& problems) {
+  std::map<std::string, Position> given;
+  for (const SecuritySetting& setting : SecuritySettings()) {
+    for (const std::string& key : setting.keys) {
+      if (const auto at = FindInAnyBlock(tree, key)) given.emplace(key, *at);
+    }
+  }
+  ResolveRepeatedKeys(tree, Joined::kNothing, problems);
+  for (const auto& [key, at] : given) {
+    if (FindInAnyBlock(tree, key)) continue;
+    problems.Add(at, absl::StrFormat("the security setting %s would be lost, because its block is "
+                                     "given again; merge the blocks",
+                                     key));
+  }
 }
 
 void WarnIfReplaced(const Value& earlier, const Entry& later, Problems& problems) {

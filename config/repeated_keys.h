@@ -19,6 +19,10 @@ enum class Joined : uint8_t {
 // one counts, and `problems` gets a warning if it differs from the one that it replaces.
 void ResolveRepeatedKeys(Value& tree, Joined joined, Problems& problems);
 
+// For JSON: as ResolveRepeatedKeys without joining. It is a problem if a repeated block drops a
+// security setting, because a missing setting must not open access.
+void ResolveRepeatedJsonKeys(Value& tree, Problems& problems);
+
 // The warning for `later`, if it replaces another value. It shows neither, as they may be secrets.
 void WarnIfReplaced(const Value& earlier, const Entry& later, Problems& problems);
 

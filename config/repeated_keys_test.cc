@@ -55,6 +55,14 @@ TEST(RepeatedKeys, AreNamedIfAValueIsIgnored) {
   }
 }
 
+TEST(RepeatedKeys, ARepeatedJsonBlockMustNotDropASecuritySetting) {
+  const std::string first = R"({"acl": {"enabled": true, "default_policy": "deny"}, "acl": )";
+  EXPECT_THAT(std::string(LoadHcl({first + "{}}"}, /*dev_mode=*/true).status().message()),
+              testing::HasSubstr("-hcl:1:10: the security setting acl.enabled would be lost"));
+  EXPECT_TRUE(
+      LoadHcl({first + R"({"enabled": true, "default_policy": "deny"}})"}, /*dev_mode=*/true).ok());
+}
+
 TEST(RepeatedKeys, AnErrorInAnEarlierListStopsAReloadButNoStart) {
   const auto load = [](const std::string& earlier) {
     return LoadHcl({"services = [" + earlier + "]\nservices = [{ name = \"db\" }]"},

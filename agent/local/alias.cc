@@ -24,8 +24,9 @@ AliasResult JudgeAlias(const CheckDefinition& alias, const registry::NodeEntry* 
   if (!service.empty() && (node == nullptr || !HasServiceInAnyCase(*node, service))) {
     return {Health::kCritical, absl::StrFormat("Service %s could not be found", service)};
   }
+  if (node == nullptr)
+    return {Health::kCritical, absl::StrFormat("Node %s could not be found", alias.alias_node)};
   AliasResult result;
-  if (node == nullptr) return result;
   for (const auto& check : node->checks) {
     const bool applies =
         check->service_id.empty() || absl::EqualsIgnoreCase(check->service_id.get(), service);

@@ -109,8 +109,16 @@ void LogNotTaken(const absl::Status& status) {
 
 absl::StatusOr<std::unique_ptr<LocalAgent>> LocalAgent::Start(
     Loop& loop, const Config& config, const std::string& node_id, cluster::CatalogAccess& catalog,
-    const Clock& clock, const acl::AccessControl* access, bool goes_on) {
+    const Clock& clock, const acl::AccessControl* access, bool goes_on,
+    cluster::PartCache* on_demand) {
   std::unique_ptr<LocalAgent> agent(new LocalAgent(loop, config, node_id, catalog, clock, access));
+  if (on_demand != nullptr) {
+    agent->aliased_nodes_.emplace(*on_demand, registry::LowerCase(config.datacenter),
+                                  [&agent = *agent, mailbox = agent->mailbox_] {
+                                    LoopMailbox::Post(
+                                        mailbox, [&agent] { agent.runner_->AliasesChanged(); });
+                                  });
+  }
   // Otherwise the sync does it later.
   if (CanWriteAtStart(catalog) && !IsKnown(catalog, config.node_name)) {
     const auto announced = std::make_shared<std::promise<void>>();
@@ -141,7 +149,6 @@ LocalAgent::LocalAgent(Loop& loop, const Config& config, const std::string& node
     : catalog_(catalog),
       clock_(clock),
       access_(access),
-      is_on_demand_(IsOnDemand(config)),
       remote_scripts_(config.enable_script_checks),
       node_id_(node_id),
       node_(MakeNodeRegistration(config, node_id)),
@@ -203,6 +210,7 @@ void LocalAgent::Open(bool goes_on) {
   reap_timer_->Every(kReapInterval, [this] {
     DeregisterLongCritical();
     maintenance_.ForgetOld();
+    if (aliased_nodes_) aliased_nodes_->DropUnused(state_);
   });
   OpenLeases();
   const auto node_reasons = maintenance_.Load();
@@ -226,7 +234,8 @@ void LocalAgent::Open(bool goes_on) {
     if (changes.acl || std::ranges::find(changes.node_names, name) != changes.node_names.end()) {
       LoopMailbox::Post(mailbox_, [this] { sync_->Wake(); });
     }
-    if (!registry_->has_alias_checks() || !(changes.checks || changes.services)) return;
+    if (!registry_->has_alias_checks() || !(changes.checks || changes.services || changes.nodes))
+      return;
     LoopMailbox::Post(mailbox_, [this] { runner_->AliasesChanged(); });
   });
 }
@@ -262,6 +271,7 @@ void LocalAgent::Close() {
   leases_.reset();
   registry_.reset();
   runner_.reset();
+  aliased_nodes_.reset();
   reports_.reset();
   reap_timer_.reset();
   read_timer_.reset();
@@ -637,11 +647,11 @@ void LocalAgent::PublishHeld(std::vector<std::string> ids, Indexed done) {
   });
 }
 
-std::optional<AliasResult> LocalAgent::ReadAlias(const CheckDefinition& definition) const {
+std::optional<AliasResult> LocalAgent::ReadAlias(const CheckDefinition& definition) {
   const std::string node =
       registry::LowerCase(definition.alias_node.empty() ? node_name() : definition.alias_node);
   const bool is_own = node == registry::LowerCase(node_name());
-  if (is_on_demand_ && !is_own) return AliasResult();
+  if (aliased_nodes_ && !is_own) return aliased_nodes_->Judge(definition);
   const Published<registry::Snapshot>::ReadGuard snapshot(catalog_.published());
   const registry::NodeEntry* const entry = snapshot->FindNode(node);
   CheckDefinition resolved = definition;
@@ -649,7 +659,9 @@ std::optional<AliasResult> LocalAgent::ReadAlias(const CheckDefinition& definiti
   if (const std::vector<std::string> ids = leases_->FindIds(service); is_own && !ids.empty())
     service = ids.front();
   const bool is_on_its_way =
-      is_own ? state_.FindService(service) != nullptr && acl::FindService(entry, service) == nullptr
+      is_own ? (service.empty() ? entry == nullptr
+                                : state_.FindService(service) != nullptr &&
+                                      acl::FindService(entry, service) == nullptr)
              : entry == nullptr && !catalog_.freshness().is_whole();
   if (is_on_its_way) return std::nullopt;
   return JudgeAlias(resolved, entry);

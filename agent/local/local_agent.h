@@ -15,6 +15,7 @@
 #include "acl/access_control.h"
 #include "agent/checks/runner.h"
 #include "agent/local/address_chooser.h"
+#include "agent/local/aliased_nodes.h"
 #include "agent/local/catalog_sync.h"
 #include "agent/local/check_reports.h"
 #include "agent/local/leases.h"
@@ -41,10 +42,12 @@ class LocalAgent {
   // Registers the node, what its configuration has and what was kept, and waits
   // until the catalog has it. `loop`, `catalog`, `clock` and `access` outlive this; without the
   // last, nobody is asked who may register what. `goes_on`: the program was started anew a moment
-  // ago, and until a check has run, it is what the catalog says of it.
+  // ago, and until a check has run, it is what the catalog says of it. `on_demand`: the cache of an
+  // on-demand agent, which outlives this.
   static absl::StatusOr<std::unique_ptr<LocalAgent>> Start(
       Loop& loop, const Config& config, const std::string& node_id, cluster::CatalogAccess& catalog,
-      const Clock& clock, const acl::AccessControl* access = nullptr, bool goes_on = false);
+      const Clock& clock, const acl::AccessControl* access = nullptr, bool goes_on = false,
+      cluster::PartCache* on_demand = nullptr);
   // Ends every check. What is registered stays in the catalog.
   void Stop();
   ~LocalAgent();
@@ -164,7 +167,7 @@ class LocalAgent {
   // A check of this node as the catalog has it.
   std::optional<registry::HealthCheck> FindInCatalog(const std::string& check_id) const;
   bool IsOfLease(const std::string& check_id) const;
-  std::optional<AliasResult> ReadAlias(const CheckDefinition& definition) const;
+  std::optional<AliasResult> ReadAlias(const CheckDefinition& definition);
   void OpenLeases();
   // These three are the Leases::Parts of their names.
   void ChangeHeld(HeldChanges changes);
@@ -178,7 +181,6 @@ class LocalAgent {
   cluster::CatalogAccess& catalog_;
   const Clock& clock_;
   const acl::AccessControl* const access_;  // Null: everybody may register everything.
-  const bool is_on_demand_;                 // Then the catalog lacks other nodes.
   const bool remote_scripts_;
   const std::string node_id_;
   catalog::v1::Register node_;
@@ -192,6 +194,7 @@ class LocalAgent {
   Loop& loop_;
   std::multimap<std::string, TimedWaits::Id> service_waits_;  // By service ID.
   std::shared_ptr<LoopMailbox> mailbox_;
+  std::optional<AliasedNodes> aliased_nodes_;  // On an on-demand agent.
   std::unique_ptr<CheckReports> reports_;
   std::unique_ptr<CheckRunner> runner_;
   std::unique_ptr<LocalRegistry> registry_;

@@ -128,7 +128,8 @@ sync:
   args: []
   resources:
     requests: {cpu: 50m, memory: 64Mi}
-    limits: {memory: 256Mi}
+    # The sync keeps up to 256 MiB of objects, and needs twice that while it lists them.
+    limits: {memory: 640Mi}
 
 # The Jobs. They have the servers' nodeSelector, tolerations, priorityClassName and security contexts unless these are set.
 jobs:

@@ -17,7 +17,7 @@ extern "C" int LLVMFuzzerTestOneInput(const uint8_t* data, size_t size) {
   if (!tree.ok()) return 0;
   const SourceNames names = {"fuzz"};
   Problems problems(names);
-  ResolveRepeatedKeys(*tree, Joined::kNothing, problems);
+  ResolveRepeatedJsonKeys(*tree, problems);
   const Value checked = CheckAgainstSchema(*tree, problems);
   BuildNotes notes;
   BuildConfig(checked, names, Machine{.host_name = "host", .interfaces = {}}, false, problems,
