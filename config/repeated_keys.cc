@@ -6,6 +6,7 @@
 #include <optional>
 #include <utility>
 
+#include "absl/strings/ascii.h"
 #include "absl/strings/str_format.h"
 #include "config/local_config.h"
 #include "config/names.h"
@@ -31,9 +32,12 @@ Value AsList(Value value) {
 
 // Where the setting with this dotted path stands, in any of the repeated blocks.
 std::optional<Position> FindInAnyBlock(const Value& tree, std::string_view path) {
+  for (const Value& block : tree.list) {
+    if (const auto found = FindInAnyBlock(block, path)) return found;
+  }
   const size_t dot = path.find('.');
   for (const Entry& entry : tree.map) {
-    if (entry.key != path.substr(0, dot)) continue;
+    if (absl::AsciiStrToLower(entry.key) != std::string(path.substr(0, dot))) continue;
     if (dot == std::string_view::npos) return entry.at;
     if (const auto found = FindInAnyBlock(entry.value, path.substr(dot + 1))) return found;
   }

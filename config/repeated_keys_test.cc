@@ -59,6 +59,9 @@ TEST(RepeatedKeys, ARepeatedJsonBlockMustNotDropASecuritySetting) {
   const std::string first = R"({"acl": {"enabled": true, "default_policy": "deny"}, "acl": )";
   EXPECT_THAT(std::string(LoadHcl({first + "{}}"}, /*dev_mode=*/true).status().message()),
               testing::HasSubstr("-hcl:1:10: the security setting acl.enabled would be lost"));
+  for (const char* text :
+       {R"({"acl": [{"enabled": true}], "acl": [{}]})", R"({"ACL": {"enabled": true}, "ACL": {}})"})
+    EXPECT_FALSE(LoadHcl({text}, /*dev_mode=*/true).ok()) << text;
   EXPECT_TRUE(
       LoadHcl({first + R"({"enabled": true, "default_policy": "deny"}})"}, /*dev_mode=*/true).ok());
 }

@@ -207,7 +207,8 @@ groups:
       # An idle agent does not notice that a recursor is back, so the failures must be recent.
       - alert: PharosRecursorDown
         expr: |
-          (pharos_upstream_down == 1 or pharos_upstream_failing == 1) and increase(pharos_upstream_failures_total[5m]) > 0
+          (pharos_upstream_down == 1 or max_over_time(pharos_upstream_failing[2m]) == 1)
+          and increase(pharos_upstream_failures_total[5m]) > 0
           or pharos_upstream_looping == 1
         for: 10m
         labels: { severity: warning }

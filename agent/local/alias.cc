@@ -18,7 +18,8 @@ bool HasServiceInAnyCase(const registry::NodeEntry& node, const std::string& id)
 
 }  // namespace
 
-AliasResult JudgeAlias(const CheckDefinition& alias, const registry::NodeEntry* node) {
+AliasResult JudgeAlias(const CheckDefinition& alias, const registry::NodeEntry* node,
+                       bool has_acls) {
   using registry::Health;
   const std::string& service = alias.alias_service;
   if (!service.empty() && (node == nullptr || !HasServiceInAnyCase(*node, service))) {
@@ -34,8 +35,9 @@ AliasResult JudgeAlias(const CheckDefinition& alias, const registry::NodeEntry* 
     if (check->status == Health::kPassing) {
       if (result.status == Health::kPassing) result.output = "All checks passing.";
     } else if (check->status > result.status || result.status == Health::kPassing) {
-      result = {check->status, absl::StrFormat("Aliased check \"%s\" failing: %s", check->name,
-                                               check->output.get())};
+      result = {check->status, has_acls ? "Aliased check failing"
+                                        : absl::StrFormat("Aliased check \"%s\" failing: %s",
+                                                          check->name, check->output.get())};
     }
   }
   return result;

@@ -6,7 +6,9 @@
 
 namespace pharos::agent {
 
-// `node` is the aliased node in the catalog, or null if there is none.
-AliasResult JudgeAlias(const CheckDefinition& alias, const registry::NodeEntry* node);
+// `node` is the aliased node in the catalog, or null if there is none. With `has_acls`, the
+// result does not quote the failing check, which the alias's readers may not be allowed to see.
+AliasResult JudgeAlias(const CheckDefinition& alias, const registry::NodeEntry* node,
+                       bool has_acls);
 
 }  // namespace pharos::agent

@@ -8,7 +8,7 @@
 
 namespace pharos::agent {
 
-std::optional<AliasResult> AliasedNodes::Judge(const CheckDefinition& alias) {
+std::optional<AliasResult> AliasedNodes::Judge(const CheckDefinition& alias, bool has_acls) {
   const std::string node = registry::LowerCase(alias.alias_node);
   const registry::Topic topic = registry::Topic::WholeNode(node);
   std::unique_ptr<cluster::PartWatcher>& watcher = watchers_[node];
@@ -19,7 +19,7 @@ std::optional<AliasResult> AliasedNodes::Judge(const CheckDefinition& alias) {
   const registry::Freshness freshness = own->FreshnessOf(topic);
   if (freshness == registry::Freshness::kAbsent || freshness == registry::Freshness::kExpired)
     return std::nullopt;
-  return JudgeAlias(alias, own->snapshot->FindNode(node));
+  return JudgeAlias(alias, own->snapshot->FindNode(node), has_acls);
 }
 
 void AliasedNodes::DropUnused(const LocalState& state) {

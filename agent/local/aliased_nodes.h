@@ -25,8 +25,8 @@ class AliasedNodes {
   AliasedNodes(cluster::PartCache& cache, std::string datacenter, std::function<void()> changed)
       : cache_(cache), datacenter_(std::move(datacenter)), changed_(std::move(changed)) {}
 
-  // Watches the check's node from now on. nullopt while that is not known.
-  std::optional<AliasResult> Judge(const CheckDefinition& alias);
+  // As JudgeAlias. Watches the check's node from now on. nullopt while that is not known.
+  std::optional<AliasResult> Judge(const CheckDefinition& alias, bool has_acls);
   // Stops watching the nodes that no check mirrors any longer.
   void DropUnused(const LocalState& state);
 

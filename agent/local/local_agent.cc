@@ -651,7 +651,14 @@ std::optional<AliasResult> LocalAgent::ReadAlias(const CheckDefinition& definiti
   const std::string node =
       registry::LowerCase(definition.alias_node.empty() ? node_name() : definition.alias_node);
   const bool is_own = node == registry::LowerCase(node_name());
-  if (aliased_nodes_ && !is_own) return aliased_nodes_->Judge(definition);
+  const bool has_acls = access_ != nullptr && access_->enabled();
+  if (aliased_nodes_ && !is_own) {
+    if (auto result = aliased_nodes_->Judge(definition, has_acls)) return result;
+    // Until the node has been fetched, as after a crash, the check keeps its last result.
+    const std::optional<registry::HealthCheck> last = FindInCatalog(definition.id);
+    if (!last) return std::nullopt;
+    return AliasResult{last->status, last->output.get()};
+  }
   const Published<registry::Snapshot>::ReadGuard snapshot(catalog_.published());
   const registry::NodeEntry* const entry = snapshot->FindNode(node);
   CheckDefinition resolved = definition;
@@ -664,7 +671,7 @@ std::optional<AliasResult> LocalAgent::ReadAlias(const CheckDefinition& definiti
                                       acl::FindService(entry, service) == nullptr)
              : entry == nullptr && !catalog_.freshness().is_whole();
   if (is_on_its_way) return std::nullopt;
-  return JudgeAlias(resolved, entry);
+  return JudgeAlias(resolved, entry, has_acls);
 }
 
 void LocalAgent::DeregisterLongCritical() {

@@ -33,7 +33,8 @@ void ErrorRun::NoteSpared(const ErrorRun& preferred, const Name& qname, Monotoni
 }
 
 std::optional<Rcode> ErrorRun::Failure(MonotonicTime now) const {
-  if (errors_ < kErrorsMin || now - last_error_ > kErrorAgeMax) return std::nullopt;
+  if (errors_ < kErrorsMin) return std::nullopt;
+  if (last_rcode_ != Rcode::kRefused && now - last_error_ > kErrorAgeMax) return std::nullopt;
   if (last_answer_ == MonotonicTime::InfinitePast()) return last_rcode_;
   const bool is_long = errors_ >= kLongRunErrors && last_error_ - first_error_ >= kLongRunDuration;
   const bool is_broad = (last_rcode_ == Rcode::kRefused || domain_hashes_.size() == kDomainsMin) &&

@@ -16,7 +16,7 @@ namespace pharos::dns {
 // An upstream that has never given a good answer is failing after kErrorsMin errors. Any other must
 // also have given none for kQuietMin, and its errors must be refusals, concern kDomainsMin
 // domains, or form a long run. The state ends kErrorAgeMax after the last error, as an idle agent
-// would not notice a recovery.
+// would not notice a recovery. Refusals do not expire, because they come from a setting.
 class ErrorRun {
  public:
   static constexpr uint64_t kErrorsMin = 5;

@@ -114,6 +114,8 @@ TEST(Forwarder, RefusalsOfOneDomainAreEnoughOnceNothingElseIsAnswered) {
   EXPECT_EQ(FailureOf(simulation), std::nullopt);
   simulation.Wait(ErrorRun::kQuietMin);
   EXPECT_EQ(FailureOf(simulation), Rcode::kRefused);
+  simulation.Wait(absl::Hours(1));
+  EXPECT_EQ(FailureOf(simulation), Rcode::kRefused);
 }
 
 TEST(Forwarder, AFallbackThatGetsOnlyBrokenNamesIsNotFailing) {

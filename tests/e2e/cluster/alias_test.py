@@ -2,7 +2,8 @@
 import unittest
 
 from tests import support
-from tests.support import Cluster, until
+from tests.support import Agent, Cluster, until
+from tests.support.secured import MANAGER, deny, must
 
 
 class Alias(unittest.TestCase):
@@ -26,6 +27,28 @@ class Alias(unittest.TestCase):
                 self.assertEqual(server.ask("PUT", "catalog/deregister", {"Node": "db"}).status, 200)
                 expect("critical", "Node DB could not be found")
                 until(lambda client=client: not client.addresses("proxy.service.consul"), "the service has left DNS")
+
+    def test_an_on_demand_agent_keeps_the_result_after_a_crash_without_servers(self):
+        cluster = self.enterContext(Cluster.datacenter(1, 1, client_config={"catalog_replica": "on-demand"}))
+        [server], [client] = cluster.servers, cluster.clients
+        self.assertEqual(server.ask("PUT", "catalog/register", {"Node": "db", "Address": "192.0.2.2"}).status, 200)
+        client.register("proxy", "192.0.2.1", Check={"AliasNode": "db"})
+        until(lambda: server.addresses("proxy.service.consul"), "the alias passes")
+        client.stop()  # This saves the node's own records.
+        client.start().wait_started()
+        server.kill()
+        client.kill()
+        client.start().wait_started()
+        until(lambda: client.get("agent/checks")["service:proxy"]["Status"] == "passing", "the alias still passes")
+
+    def test_with_acls_it_does_not_quote_the_other_check(self):
+        agent = self.enterContext(Agent({"acl": deny(initial_management=MANAGER)}))
+        until(lambda: agent.ask("GET", "acl/token/self", token=MANAGER).status == 200, "the first token exists")
+        must(agent, "PUT", "catalog/register", {
+            "Node": "db", "Address": "192.0.2.2", "Check": {"Name": "disk", "Status": "warning", "Output": "secret"}})
+        must(agent, "PUT", "agent/service/register", {"Name": "proxy", "Check": {"AliasNode": "db"}})
+        check = until(lambda: [each for each in must(agent, "GET", "agent/checks").values() if each["Status"] == "warning"], "it warns")
+        self.assertEqual(check[0]["Output"], "Aliased check failing")
 
 
 if __name__ == "__main__":

@@ -117,6 +117,8 @@ CASES = [
     ("a busy agent hides no other", client("c", **replies(10**6, 0)) | client("d", **replies(60, 60)), ["ServfailRatioHigh critical"]),
     ("a recursor that nobody has asked since it failed", client("c", **recursor("0 3+0x59")), []),
     ("a recursor that keeps failing", client("c", **recursor("0+9x60")), ["RecursorDown warning"]),
+    ("a failing recursor that is seldom asked", client("c", **{'pharos_upstream_failing upstream="r"': "1 0 " * 30,
+                                                               'pharos_upstream_failures_total upstream="r"': "0+1x60"}), ["RecursorDown warning"]),
     ("a recursor that gives only errors", client("c", **{'pharos_upstream_failing upstream="r"': 1, 'pharos_upstream_failures_total upstream="r"': "0+9x60"}),
      ["RecursorDown warning"]),
     ("a forwarding loop", client("c", **{'pharos_upstream_looping upstream="r"': 1}), ["RecursorDown warning"]),
