@@ -8,17 +8,17 @@
 
 namespace pharos::agent {
 
-std::optional<AliasResult> AliasedNodes::Judge(const CheckDefinition& alias, bool has_acls) {
+AliasResult AliasedNodes::Judge(const CheckDefinition& alias, bool has_acls) {
   const std::string node = registry::LowerCase(alias.alias_node);
   const registry::Topic topic = registry::Topic::WholeNode(node);
   std::unique_ptr<cluster::PartWatcher>& watcher = watchers_[node];
   if (watcher == nullptr) watcher = cache_.Watch(datacenter_, topic, changed_);
   const Published<registry::RemoteCatalogs>::ReadGuard catalogs(cache_.published());
   const auto* const own = catalogs->Find(datacenter_);
-  if (own == nullptr || own->snapshot == nullptr) return std::nullopt;
-  const registry::Freshness freshness = own->FreshnessOf(topic);
-  if (freshness == registry::Freshness::kAbsent || freshness == registry::Freshness::kExpired)
-    return std::nullopt;
+  if (own == nullptr || own->snapshot == nullptr ||
+      own->FreshnessOf(topic) == registry::Freshness::kAbsent) {
+    return {registry::Health::kWarning, "No server has reported the aliased node yet"};
+  }
   return JudgeAlias(alias, own->snapshot->FindNode(node), has_acls);
 }
 

@@ -4,7 +4,6 @@
 #include <functional>
 #include <map>
 #include <memory>
-#include <optional>
 #include <string>
 #include <utility>
 
@@ -25,8 +24,9 @@ class AliasedNodes {
   AliasedNodes(cluster::PartCache& cache, std::string datacenter, std::function<void()> changed)
       : cache_(cache), datacenter_(std::move(datacenter)), changed_(std::move(changed)) {}
 
-  // As JudgeAlias. Watches the check's node from now on. nullopt while that is not known.
-  std::optional<AliasResult> Judge(const CheckDefinition& alias, bool has_acls);
+  // As JudgeAlias, and watches the check's node from now on. The result is a warning while that is
+  // not known: a critical one would end sessions and deregister services after a crash.
+  AliasResult Judge(const CheckDefinition& alias, bool has_acls);
   // Stops watching the nodes that no check mirrors any longer.
   void DropUnused(const LocalState& state);
 

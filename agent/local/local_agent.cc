@@ -652,13 +652,7 @@ std::optional<AliasResult> LocalAgent::ReadAlias(const CheckDefinition& definiti
       registry::LowerCase(definition.alias_node.empty() ? node_name() : definition.alias_node);
   const bool is_own = node == registry::LowerCase(node_name());
   const bool has_acls = access_ != nullptr && access_->enabled();
-  if (aliased_nodes_ && !is_own) {
-    if (auto result = aliased_nodes_->Judge(definition, has_acls)) return result;
-    // Until the node has been fetched, as after a crash, the check keeps its last result.
-    const std::optional<registry::HealthCheck> last = FindInCatalog(definition.id);
-    if (!last) return std::nullopt;
-    return AliasResult{last->status, last->output.get()};
-  }
+  if (aliased_nodes_ && !is_own) return aliased_nodes_->Judge(definition, has_acls);
   const Published<registry::Snapshot>::ReadGuard snapshot(catalog_.published());
   const registry::NodeEntry* const entry = snapshot->FindNode(node);
   CheckDefinition resolved = definition;

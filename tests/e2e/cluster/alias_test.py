@@ -28,18 +28,15 @@ class Alias(unittest.TestCase):
                 expect("critical", "Node DB could not be found")
                 until(lambda client=client: not client.addresses("proxy.service.consul"), "the service has left DNS")
 
-    def test_an_on_demand_agent_keeps_the_result_after_a_crash_without_servers(self):
+    def test_an_on_demand_agent_warns_until_it_knows_the_node(self):
         cluster = self.enterContext(Cluster.datacenter(1, 1, client_config={"catalog_replica": "on-demand"}))
         [server], [client] = cluster.servers, cluster.clients
         self.assertEqual(server.ask("PUT", "catalog/register", {"Node": "db", "Address": "192.0.2.2"}).status, 200)
+        server.stop()
         client.register("proxy", "192.0.2.1", Check={"AliasNode": "db"})
-        until(lambda: server.addresses("proxy.service.consul"), "the alias passes")
-        client.stop()  # This saves the node's own records.
-        client.start().wait_started()
-        server.kill()
-        client.kill()
-        client.start().wait_started()
-        until(lambda: client.get("agent/checks")["service:proxy"]["Status"] == "passing", "the alias still passes")
+        until(lambda: client.get("agent/checks")["service:proxy"]["Status"] == "warning", "the alias warns")
+        server.start()
+        until(lambda: client.get("agent/checks")["service:proxy"]["Status"] == "passing", "the alias passes", 60)
 
     def test_with_acls_it_does_not_quote_the_other_check(self):
         agent = self.enterContext(Agent({"acl": deny(initial_management=MANAGER)}))
