@@ -32,7 +32,9 @@ TOLERANCE = 0.03
 # Uncached names count more on a slow machine, because source ports are replaced by age.
 UNCACHED_TOLERANCE = 0.08
 # A timer collects the DNS thread's metrics, which costs as much as 200 queries. That is not counted.
-WITHOUT_METRICS = "--toggle-collect=*pharos::agent::CollectDns*::_M_invoke*", "--collect-atstart=yes"
+# So would the sample of names, which is taken then, and fills again from the next thousand queries.
+PERIODIC = "*pharos::agent::CollectDns*::_M_invoke*", "*DnsListener::EndInterval*::_M_invoke*", "pharos::dns::ReplyFinisher::NoteName*"
+WITHOUT_METRICS = *(f"--toggle-collect={name}" for name in PERIODIC), "--collect-atstart=yes"
 FAST_SHARE_MIN = 0.95
 BURST = 64
 # Rounds do equal work, and the lower count is taken: a timer that fires during one only adds to it.
