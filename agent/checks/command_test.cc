@@ -178,7 +178,7 @@ TEST(OsServiceCheck, IsWhatSystemdSaysOfTheUnit) {
       {"not installed", "echo inactive; exit 4", Health::kCritical,
        "Service \"web\" is unhealthy: inactive"},
       {"no systemd here", "echo 'Failed to connect to bus: Host is down' >&2; exit 1",
-       Health::kWarning,
+       Health::kCritical,
        "Cannot query systemd for service \"web\": Failed to connect to bus: Host is down"},
       {"no answer", "exec sleep 1000", Health::kWarning,
        "Cannot query systemd for service \"web\": no response within 2s"},
@@ -205,7 +205,7 @@ TEST(OsServiceCheck, IsWhatSystemdSaysOfTheUnit) {
   const CheckReport report = runner.RunOnce(check);
   runner.Destroy();  // Another run may be reading the environment.
   setenv("PATH", path.c_str(), 1);
-  EXPECT_EQ(report.status, Health::kWarning);
+  EXPECT_EQ(report.status, Health::kCritical);
   if (IsInEmulator()) GTEST_SKIP() << "QEMU hides the errors of posix_spawn";
   EXPECT_THAT(report.output, HasSubstr("cannot run \"systemctl\""));
 }

@@ -1,5 +1,5 @@
-// OS service checks: whether a unit of systemd is active. Where systemd cannot be asked, nothing
-// speaks against the service, so that is a warning.
+// OS service checks: whether a unit of systemd is active. Without systemd the check is critical, or
+// it would never take the service out of DNS. A busy systemd is only a warning.
 #include "absl/strings/str_format.h"
 #include "absl/strings/strip.h"
 #include "agent/checks/command.h"
@@ -20,7 +20,8 @@ class OsServiceProbe : public Probe {
       : name_(definition.os_service), command_(context.loop.uv(), context.children, octets_max) {}
 
   ProbeResult TimedOut(absl::Duration timeout) override {
-    return Unknown(absl::StrFormat("no response within %s", FormatGoDuration(timeout)));
+    return Unknown(absl::StrFormat("no response within %s", FormatGoDuration(timeout)),
+                   Health::kWarning);
   }
 
   absl::Duration QueuedFor() const override { return command_.QueuedFor(); }
@@ -49,9 +50,8 @@ class OsServiceProbe : public Probe {
     }
   }
 
-  ProbeResult Unknown(const std::string& why) const {
-    return {Health::kWarning,
-            absl::StrFormat("Cannot query systemd for service \"%s\": %s", name_, why)};
+  ProbeResult Unknown(const std::string& why, Health status = Health::kCritical) const {
+    return {status, absl::StrFormat("Cannot query systemd for service \"%s\": %s", name_, why)};
   }
 
   const std::string& name_;
