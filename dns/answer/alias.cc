@@ -31,10 +31,14 @@ bool IsInZones(const AnswerConfig& config, const Name& name) {
 }
 
 bool IsOpenAlias(const AnswerConfig& config, const Name& qname, const AliasEnd& end) {
-  if (IsInZones(config, end.name) || config.HasRecords(end.name)) return true;
-  if (!config.CanForward(end.name)) return false;
   const auto* const asked_zone = config.forward_zones.Find(qname);
   const auto* const zone = config.forward_zones.Find(end.name);
+  // If a recursor leaves one of our names to the client, so do we, as Consul does. If that name is
+  // also below a forward zone, CutAlias has removed what the recursor said about it.
+  if (IsInZones(config, end.name))
+    return end.was_looked_for || asked_zone != nullptr || zone != nullptr;
+  if (config.HasRecords(end.name)) return true;
+  if (!config.CanForward(end.name)) return false;
   // After NODATA from a zone's server, the target exists there, and the recursors might deny it.
   const bool others_know = zone != asked_zone && (zone != nullptr || end.is_nxdomain);
   return others_know || !end.was_looked_for;
@@ -46,7 +50,10 @@ std::optional<Name> FindOpenAlias(const AnswerConfig& config, const UpstreamQues
   if (!end) return std::nullopt;
   if (IsOpenAlias(config, question.qname, *end)) return end->name;
   // The CNAME of an own record is followed to every name that the agent can answer.
-  if (config.HasRecords(answer.answer.back().owner) && IsSpecialName(end->name)) return end->name;
+  if (config.HasRecords(answer.answer.back().owner) &&
+      (IsInZones(config, end->name) || IsSpecialName(end->name))) {
+    return end->name;
+  }
   return std::nullopt;
 }
 

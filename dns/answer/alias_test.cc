@@ -36,7 +36,7 @@ TEST(FindOpenAlias, LeadsToWhatTheRecursorsDoNotKnow) {
        Rcode::kNoError,
        {"web.service.consul."},
        {},
-       "web.service.consul."},
+       ""},
       {"one of a forward zone",
        Rcode::kNxDomain,
        {"app.corp.test."},

@@ -123,13 +123,6 @@ class ForwardZones(RecursionTest):
             corp.add(CORP, "A", cname(CORP, WWW), *(a(WWW, each) for each in addresses))
             self.assertEqual(agent.dig(CORP).rdata(), [*addresses, WWW + "."])
 
-    def test_an_alias_to_our_own_domain_is_resolved_if_the_recursor_gives_only_the_cname(self):
-        recursor = self.start_upstream()
-        recursor.add(ALIAS, "A", cname(ALIAS, "agent-1.node.consul"))
-        agent = self.enterContext(Agent(self.config(recursor)))
-        for _ in range(2):
-            self.assertIn("127.0.0.1", agent.dig(ALIAS).rdata())
-
     def test_an_alias_leads_to_our_own_domain_below_a_zone(self):
         recursor, corp = self.start_upstream(), self.start_upstream()
         recursor.add(ALIAS, "A", cname(ALIAS, "agent-1.node.consul.corp.example"), rcode=wire.NXDOMAIN)
