@@ -338,6 +338,7 @@ void Agent::Leave() {
   if (gossip_ != nullptr)
     gossip_->Leave(leave_wanted_ ? gossip::LeaveReason::kCommand : gossip::LeaveReason::kStop);
   left_ = true;
+  is_retired_ = leave_wanted_ && removed.ok();
   for (const Done& done : TakeRequests(Action::kLeave)) done(removed);
 }
 

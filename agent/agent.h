@@ -82,6 +82,8 @@ class Agent {
   void HandOver() { role_->HandOver(); }
   bool leave_wanted() const { return leave_wanted_; }
   bool left() const { return left_; }
+  // Whether `pharos leave` has succeeded. If it was refused, the cluster still needs this server.
+  bool is_retired() const { return is_retired_; }
   // Leaves the servers' cluster and the pools, and waits until that is done.
   void Leave();
   // Why the agent cannot go on; OK while it can. It then asks for its end by SIGTERM to this
@@ -147,7 +149,7 @@ class Agent {
   LoadedConfig loaded_;
   std::string node_id_;
   RealClock clock_;
-  std::atomic<bool> leave_wanted_ = false, left_ = false;
+  std::atomic<bool> leave_wanted_ = false, left_ = false, is_retired_ = false;
   bool restart_keeps_api_ = false;
   Mutex mutex_;
   std::map<Action, std::vector<Done>> requests_ ABSL_GUARDED_BY(mutex_);

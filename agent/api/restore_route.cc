@@ -3,8 +3,11 @@
 #include <memory>
 #include <string>
 #include <string_view>
+#include <utility>
 
+#include "absl/strings/match.h"
 #include "absl/strings/str_cat.h"
+#include "absl/strings/str_format.h"
 #include "agent/api/agent_api.h"
 #include "agent/dnssec/key_records.h"
 #include "agent/dnssec/restored_keys.h"
@@ -15,14 +18,22 @@
 #include "base/status_macros.h"
 #include "cluster/catalog/key_access.h"
 #include "cluster/catalog/server_admin.h"
+#include "cluster/raft/image_file.h"
 #include "http/api/flag_parameter.h"
 #include "http/routes/snapshot_archive.h"
 #include "http/server/errors.h"
+#include "proto/image.pb.h"
+#include "registry/image_records.h"
 
 namespace pharos::agent {
 namespace {
 
 using RestoreExchange = std::shared_ptr<http::Exchange>;
+
+struct RestoreOptions {
+  bool takes_keys = false;  // The snapshot's DNSSEC keys, even older or foreign ones.
+  bool is_forced = false;   // Even if the snapshot is another datacenter's.
+};
 
 // Written in the pool, and read after the restore.
 struct RestoreOutcome {
@@ -44,6 +55,39 @@ ByteSource UploadedImage(const http::Request& request) {
     return absl::DataLossError(
         absl::StrCat("failed to read snapshot file: ", std::string(read.message())));
   };
+}
+
+// Empty if the image cannot be read, which the restore itself reports.
+std::string DatacenterOfImage(const ByteSource& image) {
+  std::string datacenter;
+  const auto take_header = [&datacenter](const catalog::v1::ImageRecord& record, bool) {
+    datacenter = record.header().datacenter();
+    return absl::CancelledError("the header is the first record");
+  };
+  bool is_first = true;  // That block is a log::v1::ImageInfo.
+  cluster::ReadImageFile(image, [&](std::string_view block) {
+    if (std::exchange(is_first, false) || block.starts_with(cluster::kKeysBlock))
+      return absl::OkStatus();
+    return registry::ForEachImageRecord(block, take_header);
+  }).IgnoreError();
+  return datacenter;
+}
+
+// A new cluster takes any snapshot. In one with data, another datacenter's is most likely a
+// mistake.
+absl::Status CheckDatacenter(const ByteSource& image, cluster::CatalogAccess& catalog,
+                             const registry::Snapshot& present, const std::string& own) {
+  const bool has_keys =
+      Published<kv::Store>::ReadGuard(catalog.keys()->published())->keys_index > 0;
+  if (!has_keys && present.service_count() <= 1) return absl::OkStatus();
+  const std::string saved = DatacenterOfImage(image);
+  // A catalog keeps the name of the datacenter that it was restored from.
+  if (saved.empty() || absl::EqualsIgnoreCase(saved, own) || saved == present.datacenter())
+    return absl::OkStatus();
+  return absl::FailedPreconditionError(absl::StrFormat(
+      "the snapshot is of the datacenter %s, and would replace the data of %s. If you mean that, "
+      "use `pharos snapshot restore -force`, or ?force",
+      saved, own));
 }
 
 void FinishRestore(http::Api& api, const AgentApi& agent, const RestoreExchange& exchange,
@@ -71,15 +115,16 @@ void FinishRestore(http::Api& api, const AgentApi& agent, const RestoreExchange&
 }
 
 void RestoreSnapshot(http::Api& api, const AgentApi& agent, const RestoreExchange& exchange,
-                     bool takes_keys) {
+                     RestoreOptions options) {
   cluster::CatalogAccess& catalog = api.context().catalog;
   const auto outcome = std::make_shared<RestoreOutcome>();
   const bool is_open_by_default = !agent.config.acl.states_enabled && !agent.access.enabled();
   const auto image = [uploaded = UploadedImage(exchange->request()), &catalog,
-                      &clock = api.context().clock, takes_keys, is_open_by_default,
-                      outcome](const ByteSink& sink) -> absl::Status {
+                      &clock = api.context().clock, own = agent.config.datacenter, options,
+                      is_open_by_default, outcome](const ByteSink& sink) -> absl::Status {
     const Published<registry::Snapshot>::Pin present{
         Published<registry::Snapshot>::ReadGuard(catalog.published())};
+    if (!options.is_forced) RETURN_IF_ERROR(CheckDatacenter(uploaded, catalog, *present, own));
     ASSIGN_OR_RETURN(outcome->tokens, CompareTokens(uploaded, (*present).acl(), clock.Now()));
     if (is_open_by_default && outcome->tokens.saved > 0)
       return absl::FailedPreconditionError(kWouldOpenData);
@@ -88,7 +133,7 @@ void RestoreSnapshot(http::Api& api, const AgentApi& agent, const RestoreExchang
                                           ->internal.Find(kDnssecKeysEntry));
     if (current.generation() == 0) return uploaded(sink);
     ASSIGN_OR_RETURN(outcome->kept_keys,
-                     ProtectKeys(uploaded, current, takes_keys, clock.Now(), sink));
+                     ProtectKeys(uploaded, current, options.takes_keys, clock.Now(), sink));
     return absl::OkStatus();
   };
   catalog.admin()->RestoreBackup(image, [&api, &agent, mailbox = api.mailbox(), exchange,
@@ -113,9 +158,13 @@ void AddRestoreRoute(http::Api& api, const AgentApi& agent) {
         const absl::StatusOr<bool> takes_keys =
             http::ReadFlagParameter(exchange->request(), "dnssec-keys");
         if (!takes_keys.ok()) return exchange->Respond(http::ErrorResponse(takes_keys.status()));
+        const absl::StatusOr<bool> is_forced =
+            http::ReadFlagParameter(exchange->request(), "force");
+        if (!is_forced.ok()) return exchange->Respond(http::ErrorResponse(is_forced.status()));
+        const RestoreOptions options{.takes_keys = *takes_keys, .is_forced = *is_forced};
         // The keys that are protected must be the current ones.
-        api.WhenReadable(exchange, {}, {}, [&api, &agent, exchange, takes = *takes_keys] {
-          RestoreSnapshot(api, agent, exchange, takes);
+        api.WhenReadable(exchange, {}, {}, [&api, &agent, exchange, options] {
+          RestoreSnapshot(api, agent, exchange, options);
         });
       });
 }

@@ -16,6 +16,7 @@
 #include <vector>
 
 #include "absl/cleanup/cleanup.h"
+#include "absl/strings/numbers.h"
 #include "absl/strings/str_cat.h"
 #include "absl/strings/str_format.h"
 #include "absl/strings/str_join.h"
@@ -43,6 +44,7 @@
 #include "base/thread_priority.h"
 #include "base/times.h"
 #include "cli/client/agent_flags.h"
+#include "cli/client/api_client.h"
 #include "cli/client/command.h"
 #include "cli/client/moved_node.h"
 #include "cli/commands/banner.h"
@@ -211,8 +213,8 @@ class AgentRun {
         restart_(restart) {}
 
   absl::Status Start(LoadedConfig loaded);
-  // Until a signal ends it. `left`: whether it was told to leave its cluster.
-  absl::Status Run(bool& left);
+  // Until a signal ends it. Sets the process's `exit_status`.
+  absl::Status Run(int& exit_status);
 
  private:
   const Config& config() const { return agent_->config(); }
@@ -380,7 +382,18 @@ absl::Status AgentRun::Restart(const std::vector<Agent::Done>& waiting) {
   return failed;
 }
 
-absl::Status AgentRun::Run(bool& left) {
+// As in Consul, 0 is for an agent that has left its cluster, and a stop is not that. The package's
+// unit restarts the agent after both, so it asks for a status of its own after `pharos leave`.
+int AgentExitStatus(const Agent& agent) {
+  int status = 0;
+  if (agent.is_retired() &&
+      absl::SimpleAtoi(ReadProcessEnvironment("PHAROS_EXIT_STATUS_AFTER_LEAVE"), &status)) {
+    return status;
+  }
+  return agent.left() ? kExitOk : kExitError;
+}
+
+absl::Status AgentRun::Run(int& exit_status) {
   uint64_t ticked_ms = NowMs();
   while (true) {
     // Signals that come more often than ticks must not put these off.
@@ -420,17 +433,16 @@ absl::Status AgentRun::Run(bool& left) {
           WriteToStandardOutput("==> Gracefully shutting down agent...\n");
           agent_->Leave();
         }
-        left = agent_->left();
+        exit_status = AgentExitStatus(*agent_);
         EndIfStopTakesTooLong();
-        if (!left) agent_->HandOver();
+        if (!agent_->left()) agent_->HandOver();
         return absl::OkStatus();
     }
   }
 }
 
-// `left`: whether the agent ended because it was told to leave its cluster.
 absl::Status Run(const ParsedFlags& parsed, ProcessRestart& restart, ServiceManager& manager,
-                 const sigset_t& taken, bool& left) {
+                 const sigset_t& taken, int& exit_status) {
   GiveLargeBlocksBack();
   ASSIGN_OR_RETURN(ConfigRequest request, MakeConfigRequest(parsed));
   // On a moved node, a script or supervisor may start this program through a link in Consul's
@@ -461,7 +473,7 @@ absl::Status Run(const ParsedFlags& parsed, ProcessRestart& restart, ServiceMana
     MarkRestartInPlace(restart.state(), loaded);
   AgentRun run(request, std::move(files), taken, manager, restart);
   RETURN_IF_ERROR(run.Start(std::move(loaded)));
-  return run.Run(left);
+  return run.Run(exit_status);
 }
 
 }  // namespace
@@ -478,16 +490,15 @@ int RunAgent(Arguments arguments, const Streams& streams) {
   }
   ServiceManager manager = ServiceManager::FromEnvironment();
   const sigset_t taken = BlockSignals();
-  bool left = false;
-  const absl::Status ended = Run(parsed, restart, manager, taken, left);
+  int exit_status = kExitError;
+  const absl::Status ended = Run(parsed, restart, manager, taken, exit_status);
   FlushLog();
   if (!ended.ok()) {
     RecoverFromFailedStart(ended, restart, manager, taken);
     streams.err << "==> " << std::string(ended.message()) << "\n";
     return kExitError;
   }
-  // As Consul: 0 is for an agent that left its cluster, and a stop is not that.
-  return left ? kExitOk : kExitError;
+  return exit_status;
 }
 
 }  // namespace pharos::agent

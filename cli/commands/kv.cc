@@ -178,6 +178,15 @@ absl::StatusOr<int> DeleteKey(const ApiClient& client, const ParsedFlags& parsed
   return kExitOk;
 }
 
+// A caller without a token is not told that keys are hidden, so this asks for the permission.
+bool IsDenied(const ApiClient& client, const std::string& prefix) {
+  const nlohmann::json question = {{"Resource", "key"}, {"Segment", prefix}, {"Access", "read"}};
+  const absl::StatusOr<nlohmann::json> answers =
+      client.SendJson("POST", "internal/acl/authorize", nlohmann::json::array({question}));
+  return answers.ok() && answers->is_array() && !answers->empty() &&
+         !answers->front().value("Allow", true);
+}
+
 absl::StatusOr<int> ExportKeys(const ApiClient& client, const ParsedFlags& parsed,
                                const Streams& streams) {
   ASSIGN_OR_RETURN(const std::string prefix, ReadKeyArgument(parsed, 1, true));
@@ -190,6 +199,10 @@ absl::StatusOr<int> ExportKeys(const ApiClient& client, const ParsedFlags& parse
   };
   // After an error the list stays open, so that `kv import` rejects it.
   ASSIGN_OR_RETURN(const KeyList found, PrintKeys(client, prefix, {{"recurse", ""}}, print));
+  if (!has_entries && (found.is_filtered || IsDenied(client, prefix))) {
+    return absl::PermissionDeniedError(
+        "no keys are readable; give a token with key:read for this prefix");
+  }
   streams.out << (has_entries ? "\n]\n" : "[]\n");
   WarnOfHiddenKeys(found.is_filtered, streams.err);
   return kExitOk;

@@ -163,7 +163,9 @@ absl::StatusOr<int> Restore(const ApiClient& client, const ParsedFlags& parsed, 
   }
   ASSIGN_OR_RETURN(const auto packed, OpenSnapshot(std::string(parsed.arguments[0])));
   QueryPairs query;
-  if (parsed.Has("dnssec-keys")) query.emplace_back("dnssec-keys", "true");
+  for (const char* name : {"dnssec-keys", "force"}) {
+    if (parsed.Has(name)) query.emplace_back(name, "true");
+  }
   ASSIGN_OR_RETURN(const ApiReply reply, client.Upload("snapshot", query, *packed));
   out << "Restored snapshot\n";
   const auto count = [&reply](const char* header) {
@@ -243,9 +245,10 @@ int RunSnapshot(Arguments arguments, const Streams& streams) {
             "Error inspecting snapshot", Inspect, Operands::kAnywhere)},
        {"restore", "Replaces the catalog with a snapshot",
         ApiCommand("Usage: pharos snapshot restore [options] FILE\n\n"
-                   "  Replaces the current catalog with the snapshot in FILE.",
+                   "  Replaces the catalog, keys, sessions and ACLs with the snapshot in FILE.",
                    {{"dnssec-keys", "",
-                     "Also replace the DNSSEC keys if the snapshot has older or other ones."}},
+                     "Also replace the DNSSEC keys if the snapshot has older or other ones."},
+                    {"force", "", "Replace the data even with a snapshot of another datacenter."}},
                    "Error restoring snapshot", Restore, Operands::kAnywhere)},
        {"save", "Saves a snapshot of the catalog",
         ApiCommand(

@@ -573,7 +573,7 @@ spec:
 apiVersion: batch/v1
 kind: Job
 metadata:
-  name: "pharos-setup-83a2d419"
+  name: "pharos-setup-429ed061"
   namespace: "pharos"
   labels:
     app.kubernetes.io/component: setup
@@ -717,7 +717,7 @@ subjects:
 apiVersion: batch/v1
 kind: Job
 metadata:
-  name: "pharos-upgrade-56a3b078"
+  name: "pharos-upgrade-3164f3b2"
   namespace: "pharos"
   labels:
     app.kubernetes.io/component: upgrade

@@ -97,8 +97,22 @@ class Package(unittest.TestCase):
         self.assertNotEqual(node.run("systemctl is-active pharos", check=False).stdout, "active\n")
         self.install(node)
         until(lambda: int(node.run(web).stdout) > 30, "the services after a removal", 30, pause=0.05, strict=True)
+        node.run("mkdir -p /var/lib/pharos-setup/secure && touch /var/lib/pharos-setup/secure/ca-key.pem /var/lib/pharos-setup/other")
         node.run("apt-get purge -y pharos")
         self.assertNotEqual(node.run("ls /var/lib/pharos", check=False).returncode, 0)
+        self.assertEqual(node.run("find /var/lib/pharos-setup -type f").stdout, "/var/lib/pharos-setup/secure/ca-key.pem\n")
+
+    def test_the_unit_restarts_the_agent_after_a_signal_but_not_after_leave(self):
+        node = self.machine()
+        self.install(node)
+        node.path("/etc/pharos.d/leaves.hcl").write_text("leave_on_terminate = true")
+        node.run("systemctl restart pharos")
+        first = self.process(node)
+        node.run(f"kill {first}")
+        until(lambda: self.process(node) not in ("0", first) and node.run("pharos status", check=False).returncode == 0, "the restart", 60)
+        node.run("pharos leave")
+        until(lambda: node.run("systemctl show -p SubState --value pharos").stdout == "dead\n", "the unit has ended", 60)
+        self.assertEqual(node.run("systemctl show -p Result -p NRestarts pharos").stdout.split(), ["Result=success", "NRestarts=1"])
 
     def test_an_upgrade_starts_again_what_runs_and_nothing_else(self):
         node = self.machine()

@@ -121,6 +121,7 @@ class Release(unittest.TestCase):
             for name in "pharos", "pharos.hcl", "pharos.service":
                 node.copy(self.folder / name, "/root")
             node.run("set -e\n" + commands)
+            self.assertEqual(node.run("stat -c '%a %G' /etc/pharos.d").stdout, "2750 pharos\n", "files with tokens go there")
             until(lambda: node.run("dig +short @127.0.0.1 -p 8600 consul.service.consul").stdout, "DNS", 30, pause=0.05, strict=True)
 
     def test_the_rpm_installs_upgrades_and_removes(self):

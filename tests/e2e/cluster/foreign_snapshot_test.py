@@ -1,0 +1,34 @@
+"""Another datacenter's snapshot replaces a cluster's data only on purpose."""
+import unittest
+
+from tests import support
+from tests.support import SERVER, Agent, until
+
+
+class ForeignSnapshot(unittest.TestCase):
+    def start(self, datacenter):
+        agent = self.enterContext(Agent({**SERVER, "datacenter": datacenter}, mode="server"))
+        until(agent.leader, "a leader")
+        return agent
+
+    def test_a_cluster_with_data_refuses_it_without_force(self):
+        east, west, new = map(self.start, ("east", "west", "new"))
+        backup = east.folder / "backup"
+        self.assertEqual(east.ask("PUT", "kv/owner", b"east").status, 200)
+        self.assertEqual(east.cli("snapshot", "save", backup)[0], 0)
+        self.assertEqual(new.cli("snapshot", "restore", backup), (0, "Restored snapshot\n"), "a new cluster loses nothing")
+        self.assertEqual(west.ask("PUT", "kv/owner", b"west").status, 200)
+        status, said = west.cli("snapshot", "restore", backup, one_line=True)
+        self.assertEqual((status, west.ask("GET", "kv/owner?raw").text), (1, "west"), said)
+        self.assertIn("the snapshot is of the datacenter east, and would replace the data of west", said)
+
+        self.assertEqual(new.cli("snapshot", "save", new.folder / "own")[0], 0)
+        self.assertEqual(new.cli("snapshot", "restore", new.folder / "own"), (0, "Restored snapshot\n"))
+        self.assertEqual(west.cli("snapshot", "save", west.folder / "own")[0], 0)
+        self.assertEqual(west.cli("snapshot", "restore", "-force", backup)[0], 0)
+        self.assertEqual(west.ask("GET", "kv/owner?raw").text, "east")
+        self.assertEqual(west.cli("snapshot", "restore", west.folder / "own"), (0, "Restored snapshot\n"))
+
+
+if __name__ == "__main__":
+    support.main()
