@@ -11,7 +11,7 @@ scrape_configs:
     metrics_path: /v1/agent/metrics
     params: { format: [prometheus] }
     scheme: https
-    tls_config: &tls
+    tls_config:
       ca_file: pharos-ca.pem
       cert_file: pharos-cert.pem
       key_file: pharos-key.pem
@@ -27,7 +27,11 @@ scrape_configs:
   - job_name: pharos-services
     metrics_path: /v1/prometheus/services
     scheme: https
-    tls_config: *tls
+    tls_config:
+      ca_file: pharos-ca.pem
+      cert_file: pharos-cert.pem
+      key_file: pharos-key.pem
+      server_name: localhost
     authorization:
       credentials_file: pharos-token
     # One entry for each datacenter, with its servers only.

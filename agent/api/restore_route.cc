@@ -81,9 +81,7 @@ absl::Status CheckDatacenter(const ByteSource& image, cluster::CatalogAccess& ca
       Published<kv::Store>::ReadGuard(catalog.keys()->published())->keys_index > 0;
   if (!has_keys && present.service_count() <= 1) return absl::OkStatus();
   const std::string saved = DatacenterOfImage(image);
-  // A catalog keeps the name of the datacenter that it was restored from.
-  if (saved.empty() || absl::EqualsIgnoreCase(saved, own) || saved == present.datacenter())
-    return absl::OkStatus();
+  if (saved.empty() || absl::EqualsIgnoreCase(saved, own)) return absl::OkStatus();
   return absl::FailedPreconditionError(absl::StrFormat(
       "the snapshot is of the datacenter %s, and would replace the data of %s. If you mean that, "
       "use `pharos snapshot restore -force`, or ?force",

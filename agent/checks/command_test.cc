@@ -167,6 +167,8 @@ TEST(ScriptCheck, IsKilledWhenItIsRemoved) {
 }
 
 TEST(OsServiceCheck, IsWhatSystemdSaysOfTheUnit) {
+  const Health unknown =
+      access("/run/systemd/system", F_OK) == 0 ? Health::kWarning : Health::kCritical;
   const struct {
     std::string_view shows, systemctl;
     Health want;
@@ -177,10 +179,9 @@ TEST(OsServiceCheck, IsWhatSystemdSaysOfTheUnit) {
        "Service \"web\" is unhealthy: inactive"},
       {"not installed", "echo inactive; exit 4", Health::kCritical,
        "Service \"web\" is unhealthy: inactive"},
-      {"no systemd here", "echo 'Failed to connect to bus: Host is down' >&2; exit 1",
-       Health::kCritical,
+      {"no systemd here", "echo 'Failed to connect to bus: Host is down' >&2; exit 1", unknown,
        "Cannot query systemd for service \"web\": Failed to connect to bus: Host is down"},
-      {"no answer", "exec sleep 1000", Health::kWarning,
+      {"no answer", "exec sleep 1000", unknown,
        "Cannot query systemd for service \"web\": no response within 2s"},
   };
   const std::string path = getenv("PATH"), folder = testing::TempDir() + "systemctl";
@@ -205,7 +206,7 @@ TEST(OsServiceCheck, IsWhatSystemdSaysOfTheUnit) {
   const CheckReport report = runner.RunOnce(check);
   runner.Destroy();  // Another run may be reading the environment.
   setenv("PATH", path.c_str(), 1);
-  EXPECT_EQ(report.status, Health::kCritical);
+  EXPECT_EQ(report.status, unknown);
   if (IsInEmulator()) GTEST_SKIP() << "QEMU hides the errors of posix_spawn";
   EXPECT_THAT(report.output, HasSubstr("cannot run \"systemctl\""));
 }

@@ -1,5 +1,7 @@
 // OS service checks: whether a unit of systemd is active. Without systemd the check is critical, or
-// it would never take the service out of DNS. A busy systemd is only a warning.
+// it would never take the service out of DNS. A busy or restarting systemd is only a warning.
+#include <unistd.h>
+
 #include "absl/strings/str_format.h"
 #include "absl/strings/strip.h"
 #include "agent/checks/command.h"
@@ -20,8 +22,7 @@ class OsServiceProbe : public Probe {
       : name_(definition.os_service), command_(context.loop.uv(), context.children, octets_max) {}
 
   ProbeResult TimedOut(absl::Duration timeout) override {
-    return Unknown(absl::StrFormat("no response within %s", FormatGoDuration(timeout)),
-                   Health::kWarning);
+    return Unknown(absl::StrFormat("no response within %s", FormatGoDuration(timeout)));
   }
 
   absl::Duration QueuedFor() const override { return command_.QueuedFor(); }
@@ -50,8 +51,10 @@ class OsServiceProbe : public Probe {
     }
   }
 
-  ProbeResult Unknown(const std::string& why, Health status = Health::kCritical) const {
-    return {status, absl::StrFormat("Cannot query systemd for service \"%s\": %s", name_, why)};
+  ProbeResult Unknown(const std::string& why) const {
+    const bool has_systemd = access("/run/systemd/system", F_OK) == 0;  // See sd_booted(3).
+    return {has_systemd ? Health::kWarning : Health::kCritical,
+            absl::StrFormat("Cannot query systemd for service \"%s\": %s", name_, why)};
   }
 
   const std::string& name_;

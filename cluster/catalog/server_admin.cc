@@ -107,7 +107,8 @@ absl::StatusOr<uint32_t> ServerAdmin::PrepareRestore(const ByteSource& image,
                                                      Blob& prepared) const {
   const Published<registry::Snapshot>::Pin present{
       Published<registry::Snapshot>::ReadGuard(node_.state_machine().published())};
-  RETURN_IF_ERROR(RaiseSerial(image, *present, absl::ToUnixSeconds(clock_.Now()), prepared.sink()));
+  RETURN_IF_ERROR(AdaptImage(image, node_.state_machine().datacenter(), *present,
+                             absl::ToUnixSeconds(clock_.Now()), prepared.sink()));
   RETURN_IF_ERROR(CheckRestoreFits(prepared.source(), room));
   ASSIGN_OR_RETURN(const StateMachine::Contents contents, StateMachine::Check(prepared.source()));
   return contents.info.log_version();

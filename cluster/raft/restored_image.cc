@@ -36,12 +36,13 @@ std::string_view FirstFieldOf(std::string_view message) {
 
 }  // namespace
 
-absl::Status RaiseSerial(const ByteSource& image, const registry::Snapshot& replaced,
-                         int64_t now_unix_s, const ByteSink& raised) {
+absl::Status AdaptImage(const ByteSource& image, const std::string& datacenter,
+                        const registry::Snapshot& replaced, int64_t now_unix_s,
+                        const ByteSink& adapted) {
   std::optional<ImageStreamWriter> writer;
   int blocks = 0;
   ImageStreamReader reader([&](std::string_view block) {
-    if (!writer) writer.emplace(raised, reader.version());
+    if (!writer) writer.emplace(adapted, reader.version());
     // The first block is of the cluster; the catalog's header is the first record of the second.
     // The records after it stay serialized, because a node may be very large.
     const std::string_view first = ++blocks == 2 ? FirstFieldOf(block) : "";
@@ -50,7 +51,9 @@ absl::Status RaiseSerial(const ByteSource& image, const registry::Snapshot& repl
                             chunk.ParseFromArray(first.data(), static_cast<int>(first.size())) &&
                             chunk.records_size() > 0 && chunk.records(0).has_header();
     if (has_header) {
-      Raise(*chunk.mutable_records(0)->mutable_header(), replaced, now_unix_s);
+      catalog::v1::ImageHeader& header = *chunk.mutable_records(0)->mutable_header();
+      header.set_datacenter(datacenter);
+      Raise(header, replaced, now_unix_s);
       writer->Add(chunk.SerializeAsString().append(block.substr(first.size())));
     } else {
       writer->Add(block);

@@ -31,9 +31,9 @@ uint64_t Serial(const StateMachine& machine) {
 
 uint64_t Restore(StateMachine& machine, uint64_t index, const std::string& image, int64_t now) {
   Blob raised;
-  const absl::Status status =
-      RaiseSerial(SourceOf(image), *Published<registry::Snapshot>::ReadGuard(machine.published()),
-                  now, raised.sink());
+  const absl::Status status = AdaptImage(
+      SourceOf(image), machine.datacenter(),
+      *Published<registry::Snapshot>::ReadGuard(machine.published()), now, raised.sink());
   EXPECT_TRUE(status.ok()) << status;
   log::v1::Entry entry;
   entry.mutable_restore()->set_data(*raised.Read(0, raised.size()));
@@ -44,7 +44,7 @@ uint64_t Restore(StateMachine& machine, uint64_t index, const std::string& image
   return Serial(machine);
 }
 
-TEST(RaiseSerial, TheSerialNumberDoesNotGoBack) {
+TEST(AdaptImage, TheSerialNumberDoesNotGoBack) {
   StateMachine machine("dc1");
   ASSERT_TRUE(machine.Apply(500, Register("old", kSavedAt)).ok());
   machine.Publish();
@@ -63,9 +63,19 @@ TEST(RaiseSerial, TheSerialNumberDoesNotGoBack) {
   EXPECT_GT(Restore(machine, 602, ImageOf(fresh), kSavedAt + 120), after);
 }
 
-TEST(RaiseSerial, WhatIsNoImageIsAnError) {
+TEST(AdaptImage, TheCatalogAndItsNodesJoinTheClustersDatacenter) {
+  StateMachine east("east"), west("west");
+  ASSERT_TRUE(east.Apply(2, Register("web", kSavedAt)).ok());
+  east.Publish();
+  Restore(west, 2, ImageOf(east), kSavedAt);
+  const Published<registry::Snapshot>::ReadGuard restored(west.published());
+  EXPECT_EQ(restored->datacenter(), "west");
+  EXPECT_EQ(restored->FindNode("alpha")->node->datacenter.str(), "west");
+}
+
+TEST(AdaptImage, WhatIsNoImageIsAnError) {
   const registry::Snapshot none;
-  EXPECT_FALSE(RaiseSerial(SourceOf("no image at all"), none, kSavedAt, Blob().sink()).ok());
+  EXPECT_FALSE(AdaptImage(SourceOf("no image at all"), "dc1", none, kSavedAt, Blob().sink()).ok());
 }
 
 }  // namespace

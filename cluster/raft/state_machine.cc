@@ -152,8 +152,9 @@ absl::StatusOr<IncomingImage::Parts> IncomingImage::Finish() {
 }
 
 StateMachine::StateMachine(std::string datacenter, registry::Secrets secrets)
-    : secrets_(secrets),
-      catalog_(std::make_unique<registry::Catalog>(std::move(datacenter))),
+    : datacenter_(std::move(datacenter)),
+      secrets_(secrets),
+      catalog_(std::make_unique<registry::Catalog>(datacenter_)),
       published_(catalog_->MakeSnapshot()) {
   if (secrets_ == registry::Secrets::kDigests) catalog_->KeepQueryDigests();
 }

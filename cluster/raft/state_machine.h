@@ -91,6 +91,7 @@ class StateMachine {
   explicit StateMachine(std::string datacenter,
                         registry::Secrets secrets = registry::Secrets::kPlain);
 
+  const std::string& datacenter() const { return datacenter_; }
   // Any thread may read what is published, as long as the state machine lives.
   const Published<registry::Snapshot>& published() const { return published_; }
 
@@ -214,6 +215,7 @@ class StateMachine {
   absl::Status SetAutopilot(uint64_t index, const log::v1::SetAutopilot& change);
   void Replace(std::unique_ptr<registry::Catalog> catalog);
 
+  const std::string datacenter_;
   registry::Secrets secrets_;
   std::unique_ptr<registry::Catalog> catalog_;
   // The empty catalog is that of index 1: clients take 0 for no index at all.

@@ -1,4 +1,5 @@
 """The Debian package on a machine that has nothing else of this project."""
+import json
 import os
 import pathlib
 import subprocess
@@ -100,7 +101,21 @@ class Package(unittest.TestCase):
         node.run("mkdir -p /var/lib/pharos-setup/secure && touch /var/lib/pharos-setup/secure/ca-key.pem /var/lib/pharos-setup/other")
         node.run("apt-get purge -y pharos")
         self.assertNotEqual(node.run("ls /var/lib/pharos", check=False).returncode, 0)
-        self.assertEqual(node.run("find /var/lib/pharos-setup -type f").stdout, "/var/lib/pharos-setup/secure/ca-key.pem\n")
+        self.assertRegex(node.run("find /var/lib/pharos* -type f").stdout, r"\A/var/lib/pharos-secure\.\w+/ca-key.pem\n\Z")
+
+    def test_an_os_service_check_only_warns_while_systemd_does_not_respond(self):
+        node = self.machine()
+        self.install(node)
+        node.path("/etc/pharos.d/unit.hcl").write_text('check { name = "unit" os_service = "pharos" interval = "1s" }')
+        node.run("pharos reload")
+
+        def status():
+            return json.loads(node.run("curl -fsS localhost:8500/v1/agent/checks").stdout)["unit"]["Status"]
+        until(lambda: status() == "passing", "the check passes", 30)
+        node.run("ln -s /bin/false /usr/local/bin/systemctl")
+        self.addCleanup(node.run, "rm /usr/local/bin/systemctl")
+        until(lambda: status() != "passing", "the check notices", 30)
+        self.assertEqual(status(), "warning")
 
     def test_the_unit_restarts_the_agent_after_a_signal_but_not_after_leave(self):
         node = self.machine()

@@ -1,8 +1,10 @@
 """Another datacenter's snapshot replaces a cluster's data only on purpose."""
+import json
 import unittest
 
 from tests import support
 from tests.support import SERVER, Agent, until
+from tests.support.cluster import Cluster
 
 
 class ForeignSnapshot(unittest.TestCase):
@@ -28,6 +30,23 @@ class ForeignSnapshot(unittest.TestCase):
         self.assertEqual(west.cli("snapshot", "restore", "-force", backup)[0], 0)
         self.assertEqual(west.ask("GET", "kv/owner?raw").text, "east")
         self.assertEqual(west.cli("snapshot", "restore", west.folder / "own"), (0, "Restored snapshot\n"))
+
+    def test_the_restored_catalog_belongs_to_the_new_datacenter(self):
+        east = self.start("east")
+        external = {"Node": "ext", "Address": "10.1.1.1", "Service": {"Service": "web"}}
+        self.assertEqual(east.ask("PUT", "catalog/register", external).status, 200)
+        self.assertEqual(east.cli("snapshot", "save", east.folder / "backup")[0], 0)
+        west = self.enterContext(Cluster.datacenter(1, 1, "west"))
+        server, client = west.servers[0], west.clients[0]
+        self.assertEqual(server.cli("snapshot", "restore", east.folder / "backup")[0], 0)
+        until(lambda: client.dig("web.service.consul").rdata() == ["10.1.1.1"], "the client agent has the catalog")
+        for agent in server, client:
+            self.assertEqual(json.loads(agent.ask("GET", "catalog/node/ext").text)["Node"]["Datacenter"], "west")
+
+        self.assertEqual(server.cli("snapshot", "save", server.folder / "own")[0], 0)
+        status, said = east.cli("snapshot", "restore", server.folder / "own", one_line=True)
+        self.assertEqual(status, 1, said)
+        self.assertIn("the snapshot is of the datacenter west", said)
 
 
 if __name__ == "__main__":

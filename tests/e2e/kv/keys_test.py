@@ -105,7 +105,8 @@ class Keys(unittest.TestCase):
         status, names, headers = call(self.client, "GET", "kv/app/?keys", token=token)
         self.assertEqual((status, names, headers["X-Consul-Results-Filtered-By-ACLs"]), (200, ["app/open"], "true"))
         self.assertIn("left out", run(self.client, "kv", "export", "app/", token=token)[2])
-        self.assertEqual(run(self.client, "kv", "export", "app/none/", token=token)[:2], (0, b"[]\n"))
+        for prefix in "app/none/", "none":
+            self.assertEqual(run(self.client, "kv", "export", prefix, token=token)[:2], (0, b"[]\n"))
         for prefix, asker in ("app/", ""), ("app/secret", token):
             self.assertEqual(run(self.client, "kv", "export", prefix, token=asker)[:2], (1, b""), "it would look like an empty store")
         self.assertEqual(call(self.client, "DELETE", "kv/app/?recurse", token=token)[0], 403)
