@@ -20,11 +20,12 @@ using Texts = std::vector<std::string>;
 // Such as `2/3`, for a service's row or its list of instances.
 std::string ServedCell(const json& service) {
   const bool is_api_only = service.contains("ApiOnly");
-  return absl::StrFormat("%d/%d%s", service.value(is_api_only ? "ApiOnly" : "InDns", uint64_t{0}),
-                         service.value("Registered", uint64_t{0}),
-                         is_api_only                       ? " (API only)"
-                         : service.value("Steered", false) ? " (steered)"
-                                                           : "");
+  const std::string count =
+      absl::StrFormat("%d/%d", service.value(is_api_only ? "ApiOnly" : "InDns", uint64_t{0}),
+                      service.value("Registered", uint64_t{0}));
+  if (is_api_only) return count + " (API only)";
+  // A steered name need not resolve to the service's own healthy instances.
+  return service.value("Steered", false) ? "steered; " + count + " healthy" : count;
 }
 
 Texts CellsOfService(const json& row) {

@@ -195,7 +195,7 @@ void ExplainSteering(const Lookup& lookup, const registry::Steering& steering) {
       absl::StrAppendFormat(&text, "; %s", DescribeFault(target.fault));
     }
     if (target.count == 0 && target.subset != nullptr && target.instances != nullptr) {
-      absl::StrAppendFormat(&text, "; check the subset's filter");
+      text += "; no instance matches the subset's filter";
     }
     lookup.Tell(target.is_failover ? "failover" : "target", std::move(text));
   }

@@ -65,6 +65,13 @@ class Views(unittest.TestCase):
         for option in "-format=pretty", "-format=json":
             self.assertIn('no service "wbe" was found', self.text("services", "show", "wbe", option, status=1))
 
+    def test_a_subset_without_instances_is_not_shown_as_in_dns(self):
+        must(self.agent, "PUT", "config", {"Kind": "service-resolver", "Name": "web", "DefaultSubset": "new",
+                                           "Subsets": {"new": {"Filter": "Service.Meta.version == 2"}}})
+        self.addCleanup(must, self.agent, "DELETE", "config/service-resolver/web")
+        self.assertRegex(self.text("services", "list"), r"\nweb +critical +steered; 1/2 healthy ")
+        self.assertIn("no instance matches the subset's filter", self.agent.cli("explain", f"-token={MANAGER}", "web.service.consul")[1])
+
     def test_changes_finds_a_node_by_its_services(self):
         self.register("gone", "cache")
         self.assertEqual(self.json("changes", "-filter=node:gone")["Total"], 1)
