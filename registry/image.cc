@@ -380,8 +380,6 @@ absl::Status ImageReader::AddRecord(ImageRecord& record, bool is_last) {
       catalog_->BeginImage(header_.datacenter());
       return absl::OkStatus();
     case ImageRecord::kNode:
-      // A node belongs to the header's datacenter, which a restore may have changed.
-      record.mutable_node()->mutable_node()->clear_datacenter();
       LimitIndexes(*record.mutable_node(), index_max_);
       for (auto& service : *record.mutable_node()->mutable_services()) {
         LimitIndexes(service, index_max_);
