@@ -113,8 +113,8 @@ absl::Status DataFile::Write(std::string_view content) const {
   if (!is_stored()) return absl::OkStatus();
   RETURN_IF_ERROR(CheckStillMounted(directory_));
   // After a crash between these two, Read repairs the file from the new copy.
-  if (!options_.durable && options_.repairable && Overwrite(CopyPath(), CopyOf(content)) &&
-      Overwrite(path(), content)) {
+  if (options_.in_place && !options_.durable && options_.repairable &&
+      Overwrite(CopyPath(), CopyOf(content)) && Overwrite(path(), content)) {
     return absl::OkStatus();
   }
   RETURN_IF_ERROR(Unlink(CopyPath()));
