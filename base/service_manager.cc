@@ -14,6 +14,7 @@
 
 #include "absl/strings/numbers.h"
 #include "absl/strings/str_cat.h"
+#include "base/file.h"
 #include "base/log.h"
 #include "base/socket.h"
 
@@ -31,6 +32,8 @@ std::string TakeVariable(const char* name) {
 }
 
 }  // namespace
+
+bool HasSystemd() { return Exists("/run/systemd/system"); }
 
 ServiceManager ServiceManager::FromEnvironment() {
   std::string socket = TakeVariable("NOTIFY_SOCKET");

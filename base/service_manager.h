@@ -9,6 +9,9 @@
 
 namespace pharos {
 
+// Whether systemd has booted this machine; see sd_booted(3).
+bool HasSystemd();
+
 // One thread.
 class ServiceManager {
  public:

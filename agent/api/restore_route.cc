@@ -64,10 +64,7 @@ std::string DatacenterOfImage(const ByteSource& image) {
     datacenter = record.header().datacenter();
     return absl::CancelledError("the header is the first record");
   };
-  bool is_first = true;  // That block is a log::v1::ImageInfo.
-  cluster::ReadImageFile(image, [&](std::string_view block) {
-    if (std::exchange(is_first, false) || block.starts_with(cluster::kKeysBlock))
-      return absl::OkStatus();
+  cluster::ReadImageContent(image, [&](std::string_view block) {
     return registry::ForEachImageRecord(block, take_header);
   }).IgnoreError();
   return datacenter;

@@ -1,12 +1,11 @@
 // OS service checks: whether a unit of systemd is active. Without systemd the check is critical, or
 // it would never take the service out of DNS. A busy or restarting systemd is only a warning.
-#include <unistd.h>
-
 #include "absl/strings/str_format.h"
 #include "absl/strings/strip.h"
 #include "agent/checks/command.h"
 #include "agent/checks/probe.h"
 #include "base/go_duration.h"
+#include "base/service_manager.h"
 
 namespace pharos::agent {
 namespace {
@@ -52,8 +51,7 @@ class OsServiceProbe : public Probe {
   }
 
   ProbeResult Unknown(const std::string& why) const {
-    const bool has_systemd = access("/run/systemd/system", F_OK) == 0;  // See sd_booted(3).
-    return {has_systemd ? Health::kWarning : Health::kCritical,
+    return {HasSystemd() ? Health::kWarning : Health::kCritical,
             absl::StrFormat("Cannot query systemd for service \"%s\": %s", name_, why)};
   }
 

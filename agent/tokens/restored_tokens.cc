@@ -3,7 +3,6 @@
 #include <set>
 #include <string>
 #include <string_view>
-#include <utility>
 
 #include "base/status_macros.h"
 #include "cluster/raft/image_file.h"
@@ -23,7 +22,6 @@ absl::StatusOr<RestoredTokens> CompareTokens(const ByteSource& image, const acl:
     if (is_valid(token)) ending.insert(token.secret_digest());
   });
   RestoredTokens tokens;
-  bool is_first = true;  // That block is a log::v1::ImageInfo.
   const auto count = [&](const catalog::v1::ImageRecord& record, bool) {
     const acl::v1::Token& token = record.acl().token();
     if (record.acl().has_token() && token.accessor_id() != acl::kAnonymousTokenId) {
@@ -32,10 +30,9 @@ absl::StatusOr<RestoredTokens> CompareTokens(const ByteSource& image, const acl:
     }
     return absl::OkStatus();
   };
-  RETURN_IF_ERROR(cluster::ReadImageFile(image, [&](std::string_view block) {
+  RETURN_IF_ERROR(cluster::ReadImageContent(image, [&](std::string_view block) {
     // The restore itself refuses a block that cannot be parsed.
-    if (!std::exchange(is_first, false) && !block.starts_with(cluster::kKeysBlock))
-      registry::ForEachImageRecord(block, count).IgnoreError();
+    registry::ForEachImageRecord(block, count).IgnoreError();
     return absl::OkStatus();
   }));
   tokens.ended = ending.size();

@@ -224,6 +224,15 @@ absl::StatusOr<nlohmann::json> ApiClient::SendJson(std::string_view method, cons
   return value;
 }
 
+absl::StatusOr<bool> ApiClient::IsAllowed(std::string_view access, std::string_view resource,
+                                          std::string_view name) const {
+  const nlohmann::json question = {{"Resource", resource}, {"Segment", name}, {"Access", access}};
+  ASSIGN_OR_RETURN(const nlohmann::json answers,
+                   SendJson("POST", "internal/acl/authorize", nlohmann::json::array({question})));
+  const nlohmann::json::json_pointer allow("/0/Allow");
+  return answers.contains(allow) && answers.at(allow) == true;
+}
+
 absl::StatusOr<nlohmann::json> ApiClient::GetSelf() const {
   ApiOptions local = options_;
   local.datacenter.clear();

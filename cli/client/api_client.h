@@ -79,6 +79,9 @@ class ApiClient {
   absl::StatusOr<nlohmann::json> SendJson(std::string_view method, const std::string& path,
                                           const nlohmann::json& body = nullptr,
                                           const QueryPairs& query = {}) const;
+  // Whether the token has that access, such as "read", to the resource with this name.
+  absl::StatusOr<bool> IsAllowed(std::string_view access, std::string_view resource,
+                                 std::string_view name) const;
   // /v1/agent/self, also if the options select another datacenter.
   absl::StatusOr<nlohmann::json> GetSelf() const;
   // Also accepts the 404 of a missing key.

@@ -4,7 +4,6 @@
 
 #include "absl/strings/ascii.h"
 #include "absl/strings/str_cat.h"
-#include "base/file.h"
 #include "base/program_output.h"
 
 namespace pharos::agent {
@@ -17,8 +16,6 @@ absl::StatusOr<std::string> OutputOfSystemctl(std::vector<std::string> words) {
 }
 
 }  // namespace
-
-bool HasSystemd() { return Exists("/run/systemd/system"); }
 
 absl::Status RunSystemctl(std::vector<std::string> words) {
   return OutputOfSystemctl(std::move(words)).status();

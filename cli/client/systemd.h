@@ -10,7 +10,6 @@ namespace pharos::agent {
 
 inline constexpr char kPharosUnit[] = "pharos.service";
 
-bool HasSystemd();
 absl::Status RunSystemctl(std::vector<std::string> words);
 
 // These return an empty string if the program fails.

@@ -38,6 +38,7 @@
 #include "base/file.h"
 #include "base/json_writer.h"
 #include "base/name_service.h"
+#include "base/service_manager.h"
 #include "base/shell_word.h"
 #include "base/socket.h"
 #include "base/text.h"

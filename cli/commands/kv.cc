@@ -180,12 +180,7 @@ absl::StatusOr<int> DeleteKey(const ApiClient& client, const ParsedFlags& parsed
 
 // A caller without a token is not told that keys are hidden, so this asks for the permission.
 bool IsDenied(const ApiClient& client, const std::string& prefix) {
-  if (!client.options().token.empty()) return false;
-  const nlohmann::json question = {{"Resource", "key"}, {"Segment", prefix}, {"Access", "read"}};
-  const absl::StatusOr<nlohmann::json> answers =
-      client.SendJson("POST", "internal/acl/authorize", nlohmann::json::array({question}));
-  return answers.ok() && answers->is_array() && !answers->empty() &&
-         !answers->front().value("Allow", true);
+  return client.options().token.empty() && !client.IsAllowed("read", "key", prefix).value_or(true);
 }
 
 absl::StatusOr<int> ExportKeys(const ApiClient& client, const ParsedFlags& parsed,

@@ -32,13 +32,7 @@ Finding ProbeFailed(std::string what) {
 }
 
 bool MayWrite(const ApiClient& client, const char* resource, const std::string& name) {
-  const json asked =
-      json::array({{{"Resource", resource}, {"Segment", name}, {"Access", "write"}}});
-  const absl::StatusOr<ApiReply> reply =
-      client.Ask("POST", "internal/acl/authorize", {}, asked.dump());
-  const json answer = reply.ok() ? json::parse(reply->body, nullptr, false) : json();
-  return answer.is_array() && !answer.empty() && answer[0].is_object() &&
-         answer[0].value("Allow", false);
+  return client.IsAllowed("write", resource, name).value_or(false);
 }
 
 }  // namespace

@@ -26,6 +26,7 @@
 #include "base/child_process.h"
 #include "base/file.h"
 #include "base/proc_file.h"
+#include "base/service_manager.h"
 #include "base/socket.h"
 #include "base/status_macros.h"
 #include "cli/client/child_command.h"

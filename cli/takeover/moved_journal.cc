@@ -7,6 +7,7 @@
 #include "absl/strings/ascii.h"
 #include "absl/strings/match.h"
 #include "base/file.h"
+#include "base/service_manager.h"
 #include "base/status_macros.h"
 #include "base/text_file.h"
 #include "cli/client/systemd.h"

@@ -187,13 +187,9 @@ absl::Status CheckToken(const ApiClient& cluster, const std::string& token, cons
                         const char* resource, const std::string& name, const char* remedy) {
   ApiOptions options = cluster.options();
   options.token = token.empty() ? std::string(acl::kAnonymousSecret) : token;
-  const absl::StatusOr<json> answer = ApiClient(options).SendJson(
-      "POST", "internal/acl/authorize",
-      json::array({{{"Resource", resource}, {"Segment", name}, {"Access", access}}}));
+  const absl::StatusOr<bool> answer = ApiClient(options).IsAllowed(access, resource, name);
   if (!answer.ok() && !absl::IsPermissionDenied(answer.status())) return answer.status();
-  if (answer.ok() && answer->is_array() && !answer->empty() &&
-      FieldOf((*answer)[0], "Allow") == true)
-    return absl::OkStatus();
+  if (answer.value_or(false)) return absl::OkStatus();
   return absl::PermissionDeniedError(absl::StrFormat(
       "the token for the %s %s %s in Pharos. %s", resource, name,
       answer.ok() ? absl::StrFormat("lacks %s:%s", resource, access) : "does not exist", remedy));

@@ -142,6 +142,16 @@ absl::Status ReadImageFile(Octets file, const ByteSink& take) {
   return ReadImageFile(SourceOf(AsText(file)), take);
 }
 
+absl::Status ReadImageContent(const ByteSource& file, const ByteSink& take_catalog,
+                              const ByteSink& take_keys) {
+  bool is_first = true;
+  return ReadImageFile(file, [&](std::string_view block) {
+    if (block.starts_with(kKeysBlock))
+      return take_keys ? take_keys(block.substr(kKeysBlock.size())) : absl::OkStatus();
+    return std::exchange(is_first, false) ? absl::OkStatus() : take_catalog(block);
+  });
+}
+
 absl::Status VerifyImageFile(const Blob& file) {
   return ReadImageFile(file.source(), [](std::string_view) { return absl::OkStatus(); });
 }

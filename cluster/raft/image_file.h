@@ -77,6 +77,10 @@ bool IsImageFile(Octets file);
 // `take`'s, FailedPrecondition for another format or version, DataLoss for damage.
 absl::Status ReadImageFile(const ByteSource& file, const ByteSink& take);
 absl::Status ReadImageFile(Octets file, const ByteSink& take);
+// The same for the blocks after the first, which is a log::v1::ImageInfo. `take_keys` may be null,
+// and gets its blocks without kKeysBlock.
+absl::Status ReadImageContent(const ByteSource& file, const ByteSink& take_catalog,
+                              const ByteSink& take_keys = nullptr);
 
 // Verifies the format and all checksums.
 absl::Status VerifyImageFile(const Blob& file);

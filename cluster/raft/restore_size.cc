@@ -2,7 +2,6 @@
 
 #include <algorithm>
 #include <string_view>
-#include <utility>
 
 #include "absl/strings/str_cat.h"
 #include "absl/strings/str_format.h"
@@ -81,11 +80,9 @@ absl::Status CheckRestoreFits(const ByteSource& image, const RestoreRoom& room) 
   const uint64_t free_bytes =
       std::max(room.bytes_max - std::min(live_bytes, room.bytes_max), room.bytes_max / 32);
   BackupSize backup(free_bytes);
-  bool is_first = true;  // That block is a log::v1::ImageInfo.
-  RETURN_IF_ERROR(ReadImageFile(image, [&](std::string_view block) {
-    if (block.starts_with(kKeysBlock)) return backup.AddKeys(block.substr(kKeysBlock.size()));
-    return std::exchange(is_first, false) ? absl::OkStatus() : backup.AddCatalog(block);
-  }));
+  RETURN_IF_ERROR(ReadImageContent(
+      image, [&](std::string_view block) { return backup.AddCatalog(block); },
+      [&](std::string_view block) { return backup.AddKeys(block); }));
   const uint64_t freed_bytes = std::min(room.key_bytes, backup.key_bytes());
   const uint64_t backup_bytes = backup.catalog_bytes() + backup.key_bytes();
   if (backup_bytes - freed_bytes <= free_bytes) return absl::OkStatus();
