@@ -178,9 +178,15 @@ absl::StatusOr<int> DeleteKey(const ApiClient& client, const ParsedFlags& parsed
   return kExitOk;
 }
 
-// A caller without a token is not told that keys are hidden, so this asks for the permission.
-bool IsDenied(const ApiClient& client, const std::string& prefix) {
-  return client.options().token.empty() && !client.IsAllowed("read", "key", prefix).value_or(true);
+// Whether an empty list may be the work of ACLs. A caller without a token is not told that keys are
+// hidden, so this asks for the permission.
+absl::StatusOr<bool> MayHideKeys(const ApiClient& client, const std::string& prefix,
+                                 const KeyList& found) {
+  if (found.is_filtered || !client.options().token.empty()) return found.is_filtered;
+  const absl::StatusOr<bool> is_allowed = client.IsAllowed("read", "key", prefix);
+  if (absl::IsUnauthenticated(is_allowed.status())) return false;  // Consul without ACLs.
+  if (!is_allowed.ok()) return During("Cannot tell whether ACLs hide keys", is_allowed.status());
+  return !*is_allowed;
 }
 
 absl::StatusOr<int> ExportKeys(const ApiClient& client, const ParsedFlags& parsed,
@@ -195,9 +201,12 @@ absl::StatusOr<int> ExportKeys(const ApiClient& client, const ParsedFlags& parse
   };
   // After an error the list stays open, so that `kv import` rejects it.
   ASSIGN_OR_RETURN(const KeyList found, PrintKeys(client, prefix, {{"recurse", ""}}, print));
-  if (!has_entries && (found.is_filtered || IsDenied(client, prefix))) {
-    return absl::PermissionDeniedError(
-        "no keys are readable; give a token with key:read for this prefix");
+  if (!has_entries) {
+    ASSIGN_OR_RETURN(const bool may_hide, MayHideKeys(client, prefix, found));
+    if (may_hide) {
+      return absl::PermissionDeniedError(
+          "no keys are readable; give a token with key:read for this prefix");
+    }
   }
   streams.out << (has_entries ? "\n]\n" : "[]\n");
   WarnOfHiddenKeys(found.is_filtered, streams.err);

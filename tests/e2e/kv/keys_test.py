@@ -11,7 +11,7 @@ import time
 import unittest
 
 from tests import support
-from tests.support import PORTS, SERVER, Cluster, namespace, secured, until
+from tests.support import PORTS, SERVER, Agent, Cluster, namespace, secured, until
 from tests.support.secured import CLIENT_IP, MANAGER, SERVER_IP, call, must
 
 LIMIT = 512 << 10
@@ -269,6 +269,18 @@ class Keys(unittest.TestCase):
                        self.folder / "named-dc1-server-leader.snap")[1]
         self.assertEqual(json.loads(detailed)["StatsKV"], [{"Name": "many", "Count": 9, "Sum": 63}])
         self.assertIn('pharos_kv_prefix_keys{prefix="many/"} 9', must(self.server, "GET", "agent/metrics?format=prometheus"))
+
+
+class EmptyExport(unittest.TestCase):
+    def test_it_succeeds_without_acls(self):
+        with Agent() as agent:
+            self.assertEqual(agent.cli("kv", "export"), (0, "[]\n"))
+
+    def test_it_fails_if_the_permission_is_unknown(self):
+        with Agent({"http_config": {"block_endpoints": ["/v1/internal/"]}}) as agent:
+            status, said = agent.cli("kv", "export")
+            self.assertEqual(status, 1, said)
+            self.assertIn("Cannot tell whether ACLs hide keys", said)
 
 
 class WhileServersStart(unittest.TestCase):
