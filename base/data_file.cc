@@ -104,8 +104,11 @@ absl::StatusOr<std::string> DataFile::Load(bool repairs) const {
   if (!copy.content) return fault;
   if (!repairs) return *copy.content;
   const absl::Status repaired = PutFile(path(), *copy.content, options_.durable);
-  PHAROS_LOG(kWarn, "agent", "%s; %s", fault.message(),
-             repaired.ok() ? "restored it from " + CopyPath() : "using " + CopyPath());
+  // Without fsync, a power cut can leave a file and its copy different on a healthy disk.
+  if (options_.durable || !repaired.ok()) {
+    PHAROS_LOG(kWarn, "agent", "%s; %s", fault.message(),
+               repaired.ok() ? "restored it from " + CopyPath() : "using " + CopyPath());
+  }
   return *copy.content;
 }
 
@@ -113,8 +116,8 @@ absl::Status DataFile::Write(std::string_view content) const {
   if (!is_stored()) return absl::OkStatus();
   RETURN_IF_ERROR(CheckStillMounted(directory_));
   // After a crash between these two, Read repairs the file from the new copy.
-  if (options_.in_place && !options_.durable && options_.repairable &&
-      Overwrite(CopyPath(), CopyOf(content)) && Overwrite(path(), content)) {
+  if (!options_.durable && options_.repairable && Overwrite(CopyPath(), CopyOf(content)) &&
+      Overwrite(path(), content)) {
     return absl::OkStatus();
   }
   RETURN_IF_ERROR(Unlink(CopyPath()));

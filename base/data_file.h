@@ -31,7 +31,8 @@ struct DataFileOptions {
   size_t bytes_max = size_t{1} << 20;
   // Whether content that no checksum vouches for is well-formed. Null: any content is.
   bool (*is_valid)(std::string_view content) = nullptr;
-  // False: no fsync. A write then survives a crash of the process, but not of the machine.
+  // False: no fsync. A write then survives a crash of the process, but not of the machine. A small
+  // file that keeps its size is written in place, which is several times faster.
   bool durable = true;
   // False: only the checksum is stored. For large files that can be fetched again.
   bool repairable = true;
@@ -40,9 +41,6 @@ struct DataFileOptions {
   bool restore_if_missing = false;
   // Operators may edit the file: valid content that differs in more than one byte is accepted.
   bool editable = false;
-  // A small file that keeps its size is overwritten, which is several times faster. Only without
-  // `durable`. After a power cut, it may differ from its copy, and is then restored from that.
-  bool in_place = false;
 };
 
 class DataFile {

@@ -55,8 +55,8 @@ TEST_F(DataFileTest, RepairsAnyDamageToTheFileOrItsCopy) {
 }
 
 TEST_F(DataFileTest, OnlyAFileWithoutFsyncThatKeepsItsSizeIsWrittenInPlace) {
-  const auto is_in_place = [this](bool durable, const std::string& content, bool in_place = true) {
-    const DataFile file = Stored({.durable = durable, .in_place = in_place});
+  const auto is_in_place = [this](bool durable, const std::string& content) {
+    const DataFile file = Stored({.durable = durable});
     const std::string link = directory_ + "/link";
     std::filesystem::remove(link);
     std::filesystem::create_hard_link(path_, link);
@@ -68,7 +68,6 @@ TEST_F(DataFileTest, OnlyAFileWithoutFsyncThatKeepsItsSizeIsWrittenInPlace) {
   EXPECT_TRUE(is_in_place(false, "192.0.2.11;"));
   EXPECT_FALSE(is_in_place(false, "192.0.2.1;"));
   EXPECT_FALSE(is_in_place(true, "192.0.2.11;"));
-  EXPECT_FALSE(is_in_place(false, "192.0.2.11;", false));
 }
 
 TEST_F(DataFileTest, ReportsDamageThatItCannotRepair) {

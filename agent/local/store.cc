@@ -121,8 +121,7 @@ DataFile Store::FileIn(const std::string& data_dir, Kept kept, const std::string
            .is_valid = kept == Kept::kTtl ? IsTtlState : IsRegistration,
            .durable = kept != Kept::kLease && kept != Kept::kTtl,
            // Losing one of these would return an instance to DNS.
-           .restore_if_missing = kept != Kept::kService && kept != Kept::kLease,
-           .in_place = true}};
+           .restore_if_missing = kept != Kept::kService && kept != Kept::kLease}};
 }
 
 void Store::ReportLoss(Kept kept, const std::string& name, const absl::Status& status) {
