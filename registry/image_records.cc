@@ -41,6 +41,16 @@ bool TakeWireField(std::string_view& message, WireField& field) {
   return true;
 }
 
+// The tag and the length of a field whose value has that many bytes.
+std::string WireFieldStart(int number, size_t bytes) {
+  using Wire = google::protobuf::internal::WireFormatLite;
+  using Output = google::protobuf::io::CodedOutputStream;
+  uint8_t start[15];
+  uint8_t* end = Wire::WriteTagToArray(number, Wire::WIRETYPE_LENGTH_DELIMITED, start);
+  end = Output::WriteVarint64ToArray(bytes, end);
+  return {start, end};
+}
+
 absl::Status ForEachNodePiece(std::string_view node, const RecordTaker& take) {
   using catalog::v1::ImageNode;
   const auto is_listed = [](const WireField& field) {
@@ -91,6 +101,41 @@ absl::Status ForEachImageRecord(std::string_view chunk, const RecordTaker& take)
     RETURN_IF_ERROR(take(parsed, true));
   }
   return absl::OkStatus();
+}
+
+absl::StatusOr<std::string> MoveChunkTo(
+    std::string_view chunk, const std::string& datacenter,
+    const std::function<void(catalog::v1::ImageHeader&)>& edit_header) {
+  using catalog::v1::ImageRecord;
+  // A reader merges these bytes into the node that they follow.
+  catalog::v1::ImageNode in_datacenter;
+  in_datacenter.mutable_node()->set_datacenter(datacenter);
+  const std::string suffix = in_datacenter.SerializeAsString();
+  std::string moved;
+  moved.reserve(chunk.size() + kImagePieceBytes);
+  while (!chunk.empty()) {
+    WireField record, content;
+    if (!TakeWireField(chunk, record)) return UnreadableChunk();
+    std::string_view rest = record.value;
+    const bool is_plain = record.number == catalog::v1::ImageChunk::kRecordsFieldNumber &&
+                          TakeWireField(rest, content) && content.has_length && rest.empty();
+    if (is_plain && content.number == ImageRecord::kHeaderFieldNumber) {
+      catalog::v1::ImageChunk header;
+      if (!header.ParseFromArray(record.whole.data(), static_cast<int>(record.whole.size())))
+        return UnreadableChunk();
+      header.mutable_records(0)->mutable_header()->set_datacenter(datacenter);
+      edit_header(*header.mutable_records(0)->mutable_header());
+      header.AppendToString(&moved);
+    } else if (is_plain && content.number == ImageRecord::kNodeFieldNumber) {
+      const size_t node_bytes = content.value.size() + suffix.size();
+      const std::string node_start = WireFieldStart(content.number, node_bytes);
+      moved.append(WireFieldStart(record.number, node_start.size() + node_bytes));
+      moved.append(node_start).append(content.value).append(suffix);
+    } else {
+      moved.append(record.whole);
+    }
+  }
+  return moved;
 }
 
 }  // namespace pharos::registry

@@ -4,9 +4,11 @@
 
 #include <cstddef>
 #include <functional>
+#include <string>
 #include <string_view>
 
 #include "absl/status/status.h"
+#include "absl/status/statusor.h"
 #include "proto/image.pb.h"
 
 namespace pharos::registry {
@@ -22,5 +24,11 @@ inline constexpr int kSkippableRecordsField = 2046;
 // another piece follows. Returns the first error of `take`, or DataLoss.
 using RecordTaker = std::function<absl::Status(catalog::v1::ImageRecord& record, bool is_last)>;
 absl::Status ForEachImageRecord(std::string_view chunk, const RecordTaker& take);
+
+// Returns the chunk with its header and its nodes in `datacenter`, or DataLoss. `edit_header` may
+// change more of the header. The other records stay serialized.
+absl::StatusOr<std::string> MoveChunkTo(
+    std::string_view chunk, const std::string& datacenter,
+    const std::function<void(catalog::v1::ImageHeader&)>& edit_header);
 
 }  // namespace pharos::registry

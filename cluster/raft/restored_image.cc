@@ -1,14 +1,12 @@
 #include "cluster/raft/restored_image.h"
 
-#include <google/protobuf/io/coded_stream.h>
-#include <google/protobuf/wire_format_lite.h>
-
 #include <algorithm>
 #include <optional>
 
 #include "base/status_macros.h"
 #include "cluster/raft/image_file.h"
 #include "proto/image.pb.h"
+#include "registry/image_records.h"
 #include "registry/serial.h"
 
 namespace pharos::cluster {
@@ -26,37 +24,21 @@ void Raise(catalog::v1::ImageHeader& header, const registry::Snapshot& replaced,
       {changed, replaced.changed_unix_s(), now_unix_s + kRestorationMaxS, reached - index}));
 }
 
-// The first field of a serialized message; empty if it is malformed.
-std::string_view FirstFieldOf(std::string_view message) {
-  google::protobuf::io::CodedInputStream input(reinterpret_cast<const uint8_t*>(message.data()),
-                                               static_cast<int>(message.size()));
-  if (!google::protobuf::internal::WireFormatLite::SkipField(&input, input.ReadTag())) return {};
-  return message.substr(0, static_cast<size_t>(input.CurrentPosition()));
-}
-
 }  // namespace
 
 absl::Status AdaptImage(const ByteSource& image, const std::string& datacenter,
                         const registry::Snapshot& replaced, int64_t now_unix_s,
                         const ByteSink& adapted) {
   std::optional<ImageStreamWriter> writer;
-  int blocks = 0;
-  ImageStreamReader reader([&](std::string_view block) {
-    if (!writer) writer.emplace(adapted, reader.version());
-    // The first block is of the cluster; the catalog's header is the first record of the second.
-    // The records after it stay serialized, because a node may be very large.
-    const std::string_view first = ++blocks == 2 ? FirstFieldOf(block) : "";
-    catalog::v1::ImageChunk chunk;
-    const bool has_header = !first.empty() &&
-                            chunk.ParseFromArray(first.data(), static_cast<int>(first.size())) &&
-                            chunk.records_size() > 0 && chunk.records(0).has_header();
-    if (has_header) {
-      catalog::v1::ImageHeader& header = *chunk.mutable_records(0)->mutable_header();
-      header.set_datacenter(datacenter);
-      Raise(header, replaced, now_unix_s);
-      writer->Add(chunk.SerializeAsString().append(block.substr(first.size())));
-    } else {
+  const auto raise = [&](catalog::v1::ImageHeader& header) { Raise(header, replaced, now_unix_s); };
+  ImageStreamReader reader([&](std::string_view block) -> absl::Status {
+    const bool is_info = !writer;  // The first block is a log::v1::ImageInfo.
+    if (is_info) writer.emplace(adapted, reader.version());
+    if (is_info || block.starts_with(kKeysBlock)) {
       writer->Add(block);
+    } else {
+      ASSIGN_OR_RETURN(const std::string moved, registry::MoveChunkTo(block, datacenter, raise));
+      writer->Add(moved);
     }
     return absl::OkStatus();
   });

@@ -63,14 +63,24 @@ TEST(AdaptImage, TheSerialNumberDoesNotGoBack) {
   EXPECT_GT(Restore(machine, 602, ImageOf(fresh), kSavedAt + 120), after);
 }
 
-TEST(AdaptImage, TheCatalogTakesTheClustersDatacenter) {
-  StateMachine east("east"), west("west");
-  ASSERT_TRUE(east.Apply(2, Register("web", kSavedAt)).ok());
-  east.Publish();
-  Restore(west, 2, ImageOf(east), kSavedAt);
-  const Published<registry::Snapshot>::ReadGuard restored(west.published());
-  EXPECT_EQ(restored->datacenter(), "west");
-  EXPECT_NE(restored->FindNode("alpha"), nullptr);
+TEST(AdaptImage, TheCatalogAndItsNodesTakeTheClustersDatacenter) {
+  // The larger node is read in pieces.
+  for (const int count : {1, 5000}) {
+    StateMachine east("east"), west("west");
+    for (int i = 0; i < count; ++i) {
+      const std::string name = "a-service-with-a-long-name-" + std::to_string(i);
+      ASSERT_TRUE(east.Apply(2 + static_cast<uint64_t>(i), Register(name, kSavedAt)).ok());
+    }
+    east.Publish();
+    Restore(west, 10000, ImageOf(east), kSavedAt);
+    const Published<registry::Snapshot>::ReadGuard restored(west.published());
+    EXPECT_EQ(restored->datacenter(), "west");
+    const registry::NodeEntry* const alpha = restored->FindNode("alpha");
+    ASSERT_NE(alpha, nullptr);
+    EXPECT_EQ(alpha->node->datacenter.str(), "west");
+    EXPECT_EQ(alpha->node->address.str(), "10.0.0.1");
+    EXPECT_EQ(alpha->services.size(), static_cast<size_t>(count));
+  }
 }
 
 TEST(AdaptImage, WhatIsNoImageIsAnError) {

@@ -1,4 +1,5 @@
 """Another datacenter's snapshot replaces a cluster's data only on purpose."""
+import json
 import unittest
 
 from tests import support
@@ -39,6 +40,8 @@ class ForeignSnapshot(unittest.TestCase):
         server, client = west.servers[0], west.clients[0]
         self.assertEqual(server.cli("snapshot", "restore", east.folder / "backup")[0], 0)
         until(lambda: client.dig("web.service.consul").rdata() == ["10.1.1.1"], "the client agent has the catalog")
+        for agent in server, client:
+            self.assertEqual(json.loads(agent.ask("GET", "catalog/node/ext").text)["Node"]["Datacenter"], "west")
 
         self.assertEqual(server.cli("snapshot", "save", server.folder / "own")[0], 0)
         status, said = east.cli("snapshot", "restore", server.folder / "own", one_line=True)
