@@ -238,7 +238,7 @@ class Takeover(unittest.TestCase):
         steps = Guide("installation").block("useradd").replace("systemctl enable --now pharos", "")
         node.must(f"""tar -xf pharos.tar.gz --strip-components=1; {steps}
             cd /etc/pharos.d; echo GREETING=hello >pharos.env
-            echo 'log_file = "/var/log/pharos/agent.log"  pid_file = "/run/pharos/pid"' | install -o pharos -m 600 /dev/stdin own.hcl""")
+            echo 'log_file = "/var/log/pharos/agent.log"  pid_file = "/run/pharos/pid"' | install -o pharos -g root -m 600 /dev/stdin own.hcl""")
         self.undisturbed(node, f"umask 077; {TAKEOVER}")
         node.must("test -s /var/log/pharos/agent.log; grep -q GREETING=hello /proc/$(cat /run/pharos/pid)/environ")
         node.must("touch /run/pharos/collector.sock; systemctl restart consul; test -e /run/pharos/collector.sock")

@@ -94,7 +94,7 @@ def main(stack):
     of_rates, of_cache, of_failing, of_waiting = ({name: values[-1] for name, values in series(agent).items()}
                                                   for agent in (rates, cache, failing, waiting))
     run = subprocess.run(
-        ["node", HERE / "ui" / "dns.mjs", *sys.argv[1:]], check=False,
+        ["node", HERE / "ui" / "dns.mjs", *sys.argv[1:]], check=False, stdout=subprocess.PIPE, text=True,
         env={**os.environ, "PICTURES": str(support.ROOT / "build-logs" / "ui"),
              **{agent.name.upper(): f"http://{agent.address}:8500" for agent in cluster.agents}})
     (rate, _), (cache_rate, _), (failing_rate, _), (_, latency) = (load.stop() for load in (second, *loads))
@@ -109,6 +109,7 @@ def main(stack):
     compare("median latency in seconds", of_waiting["P50Us"] / 1e6, latency)
     compare("mean latency in Prometheus", waiting.metric("pharos_dns_answer_seconds_sum") / waiting.metric("pharos_dns_answer_seconds_count"), latency)
     assert of_cache["P50Us"] < of_waiting["P50Us"] / 10, of_cache
+    print(run.stdout, end="")  # The runner reads the count from the last line.
     return run.returncode
 
 
