@@ -6,6 +6,7 @@ import gzip
 import http.client
 import json
 import os
+import re
 import socket
 import unittest
 
@@ -59,12 +60,22 @@ class MemoryBudget(unittest.TestCase):
         return self.send(f"PUT /v1/catalog/register HTTP/1.1\r\nHost: a\r\nX-Consul-Token: {MANAGER}\r\n"
                          f"Expect: 100-continue\r\nContent-Length: {length}\r\n\r\n", source)
 
+    def waiting(self):
+        """Asks as another client, because the metrics would wait for room in a full share too."""
+        link = http.client.HTTPConnection("127.0.0.1", self.agent.ports["http"], timeout=60, source_address=("127.0.0.3", 0))
+        with contextlib.closing(link):
+            link.request("GET", "/v1/agent/metrics?format=prometheus", headers=http_client.token_header(MANAGER))
+            return float(re.search(rb"(?m)^pharos_memory_budget_waiting (\S+)$", link.getresponse().read())[1])
+
     def fill_own_share(self):
         """Returns the connections that hold it. One more request waits."""
         links = []
-        while not self.agent.metric("pharos_memory_budget_waiting", MANAGER):
-            links.append(self.announce(300_000))
+        # The budget is measured again while a request waits, so only a refusal shows that the share stays full.
+        while b" 429 " not in (link := self.announce(300_000)).recv(999):
+            links.append(link)
             self.assertLess(len(links), 100)
+        links.append(self.announce(300_000))
+        until(lambda: self.waiting() == 1, "a request waits")
         return links
 
     def test_a_tree_that_does_not_fit_is_streamed(self):
@@ -121,8 +132,7 @@ class MemoryBudget(unittest.TestCase):
             self.assertTrue(list(pool.map(read, range(2 * KEYS))) == 2 * list(self.values.values()))
 
     def test_one_client_leaves_room_for_others_and_for_its_own_small_requests(self):
-        # Only a refusal shows that the share stays full; a wait may be brief.
-        until(lambda: b" 429 " in self.announce(300_000).recv(999), "the client's share is full", 60)
+        self.fill_own_share()
         self.assertIn(b" 100 ", self.announce(1 << 20, "127.0.0.2").recv(999))
         session = must(self.agent, "PUT", "session/create", {"TTL": "60s", "Checks": [], "NodeChecks": []})["ID"]
         self.assertIs(must(self.agent, "PUT", f"kv/lock?acquire={session}", "x" * 60_000), True)
@@ -144,13 +154,13 @@ class MemoryBudget(unittest.TestCase):
         links = self.fill_own_share()
         for each in links[:2]:  # That leaves room for the start of a body.
             each.close()
-        until(lambda: self.agent.metric("pharos_memory_budget_waiting", MANAGER) == 0, "nothing waits")
+        until(lambda: self.waiting() == 0, "nothing waits")
         body = json.dumps({"Node": "chunked", "Address": "192.0.2.1"}).ljust(1_000_000)
         with concurrent.futures.ThreadPoolExecutor(2) as pool:
             upload = pool.submit(self.send, f"PUT /v1/catalog/register HTTP/1.1\r\nHost: a\r\nX-Consul-Token: {MANAGER}\r\n"
                                             f"Transfer-Encoding: chunked\r\n\r\n{len(body):x}\r\n{body}\r\n0\r\n\r\n")
             services = pool.submit(must, self.agent, "GET", "agent/services")
-            until(lambda: self.agent.metric("pharos_memory_budget_waiting", MANAGER) == 2, "both wait")
+            until(lambda: self.waiting() == 2, "both wait")
             for each in links:
                 each.close()
             self.assertIn(b" 200 ", upload.result().recv(999))
