@@ -10,6 +10,7 @@
 #include "base/file.h"
 #include "base/random.h"
 #include "base/status_macros.h"
+#include "base/times.h"
 #include "cli/client/dns_client.h"
 #include "cli/setup/resolver_setup.h"
 #include "dns/forward/resolv_conf.h"
@@ -22,8 +23,9 @@ namespace pharos::agent {
 namespace {
 
 constexpr absl::Duration kProbeTimeout = absl::Seconds(2);
-// A counted query need only arrive. In a forwarding loop, its answer takes seconds.
-constexpr absl::Duration kCountedTimeout = absl::Milliseconds(250);
+// A round starts no query after this time, and waits no longer for one. A counted query need only
+// arrive, and in a forwarding loop its answer is slow.
+constexpr absl::Duration kRoundTimeout = absl::Milliseconds(250);
 // The count must rise in every round, as others may ask too. A round has several queries, as the
 // server may spread them over several agents.
 constexpr int kCountedRounds = 3, kQueriesPerRound = 8;
@@ -127,14 +129,15 @@ absl::StatusOr<bool> ForwardsToAgent(const SocketAddress& server, const std::str
   if (!IsOnThisMachine(client)) return absl::FailedPreconditionError("the agent may be remote");
   for (int round = 0; round < kCountedRounds; ++round) {
     ASSIGN_OR_RETURN(const std::string before, ReadCnameQueryCount(client));
+    const MonotonicTime deadline = MonotonicTime::Now() + kRoundTimeout;
     for (int i = 0; i < kQueriesPerRound; ++i) {
       const DnsQuery query = {
           .server = server,
           .name = absl::StrFormat("pharos-setup-%x.%s", SecureRandomU64(), zone),
           .type = "CNAME",
-          .timeout = kCountedTimeout};
+          .timeout = kRoundTimeout};
       bool over_tcp = false;
-      if (!AskDns(query, over_tcp).ok()) break;
+      if (!AskDns(query, over_tcp).ok() || MonotonicTime::Now() >= deadline) break;
     }
     ASSIGN_OR_RETURN(const std::string after, ReadCnameQueryCount(client));
     if (after == before) return false;

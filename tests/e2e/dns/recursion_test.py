@@ -3,6 +3,7 @@ import re
 import signal
 import socket
 import subprocess
+import time
 import unittest
 
 from tests import support
@@ -18,6 +19,17 @@ def cname(name, target):
 
 def a(name, address, ttl=60):
     return wire.record(name, "A", ttl, socket.inet_aton(address))
+
+
+class SlowLoopingUpstream(upstream.Upstream):
+    """Sends the names in 10.in-addr.arpa back to the agent at `agent_port`, and takes 150 ms for each other name."""
+    agent_port = None
+
+    def _reply(self, message, truncate):
+        if wire.name("10.in-addr.arpa") in message.lower():
+            return wire.ask(self.agent_port, message)
+        time.sleep(0.15)
+        return super()._reply(message, truncate)
 
 
 class RecursionTest(unittest.TestCase):
@@ -334,6 +346,15 @@ class Circles(RecursionTest):
         agents = self.start_circle(2, server)
         self.assertEqual(agents[0].dig(WWW, seconds=20).rdata(), ["192.0.2.1"])
         self.assertEqual(agents[0].dig("agent-1.node.consul").status, "NOERROR")
+
+    def test_doctor_sends_few_queries_to_a_slow_recursor_to_find_the_looping_zones(self):
+        recursor = self.enterContext(SlowLoopingUpstream())
+        agent = self.start_agent(recursor)
+        recursor.agent_port = agent.dns_port
+        self.assertEqual(agent.dig("1.0.0.10.in-addr.arpa", "PTR", seconds=20).status, "NXDOMAIN")
+        agent.cli("doctor")
+        probes = [message for message, _ in recursor.received() if wire.name("168.192.in-addr.arpa") in message]
+        self.assertIn(len(probes), (1, 2))
 
 
 support.main()
