@@ -16,6 +16,8 @@
 
 #include <array>
 #include <cstdarg>
+#include <memory>
+#include <span>
 
 #include "absl/status/status.h"
 #include "absl/synchronization/mutex.h"
@@ -74,6 +76,17 @@ class CancelOnce final : public grpc::internal::ServerReactor {
   void* const references_;
 };
 
+// Calls `annotate` with the reference count of each slice that has one.
+[[gnu::no_sanitize_thread]] void ForEachCount(const grpc_byte_buffer* buffer,
+                                              void (*annotate)(void*)) {
+  if (buffer == nullptr) return;
+  const grpc_slice_buffer& all = buffer->data.raw.slice_buffer;
+  for (const grpc_slice& slice : std::span(all.slices, all.count)) {
+    // Inline slices have 0, and static ones 1.
+    if (reinterpret_cast<uintptr_t>(slice.refcount) > 1) annotate(slice.refcount);
+  }
+}
+
 }  // namespace
 
 // An operation starts before its tag is returned by a completion queue.
@@ -101,6 +114,42 @@ grpc_event grpc_completion_queue_pluck(grpc_completion_queue* cq, void* tag, gpr
                                        void* reserved) {
   static void* const replaced = FindReplaced();
   return Acquire(Invoke<grpc_event>(replaced, cq, tag, deadline, reserved));
+}
+
+// A slice of our own is filled before it is read, and destroyed after all its readers are done.
+
+grpc_slice grpc_slice_new_with_user_data(void* p, size_t len, void (*destroy)(void*),
+                                         void* user_data) {
+  static void* const replaced = FindReplaced();
+  struct Owner {
+    void (*destroy)(void*);
+    void* user_data;
+    void* count = nullptr;
+  };
+  void (*const destroy_last)(void*) = [](void* released) {
+    __tsan_acquire(released);
+    const std::unique_ptr<Owner> owner(static_cast<Owner*>(released));
+    __tsan_acquire(owner->count);
+    owner->destroy(owner->user_data);
+  };
+  auto* const owner = new Owner{destroy, user_data};
+  const auto slice = Invoke<grpc_slice>(replaced, p, len, destroy_last, owner);
+  owner->count = slice.refcount;
+  __tsan_release(slice.refcount);
+  __tsan_release(owner);
+  return slice;
+}
+
+int grpc_byte_buffer_reader_init(grpc_byte_buffer_reader* reader, grpc_byte_buffer* buffer) {
+  static void* const replaced = FindReplaced();
+  ForEachCount(buffer, __tsan_acquire);
+  return Invoke<int>(replaced, reader, buffer);
+}
+
+void grpc_byte_buffer_destroy(grpc_byte_buffer* bb) {
+  static void* const replaced = FindReplaced();
+  ForEachCount(bb, __tsan_release);
+  Invoke<void>(replaced, bb);
 }
 
 // A call is cancelled after its handler has returned the reactor, and is done after all its
