@@ -299,7 +299,9 @@ class Plan:
 
     def sanitized_unit_tests(self, stage, sanitizers, agent):
         built = self.build(f"{stage}-tests", "-s", sanitizers, "meson-test-prereq", needs=[agent])
-        return [Job(stage, stage, ["scripts/count-tests", f"build-{stage}"], [built], 3, True)]
+        # The simulations keep their default length. With the seeds of scripts/check, they would exceed their time limits here.
+        default_seeds = ["env", *(f"--unset=PHAROS_{name}_SEEDS" for name in ("FORWARDER", "LEASE", "SYNC"))]
+        return [Job(stage, stage, [*default_seeds, "scripts/count-tests", f"build-{stage}"], [built], 3, True)]
 
     def asan(self):
         return self.sanitized_unit_tests("asan", "address,undefined", self.asan_agent)
