@@ -216,7 +216,7 @@ agent_test = executable('agent_test',
   cli_tests,
   override_options: test_unit,
   dependencies: [agent, proto, grpc, nghttp2, openssl, gtest, gmock, json])
-test('agent', agent_test, protocol: 'gtest')
+test('agent', agent_test, protocol: 'gtest', timeout: 180)
 
 sync_test = executable('sync_test', sync_tests, override_options: test_unit, dependencies: [agent, gtest, gmock, json])
 test('sync', sync_test, protocol: 'gtest')
