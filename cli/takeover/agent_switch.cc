@@ -32,6 +32,9 @@ constexpr char kHeldName[] = "zzz-pharos.conf";
 constexpr char kHeldUnit[] =
     "[Service]\nRestart=no\nRemainAfterExit=yes\nExecStop=\nKillSignal=SIGKILL\n"
     "SuccessExitStatus=SIGKILL 137\n";
+// A wrapper's unit that ends with the agent waits for StartEndedUnit. A restart by systemd would
+// also restart the units that require it.
+constexpr char kHeldParentUnit[] = "[Service]\nRestartSec=1min\n";
 
 // How long the node may be without an agent while a supervisor could still start one.
 constexpr absl::Duration kSupervisorWait = absl::Milliseconds(1500);
@@ -95,14 +98,6 @@ absl::Status CheckRuns(const AgentProcess& agent) {
 bool StartEndedUnit(const std::string& unit) {
   const std::string state = UnitProperty(unit, "SubState");
   if (!IsOneOf(state, {"dead", "failed", "auto-restart"})) return false;
-  // A restart could end the agent that systemd is about to start. Without any job, systemd would
-  // restart the units that require this one.
-  if (absl::Duration pause; state == "auto-restart" &&
-                            absl::ParseDuration(UnitProperty(unit, "RestartUSec"), &pause) &&
-                            pause <= kSupervisorWait) {
-    RunSystemctl({"start", "--no-block", unit}).IgnoreError();
-    return false;
-  }
   RunSystemctl({"reset-failed", unit}).IgnoreError();  // It also resets the limit on starts.
   // Unlike a start, a restart does not wait for RestartSec.
   return (state == "auto-restart"
@@ -197,8 +192,9 @@ absl::Status SetLinkKeeper(const Journal& journal, bool is_wanted) {
 
 absl::Status StopAgent(const Journal& journal, const AgentProcess& agent) {
   RETURN_IF_ERROR(SetLinkKeeper(journal, false));
-  if (!agent.unit().empty()) {
-    RETURN_IF_ERROR(SetDropIn(DropInPath(agent.unit(), kHeldName, "/run"), kHeldUnit));
+  if (const std::string& unit = StartingUnit(agent); !unit.empty()) {
+    RETURN_IF_ERROR(SetDropIn(DropInPath(unit, kHeldName, "/run"),
+                              agent.unit().empty() ? kHeldParentUnit : kHeldUnit));
     RETURN_IF_ERROR(RunSystemctl({"daemon-reload"}));
   }
   if (agent.is_linked()) RETURN_IF_ERROR(HoldProgram(journal));
@@ -230,9 +226,9 @@ absl::Status StartAgent(const TakeoverContext& context, const Journal& journal,
 absl::Status FinishSwitch(const TakeoverContext& context, const Journal& journal) {
   const AgentProcess& consul = journal.consul();
   RETURN_IF_ERROR(SetLinkKeeper(journal, !journal.goes_back()));
-  if (!consul.unit().empty()) {
-    RETURN_IF_ERROR(SetDropIn(DropInPath(consul.unit(), kHeldName, "/run"), ""));
-    RETURN_IF_ERROR(SetDropIn(DropInPath(journal.pharos().unit(), kHeldName, "/run"), ""));
+  if (!StartingUnit(consul).empty()) {
+    for (const AgentProcess* agent : {&consul, &journal.pharos()})
+      RETURN_IF_ERROR(SetDropIn(DropInPath(StartingUnit(*agent), kHeldName, "/run"), ""));
     RETURN_IF_ERROR(RunSystemctl({"daemon-reload"}));
     // They have stopped if an agent has failed to start.
     for (const std::string& unit : journal.bound_units())

@@ -342,14 +342,16 @@ class Takeover(unittest.TestCase):
         self.assertNotIn("No supervisor", node.must(TAKEOVER))
         node.must(f"systemctl is-active shop; grep shop.service /proc/{node.agent_pid()}/cgroup")
 
-    def leave_a_quick_restart_to_systemd(self, node):
-        """On a busy machine, systemd restarts the unit between two commands."""
+    def restart_a_wrapper_before_systemd_does(self, node):
+        """By default, systemd restarts the unit and those that require it after 100 ms. The machine is busy."""
         node.start_consul(Layout(*USUAL, LOCAL + script("/opt/start", "echo >>/tmp/starts; consul agent -config-dir=/etc/consul.d; exit 1")
-                                 + unit("User=consul\nRestart=on-failure\nRestartSec=1\nExecStart=/opt/start", name="shop"), "", "shop"))
+                                 + unit("User=consul\nRestart=on-failure\nExecStart=/opt/start", name="shop"), "", "shop"))
         node.install()
         node.must("mv /usr/bin/systemctl /opt\n" + script("/usr/bin/systemctl", 'case "$*" in *reset-failed*) sleep 2; esac; exec /opt/systemctl "$@"'))
         self.undisturbed(node, TAKEOVER)
         self.assertEqual(node.must("wc -l </tmp/starts"), "2")
+        self.undisturbed(node, TAKEOVER + " -undo")
+        self.assertEqual(node.must("wc -l </tmp/starts; systemctl show -P RestartUSec shop").split(), ["3", "100ms"])
 
     def wait_for_a_watchdog(self, node):
         """It has been asleep since before the command."""
@@ -577,7 +579,7 @@ class Takeover(unittest.TestCase):
                 "leaving": functools.partial(self.wait_for_a_wrapper_to_stop, "TimeoutStopSec=5\nExecStop=-/bin/sh -c 'sleep 4; consul leave'"),
                 "slow-start": functools.partial(self.wait_for_a_slow_wrapper, 3, 0), "slow-end": functools.partial(self.wait_for_a_slow_wrapper, 0, 3),
                 "watchdog": self.wait_for_a_watchdog, "own-script": self.keep_an_own_start_script, "unwrapped": self.replace_a_wrapper_by_an_own_unit,
-                "quick": self.leave_a_quick_restart_to_systemd, "early": self.move_before_a_check_has_run, "forced": self.force_a_move_that_the_trial_refuses,
+                "quick": self.restart_a_wrapper_before_systemd_does, "early": self.move_before_a_check_has_run, "forced": self.force_a_move_that_the_trial_refuses,
                 "own-copy": self.go_back_from_an_own_copy, "vault": self.leave_other_programs_of_the_unit_alone,
                 "directory": self.restart_a_wrapper_that_provides_a_directory,
                 "wiped": self.move_again_after_a_wipe,
