@@ -300,7 +300,7 @@ class Plan:
     def sanitized_unit_tests(self, stage, sanitizers, agent):
         built = self.build(f"{stage}-tests", "-s", sanitizers, "meson-test-prereq", needs=[agent])
         # The simulations keep their default length. With the seeds of scripts/check, they would exceed their time limits here.
-        default_seeds = ["env", *(f"--unset=PHAROS_{name}_SEEDS" for name in ("FORWARDER", "LEASE", "SYNC"))]
+        default_seeds = ["env", *(f"--unset={name}" for name in os.environ if name.endswith("_SEEDS"))]
         return [Job(stage, stage, [*default_seeds, "scripts/count-tests", f"build-{stage}"], [built], 3, True)]
 
     def asan(self):

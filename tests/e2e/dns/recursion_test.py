@@ -352,7 +352,7 @@ class Circles(RecursionTest):
         agent = self.start_agent(recursor)
         recursor.agent_port = agent.dns_port
         self.assertEqual(agent.dig("1.0.0.10.in-addr.arpa", "PTR", seconds=20).status, "NXDOMAIN")
-        agent.cli("doctor")
+        self.assertIn("10.in-addr.arpa", agent.cli("doctor")[1])
         probes = [message for message, _ in recursor.received() if wire.name("168.192.in-addr.arpa") in message]
         self.assertIn(len(probes), (1, 2))
 
