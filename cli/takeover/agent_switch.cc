@@ -33,8 +33,9 @@ constexpr char kHeldUnit[] =
     "[Service]\nRestart=no\nRemainAfterExit=yes\nExecStop=\nKillSignal=SIGKILL\n"
     "SuccessExitStatus=SIGKILL 137\n";
 // A wrapper's unit that ends with the agent waits for StartEndedUnit. A restart by systemd would
-// also restart the units that require it.
-constexpr char kHeldParentUnit[] = "[Service]\nRestartSec=1min\n";
+// also restart the units that require it. The delay is short, because the unit may run other
+// programs, and because the file stays if the command is killed.
+constexpr char kHeldParentUnit[] = "[Service]\nRestartSec=5s\n";
 
 // How long the node may be without an agent while a supervisor could still start one.
 constexpr absl::Duration kSupervisorWait = absl::Milliseconds(1500);
@@ -190,9 +191,13 @@ absl::Status SetLinkKeeper(const Journal& journal, bool is_wanted) {
 
 }  // namespace
 
+const std::string& SwitchedUnit(const AgentProcess& agent) {
+  return agent.is_linked() ? StartingUnit(agent) : agent.unit();
+}
+
 absl::Status StopAgent(const Journal& journal, const AgentProcess& agent) {
   RETURN_IF_ERROR(SetLinkKeeper(journal, false));
-  if (const std::string& unit = StartingUnit(agent); !unit.empty()) {
+  if (const std::string& unit = SwitchedUnit(agent); !unit.empty()) {
     RETURN_IF_ERROR(SetDropIn(DropInPath(unit, kHeldName, "/run"),
                               agent.unit().empty() ? kHeldParentUnit : kHeldUnit));
     RETURN_IF_ERROR(RunSystemctl({"daemon-reload"}));
@@ -226,11 +231,11 @@ absl::Status StartAgent(const TakeoverContext& context, const Journal& journal,
 absl::Status FinishSwitch(const TakeoverContext& context, const Journal& journal) {
   const AgentProcess& consul = journal.consul();
   RETURN_IF_ERROR(SetLinkKeeper(journal, !journal.goes_back()));
-  if (!StartingUnit(consul).empty()) {
+  if (!SwitchedUnit(consul).empty()) {
     for (const AgentProcess* agent : {&consul, &journal.pharos()})
-      RETURN_IF_ERROR(SetDropIn(DropInPath(StartingUnit(*agent), kHeldName, "/run"), ""));
+      RETURN_IF_ERROR(SetDropIn(DropInPath(SwitchedUnit(*agent), kHeldName, "/run"), ""));
     RETURN_IF_ERROR(RunSystemctl({"daemon-reload"}));
-    // They have stopped if an agent has failed to start.
+    // They have stopped if a wrapper has ended, or an agent has failed to start.
     for (const std::string& unit : journal.bound_units())
       RunSystemctl({"start", "--no-block", unit}).IgnoreError();
   }

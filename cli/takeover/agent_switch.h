@@ -7,6 +7,8 @@
 
 namespace pharos::agent {
 
+// The unit that starts this agent, and the other one after the switch. Empty if there is none.
+const std::string& SwitchedUnit(const AgentProcess& agent);
 // Kills the agent, and keeps its supervisor from reacting. Units that depend on it go on.
 absl::Status StopAgent(const Journal& journal, const AgentProcess& agent);
 // `agent` is one of the journal's two. From now on, it is also the one that starts at boot.

@@ -156,8 +156,8 @@ absl::Status Move::NoteWhatWorks(const Side& old) {
   const std::vector<std::string> names =
       ResolvedNames(old.config, Read(old).value_or(CatalogNode()));
   journal_.mutable_names()->Assign(names.begin(), names.end());
-  const std::string bound =
-      old.process.unit().empty() ? "" : UnitProperty(old.process.unit(), "BoundBy");
+  const std::string& switched = SwitchedUnit(old.process);
+  const std::string bound = switched.empty() ? "" : UnitProperty(switched, "BoundBy");
   for (const absl::string_view unit : absl::StrSplit(bound, ' ', absl::SkipEmpty())) {
     if (RunSystemctl({"is-active", std::string(unit)}).ok())
       journal_.add_bound_units(std::string(unit));

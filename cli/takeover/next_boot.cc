@@ -180,7 +180,7 @@ NextBoot FindNextBoot(const Journal& journal) {
   if (pharos.is_linked()) {
     next = JudgeLink(journal);
   } else if (consul.unit() == pharos.unit()) {
-    if (!unit.empty()) next = JudgeCommand(journal);
+    if (!consul.unit().empty()) next = JudgeCommand(journal);
   } else if (!consul.unit().empty() && StartsAtBoot(consul.unit()) &&
              FindStartObstacle(consul.unit()).empty()) {
     next = {kConsul, consul.unit() + " is enabled"};

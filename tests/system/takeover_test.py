@@ -348,10 +348,25 @@ class Takeover(unittest.TestCase):
                                  + unit("User=consul\nRestart=on-failure\nExecStart=/opt/start", name="shop"), "", "shop"))
         node.install()
         node.must("mv /usr/bin/systemctl /opt\n" + script("/usr/bin/systemctl", 'case "$*" in *reset-failed*) sleep 2; esac; exec /opt/systemctl "$@"'))
+        node.must(unit("ExecStart=/bin/sleep infinity", "BindsTo=shop.service\nAfter=shop.service", "sidecar") + "systemctl start sidecar")
         self.undisturbed(node, TAKEOVER)
         self.assertEqual(node.must("wc -l </tmp/starts"), "2")
+        node.wait("systemctl is-active sidecar")
         self.undisturbed(node, TAKEOVER + " -undo")
         self.assertEqual(node.must("wc -l </tmp/starts; systemctl show -P RestartUSec shop").split(), ["3", "100ms"])
+        node.wait("systemctl is-active sidecar")
+
+    def move_a_wrapper_without_a_link(self, node):
+        """A second agent rules the link out."""
+        node.start_consul(Layout(*USUAL, LOCAL + script("/opt/start", "consul agent -config-dir=/etc/consul.d; exit 1")
+                                 + unit("User=consul\nExecStart=/opt/start", name="shop"), "", "shop"))
+        node.install()
+        node.must(f"systemd-run consul {SECOND_AGENT}")
+        node.wait("curl -s localhost:9500")
+        output = node.must(f"{TAKEOVER} -node={node.name} 2>&1")
+        self.assertIn("whatever starts Consul must start", output)
+        self.assertNotRegex(output, "Failed|is missing")
+        node.wait_for_agent()
 
     def wait_for_a_watchdog(self, node):
         """It has been asleep since before the command."""
@@ -582,7 +597,7 @@ class Takeover(unittest.TestCase):
                 "quick": self.restart_a_wrapper_before_systemd_does, "early": self.move_before_a_check_has_run, "forced": self.force_a_move_that_the_trial_refuses,
                 "own-copy": self.go_back_from_an_own_copy, "vault": self.leave_other_programs_of_the_unit_alone,
                 "directory": self.restart_a_wrapper_that_provides_a_directory,
-                "wiped": self.move_again_after_a_wipe,
+                "unlinked": self.move_a_wrapper_without_a_link, "wiped": self.move_again_after_a_wipe,
                 **{f"own-{name}": functools.partial(self.change_to_an_own_unit, name) for name in ("pharos", "discovery")},
                 "stop": self.keep_an_own_stop_command, "changes": self.keep_what_the_operator_changes,
                 "closed": self.start_from_a_closed_directory, "repair": self.repair, "new": self.set_up_a_new_machine}
