@@ -138,6 +138,8 @@ await test('a key leaves the screen with its token, but the input in its editor 
   await other.goto(`${agent}/ui/dc1/login`);
   await other.getByLabel('Token').fill(manager);
   assert.equal(await answer(() => other.getByRole('button', { name: 'Log in' }).click()), 'beforeunload');
+  // Chromium may ignore the closing of a tab that is navigating.
+  await other.waitForURL('**/overview');
   await other.close();
   await click('Save key');
   await closed();
