@@ -132,6 +132,28 @@ TEST(RaftCore, ALatePreVoteResultChangesNothing) {
   EXPECT_EQ(server.engine().term(), 1u);
 }
 
+TEST(RaftCore, ACandidateWithoutAnswersKeepsItsTerm) {
+  EngineHost server(Voters({1, 2, 3}));
+  while (server.engine().state() != RaftState::kCandidate) server.Tick();
+  server.Receive(2, GrantVote(2, true));
+  ASSERT_FALSE(server.last_sent(2).request_vote().pre_vote());
+  for (int i = 0; i < 100; ++i) {
+    server.Tick();
+    server.WriteAll();
+  }
+  EXPECT_EQ(server.engine().term(), 2u);
+  EXPECT_TRUE(server.last_sent(2).request_vote().pre_vote());
+  // A late vote does not add to the pre-votes.
+  server.Receive(2, GrantVote(2, false));
+  EXPECT_EQ(server.engine().term(), 2u);
+  EXPECT_FALSE(server.engine().is_leader());
+
+  peer::v1::Raft pre_vote = RequestVote(3, 1, 1);
+  pre_vote.mutable_request_vote()->set_pre_vote(true);
+  server.Receive(3, pre_vote);
+  EXPECT_TRUE(server.last_sent(3).request_vote_result().vote_granted());
+}
+
 TEST(RaftCore, TheReplyToAnEarlierTermAcknowledgesNothing) {
   EngineHost server(Voters({1, 2, 3}));
   server.Receive(2, Append(5, 1, 1, {5, 5}));

@@ -181,10 +181,8 @@ bool RaftEngine::is_only_voter() const {
 // An election takes two writes in a row. On slow disks it succeeds only once the timeout is longer
 // than that. A single split vote is normal, and changes nothing.
 void RaftEngine::AdaptElectionTimeout() {
-  if (std::exchange(election_term_, term()) != term()) {
-    // Servers that are down are no reason to wait longer.
-    elections_ = std::exchange(has_heard_, false) || is_writing_ ? elections_ + 1 : 0;
-  }
+  // A term begins only after a pre-vote, so servers that are down do not lengthen the timeout.
+  if (std::exchange(election_term_, term()) != term()) ++elections_;
   if (followed_leader() != 0) elections_ = 0;
   const uint32_t backoff = std::clamp(elections_, 2U, 2 + kElectionDoublingsMax) - 2;
   if (std::exchange(election_backoff_, backoff) == backoff) return;
@@ -253,7 +251,6 @@ void RaftEngine::Receive(uint64_t from, const peer::v1::Raft& message) {
 }
 
 void RaftEngine::Deliver(raft_message& message) {
-  has_heard_ = true;
   raft_event event = NewEvent(RAFT_RECEIVE);
   event.receive.message = &message;
   if (Step(event) != 0) DropInvalid(message.server_id);

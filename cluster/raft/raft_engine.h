@@ -315,7 +315,6 @@ class RaftEngine {
   uint64_t feed_leader_ = 0, feed_heard_ms_ = 0;
   uint64_t election_term_ = 0;
   uint32_t elections_ = 0;  // Since a leader was last known.
-  bool has_heard_ = false;  // From any server, in this term.
   uint32_t election_backoff_ = 0;
 
   uint64_t applied_index_ = 0;    // In the log. Never beyond a trusted `state_`.

@@ -445,12 +445,12 @@ TEST(RaftEngine, TheElectionTimeoutGrowsWhileElectionsFail) {
       server.Tick();
       server.WriteAll();
     }
-    // A pre-vote succeeds, and a vote comes too late.
-    const bool is_pre_vote = server.last_sent(2).request_vote().pre_vote();
-    server.Receive(2, GrantVote(server.engine().term() + (is_pre_vote ? 1 : -1), is_pre_vote));
+    // The last election's vote comes too late, and the next pre-vote succeeds.
+    server.Receive(2, GrantVote(server.engine().term(), false));
+    server.Receive(2, GrantVote(server.engine().term() + 1, true));
     return ticks;
   };
-  for (int i = 0; i < 3; ++i) EXPECT_LE(ticks_of_an_election(), 10);
+  for (int i = 0; i < 2; ++i) EXPECT_LE(ticks_of_an_election(), 10);
   // Servers that are down are no reason to wait longer.
   server.sent.clear();
   for (int i = 0; i < 200; ++i) {
@@ -458,6 +458,7 @@ TEST(RaftEngine, TheElectionTimeoutGrowsWhileElectionsFail) {
     server.WriteAll();
   }
   EXPECT_GE(server.sent[2].size(), 15u);
+  EXPECT_LE(ticks_of_an_election(), 10);
   for (int i = 0; i < 7; ++i) ticks_of_an_election();
   EXPECT_GE(ticks_of_an_election(), 80);
   server.Receive(2, Append(server.engine().term(), 1, 1, {}));
