@@ -8,7 +8,7 @@ from tests.support import namespace
 
 namespace.enter()
 from tests import support
-from tests.support import Cluster, until
+from tests.support import Cluster, disks, until
 
 
 class BadDisks(unittest.TestCase):
@@ -38,6 +38,15 @@ class BadDisks(unittest.TestCase):
         for port in range(10):
             self.assertEqual(server.catalog_register("web", port), 200)
         until(lambda: list(server.folder.rglob("snapshot-*")), "a snapshot is written")
+
+    def test_a_fast_and_a_slow_server_elect_a_leader(self):
+        cluster = self.enterContext(Cluster.of_servers(3, config={"performance": {"raft_multiplier": 5}}))
+        leader = cluster.wait_leader()
+        until(lambda: len(cluster.voters(leader)) == 3, "all servers vote")
+        slow = next(server for server in cluster if server is not leader)
+        with disks.tampered(slow.process, "fsync,fdatasync", "delay_enter=1500ms"):
+            leader.kill()
+            until(lambda: cluster.leader() not in (None, leader), "another server leads", 90)
 
     def test_a_damaged_snapshot_is_replaced_and_not_sent(self):
         cluster = self.enterContext(Cluster.of_servers(3, config={
