@@ -235,7 +235,7 @@ absl::Status FinishSwitch(const TakeoverContext& context, const Journal& journal
     for (const AgentProcess* agent : {&consul, &journal.pharos()})
       RETURN_IF_ERROR(SetDropIn(DropInPath(SwitchedUnit(*agent), kHeldName, "/run"), ""));
     RETURN_IF_ERROR(RunSystemctl({"daemon-reload"}));
-    // They have stopped if a wrapper has ended, or an agent has failed to start.
+    // Bound units have stopped if a wrapper has ended, or an agent has failed to start.
     for (const std::string& unit : journal.bound_units())
       RunSystemctl({"start", "--no-block", unit}).IgnoreError();
   }

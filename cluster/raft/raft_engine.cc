@@ -181,7 +181,7 @@ bool RaftEngine::is_only_voter() const {
 // An election takes two writes in a row. On slow disks it succeeds only once the timeout is longer
 // than that. A single split vote is normal, and changes nothing.
 void RaftEngine::AdaptElectionTimeout() {
-  // A term begins only after a pre-vote, so servers that are down do not lengthen the timeout.
+  // A failed pre-vote keeps the term, so servers that are down do not lengthen the timeout.
   if (std::exchange(election_term_, term()) != term()) ++elections_;
   if (followed_leader() != 0) elections_ = 0;
   const uint32_t backoff = std::clamp(elections_, 2U, 2 + kElectionDoublingsMax) - 2;

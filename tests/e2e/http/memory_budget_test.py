@@ -171,7 +171,7 @@ class MemoryBudget(unittest.TestCase):
         self.assertRegex(link.recv(999), rb"(?s) 413 .*kv_max_value_size")
 
     def test_unfinished_headers_are_limited_together(self):
-        """They fill their sender's share, so that its own next connection may be refused. Other clients go on."""
+        """The headers fill their sender's share, so that its own next connection may be refused. Other clients go on."""
         for _ in range(190):
             with contextlib.suppress(OSError):
                 self.send("GET / HTTP/1.1\r\nA: " + "a" * 1_000_000, "127.0.0.2")
