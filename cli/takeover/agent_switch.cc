@@ -32,10 +32,10 @@ constexpr char kHeldName[] = "zzz-pharos.conf";
 constexpr char kHeldUnit[] =
     "[Service]\nRestart=no\nRemainAfterExit=yes\nExecStop=\nKillSignal=SIGKILL\n"
     "SuccessExitStatus=SIGKILL 137\n";
-// A wrapper's unit that ends with the agent waits for StartEndedUnit. A restart by systemd would
-// also restart the units that require it. The delay is short, because the unit may run other
-// programs, and because the file stays if the command is killed.
-constexpr char kHeldParentUnit[] = "[Service]\nRestartSec=5s\n";
+// A wrapper's unit that ends with the agent waits at least this long for StartEndedUnit. A restart
+// by systemd would also restart the units that require it. The delay is short, because the unit may
+// run other programs, and because the drop-in stays if the command is killed.
+constexpr absl::Duration kLeastRestartDelay = absl::Seconds(5);
 
 // How long the node may be without an agent while a supervisor could still start one.
 constexpr absl::Duration kSupervisorWait = absl::Milliseconds(1500);
@@ -51,6 +51,23 @@ absl::Status SetDropIn(const std::string& path, const std::string& text) {
   if (text.empty()) return Exists(path) ? RemoveFile(path) : absl::OkStatus();
   mkdir(std::filesystem::path(path).parent_path().c_str(), 0755);
   return ReplaceFile(path, kDropInHeader + text, 0644);
+}
+
+// Keeps systemd from restarting the unit when the agent is killed.
+absl::Status HoldUnit(const AgentProcess& agent) {
+  const std::string& unit = SwitchedUnit(agent);
+  if (unit.empty()) return absl::OkStatus();
+  std::string text = kHeldUnit;
+  if (agent.unit().empty()) {
+    // ParseDuration fails from a minute on, which systemd writes as "1min".
+    absl::Duration delay;
+    if (!absl::ParseDuration(UnitProperty(unit, "RestartUSec"), &delay) ||
+        delay >= kLeastRestartDelay)
+      return absl::OkStatus();
+    text = absl::StrCat("[Service]\nRestartSec=", absl::FormatDuration(kLeastRestartDelay), "\n");
+  }
+  RETURN_IF_ERROR(SetDropIn(DropInPath(unit, kHeldName, "/run"), text));
+  return RunSystemctl({"daemon-reload"});
 }
 
 // 0.4.0 ran Pharos in a unit of its own, and gave Consul's a condition that fails.
@@ -197,11 +214,7 @@ const std::string& SwitchedUnit(const AgentProcess& agent) {
 
 absl::Status StopAgent(const Journal& journal, const AgentProcess& agent) {
   RETURN_IF_ERROR(SetLinkKeeper(journal, false));
-  if (const std::string& unit = SwitchedUnit(agent); !unit.empty()) {
-    RETURN_IF_ERROR(SetDropIn(DropInPath(unit, kHeldName, "/run"),
-                              agent.unit().empty() ? kHeldParentUnit : kHeldUnit));
-    RETURN_IF_ERROR(RunSystemctl({"daemon-reload"}));
-  }
+  RETURN_IF_ERROR(HoldUnit(agent));
   if (agent.is_linked()) RETURN_IF_ERROR(HoldProgram(journal));
   // The unit's script could start the agent again. The unit's restart ends it.
   if (MountsLauncher(journal) && IsAgentRunning(agent))

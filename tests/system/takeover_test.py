@@ -342,18 +342,19 @@ class Takeover(unittest.TestCase):
         self.assertNotIn("No supervisor", node.must(TAKEOVER))
         node.must(f"systemctl is-active shop; grep shop.service /proc/{node.agent_pid()}/cgroup")
 
-    def restart_a_wrapper_before_systemd_does(self, node):
-        """By default, systemd restarts the unit and those that require it after 100 ms. The machine is busy."""
+    def restart_a_wrapper_before_systemd_does(self, delay, lag_seconds, node):
+        """After the delay, systemd would restart the unit and those that require it. The machine is busy."""
         node.start_consul(Layout(*USUAL, LOCAL + script("/opt/start", "echo >>/tmp/starts; consul agent -config-dir=/etc/consul.d; exit 1")
-                                 + unit("User=consul\nRestart=on-failure\nExecStart=/opt/start", name="shop"), "", "shop"))
+                                 + unit(f"User=consul\nRestart=on-failure\nRestartSec={delay}\nExecStart=/opt/start", name="shop"), "", "shop"))
         node.install()
-        node.must("mv /usr/bin/systemctl /opt\n" + script("/usr/bin/systemctl", 'case "$*" in *reset-failed*) sleep 2; esac; exec /opt/systemctl "$@"'))
+        node.must("mv /usr/bin/systemctl /opt\n"
+                  + script("/usr/bin/systemctl", f'case "$*" in *reset-failed*) sleep {lag_seconds}; esac; exec /opt/systemctl "$@"'))
         node.must(unit("ExecStart=/bin/sleep infinity", "BindsTo=shop.service\nAfter=shop.service", "sidecar") + "systemctl start sidecar")
         self.undisturbed(node, TAKEOVER)
         self.assertEqual(node.must("wc -l </tmp/starts"), "2")
         node.wait("systemctl is-active sidecar")
         self.undisturbed(node, TAKEOVER + " -undo")
-        self.assertEqual(node.must("wc -l </tmp/starts; systemctl show -P RestartUSec shop").split(), ["3", "100ms"])
+        self.assertEqual(node.must("wc -l </tmp/starts; systemctl show -P RestartUSec shop").split(), ["3", delay])
         node.wait("systemctl is-active sidecar")
 
     def move_a_wrapper_without_a_link(self, node):
@@ -594,7 +595,9 @@ class Takeover(unittest.TestCase):
                 "leaving": functools.partial(self.wait_for_a_wrapper_to_stop, "TimeoutStopSec=5\nExecStop=-/bin/sh -c 'sleep 4; consul leave'"),
                 "slow-start": functools.partial(self.wait_for_a_slow_wrapper, 3, 0), "slow-end": functools.partial(self.wait_for_a_slow_wrapper, 0, 3),
                 "watchdog": self.wait_for_a_watchdog, "own-script": self.keep_an_own_start_script, "unwrapped": self.replace_a_wrapper_by_an_own_unit,
-                "quick": self.restart_a_wrapper_before_systemd_does, "early": self.move_before_a_check_has_run, "forced": self.force_a_move_that_the_trial_refuses,
+                "quick": functools.partial(self.restart_a_wrapper_before_systemd_does, "100ms", 2),
+                "patient": functools.partial(self.restart_a_wrapper_before_systemd_does, "42s", 7),
+                "early": self.move_before_a_check_has_run, "forced": self.force_a_move_that_the_trial_refuses,
                 "own-copy": self.go_back_from_an_own_copy, "vault": self.leave_other_programs_of_the_unit_alone,
                 "directory": self.restart_a_wrapper_that_provides_a_directory,
                 "unlinked": self.move_a_wrapper_without_a_link, "wiped": self.move_again_after_a_wipe,
