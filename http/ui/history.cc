@@ -187,7 +187,7 @@ void History::CompareServices(const NodeEntry& before, const NodeEntry& after) {
         const Service& service = next == nullptr ? *old : *next;
         if (old != nullptr) Touch(*old);
         if (next != nullptr) Touch(*next);
-        // NOLINTNEXTLINE(clang-analyzer-core.CallAndMessage): one of the two is set.
+        // NOLINTNEXTLINE(clang-analyzer-core.NonNullParamChecker): `old` or `next` is set.
         Change change = OfInstance(after, service);
         if (old != nullptr && next != nullptr) {
           std::vector<std::string> from, to;
