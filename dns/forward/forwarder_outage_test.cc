@@ -105,7 +105,7 @@ TEST(ForwarderOutage, ARecursorWithoutUplinkIsWaitedForAndADeadOneIsNot) {
 TEST(ForwarderOutage, ARecursorHasItsTimeoutForNineSecondsOfAnyFailure) {
   for (const Does failure : {Does::kNothing, Does::kRefuseConnection}) {
     for (const bool is_long : {false, true}) {
-      Simulation simulation({{}, {}});
+      Simulation simulation({Simulated{}, Simulated{}});
       Timed(simulation, "a.example.");
       simulation.upstream(0).udp = failure;
       simulation.Ask(Ask("b.example."), [](const UpstreamAnswer&) {});
@@ -193,7 +193,7 @@ TEST(ForwarderOutage, AReferralIsNotAnAnswerButAnEmptyAnswerIs) {
   };
   for (const auto& row : kRows) {
     SCOPED_TRACE(row.shows);
-    Simulation simulation({{}, {}});
+    Simulation simulation({Simulated{}, Simulated{}});
     simulation.upstream(0).serve = [&row](const UpstreamQuestion&, const auto& respond) {
       UpstreamAnswer answer;
       answer.rcode = Rcode::kNoError;
