@@ -223,6 +223,10 @@ class Reply {
   // The answer is the name asked, then what its CNAMEs lead to, each before what it leads to.
   void CheckChain() {
     end_ = name_;
+    // In the default profile, an SOA query without DO gets the zone's record for any name in it.
+    const bool polls_serial = type_ == static_cast<uint16_t>(RrType::kSoa) && !config_.standard &&
+                              !(query_.edns && query_.edns->dnssec_ok);
+    if (polls_serial && answer_.size() == 1 && Is(answer_[0], RrType::kSoa)) return;
     for (const ReadRecord& record : answer_) {
       CHECK(record.owner == end_);
       // Who asks for the CNAME itself is not led on (RFC 1034 section 3.6.2).

@@ -2,6 +2,7 @@
 // arrives. The frames that the link reports must be those that were sent.
 #include <fcntl.h>
 #include <sys/socket.h>
+#include <unistd.h>
 
 #include <array>
 #include <cstddef>
@@ -62,12 +63,13 @@ void SendToLink(size_t piece_bytes, std::string_view bytes) {
   char reply = 0;
   for (size_t at = 0; at < bytes.size(); at += piece_bytes) {
     const std::string_view piece = bytes.substr(at, piece_bytes);
-    if (send(peer.fd(), piece.data(), piece.size(), MSG_NOSIGNAL) < 0) break;
+    // The timer signal of libFuzzer interrupts calls that block.
+    if (TEMP_FAILURE_RETRY(send(peer.fd(), piece.data(), piece.size(), MSG_NOSIGNAL)) < 0) break;
     while (recv(peer.fd(), &reply, 1, MSG_DONTWAIT) > 0) {
     }
   }
   shutdown(peer.fd(), SHUT_WR);
-  while (recv(peer.fd(), &reply, 1, 0) > 0) {
+  while (TEMP_FAILURE_RETRY(recv(peer.fd(), &reply, 1, 0)) > 0) {
   }
   loop.PostAndWait([&] { CHECK(recorder.link == nullptr); });
   CHECK(bytes.starts_with(recorder.frames));
