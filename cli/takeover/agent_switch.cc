@@ -59,10 +59,11 @@ absl::Status HoldUnit(const AgentProcess& agent) {
   if (unit.empty()) return absl::OkStatus();
   std::string text = kHeldUnit;
   if (agent.unit().empty()) {
-    // ParseDuration fails from a minute on, which systemd writes as "1min".
+    // The value is empty if the query fails. ParseDuration fails from a minute on, which systemd
+    // writes as "1min".
+    const std::string value = UnitProperty(unit, "RestartUSec");
     absl::Duration delay;
-    if (!absl::ParseDuration(UnitProperty(unit, "RestartUSec"), &delay) ||
-        delay >= kLeastRestartDelay)
+    if (!value.empty() && (!absl::ParseDuration(value, &delay) || delay >= kLeastRestartDelay))
       return absl::OkStatus();
     text = absl::StrCat("[Service]\nRestartSec=", absl::FormatDuration(kLeastRestartDelay), "\n");
   }

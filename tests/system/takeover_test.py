@@ -342,13 +342,13 @@ class Takeover(unittest.TestCase):
         self.assertNotIn("No supervisor", node.must(TAKEOVER))
         node.must(f"systemctl is-active shop; grep shop.service /proc/{node.agent_pid()}/cgroup")
 
-    def restart_a_wrapper_before_systemd_does(self, delay, lag_seconds, node):
+    def restart_a_wrapper_before_systemd_does(self, delay, lag_seconds, node, failing_call="none"):
         """After the delay, systemd would restart the unit and those that require it. The machine is busy."""
         node.start_consul(Layout(*USUAL, LOCAL + script("/opt/start", "echo >>/tmp/starts; consul agent -config-dir=/etc/consul.d; exit 1")
                                  + unit(f"User=consul\nRestart=on-failure\nRestartSec={delay}\nExecStart=/opt/start", name="shop"), "", "shop"))
         node.install()
-        node.must("mv /usr/bin/systemctl /opt\n"
-                  + script("/usr/bin/systemctl", f'case "$*" in *reset-failed*) sleep {lag_seconds}; esac; exec /opt/systemctl "$@"'))
+        faults = f'case "$*" in *reset-failed*) sleep {lag_seconds};; *"{failing_call}"*) exit 1; esac'
+        node.must("mv /usr/bin/systemctl /opt\n" + script("/usr/bin/systemctl", faults + '; exec /opt/systemctl "$@"'))
         node.must(unit("ExecStart=/bin/sleep infinity", "BindsTo=shop.service\nAfter=shop.service", "sidecar") + "systemctl start sidecar")
         self.undisturbed(node, TAKEOVER)
         self.assertEqual(node.must("wc -l </tmp/starts"), "2")
@@ -597,6 +597,7 @@ class Takeover(unittest.TestCase):
                 "watchdog": self.wait_for_a_watchdog, "own-script": self.keep_an_own_start_script, "unwrapped": self.replace_a_wrapper_by_an_own_unit,
                 "quick": functools.partial(self.restart_a_wrapper_before_systemd_does, "100ms", 2),
                 "patient": functools.partial(self.restart_a_wrapper_before_systemd_does, "42s", 7),
+                "unknown-delay": functools.partial(self.restart_a_wrapper_before_systemd_does, "100ms", 2, failing_call="-p RestartUSec"),
                 "early": self.move_before_a_check_has_run, "forced": self.force_a_move_that_the_trial_refuses,
                 "own-copy": self.go_back_from_an_own_copy, "vault": self.leave_other_programs_of_the_unit_alone,
                 "directory": self.restart_a_wrapper_that_provides_a_directory,
