@@ -143,7 +143,7 @@ void RaftEngine::Reset(uint64_t id) {
 }
 
 void RaftEngine::Close(std::function<void()> closed) {
-  CHECK(!std::exchange(is_closing_, true));
+  CHECK(!is_closing_.exchange(true));
   on_closed_ = std::move(closed);
   ApplyAndAnswer();
   MaybeClose();

@@ -4,6 +4,7 @@
 #pragma once
 
 #include <algorithm>
+#include <atomic>
 #include <cstdint>
 #include <deque>
 #include <functional>
@@ -22,7 +23,6 @@
 #include "base/timeout_factor.h"
 #include "base/times.h"
 #include "cluster/raft/earlier_entries.h"
-#include "cluster/raft/image_file.h"
 #include "cluster/raft/raft_configuration.h"
 #include "cluster/raft/raft_disk.h"
 #include "cluster/raft/raft_log.h"
@@ -63,8 +63,9 @@ class RaftEngineHost {
                             std::shared_ptr<const Blob> image) = 0;
   // A committed command, each once and in order. An error stops the engine.
   virtual absl::Status Apply(uint64_t index, Octets entry) = 0;
-  // The image of all that was applied so far. Null if none can be made now.
-  virtual ImageMaker TakeImage() = 0;
+  // The image of all that was applied so far. Null if none can be made now. It is read once, on
+  // any thread.
+  virtual ByteSource TakeImage() = 0;
   // At the start, before Restore: the newest commands that the snapshot includes, in order.
   virtual void OnEarlierEntries(std::span<const StoredEntry> /*entries*/) {}
   // The state becomes that of an image. An error stops the engine.
@@ -108,7 +109,8 @@ class RaftEngine {
   bool Unload();
   // After Unload: prepares another Start, which does not apply again what the host's state has.
   void Reset(uint64_t id);
-  // `closed` is called when the last write and snapshot have ended.
+  // `closed` is called when the last write has ended. A snapshot in progress is cancelled, because
+  // a large one takes longer than a stop may; the log still has its entries.
   void Close(std::function<void()> closed);
 
   // Once in every heartbeat interval.
@@ -300,7 +302,7 @@ class RaftEngine {
   Counters counters_;
 
   bool is_started_ = false;
-  bool is_closing_ = false;
+  std::atomic<bool> is_closing_ = false;  // The thread that writes a snapshot reads it.
   absl::Status failure_;
   std::function<void()> on_closed_;
 

@@ -1,5 +1,6 @@
 // The part of the engine that takes, sends, installs and restores snapshots.
 #include <algorithm>
+#include <atomic>
 #include <utility>
 
 #include "base/check.h"
@@ -13,13 +14,25 @@
 namespace pharos::cluster {
 namespace {
 
+// Writes and syncs a temporary file. Fails as soon as `is_cancelled` is set.
+absl::StatusOr<std::shared_ptr<Blob>> WriteImage(const ByteSource& image,
+                                                 const std::string& directory,
+                                                 const std::atomic<bool>& is_cancelled) {
+  ASSIGN_OR_RETURN(std::shared_ptr<Blob> file, Blob::Temporary(directory));
+  RETURN_IF_ERROR(image([&](std::string_view piece) {
+    return is_cancelled ? absl::CancelledError("the server is stopping") : file->Append(piece);
+  }));
+  RETURN_IF_ERROR(file->Sync());
+  return file;
+}
+
 // Null if it cannot be written, or would leave too little space for the next snapshot.
-std::shared_ptr<Blob> CopyImage(const Blob& image, const std::string& directory) {
+std::shared_ptr<Blob> CopyImage(const Blob& image, const std::string& directory,
+                                const std::atomic<bool>& is_cancelled) {
   if (FreeDiskBytes(directory).value_or(UINT64_MAX) <
       3 * image.size() + uint64_t{kFreeKilobytesMin} * 3 * 1024)
     return nullptr;
-  const std::shared_ptr<Blob> copy = Blob::Temporary(directory).value_or(nullptr);
-  return copy != nullptr && image.source()(copy->sink()).ok() && copy->Sync().ok() ? copy : nullptr;
+  return WriteImage(image.source(), directory, is_cancelled).value_or(nullptr);
 }
 
 }  // namespace
@@ -66,8 +79,8 @@ void RaftEngine::MaybeTakeSnapshot() {
     return;
   if (!snapshots_.IsDue(applied_index_, is_wanted, is_storing() ? disk_.free_bytes() : 0, Now()))
     return;
-  ImageMaker make_image = host_.TakeImage();
-  if (make_image == nullptr) return;
+  ByteSource image = host_.TakeImage();
+  if (image == nullptr) return;
   const auto& [configuration_index, servers] = log_.ConfigurationAt(applied_index_);
   const auto snapshot = std::make_shared<RaftSnapshot>(
       RaftSnapshot{applied_index_, log_.TermAt(applied_index_), EncodeConfiguration(servers),
@@ -75,18 +88,17 @@ void RaftEngine::MaybeTakeSnapshot() {
   const auto status = std::make_shared<absl::Status>();
   // No other server could replace a damaged one.
   const bool copies = is_only_voter() && !disk_.directory().empty();
-  const auto write = [snapshot, copies, directory = disk_.directory()](const ImageMaker& make) {
-    ASSIGN_OR_RETURN(snapshot->image, Blob::Temporary(directory));
-    RETURN_IF_ERROR(make(*snapshot->image));
-    RETURN_IF_ERROR(snapshot->image->Sync());
-    if (copies) snapshot->copy = CopyImage(*snapshot->image, directory);
+  const auto write = [this, snapshot, copies,
+                      directory = disk_.directory()](const ByteSource& source) {
+    ASSIGN_OR_RETURN(snapshot->image, WriteImage(source, directory, is_closing_));
+    if (copies) snapshot->copy = CopyImage(*snapshot->image, directory, is_closing_);
     return absl::OkStatus();
   };
   is_taking_snapshot_ = true;
   host_.RunElsewhere(
-      // The maker pins the state, so it is destroyed as soon as it has run.
-      [status, write, make = std::move(make_image)]() mutable {
-        *status = write(std::exchange(make, nullptr));
+      // The source pins the state, so it is destroyed as soon as it has run.
+      [status, write, source = std::move(image)]() mutable {
+        *status = write(std::exchange(source, nullptr));
       },
       [this, snapshot, status] { OnSnapshotTaken(snapshot, *status); });
 }
@@ -94,12 +106,12 @@ void RaftEngine::MaybeTakeSnapshot() {
 void RaftEngine::OnSnapshotTaken(const std::shared_ptr<RaftSnapshot>& snapshot,
                                  const absl::Status& status) {
   is_taking_snapshot_ = false;
-  if (!failure_.ok()) return MaybeClose();
+  if (!is_running()) return MaybeClose();
   snapshots_.OnTaken(status.ok(), Now());
   ReportFault(FaultKind::kSnapshotNotWritten, status);
   if (!status.ok()) {
     ++counters_.snapshots_failed;
-    return MaybeClose();
+    return BeginWrite();
   }
   ++counters_.snapshots_taken;
   const uint64_t index = snapshot->index;
@@ -111,7 +123,7 @@ void RaftEngine::OnSnapshotTaken(const std::shared_ptr<RaftSnapshot>& snapshot,
     CHECK(Step(event) == 0);
   }
   log_.Compact(snapshot, through);
-  MaybeClose();
+  BeginWrite();
 }
 
 void RaftEngine::SendSnapshot(uint64_t to) {

@@ -349,14 +349,19 @@ TEST(RaftEngine, ADamagedSnapshotIsReplacedEvenAfterAFailure) {
   EXPECT_EQ(leader.snapshots.size(), 1u);
 }
 
-TEST(RaftEngine, ClosesWithASnapshotUnderWayAndStoresIt) {
+TEST(RaftEngine, ClosingCancelsASnapshotAndKeepsItsEntries) {
   LogState content;
   {
     EngineHost server(Voters({1}), &content);
     ASSERT_TRUE(server.Propose("hello").ok());
     server.BeginSnapshot();
+    server.Close();
+    EXPECT_TRUE(absl::IsCancelled(server.image_write));
+    EXPECT_EQ(server.engine().counters().snapshots_failed, 0u);
   }
-  EXPECT_EQ(content.snapshot->index, 2u);
+  EXPECT_EQ(content.snapshot, nullptr);
+  const EngineHost restarted(Voters({1}), &content);
+  EXPECT_EQ(restarted.applied.at(2), "hello");
 }
 
 TEST(RaftEngine, AWriteToAFullDiskIsTriedAgain) {

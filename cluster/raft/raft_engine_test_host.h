@@ -78,11 +78,14 @@ class EngineHost : public RaftEngineHost {
     WriteAll();
   }
   ~EngineHost() override {
-    bool closed = false;
-    engine_.Close([&closed] { closed = true; });
+    if (!is_closed_) Close();
+  }
+
+  void Close() {
+    engine_.Close([this] { is_closed_ = true; });
     WriteAll();
     while (!elsewhere.empty()) FinishSnapshot();
-    CHECK(closed);
+    CHECK(is_closed_);
   }
 
   // Completes the current write, or begins one. False if there is none.
@@ -158,9 +161,10 @@ class EngineHost : public RaftEngineHost {
     applied[index] = std::string(text.substr(0, text.find('\0')));
     return absl::OkStatus();
   }
-  ImageMaker TakeImage() override {
-    return
-        [this](Blob& image) { return image_error.ok() ? image.Append("an image") : image_error; };
+  ByteSource TakeImage() override {
+    return [this](const ByteSink& sink) {
+      return image_error.ok() ? image_write = sink("an image") : image_error;
+    };
   }
   absl::Status Restore(const Blob& image) override {
     restored = *image.Read(0, image.size());
@@ -176,10 +180,12 @@ class EngineHost : public RaftEngineHost {
   std::map<uint64_t, std::string> applied;
   std::string restored;
   absl::Status image_error;
+  absl::Status image_write;  // The outcome of the last one.
   std::deque<std::pair<std::function<void()>, std::function<void()>>> elsewhere;
 
  private:
   uint64_t now_ms_ = 1'000;
+  bool is_closed_ = false;
   LogState own_content_;
   LogState& content_;
   std::deque<std::function<void()>> writes_;

@@ -405,10 +405,11 @@ ImageMaker RaftNode::StreamImage(int64_t time_unix_ms, registry::Secrets secrets
   return state_machine_.StreamImage(engine_.term(), time_unix_ms, secrets);
 }
 
-ImageMaker RaftNode::TakeImage() {
-  if (!options_.makes_images && engine_.configuration().size() == 1)
-    return [](Blob&) { return absl::OkStatus(); };
-  return state_machine_.is_restoring() ? nullptr : StreamImage(0);
+ByteSource RaftNode::TakeImage() {
+  if (!options_.makes_images && engine_.configuration().size() == 1) return SourceOf("");
+  if (state_machine_.is_restoring()) return nullptr;
+  PublishApplied();  // The image is of what is published.
+  return state_machine_.TakeImage(engine_.term(), 0);
 }
 
 void RaftNode::Clear() {

@@ -85,8 +85,7 @@ class RaftNode : private RaftEngineHost {
   void RequestSnapshot() { engine_.RequestSnapshot(); }
   void ReplaceSnapshot() { engine_.ReplaceSnapshot(); }
   // The work of making an image of all that was applied, for another thread.
-  ImageMaker StreamImage(int64_t time_unix_ms,
-                         registry::Secrets secrets = registry::Secrets::kPlain);
+  ImageMaker StreamImage(int64_t time_unix_ms, registry::Secrets secrets);
 
   const peer::v1::Server& self() const { return options_.self; }
   const RaftEngine& engine() const { return engine_; }
@@ -118,7 +117,7 @@ class RaftNode : private RaftEngineHost {
     host_.SendSnapshotTo(to, std::move(info), std::move(image));
   }
   absl::Status Apply(uint64_t index, Octets entry) override;
-  ImageMaker TakeImage() override;
+  ByteSource TakeImage() override;
   void OnEarlierEntries(std::span<const StoredEntry> entries) override {
     earlier_ = EarlierEntries::From(entries);
   }
