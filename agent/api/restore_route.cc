@@ -114,9 +114,9 @@ void RestoreSnapshot(http::Api& api, const AgentApi& agent, const RestoreExchang
   cluster::CatalogAccess& catalog = api.context().catalog;
   const auto outcome = std::make_shared<RestoreOutcome>();
   const bool is_open_by_default = !agent.config.acl.states_enabled && !agent.access.enabled();
-  const auto image = [uploaded = UploadedImage(exchange->request()), &catalog,
-                      &clock = api.context().clock, own = agent.config.datacenter, options,
-                      is_open_by_default, outcome](const ByteSink& sink) -> absl::Status {
+  const auto image = [uploaded = catalog.admin()->CancelOnStop(UploadedImage(exchange->request())),
+                      &catalog, &clock = api.context().clock, own = agent.config.datacenter,
+                      options, is_open_by_default, outcome](const ByteSink& sink) -> absl::Status {
     const Published<registry::Snapshot>::Pin present{
         Published<registry::Snapshot>::ReadGuard(catalog.published())};
     if (!options.is_forced) RETURN_IF_ERROR(CheckDatacenter(uploaded, catalog, *present, own));

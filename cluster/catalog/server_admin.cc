@@ -43,21 +43,21 @@ ServerAdmin::ServerAdmin(Loop& loop, RaftNode& node, Membership& membership, con
 }
 
 void ServerAdmin::Stop() {
+  is_stopping_ = true;
   backups_.Stop();
   loop_.PostAndWait([this] { stall_timer_.reset(); });
 }
 
 void ServerAdmin::Take(registry::Secrets secrets, CatalogStream::ImageDone done) {
   loop_.Post([this, secrets, done = std::move(done)] {
-    auto make = node_.StreamImage(absl::ToUnixMillis(clock_.Now()), secrets);
+    const int64_t now_ms = absl::ToUnixMillis(clock_.Now());
+    const auto take = [&] { return CancelOnStop(node_.TakeImage(now_ms, secrets)); };
+    ByteSource source = take();
     StateMachine& state = node_.state_machine();
-    ByteSource trial =
-        secrets == registry::Secrets::kPlain
-            ? state.TakeImage(node_.engine().term(), absl::ToUnixMillis(clock_.Now()))
-            : nullptr;
+    ByteSource trial = secrets == registry::Secrets::kPlain ? take() : nullptr;
     const uint64_t index =
         secrets == registry::Secrets::kPlain ? state.applied_index() : state.last_index();
-    backups_.Post([make = std::move(make), trial = std::move(trial),
+    backups_.Post([source = std::move(source), trial = std::move(trial),
                    state_bytes = node_.state_limit().bytes(), index,
                    directory = state.temporary_directory(), done]() mutable {
       if (trial != nullptr) {
@@ -66,8 +66,8 @@ void ServerAdmin::Take(registry::Secrets secrets, CatalogStream::ImageDone done)
         if (!room.ok()) return done(room);
       }
       const std::shared_ptr<Blob> image = Blob::Spool(directory);
-      // The maker keeps its version of the state in memory.
-      const absl::Status made = std::exchange(make, nullptr)(*image);
+      // The source keeps its version of the state in memory.
+      const absl::Status made = std::exchange(source, nullptr)(image->sink());
       if (!made.ok()) return done(made);
       done(Backup{.index = index, .bytes = image});
     });
@@ -107,10 +107,11 @@ absl::StatusOr<uint32_t> ServerAdmin::PrepareRestore(const ByteSource& image,
                                                      Blob& prepared) const {
   const Published<registry::Snapshot>::Pin present{
       Published<registry::Snapshot>::ReadGuard(node_.state_machine().published())};
-  RETURN_IF_ERROR(AdaptImage(image, node_.state_machine().datacenter(), *present,
+  RETURN_IF_ERROR(AdaptImage(CancelOnStop(image), node_.state_machine().datacenter(), *present,
                              absl::ToUnixSeconds(clock_.Now()), prepared.sink()));
-  RETURN_IF_ERROR(CheckRestoreFits(prepared.source(), room));
-  ASSIGN_OR_RETURN(const StateMachine::Contents contents, StateMachine::Check(prepared.source()));
+  const ByteSource adapted = CancelOnStop(prepared.source());
+  RETURN_IF_ERROR(CheckRestoreFits(adapted, room));
+  ASSIGN_OR_RETURN(const StateMachine::Contents contents, StateMachine::Check(adapted));
   return contents.info.log_version();
 }
 

@@ -2,12 +2,14 @@
 // of the servers.
 #pragma once
 
+#include <atomic>
 #include <cstdint>
 #include <deque>
 #include <functional>
 #include <memory>
 #include <optional>
 #include <string>
+#include <utility>
 
 #include "absl/status/statusor.h"
 #include "base/blob.h"
@@ -17,6 +19,7 @@
 #include "cluster/follow/catalog_stream.h"
 #include "cluster/members/membership.h"
 #include "cluster/raft/autopilot.h"
+#include "cluster/raft/image_file.h"
 #include "cluster/raft/raft_node.h"
 
 namespace pharos::cluster {
@@ -30,8 +33,12 @@ class ServerAdmin {
 
   // On the raft thread, whose loop `loop` is. Borrows all four.
   ServerAdmin(Loop& loop, RaftNode& node, Membership& membership, const Clock& clock);
-  // Waits for its work in the pool. Call it while the raft thread still runs.
+  // Cancels its work in the pool and waits for it. Call it while the raft thread still runs.
   void Stop();
+  // Makes `source` fail once Stop is called. For long work that callers add to a backup or restore.
+  ByteSource CancelOnStop(ByteSource source) const {
+    return Cancellable(std::move(source), is_stopping_);
+  }
 
   // With keys and the secrets of tokens.
   void TakeBackup(CatalogStream::ImageDone done) {
@@ -67,6 +74,7 @@ class ServerAdmin {
   RaftNode& node_;
   Membership& membership_;
   const Clock& clock_;
+  std::atomic<bool> is_stopping_ = false;
   // Of the raft thread.
   std::unique_ptr<LoopTimer> stall_timer_;
   // The first is in progress. The room of the next depends on its outcome.

@@ -3,6 +3,7 @@
 #include <gtest/gtest.h>
 
 #include <atomic>
+#include <future>
 #include <thread>
 #include <vector>
 
@@ -110,6 +111,26 @@ TEST(ServerCatalog, StoppingAnswersEveryProposal) {
     }
   }
   EXPECT_EQ(answered, 50);
+}
+
+TEST(ServerCatalog, StoppingCancelsARestoreThatIsBeingRead) {
+  const RealClock clock;
+  std::promise<void> reading;
+  const std::future<void> is_reading = reading.get_future();
+  absl::Status outcome;
+  {
+    ServerCatalog catalog("dc1", clock);
+    const auto endless = [&reading](const ByteSink& sink) {
+      reading.set_value();
+      absl::Status status;
+      while (status.ok()) status = sink("");
+      return status;
+    };
+    catalog.admin()->RestoreBackup(endless,
+                                   [&outcome](const absl::Status& status) { outcome = status; });
+    is_reading.wait();
+  }
+  EXPECT_EQ(outcome, absl::CancelledError("the server is stopping"));
 }
 
 }  // namespace

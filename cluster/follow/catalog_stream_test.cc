@@ -70,7 +70,7 @@ class Server {
   void MakeImage() {
     ASSERT_TRUE(image_wanted);
     const auto image = std::make_shared<Blob>();
-    ASSERT_TRUE(state.StreamImage(0, 0)(*image).ok());
+    ASSERT_TRUE(state.TakeImage(0, 0)(image->sink()).ok());
     std::exchange(image_wanted, nullptr)(CatalogStream::Image{.index = index, .bytes = image});
   }
   void Pulse() {

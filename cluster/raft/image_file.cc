@@ -27,6 +27,14 @@ absl::Status NotAnImage() { return absl::FailedPreconditionError("not a Pharos c
 
 }  // namespace
 
+ByteSource Cancellable(ByteSource image, const std::atomic<bool>& is_stopping) {
+  return [image = std::move(image), &is_stopping](const ByteSink& sink) {
+    return image([&](std::string_view piece) {
+      return is_stopping ? absl::CancelledError("the server is stopping") : sink(piece);
+    });
+  };
+}
+
 ImageStreamWriter::ImageStreamWriter(ByteSink sink, uint32_t version) : sink_(std::move(sink)) {
   Write(std::string(kMagic) + Pair(version, 0));
 }

@@ -3,8 +3,8 @@
 // is missing or was changed is noticed.
 #pragma once
 
+#include <atomic>
 #include <cstdint>
-#include <functional>
 #include <string>
 #include <string_view>
 #include <vector>
@@ -25,8 +25,9 @@ inline constexpr std::string_view kKeysBlock("\0kv", 3);
 // A longer block is none of ours.
 inline constexpr uint32_t kImageBlockOctetsMax = uint32_t{256} << 20;
 
-// Appends an image to an empty blob. It may run on any thread, once.
-using ImageMaker = std::function<absl::Status(Blob&)>;
+// The same image, but it fails with Cancelled once `is_stopping` is set: a large image takes longer
+// to process than a server may take to stop. Borrows the flag.
+ByteSource Cancellable(ByteSource image, const std::atomic<bool>& is_stopping);
 
 // Passes each block on as it is added.
 class ImageStreamWriter {

@@ -96,7 +96,7 @@ class ReadSegmentsTest : public testing::Test {
   static Files WithSnapshot(uint64_t term, uint64_t index, Files files) {
     const std::string name = absl::StrCat("snapshot-", term, "-", index, "-1");
     Blob image;
-    CHECK(StateMachine("dc1").StreamImage(term, 0)(image).ok());
+    CHECK(StateMachine("dc1").TakeImage(term, 0)(image.sink()).ok());
     files[name] = *image.Read(0, image.size());
     // The configuration has one voter.
     files[name + ".meta"] = BytesOfHex(

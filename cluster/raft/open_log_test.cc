@@ -37,7 +37,7 @@ class OpenLogTest : public testing::Test {
     StateMachine machine("dc1");
     machine.SetClusterId("c-1");
     std::shared_ptr<Blob> image = *Blob::Temporary(directory->log_path());
-    CHECK(machine.StreamImage(2, 0)(*image).ok());
+    CHECK(machine.TakeImage(2, 0)(image->sink()).ok());
     LogState state;
     state.vote = {3, 7};
     for (uint64_t index = 1; index <= 20; ++index) {

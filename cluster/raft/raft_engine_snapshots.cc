@@ -7,6 +7,7 @@
 #include "base/disk_room.h"
 #include "base/fault.h"
 #include "base/status_macros.h"
+#include "cluster/raft/image_file.h"
 #include "cluster/raft/message_checks.h"
 #include "cluster/raft/raft_engine.h"
 #include "cluster/raft/raft_events.h"
@@ -14,14 +15,11 @@
 namespace pharos::cluster {
 namespace {
 
-// Writes and syncs a temporary file. Fails as soon as `is_cancelled` is set.
+// Writes and syncs a temporary file.
 absl::StatusOr<std::shared_ptr<Blob>> WriteImage(const ByteSource& image,
-                                                 const std::string& directory,
-                                                 const std::atomic<bool>& is_cancelled) {
+                                                 const std::string& directory) {
   ASSIGN_OR_RETURN(std::shared_ptr<Blob> file, Blob::Temporary(directory));
-  RETURN_IF_ERROR(image([&](std::string_view piece) {
-    return is_cancelled ? absl::CancelledError("the server is stopping") : file->Append(piece);
-  }));
+  RETURN_IF_ERROR(image(file->sink()));
   RETURN_IF_ERROR(file->Sync());
   return file;
 }
@@ -32,7 +30,7 @@ std::shared_ptr<Blob> CopyImage(const Blob& image, const std::string& directory,
   if (FreeDiskBytes(directory).value_or(UINT64_MAX) <
       3 * image.size() + uint64_t{kFreeKilobytesMin} * 3 * 1024)
     return nullptr;
-  return WriteImage(image.source(), directory, is_cancelled).value_or(nullptr);
+  return WriteImage(Cancellable(image.source(), is_cancelled), directory).value_or(nullptr);
 }
 
 }  // namespace
@@ -90,14 +88,14 @@ void RaftEngine::MaybeTakeSnapshot() {
   const bool copies = is_only_voter() && !disk_.directory().empty();
   const auto write = [this, snapshot, copies,
                       directory = disk_.directory()](const ByteSource& source) {
-    ASSIGN_OR_RETURN(snapshot->image, WriteImage(source, directory, is_closing_));
+    ASSIGN_OR_RETURN(snapshot->image, WriteImage(source, directory));
     if (copies) snapshot->copy = CopyImage(*snapshot->image, directory, is_closing_);
     return absl::OkStatus();
   };
   is_taking_snapshot_ = true;
   host_.RunElsewhere(
       // The source pins the state, so it is destroyed as soon as it has run.
-      [status, write, source = std::move(image)]() mutable {
+      [status, write, source = Cancellable(std::move(image), is_closing_)]() mutable {
         *status = write(std::exchange(source, nullptr));
       },
       [this, snapshot, status] { OnSnapshotTaken(snapshot, *status); });

@@ -400,22 +400,20 @@ absl::Status RaftNode::Apply(uint64_t index, Octets octets) {
   return absl::OkStatus();
 }
 
-ImageMaker RaftNode::StreamImage(int64_t time_unix_ms, registry::Secrets secrets) {
+ByteSource RaftNode::TakeImage(int64_t time_unix_ms, registry::Secrets secrets) {
   PublishApplied();  // The image is of what is published.
-  return state_machine_.StreamImage(engine_.term(), time_unix_ms, secrets);
+  return state_machine_.TakeImage(engine_.term(), time_unix_ms, secrets);
 }
 
 ByteSource RaftNode::TakeImage() {
   if (!options_.makes_images && engine_.configuration().size() == 1) return SourceOf("");
-  if (state_machine_.is_restoring()) return nullptr;
-  PublishApplied();  // The image is of what is published.
-  return state_machine_.TakeImage(engine_.term(), 0);
+  return state_machine_.is_restoring() ? nullptr : TakeImage(0, registry::Secrets::kPlain);
 }
 
 void RaftNode::Clear() {
   StateMachine empty(options_.self.datacenter());
   Blob image;
-  CHECK(empty.StreamImage(0, 0)(image).ok() && Restore(image).ok());
+  CHECK(empty.TakeImage(0, 0)(image.sink()).ok() && Restore(image).ok());
 }
 
 absl::Status RaftNode::Restore(const Blob& image) {

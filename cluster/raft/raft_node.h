@@ -84,8 +84,8 @@ class RaftNode : private RaftEngineHost {
 
   void RequestSnapshot() { engine_.RequestSnapshot(); }
   void ReplaceSnapshot() { engine_.ReplaceSnapshot(); }
-  // The work of making an image of all that was applied, for another thread.
-  ImageMaker StreamImage(int64_t time_unix_ms, registry::Secrets secrets);
+  // An image of all that was applied. It is read once, on any thread.
+  ByteSource TakeImage(int64_t time_unix_ms, registry::Secrets secrets);
 
   const peer::v1::Server& self() const { return options_.self; }
   const RaftEngine& engine() const { return engine_; }

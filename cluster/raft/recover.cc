@@ -28,7 +28,7 @@ absl::StatusOr<LogState> RecoverLog(const LogState& stored, const peer::v1::Serv
 
   const uint64_t term = stored.vote.term + 1, index = stored.last_index + 1;
   ASSIGN_OR_RETURN(std::shared_ptr<Blob> image, Blob::Temporary(directory));
-  RETURN_IF_ERROR(state.StreamImage(term, 0)(*image));
+  RETURN_IF_ERROR(state.TakeImage(term, 0)(image->sink()));
   const std::string configuration =
       EncodeConfiguration({{self.raft_id(), EncodeServerAddress(self), RaftRole::kVoter}});
   // Without trailing entries: a server that joins must not replay those with the former ID.

@@ -337,12 +337,6 @@ ByteSource StateMachine::TakeImage(uint64_t term, int64_t time_unix_ms, registry
   };
 }
 
-ImageMaker StateMachine::StreamImage(uint64_t term, int64_t time_unix_ms,
-                                     registry::Secrets secrets) {
-  return
-      [image = TakeImage(term, time_unix_ms, secrets)](Blob& blob) { return image(blob.sink()); };
-}
-
 absl::StatusOr<StateMachine::ReadImage> StateMachine::Read(const ByteSource& image,
                                                            const registry::Snapshot& former,
                                                            uint64_t index_max,

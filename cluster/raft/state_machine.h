@@ -131,12 +131,10 @@ class StateMachine {
 
   // The committed catalog, all of which must be published, as an image (cluster/raft/image_file.h):
   // a function that may run on another thread, and once. Keys go only with plain secrets.
+  // A Raft snapshot, whose time is 0, includes the parts of an unfinished restore. That takes
+  // memory, and fails beyond 256 MiB.
   ByteSource TakeImage(uint64_t term, int64_t time_unix_ms,
                        registry::Secrets secrets = registry::Secrets::kPlain);
-  // The same, appended to a blob as it is made. A Raft snapshot, whose time is 0, includes the
-  // parts of an unfinished restore. That takes memory, and fails beyond 256 MiB.
-  ImageMaker StreamImage(uint64_t term, int64_t time_unix_ms,
-                         registry::Secrets secrets = registry::Secrets::kPlain);
   // Where the parts of a backup that is being restored are kept; empty: in memory.
   void SetTemporaryDirectory(std::string directory) { temporary_directory_ = std::move(directory); }
   const std::string& temporary_directory() const { return temporary_directory_; }

@@ -38,9 +38,10 @@ void Save(Api& api, const Shared& exchange) {
                                  directory = api.context().spool_directory](
                                     const absl::StatusOr<cluster::ServerAdmin::Backup>& backup) {
       const std::shared_ptr<Blob> file = Blob::Spool(directory);
-      const absl::Status packed =
-          backup.ok() ? PackSnapshot(InfoOf(status, backup->index), *backup->bytes, file->sink())
-                      : backup.status();
+      const ByteSource archive = catalog.admin()->CancelOnStop([&](const ByteSink& sink) {
+        return PackSnapshot(InfoOf(status, backup->index), *backup->bytes, sink);
+      });
+      const absl::Status packed = backup.ok() ? archive(file->sink()) : backup.status();
       Response response = packed.ok() ? Response() : ErrorResponse(packed);
       if (packed.ok()) {
         response.status = 200;
