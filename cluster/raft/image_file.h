@@ -25,8 +25,8 @@ inline constexpr std::string_view kKeysBlock("\0kv", 3);
 // A longer block is none of ours.
 inline constexpr uint32_t kImageBlockOctetsMax = uint32_t{256} << 20;
 
-// The same image, but it fails with Cancelled once `is_stopping` is set: a large image takes longer
-// to process than a server may take to stop. Borrows the flag.
+// Returns a source that reads `image` and fails with Cancelled once `is_stopping` is set. A large
+// image takes longer to process than a server may take to stop. Borrows the flag.
 ByteSource Cancellable(ByteSource image, const std::atomic<bool>& is_stopping);
 
 // Passes each block on as it is added.

@@ -180,7 +180,7 @@ class EngineHost : public RaftEngineHost {
   std::map<uint64_t, std::string> applied;
   std::string restored;
   absl::Status image_error;
-  absl::Status image_write;  // The outcome of the last one.
+  absl::Status image_write;  // The outcome of the last write of an image.
   std::deque<std::pair<std::function<void()>, std::function<void()>>> elsewhere;
 
  private:
