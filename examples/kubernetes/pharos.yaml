@@ -348,7 +348,7 @@ spec:
           valueFrom:
             fieldRef:
               fieldPath: status.podIP
-        image: pharos:0.7.0
+        image: pharos:0.8.0
         lifecycle:
           preStop:
             sleep:
@@ -480,7 +480,7 @@ spec:
           valueFrom:
             fieldRef:
               fieldPath: status.podIP
-        image: pharos:0.7.0
+        image: pharos:0.8.0
         lifecycle:
           preStop:
             exec:
@@ -618,7 +618,7 @@ spec:
           "read" }
         - -rules=dns=node_prefix "" { policy = "read" } service_prefix "" { policy = "read"
           } query_prefix "" { policy = "read" }
-        image: pharos:0.7.0
+        image: pharos:0.8.0
         name: setup
         resources:
           limits:
@@ -766,7 +766,7 @@ spec:
           "read" }
         - -rules=dns=node_prefix "" { policy = "read" } service_prefix "" { policy = "read"
           } query_prefix "" { policy = "read" }
-        image: pharos:0.7.0
+        image: pharos:0.8.0
         name: setup
         resources:
           limits:

@@ -1,5 +1,5 @@
 # Path of the package on the control node.
-pharos_package: "{{ playbook_dir }}/files/pharos_0.7.0_{{ pharos_architecture }}.deb"
+pharos_package: "{{ playbook_dir }}/files/pharos_0.8.0_{{ pharos_architecture }}.deb"
 pharos_architecture: "{{ {'x86_64': 'amd64', 'aarch64': 'arm64'}[ansible_facts['architecture']] }}"
 # Directory in which `pharos tls create` and `pharos keygen >gossip.key` were run.
 pharos_secrets: "{{ playbook_dir }}/files"
