@@ -165,11 +165,10 @@ class ChunkWriter {
  public:
   explicit ChunkWriter(const std::function<void(std::string)>& take) : take_(take) {}
 
-  ImageRecord& Add() { return *Chunk().add_records(); }
-  void AddSkippable(const ImageRecord& record) {
-    ImageChunk::GetReflection()->MutableUnknownFields(&Chunk())->AddLengthDelimited(
-        kSkippableRecordsField, record.SerializeAsString());
-    octets_ += record.ByteSizeLong();
+  ImageRecord& Add() {
+    if (octets_ >= kImageChunkOctets) Flush();
+    if (chunk_ == nullptr) chunk_ = google::protobuf::Arena::CreateMessage<ImageChunk>(&arena_);
+    return *chunk_->add_records();
   }
   // After the record that was added last has been filled in.
   void Added() { octets_ += chunk_->records(chunk_->records_size() - 1).ByteSizeLong(); }
@@ -181,12 +180,6 @@ class ChunkWriter {
   }
 
  private:
-  ImageChunk& Chunk() {
-    if (octets_ >= kImageChunkOctets) Flush();
-    if (chunk_ == nullptr) chunk_ = google::protobuf::Arena::CreateMessage<ImageChunk>(&arena_);
-    return *chunk_;
-  }
-
   const std::function<void(std::string)>& take_;
   google::protobuf::Arena arena_{ChunkArena()};
   ImageChunk* chunk_ = nullptr;
@@ -323,11 +316,7 @@ void WriteImage(const Snapshot& snapshot, const std::function<void(std::string)>
   });
   for (const EntryKind kind : kEntryKinds) {
     snapshot.entries().ForEach(kind, [&](const std::string&, const ConfigEntry& entry) {
-      ImageRecord record;
-      CopyConfigEntry(entry, record);
-      if (secrets != Secrets::kPlain && kind != EntryKind::kGateway)
-        return writer.AddSkippable(record);
-      writer.Add() = std::move(record);
+      CopyConfigEntry(entry, writer.Add());
       writer.Added();
     });
   }

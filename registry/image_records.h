@@ -16,8 +16,8 @@ namespace pharos::registry {
 // A large node comes in pieces of about this size.
 inline constexpr size_t kImagePieceBytes = size_t{64} << 10;
 
-// An image for client agents has its resolvers and splitters in this field of ImageChunk, in place
-// of `records`. 0.6.0 skips the field, but refuses an image with a record that it does not know.
+// An image that 0.7.0 has written for client agents has its resolvers and splitters in this field
+// of ImageChunk, in place of `records`.
 inline constexpr int kSkippableRecordsField = 2046;
 
 // Each piece has the node itself, and some of its services and checks. `is_last` is false if

@@ -13,6 +13,7 @@
 #include "registry/catalog.h"
 #include "registry/filtered_catalog.h"
 #include "registry/image.h"
+#include "registry/image_records.h"
 #include "registry/partial_catalog.h"
 #include "registry/steered_instances.h"
 
@@ -338,6 +339,31 @@ TEST_F(SteeringTest, AnImageReplacesTheEntries) {
   EXPECT_EQ(read->FindSlot("old"), nullptr);
   EXPECT_TRUE(read->FindSlot("web")->is_steered);
   EXPECT_EQ(read->entries().Find(EntryKind::kSplitter, "web")->modify_index, here_.index());
+  EXPECT_THAT(SharesOf(ListSteered({"dc1", "web"}, {*read}).steering),
+              ElementsAre("90% web, subset v1", "10% web, subset v2"));
+}
+
+TEST_F(SteeringTest, AStoredImageWithItsEntriesInTheSkippableFieldOpensWhole) {
+  here_.Resolver("web", kVersions);
+  SplitCanary(1000);
+  ImageReader reader(UINT64_MAX, Snapshot());
+  int skippable = 0;
+  WriteImage(*here_.snapshot, [&](const std::string& bytes) {
+    catalog::v1::ImageChunk written, stored;
+    ASSERT_TRUE(written.ParseFromString(bytes));
+    auto* const unknown = catalog::v1::ImageChunk::GetReflection()->MutableUnknownFields(&stored);
+    for (const catalog::v1::ImageRecord& record : written.records()) {
+      if (record.has_entry()) {
+        unknown->AddLengthDelimited(kSkippableRecordsField, record.SerializeAsString());
+      } else {
+        *stored.add_records() = record;
+      }
+    }
+    skippable += unknown->field_count();
+    ASSERT_TRUE(reader.Add(stored.SerializeAsString()).ok());
+  });
+  EXPECT_EQ(skippable, 2);
+  const std::unique_ptr<const Snapshot> read = reader.Finish().value()->MakeSnapshot();
   EXPECT_THAT(SharesOf(ListSteered({"dc1", "web"}, {*read}).steering),
               ElementsAre("90% web, subset v1", "10% web, subset v2"));
 }

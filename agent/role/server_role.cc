@@ -28,7 +28,7 @@ bool LetsInByAddress(const Config& config, const acl::AccessControl& access) {
   return may_deny && config.ports.serf_lan > 0 && !shows_certificates;
 }
 
-// As WatchRequest.viewer. Agents that deny by default filter other datacenters' names themselves.
+// As PartsRequest.viewer. Agents that deny by default filter other datacenters' names themselves.
 std::string ViewerElsewhere(const acl::AccessControl& access) {
   if (access.policy() == acl::Policy::kDeny) return "";
   const std::string secret = access.own_token(acl::OwnToken::kDns);

@@ -48,7 +48,6 @@
 #include "cli/client/api_command.h"
 #include "cli/client/local_api.h"
 #include "cli/client/moved_node.h"
-#include "cli/client/steered_names.h"
 #include "cli/client/systemd.h"
 #include "cli/doctor/diagnosis.h"
 #include "cli/doctor/import_findings.h"
@@ -60,7 +59,6 @@
 #include "cli/setup/resolver_setup.h"
 #include "cli/setup/secure_steps.h"
 #include "cli/takeover/boot_findings.h"
-#include "cluster/compat/old_agents.h"
 #include "dns/forward/resolv_conf.h"
 
 namespace pharos::agent {
@@ -377,10 +375,6 @@ void LookAtMembers(const ApiClient& client, Evidence& seen) {
       }
     }
     seen.members.push_back(std::move(member));
-  }
-  if (std::ranges::any_of(seen.members, cluster::IgnoresSteering, &Evidence::Member::version)) {
-    const SteeredNames steered = ReadSteeredNames(client).value_or(SteeredNames());
-    seen.steers_names = !steered.names.empty() || !steered.is_complete;
   }
 }
 

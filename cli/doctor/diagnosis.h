@@ -92,9 +92,7 @@ struct Evidence {
     std::string unreachable;  // Why its port for agents cannot be connected to; empty: it can.
   };
   std::vector<Member> members;  // Without those that left.
-  // Whether any name is steered, or is hidden from the token. Only asked if there are older agents.
-  bool steers_names = false;
-  std::string other_clusters;  // Names the servers in the pool that have another catalog.
+  std::string other_clusters;   // Names the servers in the pool that have another catalog.
   struct Voter {
     enum class State {
       kUp,       // It is alive in the gossip pool, or a process serves its server port.

@@ -150,13 +150,7 @@ TEST(Diagnose, NamesEachFaultAndWhatMendsIt) {
        "nft insert rule"},
       {"old-agents", false,
        [](Evidence& seen) {
-         for (Evidence::Member& member : seen.members) member.version = "0.5.0";
-       },
-       "pharos members"},
-      {"entries-ignored", false,
-       [](Evidence& seen) {
          for (Evidence::Member& member : seen.members) member.version = "0.6.0";
-         seen.steers_names = true;
        },
        "pharos members"},
       {"versions", false, [](Evidence& seen) { seen.members[2].version = "0.9.0"; },

@@ -60,12 +60,12 @@ bool IsMissed(const Evidence& seen, const Evidence::Member& server, int expected
   return seen.voters.size() % 2 == 0 || std::cmp_less(seen.voters.size(), expected);
 }
 
-// The living members whose version `is_old`; empty if there are none.
-std::string NameOldAgents(const Evidence& seen, bool (*is_old)(std::string_view)) {
+// The living members that are too old; empty if there are none.
+std::string NameOldAgents(const Evidence& seen) {
   constexpr size_t kNamedMax = 16;
   std::vector<std::string> old;
   for (const Evidence::Member& member : seen.members) {
-    if (member.alive && is_old(member.version))
+    if (member.alive && cluster::IsBeforeOldestRelease(member.version))
       old.push_back(absl::StrFormat("%s (%s)", member.name, member.version));
   }
   if (const size_t count = old.size(); count > kNamedMax) {
@@ -76,21 +76,12 @@ std::string NameOldAgents(const Evidence& seen, bool (*is_old)(std::string_view)
 }
 
 void JudgeOldAgents(const Evidence& seen, std::vector<Finding>& findings) {
-  if (const std::string old = NameOldAgents(seen, cluster::IsBeforeOldestRelease); !old.empty()) {
+  if (const std::string old = NameOldAgents(seen); !old.empty()) {
     findings.push_back(
         {false, "old-agents",
          absl::StrFormat("Agents run a release before %s: %s", cluster::kOldestRelease, old),
-         "This release is not tested with them.", "pharos members  # then upgrade those agents"});
-  }
-  if (const std::string old = NameOldAgents(seen, cluster::IgnoresSteering);
-      !old.empty() && seen.steers_names) {
-    findings.push_back(
-        {false, "entries-ignored",
-         "Agents ignore service-resolver and service-splitter entries: " + old,
-         "They answer a steered name with all its own healthy instances, and no new entry is "
-         "accepted.",
-         absl::StrFormat("pharos members  # then upgrade those agents to %s or later",
-                         cluster::kSteeringRelease)});
+         "Servers of this release send them no changes, and add no such server.",
+         "pharos members  # then upgrade those agents"});
   }
 }
 

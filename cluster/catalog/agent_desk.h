@@ -90,7 +90,6 @@ class AgentDesk : private CatalogEvents {
   void OnApplied(uint64_t index, Octets entry, uint64_t previous_fingerprint) {
     stream_.OnApplied(index, entry, previous_fingerprint);
   }
-  void OnNewerEntry(uint64_t index) { stream_.OnNewerEntry(index); }
   std::vector<uint64_t> Contacts() const { return stream_.Contacts(); }
   void OnRestored(uint64_t index) { stream_.OnRestored(index); }
   void OnEarlierEntries(const EarlierEntries& earlier) { stream_.OnEarlierEntries(earlier); }

@@ -510,10 +510,6 @@ kv::Records::Sees ServerCatalog::VisibilityOf(const acl::v1::Author& author) {
   };
 }
 
-void ServerCatalog::OnNewerEntry(uint64_t index) {
-  if (desk_ != nullptr) desk_->OnNewerEntry(index);
-}
-
 void ServerCatalog::OnApplied(uint64_t index, Octets entry) {
   if (desk_ == nullptr) return;
   desk_->OnApplied(index, entry, node_->state_machine().previous_fingerprint());

@@ -28,7 +28,6 @@
 #include "cluster/members/membership.h"
 #include "cluster/members/node_claims.h"
 #include "cluster/members/node_contacts.h"
-#include "cluster/members/unsteered_agents.h"
 #include "cluster/raft/cluster_id.h"
 #include "cluster/raft/raft_node.h"
 #include "proto/catalog.pb.h"
@@ -98,10 +97,7 @@ class ServerCatalog : public CatalogAccess, private RaftNodeHost {
   std::shared_ptr<const Contacts> contacts() const { return contacts_.contacts(); }
   Membership& membership() { return *membership_; }
   // Tells what becomes of a member of the datacenter's pool. From any thread.
-  void OnMember(const gossip::MemberEvent& event) {
-    claims_.OnMember(event, clock_.Monotonic());
-    unsteered_.OnMember(event);
-  }
+  void OnMember(const gossip::MemberEvent& event) { claims_.OnMember(event, clock_.Monotonic()); }
   void ExpectPool() { claims_.ExpectPool(); }
   // While it leads: whether it is in the pool that the other servers are in, and so can tell who is
   // alive. From any thread.
@@ -129,8 +125,6 @@ class ServerCatalog : public CatalogAccess, private RaftNodeHost {
   void OnClusterId(const std::string& cluster_id) override;
   absl::Status CheckIsKept(const catalog::v1::Command& command) override;
   kv::Records::Sees VisibilityOf(const acl::v1::Author& author) override;
-  absl::Status CheckAgentsSteer() override { return unsteered_.CheckNone(); }
-  void OnNewerEntry(uint64_t index) override;
   void OnApplied(uint64_t index, Octets entry) override;
   void OnRestored(uint64_t index) override;
   void OnEarlierEntries(const EarlierEntries& earlier) override;
@@ -193,7 +187,6 @@ class ServerCatalog : public CatalogAccess, private RaftNodeHost {
   OwnChanges own_changes_{options_.node_id};
   Signal<> on_caught_up_;
   NodeClaims claims_;
-  UnsteeredAgents unsteered_;
   NodeContacts contacts_;
   bool is_joining_ = false;  // It has had no Raft configuration, and is no member yet.
   bool learns_acls_ = !options_.has_stored_acls;  // Until it has a leader.

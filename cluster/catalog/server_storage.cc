@@ -56,7 +56,6 @@ peer::v1::Server ServerStorage::MakeSelf(uint64_t raft_id) const {
   peer::v1::Server self;
   self.set_raft_id(raft_id != 0 ? raft_id : NewRaftId());
   self.set_is_observer(raft_id == 0);
-  self.set_has_feed(true);
   self.set_storage(options_.data_dir.empty() ? peer::v1::Server::STORAGE_MEMORY
                                              : peer::v1::Server::STORAGE_DISK);
   if (options_.access != nullptr) {

@@ -10,7 +10,7 @@
 
 namespace pharos::cluster {
 
-// Every agent that is served reads this version.
+// A change of this version needs no check: every server that can be a member reads it.
 inline constexpr uint32_t kLogVersionMin = 7;
 // Resolvers, splitters, and check-and-set for any configuration entry.
 inline constexpr uint32_t kSteeringLogVersion = 8;

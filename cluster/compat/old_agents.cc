@@ -7,7 +7,6 @@
 #include "absl/strings/str_format.h"
 #include "base/fault.h"
 #include "base/version.h"
-#include "cluster/compat/log_version.h"
 
 namespace pharos::cluster {
 namespace {
@@ -16,8 +15,8 @@ namespace {
 constexpr absl::Duration kOldAgentReportedFor = absl::Minutes(1);
 constexpr int kOldAgentsNamedMax = 16;
 constexpr size_t kPeerTextBytesMax = 128;
-// The callers that send no version and cannot read kLogVersionMin.
-constexpr char kUnstatedVersion[] = "0.2.0 or earlier";
+// The callers that send no version and cannot read kOldestReaderLogVersion.
+constexpr char kUnstatedVersion[] = "0.6.0 or earlier";
 
 std::string ReleaseOf(std::string_view version) {
   constexpr std::string_view kMark = "+pharos.";
@@ -41,19 +40,8 @@ std::string DescribeOldServer(std::string_view name, std::string_view version) {
       PrintablePeerText(name), PrintablePeerText(ReleaseOf(version)), kVersion, kOldestRelease);
 }
 
-bool IgnoresSteering(std::string_view version) {
-  return !version.empty() && strverscmp(ReleaseOf(version).c_str(), kSteeringRelease) < 0;
-}
-
-std::string DescribeServerWithoutSteering(std::string_view name, std::string_view version) {
-  return absl::StrFormat(
-      "server %s runs Pharos %s, and is not added, because it cannot read the cluster's "
-      "service-resolver and service-splitter entries; upgrade it to %s or later",
-      PrintablePeerText(name), PrintablePeerText(ReleaseOf(version)), kSteeringRelease);
-}
-
 absl::Status AdmitReader(std::string_view caller, uint32_t log_version, std::string_view version) {
-  if (log_version >= kLogVersionMin) return absl::OkStatus();
+  if (log_version >= kOldestReaderLogVersion) return absl::OkStatus();
   absl::Status refusal = absl::FailedPreconditionError(absl::StrFormat(
       "the agent runs Pharos %s, and cannot read the data of this server, which runs %s; upgrade "
       "the agent to %s or later",

@@ -10,21 +10,16 @@
 namespace pharos::cluster {
 
 // The oldest release that may share a cluster with this one.
-inline constexpr char kOldestRelease[] = "0.6.0";
+inline constexpr char kOldestRelease[] = "0.7.0";
+// The kLogVersion of that release. A caller with a lower one gets neither the catalog nor the ACLs.
+inline constexpr uint32_t kOldestReaderLogVersion = 8;
 
 // Whether `version`, in the form of kVersion or kApiVersion, is before kOldestRelease. False if it
 // is empty.
 bool IsBeforeOldestRelease(std::string_view version);
 
-// The first release that steers names.
-inline constexpr char kSteeringRelease[] = "0.7.0";
-// As IsBeforeOldestRelease, for kSteeringRelease.
-bool IgnoresSteering(std::string_view version);
-
 // Why a server of that version is not added to the cluster.
 std::string DescribeOldServer(std::string_view name, std::string_view version);
-// The same for one that cannot read the cluster's resolvers and splitters.
-std::string DescribeServerWithoutSteering(std::string_view name, std::string_view version);
 
 // Checks a caller that asks for the catalog or the ACLs. If it cannot read them, returns a
 // FailedPrecondition that names both versions, and reports FaultKind::kAgentTooOld for `caller`.

@@ -9,7 +9,6 @@
 #include "absl/strings/str_cat.h"
 #include "base/fault.h"
 #include "base/version.h"
-#include "cluster/compat/log_version.h"
 
 namespace pharos::cluster {
 namespace {
@@ -26,19 +25,19 @@ std::vector<std::string> TakeOldAgents() {
 }
 
 TEST(OldAgents, ReleasesAreComparedByNumber) {
-  for (const char* old : {"0.1.0", "0.5.0", "0.5.12", "1.8.7+pharos.0.5.0"})
+  for (const char* old : {"0.1.0", "0.6.0", "0.6.12", "1.8.7+pharos.0.6.0"})
     EXPECT_TRUE(IsBeforeOldestRelease(old)) << old;
-  for (const char* served : {"", "0.6.0", "0.6.1", "0.10.0", "1.0.0", "1.8.7+pharos.0.6.0"})
+  for (const char* served : {"", "0.7.0", "0.7.1", "0.10.0", "1.0.0", "1.8.7+pharos.0.7.0"})
     EXPECT_FALSE(IsBeforeOldestRelease(served)) << served;
   EXPECT_FALSE(IsBeforeOldestRelease(kApiVersion));
 }
 
 TEST(OldAgents, ARefusalNamesBothVersionsAndTheFaultNamesTheAgent) {
-  EXPECT_TRUE(AdmitReader("current", kLogVersionMin).ok());
-  const absl::Status refusal = AdmitReader("old\x1b[2J", kLogVersionMin - 1);
+  EXPECT_TRUE(AdmitReader("current", kOldestReaderLogVersion).ok());
+  const absl::Status refusal = AdmitReader("old\x1b[2J", kOldestReaderLogVersion - 1);
   EXPECT_TRUE(absl::IsFailedPrecondition(refusal));
   EXPECT_THAT(std::string(refusal.message()),
-              testing::AllOf(testing::HasSubstr("0.2.0 or earlier"),
+              testing::AllOf(testing::HasSubstr("0.6.0 or earlier"),
                              testing::HasSubstr(std::string(kVersion))));
   EXPECT_THAT(std::string(AdmitReader("other", 1, "0.0.9").message()), testing::HasSubstr("0.0.9"));
   EXPECT_THAT(TakeOldAgents(), testing::ElementsAre("old\\x1b[2J", "other"));

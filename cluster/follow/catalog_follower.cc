@@ -40,7 +40,6 @@ peer::v1::FollowRequest CatalogFollower::Begin() {
   request.set_node(node_);
   request.set_version(std::string(kVersion));
   request.set_is_ahead(is_ahead_);
-  request.set_chooses_cluster(true);
   begun_at_ = diverged_ ? 0 : index();
   request.set_cluster_id(state_.cluster_id());
   if (begun_at_ == 0) return request;
@@ -131,7 +130,7 @@ absl::Status CatalogFollower::TakeChange(const peer::v1::Change& change) {
 
 absl::Status CatalogFollower::Apply(const peer::v1::Change& change) {
   ASSIGN_OR_RETURN(const log::v1::Entry entry, DecodeEntry(AsOctets(change.entry())));
-  // An image is stored instead: a token must not reach the disk, and 0.6.0 would drop a digest.
+  // An image is stored instead: a token must not reach the disk.
   if (HasQueryToken(entry)) unsaved_.reset();
   // What a command comes to is who proposed it told, and nothing to us.
   return state_.Apply(change.index(), entry).status();

@@ -4,7 +4,6 @@
 #include <grpcpp/grpcpp.h>
 
 #include <algorithm>
-#include <type_traits>
 #include <utility>
 
 #include "absl/strings/numbers.h"
@@ -13,7 +12,6 @@
 #include "cluster/compat/log_version.h"
 #include "cluster/compat/old_agents.h"
 #include "cluster/follow/http_relay.h"
-#include "cluster/follow/old_part_server.h"
 #include "cluster/follow/part_session.h"
 #include "cluster/follow/refusal.h"
 #include "cluster/peer/peer_grpc.h"
@@ -48,15 +46,6 @@ grpc::ByteBuffer Join(const std::vector<SharedOctets>& messages, bool may_copy) 
         [](void* held_by) { delete static_cast<SharedOctets*>(held_by); }, held);
   }
   return grpc::ByteBuffer(slices.data(), slices.size());
-}
-
-// What a call writes. Empty: nothing now.
-absl::StatusOr<std::vector<SharedOctets>> NextOf(CatalogStream::Follower& follower) {
-  return follower.Next();
-}
-absl::StatusOr<std::vector<SharedOctets>> NextOf(OldWatch& watch) {
-  ASSIGN_OR_RETURN(const SharedOctets next, watch.Next());
-  return std::vector<SharedOctets>(next == nullptr ? 0 : 1, next);
 }
 
 uint32_t LogVersionOfCaller(const grpc::CallbackServerContext& context) {
@@ -98,12 +87,13 @@ struct Admission {
   const grpc::Status& refusal;
 };
 
-// A call that is written to for as long as it lasts: by a follower of the catalog, or who watches a
-// part. It is written to from gRPC's threads and from those that wake it; it owns
-// itself until it is done, and those who may wake it hold it weakly.
-template <typename Request, typename Source>
+// A Follow call. It is written to from gRPC's threads and from those that wake it; it owns itself
+// until it is done, and those who may wake it hold it weakly.
 class StreamCall : public grpc::ServerWriteReactor<grpc::ByteBuffer> {
  public:
+  using Request = peer::v1::FollowRequest;
+  using Source = CatalogStream::Follower;
+
   // `begin` makes the source of a request, given what it is to call once there is something.
   template <typename Begin>
   static StreamCall* Make(const Admission& admission, grpc::ByteBuffer given, Begin begin) {
@@ -166,17 +156,12 @@ class StreamCall : public grpc::ServerWriteReactor<grpc::ByteBuffer> {
 
   // Writes what is next unless something is being written, whose end then does.
   void Send() {
-    MutexLock lock(mutex_);
+    const MutexLock lock(mutex_);
     if (ended_ || writing_ || source_ == nullptr) return;
     buffer_.Clear();
-    const absl::StatusOr<std::vector<SharedOctets>> next = NextOf(*source_);
-    if (!next.ok()) {
-      lock.Unlock();
-      return End(net::ToGrpc(next.status()));
-    }
-    if (next->empty()) return;
-    // The budget counts the response of many watches once.
-    buffer_ = Join(*next, !std::is_same_v<Source, OldWatch>);
+    const std::vector<SharedOctets> next = source_->Next();
+    if (next.empty()) return;
+    buffer_ = Join(next, true);
     writing_ = true;
     // Under the lock, so that no end comes in between.
     StartWrite(&buffer_);
@@ -254,10 +239,8 @@ class PartsCall : public grpc::ServerBidiReactor<grpc::ByteBuffer, grpc::ByteBuf
         if (const auto alive = weak.lock()) alive->Continue();
       };
       session_.emplace(open_part_,
-                       PartAudience::Options{.viewer = request.viewer(),
-                                             .reads_query_digests = request.reads_query_digests(),
-                                             .only_direct = only_direct_,
-                                             .wake = wake},
+                       PartAudience::Options{
+                           .viewer = request.viewer(), .only_direct = only_direct_, .wake = wake},
                        client_);
     }
     RETURN_IF_ERROR(session_->Take(request));
@@ -378,7 +361,7 @@ Request TakeRequest(const Request* request) {
 using Rpc = peer::v1::CatalogServer;
 using Methods = Rpc::WithRawCallbackMethod_Follow<
     Rpc::WithCallbackMethod_Write<Rpc::WithCallbackMethod_ReadIndex<
-        Rpc::WithRawCallbackMethod_Watch<Rpc::WithCallbackMethod_Http<Rpc::Service>>>>>;
+        Rpc::WithCallbackMethod_Watch<Rpc::WithCallbackMethod_Http<Rpc::Service>>>>>;
 
 class CatalogService : public Rpc::WithRawCallbackMethod_WatchParts<Methods> {
  public:
@@ -395,7 +378,7 @@ class CatalogService : public Rpc::WithRawCallbackMethod_WatchParts<Methods> {
     const ServersAcls acls = acls_();
     context->AddInitialMetadata(kAclPolicyKey, std::string(acl::PolicyWord(acls.policy)));
     context->AddInitialMetadata(kPrimaryDatacenterKey, acls.primary_datacenter);
-    return StreamCall<peer::v1::FollowRequest, CatalogStream::Follower>::Make(
+    return StreamCall::Make(
         streams_, *request,
         [&](const peer::v1::FollowRequest& asked, std::function<void()> ready)
             -> absl::StatusOr<std::unique_ptr<CatalogStream::Follower>> {
@@ -407,16 +390,11 @@ class CatalogService : public Rpc::WithRawCallbackMethod_WatchParts<Methods> {
       grpc::CallbackServerContext* context) override {
     return PartsCall::Make(watches_, open_part_, *context);
   }
-  grpc::ServerWriteReactor<grpc::ByteBuffer>* Watch(grpc::CallbackServerContext* context,
-                                                    const grpc::ByteBuffer* request) override {
-    return StreamCall<peer::v1::WatchRequest, OldWatch>::Make(
-        watches_, *request,
-        [&](const peer::v1::WatchRequest& asked,
-            std::function<void()> ready) -> absl::StatusOr<std::unique_ptr<OldWatch>> {
-          RETURN_IF_ERROR(AdmitReader(HostOfCaller(*context), asked.log_version()));
-          return old_watches_.Watch(asked, WantsOnlyDirect(*context), HostOfCaller(*context),
-                                    std::move(ready));
-        });
+  grpc::ServerUnaryReactor* Watch(grpc::CallbackServerContext* context, const peer::v1::PipeEnd*,
+                                  peer::v1::PipeEnd*) override {
+    grpc::ServerUnaryReactor* const call = context->DefaultReactor();
+    call->Finish(net::ToGrpc(AdmitReader(HostOfCaller(*context), 0)));
+    return call;
   }
   // Only agents of 0.6.0 need this method; others open a RelayLink.
   grpc::ServerUnaryReactor* Http(grpc::CallbackServerContext* context,
@@ -504,7 +482,6 @@ class CatalogService : public Rpc::WithRawCallbackMethod_WatchParts<Methods> {
   const Admission requests_{calls_, OpenCalls::Kind::kRequest, refusal_};
   const std::function<ServersAcls()> acls_;
   const OpenPart open_part_ = std::bind_front(&CatalogEvents::OnWatch, &events_);
-  OldPartServer old_watches_{open_part_};
 };
 
 }  // namespace

@@ -78,15 +78,9 @@ void CatalogStream::OnApplied(uint64_t index, Octets entry, uint64_t previous_fi
   counters_.ring_changes = ring_.size();
 }
 
-void CatalogStream::OnNewerEntry(uint64_t index) {
-  const MutexLock lock(mutex_);
-  newer_entry_index_ = index;
-}
-
 void CatalogStream::OnRestored(uint64_t index) {
   const MutexLock lock(mutex_);
   ring_.Reset(index);
-  newer_entry_index_ = 0;
 }
 
 void CatalogStream::OnEarlierEntries(const EarlierEntries& earlier) {
@@ -119,26 +113,19 @@ absl::StatusOr<std::unique_ptr<CatalogStream::Follower>> CatalogStream::Follow(
         absl::StrFormat("this server is in datacenter \"%s\", but the caller is in \"%s\"",
                         datacenter_, request.datacenter()));
   }
-  // Agents of 0.6.0 send their keys only here. They make no other call until they follow a server,
-  // except for a certificate.
-  std::vector<uint64_t> keys(request.key_fingerprints().begin(), request.key_fingerprints().end());
-  keys.resize(std::min(keys.size(), GossipKeys::kSentMax));
-  if (absl::Status admitted = keys_->Admit(keys); !admitted.ok()) {
-    ++counters_.refused;
-    return admitted;
-  }
   std::unique_ptr<Follower> follower(new Follower);
   follower->stream_ = this;
   follower->ready_ = std::move(ready);
   follower->cluster_id_ = request.cluster_id();
   follower->at_least_ = std::max(request.at_least(), request.index());
   follower->resume_at_ = request.index();
-  follower->reads_newer_entries_ = !request.version().empty();
   follower->connection_ = std::move(connection);
   follower->node_key_ = request.node_key();
   follower->pool_cluster_id_ = request.pool_cluster_id();
   follower->is_unreachable_ = request.is_unreachable();
-  follower->key_fingerprints_ = {keys.begin(), keys.end()};
+  const auto& keys = request.key_fingerprints();
+  follower->key_fingerprints_.assign(
+      keys.begin(), keys.begin() + std::min<int>(keys.size(), GossipKeys::kSentMax));
   follower->heard_ms_ = now_ms_();
   if (request.pulses_only()) follower->phase_ = Follower::Phase::kPulses;
   const MutexLock lock(mutex_);
@@ -171,15 +158,10 @@ std::vector<uint64_t> CatalogStream::Contacts() const {
   return keys;
 }
 
-// An agent of 0.6.0 gets an image in place of an entry that it cannot apply.
-bool CatalogStream::Covers(uint64_t index, const Follower& follower) const {
-  return ring_.Covers(index) && (follower.reads_newer_entries_ || index >= newer_entry_index_);
-}
-
 // Not decided once: a server that is starting takes followers before it has read its log.
 bool CatalogStream::CanResume(const Follower& follower) const {
   return follower.resume_at_ > 0 && !cluster_id_.empty() && follower.cluster_id_ == cluster_id_ &&
-         Covers(follower.resume_at_, follower);
+         ring_.Covers(follower.resume_at_);
 }
 
 uint64_t CatalogStream::IntervalMs() const {
@@ -194,7 +176,7 @@ bool CatalogStream::Helps(uint64_t index, const Follower& follower) const {
 }
 
 bool CatalogStream::HasImageFor(const Follower& follower) const {
-  return image_ != nullptr && Covers(image_index_, follower) && Helps(image_index_, follower);
+  return image_ != nullptr && ring_.Covers(image_index_) && Helps(image_index_, follower);
 }
 
 bool CatalogStream::HasNext(const Follower& follower) const {
@@ -206,7 +188,7 @@ bool CatalogStream::HasNext(const Follower& follower) const {
     case Follower::Phase::kImage:
       return true;
     case Follower::Phase::kChanges:
-      return ring_.last_index() > follower.index_ || !Covers(follower.index_, follower);
+      return ring_.last_index() > follower.index_ || !ring_.Covers(follower.index_);
     case Follower::Phase::kPulses:
       return false;
   }
@@ -244,7 +226,7 @@ std::vector<SharedOctets> CatalogStream::Next(Follower& follower) {
     follower.index_ = std::exchange(follower.resume_at_, 0);
     ++counters_.resumed;
   }
-  if (follower.phase_ == Phase::kChanges && !Covers(follower.index_, follower)) {
+  if (follower.phase_ == Phase::kChanges && !ring_.Covers(follower.index_)) {
     ++counters_.left_behind;
     follower.phase_ = Phase::kWaitsForImage;
   }
@@ -262,7 +244,7 @@ std::vector<SharedOctets> CatalogStream::Next(Follower& follower) {
   }
   if (follower.phase_ == Phase::kImage) AddImagePart(follower, next);
   // Also with the last part of an image, which may be seconds old: it is served once it is whole.
-  if (follower.phase_ == Phase::kChanges && Covers(follower.index_, follower)) {
+  if (follower.phase_ == Phase::kChanges && ring_.Covers(follower.index_)) {
     for (SharedOctets& change : ring_.Take(follower.index_, kMessageOctetsMax)) {
       next.push_back(std::move(change));
     }

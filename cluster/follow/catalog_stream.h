@@ -74,7 +74,6 @@ class CatalogStream {
     std::string cluster_id_;  // Of the catalog that it has, which is of this entry.
     uint64_t at_least_ = 0;
     uint64_t resume_at_ = 0;  // The index of the catalog that it came with; 0: none, or unusable.
-    bool reads_newer_entries_ = false;
     std::string connection_;
     uint64_t node_key_ = 0, heard_ms_ = 0;
     std::vector<uint64_t> key_fingerprints_;
@@ -95,8 +94,6 @@ class CatalogStream {
   // On the raft thread.
   void SetClusterId(const std::string& cluster_id);
   void OnApplied(uint64_t index, Octets entry, uint64_t previous_fingerprint = 0);
-  // Before OnApplied, if that entry NeedsImageForOldClients (cluster/raft/state_machine.h).
-  void OnNewerEntry(uint64_t index);
   // The catalog is another one, of which no change is known.
   void OnRestored(uint64_t index);
   // Directly after OnRestored: the changes that led there.
@@ -106,8 +103,7 @@ class CatalogStream {
 
   // Any thread. `ready` is called on the threads that call Wake, or after the follower has ended;
   // it returns soon. FailedPrecondition for who is of another datacenter, ResourceExhausted when
-  // there are too many, PermissionDenied for the wrong gossip key. `connection` identifies the
-  // follower for Hurry.
+  // there are too many. `connection` identifies the follower for Hurry.
   absl::StatusOr<std::unique_ptr<Follower>> Follow(const peer::v1::FollowRequest& request,
                                                    std::function<void()> ready,
                                                    std::string connection = "");
@@ -130,8 +126,6 @@ class CatalogStream {
   void AddImagePart(Follower& follower, std::vector<SharedOctets>& next)
       ABSL_EXCLUSIVE_LOCKS_REQUIRED(mutex_);
   bool HasNext(const Follower& follower) const ABSL_EXCLUSIVE_LOCKS_REQUIRED(mutex_);
-  // Whether the follower can be sent all entries after `index`.
-  bool Covers(uint64_t index, const Follower& follower) const ABSL_EXCLUSIVE_LOCKS_REQUIRED(mutex_);
   bool CanResume(const Follower& follower) const ABSL_EXCLUSIVE_LOCKS_REQUIRED(mutex_);
   uint64_t IntervalMs() const ABSL_EXCLUSIVE_LOCKS_REQUIRED(mutex_);
   // Adds to `woken_`, and returns as Wake.
@@ -151,7 +145,6 @@ class CatalogStream {
   CatalogStreamCounters counters_;
   mutable Mutex mutex_;
   ChangeRing ring_ ABSL_GUARDED_BY(mutex_);
-  uint64_t newer_entry_index_ ABSL_GUARDED_BY(mutex_) = 0;
   std::string cluster_id_ ABSL_GUARDED_BY(mutex_);
   absl::flat_hash_set<Follower*> followers_ ABSL_GUARDED_BY(mutex_);
   std::set<std::pair<std::string_view, Follower*>> by_connection_ ABSL_GUARDED_BY(mutex_);

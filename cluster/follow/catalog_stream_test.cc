@@ -62,7 +62,6 @@ class Server {
     ++index;
     ASSERT_TRUE(state.Apply(index, entry).ok());
     state.Publish();
-    if (NeedsImageForOldClients(entry)) stream.OnNewerEntry(index);
     const std::string octets = WithoutSecrets(entry).value_or(EncodeEntry(entry));
     stream.OnApplied(index, AsOctets(octets), state.previous_fingerprint());
     stream.Wake();
@@ -139,13 +138,10 @@ absl::Status TakeImageOf(Server& server, CatalogFollower& follower) {
   return follower.Take(response);
 }
 
-TEST(CatalogStream, TheTokenOfAQueryArrivesAsADigestAndAtOlderAgentsOnlyInAnImage) {
+TEST(CatalogStream, TheTokenOfAQueryArrivesAsADigest) {
   Server server;
   Client client;
   ASSERT_TRUE(TakeImageOf(server, client.follower).ok());
-  peer::v1::FollowRequest of_old_agent = client.follower.Begin();
-  of_old_agent.clear_version();
-  const auto old_agent = server.stream.Follow(of_old_agent, [] {}).value();
   client.Connect(server);
   log::v1::Entry entry;
   for (const std::string name : {"lent", "forged"}) {
@@ -164,8 +160,6 @@ TEST(CatalogStream, TheTokenOfAQueryArrivesAsADigestAndAtOlderAgentsOnlyInAnImag
   EXPECT_EQ(copy->FindQueryByName("lent")->definition.token_digest(), acl::DigestOf("secret"));
   EXPECT_EQ(copy->FindQueryByName("forged")->definition.token_digest(), "");
   EXPECT_FALSE(server.image_wanted);
-  EXPECT_TRUE(old_agent->Next().empty());
-  EXPECT_TRUE(server.image_wanted);
 }
 
 TEST(CatalogStream, AFollowerThatIsAheadTellsTheServersAndGoesBack) {
@@ -626,19 +620,6 @@ TEST(CatalogStream, RandomMovesAndChangesEndInTheSameCatalog) {
   client.Run();
   EXPECT_EQ(client.Image(), ImageOf(servers[0]));
   EXPECT_EQ(client.Image(), ImageOf(servers[1]));
-}
-
-TEST(CatalogStream, RefusesARequestWithAnotherGossipKey) {
-  const auto keys = std::make_shared<GossipKeys>(true, 0);
-  keys->Set({1});
-  CatalogStream stream(
-      "dc1", [](const CatalogStream::ImageDone&) {}, NowMs, keys);
-  peer::v1::FollowRequest request;
-  request.set_datacenter("dc1");
-  request.add_key_fingerprints(2);
-  EXPECT_TRUE(absl::IsPermissionDenied(stream.Follow(request, [] {}).status()));
-  request.add_key_fingerprints(1);
-  EXPECT_TRUE(stream.Follow(request, [] {}).ok());
 }
 
 }  // namespace

@@ -1,5 +1,5 @@
-// Sends relayed HTTP requests to servers of 0.6.0, which accept no RelayLink: each is one gRPC call
-// with a whole response. Delete this file, and the method Http, once that release is unsupported.
+// Sends relayed HTTP requests to servers that accept no RelayLink: each is one gRPC call with a
+// whole response.
 #pragma once
 
 #include <functional>

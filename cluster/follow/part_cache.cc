@@ -65,8 +65,7 @@ PartCache::PartCache(PartCacheOptions options, PathFinder& paths, const Clock& c
       published_(std::make_unique<registry::RemoteCatalogs>()),
       own_published_(std::make_unique<registry::Snapshot>()),
       started_ms_(NowMs()),
-      // A server passes the tokens on to its client agents of 0.6.0.
-      links_(loop_, calls_, servers_, options_.viewer == nullptr,
+      links_(loop_, calls_, servers_,
              {.on_update = std::bind_front(&PartCache::OnUpdate, this),
               .on_ended = std::bind_front(&PartCache::OnEnded, this)}) {}
 

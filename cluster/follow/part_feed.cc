@@ -10,9 +10,7 @@ namespace {
 size_t BytesOfKey(const registry::PartKey& key) { return 112 + key.group.size() + key.id.size(); }
 
 // As registry::PartWriter::MayRead. `rights` is null without a viewer.
-bool MayReadRecord(const PartAudience::Options& options, const acl::Authorizer* rights,
-                   std::string_view node, std::string_view service) {
-  if (node.empty() && !service.empty() && !options.reads_steering) return false;
+bool MayReadRecord(const acl::Authorizer* rights, std::string_view node, std::string_view service) {
   const auto may_read = [rights](acl::Resource resource, std::string_view name) {
     return rights == nullptr || name.empty() || rights->May(resource, acl::Level::kRead, name);
   };
@@ -95,12 +93,6 @@ void PartFeed::Notify(PartReader& reader) {
   to_wake_.insert(reader.audience_);
 }
 
-void PartFeed::Restart(PartReader& reader) {
-  const MutexLock lock(mutex_);
-  DropChanges(reader);
-  reader.is_in_whole_ = false;
-}
-
 void PartFeed::RestartAndNotify(PartReader& reader) {
   DropChanges(reader);
   reader.is_in_whole_ = false;
@@ -118,7 +110,7 @@ void PartFeed::OnChange(const registry::PartChange& change) {
     // Even the key of a record that a viewer may not read is kept from it.
     const acl::Authorizer* const rights = reader->rights_.get();
     if (rights != nullptr && change.topic == registry::Topic::Acl()) continue;
-    if (!MayReadRecord(reader->audience_->options_, rights, change.node, change.service)) continue;
+    if (!MayReadRecord(rights, change.node, change.service)) continue;
     // Another node may now stand for a node's name, so that part is always sent whole.
     if (change.topic.kind() != registry::Topic::Kind::kNode &&
         reader->audience_->HoldKeys(BytesOfKey(change.key))) {
@@ -228,8 +220,7 @@ void PartFeed::WriteRecords(PartReader& reader, HasRoom has_room, peer::v1::Part
   auto& [topic, part] = *reader.part_;
   registry::PartWriter writer(*snapshot_, topic, *update.mutable_records(),
                               [&reader](std::string_view node, std::string_view service) {
-                                return MayReadRecord(reader.audience_->options_,
-                                                     reader.rights_.get(), node, service);
+                                return MayReadRecord(reader.rights_.get(), node, service);
                               });
   const registry::PartKey from = std::exchange(reader.next_, {});
   size_t removed_bytes = 0;
@@ -297,10 +288,8 @@ absl::StatusOr<bool> PartFeed::Next(PartReader& reader, uint64_t now_ms, HasRoom
   reader.has_more_ = update.more();
   reader.was_direct_ = true;
   if (has_records()) reader.audience_->Mark(reader.id_, true);
-  if (options.reads_query_digests || !options.viewer.empty()) {
-    for (catalog::v1::ImageRecord& record : *update.mutable_records()->mutable_records()) {
-      if (record.has_query()) registry::HideQueryToken(*record.mutable_query()->mutable_query());
-    }
+  for (catalog::v1::ImageRecord& record : *update.mutable_records()->mutable_records()) {
+    if (record.has_query()) registry::HideQueryToken(*record.mutable_query()->mutable_query());
   }
   return true;
 }

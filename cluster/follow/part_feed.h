@@ -36,9 +36,7 @@ class PartAudience {
   static constexpr size_t kFreeKeyBytes = size_t{8} << 10, kKeyBytesMax = size_t{1} << 20;
 
   struct Options {
-    std::string viewer{};  // As in PartsRequest, like the next.
-    bool reads_query_digests = false;
-    bool reads_steering = true;  // Resolvers and splitters, which 0.6.0 does not know.
+    std::string viewer{};  // As in PartsRequest.
     // A neighbor's data are never passed on, so that two servers cannot keep each other's copy
     // fresh. A part that begins to come from a neighbor is reported as stale, once.
     bool only_direct = false;
@@ -120,7 +118,6 @@ class PartFeed : public std::enable_shared_from_this<PartFeed> {
   void Close(PartReader& reader);
   absl::StatusOr<bool> Next(PartReader& reader, uint64_t now_ms, HasRoom has_room,
                             peer::v1::PartUpdate& update);
-  void Restart(PartReader& reader);
 
   void Notify(PartReader& reader) ABSL_EXCLUSIVE_LOCKS_REQUIRED(mutex_);
   void RestartAndNotify(PartReader& reader) ABSL_EXCLUSIVE_LOCKS_REQUIRED(mutex_);
@@ -150,8 +147,6 @@ class PartReader : public PartWatcher {
                             peer::v1::PartUpdate& update) {
     return feed_->Next(*this, now_ms, has_room, update);
   }
-  // The next update begins the whole part.
-  void Restart() { feed_->Restart(*this); }
 
  private:
   friend class PartFeed;

@@ -6,7 +6,6 @@
 #include "base/utf8.h"
 #include "cluster/compat/log_version.h"
 #include "cluster/follow/catalog_service.h"
-#include "cluster/follow/old_part_client.h"
 #include "cluster/follow/server_connection.h"
 #include "cluster/raft/peer_status.h"
 #include "net/grpc/grpc_status.h"
@@ -50,7 +49,6 @@ class PartLinks::Link
   const Route route;
   const std::shared_ptr<ServerConnection> server;
   std::set<uint64_t> ids;
-  bool is_old = false;
 
  private:
   static constexpr int kSubscriptionsPerRequest = 256;
@@ -73,7 +71,7 @@ class PartLinks::Link
     request_.Clear();
     request_.set_log_version(kLogVersion);
     request_.set_viewer(viewer());
-    request_.set_reads_query_digests(links_.reads_query_digests_);
+    request_.set_reads_query_digests(true);
     request_.set_acknowledged(std::exchange(applied_, 0));
     for (const uint64_t id : std::exchange(removed_, {})) request_.add_unsubscribe(id);
     while (!unsent_.empty() && request_.subscribe_size() < kSubscriptionsPerRequest) {
@@ -139,15 +137,12 @@ uint64_t PartLinks::Subscribe(const Path& path, const std::string& viewer, const
   const uint64_t id = ++last_id_;
   subscriptions_[id] = {key, link};
   link->Add(id);
-  if (link->is_old) SubscribeAtOldServer(id);
   return id;
 }
 
 void PartLinks::Unsubscribe(uint64_t id) {
   const auto subscription = subscriptions_.extract(id);
-  if (!subscription) return;
-  subscription.mapped().link->Remove(id);
-  if (subscription.mapped().old_call != nullptr) subscription.mapped().old_call->TryCancel();
+  if (subscription) subscription.mapped().link->Remove(id);
 }
 
 void PartLinks::Retire(const Link& link) {
@@ -156,7 +151,7 @@ void PartLinks::Retire(const Link& link) {
 }
 
 void PartLinks::OnResponse(const peer::v1::PartsResponse& response) {
-  for (const auto& update : response.updates()) OnUpdate(update.id(), update);
+  for (const auto& update : response.updates()) OnUpdate(update);
   for (const auto& end : response.ends()) {
     const absl::Status why = FromProto(end.status());
     const Lack lack = end.is_relayed() ? Lack::kDatacenter : Lack::kCall;
@@ -164,8 +159,8 @@ void PartLinks::OnResponse(const peer::v1::PartsResponse& response) {
   }
 }
 
-void PartLinks::OnUpdate(uint64_t id, const peer::v1::PartUpdate& update) {
-  const auto found = subscriptions_.find(id);
+void PartLinks::OnUpdate(const peer::v1::PartUpdate& update) {
+  const auto found = subscriptions_.find(update.id());
   // The key is copied, because the listener may unsubscribe.
   if (found != subscriptions_.end()) listener_.on_update(Key(found->second.key), update);
 }
@@ -179,27 +174,8 @@ void PartLinks::OnEnded(uint64_t id, const absl::Status& why, Lack lack) {
 }
 
 void PartLinks::OnLinkEnded(Link& link, const absl::Status& why) {
-  link.is_old = absl::IsUnimplemented(why);
-  if (!link.is_old) Retire(link);
-  for (const uint64_t id : std::set<uint64_t>(link.ids))
-    link.is_old ? SubscribeAtOldServer(id) : OnEnded(id, why);
-}
-
-void PartLinks::SubscribeAtOldServer(uint64_t id) {
-  Subscribed& subscription = subscriptions_.at(id);
-  const std::shared_ptr<Link> link = subscription.link;
-  peer::v1::WatchRequest request;
-  request.set_datacenter(subscription.key.first);
-  request.set_topic(ToUtf8(subscription.key.second.text()));
-  request.set_viewer(link->viewer());
-  request.set_reads_query_digests(reads_query_digests_);
-  subscription.old_call = WatchAtOldServer(
-      loop_, calls_, link->server, std::move(request), link->by_neighbor(),
-      [this, id](const peer::v1::PartUpdate& update) { OnUpdate(id, update); },
-      [this, id, link](const absl::Status& why) {
-        if (subscriptions_.contains(id)) Retire(*link);  // The server may have been upgraded.
-        OnEnded(id, why);
-      });
+  Retire(link);
+  for (const uint64_t id : std::set<uint64_t>(link.ids)) OnEnded(id, why);
 }
 
 }  // namespace pharos::cluster

@@ -31,13 +31,8 @@ class PartLinks {
   };
 
   // What is borrowed outlives this, and `calls` is stopped before the loop.
-  PartLinks(Loop& loop, PeerCalls& calls, ServerConnections& servers, bool reads_query_digests,
-            Listener listener)
-      : loop_(loop),
-        calls_(calls),
-        servers_(servers),
-        reads_query_digests_(reads_query_digests),
-        listener_(std::move(listener)) {}
+  PartLinks(Loop& loop, PeerCalls& calls, ServerConnections& servers, Listener listener)
+      : loop_(loop), calls_(calls), servers_(servers), listener_(std::move(listener)) {}
 
   // Returns the subscription's ID, or 0 if no call can be made. `viewer` is as in PartsRequest.
   uint64_t Subscribe(const Path& path, const std::string& viewer, const Key& key);
@@ -51,21 +46,18 @@ class PartLinks {
   struct Subscribed {
     Key key;
     std::shared_ptr<Link> link;
-    std::shared_ptr<grpc::ClientContext> old_call{};  // At a server of 0.6.0.
   };
 
   void OnResponse(const peer::v1::PartsResponse& response);
-  void OnUpdate(uint64_t id, const peer::v1::PartUpdate& update);
+  void OnUpdate(const peer::v1::PartUpdate& update);
   void OnEnded(uint64_t id, const absl::Status& why, Lack lack = Lack::kNone);
   void OnLinkEnded(Link& link, const absl::Status& why);
   // Later subscriptions get a new link.
   void Retire(const Link& link);
-  void SubscribeAtOldServer(uint64_t id);
 
   Loop& loop_;
   PeerCalls& calls_;
   ServerConnections& servers_;
-  const bool reads_query_digests_;
   const Listener listener_;
   std::map<Route, std::shared_ptr<Link>> links_;
   std::map<uint64_t, Subscribed> subscriptions_;

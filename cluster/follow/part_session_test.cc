@@ -12,7 +12,6 @@
 #include "absl/strings/str_cat.h"
 #include "absl/strings/str_format.h"
 #include "base/random.h"
-#include "cluster/follow/old_part_server.h"
 #include "registry/partial_catalog.h"
 
 namespace pharos::cluster {
@@ -296,6 +295,9 @@ TEST_F(PartSessionTest, AViewerLearnsNothingOfWhatItMayNotRead) {
   copy_.Subscribe(Topic::Acl());
   EXPECT_THAT(copy_.Settle(), testing::Not(testing::HasSubstr("hidden")));
   EXPECT_NE(copy_.snapshot->acl().FindTokenByDigest(acl::DigestOf("hidden-secret")), nullptr);
+  copy_.Subscribe(Topic::Queries());
+  EXPECT_THAT(copy_.Settle(), testing::AllOf(testing::Not(testing::HasSubstr("hidden")),
+                                             testing::HasSubstr(acl::DigestOf("hidden-secret"))));
 }
 
 TEST_F(PartSessionTest, StalenessIsReportedAndANeighborsDataAreNotPassedOn) {
@@ -320,27 +322,6 @@ TEST_F(PartSessionTest, StalenessIsReportedAndANeighborsDataAreNotPassedOn) {
   set({.is_there = true});
   EXPECT_FALSE(neighbor.last_update.stale());
   EXPECT_EQ(neighbor.InstancesOf("web"), 2u);
-}
-
-TEST_F(PartSessionTest, OldAgentsShareEachWholeResponse) {
-  origin_.Fill("web", 200);
-  OldPartServer server(origin_.Opener());
-  peer::v1::WatchRequest request;
-  request.set_topic("sweb");
-  int woken = 0;
-  const auto one = server.Watch(request, false, "a", [&woken] { ++woken; });
-  const auto two = server.Watch(request, false, "b", [&woken] { ++woken; });
-  ASSERT_TRUE(one.ok() && two.ok());
-  for (const int instances : {200, 201}) {
-    const SharedOctets bytes = (*one)->Next().value();
-    peer::v1::WatchResponse response;
-    ASSERT_TRUE(bytes != nullptr && response.ParseFromString(*bytes));
-    EXPECT_EQ(response.part().records_size(), instances);
-    EXPECT_EQ((*two)->Next().value(), bytes);
-    EXPECT_EQ((*one)->Next().value(), nullptr);
-    origin_.Fill("web", 201);
-  }
-  EXPECT_EQ(woken, 2);
 }
 
 // Few names, so that changes collide. Many commands are invalid, and have no effect.

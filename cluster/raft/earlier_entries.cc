@@ -10,8 +10,7 @@ EarlierEntries EarlierEntries::From(std::span<const StoredEntry> stored) {
     const absl::StatusOr<log::v1::Entry> entry = DecodeEntry(each.bytes);
     if (entry.ok() && !entry->requests().empty()) continue;  // See key_effect_index.
     // The first entry only provides the fingerprint that the second is checked by.
-    if (earlier.floor == 0 || !entry.ok() || entry->has_restore() ||
-        NeedsImageForOldClients(*entry)) {
+    if (earlier.floor == 0 || !entry.ok() || entry->has_restore()) {
       earlier.floor = each.index;
       earlier.entries.clear();
     } else {

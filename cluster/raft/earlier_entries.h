@@ -26,7 +26,7 @@ struct EarlierEntries {
   // How much of the log is read for them.
   static constexpr size_t kBytesMax = size_t{16} << 20;
 
-  // The newest of `stored`, back to any entry that not all client agents can apply.
+  // The newest of `stored`, back to the last restore or unreadable entry.
   static EarlierEntries From(std::span<const StoredEntry> stored);
 
   uint64_t floor = 0;  // `entries` are all that follow this index.

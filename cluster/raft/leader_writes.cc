@@ -209,9 +209,7 @@ void LeaderWrites::AnswerRenewals(ProposalBatch& batch) {
 absl::Status LeaderWrites::CheckReaders(const Proposal& proposal) const {
   if (ChangesSteering(node_.state.head().entries(), proposal.command)) return absl::OkStatus();
   if (IsAclCheckAndSet(proposal)) return absl::OkStatus();
-  absl::Status readable = parts_.servers.CheckReads(proposal.log_version);
-  if (!readable.ok() || !proposal.command.has_set_entry()) return readable;
-  return node_.host.CheckAgentsSteer();
+  return parts_.servers.CheckReads(proposal.log_version);
 }
 
 absl::Status LeaderWrites::CheckAclVersion(const Proposal& proposal) const {

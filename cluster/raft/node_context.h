@@ -53,10 +53,6 @@ class RaftNodeHost {
   }
   // What the author of a transaction may read, by the entries that were applied so far.
   virtual kv::Records::Sees VisibilityOf(const acl::v1::Author& /*author*/) { return nullptr; }
-  // The leader refuses a new resolver or splitter with this error.
-  virtual absl::Status CheckAgentsSteer() { return absl::OkStatus(); }
-  // Before OnApplied, if NeedsImageForOldClients.
-  virtual void OnNewerEntry(uint64_t /*index*/) {}
   // An entry was applied; for who checks that all servers apply the same, and who passes it on.
   virtual void OnApplied(uint64_t /*index*/, Octets /*entry*/) {}
   // The catalog was replaced as a whole by one in which `index` was applied last.

@@ -384,7 +384,6 @@ absl::Status RaftNode::Apply(uint64_t index, Octets octets) {
   if (absl::IsUnavailable(outcomes.status())) return outcomes.status();  // A file error.
   if (!outcomes.ok()) host_.OnFatal(std::string(outcomes.status().message()));
   sessions_.OnApplied(entry->restore().last());
-  if (NeedsImageForOldClients(*entry)) host_.OnNewerEntry(index);
   if (!effects.catalog_changes.empty()) {
     const log::v1::Entry changed = WithCatalogChanges(*entry, effects);
     host_.OnApplied(index, AsOctets(WithoutSecrets(changed).value_or(EncodeEntry(changed))));

@@ -319,14 +319,14 @@ TEST(RaftNode, AServerThatIsTooOldIsNamedAndNotAdded) {
   peer::v1::Server old;
   old.set_raft_id(4);
   old.set_name("ancient");
-  old.set_version("1.8.7+pharos.0.5.0");
+  old.set_version("1.8.7+pharos.0.6.0");
   leader.Learn(old, true);
   for (int i = 0; i < 30; ++i) trio.Beat();
   const AutopilotState state = leader.servers().State();
   EXPECT_EQ(state.servers.size(), 3U);
   EXPECT_TRUE(state.joining.empty());
   ASSERT_EQ(state.faults.size(), 1U);
-  EXPECT_TRUE(state.faults[0].starts_with("server ancient runs Pharos 0.5.0")) << state.faults[0];
+  EXPECT_TRUE(state.faults[0].starts_with("server ancient runs Pharos 0.6.0")) << state.faults[0];
 }
 
 TEST(RaftNode, AFormerLeadersUncommittedExpiryDoesNotEndARenewedSession) {

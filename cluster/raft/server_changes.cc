@@ -33,11 +33,6 @@ bool IsChangingVoters(const RaftEngine& engine) {
              count(engine.configuration());
 }
 
-bool CannotRead(const StateMachine& state, const Candidate& candidate) {
-  return state.head().entries().steering_count() > 0 &&
-         candidate.server.log_version() < kSteeringLogVersion;
-}
-
 }  // namespace
 
 void ServerChanges::RunAutopilot() {
@@ -49,12 +44,9 @@ void ServerChanges::RunAutopilot() {
   planner_.NoteSize(health_.State());
   if (now < next_run_) return;
   next_run_ = now + kAutopilotInterval;
-  std::vector<Candidate> candidates = health_.known().Candidates(now.millis());
-  std::erase_if(candidates,
-                [this](const Candidate& each) { return CannotRead(node_.state, each); });
   const MembershipPlanner::Input input = {.options = health_.options(),
                                           .state = health_.State(),
-                                          .candidates = std::move(candidates),
+                                          .candidates = health_.known().Candidates(now.millis()),
                                           .departed = departed_,
                                           .election_timeout = node_.election_timeout()};
   for (const AutopilotServer& server : input.state.servers) {
@@ -107,11 +99,6 @@ void ServerChanges::Describe(AutopilotState& state) const {
   std::ranges::move(DescribeSharedIdentities(state), std::back_inserter(state.faults));
   for (const Candidate& old : health_.known().TooOld(node_.Now().millis()))
     state.faults.push_back(DescribeOldServer(old.server.name(), old.server.version()));
-  for (const Candidate& each : health_.known().Candidates(node_.Now().millis())) {
-    if (!CannotRead(node_.state, each)) continue;
-    state.faults.push_back(
-        DescribeServerWithoutSteering(each.server.name(), each.server.version()));
-  }
 }
 
 absl::Status ServerChanges::StartChange(const MembershipChange& change, const StatusDone& done) {

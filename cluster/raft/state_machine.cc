@@ -107,10 +107,6 @@ bool HasQueryToken(const log::v1::Entry& entry) {
   return std::ranges::any_of(entry.commands(), SetsQueryToken);
 }
 
-bool NeedsImageForOldClients(const log::v1::Entry& entry) {
-  return HasQueryToken(entry) || LogVersionOf(entry) > kLogVersionMin;
-}
-
 std::optional<std::string> WithoutSecrets(const log::v1::Entry& entry) {
   const bool has = entry.has_restore() ||
                    std::any_of(entry.commands().begin(), entry.commands().end(), HasSecrets);

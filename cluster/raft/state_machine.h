@@ -37,8 +37,6 @@ uint64_t FingerprintOf(uint64_t index, const log::v1::Entry& entry);
 
 // Whether the entry sets a prepared query that has a token, or the digest of one.
 bool HasQueryToken(const log::v1::Entry& entry);
-// Whether a client agent of 0.6.0 cannot apply the entry, and must take its effect from an image.
-bool NeedsImageForOldClients(const log::v1::Entry& entry);
 
 // The octets of an entry as agents get it that are no servers: tokens and prepared queries have the
 // digests of their secrets, auth methods and binding rules are left out, and so is a backup that is

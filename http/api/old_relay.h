@@ -1,5 +1,4 @@
-// Answers the relayed requests of agents of 0.6.0, which need each response in one message. Delete
-// this file with cluster/follow/old_servers.h.
+// Answers the relayed requests that arrive as gRPC calls, which need each response in one message.
 #pragma once
 
 #include <functional>

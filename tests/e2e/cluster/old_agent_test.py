@@ -16,14 +16,15 @@ class OldAgent(unittest.TestCase):
     def setUp(self):
         acl = {"enabled": True, "default_policy": "deny", "tokens": {"initial_management": MANAGER, "agent": MANAGER}}
         self.server = self.enterContext(Cluster()).start("server", "127.0.0.2", **SERVER, acl=acl)
-        self.stub = peer_pb2_grpc.CatalogServerStub(self.enterContext(grpc.insecure_channel(self.server.raft_address)))
+        self.channel = self.enterContext(grpc.insecure_channel(self.server.raft_address))
+        self.stub = peer_pb2_grpc.CatalogServerStub(self.channel)
         self.version = self.server.get("agent/self", MANAGER)["Config"]["Version"].partition("+pharos.")[2]
 
     def status(self):
         return self.server.cli("status", f"-token={MANAGER}", one_line=True)[1]
 
     def assert_names_both_versions(self, text):
-        self.assertIn("runs Pharos 0.2.0 or earlier", text)
+        self.assertIn("runs Pharos 0.6.0 or earlier", text)
         self.assertIn(f"which runs {self.version};", text)
 
     def assert_refused(self, stream):
@@ -35,28 +36,20 @@ class OldAgent(unittest.TestCase):
     def test_a_client_agent(self):
         def follow(node, *metadata):
             return self.stub.Follow(peer_pb2.FollowRequest(datacenter="dc1", node=node), metadata=metadata, timeout=100)
-        self.assertTrue(next(follow("current", ("pharos-log-version", "7"))).ByteSize())
+        self.assertTrue(next(follow("current", ("pharos-log-version", "8"))).ByteSize())
         self.assertNotIn("too old", self.status())
         self.assert_refused(follow("silent"))
-        self.assert_refused(follow("behind", ("pharos-log-version", "6")))
+        self.assert_refused(follow("behind", ("pharos-log-version", "7")))
         status = self.status()
         self.assertIn("too old (silent)", status)
         self.assertIn("too old (behind)", status)
         self.assert_names_both_versions(status)
 
     def test_a_watch_from_another_datacenter(self):
-        self.assert_refused(self.stub.Watch(peer_pb2.WatchRequest(datacenter="dc1", log_version=4), timeout=100))
+        watch = self.channel.unary_stream("/pharos.peer.v1.CatalogServer/Watch")
+        self.assert_refused(watch(b"\x0a\x03dc1\x12\x04sweb\x18\x07", timeout=100))  # As 0.6.0 asks for `web`.
         self.assertIn("too old (127.0.0.1)", self.status())
-        self.assert_refused(self.stub.WatchParts(iter([peer_pb2.PartsRequest(log_version=4)]), timeout=100))
-
-    def test_a_watch_of_the_last_release_gets_the_whole_service_after_each_change(self):
-        stream = self.stub.Watch(peer_pb2.WatchRequest(datacenter="dc1", topic="sweb", log_version=7), timeout=100)
-        self.addCleanup(stream.cancel)
-        self.assertFalse(next(stream).part.records)
-        for nodes in ["a"], ["a", "b"]:
-            body = {"Node": nodes[-1], "Address": "192.0.2.1", "Service": {"Service": "web"}}
-            self.assertEqual(self.server.ask("PUT", "/v1/catalog/register", body, MANAGER).status, 200)
-            self.assertEqual([record.node.node.name for record in next(stream).part.records], nodes)
+        self.assert_refused(self.stub.WatchParts(iter([peer_pb2.PartsRequest(log_version=7)]), timeout=100))
 
     def test_acl_replication(self):
         def copy(log_version):
@@ -64,8 +57,8 @@ class OldAgent(unittest.TestCase):
                 datacenter="dc1", method="GET", path="/v1/acl/replication/copy",
                 parameters=[{"name": "log-version", "value": log_version}],
                 headers=[{"name": "x-consul-token", "value": MANAGER}]), timeout=100)
-        self.assertEqual(copy("7").status, 200)
-        refusal = copy("4")
+        self.assertEqual(copy("8").status, 200)
+        refusal = copy("7")
         self.assertNotEqual(refusal.status, 200)
         self.assert_names_both_versions(refusal.body.decode())
         self.assertIn("too old (127.0.0.1)", self.status())
