@@ -14,7 +14,6 @@ from tests.support.kubernetes_cluster import COREDNS, EXTERNAL_ADDRESS, EXTERNAL
 
 GUIDE = Guide("kubernetes")
 SECONDS = 400
-OLD_VERSION = "0.6.0"
 REGISTRY_IMAGE = "registry.example/pharos"
 # The prefix for a program that must not outlive a test that is killed.
 WITH_THE_TEST = ["setpriv", "--pdeathsig=KILL"]
@@ -30,8 +29,8 @@ def add_images(cluster):
 
 
 def add_old_release(cluster):
-    """The chart of OLD_VERSION as old/charts/pharos in the operator's folder, and the program PHAROS_OLD as the image pharos:old."""
-    releases.extract(OLD_VERSION, cluster.folder / "old", "charts/pharos")
+    """The chart of the last release as old/charts/pharos in the operator's folder, and the program PHAROS_OLD as the image pharos:old."""
+    releases.extract(releases.VERSION, cluster.folder / "old", "charts/pharos")
     if "PHAROS_OLD" not in os.environ:
         print("PHAROS_OLD is not set, so the old chart runs the program under test", flush=True)
     cluster.add_image(images.pharos(os.environ.get("PHAROS_OLD", support.PHAROS), "pharos:old"))

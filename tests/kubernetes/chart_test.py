@@ -161,7 +161,7 @@ class Rendering(unittest.TestCase):
         """`helm upgrade --reuse-values` renders the chart with the defaults that the release was installed with."""
         chart = pathlib.Path(self.enterContext(tempfile.TemporaryDirectory())) / "pharos"
         shutil.copytree(CHART, chart)
-        for commit in FIRST_CHART, releases.COMMITS["0.6.0"]:
+        for commit in FIRST_CHART, releases.COMMITS[releases.VERSION]:
             (chart / "values.yaml").write_bytes(releases.git("show", f"{commit}:charts/pharos/values.yaml"))
             self.assertEqual(*([each["kind"] for each in render("--set", "sync.enabled=true", chart=one)] for one in (chart, CHART)))
 
@@ -247,7 +247,7 @@ class Upgrades(OnAControlPlane):
         return self.plane.get(f"/apis/apps/v1/namespaces/{namespace}/statefulsets/pharos-server")["spec"]["template"]["spec"]
 
     def test_the_previous_release_upgrades_with_its_values_and_rolls_back(self):
-        self.deploy("previous", "--set image.legacy=false", self.chart_of(releases.COMMITS["0.6.0"]))
+        self.deploy("previous", "--set image.legacy=false", self.chart_of(releases.COMMITS[releases.VERSION]))
         before = self.server_pod("previous"), self.dns_targets("previous")
         self.deploy("previous", "--reuse-values")
         self.assertEqual(images(self.server_pod("previous")), images(render()))

@@ -20,8 +20,6 @@ FOLLOWS_THE_MANUAL = r"Guide\(|guide_cluster|import behind|examples"
 LIBRARY_TESTS = re.compile(r"tests/e2e/grpc/(libraries|library_(address|servers))_")
 # The release's copy needs the libraries of still earlier releases. Today's copy tests the libraries of the release.
 LAYOUTS_TEST = "tests/system/library_layouts_test.py"
-# It asserts the default IDs of containers, which the upgrade steps replace. containers_test.py upgrades them.
-CONTAINER_IDS_TEST = "tests/e2e/grpc/container_instances_test.py"
 WITH_ITS_LIBRARIES = f"{releases.VERSION}-libraries"
 
 
@@ -30,7 +28,7 @@ def test_files():
     commit = releases.COMMITS[releases.VERSION]
     found = releases.git("grep", "-lE", FOLLOWS_THE_MANUAL + "|^from tests.* libraries|support.libraries", commit, "--", "tests/*_test.py").decode()
     for path in found.replace(f"{commit}:", "").split():
-        if path.split("/")[1] in ("e2e", "consul", "kubernetes", "system") and path not in (LAYOUTS_TEST, CONTAINER_IDS_TEST):
+        if path.split("/")[1] in ("e2e", "consul", "kubernetes", "system") and path != LAYOUTS_TEST:
             yield releases.VERSION, path
         if LIBRARY_TESTS.match(path):
             yield WITH_ITS_LIBRARIES, path

@@ -27,6 +27,7 @@ from tests.support.shell import AgentShell
 
 SECONDS = 90  # Only ends a hang.
 ADDRESS = "192.0.2.7"
+SETUP_STATE = "/var/lib/pharos-setup/secure"
 
 
 def released(path):
@@ -109,20 +110,20 @@ class Guides(unittest.TestCase):
         for host in self.hosts:
             host.shell.run(f"export PHAROS_HTTP_TOKEN={token}")
 
-    def monitor(self, has_tls_block):
-        commands = guide("production").block("metrics.hcl")
-        if not has_tls_block:
-            commands = re.sub(r"(?s)tls \{.*?\n\} \}\n", "", commands)
+    def monitor(self):
         for host in self.hosts:
-            host.shell.run(replaced(commands, {"0.0.0.0": host.settings["bind_addr"]}))
+            host.shell.run(replaced(guide("production").block("metrics.hcl"), {"0.0.0.0": host.settings["bind_addr"]}))
 
-    def expect_metrics(self):
-        """Prometheus of that guide has no certificate."""
+    def expect_metrics(self, state):
+        """With the certificate that the guide creates for Prometheus."""
+        shell = self.hosts[0].shell
+        shell.run(replaced(guide("production").block("tls cert create -cli").partition("\ncp ")[0], {SETUP_STATE: str(state)}))
+        tls = http_client.insecure_tls(shell.home / "prometheus/pharos-cert.pem", shell.home / "prometheus/pharos-key.pem")
         for host in self.hosts:
-            scraper = http_client.Client(8501, tls=http_client.insecure_tls(), host=host.settings["bind_addr"])
+            scraper = http_client.Client(8501, tls=tls, host=host.settings["bind_addr"])
             self.assertIn("pharos_", scraper.must("agent/metrics?format=prometheus", headers=http_client.token_header(self.token)).text)
 
-    def upgrade(self, reboots=True):
+    def upgrade(self):
         first, files = self.hosts[0], [host.files() for host in self.hosts]
         datacenters = first.datacenters()
         for datacenter in datacenters:
@@ -137,7 +138,7 @@ class Guides(unittest.TestCase):
                 self.restart_in_place(host)
                 self.expect_writes()
                 self.assertEqual(askers.failures_of(2), [], f"during the upgrade of {host.name}")
-        for host in self.hosts if reboots else []:
+        for host in self.hosts:
             host.stop()
             host.start().wait_started()
             self.expect_writes()
@@ -171,36 +172,28 @@ class Guides(unittest.TestCase):
         self.start()
         self.upgrade()
 
-    def test_secure_cluster_with_a_client_agent_and_monitoring(self):
-        first, *_ = (self.add(number) for number in (1, 2, 3))
-        first.shell.add_command("scp", 'n=${2#root@10.0.0.}; own="s|/host-1/|/host-${n%%:*}/|"; sed "$own" "$1" >"$(echo "${2#*:}" | sed "$own")"')
-        first.shell.run(guide("secure-cluster").block("pharos tls create"))
-        client = self.add_client(4)
-        shared = re.search(r"(?s)encrypt .*", (first.etc / "pharos.hcl").read_text())[0]
-        client.put("secure.hcl", replaced(shared, {str(first.etc): str(client.etc)}))
-        for source, name in ("consul-agent-ca", "ca"), ("dc1-client-consul-0", "server"), ("dc1-client-consul-0-key", "server-key"):
-            shutil.copy(first.shell.home / "cluster" / f"{source}.pem", client.etc / f"{name}.pem")
-        self.start()
-        self.monitor(has_tls_block=False)
-        self.upgrade()
-        self.expect_metrics()
-
-    def test_setup_secure_with_two_datacenters_and_monitoring(self):
+    def test_secure_cluster_with_two_datacenters_an_added_machine_and_monitoring(self):
         first, *_ = self.add_servers()
         self.add_datacenter(4)
         self.add_client(5)
         self.start()
         until(lambda: len(first.datacenters()) == 2 and first.addresses("host-5.node.consul"), "all nodes are known", SECONDS)
         state = first.folder / "state"
-        command = f"{guide('security').blocks[0].text.strip()} -config-dir /etc/pharos.d -state-dir ~/../state"
+        command = f"{guide('secure-cluster').section('Secure the cluster').blocks[0].text.strip()} -config-dir /etc/pharos.d -state-dir ~/../state"
         first.shell.run(command)
         for host in self.hosts[1:]:
             shutil.copytree(state / "nodes" / host.name, host.etc / "secure")
         until(lambda: "The cluster is secure" in [host.shell.run(command) for host in self.hosts][-1], "a secure cluster", SECONDS, strict=True)
         self.use_token((state / "management-token").read_text())
-        self.monitor(has_tls_block=True)
+        added = self.add_client(6)
+        added.start().wait_started()
+        first.shell.run(f"{command} -add {added.name}")
+        shutil.copytree(state / "nodes" / added.name, added.etc / "secure")
+        added.shell.run(command)
+        self.use_token(self.token)
+        self.monitor()
         self.upgrade()
-        self.expect_metrics()
+        self.expect_metrics(state)
 
     def test_manual_tokens_and_certificates_with_two_datacenters(self):
         security, tokens = guide("security"), guide("security").section("Tokens")
@@ -228,8 +221,7 @@ class Guides(unittest.TestCase):
                 create = create.replace("web-1", host.name).replace(":dc1", ":eu-west-1" if host is far else ":dc1")
                 host.shell.run(replaced(assign, {"SECRET": secret_in(first.shell.run(create))}))
         until(lambda: len(first.datacenters()) == 2, "two datacenters", SECONDS)
-        # That guide promises these tokens only across a restart in place.
-        self.upgrade(reboots=False)
+        self.upgrade()
 
     def test_client_agents_and_datacenters(self):
         first, *_ = self.add_servers()

@@ -65,7 +65,7 @@ class Probes(Askers):
         # The right answers and the refusals, by protocol, and then by agent and the index of the request.
         self.counts = {protocol: {(agent, index): 0 for agent in fleet.agents for index in range(len(requests))}
                        for protocol, requests in REQUESTS.items()}
-        self._replaced, self._repeats_names = None, True
+        self._replaced = None
         self._unready = set()  # Agents that were stopped, and do not pass their readiness probe yet.
         self._replacements = collections.Counter()  # Those that have begun, by agent.
         self._dns_locks = {agent: threading.Lock() for agent in fleet.agents}
@@ -80,10 +80,10 @@ class Probes(Askers):
         return grpc.secure_channel(f"{agent.address}:{PORTS['grpc_tls']}", tls, options)
 
     @contextlib.contextmanager
-    def replacing(self, agent, repeats_names):
+    def replacing(self, agent):
         """Within the block, the agent's HTTP and gRPC ports may be closed. It is probed rapidly, so that the first moments
-        of the new program are seen. Without `repeats_names`, it is asked for each nonexistent name only once."""
-        self._replaced, self._repeats_names = agent, repeats_names
+        of the new program are seen."""
+        self._replaced = agent
         self._replacements[agent] += 1
         try:
             yield
@@ -125,8 +125,6 @@ class Probes(Askers):
     def _fill_in(self, text, agent):
         # The agents' names change at different moments.
         serial = int(time.monotonic() / NEW_NAME_EVERY_S + agent.number / 5)
-        if self._replaced is agent and not self._repeats_names:
-            serial = time.monotonic_ns()
         # After a stop, an agent may answer SERVFAIL for the nonexistent names that it has stored, until it has caught up.
         return text.format(own=f"dc{agent.dc}", other=f"dc{3 - agent.dc}",
                            serial=f"{agent.name}-{agent.life}-{self._replacements[agent]}-{serial}")

@@ -65,6 +65,7 @@ class Upgrade(unittest.TestCase):
         self.assertIn(releases.VERSION, subprocess.check_output([self.old, "version"], text=True))
         self.problems, self.steps = [], 0
         self.address = self.token = None  # What the last step has written.
+        self.query_ids = {}  # By datacenter.
         self.fleet = Fleet(self.stack)
         self.users = workload.Workload(self.fleet, support.seed(), self.problems.append)
         self.key_users = keys.Keys(self.fleet, support.seed(), self.problems.append)
@@ -134,8 +135,7 @@ class Upgrade(unittest.TestCase):
         if agent.is_server:
             run_command(agent, "operator", "autopilot", "safe-to-stop", f"-timeout={HANG_S}s")
         install(program, agent)
-        # Just after a restart in place, 0.6.0 can answer SERVFAIL for a nonexistent name that it has cached.
-        with self.probes.replacing(agent, repeats_names=program == self.new):
+        with self.probes.replacing(agent):
             restart(agent)
         self.assertTrue(program.samefile(f"/proc/{agent.process.pid}/exe"), f"{agent.name} runs the {program.name} program")
         self.write_through(agent)
@@ -167,17 +167,26 @@ class Upgrade(unittest.TestCase):
         for dc in 1, 2:
             register(writer, dc, "step", self.address)
             put(writer, f"kv/step?dc=dc{dc}", self.address)
-        servers = [agent for agent in self.fleet.of(writer.dc) if agent.is_server]
-        # Servers of 0.6.0 do not send the ACL changes of an agent without an `acl` block to the primary datacenter.
-        if writer.follows_policy and any(self.old.samefile(server.binary) for server in servers):
-            writer = servers[0]
         self.token = put(writer, "acl/token", {"Policies": [{"Name": "dns"}]})
+        for dc in 1, 2:
+            self.write_names(writer, dc)
         if deleted:
             secured.must(writer, "DELETE", f"acl/token/{deleted['AccessorID']}", token=credentials.MANAGER)
             self.fleet.tokens.deleted.append(deleted["SecretID"])
 
+    def write_names(self, writer, dc):
+        """A resolver that selects the new address, and a prepared query with the new token. Earlier versions of both answer nothing."""
+        put(writer, f"config?dc=dc{dc}", {"Kind": "service-resolver", "Name": "step", "DefaultSubset": "last",
+                                          "Subsets": {"last": {"Filter": f'Service.Address == "{self.address}"'}}})
+        query = {"Name": "step", "Token": self.token["SecretID"], "Service": {"Service": "step"}}
+        if dc in self.query_ids:
+            put(writer, f"query/{self.query_ids[dc]}?dc=dc{dc}", query)
+        else:
+            self.query_ids[dc] = secured.must(writer, "POST", f"query?dc=dc{dc}", query, credentials.MANAGER)["ID"]
+
     def has_the_writes(self, agent):
         for dc in 1, 2:
+            assert agent.addresses(f"step.query.dc{dc}.consul") == {self.address}, f"{agent.name} lacks the query of dc{dc}"
             assert agent.addresses(f"step.service.dc{dc}.consul") == {self.address}, f"{agent.name} lacks the service of dc{dc}"
             assert agent.get(f"kv/step?raw&stale&dc=dc{dc}") == f'"{self.address}"', f"{agent.name} lacks the key of dc{dc}"
         assert STEADY in agent.get("catalog/services?stale", token=self.token["SecretID"]), f"{agent.name} lacks the token"

@@ -8,8 +8,8 @@ import subprocess
 
 from tests.support.paths import ROOT
 
-VERSION = "0.6.0"
-COMMITS = {VERSION: "4942bb30"}
+VERSION = "0.7.0"
+COMMITS = {VERSION: "efd07550"}
 _BUILT = ROOT / ".cache" / f"pharos-{COMMITS[VERSION]}"
 PROGRAM = pathlib.Path(os.environ.get("PHAROS_OLD", _BUILT)).absolute()
 
