@@ -23,6 +23,7 @@ constexpr int kBatchesPerTurn = 16;
 Loop::Loop(std::string name, Priority priority, Visits visits)
     : name_(std::move(name)), priority_(priority), visits_(visits) {
   CHECK(uv_loop_init(&loop_) == 0);
+  loop_.data = this;
   wake_fd_ = eventfd(0, EFD_NONBLOCK | EFD_CLOEXEC);
   CHECK(wake_fd_ >= 0);
   CHECK(uv_poll_init(&loop_, &wake_, wake_fd_) == 0);
@@ -55,7 +56,13 @@ Loop::~Loop() {
   close(wake_fd_);
 }
 
+bool Loop::IsOwner() const {
+  const std::thread::id owner = owner_.load(std::memory_order_relaxed);
+  return owner == std::this_thread::get_id() || owner == std::thread::id();
+}
+
 void Loop::Run() {
+  owner_.store(std::this_thread::get_id(), std::memory_order_relaxed);
   if (priority_ == Priority::kPreferred) PreferThisThread();
   pthread_setname_np(pthread_self(), name_.substr(0, 15).c_str());
   StayRegisteredAsReader();
@@ -63,6 +70,7 @@ void Loop::Run() {
   const uv_run_mode mode = visits_ == Visits::kAllowed ? UV_RUN_NOWAIT : UV_RUN_DEFAULT;
   while (uv_run(&loop_, mode) != 0 && !is_suspending_) WaitForEvents();
   if (!std::exchange(is_suspending_, false)) CHECK(uv_loop_close(&loop_) == 0);
+  owner_.store({}, std::memory_order_relaxed);
 }
 
 // The timeout is also 0 while libuv has yet to tell the kernel of a new socket.
@@ -153,12 +161,14 @@ LoopVisit::LoopVisit(Loop& loop) {
     if (!loop.is_idle_ || loop.woken_ || std::exchange(loop.has_visitor_, true)) return;
   }
   loop_ = &loop;
+  host_ = loop.owner_.exchange(std::this_thread::get_id(), std::memory_order_relaxed);
   uv_update_time(loop.uv());
 }
 
 LoopVisit::~LoopVisit() {
   if (loop_ == nullptr) return;
   if (loop_->NextTurnMs() < loop_->wakes_at_ms_) loop_->Wake();
+  loop_->owner_.store(host_, std::memory_order_relaxed);
   // The loop may end as soon as the lock is free.
   const MutexLock lock(loop_->mutex_);
   loop_->has_visitor_ = false;
@@ -179,9 +189,19 @@ void LoopTimer::AtNextSecond(std::function<void()> callback) {
   Once(absl::Milliseconds(1000 - uv_now(timer_.get()->loop) % 1000), std::move(callback));
 }
 
-void LoopTimer::Cancel() { uv_timer_stop(timer_.get()); }
+void LoopTimer::Cancel() {
+  CheckOwner();
+  uv_timer_stop(timer_.get());
+}
+
+// A bare uv_loop_t has no Loop, and is run by the thread that has created it.
+void LoopTimer::CheckOwner() {
+  const auto* const loop = static_cast<const Loop*>(timer_.get()->loop->data);
+  CHECK(loop == nullptr || loop->IsOwner());
+}
 
 void LoopTimer::Start(absl::Duration delay, absl::Duration repeat, std::function<void()> callback) {
+  CheckOwner();
   callback_ = std::move(callback);
   const auto milliseconds = [](absl::Duration d) {
     return static_cast<uint64_t>(std::max<int64_t>(0, absl::ToInt64Milliseconds(d)));

@@ -1,9 +1,10 @@
 // A named thread that runs one libuv loop: how every thread of ours waits for sockets, timers and
-// work from other threads.
+// work from other threads. In comments, "on the loop's thread" includes a visitor (LoopVisit).
 #pragma once
 
 #include <uv.h>
 
+#include <atomic>
 #include <condition_variable>
 #include <cstdint>
 #include <functional>
@@ -49,6 +50,10 @@ class Loop final : public Executor {
 
   // For use on the loop's thread.
   uv_loop_t* uv() { return &loop_; }
+  // Whether the caller may use the state that belongs to this loop: it is the loop's thread or its
+  // visitor, or the loop has no running thread. From any thread.
+  bool IsOwner() const;
+  // False for a visitor.
   bool IsCurrentThread() const { return std::this_thread::get_id() == thread_.get_id(); }
   // For how long a loop that allows visits has waited for events so far.
   uint64_t idle_ns() const { return idle_ns_; }
@@ -66,6 +71,8 @@ class Loop final : public Executor {
   const std::string name_;
   const Priority priority_;
   const Visits visits_;
+  // Relaxed order is enough: only the owner itself must see its ID here, and it has stored that.
+  std::atomic<std::thread::id> owner_;
   bool is_suspending_ = false;  // Of the thread.
   uint64_t idle_ns_ = 0;
   uint64_t wakes_at_ms_ = 0;  // While the thread waits for events.
@@ -103,9 +110,10 @@ class LoopVisit {
 
  private:
   Loop* loop_ = nullptr;
+  std::thread::id host_;  // The loop's own thread.
 };
 
-// A timer on a loop. All calls and the callback are on the loop's thread.
+// A timer on a loop. All calls and the callback are on the loop's thread, which it asserts.
 class LoopTimer {
  public:
   explicit LoopTimer(uv_loop_t* loop);
@@ -121,6 +129,7 @@ class LoopTimer {
 
  private:
   void Start(absl::Duration delay, absl::Duration repeat, std::function<void()> callback);
+  void CheckOwner();
 
   std::function<void()> callback_;
   UvHandle<uv_timer_t> timer_;

@@ -100,6 +100,37 @@ TEST(LoopVisit, IsRefusedByALoopThatIsBusyOrHasAVisitorOrAllowsNone) {
   EXPECT_FALSE(loop.Dispatch([] { ADD_FAILURE(); }));
 }
 
+TEST(LoopVisit, MakesTheVisitorTheOnlyOwnerUntilItLeaves) {
+  Loop loop("test", Loop::Visits::kAllowed), other("other");
+  loop.PostAndWait([&] { EXPECT_TRUE(loop.IsOwner()); });
+  EXPECT_FALSE(loop.IsOwner());
+  Visit(loop, [&] {
+    EXPECT_TRUE(loop.IsOwner());
+    EXPECT_FALSE(loop.IsCurrentThread());
+    other.PostAndWait([&] { EXPECT_FALSE(loop.IsOwner()); });
+  });
+  EXPECT_FALSE(loop.IsOwner());
+  loop.PostAndWait([&] { EXPECT_TRUE(loop.IsOwner()); });
+  loop.Suspend();
+  EXPECT_TRUE(loop.IsOwner());
+  loop.Resume();
+  loop.PostAndWait([&] { EXPECT_TRUE(loop.IsOwner()); });
+  EXPECT_FALSE(loop.IsOwner());
+  loop.Stop();
+  EXPECT_TRUE(loop.IsOwner());
+}
+
+TEST(LoopTimerDeathTest, AbortsIfAnotherThreadSetsIt) {
+  GTEST_FLAG_SET(death_test_style, "threadsafe");
+  const auto set_from_outside = [] {
+    Loop loop("test");
+    std::optional<LoopTimer> timer;
+    loop.PostAndWait([&] { timer.emplace(loop.uv()); });
+    timer->Once(absl::Hours(1), [] {});
+  };
+  EXPECT_DEATH(set_from_outside(), "IsOwner");
+}
+
 TEST(LoopVisit, ATimerThatAVisitorStartsWakesTheLoop) {
   Loop loop("test", Loop::Visits::kAllowed);
   std::optional<LoopTimer> timer;

@@ -1,6 +1,9 @@
 // Publication of immutable values: one writer replaces the current value, any number of readers use
 // it without locks or waiting. Read-copy-update by liburcu, memb flavour (McKenney and Slingwine
 // 1998): a reader costs two plain stores, and an old value is freed once no reader can hold it.
+//
+// "The writer's thread" need not always be the same thread. Several may take turns if a lock orders
+// them, as a loop and its visitors do (base/loop.h).
 #pragma once
 
 #include <sys/types.h>
@@ -124,7 +127,7 @@ class Published {
   ~Published() { delete current_.load(std::memory_order_relaxed); }
 
   // The writer's thread: makes `next` current. Readers that come now see it. The value before is
-  // destroyed here or in a later call of Publish or Reclaim, on this thread.
+  // destroyed here or in a later call of Publish or Reclaim.
   void Publish(std::unique_ptr<const T> next) {
     TypedCell* const cell = new TypedCell(std::move(next));
     TypedCell* const old = current_.load(std::memory_order_relaxed);

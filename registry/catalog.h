@@ -1,5 +1,5 @@
-// The single writer's side of the catalog. One thread owns a Catalog; what it makes, everyone
-// reads.
+// The single writer's side of the catalog. One thread at a time uses a Catalog; any thread reads
+// the snapshots that it makes.
 #pragma once
 
 #include <cstdint>

@@ -16,6 +16,7 @@
 #include "agent/local/registration.h"
 #include "agent/local/stored_registrations.h"
 #include "agent/local/tcp_port_tester.h"
+#include "base/check.h"
 #include "base/descriptors.h"
 #include "base/fault.h"
 #include "base/log.h"
@@ -402,6 +403,7 @@ std::optional<registry::HealthCheck> LocalAgent::FindInCatalog(const std::string
 }
 
 LocalAgent::Done LocalAgent::AfterStoring(std::string what, Done done) {
+  CHECK(loop_.IsOwner());
   return [mailbox = mailbox_, writes = store_.TakeWrites(), what = std::move(what),
           done = std::move(done)](const absl::Status& status) {
     const auto respond = [writes, what, done, status] {

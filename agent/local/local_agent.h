@@ -23,6 +23,7 @@
 #include "agent/local/registration_tokens.h"
 #include "agent/local/state.h"
 #include "agent/local/store.h"
+#include "base/check.h"
 #include "base/clock.h"
 #include "base/loop.h"
 #include "base/loop_mailbox.h"
@@ -83,7 +84,10 @@ class LocalAgent {
   // Work for the control loop, where everything below is called.
   Loop& loop() { return loop_; }
 
-  const LocalState& state() const { return state_; }
+  const LocalState& state() const {
+    CHECK(loop_.IsOwner());
+    return state_;
+  }
   const std::string& node_name() const { return node_.node().name(); }
   const catalog::v1::Node& node() const { return node_.node(); }
   const acl::AccessControl* access() const { return access_; }  // Null: there is none.

@@ -5,6 +5,7 @@
 #include <algorithm>
 
 #include "absl/strings/str_format.h"
+#include "base/check.h"
 #include "base/log.h"
 #include "base/status_macros.h"
 #include "base/usable_memory.h"
@@ -66,6 +67,7 @@ std::string RaftTransport::AddressOf(uint64_t id) const {
 }
 
 bool RaftTransport::Send(uint64_t to, peer::v1::Message message) {
+  CHECK(loop_.IsOwner());
   const std::string address = AddressOf(to);
   return !address.empty() && client_->Send(to, address, std::move(message));
 }
@@ -176,6 +178,7 @@ bool RaftTransport::ReceiveAtOnce(uint64_t from, peer::v1::Envelope& envelope) {
 }
 
 void RaftTransport::Receive(uint64_t from, peer::v1::Envelope& envelope) {
+  CHECK(loop_.IsOwner());
   for (peer::v1::Message& message : *envelope.mutable_messages())
     node_.Receive(from, std::move(message));
 }

@@ -5,6 +5,7 @@
 
 #include "absl/strings/match.h"
 #include "absl/strings/str_cat.h"
+#include "base/check.h"
 #include "base/fault.h"
 #include "base/log.h"
 #include "base/status_macros.h"
@@ -374,6 +375,7 @@ void ReplicaCatalog::LeaveServer(const absl::Status& why, bool is_new_divergence
 }
 
 void ReplicaCatalog::Publish() {
+  CHECK(loop_.IsOwner());
   if (!follower_.has_unpublished()) return;
   const registry::Changes& changes = saver_ != nullptr ? saver_->Publish() : follower_.Publish();
   ++counters_.publications;

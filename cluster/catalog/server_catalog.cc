@@ -269,6 +269,7 @@ void ServerCatalog::StopNode() {
 }
 
 void ServerCatalog::Drain() {
+  CHECK(loop_->IsOwner());
   std::vector<ProposalQueue::Proposal> proposals = proposals_.TakeAll();
   {
     const Published<registry::Snapshot>::ReadGuard snapshot(*published_);
@@ -306,6 +307,7 @@ void ServerCatalog::Drain() {
 }
 
 void ServerCatalog::Settle() {
+  CHECK(loop_->IsOwner());
   if (node_ == nullptr) return;
   if (is_joining_ || learns_acls_ || !node_->engine().has_configuration()) UpdateInheritedAcls();
   // The agent proposes its own changes again when it is told that the catalog is the leader's.
@@ -511,6 +513,7 @@ kv::Records::Sees ServerCatalog::VisibilityOf(const acl::v1::Author& author) {
 }
 
 void ServerCatalog::OnApplied(uint64_t index, Octets entry) {
+  CHECK(loop_->IsOwner());
   if (desk_ == nullptr) return;
   desk_->OnApplied(index, entry, node_->state_machine().previous_fingerprint());
 }

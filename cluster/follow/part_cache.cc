@@ -4,6 +4,7 @@
 #include <numeric>
 #include <utility>
 
+#include "base/check.h"
 #include "base/log.h"
 #include "base/memory_budget.h"
 #include "base/status_macros.h"
@@ -638,6 +639,7 @@ void PartCache::ExpireWaiters(const std::string& datacenter, Datacenter& of) {
 }
 
 void PartCache::Publish() {
+  CHECK(loop_.IsOwner());
   auto next = std::make_unique<registry::RemoteCatalogs>();
   next->complete = IsComplete();
   for (const auto& [name, since] : known_) {

@@ -577,6 +577,7 @@ void Pool::NoteReachedBy(const std::string& name) {
 }
 
 void Pool::Run(const std::function<void(Serf& serf, MonotonicTime now)>& work) {
+  CHECK(loop_.IsOwner());
   work(*serf_, MonotonicTime::Now());
   Flush();
 }

@@ -16,6 +16,7 @@
 #include "absl/status/status.h"
 #include "absl/status/statusor.h"
 #include "base/acceptor.h"
+#include "base/check.h"
 #include "base/cidr.h"
 #include "base/data_file.h"
 #include "base/loop.h"
@@ -130,7 +131,10 @@ class Pool {
   // Calls that change Serf's state; what comes of them goes out at once.
   void Run(const std::function<void(Serf& serf, MonotonicTime now)>& work);
 
-  const Serf& serf() const { return *serf_; }
+  const Serf& serf() const {
+    CHECK(loop_.IsOwner());
+    return *serf_;
+  }
   const Keyring& keyring() const { return keyring_; }
   const PoolCounters& counters() const { return counters_; }
   // Why nobody of retry_join was joined last; empty once somebody was.

@@ -1,5 +1,5 @@
 // The limit on the size of the replicated state (decision 0042). The leader refuses growth before
-// it proposes it, so applying the log never depends on the limit. Confined to the raft thread.
+// it proposes it, so applying the log never depends on the limit. It belongs to the raft loop.
 #pragma once
 
 #include <cstdint>

@@ -1,6 +1,6 @@
 // From committed log entries to the snapshot that everybody reads. Deterministic: the same entries
 // make the same catalog on every server, as whatever depends on the time or on chance was decided
-// by who proposed it. Confined to the raft thread.
+// by who proposed it. It belongs to one loop, whose visitors may use it too (base/loop.h).
 #pragma once
 
 #include <algorithm>
