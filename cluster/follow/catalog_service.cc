@@ -13,6 +13,7 @@
 #include "cluster/compat/old_agents.h"
 #include "cluster/follow/http_relay.h"
 #include "cluster/follow/part_session.h"
+#include "cluster/follow/path_finder.h"
 #include "cluster/follow/refusal.h"
 #include "cluster/peer/peer_grpc.h"
 #include "cluster/peer/relay_link.h"

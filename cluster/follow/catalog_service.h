@@ -21,11 +21,6 @@ class Service;
 
 namespace pharos::cluster {
 
-// Metadata of a call about another datacenter: who asks is a server of this one that has no way
-// there itself. It gets only what comes from that datacenter directly, as else two servers could
-// give each other back their own words.
-inline constexpr const char* kOnlyDirect = "pharos-only-direct";
-
 // The start of the paths of forwarded requests that return private keys. With ACLs, they need TLS.
 inline constexpr const char* kSecretsPath = "/secrets/";
 

@@ -3,7 +3,6 @@
 #include <optional>
 #include <utility>
 
-#include "cluster/follow/catalog_service.h"
 #include "cluster/follow/server_connection.h"
 #include "net/grpc/arriving_messages.h"
 #include "net/grpc/grpc_status.h"

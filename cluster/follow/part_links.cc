@@ -5,7 +5,6 @@
 
 #include "base/utf8.h"
 #include "cluster/compat/log_version.h"
-#include "cluster/follow/catalog_service.h"
 #include "cluster/follow/server_connection.h"
 #include "cluster/raft/peer_status.h"
 #include "net/grpc/grpc_status.h"

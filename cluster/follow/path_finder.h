@@ -13,6 +13,11 @@
 
 namespace pharos::cluster {
 
+// Metadata of a call about another datacenter: who asks is a server of this one that has no way
+// there itself. It gets only what comes from that datacenter directly, as else two servers could
+// give each other back their own words.
+inline constexpr const char* kOnlyDirect = "pharos-only-direct";
+
 struct Path {
   std::string address;  // IP:PORT of the server to ask.
   // It is of the agent's own datacenter, and asks on: this agent itself has no way there.
