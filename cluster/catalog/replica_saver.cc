@@ -89,37 +89,33 @@ std::optional<MonotonicTime> ReplicaSaver::Load() {
 
 const registry::Changes& ReplicaSaver::Publish() {
   if (is_replaced_) {  // A pin would keep the whole former catalog in memory.
-    unsaved_ = SaveUrgency::kNow;
+    schedule_.NoteChange(SaveUrgency::kNow);
     return follower_.Publish();
   }
   using Catalog = Published<registry::Snapshot>;
   const Catalog::Pin before{Catalog::ReadGuard(follower_.published())};
   const registry::Changes& changes = follower_.Publish();
   const Catalog::ReadGuard after(follower_.published());
-  unsaved_ = std::max(unsaved_, SaveUrgencyOf(changes, *before, *after));
+  schedule_.NoteChange(SaveUrgencyOf(changes, *before, *after));
   return changes;
 }
 
 void ReplicaSaver::Save(MonotonicTime current_at, SaveUrgency urgency) {
   if (shared_->is_writing || !follower_.has_catalog()) return;
+  if (const auto is_image = std::exchange(wrote_image_, std::nullopt))
+    schedule_.OnWritten(*is_image, !shared_->needs_image);
   if (std::exchange(is_replaced_, false)) shared_->saved_index = 0;
   // Earlier versions stored the tokens of prepared queries.
   if (std::exchange(is_first_save_, false) && follower_.HasQuerySecrets()) {
     shared_->saved_index = 0;
     follower_.ForgetUnsaved();
   }
+  // Local changes leave the index as it is, and are not saved.
   const bool has_changed = follower_.index() != shared_->saved_index;
-  const MonotonicTime now = MonotonicTime::Now();
-  if (!has_changed) unsaved_ = SaveUrgency::kRoutine;  // Local changes are not saved.
-  if (!has_changed && current_at == saved_current_at_) return;
   // The stored copy is missing, or may be another cluster's.
   if (shared_->saved_index == 0) urgency = std::max(urgency, SaveUrgency::kSoon);
-  // While writes fail, each attempt encodes the whole catalog, so not even a revocation adds one.
-  if (shared_->needs_image) unsaved_ = SaveUrgency::kSoon;
-  urgency = std::max(urgency, unsaved_);
-  if (!schedule_.TakeTurn(has_changed, urgency, current_at, now)) return;
-  const bool is_revocation = std::exchange(unsaved_, SaveUrgency::kRoutine) == SaveUrgency::kNow;
-  saved_current_at_ = current_at;
+  const bool is_revocation = schedule_.has_revocation();
+  if (!schedule_.TakeTurn(has_changed, urgency, current_at, MonotonicTime::Now())) return;
   const absl::Time date = clock_.ToDate(current_at);
   const std::string& path = shared_->files.image_path();
   if (!has_changed) {
@@ -134,6 +130,7 @@ void ReplicaSaver::Save(MonotonicTime current_at, SaveUrgency urgency) {
       (shared_->needs_image || !shared_->files.CanAppend(changes->size(), is_revocation)))
     changes.reset();
   const size_t bytes = changes ? changes->size() : 0;
+  wrote_image_ = !changes;
   if (!changes) {
     const MutexLock lock(shared_->mutex);
     shared_->image = follower_.TakeImage(absl::ToUnixMillis(date));

@@ -10,7 +10,7 @@
 #include "base/clock.h"
 #include "cluster/catalog/catalog_access.h"
 #include "cluster/catalog/replica_files.h"
-#include "cluster/catalog/save_schedule.h"
+#include "cluster/store/save_schedule.h"
 
 namespace pharos::cluster {
 
@@ -24,7 +24,7 @@ class ReplicaSaver {
   // CatalogFollower::Publish, which also notes how soon the changes must be saved.
   const registry::Changes& Publish();
   // Whether a possible revocation waits for Save, as it does while an earlier write is in flight.
-  bool has_revocation() const { return unsaved_ == SaveUrgency::kNow; }
+  bool has_revocation() const { return schedule_.has_revocation(); }
   // Saves the changes, or else only `current_at`. It does nothing until that is due.
   // All that the follower has must be published.
   void Save(MonotonicTime current_at, SaveUrgency urgency);
@@ -42,9 +42,8 @@ class ReplicaSaver {
   const Clock& clock_;
   ReplicaCounters& counters_;
   bool is_replaced_ = false, is_first_save_ = true;
-  SaveUrgency unsaved_ = SaveUrgency::kRoutine;  // Of the most urgent unsaved change.
+  std::optional<bool> wrote_image_;  // Set until `schedule_` has the result of the last write.
   SaveSchedule schedule_;
-  MonotonicTime saved_current_at_;
 };
 
 }  // namespace pharos::cluster

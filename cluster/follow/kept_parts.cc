@@ -110,14 +110,4 @@ peer::v1::PartUpdate AsUpdate(peer::v1::WatchResponse response) {
   return update;
 }
 
-bool LosesAclRecords(const acl::State& before, const acl::State& now) {
-  bool may_revoke = false;
-  now.ForEachChanged(before, [&may_revoke](const std::string&, const auto* was, const auto* is) {
-    if (was == nullptr || may_revoke) return;
-    may_revoke =
-        is == nullptr || was->definition.SerializeAsString() != is->definition.SerializeAsString();
-  });
-  return may_revoke;
-}
-
 }  // namespace pharos::cluster

@@ -43,7 +43,4 @@ std::optional<peer::v1::PartUpdate> UpdateOf(const peer::v1::KeptPart& kept);
 // A whole part as one update.
 peer::v1::PartUpdate AsUpdate(peer::v1::WatchResponse response);
 
-// Whether a record of `before` is missing or changed in `now`.
-bool LosesAclRecords(const acl::State& before, const acl::State& now);
-
 }  // namespace pharos::cluster

@@ -51,25 +51,5 @@ TEST(KeptParts, NotesThatAnOctetWasChanged) {
   EXPECT_FALSE(DecodeKeptParts(AsOctets(file.substr(0, file.size() - 8))).ok());
 }
 
-TEST(KeptParts, OnlyADeletedOrChangedAclRecordMayRevoke) {
-  const auto with_tokens = [](const std::vector<std::string>& secrets) {
-    acl::State state;
-    for (const std::string& secret : secrets) {
-      acl::v1::ImageAcl record;
-      record.mutable_token()->set_accessor_id(secret.substr(0, 1));
-      record.mutable_token()->set_secret(secret);
-      record.set_modify_index(secrets.size());
-      EXPECT_TRUE(state.AddFromImage(record).ok());
-    }
-    return state;
-  };
-  const acl::State before = with_tokens({"a", "b"});
-  EXPECT_FALSE(LosesAclRecords(before, with_tokens({"b", "a"})));
-  EXPECT_FALSE(LosesAclRecords(before, with_tokens({"a", "b", "c"})));
-  EXPECT_TRUE(LosesAclRecords(before, with_tokens({"a"})));
-  EXPECT_TRUE(LosesAclRecords(before, with_tokens({"a", "c"})));
-  EXPECT_TRUE(LosesAclRecords(before, with_tokens({"a", "b2"})));
-}
-
 }  // namespace
 }  // namespace pharos::cluster

@@ -94,7 +94,10 @@ std::vector<peer::v1::KeptPart> PartSaver::Load() const {
 void PartSaver::NoteChanges(const std::string& datacenter, const registry::Snapshot& before,
                             const registry::Snapshot& now) {
   if (!files_->image().is_stored()) return;
-  has_revocation_ = has_revocation_ || LosesAclRecords(before.acl(), now.acl());
+  if (!has_revocation() && MayRevoke(before.acl(), now.acl())) {
+    schedule_.NoteChange(SaveUrgency::kNow);
+    has_changed_ = true;
+  }
   registry::ForEachPartChange(before, now, [&](const registry::PartChange& change) {
     const auto found = saved_.find({datacenter, change.topic});
     if (found == saved_.end()) return;
@@ -109,12 +112,9 @@ void PartSaver::NoteChanges(const std::string& datacenter, const registry::Snaps
 
 void PartSaver::SaveIfDue(uint64_t now_ms) {
   if (is_writing_ || (saved_.empty() && !has_changed_)) return;
-  // After a crash, parts count as being as old as the last save. A short `max_stale` would notice.
-  const uint64_t date_ms =
-      std::clamp<uint64_t>(absl::ToInt64Milliseconds(options_.max_stale / 10), kSaveMs, kDateMs);
-  // While writes fail, each attempt encodes all parts, so not even a revocation adds one.
-  const bool is_urgent = has_revocation_ && !has_failed_;
-  if (is_urgent || now_ms - saved_ms_ >= (has_changed_ ? kSaveMs : date_ms)) Save(now_ms);
+  const MonotonicTime now = MonotonicTime::FromMillis(now_ms);
+  const SaveUrgency urgency = has_changed_ ? SaveUrgency::kSoon : SaveUrgency::kRoutine;
+  if (schedule_.TakeTurn(has_changed_, urgency, now, now)) Save(now_ms);
 }
 
 void PartSaver::SaveAtStop(uint64_t now_ms) {
@@ -145,7 +145,7 @@ std::vector<ToldPart> PartSaver::TakeUnsaved(bool is_image, uint64_t now_ms, int
   }
   for (const auto& [key, evicted] : before) unsaved.push_back({key.first, key.second.text()});
   changed_records_ = 0;
-  has_changed_ = has_revocation_ = false;
+  has_changed_ = false;
   return unsaved;
 }
 
@@ -154,7 +154,6 @@ void PartSaver::Save(uint64_t now_ms, bool is_final) {
   const bool is_image = std::exchange(needs_image_, false) || files_->is_log_full();
   const int64_t now_unix_ms = absl::ToUnixMillis(options_.clock.Now());
   is_writing_ = true;
-  saved_ms_ = now_ms;
   encoder_.Post([this, is_image, is_final, now_unix_ms,
                  parts = TakeUnsaved(is_image, now_ms, now_unix_ms)] {
     const auto bytes = std::make_shared<const std::string>(
@@ -178,12 +177,8 @@ void PartSaver::Save(uint64_t now_ms, bool is_final) {
 void PartSaver::OnWritten(bool is_image, const absl::Status& written) {
   is_writing_ = false;
   ++(written.ok() ? options_.saves : options_.failures);
-  has_failed_ = is_image && !written.ok();
-  if (written.ok()) return;
-  needs_image_ = has_changed_ = true;
-  // The failed record may have been a revocation. Only an image is retried, and reported as a
-  // fault.
-  has_revocation_ = has_revocation_ || !is_image;
+  schedule_.OnWritten(is_image, written.ok());
+  if (!written.ok()) needs_image_ = has_changed_ = true;
 }
 
 }  // namespace pharos::cluster

@@ -21,16 +21,13 @@
 #include "base/loop_mailbox.h"
 #include "base/work_queue.h"
 #include "cluster/follow/kept_parts.h"
+#include "cluster/store/save_schedule.h"
 #include "registry/topic.h"
 
 namespace pharos::cluster {
 
 class PartSaver {
  public:
-  // A change is on disk within 10 s, which includes the write.
-  static constexpr uint64_t kSaveMs = 9'000;
-  // Without a change, only the date is saved, this often.
-  static constexpr uint64_t kDateMs = 3'600'000;
   // A new image is written once the log is larger than the image, and than this.
   static constexpr size_t kLogBytesMin = size_t{64} << 10;
   // The same if more records than this have changed between two saves.
@@ -62,7 +59,7 @@ class PartSaver {
                    const registry::Snapshot& now);
   // A part was added or evicted, or has become stale.
   void NoteChange() { has_changed_ = true; }
-  bool has_revocation() const { return has_revocation_; }
+  bool has_revocation() const { return schedule_.has_revocation(); }
   void SaveIfDue(uint64_t now_ms);
   // Leaves only an image, which every version can read. Afterwards, only FinishEncoding is allowed.
   void SaveAtStop(uint64_t now_ms);
@@ -85,9 +82,8 @@ class PartSaver {
   const std::shared_ptr<Files> files_;
   std::map<Key, Saved> saved_;
   size_t changed_records_ = 0;
-  bool has_changed_ = false, has_revocation_ = false, needs_image_ = true;
-  bool is_writing_ = false, has_failed_ = false;
-  uint64_t saved_ms_ = 0;
+  bool has_changed_ = false, needs_image_ = true, is_writing_ = false;
+  SaveSchedule schedule_{options_.max_stale};
   // The snapshots that `encoder_` borrows, for each save. Only the loop may free them.
   std::list<std::set<std::shared_ptr<const registry::Snapshot>>> encoding_;
   WorkQueue encoder_;

@@ -22,6 +22,7 @@ namespace {
 class PartSaverTest : public testing::Test {
  protected:
   using Topic = registry::Topic;
+  static constexpr uint64_t kSaveMs = 8'000, kDateMs = 3'600'000;
 
   ~PartSaverTest() override {
     saver_.FinishEncoding();
@@ -63,7 +64,7 @@ class PartSaverTest : public testing::Test {
     return parts;
   }
   // A save must be due after that time.
-  void SaveAfter(uint64_t ms = PartSaver::kSaveMs) {
+  void SaveAfter(uint64_t ms = kSaveMs) {
     clock_.Advance(absl::Milliseconds(ms));
     const uint64_t before = saves_ + failures_;
     loop_.PostAndWait([&] { saver_.SaveIfDue(now_ms_ += ms); });
@@ -163,7 +164,7 @@ TEST_F(PartSaverTest, LaterSavesDateOnlyThePartsThatAreCurrent) {
   cached_[db] = now_ms_;
   saver_.NoteChange();
   SaveAfter();
-  SaveAfter(PartSaver::kDateMs);
+  SaveAfter(kDateMs);
   EXPECT_EQ(CheckFiles(), (std::map<Topic, int64_t>{{web_, Date()}, {db, stale_since}}));
   cached_[db].reset();
   saver_.NoteChange();
@@ -176,7 +177,7 @@ TEST_F(PartSaverTest, AnUnfinishedRecordLeavesTheDateOfTheOneBefore) {
   SaveLargeService();
   SaveOneChange();
   const int64_t date = Date();
-  SaveAfter(PartSaver::kDateMs);
+  SaveAfter(kDateMs);
   std::filesystem::resize_file(log_path_, std::filesystem::file_size(log_path_) - 1);
   EXPECT_EQ(CheckFiles().at(web_), date);
 }
@@ -185,8 +186,8 @@ TEST_F(PartSaverTest, DamageBeforeTheLastRecordLeavesNoAcls) {
   Fetch(Topic::Acl());
   SaveLargeService();
   const int64_t date = Date();
-  SaveAfter(PartSaver::kDateMs);
-  SaveAfter(PartSaver::kDateMs);
+  SaveAfter(kDateMs);
+  SaveAfter(kDateMs);
   std::string log = ReadFile(log_path_, 1 << 20).value();
   log[10] = static_cast<char>(log[10] ^ 1);
   ASSERT_TRUE(ReplaceFile(log_path_, log).ok());
@@ -212,6 +213,21 @@ TEST_F(PartSaverTest, AFailedAppendIsFollowedByAnImageAtOnce) {
   ASSERT_EQ(failures_, 1u);
   SaveAfter(0);
   EXPECT_EQ(CheckFiles().at(web_), Date());
+}
+
+TEST_F(PartSaverTest, ANewPolicyIsSavedAtOnce) {
+  Fetch(Topic::Acl());
+  SaveAfter();
+  catalog::v1::Command command;
+  auto& change = *command.mutable_acl()->mutable_set_policy();
+  change.set_create(true);
+  change.mutable_policy()->set_id("5ec5ec5e-0000-4000-8000-000000000001");
+  change.mutable_policy()->set_name("denial");
+  ASSERT_TRUE(server_.Apply(++index_, command).ok());
+  FetchAll();
+  ASSERT_TRUE(saver_.has_revocation());
+  SaveAfter(0);
+  CheckFiles();
 }
 
 // Without the log, an earlier version would take an outdated image for the whole cache.

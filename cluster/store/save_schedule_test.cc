@@ -1,4 +1,4 @@
-#include "cluster/catalog/save_schedule.h"
+#include "cluster/store/save_schedule.h"
 
 #include <google/protobuf/text_format.h>
 #include <gtest/gtest.h>
@@ -60,6 +60,61 @@ TEST(SaveSchedule, KeepsUpWhenTheCopyOrItsDateMatters) {
   EXPECT_EQ(WritesOfADay(kSecondsPerDay, SaveUrgency::kSoon)[1], 10);
   EXPECT_EQ(WritesOfADay(1, SaveUrgency::kNow)[1], 1);
   EXPECT_EQ(WritesOfADay(kSecondsPerDay, SaveUrgency::kRoutine, absl::Minutes(5))[1], 30);
+}
+
+// The seconds until unsaved changes get their turn.
+int SecondsUntilTurn(SaveSchedule& schedule, MonotonicTime& now) {
+  int seconds = 0;
+  for (; !schedule.TakeTurn(true, SaveUrgency::kRoutine, now, now); ++seconds)
+    now += absl::Seconds(1);
+  return seconds;
+}
+
+TEST(SaveSchedule, SavesARevocationAtOnceUnlessImagesFail) {
+  const struct {
+    std::string_view shows;
+    bool is_image, is_ok;  // The previous write.
+    SaveUrgency change;
+    int seconds;
+  } kRows[] = {
+      {"a revocation", false, true, SaveUrgency::kNow, 0},
+      {"another change", false, true, SaveUrgency::kSoon, 8},
+      {"a failed append may have held a revocation", false, false, SaveUrgency::kRoutine, 0},
+      {"a failed image is repeated", true, false, SaveUrgency::kRoutine, 8},
+      {"a revocation does not add an attempt", true, false, SaveUrgency::kNow, 8},
+  };
+  for (const auto& row : kRows) {
+    SCOPED_TRACE(row.shows);
+    SaveSchedule schedule(absl::InfiniteDuration());
+    MonotonicTime now;
+    ASSERT_EQ(SecondsUntilTurn(schedule, now), 0);
+    schedule.OnWritten(row.is_image, row.is_ok);
+    schedule.NoteChange(row.change);
+    EXPECT_EQ(SecondsUntilTurn(schedule, now), row.seconds);
+    EXPECT_FALSE(schedule.has_revocation());
+    schedule.OnWritten(/*is_image=*/true, /*is_ok=*/true);
+    EXPECT_EQ(SecondsUntilTurn(schedule, now), 600);
+  }
+}
+
+TEST(MayRevoke, HoldsOnlyForADeletedOrChangedToken) {
+  const auto with_tokens = [](const std::vector<std::string>& secrets) {
+    acl::State state;
+    for (const std::string& secret : secrets) {
+      acl::v1::ImageAcl record;
+      record.mutable_token()->set_accessor_id(secret.substr(0, 1));
+      record.mutable_token()->set_secret(secret);
+      record.set_modify_index(secrets.size());
+      EXPECT_TRUE(state.AddFromImage(record).ok());
+    }
+    return state;
+  };
+  const acl::State before = with_tokens({"a", "b"});
+  EXPECT_FALSE(MayRevoke(before, with_tokens({"b", "a"})));
+  EXPECT_FALSE(MayRevoke(before, with_tokens({"a", "b", "c"})));
+  EXPECT_TRUE(MayRevoke(before, with_tokens({"a"})));
+  EXPECT_TRUE(MayRevoke(before, with_tokens({"a", "c"})));
+  EXPECT_TRUE(MayRevoke(before, with_tokens({"a", "b2"})));
 }
 
 class SaveUrgencyTest : public testing::Test {

@@ -1,4 +1,4 @@
-#include "cluster/catalog/save_schedule.h"
+#include "cluster/store/save_schedule.h"
 
 #include <algorithm>
 #include <type_traits>
@@ -14,15 +14,6 @@ constexpr absl::Duration kSaveOutputInterval = absl::Minutes(10);
 constexpr absl::Duration kSaveDateIntervalMin = absl::Seconds(10);
 constexpr absl::Duration kSaveDateIntervalMax = absl::Hours(1);
 
-// Only a new token cannot. A new policy may hold a denial for a token that was replicated first.
-bool MayRevoke(const acl::State& before, const acl::State& after) {
-  bool may_revoke = false;
-  after.ForEachChanged(before, [&](const auto&, const auto* was, const auto*) {
-    may_revoke |= was != nullptr || !std::is_same_v<decltype(was), const acl::TokenRecord*>;
-  });
-  return may_revoke;
-}
-
 bool DiffersOnlyInOutput(const registry::HealthCheck* before, const registry::HealthCheck* after) {
   if (before == nullptr || after == nullptr) return false;
   registry::HealthCheck updated = *before;
@@ -31,6 +22,20 @@ bool DiffersOnlyInOutput(const registry::HealthCheck* before, const registry::He
 }
 
 }  // namespace
+
+bool MayRevoke(const acl::State& before, const acl::State& after) {
+  bool may_revoke = false;
+  after.ForEachChanged(before, [&may_revoke](const auto&, const auto* was, const auto* is) {
+    if (may_revoke) return;
+    if (was == nullptr) {
+      may_revoke = !std::is_same_v<decltype(was), const acl::TokenRecord*>;
+    } else {
+      may_revoke = is == nullptr ||
+                   was->definition.SerializeAsString() != is->definition.SerializeAsString();
+    }
+  });
+  return may_revoke;
+}
 
 SaveUrgency SaveUrgencyOf(const registry::Changes& changes, const registry::Snapshot& before,
                           const registry::Snapshot& after) {
@@ -53,6 +58,10 @@ SaveUrgency SaveUrgencyOf(const registry::Changes& changes, const registry::Snap
 
 bool SaveSchedule::TakeTurn(bool has_changes, SaveUrgency urgency, MonotonicTime current_at,
                             MonotonicTime now) {
+  if (is_image_failing_) unsaved_ = SaveUrgency::kSoon;
+  if (!has_changes) unsaved_ = SaveUrgency::kRoutine;
+  if (!has_changes && current_at == saved_date_) return false;
+  urgency = std::max(urgency, unsaved_);
   const absl::Duration lag = urgency == SaveUrgency::kRoutine ? lag_max_ : absl::ZeroDuration();
   const bool is_due =
       has_changes
@@ -61,7 +70,14 @@ bool SaveSchedule::TakeTurn(bool has_changes, SaveUrgency urgency, MonotonicTime
   if (!is_due && urgency != SaveUrgency::kNow) return false;
   saved_date_ = current_at;
   if (has_changes) saved_at_ = now;
+  unsaved_ = SaveUrgency::kRoutine;
   return true;
+}
+
+void SaveSchedule::OnWritten(bool is_image, bool is_ok) {
+  is_image_failing_ = is_image && !is_ok;
+  // The lost record may have held a revocation.
+  if (!is_image && !is_ok) NoteChange(SaveUrgency::kNow);
 }
 
 }  // namespace pharos::cluster
