@@ -1,18 +1,12 @@
 #include "cluster/catalog/replica_files.h"
 
 #include <google/protobuf/unknown_field_set.h>
-#include <unistd.h>
 
 #include <algorithm>
-#include <cerrno>
-#include <filesystem>
+#include <utility>
 #include <vector>
 
-#include "base/crc32.h"
-#include "base/data_file_checksum.h"
-#include "base/file.h"
 #include "base/log.h"
-#include "base/mount_watch.h"
 #include "base/record_log.h"
 #include "base/status_macros.h"
 #include "cluster/catalog/freshness_stamp.h"
@@ -35,42 +29,18 @@ absl::StatusOr<std::string> PadImage(std::string_view image, size_t bytes) {
   return MakeImageFile(blocks);
 }
 
-// Creates the folder of a file if it is missing.
-absl::Status EnsureFolderOf(const std::string& path) {
-  const std::string folder = std::filesystem::path(path).parent_path();
-  if (Exists(folder)) return absl::OkStatus();
-  RETURN_IF_ERROR(CreateDirectories(folder));
-  SyncDirectoryOf(folder).IgnoreError();  // The parent need not be readable.
-  return absl::OkStatus();
-}
-
-// Stores the checksum as DataFile does, which cannot stream. The image is complete without it.
-void StoreChecksum(const std::string& path, uint32_t crc) {
-  const std::string text = CopyHeaderOf(crc);
-  if (ReadFile(path, text.size()).value_or("") != text && EnsureFolderOf(path).ok())
-    ReplaceFileLoosely(path, text).IgnoreError();
-}
-
-// Returns the size of the file, and sets `crc` to its CRC-32.
-absl::StatusOr<size_t> ReplaceImage(const std::string& path, const ByteSource& image,
-                                    uint32_t& crc) {
-  ASSIGN_OR_RETURN(const std::shared_ptr<Blob> file, Blob::TemporaryAt(path + ".tmp"));
-  const auto append = [&](std::string_view bytes) {
-    crc = Crc32(bytes, crc);
-    return file->Append(bytes);
-  };
-  std::string unwritten;  // The beginning, until it is known to need no padding.
+// Passes `image` to `sink`, padded to kImageBytesMin.
+absl::Status StreamPaddedImage(const ByteSource& image, const ByteSink& sink) {
+  std::string beginning;  // Held back until the image is known to need no padding.
+  bool is_large = false;
   RETURN_IF_ERROR(image([&](std::string_view piece) {
-    if (file->size() > 0) return append(piece);
-    if (unwritten.append(piece).size() < ReplicaFiles::kImageBytesMin) return absl::OkStatus();
-    return append(std::exchange(unwritten, {}));
+    if (is_large) return sink(piece);
+    is_large = beginning.append(piece).size() >= ReplicaFiles::kImageBytesMin;
+    return is_large ? sink(std::exchange(beginning, {})) : absl::OkStatus();
   }));
-  if (file->size() == 0) {
-    ASSIGN_OR_RETURN(const std::string padded, PadImage(unwritten, ReplicaFiles::kImageBytesMin));
-    RETURN_IF_ERROR(append(padded));
-  }
-  RETURN_IF_ERROR(file->SaveAs(path));
-  return file->size();
+  if (is_large) return absl::OkStatus();
+  ASSIGN_OR_RETURN(const std::string padded, PadImage(beginning, ReplicaFiles::kImageBytesMin));
+  return sink(padded);
 }
 
 // When the last of the changes was proposed; the infinite past if they do not say.
@@ -85,92 +55,43 @@ absl::Time TimeOfLastChange(std::string_view changes) {
 
 }  // namespace
 
-ReplicaFiles::ReplicaFiles(const std::string& data_dir)
-    : image_path_(data_dir + "/replica/catalog"),
-      changes_path_(data_dir + "/replica/changes"),
-      checksum_path_(data_dir + "/copies/replica/catalog") {}
-
 absl::StatusOr<std::optional<absl::Time>> ReplicaFiles::Load(CatalogFollower& follower) {
-  const std::optional<absl::Time> image_time = ReadStamp(image_path_);
+  const std::optional<absl::Time> image_time = ReadStamp(files_.image_path());
   if (!image_time) return std::nullopt;
-  ASSIGN_OR_RETURN(const std::shared_ptr<Blob> image, Blob::Open(image_path_));
-  uint32_t crc = 0;
-  RETURN_IF_ERROR(follower.Load([&](const ByteSink& sink) {
-    return image->source()([&](std::string_view piece) {
-      crc = Crc32(piece, crc);
-      return sink(piece);
-    });
-  }));
-  StoreChecksum(checksum_path_, crc);
-  image_bytes_ = image->size();
-  const std::optional<absl::Time> changes_time = ReadStamp(changes_path_);
-  absl::Time changed_at = absl::InfinitePast();
-  const Log log = changes_time ? LoadChanges(follower, changed_at) : Log::kWhole;
-  intact_ = log == Log::kWhole;
-  if (log == Log::kDamaged && follower.has_tokens()) {
+  RETURN_IF_ERROR(files_.ReadImage([&](const ByteSource& image) { return follower.Load(image); }));
+  std::string last_applied;
+  const auto apply = [&](std::string changes) {
+    if (!follower.LoadChanges(changes).ok()) return false;
+    last_applied = std::move(changes);
+    return true;
+  };
+  if (!files_.ReadLog(apply, files_.image_bytes()).ok() && follower.has_tokens()) {
     follower.Unload();
-    return absl::DataLossError(changes_path_ + " is damaged, and may have revoked a token");
+    return absl::DataLossError(files_.log_path() + " is damaged, and may have revoked a token");
   }
-  if (!intact_) {
-    PHAROS_LOG(kWarn, "agent.client",
-               "Ignoring changes in %s that are damaged or do not follow the stored replica: "
-               "index=%d",
-               changes_path_, follower.index());
-    // The file's time belongs to the lost changes, and the image may be weeks older.
-    return std::max(*image_time, std::min(changed_at, *changes_time));
-  }
-  return change_bytes_ > 0 ? changes_time : image_time;
-}
-
-ReplicaFiles::Log ReplicaFiles::LoadChanges(CatalogFollower& follower, absl::Time& changed_at) {
-  const std::shared_ptr<Blob> file = Blob::Open(changes_path_).value_or(nullptr);
-  if (file == nullptr) return Log::kDamaged;
-  if (file->size() > image_bytes_) return Log::kCut;
-  std::string last;
-  for (uint64_t offset = 0; offset < file->size(); offset += kLogRecordHeaderBytes + last.size()) {
-    std::optional<std::string> changes = ReadLogRecord(*file, offset);
-    if (!changes || !follower.LoadChanges(*changes).ok()) {
-      changed_at = TimeOfLastChange(last);
-      return changes || MayBeUnfinished(*file, offset) ? Log::kCut : Log::kDamaged;
-    }
-    last = *std::move(changes);
-  }
-  change_bytes_ = file->size();
-  return Log::kWhole;
+  const absl::Time changes_time = ReadStamp(files_.log_path()).value_or(*image_time);
+  if (files_.is_intact()) return files_.log_bytes() > 0 ? changes_time : *image_time;
+  PHAROS_LOG(kWarn, "agent.client",
+             "Ignoring changes in %s that are damaged or do not follow the stored replica: "
+             "index=%d",
+             files_.log_path(), follower.index());
+  // The file's time belongs to the lost changes, and the image may be weeks older.
+  return std::max(*image_time, std::min(TimeOfLastChange(last_applied), changes_time));
 }
 
 bool ReplicaFiles::CanAppend(size_t bytes, bool is_urgent) const {
-  const size_t limit = is_urgent ? image_bytes_ : image_bytes_ / 8 * 7;
-  return intact_ && change_bytes_ + kLogRecordHeaderBytes + bytes <= limit;
-}
-
-absl::Status ReplicaFiles::Append(std::string_view changes, absl::Time current_at) {
-  intact_ = false;
-  if (access(image_path_.c_str(), F_OK) != 0) return FileError("find", image_path_, errno);
-  RETURN_IF_ERROR(AppendLogRecord(changes_path_, change_bytes_ == 0, changes, current_at));
-  intact_ = true;
-  change_bytes_ += kLogRecordHeaderBytes + changes.size();
-  return absl::OkStatus();
+  const size_t limit = is_urgent ? files_.image_bytes() : files_.image_bytes() / 8 * 7;
+  return files_.is_intact() && files_.log_bytes() + kLogRecordHeaderBytes + bytes <= limit;
 }
 
 absl::Status ReplicaFiles::WriteImage(const ByteSource& image, absl::Time current_at) {
-  intact_ = false;
-  RETURN_IF_ERROR(CheckStillMounted(image_path_));
-  RETURN_IF_ERROR(EnsureFolderOf(image_path_));
-  if (Exists(checksum_path_)) RemoveFile(checksum_path_).IgnoreError();
-  uint32_t crc = 0;
-  ASSIGN_OR_RETURN(const size_t image_bytes, ReplaceImage(image_path_, image, crc));
-  StoreChecksum(checksum_path_, crc);
-  WriteStamp(image_path_, current_at);
-  if (ReadStamp(changes_path_)) RETURN_IF_ERROR(RemoveFile(changes_path_));
-  intact_ = true;
-  image_bytes_ = image_bytes;
-  change_bytes_ = 0;
-  return absl::OkStatus();
+  return files_.WriteImage([&](const ByteSink& sink) { return StreamPaddedImage(image, sink); },
+                           current_at);
 }
 
 void ReplicaFiles::SetCurrentAt(absl::Time time) const {
-  if (intact_) WriteStamp(change_bytes_ > 0 ? changes_path_ : image_path_, time);
+  if (files_.is_intact())
+    WriteStamp(files_.log_bytes() > 0 ? files_.log_path() : files_.image_path(), time);
 }
 
 }  // namespace pharos::cluster

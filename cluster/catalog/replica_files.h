@@ -6,7 +6,6 @@
 #pragma once
 
 #include <cstddef>
-#include <cstdint>
 #include <optional>
 #include <string>
 #include <string_view>
@@ -16,6 +15,7 @@
 #include "absl/time/time.h"
 #include "base/blob.h"
 #include "cluster/follow/catalog_follower.h"
+#include "cluster/store/image_with_log.h"
 
 namespace pharos::cluster {
 
@@ -26,10 +26,11 @@ class ReplicaFiles {
   // a `changes` file that is larger than the image.
   static constexpr size_t kImageBytesMin = size_t{512} << 10;
 
-  explicit ReplicaFiles(const std::string& data_dir);
+  explicit ReplicaFiles(const std::string& data_dir)
+      : files_(data_dir, "replica/catalog", "replica/changes") {}
 
-  const std::string& image_path() const { return image_path_; }
-  size_t bytes() const { return image_bytes_ + change_bytes_; }
+  const std::string& image_path() const { return files_.image_path(); }
+  size_t bytes() const { return files_.image_bytes() + files_.log_bytes(); }
 
   // Loads the image, and the changes up to the first damaged one. Returns when the result was last
   // current; nullopt if there is no image. DataLoss, with nothing loaded, if a revocation may be
@@ -39,24 +40,14 @@ class ReplicaFiles {
   // size. Urgent ones may use the rest, since a large image takes seconds to write.
   bool CanAppend(size_t bytes, bool is_urgent = false) const;
   // `changes` is from CatalogFollower::TakeUnsaved.
-  absl::Status Append(std::string_view changes, absl::Time current_at);
+  absl::Status Append(std::string_view changes, absl::Time current_at) {
+    return files_.Append(changes, current_at);
+  }
   absl::Status WriteImage(const ByteSource& image, absl::Time current_at);
   void SetCurrentAt(absl::Time time) const;
 
  private:
-  enum class Log : uint8_t {
-    kWhole,
-    kCut,      // The rest is unfinished, or belongs to another image.
-    kDamaged,  // The rest had been stored.
-  };
-  // Unless the log is whole, `changed_at` becomes the time of the last change that was applied.
-  Log LoadChanges(CatalogFollower& follower, absl::Time& changed_at);
-
-  const std::string image_path_, changes_path_;
-  // Some versions keep the image's checksum there, and refuse an image that does not match it.
-  const std::string checksum_path_;
-  size_t image_bytes_ = 0, change_bytes_ = 0;
-  bool intact_ = false;  // The files hold exactly what was last loaded or saved.
+  ImageWithLog files_;
 };
 
 }  // namespace pharos::cluster

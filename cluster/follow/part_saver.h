@@ -21,6 +21,7 @@
 #include "base/loop_mailbox.h"
 #include "base/work_queue.h"
 #include "cluster/follow/kept_parts.h"
+#include "cluster/store/image_with_log.h"
 #include "cluster/store/save_schedule.h"
 #include "registry/topic.h"
 
@@ -67,7 +68,6 @@ class PartSaver {
   void FinishEncoding() { encoder_.Stop(); }
 
  private:
-  class Files;  // Shared with the writes, which may outlive this.
   struct Saved {
     std::optional<int64_t> stale_since_s;  // Coarse, since each report of an age differs a little.
     std::optional<std::set<registry::PartKey>> changed = std::set<registry::PartKey>();
@@ -79,7 +79,7 @@ class PartSaver {
   void OnWritten(bool is_image, const absl::Status& written);
 
   const Options options_;
-  const std::shared_ptr<Files> files_;
+  const std::shared_ptr<ImageWithLog> files_;  // Shared with the writes, which may outlive this.
   std::map<Key, Saved> saved_;
   size_t changed_records_ = 0;
   bool has_changed_ = false, needs_image_ = true, is_writing_ = false;
