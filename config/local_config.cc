@@ -10,6 +10,7 @@
 #include "absl/strings/str_format.h"
 #include "base/text.h"
 #include "config/merge.h"
+#include "config/security_settings.h"
 
 namespace pharos::agent {
 namespace {
@@ -88,54 +89,6 @@ void NoteReplacedValues(const std::string& path, const Value& files, Value& loca
 }
 
 }  // namespace
-
-std::vector<SecuritySetting> SecuritySettings() {
-  using enum SecuritySetting::Guard;
-  std::vector<SecuritySetting> all = {
-      {kStaysOn, {"acl_datacenter", "acl.enabled"}},
-      {kStaysOn, {"acl_default_policy", "acl.default_policy"}},
-      {kStaysOn, {"acl_enable_key_list_policy", "acl.enable_key_list_policy"}},
-      {kStaysOnceSet, {"acl_down_policy", "acl.down_policy"}},
-      // An empty token stays too: a script may have put it in the place of a placeholder.
-      {kStaysEqual, {"acl_token", "acl.tokens.default"}},
-      {kStaysEqual, {"acl_agent_token", "acl.tokens.agent"}},
-      {kStaysEqual,
-       {"acl_agent_master_token", "acl.tokens.agent_master", "acl.tokens.agent_recovery"}},
-      {kStaysEqual, {"acl_replication_token", "acl.tokens.replication"}},
-      {kStaysEqual, {"acl_master_token", "acl.tokens.master", "acl.tokens.initial_management"}},
-      {kStaysOff, {"enable_local_script_checks", "enable_script_checks"}},
-  };
-  const auto add = [&all](SecuritySetting::Guard guard, const std::vector<std::string>& keys) {
-    for (const std::string& key : keys) all.push_back({guard, {key}});
-  };
-  add(kStaysOn, {"encrypt_verify_incoming", "encrypt_verify_outgoing", "verify_incoming_https",
-                 "verify_incoming_rpc", "auto_encrypt.tls", "dns_config.dnssec.enabled",
-                 "dns_config.rebind_protection", "dns_config.require_cookie"});
-  add(kStaysOff, {"enable_local_script_checks", "auto_encrypt.allow_tls"});
-  add(kStaysOnceSet, {"encrypt", "connect.ca_config.private_key", "connect.ca_config.root_cert",
-                      "dns_config.recursor_ca_file", "dns_config.recursor_ca_path",
-                      "unix_sockets.user", "unix_sockets.group", "unix_sockets.mode"});
-  // Two different allow-lists would be joined, and so allow more than either.
-  add(kStaysEqual,
-      {"acl.tokens.dns", "acl.tokens.config_file_service_registration", "serf_lan_allowed_cidrs",
-       "serf_wan_allowed_cidrs", "http_config.allow_write_http_from", "http_config.allowed_origins",
-       "dns_config.allow_recursion", "dns_config.trusted_proxies", "dns_config.rebind_allow",
-       "dns_config.zone_transfer.allow", "dns_config.zone_transfer.keys"});
-  const std::vector<std::string> ports = {"tls.https.", "tls.dns.", "tls.grpc.",
-                                          "tls.internal_rpc."};
-  for (const std::string key :
-       {"ca_file", "ca_path", "cert_file", "key_file", "tls_min_version", "tls_cipher_suites"}) {
-    all.push_back({kStaysOnceSet, {key, "tls.defaults." + key}});
-    for (const std::string& port : ports) add(kStaysOnceSet, {port + key});
-  }
-  const auto add_check = [&all](const std::string& port, const std::string& key) {
-    all.push_back({kStaysOn, {key, "tls.defaults." + key, port + key}});
-  };
-  for (const std::string& port : ports) add_check(port, "verify_incoming");
-  add_check("tls.internal_rpc.", "verify_outgoing");
-  add_check("tls.internal_rpc.", "verify_server_hostname");
-  return all;
-}
 
 void DropOutdatedEntries(uint32_t source, const Value& local, Value& files, Problems& problems) {
   for (Entry& entry : files.map) {

@@ -14,20 +14,6 @@ namespace pharos::agent {
 // The name of the variable, and of its source in messages.
 inline constexpr char kLocalConfigVariable[] = "CONSUL_LOCAL_CONFIG";
 
-// A setting that one source must not take from the other.
-struct SecuritySetting {
-  // "Off" is false, an empty string or "allow".
-  enum Guard : uint8_t {
-    kStaysOn,
-    kStaysOff,
-    kStaysOnceSet,  // Only a value that is off may be replaced.
-    kStaysEqual,
-  };
-  Guard guard;
-  std::vector<std::string> keys;  // Of those that are set, the last one applies.
-};
-std::vector<SecuritySetting> SecuritySettings();
-
 // Consul's image overwrote the file `source` with the variable at each start. So this removes that
 // file's services, checks and watches from `files`, and its addresses of a kind that `local` lists.
 // Its other settings stay, because an operator may have written them. Warns if anything is lost.

@@ -180,7 +180,7 @@ TEST(SecuritySettings, FollowTheSchema) {
     EXPECT_THAT(std::string(key.path),
                 testing::Not(testing::ContainsRegex(
                     "acl|token|encrypt|verify|^tls|allow|trust|secret|script|ca_file")))
-        << "add the key to SecuritySettings";
+        << "add Protect to its row in schema_table.cc";
   }
 }
 

@@ -8,8 +8,8 @@
 
 #include "absl/strings/ascii.h"
 #include "absl/strings/str_format.h"
-#include "config/local_config.h"
 #include "config/names.h"
+#include "config/security_settings.h"
 #include "config/syntax/map_builder.h"
 
 namespace pharos::agent {

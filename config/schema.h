@@ -4,10 +4,13 @@
 #include <cstdint>
 #include <functional>
 #include <span>
+#include <string>
 #include <string_view>
+#include <utility>
 #include <vector>
 
 #include "config/problems.h"
+#include "config/security_settings.h"
 #include "config/syntax/value.h"
 
 namespace pharos::agent {
@@ -39,6 +42,26 @@ struct Config;
 class Settings;
 
 struct Key {
+  using AddGuards = void (*)(const Config&, Guards&);
+
+  // Makes the key a security setting. `outranked` are other keys for it, the weakest first.
+  Key Protect(SecuritySetting::Guard guard, std::vector<std::string> outranked = {}) && {
+    outranked.emplace_back(path);
+    security_settings.push_back({guard, std::move(outranked)});
+    return std::move(*this);
+  }
+  // The same for a field in a block of type kAnything.
+  Key ProtectField(SecuritySetting::Guard guard, const std::string& field) && {
+    security_settings.push_back({guard, {std::string(path) + "." + field}});
+    return std::move(*this);
+  }
+  // For a key that protects a listener. `add` gets the finished
+  // configuration, whether or not the key is set.
+  Key Record(AddGuards add) && {
+    guards.push_back(add);
+    return std::move(*this);
+  }
+
   std::string_view path;  // Keys joined by dots: dns_config.soa.refresh.
   KeyType type;
   Effect effect;
@@ -47,6 +70,8 @@ struct Key {
   std::function<void(const Settings&, std::string_view path, Config&)> read;
   // For a key without effect: what the operator is warned of when it is set. May be empty.
   std::string_view consequence = {};
+  std::vector<SecuritySetting> security_settings = {};
+  std::vector<AddGuards> guards = {};
 };
 
 // The rows of config/schema_table.cc. One without a path derives a default, and is always applied.

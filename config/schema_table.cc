@@ -1,25 +1,31 @@
 // Every configuration key, in one row each. Its default is the initial value of its member in
 // config/config.h. Rows are applied in this order, so of two keys for one member the later wins.
+// A security setting is declared in its row, with Protect and Record (config/schema.h).
 
 #include <algorithm>
 #include <climits>
+#include <set>
+#include <string>
 #include <vector>
 
+#include "absl/strings/str_join.h"
 #include "config/key_rows.h"
 #include "config/rules.h"
 #include "http/server/origin.h"
 
 #define MEMBER(path) (+[](Config & config) -> auto& { return config.path; })
+#define GUARD(call) (+[](const Config& config, Guards& guards) { guards.call; })
+#define LISTENER(...) \
+  (+[](const Config& config, Guards& guards) { AddListenerGuards(guards, __VA_ARGS__); })
 
 // Keys that exist once for each port, and once for each gossip pool.
 // NOLINTBEGIN(bugprone-macro-parentheses): the argument is a path of members.
-#define TLS_ROWS(prefix, tls)                                          \
-  Row(prefix "ca_file", kReload, MEMBER(tls.ca_file)),                 \
-      Row(prefix "ca_path", kReload, MEMBER(tls.ca_path)),             \
-      Row(prefix "cert_file", kReload, MEMBER(tls.cert_file)),         \
-      Row(prefix "key_file", kReload, MEMBER(tls.key_file)),           \
-      Row(prefix "tls_min_version", kReload, MEMBER(tls.min_version)), \
-      Row(prefix "tls_cipher_suites", kReload, MEMBER(tls.cipher_suites))
+#define TLS_ROWS(prefix, tls)                                                                   \
+  TlsRow(prefix "ca_file", MEMBER(tls.ca_file)), TlsRow(prefix "ca_path", MEMBER(tls.ca_path)), \
+      TlsRow(prefix "cert_file", MEMBER(tls.cert_file)),                                        \
+      TlsRow(prefix "key_file", MEMBER(tls.key_file)),                                          \
+      TlsRow(prefix "tls_min_version", MEMBER(tls.min_version)),                                \
+      TlsRow(prefix "tls_cipher_suites", MEMBER(tls.cipher_suites))
 #define GOSSIP_ROWS(prefix, pool)                                                          \
   Row(prefix "gossip_interval", kRestart, MEMBER(pool.gossip_interval), kGossipTimeMin),   \
       Row(prefix "probe_interval", kRestart, MEMBER(pool.probe_interval), kGossipTimeMin), \
@@ -34,6 +40,7 @@ namespace {
 
 using enum KeyType;
 using enum Change;
+using enum SecuritySetting::Guard;
 
 constexpr int64_t kIntMax = INT_MAX, kMiB = 1 << 20, kGiB = 1 << 30;
 constexpr int64_t kTtlMax = INT32_MAX;  // RFC 2181 section 8.
@@ -44,6 +51,51 @@ constexpr std::string_view kNoRateLimit = "the rate limit is not enforced";
 constexpr std::string_view kNotSent =
     "metrics are not pushed there; use statsd_address or dogstatsd_addr, or read /v1/agent/metrics";
 constexpr std::string_view kVotes = "this server is a voter and counts toward the quorum";
+
+std::string NameInBlock(std::string_view path) {
+  return std::string(path.substr(path.rfind('.') + 1));
+}
+
+// A top-level key is protected together with its newer name in tls.defaults.
+template <typename T>
+Key TlsRow(std::string_view path, MemberOf<T> member) {
+  Key row = Row(path, kReload, member);
+  if (!path.starts_with("tls.")) return row;
+  if (!path.starts_with("tls.defaults.")) return std::move(row).Protect(kStaysOnceSet);
+  return std::move(row).Protect(kStaysOnceSet, {NameInBlock(path)});
+}
+
+// A verify_* key of one port, which is protected together with the keys for all ports.
+Key VerifyRow(std::string_view path, MemberOf<bool> member) {
+  const std::string name = NameInBlock(path);
+  return Row(path, kRestart, member).Protect(kStaysOn, {name, "tls.defaults." + name});
+}
+
+void AddListenerGuards(Guards& guards, const std::string& name, bool listens, bool verifies,
+                       const std::vector<ListenAddress>& addresses) {
+  const auto is_unix = [](const ListenAddress& at) { return !at.unix_path.empty(); };
+  const auto is_local = [&](const ListenAddress& at) { return is_unix(at) || at.ip.IsLoopback(); };
+  const auto is_wildcard = [&](const ListenAddress& at) {
+    return !is_unix(at) && at.ip.IsUnspecified();
+  };
+  guards.Api(!listens, name + " is off");
+  guards.Api(!listens || verifies, name + " requires a client certificate");
+  guards.Api(!listens || std::ranges::all_of(addresses, is_unix), name + " has no TCP port");
+  guards.Api(!listens || std::ranges::all_of(addresses, is_local), name + " is local");
+  guards.Api(!listens || std::ranges::none_of(addresses, is_wildcard),
+             name + " has no wildcard address");
+}
+
+void AddWritersGuard(const Config& config, Guards& guards) {
+  const std::vector<std::string>& networks = config.http.allow_write_http_from;
+  const std::set<std::string> sorted(networks.begin(), networks.end());
+  guards.Api(!sorted.empty(), "allow_write_http_from " + absl::StrJoin(sorted, " "));
+}
+
+void AddBlockedEndpointGuards(const Config& config, Guards& guards) {
+  for (const std::string& path : config.http.block_endpoints)
+    guards.Api(true, "block_endpoints " + path);
+}
 
 }  // namespace
 
@@ -76,13 +128,21 @@ const std::vector<Key>& KeysInOrderOfReading() {
       Port("ports.dns_alt", kRestart, MEMBER(ports.dns_alt)),
       Port("ports.dns_tls", kRestart, MEMBER(ports.dns_tls)),
       Port("ports.dns_https", kRestart, MEMBER(ports.dns_https)),
-      Port("ports.http", kRestart, MEMBER(ports.http)),
-      Port("ports.https", kRestart, MEMBER(ports.https)),
-      Port("ports.grpc", kRestart, MEMBER(ports.grpc)),
-      Port("ports.grpc_tls", kRestart, MEMBER(ports.grpc_tls)),
+      Port("ports.http", kRestart, MEMBER(ports.http))
+          .Record(LISTENER("http", config.ports.http > 0, false, config.addresses.http)),
+      Port("ports.https", kRestart, MEMBER(ports.https))
+          .Record(LISTENER("https", config.ports.https > 0 && config.tls.has_certificate(),
+                           config.http.verify_incoming, config.addresses.https)),
+      Port("ports.grpc", kRestart, MEMBER(ports.grpc))
+          .Record(LISTENER("grpc", config.ports.grpc > 0, false, config.addresses.grpc)),
+      Port("ports.grpc_tls", kRestart, MEMBER(ports.grpc_tls))
+          .Record(LISTENER("grpc_tls",
+                           config.ports.grpc_tls > 0 && config.grpc.tls.has_certificate(),
+                           config.grpc.verify_incoming, config.addresses.grpc_tls)),
       Port("ports.serf_lan", kRestart, MEMBER(ports.serf_lan)),
       Port("ports.serf_wan", kRestart, MEMBER(ports.serf_wan)),
-      Port("ports.server", kRestart, MEMBER(ports.server)),
+      Port("ports.server", kRestart, MEMBER(ports.server))
+          .Record(GUARD(ServerPort(config.cluster.tls.has_certificate(), "certificate"))),
       Port("ports.sidecar_min_port", kRestart, MEMBER(ports.sidecar_min)),
       Port("ports.sidecar_max_port", kRestart, MEMBER(ports.sidecar_max)),
 
@@ -127,45 +187,64 @@ const std::vector<Key>& KeysInOrderOfReading() {
       Clamped("retry_max", kRestart, MEMBER(gossip.lan.retry_max), 0, kIntMax),
       Row("advertise_reconnect_timeout", kRestart, MEMBER(gossip.advertise_reconnect_timeout)),
       Row("reconnect_timeout", kRestart, MEMBER(gossip.lan.reconnect_timeout)),
-      List("serf_lan_allowed_cidrs", kRestart, MEMBER(gossip.lan.allowed), ParseCidrBlock),
+      // Allow-lists stay equal, because two joined lists would allow more than either.
+      List("serf_lan_allowed_cidrs", kRestart, MEMBER(gossip.lan.allowed), ParseCidrBlock)
+          .Protect(kStaysEqual)
+          .Record(GUARD(ServerPort(!config.gossip.lan.allowed.empty(), "serf_lan_allowed_cidrs"))),
       GOSSIP_ROWS("gossip_wan.", gossip.wan.profile),
       Row("start_join_wan", kRestart, MEMBER(gossip.wan.start_join)),
       Row("retry_join_wan", kRestart, MEMBER(gossip.wan.retry_join)),
       Row("retry_interval_wan", kRestart, MEMBER(gossip.wan.retry_interval)),
       Clamped("retry_max_wan", kRestart, MEMBER(gossip.wan.retry_max), 0, kIntMax),
       Row("reconnect_timeout_wan", kRestart, MEMBER(gossip.wan.reconnect_timeout)),
-      List("serf_wan_allowed_cidrs", kRestart, MEMBER(gossip.wan.allowed), ParseCidrBlock),
-      Row("encrypt", kRestart, MEMBER(gossip.encrypt)),
-      Row("encrypt_verify_incoming", kRestart, MEMBER(gossip.verify_incoming)),
-      Row("encrypt_verify_outgoing", kRestart, MEMBER(gossip.verify_outgoing)),
+      List("serf_wan_allowed_cidrs", kRestart, MEMBER(gossip.wan.allowed), ParseCidrBlock)
+          .Protect(kStaysEqual)
+          .Record(GUARD(ServerPort(!config.gossip.wan.allowed.empty(), "serf_wan_allowed_cidrs"))),
+      Row("encrypt", kRestart, MEMBER(gossip.encrypt))
+          .Protect(kStaysOnceSet)
+          .Record(GUARD(ServerPort((!config.gossip.encrypt.empty() || guards.has_keyring) &&
+                                       config.gossip.verify_incoming,
+                                   "gossip key"))),
+      Row("encrypt_verify_incoming", kRestart, MEMBER(gossip.verify_incoming)).Protect(kStaysOn),
+      Row("encrypt_verify_outgoing", kRestart, MEMBER(gossip.verify_outgoing)).Protect(kStaysOn),
       Row("disable_keyring_file", kRestart, MEMBER(gossip.disable_keyring_file)),
       Row("rejoin_after_leave", kRestart, MEMBER(gossip.rejoin_after_leave)),
 
       // ACLs.
       Custom("acl_datacenter", kText, kRestart, ReadAclDatacenter),
-      Row("acl.enabled", kRestart, MEMBER(acl.enabled)),
+      Row("acl.enabled", kRestart, MEMBER(acl.enabled)).Protect(kStaysOn, {"acl_datacenter"}),
       Custom("acl_default_policy", kText, kRestart, ReadDefaultPolicy),
-      Custom("acl.default_policy", kText, kRestart, ReadDefaultPolicy),
+      Custom("acl.default_policy", kText, kRestart, ReadDefaultPolicy)
+          .Protect(kStaysOn, {"acl_default_policy"})
+          .Record(GUARD(Api(config.acl.enabled && config.acl.deny, Guards::kAcls))),
       Custom("acl_down_policy", kText, kRestart, ReadDownPolicy),
-      Custom("acl.down_policy", kText, kRestart, ReadDownPolicy),
+      Custom("acl.down_policy", kText, kRestart, ReadDownPolicy)
+          .Protect(kStaysOnceSet, {"acl_down_policy"}),
       Row("acl.enable_token_persistence", kRestart, MEMBER(acl.keep_tokens)),
       Row("enable_acl_replication", kRestart, MEMBER(acl.replicate_tokens)),
       Row("acl.enable_token_replication", kRestart, MEMBER(acl.replicate_tokens)),
+      // An empty token stays too: a script may have put it in the place of a placeholder.
       Row("acl_token", kReload, MEMBER(acl.default_token)),
-      Row("acl.tokens.default", kReload, MEMBER(acl.default_token)),
+      Row("acl.tokens.default", kReload, MEMBER(acl.default_token))
+          .Protect(kStaysEqual, {"acl_token"}),
       Row("acl_agent_token", kReload, MEMBER(acl.agent_token)),
-      Row("acl.tokens.agent", kReload, MEMBER(acl.agent_token)),
+      Row("acl.tokens.agent", kReload, MEMBER(acl.agent_token))
+          .Protect(kStaysEqual, {"acl_agent_token"}),
       Row("acl_agent_master_token", kReload, MEMBER(acl.agent_recovery_token)),
       Row("acl.tokens.agent_master", kReload, MEMBER(acl.agent_recovery_token)),
-      Row("acl.tokens.agent_recovery", kReload, MEMBER(acl.agent_recovery_token)),
+      Row("acl.tokens.agent_recovery", kReload, MEMBER(acl.agent_recovery_token))
+          .Protect(kStaysEqual, {"acl_agent_master_token", "acl.tokens.agent_master"}),
       Row("acl_replication_token", kReload, MEMBER(acl.replication_token)),
-      Row("acl.tokens.replication", kReload, MEMBER(acl.replication_token)),
-      Row("acl.tokens.dns", kReload, MEMBER(acl.dns_token)),
+      Row("acl.tokens.replication", kReload, MEMBER(acl.replication_token))
+          .Protect(kStaysEqual, {"acl_replication_token"}),
+      Row("acl.tokens.dns", kReload, MEMBER(acl.dns_token)).Protect(kStaysEqual),
       Row("acl.tokens.config_file_service_registration", kReload,
-          MEMBER(acl.file_registration_token)),
+          MEMBER(acl.file_registration_token))
+          .Protect(kStaysEqual),
       Row("acl_master_token", kReload, MEMBER(acl.initial_management_token)),
       Row("acl.tokens.master", kReload, MEMBER(acl.initial_management_token)),
-      Row("acl.tokens.initial_management", kReload, MEMBER(acl.initial_management_token)),
+      Row("acl.tokens.initial_management", kReload, MEMBER(acl.initial_management_token))
+          .Protect(kStaysEqual, {"acl_master_token", "acl.tokens.master"}),
 
       // DNS answers.
       Row("domain", kRestart, MEMBER(dns.domain)),
@@ -195,7 +274,7 @@ const std::vector<Key>& KeysInOrderOfReading() {
           config.dns.max_stale = std::min(config.dns.max_stale, absl::Seconds(5));
       }),
       Row("dns_config.cookies", kReload, MEMBER(dns.cookies)),
-      Row("dns_config.require_cookie", kReload, MEMBER(dns.require_cookie)),
+      Row("dns_config.require_cookie", kReload, MEMBER(dns.require_cookie)).Protect(kStaysOn),
       List("dns_config.cookie_secret", kReload, MEMBER(dns.cookie_secrets), ParseCookieSecret),
       Custom("dns_config.nsid", kAnything, kReload, ReadNsid),
       Row("dns_config.udp_answer_limit", kReload, MEMBER(dns.udp_answer_limit), 0, kIntMax),
@@ -255,25 +334,32 @@ const std::vector<Key>& KeysInOrderOfReading() {
       Row("dns_config.recursor_deadline", kReload, MEMBER(dns.recursor_deadline),
           absl::Milliseconds(200)),
       Row("dns_config.recursor_timeout", kReload, MEMBER(dns.recursor_timeout)),
-      Row("dns_config.recursor_ca_file", kReload, MEMBER(dns.recursor_ca_file)),
-      Row("dns_config.recursor_ca_path", kReload, MEMBER(dns.recursor_ca_path)),
+      Row("dns_config.recursor_ca_file", kReload, MEMBER(dns.recursor_ca_file))
+          .Protect(kStaysOnceSet),
+      Row("dns_config.recursor_ca_path", kReload, MEMBER(dns.recursor_ca_path))
+          .Protect(kStaysOnceSet),
       Row("dns_config.recursor_randomize_case", kReload, MEMBER(dns.recursor_randomize_case)),
       Row("dns_config.loop_detection", kReload, MEMBER(dns.loop_detection)),
-      Row("dns_config.rebind_protection", kReload, MEMBER(dns.rebind_protection)),
-      List("dns_config.rebind_allow", kReload, MEMBER(dns.rebind_allow), ParseDomain),
-      List("dns_config.allow_recursion", kReload, MEMBER(dns.allow_recursion), ParseNetwork),
-      List("dns_config.trusted_proxies", kReload, MEMBER(dns.trusted_proxies), ParseNetwork),
+      Row("dns_config.rebind_protection", kReload, MEMBER(dns.rebind_protection)).Protect(kStaysOn),
+      List("dns_config.rebind_allow", kReload, MEMBER(dns.rebind_allow), ParseDomain)
+          .Protect(kStaysEqual),
+      List("dns_config.allow_recursion", kReload, MEMBER(dns.allow_recursion), ParseNetwork)
+          .Protect(kStaysEqual),
+      List("dns_config.trusted_proxies", kReload, MEMBER(dns.trusted_proxies), ParseNetwork)
+          .Protect(kStaysEqual),
       Row("dns_config.cache_octets", kReload, MEMBER(dns.cache_octets), 0, INT64_MAX),
       Row("dns_config.cache_bytes", kReload, MEMBER(dns.cache_octets), 0, INT64_MAX),
       Row("dns_config.cache_negative_ttl_max", kReload, MEMBER(dns.cache_negative_ttl_max),
           absl::ZeroDuration(), absl::Hours(24)),
-      Row("dns_config.dnssec.enabled", kReload, MEMBER(dns.dnssec.enabled)),
+      Row("dns_config.dnssec.enabled", kReload, MEMBER(dns.dnssec.enabled)).Protect(kStaysOn),
       Row("dns_config.dnssec.key_validity", kReload, MEMBER(dns.dnssec.key_validity),
           absl::Hours(1), absl::Hours(8760)),
 
       // Zone transfers.
-      List("dns_config.zone_transfer.allow", kReload, MEMBER(zone.transfer.allow), ParseNetwork),
-      List("dns_config.zone_transfer.keys", kReload, MEMBER(zone.transfer.keys), ParseTsigKey),
+      List("dns_config.zone_transfer.allow", kReload, MEMBER(zone.transfer.allow), ParseNetwork)
+          .Protect(kStaysEqual),
+      List("dns_config.zone_transfer.keys", kReload, MEMBER(zone.transfer.keys), ParseTsigKey)
+          .Protect(kStaysEqual),
       Ttl("dns_config.zone_transfer.name_server_ttl", kReload,
           MEMBER(zone.options.name_server_ttl_s)),
       Row("dns_config.zone_transfer.soa.refresh", kReload, MEMBER(zone.options.soa.refresh_s), 1,
@@ -297,12 +383,15 @@ const std::vector<Key>& KeysInOrderOfReading() {
       Ttl("dns_config.zone_publish.max_ttl", kReload, MEMBER(zone.options.ttls.max_s)),
 
       // HTTP, gRPC and the web interface.
-      Row("http_config.block_endpoints", kRestart, MEMBER(http.block_endpoints)),
+      Row("http_config.block_endpoints", kRestart, MEMBER(http.block_endpoints))
+          .Record(AddBlockedEndpointGuards),
       Row("http_config.response_headers", kRestart, MEMBER(http.response_headers)),
       List("http_config.allow_write_http_from", kRestart, MEMBER(http.allow_write_http_from),
-           CheckCidrBlock),
-      List("http_config.allowed_origins", kRestart, MEMBER(http.allowed_origins),
-           http::ParseOrigin),
+           CheckCidrBlock)
+          .Protect(kStaysEqual)
+          .Record(AddWritersGuard),
+      List("http_config.allowed_origins", kRestart, MEMBER(http.allowed_origins), http::ParseOrigin)
+          .Protect(kStaysEqual),
       Custom("http_config.max_header_bytes", kInt, kRestart, ReadHeaderBytes),
       Row("http_config.use_cache", kRestart, MEMBER(http.use_cache)),
       Row("http_config.threads", kRestart, MEMBER(http.threads), 0, 256),
@@ -314,9 +403,12 @@ const std::vector<Key>& KeysInOrderOfReading() {
       Row("discovery_max_stale", kReload, MEMBER(http.discovery_max_stale)),
       Row("default_query_time", kRestart, MEMBER(http.query_time)),
       Row("max_query_time", kRestart, MEMBER(http.query_time_max)),
-      Row("unix_sockets.user", kRestart, MEMBER(http.unix_user)),
-      Row("unix_sockets.group", kRestart, MEMBER(http.unix_group)),
-      Row("unix_sockets.mode", kRestart, MEMBER(http.unix_mode)),
+      Row("unix_sockets.user", kRestart, MEMBER(http.unix_user)).Protect(kStaysOnceSet),
+      Row("unix_sockets.group", kRestart, MEMBER(http.unix_group)).Protect(kStaysOnceSet),
+      Row("unix_sockets.mode", kRestart, MEMBER(http.unix_mode))
+          .Protect(kStaysOnceSet)
+          .Record(GUARD(
+              Api(!config.http.unix_mode.empty(), "unix_sockets.mode " + config.http.unix_mode))),
       Row("grpc_config.keepalive_interval", kRestart, MEMBER(grpc.keepalive_interval),
           absl::Milliseconds(50)),
       Row("grpc_config.keepalive_timeout", kRestart, MEMBER(grpc.keepalive_timeout),
@@ -338,14 +430,19 @@ const std::vector<Key>& KeysInOrderOfReading() {
       Row("session_ttl_min", kRestart, MEMBER(keys.session_ttl_min)),
       Row("disable_kv_key_validation", kRestart, MEMBER(keys.skips_name_checks)),
       Row("acl_enable_key_list_policy", kRestart, MEMBER(keys.lists_need_permission)),
-      Row("acl.enable_key_list_policy", kRestart, MEMBER(keys.lists_need_permission)),
+      Row("acl.enable_key_list_policy", kRestart, MEMBER(keys.lists_need_permission))
+          .Protect(kStaysOn, {"acl_enable_key_list_policy"})
+          .Record(GUARD(Api(config.keys.lists_need_permission, "enable_key_list_policy"))),
       Clamped("check_output_max_size", kRestart, MEMBER(checks_config.output_octets_max), 1,
               64 << 10),
       Row("check_update_interval", kReload, MEMBER(checks_config.update_interval)),
       Row("discard_check_output", kReload, MEMBER(checks_config.discard_output)),
       Row("enable_agent_tls_for_checks", kRestart, MEMBER(checks_config.agent_tls)),
-      Row("enable_script_checks", kRestart, MEMBER(enable_script_checks)),
-      Row("enable_local_script_checks", kRestart, MEMBER(enable_local_script_checks)),
+      Row("enable_script_checks", kRestart, MEMBER(enable_script_checks))
+          .Protect(kStaysOff, {"enable_local_script_checks"})
+          .Record(GUARD(Api(!config.enable_script_checks, "enable_script_checks is off"))),
+      Row("enable_local_script_checks", kRestart, MEMBER(enable_local_script_checks))
+          .Protect(kStaysOff),
 
       // TLS: the old top-level keys, then the defaults, then those of each port.
       Row("tls_prefer_server_cipher_suites", kReload, MEMBER(tls.prefer_server_cipher_suites)),
@@ -363,16 +460,18 @@ const std::vector<Key>& KeysInOrderOfReading() {
         config.cluster.verify_incoming = config.grpc.verify_incoming = config.http.verify_incoming;
       }),
       TLS_ROWS("tls.https.", tls),
-      Row("tls.https.verify_incoming", kRestart, MEMBER(http.verify_incoming)),
+      VerifyRow("tls.https.verify_incoming", MEMBER(http.verify_incoming)),
       TLS_ROWS("tls.dns.", dns.tls),
-      Row("tls.dns.verify_incoming", kRestart, MEMBER(dns.verify_incoming)),
+      VerifyRow("tls.dns.verify_incoming", MEMBER(dns.verify_incoming)),
       TLS_ROWS("tls.grpc.", grpc.tls),
-      Row("tls.grpc.verify_incoming", kRestart, MEMBER(grpc.verify_incoming)),
+      VerifyRow("tls.grpc.verify_incoming", MEMBER(grpc.verify_incoming)),
       TLS_ROWS("tls.internal_rpc.", cluster.tls),
-      Row("tls.internal_rpc.verify_incoming", kRestart, MEMBER(cluster.verify_incoming)),
-      Row("tls.internal_rpc.verify_outgoing", kRestart, MEMBER(cluster.verify_outgoing)),
-      Row("tls.internal_rpc.verify_server_hostname", kRestart,
-          MEMBER(cluster.verify_server_hostname)),
+      VerifyRow("tls.internal_rpc.verify_incoming", MEMBER(cluster.verify_incoming))
+          .Record(GUARD(ServerPort(config.cluster.verify_incoming, "verify_incoming"))),
+      VerifyRow("tls.internal_rpc.verify_outgoing", MEMBER(cluster.verify_outgoing)),
+      VerifyRow("tls.internal_rpc.verify_server_hostname", MEMBER(cluster.verify_server_hostname))
+          .Record(
+              GUARD(ServerPort(config.cluster.verify_server_hostname, "verify_server_hostname"))),
 
       // Log and metrics.
       Custom("log_level", kText, kReload, ReadLogLevel),
@@ -400,8 +499,12 @@ const std::vector<Key>& KeysInOrderOfReading() {
       Custom("advertise_addr_wan", kText, kRestart),
       Custom("advertise_addr_wan_ipv4", kText, kRestart),
       Custom("advertise_addr_wan_ipv6", kText, kRestart),
-      Custom("auto_encrypt", kAnything, kRestart),
-      Custom("bind_addr", kText, kRestart),
+      Custom("auto_encrypt", kAnything, kRestart)
+          .ProtectField(kStaysOn, "tls")
+          .ProtectField(kStaysOff, "allow_tls"),
+      Custom("bind_addr", kText, kRestart)
+          .Record(GUARD(ServerPort(config.bind_addr.IsLoopback(), "local")))
+          .Record(GUARD(ServerPort(!config.bind_addr.IsUnspecified(), "no wildcard address"))),
       Custom("check", kDefinition, kReload),
       Custom("checks", kDefinitions, kReload),
       Custom("client_addr", kText, kRestart),
@@ -426,8 +529,8 @@ const std::vector<Key>& KeysInOrderOfReading() {
       Custom("tagged_addresses", kTextMap, kRestart),
       Custom("telemetry.dogstatsd_tags", kTextList, kRestart),
       Custom("tls.grpc.use_auto_cert", kBool, kRestart),
-      Custom("verify_incoming_https", kBool, kRestart),
-      Custom("verify_incoming_rpc", kBool, kRestart),
+      Custom("verify_incoming_https", kBool, kRestart).Protect(kStaysOn),
+      Custom("verify_incoming_rpc", kBool, kRestart).Protect(kStaysOn),
       Custom("watches", kDefinitions, kReload),
 
       // Keys of Consul that are accepted and have no effect.
@@ -455,7 +558,9 @@ const std::vector<Key>& KeysInOrderOfReading() {
       Unused("check_reap_interval", kDuration),
       Unused("cloud", kAnything),
       Unused("config_entries", kAnything),
-      Unused("connect", kAnything),
+      Unused("connect", kAnything)
+          .ProtectField(kStaysOnceSet, "ca_config.private_key")
+          .ProtectField(kStaysOnceSet, "ca_config.root_cert"),
       Unused("consul", kAnything),
       Unused("default_intention_policy", kText),
       Unused("disable_anonymous_signature", kBool),
@@ -550,8 +655,25 @@ const std::vector<Key>& KeysInOrderOfReading() {
   return keys;
 }
 
+std::vector<SecuritySetting> SecuritySettings() {
+  std::vector<SecuritySetting> all;
+  for (const Key& key : KeysInOrderOfReading())
+    all.insert(all.end(), key.security_settings.begin(), key.security_settings.end());
+  return all;
+}
+
+std::set<std::string> GuardsOf(const Config& config, bool has_keyring) {
+  Guards guards{config.server, has_keyring};
+  for (const Key& key : KeysInOrderOfReading()) {
+    for (const Key::AddGuards add : key.guards) add(config, guards);
+  }
+  return std::move(guards.lines);
+}
+
 }  // namespace pharos::agent
 
 #undef GOSSIP_ROWS
+#undef GUARD
+#undef LISTENER
 #undef MEMBER
 #undef TLS_ROWS

@@ -3,8 +3,10 @@
 #include <gtest/gtest.h>
 
 #include <algorithm>
+#include <set>
 #include <string>
 
+#include "config/config.h"
 #include "config/merge.h"
 #include "config/repeated_keys.h"
 #include "config/syntax/hcl.h"
@@ -132,6 +134,42 @@ TEST(Merge, LaysLaterOverEarlier) {
     EXPECT_TRUE(SameContent(Merge(ReadTree(row.earlier), ReadTree(row.later)), ReadTree(row.want)))
         << row.shows;
   }
+}
+
+// Other versions read these words from data_dir/guards.
+TEST(Guards, KeepTheirStoredWords) {
+  Config config;
+  config.server = true;
+  config.bind_addr = *IpAddress::Parse("127.0.0.1");
+  config.ports.http = config.ports.https = config.ports.grpc = config.ports.grpc_tls = -1;
+  config.acl.enabled = config.acl.deny = config.keys.lists_need_permission = true;
+  config.http.allow_write_http_from = {"10.2.0.0/16", "10.1.0.0/16"};
+  config.http.block_endpoints = {"/v1/kv", "/v1/txn"};
+  config.http.unix_mode = "600";
+  config.cluster.tls.cert_file = config.cluster.tls.key_file = "server.pem";
+  config.cluster.verify_incoming = config.cluster.verify_server_hostname = true;
+  config.gossip.lan.allowed = config.gossip.wan.allowed = {*Cidr::Parse("10.0.0.0/8")};
+  std::set<std::string> want = {
+      "api: ACLs deny by default",   "api: allow_write_http_from 10.1.0.0/16 10.2.0.0/16",
+      "api: block_endpoints /v1/kv", "api: block_endpoints /v1/txn",
+      "api: enable_key_list_policy", "api: enable_script_checks is off",
+      "api: unix_sockets.mode 600"};
+  for (const std::string listener : {"http", "https", "grpc", "grpc_tls"}) {
+    for (const char* words : {" is off", " requires a client certificate", " has no TCP port",
+                              " is local", " has no wildcard address"})
+      want.insert("api: " + listener + words);
+  }
+  Config client = config;
+  client.server = false;
+  EXPECT_EQ(GuardsOf(client, /*has_keyring=*/true), want);
+
+  for (const std::string words :
+       {"local", "no wildcard address", "certificate", "verify_incoming", "verify_server_hostname",
+        "serf_lan_allowed_cidrs", "serf_wan_allowed_cidrs"})
+    want.insert("server port: " + words);
+  EXPECT_EQ(GuardsOf(config, /*has_keyring=*/false), want);
+  want.insert("server port: gossip key");
+  EXPECT_EQ(GuardsOf(config, /*has_keyring=*/true), want);
 }
 
 }  // namespace
