@@ -10,7 +10,7 @@
 #include "absl/functional/function_ref.h"
 #include "absl/status/status.h"
 #include "acl/rule_table.h"
-#include "base/positions.h"
+#include "base/containers/positions.h"
 #include "registry/acl_rule.h"
 
 namespace pharos::acl {

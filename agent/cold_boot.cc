@@ -6,7 +6,7 @@
 #include "agent/data_dir.h"
 #include "agent/guard_record.h"
 #include "agent/start_check.h"
-#include "base/fault.h"
+#include "base/log/fault.h"
 
 namespace pharos::agent {
 namespace {

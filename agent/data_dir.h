@@ -21,9 +21,9 @@ bool HasServedOthers(const std::string& data_dir);
 // unused cluster, as the package starts one, is moved aside.
 bool HasUsedCluster(const Config& config);
 
-// Notes its mount. Discards the copies (base/data_file.h) that an older version has outdated, and
-// repairs or removes the auto_encrypt certificate, which OpenSSL reads directly. Failures are
-// logged.
+// Notes its mount. Discards the copies (base/storage/data_file.h) that an older version has
+// outdated, and repairs or removes the auto_encrypt certificate, which OpenSSL reads directly.
+// Failures are logged.
 void PrepareDataDir(const std::string& data_dir);
 
 }  // namespace pharos::agent

@@ -8,14 +8,14 @@
 #include "absl/strings/ascii.h"
 #include "absl/strings/str_cat.h"
 #include "absl/strings/str_format.h"
-#include "base/data_file.h"
-#include "base/disk_writer.h"
-#include "base/fault.h"
-#include "base/file.h"
-#include "base/log.h"
+#include "base/files/file.h"
+#include "base/files/read_error.h"
+#include "base/log/fault.h"
+#include "base/log/log.h"
 #include "base/random.h"
-#include "base/read_error.h"
-#include "base/text.h"
+#include "base/storage/data_file.h"
+#include "base/storage/disk_writer.h"
+#include "base/text/text.h"
 
 namespace pharos::agent {
 namespace {

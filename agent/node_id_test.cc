@@ -8,10 +8,10 @@
 #include <fstream>
 #include <string>
 
-#include "base/disk_writer.h"
-#include "base/fault.h"
-#include "base/file.h"
-#include "base/store_later.h"
+#include "base/files/file.h"
+#include "base/log/fault.h"
+#include "base/storage/disk_writer.h"
+#include "base/storage/store_later.h"
 
 namespace pharos::agent {
 namespace {

@@ -1,6 +1,6 @@
 #include "agent/open_settings.h"
 
-#include "base/fault.h"
+#include "base/log/fault.h"
 
 namespace pharos::agent {
 

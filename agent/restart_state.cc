@@ -20,7 +20,7 @@
 #include "absl/strings/escaping.h"
 #include "agent/node_id.h"
 #include "agent/tokens/own_tokens.h"
-#include "base/fault.h"
+#include "base/log/fault.h"
 #include "base/status_macros.h"
 #include "cluster/gossip/keyring_file.h"
 

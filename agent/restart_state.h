@@ -1,5 +1,6 @@
-// What an agent leaves in memory for the program that replaces it (base/restart.h): the tokens that
-// were set through the API, the texts from pipes, and the running configuration, for a rollback.
+// What an agent leaves in memory for the program that replaces it (base/lifecycle/restart.h): the
+// tokens that were set through the API, the texts from pipes, and the running configuration, for a
+// rollback.
 #pragma once
 
 #include <string>

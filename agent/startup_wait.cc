@@ -6,8 +6,8 @@
 #include <memory>
 
 #include "absl/time/clock.h"
-#include "base/log.h"
-#include "base/stop_deadline.h"
+#include "base/lifecycle/stop_deadline.h"
+#include "base/log/log.h"
 #include "base/times.h"
 
 namespace pharos::agent {

@@ -7,8 +7,8 @@
 #include <vector>
 
 #include "agent/checks/children.h"
-#include "base/loop.h"
-#include "base/loop_mailbox.h"
+#include "base/threads/loop.h"
+#include "base/threads/loop_mailbox.h"
 #include "config/watch.h"
 #include "http/api/api.h"
 #include "http/server/server.h"

@@ -9,7 +9,7 @@
 #include <vector>
 
 #include "base/deadlock_detection.h"
-#include "base/process_arguments.h"
+#include "base/machine/process_arguments.h"
 #include "cli/client/command.h"
 #include "cli/client/terminal.h"
 #include "cli/completion.h"

@@ -147,7 +147,7 @@ takeover_lib = static_library('takeover',
   include_directories: source_root,
   dependencies: [agent_needs, takeover_proto])
 
-cli_main = files('main.cc', 'process_one.cc') + (one_file ? files('../base/static_names.cc') : [])
+cli_main = files('main.cc', 'process_one.cc') + (one_file ? files('../base/machine/static_names.cc') : [])
 
 # For warnings and the linter. scripts/image-root compiles its own.
 executable('image_launcher', 'image/launcher.cc', dependencies: outside)

@@ -5,9 +5,9 @@
 #include <utility>
 
 #include "absl/strings/str_join.h"
-#include "base/fault.h"
-#include "base/go_duration.h"
-#include "base/log.h"
+#include "base/log/fault.h"
+#include "base/log/log.h"
+#include "base/text/go_duration.h"
 #include "cluster/members/gossip_tags.h"
 #include "registry/records.h"
 #include "registry/server_service.h"

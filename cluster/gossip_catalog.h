@@ -10,8 +10,8 @@
 #include <string>
 #include <vector>
 
-#include "base/loop.h"
-#include "base/loop_mailbox.h"
+#include "base/threads/loop.h"
+#include "base/threads/loop_mailbox.h"
 #include "base/times.h"
 #include "cluster/catalog/catalog_access.h"
 #include "cluster/gossip/serf.h"

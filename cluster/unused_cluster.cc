@@ -5,9 +5,9 @@
 #include <optional>
 
 #include "absl/strings/str_format.h"
-#include "base/file.h"
-#include "base/ip_address.h"
-#include "base/log.h"
+#include "base/files/file.h"
+#include "base/log/log.h"
+#include "base/sockets/ip_address.h"
 #include "cluster/raft/data_directory.h"
 
 namespace pharos::cluster {

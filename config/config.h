@@ -9,9 +9,9 @@
 #include <vector>
 
 #include "absl/time/time.h"
-#include "base/cidr.h"
-#include "base/ip_address.h"
-#include "base/log.h"
+#include "base/log/log.h"
+#include "base/sockets/cidr.h"
+#include "base/sockets/ip_address.h"
 #include "cluster/gossip/profile.h"
 #include "config/definition.h"
 #include "config/watch.h"

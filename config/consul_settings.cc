@@ -6,7 +6,7 @@
 
 #include "absl/strings/match.h"
 #include "absl/strings/str_format.h"
-#include "base/text.h"
+#include "base/text/text.h"
 #include "config/syntax/map_builder.h"
 #include "net/discover/discover.h"
 

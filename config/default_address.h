@@ -1,7 +1,7 @@
 // The address that an agent advertises if its configuration names none. Pure.
 #pragma once
 
-#include "base/ip_address.h"
+#include "base/sockets/ip_address.h"
 #include "config/config.h"
 #include "config/settings.h"
 

@@ -8,7 +8,7 @@
 #include "absl/strings/ascii.h"
 #include "absl/strings/str_format.h"
 #include "base/overloaded.h"
-#include "base/text.h"
+#include "base/text/text.h"
 #include "config/field_reader.h"
 #include "config/names.h"
 #include "config/sidecar.h"

@@ -5,8 +5,8 @@
 
 #include "absl/strings/str_cat.h"
 #include "absl/strings/str_format.h"
-#include "base/go_duration.h"
-#include "base/json_body.h"
+#include "base/json/json_body.h"
+#include "base/text/go_duration.h"
 #include "config/repeated_keys.h"
 #include "config/schema.h"
 #include "config/syntax/template_hint.h"

@@ -24,8 +24,8 @@
 #include "absl/strings/str_format.h"
 #include "absl/strings/str_join.h"
 #include "absl/strings/str_split.h"
-#include "base/cidr.h"
-#include "base/file.h"
+#include "base/files/file.h"
+#include "base/sockets/cidr.h"
 #include "base/status_macros.h"
 
 namespace pharos::agent {

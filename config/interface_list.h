@@ -8,7 +8,7 @@
 #include <vector>
 
 #include "absl/status/statusor.h"
-#include "base/ip_address.h"
+#include "base/sockets/ip_address.h"
 
 namespace pharos::agent {
 

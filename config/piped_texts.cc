@@ -8,8 +8,8 @@
 #include <system_error>
 #include <utility>
 
-#include "base/file.h"
-#include "base/socket.h"
+#include "base/files/file.h"
+#include "base/sockets/socket.h"
 #include "base/status_macros.h"
 #include "config/syntax/hcl.h"
 

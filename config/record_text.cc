@@ -14,8 +14,8 @@
 #include "absl/strings/str_cat.h"
 #include "absl/strings/str_format.h"
 #include "absl/strings/str_split.h"
-#include "base/ip_address.h"
 #include "base/owned.h"
+#include "base/sockets/ip_address.h"
 #include "base/status_macros.h"
 
 #define HAVE_STDBOOL_H 1  // Or ldns defines bool as a macro.

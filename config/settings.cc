@@ -1,7 +1,7 @@
 #include "config/settings.h"
 
 #include "absl/strings/str_format.h"
-#include "base/go_duration.h"
+#include "base/text/go_duration.h"
 
 namespace pharos::agent {
 

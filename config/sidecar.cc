@@ -4,7 +4,7 @@
 
 #include "absl/strings/str_cat.h"
 #include "absl/strings/str_format.h"
-#include "base/ip_address.h"
+#include "base/sockets/ip_address.h"
 #include "http/json/mesh_body.h"
 
 namespace pharos::agent {

@@ -6,7 +6,7 @@
 #include "absl/strings/str_cat.h"
 #include "absl/strings/str_format.h"
 #include "absl/strings/str_replace.h"
-#include "base/url.h"
+#include "base/text/url.h"
 #include "config/field_reader.h"
 
 namespace pharos::agent {

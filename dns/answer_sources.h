@@ -11,10 +11,10 @@
 #include <vector>
 
 #include "base/clock.h"
-#include "base/loop_mailbox.h"
-#include "base/published.h"
 #include "base/random.h"
-#include "base/rcu.h"
+#include "base/threads/loop_mailbox.h"
+#include "base/threads/published.h"
+#include "base/threads/rcu.h"
 #include "dns/answer/answer.h"
 #include "dns/transport/listener.h"
 #include "registry/freshness.h"

@@ -2,7 +2,7 @@
 
 #include "absl/base/optimization.h"
 #include "absl/container/inlined_vector.h"
-#include "base/prefetch.h"
+#include "base/containers/prefetch.h"
 #include "dns/answer/alias.h"
 #include "dns/answer/handler.h"
 #include "dns/answer/reverse_name.h"

@@ -4,8 +4,8 @@
 #include <utility>
 
 #include "absl/container/inlined_vector.h"
-#include "base/log.h"
-#include "base/recycling_allocator.h"
+#include "base/containers/recycling_allocator.h"
+#include "base/log/log.h"
 #include "dns/answer/alias.h"
 #include "dns/answer/handler.h"
 #include "dns/answer/record_answer.h"

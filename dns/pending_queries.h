@@ -10,8 +10,8 @@
 #include <vector>
 
 #include "absl/container/flat_hash_map.h"
-#include "base/untouched_vector.h"
-#include "base/uv_handle.h"
+#include "base/containers/untouched_vector.h"
+#include "base/threads/uv_handle.h"
 #include "dns/answer/answer.h"
 #include "dns/answer_sources.h"
 #include "dns/forward/resolver.h"

@@ -5,10 +5,10 @@
 #include <cstdint>
 #include <vector>
 
-#include "base/cidr.h"
 #include "base/counter.h"
-#include "base/ip_address.h"
 #include "base/octets.h"
+#include "base/sockets/cidr.h"
+#include "base/sockets/ip_address.h"
 #include "base/times.h"
 #include "dns/wire/query.h"
 

@@ -3,7 +3,7 @@
 #include <algorithm>
 #include <array>
 
-#include "base/cidr.h"
+#include "base/sockets/cidr.h"
 #include "dns/forward/forwarded_reply.h"
 #include "dns/forward/special_names.h"
 

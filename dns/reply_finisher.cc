@@ -2,7 +2,7 @@
 
 #include <utility>
 
-#include "base/log.h"
+#include "base/log/log.h"
 #include "base/random.h"
 #include "dns/transfer/transfer.h"
 #include "dns/wire/padding.h"

@@ -11,7 +11,7 @@
 #include <vector>
 
 #include "base/clock.h"
-#include "base/published.h"
+#include "base/threads/published.h"
 #include "dns/answer/prepared_choice.h"
 #include "dns/answer_sources.h"
 #include "dns/batch_sample.h"

@@ -5,7 +5,7 @@
 #include <cstdint>
 #include <string_view>
 
-#include "base/ref.h"
+#include "base/containers/ref.h"
 #include "proto/kv.pb.h"
 
 namespace pharos::kv {

@@ -1,4 +1,5 @@
-// Entries sorted by key, in a list whose copies share structure (base/persistent_list.h).
+// Entries sorted by key, in a list whose copies share structure
+// (base/containers/persistent_list.h).
 #pragma once
 
 #include <cstddef>
@@ -6,8 +7,8 @@
 #include <string_view>
 #include <vector>
 
-#include "base/persistent_list.h"
-#include "base/positions.h"
+#include "base/containers/persistent_list.h"
+#include "base/containers/positions.h"
 #include "kv/entry.h"
 
 namespace pharos::kv {

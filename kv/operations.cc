@@ -6,8 +6,8 @@
 #include "absl/strings/match.h"
 #include "absl/strings/str_cat.h"
 #include "absl/strings/str_format.h"
-#include "base/json_writer.h"
-#include "base/text.h"
+#include "base/json/json_writer.h"
+#include "base/text/text.h"
 #include "registry/image.h"
 #include "registry/records.h"
 

@@ -1,5 +1,5 @@
 // Keys and sessions as readers see them: one immutable value. Any thread may read it under a guard
-// or a pin (base/published.h); only the writer's thread copies or destroys one.
+// or a pin (base/threads/published.h); only the writer's thread copies or destroys one.
 #pragma once
 
 #include <cstddef>
@@ -8,7 +8,7 @@
 #include <string_view>
 #include <vector>
 
-#include "base/persistent_list.h"
+#include "base/containers/persistent_list.h"
 #include "kv/entry_list.h"
 #include "proto/kv.pb.h"
 

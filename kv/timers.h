@@ -9,7 +9,7 @@
 #include <string>
 #include <utility>
 
-#include "base/deadline_queue.h"
+#include "base/containers/deadline_queue.h"
 #include "kv/store.h"
 #include "kv/writer.h"
 #include "proto/kv.pb.h"

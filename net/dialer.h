@@ -10,9 +10,9 @@
 #include <string>
 
 #include "absl/status/statusor.h"
-#include "base/loop.h"
-#include "base/socket.h"
-#include "base/uv_handle.h"
+#include "base/sockets/socket.h"
+#include "base/threads/loop.h"
+#include "base/threads/uv_handle.h"
 #include "net/resolver.h"
 
 namespace pharos::net {

@@ -8,8 +8,8 @@
 #include <utility>
 
 #include "absl/strings/match.h"
-#include "base/detached_thread.h"
 #include "base/mutex.h"
+#include "base/threads/detached_thread.h"
 
 namespace pharos {
 namespace {

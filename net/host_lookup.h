@@ -12,7 +12,7 @@
 #include <memory>
 #include <string>
 #include <vector>
-#include "base/uv_handle.h"
+#include "base/threads/uv_handle.h"
 
 namespace pharos {
 

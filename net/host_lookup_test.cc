@@ -5,7 +5,7 @@
 #include <future>
 #include <optional>
 
-#include "base/loop.h"
+#include "base/threads/loop.h"
 
 namespace pharos {
 namespace {

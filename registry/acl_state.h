@@ -10,8 +10,8 @@
 #include <vector>
 
 #include "absl/status/status.h"
-#include "base/persistent_map.h"
-#include "base/ref.h"
+#include "base/containers/persistent_map.h"
+#include "base/containers/ref.h"
 #include "proto/acl.pb.h"
 #include "registry/acl_rule.h"
 

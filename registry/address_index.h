@@ -1,16 +1,16 @@
 // Who has an IP address, for reverse look-ups. Nearly every address has one holder, so that the
 // index points at it and has no record of its own; copies share structure
-// (base/persistent_map.h).
+// (base/containers/persistent_map.h).
 #pragma once
 
 #include <cstdint>
 #include <span>
 #include <variant>
 
-#include "base/ip_address.h"
-#include "base/persistent_list.h"
-#include "base/persistent_map.h"
-#include "base/ref.h"
+#include "base/containers/persistent_list.h"
+#include "base/containers/persistent_map.h"
+#include "base/containers/ref.h"
+#include "base/sockets/ip_address.h"
 #include "registry/types.h"
 
 namespace pharos::registry {

@@ -8,7 +8,7 @@
 #include <tuple>
 
 #include "base/filter/filter.h"
-#include "base/ip_address.h"
+#include "base/sockets/ip_address.h"
 #include "registry/records.h"
 
 namespace pharos::registry {

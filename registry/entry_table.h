@@ -8,8 +8,8 @@
 #include <string>
 #include <string_view>
 
-#include "base/persistent_list.h"
-#include "base/persistent_map.h"
+#include "base/containers/persistent_list.h"
+#include "base/containers/persistent_map.h"
 #include "registry/config_entry.h"
 
 namespace pharos::registry {

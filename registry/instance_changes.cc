@@ -3,7 +3,7 @@
 #include <algorithm>
 #include <utility>
 
-#include "base/prefetch.h"
+#include "base/containers/prefetch.h"
 #include "registry/records.h"
 
 namespace pharos::registry {

@@ -4,7 +4,7 @@
 #include <cstddef>
 #include <vector>
 
-#include "base/ref.h"
+#include "base/containers/ref.h"
 #include "registry/instances.h"
 #include "registry/types.h"
 

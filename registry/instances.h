@@ -4,8 +4,8 @@
 #include <cstddef>
 #include <vector>
 
-#include "base/persistent_list.h"
-#include "base/ref.h"
+#include "base/containers/persistent_list.h"
+#include "base/containers/ref.h"
 #include "registry/types.h"
 
 namespace pharos::registry {

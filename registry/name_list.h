@@ -1,11 +1,12 @@
-// A set of names in the order of their bytes. Copies share structure (base/persistent_list.h).
+// A set of names in the order of their bytes. Copies share structure
+// (base/containers/persistent_list.h).
 #pragma once
 
 #include <cstddef>
 #include <string_view>
 
-#include "base/persistent_list.h"
-#include "base/positions.h"
+#include "base/containers/persistent_list.h"
+#include "base/containers/positions.h"
 #include "registry/compact_string.h"
 
 namespace pharos::registry {

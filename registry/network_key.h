@@ -4,7 +4,7 @@
 #include <cstddef>
 #include <string>
 
-#include "base/ip_address.h"
+#include "base/sockets/ip_address.h"
 
 namespace pharos::registry {
 

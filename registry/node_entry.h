@@ -5,8 +5,8 @@
 #include <cstdint>
 #include <string_view>
 
-#include "base/persistent_list.h"
-#include "base/ref.h"
+#include "base/containers/persistent_list.h"
+#include "base/containers/ref.h"
 #include "registry/records.h"
 #include "registry/types.h"
 

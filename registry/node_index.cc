@@ -3,7 +3,7 @@
 #include <functional>
 
 #include "absl/hash/hash.h"
-#include "base/persistent_map.h"
+#include "base/containers/persistent_map.h"
 #include "registry/records.h"
 
 namespace pharos::registry {

@@ -1,11 +1,12 @@
-// Finds nodes by their ID and by their metadata. Copies share structure (base/persistent_list.h).
+// Finds nodes by their ID and by their metadata. Copies share structure
+// (base/containers/persistent_list.h).
 #pragma once
 
 #include <cstddef>
 #include <cstdint>
 #include <string_view>
 
-#include "base/persistent_list.h"
+#include "base/containers/persistent_list.h"
 #include "registry/types.h"
 
 namespace pharos::registry {

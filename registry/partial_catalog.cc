@@ -3,7 +3,7 @@
 #include <algorithm>
 #include <utility>
 
-#include "base/ip_address.h"
+#include "base/sockets/ip_address.h"
 #include "registry/command.h"
 #include "registry/records.h"
 

@@ -8,8 +8,8 @@
 
 #include "absl/strings/str_format.h"
 #include "absl/time/time.h"
-#include "base/go_duration.h"
 #include "base/status_macros.h"
+#include "base/text/go_duration.h"
 #include "registry/catalog_size.h"
 #include "registry/query_template.h"
 #include "registry/records.h"

@@ -3,7 +3,7 @@
 #include <optional>
 
 #include "absl/strings/str_format.h"
-#include "base/text.h"
+#include "base/text/text.h"
 
 namespace pharos::registry {
 namespace {

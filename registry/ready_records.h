@@ -7,9 +7,9 @@
 #include <cstddef>
 #include <cstdint>
 
+#include "base/containers/prefetch.h"
+#include "base/containers/ref.h"
 #include "base/octets.h"
-#include "base/prefetch.h"
-#include "base/ref.h"
 
 namespace pharos::registry {
 

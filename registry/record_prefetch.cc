@@ -7,7 +7,7 @@
 #include <vector>
 
 #include "base/check.h"
-#include "base/prefetch.h"
+#include "base/containers/prefetch.h"
 #include "registry/records.h"
 
 namespace pharos::registry {

@@ -7,7 +7,7 @@
 #include <vector>
 
 #include "absl/hash/hash.h"
-#include "base/text.h"
+#include "base/text/text.h"
 #include "registry/record_keys.h"
 #include "registry/records.h"
 

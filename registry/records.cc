@@ -7,8 +7,8 @@
 #include "absl/container/flat_hash_map.h"
 #include "absl/container/inlined_vector.h"
 #include "absl/strings/ascii.h"
-#include "base/ip_address.h"
-#include "base/text.h"
+#include "base/sockets/ip_address.h"
+#include "base/text/text.h"
 #include "registry/record_keys.h"
 
 namespace pharos::registry {

@@ -5,7 +5,7 @@
 #include <string>
 #include <vector>
 
-#include "base/ip_address.h"
+#include "base/sockets/ip_address.h"
 
 namespace pharos::registry {
 namespace {

@@ -10,7 +10,7 @@
 #include <string_view>
 #include <vector>
 
-#include "base/persistent_map.h"
+#include "base/containers/persistent_map.h"
 #include "registry/freshness.h"
 #include "registry/snapshot.h"
 #include "registry/topic.h"
@@ -25,8 +25,8 @@ struct PartUse {
 };
 using PartUses = PersistentMap<Topic, std::shared_ptr<PartUse>>;
 
-// Published as a whole (base/published.h); made and freed on one thread. Shared are those parts of
-// it that did not change from one to the next.
+// Published as a whole (base/threads/published.h); made and freed on one thread. Shared are those
+// parts of it that did not change from one to the next.
 struct RemoteCatalogs {
   struct Datacenter {
     std::shared_ptr<const Snapshot> snapshot;  // Null until some part is there.

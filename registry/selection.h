@@ -10,8 +10,8 @@
 #include <span>
 #include <vector>
 
-#include "base/prefetch.h"
-#include "base/ref.h"
+#include "base/containers/prefetch.h"
+#include "base/containers/ref.h"
 #include "registry/identity.h"
 #include "registry/instances.h"
 #include "registry/selection_tree.h"
@@ -38,7 +38,7 @@ inline const Instance& InstanceAt(const InstanceList& instances, const Selection
 }
 
 // The instances in the order of their tiers, so that those who want fewer take the first.
-// Immutable; made, copied and destroyed on one thread (base/ref.h), read
+// Immutable; made, copied and destroyed on one thread (base/containers/ref.h), read
 // by reference on any.
 //
 // A "position" names one of them for At. In the array form it is a position in the list of

@@ -6,7 +6,7 @@
 #include <string_view>
 
 #include "absl/numeric/int128.h"
-#include "base/persistent_list.h"
+#include "base/containers/persistent_list.h"
 #include "registry/types.h"
 
 namespace pharos::registry {

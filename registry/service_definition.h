@@ -4,7 +4,7 @@
 #include <string>
 #include <vector>
 
-#include "base/text_pairs.h"
+#include "base/text/text_pairs.h"
 #include "registry/check_definition.h"
 #include "registry/types.h"
 

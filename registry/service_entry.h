@@ -8,7 +8,7 @@
 #include <string>
 #include <string_view>
 
-#include "base/persistent_list.h"
+#include "base/containers/persistent_list.h"
 #include "registry/identity.h"
 #include "registry/instances.h"
 #include "registry/ready_records.h"

@@ -1,5 +1,6 @@
 // The catalog as readers see it: one immutable value at one index. Any thread may read it while it
-// holds the ReadGuard or Pin it was reached by (base/published.h); nothing in it ever changes.
+// holds the ReadGuard or Pin it was reached by (base/threads/published.h); nothing in it ever
+// changes.
 #pragma once
 
 #include <algorithm>
@@ -10,8 +11,8 @@
 #include <string_view>
 #include <vector>
 
-#include "base/ip_address.h"
-#include "base/persistent_map.h"
+#include "base/containers/persistent_map.h"
+#include "base/sockets/ip_address.h"
 #include "proto/catalog.pb.h"
 #include "registry/acl_state.h"
 #include "registry/address_index.h"

@@ -12,7 +12,7 @@
 #include <optional>
 #include <string_view>
 #include "absl/strings/match.h"
-#include "base/ref.h"
+#include "base/containers/ref.h"
 #include "registry/compact_string.h"
 #include "registry/rare.h"
 

@@ -3,7 +3,7 @@
 #include <algorithm>
 #include <optional>
 
-#include "base/wait_for_room.h"
+#include "base/memory/wait_for_room.h"
 #include "net/grpc/peer_address.h"
 #include "rpc/errors.h"
 

@@ -1,4 +1,4 @@
-// How gRPC calls draw on the memory budget (base/memory_budget.h).
+// How gRPC calls draw on the memory budget (base/memory/memory_budget.h).
 //
 // A unary call, a Hold stream and each message have a share of their own, so small ones use the
 // reserve. All watches of one client have one share together, so that many of them are large work
@@ -17,9 +17,9 @@
 
 #include "absl/container/node_hash_map.h"
 #include "absl/status/statusor.h"
-#include "base/loop_mailbox.h"
-#include "base/memory_budget.h"
+#include "base/memory/memory_budget.h"
 #include "base/mutex.h"
+#include "base/threads/loop_mailbox.h"
 #include "rpc/request_message.h"
 
 namespace pharos::rpc {

@@ -8,7 +8,7 @@
 #include <vector>
 
 #include "acl/access_control.h"
-#include "base/loop_mailbox.h"
+#include "base/threads/loop_mailbox.h"
 #include "cluster/catalog/catalog_access.h"
 #include "cluster/follow/part_cache.h"
 #include "http/server/guard.h"

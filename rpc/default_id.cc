@@ -2,7 +2,7 @@
 
 #include "absl/strings/match.h"
 #include "absl/strings/str_cat.h"
-#include "base/ip_address.h"
+#include "base/sockets/ip_address.h"
 #include "rpc/validate.h"
 
 namespace pharos::rpc {

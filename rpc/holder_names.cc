@@ -1,7 +1,7 @@
 #include "rpc/holder_names.h"
 
 #include "absl/strings/match.h"
-#include "base/ip_address.h"
+#include "base/sockets/ip_address.h"
 #include "registry/records.h"
 #include "rpc/validate.h"
 

@@ -7,7 +7,7 @@
 #include "absl/strings/str_cat.h"
 #include "absl/strings/str_join.h"
 #include "base/check.h"
-#include "base/ip_address.h"
+#include "base/sockets/ip_address.h"
 #include "base/status_macros.h"
 #include "http/api/catalog_read.h"
 #include "http/json/shapes.h"

@@ -11,7 +11,7 @@
 
 #include "absl/status/status.h"
 #include "absl/status/statusor.h"
-#include "base/ip_address.h"
+#include "base/sockets/ip_address.h"
 #include "http/server/access.h"
 #include "proto/discovery.pb.h"
 #include "rpc/holder_names.h"

@@ -17,7 +17,7 @@
 #include <string>
 #include <vector>
 
-#include "base/memory_budget.h"
+#include "base/memory/memory_budget.h"
 #include "registry/snapshot.h"
 
 namespace pharos::rpc {

@@ -8,7 +8,7 @@
 
 #include "absl/status/statusor.h"
 #include "absl/time/time.h"
-#include "base/loop.h"
+#include "base/threads/loop.h"
 #include "cluster/catalog/catalog_access.h"
 #include "http/server/server.h"
 #include "net/grpc/grpc_ports.h"

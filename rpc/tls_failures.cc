@@ -15,7 +15,7 @@
 #include "absl/strings/numbers.h"
 #include "absl/strings/str_cat.h"
 #include "absl/strings/strip.h"
-#include "base/log.h"
+#include "base/log/log.h"
 #include "base/owned.h"
 
 namespace pharos::rpc {

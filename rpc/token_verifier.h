@@ -8,8 +8,8 @@
 #include <string>
 
 #include "absl/status/statusor.h"
-#include "base/deadline_timer.h"
-#include "base/loop_mailbox.h"
+#include "base/threads/deadline_timer.h"
+#include "base/threads/loop_mailbox.h"
 #include "http/api/api.h"
 #include "rpc/counters.h"
 

@@ -9,7 +9,7 @@
 #include <optional>
 
 #include "absl/status/status.h"
-#include "base/ip_address.h"
+#include "base/sockets/ip_address.h"
 #include "proto/discovery.pb.h"
 
 namespace pharos::rpc {

@@ -15,7 +15,7 @@
 #include <utility>
 #include <vector>
 
-#include "base/memory_budget.h"
+#include "base/memory/memory_budget.h"
 #include "http/server/access.h"
 #include "proto/discovery.pb.h"
 #include "registry/snapshot.h"

@@ -6,7 +6,7 @@
 #include <string>
 
 #include "absl/container/flat_hash_set.h"
-#include "base/log.h"
+#include "base/log/log.h"
 #include "base/times.h"
 
 namespace pharos::rpc {

@@ -9,7 +9,7 @@
 #include "absl/hash/hash.h"
 #include "absl/strings/str_cat.h"
 #include "absl/strings/str_format.h"
-#include "base/ip_address.h"
+#include "base/sockets/ip_address.h"
 #include "proto/xds/cluster.pb.h"
 #include "proto/xds/endpoint.pb.h"
 #include "proto/xds/http_connection_manager.pb.h"

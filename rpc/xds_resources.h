@@ -12,7 +12,7 @@
 #include <vector>
 
 #include "absl/container/flat_hash_map.h"
-#include "base/memory_budget.h"
+#include "base/memory/memory_budget.h"
 #include "google/protobuf/any.pb.h"
 #include "rpc/service_name.h"
 

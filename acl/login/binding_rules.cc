@@ -10,7 +10,7 @@
 #include "acl/names.h"
 #include "base/filter/parse.h"
 #include "base/status_macros.h"
-#include "base/utf8.h"
+#include "base/text/utf8.h"
 
 namespace pharos::acl {
 namespace {

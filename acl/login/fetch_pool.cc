@@ -3,7 +3,7 @@
 #include <algorithm>
 #include <utility>
 
-#include "base/work_queue.h"
+#include "base/threads/work_queue.h"
 
 namespace pharos::acl {
 

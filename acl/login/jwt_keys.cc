@@ -13,10 +13,10 @@
 #include "absl/strings/str_format.h"
 #include "absl/strings/str_join.h"
 #include "absl/strings/str_split.h"
-#include "base/json_body.h"
+#include "base/json/json_body.h"
 #include "base/octets.h"
 #include "base/owned.h"
-#include "base/utf8.h"
+#include "base/text/utf8.h"
 
 namespace pharos::acl {
 namespace {

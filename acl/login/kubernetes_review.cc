@@ -4,10 +4,10 @@
 
 #include "absl/strings/str_format.h"
 #include "absl/strings/str_split.h"
-#include "base/json_body.h"
+#include "base/json/json_body.h"
 #include "base/status_macros.h"
-#include "base/url.h"
-#include "base/utf8.h"
+#include "base/text/url.h"
+#include "base/text/utf8.h"
 #include "net/discover/request.h"
 #include "net/http/url.h"
 

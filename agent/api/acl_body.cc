@@ -13,10 +13,10 @@
 #include "acl/check_and_set.h"
 #include "acl/login/binding_rules.h"
 #include "acl/replication.h"
-#include "base/go_duration.h"
-#include "base/json_body.h"
+#include "base/json/json_body.h"
 #include "base/status_macros.h"
-#include "base/text.h"
+#include "base/text/go_duration.h"
+#include "base/text/text.h"
 #include "config/acl_rules.h"
 #include "http/server/access.h"
 

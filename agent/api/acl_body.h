@@ -7,7 +7,7 @@
 
 #include "absl/status/statusor.h"
 #include "absl/time/time.h"
-#include "base/json_writer.h"
+#include "base/json/json_writer.h"
 #include "proto/acl.pb.h"
 #include "registry/acl_state.h"
 

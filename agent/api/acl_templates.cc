@@ -6,7 +6,7 @@
 #include "absl/strings/escaping.h"
 #include "absl/strings/str_format.h"
 #include "acl/login/binding_rules.h"
-#include "base/json_body.h"
+#include "base/json/json_body.h"
 #include "base/status_macros.h"
 #include "registry/acl_state.h"
 

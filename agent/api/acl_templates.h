@@ -4,7 +4,7 @@
 #include <string>
 
 #include "absl/status/status.h"
-#include "base/json_writer.h"
+#include "base/json/json_writer.h"
 
 namespace pharos::agent {
 

@@ -13,7 +13,7 @@
 #include "agent/pool/pools.h"
 #include "agent/pool/user_events.h"
 #include "agent/tokens/acl_replication.h"
-#include "base/loop_heartbeat.h"
+#include "base/threads/loop_heartbeat.h"
 #include "base/times.h"
 #include "config/config.h"
 #include "dns/answer/answer_config.h"

@@ -7,7 +7,7 @@
 
 #include "absl/strings/str_format.h"
 #include "agent/api/agent_api.h"
-#include "base/json_body.h"
+#include "base/json/json_body.h"
 #include "base/status_macros.h"
 #include "http/server/errors.h"
 

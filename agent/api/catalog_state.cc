@@ -4,7 +4,7 @@
 
 #include "absl/strings/str_cat.h"
 #include "absl/strings/str_join.h"
-#include "base/cause_code.h"
+#include "base/log/cause_code.h"
 #include "base/times.h"
 #include "cluster/catalog/replica_catalog.h"
 

@@ -15,7 +15,7 @@ struct CatalogState {
   absl::Duration age;  // For how long it has not been fresh; infinite: it never was.
   // Why not: `no server is reached: 10.0.0.1:8300 connection refused`. Empty while it is fresh.
   std::string why;
-  std::string_view code = {};  // Of `why`, if it has one; see base/cause_code.h.
+  std::string_view code = {};  // Of `why`, if it has one; see base/log/cause_code.h.
 
   bool is_fresh() const { return why.empty(); }
 };

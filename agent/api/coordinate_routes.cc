@@ -12,7 +12,7 @@
 #include "absl/strings/str_format.h"
 #include "agent/api/gossip_routes.h"
 #include "base/filter/schema.h"
-#include "base/json_body.h"
+#include "base/json/json_body.h"
 
 namespace pharos::agent {
 namespace {

@@ -6,7 +6,7 @@
 #include <vector>
 
 #include "absl/strings/str_cat.h"
-#include "base/go_duration.h"
+#include "base/text/go_duration.h"
 #include "base/version.h"
 #include "net/discover/discover.h"
 

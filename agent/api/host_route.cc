@@ -11,9 +11,9 @@
 #include <thread>
 
 #include "agent/api/agent_api.h"
-#include "base/mount_table.h"
-#include "base/proc_file.h"
-#include "base/store_later.h"
+#include "base/files/mount_table.h"
+#include "base/machine/proc_file.h"
+#include "base/storage/store_later.h"
 #include "base/times.h"
 
 namespace pharos::agent {

@@ -13,9 +13,9 @@
 #include "absl/strings/str_format.h"
 #include "absl/strings/str_join.h"
 #include "agent/api/gossip_routes.h"
-#include "base/json_body.h"
+#include "base/json/json_body.h"
 #include "base/status_macros.h"
-#include "base/text.h"
+#include "base/text/text.h"
 #include "cluster/members/gossip_tags.h"
 #include "http/api/forward.h"
 

@@ -5,9 +5,9 @@
 
 #include "absl/strings/ascii.h"
 #include "absl/strings/str_format.h"
-#include "base/go_duration.h"
-#include "base/json_body.h"
+#include "base/json/json_body.h"
 #include "base/status_macros.h"
+#include "base/text/go_duration.h"
 #include "http/server/access.h"
 
 namespace pharos::agent {

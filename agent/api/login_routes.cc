@@ -12,7 +12,7 @@
 #include "acl/names.h"
 #include "agent/api/acl_router.h"
 #include "agent/api/login_body.h"
-#include "base/log.h"
+#include "base/log/log.h"
 #include "base/random.h"
 #include "base/status_macros.h"
 #include "http/api/forward.h"

@@ -4,7 +4,7 @@
 
 #include "absl/strings/ascii.h"
 #include "absl/strings/str_format.h"
-#include "base/ip_address.h"
+#include "base/sockets/ip_address.h"
 
 // Last, as it redefines bool, true and false.
 #define HAVE_STDBOOL_H 1  // Or ldns defines bool as a macro.

@@ -8,8 +8,8 @@
 #include "absl/strings/ascii.h"
 #include "absl/strings/str_format.h"
 #include "agent/api/agent_api.h"
-#include "base/json_writer.h"
-#include "base/log.h"
+#include "base/json/json_writer.h"
+#include "base/log/log.h"
 
 namespace pharos::agent {
 namespace {

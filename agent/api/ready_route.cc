@@ -8,7 +8,7 @@
 #include "absl/strings/str_format.h"
 #include "agent/api/agent_api.h"
 #include "agent/listen/visible_catalog.h"
-#include "base/fault.h"
+#include "base/log/fault.h"
 #include "cluster/catalog/replica_catalog.h"
 #include "registry/freshness.h"
 

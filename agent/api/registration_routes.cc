@@ -10,7 +10,7 @@
 #include "agent/local/leases.h"
 #include "agent/local/permissions.h"
 #include "agent/local/sidecars.h"
-#include "base/text.h"
+#include "base/text/text.h"
 #include "cluster/raft/state_full.h"
 #include "http/server/errors.h"
 

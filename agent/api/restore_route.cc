@@ -14,7 +14,7 @@
 #include "agent/dnssec/signing_status.h"
 #include "agent/tokens/acl_source.h"
 #include "agent/tokens/restored_tokens.h"
-#include "base/log.h"
+#include "base/log/log.h"
 #include "base/status_macros.h"
 #include "cluster/catalog/key_access.h"
 #include "cluster/catalog/server_admin.h"

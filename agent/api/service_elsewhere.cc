@@ -4,7 +4,7 @@
 #include <vector>
 
 #include "absl/strings/match.h"
-#include "base/loop_mailbox.h"
+#include "base/threads/loop_mailbox.h"
 
 namespace pharos::agent {
 namespace {

@@ -8,7 +8,7 @@
 #include "absl/strings/str_format.h"
 #include "agent/api/agent_api.h"
 #include "agent/tokens/own_tokens.h"
-#include "base/json_body.h"
+#include "base/json/json_body.h"
 #include "http/server/errors.h"
 
 namespace pharos::agent {

@@ -12,7 +12,7 @@
 #include <utility>
 
 #include "absl/strings/str_format.h"
-#include "base/child_process.h"
+#include "base/machine/child_process.h"
 
 namespace pharos::agent {
 

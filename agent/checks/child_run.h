@@ -10,7 +10,7 @@
 
 #include "absl/status/statusor.h"
 #include "base/mutex.h"
-#include "base/socket.h"
+#include "base/sockets/socket.h"
 #include "base/times.h"
 
 namespace pharos::agent {

@@ -8,7 +8,7 @@
 #include <thread>
 #include <utility>
 
-#include "base/detached_thread.h"
+#include "base/threads/detached_thread.h"
 #include "base/times.h"
 
 namespace pharos::agent {

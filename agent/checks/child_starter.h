@@ -5,7 +5,7 @@
 #include <memory>
 
 #include "agent/checks/child_run.h"
-#include "base/loop.h"
+#include "base/threads/loop.h"
 
 namespace pharos::agent {
 

@@ -13,8 +13,8 @@
 #include "absl/strings/str_format.h"
 #include "absl/time/clock.h"
 #include "base/check.h"
-#include "base/log.h"
-#include "base/socket.h"
+#include "base/log/log.h"
+#include "base/sockets/socket.h"
 
 namespace pharos::agent {
 namespace {

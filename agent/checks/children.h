@@ -10,9 +10,9 @@
 
 #include "absl/status/statusor.h"
 #include "agent/checks/child_starter.h"
-#include "base/loop.h"
+#include "base/threads/loop.h"
+#include "base/threads/uv_handle.h"
 #include "base/times.h"
-#include "base/uv_handle.h"
 
 namespace pharos::agent {
 

@@ -10,8 +10,8 @@
 #include "absl/status/status.h"
 #include "agent/checks/children.h"
 #include "agent/checks/output.h"
-#include "base/loop.h"
-#include "base/uv_handle.h"
+#include "base/threads/loop.h"
+#include "base/threads/uv_handle.h"
 
 namespace pharos::agent {
 

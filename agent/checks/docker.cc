@@ -11,8 +11,8 @@
 #include "agent/checks/docker_stream.h"
 #include "agent/checks/output.h"
 #include "agent/checks/probe.h"
-#include "base/go_duration.h"
-#include "base/url.h"
+#include "base/text/go_duration.h"
+#include "base/text/url.h"
 #include "net/http/http_transfer.h"
 
 namespace pharos::agent {

@@ -5,7 +5,7 @@
 #include <array>
 
 #include "absl/strings/str_format.h"
-#include "base/text.h"
+#include "base/text/text.h"
 
 namespace pharos::agent {
 namespace {

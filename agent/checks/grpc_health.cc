@@ -3,8 +3,8 @@
 #include <array>
 
 #include "absl/strings/str_cat.h"
-#include "base/gzip.h"
 #include "base/octets.h"
+#include "base/storage/gzip.h"
 #include "http/server/message.h"
 #include "proto/health.pb.h"
 

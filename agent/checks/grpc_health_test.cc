@@ -2,7 +2,7 @@
 
 #include <gtest/gtest.h>
 
-#include "base/gzip.h"
+#include "base/storage/gzip.h"
 
 namespace pharos::agent {
 namespace {

@@ -3,7 +3,7 @@
 #include "absl/strings/match.h"
 #include "absl/strings/str_format.h"
 #include "agent/checks/probe.h"
-#include "base/text.h"
+#include "base/text/text.h"
 #include "net/http/http_transfer.h"
 #include "net/http/url.h"
 

@@ -16,8 +16,8 @@
 #include "absl/strings/str_cat.h"
 #include "agent/checks/testing/test_runner.h"
 #include "agent/checks/testing/test_server.h"
-#include "base/ip_address.h"
 #include "base/octets.h"
+#include "base/sockets/ip_address.h"
 #include "net/dialer.h"
 
 namespace pharos::agent {

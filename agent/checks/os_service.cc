@@ -4,8 +4,8 @@
 #include "absl/strings/strip.h"
 #include "agent/checks/command.h"
 #include "agent/checks/probe.h"
-#include "base/go_duration.h"
-#include "base/service_manager.h"
+#include "base/lifecycle/service_manager.h"
+#include "base/text/go_duration.h"
 
 namespace pharos::agent {
 namespace {

@@ -14,7 +14,7 @@
 #include "agent/checks/options.h"
 #include "agent/checks/tls.h"
 #include "base/clock.h"
-#include "base/loop.h"
+#include "base/threads/loop.h"
 #include "config/definition.h"
 #include "net/http/curl_multi.h"
 #include "net/http/tls_loader.h"

@@ -8,9 +8,9 @@
 #include "agent/checks/output.h"
 #include "agent/checks/thresholds.h"
 #include "base/check.h"
-#include "base/go_duration.h"
-#include "base/log.h"
-#include "base/utf8.h"
+#include "base/log/log.h"
+#include "base/text/go_duration.h"
+#include "base/text/utf8.h"
 
 namespace pharos::agent {
 

@@ -2,7 +2,7 @@
 #include "absl/strings/str_format.h"
 #include "agent/checks/command.h"
 #include "agent/checks/probe.h"
-#include "base/go_duration.h"
+#include "base/text/go_duration.h"
 
 namespace pharos::agent {
 namespace {

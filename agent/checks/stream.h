@@ -12,7 +12,7 @@
 
 #include "agent/checks/endpoint.h"
 #include "agent/checks/tls.h"
-#include "base/uv_handle.h"
+#include "base/threads/uv_handle.h"
 #include "net/dialer.h"
 
 namespace pharos::agent {

@@ -9,7 +9,7 @@
 #include "absl/strings/str_format.h"
 #include "agent/checks/endpoint.h"
 #include "agent/checks/probe.h"
-#include "base/uv_handle.h"
+#include "base/threads/uv_handle.h"
 #include "net/dialer.h"
 #include "net/resolver.h"
 

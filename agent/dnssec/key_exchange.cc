@@ -3,7 +3,7 @@
 #include <algorithm>
 #include <utility>
 
-#include "base/fault.h"
+#include "base/log/fault.h"
 #include "cluster/follow/catalog_service.h"
 
 namespace pharos::agent {

@@ -6,7 +6,7 @@
 #include <string>
 
 #include "absl/status/statusor.h"
-#include "base/fault.h"
+#include "base/log/fault.h"
 #include "base/times.h"
 #include "cluster/follow/part_cache.h"
 

@@ -7,9 +7,9 @@
 #include "agent/dnssec/grant.h"
 #include "agent/dnssec/lineage.h"
 #include "agent/dnssec/signing_status.h"
-#include "base/disk_writer.h"
-#include "base/fault.h"
-#include "base/log.h"
+#include "base/log/fault.h"
+#include "base/log/log.h"
+#include "base/storage/disk_writer.h"
 #include "dns/dnssec/rrset_signer.h"
 #include "registry/records.h"
 

@@ -12,8 +12,8 @@
 #include "agent/dnssec/key_exchange.h"
 #include "agent/dnssec/key_records.h"
 #include "base/clock.h"
-#include "base/loop.h"
-#include "base/loop_mailbox.h"
+#include "base/threads/loop.h"
+#include "base/threads/loop_mailbox.h"
 #include "cluster/catalog/catalog_access.h"
 #include "config/config.h"
 

@@ -4,7 +4,7 @@
 
 #include "absl/status/statusor.h"
 #include "absl/time/time.h"
-#include "base/blob.h"
+#include "base/storage/blob.h"
 #include "proto/dnssec.pb.h"
 
 namespace pharos::agent {

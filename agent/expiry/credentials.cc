@@ -9,7 +9,7 @@
 #include "absl/strings/str_cat.h"
 #include "absl/strings/str_split.h"
 #include "acl/login/auth_config.h"
-#include "base/file.h"
+#include "base/files/file.h"
 #include "net/tls/tls_context.h"
 
 namespace pharos::agent {

@@ -1,4 +1,4 @@
-// Reports the credentials that have expired or soon will as faults (base/fault.h), which the
+// Reports the credentials that have expired or soon will as faults (base/log/fault.h), which the
 // log, `status` and `doctor` show, and repeats the warning in the log once a day.
 #pragma once
 
@@ -13,10 +13,10 @@
 #include "acl/access_control.h"
 #include "agent/expiry/credentials.h"
 #include "base/clock.h"
-#include "base/fault.h"
-#include "base/loop.h"
-#include "base/loop_mailbox.h"
-#include "base/published.h"
+#include "base/log/fault.h"
+#include "base/threads/loop.h"
+#include "base/threads/loop_mailbox.h"
+#include "base/threads/published.h"
 #include "dns/answer/answer_config.h"
 
 namespace pharos::agent {

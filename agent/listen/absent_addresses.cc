@@ -9,7 +9,7 @@
 #include "absl/strings/str_format.h"
 #include "absl/strings/str_join.h"
 #include "absl/strings/str_split.h"
-#include "base/socket.h"
+#include "base/sockets/socket.h"
 #include "config/address_template.h"
 
 namespace pharos::agent {

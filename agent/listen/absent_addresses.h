@@ -7,7 +7,7 @@
 #include <vector>
 
 #include "absl/status/status.h"
-#include "base/ip_address.h"
+#include "base/sockets/ip_address.h"
 #include "config/config.h"
 #include "config/interface_list.h"
 

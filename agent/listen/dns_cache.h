@@ -4,7 +4,7 @@
 #include <optional>
 #include <string>
 
-#include "base/json_writer.h"
+#include "base/json/json_writer.h"
 #include "base/mutex.h"
 #include "base/subscription.h"
 #include "dns/forward/shared_resolver.h"

@@ -5,12 +5,12 @@
 #include <utility>
 
 #include "agent/listen/dns_setup.h"
-#include "base/fault.h"
-#include "base/log.h"
-#include "base/loop_mailbox.h"
+#include "base/log/fault.h"
+#include "base/log/log.h"
 #include "base/mutex.h"
 #include "base/random.h"
 #include "base/status_macros.h"
+#include "base/threads/loop_mailbox.h"
 
 namespace pharos::agent {
 namespace {

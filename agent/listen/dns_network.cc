@@ -11,8 +11,8 @@
 #include "agent/listen/absent_addresses.h"
 #include "agent/listen/dns_setup.h"
 #include "agent/listen/usable_recursors.h"
-#include "base/fault.h"
-#include "base/log.h"
+#include "base/log/fault.h"
+#include "base/log/log.h"
 #include "base/times.h"
 #include "dns/forward/own_address.h"
 

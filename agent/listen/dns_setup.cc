@@ -8,8 +8,8 @@
 #include <vector>
 
 #include "absl/strings/str_format.h"
-#include "base/cores.h"
-#include "base/descriptors.h"
+#include "base/machine/cores.h"
+#include "base/machine/descriptors.h"
 #include "base/random.h"
 #include "base/status_macros.h"
 #include "config/load.h"

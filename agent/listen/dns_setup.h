@@ -6,7 +6,7 @@
 
 #include "absl/status/status.h"
 #include "absl/status/statusor.h"
-#include "base/ip_address.h"
+#include "base/sockets/ip_address.h"
 #include "config/config.h"
 #include "dns/answer/answer_config.h"
 #include "dns/forward/uv_resolver.h"

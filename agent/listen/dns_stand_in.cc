@@ -5,8 +5,8 @@
 #include <algorithm>
 
 #include "agent/listen/relay.h"
-#include "base/log.h"
-#include "base/usable_memory.h"
+#include "base/log/log.h"
+#include "base/memory/usable_memory.h"
 #include "cluster/follow/part_cache.h"
 #include "dns/worker.h"
 

@@ -1,5 +1,5 @@
 // Keeps DNS answering during a restart. While the agent stops, the DNS threads answer from its last
-// catalog, marked stale. They then move to a child process (base/stand_in.h), with their
+// catalog, marked stale. They then move to a child process (base/lifecycle/stand_in.h), with their
 // connections, cache and queries in flight, until the new program serves.
 #pragma once
 
@@ -7,9 +7,9 @@
 #include <vector>
 
 #include "agent/listen/query_taps.h"
-#include "base/handed_sockets.h"
-#include "base/published.h"
-#include "base/stand_in.h"
+#include "base/lifecycle/stand_in.h"
+#include "base/sockets/handed_sockets.h"
+#include "base/threads/published.h"
 #include "config/config.h"
 #include "dns/answer_sources.h"
 #include "dns/forward/shared_resolver.h"

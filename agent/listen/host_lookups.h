@@ -11,8 +11,8 @@
 
 #include "absl/status/statusor.h"
 #include "absl/time/time.h"
-#include "base/ip_address.h"
-#include "base/loop.h"
+#include "base/sockets/ip_address.h"
+#include "base/threads/loop.h"
 #include "net/host_lookup.h"
 
 namespace pharos::agent {

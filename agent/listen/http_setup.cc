@@ -8,7 +8,7 @@
 #include <utility>
 
 #include "absl/strings/ascii.h"
-#include "base/descriptors.h"
+#include "base/machine/descriptors.h"
 #include "http/api/api.h"
 
 namespace pharos::agent {

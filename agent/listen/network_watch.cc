@@ -6,7 +6,7 @@
 
 #include <utility>
 
-#include "base/poll_readable.h"
+#include "base/threads/poll_readable.h"
 
 namespace pharos::agent {
 namespace {

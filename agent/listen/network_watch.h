@@ -7,8 +7,8 @@
 #include <functional>
 #include <memory>
 
-#include "base/loop.h"
 #include "base/subscription.h"
+#include "base/threads/loop.h"
 #include "config/interface_list.h"
 #include "net/netlink_socket.h"
 

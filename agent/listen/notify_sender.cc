@@ -8,8 +8,8 @@
 #include <cstring>
 #include <utility>
 
-#include "base/socket.h"
-#include "base/uv_handle.h"
+#include "base/sockets/socket.h"
+#include "base/threads/uv_handle.h"
 
 namespace pharos::agent {
 namespace {

@@ -10,8 +10,8 @@
 #include <vector>
 
 #include "base/clock.h"
-#include "base/ip_address.h"
-#include "base/loop.h"
+#include "base/sockets/ip_address.h"
+#include "base/threads/loop.h"
 #include "dns/transfer/secondaries.h"
 
 namespace pharos::agent {

@@ -8,7 +8,7 @@
 #include <vector>
 
 #include "absl/time/clock.h"
-#include "base/socket.h"
+#include "base/sockets/socket.h"
 #include "base/times.h"
 #include "dns/worker.h"
 

@@ -1,8 +1,9 @@
-// Has the successor answer the queries that a stand-in (base/stand_in.h) has read, but has no data
-// for: names in other datacenters, or on an on-demand agent, that are uncached or missing.
+// Has the successor answer the queries that a stand-in (base/lifecycle/stand_in.h) has read, but
+// has no data for: names in other datacenters, or on an on-demand agent, that are uncached or
+// missing.
 #pragma once
 
-#include "base/ip_address.h"
+#include "base/sockets/ip_address.h"
 #include "dns/transport/server.h"
 
 namespace pharos::agent {

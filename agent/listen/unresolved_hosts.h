@@ -12,7 +12,7 @@
 
 #include "base/mutex.h"
 #include "base/subscription.h"
-#include "base/work_queue.h"
+#include "base/threads/work_queue.h"
 #include "cluster/catalog/catalog_access.h"
 #include "dns/answer/answer_config.h"
 

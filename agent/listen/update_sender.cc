@@ -4,8 +4,8 @@
 #include <utility>
 
 #include "absl/strings/str_format.h"
-#include "base/cause_code.h"
-#include "base/log.h"
+#include "base/log/cause_code.h"
+#include "base/log/log.h"
 #include "base/random.h"
 
 namespace pharos::agent {

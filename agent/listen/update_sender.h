@@ -9,7 +9,7 @@
 #include <vector>
 
 #include "base/clock.h"
-#include "base/loop.h"
+#include "base/threads/loop.h"
 #include "config/config.h"
 #include "dns/forward/upstream_socket.h"
 #include "dns/transfer/zone_problem.h"

@@ -3,7 +3,7 @@
 #include <utility>
 
 #include "acl/sees.h"
-#include "base/log.h"
+#include "base/log/log.h"
 #include "registry/topic.h"
 
 namespace pharos::agent {

@@ -8,9 +8,9 @@
 #include "absl/strings/str_cat.h"
 #include "absl/strings/str_join.h"
 #include "absl/strings/str_split.h"
-#include "base/disk_writer.h"
-#include "base/fault.h"
-#include "base/store_later.h"
+#include "base/log/fault.h"
+#include "base/storage/disk_writer.h"
+#include "base/storage/store_later.h"
 
 namespace pharos::agent {
 

@@ -11,7 +11,7 @@
 #include <set>
 #include <string>
 
-#include "base/data_file.h"
+#include "base/storage/data_file.h"
 #include "base/times.h"
 
 namespace pharos::agent {

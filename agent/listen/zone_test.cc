@@ -6,8 +6,8 @@
 
 #include "agent/listen/notify_sender.h"
 #include "agent/listen/zone_settings.h"
-#include "base/file.h"
-#include "base/store_later.h"
+#include "base/files/file.h"
+#include "base/storage/store_later.h"
 
 namespace pharos::agent {
 namespace {

@@ -5,7 +5,7 @@
 
 #include "absl/strings/str_cat.h"
 #include "absl/strings/str_format.h"
-#include "base/log.h"
+#include "base/log/log.h"
 #include "registry/records.h"
 
 namespace pharos::agent {

@@ -5,7 +5,7 @@
 
 #include "absl/strings/str_format.h"
 #include "agent/local/registration.h"
-#include "base/log.h"
+#include "base/log/log.h"
 #include "cluster/members/node_claims.h"
 #include "registry/records.h"
 #include "registry/topic.h"

@@ -3,9 +3,9 @@
 #include "absl/strings/str_cat.h"
 #include "absl/strings/str_format.h"
 #include "agent/local/registration.h"
-#include "base/log.h"
+#include "base/log/log.h"
 #include "base/status_macros.h"
-#include "base/text.h"
+#include "base/text/text.h"
 #include "config/names.h"
 #include "registry/records.h"
 

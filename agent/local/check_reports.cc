@@ -5,7 +5,7 @@
 
 #include "absl/strings/str_format.h"
 #include "agent/local/registration.h"
-#include "base/log.h"
+#include "base/log/log.h"
 #include "base/random.h"
 #include "registry/check_output.h"
 

@@ -16,7 +16,7 @@
 #include "agent/checks/runner.h"
 #include "agent/local/state.h"
 #include "base/clock.h"
-#include "base/loop.h"
+#include "base/threads/loop.h"
 #include "config/config.h"
 #include "registry/snapshot.h"
 

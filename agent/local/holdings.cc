@@ -4,7 +4,7 @@
 #include <utility>
 
 #include "absl/strings/str_format.h"
-#include "base/text.h"
+#include "base/text/text.h"
 #include "http/json/service_body.h"
 #include "registry/records.h"
 #include "rpc/errors.h"

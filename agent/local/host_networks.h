@@ -6,7 +6,7 @@
 #include <string>
 #include <vector>
 
-#include "base/cidr.h"
+#include "base/sockets/cidr.h"
 #include "config/interface_list.h"
 #include "dns/xdp/link.h"
 #include "rpc/registrar.h"

@@ -6,7 +6,7 @@
 #include <cstdlib>
 
 #include "absl/strings/numbers.h"
-#include "base/log.h"
+#include "base/log/log.h"
 
 namespace pharos::agent {
 namespace {

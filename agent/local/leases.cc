@@ -5,7 +5,7 @@
 #include "absl/strings/str_format.h"
 #include "agent/local/lease_drains.h"
 #include "agent/local/stored_lease.h"
-#include "base/log.h"
+#include "base/log/log.h"
 #include "base/status_macros.h"
 #include "cluster/raft/state_full.h"
 #include "registry/records.h"

@@ -16,7 +16,7 @@
 #include "absl/container/flat_hash_map.h"
 #include "agent/local/holdings.h"
 #include "agent/local/maintenance.h"
-#include "base/deadline_queue.h"
+#include "base/containers/deadline_queue.h"
 #include "base/random.h"
 
 namespace pharos::agent {

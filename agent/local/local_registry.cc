@@ -9,9 +9,9 @@
 #include "agent/local/check_ids.h"
 #include "agent/local/sidecars.h"
 #include "agent/local/stored_registrations.h"
-#include "base/fault.h"
-#include "base/ip_address.h"
-#include "base/log.h"
+#include "base/log/fault.h"
+#include "base/log/log.h"
+#include "base/sockets/ip_address.h"
 #include "registry/records.h"
 
 namespace pharos::agent {

@@ -7,9 +7,9 @@
 
 #include "absl/strings/str_format.h"
 #include "acl/access_control.h"
-#include "base/go_duration.h"
 #include "base/status_macros.h"
-#include "base/utf8.h"
+#include "base/text/go_duration.h"
+#include "base/text/utf8.h"
 #include "base/version.h"
 #include "registry/command.h"
 #include "registry/make_records.h"

@@ -4,8 +4,8 @@
 
 #include "absl/strings/str_format.h"
 #include "agent/local/registration.h"
-#include "base/fault.h"
-#include "base/log.h"
+#include "base/log/fault.h"
+#include "base/log/log.h"
 #include "registry/records.h"
 
 namespace pharos::agent {

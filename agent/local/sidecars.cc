@@ -6,8 +6,8 @@
 
 #include "absl/strings/str_format.h"
 #include "agent/local/body.h"
-#include "base/json_body.h"
-#include "base/log.h"
+#include "base/json/json_body.h"
+#include "base/log/log.h"
 #include "base/status_macros.h"
 #include "config/sidecar.h"
 #include "http/json/check_body.h"

@@ -3,7 +3,7 @@
 #include <functional>
 #include "absl/strings/str_format.h"
 #include "agent/local/registration.h"
-#include "base/utf8.h"
+#include "base/text/utf8.h"
 #include "registry/command.h"
 #include "registry/make_records.h"
 #include "registry/records.h"

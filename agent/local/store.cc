@@ -11,12 +11,12 @@
 #include "absl/strings/str_cat.h"
 #include "absl/strings/str_format.h"
 #include "absl/strings/string_view.h"
-#include "base/disk_writer.h"
-#include "base/fault.h"
-#include "base/file.h"
-#include "base/json_writer.h"
-#include "base/mount_watch.h"
-#include "base/read_error.h"
+#include "base/files/file.h"
+#include "base/files/mount_watch.h"
+#include "base/files/read_error.h"
+#include "base/json/json_writer.h"
+#include "base/log/fault.h"
+#include "base/storage/disk_writer.h"
 
 namespace pharos::agent {
 namespace {

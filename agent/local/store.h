@@ -17,8 +17,8 @@
 #include "absl/status/status.h"
 #include "absl/status/statusor.h"
 #include "absl/time/time.h"
-#include "base/data_file.h"
 #include "base/mutex.h"
+#include "base/storage/data_file.h"
 #include "registry/types.h"
 
 namespace pharos::agent {

@@ -6,8 +6,8 @@
 #include <fstream>
 #include <string>
 
-#include "base/disk_writer.h"
-#include "base/store_later.h"
+#include "base/storage/disk_writer.h"
+#include "base/storage/store_later.h"
 
 namespace pharos::agent {
 namespace {

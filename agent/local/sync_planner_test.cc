@@ -17,7 +17,7 @@
 #include "absl/strings/str_cat.h"
 #include "agent/local/registration.h"
 #include "base/check.h"
-#include "base/log.h"
+#include "base/log/log.h"
 #include "base/testing/manual_clock.h"
 #include "cluster/members/node_claims.h"
 #include "cluster/raft/state_full.h"

@@ -9,8 +9,8 @@
 #include <utility>
 
 #include "agent/local/placement.h"
-#include "base/deadline_timer.h"
-#include "base/loop.h"
+#include "base/threads/deadline_timer.h"
+#include "base/threads/loop.h"
 #include "net/dialer.h"
 
 namespace pharos::agent {

@@ -11,10 +11,10 @@
 #include <string>
 
 #include "agent/local/leases.h"
-#include "base/blob.h"
-#include "base/disk_writer.h"
-#include "base/log.h"
-#include "base/memory_budget.h"
+#include "base/log/log.h"
+#include "base/memory/memory_budget.h"
+#include "base/storage/blob.h"
+#include "base/storage/disk_writer.h"
 #include "base/version.h"
 #include "http/api/api.h"
 #include "http/server/server_thread.h"

@@ -5,7 +5,7 @@
 #include <iterator>
 #include <system_error>
 
-#include "base/usable_memory.h"
+#include "base/memory/usable_memory.h"
 #include "cluster/catalog/key_access.h"
 #include "dns/worker.h"
 #include "http/api/api.h"

@@ -15,7 +15,7 @@
 
 #include "absl/time/time.h"
 #include "base/counter.h"
-#include "base/json_writer.h"
+#include "base/json/json_writer.h"
 
 namespace pharos::agent {
 

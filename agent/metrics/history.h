@@ -7,7 +7,7 @@
 #include <optional>
 
 #include "agent/metrics/families.h"
-#include "base/json_writer.h"
+#include "base/json/json_writer.h"
 
 namespace pharos::agent {
 

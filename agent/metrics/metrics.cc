@@ -8,8 +8,8 @@
 #include "agent/metrics/key_metrics.h"
 #include "agent/metrics/login_metrics.h"
 #include "agent/metrics/xdp_metrics.h"
+#include "base/threads/work_queue.h"
 #include "base/times.h"
-#include "base/work_queue.h"
 #include "proto/discovery.pb.h"
 #include "rpc/server.h"
 

@@ -17,10 +17,10 @@
 #include "absl/strings/str_cat.h"
 #include "absl/strings/str_format.h"
 #include "absl/strings/str_join.h"
-#include "base/ip_address.h"
-#include "base/log.h"
-#include "base/socket.h"
-#include "base/utf8.h"
+#include "base/log/log.h"
+#include "base/sockets/ip_address.h"
+#include "base/sockets/socket.h"
+#include "base/text/utf8.h"
 
 namespace pharos::agent {
 namespace {

@@ -11,8 +11,8 @@
 #include <vector>
 
 #include "agent/metrics/families.h"
-#include "base/socket.h"
-#include "base/uv_handle.h"
+#include "base/sockets/socket.h"
+#include "base/threads/uv_handle.h"
 #include "config/config.h"
 #include "net/host_lookup.h"
 

@@ -9,8 +9,8 @@
 #include <string>
 #include <vector>
 
-#include "base/loop.h"
-#include "base/loop_mailbox.h"
+#include "base/threads/loop.h"
+#include "base/threads/loop_mailbox.h"
 #include "cluster/gossip/pool.h"
 
 namespace pharos::agent {

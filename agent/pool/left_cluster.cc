@@ -3,8 +3,8 @@
 #include <string>
 
 #include "agent/pool/pools.h"
-#include "base/data_file.h"
-#include "base/log.h"
+#include "base/log/log.h"
+#include "base/storage/data_file.h"
 #include "cluster/gossip/snapshot_file.h"
 
 namespace pharos::agent {

@@ -3,7 +3,7 @@
 #include <gmock/gmock.h>
 #include <gtest/gtest.h>
 
-#include "base/ip_address.h"
+#include "base/sockets/ip_address.h"
 
 namespace pharos::agent {
 namespace {

@@ -8,12 +8,12 @@
 #include "absl/strings/escaping.h"
 #include "absl/strings/match.h"
 #include "absl/strings/str_cat.h"
-#include "base/data_file.h"
-#include "base/disk_writer.h"
-#include "base/fault.h"
-#include "base/log.h"
+#include "base/files/read_error.h"
+#include "base/log/fault.h"
+#include "base/log/log.h"
 #include "base/mutex.h"
-#include "base/read_error.h"
+#include "base/storage/data_file.h"
+#include "base/storage/disk_writer.h"
 
 namespace pharos::agent {
 namespace {

@@ -7,7 +7,7 @@
 #include <string_view>
 
 #include "acl/access_control.h"
-#include "base/store_later.h"
+#include "base/storage/store_later.h"
 #include "config/config.h"
 
 namespace pharos::agent {

@@ -5,7 +5,7 @@
 
 #include "absl/status/statusor.h"
 #include "absl/time/time.h"
-#include "base/blob.h"
+#include "base/storage/blob.h"
 #include "registry/acl_state.h"
 
 namespace pharos::agent {

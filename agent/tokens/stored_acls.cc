@@ -5,11 +5,11 @@
 #include <utility>
 
 #include "absl/strings/ascii.h"
-#include "base/data_file.h"
-#include "base/disk_writer.h"
-#include "base/log.h"
+#include "base/files/read_error.h"
+#include "base/log/log.h"
 #include "base/mutex.h"
-#include "base/read_error.h"
+#include "base/storage/data_file.h"
+#include "base/storage/disk_writer.h"
 
 namespace pharos::agent {
 namespace {

@@ -9,7 +9,7 @@
 
 #include "absl/time/time.h"
 #include "base/clock.h"
-#include "base/loop.h"
+#include "base/threads/loop.h"
 #include "cluster/catalog/catalog_access.h"
 
 namespace pharos::agent {

@@ -1,8 +1,8 @@
 #include "base/filter/go_string.h"
 
 #include <cstdint>
-#include "base/text.h"
-#include "base/utf8.h"
+#include "base/text/text.h"
+#include "base/text/utf8.h"
 
 namespace pharos {
 namespace {

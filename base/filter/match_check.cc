@@ -9,7 +9,7 @@
 #include "absl/strings/str_format.h"
 #include "absl/strings/str_join.h"
 #include "base/status_macros.h"
-#include "base/text.h"
+#include "base/text/text.h"
 
 namespace pharos {
 namespace {

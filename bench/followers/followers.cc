@@ -23,7 +23,7 @@
 #include "absl/strings/str_format.h"
 #include "absl/strings/str_split.h"
 #include "base/deadlock_detection.h"
-#include "base/descriptors.h"
+#include "base/machine/descriptors.h"
 #include "base/mutex.h"
 #include "base/times.h"
 #include "bench/followers/follower.h"

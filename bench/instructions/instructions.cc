@@ -14,8 +14,8 @@
 
 #include "absl/strings/str_format.h"
 #include "base/check.h"
-#include "base/published.h"
 #include "base/testing/manual_clock.h"
+#include "base/threads/published.h"
 #include "dns/forward/answer_cache.h"
 #include "dns/worker.h"
 #include "registry/catalog.h"

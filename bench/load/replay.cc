@@ -16,10 +16,10 @@
 #include "absl/strings/numbers.h"
 #include "absl/strings/str_format.h"
 #include "absl/strings/str_split.h"
-#include "base/descriptors.h"
-#include "base/hex.h"
-#include "base/socket.h"
+#include "base/machine/descriptors.h"
+#include "base/sockets/socket.h"
 #include "base/status_macros.h"
+#include "base/text/hex.h"
 #include "dns/wire/types.h"
 
 namespace pharos::load {

@@ -12,7 +12,7 @@
 #include <thread>
 
 #include "absl/strings/str_cat.h"
-#include "base/socket.h"
+#include "base/sockets/socket.h"
 
 namespace pharos::load {
 namespace {

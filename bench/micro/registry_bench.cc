@@ -9,9 +9,9 @@
 #include "absl/container/flat_hash_map.h"
 #include "absl/strings/str_format.h"
 #include "base/check.h"
-#include "base/persistent_map.h"
-#include "base/published.h"
+#include "base/containers/persistent_map.h"
 #include "base/random.h"
+#include "base/threads/published.h"
 #include "registry/catalog.h"
 #include "registry/image.h"
 

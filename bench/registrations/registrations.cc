@@ -24,8 +24,8 @@
 #include "absl/time/clock.h"
 #include "absl/time/time.h"
 #include "base/check.h"
-#include "base/ip_address.h"
-#include "base/socket.h"
+#include "base/sockets/ip_address.h"
+#include "base/sockets/socket.h"
 
 namespace pharos {
 namespace {

@@ -4,9 +4,9 @@
 
 #include "absl/strings/str_cat.h"
 #include "absl/strings/str_format.h"
-#include "base/log.h"
+#include "base/log/log.h"
 #include "base/status_macros.h"
-#include "base/url.h"
+#include "base/text/url.h"
 #include "cli/client/kubernetes_error.h"
 #include "net/discover/kubeconfig.h"
 #include "net/discover/request.h"

@@ -6,7 +6,7 @@
 #include <string>
 
 #include "absl/status/status.h"
-#include "base/log.h"
+#include "base/log/log.h"
 #include "cli/client/wait_for.h"
 
 namespace pharos::agent::chart {

@@ -1,6 +1,6 @@
 #include "cli/chart/scale_down.h"
 
-#include "base/text.h"
+#include "base/text/text.h"
 
 namespace pharos::agent::chart {
 

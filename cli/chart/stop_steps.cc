@@ -2,7 +2,7 @@
 
 #include "absl/strings/str_format.h"
 #include "base/status_macros.h"
-#include "base/url.h"
+#include "base/text/url.h"
 #include "cli/chart/kubernetes_api.h"
 #include "cli/chart/retry.h"
 #include "cli/chart/scale_down.h"

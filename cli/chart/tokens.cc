@@ -4,9 +4,9 @@
 #include <utility>
 
 #include "absl/strings/str_format.h"
-#include "base/log.h"
+#include "base/log/log.h"
 #include "base/status_macros.h"
-#include "base/url.h"
+#include "base/text/url.h"
 
 namespace pharos::agent::chart {
 namespace {

@@ -5,13 +5,13 @@
 #include <set>
 #include <string>
 
-#include "base/fault.h"
+#include "base/log/fault.h"
 
 namespace pharos::agent {
 
 // A fault whose code this program does not know is of FaultKind::kUnknown.
 Faults FaultsOf(const nlohmann::json& self);
-// See base/cause_code.h.
+// See base/log/cause_code.h.
 std::set<std::string> CauseCodesOf(const nlohmann::json& self);
 
 }  // namespace pharos::agent

@@ -6,7 +6,7 @@
 
 #include "absl/strings/str_format.h"
 #include "base/status_macros.h"
-#include "base/text.h"
+#include "base/text/text.h"
 
 namespace pharos::agent {
 namespace {

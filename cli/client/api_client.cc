@@ -8,10 +8,10 @@
 #include "absl/strings/ascii.h"
 #include "absl/strings/numbers.h"
 #include "absl/strings/str_format.h"
+#include "base/files/text_file.h"
 #include "base/status_macros.h"
-#include "base/text.h"
-#include "base/text_file.h"
-#include "base/url.h"
+#include "base/text/text.h"
+#include "base/text/url.h"
 #include "http/api/read_options.h"
 
 namespace pharos::agent {

@@ -9,7 +9,7 @@
 
 #include "absl/strings/str_format.h"
 #include "agent/checks/children.h"
-#include "base/child_process.h"
+#include "base/machine/child_process.h"
 
 namespace pharos::agent {
 namespace {

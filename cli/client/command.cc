@@ -7,8 +7,8 @@
 
 #include "absl/strings/ascii.h"
 #include "absl/strings/str_format.h"
-#include "base/nearest_word.h"
-#include "base/text.h"
+#include "base/text/nearest_word.h"
+#include "base/text/text.h"
 
 namespace pharos::agent {
 namespace {

@@ -9,10 +9,10 @@
 #include <vector>
 
 #include "absl/strings/str_format.h"
-#include "base/go_duration.h"
 #include "base/random.h"
-#include "base/socket.h"
+#include "base/sockets/socket.h"
 #include "base/status_macros.h"
+#include "base/text/go_duration.h"
 #include "base/times.h"
 #include "dns/wire/types.h"
 

@@ -4,8 +4,8 @@
 #include <optional>
 
 #include "absl/strings/str_format.h"
-#include "base/nearest_word.h"
-#include "base/text.h"
+#include "base/text/nearest_word.h"
+#include "base/text/text.h"
 
 namespace pharos::agent {
 namespace {

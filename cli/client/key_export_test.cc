@@ -3,7 +3,7 @@
 #include <gmock/gmock.h>
 #include <utility>
 
-#include "base/text_file.h"
+#include "base/files/text_file.h"
 
 namespace pharos::agent {
 namespace {

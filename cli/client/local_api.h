@@ -1,7 +1,7 @@
 // How a command reaches the agent whose configuration it has read.
 #pragma once
 
-#include "base/socket.h"
+#include "base/sockets/socket.h"
 #include "cli/client/api_client.h"
 #include "config/config.h"
 

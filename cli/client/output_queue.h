@@ -8,7 +8,7 @@
 #include <vector>
 
 #include "base/mutex.h"
-#include "base/work_queue.h"
+#include "base/threads/work_queue.h"
 
 namespace pharos::agent {
 

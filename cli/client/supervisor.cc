@@ -18,8 +18,8 @@
 #include "absl/strings/str_join.h"
 #include "absl/strings/str_split.h"
 #include "base/boot_time.h"
-#include "base/proc_file.h"
-#include "base/text.h"
+#include "base/machine/proc_file.h"
+#include "base/text/text.h"
 #include "cli/client/child_command.h"
 #include "cli/client/processes.h"
 

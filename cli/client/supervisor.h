@@ -18,7 +18,7 @@
 
 #include "absl/status/statusor.h"
 #include "absl/time/time.h"
-#include "base/socket.h"
+#include "base/sockets/socket.h"
 
 namespace pharos::agent {
 

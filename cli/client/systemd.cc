@@ -4,7 +4,7 @@
 
 #include "absl/strings/ascii.h"
 #include "absl/strings/str_cat.h"
-#include "base/program_output.h"
+#include "base/machine/program_output.h"
 
 namespace pharos::agent {
 namespace {

@@ -4,7 +4,7 @@
 
 #include <iostream>
 
-#include "base/terminal_text.h"
+#include "base/text/terminal_text.h"
 
 namespace pharos::agent {
 

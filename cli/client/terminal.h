@@ -1,5 +1,5 @@
-// What commands write to a terminal is shown and not obeyed (base/terminal_text.h). Pipes and files
-// get the bytes as they are, and child processes write to the descriptors themselves.
+// What commands write to a terminal is shown and not obeyed (base/text/terminal_text.h). Pipes and
+// files get the bytes as they are, and child processes write to the descriptors themselves.
 //
 // The stream escapes everything except newlines and tabs, as it cannot tell ours from a user's.
 // Print a line that contains a user's text with PrintLine, or in a table (api_command.h).

@@ -4,7 +4,7 @@
 #include <string>
 
 #include "base/status_macros.h"
-#include "base/url.h"
+#include "base/text/url.h"
 #include "cli/client/api_command.h"
 
 namespace pharos::agent {

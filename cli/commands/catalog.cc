@@ -7,7 +7,7 @@
 
 #include "absl/strings/str_join.h"
 #include "base/status_macros.h"
-#include "base/url.h"
+#include "base/text/url.h"
 #include "cli/client/api_command.h"
 
 namespace pharos::agent {

@@ -23,7 +23,7 @@
 #include "base/boot_time.h"
 #include "base/mutex.h"
 #include "base/status_macros.h"
-#include "base/text.h"
+#include "base/text/text.h"
 #include "cli/client/api_command.h"
 #include "cli/client/child_command.h"
 #include "cli/client/key_lock.h"

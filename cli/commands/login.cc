@@ -8,10 +8,10 @@
 
 #include "absl/strings/ascii.h"
 #include "absl/strings/str_format.h"
-#include "base/file.h"
+#include "base/files/file.h"
+#include "base/files/text_file.h"
 #include "base/status_macros.h"
-#include "base/text_file.h"
-#include "base/url.h"
+#include "base/text/url.h"
 #include "cli/client/acl_update.h"
 #include "cli/client/api_command.h"
 

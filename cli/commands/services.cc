@@ -7,7 +7,7 @@
 #include "absl/strings/numbers.h"
 #include "absl/strings/str_format.h"
 #include "base/status_macros.h"
-#include "base/url.h"
+#include "base/text/url.h"
 #include "cli/client/api_command.h"
 #include "config/load.h"
 #include "http/json/service_body.h"

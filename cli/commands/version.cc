@@ -4,8 +4,8 @@
 #include <vector>
 
 #include "absl/strings/str_format.h"
-#include "base/child_process.h"
-#include "base/process_arguments.h"
+#include "base/machine/child_process.h"
+#include "base/machine/process_arguments.h"
 #include "base/version.h"
 #include "cli/client/command.h"
 #include "cli/client/moved_node.h"

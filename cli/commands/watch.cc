@@ -15,7 +15,7 @@
 #include "absl/strings/str_join.h"
 #include "agent/watches.h"
 #include "base/status_macros.h"
-#include "base/url.h"
+#include "base/text/url.h"
 #include "cli/client/api_command.h"
 #include "cli/client/child_command.h"
 

@@ -9,7 +9,7 @@
 #include <string_view>
 #include <vector>
 
-#include "base/fault.h"
+#include "base/log/fault.h"
 #include "cli/doctor/service_unit.h"
 #include "dns/forward/zone_status.h"
 #include "dns/kernel_cache/status.h"

@@ -1,5 +1,5 @@
 #include "cli/doctor/diagnosis.h"
-#include "base/cause_code.h"
+#include "base/log/cause_code.h"
 
 #include <gmock/gmock.h>
 #include <gtest/gtest.h>

@@ -5,8 +5,8 @@
 
 #include "absl/strings/str_cat.h"
 #include "agent/dnssec/signing_status.h"
-#include "base/fault.h"
-#include "base/shell_word.h"
+#include "base/log/fault.h"
+#include "base/text/shell_word.h"
 
 namespace pharos::agent {
 namespace {

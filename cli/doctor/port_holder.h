@@ -4,7 +4,7 @@
 #include <optional>
 #include <string>
 
-#include "base/ip_address.h"
+#include "base/sockets/ip_address.h"
 
 namespace pharos::agent {
 

@@ -6,7 +6,7 @@
 
 #include "absl/strings/str_cat.h"
 #include "absl/strings/str_format.h"
-#include "base/shell_word.h"
+#include "base/text/shell_word.h"
 
 namespace pharos::agent {
 

@@ -7,7 +7,7 @@
 #include <vector>
 
 #include "absl/status/status.h"
-#include "base/ip_address.h"
+#include "base/sockets/ip_address.h"
 #include "cli/client/api_client.h"
 #include "cli/doctor/diagnosis.h"
 #include "net/tls/tls_settings.h"

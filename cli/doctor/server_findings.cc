@@ -9,8 +9,8 @@
 #include "absl/strings/str_cat.h"
 #include "absl/strings/str_format.h"
 #include "absl/strings/str_join.h"
-#include "base/cause_code.h"
-#include "base/shell_word.h"
+#include "base/log/cause_code.h"
+#include "base/text/shell_word.h"
 #include "cluster/compat/old_agents.h"
 
 namespace pharos::agent {

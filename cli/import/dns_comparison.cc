@@ -16,7 +16,7 @@
 #include "absl/strings/str_split.h"
 #include "absl/strings/strip.h"
 #include "base/status_macros.h"
-#include "base/text.h"
+#include "base/text/text.h"
 #include "base/times.h"
 #include "cli/client/dns_client.h"
 #include "cli/import/import_json.h"

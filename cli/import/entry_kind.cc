@@ -4,7 +4,7 @@
 #include <string>
 
 #include "absl/strings/ascii.h"
-#include "base/url.h"
+#include "base/text/url.h"
 #include "cli/import/import_json.h"
 #include "cli/import/import_kind.h"
 #include "cli/import/list_watch.h"

@@ -9,7 +9,7 @@
 #include "absl/strings/str_format.h"
 #include "base/boot_time.h"
 #include "base/check.h"
-#include "base/text.h"
+#include "base/text/text.h"
 #include "cli/import/import_kind.h"
 #include "cli/import/key_tree.h"
 

@@ -4,7 +4,7 @@
 #include <array>
 
 #include "absl/strings/ascii.h"
-#include "base/url.h"
+#include "base/text/url.h"
 #include "cli/import/agent_copy.h"
 #include "cli/import/import_json.h"
 #include "cli/import/import_kind.h"

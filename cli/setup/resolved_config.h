@@ -7,7 +7,7 @@
 #include <string_view>
 #include <vector>
 
-#include "base/ip_address.h"
+#include "base/sockets/ip_address.h"
 
 namespace pharos::agent {
 

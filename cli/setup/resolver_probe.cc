@@ -7,7 +7,7 @@
 #include "absl/strings/str_format.h"
 #include "absl/strings/strip.h"
 #include "agent/listen/dns_setup.h"
-#include "base/file.h"
+#include "base/files/file.h"
 #include "base/random.h"
 #include "base/status_macros.h"
 #include "base/times.h"

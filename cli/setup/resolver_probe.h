@@ -6,7 +6,7 @@
 #include <vector>
 
 #include "absl/status/statusor.h"
-#include "base/ip_address.h"
+#include "base/sockets/ip_address.h"
 #include "cli/client/api_client.h"
 #include "cli/setup/resolved_config.h"
 

@@ -2,7 +2,7 @@
 
 #include "absl/strings/str_cat.h"
 #include "absl/strings/str_format.h"
-#include "base/file.h"
+#include "base/files/file.h"
 #include "base/random.h"
 #include "base/status_macros.h"
 #include "net/tls/certificate_info.h"

@@ -11,7 +11,7 @@
 #include "absl/strings/str_cat.h"
 #include "absl/strings/str_format.h"
 #include "absl/strings/str_replace.h"
-#include "base/file.h"
+#include "base/files/file.h"
 #include "base/random.h"
 #include "base/status_macros.h"
 #include "cli/client/api_command.h"

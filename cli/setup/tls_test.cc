@@ -10,7 +10,7 @@
 #include <filesystem>
 #include <sstream>
 
-#include "base/file.h"
+#include "base/files/file.h"
 #include "base/owned.h"
 #include "cli/client/command.h"
 #include "net/tls/certificate_authority.h"

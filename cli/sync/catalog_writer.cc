@@ -2,11 +2,11 @@
 
 #include "absl/strings/str_cat.h"
 #include "absl/strings/str_format.h"
-#include "base/log.h"
+#include "base/log/log.h"
 #include "base/status_macros.h"
-#include "base/text.h"
-#include "base/url.h"
-#include "base/utf8.h"
+#include "base/text/text.h"
+#include "base/text/url.h"
+#include "base/text/utf8.h"
 #include "cli/client/key_client.h"
 #include "cli/sync/json_fields.h"
 

@@ -5,7 +5,7 @@
 #include <algorithm>
 
 #include "base/status_macros.h"
-#include "base/url.h"
+#include "base/text/url.h"
 #include "cli/client/key_lock.h"
 #include "cli/sync/json_fields.h"
 #include "cli/sync/waiting.h"

@@ -8,7 +8,7 @@
 
 #include "absl/strings/str_cat.h"
 #include "absl/strings/str_format.h"
-#include "base/text.h"
+#include "base/text/text.h"
 #include "cli/sync/difference.h"
 #include "cli/sync/json_fields.h"
 

@@ -5,9 +5,9 @@
 #include <utility>
 
 #include "absl/strings/str_format.h"
-#include "base/json_size.h"
+#include "base/json/json_size.h"
 #include "base/status_macros.h"
-#include "base/utf8.h"
+#include "base/text/utf8.h"
 #include "cli/sync/json_fields.h"
 
 namespace pharos::agent::k8s {

@@ -5,10 +5,10 @@
 #include "absl/strings/escaping.h"
 #include "absl/strings/str_format.h"
 #include "absl/strings/str_split.h"
-#include "base/json_size.h"
-#include "base/shell_word.h"
+#include "base/json/json_size.h"
 #include "base/status_macros.h"
-#include "base/text.h"
+#include "base/text/shell_word.h"
+#include "base/text/text.h"
 #include "cli/sync/json_fields.h"
 
 namespace pharos::agent::k8s {

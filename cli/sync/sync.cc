@@ -8,10 +8,10 @@
 #include <thread>
 #include <utility>
 
-#include "base/log.h"
-#include "base/socket.h"
+#include "base/log/log.h"
+#include "base/sockets/socket.h"
 #include "base/status_macros.h"
-#include "base/text.h"
+#include "base/text/text.h"
 #include "cli/client/api_command.h"
 #include "cli/sync/syncer.h"
 #include "http/server/exchange.h"

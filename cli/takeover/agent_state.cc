@@ -6,7 +6,7 @@
 
 #include "absl/strings/str_format.h"
 #include "agent/local/body.h"
-#include "base/file.h"
+#include "base/files/file.h"
 #include "base/status_macros.h"
 #include "cli/client/wait_for.h"
 #include "http/json/check_body.h"

@@ -1,6 +1,6 @@
 #include "cli/takeover/boot_findings.h"
 
-#include "base/shell_word.h"
+#include "base/text/shell_word.h"
 #include "cli/takeover/agent_process.h"
 #include "cli/takeover/config_dir.h"
 #include "cli/takeover/moved_journal.h"

@@ -13,9 +13,9 @@
 #include <nlohmann/json.hpp>
 
 #include "absl/strings/str_cat.h"
-#include "base/file.h"
-#include "base/program_output.h"
-#include "base/socket.h"
+#include "base/files/file.h"
+#include "base/machine/program_output.h"
+#include "base/sockets/socket.h"
 #include "base/status_macros.h"
 #include "cli/client/processes.h"
 #include "cli/takeover/packaged_files.h"

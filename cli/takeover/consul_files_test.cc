@@ -7,7 +7,7 @@
 #include <filesystem>
 
 #include "absl/cleanup/cleanup.h"
-#include "base/file.h"
+#include "base/files/file.h"
 
 namespace pharos::agent {
 namespace {

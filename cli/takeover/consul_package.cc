@@ -5,10 +5,10 @@
 
 #include "absl/strings/str_cat.h"
 #include "absl/strings/str_format.h"
-#include "base/file.h"
-#include "base/program_output.h"
-#include "base/shell_word.h"
+#include "base/files/file.h"
+#include "base/machine/program_output.h"
 #include "base/status_macros.h"
+#include "base/text/shell_word.h"
 #include "cli/client/moved_node.h"
 #include "cli/takeover/packaged_files.h"
 

@@ -12,8 +12,8 @@
 
 #include "absl/strings/match.h"
 #include "absl/strings/str_cat.h"
-#include "base/file.h"
-#include "base/shell_word.h"
+#include "base/files/file.h"
+#include "base/text/shell_word.h"
 #include "cli/client/processes.h"
 
 namespace pharos::agent {

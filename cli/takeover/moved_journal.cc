@@ -6,10 +6,10 @@
 
 #include "absl/strings/ascii.h"
 #include "absl/strings/match.h"
-#include "base/file.h"
-#include "base/service_manager.h"
+#include "base/files/file.h"
+#include "base/files/text_file.h"
+#include "base/lifecycle/service_manager.h"
 #include "base/status_macros.h"
-#include "base/text_file.h"
 #include "cli/client/systemd.h"
 #include "cli/takeover/agent_process.h"
 #include "cli/takeover/agent_switch.h"

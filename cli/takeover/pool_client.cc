@@ -5,7 +5,7 @@
 #include <utility>
 
 #include "absl/strings/str_format.h"
-#include "base/file.h"
+#include "base/files/file.h"
 #include "base/random.h"
 #include "base/status_macros.h"
 #include "cli/client/api_command.h"

@@ -3,7 +3,7 @@
 #include <utility>
 
 #include "base/mutex.h"
-#include "base/utf8.h"
+#include "base/text/utf8.h"
 #include "cluster/follow/part_cache.h"
 
 namespace pharos::cluster {

@@ -14,11 +14,11 @@
 #include <string>
 
 #include "absl/status/statusor.h"
-#include "base/loop.h"
 #include "base/mutex.h"
 #include "base/octets.h"
-#include "base/socket.h"
+#include "base/sockets/socket.h"
 #include "base/subscription.h"
+#include "base/threads/loop.h"
 #include "cluster/catalog/catalog_access.h"
 #include "cluster/follow/catalog_service.h"
 #include "cluster/follow/catalog_stream.h"

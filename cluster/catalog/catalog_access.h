@@ -15,8 +15,8 @@
 #include "absl/status/statusor.h"
 #include "absl/time/time.h"
 #include "base/counter.h"
-#include "base/published.h"
 #include "base/subscription.h"
+#include "base/threads/published.h"
 #include "cluster/follow/catalog_stream.h"
 #include "cluster/raft/autopilot.h"
 #include "cluster/raft/pending_requests.h"
@@ -88,7 +88,8 @@ class CatalogAccess {
   CatalogAccess(const CatalogAccess&) = delete;
   CatalogAccess& operator=(const CatalogAccess&) = delete;
 
-  // "The catalog's thread" below may be any that visits its loop (base/loop.h), also the caller's.
+  // "The catalog's thread" below may be any that visits its loop (base/threads/loop.h), also the
+  // caller's.
   //
   // Called once, on the catalog's thread: the index at which the command is visible to every reader
   // of this agent, or why not: InvalidArgument, NotFound and Aborted in words for the author of the

@@ -7,10 +7,10 @@
 #include <memory>
 #include <set>
 
-#include "base/loop.h"
-#include "base/loop_mailbox.h"
 #include "base/mutex.h"
 #include "base/subscription.h"
+#include "base/threads/loop.h"
+#include "base/threads/loop_mailbox.h"
 #include "cluster/catalog/catalog_access.h"
 #include "registry/topic.h"
 

@@ -3,7 +3,7 @@
 #include <sstream>
 
 #include "absl/strings/str_cat.h"
-#include "base/store_later.h"
+#include "base/storage/store_later.h"
 
 namespace pharos::cluster {
 namespace {

@@ -3,7 +3,7 @@
 #include <fcntl.h>
 #include <sys/stat.h>
 
-#include "base/log.h"
+#include "base/log/log.h"
 
 namespace pharos::cluster {
 

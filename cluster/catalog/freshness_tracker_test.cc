@@ -2,7 +2,7 @@
 
 #include <gtest/gtest.h>
 
-#include "base/file.h"
+#include "base/files/file.h"
 #include "base/testing/manual_clock.h"
 #include "cluster/catalog/last_contact.h"
 

@@ -10,8 +10,8 @@
 
 #include "absl/status/statusor.h"
 #include "base/counter.h"
-#include "base/published.h"
 #include "base/subscription.h"
+#include "base/threads/published.h"
 #include "cluster/catalog/proposal_queue.h"
 #include "kv/store.h"
 #include "proto/kv.pb.h"

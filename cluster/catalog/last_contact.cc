@@ -3,9 +3,9 @@
 #include <algorithm>
 
 #include "absl/strings/str_format.h"
-#include "base/disk_writer.h"
-#include "base/file.h"
-#include "base/store_later.h"
+#include "base/files/file.h"
+#include "base/storage/disk_writer.h"
+#include "base/storage/store_later.h"
 #include "cluster/catalog/freshness_stamp.h"
 
 namespace pharos::cluster {

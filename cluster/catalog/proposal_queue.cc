@@ -6,8 +6,8 @@
 #include <string>
 #include <utility>
 
-#include "base/usable_memory.h"
-#include "base/utf8.h"
+#include "base/memory/usable_memory.h"
+#include "base/text/utf8.h"
 #include "registry/command.h"
 
 namespace pharos::cluster {

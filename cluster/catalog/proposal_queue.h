@@ -8,8 +8,8 @@
 #include <vector>
 
 #include "base/clock.h"
-#include "base/executor.h"
 #include "base/mutex.h"
+#include "base/threads/executor.h"
 #include "cluster/catalog/catalog_access.h"
 #include "cluster/peer/byte_limits.h"
 #include "cluster/raft/waiting_proposals.h"

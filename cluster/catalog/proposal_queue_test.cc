@@ -6,8 +6,8 @@
 #include <vector>
 
 #include "absl/strings/str_cat.h"
-#include "base/loop.h"
 #include "base/testing/manual_clock.h"
+#include "base/threads/loop.h"
 
 namespace pharos::cluster {
 namespace {

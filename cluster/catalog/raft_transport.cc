@@ -6,9 +6,9 @@
 
 #include "absl/strings/str_format.h"
 #include "base/check.h"
-#include "base/log.h"
+#include "base/log/log.h"
+#include "base/memory/usable_memory.h"
 #include "base/status_macros.h"
-#include "base/usable_memory.h"
 #include "cluster/raft/cluster_id.h"
 
 namespace pharos::cluster {

@@ -11,9 +11,9 @@
 #include <vector>
 
 #include "absl/functional/function_ref.h"
-#include "base/loop.h"
 #include "base/mutex.h"
-#include "base/work_queue.h"
+#include "base/threads/loop.h"
+#include "base/threads/work_queue.h"
 #include "cluster/catalog/catalog_access.h"
 #include "cluster/catalog/server_options.h"
 #include "cluster/peer/peer_client.h"

@@ -6,9 +6,9 @@
 #include <utility>
 #include <vector>
 
-#include "base/log.h"
-#include "base/record_log.h"
+#include "base/log/log.h"
 #include "base/status_macros.h"
+#include "base/storage/record_log.h"
 #include "cluster/catalog/freshness_stamp.h"
 #include "cluster/raft/image_file.h"
 

@@ -2,7 +2,7 @@
 // modification time of the newer file says when the catalog was last known to be current. Versions
 // that do not know `changes` read the image alone, with its own time.
 //
-// Each record of `changes` (base/record_log.h) is a FollowResponse.
+// Each record of `changes` (base/storage/record_log.h) is a FollowResponse.
 #pragma once
 
 #include <cstddef>
@@ -13,7 +13,7 @@
 #include "absl/status/status.h"
 #include "absl/status/statusor.h"
 #include "absl/time/time.h"
-#include "base/blob.h"
+#include "base/storage/blob.h"
 #include "cluster/follow/catalog_follower.h"
 #include "cluster/store/image_with_log.h"
 

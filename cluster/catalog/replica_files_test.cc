@@ -6,8 +6,8 @@
 #include <filesystem>
 #include <string>
 
-#include "base/data_file.h"
-#include "base/file.h"
+#include "base/files/file.h"
+#include "base/storage/data_file.h"
 #include "registry/testing/random_change.h"
 
 namespace pharos::cluster {

@@ -6,12 +6,12 @@
 #include <vector>
 
 #include "absl/cleanup/cleanup.h"
-#include "base/disk_writer.h"
-#include "base/fault.h"
-#include "base/log.h"
+#include "base/log/fault.h"
+#include "base/log/log.h"
 #include "base/mutex.h"
 #include "base/status_macros.h"
-#include "base/store_later.h"
+#include "base/storage/disk_writer.h"
+#include "base/storage/store_later.h"
 
 namespace pharos::cluster {
 

@@ -5,11 +5,11 @@
 #include <algorithm>
 #include <utility>
 
-#include "base/fault.h"
-#include "base/log.h"
+#include "base/log/fault.h"
+#include "base/log/log.h"
 #include "base/random.h"
-#include "base/spool.h"
 #include "base/status_macros.h"
+#include "base/storage/spool.h"
 #include "cluster/raft/cluster_id.h"
 #include "cluster/raft/restored_image.h"
 

@@ -12,10 +12,10 @@
 #include <utility>
 
 #include "absl/status/statusor.h"
-#include "base/blob.h"
 #include "base/clock.h"
-#include "base/loop.h"
-#include "base/work_queue.h"
+#include "base/storage/blob.h"
+#include "base/threads/loop.h"
+#include "base/threads/work_queue.h"
 #include "cluster/follow/catalog_stream.h"
 #include "cluster/members/membership.h"
 #include "cluster/raft/autopilot.h"

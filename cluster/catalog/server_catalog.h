@@ -12,7 +12,7 @@
 
 #include "absl/status/statusor.h"
 #include "base/clock.h"
-#include "base/loop.h"
+#include "base/threads/loop.h"
 #include "cluster/catalog/agent_desk.h"
 #include "cluster/catalog/catalog_access.h"
 #include "cluster/catalog/freshness_tracker.h"

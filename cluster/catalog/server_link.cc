@@ -6,8 +6,8 @@
 #include <vector>
 
 #include "absl/strings/str_cat.h"
-#include "base/fault.h"
-#include "base/log.h"
+#include "base/log/fault.h"
+#include "base/log/log.h"
 #include "cluster/compat/log_version.h"
 #include "cluster/follow/catalog_service.h"
 #include "cluster/follow/refusal.h"

@@ -7,7 +7,7 @@
 #include <vector>
 
 #include "acl/access_control.h"
-#include "base/ip_address.h"
+#include "base/sockets/ip_address.h"
 #include "cluster/members/inherited_acls.h"
 #include "cluster/peer/byte_limits.h"
 #include "cluster/peer/peer_tls.h"

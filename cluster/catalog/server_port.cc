@@ -3,7 +3,7 @@
 #include <utility>
 #include <vector>
 
-#include "base/log.h"
+#include "base/log/log.h"
 #include "base/status_macros.h"
 #include "cluster/peer/certificate_service.h"
 

@@ -5,7 +5,7 @@
 
 #include "absl/strings/str_cat.h"
 #include "absl/strings/str_join.h"
-#include "base/fault.h"
+#include "base/log/fault.h"
 
 namespace pharos::cluster {
 

@@ -13,7 +13,7 @@ ConsensusStatus MakeServerStatus(const RaftNode& node, const Membership& members
 // Copies the node's figures to where any thread can read them.
 void UpdateCounters(RaftNode& node, ConsensusCounters& counters);
 
-// Sets the cluster's health in `counters`, and reports its faults (base/fault.h).
+// Sets the cluster's health in `counters`, and reports its faults (base/log/fault.h).
 void ReportClusterHealth(const AutopilotState& state, uint64_t self, ConsensusCounters& counters);
 
 }  // namespace pharos::cluster

@@ -4,9 +4,9 @@
 
 #include "absl/strings/str_cat.h"
 #include "absl/strings/str_format.h"
-#include "base/cause_code.h"
-#include "base/fault.h"
-#include "base/log.h"
+#include "base/log/cause_code.h"
+#include "base/log/fault.h"
+#include "base/log/log.h"
 
 namespace pharos::cluster {
 namespace {

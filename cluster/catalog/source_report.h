@@ -1,4 +1,4 @@
-// Tells operators why a server does not store its log, as a fault (base/fault.h) and in the
+// Tells operators why a server does not store its log, as a fault (base/log/fault.h) and in the
 // log.
 #pragma once
 

@@ -5,10 +5,10 @@
 #include <algorithm>
 
 #include "absl/strings/str_format.h"
-#include "base/cause_code.h"
-#include "base/fault.h"
+#include "base/log/cause_code.h"
+#include "base/log/fault.h"
+#include "base/memory/usable_memory.h"
 #include "base/times.h"
-#include "base/usable_memory.h"
 #include "cluster/raft/raft_node.h"
 #include "registry/filtered_catalog.h"
 

@@ -4,7 +4,7 @@
 
 #include "absl/strings/str_format.h"
 #include "base/check.h"
-#include "base/log.h"
+#include "base/log/log.h"
 #include "cluster/compat/log_version.h"
 #include "registry/config_entry.h"
 #include "registry/message_text.h"

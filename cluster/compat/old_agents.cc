@@ -5,7 +5,7 @@
 
 #include "absl/strings/escaping.h"
 #include "absl/strings/str_format.h"
-#include "base/fault.h"
+#include "base/log/fault.h"
 #include "base/version.h"
 
 namespace pharos::cluster {

@@ -7,7 +7,7 @@
 #include <vector>
 
 #include "absl/strings/str_cat.h"
-#include "base/fault.h"
+#include "base/log/fault.h"
 #include "base/version.h"
 
 namespace pharos::cluster {

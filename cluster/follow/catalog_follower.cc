@@ -6,8 +6,8 @@
 #include "absl/strings/match.h"
 #include "absl/strings/str_format.h"
 #include "base/check.h"
+#include "base/memory/usable_memory.h"
 #include "base/status_macros.h"
-#include "base/usable_memory.h"
 #include "base/version.h"
 #include "cluster/raft/cluster_id.h"
 

@@ -13,7 +13,7 @@
 
 #include "absl/status/status.h"
 #include "base/octets.h"
-#include "base/published.h"
+#include "base/threads/published.h"
 #include "cluster/raft/state_machine.h"
 #include "proto/catalog.pb.h"
 #include "proto/peer.pb.h"

@@ -8,7 +8,7 @@
 #include <string>
 
 #include "absl/status/statusor.h"
-#include "base/memory_budget.h"
+#include "base/memory/memory_budget.h"
 #include "cluster/follow/catalog_stream.h"
 #include "cluster/follow/open_calls.h"
 #include "cluster/follow/part_feed.h"

@@ -5,8 +5,8 @@
 
 #include "absl/strings/str_cat.h"
 #include "absl/strings/str_format.h"
-#include "base/fault.h"
-#include "base/log.h"
+#include "base/log/fault.h"
+#include "base/log/log.h"
 #include "cluster/compat/log_version.h"
 #include "cluster/follow/image_messages.h"
 #include "cluster/peer/contact.h"

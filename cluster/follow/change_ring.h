@@ -10,8 +10,8 @@
 #include <string>
 #include <vector>
 
+#include "base/memory/usable_memory.h"
 #include "base/octets.h"
-#include "base/usable_memory.h"
 
 namespace pharos::cluster {
 

@@ -6,8 +6,8 @@
 #include <vector>
 
 #include "absl/strings/match.h"
-#include "base/go_duration.h"
-#include "base/utf8.h"
+#include "base/text/go_duration.h"
+#include "base/text/utf8.h"
 #include "cluster/follow/old_servers.h"
 #include "cluster/follow/refusal.h"
 #include "cluster/follow/relay_client.h"

@@ -13,8 +13,8 @@
 
 #include "absl/container/flat_hash_set.h"
 #include "absl/status/statusor.h"
-#include "base/loop.h"
-#include "base/memory_budget.h"
+#include "base/memory/memory_budget.h"
+#include "base/threads/loop.h"
 #include "base/times.h"
 #include "cluster/follow/path_finder.h"
 #include "cluster/follow/server_connections.h"

@@ -6,8 +6,8 @@
 #include <vector>
 
 #include "absl/status/statusor.h"
-#include "base/blob.h"
-#include "base/memory_budget.h"
+#include "base/memory/memory_budget.h"
+#include "base/storage/blob.h"
 #include "cluster/follow/change_ring.h"
 
 namespace pharos::cluster {

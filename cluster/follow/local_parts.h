@@ -9,7 +9,7 @@
 
 #include "absl/status/statusor.h"
 #include "base/mutex.h"
-#include "base/published.h"
+#include "base/threads/published.h"
 #include "cluster/follow/part_feed.h"
 #include "registry/snapshot.h"
 #include "registry/topic.h"

@@ -7,7 +7,7 @@
 #include <memory>
 #include <string>
 
-#include "base/loop_mailbox.h"
+#include "base/threads/loop_mailbox.h"
 #include "base/times.h"
 #include "cluster/follow/relay_client.h"
 #include "cluster/follow/server_connections.h"

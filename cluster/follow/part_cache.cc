@@ -5,10 +5,10 @@
 #include <utility>
 
 #include "base/check.h"
-#include "base/log.h"
-#include "base/memory_budget.h"
+#include "base/log/log.h"
+#include "base/memory/memory_budget.h"
 #include "base/status_macros.h"
-#include "base/store_later.h"
+#include "base/storage/store_later.h"
 #include "base/times.h"
 #include "cluster/follow/freshness_limits.h"
 #include "cluster/follow/leader_probe.h"

@@ -18,7 +18,7 @@
 #include "absl/functional/function_ref.h"
 #include "absl/status/statusor.h"
 #include "acl/authorizer.h"
-#include "base/memory_budget.h"
+#include "base/memory/memory_budget.h"
 #include "base/mutex.h"
 #include "cluster/follow/part_watcher.h"
 #include "proto/peer.pb.h"

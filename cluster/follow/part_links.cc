@@ -3,7 +3,7 @@
 #include <set>
 #include <vector>
 
-#include "base/utf8.h"
+#include "base/text/utf8.h"
 #include "cluster/compat/log_version.h"
 #include "cluster/follow/server_connection.h"
 #include "cluster/raft/peer_status.h"

@@ -11,7 +11,7 @@
 #include <utility>
 
 #include "absl/status/status.h"
-#include "base/loop.h"
+#include "base/threads/loop.h"
 #include "cluster/follow/path_finder.h"
 #include "cluster/follow/server_connections.h"
 #include "cluster/peer/peer_channel.h"

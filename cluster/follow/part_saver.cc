@@ -2,10 +2,10 @@
 
 #include <algorithm>
 
-#include "base/data_file.h"
-#include "base/disk_writer.h"
-#include "base/log.h"
-#include "base/utf8.h"
+#include "base/log/log.h"
+#include "base/storage/data_file.h"
+#include "base/storage/disk_writer.h"
+#include "base/text/utf8.h"
 
 namespace pharos::cluster {
 namespace {

@@ -18,8 +18,8 @@
 
 #include "absl/time/time.h"
 #include "base/clock.h"
-#include "base/loop_mailbox.h"
-#include "base/work_queue.h"
+#include "base/threads/loop_mailbox.h"
+#include "base/threads/work_queue.h"
 #include "cluster/follow/kept_parts.h"
 #include "cluster/store/image_with_log.h"
 #include "cluster/store/save_schedule.h"

@@ -6,9 +6,9 @@
 
 #include <filesystem>
 
-#include "base/data_file.h"
-#include "base/disk_writer.h"
-#include "base/file.h"
+#include "base/files/file.h"
+#include "base/storage/data_file.h"
+#include "base/storage/disk_writer.h"
 #include "base/testing/manual_clock.h"
 #include "cluster/raft/image_file.h"
 #include "registry/catalog.h"

@@ -11,7 +11,7 @@
 #include <string>
 
 #include "absl/status/status.h"
-#include "base/memory_budget.h"
+#include "base/memory/memory_budget.h"
 #include "cluster/follow/part_feed.h"
 #include "proto/peer.pb.h"
 

@@ -10,8 +10,8 @@
 
 #include "absl/container/flat_hash_map.h"
 #include "absl/status/statusor.h"
-#include "base/loop_mailbox.h"
-#include "base/memory_budget.h"
+#include "base/memory/memory_budget.h"
+#include "base/threads/loop_mailbox.h"
 #include "cluster/follow/http_relay.h"
 #include "cluster/follow/path_finder.h"
 #include "cluster/peer/relay_link.h"

@@ -5,7 +5,7 @@
 #include <tuple>
 
 #include "base/random.h"
-#include "base/text.h"
+#include "base/text/text.h"
 
 namespace pharos::cluster {
 namespace {}  // namespace

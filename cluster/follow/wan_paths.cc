@@ -6,8 +6,8 @@
 
 #include "absl/strings/str_cat.h"
 #include "absl/strings/str_join.h"
-#include "base/fault.h"
-#include "base/store_later.h"
+#include "base/log/fault.h"
+#include "base/storage/store_later.h"
 #include "base/times.h"
 #include "cluster/raft/cluster_id.h"
 

@@ -12,8 +12,8 @@
 #include <vector>
 
 #include "absl/time/time.h"
-#include "base/data_file.h"
 #include "base/mutex.h"
+#include "base/storage/data_file.h"
 #include "cluster/follow/path_finder.h"
 #include "cluster/follow/remote_cluster.h"
 #include "cluster/follow/server_choice.h"

@@ -3,8 +3,8 @@
 #include <gtest/gtest.h>
 #include <sys/stat.h>
 
-#include "base/file.h"
-#include "base/store_later.h"
+#include "base/files/file.h"
+#include "base/storage/store_later.h"
 #include "cluster/gossip/join_address.h"
 #include "cluster/gossip/keyring_file.h"
 #include "cluster/gossip/snapshot_file.h"

@@ -1,8 +1,8 @@
 #include "cluster/gossip/join_address.h"
 
 #include "absl/strings/str_format.h"
-#include "base/ip_address.h"
-#include "base/text.h"
+#include "base/sockets/ip_address.h"
+#include "base/text/text.h"
 
 namespace pharos::gossip {
 namespace {

@@ -7,10 +7,10 @@
 #include "absl/strings/str_cat.h"
 #include "absl/strings/str_join.h"
 #include "absl/strings/str_split.h"
-#include "base/disk_writer.h"
-#include "base/fault.h"
-#include "base/json_writer.h"
+#include "base/json/json_writer.h"
+#include "base/log/fault.h"
 #include "base/status_macros.h"
+#include "base/storage/disk_writer.h"
 
 namespace pharos::gossip {
 namespace {

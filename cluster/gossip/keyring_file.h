@@ -7,8 +7,8 @@
 
 #include "absl/status/status.h"
 #include "absl/status/statusor.h"
-#include "base/data_file.h"
-#include "base/store_later.h"
+#include "base/storage/data_file.h"
+#include "base/storage/store_later.h"
 #include "cluster/gossip/keyring.h"
 
 namespace pharos::gossip {

@@ -7,7 +7,7 @@
 #include <string>
 #include <vector>
 
-#include "base/ip_address.h"
+#include "base/sockets/ip_address.h"
 #include "cluster/gossip/record.h"
 
 namespace pharos::gossip {

@@ -10,11 +10,11 @@
 #include "absl/strings/str_format.h"
 #include "absl/strings/str_join.h"
 #include "base/check.h"
-#include "base/fault.h"
-#include "base/log.h"
-#include "base/poll_readable.h"
+#include "base/log/fault.h"
+#include "base/log/log.h"
 #include "base/random.h"
 #include "base/status_macros.h"
+#include "base/threads/poll_readable.h"
 #include "cluster/gossip/keyring_file.h"
 
 namespace pharos::gossip {

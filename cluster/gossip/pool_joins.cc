@@ -5,7 +5,7 @@
 #include <optional>
 
 #include "absl/strings/str_format.h"
-#include "base/log.h"
+#include "base/log/log.h"
 #include "base/random.h"
 #include "cluster/gossip/join_address.h"
 #include "cluster/gossip/pool.h"

@@ -4,7 +4,7 @@
 #include <iterator>
 
 #include "absl/strings/str_format.h"
-#include "base/go_duration.h"
+#include "base/text/go_duration.h"
 #include "cluster/gossip/packet.h"
 
 namespace pharos::gossip {

@@ -5,8 +5,8 @@
 
 #include "absl/strings/numbers.h"
 #include "absl/strings/str_cat.h"
-#include "base/file.h"
-#include "base/store_later.h"
+#include "base/files/file.h"
+#include "base/storage/store_later.h"
 
 namespace pharos::gossip {
 namespace {

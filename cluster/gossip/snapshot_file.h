@@ -10,7 +10,7 @@
 #include <string>
 #include <string_view>
 
-#include "base/data_file.h"
+#include "base/storage/data_file.h"
 #include "cluster/gossip/serf_messages.h"
 
 namespace pharos::gossip {
@@ -33,7 +33,7 @@ PoolMemory ParsePoolMemory(std::string_view text, RejoinAfter rejoin);
 
 // `pool` is "local" or "remote".
 DataFile MemberListFile(const std::string& data_dir, const std::string& pool);
-// Whether the file was last written by a version that keeps no copies (base/data_file.h).
+// Whether the file was last written by a version that keeps no copies (base/storage/data_file.h).
 bool IsOfOlderVersion(const DataFile& file);
 
 // One thread. Errors of the disk cost the memory, not the pool.

@@ -2,7 +2,7 @@
 
 #include <utility>
 
-#include "base/uv_handle.h"
+#include "base/threads/uv_handle.h"
 
 namespace pharos::gossip {
 namespace {

@@ -11,9 +11,9 @@
 #include "absl/status/status.h"
 #include "absl/status/statusor.h"
 #include "absl/time/time.h"
-#include "base/ip_address.h"
-#include "base/loop.h"
-#include "base/socket.h"
+#include "base/sockets/ip_address.h"
+#include "base/sockets/socket.h"
+#include "base/threads/loop.h"
 #include "cluster/gossip/stream.h"
 
 namespace pharos::gossip {

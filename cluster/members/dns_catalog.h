@@ -9,7 +9,7 @@
 #include <vector>
 
 #include "base/mutex.h"
-#include "base/published.h"
+#include "base/threads/published.h"
 #include "base/times.h"
 #include "cluster/gossip/serf.h"
 #include "registry/snapshot.h"

@@ -12,7 +12,7 @@
 
 #include "absl/status/status.h"
 #include "absl/time/time.h"
-#include "base/loop.h"
+#include "base/threads/loop.h"
 #include "base/times.h"
 #include "cluster/members/node_claims.h"
 #include "cluster/members/pool_watch.h"

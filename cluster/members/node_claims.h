@@ -22,8 +22,8 @@
 
 #include "absl/container/flat_hash_map.h"
 #include "absl/status/status.h"
-#include "base/ip_address.h"
 #include "base/mutex.h"
+#include "base/sockets/ip_address.h"
 #include "base/times.h"
 #include "cluster/gossip/serf.h"
 #include "proto/catalog.pb.h"

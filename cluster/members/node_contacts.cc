@@ -5,7 +5,7 @@
 #include <utility>
 
 #include "absl/strings/str_format.h"
-#include "base/text.h"
+#include "base/text/text.h"
 #include "cluster/gossip/serf.h"
 #include "cluster/members/node_claims.h"
 #include "registry/records.h"

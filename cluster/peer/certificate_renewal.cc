@@ -9,10 +9,10 @@
 
 #include "absl/strings/match.h"
 #include "absl/strings/str_format.h"
-#include "base/fault.h"
-#include "base/log.h"
+#include "base/log/fault.h"
+#include "base/log/log.h"
 #include "base/status_macros.h"
-#include "base/store_later.h"
+#include "base/storage/store_later.h"
 #include "base/times.h"
 #include "cluster/peer/certificate_service.h"
 #include "cluster/peer/peer_grpc.h"

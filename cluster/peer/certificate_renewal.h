@@ -9,9 +9,9 @@
 #include <vector>
 
 #include "absl/status/status.h"
-#include "base/data_file.h"
+#include "base/storage/data_file.h"
+#include "base/threads/work_queue.h"
 #include "base/times.h"
-#include "base/work_queue.h"
 #include "cluster/peer/peer_channel.h"
 #include "cluster/peer/peer_tls.h"
 

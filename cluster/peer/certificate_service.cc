@@ -7,11 +7,11 @@
 
 #include "absl/strings/match.h"
 #include "absl/strings/str_format.h"
-#include "base/file.h"
-#include "base/log.h"
+#include "base/files/file.h"
+#include "base/log/log.h"
 #include "base/status_macros.h"
-#include "base/utf8.h"
-#include "base/work_queue.h"
+#include "base/text/utf8.h"
+#include "base/threads/work_queue.h"
 #include "cluster/peer/peer_grpc.h"
 
 namespace pharos::cluster {

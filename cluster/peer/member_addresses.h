@@ -5,8 +5,8 @@
 #include <map>
 #include <string>
 
-#include "base/ip_address.h"
 #include "base/mutex.h"
+#include "base/sockets/ip_address.h"
 
 namespace pharos::cluster {
 

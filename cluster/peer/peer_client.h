@@ -11,7 +11,7 @@
 
 #include "absl/base/thread_annotations.h"
 #include "absl/status/statusor.h"
-#include "base/blob.h"
+#include "base/storage/blob.h"
 #include "cluster/peer/byte_limits.h"
 #include "cluster/peer/peer_tls.h"
 #include "proto/peer.pb.h"

@@ -9,7 +9,7 @@
 #include <vector>
 
 #include "absl/strings/str_format.h"
-#include "base/log.h"
+#include "base/log/log.h"
 #include "net/grpc/grpc_status.h"
 #include "net/tls/certificate_authority.h"
 

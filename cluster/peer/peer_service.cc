@@ -7,9 +7,9 @@
 #include <utility>
 
 #include "absl/strings/str_format.h"
-#include "base/descriptors.h"
-#include "base/log.h"
-#include "base/socket.h"
+#include "base/log/log.h"
+#include "base/machine/descriptors.h"
+#include "base/sockets/socket.h"
 #include "base/status_macros.h"
 #include "cluster/peer/peer_gate.h"
 #include "cluster/peer/peer_grpc.h"

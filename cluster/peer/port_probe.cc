@@ -7,7 +7,7 @@
 
 #include <cerrno>
 
-#include "base/socket.h"
+#include "base/sockets/socket.h"
 #include "base/status_macros.h"
 #include "cluster/peer/peer_channel.h"
 #include "cluster/peer/peer_grpc.h"

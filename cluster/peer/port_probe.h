@@ -4,7 +4,7 @@
 #include <string>
 
 #include "absl/status/statusor.h"
-#include "base/ip_address.h"
+#include "base/sockets/ip_address.h"
 #include "cluster/peer/peer_tls.h"
 
 namespace pharos::cluster {

@@ -10,8 +10,8 @@
 #include <system_error>
 #include <utility>
 
+#include "base/memory/wait_for_room.h"
 #include "base/octets.h"
-#include "base/wait_for_room.h"
 
 namespace pharos::cluster {
 namespace {

@@ -18,11 +18,11 @@
 #include <string_view>
 
 #include "absl/status/status.h"
-#include "base/loop.h"
-#include "base/loop_mailbox.h"
-#include "base/memory_budget.h"
+#include "base/memory/memory_budget.h"
 #include "base/owned.h"
-#include "base/socket.h"
+#include "base/sockets/socket.h"
+#include "base/threads/loop.h"
+#include "base/threads/loop_mailbox.h"
 #include "cluster/peer/peer_tls.h"
 
 namespace pharos::cluster {

@@ -6,7 +6,7 @@
 //                 "pending": "recover" or "discard", if the next start has that to do}
 //   known-servers.json  the servers it knew last, so that it finds them again
 //   peers.json    written by an operator, to start a recovery
-//   copies/       of server.json and known-servers.json (base/data_file.h)
+//   copies/       of server.json and known-servers.json (base/storage/data_file.h)
 //   last_contact  the log position at the last orderly stop; the file's time is when a leader last
 //                 confirmed the catalog
 //   reserve       disk space that is given up when the disk is full

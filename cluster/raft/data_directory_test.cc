@@ -6,9 +6,9 @@
 #include <filesystem>
 #include <fstream>
 
-#include "base/data_file.h"
-#include "base/fault.h"
-#include "base/file.h"
+#include "base/files/file.h"
+#include "base/log/fault.h"
+#include "base/storage/data_file.h"
 
 namespace pharos::cluster {
 namespace {

@@ -8,13 +8,13 @@
 #include <utility>
 
 #include "absl/strings/str_format.h"
-#include "base/disk_room.h"
-#include "base/disk_writer.h"
-#include "base/fault.h"
-#include "base/file.h"
-#include "base/log.h"
-#include "base/mount_watch.h"
+#include "base/files/disk_room.h"
+#include "base/files/file.h"
+#include "base/files/mount_watch.h"
+#include "base/log/fault.h"
+#include "base/log/log.h"
 #include "base/status_macros.h"
+#include "base/storage/disk_writer.h"
 #include "base/times.h"
 #include "cluster/raft/open_log.h"
 

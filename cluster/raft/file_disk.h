@@ -1,5 +1,5 @@
 // The Raft disk of a server. It owns `data_dir`/raft, and does all its writing on a thread of its
-// own: the log's writes must not queue behind those of other files (base/disk_writer.h).
+// own: the log's writes must not queue behind those of other files (base/storage/disk_writer.h).
 #pragma once
 
 #include <algorithm>
@@ -10,7 +10,7 @@
 #include <string>
 #include <vector>
 
-#include "base/loop.h"
+#include "base/threads/loop.h"
 #include "cluster/raft/data_directory.h"
 #include "cluster/raft/log_database.h"
 #include "cluster/raft/raft_disk.h"

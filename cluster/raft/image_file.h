@@ -10,8 +10,8 @@
 #include <vector>
 
 #include "absl/status/status.h"
-#include "base/blob.h"
 #include "base/octets.h"
+#include "base/storage/blob.h"
 
 namespace pharos::cluster {
 

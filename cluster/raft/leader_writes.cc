@@ -9,7 +9,7 @@
 #include "absl/strings/str_format.h"
 #include "acl/check_and_set.h"
 #include "base/check.h"
-#include "base/memory_budget.h"
+#include "base/memory/memory_budget.h"
 #include "cluster/raft/peer_status.h"
 #include "cluster/raft/server_names.h"
 #include "registry/records.h"

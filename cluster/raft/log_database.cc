@@ -12,9 +12,9 @@
 #include "absl/strings/str_cat.h"
 #include "absl/strings/str_format.h"
 #include "base/crc32.h"
-#include "base/disk_room.h"
-#include "base/file.h"
-#include "base/log.h"
+#include "base/files/disk_room.h"
+#include "base/files/file.h"
+#include "base/log/log.h"
 #include "base/status_macros.h"
 #include "cluster/raft/little_endian.h"
 

@@ -9,8 +9,8 @@
 
 #include "absl/strings/str_cat.h"
 #include "base/check.h"
-#include "base/file.h"
-#include "base/hex.h"
+#include "base/files/file.h"
+#include "base/text/hex.h"
 #include "cluster/raft/little_endian.h"
 #include "cluster/raft/state_machine.h"
 

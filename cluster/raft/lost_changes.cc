@@ -1,10 +1,10 @@
 #include "cluster/raft/lost_changes.h"
 
 #include "absl/strings/str_cat.h"
-#include "base/fault.h"
-#include "base/gzip.h"
-#include "base/shell_word.h"
+#include "base/log/fault.h"
 #include "base/status_macros.h"
+#include "base/storage/gzip.h"
+#include "base/text/shell_word.h"
 
 namespace pharos::cluster {
 

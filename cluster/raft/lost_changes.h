@@ -4,7 +4,7 @@
 
 #include <string>
 
-#include "base/blob.h"
+#include "base/storage/blob.h"
 
 namespace pharos::cluster {
 

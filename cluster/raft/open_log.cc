@@ -5,10 +5,10 @@
 #include <utility>
 
 #include "absl/strings/str_format.h"
-#include "base/cause_code.h"
-#include "base/log.h"
-#include "base/shell_word.h"
+#include "base/log/cause_code.h"
+#include "base/log/log.h"
 #include "base/status_macros.h"
+#include "base/text/shell_word.h"
 #include "cluster/raft/log_segment.h"
 #include "cluster/raft/recover.h"
 

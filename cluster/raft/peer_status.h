@@ -4,7 +4,7 @@
 #include <string>
 
 #include "absl/status/status.h"
-#include "base/utf8.h"
+#include "base/text/utf8.h"
 #include "proto/peer.pb.h"
 
 namespace pharos::cluster {

@@ -13,7 +13,7 @@
 #include <vector>
 
 #include "absl/status/statusor.h"
-#include "base/deadline_queue.h"
+#include "base/containers/deadline_queue.h"
 
 namespace pharos::cluster {
 

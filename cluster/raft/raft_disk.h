@@ -9,7 +9,7 @@
 
 #include "absl/status/status.h"
 #include "absl/status/statusor.h"
-#include "base/blob.h"
+#include "base/storage/blob.h"
 
 namespace pharos::cluster {
 

@@ -5,9 +5,9 @@
 
 #include "absl/strings/str_format.h"
 #include "base/check.h"
-#include "base/log.h"
+#include "base/lifecycle/timeout_factor.h"
+#include "base/log/log.h"
 #include "base/status_macros.h"
-#include "base/timeout_factor.h"
 #include "cluster/raft/libraft.h"
 #include "cluster/raft/message_checks.h"
 #include "cluster/raft/raft_events.h"

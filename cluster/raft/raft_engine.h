@@ -18,9 +18,9 @@
 
 #include "absl/status/status.h"
 #include "absl/status/statusor.h"
-#include "base/blob.h"
+#include "base/lifecycle/timeout_factor.h"
 #include "base/octets.h"
-#include "base/timeout_factor.h"
+#include "base/storage/blob.h"
 #include "base/times.h"
 #include "cluster/raft/earlier_entries.h"
 #include "cluster/raft/raft_configuration.h"

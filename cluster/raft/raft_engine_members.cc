@@ -3,7 +3,7 @@
 #include <utility>
 
 #include "absl/strings/str_format.h"
-#include "base/log.h"
+#include "base/log/log.h"
 #include "base/status_macros.h"
 #include "cluster/raft/raft_engine.h"
 #include "cluster/raft/raft_events.h"

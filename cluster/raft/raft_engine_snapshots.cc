@@ -4,8 +4,8 @@
 #include <utility>
 
 #include "base/check.h"
-#include "base/disk_room.h"
-#include "base/fault.h"
+#include "base/files/disk_room.h"
+#include "base/log/fault.h"
 #include "base/status_macros.h"
 #include "cluster/raft/image_file.h"
 #include "cluster/raft/message_checks.h"

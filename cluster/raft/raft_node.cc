@@ -5,7 +5,7 @@
 
 #include "absl/strings/str_format.h"
 #include "base/check.h"
-#include "base/log.h"
+#include "base/log/log.h"
 #include "base/status_macros.h"
 #include "cluster/raft/peer_status.h"
 

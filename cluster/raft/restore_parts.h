@@ -6,7 +6,7 @@
 #include <string>
 
 #include "absl/status/status.h"
-#include "base/blob.h"
+#include "base/storage/blob.h"
 #include "proto/log.pb.h"
 
 namespace pharos::cluster {

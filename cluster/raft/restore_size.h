@@ -4,7 +4,7 @@
 #include <cstdint>
 
 #include "absl/status/status.h"
-#include "base/blob.h"
+#include "base/storage/blob.h"
 
 namespace pharos::cluster {
 

@@ -6,7 +6,7 @@
 #include <string>
 
 #include "absl/status/status.h"
-#include "base/blob.h"
+#include "base/storage/blob.h"
 #include "registry/snapshot.h"
 
 namespace pharos::cluster {

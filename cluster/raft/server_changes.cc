@@ -5,8 +5,8 @@
 #include <optional>
 
 #include "absl/strings/str_format.h"
-#include "base/log.h"
-#include "base/timeout_factor.h"
+#include "base/lifecycle/timeout_factor.h"
+#include "base/log/log.h"
 #include "cluster/compat/old_agents.h"
 #include "cluster/raft/peer_status.h"
 

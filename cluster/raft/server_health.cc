@@ -2,9 +2,9 @@
 
 #include <algorithm>
 
-#include "base/log.h"
+#include "base/log/log.h"
 #include "base/status_macros.h"
-#include "base/utf8.h"
+#include "base/text/utf8.h"
 #include "cluster/compat/log_version.h"
 
 namespace pharos::cluster {

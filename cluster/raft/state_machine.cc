@@ -7,7 +7,7 @@
 #include "absl/strings/str_format.h"
 #include "absl/time/clock.h"
 #include "base/check.h"
-#include "base/log.h"
+#include "base/log/log.h"
 #include "base/status_macros.h"
 #include "cluster/raft/image_file.h"
 #include "kv/image.h"

@@ -1,6 +1,6 @@
 // From committed log entries to the snapshot that everybody reads. Deterministic: the same entries
 // make the same catalog on every server, as whatever depends on the time or on chance was decided
-// by who proposed it. It belongs to one loop, whose visitors may use it too (base/loop.h).
+// by who proposed it. It belongs to one loop, whose visitors may use it too (base/threads/loop.h).
 #pragma once
 
 #include <algorithm>
@@ -14,7 +14,7 @@
 #include "absl/status/status.h"
 #include "absl/status/statusor.h"
 #include "base/octets.h"
-#include "base/published.h"
+#include "base/threads/published.h"
 #include "cluster/compat/entry_format.h"
 #include "cluster/compat/log_version.h"
 #include "cluster/raft/image_file.h"

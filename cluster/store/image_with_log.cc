@@ -9,11 +9,11 @@
 #include <filesystem>
 
 #include "base/crc32.h"
-#include "base/data_file_checksum.h"
-#include "base/file.h"
-#include "base/mount_watch.h"
-#include "base/record_log.h"
+#include "base/files/file.h"
+#include "base/files/mount_watch.h"
 #include "base/status_macros.h"
+#include "base/storage/data_file_checksum.h"
+#include "base/storage/record_log.h"
 
 namespace pharos::cluster {
 namespace {

@@ -1,5 +1,5 @@
-// The two files of a stored copy in data_dir: an image, and a log (base/record_log.h) of the
-// changes after it. The caller chooses the format of both.
+// The two files of a stored copy in data_dir: an image, and a log (base/storage/record_log.h) of
+// the changes after it. The caller chooses the format of both.
 //
 // A new image replaces the old one before the log is removed. A crash can therefore leave the log
 // of an earlier image, and each record must show which image it follows.
@@ -16,7 +16,7 @@
 #include "absl/status/status.h"
 #include "absl/status/statusor.h"
 #include "absl/time/time.h"
-#include "base/blob.h"
+#include "base/storage/blob.h"
 
 namespace pharos::cluster {
 

@@ -6,7 +6,7 @@
 #include <cstdint>
 
 #include "absl/strings/str_format.h"
-#include "base/text_file.h"
+#include "base/files/text_file.h"
 
 namespace pharos::agent {
 

@@ -1,7 +1,7 @@
 #include "config/syntax/source_text.h"
 
 #include "absl/strings/ascii.h"
-#include "base/text.h"
+#include "base/text/text.h"
 
 namespace pharos::agent {
 

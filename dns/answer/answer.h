@@ -9,9 +9,9 @@
 #include <vector>
 
 #include "base/clock.h"
-#include "base/ip_address.h"
 #include "base/octets.h"
 #include "base/random.h"
+#include "base/sockets/ip_address.h"
 #include "dns/answer/answer_config.h"
 #include "dns/answer/answer_scratch.h"
 #include "dns/answer/explanation.h"

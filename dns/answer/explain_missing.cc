@@ -10,7 +10,7 @@
 #include "absl/strings/str_format.h"
 #include "absl/strings/str_join.h"
 #include "absl/strings/str_split.h"
-#include "base/nearest_word.h"
+#include "base/text/nearest_word.h"
 #include "dns/answer/explain.h"
 #include "registry/records.h"
 

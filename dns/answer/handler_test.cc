@@ -10,8 +10,8 @@
 
 #include "absl/strings/escaping.h"
 #include "base/check.h"
-#include "base/hex.h"
 #include "base/testing/manual_clock.h"
+#include "base/text/hex.h"
 #include "dns/testing/judge.h"
 #include "dns/wire/reply_frame.h"
 #include "registry/catalog.h"

@@ -6,7 +6,7 @@
 
 #include "acl/access_control.h"
 #include "base/clock.h"
-#include "base/published.h"
+#include "base/threads/published.h"
 #include "registry/freshness.h"
 #include "registry/snapshot.h"
 

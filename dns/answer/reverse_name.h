@@ -5,7 +5,7 @@
 #include <cstdint>
 #include <string_view>
 
-#include "base/ip_address.h"
+#include "base/sockets/ip_address.h"
 #include "dns/wire/name.h"
 #include "registry/snapshot.h"
 

@@ -9,7 +9,7 @@
 #include <vector>
 
 #include "absl/strings/escaping.h"
-#include "base/text.h"
+#include "base/text/text.h"
 #include "dns/answer/chain.h"
 #include "dns/answer/explain.h"
 #include "dns/answer/reverse_name.h"

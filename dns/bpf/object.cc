@@ -16,7 +16,7 @@
 #include "absl/strings/numbers.h"
 #include "absl/strings/str_split.h"
 #include "base/check.h"
-#include "base/file.h"
+#include "base/files/file.h"
 
 namespace pharos::dns {
 namespace {

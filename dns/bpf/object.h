@@ -12,8 +12,8 @@
 
 #include "absl/status/status.h"
 #include "absl/status/statusor.h"
-#include "base/ip_address.h"
 #include "base/octets.h"
+#include "base/sockets/ip_address.h"
 #include "dns/bpf/flow.h"
 
 struct bpf_object;

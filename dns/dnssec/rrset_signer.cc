@@ -3,7 +3,7 @@
 #include <algorithm>
 #include <string>
 
-#include "base/log.h"
+#include "base/log/log.h"
 
 namespace pharos::dns {
 

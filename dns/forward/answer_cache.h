@@ -3,8 +3,8 @@
 //
 // One question's reply is one entry, kept and given back whole: a record is never taken out of it
 // to answer another question, so that a reply can poison nothing but the name it was asked about.
-// One thread at a time writes; any thread finds, without a lock (base/rcu.h). The time is always an
-// argument.
+// One thread at a time writes; any thread finds, without a lock (base/threads/rcu.h). The time is
+// always an argument.
 #pragma once
 
 #include <atomic>
@@ -13,10 +13,10 @@
 #include <memory>
 #include <optional>
 
+#include "base/containers/prefetch.h"
 #include "base/counter.h"
-#include "base/prefetch.h"
-#include "base/rcu.h"
 #include "base/subscription.h"
+#include "base/threads/rcu.h"
 #include "base/times.h"
 #include "dns/forward/cache_entry.h"
 #include "dns/forward/resolver.h"

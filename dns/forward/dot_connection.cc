@@ -3,8 +3,8 @@
 #include <algorithm>
 #include <utility>
 
+#include "base/threads/uv_handle.h"
 #include "base/times.h"
-#include "base/uv_handle.h"
 #include "dns/wire/types.h"
 
 namespace pharos::dns {

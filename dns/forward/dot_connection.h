@@ -13,8 +13,8 @@
 
 #include "absl/container/flat_hash_map.h"
 #include "base/counter.h"
-#include "base/loop.h"
 #include "base/octets.h"
+#include "base/threads/loop.h"
 #include "base/times.h"
 #include "dns/forward/upstream.h"
 #include "net/tls/tls_client.h"

@@ -20,7 +20,7 @@
 #include <vector>
 
 #include "absl/container/flat_hash_map.h"
-#include "base/loop.h"
+#include "base/threads/loop.h"
 #include "base/times.h"
 #include "dns/forward/dot_connection.h"
 #include "dns/forward/upstream_socket.h"

@@ -4,7 +4,7 @@
 #include <array>
 #include <iterator>
 
-#include "base/log.h"
+#include "base/log/log.h"
 #include "dns/forward/special_names.h"
 
 namespace pharos::dns {

@@ -2,7 +2,7 @@
 // same for every test. PHAROS_FORWARDER_SEEDS sets the number of random sites.
 #include <gtest/gtest.h>
 
-#include "base/log.h"
+#include "base/log/log.h"
 #include "dns/testing/lookup_judge.h"
 
 namespace pharos::dns {

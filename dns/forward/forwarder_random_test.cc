@@ -7,7 +7,7 @@
 #include <string>
 #include <vector>
 
-#include "base/log.h"
+#include "base/log/log.h"
 #include "dns/testing/reference_forwarder.h"
 #include "dns/testing/simulated_node.h"
 

@@ -5,7 +5,7 @@
 #include <cstdint>
 #include <string_view>
 
-#include "base/deadline_queue.h"
+#include "base/containers/deadline_queue.h"
 #include "dns/forward/exchange.h"
 #include "dns/forward/loop_detection.h"
 

@@ -6,7 +6,7 @@
 #include <string_view>
 
 #include "absl/status/status.h"
-#include "base/ip_address.h"
+#include "base/sockets/ip_address.h"
 #include "dns/forward/upstream.h"
 
 namespace pharos::dns {

@@ -9,7 +9,7 @@
 
 #include "absl/strings/str_format.h"
 #include "absl/strings/str_split.h"
-#include "base/log.h"
+#include "base/log/log.h"
 #include "dns/wire/types.h"
 
 namespace pharos::dns {

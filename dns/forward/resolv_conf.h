@@ -9,7 +9,7 @@
 #include <string_view>
 #include <vector>
 
-#include "base/ip_address.h"
+#include "base/sockets/ip_address.h"
 #include "dns/forward/forward_zone.h"
 #include "dns/forward/upstream.h"
 

@@ -7,10 +7,10 @@
 #include <memory>
 #include <string>
 
-#include "base/loop.h"
-#include "base/loop_mailbox.h"
+#include "base/threads/loop.h"
+#include "base/threads/loop_mailbox.h"
+#include "base/threads/work_queue.h"
 #include "base/times.h"
-#include "base/work_queue.h"
 #include "dns/forward/resolver.h"
 #include "dns/forward/uv_resolver.h"
 

@@ -11,7 +11,7 @@
 #include <vector>
 
 #include "base/check.h"
-#include "base/socket.h"
+#include "base/sockets/socket.h"
 #include "dns/testing/upstream_test_message.h"
 
 namespace pharos::dns {

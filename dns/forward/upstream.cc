@@ -3,7 +3,7 @@
 #include "absl/strings/str_cat.h"
 #include "absl/strings/str_format.h"
 #include "base/status_macros.h"
-#include "base/text.h"
+#include "base/text/text.h"
 #include "dns/wire/name.h"
 #include "dns/wire/types.h"
 

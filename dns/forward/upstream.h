@@ -7,7 +7,7 @@
 #include <utility>
 
 #include "absl/status/statusor.h"
-#include "base/ip_address.h"
+#include "base/sockets/ip_address.h"
 
 namespace pharos::dns {
 

@@ -6,7 +6,7 @@
 #include <utility>
 
 #include "base/check.h"
-#include "base/descriptors.h"
+#include "base/machine/descriptors.h"
 
 namespace pharos::dns {
 namespace {

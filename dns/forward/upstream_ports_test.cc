@@ -10,7 +10,7 @@
 #include <vector>
 
 #include "base/check.h"
-#include "base/descriptors.h"
+#include "base/machine/descriptors.h"
 #include "dns/wire/types.h"
 
 namespace pharos::dns {

@@ -8,10 +8,10 @@
 #include <span>
 #include <vector>
 
-#include "base/ip_address.h"
 #include "base/octets.h"
 #include "base/owned.h"
-#include "base/uv_handle.h"
+#include "base/sockets/ip_address.h"
+#include "base/threads/uv_handle.h"
 
 namespace pharos::dns {
 

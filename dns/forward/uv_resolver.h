@@ -13,10 +13,10 @@
 #include <vector>
 
 #include "absl/functional/function_ref.h"
-#include "base/loop_mailbox.h"
+#include "base/containers/untouched_vector.h"
 #include "base/mutex.h"
+#include "base/threads/loop_mailbox.h"
 #include "base/times.h"
-#include "base/untouched_vector.h"
 #include "dns/forward/forwarder.h"
 #include "dns/forward/resolver.h"
 #include "dns/forward/upstream_connections.h"

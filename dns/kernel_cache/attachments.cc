@@ -11,7 +11,7 @@
 #include "absl/container/flat_hash_set.h"
 #include "absl/strings/str_cat.h"
 #include "absl/strings/str_format.h"
-#include "base/shell_word.h"
+#include "base/text/shell_word.h"
 #include "dns/kernel_cache/options.h"
 
 namespace pharos::dns {

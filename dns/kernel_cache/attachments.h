@@ -10,7 +10,7 @@
 #include <vector>
 
 #include "absl/status/status.h"
-#include "base/socket.h"
+#include "base/sockets/socket.h"
 #include "dns/bpf/object.h"
 #include "dns/kernel_cache/status.h"
 #include "dns/xdp/link.h"

@@ -8,8 +8,8 @@
 #include <vector>
 
 #include "base/clock.h"
-#include "base/published.h"
 #include "base/subscription.h"
+#include "base/threads/published.h"
 #include "dns/answer_sources.h"
 #include "dns/fast_path.h"
 #include "dns/forward/resolver.h"

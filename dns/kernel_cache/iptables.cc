@@ -19,8 +19,8 @@
 
 #include "absl/strings/match.h"
 #include "absl/strings/str_cat.h"
-#include "base/file.h"
-#include "base/socket.h"
+#include "base/files/file.h"
+#include "base/sockets/socket.h"
 #include "base/status_macros.h"
 
 namespace pharos::dns {

@@ -5,7 +5,7 @@
 
 #include "absl/strings/str_cat.h"
 #include "absl/strings/str_join.h"
-#include "base/shell_word.h"
+#include "base/text/shell_word.h"
 #include "dns/kernel_cache/iptables.h"
 #include "dns/kernel_cache/nftables.h"
 

@@ -15,8 +15,8 @@
 #include <utility>
 
 #include "absl/strings/str_cat.h"
-#include "base/shell_word.h"
 #include "base/status_macros.h"
+#include "base/text/shell_word.h"
 #include "dns/kernel_cache/iptables.h"
 #include "dns/xdp/netlink_message.h"
 

@@ -6,7 +6,7 @@
 #include <string>
 #include <vector>
 
-#include "base/socket.h"
+#include "base/sockets/socket.h"
 #include "dns/bpf/object.h"
 #include "dns/xdp/link.h"
 #include "dns/xdp/netlink.h"

@@ -12,7 +12,7 @@
 
 #include "absl/status/status.h"
 #include "absl/status/statusor.h"
-#include "base/cidr.h"
+#include "base/sockets/cidr.h"
 #include "dns/bpf/cache_types.h"
 #include "dns/bpf/object.h"
 #include "dns/kernel_cache/table.h"

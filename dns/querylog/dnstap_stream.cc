@@ -11,7 +11,7 @@
 #include <system_error>
 #include <vector>
 
-#include "base/log.h"
+#include "base/log/log.h"
 
 namespace pharos::dns {
 

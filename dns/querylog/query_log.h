@@ -11,8 +11,8 @@
 
 #include "absl/status/status.h"
 #include "absl/status/statusor.h"
-#include "base/loop.h"
-#include "base/ring.h"
+#include "base/containers/ring.h"
+#include "base/threads/loop.h"
 #include "dns/querylog/observer_options.h"
 #include "dns/querylog/query_log_line.h"
 #include "dns/querylog/query_observer.h"

@@ -4,7 +4,7 @@
 #include <utility>
 
 #include "absl/strings/str_format.h"
-#include "base/json_writer.h"
+#include "base/json/json_writer.h"
 #include "dns/wire/type_names.h"
 
 namespace pharos::dns {

@@ -7,8 +7,8 @@
 #include <string_view>
 
 #include "absl/time/time.h"
-#include "base/ip_address.h"
 #include "base/octets.h"
+#include "base/sockets/ip_address.h"
 #include "dns/querylog/observer_options.h"
 #include "dns/querylog/query_observer.h"
 #include "dns/wire/name.h"

@@ -13,7 +13,7 @@
 #include <vector>
 
 #include "base/check.h"
-#include "base/file.h"
+#include "base/files/file.h"
 #include "dns/wire/type_names.h"
 
 namespace pharos::dns {

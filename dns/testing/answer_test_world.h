@@ -8,9 +8,9 @@
 #include <string>
 #include <vector>
 
-#include "base/ip_address.h"
 #include "base/octets.h"
 #include "base/random.h"
+#include "base/sockets/ip_address.h"
 #include "dns/answer/answer.h"
 #include "dns/answer/handler.h"
 #include "dns/testing/judge.h"

@@ -6,7 +6,7 @@
 #include <vector>
 
 #include "absl/time/time.h"
-#include "base/ip_address.h"
+#include "base/sockets/ip_address.h"
 #include "dns/wire/cookie.h"
 #include "dns/wire/types.h"
 

@@ -10,9 +10,9 @@
 
 #include "absl/status/statusor.h"
 #include "base/clock.h"
-#include "base/ip_address.h"
 #include "base/octets.h"
 #include "base/random.h"
+#include "base/sockets/ip_address.h"
 #include "dns/wire/name.h"
 #include "dns/wire/tsig.h"
 

@@ -9,7 +9,7 @@
 #include <set>
 #include <string>
 
-#include "base/deadline_queue.h"
+#include "base/containers/deadline_queue.h"
 #include "dns/transfer/update_markers.h"
 
 namespace pharos::dns {

@@ -5,7 +5,7 @@
 
 #include "absl/strings/str_cat.h"
 #include "absl/strings/str_format.h"
-#include "base/cause_code.h"
+#include "base/log/cause_code.h"
 #include "dns/transfer/requests.h"
 #include "dns/wire/put_octets.h"
 #include "dns/wire/rdata.h"

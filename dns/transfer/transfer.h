@@ -8,10 +8,10 @@
 #include <vector>
 
 #include "absl/time/time.h"
-#include "base/cidr.h"
 #include "base/clock.h"
-#include "base/ip_address.h"
 #include "base/octets.h"
+#include "base/sockets/cidr.h"
+#include "base/sockets/ip_address.h"
 #include "dns/transfer/zone_version.h"
 #include "dns/transport/listener.h"
 #include "dns/wire/query.h"

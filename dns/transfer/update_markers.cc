@@ -6,7 +6,7 @@
 #include "absl/strings/escaping.h"
 #include "absl/strings/str_format.h"
 #include "base/octets.h"
-#include "base/text.h"
+#include "base/text/text.h"
 #include "dns/wire/name.h"
 
 namespace pharos::dns {

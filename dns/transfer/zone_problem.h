@@ -19,7 +19,7 @@ struct ZoneProblem {
   std::string_view kind;
   std::string server, zone;    // IP:PORT and the zone's name; empty for kMissing.
   std::string text;            // A sentence without its period.
-  std::string_view code = {};  // Of its cause, if it has one; see base/cause_code.h.
+  std::string_view code = {};  // Of its cause, if it has one; see base/log/cause_code.h.
 
   // The same for as long as the problem lasts: `KIND SERVER ZONE`.
   std::string Key() const { return std::string(kind) + " " + server + " " + zone; }

@@ -11,9 +11,9 @@
 #include <vector>
 
 #include "absl/container/flat_hash_map.h"
-#include "base/ip_address.h"
-#include "base/memory_budget.h"
+#include "base/memory/memory_budget.h"
 #include "base/mutex.h"
+#include "base/sockets/ip_address.h"
 #include "dns/answer/answer_config.h"
 #include "dns/transfer/zone_content.h"
 #include "dns/wire/name.h"

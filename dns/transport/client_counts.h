@@ -4,7 +4,7 @@
 #include <cstddef>
 
 #include "absl/container/flat_hash_map.h"
-#include "base/ip_address.h"
+#include "base/sockets/ip_address.h"
 
 namespace pharos::dns {
 

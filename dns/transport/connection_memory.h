@@ -5,7 +5,7 @@
 #include <cstddef>
 #include <deque>
 
-#include "base/memory_budget.h"
+#include "base/memory/memory_budget.h"
 
 namespace pharos::dns {
 

@@ -12,11 +12,11 @@
 #include <vector>
 
 #include "absl/time/time.h"
-#include "base/cidr.h"
 #include "base/counter.h"
-#include "base/loop.h"
-#include "base/loop_mailbox.h"
-#include "base/socket.h"
+#include "base/sockets/cidr.h"
+#include "base/sockets/socket.h"
+#include "base/threads/loop.h"
+#include "base/threads/loop_mailbox.h"
 #include "dns/transport/framing.h"
 #include "net/tls/tls_server.h"
 #include "net/tls/tls_source.h"

@@ -7,10 +7,10 @@
 #include <string_view>
 #include <vector>
 
-#include "base/cidr.h"
 #include "base/counter.h"
-#include "base/ip_address.h"
 #include "base/octets.h"
+#include "base/sockets/cidr.h"
+#include "base/sockets/ip_address.h"
 
 namespace pharos::dns {
 

@@ -12,8 +12,8 @@
 #include <vector>
 
 #include "absl/time/time.h"
-#include "base/ip_address.h"
 #include "base/octets.h"
+#include "base/sockets/ip_address.h"
 #include "dns/wire/types.h"
 
 namespace pharos::dns {

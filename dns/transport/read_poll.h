@@ -7,8 +7,8 @@
 #include <functional>
 #include <utility>
 
-#include "base/poll_readable.h"
-#include "base/uv_handle.h"
+#include "base/threads/poll_readable.h"
+#include "base/threads/uv_handle.h"
 
 namespace pharos::dns {
 

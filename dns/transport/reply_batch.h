@@ -10,9 +10,9 @@
 #include <cstdint>
 #include <vector>
 
+#include "base/containers/untouched_vector.h"
 #include "base/counter.h"
 #include "base/octets.h"
-#include "base/untouched_vector.h"
 #include "dns/wire/types.h"
 
 namespace pharos::dns {

@@ -8,8 +8,8 @@
 #include <string>
 #include <vector>
 
-#include "base/ip_address.h"
-#include "base/socket.h"
+#include "base/sockets/ip_address.h"
+#include "base/sockets/socket.h"
 
 namespace pharos::dns {
 namespace {

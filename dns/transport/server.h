@@ -8,10 +8,10 @@
 
 #include "absl/status/statusor.h"
 #include "absl/time/time.h"
-#include "base/handed_sockets.h"
-#include "base/ip_address.h"
-#include "base/loop.h"
 #include "base/mutex.h"
+#include "base/sockets/handed_sockets.h"
+#include "base/sockets/ip_address.h"
+#include "base/threads/loop.h"
 #include "dns/transport/encryption.h"
 #include "dns/transport/listener.h"
 #include "dns/transport/tcp_listener.h"

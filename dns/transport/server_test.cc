@@ -10,7 +10,7 @@
 
 #include "absl/time/clock.h"
 #include "base/check.h"
-#include "base/memory_budget.h"
+#include "base/memory/memory_budget.h"
 #include "base/testing/emulator.h"
 
 namespace pharos::dns {

@@ -12,7 +12,7 @@
 #include "absl/strings/str_format.h"
 #include "base/check.h"
 #include "base/status_macros.h"
-#include "base/uv_handle.h"
+#include "base/threads/uv_handle.h"
 #include "dns/transport/encryption.h"
 #include "dns/transport/framing.h"
 #include "dns/wire/types.h"

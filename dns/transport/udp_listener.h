@@ -10,11 +10,11 @@
 #include <vector>
 
 #include "absl/time/time.h"
+#include "base/containers/untouched_vector.h"
 #include "base/counter.h"
-#include "base/ip_address.h"
-#include "base/socket.h"
-#include "base/untouched_vector.h"
-#include "base/uv_handle.h"
+#include "base/sockets/ip_address.h"
+#include "base/sockets/socket.h"
+#include "base/threads/uv_handle.h"
 #include "dns/transport/backlog.h"
 #include "dns/transport/listener.h"
 #include "dns/transport/overload.h"

@@ -8,9 +8,9 @@
 #include <vector>
 
 #include "absl/time/time.h"
-#include "base/ip_address.h"
 #include "base/octets.h"
 #include "base/siphash.h"
+#include "base/sockets/ip_address.h"
 
 namespace pharos::dns {
 

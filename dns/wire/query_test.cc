@@ -5,7 +5,7 @@
 #include <string>
 #include <vector>
 
-#include "base/hex.h"
+#include "base/text/hex.h"
 #include "dns/testing/judge.h"
 
 namespace pharos::dns {

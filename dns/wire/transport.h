@@ -1,7 +1,7 @@
 // What DNS may rely on in a transport. Code asks for the property that it needs.
 #pragma once
 
-#include "base/socket.h"
+#include "base/sockets/socket.h"
 
 namespace pharos::dns {
 

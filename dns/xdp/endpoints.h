@@ -4,7 +4,7 @@
 #include <span>
 #include <vector>
 
-#include "base/ip_address.h"
+#include "base/sockets/ip_address.h"
 #include "dns/xdp/link.h"
 
 namespace pharos::dns {

@@ -4,8 +4,8 @@
 #include <cstddef>
 #include <cstdint>
 
-#include "base/ip_address.h"
 #include "base/octets.h"
+#include "base/sockets/ip_address.h"
 
 namespace pharos::dns {
 

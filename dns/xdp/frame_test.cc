@@ -6,7 +6,7 @@
 #include <vector>
 
 #include "absl/strings/escaping.h"
-#include "base/hex.h"
+#include "base/text/hex.h"
 
 namespace pharos::dns {
 namespace {

@@ -7,9 +7,9 @@
 
 #include "absl/container/flat_hash_map.h"
 #include "absl/strings/str_cat.h"
-#include "base/fault.h"
-#include "base/loop.h"
+#include "base/log/fault.h"
 #include "base/status_macros.h"
+#include "base/threads/loop.h"
 #include "dns/xdp/interface.h"
 #include "dns/xdp/netlink.h"
 #include "dns/xdp/network_watcher.h"

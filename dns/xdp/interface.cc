@@ -8,11 +8,11 @@
 #include <utility>
 
 #include "absl/strings/str_cat.h"
-#include "base/capabilities.h"
 #include "base/check.h"
-#include "base/fault.h"
-#include "base/log.h"
-#include "base/shell_word.h"
+#include "base/log/fault.h"
+#include "base/log/log.h"
+#include "base/machine/capabilities.h"
+#include "base/text/shell_word.h"
 #include "base/times.h"
 #include "dns/xdp/endpoints.h"
 #include "dns/xdp/problems.h"

@@ -11,7 +11,7 @@
 #include <string>
 #include <vector>
 
-#include "base/loop.h"
+#include "base/threads/loop.h"
 #include "dns/transport/server.h"
 #include "dns/xdp/front_end.h"
 #include "dns/xdp/netlink.h"

@@ -2,7 +2,7 @@
 #include <utility>
 
 #include "absl/strings/str_cat.h"
-#include "base/fault.h"
+#include "base/log/fault.h"
 #include "dns/xdp/front_end.h"
 
 namespace pharos::dns {

@@ -22,7 +22,7 @@
 
 #include "absl/strings/str_cat.h"
 #include "base/check.h"
-#include "base/socket.h"
+#include "base/sockets/socket.h"
 #include "base/status_macros.h"
 #include "dns/xdp/netlink_message.h"
 

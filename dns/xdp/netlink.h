@@ -11,7 +11,7 @@
 
 #include "absl/status/status.h"
 #include "absl/status/statusor.h"
-#include "base/ip_address.h"
+#include "base/sockets/ip_address.h"
 #include "dns/xdp/link.h"
 #include "dns/xdp/policy.h"
 #include "net/netlink_socket.h"

@@ -3,7 +3,7 @@
 #include <utility>
 
 #include "base/check.h"
-#include "base/poll_readable.h"
+#include "base/threads/poll_readable.h"
 
 namespace pharos::dns {
 

@@ -6,7 +6,7 @@
 #include <deque>
 #include <functional>
 
-#include "base/uv_handle.h"
+#include "base/threads/uv_handle.h"
 #include "dns/xdp/netlink.h"
 
 namespace pharos::dns {

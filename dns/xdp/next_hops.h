@@ -9,9 +9,9 @@
 #include <vector>
 
 #include "absl/container/flat_hash_map.h"
-#include "base/ip_address.h"
-#include "base/loop.h"
-#include "base/uv_handle.h"
+#include "base/sockets/ip_address.h"
+#include "base/threads/loop.h"
+#include "base/threads/uv_handle.h"
 #include "dns/xdp/link.h"
 #include "dns/xdp/netlink.h"
 #include "dns/xdp/program.h"

@@ -7,8 +7,8 @@
 #include <string>
 
 #include "absl/strings/str_cat.h"
-#include "base/cidr.h"
-#include "base/ip_address.h"
+#include "base/sockets/cidr.h"
+#include "base/sockets/ip_address.h"
 
 namespace pharos::dns {
 

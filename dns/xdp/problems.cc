@@ -13,7 +13,7 @@
 #include "absl/strings/str_cat.h"
 #include "absl/strings/str_format.h"
 #include "absl/strings/str_join.h"
-#include "base/shell_word.h"
+#include "base/text/shell_word.h"
 
 namespace pharos::dns {
 namespace {

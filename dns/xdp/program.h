@@ -10,8 +10,8 @@
 
 #include "absl/status/status.h"
 #include "absl/status/statusor.h"
-#include "base/ip_address.h"
-#include "base/socket.h"
+#include "base/sockets/ip_address.h"
+#include "base/sockets/socket.h"
 #include "dns/bpf/object.h"
 #include "dns/xdp/link.h"
 #include "dns/xdp/program_types.h"

@@ -13,7 +13,7 @@
 #include <vector>
 
 #include "base/counter.h"
-#include "base/loop.h"
+#include "base/threads/loop.h"
 #include "dns/transport/overload.h"
 #include "dns/transport/read_poll.h"
 #include "dns/transport/server.h"

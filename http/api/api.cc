@@ -4,7 +4,7 @@
 #include <nlohmann/json.hpp>
 #include <utility>
 
-#include "base/json_size.h"
+#include "base/json/json_size.h"
 #include "cluster/follow/part_cache.h"
 #include "cluster/peer/relay_link.h"
 #include "http/api/forward.h"

@@ -8,10 +8,10 @@
 #include <vector>
 
 #include "base/clock.h"
-#include "base/json_writer.h"
-#include "base/loop.h"
-#include "base/loop_mailbox.h"
+#include "base/json/json_writer.h"
 #include "base/random.h"
+#include "base/threads/loop.h"
+#include "base/threads/loop_mailbox.h"
 #include "cluster/catalog/catalog_access.h"
 #include "cluster/follow/http_relay.h"
 #include "http/api/cache_marks.h"

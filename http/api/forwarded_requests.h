@@ -6,8 +6,8 @@
 #include <memory>
 
 #include "absl/container/flat_hash_set.h"
-#include "base/loop.h"
-#include "base/loop_mailbox.h"
+#include "base/threads/loop.h"
+#include "base/threads/loop_mailbox.h"
 #include "cluster/catalog/agent_desk.h"
 #include "cluster/follow/http_relay.h"
 #include "http/api/api.h"

@@ -5,9 +5,9 @@
 #include <cstddef>
 #include <memory>
 
-#include "base/loop.h"
-#include "base/memory_budget.h"
-#include "base/published.h"
+#include "base/memory/memory_budget.h"
+#include "base/threads/loop.h"
+#include "base/threads/published.h"
 #include "http/api/key_list.h"
 #include "http/server/body_stream.h"
 

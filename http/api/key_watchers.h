@@ -12,10 +12,10 @@
 #include <vector>
 
 #include "absl/container/flat_hash_map.h"
-#include "base/loop.h"
-#include "base/loop_mailbox.h"
 #include "base/mutex.h"
 #include "base/subscription.h"
+#include "base/threads/loop.h"
+#include "base/threads/loop_mailbox.h"
 #include "cluster/catalog/catalog_access.h"
 #include "http/api/key_list.h"
 #include "http/api/large_reads.h"

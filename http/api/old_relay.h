@@ -4,7 +4,7 @@
 #include <functional>
 #include <memory>
 
-#include "base/loop_mailbox.h"
+#include "base/threads/loop_mailbox.h"
 #include "cluster/follow/catalog_service.h"
 #include "http/api/relay_session.h"
 

@@ -9,8 +9,8 @@
 
 #include "absl/status/status.h"
 #include "acl/access_control.h"
-#include "base/loop.h"
-#include "base/published.h"
+#include "base/threads/loop.h"
+#include "base/threads/published.h"
 #include "http/server/exchange.h"
 #include "registry/snapshot.h"
 

@@ -6,9 +6,9 @@
 #include "absl/strings/numbers.h"
 #include "absl/strings/str_format.h"
 #include "absl/strings/str_split.h"
-#include "base/go_duration.h"
 #include "base/status_macros.h"
-#include "base/text.h"
+#include "base/text/go_duration.h"
+#include "base/text/text.h"
 
 namespace pharos::http {
 namespace {

@@ -11,7 +11,7 @@
 
 #include "absl/container/flat_hash_map.h"
 #include "absl/status/statusor.h"
-#include "base/loop_mailbox.h"
+#include "base/threads/loop_mailbox.h"
 #include "cluster/catalog/agent_desk.h"
 #include "cluster/peer/relay_link.h"
 #include "http/server/message.h"

@@ -6,9 +6,9 @@
 
 #include "absl/strings/numbers.h"
 #include "absl/strings/str_cat.h"
-#include "base/loop_mailbox.h"
 #include "base/random.h"
 #include "base/status_macros.h"
+#include "base/threads/loop_mailbox.h"
 #include "http/api/forward.h"
 #include "http/server/errors.h"
 

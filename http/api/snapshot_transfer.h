@@ -15,8 +15,8 @@
 #include <optional>
 #include <string>
 
-#include "base/blob.h"
-#include "base/loop.h"
+#include "base/storage/blob.h"
+#include "base/threads/loop.h"
 #include "http/api/api.h"
 #include "http/server/message.h"
 #include "proto/peer.pb.h"

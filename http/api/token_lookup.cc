@@ -6,7 +6,7 @@
 
 #include "absl/strings/str_cat.h"
 #include "absl/strings/strip.h"
-#include "base/utf8.h"
+#include "base/text/utf8.h"
 #include "cluster/follow/part_cache.h"
 
 namespace pharos::http {

@@ -8,8 +8,8 @@
 #include <utility>
 #include <vector>
 
-#include "base/deadline_timer.h"
 #include "base/random.h"
+#include "base/threads/deadline_timer.h"
 #include "http/server/exchange.h"
 
 namespace pharos::http {

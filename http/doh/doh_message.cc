@@ -4,7 +4,7 @@
 
 #include "absl/strings/escaping.h"
 #include "absl/strings/match.h"
-#include "base/text.h"
+#include "base/text/text.h"
 #include "dns/transport/framing.h"
 #include "dns/wire/record_cursor.h"
 #include "dns/wire/types.h"

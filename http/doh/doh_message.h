@@ -8,9 +8,9 @@
 #include <string>
 #include <string_view>
 
-#include "base/cidr.h"
-#include "base/ip_address.h"
 #include "base/octets.h"
+#include "base/sockets/cidr.h"
+#include "base/sockets/ip_address.h"
 #include "http/server/message.h"
 
 namespace pharos::http {

@@ -5,8 +5,8 @@
 
 #include "absl/strings/ascii.h"
 #include "absl/strings/str_format.h"
-#include "base/json_body.h"
-#include "base/json_writer.h"
+#include "base/json/json_body.h"
+#include "base/json/json_writer.h"
 #include "base/status_macros.h"
 #include "http/json/check_body.h"
 #include "http/json/mesh_body.h"

@@ -3,11 +3,11 @@
 #include <limits>
 
 #include "absl/strings/str_format.h"
-#include "base/go_duration.h"
-#include "base/json_body.h"
-#include "base/json_writer.h"
+#include "base/json/json_body.h"
+#include "base/json/json_writer.h"
 #include "base/overloaded.h"
 #include "base/status_macros.h"
+#include "base/text/go_duration.h"
 
 namespace pharos::http {
 namespace {

@@ -11,10 +11,10 @@
 
 #include "absl/strings/numbers.h"
 #include "absl/strings/str_format.h"
-#include "base/go_duration.h"
-#include "base/json_body.h"
+#include "base/json/json_body.h"
 #include "base/status_macros.h"
-#include "base/utf8.h"
+#include "base/text/go_duration.h"
+#include "base/text/utf8.h"
 
 namespace pharos::http {
 namespace {

@@ -5,7 +5,7 @@
 #include <string_view>
 
 #include "absl/status/statusor.h"
-#include "base/json_writer.h"
+#include "base/json/json_writer.h"
 #include "proto/catalog.pb.h"
 #include "registry/config_entry.h"
 

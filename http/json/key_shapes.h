@@ -1,7 +1,7 @@
 // The JSON shapes of keys, sessions and the results of transactions, as Consul's clients read them.
 #pragma once
 
-#include "base/json_writer.h"
+#include "base/json/json_writer.h"
 #include "kv/entry.h"
 #include "proto/kv.pb.h"
 

@@ -8,7 +8,7 @@
 #include <utility>
 
 #include "absl/strings/ascii.h"
-#include "base/json_body.h"
+#include "base/json/json_body.h"
 
 namespace pharos::http {
 namespace {

@@ -3,7 +3,7 @@
 #include <cstdint>
 
 #include "absl/strings/str_format.h"
-#include "base/json_body.h"
+#include "base/json/json_body.h"
 #include "base/status_macros.h"
 
 namespace pharos::http {

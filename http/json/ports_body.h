@@ -6,7 +6,7 @@
 #include <vector>
 
 #include "absl/status/status.h"
-#include "base/json_writer.h"
+#include "base/json/json_writer.h"
 #include "registry/types.h"
 
 namespace pharos::http {

@@ -7,9 +7,9 @@
 #include <vector>
 
 #include "absl/strings/str_format.h"
-#include "base/go_duration.h"
-#include "base/json_body.h"
+#include "base/json/json_body.h"
 #include "base/status_macros.h"
+#include "base/text/go_duration.h"
 
 namespace pharos::http {
 namespace {

@@ -4,7 +4,7 @@
 #include <string>
 
 #include "absl/status/statusor.h"
-#include "base/json_writer.h"
+#include "base/json/json_writer.h"
 #include "proto/catalog.pb.h"
 #include "registry/prepared_query.h"
 #include "registry/snapshot.h"

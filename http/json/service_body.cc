@@ -7,7 +7,7 @@
 #include <vector>
 
 #include "absl/strings/str_format.h"
-#include "base/json_writer.h"
+#include "base/json/json_writer.h"
 #include "base/overloaded.h"
 #include "base/status_macros.h"
 #include "http/json/check_body.h"

@@ -3,7 +3,7 @@
 
 #include <string_view>
 
-#include "base/json_body.h"
+#include "base/json/json_body.h"
 #include "proto/catalog.pb.h"
 #include "registry/service_definition.h"
 

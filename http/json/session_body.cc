@@ -7,10 +7,10 @@
 #include "absl/strings/escaping.h"
 #include "absl/strings/match.h"
 #include "absl/strings/str_format.h"
-#include "base/go_duration.h"
-#include "base/json_body.h"
+#include "base/json/json_body.h"
 #include "base/status_macros.h"
-#include "base/text.h"
+#include "base/text/go_duration.h"
+#include "base/text/text.h"
 
 namespace pharos::http {
 namespace {

@@ -10,7 +10,7 @@
 #include "absl/strings/str_cat.h"
 #include "absl/strings/str_format.h"
 #include "absl/strings/strip.h"
-#include "base/json_body.h"
+#include "base/json/json_body.h"
 #include "base/status_macros.h"
 #include "http/json/catalog_write.h"
 #include "http/json/mesh_body.h"

@@ -4,7 +4,7 @@
 #include <string>
 
 #include "base/status_macros.h"
-#include "base/text.h"
+#include "base/text/text.h"
 #include "http/api/api.h"
 #include "http/api/catalog_read.h"
 #include "http/filter/read_filter.h"

@@ -5,8 +5,8 @@
 #include <string>
 
 #include "absl/strings/numbers.h"
-#include "base/ip_address.h"
 #include "base/random.h"
+#include "base/sockets/ip_address.h"
 #include "base/status_macros.h"
 #include "cluster/follow/part_cache.h"
 #include "http/api/api.h"

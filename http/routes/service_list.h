@@ -3,7 +3,7 @@
 
 #include <cstddef>
 
-#include "base/json_writer.h"
+#include "base/json/json_writer.h"
 #include "http/api/read_options.h"
 #include "http/filter/read_filter.h"
 #include "http/filter/record_schemas.h"

@@ -7,7 +7,7 @@
 #include "absl/strings/str_format.h"
 #include "base/random.h"
 #include "base/status_macros.h"
-#include "base/text.h"
+#include "base/text/text.h"
 #include "cluster/catalog/key_access.h"
 #include "http/api/key_requests.h"
 #include "http/json/key_shapes.h"

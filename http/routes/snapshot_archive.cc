@@ -15,10 +15,10 @@
 #include "absl/strings/str_format.h"
 #include "absl/strings/str_split.h"
 #include "base/check.h"
-#include "base/gzip.h"
-#include "base/json_writer.h"
+#include "base/json/json_writer.h"
 #include "base/owned.h"
 #include "base/status_macros.h"
+#include "base/storage/gzip.h"
 
 namespace pharos::http {
 namespace {

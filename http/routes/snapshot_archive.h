@@ -9,7 +9,7 @@
 
 #include "absl/status/status.h"
 #include "absl/time/time.h"
-#include "base/blob.h"
+#include "base/storage/blob.h"
 
 namespace pharos::http {
 

@@ -3,8 +3,8 @@
 #include <gmock/gmock.h>
 #include <gtest/gtest.h>
 
-#include "base/gzip.h"
 #include "base/status_macros.h"
+#include "base/storage/gzip.h"
 
 namespace pharos::http {
 namespace {

@@ -4,7 +4,7 @@
 #include <utility>
 
 #include "absl/strings/str_cat.h"
-#include "base/blob.h"
+#include "base/storage/blob.h"
 #include "base/times.h"
 #include "cluster/catalog/server_admin.h"
 #include "http/api/api.h"

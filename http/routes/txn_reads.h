@@ -3,7 +3,7 @@
 
 #include <cstddef>
 
-#include "base/json_writer.h"
+#include "base/json/json_writer.h"
 #include "http/server/access.h"
 #include "kv/store.h"
 #include "proto/kv.pb.h"

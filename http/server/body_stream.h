@@ -6,7 +6,7 @@
 #include <string>
 
 #include "absl/status/statusor.h"
-#include "base/memory_budget.h"
+#include "base/memory/memory_budget.h"
 
 namespace pharos::http {
 

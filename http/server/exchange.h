@@ -10,7 +10,7 @@
 #include <utility>
 
 #include "absl/status/status.h"
-#include "base/loop.h"
+#include "base/threads/loop.h"
 #include "http/server/access.h"
 #include "http/server/message.h"
 

@@ -4,7 +4,7 @@
 #include <optional>
 #include <string_view>
 
-#include "base/ip_address.h"
+#include "base/sockets/ip_address.h"
 
 namespace pharos::http {
 namespace {

@@ -6,7 +6,7 @@
 #include <vector>
 
 #include "absl/status/status.h"
-#include "base/cidr.h"
+#include "base/sockets/cidr.h"
 #include "http/server/message.h"
 #include "http/server/origin.h"
 

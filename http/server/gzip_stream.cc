@@ -4,7 +4,7 @@
 #include <utility>
 
 #include "base/check.h"
-#include "base/gzip.h"
+#include "base/storage/gzip.h"
 
 namespace pharos::http {
 namespace {

@@ -3,7 +3,7 @@
 
 #include <memory>
 
-#include "base/memory_budget.h"
+#include "base/memory/memory_budget.h"
 #include "http/server/body_stream.h"
 #include "http/server/pool_tasks.h"
 

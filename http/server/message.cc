@@ -4,8 +4,8 @@
 #include <array>
 
 #include "base/check.h"
-#include "base/gzip.h"
-#include "base/text.h"
+#include "base/storage/gzip.h"
+#include "base/text/text.h"
 
 namespace pharos::http {
 namespace {

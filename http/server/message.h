@@ -10,11 +10,11 @@
 #include <utility>
 
 #include "absl/status/statusor.h"
-#include "base/blob.h"
-#include "base/json_writer.h"
-#include "base/memory_budget.h"
+#include "base/json/json_writer.h"
+#include "base/memory/memory_budget.h"
 #include "base/mutex.h"
-#include "base/text_pairs.h"
+#include "base/storage/blob.h"
+#include "base/text/text_pairs.h"
 #include "http/server/body_stream.h"
 
 namespace pharos::http {

@@ -6,7 +6,7 @@
 
 #include "absl/strings/str_format.h"
 #include "absl/strings/str_split.h"
-#include "base/log.h"
+#include "base/log/log.h"
 
 namespace pharos::http {
 namespace {

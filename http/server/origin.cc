@@ -8,7 +8,7 @@
 #include "absl/strings/numbers.h"
 #include "absl/strings/str_cat.h"
 #include "absl/strings/str_format.h"
-#include "base/ip_address.h"
+#include "base/sockets/ip_address.h"
 
 namespace pharos::http {
 namespace {

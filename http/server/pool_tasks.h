@@ -10,8 +10,8 @@
 #include <list>
 #include <memory>
 
-#include "base/loop_mailbox.h"
-#include "base/work_queue.h"
+#include "base/threads/loop_mailbox.h"
+#include "base/threads/work_queue.h"
 
 namespace pharos::http {
 

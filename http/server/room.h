@@ -7,7 +7,7 @@
 #include <string>
 
 #include "absl/status/status.h"
-#include "base/wait_for_room.h"
+#include "base/memory/wait_for_room.h"
 #include "http/server/exchange.h"
 
 namespace pharos::http {

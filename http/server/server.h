@@ -11,8 +11,8 @@
 #include "absl/status/status.h"
 #include "absl/status/statusor.h"
 #include "absl/time/time.h"
-#include "base/ip_address.h"
-#include "base/loop.h"
+#include "base/sockets/ip_address.h"
+#include "base/threads/loop.h"
 #include "http/server/exchange.h"
 #include "net/tls/tls_source.h"
 

@@ -9,8 +9,8 @@
 #include "absl/strings/str_format.h"
 #include "base/check.h"
 #include "base/status_macros.h"
+#include "base/threads/uv_handle.h"
 #include "base/times.h"
-#include "base/uv_handle.h"
 
 namespace pharos::http {
 namespace {

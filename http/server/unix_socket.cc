@@ -14,9 +14,9 @@
 
 #include "absl/status/statusor.h"
 #include "absl/strings/str_format.h"
-#include "base/name_service.h"
+#include "base/machine/name_service.h"
 #include "base/status_macros.h"
-#include "base/text.h"
+#include "base/text/text.h"
 
 namespace pharos::http {
 namespace {

@@ -6,7 +6,7 @@
 
 #include "absl/status/status.h"
 #include "absl/status/statusor.h"
-#include "base/socket.h"
+#include "base/sockets/socket.h"
 #include "http/server/server.h"
 
 namespace pharos::http {

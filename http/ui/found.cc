@@ -4,7 +4,7 @@
 #include <utility>
 
 #include "absl/strings/numbers.h"
-#include "base/ip_address.h"
+#include "base/sockets/ip_address.h"
 #include "http/ui/row_parts.h"
 #include "registry/records.h"
 

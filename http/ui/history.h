@@ -14,7 +14,7 @@
 
 #include "absl/container/flat_hash_map.h"
 #include "absl/time/time.h"
-#include "base/memory_budget.h"
+#include "base/memory/memory_budget.h"
 #include "http/ui/change.h"
 #include "http/ui/shared_values.h"
 #include "registry/snapshot.h"

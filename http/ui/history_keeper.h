@@ -3,9 +3,9 @@
 
 #include "base/clock.h"
 #include "base/mutex.h"
-#include "base/published.h"
 #include "base/subscription.h"
-#include "base/work_queue.h"
+#include "base/threads/published.h"
+#include "base/threads/work_queue.h"
 #include "cluster/catalog/catalog_access.h"
 #include "http/ui/history.h"
 

@@ -2,7 +2,7 @@
 
 #include <algorithm>
 
-#include "base/text.h"
+#include "base/text/text.h"
 #include "dns/answer/answer_limits.h"
 #include "registry/records.h"
 

@@ -8,7 +8,7 @@
 #include "absl/strings/match.h"
 #include "absl/strings/str_format.h"
 #include "absl/strings/str_replace.h"
-#include "base/text.h"
+#include "base/text/text.h"
 #include "http/ui/files.h"
 
 namespace pharos::http {

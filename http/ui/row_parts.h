@@ -5,7 +5,7 @@
 #include <string_view>
 
 #include "absl/time/time.h"
-#include "base/json_writer.h"
+#include "base/json/json_writer.h"
 #include "http/json/shapes.h"
 #include "http/ui/in_dns.h"
 #include "http/ui/row_state.h"

@@ -11,7 +11,7 @@
 #include <vector>
 
 #include "absl/functional/function_ref.h"
-#include "base/json_writer.h"
+#include "base/json/json_writer.h"
 #include "dns/answer/answer_config.h"
 #include "http/api/near.h"
 #include "http/ui/history.h"

@@ -8,7 +8,7 @@
 #include "absl/strings/str_join.h"
 #include "absl/strings/strip.h"
 #include "base/status_macros.h"
-#include "base/url.h"
+#include "base/text/url.h"
 #include "net/discover/aws_credentials.h"
 #include "net/discover/discover.h"
 #include "net/discover/request.h"

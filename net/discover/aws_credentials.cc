@@ -10,9 +10,9 @@
 #include "absl/strings/ascii.h"
 #include "absl/strings/str_cat.h"
 #include "absl/strings/str_format.h"
+#include "base/files/text_file.h"
 #include "base/status_macros.h"
-#include "base/text_file.h"
-#include "base/url.h"
+#include "base/text/url.h"
 #include "net/discover/request.h"
 #include "net/http/url.h"
 

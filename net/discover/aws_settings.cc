@@ -11,9 +11,9 @@
 #include "absl/strings/str_format.h"
 #include "absl/strings/str_split.h"
 #include "absl/strings/strip.h"
-#include "base/file.h"
+#include "base/files/file.h"
+#include "base/files/text_file.h"
 #include "base/status_macros.h"
-#include "base/text_file.h"
 #include "net/discover/request.h"
 
 namespace pharos::net {

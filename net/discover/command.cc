@@ -4,7 +4,7 @@
 #include "absl/strings/ascii.h"
 #include "absl/strings/str_cat.h"
 #include "absl/strings/str_split.h"
-#include "base/program_output.h"
+#include "base/machine/program_output.h"
 #include "net/discover/discover.h"
 
 namespace pharos::net {

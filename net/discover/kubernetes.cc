@@ -7,7 +7,7 @@
 #include "absl/strings/numbers.h"
 #include "absl/strings/str_cat.h"
 #include "absl/strings/str_format.h"
-#include "base/url.h"
+#include "base/text/url.h"
 #include "net/discover/discover.h"
 #include "net/discover/kubeconfig.h"
 #include "net/discover/request.h"

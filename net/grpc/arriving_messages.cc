@@ -21,10 +21,10 @@
 #include "absl/strings/str_format.h"
 #include "absl/types/variant.h"
 #include "base/check.h"
-#include "base/memory_budget.h"
+#include "base/memory/memory_budget.h"
+#include "base/memory/usable_memory.h"
 #include "base/mutex.h"
 #include "base/status_macros.h"
-#include "base/usable_memory.h"
 
 // NOLINTBEGIN(readability-identifier-naming): gRPC's names.
 struct grpc_chttp2_stream;

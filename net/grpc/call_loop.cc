@@ -7,7 +7,7 @@
 
 #include <algorithm>
 
-#include "base/published.h"
+#include "base/threads/published.h"
 
 namespace pharos::net {
 

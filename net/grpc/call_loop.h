@@ -8,8 +8,8 @@
 #include <utility>
 #include <vector>
 
-#include "base/executor.h"
 #include "base/mutex.h"
+#include "base/threads/executor.h"
 #include "base/times.h"
 
 namespace grpc {

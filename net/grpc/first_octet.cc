@@ -6,7 +6,7 @@
 #include <iterator>
 #include <utility>
 
-#include "base/uv_handle.h"
+#include "base/threads/uv_handle.h"
 
 namespace pharos::net {
 

@@ -9,8 +9,8 @@
 #include <list>
 
 #include "absl/time/time.h"
-#include "base/loop.h"
-#include "base/socket.h"
+#include "base/sockets/socket.h"
+#include "base/threads/loop.h"
 
 namespace pharos::net {
 

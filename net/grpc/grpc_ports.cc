@@ -14,9 +14,9 @@
 #include <utility>
 
 #include "absl/strings/str_format.h"
-#include "base/acceptor.h"
-#include "base/fault.h"
-#include "base/log.h"
+#include "base/log/fault.h"
+#include "base/log/log.h"
+#include "base/sockets/acceptor.h"
 #include "base/status_macros.h"
 #include "base/times.h"
 #include "net/grpc/arriving_messages.h"

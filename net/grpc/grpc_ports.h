@@ -12,10 +12,10 @@
 
 #include "absl/status/status.h"
 #include "absl/time/time.h"
-#include "base/ip_address.h"
-#include "base/loop.h"
 #include "base/mutex.h"
-#include "base/socket.h"
+#include "base/sockets/ip_address.h"
+#include "base/sockets/socket.h"
+#include "base/threads/loop.h"
 #include "net/grpc/open_connections.h"
 
 namespace grpc {

@@ -9,7 +9,7 @@
 #include <functional>
 #include <vector>
 
-#include "base/socket.h"
+#include "base/sockets/socket.h"
 
 namespace pharos::net {
 

@@ -12,8 +12,8 @@
 
 #include "absl/container/flat_hash_map.h"
 #include "absl/status/statusor.h"
-#include "base/ip_address.h"
-#include "base/socket.h"
+#include "base/sockets/ip_address.h"
+#include "base/sockets/socket.h"
 
 namespace pharos::net {
 

@@ -4,7 +4,7 @@
 #include <utility>
 
 #include "base/check.h"
-#include "base/uv_handle.h"
+#include "base/threads/uv_handle.h"
 #include "net/http/http_exchange.h"
 
 namespace pharos::net {

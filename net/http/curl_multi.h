@@ -8,7 +8,7 @@
 #include <functional>
 
 #include "absl/container/flat_hash_map.h"
-#include "base/loop.h"
+#include "base/threads/loop.h"
 
 namespace pharos::net {
 

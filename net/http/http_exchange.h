@@ -11,7 +11,7 @@
 
 #include "absl/status/status.h"
 #include "absl/status/statusor.h"
-#include "base/socket.h"
+#include "base/sockets/socket.h"
 #include "net/http/http_request.h"
 #include "net/tls/tls_client.h"
 

@@ -11,7 +11,7 @@
 
 #include "absl/strings/match.h"
 #include "absl/time/time.h"
-#include "base/blob.h"
+#include "base/storage/blob.h"
 
 namespace pharos::net {
 

@@ -2,8 +2,8 @@
 
 #include <utility>
 
-#include "base/timeout_factor.h"
-#include "base/work_queue.h"
+#include "base/lifecycle/timeout_factor.h"
+#include "base/threads/work_queue.h"
 
 namespace pharos::net {
 namespace {

@@ -8,9 +8,9 @@
 #include <memory>
 
 #include "absl/status/status.h"
-#include "base/loop.h"
-#include "base/loop_mailbox.h"
 #include "base/subscription.h"
+#include "base/threads/loop.h"
+#include "base/threads/loop_mailbox.h"
 #include "net/tls/tls_client.h"
 
 namespace pharos::net {

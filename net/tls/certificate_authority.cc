@@ -14,10 +14,10 @@
 
 #include "absl/strings/escaping.h"
 #include "absl/strings/str_format.h"
-#include "base/ip_address.h"
 #include "base/owned.h"
+#include "base/sockets/ip_address.h"
 #include "base/status_macros.h"
-#include "base/text.h"
+#include "base/text/text.h"
 #include "net/tls/certificate_info.h"
 
 namespace pharos {

@@ -7,7 +7,7 @@
 
 #include "absl/strings/str_format.h"
 #include "base/check.h"
-#include "base/ip_address.h"
+#include "base/sockets/ip_address.h"
 #include "base/status_macros.h"
 #include "net/tls/issuers.h"
 #include "net/tls/system_authorities.h"

@@ -2,11 +2,11 @@
 
 #include <algorithm>
 
-#include "base/detached_thread.h"
-#include "base/fault.h"
-#include "base/log.h"
+#include "base/lifecycle/timeout_factor.h"
+#include "base/log/fault.h"
+#include "base/log/log.h"
 #include "base/status_macros.h"
-#include "base/timeout_factor.h"
+#include "base/threads/detached_thread.h"
 #include "base/times.h"
 
 namespace pharos {

@@ -10,7 +10,7 @@
 #include <string>
 
 #include "agent/agent.h"
-#include "base/file.h"
+#include "base/files/file.h"
 #include "base/status_macros.h"
 #include "config/load.h"
 

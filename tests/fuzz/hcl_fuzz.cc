@@ -3,7 +3,7 @@
 #include <cstdint>
 #include <string>
 
-#include "base/text_file.h"
+#include "base/files/text_file.h"
 #include "config/build.h"
 #include "config/repeated_keys.h"
 #include "config/schema.h"

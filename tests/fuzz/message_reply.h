@@ -5,7 +5,7 @@
 #include <vector>
 
 #include "base/octets.h"
-#include "base/socket.h"
+#include "base/sockets/socket.h"
 #include "dns/answer/answer.h"
 
 namespace pharos::fuzz {

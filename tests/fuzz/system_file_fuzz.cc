@@ -5,7 +5,7 @@
 #include <string>
 
 #include "base/check.h"
-#include "base/proc_file.h"
+#include "base/machine/proc_file.h"
 #include "cli/client/unit_file.h"
 #include "cli/doctor/service_unit.h"
 #include "cli/setup/resolved_config.h"

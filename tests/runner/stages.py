@@ -28,7 +28,7 @@ RELEASE = ["agent/pharos", "bench/catalog_agent/catalog_agent", "bench/instructi
 STAGES = ["unit", "races", "system", "sanitized", "instructions", "everything", "chaos", "failures", "closed", "kubernetes",
           "kubelets", "consul", "slow", "e2e", "conformance", "bpf", "static", "lint", "analyze", "asan", "tsan", "fuzz",
           "arm64", "soak", "image", "released", "deadlines"]
-# Those that stretch the agent's fixed timeouts; see base/timeout_factor.h.
+# Those that stretch the agent's fixed timeouts; see base/lifecycle/timeout_factor.h.
 STRETCHED_STAGES = ["slow", "e2e", "conformance", "bpf", "sanitized", "released"]
 DEFAULT_STAGES = ["unit", "conformance", "e2e"]
 

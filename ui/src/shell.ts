@@ -1,4 +1,4 @@
-// Text as one word of a command that the user copies into a shell. base/shell_word.h does the same in the agent.
+// Text as one word of a command that the user copies into a shell. base/text/shell_word.h does the same in the agent.
 
 // A terminal obeys these characters when they are pasted, even between quotes.
 const obeyed = /[\p{Cc}\u2028-\u202e\u2066-\u2069]/u;

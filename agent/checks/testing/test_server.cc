@@ -11,7 +11,7 @@
 #include <fstream>
 
 #include "base/check.h"
-#include "base/ip_address.h"
+#include "base/sockets/ip_address.h"
 
 namespace pharos::agent {
 namespace {
