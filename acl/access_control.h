@@ -24,7 +24,7 @@
 #include "base/subscription.h"
 #include "proto/acl.pb.h"
 #include "proto/catalog.pb.h"
-#include "registry/snapshot.h"
+#include "registry/snapshot/snapshot.h"
 
 namespace pharos::acl {
 

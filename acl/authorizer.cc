@@ -7,7 +7,7 @@
 
 #include "absl/strings/str_cat.h"
 #include "absl/strings/str_format.h"
-#include "registry/acl_state.h"
+#include "registry/acl/acl_state.h"
 
 namespace pharos::acl {
 namespace {

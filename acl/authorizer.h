@@ -11,7 +11,7 @@
 #include "absl/status/status.h"
 #include "acl/rule_table.h"
 #include "base/containers/positions.h"
-#include "registry/acl_rule.h"
+#include "registry/acl/acl_rule.h"
 
 namespace pharos::acl {
 

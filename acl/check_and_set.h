@@ -5,7 +5,7 @@
 
 #include "absl/status/status.h"
 #include "proto/acl.pb.h"
-#include "registry/acl_state.h"
+#include "registry/acl/acl_state.h"
 
 namespace pharos::acl {
 

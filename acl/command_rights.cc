@@ -6,9 +6,9 @@
 #include "absl/strings/match.h"
 #include "acl/access_control.h"
 #include "base/status_macros.h"
-#include "registry/config_entry.h"
 #include "registry/make_records.h"
-#include "registry/records.h"
+#include "registry/records/records.h"
+#include "registry/snapshot/config_entry.h"
 
 namespace pharos::acl {
 namespace {

@@ -7,7 +7,7 @@
 
 #include <string>
 
-#include "registry/acl_state.h"
+#include "registry/acl/acl_state.h"
 
 namespace pharos::acl {
 

@@ -10,7 +10,7 @@
 #include "absl/container/flat_hash_map.h"
 #include "acl/authorizer.h"
 #include "base/mutex.h"
-#include "registry/acl_state.h"
+#include "registry/acl/acl_state.h"
 
 namespace pharos::acl {
 

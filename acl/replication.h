@@ -6,7 +6,7 @@
 
 #include "proto/acl.pb.h"
 #include "proto/image.pb.h"
-#include "registry/acl_state.h"
+#include "registry/acl/acl_state.h"
 
 namespace pharos::acl {
 

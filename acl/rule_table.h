@@ -9,7 +9,7 @@
 #include <vector>
 
 #include "absl/container/flat_hash_map.h"
-#include "registry/acl_rule.h"
+#include "registry/acl/acl_rule.h"
 
 namespace pharos::acl {
 

@@ -2,7 +2,7 @@
 #pragma once
 
 #include "acl/authorizer.h"
-#include "registry/snapshot.h"
+#include "registry/snapshot/snapshot.h"
 
 namespace pharos::acl {
 

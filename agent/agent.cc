@@ -37,7 +37,7 @@
 #include "config/default_address.h"
 #include "http/api/forward.h"
 #include "http/routes/routes.h"
-#include "registry/records.h"
+#include "registry/records/records.h"
 #include "rpc/tls_failures.h"
 
 namespace pharos::agent {

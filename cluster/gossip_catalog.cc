@@ -9,8 +9,8 @@
 #include "base/log/log.h"
 #include "base/text/go_duration.h"
 #include "cluster/members/gossip_tags.h"
-#include "registry/records.h"
-#include "registry/server_service.h"
+#include "registry/records/records.h"
+#include "registry/snapshot/server_service.h"
 
 namespace pharos::cluster {
 namespace {

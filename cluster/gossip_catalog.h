@@ -17,7 +17,7 @@
 #include "cluster/gossip/serf.h"
 #include "cluster/members/node_claims.h"
 #include "cluster/members/node_contacts.h"
-#include "registry/snapshot.h"
+#include "registry/snapshot/snapshot.h"
 
 namespace pharos::cluster {
 

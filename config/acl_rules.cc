@@ -19,7 +19,7 @@
 #include "config/syntax/ambiguous_text.h"
 #include "config/syntax/hcl.h"
 #include "config/syntax/json_reader.h"
-#include "registry/acl_rule.h"
+#include "registry/acl/acl_rule.h"
 
 namespace pharos::agent {
 namespace {

@@ -27,7 +27,7 @@
 #include "dns/wire/tsig.h"
 #include "dns/xdp/options.h"
 #include "net/tls/tls_settings.h"
-#include "registry/types.h"
+#include "registry/records/types.h"
 
 namespace pharos::agent {
 

@@ -8,7 +8,7 @@
 
 #include "config/problems.h"
 #include "config/syntax/value.h"
-#include "registry/service_definition.h"
+#include "registry/records/service_definition.h"
 
 namespace pharos::agent {
 

@@ -17,8 +17,8 @@
 #include "base/threads/rcu.h"
 #include "dns/answer/answer.h"
 #include "dns/transport/listener.h"
-#include "registry/freshness.h"
-#include "registry/snapshot.h"
+#include "registry/snapshot/freshness.h"
+#include "registry/snapshot/snapshot.h"
 
 namespace pharos::dns {
 

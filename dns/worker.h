@@ -24,8 +24,8 @@
 #include "dns/transport/listener.h"
 #include "dns/transport/server.h"
 #include "dns/worker_counters.h"
-#include "registry/freshness.h"
-#include "registry/snapshot.h"
+#include "registry/snapshot/freshness.h"
+#include "registry/snapshot/snapshot.h"
 
 namespace pharos::dns {
 

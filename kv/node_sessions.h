@@ -8,7 +8,7 @@
 #include <string_view>
 
 #include "proto/kv.pb.h"
-#include "registry/node_entry.h"
+#include "registry/records/node_entry.h"
 
 namespace pharos::kv {
 

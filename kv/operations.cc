@@ -8,8 +8,8 @@
 #include "absl/strings/str_format.h"
 #include "base/json/json_writer.h"
 #include "base/text/text.h"
-#include "registry/image.h"
-#include "registry/records.h"
+#include "registry/copies/image.h"
+#include "registry/records/records.h"
 
 namespace pharos::kv {
 namespace {

@@ -12,7 +12,7 @@
 #include "kv/store.h"
 #include "proto/catalog.pb.h"
 #include "proto/kv.pb.h"
-#include "registry/snapshot.h"
+#include "registry/snapshot/snapshot.h"
 
 namespace pharos::kv {
 

@@ -10,7 +10,7 @@
 
 #include "kv/entry.h"
 #include "proto/kv.pb.h"
-#include "registry/acl_rule.h"
+#include "registry/acl/acl_rule.h"
 
 namespace pharos::kv {
 

@@ -5,8 +5,8 @@
 
 #include "absl/strings/str_format.h"
 #include "base/check.h"
-#include "registry/image.h"
-#include "registry/records.h"
+#include "registry/copies/image.h"
+#include "registry/records/records.h"
 
 namespace pharos::kv {
 namespace {

@@ -12,11 +12,11 @@
 #include "base/status_macros.h"
 #include "registry/command.h"
 #include "registry/make_records.h"
-#include "registry/network_key.h"
-#include "registry/other_state.h"
-#include "registry/records.h"
-#include "registry/service_update.h"
-#include "registry/steering.h"
+#include "registry/records/network_key.h"
+#include "registry/records/other_state.h"
+#include "registry/records/records.h"
+#include "registry/records/service_update.h"
+#include "registry/steering/steering.h"
 
 namespace pharos::registry {
 namespace {

@@ -13,9 +13,9 @@
 #include "absl/status/status.h"
 #include "proto/catalog.pb.h"
 #include "proto/image.pb.h"
-#include "registry/changes.h"
-#include "registry/instance_changes.h"
-#include "registry/snapshot.h"
+#include "registry/records/instance_changes.h"
+#include "registry/snapshot/changes.h"
+#include "registry/snapshot/snapshot.h"
 
 namespace pharos::registry {
 
@@ -52,11 +52,11 @@ class Catalog {
 
   // Before the records of an image. Keeps only the nodes, so that the image's can share with them.
   void BeginImage(std::string datacenter);
-  // Takes over what an image says (registry/image.h), each record once and at its own index. The
-  // name of a service's index goes to the service of that name, if it has instances. A record that
-  // equals the one in `former`, or that of the node which it replaces, is shared and not copied.
-  // The pieces of a node are gathered in `entry`, which is null before the first and after the
-  // last.
+  // Takes over what an image says (registry/copies/image.h), each record once and at its own index.
+  // The name of a service's index goes to the service of that name, if it has instances. A record
+  // that equals the one in `former`, or that of the node which it replaces, is shared and not
+  // copied. The pieces of a node are gathered in `entry`, which is null before the first and after
+  // the last.
   absl::Status AddFromImage(const catalog::v1::ImageNode& node, bool is_last,
                             std::unique_ptr<NodeEntry>& entry);
   absl::Status AddFromImage(const catalog::v1::ImageQuery& query, const Snapshot& former);
@@ -90,7 +90,7 @@ class Catalog {
     ServiceChanges connect;
     absl::flat_hash_set<std::string> nodes;    // Names in lower case.
     absl::flat_hash_set<std::string> steered;  // The same, of resolvers and splitters.
-    // How many addresses more, or fewer, are in each network (registry/network_key.h).
+    // How many addresses more, or fewer, are in each network (registry/records/network_key.h).
     absl::flat_hash_map<std::string, int> networks;
 
     void Append(Unpublished later);

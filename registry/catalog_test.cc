@@ -15,7 +15,7 @@
 #include "absl/strings/str_format.h"
 #include "base/check.h"
 #include "base/random.h"
-#include "registry/records.h"
+#include "registry/records/records.h"
 
 namespace pharos::registry {
 namespace {

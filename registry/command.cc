@@ -11,10 +11,10 @@
 #include "base/status_macros.h"
 #include "base/text/go_duration.h"
 #include "base/text/utf8.h"
-#include "registry/config_entry.h"
 #include "registry/message_text.h"
 #include "registry/named_ports.h"
-#include "registry/prepared_query.h"
+#include "registry/snapshot/config_entry.h"
+#include "registry/snapshot/prepared_query.h"
 
 namespace pharos::registry {
 namespace {
@@ -340,7 +340,7 @@ absl::Status CheckOne(const Command& command) {
       return CheckEntryChange(command);
     case Command::kAcl:
       return absl::OkStatus();  // What it needs is said by whom it is applied
-                                // (registry/acl_state.h).
+                                // (registry/acl/acl_state.h).
     case Command::kBatch:
       return absl::InvalidArgumentError(
           "a batch contains another batch; expected individual changes");

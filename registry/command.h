@@ -7,7 +7,7 @@
 
 #include "absl/status/status.h"
 #include "proto/catalog.pb.h"
-#include "registry/types.h"
+#include "registry/records/types.h"
 
 namespace pharos::registry {
 

@@ -4,7 +4,7 @@
 #include <tuple>
 
 #include "registry/named_ports.h"
-#include "registry/records.h"
+#include "registry/records/records.h"
 
 namespace pharos::registry {
 namespace {

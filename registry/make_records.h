@@ -5,7 +5,7 @@
 #include <string>
 
 #include "proto/catalog.pb.h"
-#include "registry/types.h"
+#include "registry/records/types.h"
 
 namespace pharos::registry {
 

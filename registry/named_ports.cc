@@ -7,7 +7,7 @@
 #include "absl/strings/str_format.h"
 #include "base/text/utf8.h"
 #include "registry/command.h"
-#include "registry/records.h"
+#include "registry/records/records.h"
 
 namespace pharos::registry {
 

@@ -6,7 +6,7 @@
 
 #include "absl/status/statusor.h"
 #include "proto/catalog.pb.h"
-#include "registry/types.h"
+#include "registry/records/types.h"
 
 namespace pharos::registry {
 

@@ -13,7 +13,7 @@
 #include "acl/access_control.h"
 #include "http/server/access.h"
 #include "http/server/guard.h"
-#include "registry/snapshot.h"
+#include "registry/snapshot/snapshot.h"
 
 namespace pharos::rpc {
 

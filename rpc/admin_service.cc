@@ -5,7 +5,7 @@
 #include <string_view>
 #include <vector>
 
-#include "registry/topic.h"
+#include "registry/snapshot/topic.h"
 #include "rpc/access.h"
 #include "rpc/instances.h"
 #include "rpc/unary_call.h"

@@ -6,9 +6,9 @@
 #include <tuple>
 
 #include "absl/status/statusor.h"
-#include "registry/remote_catalogs.h"
-#include "registry/snapshot.h"
-#include "registry/topic.h"
+#include "registry/snapshot/remote_catalogs.h"
+#include "registry/snapshot/snapshot.h"
+#include "registry/snapshot/topic.h"
 
 namespace pharos::rpc {
 

@@ -8,8 +8,8 @@
 #include "absl/strings/str_cat.h"
 #include "absl/strings/str_format.h"
 #include "base/status_macros.h"
-#include "registry/records.h"
-#include "registry/topic.h"
+#include "registry/records/records.h"
+#include "registry/snapshot/topic.h"
 #include "rpc/errors.h"
 #include "rpc/unary_call.h"
 

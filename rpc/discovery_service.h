@@ -4,7 +4,7 @@
 #include "base/mutex.h"
 #include "base/random.h"
 #include "proto/discovery.grpc.pb.h"
-#include "registry/topic.h"
+#include "registry/snapshot/topic.h"
 #include "rpc/access.h"
 #include "rpc/context.h"
 #include "rpc/unary_call.h"

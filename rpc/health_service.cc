@@ -7,7 +7,7 @@
 #include <utility>
 
 #include "absl/strings/str_format.h"
-#include "registry/records.h"
+#include "registry/records/records.h"
 #include "rpc/access.h"
 #include "rpc/errors.h"
 #include "rpc/sending_stream.h"

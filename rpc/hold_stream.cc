@@ -7,7 +7,7 @@
 
 #include "base/status_macros.h"
 #include "net/grpc/peer_address.h"
-#include "registry/records.h"
+#include "registry/records/records.h"
 #include "rpc/errors.h"
 #include "rpc/response_builder.h"
 #include "rpc/token_verifier.h"

@@ -2,7 +2,7 @@
 
 #include "absl/strings/match.h"
 #include "base/sockets/ip_address.h"
-#include "registry/records.h"
+#include "registry/records/records.h"
 #include "rpc/validate.h"
 
 namespace pharos::rpc {

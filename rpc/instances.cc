@@ -11,7 +11,7 @@
 #include "base/status_macros.h"
 #include "http/api/catalog_read.h"
 #include "http/json/shapes.h"
-#include "registry/records.h"
+#include "registry/records/records.h"
 #include "rpc/errors.h"
 #include "rpc/validate.h"
 

@@ -10,7 +10,7 @@
 #include "http/filter/read_filter.h"
 #include "http/filter/record_schemas.h"
 #include "proto/discovery.pb.h"
-#include "registry/snapshot.h"
+#include "registry/snapshot/snapshot.h"
 #include "rpc/catalogs.h"
 #include "rpc/service_name.h"
 

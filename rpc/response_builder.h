@@ -18,7 +18,7 @@
 #include <vector>
 
 #include "base/memory/memory_budget.h"
-#include "registry/snapshot.h"
+#include "registry/snapshot/snapshot.h"
 
 namespace pharos::rpc {
 

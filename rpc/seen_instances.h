@@ -9,7 +9,7 @@
 #include <vector>
 
 #include "absl/container/node_hash_map.h"
-#include "registry/snapshot.h"
+#include "registry/snapshot/snapshot.h"
 
 namespace pharos::rpc {
 

@@ -18,7 +18,7 @@
 
 #include "absl/status/status.h"
 #include "absl/time/time.h"
-#include "registry/topic.h"
+#include "registry/snapshot/topic.h"
 #include "rpc/context.h"
 #include "rpc/errors.h"
 #include "rpc/target_watch.h"

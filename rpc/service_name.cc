@@ -8,7 +8,7 @@
 #include "base/text/text.h"
 #include "registry/command.h"
 #include "registry/named_ports.h"
-#include "registry/records.h"
+#include "registry/records/records.h"
 
 namespace pharos::rpc {
 namespace {

@@ -3,7 +3,7 @@
 #include <algorithm>
 
 #include "absl/hash/hash.h"
-#include "registry/records.h"
+#include "registry/records/records.h"
 
 namespace pharos::rpc {
 namespace {

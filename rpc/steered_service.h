@@ -1,4 +1,5 @@
-// A name that a resolver or a splitter steers (registry/steering.h), as a gRPC caller sees it.
+// A name that a resolver or a splitter steers (registry/steering/steering.h), as a gRPC caller sees
+// it.
 #pragma once
 
 #include <cstdint>
@@ -8,7 +9,7 @@
 
 #include "absl/functional/function_ref.h"
 #include "absl/status/status.h"
-#include "registry/steered_instances.h"
+#include "registry/steering/steered_instances.h"
 #include "rpc/access.h"
 #include "rpc/catalogs.h"
 

@@ -12,7 +12,7 @@
 #include "base/sockets/ip_address.h"
 #include "base/text/text.h"
 #include "registry/command.h"
-#include "registry/records.h"
+#include "registry/records/records.h"
 #include "rpc/default_id.h"
 #include "rpc/errors.h"
 

@@ -5,8 +5,8 @@
 
 #include "absl/hash/hash.h"
 #include "absl/strings/str_cat.h"
-#include "registry/records.h"
-#include "registry/topic.h"
+#include "registry/records/records.h"
+#include "registry/snapshot/topic.h"
 #include "rpc/access.h"
 
 namespace pharos::rpc {

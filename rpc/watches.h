@@ -13,7 +13,7 @@
 #include <vector>
 
 #include "absl/container/flat_hash_map.h"
-#include "registry/topic.h"
+#include "registry/snapshot/topic.h"
 #include "rpc/context.h"
 #include "rpc/target_watch.h"
 #include "rpc/view.h"

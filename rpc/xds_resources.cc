@@ -16,7 +16,7 @@
 #include "proto/xds/listener.pb.h"
 #include "proto/xds/route.pb.h"
 #include "proto/xds/router.pb.h"
-#include "registry/records.h"
+#include "registry/records/records.h"
 #include "rpc/instances.h"
 
 namespace pharos::rpc {

@@ -8,7 +8,7 @@
 #include <vector>
 
 #include "absl/strings/str_format.h"
-#include "registry/topic.h"
+#include "registry/snapshot/topic.h"
 #include "rpc/access.h"
 #include "rpc/errors.h"
 #include "rpc/response_builder.h"

@@ -5,7 +5,7 @@
 
 #include "absl/status/statusor.h"
 #include "acl/login/auth_config.h"
-#include "registry/acl_state.h"
+#include "registry/acl/acl_state.h"
 
 namespace pharos::acl {
 

@@ -14,7 +14,7 @@
 #include "acl/login/fetch_pool.h"
 #include "base/clock.h"
 #include "base/mutex.h"
-#include "registry/acl_state.h"
+#include "registry/acl/acl_state.h"
 
 namespace pharos::acl {
 

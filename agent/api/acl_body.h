@@ -9,7 +9,7 @@
 #include "absl/time/time.h"
 #include "base/json/json_writer.h"
 #include "proto/acl.pb.h"
-#include "registry/acl_state.h"
+#include "registry/acl/acl_state.h"
 
 namespace pharos::agent {
 

@@ -8,7 +8,7 @@
 #include "acl/login/binding_rules.h"
 #include "base/json/json_body.h"
 #include "base/status_macros.h"
-#include "registry/acl_state.h"
+#include "registry/acl/acl_state.h"
 
 namespace pharos::agent {
 namespace {

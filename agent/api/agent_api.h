@@ -20,7 +20,7 @@
 #include "dns/transfer/zone_problem.h"
 #include "http/api/api.h"
 #include "net/tls/tls_source.h"
-#include "registry/freshness.h"
+#include "registry/snapshot/freshness.h"
 
 namespace pharos::dns {
 class XdpFrontEnd;

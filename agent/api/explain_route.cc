@@ -44,7 +44,7 @@
 #include "http/server/errors.h"
 #include "http/ui/in_dns.h"
 #include "http/ui/row_parts.h"
-#include "registry/records.h"
+#include "registry/records/records.h"
 
 namespace pharos::agent {
 namespace {

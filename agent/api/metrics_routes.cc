@@ -13,8 +13,8 @@
 #include "http/api/catalog_read.h"
 #include "http/json/shapes.h"
 #include "http/server/errors.h"
-#include "registry/record_prefetch.h"
-#include "registry/records.h"
+#include "registry/records/records.h"
+#include "registry/snapshot/record_prefetch.h"
 
 namespace pharos::agent {
 namespace {

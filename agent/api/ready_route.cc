@@ -10,7 +10,7 @@
 #include "agent/listen/visible_catalog.h"
 #include "base/log/fault.h"
 #include "cluster/catalog/replica_catalog.h"
-#include "registry/freshness.h"
+#include "registry/snapshot/freshness.h"
 
 namespace pharos::agent {
 namespace {

@@ -23,7 +23,7 @@
 #include "http/routes/snapshot_archive.h"
 #include "http/server/errors.h"
 #include "proto/image.pb.h"
-#include "registry/image_records.h"
+#include "registry/copies/image_records.h"
 
 namespace pharos::agent {
 namespace {

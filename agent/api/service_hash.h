@@ -4,7 +4,7 @@
 
 #include <string>
 
-#include "registry/types.h"
+#include "registry/records/types.h"
 
 namespace pharos::agent {
 

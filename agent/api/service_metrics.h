@@ -5,7 +5,7 @@
 #include <string>
 
 #include "http/server/access.h"
-#include "registry/snapshot.h"
+#include "registry/snapshot/snapshot.h"
 
 namespace pharos::agent {
 

@@ -18,7 +18,7 @@
 #include "config/definition.h"
 #include "net/http/curl_multi.h"
 #include "net/http/tls_loader.h"
-#include "registry/types.h"
+#include "registry/records/types.h"
 
 namespace pharos::agent {
 

@@ -24,8 +24,8 @@
 #include "base/threads/loop.h"
 #include "config/definition.h"
 #include "net/http/curl_multi.h"
-#include "registry/check_definition.h"
-#include "registry/types.h"
+#include "registry/records/check_definition.h"
+#include "registry/records/types.h"
 
 namespace pharos::agent {
 

@@ -4,7 +4,7 @@
 #include <optional>
 
 #include "config/definition.h"
-#include "registry/types.h"
+#include "registry/records/types.h"
 
 namespace pharos::agent {
 

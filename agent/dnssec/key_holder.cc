@@ -11,7 +11,7 @@
 #include "base/log/log.h"
 #include "base/storage/disk_writer.h"
 #include "dns/dnssec/rrset_signer.h"
-#include "registry/records.h"
+#include "registry/records/records.h"
 
 namespace pharos::agent {
 namespace {

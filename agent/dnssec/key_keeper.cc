@@ -13,7 +13,7 @@
 #include "base/log/log.h"
 #include "base/status_macros.h"
 #include "cluster/catalog/key_access.h"
-#include "registry/records.h"
+#include "registry/records/records.h"
 
 namespace pharos::agent {
 namespace {

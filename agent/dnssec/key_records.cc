@@ -4,7 +4,7 @@
 #include <set>
 
 #include "agent/dnssec/lineage.h"
-#include "registry/prepared_query.h"
+#include "registry/snapshot/prepared_query.h"
 
 namespace pharos::agent {
 namespace {

@@ -11,7 +11,7 @@
 #include "agent/dnssec/rollover.h"
 #include "kv/store.h"
 #include "proto/dnssec.pb.h"
-#include "registry/snapshot.h"
+#include "registry/snapshot/snapshot.h"
 
 namespace pharos::agent {
 

@@ -6,7 +6,7 @@
 
 #include "agent/metrics/expiry_metrics.h"
 #include "config/config.h"
-#include "registry/acl_state.h"
+#include "registry/acl/acl_state.h"
 
 namespace pharos::agent {
 

@@ -10,7 +10,7 @@
 #include "base/storage/store_later.h"
 #include "dns/dnssec/signing_keys.h"
 #include "net/tls/tls_context.h"
-#include "registry/records.h"
+#include "registry/records/records.h"
 
 namespace pharos::agent {
 namespace {

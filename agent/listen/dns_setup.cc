@@ -16,7 +16,7 @@
 #include "dns/forward/own_address.h"
 #include "http/doh/doh_framing.h"
 #include "net/tls/tls_client.h"
-#include "registry/records.h"
+#include "registry/records/records.h"
 
 namespace pharos::agent {
 namespace {

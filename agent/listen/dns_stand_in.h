@@ -14,7 +14,7 @@
 #include "dns/answer_sources.h"
 #include "dns/forward/shared_resolver.h"
 #include "dns/transport/server.h"
-#include "registry/freshness.h"
+#include "registry/snapshot/freshness.h"
 
 namespace pharos::agent {
 

@@ -7,7 +7,7 @@
 
 #include "base/log/log.h"
 #include "dns/wire/name.h"
-#include "registry/snapshot.h"
+#include "registry/snapshot/snapshot.h"
 
 namespace pharos::agent {
 namespace {

@@ -4,7 +4,7 @@
 
 #include "acl/sees.h"
 #include "base/log/log.h"
-#include "registry/topic.h"
+#include "registry/snapshot/topic.h"
 
 namespace pharos::agent {
 namespace {

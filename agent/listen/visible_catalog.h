@@ -18,10 +18,10 @@
 #include "base/threads/work_queue.h"
 #include "cluster/catalog/catalog_access.h"
 #include "dns/answer/question_rights.h"
-#include "registry/filtered_catalog.h"
-#include "registry/freshness.h"
-#include "registry/remote_catalogs.h"
-#include "registry/snapshot.h"
+#include "registry/copies/filtered_catalog.h"
+#include "registry/snapshot/freshness.h"
+#include "registry/snapshot/remote_catalogs.h"
+#include "registry/snapshot/snapshot.h"
 
 namespace pharos::agent {
 

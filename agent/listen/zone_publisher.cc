@@ -15,8 +15,8 @@
 #include "base/subscription.h"
 #include "base/threads/loop.h"
 #include "base/threads/loop_mailbox.h"
-#include "registry/filtered_catalog.h"
-#include "registry/serial.h"
+#include "registry/copies/filtered_catalog.h"
+#include "registry/snapshot/serial.h"
 
 namespace pharos::agent {
 namespace {

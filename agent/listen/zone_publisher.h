@@ -23,7 +23,7 @@
 #include "dns/transfer/zone_problem.h"
 #include "dns/transfer/zone_updater.h"
 #include "dns/transfer/zone_version.h"
-#include "registry/remote_catalogs.h"
+#include "registry/snapshot/remote_catalogs.h"
 
 namespace pharos::agent {
 

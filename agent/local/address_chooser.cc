@@ -6,7 +6,7 @@
 #include "absl/strings/str_cat.h"
 #include "absl/strings/str_format.h"
 #include "base/log/log.h"
-#include "registry/records.h"
+#include "registry/records/records.h"
 
 namespace pharos::agent {
 namespace {

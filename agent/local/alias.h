@@ -2,7 +2,7 @@
 #pragma once
 
 #include "agent/checks/runner.h"
-#include "registry/node_entry.h"
+#include "registry/records/node_entry.h"
 
 namespace pharos::agent {
 

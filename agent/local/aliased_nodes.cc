@@ -4,7 +4,7 @@
 
 #include "agent/local/alias.h"
 #include "cluster/follow/part_cache.h"
-#include "registry/records.h"
+#include "registry/records/records.h"
 
 namespace pharos::agent {
 

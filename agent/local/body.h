@@ -8,7 +8,7 @@
 
 #include "absl/status/statusor.h"
 #include "config/definition.h"
-#include "registry/types.h"
+#include "registry/records/types.h"
 
 namespace pharos::agent {
 

@@ -7,8 +7,8 @@
 #include "agent/local/registration.h"
 #include "base/log/log.h"
 #include "cluster/members/node_claims.h"
-#include "registry/records.h"
-#include "registry/topic.h"
+#include "registry/records/records.h"
+#include "registry/snapshot/topic.h"
 
 namespace pharos::agent {
 namespace {

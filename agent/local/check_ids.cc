@@ -7,7 +7,7 @@
 #include "base/status_macros.h"
 #include "base/text/text.h"
 #include "config/names.h"
-#include "registry/records.h"
+#include "registry/records/records.h"
 
 namespace pharos::agent {
 namespace {

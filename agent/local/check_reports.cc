@@ -7,7 +7,7 @@
 #include "agent/local/registration.h"
 #include "base/log/log.h"
 #include "base/random.h"
-#include "registry/check_output.h"
+#include "registry/records/check_output.h"
 
 namespace pharos::agent {
 namespace {

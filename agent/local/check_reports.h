@@ -18,7 +18,7 @@
 #include "base/clock.h"
 #include "base/threads/loop.h"
 #include "config/config.h"
-#include "registry/snapshot.h"
+#include "registry/snapshot/snapshot.h"
 
 namespace pharos::agent {
 

@@ -6,7 +6,7 @@
 #include "absl/strings/str_format.h"
 #include "base/text/text.h"
 #include "http/json/service_body.h"
-#include "registry/records.h"
+#include "registry/records/records.h"
 #include "rpc/errors.h"
 #include "rpc/instances.h"
 #include "rpc/validate.h"

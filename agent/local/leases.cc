@@ -8,7 +8,7 @@
 #include "base/log/log.h"
 #include "base/status_macros.h"
 #include "cluster/raft/state_full.h"
-#include "registry/records.h"
+#include "registry/records/records.h"
 #include "rpc/errors.h"
 #include "rpc/instances.h"
 #include "rpc/validate.h"

@@ -26,8 +26,8 @@
 #include "cluster/raft/state_full.h"
 #include "config/sidecar.h"
 #include "registry/make_records.h"
-#include "registry/records.h"
-#include "registry/server_service.h"
+#include "registry/records/records.h"
+#include "registry/snapshot/server_service.h"
 #include "rpc/validate.h"
 
 namespace pharos::agent {

@@ -12,7 +12,7 @@
 #include "base/log/fault.h"
 #include "base/log/log.h"
 #include "base/sockets/ip_address.h"
-#include "registry/records.h"
+#include "registry/records/records.h"
 
 namespace pharos::agent {
 namespace {

@@ -4,7 +4,7 @@
 #include "absl/strings/str_format.h"
 #include "absl/strings/str_join.h"
 #include "base/status_macros.h"
-#include "registry/records.h"
+#include "registry/records/records.h"
 #include "rpc/errors.h"
 
 namespace pharos::agent {

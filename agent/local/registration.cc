@@ -13,8 +13,8 @@
 #include "base/version.h"
 #include "registry/command.h"
 #include "registry/make_records.h"
-#include "registry/records.h"
-#include "registry/server_service.h"
+#include "registry/records/records.h"
+#include "registry/snapshot/server_service.h"
 
 namespace pharos::agent {
 namespace {

@@ -11,7 +11,7 @@
 #include "config/config.h"
 #include "http/json/service_body.h"
 #include "proto/catalog.pb.h"
-#include "registry/snapshot.h"
+#include "registry/snapshot/snapshot.h"
 
 namespace pharos::agent {
 
@@ -39,7 +39,7 @@ const registry::NodeEntry* FindOwnNode(const registry::Snapshot& catalog,
                                        const catalog::v1::Register& node);
 
 // Gives a server's service in `node` the name that it must have in this catalog
-// (registry/server_service.h). Returns whether the catalog has it under another.
+// (registry/snapshot/server_service.h). Returns whether the catalog has it under another.
 bool NameServerService(const registry::Snapshot& catalog, catalog::v1::Register& node);
 
 // One of the services, or of the checks, of `node`; null if none has the key's ID.

@@ -6,7 +6,7 @@
 #include "agent/local/registration.h"
 #include "base/log/fault.h"
 #include "base/log/log.h"
-#include "registry/records.h"
+#include "registry/records/records.h"
 
 namespace pharos::agent {
 

@@ -2,7 +2,7 @@
 
 #include "absl/strings/str_format.h"
 #include "cluster/members/node_claims.h"
-#include "registry/records.h"
+#include "registry/records/records.h"
 
 namespace pharos::agent {
 

@@ -4,7 +4,7 @@
 #include <string>
 
 #include "proto/catalog.pb.h"
-#include "registry/snapshot.h"
+#include "registry/snapshot/snapshot.h"
 
 namespace pharos::agent {
 

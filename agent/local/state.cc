@@ -6,7 +6,7 @@
 #include "base/text/utf8.h"
 #include "registry/command.h"
 #include "registry/make_records.h"
-#include "registry/records.h"
+#include "registry/records/records.h"
 
 namespace pharos::agent {
 namespace {

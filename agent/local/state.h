@@ -11,7 +11,7 @@
 
 #include "base/times.h"
 #include "config/definition.h"
-#include "registry/types.h"
+#include "registry/records/types.h"
 
 namespace pharos::agent {
 

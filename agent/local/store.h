@@ -19,7 +19,7 @@
 #include "absl/time/time.h"
 #include "base/mutex.h"
 #include "base/storage/data_file.h"
-#include "registry/types.h"
+#include "registry/records/types.h"
 
 namespace pharos::agent {
 

@@ -4,7 +4,7 @@
 
 #include <nlohmann/json.hpp>
 
-#include "registry/records.h"
+#include "registry/records/records.h"
 #include "rpc/validate.h"
 
 namespace pharos::agent {

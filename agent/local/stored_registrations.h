@@ -9,7 +9,7 @@
 
 #include "agent/local/state.h"
 #include "agent/local/store.h"
-#include "registry/node_entry.h"
+#include "registry/records/node_entry.h"
 
 namespace pharos::agent {
 

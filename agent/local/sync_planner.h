@@ -21,7 +21,7 @@
 #include "base/times.h"
 #include "cluster/catalog/catalog_access.h"
 #include "proto/catalog.pb.h"
-#include "registry/snapshot.h"
+#include "registry/snapshot/snapshot.h"
 
 namespace pharos::agent {
 

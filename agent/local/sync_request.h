@@ -8,7 +8,7 @@
 #include "agent/local/registration_tokens.h"
 #include "agent/local/state.h"
 #include "proto/catalog.pb.h"
-#include "registry/node_entry.h"
+#include "registry/records/node_entry.h"
 
 namespace pharos::agent {
 

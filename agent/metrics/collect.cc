@@ -18,7 +18,7 @@
 #include "base/version.h"
 #include "http/api/api.h"
 #include "http/server/server_thread.h"
-#include "registry/check_definition.h"
+#include "registry/records/check_definition.h"
 
 namespace pharos::agent {
 namespace {

@@ -16,7 +16,7 @@
 #include "cluster/members/gossip_tags.h"
 #include "cluster/members/node_contacts.h"
 #include "net/tls/certificate_authority.h"
-#include "registry/records.h"
+#include "registry/records/records.h"
 
 namespace pharos::agent {
 namespace {

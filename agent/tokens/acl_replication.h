@@ -22,7 +22,7 @@
 #include "cluster/catalog/catalog_access.h"
 #include "cluster/follow/part_cache.h"
 #include "proto/image.pb.h"
-#include "registry/acl_state.h"
+#include "registry/acl/acl_state.h"
 
 namespace pharos::agent {
 

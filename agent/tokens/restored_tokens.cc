@@ -7,7 +7,7 @@
 #include "base/status_macros.h"
 #include "cluster/raft/image_file.h"
 #include "proto/image.pb.h"
-#include "registry/image_records.h"
+#include "registry/copies/image_records.h"
 
 namespace pharos::agent {
 

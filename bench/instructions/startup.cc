@@ -15,7 +15,7 @@
 #include "absl/strings/str_format.h"
 #include "base/check.h"
 #include "registry/catalog.h"
-#include "registry/image.h"
+#include "registry/copies/image.h"
 
 namespace pharos::registry {
 namespace {

@@ -13,7 +13,7 @@
 #include "base/random.h"
 #include "base/threads/published.h"
 #include "registry/catalog.h"
-#include "registry/image.h"
+#include "registry/copies/image.h"
 
 namespace pharos::registry {
 namespace {

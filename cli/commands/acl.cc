@@ -15,7 +15,7 @@
 #include "base/status_macros.h"
 #include "cli/client/acl_update.h"
 #include "cli/client/api_command.h"
-#include "registry/acl_state.h"
+#include "registry/acl/acl_state.h"
 
 namespace pharos::agent {
 namespace {

@@ -18,7 +18,7 @@
 #include "cli/doctor/primaries.h"
 #include "cli/doctor/recursor_lacks.h"
 #include "kv/import_faults.h"
-#include "registry/check_output.h"
+#include "registry/records/check_output.h"
 
 namespace pharos::agent {
 namespace {

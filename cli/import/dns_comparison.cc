@@ -24,7 +24,7 @@
 #include "cli/import/server_copies.h"
 #include "net/host_lookup.h"
 #include "net/http/url.h"
-#include "registry/server_service.h"
+#include "registry/snapshot/server_service.h"
 
 namespace pharos::agent {
 namespace {

@@ -11,7 +11,7 @@
 #include "cli/import/list_watch.h"
 #include "http/json/catalog_write.h"
 #include "registry/catalog.h"
-#include "registry/server_service.h"
+#include "registry/snapshot/server_service.h"
 
 namespace pharos::agent {
 namespace {

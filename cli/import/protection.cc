@@ -7,7 +7,7 @@
 #include "base/status_macros.h"
 #include "cli/import/import_json.h"
 #include "cli/import/importer.h"
-#include "registry/acl_state.h"
+#include "registry/acl/acl_state.h"
 
 namespace pharos::agent {
 namespace {

@@ -5,7 +5,7 @@
 #include <vector>
 
 #include "cli/import/import_json.h"
-#include "registry/server_service.h"
+#include "registry/snapshot/server_service.h"
 
 namespace pharos::agent {
 namespace {

@@ -1,4 +1,4 @@
-// Whether an import copies the service `consul` (registry/server_service.h).
+// Whether an import copies the service `consul` (registry/snapshot/server_service.h).
 #pragma once
 
 #include <ostream>

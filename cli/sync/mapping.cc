@@ -9,7 +9,7 @@
 #include "absl/strings/str_join.h"
 #include "base/text/text.h"
 #include "base/text/utf8.h"
-#include "registry/server_service.h"
+#include "registry/snapshot/server_service.h"
 
 namespace pharos::agent::k8s {
 namespace {

@@ -43,7 +43,7 @@
 #include "cli/takeover/start_trial.h"
 #include "cli/takeover/switch_plan.h"
 #include "cluster/peer/port_probe.h"
-#include "registry/acl_state.h"
+#include "registry/acl/acl_state.h"
 
 namespace pharos::agent {
 namespace {

@@ -24,7 +24,7 @@
 #include "cluster/follow/catalog_stream.h"
 #include "cluster/follow/local_parts.h"
 #include "cluster/peer/peer_tls.h"
-#include "registry/freshness.h"
+#include "registry/snapshot/freshness.h"
 
 namespace pharos::cluster {
 

@@ -4,7 +4,7 @@
 #include <future>
 #include <utility>
 
-#include "registry/topic.h"
+#include "registry/snapshot/topic.h"
 
 namespace pharos::cluster {
 

@@ -24,10 +24,10 @@
 #include "proto/acl.pb.h"
 #include "proto/catalog.pb.h"
 #include "proto/peer.pb.h"
-#include "registry/changes.h"
-#include "registry/freshness.h"
-#include "registry/snapshot.h"
-#include "registry/topic.h"
+#include "registry/snapshot/changes.h"
+#include "registry/snapshot/freshness.h"
+#include "registry/snapshot/snapshot.h"
+#include "registry/snapshot/topic.h"
 
 namespace pharos::cluster {
 

@@ -2,7 +2,7 @@
 
 #include <utility>
 
-#include "registry/topic.h"
+#include "registry/snapshot/topic.h"
 
 namespace pharos::cluster {
 

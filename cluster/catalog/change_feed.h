@@ -12,7 +12,7 @@
 #include "base/threads/loop.h"
 #include "base/threads/loop_mailbox.h"
 #include "cluster/catalog/catalog_access.h"
-#include "registry/topic.h"
+#include "registry/snapshot/topic.h"
 
 namespace pharos::cluster {
 

@@ -5,7 +5,7 @@
 #include <string_view>
 
 #include "base/times.h"
-#include "registry/freshness.h"
+#include "registry/snapshot/freshness.h"
 
 namespace pharos::cluster {
 

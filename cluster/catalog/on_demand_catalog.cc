@@ -4,7 +4,7 @@
 #include <utility>
 
 #include "base/mutex.h"
-#include "registry/topic.h"
+#include "registry/snapshot/topic.h"
 
 namespace pharos::cluster {
 namespace {

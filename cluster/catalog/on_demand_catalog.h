@@ -10,7 +10,7 @@
 #include "cluster/catalog/catalog_access.h"
 #include "cluster/catalog/replica_catalog.h"
 #include "cluster/follow/part_cache.h"
-#include "registry/topic.h"
+#include "registry/snapshot/topic.h"
 
 namespace pharos::cluster {
 

@@ -14,7 +14,7 @@
 #include "cluster/catalog/followed_cluster.h"
 #include "cluster/follow/freshness_limits.h"
 #include "cluster/raft/peer_status.h"
-#include "registry/server_service.h"
+#include "registry/snapshot/server_service.h"
 
 namespace pharos::cluster {
 namespace {

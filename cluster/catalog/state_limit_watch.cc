@@ -10,7 +10,7 @@
 #include "base/memory/usable_memory.h"
 #include "base/times.h"
 #include "cluster/raft/raft_node.h"
-#include "registry/filtered_catalog.h"
+#include "registry/copies/filtered_catalog.h"
 
 namespace pharos::cluster {
 namespace {

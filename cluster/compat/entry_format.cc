@@ -6,8 +6,8 @@
 #include "base/check.h"
 #include "base/log/log.h"
 #include "cluster/compat/log_version.h"
-#include "registry/config_entry.h"
 #include "registry/message_text.h"
+#include "registry/snapshot/config_entry.h"
 
 namespace pharos::cluster {
 namespace {

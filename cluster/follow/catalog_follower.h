@@ -17,8 +17,8 @@
 #include "cluster/raft/state_machine.h"
 #include "proto/catalog.pb.h"
 #include "proto/peer.pb.h"
-#include "registry/changes.h"
-#include "registry/snapshot.h"
+#include "registry/snapshot/changes.h"
+#include "registry/snapshot/snapshot.h"
 
 namespace pharos::cluster {
 

@@ -11,8 +11,8 @@
 #include "absl/status/statusor.h"
 #include "base/octets.h"
 #include "proto/peer.pb.h"
-#include "registry/part_records.h"
-#include "registry/snapshot.h"
+#include "registry/copies/part_records.h"
+#include "registry/snapshot/snapshot.h"
 
 namespace pharos::cluster {
 

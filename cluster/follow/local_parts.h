@@ -11,8 +11,8 @@
 #include "base/mutex.h"
 #include "base/threads/published.h"
 #include "cluster/follow/part_feed.h"
-#include "registry/snapshot.h"
-#include "registry/topic.h"
+#include "registry/snapshot/snapshot.h"
+#include "registry/snapshot/topic.h"
 
 namespace pharos::cluster {
 

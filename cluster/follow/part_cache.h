@@ -32,9 +32,9 @@
 #include "cluster/peer/peer_channel.h"
 #include "cluster/peer/peer_tls.h"
 #include "proto/peer.pb.h"
-#include "registry/partial_catalog.h"
-#include "registry/remote_catalogs.h"
-#include "registry/topic.h"
+#include "registry/copies/partial_catalog.h"
+#include "registry/snapshot/remote_catalogs.h"
+#include "registry/snapshot/topic.h"
 
 namespace pharos::cluster {
 
@@ -101,10 +101,10 @@ class PartCache {
   // why; empty once one was.
   std::map<std::string, std::string> Unreached(const std::string& datacenter) const;
 
-  // Has a part (registry/remote_catalogs.h) in what is published, and calls `done` on the cache's
-  // loop once it is, or why it is not: NotFound for a datacenter that is not known, Unavailable
-  // for one that cannot be reached within `wait`, and at once for as long as it stays so;
-  // ResourceExhausted when all that is kept is watched.
+  // Has a part (registry/snapshot/remote_catalogs.h) in what is published, and calls `done` on the
+  // cache's loop once it is, or why it is not: NotFound for a datacenter that is not known,
+  // Unavailable for one that cannot be reached within `wait`, and at once for as long as it stays
+  // so; ResourceExhausted when all that is kept is watched.
   using Done = std::function<void(const absl::Status&)>;
   void Want(const std::string& datacenter, const registry::Topic& topic, const Done& done);
 

@@ -2,7 +2,7 @@
 
 #include <bit>
 
-#include "registry/image.h"
+#include "registry/copies/image.h"
 
 namespace pharos::cluster {
 namespace {

@@ -1,7 +1,7 @@
-// Gives readers the parts of one datacenter's catalog (registry/part_records.h): first whole, in
-// pieces, and then change by change. Nothing is queued. A reader holds only the keys that have
-// changed, and its records are encoded from the newest snapshot when it asks. Any thread; it reads
-// no clock.
+// Gives readers the parts of one datacenter's catalog (registry/copies/part_records.h): first
+// whole, in pieces, and then change by change. Nothing is queued. A reader holds only the keys that
+// have changed, and its records are encoded from the newest snapshot when it asks. Any thread; it
+// reads no clock.
 #pragma once
 
 #include <cstddef>
@@ -22,9 +22,9 @@
 #include "base/mutex.h"
 #include "cluster/follow/part_watcher.h"
 #include "proto/peer.pb.h"
-#include "registry/part_records.h"
-#include "registry/snapshot.h"
-#include "registry/topic.h"
+#include "registry/copies/part_records.h"
+#include "registry/snapshot/snapshot.h"
+#include "registry/snapshot/topic.h"
 
 namespace pharos::cluster {
 

@@ -16,7 +16,7 @@
 #include "cluster/follow/server_connections.h"
 #include "cluster/peer/peer_channel.h"
 #include "proto/peer.pb.h"
-#include "registry/topic.h"
+#include "registry/snapshot/topic.h"
 
 namespace pharos::cluster {
 

@@ -23,7 +23,7 @@
 #include "cluster/follow/kept_parts.h"
 #include "cluster/store/image_with_log.h"
 #include "cluster/store/save_schedule.h"
-#include "registry/topic.h"
+#include "registry/snapshot/topic.h"
 
 namespace pharos::cluster {
 

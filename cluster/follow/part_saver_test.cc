@@ -12,7 +12,7 @@
 #include "base/testing/manual_clock.h"
 #include "cluster/raft/image_file.h"
 #include "registry/catalog.h"
-#include "registry/partial_catalog.h"
+#include "registry/copies/partial_catalog.h"
 #include "registry/testing/random_change.h"
 
 namespace pharos::cluster {

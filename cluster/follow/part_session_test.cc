@@ -12,7 +12,7 @@
 #include "absl/strings/str_cat.h"
 #include "absl/strings/str_format.h"
 #include "base/random.h"
-#include "registry/partial_catalog.h"
+#include "registry/copies/partial_catalog.h"
 
 namespace pharos::cluster {
 namespace {

@@ -1,4 +1,5 @@
-// Someone who watches a part of a catalog (registry/remote_catalogs.h) for as long as this exists.
+// Someone who watches a part of a catalog (registry/snapshot/remote_catalogs.h) for as long as this
+// exists.
 #pragma once
 
 namespace pharos::cluster {

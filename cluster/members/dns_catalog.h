@@ -12,7 +12,7 @@
 #include "base/threads/published.h"
 #include "base/times.h"
 #include "cluster/gossip/serf.h"
-#include "registry/snapshot.h"
+#include "registry/snapshot/snapshot.h"
 
 namespace pharos::cluster {
 

@@ -7,7 +7,7 @@
 #include "base/log/log.h"
 #include "base/status_macros.h"
 #include "cluster/members/gossip_tags.h"
-#include "registry/records.h"
+#include "registry/records/records.h"
 
 namespace pharos::cluster {
 namespace {

@@ -27,8 +27,8 @@
 #include "base/times.h"
 #include "cluster/gossip/serf.h"
 #include "proto/catalog.pb.h"
-#include "registry/changes.h"
-#include "registry/snapshot.h"
+#include "registry/snapshot/changes.h"
+#include "registry/snapshot/snapshot.h"
 
 namespace pharos::cluster {
 

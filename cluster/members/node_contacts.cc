@@ -8,7 +8,7 @@
 #include "base/text/text.h"
 #include "cluster/gossip/serf.h"
 #include "cluster/members/node_claims.h"
-#include "registry/records.h"
+#include "registry/records/records.h"
 
 namespace pharos::cluster {
 

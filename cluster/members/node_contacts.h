@@ -16,7 +16,7 @@
 #include "base/times.h"
 #include "cluster/peer/contact.h"
 #include "proto/peer.pb.h"
-#include "registry/snapshot.h"
+#include "registry/snapshot/snapshot.h"
 
 namespace pharos::cluster {
 

@@ -12,7 +12,7 @@
 #include "base/memory/memory_budget.h"
 #include "cluster/raft/peer_status.h"
 #include "cluster/raft/server_names.h"
-#include "registry/records.h"
+#include "registry/records/records.h"
 
 namespace pharos::cluster {
 namespace {

@@ -8,9 +8,9 @@
 #include "base/status_macros.h"
 #include "cluster/raft/image_file.h"
 #include "cluster/raft/state_size.h"
-#include "registry/catalog_size.h"
-#include "registry/image.h"
-#include "registry/image_records.h"
+#include "registry/copies/image.h"
+#include "registry/copies/image_records.h"
+#include "registry/snapshot/catalog_size.h"
 
 namespace pharos::cluster {
 namespace {

@@ -6,8 +6,8 @@
 #include "base/status_macros.h"
 #include "cluster/raft/image_file.h"
 #include "proto/image.pb.h"
-#include "registry/image_records.h"
-#include "registry/serial.h"
+#include "registry/copies/image_records.h"
+#include "registry/snapshot/serial.h"
 
 namespace pharos::cluster {
 namespace {

@@ -1,5 +1,5 @@
 // An image that is about to take the catalog's place, adapted to the cluster's datacenter and so
-// that the zone's serial number does not go back (registry/serial.h).
+// that the zone's serial number does not go back (registry/snapshot/serial.h).
 #pragma once
 
 #include <cstdint>
@@ -7,7 +7,7 @@
 
 #include "absl/status/status.h"
 #include "base/storage/blob.h"
-#include "registry/snapshot.h"
+#include "registry/snapshot/snapshot.h"
 
 namespace pharos::cluster {
 

@@ -3,7 +3,7 @@
 #include <gtest/gtest.h>
 
 #include "cluster/raft/state_machine.h"
-#include "registry/serial.h"
+#include "registry/snapshot/serial.h"
 
 namespace pharos::cluster {
 namespace {

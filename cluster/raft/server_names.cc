@@ -7,9 +7,9 @@
 #include <vector>
 
 #include "absl/strings/match.h"
-#include "registry/image.h"
-#include "registry/records.h"
-#include "registry/server_service.h"
+#include "registry/copies/image.h"
+#include "registry/records/records.h"
+#include "registry/snapshot/server_service.h"
 
 namespace pharos::cluster {
 namespace {

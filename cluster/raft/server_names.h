@@ -1,10 +1,10 @@
-// Renames the servers' service (registry/server_service.h) in the very change that adds the first
-// copy of another cluster's server or removes the last. So the name `consul` is never empty, and
-// never leads to both clusters.
+// Renames the servers' service (registry/snapshot/server_service.h) in the very change that adds
+// the first copy of another cluster's server or removes the last. So the name `consul` is never
+// empty, and never leads to both clusters.
 #pragma once
 
 #include "proto/catalog.pb.h"
-#include "registry/snapshot.h"
+#include "registry/snapshot/snapshot.h"
 
 namespace pharos::cluster {
 

@@ -7,8 +7,8 @@
 #include <string_view>
 
 #include "base/crc32.h"
-#include "registry/image.h"
-#include "registry/node_entry.h"
+#include "registry/copies/image.h"
+#include "registry/records/node_entry.h"
 
 namespace pharos::cluster {
 namespace {

@@ -8,7 +8,7 @@
 #include <cstdint>
 
 #include "kv/store.h"
-#include "registry/snapshot.h"
+#include "registry/snapshot/snapshot.h"
 
 namespace pharos::cluster {
 

@@ -11,7 +11,7 @@
 #include "cluster/raft/restore_size.h"
 #include "cluster/raft/state_machine.h"
 #include "cluster/raft/state_size.h"
-#include "registry/catalog_size.h"
+#include "registry/snapshot/catalog_size.h"
 
 namespace pharos::cluster {
 

@@ -11,7 +11,7 @@
 #include "base/status_macros.h"
 #include "cluster/raft/image_file.h"
 #include "kv/image.h"
-#include "registry/image.h"
+#include "registry/copies/image.h"
 
 namespace pharos::cluster {
 namespace {

@@ -27,8 +27,8 @@
 #include "proto/log.pb.h"
 #include "proto/peer.pb.h"
 #include "registry/catalog.h"
-#include "registry/image.h"
-#include "registry/snapshot.h"
+#include "registry/copies/image.h"
+#include "registry/snapshot/snapshot.h"
 
 namespace pharos::cluster {
 

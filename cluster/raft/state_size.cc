@@ -6,10 +6,10 @@
 
 #include "base/text/utf8.h"
 #include "kv/operations.h"
-#include "registry/catalog_size.h"
 #include "registry/make_records.h"
-#include "registry/node_entry.h"
-#include "registry/records.h"
+#include "registry/records/node_entry.h"
+#include "registry/records/records.h"
+#include "registry/snapshot/catalog_size.h"
 
 namespace pharos::cluster {
 namespace {

@@ -1,5 +1,5 @@
 // An estimate of the memory that the replicated state takes, and of what a write would add to it.
-// The catalog's part is in registry/catalog_size.h.
+// The catalog's part is in registry/snapshot/catalog_size.h.
 #pragma once
 
 #include <cstdint>
@@ -7,7 +7,7 @@
 #include "kv/store.h"
 #include "proto/catalog.pb.h"
 #include "proto/kv.pb.h"
-#include "registry/snapshot.h"
+#include "registry/snapshot/snapshot.h"
 
 namespace pharos::cluster {
 

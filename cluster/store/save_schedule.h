@@ -6,8 +6,8 @@
 #include <cstdint>
 
 #include "base/times.h"
-#include "registry/changes.h"
-#include "registry/snapshot.h"
+#include "registry/snapshot/changes.h"
+#include "registry/snapshot/snapshot.h"
 
 namespace pharos::cluster {
 

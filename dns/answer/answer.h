@@ -19,10 +19,10 @@
 #include "dns/forward/resolver.h"
 #include "dns/wire/cookie.h"
 #include "dns/wire/query.h"
-#include "registry/freshness.h"
-#include "registry/remote_catalogs.h"
-#include "registry/snapshot.h"
-#include "registry/topic.h"
+#include "registry/snapshot/freshness.h"
+#include "registry/snapshot/remote_catalogs.h"
+#include "registry/snapshot/snapshot.h"
+#include "registry/snapshot/topic.h"
 
 namespace pharos::dns {
 

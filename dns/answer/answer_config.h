@@ -23,7 +23,7 @@
 #include "dns/wire/query.h"
 #include "dns/wire/rdata.h"
 #include "dns/wire/suffix_map.h"
-#include "registry/types.h"
+#include "registry/records/types.h"
 
 namespace pharos::dns {
 

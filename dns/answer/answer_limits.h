@@ -8,7 +8,7 @@
 #include "dns/answer/answer_config.h"
 #include "dns/wire/query.h"
 #include "dns/wire/types.h"
-#include "registry/snapshot.h"
+#include "registry/snapshot/snapshot.h"
 
 namespace pharos::dns {
 

@@ -8,7 +8,7 @@
 #include <vector>
 
 #include "base/octets.h"
-#include "registry/types.h"
+#include "registry/records/types.h"
 
 namespace pharos::dns {
 

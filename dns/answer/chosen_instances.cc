@@ -3,8 +3,8 @@
 #include <numeric>
 #include <utility>
 
-#include "registry/record_trees.h"
-#include "registry/records.h"
+#include "registry/records/record_trees.h"
+#include "registry/records/records.h"
 
 namespace pharos::dns {
 namespace {

@@ -11,7 +11,7 @@
 #include "absl/container/flat_hash_map.h"
 #include "absl/functional/function_ref.h"
 #include "base/counter.h"
-#include "registry/service_entry.h"
+#include "registry/records/service_entry.h"
 
 namespace pharos::dns {
 

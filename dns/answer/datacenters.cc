@@ -8,8 +8,8 @@
 #include <vector>
 
 #include "dns/answer/prepared_choice.h"
-#include "registry/prepared_query.h"
-#include "registry/records.h"
+#include "registry/records/records.h"
+#include "registry/snapshot/prepared_query.h"
 
 namespace pharos::dns {
 namespace {

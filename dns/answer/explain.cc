@@ -10,10 +10,10 @@
 #include "dns/answer/explain.h"
 #include "dns/answer/explanation.h"
 #include "dns/wire/type_names.h"
-#include "registry/check_output.h"
 #include "registry/named_ports.h"
-#include "registry/prepared_query.h"
-#include "registry/records.h"
+#include "registry/records/check_output.h"
+#include "registry/records/records.h"
+#include "registry/snapshot/prepared_query.h"
 
 namespace pharos::dns {
 namespace {

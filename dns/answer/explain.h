@@ -4,8 +4,8 @@
 
 #include "dns/answer/instance_choice.h"
 #include "dns/answer/pending_reply.h"
-#include "registry/prepared_query.h"
-#include "registry/steering.h"
+#include "registry/snapshot/prepared_query.h"
+#include "registry/steering/steering.h"
 
 namespace pharos::dns {
 

@@ -12,7 +12,7 @@
 #include "absl/strings/str_split.h"
 #include "base/text/nearest_word.h"
 #include "dns/answer/explain.h"
-#include "registry/records.h"
+#include "registry/records/records.h"
 
 namespace pharos::dns {
 namespace {

@@ -7,7 +7,7 @@
 #include "absl/strings/str_format.h"
 #include "dns/answer/near_order.h"
 #include "dns/answer/prepared_choice.h"
-#include "registry/records.h"
+#include "registry/records/records.h"
 
 namespace pharos::dns {
 namespace {

@@ -13,7 +13,7 @@
 #include "dns/answer/instance_choice.h"
 #include "dns/answer/prepared_choice.h"
 #include "dns/testing/answer_test_world.h"
-#include "registry/records.h"
+#include "registry/records/records.h"
 #include "registry/testing/random_change.h"
 
 namespace pharos::dns {

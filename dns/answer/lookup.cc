@@ -4,7 +4,7 @@
 #include <array>
 #include <cstdint>
 
-#include "registry/records.h"
+#include "registry/records/records.h"
 
 namespace pharos::dns {
 namespace {

@@ -2,8 +2,8 @@
 
 #include <algorithm>
 
-#include "registry/records.h"
-#include "registry/server_service.h"
+#include "registry/records/records.h"
+#include "registry/snapshot/server_service.h"
 
 namespace pharos::dns {
 

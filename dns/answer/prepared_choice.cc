@@ -4,7 +4,7 @@
 
 #include "absl/strings/str_cat.h"
 #include "acl/sees.h"
-#include "registry/records.h"
+#include "registry/records/records.h"
 
 namespace pharos::dns {
 namespace {

@@ -16,8 +16,8 @@
 #include "base/counter.h"
 #include "dns/answer/chosen_instances.h"
 #include "dns/answer/near_order.h"
-#include "registry/prepared_query.h"
-#include "registry/snapshot.h"
+#include "registry/snapshot/prepared_query.h"
+#include "registry/snapshot/snapshot.h"
 
 namespace pharos::dns {
 

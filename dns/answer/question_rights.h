@@ -7,8 +7,8 @@
 #include "acl/access_control.h"
 #include "base/clock.h"
 #include "base/threads/published.h"
-#include "registry/freshness.h"
-#include "registry/snapshot.h"
+#include "registry/snapshot/freshness.h"
+#include "registry/snapshot/snapshot.h"
 
 namespace pharos::dns {
 

@@ -1,8 +1,8 @@
 // The fast path for names of this datacenter's services, `[<tag>.]<name>.service[.<dc>].<zone>`:
 // addresses, SRV records and negative answers. It recognizes such a name by its suffix, lets the
 // caller overlap the look-ups of a batch, and reads records that the catalog has prepared
-// (registry/ready_records.h). HandleQuery defines the answers: a reply from here is byte for byte
-// what HandleQuery writes with the same random numbers.
+// (registry/records/ready_records.h). HandleQuery defines the answers: a reply from here is byte
+// for byte what HandleQuery writes with the same random numbers.
 #pragma once
 
 #include <cstddef>
@@ -16,7 +16,7 @@
 #include "dns/answer/answer_config.h"
 #include "dns/wire/name.h"
 #include "dns/wire/query.h"
-#include "registry/snapshot.h"
+#include "registry/snapshot/snapshot.h"
 
 namespace pharos::dns {
 

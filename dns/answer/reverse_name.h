@@ -7,7 +7,7 @@
 
 #include "base/sockets/ip_address.h"
 #include "dns/wire/name.h"
-#include "registry/snapshot.h"
+#include "registry/snapshot/snapshot.h"
 
 namespace pharos::dns {
 

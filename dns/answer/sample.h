@@ -9,7 +9,7 @@
 #include "base/random.h"
 #include "dns/answer/answer_scratch.h"
 #include "dns/wire/unchecked_write.h"
-#include "registry/selection.h"
+#include "registry/records/selection.h"
 
 namespace pharos::dns {
 

@@ -3,7 +3,7 @@
 #include <algorithm>
 #include <cstring>
 
-#include "registry/serial.h"
+#include "registry/snapshot/serial.h"
 
 namespace pharos::dns {
 namespace {

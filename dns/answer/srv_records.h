@@ -12,7 +12,7 @@
 #include "dns/answer/answer_limits.h"
 #include "dns/answer/instance_choice.h"
 #include "dns/wire/reply_writer.h"
-#include "registry/ready_records.h"
+#include "registry/records/ready_records.h"
 
 namespace pharos::dns {
 

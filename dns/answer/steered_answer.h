@@ -1,4 +1,4 @@
-// Answers for a service's name that a resolver or a splitter steers (registry/steering.h).
+// Answers for a service's name that a resolver or a splitter steers (registry/steering/steering.h).
 #pragma once
 
 #include "dns/answer/pending_reply.h"

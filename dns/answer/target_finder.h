@@ -11,7 +11,7 @@
 #include "dns/answer/chosen_instances.h"
 #include "dns/answer/instance_choice.h"
 #include "dns/answer/pending_reply.h"
-#include "registry/steering.h"
+#include "registry/steering/steering.h"
 
 namespace pharos::dns {
 

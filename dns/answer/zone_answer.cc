@@ -17,8 +17,8 @@
 #include "dns/answer/service_answer.h"
 #include "dns/answer/soa_record.h"
 #include "dns/answer/srv_records.h"
-#include "registry/records.h"
-#include "registry/server_service.h"
+#include "registry/records/records.h"
+#include "registry/snapshot/server_service.h"
 
 namespace pharos::dns {
 namespace {

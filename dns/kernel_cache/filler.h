@@ -15,8 +15,8 @@
 #include "dns/forward/resolver.h"
 #include "dns/kernel_cache/entry.h"
 #include "dns/kernel_cache/table.h"
-#include "registry/freshness.h"
-#include "registry/snapshot.h"
+#include "registry/snapshot/freshness.h"
+#include "registry/snapshot/snapshot.h"
 
 namespace pharos::dns {
 

@@ -13,7 +13,7 @@
 #include "absl/container/btree_map.h"
 #include "dns/answer/answer_config.h"
 #include "dns/transfer/zone_record.h"
-#include "registry/service_entry.h"
+#include "registry/records/service_entry.h"
 
 namespace pharos::dns {
 

@@ -5,7 +5,7 @@
 #include <utility>
 
 #include "dns/transfer/zone_content.h"
-#include "registry/records.h"
+#include "registry/records/records.h"
 
 namespace pharos::dns {
 namespace {

@@ -6,7 +6,7 @@
 
 #include "absl/strings/str_cat.h"
 #include "dns/answer/answer_limits.h"
-#include "registry/records.h"
+#include "registry/records/records.h"
 
 namespace pharos::dns {
 namespace {

@@ -26,8 +26,8 @@
 #include "dns/transfer/zone_options.h"
 #include "dns/transfer/zone_record.h"
 #include "dns/wire/types.h"
-#include "registry/snapshot.h"
-#include "registry/steering.h"
+#include "registry/snapshot/snapshot.h"
+#include "registry/steering/steering.h"
 
 namespace pharos::dns {
 

@@ -1,6 +1,6 @@
 #include "dns/transfer/zone_options.h"
 
-#include "registry/records.h"
+#include "registry/records/records.h"
 
 namespace pharos::dns {
 namespace {

@@ -9,7 +9,7 @@
 #include <vector>
 
 #include "dns/wire/name.h"
-#include "registry/types.h"
+#include "registry/records/types.h"
 
 namespace pharos::dns {
 

@@ -6,8 +6,8 @@
 #include "acl/access_control.h"
 #include "acl/sees.h"
 #include "dns/transfer/zone_content.h"
-#include "registry/prepared_query.h"
-#include "registry/records.h"
+#include "registry/records/records.h"
+#include "registry/snapshot/prepared_query.h"
 
 namespace pharos::dns {
 

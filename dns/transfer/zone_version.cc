@@ -4,7 +4,7 @@
 #include <array>
 #include <utility>
 
-#include "registry/serial.h"
+#include "registry/snapshot/serial.h"
 
 namespace pharos::dns {
 namespace {

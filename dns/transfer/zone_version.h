@@ -17,7 +17,7 @@
 #include "dns/answer/answer_config.h"
 #include "dns/transfer/zone_content.h"
 #include "dns/wire/name.h"
-#include "registry/snapshot.h"
+#include "registry/snapshot/snapshot.h"
 
 namespace pharos::dns {
 

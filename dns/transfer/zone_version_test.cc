@@ -14,7 +14,7 @@
 #include "dns/transfer/transfer.h"
 #include "dns/transfer/zone_messages.h"
 #include "dns/wire/type_names.h"
-#include "registry/filtered_catalog.h"
+#include "registry/copies/filtered_catalog.h"
 #include "registry/testing/random_change.h"
 
 namespace pharos::dns {

@@ -12,7 +12,7 @@
 #include "http/api/snapshot_transfer.h"
 #include "http/api/token_lookup.h"
 #include "http/server/errors.h"
-#include "registry/records.h"
+#include "registry/records/records.h"
 
 namespace pharos::http {
 namespace {

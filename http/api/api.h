@@ -25,7 +25,7 @@
 #include "http/server/router.h"
 #include "proto/catalog.pb.h"
 #include "proto/peer.pb.h"
-#include "registry/topic.h"
+#include "registry/snapshot/topic.h"
 
 namespace pharos::cluster {
 class PartCache;
@@ -124,7 +124,8 @@ class Api : public ThreadHandler {
   void WithStatus(std::function<void(cluster::ConsensusStatus)> then,
                   cluster::CatalogAccess::View view = cluster::CatalogAccess::View::kOwn);
   // Calls `then` on this thread once the catalog has what the read wants to know of the topics
-  // (registry/topic.h), and is as new as it wants, maybe at once; else answers with the error.
+  // (registry/snapshot/topic.h), and is as new as it wants, maybe at once; else answers with the
+  // error.
   void WhenReadable(const std::shared_ptr<Exchange>& exchange, const ReadOptions& options,
                     const std::vector<Topic>& topics, std::function<void()> then);
 

@@ -3,8 +3,8 @@
 #include <algorithm>
 
 #include "base/check.h"
-#include "registry/prepared_query.h"
-#include "registry/records.h"
+#include "registry/records/records.h"
+#include "registry/snapshot/prepared_query.h"
 
 namespace pharos::http {
 namespace {

@@ -9,7 +9,7 @@
 #include "http/api/api.h"
 #include "http/api/read_options.h"
 #include "http/filter/record_schemas.h"
-#include "registry/snapshot.h"
+#include "registry/snapshot/snapshot.h"
 
 namespace pharos::http {
 

@@ -1,6 +1,6 @@
 #include "http/api/near.h"
 
-#include "registry/records.h"
+#include "registry/records/records.h"
 
 namespace pharos::http {
 

@@ -10,7 +10,7 @@
 
 #include "absl/time/time.h"
 #include "cluster/gossip/coordinate.h"
-#include "registry/types.h"
+#include "registry/records/types.h"
 
 namespace pharos::http {
 

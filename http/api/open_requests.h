@@ -12,7 +12,7 @@
 #include "base/threads/loop.h"
 #include "base/threads/published.h"
 #include "http/server/exchange.h"
-#include "registry/snapshot.h"
+#include "registry/snapshot/snapshot.h"
 
 namespace pharos::http {
 

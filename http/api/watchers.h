@@ -25,8 +25,8 @@
 #include "http/api/response_cache.h"
 #include "http/api/wait_list.h"
 #include "http/server/exchange.h"
-#include "registry/snapshot.h"
-#include "registry/topic.h"
+#include "registry/snapshot/snapshot.h"
+#include "registry/snapshot/topic.h"
 
 namespace pharos::http {
 

@@ -8,8 +8,8 @@
 #include <string_view>
 
 #include "base/filter/schema.h"
-#include "registry/record_schemas.h"
-#include "registry/types.h"
+#include "registry/records/record_schemas.h"
+#include "registry/records/types.h"
 
 namespace pharos::http {
 

@@ -5,7 +5,7 @@
 #include <string>
 
 #include "absl/status/statusor.h"
-#include "registry/check_definition.h"
+#include "registry/records/check_definition.h"
 
 namespace pharos::http {
 

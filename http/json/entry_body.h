@@ -7,7 +7,7 @@
 #include "absl/status/statusor.h"
 #include "base/json/json_writer.h"
 #include "proto/catalog.pb.h"
-#include "registry/config_entry.h"
+#include "registry/snapshot/config_entry.h"
 
 namespace pharos::http {
 

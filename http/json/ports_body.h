@@ -7,7 +7,7 @@
 
 #include "absl/status/status.h"
 #include "base/json/json_writer.h"
-#include "registry/types.h"
+#include "registry/records/types.h"
 
 namespace pharos::http {
 

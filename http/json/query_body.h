@@ -6,8 +6,8 @@
 #include "absl/status/statusor.h"
 #include "base/json/json_writer.h"
 #include "proto/catalog.pb.h"
-#include "registry/prepared_query.h"
-#include "registry/snapshot.h"
+#include "registry/snapshot/prepared_query.h"
+#include "registry/snapshot/snapshot.h"
 
 namespace pharos::http {
 

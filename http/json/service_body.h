@@ -5,7 +5,7 @@
 
 #include "base/json/json_body.h"
 #include "proto/catalog.pb.h"
-#include "registry/service_definition.h"
+#include "registry/records/service_definition.h"
 
 namespace pharos::http {
 

@@ -2,7 +2,7 @@
 
 #include "absl/strings/str_cat.h"
 #include "http/json/ports_body.h"
-#include "registry/other_state.h"
+#include "registry/records/other_state.h"
 
 namespace pharos::http {
 namespace {

@@ -6,7 +6,7 @@
 #include <vector>
 
 #include "base/json/json_writer.h"
-#include "registry/snapshot.h"
+#include "registry/snapshot/snapshot.h"
 
 namespace pharos::http {
 

@@ -12,8 +12,8 @@
 #include "http/routes/routes.h"
 #include "http/routes/service_list.h"
 #include "http/server/errors.h"
-#include "registry/record_prefetch.h"
-#include "registry/records.h"
+#include "registry/records/records.h"
+#include "registry/snapshot/record_prefetch.h"
 
 namespace pharos::http {
 namespace {

@@ -15,8 +15,8 @@
 #include "http/json/entry_body.h"
 #include "http/routes/routes.h"
 #include "http/server/errors.h"
-#include "registry/config_entry.h"
-#include "registry/records.h"
+#include "registry/records/records.h"
+#include "registry/snapshot/config_entry.h"
 
 namespace pharos::http {
 namespace {

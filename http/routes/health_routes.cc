@@ -11,8 +11,8 @@
 #include "http/filter/record_schemas.h"
 #include "http/json/shapes.h"
 #include "http/routes/routes.h"
-#include "registry/record_prefetch.h"
-#include "registry/records.h"
+#include "registry/records/records.h"
+#include "registry/snapshot/record_prefetch.h"
 
 namespace pharos::http {
 namespace {

@@ -16,8 +16,8 @@
 #include "http/routes/routes.h"
 #include "http/server/errors.h"
 #include "http/server/room.h"
-#include "registry/prepared_query.h"
-#include "registry/records.h"
+#include "registry/records/records.h"
+#include "registry/snapshot/prepared_query.h"
 
 namespace pharos::http {
 namespace {

@@ -9,8 +9,8 @@
 #include "http/api/catalog_read.h"
 #include "http/api/large_reads.h"
 #include "http/routes/text_set.h"
-#include "registry/record_prefetch.h"
-#include "registry/records.h"
+#include "registry/records/records.h"
+#include "registry/snapshot/record_prefetch.h"
 
 namespace pharos::http {
 namespace {

@@ -7,7 +7,7 @@
 #include "http/api/read_options.h"
 #include "http/filter/read_filter.h"
 #include "http/filter/record_schemas.h"
-#include "registry/snapshot.h"
+#include "registry/snapshot/snapshot.h"
 
 namespace pharos::http {
 

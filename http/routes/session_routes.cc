@@ -15,7 +15,7 @@
 #include "http/routes/routes.h"
 #include "http/server/errors.h"
 #include "kv/operations.h"
-#include "registry/records.h"
+#include "registry/records/records.h"
 
 namespace pharos::http {
 namespace {

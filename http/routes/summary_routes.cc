@@ -15,8 +15,8 @@
 #include "http/json/shapes.h"
 #include "http/routes/routes.h"
 #include "http/routes/text_set.h"
-#include "registry/record_prefetch.h"
-#include "registry/records.h"
+#include "registry/records/records.h"
+#include "registry/snapshot/record_prefetch.h"
 
 namespace pharos::http {
 namespace {

@@ -7,7 +7,7 @@
 #include "http/server/access.h"
 #include "kv/store.h"
 #include "proto/kv.pb.h"
-#include "registry/snapshot.h"
+#include "registry/snapshot/snapshot.h"
 
 namespace pharos::http {
 

@@ -13,7 +13,7 @@
 #include "acl/access_control.h"
 #include "base/clock.h"
 #include "proto/acl.pb.h"
-#include "registry/snapshot.h"
+#include "registry/snapshot/snapshot.h"
 
 namespace pharos::http {
 

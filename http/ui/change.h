@@ -12,7 +12,7 @@
 #include "absl/time/time.h"
 #include "http/server/access.h"
 #include "http/ui/row_state.h"
-#include "registry/types.h"
+#include "registry/records/types.h"
 
 namespace pharos::http {
 

@@ -6,7 +6,7 @@
 #include "absl/strings/numbers.h"
 #include "base/sockets/ip_address.h"
 #include "http/ui/row_parts.h"
-#include "registry/records.h"
+#include "registry/records/records.h"
 
 namespace pharos::http {
 namespace {

@@ -11,7 +11,7 @@
 #include "absl/strings/str_join.h"
 #include "http/json/shapes.h"
 #include "http/ui/in_dns.h"
-#include "registry/records.h"
+#include "registry/records/records.h"
 
 namespace pharos::http {
 namespace {

@@ -17,7 +17,7 @@
 #include "base/memory/memory_budget.h"
 #include "http/ui/change.h"
 #include "http/ui/shared_values.h"
-#include "registry/snapshot.h"
+#include "registry/snapshot/snapshot.h"
 
 namespace pharos::http {
 

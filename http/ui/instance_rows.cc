@@ -6,7 +6,7 @@
 #include "http/ui/lost_names.h"
 #include "http/ui/row_parts.h"
 #include "http/ui/steered_name.h"
-#include "registry/records.h"
+#include "registry/records/records.h"
 
 namespace pharos::http {
 namespace {

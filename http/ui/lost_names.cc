@@ -4,7 +4,7 @@
 
 #include "base/text/text.h"
 #include "dns/answer/answer_limits.h"
-#include "registry/records.h"
+#include "registry/records/records.h"
 
 namespace pharos::http {
 namespace {

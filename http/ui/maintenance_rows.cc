@@ -1,7 +1,7 @@
 // /v1/ui/maintenance
 
 #include "http/ui/row_parts.h"
-#include "registry/records.h"
+#include "registry/records/records.h"
 
 namespace pharos::http {
 namespace {

@@ -2,7 +2,7 @@
 
 #include "absl/container/flat_hash_map.h"
 #include "http/ui/row_parts.h"
-#include "registry/records.h"
+#include "registry/records/records.h"
 
 namespace pharos::http {
 namespace {

@@ -6,7 +6,7 @@
 
 #include "absl/strings/ascii.h"
 #include "http/ui/row_parts.h"
-#include "registry/check_output.h"
+#include "registry/records/check_output.h"
 
 namespace pharos::http {
 namespace {

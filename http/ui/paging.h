@@ -13,7 +13,7 @@
 
 #include "absl/status/statusor.h"
 #include "http/server/message.h"
-#include "registry/name_list.h"
+#include "registry/snapshot/name_list.h"
 
 namespace pharos::http {
 

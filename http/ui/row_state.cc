@@ -1,6 +1,6 @@
 #include "http/ui/row_state.h"
 
-#include "registry/check_output.h"
+#include "registry/records/check_output.h"
 
 namespace pharos::http {
 

@@ -6,7 +6,7 @@
 #include <string_view>
 #include <vector>
 
-#include "registry/types.h"
+#include "registry/records/types.h"
 
 namespace pharos::http {
 

@@ -18,7 +18,7 @@
 #include "http/ui/paging.h"
 #include "http/ui/seen.h"
 #include "http/ui/words.h"
-#include "registry/snapshot.h"
+#include "registry/snapshot/snapshot.h"
 
 namespace pharos::http {
 

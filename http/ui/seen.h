@@ -6,7 +6,7 @@
 #include <string_view>
 
 #include "http/server/access.h"
-#include "registry/snapshot.h"
+#include "registry/snapshot/snapshot.h"
 
 namespace pharos::http {
 

@@ -2,7 +2,7 @@
 
 #include <algorithm>
 
-#include "registry/steered_instances.h"
+#include "registry/steering/steered_instances.h"
 
 namespace pharos::http {
 

@@ -6,7 +6,7 @@
 
 #include "http/ui/in_dns.h"
 #include "http/ui/rows.h"
-#include "registry/steering.h"
+#include "registry/steering/steering.h"
 
 namespace pharos::http {
 

@@ -10,8 +10,8 @@
 #include "cluster/follow/part_cache.h"
 #include "http/api/catalog_read.h"
 #include "http/server/errors.h"
-#include "registry/records.h"
-#include "registry/steered_instances.h"
+#include "registry/records/records.h"
+#include "registry/steering/steered_instances.h"
 
 namespace pharos::http {
 namespace {

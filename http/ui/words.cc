@@ -8,7 +8,7 @@
 #include "absl/strings/str_cat.h"
 #include "http/api/catalog_read.h"
 #include "http/json/shapes.h"
-#include "registry/records.h"
+#include "registry/records/records.h"
 
 namespace pharos::http {
 namespace {

@@ -9,7 +9,7 @@
 
 #include "http/ui/change.h"
 #include "http/ui/seen.h"
-#include "registry/snapshot.h"
+#include "registry/snapshot/snapshot.h"
 
 namespace pharos::http {
 

@@ -5,7 +5,7 @@
 #include <vector>
 
 #include "proto/catalog.pb.h"
-#include "registry/snapshot.h"
+#include "registry/snapshot/snapshot.h"
 
 namespace pharos::fuzz {
 

@@ -13,7 +13,7 @@
 #include "cluster/follow/catalog_follower.h"
 #include "cluster/follow/kept_parts.h"
 #include "proto/peer.pb.h"
-#include "registry/partial_catalog.h"
+#include "registry/copies/partial_catalog.h"
 
 using pharos::LoadU16;
 

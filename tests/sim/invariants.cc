@@ -7,7 +7,7 @@
 #include "absl/strings/str_join.h"
 #include "base/check.h"
 #include "kv/image.h"
-#include "registry/image.h"
+#include "registry/copies/image.h"
 #include "tests/sim/server.h"
 
 namespace pharos::sim {
