@@ -8,7 +8,7 @@
 #include "base/files/file.h"
 #include "base/log/log.h"
 #include "base/sockets/ip_address.h"
-#include "cluster/raft/data_directory.h"
+#include "cluster/raft/storage/data_directory.h"
 
 namespace pharos::cluster {
 namespace {

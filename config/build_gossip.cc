@@ -8,7 +8,7 @@
 #include "absl/strings/str_format.h"
 #include "absl/strings/str_split.h"
 #include "cluster/gossip/join_address.h"
-#include "cluster/gossip/keyring.h"
+#include "cluster/gossip/wire/keyring.h"
 #include "config/rules.h"
 #include "config/syntax/template_hint.h"
 #include "net/discover/discover.h"

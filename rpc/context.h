@@ -10,7 +10,7 @@
 #include "acl/access_control.h"
 #include "base/threads/loop_mailbox.h"
 #include "cluster/catalog/catalog_access.h"
-#include "cluster/follow/part_cache.h"
+#include "cluster/parts/part_cache.h"
 #include "http/server/guard.h"
 #include "rpc/call_memory.h"
 #include "rpc/catalogs.h"

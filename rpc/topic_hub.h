@@ -11,7 +11,7 @@
 #include "absl/container/flat_hash_map.h"
 #include "absl/container/flat_hash_set.h"
 #include "cluster/catalog/change_feed.h"
-#include "cluster/follow/part_cache.h"
+#include "cluster/parts/part_cache.h"
 #include "registry/snapshot/topic.h"
 #include "rpc/catalogs.h"
 #include "rpc/streams.h"

@@ -5,7 +5,7 @@
 #include <string>
 
 #include "agent/api/agent_api.h"
-#include "cluster/follow/part_cache.h"
+#include "cluster/parts/part_cache.h"
 
 namespace pharos::agent {
 

@@ -31,7 +31,7 @@
 #include "base/sockets/ip_address.h"
 #include "base/status_macros.h"
 #include "base/threads/loop_mailbox.h"
-#include "cluster/follow/part_cache.h"
+#include "cluster/parts/part_cache.h"
 #include "dns/answer/answer.h"
 #include "dns/answer/explanation.h"
 #include "dns/answer/name_question.h"

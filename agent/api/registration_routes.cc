@@ -11,7 +11,7 @@
 #include "agent/local/permissions.h"
 #include "agent/local/sidecars.h"
 #include "base/text/text.h"
-#include "cluster/raft/state_full.h"
+#include "cluster/raft/state/state_full.h"
 #include "http/server/errors.h"
 
 namespace pharos::agent {

@@ -18,7 +18,7 @@
 #include "base/status_macros.h"
 #include "cluster/catalog/key_access.h"
 #include "cluster/catalog/server_admin.h"
-#include "cluster/raft/image_file.h"
+#include "cluster/raft/state/image_file.h"
 #include "http/api/flag_parameter.h"
 #include "http/routes/snapshot_archive.h"
 #include "http/server/errors.h"

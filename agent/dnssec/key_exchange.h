@@ -8,7 +8,7 @@
 #include "absl/status/statusor.h"
 #include "base/log/fault.h"
 #include "base/times.h"
-#include "cluster/follow/part_cache.h"
+#include "cluster/parts/part_cache.h"
 
 namespace pharos::agent {
 

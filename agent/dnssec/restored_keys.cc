@@ -9,7 +9,7 @@
 #include "agent/dnssec/key_records.h"
 #include "agent/dnssec/lineage.h"
 #include "base/status_macros.h"
-#include "cluster/raft/image_file.h"
+#include "cluster/raft/state/image_file.h"
 #include "proto/kv.pb.h"
 #include "proto/log.pb.h"
 

@@ -26,7 +26,7 @@
 #include "base/sockets/ip_address.h"
 #include "base/subscription.h"
 #include "cluster/catalog/catalog_access.h"
-#include "cluster/follow/part_cache.h"
+#include "cluster/parts/part_cache.h"
 #include "config/load.h"
 #include "dns/answer/answer_config.h"
 #include "dns/forward/shared_resolver.h"

@@ -7,7 +7,7 @@
 #include "agent/listen/relay.h"
 #include "base/log/log.h"
 #include "base/memory/usable_memory.h"
-#include "cluster/follow/part_cache.h"
+#include "cluster/parts/part_cache.h"
 #include "dns/worker.h"
 
 namespace pharos::agent {

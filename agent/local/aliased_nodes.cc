@@ -3,7 +3,7 @@
 #include <set>
 
 #include "agent/local/alias.h"
-#include "cluster/follow/part_cache.h"
+#include "cluster/parts/part_cache.h"
 #include "registry/records/records.h"
 
 namespace pharos::agent {

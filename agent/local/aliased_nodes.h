@@ -9,7 +9,7 @@
 
 #include "agent/checks/runner.h"
 #include "agent/local/state.h"
-#include "cluster/follow/part_watcher.h"
+#include "cluster/parts/part_watcher.h"
 
 namespace pharos::cluster {
 class PartCache;

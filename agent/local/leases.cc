@@ -7,7 +7,7 @@
 #include "agent/local/stored_lease.h"
 #include "base/log/log.h"
 #include "base/status_macros.h"
-#include "cluster/raft/state_full.h"
+#include "cluster/raft/state/state_full.h"
 #include "registry/records/records.h"
 #include "rpc/errors.h"
 #include "rpc/instances.h"

@@ -23,7 +23,7 @@
 #include "base/random.h"
 #include "base/storage/store_later.h"
 #include "base/text/utf8.h"
-#include "cluster/raft/state_full.h"
+#include "cluster/raft/state/state_full.h"
 #include "config/sidecar.h"
 #include "registry/make_records.h"
 #include "registry/records/records.h"

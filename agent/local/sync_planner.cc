@@ -5,7 +5,7 @@
 
 #include "agent/local/registration.h"
 #include "agent/local/sync_request.h"
-#include "cluster/raft/state_full.h"
+#include "cluster/raft/state/state_full.h"
 #include "registry/records/records.h"
 
 namespace pharos::agent {

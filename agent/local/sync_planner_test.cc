@@ -20,8 +20,8 @@
 #include "base/log/log.h"
 #include "base/testing/manual_clock.h"
 #include "cluster/members/node_claims.h"
-#include "cluster/raft/state_full.h"
-#include "cluster/raft/state_size.h"
+#include "cluster/raft/state/state_full.h"
+#include "cluster/raft/state/state_size.h"
 #include "registry/catalog.h"
 #include "registry/command.h"
 

@@ -8,7 +8,7 @@
 #include "agent/metrics/families.h"
 #include "base/times.h"
 #include "cluster/catalog/catalog_access.h"
-#include "cluster/follow/part_cache.h"
+#include "cluster/parts/part_cache.h"
 #include "dns/forward/shared_resolver.h"
 #include "dns/transport/server.h"
 #include "http/server/server.h"

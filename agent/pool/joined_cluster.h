@@ -5,8 +5,8 @@
 #include <string>
 
 #include "absl/status/status.h"
-#include "cluster/follow/named_servers.h"
 #include "cluster/gossip/pool.h"
+#include "cluster/paths/named_servers.h"
 
 namespace pharos::agent {
 

@@ -13,7 +13,7 @@
 #include "absl/status/status.h"
 #include "agent/local/state.h"
 #include "base/mutex.h"
-#include "cluster/gossip/serf_messages.h"
+#include "cluster/gossip/wire/serf_messages.h"
 
 namespace pharos::agent {
 

@@ -8,7 +8,7 @@
 
 #include "agent/role/role.h"
 #include "base/mutex.h"
-#include "cluster/follow/server_addresses.h"
+#include "cluster/paths/server_addresses.h"
 #include "cluster/peer/certificate_renewal.h"
 
 namespace pharos::agent {

@@ -12,7 +12,7 @@
 #include "base/storage/store_later.h"
 #include "base/text/text.h"
 #include "base/version.h"
-#include "cluster/gossip/keyring.h"
+#include "cluster/gossip/wire/keyring.h"
 #include "cluster/members/gossip_tags.h"
 #include "cluster/members/node_contacts.h"
 #include "net/tls/certificate_authority.h"

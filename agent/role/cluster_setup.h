@@ -6,10 +6,10 @@
 
 #include "cluster/catalog/replica_catalog.h"
 #include "cluster/catalog/server_catalog.h"
-#include "cluster/follow/named_servers.h"
-#include "cluster/follow/part_cache.h"
 #include "cluster/gossip/pool.h"
 #include "cluster/gossip/serf.h"
+#include "cluster/parts/part_cache.h"
+#include "cluster/paths/named_servers.h"
 #include "config/config.h"
 
 namespace pharos::agent {

@@ -16,8 +16,8 @@
 #include "base/subscription.h"
 #include "cluster/catalog/catalog_access.h"
 #include "cluster/catalog/replica_catalog.h"
-#include "cluster/follow/part_cache.h"
 #include "cluster/members/dns_catalog.h"
+#include "cluster/parts/part_cache.h"
 #include "config/config.h"
 #include "http/api/api.h"
 

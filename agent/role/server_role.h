@@ -8,8 +8,8 @@
 #include "agent/role/role.h"
 #include "agent/tokens/token_keeper.h"
 #include "cluster/catalog/server_catalog.h"
-#include "cluster/follow/wan_paths.h"
 #include "cluster/gossip_catalog.h"
+#include "cluster/paths/wan_paths.h"
 #include "cluster/peer/member_addresses.h"
 
 namespace pharos::agent {

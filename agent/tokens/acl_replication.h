@@ -20,7 +20,7 @@
 #include "base/threads/loop.h"
 #include "base/threads/loop_mailbox.h"
 #include "cluster/catalog/catalog_access.h"
-#include "cluster/follow/part_cache.h"
+#include "cluster/parts/part_cache.h"
 #include "proto/image.pb.h"
 #include "registry/acl/acl_state.h"
 

@@ -7,7 +7,7 @@
 #include "absl/strings/numbers.h"
 #include "absl/strings/str_cat.h"
 #include "cluster/catalog/key_access.h"
-#include "cluster/raft/cluster_id.h"
+#include "cluster/raft/servers/cluster_id.h"
 
 namespace pharos::agent {
 namespace {

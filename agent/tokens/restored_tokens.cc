@@ -5,7 +5,7 @@
 #include <string_view>
 
 #include "base/status_macros.h"
-#include "cluster/raft/image_file.h"
+#include "cluster/raft/state/image_file.h"
 #include "proto/image.pb.h"
 #include "registry/copies/image_records.h"
 

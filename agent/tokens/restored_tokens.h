@@ -21,8 +21,8 @@ struct RestoredTokens {
   size_t ended = 0;     // Valid now, but not after the restore.
 };
 
-// Compares the tokens of `image` (cluster/raft/image_file.h) with `current`. The errors are those
-// of ReadImageFile.
+// Compares the tokens of `image` (cluster/raft/state/image_file.h) with `current`. The errors are
+// those of ReadImageFile.
 absl::StatusOr<RestoredTokens> CompareTokens(const ByteSource& image, const acl::State& current,
                                              absl::Time now);
 

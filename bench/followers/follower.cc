@@ -9,7 +9,7 @@
 #include "cluster/catalog/server_link.h"
 #include "cluster/compat/log_version.h"
 #include "cluster/peer/peer_channel.h"
-#include "cluster/raft/image_file.h"
+#include "cluster/raft/state/image_file.h"
 
 namespace pharos::bench {
 namespace {

@@ -12,7 +12,7 @@
 #include <vector>
 
 #include "base/mutex.h"
-#include "cluster/follow/server_choice.h"
+#include "cluster/paths/server_choice.h"
 #include "proto/peer.grpc.pb.h"
 
 namespace pharos::bench {

@@ -13,7 +13,7 @@
 #include "base/times.h"
 #include "cli/client/api_command.h"
 #include "cli/client/rolling.h"
-#include "cluster/raft/data_directory.h"
+#include "cluster/raft/storage/data_directory.h"
 
 namespace pharos::agent {
 namespace {

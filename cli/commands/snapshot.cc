@@ -22,7 +22,7 @@
 #include "base/text/text.h"
 #include "base/text/utf8.h"
 #include "cli/client/api_command.h"
-#include "cluster/raft/state_machine.h"
+#include "cluster/raft/state/state_machine.h"
 #include "http/routes/snapshot_archive.h"
 
 namespace pharos::agent {

@@ -12,8 +12,8 @@
 #include "cli/client/wait_for.h"
 #include "cli/import/import_json.h"
 #include "cluster/gossip/keyring_file.h"
-#include "cluster/gossip/serf_messages.h"
 #include "cluster/gossip/stream_socket.h"
+#include "cluster/gossip/wire/serf_messages.h"
 #include "cluster/members/gossip_tags.h"
 
 namespace pharos::agent {

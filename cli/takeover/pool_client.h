@@ -6,8 +6,8 @@
 #include <vector>
 
 #include "cli/client/api_client.h"
-#include "cluster/gossip/keyring.h"
-#include "cluster/gossip/messages.h"
+#include "cluster/gossip/wire/keyring.h"
+#include "cluster/gossip/wire/messages.h"
 #include "config/config.h"
 
 namespace pharos::agent {

@@ -4,7 +4,7 @@
 
 #include "base/mutex.h"
 #include "base/text/utf8.h"
-#include "cluster/follow/part_cache.h"
+#include "cluster/parts/part_cache.h"
 
 namespace pharos::cluster {
 

@@ -22,7 +22,7 @@
 #include "cluster/catalog/catalog_access.h"
 #include "cluster/follow/catalog_service.h"
 #include "cluster/follow/catalog_stream.h"
-#include "cluster/follow/local_parts.h"
+#include "cluster/parts/local_parts.h"
 #include "cluster/peer/peer_tls.h"
 #include "registry/snapshot/freshness.h"
 

@@ -3,7 +3,7 @@
 #include <utility>
 
 #include "base/log/log.h"
-#include "cluster/follow/freshness_limits.h"
+#include "cluster/paths/freshness_limits.h"
 
 namespace pharos::cluster {
 

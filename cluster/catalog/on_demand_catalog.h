@@ -9,7 +9,7 @@
 
 #include "cluster/catalog/catalog_access.h"
 #include "cluster/catalog/replica_catalog.h"
-#include "cluster/follow/part_cache.h"
+#include "cluster/parts/part_cache.h"
 #include "registry/snapshot/topic.h"
 
 namespace pharos::cluster {

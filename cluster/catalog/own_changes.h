@@ -6,7 +6,7 @@
 #include <utility>
 #include <vector>
 
-#include "cluster/raft/state_machine.h"
+#include "cluster/raft/state/state_machine.h"
 #include "proto/catalog.pb.h"
 
 namespace pharos::cluster {

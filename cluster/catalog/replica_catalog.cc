@@ -12,7 +12,7 @@
 #include "base/status_macros.h"
 #include "base/storage/store_later.h"
 #include "cluster/catalog/followed_cluster.h"
-#include "cluster/follow/freshness_limits.h"
+#include "cluster/paths/freshness_limits.h"
 #include "cluster/raft/peer_status.h"
 #include "registry/snapshot/server_service.h"
 

@@ -15,8 +15,8 @@
 #include "cluster/catalog/freshness_tracker.h"
 #include "cluster/catalog/replica_saver.h"
 #include "cluster/catalog/server_requests.h"
-#include "cluster/follow/path_finder.h"
 #include "cluster/members/dns_catalog.h"
+#include "cluster/paths/path_finder.h"
 
 namespace pharos::cluster {
 

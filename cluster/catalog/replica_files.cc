@@ -10,7 +10,7 @@
 #include "base/status_macros.h"
 #include "base/storage/record_log.h"
 #include "cluster/catalog/freshness_stamp.h"
-#include "cluster/raft/image_file.h"
+#include "cluster/raft/state/image_file.h"
 
 namespace pharos::cluster {
 namespace {

@@ -10,8 +10,8 @@
 #include "base/random.h"
 #include "base/status_macros.h"
 #include "base/storage/spool.h"
-#include "cluster/raft/cluster_id.h"
-#include "cluster/raft/restored_image.h"
+#include "cluster/raft/servers/cluster_id.h"
+#include "cluster/raft/state/restored_image.h"
 
 namespace pharos::cluster {
 namespace {

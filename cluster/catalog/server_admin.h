@@ -18,9 +18,9 @@
 #include "base/threads/work_queue.h"
 #include "cluster/follow/catalog_stream.h"
 #include "cluster/members/membership.h"
-#include "cluster/raft/autopilot.h"
-#include "cluster/raft/image_file.h"
 #include "cluster/raft/raft_node.h"
+#include "cluster/raft/servers/autopilot.h"
+#include "cluster/raft/state/image_file.h"
 
 namespace pharos::cluster {
 
@@ -28,7 +28,7 @@ namespace pharos::cluster {
 class ServerAdmin {
  public:
   using StatusDone = std::function<void(absl::Status)>;
-  // The whole catalog, as the parts of an image (cluster/raft/image_file.h).
+  // The whole catalog, as the parts of an image (cluster/raft/state/image_file.h).
   using Backup = CatalogStream::Image;
 
   // On the raft thread, whose loop `loop` is. Borrows all four.

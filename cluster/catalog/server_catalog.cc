@@ -17,9 +17,9 @@
 #include "base/status_macros.h"
 #include "base/text/utf8.h"
 #include "cluster/catalog/server_port.h"
-#include "cluster/follow/freshness_limits.h"
 #include "cluster/members/dns_catalog.h"
 #include "cluster/members/inherited_acls.h"
+#include "cluster/paths/freshness_limits.h"
 
 namespace pharos::cluster {
 namespace {

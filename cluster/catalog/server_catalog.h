@@ -28,8 +28,8 @@
 #include "cluster/members/membership.h"
 #include "cluster/members/node_claims.h"
 #include "cluster/members/node_contacts.h"
-#include "cluster/raft/cluster_id.h"
 #include "cluster/raft/raft_node.h"
+#include "cluster/raft/servers/cluster_id.h"
 #include "proto/catalog.pb.h"
 
 namespace pharos::cluster {

@@ -10,7 +10,7 @@
 #include "base/log/log.h"
 #include "cluster/compat/log_version.h"
 #include "cluster/follow/catalog_service.h"
-#include "cluster/follow/refusal.h"
+#include "cluster/paths/refusal.h"
 #include "net/grpc/grpc_status.h"
 
 namespace pharos::cluster {

@@ -14,9 +14,9 @@
 #include <vector>
 
 #include "cluster/catalog/catalog_access.h"
-#include "cluster/follow/cluster_choice.h"
-#include "cluster/follow/server_choice.h"
 #include "cluster/follow/servers_acls.h"
+#include "cluster/paths/cluster_choice.h"
+#include "cluster/paths/server_choice.h"
 #include "cluster/peer/peer_channel.h"
 #include "cluster/peer/peer_grpc.h"
 #include "cluster/peer/peer_tls.h"

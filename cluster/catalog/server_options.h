@@ -11,8 +11,8 @@
 #include "cluster/members/inherited_acls.h"
 #include "cluster/peer/byte_limits.h"
 #include "cluster/peer/peer_tls.h"
-#include "cluster/raft/autopilot.h"
-#include "cluster/raft/raft_engine.h"
+#include "cluster/raft/engine/raft_engine.h"
+#include "cluster/raft/servers/autopilot.h"
 
 namespace pharos::cluster {
 

@@ -6,10 +6,10 @@
 #include "base/log/log.h"
 #include "base/status_macros.h"
 #include "cluster/catalog/source_report.h"
-#include "cluster/raft/cluster_id.h"
-#include "cluster/raft/lost_changes.h"
-#include "cluster/raft/memory_disk.h"
-#include "cluster/raft/open_log.h"
+#include "cluster/raft/engine/memory_disk.h"
+#include "cluster/raft/servers/cluster_id.h"
+#include "cluster/raft/storage/lost_changes.h"
+#include "cluster/raft/storage/open_log.h"
 
 namespace pharos::cluster {
 namespace {

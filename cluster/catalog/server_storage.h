@@ -11,7 +11,7 @@
 #include "cluster/catalog/catalog_source.h"
 #include "cluster/catalog/raft_transport.h"
 #include "cluster/members/membership.h"
-#include "cluster/raft/file_disk.h"
+#include "cluster/raft/storage/file_disk.h"
 
 namespace pharos::cluster {
 

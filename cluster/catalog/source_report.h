@@ -3,7 +3,7 @@
 #pragma once
 
 #include "cluster/catalog/catalog_source.h"
-#include "cluster/raft/raft_engine.h"
+#include "cluster/raft/engine/raft_engine.h"
 
 namespace pharos::cluster {
 

@@ -4,7 +4,7 @@
 #include <google/protobuf/text_format.h>
 #include <gtest/gtest.h>
 
-#include "cluster/raft/state_machine.h"
+#include "cluster/raft/state/state_machine.h"
 
 namespace pharos::cluster {
 namespace {

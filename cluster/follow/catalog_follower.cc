@@ -9,7 +9,7 @@
 #include "base/memory/usable_memory.h"
 #include "base/status_macros.h"
 #include "base/version.h"
-#include "cluster/raft/cluster_id.h"
+#include "cluster/raft/servers/cluster_id.h"
 
 namespace pharos::cluster {
 namespace {

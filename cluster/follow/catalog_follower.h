@@ -14,7 +14,7 @@
 #include "absl/status/status.h"
 #include "base/octets.h"
 #include "base/threads/published.h"
-#include "cluster/raft/state_machine.h"
+#include "cluster/raft/state/state_machine.h"
 #include "proto/catalog.pb.h"
 #include "proto/peer.pb.h"
 #include "registry/snapshot/changes.h"

@@ -11,8 +11,8 @@
 #include "base/memory/memory_budget.h"
 #include "cluster/follow/catalog_stream.h"
 #include "cluster/follow/open_calls.h"
-#include "cluster/follow/part_feed.h"
 #include "cluster/follow/servers_acls.h"
+#include "cluster/parts/part_feed.h"
 #include "proto/peer.pb.h"
 
 namespace grpc {

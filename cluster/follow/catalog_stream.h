@@ -26,7 +26,7 @@
 #include "cluster/follow/change_ring.h"
 #include "cluster/follow/image_messages.h"
 #include "cluster/peer/gossip_keys.h"
-#include "cluster/raft/earlier_entries.h"
+#include "cluster/raft/state/earlier_entries.h"
 #include "proto/peer.pb.h"
 
 namespace pharos::cluster {

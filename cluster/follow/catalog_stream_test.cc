@@ -10,7 +10,7 @@
 #include "absl/strings/str_format.h"
 #include "base/random.h"
 #include "cluster/follow/catalog_follower.h"
-#include "cluster/raft/image_file.h"
+#include "cluster/raft/state/image_file.h"
 #include "proto/image.pb.h"
 
 namespace pharos::cluster {

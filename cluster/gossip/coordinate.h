@@ -11,7 +11,7 @@
 #include "absl/container/flat_hash_map.h"
 #include "absl/time/time.h"
 #include "base/random.h"
-#include "cluster/gossip/record.h"
+#include "cluster/gossip/wire/record.h"
 
 namespace pharos::gossip {
 

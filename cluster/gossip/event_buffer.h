@@ -8,7 +8,7 @@
 #include <vector>
 
 #include "absl/container/flat_hash_set.h"
-#include "cluster/gossip/serf_messages.h"
+#include "cluster/gossip/wire/serf_messages.h"
 
 namespace pharos::gossip {
 

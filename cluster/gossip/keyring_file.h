@@ -9,7 +9,7 @@
 #include "absl/status/statusor.h"
 #include "base/storage/data_file.h"
 #include "base/storage/store_later.h"
-#include "cluster/gossip/keyring.h"
+#include "cluster/gossip/wire/keyring.h"
 
 namespace pharos::gossip {
 

@@ -3,7 +3,7 @@
 
 #include <algorithm>
 
-#include "cluster/gossip/serf_messages.h"
+#include "cluster/gossip/wire/serf_messages.h"
 
 namespace pharos::gossip {
 

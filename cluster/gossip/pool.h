@@ -29,8 +29,8 @@
 #include "cluster/gossip/line_limit.h"
 #include "cluster/gossip/serf.h"
 #include "cluster/gossip/snapshot_file.h"
-#include "cluster/gossip/stream.h"
 #include "cluster/gossip/stream_socket.h"
+#include "cluster/gossip/wire/stream.h"
 #include "net/host_lookup.h"
 
 namespace pharos::gossip {

@@ -5,7 +5,7 @@
 
 #include "absl/strings/str_format.h"
 #include "base/text/go_duration.h"
-#include "cluster/gossip/packet.h"
+#include "cluster/gossip/wire/packet.h"
 
 namespace pharos::gossip {
 namespace {

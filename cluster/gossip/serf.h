@@ -20,10 +20,10 @@
 #include "cluster/gossip/broadcast_queue.h"
 #include "cluster/gossip/coordinate.h"
 #include "cluster/gossip/event_buffer.h"
-#include "cluster/gossip/keyring.h"
 #include "cluster/gossip/lamport.h"
-#include "cluster/gossip/serf_messages.h"
 #include "cluster/gossip/swim.h"
+#include "cluster/gossip/wire/keyring.h"
+#include "cluster/gossip/wire/serf_messages.h"
 
 namespace pharos::gossip {
 

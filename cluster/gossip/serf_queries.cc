@@ -3,8 +3,8 @@
 #include <optional>
 
 #include "absl/strings/str_format.h"
-#include "cluster/gossip/packet.h"
 #include "cluster/gossip/serf.h"
+#include "cluster/gossip/wire/packet.h"
 
 namespace pharos::gossip {
 namespace {

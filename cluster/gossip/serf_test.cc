@@ -6,7 +6,7 @@
 #include <deque>
 
 #include "absl/strings/str_format.h"
-#include "cluster/gossip/packet.h"
+#include "cluster/gossip/wire/packet.h"
 
 namespace pharos::gossip {
 namespace {

@@ -11,7 +11,7 @@
 #include <string_view>
 
 #include "base/storage/data_file.h"
-#include "cluster/gossip/serf_messages.h"
+#include "cluster/gossip/wire/serf_messages.h"
 
 namespace pharos::gossip {
 

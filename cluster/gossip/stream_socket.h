@@ -14,7 +14,7 @@
 #include "base/sockets/ip_address.h"
 #include "base/sockets/socket.h"
 #include "base/threads/loop.h"
-#include "cluster/gossip/stream.h"
+#include "cluster/gossip/wire/stream.h"
 
 namespace pharos::gossip {
 

@@ -4,7 +4,7 @@
 #include <cmath>
 
 #include "absl/strings/str_format.h"
-#include "cluster/gossip/packet.h"
+#include "cluster/gossip/wire/packet.h"
 
 namespace pharos::gossip {
 namespace {

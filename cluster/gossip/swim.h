@@ -28,9 +28,9 @@
 #include "base/sockets/ip_address.h"
 #include "base/times.h"
 #include "cluster/gossip/broadcast_queue.h"
-#include "cluster/gossip/messages.h"
 #include "cluster/gossip/profile.h"
 #include "cluster/gossip/suspicion.h"
+#include "cluster/gossip/wire/messages.h"
 
 namespace pharos::gossip {
 

@@ -5,8 +5,8 @@
 
 #include <algorithm>
 
-#include "cluster/gossip/packet.h"
 #include "cluster/gossip/swim.h"
+#include "cluster/gossip/wire/packet.h"
 
 namespace pharos::gossip {
 namespace {

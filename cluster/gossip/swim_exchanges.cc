@@ -4,8 +4,8 @@
 
 #include "absl/strings/str_format.h"
 #include "base/status_macros.h"
-#include "cluster/gossip/packet.h"
 #include "cluster/gossip/swim.h"
+#include "cluster/gossip/wire/packet.h"
 
 namespace pharos::gossip {
 

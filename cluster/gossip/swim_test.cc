@@ -3,7 +3,7 @@
 #include <gmock/gmock.h>
 #include <gtest/gtest.h>
 
-#include "cluster/gossip/packet.h"
+#include "cluster/gossip/wire/packet.h"
 
 namespace pharos::gossip {
 namespace {

@@ -12,10 +12,10 @@
 #include "base/files/file.h"
 #include "base/text/hex.h"
 #include "cluster/gossip/coordinate.h"
-#include "cluster/gossip/lzw.h"
-#include "cluster/gossip/packet.h"
-#include "cluster/gossip/serf_messages.h"
-#include "cluster/gossip/stream.h"
+#include "cluster/gossip/wire/lzw.h"
+#include "cluster/gossip/wire/packet.h"
+#include "cluster/gossip/wire/serf_messages.h"
+#include "cluster/gossip/wire/stream.h"
 
 namespace pharos::gossip {
 namespace {

@@ -14,8 +14,8 @@
 #include "base/lifecycle/timeout_factor.h"
 #include "base/log/log.h"
 #include "base/times.h"
-#include "cluster/raft/cluster_id.h"
-#include "cluster/raft/shared_identity.h"
+#include "cluster/raft/servers/cluster_id.h"
+#include "cluster/raft/servers/shared_identity.h"
 
 namespace pharos::cluster {
 namespace {

@@ -17,9 +17,9 @@
 #include "cluster/members/node_claims.h"
 #include "cluster/members/pool_watch.h"
 #include "cluster/peer/peer_client.h"
-#include "cluster/raft/joining.h"
-#include "cluster/raft/memory_quorum.h"
 #include "cluster/raft/raft_node.h"
+#include "cluster/raft/servers/joining.h"
+#include "cluster/raft/servers/memory_quorum.h"
 
 namespace pharos::cluster {
 

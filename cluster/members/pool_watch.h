@@ -9,7 +9,7 @@
 #include <string>
 #include <vector>
 
-#include "cluster/raft/autopilot.h"
+#include "cluster/raft/servers/autopilot.h"
 
 namespace pharos::cluster {
 

@@ -46,7 +46,7 @@ struct RelayFrame {
   // Flags of kRequest, kResponse and kEnd.
   static constexpr uint8_t kIsDirect = 1, kIsBlocking = 2;
   static constexpr uint8_t kHasBody = 1;
-  static constexpr uint8_t kIsRefusal = 1;  // As in cluster/follow/refusal.h.
+  static constexpr uint8_t kIsRefusal = 1;  // As in cluster/paths/refusal.h.
   static constexpr uint64_t kUnknownSize = UINT64_MAX;
 
   Type type;

@@ -11,8 +11,8 @@
 #include <vector>
 
 #include "cluster/raft/catalog_lag.h"
-#include "cluster/raft/known_servers.h"
 #include "cluster/raft/node_context.h"
+#include "cluster/raft/servers/known_servers.h"
 
 namespace pharos::cluster {
 

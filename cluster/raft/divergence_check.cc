@@ -2,7 +2,7 @@
 
 #include <algorithm>
 
-#include "cluster/raft/state_checksum.h"
+#include "cluster/raft/state/state_checksum.h"
 
 namespace pharos::cluster {
 namespace {

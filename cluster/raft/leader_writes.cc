@@ -11,7 +11,7 @@
 #include "base/check.h"
 #include "base/memory/memory_budget.h"
 #include "cluster/raft/peer_status.h"
-#include "cluster/raft/server_names.h"
+#include "cluster/raft/state/server_names.h"
 #include "registry/records/records.h"
 
 namespace pharos::cluster {

@@ -8,10 +8,10 @@
 #include <set>
 #include <string>
 
-#include "cluster/raft/autopilot.h"
+#include "cluster/raft/engine/raft_engine.h"
 #include "cluster/raft/pending_requests.h"
-#include "cluster/raft/raft_engine.h"
-#include "cluster/raft/state_machine.h"
+#include "cluster/raft/servers/autopilot.h"
+#include "cluster/raft/state/state_machine.h"
 #include "proto/peer.pb.h"
 
 namespace pharos::cluster {

@@ -15,7 +15,7 @@
 #include "absl/strings/str_cat.h"
 #include "acl/check_and_set.h"
 #include "base/check.h"
-#include "cluster/raft/memory_disk.h"
+#include "cluster/raft/engine/memory_disk.h"
 #include "cluster/raft/peer_status.h"
 
 namespace pharos::cluster {

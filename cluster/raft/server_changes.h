@@ -8,9 +8,9 @@
 #include <string>
 #include <utility>
 
-#include "cluster/raft/membership_planner.h"
 #include "cluster/raft/node_context.h"
 #include "cluster/raft/server_health.h"
+#include "cluster/raft/servers/membership_planner.h"
 
 namespace pharos::cluster {
 

@@ -9,9 +9,9 @@
 #include <utility>
 #include <vector>
 
-#include "cluster/raft/follower_progress.h"
-#include "cluster/raft/known_servers.h"
 #include "cluster/raft/node_context.h"
+#include "cluster/raft/servers/follower_progress.h"
+#include "cluster/raft/servers/known_servers.h"
 
 namespace pharos::cluster {
 

@@ -3,7 +3,7 @@
 #include <algorithm>
 
 #include "absl/strings/str_format.h"
-#include "cluster/raft/state_full.h"
+#include "cluster/raft/state/state_full.h"
 #include "kv/timers.h"
 
 namespace pharos::cluster {

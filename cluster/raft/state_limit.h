@@ -7,10 +7,10 @@
 #include <vector>
 
 #include "absl/status/status.h"
-#include "cluster/raft/raft_engine.h"
-#include "cluster/raft/restore_size.h"
-#include "cluster/raft/state_machine.h"
-#include "cluster/raft/state_size.h"
+#include "cluster/raft/engine/raft_engine.h"
+#include "cluster/raft/state/restore_size.h"
+#include "cluster/raft/state/state_machine.h"
+#include "cluster/raft/state/state_size.h"
 #include "registry/snapshot/catalog_size.h"
 
 namespace pharos::cluster {

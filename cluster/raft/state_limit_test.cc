@@ -5,7 +5,7 @@
 #include <gtest/gtest.h>
 
 #include "cluster/catalog/state_limit_watch.h"
-#include "cluster/raft/state_full.h"
+#include "cluster/raft/state/state_full.h"
 
 namespace pharos::cluster {
 namespace {

@@ -5,7 +5,7 @@
 #include <utility>
 
 #include "base/json/json_size.h"
-#include "cluster/follow/part_cache.h"
+#include "cluster/parts/part_cache.h"
 #include "cluster/peer/relay_link.h"
 #include "http/api/forward.h"
 #include "http/api/key_watchers.h"

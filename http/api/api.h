@@ -13,7 +13,7 @@
 #include "base/threads/loop.h"
 #include "base/threads/loop_mailbox.h"
 #include "cluster/catalog/catalog_access.h"
-#include "cluster/follow/http_relay.h"
+#include "cluster/relay/http_relay.h"
 #include "http/api/cache_marks.h"
 #include "http/api/failed_logins.h"
 #include "http/api/key_options.h"

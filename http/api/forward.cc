@@ -9,7 +9,7 @@
 #include "absl/strings/match.h"
 #include "absl/strings/str_format.h"
 #include "base/text/utf8.h"
-#include "cluster/follow/http_relay.h"
+#include "cluster/relay/http_relay.h"
 
 namespace pharos::http {
 namespace {

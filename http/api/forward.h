@@ -5,7 +5,7 @@
 #include <optional>
 #include <string>
 
-#include "cluster/follow/http_relay.h"
+#include "cluster/relay/http_relay.h"
 #include "http/api/api.h"
 #include "http/server/message.h"
 #include "proto/peer.pb.h"

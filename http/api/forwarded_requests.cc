@@ -4,7 +4,7 @@
 #include <string>
 #include <utility>
 
-#include "cluster/follow/part_cache.h"
+#include "cluster/parts/part_cache.h"
 #include "http/api/forward.h"
 #include "http/api/old_relay.h"
 

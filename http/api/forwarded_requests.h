@@ -9,7 +9,7 @@
 #include "base/threads/loop.h"
 #include "base/threads/loop_mailbox.h"
 #include "cluster/catalog/agent_desk.h"
-#include "cluster/follow/http_relay.h"
+#include "cluster/relay/http_relay.h"
 #include "http/api/api.h"
 #include "http/api/relay_session.h"
 #include "http/api/snapshot_transfer.h"

@@ -4,9 +4,9 @@
 #include <optional>
 #include <utility>
 
-#include "cluster/follow/http_relay.h"
-#include "cluster/follow/refusal.h"
+#include "cluster/paths/refusal.h"
 #include "cluster/peer/peer_gate.h"
+#include "cluster/relay/http_relay.h"
 #include "http/api/forward.h"
 #include "http/server/room.h"
 #include "net/grpc/grpc_status.h"

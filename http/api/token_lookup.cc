@@ -7,7 +7,7 @@
 #include "absl/strings/str_cat.h"
 #include "absl/strings/strip.h"
 #include "base/text/utf8.h"
-#include "cluster/follow/part_cache.h"
+#include "cluster/parts/part_cache.h"
 
 namespace pharos::http {
 namespace {

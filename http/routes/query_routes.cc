@@ -8,7 +8,7 @@
 #include "base/random.h"
 #include "base/sockets/ip_address.h"
 #include "base/status_macros.h"
-#include "cluster/follow/part_cache.h"
+#include "cluster/parts/part_cache.h"
 #include "http/api/api.h"
 #include "http/api/catalog_read.h"
 #include "http/json/query_body.h"

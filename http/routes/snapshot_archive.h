@@ -1,6 +1,6 @@
 // The file that a backup of the catalog is: an archive in tar's format (POSIX.1-1988, "ustar"),
 // compressed by gzip, as Consul's command line checks it. Its members are `meta.json`, `state.bin`
-// (the catalog's image, cluster/raft/image_file.h) and `SHA256SUMS` of both.
+// (the catalog's image, cluster/raft/state/image_file.h) and `SHA256SUMS` of both.
 #pragma once
 
 #include <cstdint>

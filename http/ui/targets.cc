@@ -7,7 +7,7 @@
 #include <utility>
 
 #include "absl/strings/str_format.h"
-#include "cluster/follow/part_cache.h"
+#include "cluster/parts/part_cache.h"
 #include "http/api/catalog_read.h"
 #include "http/server/errors.h"
 #include "registry/records/records.h"

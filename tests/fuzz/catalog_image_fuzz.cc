@@ -7,8 +7,8 @@
 #include <string>
 
 #include "base/octets.h"
-#include "cluster/raft/image_file.h"
-#include "cluster/raft/state_machine.h"
+#include "cluster/raft/state/image_file.h"
+#include "cluster/raft/state/state_machine.h"
 
 using pharos::LoadU16;
 using pharos::cluster::StateMachine;

@@ -6,9 +6,9 @@
 
 #include "base/check.h"
 #include "cluster/gossip/coordinate.h"
-#include "cluster/gossip/messages.h"
-#include "cluster/gossip/packet.h"
-#include "cluster/gossip/serf_messages.h"
+#include "cluster/gossip/wire/messages.h"
+#include "cluster/gossip/wire/packet.h"
+#include "cluster/gossip/wire/serf_messages.h"
 
 using pharos::AsOctets;
 using pharos::Octets;

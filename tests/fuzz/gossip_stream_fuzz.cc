@@ -6,9 +6,9 @@
 #include <string>
 
 #include "base/check.h"
-#include "cluster/gossip/messages.h"
-#include "cluster/gossip/serf_messages.h"
-#include "cluster/gossip/stream.h"
+#include "cluster/gossip/wire/messages.h"
+#include "cluster/gossip/wire/serf_messages.h"
+#include "cluster/gossip/wire/stream.h"
 
 using pharos::AsOctets;
 using pharos::Octets;

@@ -5,7 +5,7 @@
 #include <string>
 
 #include "base/check.h"
-#include "cluster/raft/state_machine.h"
+#include "cluster/raft/state/state_machine.h"
 
 using pharos::cluster::DecodeEntry;
 using pharos::cluster::StateMachine;

@@ -3,8 +3,8 @@
 #include <cstdint>
 
 #include "base/check.h"
-#include "cluster/raft/log_segment.h"
-#include "cluster/raft/raft_configuration.h"
+#include "cluster/raft/engine/raft_configuration.h"
+#include "cluster/raft/storage/log_segment.h"
 
 extern "C" int LLVMFuzzerTestOneInput(const uint8_t* data, size_t size) {
   const std::string_view bytes(reinterpret_cast<const char*>(data), size);

@@ -11,7 +11,7 @@
 #include "base/crc32.h"
 #include "base/octets.h"
 #include "cluster/follow/catalog_follower.h"
-#include "cluster/follow/kept_parts.h"
+#include "cluster/parts/kept_parts.h"
 #include "proto/peer.pb.h"
 #include "registry/copies/partial_catalog.h"
 

@@ -1,7 +1,7 @@
 // A client agent, as far as it chooses a server and a cluster. Gossip tells it of every machine.
 
 #include "absl/strings/str_cat.h"
-#include "cluster/raft/cluster_id.h"
+#include "cluster/raft/servers/cluster_id.h"
 #include "tests/sim/server.h"
 
 namespace pharos::sim {

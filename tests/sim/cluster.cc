@@ -3,8 +3,8 @@
 #include <cerrno>
 
 #include "absl/strings/str_format.h"
-#include "cluster/raft/cluster_id.h"
-#include "cluster/raft/shared_identity.h"
+#include "cluster/raft/servers/cluster_id.h"
+#include "cluster/raft/servers/shared_identity.h"
 #include "tests/sim/server.h"
 
 namespace pharos::sim {

@@ -14,8 +14,8 @@
 #include <vector>
 
 #include "base/random.h"
-#include "cluster/follow/cluster_choice.h"
-#include "cluster/raft/memory_disk.h"
+#include "cluster/paths/cluster_choice.h"
+#include "cluster/raft/engine/memory_disk.h"
 #include "cluster/raft/raft_node.h"
 #include "tests/sim/linearizable.h"
 

@@ -2,7 +2,7 @@
 // nearby. Each begins without other faults, as no protocol can tell a clone from a server that has
 // moved, or make up for a disk that has lost the only other copy of an entry.
 
-#include "cluster/raft/cluster_id.h"
+#include "cluster/raft/servers/cluster_id.h"
 #include "tests/sim/server.h"
 
 namespace pharos::sim {

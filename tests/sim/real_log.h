@@ -6,7 +6,7 @@
 #include <string>
 
 #include "absl/status/status.h"
-#include "cluster/raft/log_database.h"
+#include "cluster/raft/storage/log_database.h"
 
 namespace pharos::sim {
 

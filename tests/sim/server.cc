@@ -7,8 +7,8 @@
 #include "absl/strings/str_cat.h"
 #include "absl/strings/str_format.h"
 #include "base/check.h"
-#include "cluster/raft/cluster_id.h"
-#include "cluster/raft/recover.h"
+#include "cluster/raft/servers/cluster_id.h"
+#include "cluster/raft/storage/recover.h"
 
 namespace pharos::sim {
 namespace {

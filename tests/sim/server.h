@@ -9,7 +9,7 @@
 #include <utility>
 
 #include "cluster/catalog/catalog_source.h"
-#include "cluster/raft/memory_disk.h"
+#include "cluster/raft/engine/memory_disk.h"
 #include "cluster/raft/raft_node.h"
 #include "tests/sim/cluster.h"
 #include "tests/sim/real_log.h"

@@ -30,7 +30,7 @@ def notes(agent, node):
 
 
 def replace_in_log(server, old, new):
-    """Rewrites a stopped server's entries (cluster/raft/log_database.h). Returns how often `old` was found."""
+    """Rewrites a stopped server's entries (cluster/raft/storage/log_database.h). Returns how often `old` was found."""
     found = 0
     with contextlib.closing(sqlite3.connect(server.folder / "data/raft/log/log.db")) as log, log:
         for *header, data in log.execute("SELECT log_index, term, type, data FROM entries").fetchall():

@@ -14,7 +14,7 @@ GUIDE = Guide("recovery")
 
 
 def edit_snapshot(server, old, new):
-    """Replaces bytes in a stopped server's snapshots, and corrects their checksums (cluster/raft/image_file.h)."""
+    """Replaces bytes in a stopped server's snapshots, and corrects their checksums (cluster/raft/state/image_file.h)."""
     for path in (server.folder / "data/raft/log").glob("snapshot-*[0-9]"):
         image = bytearray(path.read_bytes().replace(old, new))
         offset = 16
