@@ -7,7 +7,7 @@
 
 #include "absl/strings/str_format.h"
 #include "base/times.h"
-#include "dns/answer/name_question.h"
+#include "dns/answer/names/name_question.h"
 #include "dns/wire/type_names.h"
 #include "http/server/errors.h"
 

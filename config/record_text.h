@@ -4,7 +4,7 @@
 #include <string_view>
 
 #include "absl/status/statusor.h"
-#include "dns/forward/resolver.h"
+#include "dns/forward/upstreams/resolver.h"
 
 namespace pharos::agent {
 

@@ -6,7 +6,7 @@
 #include <string_view>
 
 #include "absl/status/statusor.h"
-#include "dns/forward/upstream.h"
+#include "dns/forward/upstreams/upstream.h"
 
 namespace pharos::agent {
 

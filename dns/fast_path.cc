@@ -5,8 +5,8 @@
 #include "base/containers/prefetch.h"
 #include "dns/answer/alias.h"
 #include "dns/answer/handler.h"
-#include "dns/answer/reverse_name.h"
-#include "dns/forward/forward_zone.h"
+#include "dns/answer/names/reverse_name.h"
+#include "dns/forward/upstreams/forward_zone.h"
 #include "dns/reply_finisher.h"
 
 namespace pharos::dns {

@@ -16,8 +16,8 @@
 #include "dns/answer/answer.h"
 #include "dns/answer/ready_answer.h"
 #include "dns/answer/record_answer.h"
-#include "dns/forward/answer_cache.h"
-#include "dns/forward/cache_key.h"
+#include "dns/forward/cache/answer_cache.h"
+#include "dns/forward/cache/cache_key.h"
 #include "dns/rebind.h"
 #include "dns/wire/query.h"
 

@@ -10,7 +10,7 @@
 #include "base/check.h"
 #include "base/testing/manual_clock.h"
 #include "dns/answer/handler.h"
-#include "dns/answer/own_records.h"
+#include "dns/answer/names/own_records.h"
 #include "dns/testing/judge.h"
 #include "dns/testing/query_shapes.h"
 #include "dns/testing/upstream_test_message.h"

@@ -8,10 +8,10 @@
 #include "base/log/log.h"
 #include "dns/answer/alias.h"
 #include "dns/answer/handler.h"
+#include "dns/answer/names/reverse_name.h"
 #include "dns/answer/record_answer.h"
-#include "dns/answer/reverse_name.h"
-#include "dns/forward/forward_zone.h"
-#include "dns/forward/forwarded_reply.h"
+#include "dns/forward/cache/forwarded_reply.h"
+#include "dns/forward/upstreams/forward_zone.h"
 #include "dns/rebind.h"
 #include "dns/wire/reply_writer.h"
 

@@ -14,7 +14,7 @@
 #include "base/threads/uv_handle.h"
 #include "dns/answer/answer.h"
 #include "dns/answer_sources.h"
-#include "dns/forward/resolver.h"
+#include "dns/forward/upstreams/resolver.h"
 #include "dns/reply_finisher.h"
 #include "dns/signed_answers.h"
 #include "dns/transport/listener.h"

@@ -4,7 +4,7 @@
 #include <array>
 
 #include "base/sockets/cidr.h"
-#include "dns/forward/forwarded_reply.h"
+#include "dns/forward/cache/forwarded_reply.h"
 #include "dns/forward/special_names.h"
 
 namespace pharos::dns {

@@ -2,9 +2,9 @@
 // own name, to whatever listens there. Where rebind_protection is on, such answers are withheld.
 #pragma once
 
-#include "dns/answer/answer_config.h"
-#include "dns/forward/cache_entry.h"
-#include "dns/forward/resolver.h"
+#include "dns/answer/names/answer_config.h"
+#include "dns/forward/cache/cache_entry.h"
+#include "dns/forward/upstreams/resolver.h"
 #include "dns/wire/name.h"
 
 namespace pharos::dns {

@@ -7,7 +7,7 @@
 
 #include "dns/answer/alias.h"
 #include "dns/answer/handler.h"
-#include "dns/answer/reverse_name.h"
+#include "dns/answer/names/reverse_name.h"
 #include "dns/transfer/transfer.h"
 #include "dns/wire/reply_writer.h"
 

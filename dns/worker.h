@@ -12,11 +12,11 @@
 
 #include "base/clock.h"
 #include "base/threads/published.h"
-#include "dns/answer/prepared_choice.h"
+#include "dns/answer/choice/prepared_choice.h"
 #include "dns/answer_sources.h"
 #include "dns/batch_sample.h"
 #include "dns/fast_path.h"
-#include "dns/forward/resolver.h"
+#include "dns/forward/upstreams/resolver.h"
 #include "dns/pending_queries.h"
 #include "dns/rate_limit.h"
 #include "dns/reply_finisher.h"

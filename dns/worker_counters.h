@@ -30,9 +30,10 @@ struct WorkerCounters {
   Counter refused_at_client_bound;  // Given up, as too many of that client were waiting.
   Counter replies_by_rcode[6];      // NOERROR to REFUSED; others are not counted here.
   Counter queries_by_type[kCountedTypes.size() + 1];  // The last: all other types.
-  Counter remote;                 // Queries that waited for a part of another datacenter.
-  Counter stale;                  // Queries while the catalog was stale, or too old to be served.
-  Counter prepared_choice_bytes;  // A gauge: the size of dns/answer/prepared_choice.h's cache.
+  Counter remote;  // Queries that waited for a part of another datacenter.
+  Counter stale;   // Queries while the catalog was stale, or too old to be served.
+  Counter
+      prepared_choice_bytes;  // A gauge: the size of dns/answer/choice/prepared_choice.h's cache.
   // Queries with a cookie, by what it was worth (RFC 7873).
   Counter cookies_client_only, cookies_valid, cookies_invalid;
   // The time to answer. Each query is in one of the two: the second has those for external names

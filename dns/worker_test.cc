@@ -9,7 +9,7 @@
 
 #include "base/check.h"
 #include "base/testing/manual_clock.h"
-#include "dns/answer/own_records.h"
+#include "dns/answer/names/own_records.h"
 #include "dns/testing/upstream_test_message.h"
 #include "dns/transfer/transfer.h"
 #include "registry/catalog.h"

@@ -16,7 +16,7 @@
 #include "base/threads/loop_heartbeat.h"
 #include "base/times.h"
 #include "config/config.h"
-#include "dns/answer/answer_config.h"
+#include "dns/answer/names/answer_config.h"
 #include "dns/transfer/zone_problem.h"
 #include "http/api/api.h"
 #include "net/tls/tls_source.h"

@@ -5,7 +5,7 @@
 #include <string>
 #include <string_view>
 
-#include "dns/answer/answer_config.h"
+#include "dns/answer/names/answer_config.h"
 
 namespace pharos::agent {
 

@@ -17,7 +17,7 @@
 #include "base/threads/loop.h"
 #include "base/threads/loop_mailbox.h"
 #include "base/threads/published.h"
-#include "dns/answer/answer_config.h"
+#include "dns/answer/names/answer_config.h"
 
 namespace pharos::agent {
 

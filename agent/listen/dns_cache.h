@@ -7,7 +7,7 @@
 #include "base/json/json_writer.h"
 #include "base/mutex.h"
 #include "base/subscription.h"
-#include "dns/forward/shared_resolver.h"
+#include "dns/forward/io/shared_resolver.h"
 #include "dns/kernel_cache/kernel_cache.h"
 #include "dns/transport/server.h"
 #include "dns/wire/name.h"

@@ -14,7 +14,7 @@
 #include "base/log/fault.h"
 #include "base/log/log.h"
 #include "base/times.h"
-#include "dns/forward/own_address.h"
+#include "dns/forward/upstreams/own_address.h"
 
 namespace pharos::agent {
 namespace {

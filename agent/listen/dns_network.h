@@ -13,7 +13,7 @@
 #include "base/sockets/ip_address.h"
 #include "base/subscription.h"
 #include "config/config.h"
-#include "dns/forward/uv_resolver.h"
+#include "dns/forward/io/uv_resolver.h"
 
 namespace pharos::agent {
 

@@ -13,7 +13,7 @@
 #include "base/random.h"
 #include "base/status_macros.h"
 #include "config/load.h"
-#include "dns/forward/own_address.h"
+#include "dns/forward/upstreams/own_address.h"
 #include "http/doh/doh_framing.h"
 #include "net/tls/tls_client.h"
 #include "registry/records/records.h"

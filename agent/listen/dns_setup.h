@@ -8,8 +8,8 @@
 #include "absl/status/statusor.h"
 #include "base/sockets/ip_address.h"
 #include "config/config.h"
-#include "dns/answer/answer_config.h"
-#include "dns/forward/uv_resolver.h"
+#include "dns/answer/names/answer_config.h"
+#include "dns/forward/io/uv_resolver.h"
 #include "dns/transport/server.h"
 #include "dns/worker.h"
 
@@ -33,8 +33,9 @@ dns::ResolverOptions MakeResolverOptions(const Config& config);
 // Of this machine.
 std::vector<IpAddress> LocalAddresses();
 
-// InvalidArgument for a list with no upstream but this very server (dns/forward/own_address.h),
-// FailedPrecondition for files of theirs that cannot be used.
+// InvalidArgument for a list with no upstream but this very server
+// (dns/forward/upstreams/own_address.h), FailedPrecondition for files of theirs that cannot be
+// used.
 absl::Status CheckUpstreams(const dns::ResolverOptions& options,
                             std::span<const SocketAddress> listening,
                             std::span<const IpAddress> local_ips);

@@ -12,7 +12,7 @@
 #include "base/threads/published.h"
 #include "config/config.h"
 #include "dns/answer_sources.h"
-#include "dns/forward/shared_resolver.h"
+#include "dns/forward/io/shared_resolver.h"
 #include "dns/transport/server.h"
 #include "registry/snapshot/freshness.h"
 

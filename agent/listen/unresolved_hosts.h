@@ -14,7 +14,7 @@
 #include "base/subscription.h"
 #include "base/threads/work_queue.h"
 #include "cluster/catalog/catalog_access.h"
-#include "dns/answer/answer_config.h"
+#include "dns/answer/names/answer_config.h"
 
 namespace pharos::agent {
 

@@ -11,7 +11,7 @@
 #include "base/clock.h"
 #include "base/threads/loop.h"
 #include "config/config.h"
-#include "dns/forward/upstream_socket.h"
+#include "dns/forward/io/upstream_socket.h"
 #include "dns/transfer/zone_problem.h"
 #include "dns/transfer/zone_updater.h"
 

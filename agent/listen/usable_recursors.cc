@@ -8,7 +8,7 @@
 #include "absl/strings/str_split.h"
 #include "config/address_template.h"
 #include "config/recursor_address.h"
-#include "dns/forward/own_address.h"
+#include "dns/forward/upstreams/own_address.h"
 
 namespace pharos::agent {
 namespace {

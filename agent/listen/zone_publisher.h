@@ -17,7 +17,7 @@
 #include "base/sockets/ip_address.h"
 #include "cluster/catalog/catalog_access.h"
 #include "config/config.h"
-#include "dns/answer/answer_config.h"
+#include "dns/answer/names/answer_config.h"
 #include "dns/transfer/notify.h"
 #include "dns/transfer/transfer.h"
 #include "dns/transfer/zone_problem.h"

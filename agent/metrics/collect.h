@@ -9,7 +9,7 @@
 #include "base/times.h"
 #include "cluster/catalog/catalog_access.h"
 #include "cluster/parts/part_cache.h"
-#include "dns/forward/shared_resolver.h"
+#include "dns/forward/io/shared_resolver.h"
 #include "dns/transport/server.h"
 #include "http/server/server.h"
 #include "rpc/server.h"

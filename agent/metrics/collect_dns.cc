@@ -5,7 +5,7 @@
 #include <string>
 
 #include "agent/metrics/collect.h"
-#include "dns/forward/uv_resolver.h"
+#include "dns/forward/io/uv_resolver.h"
 #include "dns/wire/type_names.h"
 #include "dns/worker.h"
 

@@ -20,7 +20,7 @@
 #include "base/subscription.h"
 #include "base/threads/loop_meter.h"
 #include "cluster/catalog/catalog_access.h"
-#include "dns/forward/shared_resolver.h"
+#include "dns/forward/io/shared_resolver.h"
 #include "dns/kernel_cache/kernel_cache.h"
 #include "dns/transport/server.h"
 #include "dns/xdp/front_end.h"

@@ -16,7 +16,7 @@
 #include "base/check.h"
 #include "base/testing/manual_clock.h"
 #include "base/threads/published.h"
-#include "dns/forward/answer_cache.h"
+#include "dns/forward/cache/answer_cache.h"
 #include "dns/worker.h"
 #include "registry/catalog.h"
 

@@ -10,10 +10,10 @@
 #include "base/mutex.h"
 #include "base/testing/manual_clock.h"
 #include "base/threads/published.h"
+#include "dns/answer/choice/sample.h"
 #include "dns/answer/handler.h"
-#include "dns/answer/name_question.h"
-#include "dns/answer/own_records.h"
-#include "dns/answer/sample.h"
+#include "dns/answer/names/name_question.h"
+#include "dns/answer/names/own_records.h"
 #include "dns/worker.h"
 #include "registry/catalog.h"
 

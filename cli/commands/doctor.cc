@@ -59,7 +59,7 @@
 #include "cli/setup/resolver_setup.h"
 #include "cli/setup/secure_steps.h"
 #include "cli/takeover/boot_findings.h"
-#include "dns/forward/resolv_conf.h"
+#include "dns/forward/upstreams/resolv_conf.h"
 
 namespace pharos::agent {
 namespace {

@@ -20,7 +20,7 @@
 #include "cli/doctor/dnssec_findings.h"
 #include "cli/doctor/security_findings.h"
 #include "cli/doctor/server_findings.h"
-#include "dns/forward/upstream.h"
+#include "dns/forward/upstreams/upstream.h"
 #include "dns/transfer/zone_problem.h"
 
 namespace pharos::agent {

@@ -11,7 +11,7 @@
 
 #include "base/log/fault.h"
 #include "cli/doctor/service_unit.h"
-#include "dns/forward/zone_status.h"
+#include "dns/forward/upstreams/zone_status.h"
 #include "dns/kernel_cache/status.h"
 #include "dns/xdp/status.h"
 

@@ -13,7 +13,7 @@
 #include "base/times.h"
 #include "cli/client/dns_client.h"
 #include "cli/setup/resolver_setup.h"
-#include "dns/forward/resolv_conf.h"
+#include "dns/forward/upstreams/resolv_conf.h"
 #include "dns/wire/types.h"
 #include "net/host_lookup.h"
 #include "net/http/url.h"

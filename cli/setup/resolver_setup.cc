@@ -10,7 +10,7 @@
 #include "absl/strings/str_split.h"
 #include "absl/strings/strip.h"
 #include "base/status_macros.h"
-#include "dns/forward/resolv_conf.h"
+#include "dns/forward/upstreams/resolv_conf.h"
 #include "dns/wire/types.h"
 #include "re2/re2.h"
 

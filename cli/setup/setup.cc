@@ -35,7 +35,7 @@
 #include "cli/doctor/port_holder.h"
 #include "cli/setup/resolver_probe.h"
 #include "cli/setup/resolver_setup.h"
-#include "dns/forward/resolv_conf.h"
+#include "dns/forward/upstreams/resolv_conf.h"
 #include "re2/re2.h"
 
 namespace pharos::agent {

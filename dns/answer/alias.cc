@@ -5,7 +5,7 @@
 #include <vector>
 
 #include "dns/forward/special_names.h"
-#include "dns/forward/upstream_message.h"
+#include "dns/forward/upstreams/upstream_message.h"
 
 namespace pharos::dns {
 namespace {

@@ -10,9 +10,9 @@
 #include <array>
 #include "absl/functional/function_ref.h"
 #include "dns/answer/answer.h"
-#include "dns/answer/answer_config.h"
-#include "dns/forward/alias_end.h"
-#include "dns/forward/resolver.h"
+#include "dns/answer/names/answer_config.h"
+#include "dns/forward/cache/alias_end.h"
+#include "dns/forward/upstreams/resolver.h"
 #include "dns/wire/name.h"
 
 namespace pharos::dns {

@@ -4,15 +4,15 @@
 #include <utility>
 
 #include "dns/answer/alias.h"
+#include "dns/answer/choice/prepared_choice.h"
 #include "dns/answer/datacenters.h"
 #include "dns/answer/explain.h"
-#include "dns/answer/prepared_choice.h"
 #include "dns/answer/record_answer.h"
 #include "dns/answer/service_answer.h"
 #include "dns/answer/soa_record.h"
 #include "dns/answer/zone_answer.h"
-#include "dns/forward/forward_zone.h"
 #include "dns/forward/special_names.h"
+#include "dns/forward/upstreams/forward_zone.h"
 
 namespace pharos::dns {
 namespace {

@@ -5,7 +5,7 @@
 #include <cstddef>
 #include <cstdint>
 
-#include "dns/answer/answer_config.h"
+#include "dns/answer/names/answer_config.h"
 #include "dns/wire/query.h"
 #include "dns/wire/types.h"
 #include "registry/snapshot/snapshot.h"

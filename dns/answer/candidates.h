@@ -9,9 +9,9 @@
 #include <vector>
 
 #include "absl/container/inlined_vector.h"
+#include "dns/answer/choice/prepared_choice.h"
 #include "dns/answer/instance_choice.h"
 #include "dns/answer/pending_reply.h"
-#include "dns/answer/prepared_choice.h"
 
 namespace pharos::dns {
 

@@ -8,7 +8,7 @@
 #include "dns/answer/record_answer.h"
 #include "dns/answer/soa_record.h"
 #include "dns/answer/zone_answer.h"
-#include "dns/forward/upstream_message.h"
+#include "dns/forward/upstreams/upstream_message.h"
 #include "dns/wire/rdata.h"
 
 namespace pharos::dns {

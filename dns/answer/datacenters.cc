@@ -7,7 +7,7 @@
 #include <utility>
 #include <vector>
 
-#include "dns/answer/prepared_choice.h"
+#include "dns/answer/choice/prepared_choice.h"
 #include "registry/records/records.h"
 #include "registry/snapshot/prepared_query.h"
 

@@ -5,8 +5,8 @@
 #include <vector>
 
 #include "absl/strings/str_format.h"
-#include "dns/answer/near_order.h"
-#include "dns/answer/prepared_choice.h"
+#include "dns/answer/choice/near_order.h"
+#include "dns/answer/choice/prepared_choice.h"
 #include "registry/records/records.h"
 
 namespace pharos::dns {

@@ -11,7 +11,7 @@
 #include "absl/functional/function_ref.h"
 #include "dns/answer/answer.h"
 #include "dns/answer/answer_limits.h"
-#include "dns/answer/sample.h"
+#include "dns/answer/choice/sample.h"
 #include "dns/wire/extended_error.h"
 
 namespace pharos::dns {

@@ -10,7 +10,7 @@
 #include <utility>
 
 #include "dns/answer/answer.h"
-#include "dns/answer/name_question.h"
+#include "dns/answer/names/name_question.h"
 #include "proto/catalog.pb.h"
 
 namespace pharos::dns {

@@ -8,7 +8,7 @@
 #include "dns/answer/alias.h"
 #include "dns/answer/answer_limits.h"
 #include "dns/answer/instance_choice.h"
-#include "dns/answer/name_question.h"
+#include "dns/answer/names/name_question.h"
 #include "dns/answer/soa_record.h"
 #include "dns/answer/srv_records.h"
 #include "dns/wire/reply_writer.h"

@@ -13,7 +13,7 @@
 #include "absl/functional/function_ref.h"
 #include "base/octets.h"
 #include "dns/answer/answer.h"
-#include "dns/answer/answer_config.h"
+#include "dns/answer/names/answer_config.h"
 #include "dns/wire/name.h"
 #include "dns/wire/query.h"
 #include "registry/snapshot/snapshot.h"

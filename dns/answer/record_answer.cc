@@ -6,8 +6,8 @@
 
 #include "absl/strings/str_format.h"
 #include "dns/answer/alias.h"
-#include "dns/answer/reverse_name.h"
-#include "dns/forward/forwarded_reply.h"
+#include "dns/answer/names/reverse_name.h"
+#include "dns/forward/cache/forwarded_reply.h"
 #include "dns/wire/type_names.h"
 
 namespace pharos::dns {

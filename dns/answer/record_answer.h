@@ -6,9 +6,9 @@
 #include <optional>
 
 #include "dns/answer/answer.h"
-#include "dns/answer/own_records.h"
+#include "dns/answer/names/own_records.h"
 #include "dns/answer/pending_reply.h"
-#include "dns/forward/cache_entry.h"
+#include "dns/forward/cache/cache_entry.h"
 
 namespace pharos::dns {
 

@@ -10,7 +10,7 @@
 #include "absl/strings/match.h"
 #include "absl/strings/str_format.h"
 #include "absl/strings/str_split.h"
-#include "dns/answer/prepared_choice.h"
+#include "dns/answer/choice/prepared_choice.h"
 #include "dns/testing/answer_test_world.h"
 
 namespace pharos::dns {

@@ -8,8 +8,8 @@
 
 #include "absl/strings/str_format.h"
 #include "acl/sees.h"
+#include "dns/answer/choice/prepared_choice.h"
 #include "dns/answer/datacenters.h"
-#include "dns/answer/prepared_choice.h"
 #include "registry/named_ports.h"
 
 namespace pharos::dns {

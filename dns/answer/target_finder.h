@@ -8,7 +8,7 @@
 #include <vector>
 
 #include "absl/container/inlined_vector.h"
-#include "dns/answer/chosen_instances.h"
+#include "dns/answer/choice/chosen_instances.h"
 #include "dns/answer/instance_choice.h"
 #include "dns/answer/pending_reply.h"
 #include "registry/steering/steering.h"

@@ -8,7 +8,7 @@
 
 #include "base/check.h"
 #include "dns/answer/answer_limits.h"
-#include "dns/answer/name_question.h"
+#include "dns/answer/names/name_question.h"
 #include "dns/answer/soa_record.h"
 #include "dns/dnssec/denial.h"
 #include "dns/dnssec/nsec.h"

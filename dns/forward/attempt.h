@@ -9,7 +9,7 @@
 #include <utility>
 #include <vector>
 
-#include "dns/forward/exchange.h"
+#include "dns/forward/upstreams/exchange.h"
 
 namespace pharos::dns {
 

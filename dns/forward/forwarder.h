@@ -20,11 +20,11 @@
 #include <vector>
 
 #include "absl/container/flat_hash_map.h"
-#include "dns/forward/answer_cache.h"
+#include "dns/forward/cache/answer_cache.h"
 #include "dns/forward/liveness_probes.h"
 #include "dns/forward/loop_detector.h"
-#include "dns/forward/resolv_conf.h"
 #include "dns/forward/upstream_race.h"
+#include "dns/forward/upstreams/resolv_conf.h"
 #include "dns/forward/zone_failures.h"
 #include "net/tls/tls_client.h"
 

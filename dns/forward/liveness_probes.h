@@ -11,7 +11,7 @@
 #include <span>
 #include <vector>
 
-#include "dns/forward/exchange.h"
+#include "dns/forward/upstreams/exchange.h"
 
 namespace pharos::dns {
 

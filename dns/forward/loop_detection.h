@@ -1,8 +1,8 @@
 // Forwarders that ask each other in a circle. Nothing in DNS marks a question's way, so we ask an
 // upstream for a name that only we know: if that question reaches us again, by however many others,
 // it gets an answer that nobody else has, and that answer tells whoever waits for it. And since
-// each of our queries has random letter case (dns/forward/upstream_message.h), a question that is
-// under way and comes in with the very letters we sent is our own.
+// each of our queries has random letter case (dns/forward/upstreams/upstream_message.h), a question
+// that is under way and comes in with the very letters we sent is our own.
 #pragma once
 
 #include <string>
@@ -10,7 +10,7 @@
 #include <vector>
 
 #include "base/octets.h"
-#include "dns/forward/resolver.h"
+#include "dns/forward/upstreams/resolver.h"
 #include "dns/wire/name.h"
 
 namespace pharos::dns {

@@ -6,8 +6,8 @@
 #include <string_view>
 
 #include "base/containers/deadline_queue.h"
-#include "dns/forward/exchange.h"
 #include "dns/forward/loop_detection.h"
+#include "dns/forward/upstreams/exchange.h"
 
 namespace pharos::dns {
 

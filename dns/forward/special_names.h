@@ -3,7 +3,7 @@
 
 #include <optional>
 
-#include "dns/forward/resolver.h"
+#include "dns/forward/upstreams/resolver.h"
 
 namespace pharos::dns {
 

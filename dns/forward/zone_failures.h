@@ -7,8 +7,8 @@
 #include <vector>
 
 #include "absl/container/flat_hash_map.h"
-#include "dns/forward/upstream_list.h"
-#include "dns/forward/zone_status.h"
+#include "dns/forward/upstreams/upstream_list.h"
+#include "dns/forward/upstreams/zone_status.h"
 
 namespace pharos::dns {
 

@@ -7,7 +7,7 @@
 #include <vector>
 
 #include "absl/strings/str_cat.h"
-#include "dns/forward/forwarded_reply.h"
+#include "dns/forward/cache/forwarded_reply.h"
 #include "dns/testing/upstream_test_message.h"
 
 namespace pharos::dns {

@@ -6,7 +6,7 @@
 
 #include "absl/cleanup/cleanup.h"
 #include "dns/answer/instance_choice.h"
-#include "dns/answer/reverse_name.h"
+#include "dns/answer/names/reverse_name.h"
 #include "dns/answer/soa_record.h"
 #include "dns/reply_finisher.h"
 

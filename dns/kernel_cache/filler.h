@@ -12,7 +12,7 @@
 #include "base/threads/published.h"
 #include "dns/answer_sources.h"
 #include "dns/fast_path.h"
-#include "dns/forward/resolver.h"
+#include "dns/forward/upstreams/resolver.h"
 #include "dns/kernel_cache/entry.h"
 #include "dns/kernel_cache/table.h"
 #include "registry/snapshot/freshness.h"

@@ -7,8 +7,8 @@
 
 #include "base/clock.h"
 #include "base/octets.h"
-#include "dns/answer/answer_config.h"
-#include "dns/forward/shared_resolver.h"
+#include "dns/answer/names/answer_config.h"
+#include "dns/forward/io/shared_resolver.h"
 #include "dns/kernel_cache/filler.h"
 #include "dns/kernel_cache/options.h"
 #include "dns/kernel_cache/status.h"

@@ -5,7 +5,7 @@
 #include <string>
 #include <vector>
 
-#include "dns/forward/resolver.h"
+#include "dns/forward/upstreams/resolver.h"
 #include "dns/wire/types.h"
 
 namespace pharos::dns {

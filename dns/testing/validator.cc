@@ -7,7 +7,7 @@
 #include <utility>
 
 #include "base/owned.h"
-#include "dns/answer/name_question.h"
+#include "dns/answer/names/name_question.h"
 
 namespace pharos::dns {
 namespace {

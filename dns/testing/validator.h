@@ -7,7 +7,7 @@
 
 #include "absl/time/time.h"
 #include "base/octets.h"
-#include "dns/answer/answer_config.h"
+#include "dns/answer/names/answer_config.h"
 #include "dns/dnssec/signing_keys.h"
 
 namespace pharos::dns {

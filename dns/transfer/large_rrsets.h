@@ -11,7 +11,7 @@
 #include <utility>
 
 #include "absl/container/btree_map.h"
-#include "dns/answer/answer_config.h"
+#include "dns/answer/names/answer_config.h"
 #include "dns/transfer/zone_record.h"
 #include "registry/records/service_entry.h"
 

@@ -14,7 +14,7 @@
 #include "base/memory/memory_budget.h"
 #include "base/mutex.h"
 #include "base/sockets/ip_address.h"
-#include "dns/answer/answer_config.h"
+#include "dns/answer/names/answer_config.h"
 #include "dns/transfer/zone_content.h"
 #include "dns/wire/name.h"
 #include "registry/snapshot/snapshot.h"

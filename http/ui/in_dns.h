@@ -7,7 +7,7 @@
 #include <cstddef>
 
 #include "acl/sees.h"
-#include "dns/answer/answer_config.h"
+#include "dns/answer/names/answer_config.h"
 #include "http/ui/seen.h"
 
 namespace pharos::http {

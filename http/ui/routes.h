@@ -5,7 +5,7 @@
 #include <memory>
 #include <vector>
 
-#include "dns/answer/answer_config.h"
+#include "dns/answer/names/answer_config.h"
 #include "http/api/api.h"
 #include "http/ui/history_keeper.h"
 #include "http/ui/rows.h"

@@ -12,7 +12,7 @@
 
 #include "absl/functional/function_ref.h"
 #include "base/json/json_writer.h"
-#include "dns/answer/answer_config.h"
+#include "dns/answer/names/answer_config.h"
 #include "http/api/near.h"
 #include "http/ui/history.h"
 #include "http/ui/paging.h"

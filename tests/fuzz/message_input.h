@@ -5,7 +5,7 @@
 #include <vector>
 
 #include "base/octets.h"
-#include "dns/answer/answer_config.h"
+#include "dns/answer/names/answer_config.h"
 
 namespace pharos::fuzz {
 

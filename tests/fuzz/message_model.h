@@ -7,7 +7,7 @@
 #include <string>
 #include <vector>
 
-#include "dns/answer/answer_config.h"
+#include "dns/answer/names/answer_config.h"
 
 namespace pharos::fuzz {
 

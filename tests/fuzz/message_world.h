@@ -3,7 +3,7 @@
 
 #include <cstdint>
 
-#include "dns/forward/resolver.h"
+#include "dns/forward/upstreams/resolver.h"
 
 namespace pharos::fuzz {
 

@@ -9,7 +9,7 @@
 #include "cli/client/unit_file.h"
 #include "cli/doctor/service_unit.h"
 #include "cli/setup/resolved_config.h"
-#include "dns/forward/resolv_conf.h"
+#include "dns/forward/upstreams/resolv_conf.h"
 
 extern "C" int LLVMFuzzerTestOneInput(const uint8_t* data, size_t size) {
   namespace agent = pharos::agent;

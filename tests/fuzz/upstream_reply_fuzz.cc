@@ -6,9 +6,9 @@
 
 #include "absl/time/time.h"
 #include "base/check.h"
-#include "dns/forward/answer_cache.h"
-#include "dns/forward/forwarded_reply.h"
-#include "dns/forward/upstream_message.h"
+#include "dns/forward/cache/answer_cache.h"
+#include "dns/forward/cache/forwarded_reply.h"
+#include "dns/forward/upstreams/upstream_message.h"
 
 using pharos::Octets;
 using pharos::Transport;
