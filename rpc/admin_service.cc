@@ -6,9 +6,9 @@
 #include <vector>
 
 #include "registry/snapshot/topic.h"
-#include "rpc/access.h"
-#include "rpc/instances.h"
-#include "rpc/unary_call.h"
+#include "rpc/calls/access.h"
+#include "rpc/calls/instances.h"
+#include "rpc/calls/unary_call.h"
 
 namespace pharos::rpc {
 namespace {

@@ -4,10 +4,10 @@
 #include <utility>
 
 #include "proto/discovery.grpc.pb.h"
-#include "rpc/access.h"
 #include "rpc/admin_source.h"
-#include "rpc/context.h"
-#include "rpc/response_builder.h"
+#include "rpc/calls/access.h"
+#include "rpc/calls/context.h"
+#include "rpc/calls/response_builder.h"
 
 namespace pharos::rpc {
 

@@ -8,12 +8,12 @@
 
 #include "absl/strings/str_format.h"
 #include "registry/records/records.h"
-#include "rpc/access.h"
-#include "rpc/errors.h"
-#include "rpc/sending_stream.h"
-#include "rpc/service_name.h"
-#include "rpc/token_verifier.h"
-#include "rpc/unary_call.h"
+#include "rpc/calls/access.h"
+#include "rpc/calls/sending_stream.h"
+#include "rpc/calls/service_name.h"
+#include "rpc/calls/token_verifier.h"
+#include "rpc/calls/unary_call.h"
+#include "rpc/requests/errors.h"
 
 namespace pharos::rpc {
 namespace {

@@ -5,7 +5,7 @@
 #include <memory>
 
 #include "proto/health.grpc.pb.h"
-#include "rpc/context.h"
+#include "rpc/calls/context.h"
 
 namespace pharos::rpc {
 

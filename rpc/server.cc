@@ -31,15 +31,15 @@
 #include "net/grpc/arriving_messages.h"
 #include "net/grpc/grpc_ports.h"
 #include "rpc/admin_service.h"
-#include "rpc/context.h"
+#include "rpc/calls/context.h"
+#include "rpc/calls/token_verifier.h"
 #include "rpc/dataplane_service.h"
-#include "rpc/discovery_service.h"
+#include "rpc/discovery/discovery_service.h"
 #include "rpc/health_service.h"
-#include "rpc/registration_service.h"
+#include "rpc/registration/registration_service.h"
+#include "rpc/requests/validate.h"
 #include "rpc/tls_failures.h"
-#include "rpc/token_verifier.h"
-#include "rpc/validate.h"
-#include "rpc/xds_service.h"
+#include "rpc/xds/xds_service.h"
 
 namespace pharos::rpc {
 namespace {

@@ -14,9 +14,9 @@
 #include "net/grpc/grpc_ports.h"
 #include "net/tls/tls_source.h"
 #include "rpc/admin_source.h"
-#include "rpc/counters.h"
-#include "rpc/registrar.h"
-#include "rpc/streams.h"
+#include "rpc/calls/counters.h"
+#include "rpc/calls/streams.h"
+#include "rpc/requests/registrar.h"
 
 namespace grpc {
 class ResourceQuota;

@@ -13,9 +13,9 @@
 #include "http/json/service_body.h"
 #include "net/discover/kubeconfig.h"
 #include "proto/container_id.h"
-#include "rpc/errors.h"
-#include "rpc/instances.h"
-#include "rpc/validate.h"
+#include "rpc/calls/instances.h"
+#include "rpc/requests/errors.h"
+#include "rpc/requests/validate.h"
 
 namespace pharos::agent {
 namespace {

@@ -13,7 +13,7 @@
 #include "agent/local/host_networks.h"
 #include "agent/local/local_agent.h"
 #include "base/times.h"
-#include "rpc/registrar.h"
+#include "rpc/requests/registrar.h"
 
 namespace pharos::agent {
 

@@ -7,9 +7,9 @@
 #include "base/text/text.h"
 #include "http/json/service_body.h"
 #include "registry/records/records.h"
-#include "rpc/errors.h"
-#include "rpc/instances.h"
-#include "rpc/validate.h"
+#include "rpc/calls/instances.h"
+#include "rpc/requests/errors.h"
+#include "rpc/requests/validate.h"
 
 namespace pharos::agent {
 

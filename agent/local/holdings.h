@@ -15,7 +15,7 @@
 #include "agent/local/placement.h"
 #include "config/definition.h"
 #include "proto/discovery.pb.h"
-#include "rpc/registrar.h"
+#include "rpc/requests/registrar.h"
 
 namespace pharos::agent {
 

@@ -4,7 +4,7 @@
 #include <string_view>
 
 #include "dns/xdp/policy.h"
-#include "rpc/validate.h"
+#include "rpc/requests/validate.h"
 
 namespace pharos::agent {
 namespace {

@@ -9,7 +9,7 @@
 #include "base/sockets/cidr.h"
 #include "config/interface_list.h"
 #include "dns/xdp/link.h"
-#include "rpc/registrar.h"
+#include "rpc/requests/registrar.h"
 
 namespace pharos::agent {
 

@@ -9,9 +9,9 @@
 #include "base/status_macros.h"
 #include "cluster/raft/state/state_full.h"
 #include "registry/records/records.h"
-#include "rpc/errors.h"
-#include "rpc/instances.h"
-#include "rpc/validate.h"
+#include "rpc/calls/instances.h"
+#include "rpc/requests/errors.h"
+#include "rpc/requests/validate.h"
 
 namespace pharos::agent {
 namespace {

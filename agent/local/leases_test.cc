@@ -20,7 +20,7 @@
 #include "base/check.h"
 #include "base/clock.h"
 #include "cluster/catalog/server_catalog.h"
-#include "rpc/validate.h"
+#include "rpc/requests/validate.h"
 
 namespace pharos::agent {
 namespace {

@@ -28,7 +28,7 @@
 #include "registry/make_records.h"
 #include "registry/records/records.h"
 #include "registry/snapshot/server_service.h"
-#include "rpc/validate.h"
+#include "rpc/requests/validate.h"
 
 namespace pharos::agent {
 namespace {

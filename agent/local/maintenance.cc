@@ -7,7 +7,7 @@
 
 #include "base/log/log.h"
 #include "registry/command.h"
-#include "rpc/default_id.h"
+#include "rpc/requests/default_id.h"
 
 namespace pharos::agent {
 namespace {

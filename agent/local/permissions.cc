@@ -5,7 +5,7 @@
 #include "absl/strings/str_join.h"
 #include "base/status_macros.h"
 #include "registry/records/records.h"
-#include "rpc/errors.h"
+#include "rpc/requests/errors.h"
 
 namespace pharos::agent {
 namespace {

@@ -5,7 +5,7 @@
 #include <nlohmann/json.hpp>
 
 #include "registry/records/records.h"
-#include "rpc/validate.h"
+#include "rpc/requests/validate.h"
 
 namespace pharos::agent {
 namespace {

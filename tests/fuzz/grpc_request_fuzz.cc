@@ -5,9 +5,9 @@
 #include <cstdlib>
 
 #include "proto/discovery.pb.h"
-#include "rpc/errors.h"
-#include "rpc/instances.h"
-#include "rpc/validate.h"
+#include "rpc/calls/instances.h"
+#include "rpc/requests/errors.h"
+#include "rpc/requests/validate.h"
 
 namespace {
 

@@ -7,7 +7,7 @@
 #include <utility>
 
 #include "registry/catalog.h"
-#include "rpc/xds_session.h"
+#include "rpc/xds/xds_session.h"
 
 namespace {
 
