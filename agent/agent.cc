@@ -34,7 +34,7 @@
 #include "base/status_macros.h"
 #include "base/times.h"
 #include "cluster/catalog/freshness_stamp.h"
-#include "config/default_address.h"
+#include "config/keys/default_address.h"
 #include "http/api/forward.h"
 #include "http/routes/routes.h"
 #include "registry/records/records.h"

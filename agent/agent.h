@@ -33,7 +33,7 @@
 #include "base/subscription.h"
 #include "base/threads/loop_heartbeat.h"
 #include "cluster/catalog/catalog_access.h"
-#include "config/load.h"
+#include "config/load/load.h"
 #include "http/api/api.h"
 #include "http/server/server.h"
 #include "rpc/server.h"

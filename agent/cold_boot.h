@@ -5,11 +5,11 @@
 #include <functional>
 
 #include "absl/status/statusor.h"
-#include "config/load.h"
+#include "config/load/load.h"
 
 namespace pharos::agent {
 
-// Calls `load` for a start. If the package's server (config/package_server.h) cannot give way,
+// Calls `load` for a start. If the package's server (config/load/package_server.h) cannot give way,
 // because its cluster is in use or the rest is invalid without it, it stays, with a refusal.
 absl::StatusOr<LoadedConfig> LoadForStart(
     ConfigRequest request,

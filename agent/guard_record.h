@@ -3,7 +3,7 @@
 // record has the names of guards and no secrets.
 #pragma once
 
-#include "config/load.h"
+#include "config/load/load.h"
 
 namespace pharos::agent {
 

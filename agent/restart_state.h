@@ -6,7 +6,7 @@
 #include <string>
 
 #include "absl/status/statusor.h"
-#include "config/load.h"
+#include "config/load/load.h"
 
 namespace pharos::agent {
 

@@ -1,5 +1,5 @@
 // The agent's configuration as typed values: checked, complete with defaults, and ready for use.
-// config/schema_table.cc says which key sets which member.
+// config/keys/schema_table.cc says which key sets which member.
 #pragma once
 
 #include <cstdint>

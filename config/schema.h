@@ -74,7 +74,8 @@ struct Key {
   std::vector<AddGuards> guards = {};
 };
 
-// The rows of config/schema_table.cc. One without a path derives a default, and is always applied.
+// The rows of config/keys/schema_table.cc. One without a path derives a default, and is always
+// applied.
 const std::vector<Key>& KeysInOrderOfReading();
 
 // The whole table, sorted by path. A path that others go through (dns_config) is a group and has no

@@ -1,4 +1,4 @@
-// The security settings, which are declared in the rows of config/schema_table.cc. No I/O.
+// The security settings, which are declared in the rows of config/keys/schema_table.cc. No I/O.
 #pragma once
 
 #include <cstdint>

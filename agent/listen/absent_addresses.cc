@@ -10,7 +10,7 @@
 #include "absl/strings/str_join.h"
 #include "absl/strings/str_split.h"
 #include "base/sockets/socket.h"
-#include "config/address_template.h"
+#include "config/addresses/address_template.h"
 
 namespace pharos::agent {
 namespace {

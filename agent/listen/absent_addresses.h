@@ -8,8 +8,8 @@
 
 #include "absl/status/status.h"
 #include "base/sockets/ip_address.h"
+#include "config/addresses/interface_list.h"
 #include "config/config.h"
-#include "config/interface_list.h"
 
 namespace pharos::agent {
 

@@ -27,7 +27,7 @@
 #include "base/subscription.h"
 #include "cluster/catalog/catalog_access.h"
 #include "cluster/parts/part_cache.h"
-#include "config/load.h"
+#include "config/load/load.h"
 #include "dns/answer/names/answer_config.h"
 #include "dns/forward/io/shared_resolver.h"
 #include "dns/kernel_cache/kernel_cache.h"

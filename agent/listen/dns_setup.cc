@@ -12,7 +12,7 @@
 #include "base/machine/descriptors.h"
 #include "base/random.h"
 #include "base/status_macros.h"
-#include "config/load.h"
+#include "config/load/load.h"
 #include "dns/forward/upstreams/own_address.h"
 #include "http/doh/doh_framing.h"
 #include "net/tls/tls_client.h"

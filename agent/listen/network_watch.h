@@ -9,7 +9,7 @@
 
 #include "base/subscription.h"
 #include "base/threads/loop.h"
-#include "config/interface_list.h"
+#include "config/addresses/interface_list.h"
 #include "net/netlink_socket.h"
 
 namespace pharos::agent {

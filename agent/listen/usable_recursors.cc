@@ -6,8 +6,8 @@
 
 #include "absl/strings/str_format.h"
 #include "absl/strings/str_split.h"
-#include "config/address_template.h"
-#include "config/recursor_address.h"
+#include "config/addresses/address_template.h"
+#include "config/addresses/recursor_address.h"
 #include "dns/forward/upstreams/own_address.h"
 
 namespace pharos::agent {

@@ -8,7 +8,7 @@
 
 #include "absl/status/statusor.h"
 #include "base/sockets/ip_address.h"
-#include "config/interface_list.h"
+#include "config/addresses/interface_list.h"
 #include "dns/forward/upstreams/upstream.h"
 
 namespace pharos::agent {

@@ -7,7 +7,7 @@
 #include <vector>
 
 #include "base/sockets/cidr.h"
-#include "config/interface_list.h"
+#include "config/addresses/interface_list.h"
 #include "dns/xdp/link.h"
 #include "rpc/requests/registrar.h"
 

@@ -18,7 +18,7 @@
 #include "absl/strings/str_format.h"
 #include "agent/agent.h"
 #include "base/status_macros.h"
-#include "config/load.h"
+#include "config/load/load.h"
 
 namespace pharos::agent {
 namespace {

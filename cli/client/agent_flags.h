@@ -5,7 +5,7 @@
 
 #include "absl/status/statusor.h"
 #include "cli/client/flags.h"
-#include "config/load.h"
+#include "config/load/load.h"
 
 namespace pharos::agent {
 

@@ -7,7 +7,7 @@
 #include <vector>
 
 #include "absl/status/statusor.h"
-#include "config/load.h"
+#include "config/load/load.h"
 
 namespace pharos::agent {
 

@@ -49,8 +49,8 @@
 #include "cli/client/moved_node.h"
 #include "cli/commands/banner.h"
 #include "cli/image/agent_config.h"
-#include "config/file_watch.h"
-#include "config/load.h"
+#include "config/load/file_watch.h"
+#include "config/load/load.h"
 
 namespace pharos::agent {
 namespace {

@@ -5,7 +5,7 @@
 
 #include <string>
 
-#include "config/load.h"
+#include "config/load/load.h"
 
 namespace pharos::agent {
 namespace {

@@ -9,7 +9,7 @@
 #include "base/status_macros.h"
 #include "base/text/url.h"
 #include "cli/client/api_command.h"
-#include "config/load.h"
+#include "config/load/load.h"
 #include "http/json/service_body.h"
 
 namespace pharos::agent {

@@ -3,7 +3,7 @@
 #pragma once
 
 #include "absl/status/statusor.h"
-#include "config/load.h"
+#include "config/load/load.h"
 
 namespace pharos::agent {
 

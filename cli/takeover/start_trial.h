@@ -3,7 +3,7 @@
 #pragma once
 
 #include "cli/takeover/takeover_context.h"
-#include "config/load.h"
+#include "config/load/load.h"
 
 namespace pharos::agent {
 

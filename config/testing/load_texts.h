@@ -6,7 +6,7 @@
 #include <utility>
 #include <vector>
 
-#include "config/load.h"
+#include "config/load/load.h"
 
 namespace pharos::agent {
 

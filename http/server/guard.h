@@ -1,5 +1,6 @@
 // Which requests the HTTP and gRPC APIs refuse, whatever their token. Client certificates are
-// checked earlier, in the TLS handshake; config/build_network.cc decides which ports demand them.
+// checked earlier, in the TLS handshake; config/keys/build_network.cc decides which ports demand
+// them.
 #pragma once
 
 #include <string>

@@ -12,7 +12,7 @@
 #include "agent/agent.h"
 #include "base/files/file.h"
 #include "base/status_macros.h"
-#include "config/load.h"
+#include "config/load/load.h"
 
 namespace pharos::agent {
 namespace {

@@ -2,7 +2,7 @@
 #include <cstddef>
 #include <cstdint>
 
-#include "config/address_template.h"
+#include "config/addresses/address_template.h"
 
 extern "C" int LLVMFuzzerTestOneInput(const uint8_t* data, size_t size) {
   using namespace pharos::agent;  // NOLINT(google-build-using-namespace): one function, no header.

@@ -4,7 +4,7 @@
 #include <string>
 
 #include "base/files/text_file.h"
-#include "config/build.h"
+#include "config/keys/build.h"
 #include "config/repeated_keys.h"
 #include "config/schema.h"
 #include "config/syntax/hcl.h"

@@ -6,7 +6,7 @@
 
 #include "absl/strings/str_split.h"
 #include "base/check.h"
-#include "config/record_text.h"
+#include "config/keys/record_text.h"
 #include "dns/answer/record_answer.h"
 #include "dns/wire/rdata.h"
 
