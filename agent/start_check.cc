@@ -13,7 +13,7 @@
 #include "agent/listen/dns_setup.h"
 #include "agent/listen/grpc_setup.h"
 #include "agent/listen/http_setup.h"
-#include "agent/local/registration.h"
+#include "agent/local/state/registration.h"
 #include "agent/role/cluster_setup.h"
 #include "base/status_macros.h"
 #include "cluster/peer/peer_tls.h"

@@ -24,7 +24,7 @@
 #include "agent/api/service_elsewhere.h"
 #include "agent/dnssec/signing_status.h"
 #include "agent/listen/visible_catalog.h"
-#include "agent/local/leases.h"
+#include "agent/local/leases/leases.h"
 #include "agent/local/standing.h"
 #include "agent/pool/wan_watch.h"
 #include "base/random.h"

@@ -11,7 +11,7 @@
 #include "agent/api/agent_api.h"
 #include "agent/api/service_hash.h"
 #include "agent/local/permissions.h"
-#include "agent/local/registration.h"
+#include "agent/local/state/registration.h"
 #include "base/status_macros.h"
 #include "http/filter/read_filter.h"
 #include "http/filter/record_schemas.h"

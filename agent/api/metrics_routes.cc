@@ -9,7 +9,7 @@
 #include "absl/strings/str_join.h"
 #include "agent/api/agent_api.h"
 #include "agent/api/service_metrics.h"
-#include "agent/local/state.h"
+#include "agent/local/state/state.h"
 #include "http/api/catalog_read.h"
 #include "http/json/shapes.h"
 #include "http/server/errors.h"

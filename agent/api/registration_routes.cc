@@ -7,7 +7,7 @@
 #include "absl/strings/str_format.h"
 #include "agent/api/agent_api.h"
 #include "agent/local/body.h"
-#include "agent/local/leases.h"
+#include "agent/local/leases/leases.h"
 #include "agent/local/permissions.h"
 #include "agent/local/sidecars.h"
 #include "base/text/text.h"

@@ -8,7 +8,7 @@
 #include <utility>
 
 #include "agent/checks/runner.h"
-#include "agent/local/state.h"
+#include "agent/local/state/state.h"
 #include "cluster/parts/part_watcher.h"
 
 namespace pharos::cluster {

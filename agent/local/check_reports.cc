@@ -4,7 +4,7 @@
 #include <optional>
 
 #include "absl/strings/str_format.h"
-#include "agent/local/registration.h"
+#include "agent/local/state/registration.h"
 #include "base/log/log.h"
 #include "base/random.h"
 #include "registry/records/check_output.h"

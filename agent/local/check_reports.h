@@ -14,7 +14,7 @@
 #include <utility>
 
 #include "agent/checks/runner.h"
-#include "agent/local/state.h"
+#include "agent/local/state/state.h"
 #include "base/clock.h"
 #include "base/threads/loop.h"
 #include "config/config.h"

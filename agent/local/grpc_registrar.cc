@@ -5,7 +5,7 @@
 
 #include "absl/strings/str_format.h"
 #include "agent/local/body.h"
-#include "agent/local/leases.h"
+#include "agent/local/leases/leases.h"
 #include "agent/local/permissions.h"
 #include "agent/local/standing.h"
 #include "base/status_macros.h"

@@ -10,7 +10,7 @@
 #include <vector>
 
 #include "absl/container/flat_hash_map.h"
-#include "agent/local/host_networks.h"
+#include "agent/local/leases/host_networks.h"
 #include "agent/local/local_agent.h"
 #include "base/times.h"
 #include "rpc/requests/registrar.h"

@@ -12,7 +12,7 @@
 #include <vector>
 
 #include "agent/local/body.h"
-#include "agent/local/store.h"
+#include "agent/local/state/store.h"
 #include "base/check.h"
 #include "cluster/catalog/server_catalog.h"
 

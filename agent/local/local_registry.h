@@ -12,7 +12,7 @@
 #include <vector>
 
 #include "agent/checks/runner.h"
-#include "agent/local/maintenance.h"
+#include "agent/local/state/maintenance.h"
 #include "config/config.h"
 
 namespace pharos::agent {

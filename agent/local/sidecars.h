@@ -9,7 +9,7 @@
 
 #include "absl/status/status.h"
 #include "agent/local/local_agent.h"
-#include "agent/local/state.h"
+#include "agent/local/state/state.h"
 #include "config/config.h"
 
 namespace pharos::agent {

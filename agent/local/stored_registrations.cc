@@ -7,7 +7,7 @@
 
 #include "absl/container/flat_hash_set.h"
 #include "agent/local/body.h"
-#include "agent/local/check_ids.h"
+#include "agent/local/state/check_ids.h"
 #include "base/log/log.h"
 #include "http/json/check_body.h"
 

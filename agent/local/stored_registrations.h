@@ -7,8 +7,8 @@
 #include <string_view>
 #include <vector>
 
-#include "agent/local/state.h"
-#include "agent/local/store.h"
+#include "agent/local/state/state.h"
+#include "agent/local/state/store.h"
 #include "registry/records/node_entry.h"
 
 namespace pharos::agent {

@@ -10,7 +10,7 @@
 #include <numeric>
 #include <string>
 
-#include "agent/local/leases.h"
+#include "agent/local/leases/leases.h"
 #include "base/log/log.h"
 #include "base/memory/memory_budget.h"
 #include "base/storage/blob.h"

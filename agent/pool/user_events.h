@@ -11,7 +11,7 @@
 #include <vector>
 
 #include "absl/status/status.h"
-#include "agent/local/state.h"
+#include "agent/local/state/state.h"
 #include "base/mutex.h"
 #include "cluster/gossip/wire/serf_messages.h"
 

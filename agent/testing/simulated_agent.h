@@ -9,8 +9,8 @@
 #include <string>
 #include <vector>
 
-#include "agent/local/address_chooser.h"
-#include "agent/local/host_networks.h"
+#include "agent/local/leases/address_chooser.h"
+#include "agent/local/leases/host_networks.h"
 #include "base/testing/manual_clock.h"
 
 namespace pharos::agent {

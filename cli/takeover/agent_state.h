@@ -5,7 +5,7 @@
 #include <string>
 
 #include "absl/status/statusor.h"
-#include "agent/local/store.h"
+#include "agent/local/state/store.h"
 #include "config/config.h"
 
 namespace pharos::agent {

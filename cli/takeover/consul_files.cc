@@ -13,7 +13,7 @@
 #include "absl/strings/str_format.h"
 #include "absl/strings/strip.h"
 #include "agent/local/body.h"
-#include "agent/local/state.h"
+#include "agent/local/state/state.h"
 #include "base/files/file.h"
 #include "base/json/json_body.h"
 #include "base/status_macros.h"

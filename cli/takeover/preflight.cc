@@ -15,7 +15,7 @@
 #include "absl/strings/match.h"
 #include "absl/strings/str_format.h"
 #include "absl/strings/str_join.h"
-#include "agent/local/state.h"
+#include "agent/local/state/state.h"
 #include "agent/role/cluster_setup.h"
 #include "base/files/file.h"
 #include "base/sockets/socket.h"
