@@ -1,7 +1,7 @@
 // IP and UDP headers, for all BPF programs.
 //
 // Without CAP_PERFMON the verifier is strict, and most so in older kernels, which the tests in
-// tests/system run:
+// tests/machines/system run:
 //   - Offsets into a packet must be constant.
 //   - It also follows branches that cannot be taken. So loops must be unrolled, and a pointer that
 //     is known to be null must not be tested.

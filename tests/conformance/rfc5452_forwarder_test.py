@@ -1,5 +1,5 @@
 """RFC 5452, Measures for Making DNS More Resilient against Forged Answers, as the forwarder takes
-them. What it makes of replies that lie is in tests/chaos/forwarding_chaos_test.py, too."""
+them. What it makes of replies that lie is in tests/faults/chaos/forwarding_chaos_test.py, too."""
 import concurrent.futures
 import socket
 import struct

@@ -20,7 +20,7 @@ def plan_for(arguments):
     chosen, paths, names = [], [], []
     for argument in arguments:
         path = pathlib.Path(argument).resolve()
-        folders = [name for name in stages.STAGES if path.is_relative_to(stages.ROOT / "tests" / name)]
+        folders = [name for name in stages.STAGES if path.is_relative_to(stages.folder_of(name))]
         stage, slash, rest = argument.partition("/")
         if stage == "e2e" and rest in slow_files.NAMES:
             stage, argument = "slow", f"slow/{rest}"

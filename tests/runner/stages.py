@@ -5,10 +5,10 @@ import pathlib
 import subprocess
 import sys
 
-from tests.arm64 import emulated
-from tests.closed import cells as closed_cells
-from tests.failures import cells, events
-from tests.released import checkouts
+from tests.machines.arm64 import emulated
+from tests.faults.closed import cells as closed_cells
+from tests.faults.failures import cells, events
+from tests.machines.released import checkouts
 from tests.runner import slow_files
 from tests.runner.scheduler import Job
 from tests.support import is_real_root
@@ -31,6 +31,13 @@ STAGES = ["unit", "races", "system", "sanitized", "instructions", "everything", 
 # Those that stretch the agent's fixed timeouts; see base/lifecycle/timeout_factor.h.
 STRETCHED_STAGES = ["slow", "e2e", "conformance", "bpf", "sanitized", "released"]
 DEFAULT_STAGES = ["unit", "conformance", "e2e"]
+# The stages whose files are not directly in tests/.
+GROUPS = {"faults": ["chaos", "closed", "deadlines", "everything", "failures", "sanitized", "soak"],
+          "machines": ["arm64", "consul", "image", "kubelets", "kubernetes", "released", "system"]}
+
+
+def folder_of(stage):
+    return ROOT.joinpath("tests", *(group for group, members in GROUPS.items() if stage in members), stage)
 
 
 @functools.cache
@@ -114,11 +121,12 @@ class Plan:
         jobs, env = [], dict(env or {})
         if stage in STRETCHED_STAGES:
             env["PHAROS_TEST_TIMEOUT_FACTOR"] = os.environ.get("PHAROS_TEST_TIMEOUT_FACTOR", "3")
-        for path in sorted((ROOT / "tests" / (folder or stage)).rglob("*_test.py"), key=lambda path: -path.stat().st_size):
+        top = folder_of(folder or stage)
+        for path in sorted(top.rglob("*_test.py"), key=lambda path: -path.stat().st_size):
             if not self.paths or any(path.is_relative_to(each) for each in self.paths):
                 module = path.relative_to(ROOT).with_suffix("")
                 command = [*own_network(), "timeout", os.environ.get("TEST_SECONDS", str(seconds)), *PYTHON, ".".join(module.parts)]
-                name = "/".join([stage, *module.parts[2:]]) + suffix
+                name = f"{stage}/{path.relative_to(top).with_suffix('')}{suffix}"
                 jobs.append(Job(stage, name, command, list(needs), slots, True, dict(env)))
         return jobs
 
@@ -202,9 +210,9 @@ class Plan:
 
     def failures(self):
         chosen = cells.ALL | events.ALL if self.names or os.environ.get("PHAROS_CELLS") == "all" else cells.IN_CI + events.IN_CI
-        command = [*own_network(), "timeout", os.environ.get("TEST_SECONDS", "1200"), *PYTHON, "tests.failures"]
+        command = [*own_network(), "timeout", os.environ.get("TEST_SECONDS", "1200"), *PYTHON, "tests.faults.failures"]
         jobs = [Job("failures", f"failures/{name}", [*command, name], [self.programs], 2, True) for name in chosen
-                if not self.paths or ROOT / "tests/failures" in self.paths]
+                if not self.paths or ROOT / "tests/faults/failures" in self.paths]
         return self.agent_files("failures", []) + self.on_either_build(jobs)
 
     def closed(self):
@@ -212,9 +220,9 @@ class Plan:
         patterns = {"sample": closed_cells.IN_CI}
         if self.names or os.environ.get("PHAROS_CELLS") == "all":
             patterns |= {role: [f"{role}-*"] for role in closed_cells.ROLES}
-        command = [*own_network(), "timeout", os.environ.get("TEST_SECONDS", "3600"), *PYTHON, "tests.closed"]
+        command = [*own_network(), "timeout", os.environ.get("TEST_SECONDS", "3600"), *PYTHON, "tests.faults.closed"]
         return self.on_either_build([Job("closed", f"closed/{name}", [*command, *each], [self.programs], 2, True)
-                                     for name, each in patterns.items() if not self.paths or ROOT / "tests/closed" in self.paths])
+                                     for name, each in patterns.items() if not self.paths or ROOT / "tests/faults/closed" in self.paths])
 
     def all_features(self, stage, needs, env=None):
         return self.files(stage, needs, "everything", 4, int(os.environ.get("PHAROS_FAULT_DECKS", "2")) * 300 + 900, env)
@@ -239,7 +247,7 @@ class Plan:
         return Job("system", "system/packages", ["sh", "-c", 'rm -rf "$0" && scripts/package "$0"', str(PACKAGES)], [self.release], slots=1)
 
     def system(self):
-        browser = Job("setup", "setup/browser", ["npm", "--prefix", "tests/system/ui", "ci", "--silent", "--ignore-scripts"],
+        browser = Job("setup", "setup/browser", ["npm", "--prefix", "tests/machines/system/ui", "ci", "--silent", "--ignore-scripts"],
                       [self.tools], slots=1)
         grpcurl = Job("setup", "setup/grpcurl", ["scripts/setup", "grpcurl"], [self.tools], slots=1)
         return self.agent_files("system", [self.machines, browser, grpcurl, self.packages, self.real_consul, self.libraries], slots=2,
@@ -247,10 +255,10 @@ class Plan:
 
     def image(self):
         # Unlike the tests, the build has the machine's network.
-        return self.files("image", [Job("build", "build/image", [*IDLE, *PYTHON, "tests.image.engine"], [self.tools])], slots=2)
+        return self.files("image", [Job("build", "build/image", [*IDLE, *PYTHON, "tests.machines.image.engine"], [self.tools])], slots=2)
 
     def released(self):
-        prepared = Job("setup", "setup/released", [*PYTHON, "tests.released.checkouts"], [self.libraries], slots=1)
+        prepared = Job("setup", "setup/released", [*PYTHON, "tests.machines.released.checkouts"], [self.libraries], slots=1)
         needs = {"e2e": [], "consul": [self.real_consul], "kubernetes": [self.control_plane],
                  "system": [self.machines, self.packages, self.real_consul]}
         program = Job("build", "build/released", [*PYTHON, "tests.support.releases"], [self.programs])
@@ -288,7 +296,7 @@ class Plan:
             return [Job("arm64", "arm64", ["printf", r"skipped: a cluster of both architectures: needs x86-64\n0 passed, 0 failed\n"],
                         slots=1, counts=True)]
         built = self.build("arm64", "-r", "-a", "arm64", "meson-test-prereq", *emulated.PROGRAMS, needs=[self.release])
-        scripts = Job("setup", "setup/emulated", [*PYTHON, "tests.arm64.emulated"], [built], slots=1)
+        scripts = Job("setup", "setup/emulated", [*PYTHON, "tests.machines.arm64.emulated"], [built], slots=1)
         return [Job("arm64", "arm64/unit", [*own_network(), "scripts/count-tests", emulated.BUILD.name], [built], 3, True),
                 *self.files("arm64", [scripts], "conformance", slots=2, env={"PHAROS_BUILD": str(emulated.FOLDER)}),
                 *self.files("arm64", [scripts], slots=4, env={"PHAROS": str(ROOT / "build-release/agent/pharos")})]

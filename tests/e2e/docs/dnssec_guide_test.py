@@ -1,4 +1,4 @@
-"""Runs the procedures of the DNSSEC guide. Trust anchors of resolvers are in tests/system/setup_test.py."""
+"""Runs the procedures of the DNSSEC guide. Trust anchors of resolvers are in tests/machines/system/setup_test.py."""
 import itertools
 import re
 import subprocess

@@ -1,4 +1,4 @@
-"""The guides to finding services and to external services print what they show. tests/system/grpcurl_test.py runs the blocks for grpcurl."""
+"""The guides to finding services and to external services print what they show. tests/machines/system/grpcurl_test.py runs the blocks for grpcurl."""
 import os
 import pathlib
 import tempfile

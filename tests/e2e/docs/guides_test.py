@@ -1,5 +1,5 @@
 """Runs the commands of the guides as they are written, with their placeholders filled in. The commands that need a
-package, systemd or ssh are in tests/system."""
+package, systemd or ssh are in tests/machines/system."""
 import unittest
 
 from tests import support

@@ -17,7 +17,7 @@ class Rolling(GuideTest):
     def test_upgrade(self):
         shells = [shell(server) for server in self.servers]
         for each in shells:
-            # What the package does to a running agent; tests/system/package_test.py installs the real one.
+            # What the package does to a running agent; tests/machines/system/package_test.py installs the real one.
             each.add_command("apt", f"kill -USR2 {each.agent.process.pid}")
         self.assertEqual(self.roll("Upgrade", shells).count("It is safe to stop"), 3)
 

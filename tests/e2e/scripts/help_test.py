@@ -4,7 +4,7 @@ import subprocess
 import unittest
 
 from tests import support
-from tests.chaos.simulation_test import DEFAULT_RUNS
+from tests.faults.chaos.simulation_test import DEFAULT_RUNS
 
 
 def explain(script, option="-h"):
