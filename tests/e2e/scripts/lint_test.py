@@ -46,6 +46,17 @@ class Lint(unittest.TestCase):
         self.commit()
         self.assertIn(FINDING, self.lint())
 
+    def test_a_move_and_a_comment_are_not_changes_but_a_removed_suppression_is(self):
+        source = self.root / "base/size.cc"
+        (self.root / "base/name.h").write_text(EXPENSIVE)
+        source.write_text(source.read_text().replace("int SizeOf", f"// NOLINTNEXTLINE({FINDING})\nint SizeOf"))
+        self.commit(31)
+        self.shell("mkdir base/text && git mv base/name.h base/text/ && sed -i '1i// The size of a name.' base/size.cc && "
+                   "sed -i s,base/name.h,base/text/name.h, base/size.cc && ninja -C build")
+        self.assertRegex(self.lint(), "files checked: 0;.*\nstatus 0")
+        self.shell("sed -i /NOLINT/d base/size.cc")
+        self.assertIn(FINDING, self.lint())
+
     def test_old_commits_count_until_the_upstream_branch_has_them(self):
         self.shell("git checkout -q -b topic --track main")
         (self.root / "base/name.h").write_text(EXPENSIVE)
