@@ -29,6 +29,10 @@ class CallLoop final : public Executor {
   bool Post(std::function<void()> work) override;
   // Runs what was posted, and ends the thread. All calls must have ended.
   void Stop();
+  // As Loop::IsOwner. This loop has no visitors.
+  bool IsOwner() const {
+    return !thread_.joinable() || thread_.get_id() == std::this_thread::get_id();
+  }
 
   // The rest is for the loop's thread.
   grpc::CompletionQueue* queue() { return queue_.get(); }
