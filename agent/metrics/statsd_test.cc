@@ -90,7 +90,7 @@ TEST(Statsd, AvoidsWhatCollectorsMisread) {
 
 TEST(StatsdSender, WaitsForAFullUnixSocketUntilTheNextInterval) {
   const std::string path = absl::StrCat(testing::TempDir(), "statsd-", getpid());
-  uv_loop_t loop;
+  uv_loop_t loop{};
   ASSERT_EQ(uv_loop_init(&loop), 0);
   Families now;
   for (int i = 0; i < 20000; ++i) now.Gauge("gauge", "", i, {{"n", absl::StrCat(i)}});

@@ -116,6 +116,7 @@ class LoopVisit {
 // A timer on a loop. All calls and the callback are on the loop's thread, which it asserts.
 class LoopTimer {
  public:
+  // `loop->data` is its Loop, or null. uv_loop_init does not clear that field.
   explicit LoopTimer(uv_loop_t* loop);
 
   // Calls `callback` once after `delay`; again takes the place of what was set before.

@@ -27,7 +27,7 @@ absl::StatusOr<std::string> SendToPool(const SocketAddress& server, const std::s
   std::ranges::generate(nonce, [] { return static_cast<uint8_t>(SecureRandomU64()); });
   gossip::StreamReader reader(gossip::StreamSide::kAcceptor, security);
   absl::StatusOr<bool> is_whole = false;
-  uv_loop_t loop;
+  uv_loop_t loop{};
   if (uv_loop_init(&loop) != 0) return absl::UnavailableError("cannot create an event loop");
   auto socket = std::make_unique<gossip::StreamSocket>(&loop);
   socket->on_read = [&](const absl::StatusOr<Octets>& bytes) {

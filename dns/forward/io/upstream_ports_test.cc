@@ -131,7 +131,7 @@ class UpstreamPortsTest : public testing::Test, public UpstreamSocketOwner {
   // Takes what has come.
   void Turn() { uv_run(&loop_, UV_RUN_NOWAIT); }
 
-  uv_loop_t loop_;
+  uv_loop_t loop_{};
   Recursor recursor_;
   UpstreamPorts::Totals totals_;
   std::optional<UpstreamPorts> ports_;

@@ -187,7 +187,7 @@ class UvResolverTest : public ::testing::Test {
     return answer.value_or(UpstreamAnswer());
   }
 
-  uv_loop_t loop_;
+  uv_loop_t loop_{};
   std::unique_ptr<TestUpstream> first_, second_;
   ResolverOptions options_;
   std::unique_ptr<SharedForwarder> shared_;
