@@ -154,7 +154,8 @@ class Plan:
         return [*jobs.values(), Job("static", "static/clients", ["scripts/check-clients"], [jobs["ui"], self.libraries], slots=1)]
 
     def lint(self):
-        return [Job("lint", "lint", [*IDLE, "scripts/lint"], [self.all_targets])]
+        options = ["-includers"] if os.environ.get("PHAROS_LINT_INCLUDERS") else []
+        return [Job("lint", "lint", [*IDLE, "scripts/lint", *options], [self.all_targets])]
 
     def analyze(self):
         return [Job("analyze", "analyze", [*IDLE, "scripts/lint", "-analyze"], [self.all_targets])]

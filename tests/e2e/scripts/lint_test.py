@@ -35,7 +35,7 @@ class Lint(unittest.TestCase):
     def commit(self, times=1):
         self.shell(f"git add . && for i in $(seq {times}); do git commit -q --allow-empty -m change; done")
 
-    def lint(self, options=""):
+    def lint(self, options="-includers"):
         return self.shell(f"python3 scripts/lint {options}; echo status $?")
 
     def test_a_changed_header_is_noticed_in_the_source_that_includes_it(self):
@@ -45,6 +45,12 @@ class Lint(unittest.TestCase):
         self.assertRegex(self.lint(), f"(?s)size.cc:2:.*{FINDING}.*status 1")
         self.commit()
         self.assertIn(FINDING, self.lint())
+
+    def test_by_default_only_the_changed_files_are_checked(self):
+        (self.root / "base/name.h").write_text(EXPENSIVE)
+        self.assertRegex(self.lint(""), "files checked: 1;.*\nstatus 0")
+        (self.root / "base/size.cc").write_text('#include "base/name.h"\nint SizeOf(Name name) { return name.size + 1; }\n')
+        self.assertRegex(self.lint(""), f"(?s)size.cc:2:.*{FINDING}.*status 1")
 
     def test_a_move_and_a_comment_are_not_changes_but_a_removed_suppression_is(self):
         source = self.root / "base/size.cc"
