@@ -59,6 +59,8 @@ class Plan:
     def __init__(self, stages, paths, names, on_release):
         """`paths` limits the test files, and `names` the jobs. With `on_release`, tests run the release where they can."""
         self.stages, self.paths, self.names, self.on_release = stages, paths, names, on_release
+        # The failure matrix mostly waits, so the unit tests are built while it runs.
+        self.defers_unit_tests = {"unit", "failures"} <= set(stages)
 
     def jobs(self):
         """In the order of their priority, with those that they need."""
@@ -85,7 +87,7 @@ class Plan:
 
     @functools.cached_property
     def programs(self):
-        command = ["scripts/build", *PROGRAMS, *(["meson-test-prereq"] if "unit" in self.stages else [])]
+        command = ["scripts/build", *PROGRAMS, *(["meson-test-prereq"] if "unit" in self.stages and not self.defers_unit_tests else [])]
         first = Job("build", "build/programs", command)
         # Installing the tools may have upgraded a header meanwhile.
         return Job("build", "build/programs-check", command, [first, self.tools])
@@ -100,8 +102,12 @@ class Plan:
                    [self.programs if after_programs else self.tools, *needs])
 
     @functools.cached_property
+    def unit_tests(self):
+        return self.build("unit-tests", "meson-test-prereq") if self.defers_unit_tests else self.programs
+
+    @functools.cached_property
     def all_targets(self):
-        return self.build("all-targets")
+        return self.build("all-targets", needs=[self.unit_tests])
 
     @functools.cached_property
     def release(self):
@@ -161,7 +167,7 @@ class Plan:
         return [Job("analyze", "analyze", [*IDLE, "scripts/lint", "-analyze"], [self.all_targets])]
 
     def unit(self):
-        return [Job("unit", "unit", ["scripts/count-tests", "build"], [self.programs], 6, True)]
+        return [Job("unit", "unit", ["scripts/count-tests", "build"], [self.unit_tests], 4, True)]
 
     def instructions(self):
         commands = {"agent": ["bench.agent_instructions", "-check", "build-release/agent/pharos"],

@@ -41,6 +41,11 @@ class Stages(unittest.TestCase):
         self.assertEqual(first.name, "unit")
         self.assertTrue(all(set(first.needs) <= set(job.needs) for job in others))
 
+    def test_the_failure_matrix_does_not_wait_for_the_build_of_the_unit_tests(self):
+        jobs = {job.name: job for job in arguments.plan_for(["unit", "lint", "failures"]).jobs()}
+        self.assertEqual([name for name, job in jobs.items() if "meson-test-prereq" in job.command], ["build/unit-tests"])
+        self.assertEqual([name for name, job in jobs.items() if jobs["build/unit-tests"] in job.needs], ["unit", "build/all-targets"])
+
     def test_check_has_every_stage_and_the_guide_says_when_to_run_it(self):
         in_check = re.search(r"stages=\((.*?)\)", (support.ROOT / "scripts/check").read_text(), re.DOTALL)[1].split()
         self.assertCountEqual(in_check, stages.STAGES)
