@@ -17,6 +17,8 @@ CORRECTIONS = [
     (IMAGE_TEST, r'support.ROOT / "scripts" / "image-root"', f'"{ROOT}/scripts/image-root"'),
     # The checkout's build directory is a link, whose target its containers need.
     ("tests/support/podman.py", r"str\(ROOT\)", f'"{ROOT}"'),
+    # The checkout is not a clone, and some of its tests read a still earlier release from Git.
+    ("tests/support/releases.py", r"cwd=ROOT", f'cwd="{ROOT}"'),
     # It compares two files of one checkout.
     (CHART_TEST, r"def test_(the_example_is_the_output)", r"def \1"),
 ]
