@@ -410,7 +410,7 @@ LocalAgent::Done LocalAgent::AfterStoring(std::string what, Done done) {
       const absl::Status stored = writes->Result().value_or(absl::OkStatus());
       done(status.ok() && !stored.ok() ? NotStored(what, stored) : status);
     };
-    if (writes->Result([mailbox, respond] { LoopMailbox::Dispatch(mailbox, respond); })) respond();
+    if (writes->Result([mailbox, respond] { LoopMailbox::Post(mailbox, respond); })) respond();
   };
 }
 
@@ -423,7 +423,7 @@ std::function<void(Result)> LocalAgent::AfterTrying(absl::Duration limit,
     const TimedWaits::Id wait =
         sync_->waits().Add(until - MonotonicTime::Now(), [done, result] { done(result); });
     const auto end = [this, wait] { sync_->waits().End(wait); };
-    if (writes->Result([mailbox = mailbox_, end] { LoopMailbox::Dispatch(mailbox, end); })) end();
+    if (writes->Result([mailbox = mailbox_, end] { LoopMailbox::Post(mailbox, end); })) end();
   };
 }
 

@@ -2,7 +2,6 @@
 #pragma once
 
 #include <functional>
-#include <utility>
 
 namespace pharos {
 
@@ -16,10 +15,6 @@ class Executor {
   // Accepted work is never dropped, so callers that post for each request must limit that. False
   // once the executor has stopped.
   virtual bool Post(std::function<void()> work) = 0;
-
-  // The same for short work that waits for no executor. It may run on the calling thread before
-  // this returns, which saves the wake-up of another.
-  virtual bool Dispatch(std::function<void()> work) { return Post(std::move(work)); }
 
   // Must not be called by the executor's own work.
   void PostAndWait(const std::function<void()>& work);

@@ -34,7 +34,9 @@ class Loop final : public Executor {
   ~Loop() override;
 
   bool Post(std::function<void()> work) override;
-  bool Dispatch(std::function<void()> work) override;
+  // As Post, for short work that waits for no executor. It may run during a visit before this
+  // returns, which saves the wake-up of the loop's thread.
+  bool Dispatch(std::function<void()> work);
 
   // Runs what was posted and then `last`, and ends the thread; later calls do nothing. Whoever
   // opened a handle on the loop has closed it by then; a handle left open is a mistake of ours and

@@ -28,7 +28,7 @@ class LoopMailbox {
     return mailbox->loop_->Post([mailbox, work = std::move(work)] { mailbox->Run(work); });
   }
 
-  // The same as Executor::Dispatch. If the work is short only at times, `is_short` tells; it may
+  // The same as Loop::Dispatch. If the work is short only at times, `is_short` tells; it may
   // use what the work does.
   static bool Dispatch(
       const std::shared_ptr<LoopMailbox>& mailbox, std::function<void()> work,

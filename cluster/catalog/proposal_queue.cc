@@ -72,7 +72,7 @@ void ProposalQueue::Enqueue(Proposal proposal, size_t bytes) {
     return proposal.done(refused);
   }
   ++counters_.proposals;
-  const bool is_alone = outstanding_.fetch_add(1, std::memory_order_relaxed) == 0;
+  outstanding_.fetch_add(1, std::memory_order_relaxed);
   counters_.proposal_bytes.fetch_add(bytes, std::memory_order_relaxed);
   const bool wake = waiting_.empty();
   proposal.done = Counted(proposal.command, bytes, std::move(proposal.done));
@@ -80,9 +80,7 @@ void ProposalQueue::Enqueue(Proposal proposal, size_t bytes) {
   lock.Unlock();
   // Whoever finds the queue empty wakes the thread; those who come before it runs join in. Without
   // the lock, which the thread that is woken takes at once.
-  if (!wake) return;
-  // Beside others, a proposal gains more from a batch than from the saved wake-up.
-  is_alone&& bytes <= kSmallProposalBytes ? loop_.Dispatch(drain_) : loop_.Post(drain_);
+  if (wake) loop_.Post(drain_);
 }
 
 CatalogAccess::Done ProposalQueue::Counted(const catalog::v1::Command& command, size_t bytes,

@@ -133,7 +133,10 @@ absl::Status ServerCatalog::MakeNode(const StoredServer& stored) {
       RaftTransport::Events{
           .adopt_cluster = [this](const std::string& id) { return storage_.AdoptCluster(id); },
           .introduce = [this](const auto& request) { return membership_->Answer(request); },
-          .visited = [this] { SettleIfVisited(); }});
+          .visited =
+              [this] {
+                if (prepare_) Settle();
+              }});
   if (!options_.listen.empty() && !options_.alone) RETURN_IF_ERROR(transport_->Connect());
   membership_ = MakeMembership();
   storage_.Attach(*node_, *transport_, *membership_, stored);
@@ -584,15 +587,7 @@ void ServerCatalog::WhenReadable(ReadMode mode, StatusDone done) {
 }
 
 bool ServerCatalog::Read(ReadMode mode, StatusDone done) {
-  return loop_->Dispatch([this, mode, done = std::move(done)] {
-    node_->Read(mode, done);
-    SettleIfVisited();
-  });
-}
-
-// The loop's own thread settles once for all the events of a turn.
-void ServerCatalog::SettleIfVisited() {
-  if (!loop_->IsCurrentThread() && prepare_) Settle();
+  return loop_->Post([this, mode, done = std::move(done)] { node_->Read(mode, done); });
 }
 
 absl::Duration ServerCatalog::last_contact() const {

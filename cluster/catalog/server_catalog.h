@@ -144,7 +144,6 @@ class ServerCatalog : public CatalogAccess, private RaftNodeHost {
   // Gives the node what is queued, but for what its author may not do.
   void Drain();
   void Settle();
-  void SettleIfVisited();
   // RaftNode::Read from any thread. False if the loop has ended.
   bool Read(ReadMode mode, StatusDone done);
   void Tick();
