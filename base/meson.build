@@ -68,7 +68,8 @@ base_lib = static_library('base',
   'json/json_body.cc',
   'json/json_size.cc',
   'machine/child_process.cc',
-  override_options: one_unit,
+  # Optimizing these few files costs a build less time than it saves the tests.
+  override_options: one_unit + query_path,
   include_directories: source_root,
   dependencies: absl + [fmt, json, openssl, re2, spdlog, libuv, urcu, threads, zlib])
 base = declare_dependency(link_with: base_lib, include_directories: source_root,
