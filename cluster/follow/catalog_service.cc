@@ -397,7 +397,7 @@ class CatalogService : public Rpc::WithRawCallbackMethod_WatchParts<Methods> {
     call->Finish(net::ToGrpc(AdmitReader(HostOfCaller(*context), 0)));
     return call;
   }
-  // Only agents of 0.6.0 need this method; others open a RelayLink.
+  // An agent calls this method if it cannot open a RelayLink.
   grpc::ServerUnaryReactor* Http(grpc::CallbackServerContext* context,
                                  const peer::v1::HttpRequest* given,
                                  peer::v1::HttpResponse* response) override {

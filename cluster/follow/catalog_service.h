@@ -35,7 +35,7 @@ inline constexpr char kCallerHostHeader[] = "x-pharos-caller-host";
 absl::Status AcceptRelayed(peer::v1::HttpRequest& request, const std::string& host,
                            bool is_over_tls, const std::function<ServersAcls()>& acls);
 
-// A relayed request from an agent of 0.6.0, which needs its response in one message.
+// A relayed request that came as a gRPC call, and so needs its response in one message.
 struct OldHttpCall {
   peer::v1::HttpRequest request;
   bool only_direct;
